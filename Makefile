@@ -113,7 +113,7 @@ bench/reconcile: ## Measure oncebox reconcile with a million rows and calls, in 
 
 # The documents say nothing of a database: none is asked.
 .PHONY: design
-design: ## Write docs/example-design anew, from the programs in examples
+design: ## Regenerate docs/example-design from the programs in examples
 	@go build -o .bin/oncebox ./cmd/oncebox
 	@for example in checkout payments; do for format in html md; do \
 		ONCEBOX_POSTGRES_DSN= .bin/oncebox design ./examples/$$example --answers examples/$$example/oncebox.yaml --out docs/example-design/$$example.$$format >/dev/null || exit; \
@@ -131,7 +131,7 @@ order: ## Try to make the outbox lose, double or reorder (ARGS='-broker kafka -m
 	@go run $(TAGS) ./test/order $(ARGS)
 
 .PHONY: surroundings
-surroundings: ## Let databases and brokers misbehave around a small shop, and do its books (ARGS='-only failover')
+surroundings: ## Inject database and broker faults into a small shop, and count its effects (ARGS='-only failover')
 	@go run ./test/surroundings $(ARGS)
 
 .PHONY: upgrade

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -21,7 +22,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// The script of docs/security.md erases the first customer. The second one's id begins with the first one's.
+// docs/operations/erase.sql erases the first customer. The second one's id begins with the first one's.
 const (
 	erasedCustomer = "customer-4711"
 	keptCustomer   = "customer-47110"
@@ -31,15 +32,15 @@ var erasurePayments = consumer.LeasedConfig{
 	Config: consumer.Config{Name: "payments", Key: consumer.Metadata("order_id")}, Recovery: consumer.Manual(),
 }
 
-// erase runs the page's script, and returns the ids that it lists as remaining, by their kind.
+// erase runs the script, and returns the ids that it lists as remaining, by their kind.
 func (b *bed) erase() map[string][]string {
 	b.t.Helper()
-	scripts := blocks(b.t, docs+"/security.md")["sql"]
-	require.Len(b.t, scripts, 1)
+	script, err := os.ReadFile(operations + "/erase.sql")
+	require.NoError(b.t, err)
 	conn, err := b.db.Pool.Acquire(b.t.Context())
 	require.NoError(b.t, err)
 	defer conn.Release()
-	results, err := conn.Conn().PgConn().Exec(b.t.Context(), strings.ReplaceAll(scripts[0], "oncebox.", b.db.Schema+".")).ReadAll()
+	results, err := conn.Conn().PgConn().Exec(b.t.Context(), strings.ReplaceAll(string(script), "oncebox.", b.db.Schema+".")).ReadAll()
 	require.NoError(b.t, err)
 	remaining := make(map[string][]string)
 	for _, result := range results {
@@ -50,7 +51,7 @@ func (b *bed) erase() map[string][]string {
 	return remaining
 }
 
-// columnsWith searches all text and bytes in the schema for a word, independently of the page.
+// columnsWith searches all text and bytes in the schema for a word, independently of the script.
 func (b *bed) columnsWith(word string) []string {
 	b.t.Helper()
 	var search string

@@ -7,14 +7,24 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"log"
 	"net/http"
 	"time"
 
 	"github.com/oncebox/oncebox/consumer/webhook"
+	"github.com/oncebox/oncebox/store/memory"
 )
 
-// The recipes of docs/webhooks.md.
+// Senders that have no preset. Copy the function that you need. Each has the default Resends of 30 days.
+func Example_recipes() {
+	ingest, err := webhook.New(memory.New(), webhook.Config{Name: "razorpay", Topic: "payments", Sender: razorpay("its secret")})
+	if err != nil {
+		log.Fatal(err)
+	}
+	http.Handle("/webhooks/razorpay", ingest)
+}
 
+// Square signs the notification URL exactly as it appears in the subscription.
 func square(address, key string) webhook.Sender {
 	return webhook.Sender{
 		Name: "square",
@@ -27,6 +37,7 @@ func square(address, key string) webhook.Sender {
 	}
 }
 
+// Razorpay times out after 5 s.
 func razorpay(secret string) webhook.Sender {
 	return webhook.Sender{
 		Name:      "razorpay",
@@ -36,6 +47,7 @@ func razorpay(secret string) webhook.Sender {
 	}
 }
 
+// Bitbucket Cloud has only a request ID. A retry with a new one is stored again.
 func bitbucket(secret string) webhook.Sender {
 	return webhook.Sender{
 		Name:      "bitbucket",
@@ -44,6 +56,7 @@ func bitbucket(secret string) webhook.Sender {
 	}
 }
 
+// Intercom signs with the app's client secret, checks the endpoint with HEAD, and sends pings without an ID.
 func intercom(secret string) webhook.Sender {
 	return webhook.Sender{
 		Name:      "intercom",
@@ -57,6 +70,8 @@ func intercom(secret string) webhook.Sender {
 	}
 }
 
+// Zoom has no event ID. Its challenge is answered only if it is signed, because the answer is itself a signature.
+// MaxAge admits retries that keep the original timestamp.
 func zoom(secret string) webhook.Sender {
 	return webhook.Sender{
 		Name: "zoom",
@@ -77,6 +92,7 @@ func zoom(secret string) webhook.Sender {
 	}
 }
 
+// Linear's events are identified by their signed content without the timestamp, so a replay is a duplicate.
 func linear(secret string) webhook.Sender {
 	return webhook.Sender{
 		Name:      "linear",
@@ -86,6 +102,7 @@ func linear(secret string) webhook.Sender {
 	}
 }
 
+// Mollie's signed webhooks cover a whole organization.
 func mollieSigned(secret string) webhook.Sender {
 	return webhook.Sender{
 		Name:      "mollie-events",
@@ -94,6 +111,7 @@ func mollieSigned(secret string) webhook.Sender {
 	}
 }
 
+// Adyen signs in a header for tokenization, platforms and their disputes. key is the HMAC key after hex.DecodeString.
 func adyenByHeader(key []byte) webhook.Sender {
 	return webhook.Sender{
 		Name:      "adyen-platform",
@@ -103,6 +121,8 @@ func adyenByHeader(key []byte) webhook.Sender {
 	}
 }
 
+// This stores Adyen's corrections as separate events, so your handler must upsert by pspReference and eventCode.
+// Switching to it changes all event IDs.
 func adyenWithCorrections(key string) webhook.Sender {
 	adyen := webhook.Adyen(key)
 	adyen.Events = webhook.List{Field: "notificationItems", Each: webhook.OneEvent{
