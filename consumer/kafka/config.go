@@ -15,83 +15,79 @@ import (
 
 // Defaults of [Config].
 const (
-	// DefaultRebalanceTimeout leaves a handler the 30 s that package consumer gives it, and a
-	// rebalance twice that to wait for it.
+	// DefaultRebalanceTimeout allows a handler the 30 s that package consumer gives it, and lets a rebalance wait
+	// twice as long for it.
 	DefaultRebalanceTimeout = 2 * time.Minute
-	// DefaultSessionTimeout is the client's own.
+	// DefaultSessionTimeout is the default of the Kafka client.
 	DefaultSessionTimeout = 45 * time.Second
 	// DefaultNackDelay keeps one failing record from turning into thousands of runs a second.
 	DefaultNackDelay = time.Second
-	// DefaultCommitEvery is how much a crash may bring again.
+	// DefaultCommitEvery bounds how much is redelivered after a crash.
 	DefaultCommitEvery = time.Second
-	// DefaultCloseTimeout ends before the 30 s that Watermill's router and most orchestrators
-	// give a process to stop.
+	// DefaultCloseTimeout is below the 30 s that Watermill's router and most orchestrators give a process to stop.
 	DefaultCloseTimeout = 25 * time.Second
 	// DefaultBuffer keeps a handler of 2 ms busy until the next fetch arrives.
 	DefaultBuffer = 256
 )
 
 const (
-	// fetchWait is how long the broker may hold the answer to a fetch back when it has nothing.
-	// A partition that is fetched again after a pause has to wait for that answer: with the
-	// client's own 5 s a busy partition beside idle ones would stand still most of the time.
+	// fetchWait is how long the broker may hold a fetch open when it has no records. A resumed partition has to
+	// wait for that fetch: with the client's default of 5 s, a busy partition next to idle ones would mostly be
+	// stalled.
 	fetchWait = 250 * time.Millisecond
-	// minCommitEvery is the client's.
+	// minCommitEvery is the shortest interval that the client accepts.
 	minCommitEvery = 100 * time.Millisecond
-	// rewind is how far reading goes back after the brokers have lost records that were read
-	// already: further than a replica lags behind that may lead, and within the retention of claims.
+	// rewind is how far reading goes back after the brokers have lost records that were already read. It exceeds
+	// the lag of any replica that may become leader, and is within the retention of claims.
 	rewind = time.Hour
 )
 
-// Config says what to read and how long to wait. Every field that is wrong is named by the
-// error of [NewSubscriber].
+// Config configures a [Subscriber]. The error of [NewSubscriber] names every invalid field.
 type Config struct {
-	// Brokers are addresses to begin with, each host:port. Required.
+	// Brokers are the seed addresses, each host:port. Required.
 	Brokers []string
-	// Group is the consumer group. Processes of one group share the partitions; another name
-	// reads everything once more. Required.
+	// Group is the consumer group. Processes in one group share the partitions; a new name reads the whole topic
+	// again. Required.
 	Group string
-	// Options are further options of the client, such as for TLS, SASL, the sizes of fetches or
-	// the group's balancer. Those that this package sets itself win. With kgo.InstanceID a
-	// Subscriber can have one subscription, since the id is that of one member. Optional.
+	// Options are additional client options, such as TLS, SASL, fetch sizes or the group balancer. Options that
+	// this package depends on override them. With kgo.InstanceID a Subscriber can have only one subscription, since
+	// the ID identifies one member. Optional.
 	Options []kgo.Opt
-	// HandlerTimeout is the longest that one run of the handler takes: the same number that
-	// bounds the handler where it is configured. It is compared, not enforced, and must be below
-	// RevokeTimeout. Defaults to half of RevokeTimeout.
+	// HandlerTimeout is the longest that one handler run takes; set it to the handler's own timeout. It is only
+	// validated, not enforced, and must be below RevokeTimeout. Defaults to half of RevokeTimeout.
 	HandlerTimeout time.Duration
-	// RevokeTimeout is how long the running handler is waited for when the group takes its
-	// partition away. It must be below RebalanceTimeout. Defaults to half of that.
+	// RevokeTimeout is how long the subscriber waits for a running handler when its partition is revoked. It must
+	// be below RebalanceTimeout. Defaults to half of RebalanceTimeout.
 	RevokeTimeout time.Duration
-	// RebalanceTimeout is how long the group waits for this member to rejoin it, before it goes
-	// on without. Defaults to 2 min.
+	// RebalanceTimeout is how long the group waits for this member to rejoin before it continues without it.
+	// Defaults to 2 min.
 	RebalanceTimeout time.Duration
-	// SessionTimeout is how long the member may be silent until it counts as dead: as long a
-	// killed process's partitions lie still. The broker bounds it (group.min.session.timeout.ms
-	// and group.max.session.timeout.ms), and chooses it itself with kgo.ServerSideBalancer.
-	// Defaults to 45 s.
+	// SessionTimeout is how long a member may be silent before the group considers it dead, and so how long the
+	// partitions of a killed process go unread. The broker bounds it (group.min.session.timeout.ms and
+	// group.max.session.timeout.ms), and sets it itself with kgo.ServerSideBalancer. Defaults to 45 s.
 	SessionTimeout time.Duration
-	// NackDelay is how long a nacked record waits, unless the consumer asks for another time.
-	// Defaults to 1 s.
+	// NackDelay is the delay before a nacked record is redelivered, unless the consumer requests another. Defaults
+	// to 1 s.
 	NackDelay time.Duration
 	// CommitEvery is how often offsets are committed, 100 ms at least. Defaults to 1 s.
 	CommitEvery time.Duration
-	// Batch is how many messages of a partition may share a transaction, at most: those that have come while
-	// the last ones were handled. It never waits for more. It has an effect with handlers that are wrapped by
-	// a consumer of consumer.New; others get one message at a time. HandlerTimeout, RevokeTimeout and
-	// CloseTimeout stay what they are for single messages. Defaults to 1.
+	// Batch is the maximum number of messages of one partition that share a transaction. A batch takes the records
+	// that are already waiting, and never waits for more. Only handlers wrapped by a consumer from consumer.New get
+	// batches; others get one message at a time. HandlerTimeout, RevokeTimeout and CloseTimeout are the same as for
+	// single messages. Defaults to 1.
 	Batch int
-	// Buffer is how many records of a partition may wait for their turn until no more of it is fetched. It must
-	// not be below Batch. Defaults to 256, or twice Batch if that is more.
+	// Buffer is how many records of a partition are read ahead before fetching it pauses. It must not be below
+	// Batch. Defaults to 256, or twice Batch if that is more.
 	//
-	// In memory are at most Buffer and Batch records of each partition, and two fetches of it: 1 MiB each, or
-	// kgo.FetchMaxPartitionBytes, as the broker stores them. With a Batch of 1000 and records of 1 KB that is
-	// 5 MB a partition, however many wait; compressed ones grow when they are read.
+	// Each partition keeps at most Buffer + Batch records and two fetches in memory. A fetch is 1 MiB, or
+	// kgo.FetchMaxPartitionBytes, before decompression. With a Batch of 1000 and records of 1 KB that is 5 MB per
+	// partition, whatever the backlog.
 	Buffer int
-	// CloseTimeout is how long a stopping subscription waits for the handlers that are running.
-	// When the broker does not answer, it takes 4 s more to end. Defaults to 25 s.
+	// CloseTimeout is how long a stopping subscription waits for running handlers. If the broker does not respond,
+	// stopping takes 4 s longer. Defaults to 25 s.
 	CloseTimeout time.Duration
-	// Logger gets what can't be returned, in few lines: one when the broker is unavailable, and one when it is back.
-	// Defaults to what slog.Default is then; watermill.NopLogger{} is for silence.
+	// Logger receives the errors that cannot be returned. A broker outage logs one line when it begins and one when
+	// it ends. Defaults to slog.Default at the time of logging; watermill.NopLogger{} disables logging.
 	Logger watermill.LoggerAdapter
 }
 
@@ -149,19 +145,19 @@ func (c Config) validate() error {
 	return errors.Join(wrong...)
 }
 
-// balancers are the ways in which this member can share partitions, the best first. A group uses the first
-// one that all its members know, and lets nobody in who knows none of those: the others are for members
-// of other clients, such as those of watermill-kafka that this program takes the place of. The client goes
-// over to cooperative-sticky, and back, by itself: see [kgo.Balancers].
+// balancers returns the supported assignment strategies, best first. A group uses the first one that all its
+// members support, and rejects a member that has none in common with them. The fallbacks are for members that use
+// other clients, as during a migration from watermill-kafka. The client switches to and from cooperative-sticky by
+// itself: see [kgo.Balancers].
 func balancers() []kgo.GroupBalancer {
 	return []kgo.GroupBalancer{
 		kgo.CooperativeStickyBalancer(), kgo.StickyBalancer(), kgo.RangeBalancer(), kgo.RoundRobinBalancer(),
 	}
 }
 
-// options are those of the client, for one topic and the partitions of team.
+// options returns the client options for one topic and the partitions of team.
 func (c Config) options(topic string, team *team) []kgo.Opt {
-	// The first three may be changed.
+	// Config.Options may override these three.
 	preset := []kgo.Opt{kgo.FetchMaxWait(fetchWait), kgo.Balancers(balancers()...), kgo.WithLogger(clientLog{team.log})}
 	return slices.Concat(preset, c.Options, []kgo.Opt{
 		kgo.SeedBrokers(c.Brokers...),

@@ -1,6 +1,5 @@
-// Package kafka reads Kafka for package consumer: a Watermill Subscriber that neither loses nor
-// skips records by its settings, keeps what the broker says of them, and lets go of a partition
-// when the group takes it away.
+// Package kafka provides a Watermill Subscriber for Kafka, for use with package consumer. It is configured never to
+// lose or skip a record, keeps the broker's metadata, and stops delivering a partition when the group revokes it.
 //
 //	sub, err := kafka.NewSubscriber(kafka.Config{
 //		Brokers: []string{"localhost:9092"}, Group: "billing",
@@ -10,7 +9,7 @@
 // # What happens to a record
 //
 //	assigned ─► next record ─► handler ──ack──► offset marked ─► committed every CommitEvery
-//	                │             │                               and when the partition goes
+//	                │             │                               and on revocation
 //	                │           nack
 //	                │             ▼
 //	                └── again ◄─ delay          revoked ─► delays end; the running handler is
@@ -18,55 +17,50 @@
 //
 // # Guarantees
 //
-//   - The offset of a record is committed only after its handler acked it, and all before it in
-//     its partition.
-//   - A group that has no offset begins with the oldest record, and so it does with a new
-//     partition, a topic that was made anew, and an offset that retention has overtaken.
-//   - A right that the worker lacks is an error of Subscribe that names it.
-//   - Records of a partition are handled one after another, in order; partitions at the same
-//     time. A nacked record is delivered again in its place, after the delay that the consumer
-//     asks for, else after NackDelay.
-//   - When the group takes a partition away, nothing more of it is delivered, a delay ends at
-//     once, and a running handler is given RevokeTimeout. What is acked by then is committed;
-//     what is acked later is not, and the new owner's delivery is a duplicate.
-//   - The group may have members of other clients, as while a program on watermill-kafka is
-//     replaced process by process. They share the partitions in a way that all of them know.
-//   - When this member was thought dead, the contexts of its messages end as soon as it hears of
-//     that, and what they ack is not committed.
+//   - A record's offset is committed only after the handler has acked it and all earlier records of its partition.
+//   - A group without an offset starts at the oldest record. The same holds for a new partition, a recreated topic,
+//     and an offset that is past retention.
+//   - If the worker lacks a permission, Subscribe returns an error that names it.
+//   - The records of a partition are handled one at a time, in order; partitions are handled concurrently. A nacked
+//     record is redelivered in place, after the delay that the consumer requests or else after NackDelay.
+//   - When a partition is revoked, its deliveries stop, a pending delay ends, and a running handler gets
+//     RevokeTimeout to finish. Acks within that time are committed. Later acks are not, and the new owner's
+//     delivery is a duplicate.
+//   - The group may include members that use other clients, as during a rolling migration from watermill-kafka.
+//     Partitions are then assigned by a strategy that all members support.
+//   - When a member learns that the group has declared it dead, the contexts of its messages are canceled and their
+//     acks are not committed.
 //   - Only committed records of transactions are delivered.
-//   - The UUID of a message is never empty, whoever produced it, and no header passes for the
-//     broker's coordinates. See [Unmarshal].
+//   - A message's UUID is never empty, whatever the producer, and no header can forge the broker's coordinates. See
+//     [Unmarshal].
 //   - Close waits for running handlers, and commits what they ack.
 //
 // # Batches
 //
-// With Config.Batch, records that wait in a partition share a transaction, in their order. When one fails, all of
-// that transaction is undone: those before it are handled again together, then it comes alone until it is acked
-// or dead-lettered, and only then those behind it. When the partition goes, or at Close, the running handler is the
-// last one of its batch, and what is done is committed, in the database and in the group.
+// With Config.Batch, the waiting records of a partition share a transaction, in order. If one fails, the
+// transaction is rolled back. The records before it are handled again as a batch; the failed record is then
+// delivered on its own until it is acked or dead-lettered; only then do later records follow. On revocation or
+// Close, a batch ends after the running handler, and both its transaction and its offsets are committed.
 //
 // # Not promised
 //
-// Delivery is at least once: after a crash the records of the last CommitEvery are redelivered, and
-// after a rebalance those whose handlers took too long. Both are duplicates, which the claim makes
-// harmless. A record that can't be handled holds its partition up until the consumer gives it up.
+// Delivery is at least once. A crash redelivers the records of the last CommitEvery, and a rebalance those whose
+// handlers took too long. The claim makes these duplicates harmless. A failing record blocks its partition until
+// the consumer dead-letters it.
 //
-// While a handler is waited for in a rebalance, the other partitions of its member go on with
-// what was read ahead.
+// While a rebalance waits for a handler, the member's other partitions continue with the records already fetched.
 //
-// A group without members forgets its offsets after the broker's offsets.retention.minutes, a
-// week by default, and then begins with the oldest record again; retention of claims must cover
-// what is still in the topic.
+// A group without members loses its offsets after the broker's offsets.retention.minutes, a week by default, and
+// then restarts at the oldest record. The retention of claims must cover everything that is still in the topic.
 //
 // # Why not Watermill's own adapter
 //
-// Messages of Watermill's Kafka publishers are read, with their UUID and metadata; its
-// subscriber, at v3.0.6, is not used, because no settings give the guarantees above. test/e2e
-// shows each of these:
+// This package reads messages from Watermill's Kafka publishers, with their UUID and metadata. It replaces
+// Watermill's subscriber, which at v3.0.6 cannot be configured to give the guarantees above. test/e2e shows each
+// problem:
 //
-//   - It forgets an ack that comes during a rebalance: whatever is in flight then is done twice.
-//   - Its nack loop does not look at the group: when the partition is another member's already,
-//     both go on with the record.
-//   - Unless told otherwise it begins with the newest record, so that a new group misses what was
-//     there, and gives records of other producers no UUID.
+//   - It drops an ack that arrives during a rebalance, so messages in flight are handled twice.
+//   - Its nack loop ignores the group: after the partition has moved, both members keep handling the record.
+//   - By default it starts at the newest record, so a new group misses existing records, and it gives records from
+//     other producers no UUID.
 package kafka

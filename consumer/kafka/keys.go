@@ -5,15 +5,13 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 )
 
-// Coordinates makes keys of the record's place: its partition, offset and timestamp, in the
-// scope of the topic. Such a key names the stored record, not the intent: redeliveries are
-// found, but a producer that publishes twice has two effects, and so has a mirror that copies
-// the topic. The timestamp keeps the offsets of a topic that was deleted and made again apart
-// from the old ones. A message that [Unmarshal] did not make is an error that wraps
-// consumer.ErrNoKey, so consumer.FirstOf asks the next.
+// Coordinates returns a Keyer that uses the record's partition, offset and timestamp, with the topic as the scope.
+// Such a key identifies the stored record, not the intent: it detects redeliveries, but not a producer that
+// publishes twice or a mirror that copies the topic. The timestamp distinguishes the offsets of a recreated topic
+// from the old ones. For a message that did not come from [Unmarshal], the error wraps consumer.ErrNoKey, so
+// consumer.FirstOf tries the next Keyer.
 //
-// The record's key is no such identity: it mostly names what the record is about, and many
-// records are about one thing.
+// The record's Kafka key is not used: it usually identifies an entity, which many records share.
 func Coordinates() consumer.Keyer {
 	return subscription.Coordinates(MetadataTopic, MetadataPartition, MetadataOffset, MetadataTimestamp)
 }

@@ -13,14 +13,13 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 )
 
-// clientLog hears what the client has to say: its errors, as of a commit that is refused, are told, and its
-// warnings are for those who debug.
+// clientLog forwards the client's log. Errors, such as a refused commit, are reported; warnings go to debug level.
 type clientLog struct{ to *subscription.Log }
 
 // Level implements kgo.Logger.
 func (clientLog) Level() kgo.LogLevel { return kgo.LogLevelWarn }
 
-// Log implements kgo.Logger. pairs are names, each with its value behind it.
+// Log implements kgo.Logger. pairs alternates names and values.
 func (l clientLog) Log(level kgo.LogLevel, text string, pairs ...any) {
 	fields := make(watermill.LogFields, len(pairs)/2)
 	cause := errors.New(text)
@@ -38,7 +37,7 @@ func (l clientLog) Log(level kgo.LogLevel, text string, pairs ...any) {
 	l.to.Debug("Kafka client: "+text, fields)
 }
 
-// fault reports an error, which the client may report too. One of the connection belongs to an outage.
+// fault logs an error that the client may report too. It skips network errors, which are part of an outage.
 func fault(to *subscription.Log, text string, err error, fields watermill.LogFields) {
 	if _, away := errors.AsType[net.Error](err); away {
 		return
@@ -50,7 +49,7 @@ func fault(to *subscription.Log, text string, err error, fields watermill.LogFie
 	to.Fault(kind, text, lacking(err), fields)
 }
 
-// reach notes whether brokers can be reached: one that answers is enough.
+// reach tracks whether the brokers are reachable. One responding broker is enough.
 type reach struct{ to *subscription.Log }
 
 var (

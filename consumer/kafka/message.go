@@ -11,38 +11,36 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 )
 
-// Metadata that [Unmarshal] adds. A header of the same name is dropped, so what a message says
-// under these names is the broker's word, except for the key and the timestamp, which the
-// producer chose.
+// Metadata that [Unmarshal] adds. Headers with these names are dropped, so a producer cannot forge the values. It
+// does choose the key and the timestamp.
 const (
 	// MetadataTopic is the topic.
 	MetadataTopic = "kafka_topic"
-	// MetadataPartition and MetadataOffset are the record's place, decimal, from 0.
+	// MetadataPartition and MetadataOffset are the record's position, in decimal, starting at 0.
 	MetadataPartition = "kafka_partition"
 	MetadataOffset    = "kafka_offset"
-	// MetadataTimestamp is the record's time: RFC 3339 with milliseconds, UTC; the producer's or
-	// the broker's, as the topic is set. It is the same for every delivery.
+	// MetadataTimestamp is the record's time in RFC 3339 with milliseconds, UTC. The producer or the broker sets
+	// it, depending on the topic's configuration. It is the same for every delivery.
 	MetadataTimestamp = "kafka_timestamp"
 	// MetadataKey is the record's key. Absent when it is null.
 	MetadataKey = "kafka_key"
 	// MetadataTombstone is "true" for a record whose value is null. Absent otherwise.
 	MetadataTombstone = "kafka_tombstone"
-	// MetadataAttempt is how many times the record was delivered since this member got its
-	// partition, decimal, this delivery included. A batch that was undone does not count.
+	// MetadataAttempt counts the record's deliveries since this member was assigned the partition, including this
+	// one, in decimal. A batch that was rolled back does not count.
 	MetadataAttempt = "kafka_attempt"
 )
 
-// Unmarshal turns a record into a Watermill message, whoever produced it. Its UUID is
-// Watermill's own header if there is one, else topic/partition/offset@timestamp, which is no
-// other record's even when the topic was deleted and made again; it is never empty.
-// Headers become metadata; one that is there several times becomes a JSON array of its values.
-// A key or a value that is not text is kept in base64, under its name with "_base64" behind it.
+// Unmarshal converts a record from any producer into a Watermill message. The UUID is never empty: it is
+// Watermill's UUID header if present, else topic/partition/offset@timestamp, which is unique even if the topic was
+// recreated. Headers become metadata, and a repeated header becomes a JSON array of its values. A record key or
+// header value that is not text is stored in base64, under its name with the suffix "_base64".
 func Unmarshal(record *kgo.Record) *message.Message {
 	made := message.NewMessage("", record.Value)
 	if most := len(record.Headers) + 6; most > 8 { // a map has room for 8 from the start
 		made.Metadata = make(message.Metadata, most)
 	}
-	var several map[string][]string // the values of headers that are there more than once
+	var several map[string][]string // the values of repeated headers
 	for _, header := range record.Headers {
 		if header.Key == subscription.UUIDHeader {
 			made.UUID = string(header.Value)
@@ -89,7 +87,7 @@ func Unmarshal(record *kgo.Record) *message.Message {
 // place is where a record is: topic/partition/offset@timestamp, and the parts of that.
 type place struct{ whole, partition, offset, timestamp string }
 
-// placeOf makes one string and cuts it up, since it is needed for each message.
+// placeOf builds one string and slices it, to save allocations on every message.
 func placeOf(record *kgo.Record) place {
 	text := make([]byte, 0, 128)
 	text = append(append(text, record.Topic...), '/')
@@ -99,15 +97,15 @@ func placeOf(record *kgo.Record) place {
 	text = append(strconv.AppendInt(text, record.Offset, 10), '@')
 	timestamp := len(text)
 	at := record.Timestamp.UTC()
-	text = at.AppendFormat(text, time.RFC3339) // package time has a quick way for this layout alone
+	text = at.AppendFormat(text, time.RFC3339) // package time has a fast path only for this layout
 	millisecond := at.Nanosecond() / int(time.Millisecond)
 	text = append(text[:len(text)-1], '.', byte('0'+millisecond/100), byte('0'+millisecond/10%10), byte('0'+millisecond%10), 'Z')
 	whole := string(text)
 	return place{whole, whole[partition : offset-1], whole[offset : timestamp-1], whole[timestamp:]}
 }
 
-// reserved reports whether a header has a name that Unmarshal gives to something else. Spring's
-// headers of dead letters also begin with kafka_, and are kept.
+// reserved reports whether name is one of this package's metadata keys. Spring's dead letter headers also begin
+// with kafka_, and are kept.
 func reserved(name string) bool {
 	switch strings.TrimSuffix(name, "_base64") {
 	case MetadataTopic, MetadataPartition, MetadataOffset, MetadataTimestamp, MetadataKey, MetadataTombstone, MetadataAttempt:
@@ -116,7 +114,7 @@ func reserved(name string) bool {
 	return false
 }
 
-// Timestamp parses [MetadataTimestamp]; it fails for a message that [Unmarshal] did not make.
+// Timestamp parses [MetadataTimestamp]. It fails for a message that did not come from [Unmarshal].
 func Timestamp(msg *message.Message) (time.Time, error) {
 	return time.Parse(time.RFC3339Nano, msg.Metadata.Get(MetadataTimestamp))
 }

@@ -8,8 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// queue are the records of a partition that are read ahead. When there are too many it stops
-// the fetching of the partition, and starts it again when half are left.
+// queue holds the prefetched records of a partition. It pauses fetching at limit, and resumes at half of it.
 type queue struct {
 	limit     int
 	client    *kgo.Client
@@ -41,7 +40,7 @@ func (q *queue) put(records []*kgo.Record) {
 	}
 }
 
-// next waits for records, and returns those that are there, up to most; nil when ctx has ended.
+// next waits for records and returns up to most of them, or nil when ctx is done.
 func (q *queue) next(ctx context.Context, most int) []*kgo.Record {
 	for ctx.Err() == nil {
 		if records := q.take(most); records != nil {
@@ -61,7 +60,7 @@ func (q *queue) take(most int) []*kgo.Record {
 	var first []*kgo.Record
 	if count := min(most, len(q.records)); count > 0 {
 		first = slices.Clone(q.records[:count])
-		clear(q.records[:count]) // they are not kept for as long as their neighbours
+		clear(q.records[:count]) // so that the backing array does not keep them alive
 		q.records = q.records[count:]
 	}
 	if q.paused && len(q.records) <= q.limit/2 {
@@ -71,7 +70,7 @@ func (q *queue) take(most int) []*kgo.Record {
 	return first
 }
 
-// close drops what is left, and lets the partition be fetched again, should it come back.
+// close drops the remaining records and resumes fetching, in case the partition is assigned again.
 func (q *queue) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

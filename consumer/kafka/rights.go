@@ -13,15 +13,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// groupTimeout bounds the question for the rights on the group: it is asked again when the group is joined.
+// groupTimeout bounds the check of the group permission. Joining the group checks it again.
 const groupTimeout = 3 * time.Second
 
-// isForbidden reports whether the worker's user lacks a right.
+// isForbidden reports whether err means that the worker's user lacks a permission.
 func isForbidden(err error) bool {
 	return errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.GroupAuthorizationFailed)
 }
 
-// lacking names the right that is missing, if err says that one is.
+// lacking adds the name of the missing permission to an authorization error.
 func lacking(err error) error {
 	switch {
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
@@ -32,8 +32,8 @@ func lacking(err error) error {
 	return err
 }
 
-// mayRead refuses operations on a topic that don't let it be read. Who could describe it may do so; a broker that says
-// otherwise does not tell rights.
+// mayRead returns an error if the operations granted on a topic exclude READ. The topic has just been described, so
+// a list without DESCRIBE means that the broker does not report permissions.
 func mayRead(granted []kadm.ACLOperation) error {
 	if slices.Contains(granted, kadm.OpDescribe) && !slices.Contains(granted, kadm.OpRead) {
 		return kerr.TopicAuthorizationFailed
@@ -41,7 +41,7 @@ func mayRead(granted []kadm.ACLOperation) error {
 	return nil
 }
 
-// mayJoin asks whether the group may be read: its coordinator looks at that before it says that it does not know this member.
+// mayJoin checks READ on the group with a dummy heartbeat: the coordinator checks permissions before membership.
 func mayJoin(ctx context.Context, client *kgo.Client, group string) error {
 	ctx, cancel := context.WithTimeout(ctx, groupTimeout)
 	defer cancel()

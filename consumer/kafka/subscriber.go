@@ -20,7 +20,7 @@ import (
 const (
 	// openTimeout bounds the calls that look for the topic.
 	openTimeout = 10 * time.Second
-	// freshTimeout is how long a topic may be unknown after it was made.
+	// freshTimeout is how long brokers may not know a newly created topic.
 	freshTimeout = 2 * time.Second
 )
 
@@ -36,7 +36,7 @@ type Subscriber struct {
 
 var _ message.Subscriber = (*Subscriber)(nil)
 
-// NewSubscriber checks config and names every wrong field. It does not connect yet.
+// NewSubscriber returns a Subscriber, or an error that names every invalid field of config. It does not connect.
 func NewSubscriber(config Config) (*Subscriber, error) {
 	config = config.withDefaults()
 	if err := config.validate(); err != nil {
@@ -45,14 +45,13 @@ func NewSubscriber(config Config) (*Subscriber, error) {
 	return &Subscriber{config, subscription.NewSet(config.CloseTimeout)}, nil
 }
 
-// Subscribe joins the group for a topic and starts to deliver its records. A topic that is missing
-// is waited for, and the Logger is told. A right that is missing is an error, and named. Each subscription is a member of its own. A record's
-// offset is committed after its message is acked; a nacked one is delivered again in its place.
+// Subscribe joins the group and starts delivering the records of topic. Each subscription is a separate member. If
+// the topic does not exist, the subscription logs that and waits for it. If a permission is missing, the error
+// names it. A record's offset is committed after its message is acked; a nacked record is redelivered in place.
 //
-// When ctx ends, or Close is called, no further message is delivered; those in flight are waited
-// for up to CloseTimeout, what they ack is committed, and then the channel is closed. The context
-// of a message ends with ctx, with its Ack or Nack, with the CloseTimeout, and when its partition
-// is lost to another member.
+// When ctx is done or Close is called, the subscription stops delivering, waits up to CloseTimeout for messages in
+// flight, commits their acks and closes the channel. A message's context is canceled with ctx, on Ack or Nack, when
+// CloseTimeout expires, and when its partition is lost to another member.
 func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *message.Message, error) {
 	open := func(ctx context.Context, output *subscription.Output) (subscription.Run, error) {
 		team := newTeam(s.config, topic, output)
@@ -71,7 +70,7 @@ func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *messa
 			end()
 			client.CloseAllowingRebalance()
 			err = fmt.Errorf("topic %s: %w", topic, lacking(err))
-			if isForbidden(err) { // those who can grant it may see nothing but the log
+			if isForbidden(err) { // the operator who can grant it may see only the log
 				s.config.Logger.Error("Worker lacks a right", err, nil)
 			}
 			return nil, err
@@ -84,8 +83,8 @@ func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *messa
 
 func isMissing(err error) bool { return errors.Is(err, kerr.UnknownTopicOrPartition) }
 
-// findTopic says why a topic can't be read. One that was made a moment ago may be unknown to some
-// brokers still.
+// findTopic returns an error if the topic cannot be read. It retries briefly, since some brokers may not know a new
+// topic yet.
 func findTopic(ctx context.Context, client *kgo.Client, topic string) error {
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
@@ -114,7 +113,6 @@ func askForTopic(ctx context.Context, client *kgo.Client, topic string) (said km
 	return said, err
 }
 
-// Close ends all subscriptions as described at [Subscriber.Subscribe] and waits for them. It
-// returns an error when handlers were still running after CloseTimeout: their records come back.
-// Calling it again does no harm.
+// Close stops all subscriptions as described at [Subscriber.Subscribe] and waits for them. It returns an error if
+// handlers are still running after CloseTimeout; their records are redelivered. It is safe to call more than once.
 func (s *Subscriber) Close() error { return s.subscriptions.Close() }

@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	// commitTimeout bounds the commit when partitions go.
+	// commitTimeout bounds the commit when partitions are revoked.
 	commitTimeout = 5 * time.Second
-	// leaveTimeout is how long the last commit and the goodbye may take after CloseTimeout.
+	// leaveTimeout is how long the last commit and leaving the group may take after CloseTimeout.
 	leaveTimeout = 4 * time.Second
-	// faultPause is how long nothing is fetched after a fault: some come back at once.
+	// faultPause is the pause after a fetch error, since some errors recur immediately.
 	faultPause = time.Second
 )
 
@@ -45,9 +45,8 @@ func newTeam(config Config, topic string, output *subscription.Output) *team {
 	}
 }
 
-// run delivers records until stopping ends, waits for the running handlers, and leaves the group,
-// by which revoked commits what they acked. The client goes on as a member meanwhile. end ends
-// the client without further ado.
+// run delivers records until stopping is done, waits for the running handlers while still a member, and leaves the
+// group, which makes revoked commit their acks. end aborts the client.
 func (t *team) run(ctx, stopping, patience context.Context, client *kgo.Client, end context.CancelFunc) {
 	defer end()
 	for stopping.Err() == nil {
@@ -70,8 +69,8 @@ func (t *team) run(ctx, stopping, patience context.Context, client *kgo.Client, 
 	client.CloseAllowingRebalance()
 }
 
-// repair deals with what the client does not recover from by itself: a topic that was deleted and
-// made again. It is read from its beginning. Until that can be, the same fault keeps recurring.
+// repair handles the fault that the client does not recover from by itself: a topic that was deleted and recreated.
+// The new topic is read from the start. The fault recurs until the repair succeeds.
 func (t *team) repair(ctx context.Context, client *kgo.Client, fetched kgo.Fetches) {
 	for _, one := range fetched.Errors() {
 		fault(t.log, "Can't fetch; trying again", one.Err, watermill.LogFields{"partition": one.Partition})
@@ -92,23 +91,23 @@ func (t *team) repair(ctx context.Context, client *kgo.Client, fetched kgo.Fetch
 		return
 	}
 	if err := t.beginAnew(ctx, client, now); err != nil {
-		fault(t.log, "Can't commit that a topic which was made again begins anew; trying again", err, nil)
+		fault(t.log, "Can't reset the offsets of a recreated topic; trying again", err, nil)
 		return
 	}
 	client.PurgeTopicsFromConsuming(t.topic)
 	client.AddConsumeTopics(t.topic)
 }
 
-// beginAnew lets the group begin with the oldest record where this member has read the former topic. Brokers before
-// Kafka 4.1 know topics by name, and take what is acked late of that one for a place in the new one, so that what is
-// before it would be skipped. Later ones refuse this commit, as they refused the late ones. The client commits nothing
-// more of a topic that it knows to be another one.
+// beginAnew resets the group to the oldest record in the partitions that this member read of the deleted topic.
+// Brokers before Kafka 4.1 identify topics by name and apply a late commit for the old topic to the new one, which
+// would skip records. Later brokers refuse both the late commits and this one. The client stops committing for a
+// topic once it knows that the topic was replaced.
 func (t *team) beginAnew(ctx context.Context, client *kgo.Client, now kmsg.MetadataResponseTopic) error {
 	request, topic := kmsg.NewPtrOffsetCommitRequest(), kmsg.NewOffsetCommitRequestTopic()
 	request.Group = t.config.Group
 	request.MemberID, request.Generation = client.GroupMetadata()
 	topic.Topic = t.topic
-	committed := client.CommittedOffsets()[t.topic] // what a rebalance took away and gave back has no worker yet
+	committed := client.CommittedOffsets()[t.topic] // a revoked and reassigned partition has no worker yet
 	t.mu.Lock()
 	for _, partition := range now.Partitions { // it may have fewer
 		if _, has := committed[partition.Partition]; has || t.workers[partition.Partition] != nil {
@@ -133,8 +132,8 @@ func (t *team) beginAnew(ctx context.Context, client *kgo.Client, now kmsg.Metad
 	return err
 }
 
-// workerOf returns the worker of a partition, which it starts if there is none. Rebalances wait
-// meanwhile, so the partition is this member's.
+// workerOf returns the worker of a partition, starting one if needed. Rebalances are blocked during the call, so
+// this member owns the partition.
 func (t *team) workerOf(ctx, stopping, patience context.Context, client *kgo.Client, partition int32) *worker {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -150,7 +149,7 @@ func (t *team) workerOf(ctx, stopping, patience context.Context, client *kgo.Cli
 	return one
 }
 
-// leaving takes the workers of partitions out, and lets them deliver nothing more.
+// leaving stops the deliveries of the partitions' workers, and removes and returns the workers.
 func (t *team) leaving(partitions map[string][]int32) map[int32]*worker {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -166,7 +165,7 @@ func (t *team) leaving(partitions map[string][]int32) map[int32]*worker {
 	return gone
 }
 
-// revoked is called while the group waits: what is in flight may finish, within the RevokeTimeout.
+// revoked is called while the group waits. Messages in flight get RevokeTimeout to finish.
 func (t *team) revoked(ctx context.Context, client *kgo.Client, partitions map[string][]int32) {
 	patience, cancel := context.WithTimeout(ctx, t.config.RevokeTimeout)
 	defer cancel()

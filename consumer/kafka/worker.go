@@ -13,7 +13,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 )
 
-// worker delivers the records of one partition in their order, while it is this member's.
+// worker delivers the records of one partition in order, while this member owns it.
 type worker struct {
 	queue    *queue
 	handover subscription.Handover[*kgo.Record]
@@ -23,14 +23,14 @@ type worker struct {
 	done     chan struct{}      // closed when it has ended
 	foreign  atomic.Bool        // the partition may be another member's
 
-	// The rest is for run alone.
+	// Only run uses the remaining fields.
 	line    []*kgo.Record // taken from the queue, and not acked
 	nacks   int           // of the first in line
-	away    time.Duration // how long that stays away
-	leaving bool          // the line is left to others
+	away    time.Duration // the delay before its redelivery
+	leaving bool          // the line is left to the next owner
 }
 
-// newWorker returns a worker for a partition, whose stop and cancel are to be set.
+// newWorker returns a worker for a partition. The caller must set stop and cancel.
 func (t *team) newWorker(client *kgo.Client, partition int32) *worker {
 	w := &worker{
 		queue: newQueue(t.config.Buffer, client, t.topic, partition),
@@ -43,7 +43,7 @@ func (t *team) newWorker(client *kgo.Client, partition int32) *worker {
 	return w
 }
 
-// lose ends the work: what is acked from now on counts no more. It reports whether there was any.
+// lose stops the worker, so that later acks are ignored. It reports whether the worker was still running.
 func (w *worker) lose() (atWork bool) {
 	defer w.cancel()
 	defer w.stop()
@@ -60,7 +60,7 @@ func (w *worker) run(ctx, stopping, patience context.Context) {
 			}
 		}
 		next := w.line
-		if w.nacks > 0 { // nothing behind it is handled before
+		if w.nacks > 0 { // later records wait for the nacked one
 			if !subscription.Wait(stopping, w.away) {
 				return
 			}
@@ -70,7 +70,7 @@ func (w *worker) run(ctx, stopping, patience context.Context) {
 	}
 }
 
-// message makes a message of a record, for each delivery anew.
+// message builds a new message for each delivery of a record.
 func (w *worker) message(ctx context.Context, record *kgo.Record) *message.Message {
 	made := Unmarshal(record)
 	attempt := 1
@@ -83,7 +83,7 @@ func (w *worker) message(ctx context.Context, record *kgo.Record) *message.Messa
 	return made
 }
 
-// settle notes what became of the first in line, and reports whether the next one's turn has come.
+// settle records the outcome of the first record in line, and reports whether the next may be delivered.
 func (w *worker) settle(record *kgo.Record, became subscription.Outcome, away time.Duration) (goOn bool) {
 	switch {
 	case became == subscription.Nacked:
@@ -98,10 +98,10 @@ func (w *worker) settle(record *kgo.Record, became subscription.Outcome, away ti
 	return true
 }
 
-// marks is how far a partition is handled. The client commits that now and then.
+// marks tracks the handled offset of a partition, which the client commits periodically.
 type marks struct {
 	client *kgo.Client
-	// all has only this partition; it is kept because a map for each record would cost more than the rest.
+	// all holds only this partition. It is reused because allocating a map per record would dominate the cost.
 	all       map[string]map[int32]kgo.EpochOffset
 	of        map[int32]kgo.EpochOffset
 	partition int32

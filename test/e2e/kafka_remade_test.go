@@ -66,7 +66,7 @@ func TestKafka_ADeletedTopicIsWaitedForAndNothingElseIsSaidOfIt(t *testing.T) {
 	g.remake(1) // no place can be committed in the other partition
 	groupOf(t, g.kafkaTopic).produce(count(0, 2, 2)...)
 	require.Equal(t, "2", string(next(t, messages).Payload))
-	require.NotContains(t, said.String(), "begins anew")
+	require.NotContains(t, said.String(), "reset the offsets")
 }
 
 func TestKafka_ATopicThatWasMadeAgainBeginsAnewAfterARefusedCommit(t *testing.T) {
