@@ -15,76 +15,68 @@ import (
 
 // Defaults of [Config].
 const (
-	// DefaultAckWait is twice the server's own: it leaves room for a handler that takes
-	// half of it.
+	// DefaultAckWait is twice the server's default, which leaves room for a handler that takes half of it.
 	DefaultAckWait = 60 * time.Second
 	// DefaultNackDelay keeps one failing message from turning into thousands of
 	// redeliveries a second.
 	DefaultNackDelay = time.Second
-	// DefaultMaxAckPending is the server's own.
+	// DefaultMaxAckPending is the server's default.
 	DefaultMaxAckPending = 1000
-	// DefaultCloseTimeout ends before the 30 s that Watermill's router and most
-	// orchestrators give a process to stop.
+	// DefaultCloseTimeout is below the 30 s that Watermill's router and most orchestrators give a process to stop.
 	DefaultCloseTimeout = 25 * time.Second
-	// Unlimited is the MaxDeliver that never gives a message up.
+	// Unlimited is the MaxDeliver value that sets no limit on redeliveries.
 	Unlimited = -1
 )
 
-// Config says what to read and how long to wait. Every field that is wrong is named by
-// the error of [NewSubscriber].
+// Config configures a [Subscriber]. The error of [NewSubscriber] names every invalid field.
 type Config struct {
 	// Conn is the connection to read on. Close leaves it open. Connect with MaxReconnects(-1) and
 	// IgnoreAuthErrorAbort(): otherwise an outage of two minutes, or a password that is wrong for some
 	// seconds, closes the connection permanently, and ends its subscriptions. Required unless URL is set.
 	Conn *nats.Conn
-	// URL is the server's address; several are joined by commas. The subscriber makes its
-	// own connection, which reconnects for ever, also when it is refused, and which Close closes. Required
-	// unless Conn is set.
+	// URL is the server's address, or several separated by commas. The subscriber opens its own connection,
+	// reconnects indefinitely, even if it is refused, and closes it in Close. Required unless Conn is set.
 	URL string
-	// Stream is the name of the stream, which is waited for when it is missing. Required.
+	// Stream is the name of the stream. If it does not exist, subscriptions wait for it. Required.
 	Stream string
-	// Durable is the name of the durable consumer, made when it is missing and never
-	// deleted. Processes that name the same durable share its messages. It holds the place
-	// in the stream: with another name everything is delivered once more. Required.
+	// Durable is the name of the durable consumer, which is created if missing and never deleted. Processes with
+	// the same durable share its messages. It holds the position in the stream, so a new name delivers the whole
+	// stream again. Required.
 	Durable string
 	// FilterSubject limits the durable to the subjects that match it; wildcards are
 	// allowed. It is also the topic to subscribe to. Defaults to all subjects of the
 	// stream; the topic is then the stream's name.
 	FilterSubject string
-	// AckWait is how long the server waits for the answer to a delivery; then it delivers
-	// the message again, even while the first handler is still running. It is also how
-	// long the messages of a killed process are away. Defaults to 60 s.
+	// AckWait is how long the server waits for an ack or nack before it redelivers a message, even if the first
+	// handler is still running. It is also how long the messages of a killed process wait. Defaults to 60 s.
 	AckWait time.Duration
-	// HandlerTimeout is how long a delivery may take: the longest run of the handler, and what
-	// the consumer adds to it, such as repeats after a failure of the database. Unless it is
-	// below AckWait and Batch is 1, the server is told every third of AckWait that the message is
-	// in progress, until HandlerTimeout is over; then another worker gets the message. Nothing is
-	// interrupted. Defaults to twice AckWait.
+	// HandlerTimeout is how long a delivery may take: the longest handler run plus the consumer's overhead, such as
+	// retries after a database failure. Until it expires, the subscriber reports the message as in progress every
+	// third of AckWait; afterwards another worker gets the message. The handler is not interrupted. No reports are
+	// sent if it is below AckWait and Batch is 1. Defaults to twice AckWait.
 	HandlerTimeout time.Duration
-	// NackDelay is how long a nacked message stays away, unless the consumer asks for
-	// another time. Defaults to 1 s.
+	// NackDelay is the delay before a nacked message is redelivered, unless the consumer requests another. Defaults
+	// to 1 s.
 	NackDelay time.Duration
 	// Concurrency is how many messages this subscription has in flight at once. Above 1 the
 	// order of messages is lost. Defaults to 1.
 	Concurrency int
-	// Batch is how many messages may share a transaction, at most, where their handler is that of a
-	// consumer.New. As many as are there come at once; none is waited for. Each worker has as many in flight and
-	// in memory. Defaults to 1.
+	// Batch is the maximum number of messages that share a transaction, for handlers wrapped by a consumer from
+	// consumer.New. A batch takes the available messages and never waits for more. Each worker has up to Batch
+	// messages in flight and in memory. Defaults to 1.
 	Batch int
-	// MaxAckPending is how many messages all processes of the durable may have in flight or
-	// nacked and waiting. When it is reached nothing is delivered, so it must leave room
-	// for nacked messages beside Concurrency times Batch of every process. Defaults to 1000. It
-	// is used when the durable is made.
+	// MaxAckPending limits the messages that are in flight or nacked and waiting, across all processes of the
+	// durable. Delivery pauses at the limit, so it must leave room for nacked messages on top of Concurrency times
+	// Batch for every process. It applies when the durable is created. Defaults to 1000.
 	MaxAckPending int
-	// MaxDeliver is how many times the server delivers a message. Anything but Unlimited
-	// loses a message for this durable after its last delivery, with no dead letter:
-	// attempts are better counted in the store. Defaults to Unlimited.
+	// MaxDeliver is how many times the server delivers a message. With any value but Unlimited, the durable drops a
+	// message after its last delivery, without a dead letter; prefer counting attempts in the store. Defaults to
+	// Unlimited.
 	MaxDeliver int
-	// CloseTimeout is how long a stopping subscription waits for the handlers that are
-	// running. Defaults to 25 s.
+	// CloseTimeout is how long a stopping subscription waits for running handlers. Defaults to 25 s.
 	CloseTimeout time.Duration
-	// Logger gets what can't be returned, in few lines: one when the broker is unavailable, and one when it is back.
-	// Defaults to what slog.Default is then; watermill.NopLogger{} is for silence.
+	// Logger receives the errors that cannot be returned. A broker outage logs one line when it begins and one when
+	// it ends. Defaults to slog.Default at the time of logging; watermill.NopLogger{} disables logging.
 	Logger watermill.LoggerAdapter
 }
 
@@ -128,7 +120,7 @@ func (c Config) validate() error {
 	case c.Conn != nil && c.URL != "":
 		refuse("Conn, URL: both are set; use one")
 	case c.URL != "" && !isAddress(c.URL):
-		refuse("URL: is not an address of NATS") // which may hold a password
+		refuse("URL: is not an address of NATS") // the URL is left out: it may hold a password
 	}
 	if fault := nameFault(c.Stream); fault != "" {
 		refuse("Stream: %s", fault)
@@ -168,10 +160,10 @@ func (c Config) validate() error {
 	return errors.Join(wrong...)
 }
 
-// roomIn reports whether pending messages leave room for all that a subscription may have in flight.
+// roomIn reports whether a limit of pending messages covers all that a subscription may have in flight.
 func (c Config) roomIn(pending int) bool { return pending/c.Concurrency >= c.Batch }
 
-// atOnce says how many that are.
+// atOnce describes how many messages may be in flight, for error messages.
 func (c Config) atOnce() string {
 	if c.Batch == 1 {
 		return fmt.Sprintf("Concurrency %d", c.Concurrency)
@@ -200,7 +192,7 @@ func (c Config) topic() string {
 	return c.FilterSubject
 }
 
-// nameFault says what keeps name from being a stream's or a consumer's; empty: nothing.
+// nameFault returns why name is not a valid stream or consumer name, or "" if it is valid.
 func nameFault(name string) string {
 	switch {
 	case name == "":
@@ -211,7 +203,7 @@ func nameFault(name string) string {
 	return ""
 }
 
-// subjectFault says what keeps subject from being a filter; empty: nothing.
+// subjectFault returns why subject is not a valid filter, or "" if it is valid.
 func subjectFault(subject string) string {
 	if strings.ContainsAny(subject, " \t\r\n\f\x00") {
 		return "holds a space or a control character"

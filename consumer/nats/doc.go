@@ -1,9 +1,9 @@
-// Package nats reads NATS JetStream for package consumer: a Watermill Subscriber that
-// neither loses nor replays messages by its settings, keeps the identity that the broker
-// gave them, and turns that identity into idempotency keys.
+// Package nats provides a Watermill Subscriber for NATS JetStream, for use with package consumer. Its settings
+// neither lose nor replay messages. It keeps the identity that the broker gives a message, and derives idempotency
+// keys from it.
 //
-// Start with [NewSubscriber]. It finds or makes a durable pull consumer; every process that
-// names the same durable shares its messages:
+// Start with [NewSubscriber], which finds or creates a durable pull consumer. Processes with the same durable share
+// its messages:
 //
 //	sub, err := nats.NewSubscriber(nats.Config{
 //		URL: "nats://localhost:4222", Stream: "ORDERS", Durable: "billing",
@@ -12,54 +12,50 @@
 //
 // # Guarantees
 //
-//   - A message is acked at the server only after its handler acked it. Neither Close, nor
-//     the end of a context, nor a message that can't be read acks anything.
-//   - The durable is never deleted, so a restart goes on where the last run stopped. One
-//     whose settings would lose, replay or parallelize messages is refused by name.
-//   - A nacked message stays away for as long as the consumer asks, as by
-//     dedup.RetryAfter, else for NackDelay. Its worker is free meanwhile.
-//   - A worker asks for one message, or for a Batch, when it is idle: no message uses up its
-//     AckWait while it waits for its turn, and a killed process holds no more than it had in flight.
-//   - A handler that may take longer than AckWait keeps its message: the server is told that
-//     it is in progress.
-//   - Close waits for running handlers and for their acks to arrive. What no handler has
-//     seen is handed back at once.
-//   - The UUID of a message is never empty, whoever produced it, and no header passes for
-//     the server's coordinates. See [Unmarshal].
+//   - A message is acked at the server only after its handler acked it. Close, a canceled context and an unreadable
+//     message never cause an ack.
+//   - The durable is never deleted, so a restart resumes where the last run stopped. A durable whose settings would
+//     lose, replay or parallelize messages is rejected with an error that names them.
+//   - A nacked message is redelivered after the delay that the consumer requests, as with dedup.RetryAfter, or else
+//     after NackDelay. Its worker is free meanwhile.
+//   - A worker pulls one message, or one Batch, only when it is idle. No message uses up its AckWait in a buffer,
+//     and a killed process holds only its messages in flight.
+//   - A handler that runs longer than AckWait keeps its message: the subscriber reports it as in progress.
+//   - Close waits for running handlers and for their acks to reach the server. Messages that no handler has seen
+//     are returned immediately.
+//   - A message's UUID is never empty, whatever the producer, and no header can forge the server's coordinates. See
+//     [Unmarshal].
 //   - A Conn that the caller passed stays open.
 //
 // # Batches
 //
-// With a Batch above 1, messages for a consumer.New share transactions. Those that are there come in one
-// trip to the server, and their acks leave together; one that comes alone is handled at once. When a message
-// fails, it is handled by itself. Meanwhile the server is told that those behind it are in progress, until
-// HandlerTimeout is over: then they are handed back. The messages of a killed process, up to Concurrency
-// times Batch, come back after AckWait.
+// With a Batch above 1, messages for a consumer from consumer.New share transactions. The available messages are
+// pulled in one round trip and acked together; a single message is handled without waiting for more. A message that
+// fails is handled on its own. The messages after it are reported as in progress until HandlerTimeout expires, and
+// then returned to the server. The messages of a killed process, up to Concurrency times Batch, are redelivered
+// after AckWait.
 //
 // # Not promised
 //
-// Delivery is at least once. When a handler takes longer than HandlerTimeout says, the server
-// gives the message to a second worker while the first is at it; an ack that is lost on the
-// way brings the message back. Both are duplicates, which the claim makes harmless. Nothing
-// here stops a handler.
+// Delivery is at least once. If a handler exceeds HandlerTimeout, the server delivers the message to a second
+// worker while the first is still running. A lost ack also causes a redelivery. The claim makes these duplicates
+// harmless. The subscriber does not interrupt a slow handler.
 //
-// The durable's place in the stream lives on the server. Deleting the durable, or naming
-// another one, delivers the whole stream again; retention of claims must cover that.
+// The server stores the durable's position. Deleting the durable, or using a new name, delivers the whole stream
+// again; the retention of claims must cover that.
 //
-// The stream is not made here: its retention, its storage and its duplicate window are the
-// owner's to choose.
+// This package does not create the stream: its owner chooses retention, storage and duplicate window.
 //
 // # Why not Watermill's own adapters
 //
-// Messages of Watermill's NATS publishers are read, with their UUID and metadata; its
-// subscribers, at v2.1.3, are not used, because no settings give the guarantees above.
-// test/e2e shows each of these:
+// This package reads messages from Watermill's NATS publishers, with their UUID and metadata. It replaces
+// Watermill's subscribers, which at v2.1.3 cannot be configured to give the guarantees above. test/e2e shows each
+// problem:
 //
-//   - pkg/nats acks what is in flight at Close unless ManualAck is set, and with it doesn't
-//     hear the acks of handlers that finish after Close. It deletes the durable that it
-//     made. It can only use push consumers: up to MaxAckPending messages lie in the queue
-//     of one process, where they use up their AckWait and are then delivered twice. Its
-//     Close drains the caller's connection, and closes a channel that it may be sending to.
+//   - pkg/nats acks the messages in flight at Close unless ManualAck is set; with ManualAck it misses the acks of
+//     handlers that finish after Close. It deletes the durable that it created. It supports only push consumers: up
+//     to MaxAckPending messages are buffered in one process, where they use up their AckWait and are then delivered
+//     twice. Its Close drains the caller's connection, and closes a channel that it may be sending on.
 //   - pkg/jetstream buffers 500 messages in the same way, crashes the process on a header
 //     with two values, and crashes it when the context of a subscription ends while
 //     messages come in.

@@ -13,8 +13,8 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 )
 
-// openDurable finds the durable or makes it, and refuses one whose settings would lose
-// messages, replay them, or give them to two workers.
+// openDurable finds or creates the durable. It rejects one whose settings would lose messages, replay them, or
+// deliver them to two workers.
 func openDurable(ctx context.Context, js jetstream.JetStream, config Config, log *subscription.Log) (*durable, error) {
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
@@ -59,14 +59,14 @@ func openDurable(ctx context.Context, js jetstream.JetStream, config Config, log
 	return &durable{found, made}, nil
 }
 
-// durable is a durable, and when its stream was made.
+// durable is a durable consumer and the creation time of its stream.
 type durable struct {
 	jetstream.Consumer
 	streamMade time.Time
 }
 
-// leftOut returns how many messages, at most, a durable that has delivered none was told to leave out; later they are
-// behind it. One that begins at a certain sequence or time does so on purpose.
+// leftOut returns an upper bound on the messages that the durable's DeliverPolicy skips. It returns 0 once the
+// durable has delivered a message, and for a start sequence or time, which skips messages on purpose.
 func (c Config) leftOut(ctx context.Context, stream jetstream.Stream, held *jetstream.ConsumerInfo) uint64 {
 	policies := []jetstream.DeliverPolicy{jetstream.DeliverNewPolicy, jetstream.DeliverLastPolicy, jetstream.DeliverLastPerSubjectPolicy}
 	if held.Delivered.Consumer > 0 || !slices.Contains(policies, held.Config.DeliverPolicy) {
@@ -86,7 +86,7 @@ func (c Config) leftOut(ctx context.Context, stream jetstream.Stream, held *jets
 	return there - min(there, held.NumPending)
 }
 
-// durable is the configuration that a missing durable is made with.
+// durable returns the configuration for a new durable.
 func (c Config) durable() jetstream.ConsumerConfig {
 	return jetstream.ConsumerConfig{
 		Durable:       c.Durable,
@@ -99,8 +99,8 @@ func (c Config) durable() jetstream.ConsumerConfig {
 	}
 }
 
-// accept names every setting of an existing durable that is dangerous. A longer AckWait
-// and a larger MaxAckPending are not.
+// accept returns an error that names every unsafe setting of an existing durable. A longer AckWait and a larger
+// MaxAckPending are safe.
 func (c Config) accept(held jetstream.ConsumerConfig) error {
 	var wrong []error
 	refuse := func(format string, args ...any) { wrong = append(wrong, fmt.Errorf(format, args...)) }

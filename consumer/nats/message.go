@@ -13,9 +13,8 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 )
 
-// Metadata that [Unmarshal] adds. A header of the same name is dropped, so what a message
-// says under these names is the server's word, except for MetadataMsgID, which the
-// producer chose.
+// Metadata that [Unmarshal] adds. Headers with these names are dropped, so the values come from the server, except
+// for MetadataMsgID, which the producer chooses.
 const (
 	// MetadataStream is the name of the stream.
 	MetadataStream = "nats_stream"
@@ -37,11 +36,10 @@ const (
 // message they would make it a duplicate of this one, or be refused.
 const serverPrefix = "Nats-"
 
-// Unmarshal turns a delivery into a Watermill message, whoever produced it. Its UUID is the
-// Nats-Msg-Id if there is one, else Watermill's own header, else stream:sequence@time, which
-// is no other message's even when the stream was deleted and made again; it is never empty.
-// Headers become metadata; one with several values becomes a JSON array of them; those of the
-// server (Nats-…) are left out. It returns an error when msg was not delivered by JetStream.
+// Unmarshal converts a delivery from any producer into a Watermill message. The UUID is never empty: it is the
+// Nats-Msg-Id if present, else Watermill's UUID header, else stream:sequence@time, which is unique even if the
+// stream was recreated. Headers become metadata, and a header with several values becomes a JSON array. Server
+// headers (Nats-…) are dropped. Unmarshal returns an error if msg was not delivered by JetStream.
 func Unmarshal(msg jetstream.Msg) (*message.Message, error) {
 	at, err := msg.Metadata()
 	if err != nil {
@@ -51,7 +49,7 @@ func Unmarshal(msg jetstream.Msg) (*message.Message, error) {
 		at.Stream, at.Sequence.Stream, at.NumDelivered, at.Timestamp), nil
 }
 
-// unmarshal is Unmarshal for a message of a pull. It returns what the server says of it, too.
+// unmarshal is Unmarshal for a pulled message. It also returns the server's metadata.
 func unmarshal(msg *nats.Msg) (*message.Message, *nats.MsgMetadata, error) {
 	at, err := msg.Metadata()
 	if err != nil {
@@ -96,7 +94,7 @@ func reserved(name string) bool {
 	return len(name) >= len(serverPrefix) && strings.EqualFold(name[:len(serverPrefix)], serverPrefix)
 }
 
-// first is what Header.Get returns, except that it doesn't panic on a header without any.
+// first is like Header.Get, but does not panic on a header without values.
 func first(values []string) string {
 	if len(values) == 0 {
 		return ""

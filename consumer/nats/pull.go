@@ -10,33 +10,33 @@ import (
 )
 
 const (
-	// pullExpiry is how long one request for messages stands, if the durable does not allow less.
+	// pullExpiry is how long a pull request stays open, unless the durable has a lower limit.
 	pullExpiry = 10 * time.Second
-	// heartbeat is how often the server says that a request stands. After two that are missing it is taken for
-	// lost, as in a restart. A request that stands for less ends before.
+	// heartbeat is how often the server confirms that a request is open. After two missed heartbeats the request is
+	// considered lost, as in a restart. A request with a shorter expiry ends before that.
 	heartbeat = pullExpiry / 2
-	// gap is how long the next of several messages may take to come. It is only waited for when the server does
-	// not say that there are no more, which is so while MaxAckPending is reached.
+	// gap is how long to wait for the next message of a batch. It matters only when the server does not signal the
+	// end of the batch, which happens while MaxAckPending is reached.
 	gap = 20 * time.Millisecond
 )
 
 var (
 	errSilent  = errors.New("no heartbeat")
-	errNobody  = errors.New("nobody hears requests to the durable")
+	errNobody  = errors.New("no server responds to requests for the durable")
 	errDeleted = errors.New("the durable was deleted")
 )
 
-// pull asks the server for the messages of one worker. It speaks the server's protocol itself: what is there
-// then comes in one trip, and the word that there is no more with it. The client would ask for more before the
-// last messages are handled, or take one trip for the first and another for the rest.
+// pull fetches the messages of one worker. It uses the wire protocol directly, so that one round trip returns the
+// available messages and the status that there are no more. The client library would either prefetch before the
+// last messages are handled, or need one trip for the first message and another for the rest.
 //
-// Invariant: messages are asked for only while the worker is idle. One that waited in a buffer would use up its
-// AckWait there and be delivered twice. For what comes late all the same there is meanwhile.
+// Invariant: messages are requested only while the worker is idle. A buffered message would use up its AckWait and
+// be delivered twice. The method meanwhile collects those that still arrive late.
 type pull struct {
 	conn    *nats.Conn
 	subject string // of requests
 	most    int    // messages that a request may ask for
-	stands  string // for how long a request stands, as the server reads it
+	stands  string // the expiry fields of a request, as JSON
 	inbox   *nats.Subscription
 	answers chan *nats.Msg
 	closed  chan struct{} // closed when nothing more comes
@@ -44,7 +44,7 @@ type pull struct {
 	timer   *time.Timer
 
 	standing int         // messages that the last request may still bring
-	refused  bool        // others had asked for all that was there
+	refused  bool        // other requests had taken all available messages
 	early    []*nats.Msg // came while the worker was busy
 }
 
@@ -68,8 +68,8 @@ func newPull(conn *nats.Conn, config Config, longest time.Duration) (*pull, erro
 	return p, nil
 }
 
-// next returns the messages that are there, about room of them. It waits only while there are none, and may
-// return none. Those that come with an error are to be handled, too.
+// next returns the available messages, about room of them. It blocks only while there are none, and may return
+// none. The caller must also handle messages that are returned with an error.
 func (p *pull) next(stopping context.Context, room int) (all []*nats.Msg, err error) {
 	all, p.early = p.early, nil
 	asked := p.standing == 0 && len(all) == 0
@@ -107,13 +107,13 @@ func (p *pull) next(stopping context.Context, room int) (all []*nats.Msg, err er
 	return all, nil
 }
 
-// ask sends a request for what is there.
+// ask sends a pull request for the available messages.
 func (p *pull) ask(room int) error {
 	for len(p.back) > 0 {
 		<-p.back
 	}
-	// With no_wait and expires the server waits for the first message, and ends the request when there is no other.
-	// It refuses it at once while others have asked for all that is there; a plain one waits for its turn.
+	// With no_wait and expires, the server waits for the first message and ends the request when there are no more.
+	// It rejects such a request while other requests cover all available messages; a plain request is queued.
 	noWait := `,"no_wait":true`
 	if p.standing = min(room, p.most); p.standing == 1 || p.refused {
 		p.standing, p.refused, noWait = 1, false, ""
@@ -126,10 +126,9 @@ func (p *pull) ask(room int) error {
 	return nil
 }
 
-// take adds an answer to all, or takes the server's word in place of a message. It reports whether the request has
-// ended.
+// take appends a message to all, or processes a status reply. It reports whether the request has ended.
 func (p *pull) take(answer *nats.Msg, all *[]*nats.Msg) (over bool, err error) {
-	if answer.Reply != "" { // only a message has that; a header "Status" may be its producer's
+	if answer.Reply != "" { // only messages have a reply subject; a producer may set a header "Status"
 		*all = append(*all, answer)
 		p.standing = max(p.standing-1, 0)
 		return false, nil
@@ -151,7 +150,7 @@ func (p *pull) take(answer *nats.Msg, all *[]*nats.Msg) (over bool, err error) {
 	return true, fmt.Errorf("%s %s", status, why)
 }
 
-// meanwhile returns the messages that have come while the worker is busy: the next ones.
+// meanwhile returns the messages that arrived while the worker was busy. They are handled next.
 func (p *pull) meanwhile() []*nats.Msg {
 	for len(p.answers) > 0 {
 		_, _ = p.take(<-p.answers, &p.early) // an error recurs with the next request
@@ -159,8 +158,7 @@ func (p *pull) meanwhile() []*nats.Msg {
 	return p.early
 }
 
-// end takes back what may stand, and returns the messages that were on their way: the server hears of it after
-// it has sent them.
+// end cancels any open request, and returns the messages that the server sent before it saw the cancellation.
 func (p *pull) end(patience context.Context) []*nats.Msg {
 	p.timer.Stop()
 	p.conn.RemoveStatusListener(p.back)

@@ -17,7 +17,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 )
 
-// reader is one subscription: as many workers as Concurrency says, which feed one channel.
+// reader is one subscription: Concurrency workers that feed one channel.
 type reader struct {
 	config  Config
 	log     *subscription.Log
@@ -27,9 +27,9 @@ type reader struct {
 	output  *subscription.Output
 	workers []*worker
 
-	halt  context.CancelFunc // ends the work of all
+	halt  context.CancelFunc // stops all workers
 	again atomic.Bool        // the stream was deleted, and perhaps made again
-	told  sync.Once          // why it has ended
+	told  sync.Once          // logs why the subscription ended
 }
 
 func (r *reader) open() error {
@@ -67,7 +67,7 @@ func (r *reader) run(ctx, stopping, patience context.Context) {
 	others.Wait()
 }
 
-// beat lets the server know what is in progress.
+// beat periodically reports the workers' messages as in progress.
 func (r *reader) beat(working context.Context) {
 	if r.config.Batch == 1 && r.config.HandlerTimeout < r.config.AckWait {
 		return // nothing waits, and handlers are quick
@@ -79,10 +79,10 @@ func (r *reader) beat(working context.Context) {
 	}
 }
 
-// watchEvery is how often the connection is looked at.
+// watchEvery is how often the connection is checked.
 const watchEvery = time.Second
 
-// watch tells when the connection is lost, and when it is back, and which rights are missing since the start.
+// watch logs the loss and recovery of the connection, and permission violations after startup.
 func (r *reader) watch(stopping context.Context) {
 	heard := r.conn.LastError()
 	for subscription.Wait(stopping, watchEvery) {
@@ -100,19 +100,19 @@ func (r *reader) watch(stopping context.Context) {
 	}
 }
 
-// connection tells one connection to the server from the next.
+// connection returns a number that changes with each reconnect.
 func (r *reader) connection() uint64 { return r.conn.Stats().Reconnects }
 
-// fault reports what may come with each message. If the connection has been lost since it was connected, that
-// says it all.
+// fault logs an error that may recur with each message. It logs nothing if the connection identified by connected
+// has been lost, since the outage explains the error.
 func (r *reader) fault(connected uint64, text string, err error, fields watermill.LogFields) {
 	if r.conn.IsConnected() && r.connection() == connected {
 		r.log.Fault(text, text, err, fields)
 	}
 }
 
-// ended reports whether err is the end of this reader, and sets again if another is to follow. A durable that was
-// deleted while nothing was asked of it can only be missed.
+// ended reports whether err ends this reader, and sets again if a new reader must follow. It looks the durable up,
+// because the server announces a deletion only to open requests.
 func (r *reader) ended(ctx context.Context, err error) bool {
 	if errors.Is(err, nats.ErrConnectionClosed) {
 		return true

@@ -8,14 +8,14 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// right is a subject that a worker publishes to, and a message to it that does nothing.
+// right is a permission to publish to a subject, with a harmless message that tests it.
 type right struct {
 	grant   string // as an administrator writes it
 	subject string
 	body    string
 }
 
-// needs are the rights to read and ack with a durable that is there.
+// needs returns the permissions needed to read and ack with an existing durable.
 func (c Config) needs() []right {
 	of := c.Stream + "." + c.Durable
 	ack := "$JS.ACK." + of
@@ -27,7 +27,7 @@ func (c Config) needs() []right {
 	}
 }
 
-// creation is the right to make the durable.
+// creation returns the permission needed to create the durable.
 func (c Config) creation() right {
 	subject := "$JS.API.CONSUMER.CREATE." + c.Stream + "." + c.Durable
 	if c.FilterSubject != "" {
@@ -36,11 +36,11 @@ func (c Config) creation() right {
 	return right{grant: subject}
 }
 
-// lacking names the rights that the connection lacks. Otherwise requests would wait in vain, and messages that are
-// handled would be redelivered for ever.
+// lacking returns an error that names the permissions that conn lacks. Without this check, requests would time out
+// and handled messages would be redelivered forever.
 func lacking(conn *nats.Conn, rights ...right) error {
 	if !conn.IsConnected() || conn.FlushTimeout(flushTimeout) != nil {
-		return nil // which shows when the server is asked in earnest
+		return nil // the next real request reports the outage
 	}
 	lacks := []error{deafness(conn)}
 	for _, one := range rights {
@@ -59,7 +59,7 @@ func lacking(conn *nats.Conn, rights ...right) error {
 	return errors.Join(lacks...)
 }
 
-// deafness says that the connection may not hear answers, if that is so.
+// deafness returns an error if conn may not subscribe to its reply inbox.
 func deafness(conn *nats.Conn) error {
 	inbox := conn.NewInbox()
 	var listening *nats.Subscription
@@ -76,8 +76,8 @@ func deafness(conn *nats.Conn) error {
 	return fmt.Errorf("%w: may not subscribe to %s.>", nats.ErrPermissionViolation, inbox[:strings.LastIndex(inbox, ".")])
 }
 
-// refusal returns the server's word that try was not allowed. It comes on the connection, before the answer to a
-// ping that follows.
+// refusal returns the permission violation that try caused, if any. The server reports it on the connection, before
+// the reply to the next ping.
 func refusal(conn *nats.Conn, subject string, try func() error) error {
 	before := conn.LastError()
 	if try() != nil || conn.FlushTimeout(flushTimeout) != nil {

@@ -20,7 +20,7 @@ const (
 	openTimeout = 10 * time.Second
 	// flushTimeout bounds how long Close waits for the last nacks to leave.
 	flushTimeout = 5 * time.Second
-	// askAgain is how long nothing is asked of a server that refuses, as one that has just begun.
+	// askAgain is the pause after a failed request, as to a server that has just started.
 	askAgain = 100 * time.Millisecond
 )
 
@@ -31,7 +31,7 @@ var ErrClosed = subscription.ErrClosed
 // concurrent use.
 type Subscriber struct {
 	config        Config
-	log           *subscription.Log // one for all subscriptions, as the connection is
+	log           *subscription.Log // shared by all subscriptions, like the connection
 	conn          *nats.Conn
 	js            jetstream.JetStream
 	durable       *durable // nil when the stream was missing
@@ -41,10 +41,9 @@ type Subscriber struct {
 
 var _ message.Subscriber = (*Subscriber)(nil)
 
-// NewSubscriber checks config, connects when it has no Conn, and finds or makes the
-// durable. It names every wrong field, and every setting of an existing durable that would
-// lose messages, replay them or run them in parallel. A stream that is missing is left to
-// [Subscriber.Subscribe]. Server calls time out after 10 s.
+// NewSubscriber validates config, connects unless Conn is set, and finds or creates the durable. Its error names
+// every invalid field, or every setting of an existing durable that would lose messages, replay them or run them in
+// parallel. A missing stream is not an error: see [Subscriber.Subscribe]. Server calls time out after 10 s.
 func NewSubscriber(config Config) (*Subscriber, error) {
 	config = config.withDefaults()
 	if err := config.validate(); err != nil {
@@ -68,8 +67,7 @@ func NewSubscriber(config Config) (*Subscriber, error) {
 	return subscriber, nil
 }
 
-// refusals reports what the server refuses later, such as acks for which there is no right. Otherwise the
-// client would print it.
+// refusals logs asynchronous server errors, such as an ack without permission. Otherwise the client prints them.
 func refusals(log *subscription.Log) nats.ErrHandler {
 	return func(conn *nats.Conn, _ *nats.Subscription, err error) {
 		if conn.IsConnected() { // else it belongs to the outage
@@ -98,17 +96,16 @@ func (s *Subscriber) release() {
 	}
 }
 
-// Subscribe starts to deliver messages. The topic must be the FilterSubject, or the
-// stream's name when there is none. A stream that is missing is waited for, and the Logger is
-// told. Several subscriptions share the messages. A message is acked at the server when it is
-// acked here, and comes back after NackDelay when it is nacked.
+// Subscribe starts delivering messages. The topic must be the FilterSubject, or the stream's name if there is no
+// filter. If the stream does not exist, the subscription logs that and waits for it. Several subscriptions share
+// the messages. Acking a message acks it at the server; a nacked message is redelivered after NackDelay.
 //
-// When ctx ends, or Close is called, no further message is delivered; those in flight are
-// waited for up to CloseTimeout and settled at the server; then the channel is closed. The
-// context of a message ends with ctx, with its Ack or Nack, and with the CloseTimeout.
+// When ctx is done or Close is called, the subscription stops delivering, waits up to CloseTimeout for messages in
+// flight, sends their acks and nacks, and closes the channel. A message's context is canceled with ctx, on Ack or
+// Nack, and when CloseTimeout expires.
 //
-// The channel is also closed when the connection is closed or the durable deleted; the
-// reason is logged. A stream that is deleted is waited for, with a new durable from its beginning.
+// The channel is also closed, and the reason logged, if the connection is closed or the durable deleted. If the
+// stream is deleted, the subscription waits for it to be recreated and reads it from the start with a new durable.
 func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *message.Message, error) {
 	if want := s.config.topic(); topic != want {
 		return nil, fmt.Errorf("subscribe: topic is %q, but durable %s delivers %q", topic, s.config.Durable, want)
@@ -116,7 +113,7 @@ func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *messa
 	return s.subscriptions.Start(ctx, s.whenThere(s.durable))
 }
 
-// whenThere opens a reader of the stream, when that is there. found is the durable, if it is known.
+// whenThere opens a reader once the stream exists. found is the durable, if already known.
 func (s *Subscriber) whenThere(found *durable) subscription.Open {
 	open := func(ctx context.Context, output *subscription.Output) (subscription.Run, error) {
 		one := &reader{
@@ -139,7 +136,7 @@ func (s *Subscriber) whenThere(found *durable) subscription.Open {
 	return subscription.WhenThere("Stream", isMissing, logger, open)
 }
 
-// reopen goes on with a stream that was deleted, when it is there again.
+// reopen resumes reading once a deleted stream has been recreated.
 func (s *Subscriber) reopen(ctx, stopping, patience context.Context, output *subscription.Output) {
 	s.log.Info("Stream was deleted; going on with the next of its name", nil)
 	for {
@@ -155,13 +152,12 @@ func (s *Subscriber) reopen(ctx, stopping, patience context.Context, output *sub
 	}
 }
 
-// Close ends all subscriptions as described at [Subscriber.Subscribe] and waits for them. A
-// Conn that came with the configuration stays open. It returns an error when handlers were
-// still running after CloseTimeout: their messages were neither acked nor lost, and come
-// back when AckWait has run out. Calling it again does no harm.
+// Close stops all subscriptions as described at [Subscriber.Subscribe] and waits for them. Config.Conn stays open.
+// It returns an error if handlers are still running after CloseTimeout; their unacked messages are redelivered
+// after AckWait. It is safe to call more than once.
 //
-// Watermill's router does not always call it: it may only cancel the context. A program
-// that uses URL calls Close itself, after the router has stopped.
+// Watermill's router may cancel the context without calling Close. A program that uses Config.URL should call Close
+// itself after the router has stopped.
 func (s *Subscriber) Close() error {
 	left := s.subscriptions.Close()
 	s.released.Do(func() {

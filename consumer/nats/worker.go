@@ -16,21 +16,19 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 )
 
-// ackTimeout bounds the wait for the server's word that acks have arrived. An ack that
-// got lost costs a redelivery, which is then a duplicate.
+// ackTimeout bounds the wait for the server to confirm acks. A lost ack only causes a duplicate delivery.
 const ackTimeout = 5 * time.Second
 
-// worker hands over what it gets in one pull, tells the server what became of each message, and only then asks
-// for more.
+// worker delivers the messages of one pull, reports each outcome to the server, and only then pulls again.
 type worker struct {
 	*reader
 	subscription.Handover[*nats.Msg]
 	pull      *pull
 	connected uint64    // the connection on which its messages have come
-	pending   uint64    // how many the server had behind the one that was handed over last
-	untold    *nats.Msg // was acked last, and the server has not said that it knows
+	pending   uint64    // the server's backlog after the last delivered message
+	untold    *nats.Msg // the last acked message, if the server has not confirmed the ack
 
-	// mu is held while the server is notified of messages without an outcome: a word after the nack would void its delay.
+	// mu is held while open messages are reported as in progress: a report after a nack would cancel its delay.
 	mu     sync.Mutex
 	open   []*nats.Msg // without an outcome: first those that the handler has, then those that wait
 	handed int         // how many it has
@@ -50,7 +48,7 @@ func (r *reader) newWorker() (*worker, error) {
 	return w, nil
 }
 
-// work delivers what there is until stopping ends.
+// work pulls and delivers messages until stopping is done.
 func (w *worker) work(ctx, stopping, patience context.Context) {
 	defer func() {
 		for _, late := range w.pull.end(patience) {
@@ -93,8 +91,8 @@ func (w *worker) deliver(ctx, stopping, patience context.Context, all []*nats.Ms
 	w.Deliver(ctx, stopping, patience, all)
 }
 
-// message is one that the handler gets now, alone or with those before it; nil when it can't be read, or was
-// handed back.
+// message converts msg for the handler, which gets it alone or in a batch with earlier ones. It returns nil if msg
+// is unreadable or was handed back.
 func (w *worker) message(ctx context.Context, msg *nats.Msg) *message.Message {
 	if !w.hand(msg) {
 		return nil
@@ -114,7 +112,7 @@ func (w *worker) message(ctx context.Context, msg *nats.Msg) *message.Message {
 func (w *worker) hand(msg *nats.Msg) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.open) > 0 && w.open[0] == msg { // it gets others than before
+	if len(w.open) > 0 && w.open[0] == msg { // a new batch begins
 		w.handed, w.since = 0, time.Now()
 	}
 	if w.handed == len(w.open) {
@@ -124,7 +122,7 @@ func (w *worker) hand(msg *nats.Msg) bool {
 	return true
 }
 
-// settle tells the server what became of a message. It reports whether others wait.
+// settle sends a message's outcome to the server. It reports whether more messages are waiting.
 func (w *worker) settle(msg *nats.Msg, became subscription.Outcome, away time.Duration) (goOn bool) {
 	w.mu.Lock()
 	if len(w.open) == 0 { // it was handed back
@@ -134,7 +132,7 @@ func (w *worker) settle(msg *nats.Msg, became subscription.Outcome, away time.Du
 	w.open, w.handed = w.open[1:], max(w.handed-1, 0)
 	last, goOn := w.handed == 0, len(w.open) > 0
 	w.mu.Unlock()
-	if w.again.Load() { // another message has its place in the stream
+	if w.again.Load() { // in a recreated stream, its sequence belongs to another message
 		return goOn
 	}
 	switch became {
@@ -152,15 +150,15 @@ func (w *worker) settle(msg *nats.Msg, became subscription.Outcome, away time.Du
 	return goOn
 }
 
-// The words for the server.
+// Payloads of the ack protocol.
 var (
 	wordAck    = []byte("+ACK")
 	wordNack   = []byte("-NAK")
 	wordInWork = []byte("+WPI")
 )
 
-// ack acks a message. The server answers only the last one before it has no more, since each answer costs a trip. It
-// takes acks in their order, so that is its word on all.
+// ack acks a message. A confirmation costs a round trip, so it is requested only for the last message of a backlog.
+// The server processes acks in order, so that confirms all earlier ones.
 func (w *worker) ack(msg *nats.Msg, last bool) {
 	if !last {
 		w.untold = msg
@@ -199,8 +197,8 @@ func fieldsOf(msg *nats.Msg) watermill.LogFields {
 	return fields
 }
 
-// beat tells the server that messages are in progress: those that the handler has, and those that wait behind them.
-// A handler that hangs keeps nothing: when its time is over it is told no more, and what waits is handed back.
+// beat reports the handler's messages, and those waiting behind them, as in progress. After HandlerTimeout it stops
+// reporting and hands the waiting ones back, so that a hung handler holds no messages.
 func (w *worker) beat() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
