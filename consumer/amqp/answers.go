@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// answers are what a channel owes the server: one for each message.
+// answers tracks the ack or nack that a channel owes the server for each message.
 type answers struct {
 	mu sync.Mutex // guards the rest, and the order of what is sent
 	// owed has each *arrival that is not answered, in the order of their delivery tags.
@@ -21,7 +21,7 @@ func (a *answers) owe(one *arrival) *arrival {
 	return one
 }
 
-// ack notes that a message is done, for the next send.
+// ack queues a message's ack for the next send.
 func (a *answers) ack(one *arrival) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -29,9 +29,8 @@ func (a *answers) ack(one *arrival) {
 	a.acked = append(a.acked, one)
 }
 
-// send acks what is done. One ack does for all messages from the oldest on, up to the first that is
-// owed an answer; those behind that need an ack each. It fails when the session has ended, and then
-// the messages come back.
+// send sends the queued acks. One multiple ack covers all messages before the oldest unfinished one; later ones are
+// acked individually. If the session has ended, the acks fail and the messages are redelivered.
 func (a *answers) send() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -59,8 +58,8 @@ func (a *answers) sendAll() {
 	a.acked = a.acked[:0]
 }
 
-// begin sends what is due, and reports whether a message is still here. Its handler gets it then. One that has
-// waited too long in spite of that, as behind others of a batch that was undone, is put back.
+// begin sends the queued acks, and reports whether the message is still held and may go to its handler. It requeues
+// a message that has waited too long, for example behind others of a batch that was rolled back.
 func (a *answers) begin(one *arrival) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -72,7 +71,7 @@ func (a *answers) begin(one *arrival) bool {
 	return one.begun
 }
 
-// handBack puts those messages back that no handler gets, and that are chosen.
+// handBack requeues the chosen messages that have not been passed to a handler.
 func (a *answers) handBack(chosen func(one *arrival) bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -85,13 +84,13 @@ func (a *answers) handBack(chosen func(one *arrival) bool) {
 	}
 }
 
-// requeue puts a message back, unless it is. It can only fail when the channel is gone, and the server has put
-// the message back itself then.
+// requeue returns a message to the queue, unless that is already done. It can fail only if the channel is gone, in
+// which case the server has requeued the message itself.
 //
 // Invariant: it is a nack. RabbitMQ 4.3 counts a reject against the delivery limit.
 //
-// Invariant: it is sent before anybody can take the message for answered. An ack for all up to a
-// later one would else include it.
+// Invariant: the nack is sent before another goroutine can see the message as answered. Otherwise a multiple ack of
+// a later message would include it.
 func (a *answers) requeue(one *arrival) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -19,71 +19,66 @@ const (
 	// DefaultNackDelay keeps one failing message from turning into thousands of redeliveries a
 	// second.
 	DefaultNackDelay = time.Second
-	// DefaultWaiting is how many messages may wait for their requeue beside those in flight.
+	// DefaultWaiting is the room that the default Prefetch leaves for nacked messages that wait to be requeued.
 	DefaultWaiting = 20
-	// DefaultAckTimeout is the server's own consumer_timeout.
+	// DefaultAckTimeout is the server's default consumer_timeout.
 	DefaultAckTimeout = 30 * time.Minute
-	// DefaultCloseTimeout ends before the 30 s that Watermill's router and most orchestrators
-	// give a process to stop.
+	// DefaultCloseTimeout is below the 30 s that Watermill's router and most orchestrators give a process to stop.
 	DefaultCloseTimeout = 25 * time.Second
 )
 
-// Config says what to read and how long to wait. Every field that is wrong is named by the
-// error of [NewSubscriber].
+// Config configures a [Subscriber]. The error of [NewSubscriber] names every invalid field.
 type Config struct {
-	// URL is the server's address: amqp:// or amqps://, with user, password and virtual host.
-	// Special characters in these must be percent-encoded. The user needs the permission to read
-	// the queue; with Make, that to configure it, too, as it does for RabbitMQ 4.2.6 and 4.3.0. Required.
+	// URL is the server's address: amqp:// or amqps://, with user, password and virtual host, in which special
+	// characters must be percent-encoded. The user needs the read permission on the queue. With Make, and on
+	// RabbitMQ 4.2.6 and 4.3.0, it also needs the configure permission. Required.
 	URL string
-	// Connection has further settings of the connection, such as TLS and the heartbeat. Its SASL is
-	// asked for user and password with each new connection, so they may change. Its Recovery must stay
-	// nil: the subscriber connects again by itself. Optional.
+	// Connection holds further connection settings, such as TLS and the heartbeat. Its SASL is called for each new
+	// connection, so credentials can rotate. Its Recovery must be nil: the subscriber reconnects by itself.
+	// Optional.
 	Connection amqp.Config
 	// Queue is the queue to read. It is also the topic to subscribe to. Required.
 	Queue string
-	// Make makes the queue when it is missing: a durable quorum queue, which messages reach by
-	// the default exchange, without a delivery limit where the server knows how.
+	// Make creates the queue if it is missing: a durable quorum queue, reached through the default exchange, with
+	// no delivery limit where the server supports that.
 	Make bool
 	// Concurrency is how many messages this subscription has in flight at once, or batches of them.
 	// Above 1 the order of messages is lost. Defaults to 1.
 	Concurrency int
-	// Batch is how many messages may share a transaction, at most. What is there when a handler is
-	// free comes at once; nothing is waited for. Handlers that no consumer of consumer.New wraps, and
-	// those in observe mode, get one at a time all the same. Defaults to 1.
+	// Batch is the maximum number of messages that share a transaction. A batch takes the messages already
+	// prefetched, and never waits for more. Handlers in observe mode, or not wrapped by a consumer from
+	// consumer.New, get one message at a time. Defaults to 1.
 	Batch int
-	// Prefetch is how many messages the server hands out before it waits for answers: those in
-	// flight, those that wait for their turn, and those that wait for their requeue. When all of
-	// them wait for their requeue, nothing is in flight. With 1, nobody gets the next message
-	// before this one is settled, not even at Close: the setting for x-single-active-consumer,
-	// which excludes batches. Defaults to Concurrency and 20 more; with a Batch, to room for two
-	// in each place of Concurrency and 20 more, as far as AMQP can say so: 65,535.
+	// Prefetch is how many unacknowledged messages the server sends: those in flight, those waiting for a handler,
+	// and those waiting to be requeued. If all are waiting to be requeued, delivery stalls. Use 1 with
+	// x-single-active-consumer: no consumer then gets the next message before the current one is settled, even at
+	// Close. That rules out batches. Defaults to Concurrency + 20, or with batches to 2 × Concurrency × Batch + 20,
+	// up to AMQP's maximum of 65,535.
 	Prefetch int
-	// HandlerTimeout is the longest that one run of the handler takes: the same number that
-	// bounds the handler where it is configured. It is compared, not enforced, and must not be
-	// above half of AckTimeout: a message may wait for its turn as long. Defaults to that half.
+	// HandlerTimeout is the longest that one handler run takes; set it to the handler's own timeout. It is only
+	// validated, not enforced. It must not exceed half of AckTimeout, since a message may spend the other half
+	// waiting for a handler. Defaults to half of AckTimeout.
 	HandlerTimeout time.Duration
-	// AckTimeout is the server's consumer_timeout, within which it wants an answer for each
-	// message. Without one it gives the message to others, and with it, before RabbitMQ 4.3, all
-	// that are prefetched. Since 4.3 only quorum queues do. A shorter timeout of the queue's own counts in
-	// its place where ManagementURL tells it. Defaults to 30 min.
+	// AckTimeout is the server's consumer_timeout. The server redelivers a message that is not acked or nacked in
+	// that time, and before RabbitMQ 4.3 all other prefetched ones too. Since 4.3 only quorum queues time out. If
+	// ManagementURL reveals a shorter timeout on the queue, that one is used. Defaults to 30 min.
 	AckTimeout time.Duration
-	// NackDelay is how long a nacked message stays away, unless the consumer asks for another
-	// time. Defaults to 1 s.
+	// NackDelay is the delay before a nacked message is requeued, unless the consumer requests another. Defaults to
+	// 1 s.
 	NackDelay time.Duration
-	// MaxAttempts is the consumer's own: a quorum queue's delivery limit must be above it, and
-	// far above it before RabbitMQ 4.3, where every return counts, also in an outage of the
-	// database. Defaults to the consumer's default, 10.
+	// MaxAttempts should equal the consumer's MaxAttempts. A quorum queue's delivery limit must be above it, and
+	// far above it before RabbitMQ 4.3, where every requeue counts, even during a database outage. Defaults to the
+	// consumer's default, 10.
 	MaxAttempts int
-	// ManagementURL is the address of the management API, with user and password; the user needs the
-	// tag management. It is asked once for the queue's kind, its delivery limit, its length limit and its
-	// consumer timeout, which AMQP does not tell. The certificates of Connection, or URL, are good for it,
-	// too. A new queue's answer takes some seconds. Optional.
+	// ManagementURL is the address of the management API, with user and password; the user needs the tag
+	// "management". The subscriber queries it once for the queue's type, delivery limit, length limit and consumer
+	// timeout, which AMQP does not expose. It uses the certificates of Connection or URL. For a new queue, the
+	// query takes a few seconds. Optional.
 	ManagementURL string
-	// CloseTimeout is how long a stopping subscription waits for the handlers that are running.
-	// Defaults to 25 s.
+	// CloseTimeout is how long a stopping subscription waits for running handlers. Defaults to 25 s.
 	CloseTimeout time.Duration
-	// Logger gets what can't be returned, in few lines: one when the broker is unavailable, and one when it is back.
-	// Defaults to what slog.Default is then; watermill.NopLogger{} is for silence.
+	// Logger receives the errors that cannot be returned. A broker outage logs one line when it begins and one when
+	// it ends. Defaults to slog.Default at the time of logging; watermill.NopLogger{} disables logging.
 	Logger watermill.LoggerAdapter
 }
 
@@ -96,7 +91,7 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Prefetch == 0 {
 		c.Prefetch = c.Concurrency + DefaultWaiting
-		if c.Batch > 1 { // the next ones come while these are in flight
+		if c.Batch > 1 { // the next batch is prefetched while one is in flight
 			c.Prefetch = min(2*c.Concurrency*c.Batch+DefaultWaiting, math.MaxUint16)
 		}
 	}
@@ -124,8 +119,7 @@ var (
 	errNoManagementURL = errors.New("ManagementURL: is not an address of HTTP; special characters in user and password must be percent-encoded")
 )
 
-// validate expects the defaults to be filled in. It never tells an address, which may hold a
-// password.
+// validate expects the defaults to be filled in. Its errors omit addresses, which may hold a password.
 func (c Config) validate() error {
 	var wrong []error
 	refuse := func(is bool, format string, args ...any) {

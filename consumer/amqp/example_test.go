@@ -35,7 +35,7 @@ func ExampleNewSubscriber() {
 	}
 }
 
-// fromFile logs in with a password that somebody changes.
+// fromFile logs in with a password that an operator rotates.
 type fromFile struct{ user, file string }
 
 func (fromFile) Mechanism() string { return "PLAIN" }

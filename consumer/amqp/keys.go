@@ -2,11 +2,10 @@ package amqp
 
 import "github.com/oncebox/oncebox/consumer"
 
-// MessageID makes keys of the producer's message id, in the global scope: a message that was
-// dead-lettered and put back comes by another queue. The id holds what the producer made of it:
-// one that is made anew for each try protects nothing, and one that is used for two intents loses
-// the second. A message without one is an error that wraps consumer.ErrNoKey, so consumer.FirstOf
-// asks the next.
+// MessageID returns a Keyer that uses the producer's message ID. The scope is global, because a message that was
+// dead-lettered and put back arrives through another queue. The key is only as good as that ID: one that changes
+// with each retry detects no duplicate publish, and one shared by two intents loses the second. For a message
+// without an ID, the error wraps consumer.ErrNoKey, so consumer.FirstOf tries the next Keyer.
 //
-// There are no keys by coordinates: a message in a queue has no place that stays the same.
+// This package has no Coordinates Keyer: a message in a queue has no stable position.
 func MessageID() consumer.Keyer { return consumer.Metadata(MetadataMessageID) }

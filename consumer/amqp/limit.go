@@ -13,26 +13,24 @@ import (
 )
 
 const (
-	// newDefaultLimit is what quorum queues have since RabbitMQ 4.0, unless they are set
-	// otherwise.
+	// newDefaultLimit is the default delivery limit of quorum queues since RabbitMQ 4.0.
 	newDefaultLimit = 20
 	firstWithLimit  = 4
 	unlimited       = -1
 )
 
 var (
-	// ErrDeliveryLimit says that the broker would give a message up before the consumer does.
+	// ErrDeliveryLimit means that the broker would remove a message before the consumer has exhausted its retries.
 	ErrDeliveryLimit = errors.New("delivery limit of the queue is reached too early")
-	// ErrStream says that the queue is a stream, which takes no message back: a nacked one would
-	// be lost for this consumer, and so would those that come while it is down.
+	// ErrStream means that the queue is a stream, which cannot requeue. The consumer would miss nacked messages,
+	// and those published while it is down.
 	ErrStream = errors.New("queue is a stream: make a quorum queue, or read the stream with a client for streams")
 )
 
-// checkQueue asks the management API what AMQP doesn't reveal about the queue, and returns the configuration to read it
-// with.
+// checkQueue validates the queue's settings through the management API, and returns c adjusted to them.
 func (c Config) checkQueue(server string) (Config, error) {
 	if c.ManagementURL == "" {
-		if major(server) >= firstWithLimit && !c.Make { // which makes it without a limit
+		if major(server) >= firstWithLimit && !c.Make { // Make creates the queue without a limit
 			c.Logger.Info("Quorum queues of this server give a message up after 20 returns by default; set ManagementURL to have the queue's limit checked", nil)
 		}
 		return c, nil
@@ -52,7 +50,7 @@ func (c Config) checkQueue(server string) (Config, error) {
 			watermill.LogFields{"queue": c.Queue, "the broker": described.fate()})
 	}
 	if timeout := described.consumerTimeout(); timeout > 0 && timeout < c.AckTimeout {
-		c.Logger.Info("Queue has a consumer timeout below AckTimeout, and counts; no handler may take longer than half of it",
+		c.Logger.Info("Queue has a consumer timeout below AckTimeout, which it replaces; no handler may take longer than half of it",
 			watermill.LogFields{"queue": c.Queue, "consumer_timeout": timeout, "AckTimeout": c.AckTimeout, "HandlerTimeout": c.HandlerTimeout})
 		c.AckTimeout = timeout
 	}
@@ -72,14 +70,13 @@ func (q queueDescription) check(server string, maxAttempts int) error {
 		ErrDeliveryLimit, limit, q.fate(), maxAttempts)
 }
 
-// limit is how many returns of a message the queue allows. The argument and the policy both
-// count; the lower one wins.
+// limit returns the queue's delivery limit: the lower of its argument and its policy.
 func (q queueDescription) limit(server string) int {
 	if q.Type != "quorum" {
 		return unlimited
 	}
 	switch said := q.Limit.(type) {
-	case float64: // as JSON has numbers
+	case float64: // a JSON number
 		return int(said)
 	case string:
 		return unlimited
@@ -104,8 +101,8 @@ func (q queueDescription) limit(server string) int {
 	return lowest
 }
 
-// consumerTimeout is the queue's own, which servers have since 3.12; 0 without one. Of argument and policy the lower
-// one wins: see https://www.rabbitmq.com/docs/consumers#acknowledgement-timeout.
+// consumerTimeout returns the queue's own timeout (RabbitMQ 3.12 and later), or 0. The lower of argument and policy
+// applies: see https://www.rabbitmq.com/docs/consumers#acknowledgement-timeout.
 func (q queueDescription) consumerTimeout() (lowest time.Duration) {
 	for _, value := range []any{q.Arguments["x-consumer-timeout"], q.policy("consumer-timeout")} {
 		number, _ := value.(float64)
@@ -116,9 +113,8 @@ func (q queueDescription) consumerTimeout() (lowest time.Duration) {
 	return lowest
 }
 
-// dropsOldest reports whether the queue makes room for new messages by itself, as one with a length
-// limit does unless it is set to refuse them: see https://www.rabbitmq.com/docs/maxlength. An argument
-// goes before a policy.
+// dropsOldest reports whether a full queue drops its oldest message, which is the default with a length limit: see
+// https://www.rabbitmq.com/docs/maxlength. An argument overrides a policy.
 func (q queueDescription) dropsOldest() bool {
 	limited := false
 	for _, name := range []string{"max-length", "max-length-bytes"} {
@@ -131,7 +127,7 @@ func (q queueDescription) dropsOldest() bool {
 	return limited && (overflow == nil || overflow == "drop-head")
 }
 
-// fate is what the broker does with a message that it gives up.
+// fate describes what the broker does with a message that it removes from the queue.
 func (q queueDescription) fate() string {
 	exchange, is := q.Arguments["x-dead-letter-exchange"]
 	if !is {
@@ -143,7 +139,7 @@ func (q queueDescription) fate() string {
 	return fmt.Sprintf("dead-letters it to exchange %q", exchange)
 }
 
-// quorumQueue is the arguments of one without a delivery limit.
+// quorumQueue returns the arguments of a quorum queue without a delivery limit.
 func quorumQueue(server string) amqp.Table {
 	arguments := amqp.Table{amqp.QueueTypeArg: amqp.QueueTypeQuorum}
 	if major(server) >= firstWithLimit {

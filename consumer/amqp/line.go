@@ -9,22 +9,20 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 )
 
-// arrival is a prefetched message. The server wants an answer within AckTimeout, from the moment
-// at which it sent the message, not from the beginning of its handler.
+// arrival is a prefetched message. Its AckTimeout starts when the server sends it, not when its handler starts.
 type arrival struct {
 	amqp.Delivery
-	// turnBy is when a message that still waits for its turn is put back: as late as leaves the
-	// handler its time.
+	// turnBy is when a message that is still waiting is requeued: the last moment that leaves a handler its time.
 	turnBy time.Time
 	// answerBy is when a nacked message is put back, whatever its delay.
 	answerBy time.Time
 
-	place *list.Element // among the answers that are owed; nil when it is sent
-	begun bool          // its handler gets it
-	acked bool          // as the server is told with the next ones
+	place *list.Element // in answers.owed; nil once the ack or nack is sent
+	begun bool          // passed to its handler
+	acked bool          // its ack goes out with the next send
 }
 
-// lookEvery is how often messages are looked for whose turn is overdue.
+// lookEvery returns the interval between checks for overdue messages.
 func (c *Config) lookEvery() time.Duration { return max(c.AckTimeout/20, time.Millisecond) }
 
 func (c *Config) arrived(delivery amqp.Delivery) *arrival {
@@ -38,11 +36,11 @@ func (c *Config) arrived(delivery amqp.Delivery) *arrival {
 
 func (a *arrival) isOverdue() bool { return !time.Now().Before(a.turnBy) }
 
-// line is the messages that wait for a place, in the order in which they came.
+// line holds the messages that wait for a handler, in order of arrival.
 type line []*arrival
 
-// take returns the first message, and up to so many in all that may share its transaction: new ones do,
-// and redelivered ones. One that fails each time thus never undoes what new ones have done.
+// take removes and returns a batch of up to most messages, starting with the first. It never mixes new and
+// redelivered messages, so one that keeps failing cannot roll back new ones.
 func (l *line) take(most int) []*arrival {
 	some, rest := make([]*arrival, 0, min(most, len(*l))), (*l)[:0]
 	for _, one := range *l {

@@ -23,23 +23,23 @@ import (
 const (
 	// maxAnswer bounds what is read of the management API's answer.
 	maxAnswer = 1 << 20
-	// A new queue's policy is told only with its first statistics, after 5 s as servers are set. That of a quorum queue,
-	// which may have a delivery limit, takes up to twice as long.
+	// The API reports a new queue's policy only with its first statistics, by default after 5 s. For a quorum
+	// queue, which may have a delivery limit, that takes up to twice as long.
 	statisticsTimeout       = 6 * time.Second
 	quorumStatisticsTimeout = 15 * time.Second
 	lookEvery               = 500 * time.Millisecond
 )
 
-// inVain has the longest time for which a management API, by its address, was waited for and told no policy.
+// inVain maps the address of a management API to the longest wait after which it had reported no policy.
 var inVain sync.Map
 
-// queueDescription is what the management API says of a queue.
+// queueDescription is the management API's description of a queue.
 type queueDescription struct {
 	Type      string         `json:"type"`
 	Arguments map[string]any `json:"arguments"`
 	// Policy is an empty list or an empty object when there is none, and absent at first.
 	Policy any `json:"effective_policy_definition"`
-	// Limit is a number or "unlimited". RabbitMQ 3 doesn't tell it.
+	// Limit is a number or "unlimited". RabbitMQ 3 omits it.
 	Limit any `json:"delivery_limit"`
 }
 
@@ -48,8 +48,8 @@ func (q queueDescription) policy(name string) any {
 	return policy[name]
 }
 
-// describeQueue asks until the answer has the queue's policy. Without it the description is
-// what is known: statistics may be switched off, and are not waited for as long again.
+// describeQueue polls until the response includes the queue's policy. Statistics may be disabled, so on timeout it
+// returns the description without the policy, and later calls do not repeat the wait.
 func (c Config) describeQueue(ctx context.Context) (described queueDescription, err error) {
 	request, err := c.askForQueue(ctx)
 	if err != nil {
@@ -89,7 +89,7 @@ func (c Config) describeQueue(ctx context.Context) (described queueDescription, 
 	}
 }
 
-// askForQueue returns errors without the address, which may hold a password.
+// askForQueue builds the API request. Its errors omit the address, which may hold a password.
 func (c Config) askForQueue(ctx context.Context) (*http.Request, error) {
 	address, err := amqp.ParseURI(c.URL)
 	if err != nil {
@@ -106,7 +106,7 @@ func (c Config) askForQueue(ctx context.Context) (*http.Request, error) {
 	return request, nil
 }
 
-// transport has the TLS settings of the connection: both certificates of a server are from one authority, as a rule.
+// transport reuses the TLS settings of the AMQP connection: one CA usually signs both certificates of a server.
 func (c Config) transport(host string) (http.RoundTripper, error) {
 	address, err := amqp.ParseURI(c.URL)
 	if err != nil {

@@ -14,34 +14,32 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 )
 
-// Metadata that [Unmarshal] adds. A header of the same name is dropped, so what a message says
-// under these names is the broker's word, except for what the producer chose: the message id, the
-// correlation id, the timestamp, the type and the content type.
+// Metadata that [Unmarshal] adds. Headers whose names begin with "amqp_" are dropped, so the values come from the
+// broker, except that the producer chooses the message ID, correlation ID, timestamp, type and content type.
 const (
-	// MetadataExchange and MetadataRoutingKey say how the message came.
+	// MetadataExchange and MetadataRoutingKey are the exchange and routing key of the delivery.
 	MetadataExchange   = "amqp_exchange"
 	MetadataRoutingKey = "amqp_routing_key"
 	// MetadataRedelivered is "true" when the message may have been delivered before.
 	MetadataRedelivered = "amqp_redelivered"
-	// MetadataMessageID is the producer's message id. Absent when there is none, as are the next.
+	// MetadataMessageID is the producer's message ID. It and the following keys are absent if the property is
+	// unset.
 	MetadataMessageID     = "amqp_message_id"
 	MetadataCorrelationID = "amqp_correlation_id"
 	MetadataType          = "amqp_type"
 	MetadataContentType   = "amqp_content_type"
-	// MetadataTimestamp is the producer's: RFC 3339 in seconds, UTC.
+	// MetadataTimestamp is the producer's timestamp: RFC 3339 in whole seconds, UTC.
 	MetadataTimestamp = "amqp_timestamp"
 )
 
-// ErrPhantom says that a delivery is none: nothing on the broker can be acked by it.
+// ErrPhantom means that a delivery did not come from a broker, so it cannot be acked.
 var ErrPhantom = errors.New("delivery was not made by a broker")
 
-// Unmarshal turns a delivery into a Watermill message, whoever produced it. Its UUID is
-// Watermill's own header if there is one, else the message id, else empty: nothing else in AMQP
-// is the same for each delivery. Headers become metadata: text as it is; numbers, truth values
-// and times (RFC 3339) as text; lists and tables, such as x-death, as JSON; what is not text in
-// base64, under its name with "_base64" behind it. Headers without a value, and those whose name
-// is not text, are dropped. It returns an error that wraps ErrPhantom when no broker has made
-// the delivery.
+// Unmarshal converts a delivery from any producer into a Watermill message. The UUID is Watermill's UUID header if
+// present, else the message ID, else empty: AMQP has no other value that is stable across deliveries. Headers
+// become metadata: strings unchanged; numbers, booleans and times (RFC 3339) as text; lists and tables, such as
+// x-death, as JSON; binary values in base64, under the name with the suffix "_base64". Headers without a value, or
+// whose name is not text, are dropped. If the delivery did not come from a broker, the error is [ErrPhantom].
 func Unmarshal(delivery amqp.Delivery) (*message.Message, error) {
 	if delivery.Acknowledger == nil {
 		return nil, ErrPhantom
@@ -79,7 +77,7 @@ func Unmarshal(delivery amqp.Delivery) (*message.Message, error) {
 	return made, nil
 }
 
-// headerText is a header's value as text, or as bytes that are none.
+// headerText formats a header value as a string, which may hold binary data.
 func headerText(value any) string {
 	switch plain := plainOf(value).(type) {
 	case string:
@@ -88,14 +86,14 @@ func headerText(value any) string {
 		return string(plain)
 	default:
 		encoded, err := json.Marshal(plain)
-		if err != nil { // a number that is none
+		if err != nil { // NaN or infinity
 			return fmt.Sprint(plain)
 		}
 		return string(encoded)
 	}
 }
 
-// plainOf makes of AMQP's kinds those that JSON knows.
+// plainOf converts AMQP field types to types that JSON can encode.
 func plainOf(value any) any {
 	switch v := value.(type) {
 	case amqp.Table:
@@ -119,7 +117,7 @@ func plainOf(value any) any {
 	}
 }
 
-// decimal is a number with as many places behind the point as its scale says.
+// decimal formats d with d.Scale decimal places.
 func decimal(d amqp.Decimal) string {
 	sign, value := "", int64(d.Value)
 	if value < 0 {

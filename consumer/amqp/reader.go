@@ -14,7 +14,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 )
 
-// Times between two tries to connect.
+// Bounds of the reconnect backoff.
 const (
 	firstRest   = 100 * time.Millisecond
 	longestRest = 5 * time.Second
@@ -29,7 +29,7 @@ type reader struct {
 	slots chan struct{}
 	// sessions has an entry for each session that is read, or has messages to settle.
 	sessions sync.WaitGroup
-	// abandoned is told once, not for each message of a batch.
+	// abandoned logs a handler that is still running once, not for each message of its batch.
 	abandoned sync.Once
 }
 
@@ -74,7 +74,7 @@ func (r *reader) serve(ctx, stopping, patience context.Context, current *session
 	defer end()
 	handover := r.handover(reading, current)
 	most := handover.Room
-	if r.config.Concurrency == 1 { // nobody else could have them meanwhile
+	if r.config.Concurrency == 1 { // no other worker could take them meanwhile
 		most = handover.Ahead
 	}
 	look := time.NewTicker(r.config.lookEvery())
@@ -91,8 +91,8 @@ func (r *reader) serve(ctx, stopping, patience context.Context, current *session
 				if reason := current.reason(); hasCause(reason) {
 					r.log.Error("Server ended the session; connecting again", reason, nil)
 				}
-				// RabbitMQ 4.3 takes back a consumer that it cancelled as soon as a late ack arrives,
-				// and would send it messages that nobody reads.
+				// RabbitMQ 4.3 reinstates a cancelled consumer as soon as a late ack arrives, and would send it
+				// messages that are never read.
 				current.cancel()
 				current.answers.handBack(everyone)
 				return
@@ -109,9 +109,9 @@ func (r *reader) serve(ctx, stopping, patience context.Context, current *session
 			current.answers.handBack((*arrival).isOverdue)
 			waiting = slices.DeleteFunc(waiting, func(one *arrival) bool { return one.place == nil })
 		case <-stopping.Done():
-			if r.config.Prefetch == 1 { // strictly in order: whoever takes over must not overtake
+			if r.config.Prefetch == 1 { // strict order: the next consumer must not overtake
 				r.slots <- struct{}{}
-				return // what came since is put back by the end of the connection, in its place
+				return // closing the connection requeues any later message at its position
 			}
 			current.cancel()
 			for delivery := range current.deliveries {
@@ -125,9 +125,8 @@ func (r *reader) serve(ctx, stopping, patience context.Context, current *session
 
 func everyone(*arrival) bool { return true }
 
-// handover gives messages of a session to the handler, and tells the server what became of them. What
-// goes back into the queue does so at the latest when reading ends, and at a stop not earlier than
-// that, or it would come here again.
+// handover passes a session's messages to the handler and sends the outcomes to the server. Messages are requeued
+// when reading ends at the latest. During shutdown they wait until then, or they would be redelivered here.
 func (r *reader) handover(reading context.Context, from *session) *subscription.Handover[*arrival] {
 	return &subscription.Handover[*arrival]{
 		Output: r.output, Log: r.log, Batch: r.config.Batch, NackDelay: r.config.NackDelay,

@@ -20,7 +20,7 @@ const (
 	answerTimeout = 5 * time.Second
 )
 
-// errCancelled is what ended a session whose channel is still open.
+// errCancelled is the reason for a session that ended while its channel is still open.
 var errCancelled = errors.New("server cancelled the consumer: the queue was deleted, or a message had no answer in time")
 
 // session is one connection with one channel, on which one queue is read.
@@ -34,8 +34,8 @@ type session struct {
 	busy       sync.WaitGroup // has an entry for each message that is in flight or waits for its requeue
 }
 
-// open connects and does what the session is for: findQueue or consume. It is aborted when ctx
-// ends. Its errors don't tell the address, which may hold a password.
+// open connects and calls use, which is findQueue or consume. It aborts when ctx is done. Its errors omit the
+// address, which may hold a password.
 func open(ctx context.Context, config Config, use func(*session, Config) error) (_ *session, err error) {
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
@@ -62,8 +62,8 @@ func open(ctx context.Context, config Config, use func(*session, Config) error) 
 	return s, nil
 }
 
-// abortable returns settings whose connection is cut when ctx ends before keep was called: the
-// client's own calls know no context.
+// abortable returns settings whose connection is closed if ctx is done before keep is called. The client's own
+// calls take no context.
 func abortable(ctx context.Context, settings amqp.Config) (_ amqp.Config, keep func()) {
 	dial := settings.Dial
 	if dial == nil {
@@ -83,8 +83,8 @@ func abortable(ctx context.Context, settings amqp.Config) (_ amqp.Config, keep f
 	return settings, func() { stop() }
 }
 
-// findQueue looks for the queue, and makes it if it may. The server answers a missing one by
-// closing the channel.
+// findQueue checks that the queue exists, and creates it if Make is set. The server closes the channel if the queue
+// is missing.
 func (s *session) findQueue(config Config) error {
 	const durable, autoDelete, exclusive, noWait = true, false, false, false
 	_, err := s.channel.QueueDeclarePassive(config.Queue, durable, autoDelete, exclusive, noWait, nil)
@@ -99,7 +99,7 @@ func (s *session) findQueue(config Config) error {
 	return lacking("configure", err)
 }
 
-// lacking names the permission without which the server refuses. Older ones don't.
+// lacking adds the name of the missing permission to an access error, since older servers omit it.
 func lacking(permission string, err error) error {
 	if refused, is := errors.AsType[*amqp.Error](err); is && refused.Code == amqp.AccessRefused {
 		return fmt.Errorf("the user needs the permission to %s it: %w", permission, err)
@@ -107,7 +107,7 @@ func lacking(permission string, err error) error {
 	return err
 }
 
-// version is the server's.
+// version returns the server's version.
 func (s *session) version() string {
 	version, _ := s.conn.Properties["version"].(string)
 	return version
@@ -131,8 +131,8 @@ func (s *session) consume(config Config) error {
 	return nil
 }
 
-// cancel asks for no more deliveries; those that came are still in their channel, which is then
-// closed. Without an answer the connection is cut.
+// cancel stops the deliveries. Those already received remain in s.deliveries, which is then closed. If the server
+// does not respond, the connection is closed.
 func (s *session) cancel() {
 	cut := func() { _ = s.conn.CloseDeadline(time.Now()) }
 	defer time.AfterFunc(answerTimeout, cut).Stop()
@@ -153,8 +153,7 @@ func (s *session) reason() error {
 	return errCancelled
 }
 
-// hasCause reports whether a session has ended for something that was done in it, as a message without an
-// answer. The end of the connection is no such thing.
+// hasCause reports whether the session itself caused its end, as by an ack timeout, rather than a lost connection.
 func hasCause(reason error) bool {
 	said, is := errors.AsType[*amqp.Error](reason)
 	return !is || said.Code >= 400 && said.Code < 500

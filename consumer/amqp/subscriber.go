@@ -24,9 +24,9 @@ type Subscriber struct {
 
 var _ message.Subscriber = (*Subscriber)(nil)
 
-// NewSubscriber checks config, connects once, and looks at the queue, which it makes if Make says
-// so. It names every wrong field, and refuses a queue whose delivery limit is too low with
-// [ErrDeliveryLimit]. A queue that is missing is left to [Subscriber.Subscribe].
+// NewSubscriber validates config, and connects once to check the queue, creating it if Make is set. Its error names
+// every invalid field, or wraps [ErrDeliveryLimit] if ManagementURL reveals a delivery limit that is too low. A
+// missing queue is not an error: see [Subscriber.Subscribe].
 func NewSubscriber(config Config) (*Subscriber, error) {
 	config = config.withDefaults()
 	if err := config.validate(); err != nil {
@@ -39,7 +39,7 @@ func NewSubscriber(config Config) (*Subscriber, error) {
 	return &Subscriber{config: vetted, vetted: err == nil, subscriptions: subscription.NewSet(config.CloseTimeout)}, nil
 }
 
-// vet looks at the queue, and refuses one that would lose messages. It returns the configuration to read it with.
+// vet rejects a queue that would lose messages. It returns config adjusted to the queue's settings.
 func vet(ctx context.Context, config Config) (Config, error) {
 	opened, err := open(ctx, config, (*session).findQueue)
 	if err != nil {
@@ -59,14 +59,13 @@ func isMissing(err error) bool {
 	return is && refused.Code == amqp.NotFound
 }
 
-// Subscribe starts to deliver messages. The topic must be the Queue. One that is missing is waited
-// for, and the Logger is told. Each subscription has a connection of its own; several share the
-// messages. A message is acked at the server when it is acked here, and goes back into the queue
-// after NackDelay when it is nacked.
+// Subscribe starts delivering messages. The topic must be the Queue. If the queue does not exist, the subscription
+// logs that and waits for it. Each subscription has its own connection, and several share the messages. Acking a
+// message acks it at the server; a nacked message is requeued after NackDelay.
 //
-// When ctx ends, or Close is called, no further message is delivered; those in flight are waited
-// for up to CloseTimeout and settled at the server; then the channel is closed. The context of a
-// message ends with ctx, with its Ack or Nack, and with the CloseTimeout.
+// When ctx is done or Close is called, the subscription stops delivering, waits up to CloseTimeout for messages in
+// flight, sends their acks and nacks, and closes the channel. A message's context is canceled with ctx, on Ack or
+// Nack, and when CloseTimeout expires.
 func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *message.Message, error) {
 	if topic != s.config.Queue {
 		return nil, fmt.Errorf("subscribe: topic is %q, but the queue is %q", topic, s.config.Queue)
@@ -90,7 +89,7 @@ func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *messa
 	return s.subscriptions.Start(ctx, subscription.WhenThere("Queue", isMissing, logger, begin))
 }
 
-// Close ends all subscriptions as described at [Subscriber.Subscribe] and waits for them. It
-// returns an error when handlers were still running after CloseTimeout: their messages were not
-// acked, and come back. Calling it again does no harm.
+// Close stops all subscriptions as described at [Subscriber.Subscribe] and waits for them. It returns an error if
+// handlers are still running after CloseTimeout; their unacked messages are redelivered. It is safe to call more
+// than once.
 func (s *Subscriber) Close() error { return s.subscriptions.Close() }
