@@ -13,59 +13,54 @@ import (
 
 // Defaults of [Config].
 const (
-	// DefaultLease is how long the messages of a killed process wait. It outlasts a pause of the process or a
-	// short one of the database.
+	// DefaultLease is how long the messages of a killed process wait. It outlasts a process pause or a short
+	// database stall.
 	DefaultLease = 10 * time.Second
 	// DefaultPollInterval costs an idle process four short queries a second.
 	DefaultPollInterval = 250 * time.Millisecond
 	// DefaultNackDelay keeps one failing message from turning into thousands of runs a second.
 	DefaultNackDelay = time.Second
-	// DefaultCloseTimeout ends before the 30 s that Watermill's router and most orchestrators
-	// give a process to stop.
+	// DefaultCloseTimeout is below the 30 s that Watermill's router and most orchestrators give a process to stop.
 	DefaultCloseTimeout = 25 * time.Second
 )
 
-// minLease leaves time to renew it.
+// minLease leaves enough time to renew a lease.
 const minLease = time.Second
 
-// Config says what to read and how long to wait. Every field that is wrong is named by the
-// error of [NewSubscriber].
+// Config configures a [Subscriber]. The error of [NewSubscriber] names every invalid field.
 type Config struct {
-	// Pool is of the database that holds the tables. A subscription uses one connection at a time, and none
-	// while handlers are running. Required.
+	// Pool connects to the database that holds the tables. A subscription uses one connection at a time, and does
+	// not hold it while handlers run. Required.
 	Pool *pgxpool.Pool
-	// Group is the consumer group, for tables that keep an order. Another name reads everything once more.
-	// Required for these; tables of queues have no groups.
+	// Group is the consumer group of a stream (an ordered table). A new name reads the whole table again. Required
+	// for streams; it must be empty for queues.
 	Group string
-	// Schema is where the tables are. Defaults to the first one of the connection's search_path that has them.
+	// Schema is the schema of the tables. Defaults to the first one in the connection's search_path that has them.
 	Schema string
-	// Tables names the tables of a topic, without quotes, for programs that set GenerateMessagesTableName. The
-	// second one is only used where an order is kept. Defaults to Watermill's own names: watermill_ and
-	// watermill_offsets_, with the topic behind it.
+	// Tables returns the unquoted table names of a topic, for programs that set GenerateMessagesTableName. Only
+	// streams use offsets. Defaults to Watermill's names, watermill_<topic> and watermill_offsets_<topic>.
 	Tables func(topic string) (messages, offsets string)
-	// DeleteAcked deletes the messages of a queue when they are acked, instead of marking them. Tables that
-	// keep an order are not changed.
+	// DeleteAcked deletes the acked messages of a queue instead of marking them. It has no effect on streams.
 	DeleteAcked bool
-	// Batch is how many messages may share a transaction, if the handler's consumer takes several. Defaults to 1.
+	// Batch is how many messages may share a transaction, if the consumer supports batches. Defaults to 1.
 	Batch int
-	// Concurrency is how many messages, or batches, this subscription has in flight at once. Above 1 the order
-	// of a queue is lost. Tables that keep an order are read by one worker of one process, whatever it is.
-	// Defaults to 1.
+	// Concurrency is how many messages, or batches, a subscription has in flight at once. Above 1, a queue is
+	// handled out of order. A stream is always read by one worker of one process. Defaults to 1.
 	Concurrency int
-	// Lease is how long others leave the messages alone that this process has taken, 1 s at least. It is
-	// renewed while handlers are running, so it is how long the messages of a killed process wait. Defaults to 10 s.
+	// Lease is how long fetched messages are reserved for this process, at least 1 s. It is renewed while handlers
+	// run, so it is how long the messages of a killed process wait. Defaults to 10 s.
 	Lease time.Duration
-	// PollInterval is the longest time between two looks for new messages. It is much shorter after one
-	// was found. Defaults to 250 ms.
+	// PollInterval is the longest time between two polls. The interval is much shorter after a poll that found a
+	// message. Defaults to 250 ms.
 	PollInterval time.Duration
-	// NackDelay is how long a nacked message stays away, unless the consumer asks for another time. The others
-	// of a queue go on; those of a table that keeps an order wait. Defaults to 1 s.
+	// NackDelay is the delay before a nacked message is redelivered, unless the consumer requests another.
+	// Meanwhile a queue continues with other messages, and a stream waits. Defaults to 1 s.
 	NackDelay time.Duration
-	// CloseTimeout is how long a stopping subscription waits for the handlers that are running. When the
-	// database does not answer, it takes 5 s more to end. Defaults to 25 s.
+	// CloseTimeout is how long a stopping subscription waits for running handlers. If the database does not
+	// respond, stopping takes 5 s longer. Defaults to 25 s.
 	CloseTimeout time.Duration
-	// Logger gets what can't be returned, in few lines: one when the database is unavailable, and one when it is back.
-	// Defaults to what slog.Default is then; watermill.NopLogger{} is for silence.
+	// Logger receives the errors that cannot be returned. A database outage logs one line when it begins and one
+	// when it ends. Defaults to slog.Default at the time of logging; watermill.NopLogger{} disables logging.
 	Logger watermill.LoggerAdapter
 }
 

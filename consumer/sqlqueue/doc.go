@@ -1,40 +1,40 @@
-// Package sqlqueue reads tables of Postgres for package consumer, those that Watermill's SQL publishers write: a
-// Watermill Subscriber whose messages can share a transaction, and that keeps none open while handlers are running.
+// Package sqlqueue provides a Watermill Subscriber for the Postgres tables that Watermill's SQL publishers write,
+// for use with package consumer. Its messages can share a transaction, and it keeps none open while handlers run.
 //
 //	sub, err := sqlqueue.NewSubscriber(sqlqueue.Config{Pool: pool, Group: "billing", Batch: 100})
 //	router.AddConsumerHandler("billing", "orders", sub, handle).AddMiddleware(billing.Middleware)
 //
-// There are two kinds of tables, and each says by its columns which it is:
+// The subscriber recognizes two kinds of tables by their columns:
 //
-//	kind     schema of the publisher   what is done            in order   who reads
-//	stream   DefaultPostgreSQLSchema   a place for each group  yes        one process at a time; another takes over
+//	kind     schema of the publisher   progress                in order   readers
+//	stream   DefaultPostgreSQLSchema   a position per group    yes        one process at a time; another takes over
 //	queue    PostgreSQLQueueSchema     a mark on each message  no         any number of processes
 //
 // # What happens to a message
 //
-//	look ─► taken, with a lease ─► handler ──ack──► stored with the next look, after 50 ms at the latest
+//	poll ─► taken, with a lease ─► handler ──ack──► stored with the next poll, within 50 ms
 //	                                  │
-//	                                nack ─► stays away, in a queue; in a stream all behind it wait, too
+//	                                nack ─► delayed; in a stream, all later messages wait too
 //
-// A look is one short transaction. The table oncebox_reading, beside the messages, says who has which of them and
-// until when. The lease is renewed for as long as a handler works.
+// A poll is one short transaction. The table oncebox_reading, in the schema of the messages, records which reader
+// holds which messages and until when. The lease is renewed while a handler runs.
 //
 // # Guarantees
 //
-//   - A message is done only after its handler acked it; the place of a stream's group moves only over such.
-//   - Messages that one process has in flight are given to no other, as long as it can renew its lease.
-//   - A program can change between this subscriber and watermill-sql's at any time, and back: both keep the same
-//     books. While both run nothing is lost, but a message may be with both at once.
-//   - A stream is read up to the oldest transaction of its database that is still writing, since that may publish
-//     with a smaller number. Those of other databases hold nothing up.
-//   - Close waits for running handlers, and stores what they ack. Others can have the rest at once.
+//   - A message is done only after its handler acked it. A group's position advances only past acked messages.
+//   - Messages in flight in one process are not delivered to another, as long as the first can renew its lease.
+//   - A program can switch between this subscriber and watermill-sql's at any time: both record progress in the
+//     same way. While both run nothing is lost, but a message may be delivered to both at once.
+//   - A stream is read only up to the oldest open write transaction in its database, which may still publish at an
+//     earlier position. Transactions in other databases do not block it.
+//   - Close waits for running handlers and stores their acks. The remaining messages are released immediately.
 //
 // # Not promised
 //
-// Delivery is at least once. After the end of a killed process, what it had in flight is redelivered after the Lease, and so
-// does what it acked in the last 50 ms. A server that crashes forgets the acks of its last moments, since they don't wait for
-// its disk. A process that was frozen, or away from the database, for longer than the Lease may go on with messages that others have
-// by then. All of these are duplicates, which the claim makes harmless.
+// Delivery is at least once. If a process is killed, its messages in flight and those it acked in the last 50 ms
+// are redelivered after the Lease. A database crash loses the latest acks, since they are committed asynchronously.
+// A process that is frozen or disconnected for longer than the Lease may continue with messages that another has
+// taken over. The claim makes all these duplicates harmless.
 //
-// Queues of watermill-sql with delays, or with conditions of their own, are read without these.
+// The delays and custom conditions of watermill-sql queues are ignored.
 package sqlqueue

@@ -24,7 +24,7 @@ type place struct {
 	offset      int64
 }
 
-// fields are where the columns go, in the order in which statements have them.
+// fields returns the scan targets, in the column order of the statements.
 func (r *row) fields() []any {
 	return []any{&r.transaction, &r.offset, &r.uuid, &r.payload, &r.metadata, &r.created}
 }
@@ -36,12 +36,11 @@ func (r *row) message() *message.Message {
 	return made
 }
 
-// nul is what no text of Postgres can hold, as JSON writes it.
+// nul is the JSON escape of NUL, which Postgres text cannot hold.
 var nul = []byte(`\u0000`)
 
-// metadataOf reads a JSON object. Watermill's publishers write texts; what others write beside them, such as
-// numbers, becomes the text that it is in JSON. What is no object is none: the message comes without
-// metadata, instead of holding up all behind it.
+// metadataOf parses a JSON object. Watermill's publishers write strings; other values, such as numbers, keep their
+// JSON text. Anything but an object yields empty metadata, so that the message does not block later ones.
 func metadataOf(object []byte) message.Metadata {
 	metadata := make(message.Metadata)
 	if !bytes.Contains(object, nul) && json.Unmarshal(object, &metadata) == nil && metadata != nil {

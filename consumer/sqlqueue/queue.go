@@ -12,10 +12,10 @@ type queue struct {
 	ack, park, taking, lookingForIt string
 	lock                            int64
 
-	// Messages are taken from the first one on that was open at the last two looks: a table may hold millions
-	// that are acked, and Watermill's has no index without them.
+	// Polls start at the lower of the last two results of findFirst: a table may hold millions of acked rows, and
+	// Watermill's schema has no index that excludes them.
 	first, before int64
-	next          time.Time // when it is looked for again
+	next          time.Time // when findFirst runs again
 }
 
 func newQueue(named names, reader string, deletes bool) *queue {
@@ -29,8 +29,7 @@ func newQueue(named names, reader string, deletes bool) *queue {
 	}
 }
 
-// These leave out what others have locked: watermill-sql's subscriber locks what it has in flight, and acks it
-// itself.
+// These skip locked rows: watermill-sql's subscriber locks its messages in flight, and acks them itself.
 const (
 	markAcked = `
 UPDATE {messages} SET acked = TRUE
@@ -40,7 +39,7 @@ DELETE FROM {messages}
 WHERE "offset" = ANY (ARRAY(SELECT "offset" FROM {messages} WHERE "offset" = ANY ($1::bigint[]) AND NOT acked FOR UPDATE SKIP LOCKED))`
 )
 
-// parkNacked keeps nacked messages away: they are taken by a reader that there is not, until their delays are over.
+// parkNacked delays nacked messages by leasing each to a nonexistent reader until its delay is over.
 const parkNacked = `
 INSERT INTO {reading} (messages, consumer_group, reader, until, taken)
 SELECT $1::text, '', gen_random_uuid(), now() + make_interval(secs => seconds), ARRAY[nacked]
@@ -59,7 +58,7 @@ func (q *queue) settle(trip *pgx.Batch, acked []*row, nacked []nacked) {
 	}
 }
 
-// findFirst finds the first open message, and how long that takes.
+// findFirst returns the offset of the first unacked message, and the duration of the query.
 const findFirst = `
 SELECT coalesce(
   (SELECT "offset" FROM {messages} WHERE NOT acked ORDER BY "offset" LIMIT 1),
@@ -67,8 +66,8 @@ SELECT coalesce(
   0
 ), extract(epoch FROM clock_timestamp() - statement_timestamp())::float8`
 
-// Between two looks is a hundred times what one takes. A message whose transaction lasted from before one look
-// until after the next waits as long: its number is smaller than those of others that were seen before.
+// The interval of findFirst is a hundred times its duration, and at least lookEvery. A message whose transaction
+// spans two runs waits that long, because its offset is below those already seen.
 const (
 	lookEvery = time.Second
 	lookShare = 100
@@ -87,9 +86,9 @@ func (q *queue) lookForFirst(trip *pgx.Batch) {
 	})
 }
 
-// takeFromQueue takes the first messages that no reader has in flight, and writes down who has them now.
+// takeFromQueue selects the first messages that no reader has in flight, and leases them to this reader.
 //
-// Invariant: it runs behind the advisory lock. Without it, two would find the same messages free.
+// Invariant: it runs under the advisory lock. Otherwise two readers would take the same messages.
 const takeFromQueue = `
 WITH fresh AS (
   SELECT "offset", uuid, payload, metadata, created_at FROM {messages}

@@ -16,39 +16,39 @@ import (
 )
 
 const (
-	// firstPoll is when an empty table is looked at again. The time doubles up to PollInterval.
+	// firstPoll is the initial poll interval of an empty table. It doubles up to PollInterval.
 	firstPoll = 2 * time.Millisecond
-	// settleWithin is how long an ack waits for others, and for the next look, to go along with them.
+	// settleWithin is how long an ack waits to be sent together with other acks and the next poll.
 	settleWithin = 50 * time.Millisecond
-	// mostAhead is how many messages, or one batch, may wait here for their turn; and aheadFor how long they do,
-	// since another process may be idle meanwhile. Those of a stream are for one process at a time.
+	// mostAhead limits prefetching to this many messages, or one batch. aheadFor limits how long they wait, since
+	// another process may be idle. That does not apply to a stream, which has one reader at a time.
 	mostAhead, aheadFor = 100, 20 * time.Millisecond
-	// tripTimeout is how long the database may take for an answer, and leaveTimeout how long when it all ends.
+	// tripTimeout bounds a round trip to the database, and leaveTimeout does so during shutdown.
 	tripTimeout, leaveTimeout = time.Minute, 5 * time.Second
-	// longestRest is between two tries to reach a database that is unavailable.
+	// longestRest is the longest backoff while the database is unavailable.
 	longestRest = 2 * time.Second
 )
 
-// Statements around those of a table.
+// Statements that both kinds of tables use.
 const (
 	// Invariant: each statement sees what was committed before it, whatever the session's default is.
 	begin = `BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE`
-	// settings let COMMIT not wait for the disk: when the server crashes, the acks of the last moments are lost, and
-	// their messages are redelivered. The others keep Postgres from planning each statement anew, and from reading a
-	// whole table for a few rows, as it would after a look at one that was empty.
+	// settings makes COMMIT asynchronous: a server crash loses the latest acks, and their messages are redelivered.
+	// It also keeps Postgres from replanning each statement, and from scanning a whole table for a few rows, as it
+	// would with a plan made while the table was empty.
 	settings = `SELECT set_config('synchronous_commit', 'off', true), set_config('plan_cache_mode', 'force_generic_plan', true),
   set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true)`
 	lock = `SELECT pg_advisory_xact_lock($1)`
 	// forget removes the leases of killed readers, and delays that are over.
 	forget = `DELETE FROM {reading} WHERE messages = $1 AND until < now()`
 	giveUp = `DELETE FROM {reading} WHERE messages = $1 AND reader = $2`
-	// keep leaves the reader what its handlers are working on, and others the rest.
+	// keep narrows the reader's lease to the messages in flight, and releases the rest.
 	keep = `UPDATE {reading} SET taken = $3 WHERE messages = $1 AND reader = $2`
 )
 
-// reader is one subscription. Its workers hand messages over, and say what became of them. run knows it
-// all, and makes one trip to the database after another: each stores what was said since the last one, and
-// brings messages for those who have none.
+// reader is one subscription. Its workers deliver deals (chunks of messages) and report the outcomes. run owns the
+// state and makes one database round trip at a time: each stores the new outcomes and fetches messages for idle
+// workers.
 type reader struct {
 	config   Config
 	log      *subscription.Log
@@ -60,23 +60,23 @@ type reader struct {
 	deals    chan []*row
 	words    chan word
 
-	failed *word // the message of a stream that was nacked; its one worker's
+	failed *word // the nacked message of a stream; only its single worker uses it
 
-	// The rest is run's.
+	// Only run uses the remaining fields.
 	dealt     int                // deals that are not done
 	done      int                // deals that were done since the last trip
-	ahead     int                // deals that are to wait for a worker
+	ahead     int                // deals to prefetch
 	held      map[int64]struct{} // offsets in flight
 	acked     []*row             // not stored yet
 	nacked    []nacked           // not stored yet
-	abandoned bool               // a handler is still running, and nobody waits for it
+	abandoned bool               // a handler is still running after CloseTimeout
 	told      time.Time          // when the last trip was made
 	leased    time.Time          // when the last lease began
-	tidied    time.Time          // when old leases were forgotten
+	tidied    time.Time          // when expired leases were last deleted
 	poll      time.Duration
 }
 
-// word is what became of a message; without one, a worker is done with a deal.
+// word is a worker's report of a message's outcome. A nil row means that the worker has finished a deal.
 type word struct {
 	row    *row
 	became subscription.Outcome
@@ -126,7 +126,7 @@ func (r *reader) run(ctx, stopping, patience context.Context) {
 	}
 	defer workers.Wait()
 	defer close(r.deals)
-	// What became of messages is stored after the cancel of ctx, too.
+	// Outcomes are stored even after ctx is canceled.
 	talking, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
 	defer context.AfterFunc(patience, func() { time.AfterFunc(leaveTimeout, end) })()
@@ -148,7 +148,7 @@ func (r *reader) run(ctx, stopping, patience context.Context) {
 	r.leave(talking)
 }
 
-// work hands messages over. One of a stream that was nacked is redelivered by itself, and then those behind it.
+// work delivers messages. In a stream, a nacked message is redelivered on its own before later ones follow.
 func (r *reader) work(ctx, stopping, patience context.Context, some []*row) {
 	if !r.table.inOrder() { // and several workers
 		r.handover.Deliver(ctx, stopping, patience, some)
@@ -170,7 +170,7 @@ func (r *reader) work(ctx, stopping, patience context.Context, some []*row) {
 	}
 }
 
-// each is how many messages a worker gets at once. It also says how many of such deals are to wait for one.
+// each returns the size of a deal, and updates how many deals to prefetch.
 func (r *reader) each() int {
 	each, done := r.handover.Room(), r.done
 	r.done = 0
@@ -181,8 +181,7 @@ func (r *reader) each() int {
 	return each
 }
 
-// trip stores what became of messages, takes as many as there is room for, and renews the lease of those in
-// flight.
+// trip stores outcomes, takes up to room messages, and renews the lease of those in flight.
 func (r *reader) trip(ctx context.Context, room int) (taken []*row, err error) {
 	renews := len(r.held) > 0 && time.Since(r.leased) > r.config.Lease/3
 	if room == 0 && !renews && len(r.acked) == 0 && len(r.nacked) == 0 {
@@ -222,7 +221,7 @@ func (r *reader) trip(ctx context.Context, room int) (taken []*row, err error) {
 	return taken, nil
 }
 
-// rest is how long the next trip can wait, unless a worker has no more messages before.
+// rest returns how long the next trip can wait, unless a worker runs out of messages first.
 func (r *reader) rest(taken int, err error) time.Duration {
 	switch {
 	case err != nil:
@@ -237,7 +236,7 @@ func (r *reader) rest(taken int, err error) time.Duration {
 	return r.poll
 }
 
-// listen hears what workers say, until one of them may soon have no more messages, or the time is over.
+// listen collects the workers' reports until one is about to run out of messages, or rest has passed.
 func (r *reader) listen(ctx context.Context, rest time.Duration) {
 	timer := time.NewTimer(rest)
 	defer timer.Stop()
@@ -256,7 +255,7 @@ func (r *reader) listen(ctx context.Context, rest time.Duration) {
 	}
 }
 
-// hear notes what became of a message.
+// hear records a worker's report.
 func (r *reader) hear(said word) {
 	if said.row == nil {
 		r.dealt--
@@ -280,7 +279,7 @@ func (r *reader) hear(said word) {
 	delete(r.held, said.row.offset)
 }
 
-// leave stores what is left to store, and lets others have what this reader has taken.
+// leave stores the remaining outcomes and releases this reader's messages.
 func (r *reader) leave(ctx context.Context) {
 	_, err := r.trip(ctx, 0)
 	switch {

@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// stream is a table whose messages keep their order. Each group has a place in it, up to which all is done.
+// stream is an ordered table. Each group has a position in it, up to which all messages are acked.
 type stream struct {
 	messages, group, reader string
 	save, taking            string
@@ -20,8 +20,8 @@ func newStream(named names, group, reader string) *stream {
 	return &stream{named.messages, group, reader, named.in(savePlace), named.in(takeFromStream), named.lock(), place{}, place{}}
 }
 
-// savePlace moves the group's place on, unless somebody else has moved it meanwhile: a person who lets it
-// read once more, or watermill-sql's subscriber, which also locks it while it is running.
+// savePlace advances the group's position unless it has been moved meanwhile, by an operator who rewinds it or by
+// watermill-sql's subscriber, which also locks it while running.
 const savePlace = `
 UPDATE {offsets} SET offset_acked = $2, last_processed_transaction_id = $3::text::xid8
 WHERE consumer_group = (
@@ -42,11 +42,11 @@ func (s *stream) settle(trip *pgx.Batch, acked []*row, _ []nacked) {
 	})
 }
 
-// takeFromStream reads on from the group's place if no other reader has the group.
+// takeFromStream reads from the group's position, unless another reader holds the group.
 //
-// Invariants: it runs behind the advisory lock, or two would have the group. And it reads no further than the
-// oldest transaction of this database that is still open, which may yet write messages with its smaller number.
-// Those of other databases can't. One that can't be found there is taken for one of this database.
+// Invariants: it runs under the advisory lock, or two readers would hold the group. And it stops at the oldest open
+// transaction of this database, which may still write messages with its lower transaction ID. Transactions of other
+// databases cannot. One that is not in pg_stat_activity is assumed to belong to this database.
 const takeFromStream = `
 WITH reached AS (
   SELECT coalesce(offset_acked, 0) AS "offset", last_processed_transaction_id AS transaction_id FROM {offsets}

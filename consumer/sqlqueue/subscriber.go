@@ -14,7 +14,7 @@ import (
 // ErrClosed is returned by Subscribe after Close.
 var ErrClosed = subscription.ErrClosed
 
-// Subscriber reads topics that are tables. It is a Watermill Subscriber, safe for concurrent use.
+// Subscriber reads topics from Postgres tables. It is a Watermill Subscriber, safe for concurrent use.
 type Subscriber struct {
 	config        Config
 	subscriptions *subscription.Set
@@ -22,7 +22,7 @@ type Subscriber struct {
 
 var _ message.Subscriber = (*Subscriber)(nil)
 
-// NewSubscriber checks config and names every wrong field. It does not connect yet.
+// NewSubscriber returns a Subscriber, or an error that names every invalid field of config. It does not connect.
 func NewSubscriber(config Config) (*Subscriber, error) {
 	config = config.withDefaults()
 	if err := config.validate(); err != nil {
@@ -31,13 +31,13 @@ func NewSubscriber(config Config) (*Subscriber, error) {
 	return &Subscriber{config, subscription.NewSet(config.CloseTimeout)}, nil
 }
 
-// Subscribe starts to deliver the messages of a topic. Its table says of which kind it is. One that is
-// missing is waited for, and the Logger is told. Beside it, tables are made if they are missing: that of
-// the groups' offsets, as Watermill makes it, and oncebox_reading, which says who has which messages in flight.
+// Subscribe starts delivering the messages of topic, as a stream or a queue depending on its table. If the table
+// does not exist, the subscription logs that and waits for it. Two tables are created in its schema if needed:
+// Watermill's table of group offsets, and oncebox_reading, which records each reader's messages in flight.
 //
-// When ctx ends, or Close is called, no further message is delivered; those in flight are waited for up to
-// CloseTimeout, what became of them is stored, and then the channel is closed. The context of a message
-// ends with ctx, with its Ack or Nack, and with the CloseTimeout.
+// When ctx is done or Close is called, the subscription stops delivering, waits up to CloseTimeout for messages in
+// flight, stores their outcomes and closes the channel. A message's context is canceled with ctx, on Ack or Nack,
+// and when CloseTimeout expires.
 func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *message.Message, error) {
 	open := func(ctx context.Context, output *subscription.Output) (subscription.Run, error) {
 		id := uuid.NewString()
@@ -51,7 +51,7 @@ func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *messa
 	return s.subscriptions.Start(ctx, subscription.WhenThere("Table", isMissing, logger, open))
 }
 
-// Close ends all subscriptions as described at [Subscriber.Subscribe] and waits for them. The Pool stays open.
-// It returns an error when handlers were still running after CloseTimeout: their messages were not acked, and
-// come back after the Lease. Calling it again does no harm.
+// Close stops all subscriptions as described at [Subscriber.Subscribe] and waits for them. The Pool stays open. It
+// returns an error if handlers are still running after CloseTimeout; their unacked messages are redelivered after
+// the Lease. It is safe to call more than once.
 func (s *Subscriber) Close() error { return s.subscriptions.Close() }

@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// readingTable says who has which messages in flight. It is in the schema of the messages.
+// readingTable records each reader's messages in flight. It is in the schema of the messages.
 const readingTable = "oncebox_reading"
 
 var (
@@ -23,41 +23,40 @@ var (
 
 func isMissing(err error) bool { return errors.Is(err, errMissing) }
 
-// table is a topic's, of either kind.
+// table is the table of a topic: a stream or a queue.
 type table interface {
-	// settle stores what was acked, in its order, and keeps away what was nacked.
+	// settle stores the acks, in order, and delays the nacked messages.
 	settle(trip *pgx.Batch, acked []*row, nacked []nacked)
-	// take hands out up to so many messages, which others leave alone for the time of the lease, as they do with
-	// those that are held already.
+	// take leases up to most messages and passes them to each. It also renews the lease of those in held.
 	take(trip *pgx.Batch, held []int64, most int, lease time.Duration, each func(*row))
-	// stored says that a trip with these is committed.
+	// stored is called after the trip has committed.
 	stored()
-	// inOrder reports whether a message that was nacked holds up all behind it.
+	// inOrder reports whether a nacked message blocks all later ones.
 	inOrder() bool
 }
 
-// nacked is a message that is to stay away.
+// nacked is a message whose redelivery is delayed.
 type nacked struct {
 	offset int64
 	away   time.Duration
 }
 
-// names are those of a topic's tables, quoted, each with its schema.
+// names holds the quoted, schema-qualified names of a topic's tables.
 type names struct{ messages, offsets, reading, payload string }
 
-// in puts them into a statement.
+// in substitutes the names into a statement.
 func (n names) in(sql string) string {
 	return strings.NewReplacer("{messages}", n.messages, "{offsets}", n.offsets, "{reading}", n.reading, "{payload}", n.payload).Replace(sql)
 }
 
-// lock is the key of the advisory lock behind which messages are taken.
+// lock returns the key of the advisory lock under which messages are taken.
 func (n names) lock() int64 {
 	sum := fnv.New64a()
 	_, _ = sum.Write([]byte("oncebox reading " + n.messages))
 	return int64(sum.Sum64())
 }
 
-// findTable finds the table of the messages, and says what it is like.
+// findTable returns the schema, name and columns of the message table.
 const findTable = `
 SELECT space.nspname, class.relname,
   array_agg(attribute.attname::text) AS columns,
@@ -68,7 +67,7 @@ JOIN pg_attribute AS attribute ON attribute.attrelid = class.oid AND attribute.a
 WHERE class.oid = to_regclass($1::text)
 GROUP BY 1, 2`
 
-// find looks for the topic's table. An error of a missing one is errMissing.
+// find looks up the topic's table. If it does not exist, the error wraps errMissing.
 func find(ctx context.Context, config Config, topic, reader string) (names, table, error) {
 	messages, offsets := config.Tables(topic)
 	asked := pgx.Identifier{messages}
@@ -117,7 +116,7 @@ VALUES ($1, 0, '0') ON CONFLICT DO NOTHING`, config.Group)
 	return named, newStream(named, config.Group, reader), nil
 }
 
-// makeReading makes the table of who reads. A row is one reader's, or a nacked message's that stays away.
+// makeReading defines the table of leases. It has a row per reader and per delayed message.
 const makeReading = ` (
   messages       text        NOT NULL, -- their table
   consumer_group text        NOT NULL, -- empty for queues
@@ -127,7 +126,7 @@ const makeReading = ` (
   PRIMARY KEY (messages, consumer_group, reader)
 )`
 
-// makeOffsets makes the table of the groups' places, as watermill-sql does.
+// makeOffsets defines the table of group positions, as watermill-sql does.
 const makeOffsets = ` (
   consumer_group VARCHAR(255) NOT NULL,
   offset_acked BIGINT,
@@ -135,14 +134,14 @@ const makeOffsets = ` (
   PRIMARY KEY (consumer_group)
 )`
 
-// prepare makes a table if it is missing, for which nobody needs the right when it is there.
+// prepare creates a table if it is missing. If it exists, no CREATE privilege is needed.
 func prepare(ctx context.Context, pool *pgxpool.Pool, name, columns string) error {
 	there := false
 	err := pool.QueryRow(ctx, `SELECT to_regclass($1::text) IS NOT NULL`, name).Scan(&there)
 	if err != nil || there {
 		return err
 	}
-	// Two that make a table at once are in each other's way, even with IF NOT EXISTS.
+	// Concurrent CREATE TABLE statements conflict, even with IF NOT EXISTS.
 	err = pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `SELECT pg_advisory_xact_lock($1)`, names{messages: name}.lock()); err != nil {
 			return err
