@@ -7,7 +7,7 @@
 //		DisableIndefiniteInitialBlock: true,            // or Close leaves a connection behind
 //	}, logger)
 //
-// The adapter is safe behind package consumer with these settings: it acks only what a handler has
-// acked, and claims what a dead consumer has left after MaxIdleTime. Left to its own unmarshaller,
-// at v1.4.5, it ends the subscription permanently at the first entry that Watermill has not added.
+// With these settings the adapter is safe to use with package consumer: it acks only entries that a handler has
+// acked, and claims those of a dead consumer after MaxIdleTime. With its default unmarshaller, at v1.4.5, it stops
+// the subscription permanently at the first entry that Watermill did not publish.
 package redis
