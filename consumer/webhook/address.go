@@ -8,15 +8,14 @@ import (
 	"strings"
 )
 
-// address is the URL of an endpoint, for senders that sign it. Behind a proxy a request does not
-// tell it.
+// address is the endpoint's URL, for senders that sign it. Behind a proxy it cannot be derived from the request.
 type address struct {
 	scheme, host, path string
 	user               *url.Userinfo
 }
 
-// newAddress takes a URL as a sender's settings show it. Its fragment is not sent, and the query is
-// that of each request. The path stays as it is written.
+// newAddress parses a URL as configured at the sender. It drops the fragment, which is never sent, and the query,
+// which comes from each request. The path is kept verbatim.
 func newAddress(written string) address {
 	written, _, _ = strings.Cut(written, "#")
 	written, _, _ = strings.Cut(written, "?")

@@ -12,13 +12,12 @@ import (
 	"strings"
 )
 
-// Adyen is the standard webhook of Adyen for payments, with the HMAC keys of the endpoint, in
-// hexadecimal. Each of its notification items is an event of its own, and belongs to its
-// merchant account. Adyen signs eight fields of each, among them what identifies it, the amount
-// and the outcome; the others are as safe as the connection. It tries for 30 days.
+// Adyen returns the Sender for Adyen's standard payment webhook. keys are the endpoint's HMAC keys, in hexadecimal.
+// Each notification item is a separate event, scoped to its merchant account. Adyen signs eight fields of an item,
+// including its identity, amount and outcome; only the connection protects the rest. Adyen retries for 30 days.
 //
-// Of duplicates the first is kept, although Adyen may have corrected details in a later one. Webhooks
-// that are signed in the header HmacSignature are not covered. docs/webhooks.md has recipes for both.
+// Only the first of several duplicates is stored, although Adyen may correct details in a later one. Webhooks
+// signed in the HmacSignature header are not supported. docs/webhooks.md has recipes for both cases.
 func Adyen(keys ...string) Sender {
 	return Sender{
 		Name: "adyen", Signature: newAdyenSignature(keys), Events: List{Field: adyenItems, Each: ReaderFunc(readAdyen)},
@@ -27,7 +26,7 @@ func Adyen(keys ...string) Sender {
 	}
 }
 
-// adyenSignature verifies each item, whose signature is in it.
+// adyenSignature verifies the signature that each item contains.
 type adyenSignature struct {
 	Keys  Secrets
 	Fault error
@@ -61,8 +60,8 @@ func (s adyenSignature) Verify(_ context.Context, r *Request) error {
 	return nil
 }
 
-// signed expects colons in the merchant's own reference only. They separate what is signed, and
-// could move text from one field into the next.
+// signed reports whether an item's signature is valid. It allows colons only in merchantReference: they separate
+// the signed fields, and could shift text from one field into the next.
 func (s adyenSignature) signed(element []byte) bool {
 	outer := membersOf(element)
 	_, genuine := outer.text(adyenItem)
@@ -81,10 +80,10 @@ func (s adyenSignature) signed(element []byte) bool {
 // adyenItem is the only member of a notification item.
 const adyenItem = "NotificationRequestItem"
 
-// adyenItems is the list of them.
+// adyenItems is the member that lists the notification items.
 const adyenItems = "notificationItems"
 
-// readAdyen parses the whole item, which refuses a second amount beside the one that is signed.
+// readAdyen parses the whole item to reject duplicate members, such as a second amount next to the signed one.
 func readAdyen(r *Request) ([]Event, error) {
 	if _, err := r.JSON(); err != nil {
 		return nil, err

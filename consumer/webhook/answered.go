@@ -5,7 +5,7 @@ import (
 	"log/slog"
 )
 
-// Answered is how a request was answered, for metrics. It holds nothing of the request.
+// Answered describes how a request was answered, for metrics. It holds no data from the request.
 type Answered struct {
 	// Webhook is the name of the endpoint, Sender that of the sender.
 	Webhook, Sender string
@@ -13,7 +13,7 @@ type Answered struct {
 	Status int
 }
 
-// tell calls the hook. What goes wrong in it must not touch the answer.
+// tell calls OnAnswer. A panic in the hook must not affect the response.
 func (i *Ingest) tell(ctx context.Context, status int) {
 	defer func() {
 		if recover() != nil {

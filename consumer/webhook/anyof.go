@@ -6,8 +6,8 @@ import (
 	"fmt"
 )
 
-// AnyOf accepts a request that one of its verifiers accepts: for a sender that signs in two ways,
-// or for several webhooks at one address. It needs one at least.
+// AnyOf is a [Verifier] that accepts a request if any of its elements does. Use it for a sender that signs in two
+// ways, or for several webhooks at one URL. It must not be empty.
 type AnyOf []Verifier
 
 func (a AnyOf) check() error {
@@ -22,8 +22,8 @@ func (a AnyOf) check() error {
 	return nil
 }
 
-// Verify asks them in their order. It returns [ErrSignature] only if all do: while one can't
-// tell, the sender is to try again.
+// Verify calls the verifiers in order. It returns [ErrSignature] only if all of them do. If none accepts the
+// request and one has another error, it returns that error, so that the sender retries.
 func (a AnyOf) Verify(ctx context.Context, r *Request) error {
 	refused := ErrSignature
 	for _, one := range a {

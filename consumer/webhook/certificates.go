@@ -16,15 +16,15 @@ import (
 	"time"
 )
 
-// Certificates says how the certificates are had that some senders sign with. They are taken
-// from the sender's own host by HTTPS only, which is what makes them trusted, and must be valid
-// and in the sender's name. The zero Certificates works.
+// Certificates configures how a sender's signing certificates are fetched and checked. A certificate is trusted
+// because it is fetched only over HTTPS from the sender's own host; it must also be valid and issued to the sender.
+// The zero value is ready to use.
 type Certificates struct {
-	// Client fetches them, and confirms subscriptions. Redirects are not followed. Defaults to
-	// http.DefaultClient; each call has 3 s.
+	// Client fetches certificates and confirms subscriptions. Redirects are not followed, and each call times out
+	// after 3 s. Defaults to a client that uses http.DefaultTransport.
 	Client *http.Client
-	// Roots are what a certificate must lead up to, besides. AWS publishes its certificate
-	// alone, so the issuers between have to be among them. Defaults to none.
+	// Roots, if set, also requires certificates to chain to one of these roots. AWS publishes its certificate
+	// without the intermediates, so the pool must include them. Defaults to none.
 	Roots *x509.CertPool
 }
 
@@ -33,7 +33,7 @@ const (
 	certificatesKept = 16 // senders have one or two
 )
 
-// keyring has the public keys of a sender's certificates, by their addresses.
+// keyring caches the public keys of a sender's certificates by URL.
 type keyring struct {
 	from  *fetcher
 	roots *x509.CertPool
@@ -43,7 +43,7 @@ type keyring struct {
 	known map[string]signer
 }
 
-// signer is a certificate that has been looked at.
+// signer is a parsed and checked certificate.
 type signer struct {
 	key                *rsa.PublicKey
 	validFrom, validTo time.Time
@@ -54,8 +54,8 @@ func newKeyring(from Certificates, named func(string) bool) *keyring {
 	return &keyring{from: newFetcher(from.Client), roots: from.Roots, named: named, known: make(map[string]signer)}
 }
 
-// verify checks an RSA signature in Base64 by the certificate at the address, which the caller
-// has found to be the sender's. Only its result [ErrSignature] is final.
+// verify checks a Base64 RSA signature against the certificate at address, which the caller must have verified to
+// be the sender's. Of its errors, only [ErrSignature] is final.
 func (k *keyring) verify(ctx context.Context, address string, now time.Time, hash crypto.Hash, text []byte, signature string) error {
 	decoded, err := base64.StdEncoding.DecodeString(signature)
 	if err != nil {
@@ -76,7 +76,7 @@ func (k *keyring) verify(ctx context.Context, address string, now time.Time, has
 	return nil
 }
 
-// signer returns the certificate at the address. One that can't be fetched anew is used on.
+// signer returns the certificate at address. If a refresh fails, it returns the cached one.
 func (k *keyring) signer(ctx context.Context, address string, now time.Time) (signer, error) {
 	k.mu.Lock()
 	found, known := k.known[address]
@@ -103,7 +103,7 @@ func (k *keyring) signer(ctx context.Context, address string, now time.Time) (si
 	return signer{}, err
 }
 
-// parse reads the sender's certificate, and after it those of its issuers if they are there.
+// parse reads the sender's certificate, followed by any intermediates.
 func (k *keyring) parse(content []byte, now time.Time) (signer, error) {
 	var chain []*x509.Certificate
 	for block, rest := pem.Decode(content); block != nil; block, rest = pem.Decode(rest) {

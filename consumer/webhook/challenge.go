@@ -11,25 +11,24 @@ import (
 	"unicode/utf8"
 )
 
-// MaxChallengeBytes is the longest challenge that is echoed. Those of senders have up to 200.
+// MaxChallengeBytes is the longest challenge that is echoed. Senders use up to 200 bytes.
 const MaxChallengeBytes = 1024
 
-// Challenge describes the request by which a sender tests an endpoint, if it is not signed as
-// events are; for one that is, see [Sender].Handshake. It is answered with 200, and nothing of it
-// is stored. The zero Challenge is none.
+// Challenge describes the request with which a sender tests an endpoint, if it is not signed like an event; for
+// signed tests, see [Sender.Handshake]. The request gets 200 and is not stored. The zero value means no challenge.
 //
-// Anyone can send one, so what is echoed is text/plain that browsers must not take for anything
-// else. More than [MaxChallengeBytes], control characters and invalid UTF-8 get 400.
+// Any client can send a challenge, so the echo is served as text/plain with content sniffing disabled. Text longer
+// than [MaxChallengeBytes], or with control characters or invalid UTF-8, gets 400.
 type Challenge struct {
 	// Method is GET, HEAD, OPTIONS or POST. The route must let it through. Required.
 	Method string
-	// Echo is where the text is that the sender wants back. A POST without it is no challenge, so
-	// events must have nothing there. Required with POST; defaults to an empty answer.
+	// Echo locates the text to send back. A POST without that text is treated as an event, so events must have no
+	// value there. Required with POST; defaults to an empty response.
 	Echo Place
-	// Secret verifies the challenge, as a [Token] in its query does; others get 401. Defaults to
-	// none.
+	// Secret verifies the challenge, for example with a [Token] in the query. A challenge that it rejects gets 401.
+	// Defaults to none.
 	Secret Verifier
-	// Header returns headers for the answer. They can't change the type of an echo. Defaults to none.
+	// Header returns response headers. They cannot change the content type of an echo. Defaults to none.
 	Header func(*Request) http.Header
 }
 
@@ -47,7 +46,7 @@ func (c Challenge) check() error {
 	return nil
 }
 
-// allowed are the methods of an endpoint with this challenge.
+// allowed returns the methods of an endpoint with this challenge.
 func (c Challenge) allowed() []string {
 	if c.Method == "" || c.Method == http.MethodPost {
 		return []string{http.MethodPost}
@@ -55,7 +54,7 @@ func (c Challenge) allowed() []string {
 	return []string{c.Method, http.MethodPost}
 }
 
-// answer reports whether the request is a challenge, and what it gets.
+// answer reports whether the request is a challenge, and returns the response to it.
 func (c Challenge) answer(ctx context.Context, method string, r *Request) (_ answer, is bool) {
 	if method != c.Method {
 		return answer{}, false

@@ -8,15 +8,14 @@ import (
 	"strings"
 )
 
-// CloudEvents is any sender of CloudEvents 1.0 by HTTP, in structured, binary or batch mode,
-// with a secret that it sends along. An event is identified by its source and its id. How long a
-// sender tries is its own affair: set Resends if you know.
+// CloudEvents returns a Sender for CloudEvents 1.0 over HTTP, in structured, binary or batch mode. Each request
+// must carry secret. An event is identified by its source and id. Retry periods vary: set Resends if you know your
+// sender's.
 //
-// Events are stored so that consumer.CloudEvent finds their attributes: those of binary mode are
-// headers ("ce-type").
+// Events are stored so that consumer.CloudEvent finds their attributes; in binary mode, as headers ("ce-type").
 //
-// A sender that asks for permission by OPTIONS, as Azure Event Grid does, gets it, with no rate limit. A
-// bearer token for the header Authorization is also taken from the parameter access_token.
+// A validation request with OPTIONS, as Azure Event Grid sends, is granted with no rate limit. A bearer token for
+// the Authorization header is also accepted in the query parameter access_token.
 func CloudEvents(secret Token) Sender {
 	return Sender{
 		Name: "cloudevents", Signature: orAccessToken(secret), Events: ReaderFunc(readCloudEvents),
@@ -37,7 +36,7 @@ func orAccessToken(secret Token) Verifier {
 	return AnyOf{secret, inQuery}
 }
 
-// allowOrigin allows whoever asks: the question comes without the secret, which events still need.
+// allowOrigin allows every origin: the validation request carries no secret, and events still need it.
 func allowOrigin(r *Request) http.Header {
 	header := make(http.Header)
 	if origin := r.Header.Get("WebHook-Request-Origin"); echoable(origin) {
@@ -73,7 +72,7 @@ func readStructured(r *Request) ([]Event, error) {
 	return events, err
 }
 
-// binaryEvent has its attributes in headers, with percent signs for what those can't hold.
+// binaryEvent reads an event in binary mode, whose attributes are percent-encoded headers.
 func binaryEvent(r *Request) Event {
 	attributes := make(map[string]string)
 	for name := range r.Header {

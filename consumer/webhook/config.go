@@ -18,10 +18,10 @@ import (
 
 // Defaults of [Config].
 const (
-	// DefaultMaxBodyBytes is what the outbox takes as one message, unless it is set otherwise.
+	// DefaultMaxBodyBytes equals the default size limit of an outbox message.
 	DefaultMaxBodyBytes = store.DefaultMaxMessageBytes
-	// spareRetention is how much longer than its sender's last try a claim is kept, unless
-	// Config.Retention says otherwise: a week for the clocks and the weekends of both sides.
+	// spareRetention is how long a claim outlives the sender's last retry by default: a week, to allow for clock
+	// skew and weekends on both sides.
 	spareRetention = 7 * day
 )
 
@@ -33,46 +33,43 @@ type Store interface {
 
 // Config is the configuration of an [Ingest].
 type Config struct {
-	// Name is the stable name of the endpoint, and part of every claim's identity: with
-	// another name every event is new. Two endpoints need two names. At most 128 bytes.
-	// Required.
+	// Name identifies the endpoint and is part of every claim's identity, so it must be stable: after a rename,
+	// every event is new. Each endpoint needs its own name. At most 128 bytes. Required.
 	Name string
-	// Sender says whose requests these are. Required.
+	// Sender describes the service that sends the requests. Required.
 	Sender Sender
-	// Topic is where events go from the outbox. Required.
+	// Topic is the topic to which the outbox publishes the events. Required.
 	Topic string
-	// OrderingKey returns the key in whose order an event leaves the outbox; empty where order
-	// does not matter. An event without a usable one is refused. Defaults to none.
+	// OrderingKey returns an event's ordering key in the outbox, or "" if order does not matter. An event with an
+	// invalid key is refused. Defaults to none.
 	OrderingKey func(Event) string
-	// Retention is how long claims are kept at least. An event that comes later is stored
-	// again, so it must exceed Sender.Resends. Defaults to a week more than that.
+	// Retention is the minimum time that claims are kept. An event redelivered later is stored again, so it must
+	// exceed Sender.Resends. Defaults to Sender.Resends plus a week.
 	Retention time.Duration
-	// Timeout is how long a request may take from its arrival; then the sender is told to try
-	// again. Until then it waits for a database that is unavailable. A COMMIT that is under way is waited
-	// for beyond it. Defaults to Sender.Timeout.
+	// Timeout is how long a request may take from its arrival, including any wait for an unavailable database.
+	// After that the sender is asked to retry, but a COMMIT in progress may finish. Defaults to Sender.Timeout.
 	Timeout time.Duration
-	// MaxBodyBytes bounds the body of a request. An event must also fit into the outbox (see
-	// the store's MaxMessageBytes). Defaults to Sender.MaxBodyBytes, which is 1,000,000 for most.
+	// MaxBodyBytes limits the request body. Each event must also fit into the outbox (see the store's
+	// MaxMessageBytes). Defaults to Sender.MaxBodyBytes, which is 1,000,000 for most senders.
 	MaxBodyBytes int64
 	// Now is the clock that signed times are compared with. Defaults to time.Now.
 	Now func() time.Time
-	// Tracer makes spans as [consumer.Config] says, below the one of the request's context. Defaults
-	// to none.
+	// Tracer creates the spans described at [consumer.Config], as children of the request's span. Defaults to none.
 	Tracer trace.Tracer
-	// OnEvent is told what became of each event that was to be stored; see consumer.Config. Each
-	// try that the database fails is told, too. Defaults to none.
+	// OnEvent is called with the outcome of each attempt to store an event, including attempts that fail in the
+	// database; see consumer.Config. Defaults to none.
 	OnEvent func(context.Context, consumer.Event)
-	// OnAnswer is told how each request was answered. It must be quick; a panic in it is dropped.
-	// Defaults to none.
+	// OnAnswer is called with how each request was answered. It must return quickly. A panic in it is recovered and
+	// logged. Defaults to none.
 	OnAnswer func(context.Context, Answered)
-	// Logger gets the reasons for which requests are refused, each status once a minute at most, and what
-	// consumer.Config says. Defaults to what slog.Default is then; slog.New(slog.DiscardHandler) is for
-	// silence.
+	// Logger receives the reasons for refused requests, at most once a minute per status and level, and the logs
+	// described at consumer.Config. Defaults to slog.Default at the time of logging; slog.New(slog.DiscardHandler)
+	// disables logging.
 	Logger *slog.Logger
 }
 
-// Ingest is an http.Handler that stores the events of one sender. It is safe for concurrent
-// use and keeps nothing that must be closed.
+// Ingest is an http.Handler that stores the events of one sender. It is safe for concurrent use and does not need
+// to be closed.
 type Ingest struct {
 	store  Store
 	config Config
@@ -81,7 +78,7 @@ type Ingest struct {
 	tally  logs.Tally
 }
 
-// New returns an ingest on st. It names every field of config that is wrong.
+// New returns an Ingest that stores events in st, or an error that names every invalid field of config.
 func New(st Store, config Config) (*Ingest, error) {
 	if st == nil {
 		return nil, errors.New("new webhook: store: missing")
@@ -95,10 +92,10 @@ func New(st Store, config Config) (*Ingest, error) {
 		return nil, fmt.Errorf("new webhook: %w", err)
 	}
 	claims, err := consumer.New(st, consumer.Config{
-		Name: config.Name, Key: consumer.Metadata(HeaderID), // of messages, which do not come here
+		Name: config.Name, Key: consumer.Metadata(HeaderID), // unused: this consumer gets no messages
 		Retention: config.Retention, Horizon: config.Sender.Resends,
 		HandlerTimeout: config.Timeout, ShutdownGrace: -1, BusyHold: config.Timeout / 2,
-		StoreRetries: -1, // the outage tries again
+		StoreRetries: -1, // outage.bridge retries
 		Front:        "webhook", OnEvent: config.OnEvent, Tracer: config.Tracer, Logger: config.Logger,
 	})
 	if err != nil {
@@ -149,5 +146,5 @@ func (c Config) validate() error {
 	return errors.Join(wrong...)
 }
 
-// Format shows the name, and nothing of the secrets.
+// Format implements fmt.Formatter. It prints the name, and never the secrets.
 func (i *Ingest) Format(f fmt.State, _ rune) { _, _ = fmt.Fprintf(f, "webhook %s", i.config.Name) }

@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// contentID names an event by what it says, without the fields at the dotted paths. In JSON,
-// spaces, escapes and the order of members do not count; anything else counts byte for byte.
+// contentID returns a digest of event, without the fields at the given dotted paths. For JSON it ignores
+// whitespace, escapes and member order; other content is hashed byte for byte.
 //
-// Invariant: the result is in claims. If it changes, events that were stored are new again.
+// Invariant: claims store the result. If it changes, stored events count as new again.
 func contentID(event []byte, without ...string) string {
 	var document any
 	decoder := json.NewDecoder(bytes.NewReader(event))

@@ -1,5 +1,4 @@
-// Package webhook takes in what other systems send by HTTP, stores each event once, and
-// answers only then.
+// Package webhook receives webhooks over HTTP, stores each event once in the outbox, and only then acknowledges it.
 //
 //	ingest, err := webhook.New(st, webhook.Config{
 //		Name:   "stripe",
@@ -17,36 +16,32 @@
 //	           413        401         ▼
 //	                                 400
 //
-// From the outbox a relay hands events on, and consumers take them under the key
+// A relay publishes the events from the outbox. Consumers deduplicate them with the key
 // consumer.Metadata([HeaderID]).
 //
 // # Guarantees
 //
-//   - An event is answered with 2xx only after it was committed, by this request or by one
-//     before it. Whatever else happens, the sender is told to try again.
+//   - An event gets 2xx only after this request or an earlier one has committed it. Otherwise it gets an error
+//     status, so that the sender can retry.
 //   - While the database is unavailable a request waits for it, up to [Config.Timeout].
-//   - However often and however late an event comes, it is stored once: claims outlive the
-//     longest time after which its sender can send it again, or [New] refuses.
-//   - Of a request with many events each has its own claim. What could not be stored is
-//     stored by the next try, and the rest is not stored again.
-//   - The payload is what the sender sent, byte for byte. [GitHub], [Meta] and [Mollie] say
-//     where theirs differs.
-//   - Nothing is believed before its signature is checked, on the raw body. Answers and logs
-//     show no id, payload or secret.
+//   - An event is stored once, however often and late the sender redelivers it: [New] rejects a retention that does
+//     not exceed [Sender.Resends].
+//   - Each event of a batch has its own claim. A retry stores only the events that are still missing.
+//   - The payload is what the sender sent, byte for byte. [GitHub], [Meta] and [Mollie] document exceptions.
+//   - No content is trusted until the signature is verified on the raw body. Responses and logs contain no ID,
+//     payload or secret.
 //
 // # Not promised
 //
-//   - Order: senders have none. [Config.OrderingKey] keeps the order in which events were
-//     stored.
-//   - One event per change: some senders report one change twice, under two ids. Some
-//     notifications of [MicrosoftGraph] have none, and are stored each time.
-//   - That an id, type or scope which only a header holds is genuine: most signatures cover the
-//     body alone. Whoever has seen a whole request can send it again under another id.
-//   - That a request which somebody has kept is refused for ever: most signatures are always
-//     valid, and its claim is forgotten after [Config.Retention].
+//   - Order: senders guarantee none. [Config.OrderingKey] preserves the order in which events were stored.
+//   - One event per change: some senders report one change twice, under two IDs. Some [MicrosoftGraph]
+//     notifications have no ID, and are stored on every delivery.
+//   - Authenticity of an ID, type or scope that appears only in a header: most signatures cover only the body. An
+//     attacker who has captured a request can resend it under another ID.
+//   - Replay protection beyond [Config.Retention]: most signatures never expire, so a captured request is accepted
+//     again once its claim is deleted.
 //
-// The rules of each sender are a [Sender]; for one that has no function here, put it together
-// from [HMAC] or [Token], [OneEvent] or [List], and a [Challenge]. Symmetric signatures of Standard
-// Webhooks are checked by that project's own module, all others by the standard library, because
-// the senders' modules are whole API clients.
+// A [Sender] holds the rules of one sender. For a sender without a function in this package, build one from [HMAC]
+// or [Token], [OneEvent] or [List], and a [Challenge]. Symmetric Standard Webhooks signatures are verified with
+// that project's module. All others use the standard library, because the senders' modules are full API clients.
 package webhook

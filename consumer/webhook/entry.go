@@ -14,16 +14,16 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Headers of the messages that events become.
+// Headers of the outbox message that is stored for an event.
 const (
-	// HeaderID holds what identifies the event among all of all senders: the sender's name, the
-	// scope and the id, each after its length. It is the key for consumers.
+	// HeaderID identifies the event across all senders: the sender's name, the scope and the ID, each prefixed with
+	// its length. Consumers use it as their key.
 	HeaderID = "webhook_id"
 	// HeaderSender holds the sender's name.
 	HeaderSender = "webhook_sender"
 	// HeaderType holds the event's type, if it has one.
 	HeaderType = "webhook_type"
-	// HeaderScope holds who the event belongs to, if the sender says so.
+	// HeaderScope holds the event's scope, such as an account, if the sender provides one.
 	HeaderScope = "webhook_scope"
 )
 
@@ -35,7 +35,7 @@ type entry struct {
 
 var errNoID = errors.New("event has no id")
 
-// entries returns those events that can be stored, and the first fault of the others.
+// entries converts the valid events, and returns the first error among the others.
 func (i *Ingest) entries(events []Event) (usable []entry, fault error) {
 	for n, event := range events {
 		one, err := i.entry(event)
@@ -57,16 +57,16 @@ func (i *Ingest) entry(event Event) (entry, error) {
 		scope = ""
 	}
 	id := dedup.JoinParts(append([]string{name, scope}, event.ID...)...)
-	if strings.ContainsRune(id, utf8.RuneError) { // JSON has it for whatever is no character
-		return entry{}, errors.New("id holds what is no character")
+	if strings.ContainsRune(id, utf8.RuneError) { // JSON decoding turns all invalid characters into it
+		return entry{}, errors.New("id contains invalid Unicode or U+FFFD")
 	}
 	key, err := dedup.Key{Scope: cmp.Or(scope, dedup.Global), ID: id}.Canonical()
 	if err != nil {
 		return entry{}, err
 	}
 	id = key.ID
-	// Invariant: the claim is not that of a consumer which takes the event by HeaderID, even
-	// if its name is the same. It would find the event done.
+	// Invariant: this claim differs from that of a consumer keyed by HeaderID, even one with the same name.
+	// Otherwise that consumer would skip the event as a duplicate.
 	key.ID = dedup.JoinParts("received", id)
 	headers := maps.Clone(event.Headers)
 	if headers == nil {
@@ -78,5 +78,5 @@ func (i *Ingest) entry(event Event) (entry, error) {
 		}
 	}
 	one := entry{key, store.Message{Topic: i.config.Topic, Key: i.config.OrderingKey(event), Headers: headers, Payload: event.Payload}}
-	return one, one.message.Validate(math.MaxInt) // the store knows what is too large
+	return one, one.message.Validate(math.MaxInt) // the store enforces the size limit
 }

@@ -2,11 +2,10 @@ package webhook
 
 import "time"
 
-// EventBridge is Amazon EventBridge with an API destination, and the secret that its connection
-// sends along: an API key, or the header of basic authorization. The target's input must be the
-// event as it is, not a transformed one. EventBridge tries for a day; what it gave up can lie in
-// a dead-letter queue for 14. An event with its envelope may exceed 1,000,000 bytes: for such
-// events raise the store's MaxMessageBytes.
+// EventBridge returns the Sender for an Amazon EventBridge API destination. secret is the credential that its
+// connection sends: an API key or a basic authorization header. The target's input must be the untransformed event.
+// EventBridge retries for a day, and a dead-letter queue can then keep the event for 14 days. With its envelope an
+// event may exceed 1,000,000 bytes: raise the store's MaxMessageBytes for such events.
 func EventBridge(secret Token) Sender {
 	return Sender{
 		Name:      "eventbridge",

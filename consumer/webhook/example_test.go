@@ -15,10 +15,10 @@ import (
 	"github.com/oncebox/oncebox/store/memory"
 )
 
-// An event that comes twice is stored once, and each time the sender hears that it has arrived.
+// An event that is delivered twice is stored once, and both deliveries get 200.
 func ExampleNew() {
 	_ = os.Setenv("STRIPE_WEBHOOK_SECRET", "whsec_example") // as Stripe shows it for the endpoint
-	st := memory.New()                                      // postgres.New in earnest
+	st := memory.New()                                      // postgres.New in production
 	ingest, err := webhook.New(st, webhook.Config{
 		Name:   "stripe",   // part of every claim
 		Topic:  "payments", // where the outbox sends it
@@ -44,7 +44,7 @@ func ExampleNew() {
 	// 200
 }
 
-// A sender that this package does not know is described by what its documentation says.
+// For a sender without a function in this package, build a Sender from its documentation.
 func ExampleSender() {
 	_ = os.Setenv("ACME_SECRET", "acme's secret")
 	acme := webhook.Sender{

@@ -13,10 +13,10 @@ import (
 const (
 	fetchTimeout  = 3 * time.Second // leaves time to store the event
 	fetchBytes    = DefaultMaxBodyBytes
-	fetchesAtOnce = 4 // whoever sends forged requests must not make us flood the sender
+	fetchesAtOnce = 4 // forged requests must not make us flood the sender
 )
 
-// fetcher asks a sender's own host, and follows no redirect.
+// fetcher sends GET requests to a sender's own host, and follows no redirects.
 type fetcher struct {
 	client http.Client
 	slots  chan struct{}
@@ -36,8 +36,8 @@ type statusError int
 
 func (s statusError) Error() string { return fmt.Sprintf("fetch: status %d", int(s)) }
 
-// fetch gets what is at the address, with a bearer token if one is given. Errors do not show the
-// address: it may hold a token or an id.
+// fetch returns the body at address, sending the bearer token if there is one. Errors omit the address, which may
+// hold a token or an ID.
 func (f *fetcher) fetch(ctx context.Context, address, bearer string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()

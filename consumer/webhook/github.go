@@ -5,10 +5,10 @@ import (
 	"net/url"
 )
 
-// GitHub is GitHub, with the secrets of the webhook. Its content type may be JSON or form; the
-// JSON is stored. GitHub never tries again by itself: whoever redelivers can do it for 3 days, and
-// for 7 on Enterprise Server. [New] warns of a retention between the two. Payloads may have 25 MB,
-// so it also warns unless [Config].MaxBodyBytes is set.
+// GitHub returns the Sender for a GitHub webhook with the given secrets. The content type may be JSON or form;
+// either way the JSON is stored. GitHub never retries automatically. An operator can redeliver for 3 days, or 7 on
+// Enterprise Server, and [New] warns about a retention between the two. Payloads can reach 25 MB, so New also warns
+// unless [Config.MaxBodyBytes] is set.
 func GitHub(secrets ...string) Sender {
 	return Sender{
 		Name:      "github",
@@ -36,7 +36,7 @@ func reviewGitHub(c *Config) (warnings []string) {
 	return warnings
 }
 
-// readGitHub knows a form by the body, which is signed, and not by its content type.
+// readGitHub detects a form by the body, which is signed, rather than by the content type.
 func readGitHub(r *Request) ([]Event, error) {
 	if bytes.HasPrefix(r.Body, []byte("payload=")) {
 		form, err := url.ParseQuery(string(r.Body))

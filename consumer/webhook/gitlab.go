@@ -1,9 +1,9 @@
 package webhook
 
-// GitLab is GitLab, with the secret tokens of the webhook, which it sends along. A webhook with
-// a signing token is better: it follows Standard Webhooks, and StandardWebhooks("gitlab", …)
-// gives its events the same ids. Needs GitLab 17.4, which sends an Idempotency-Key. Requests
-// can be sent again by hand for as long as GitLab shows them, a week at most.
+// GitLab returns the Sender for a GitLab webhook whose requests carry one of the secret tokens. Prefer a webhook
+// with a signing token: it follows Standard Webhooks, and StandardWebhooks("gitlab", …) gives its events the same
+// IDs. It requires GitLab 17.4, which sends an Idempotency-Key. Requests can be resent manually while GitLab lists
+// them, for up to a week.
 func GitLab(tokens ...string) Sender {
 	return Sender{
 		Name:      "gitlab",

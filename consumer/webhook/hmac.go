@@ -14,34 +14,33 @@ import (
 	"time"
 )
 
-// Tolerance is how far the time of signing, where it is signed, may be from now. It is what
-// the senders advise, and leaves clocks some room.
+// Tolerance is how far a signed timestamp may differ from the current time. It is the value that senders recommend,
+// and allows for clock skew.
 const Tolerance = 5 * time.Minute
 
-// HMAC verifies requests that are signed with a shared secret, as most senders do it.
+// HMAC verifies requests that are signed with a shared secret, the scheme that most senders use.
 type HMAC struct {
-	// Secrets are valid, all of them. Required.
+	// Secrets are the accepted signing secrets. Required.
 	Secrets Secrets
-	// Header holds the signature, or several with spaces or commas between them. It may come
-	// more than once. Required.
+	// Header names the header with the signature, or with several separated by spaces or commas. The header may be
+	// repeated. Required.
 	Header string
-	// Prefix stands before each signature, such as "sha256=". Defaults to none.
+	// Prefix precedes each signature, such as "sha256=". Defaults to none.
 	Prefix string
-	// Base64 says that signatures are in Base64. Defaults to hexadecimal.
+	// Base64 selects Base64 as the encoding of signatures. Defaults to hexadecimal.
 	Base64 bool
 	// Hash is the hash function. Defaults to SHA-256.
 	Hash func() hash.Hash
-	// Signed is the text that is signed, in which {body} stands for the raw body and {time}
-	// for what TimeHeader holds, such as "{time}.{body}". Defaults to "{body}".
+	// Signed is the template of the signed text, such as "{time}.{body}". {body} stands for the raw body and {time}
+	// for the value of TimeHeader. Defaults to "{body}".
 	Signed string
-	// TimeHeader holds the time of signing, in seconds since 1970. Requests that were signed
-	// longer than MaxAge ago are refused. Required where the time is signed; elsewhere it proves
-	// nothing.
+	// TimeHeader names the header with the signing time, in Unix seconds. Requests older than MaxAge are refused.
+	// Required if Signed contains {time}, and not allowed otherwise: an unsigned time proves nothing.
 	TimeHeader string
-	// Milliseconds says that TimeHeader counts milliseconds. Defaults to seconds.
+	// Milliseconds selects milliseconds as the unit of TimeHeader. Defaults to seconds.
 	Milliseconds bool
-	// MaxAge is how long a signature with a time is valid. Unless the sender signs every try anew,
-	// it must be as long as the sender tries. Defaults to [Tolerance].
+	// MaxAge is how long a timestamped signature is valid. Unless the sender re-signs each retry, it must cover the
+	// sender's retry period. Defaults to [Tolerance].
 	MaxAge time.Duration
 }
 
@@ -70,7 +69,7 @@ func (h HMAC) check() error {
 	return errors.Join(wrong...)
 }
 
-// Verify checks the signature, and the time where it is signed.
+// Verify checks the signature, and the timestamp if one is signed.
 func (h HMAC) Verify(_ context.Context, r *Request) error {
 	algorithm, signed := h.Hash, h.Signed
 	if algorithm == nil {

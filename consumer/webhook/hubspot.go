@@ -9,11 +9,10 @@ import (
 	"time"
 )
 
-// HubSpot is the webhook subscriptions of a HubSpot app, with their target address, which is part
-// of what is signed, and the client secrets of the app. Each element of a request is an event of
-// its own, and belongs to its portal. HubSpot does not promise that an eventId is unique, so all
-// that an event says identifies it, but for the number of the attempt. It tries for a day.
-// Webhooks of workflows have no id, and are refused.
+// HubSpot returns the Sender for the webhook subscriptions of a HubSpot app. address is their target URL, which the
+// signature covers, and secrets are the app's client secrets. Each element of a request is a separate event, scoped
+// to its portal. HubSpot does not guarantee a unique eventId, so an event is identified by its whole content except
+// the attempt number. HubSpot retries for a day. Workflow webhooks have no ID and are refused.
 func HubSpot(address string, secrets ...string) Sender {
 	return Sender{
 		Name:      "hubspot",
@@ -27,7 +26,7 @@ func HubSpot(address string, secrets ...string) Sender {
 	}
 }
 
-// hubSpotSignature is that of version 3.
+// hubSpotSignature verifies version 3 signatures.
 type hubSpotSignature struct {
 	Address address
 	Secrets Secrets
@@ -35,7 +34,7 @@ type hubSpotSignature struct {
 
 func (s hubSpotSignature) check() error { return errors.Join(s.Secrets.check(), s.Address.check()) }
 
-// hubSpotDecoded are the characters of an address that HubSpot's documentation has decoded.
+// hubSpotDecoded decodes the URL characters that HubSpot's documentation lists.
 var hubSpotDecoded = strings.NewReplacer(
 	"%21", "!", "%24", "$", "%27", "'", "%28", "(", "%29", ")", "%2A", "*",
 	"%2C", ",", "%2F", "/", "%3A", ":", "%3B", ";", "%3F", "?", "%40", "@",

@@ -16,11 +16,11 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// retryAfter is what a sender is asked to wait that must try again: long enough for a database
-// to fail over, short for the event. Most senders have a schedule of their own.
+// retryAfter is the Retry-After of a 503: long enough for a database failover, without delaying the event much.
+// Most senders follow their own schedule.
 const retryAfter = 10 * time.Second
 
-// answer is what the sender is told.
+// answer is the response to the sender.
 type answer struct {
 	status int
 	header http.Header
@@ -41,7 +41,7 @@ func refusal(err error) answer {
 	return answer{status: http.StatusServiceUnavailable, reason: err}
 }
 
-// ServeHTTP stores the events of a request and answers it; see the package.
+// ServeHTTP verifies a request, stores its events and responds. The package documentation lists the statuses.
 func (i *Ingest) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), i.config.Timeout)
 	defer cancel()
@@ -71,7 +71,7 @@ func (i *Ingest) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	i.tell(ctx, said.status)
 }
 
-// log tells why a request is refused. Anyone can send some, but for those that are signed.
+// log logs why a request was refused. Invalid requests that any client can send, without a signature, are Info.
 func (i *Ingest) log(ctx context.Context, said answer) {
 	level, text := slog.LevelInfo, "webhook is refused"
 	switch {
@@ -84,7 +84,7 @@ func (i *Ingest) log(ctx context.Context, said answer) {
 	case said.status == http.StatusBadRequest && !errors.Is(said.reason, errChallenge), errors.Is(said.reason, store.ErrMessage):
 		level = slog.LevelWarn
 	}
-	kind := level.String() + strconv.Itoa(said.status) // what strangers send hides no warning
+	kind := level.String() + strconv.Itoa(said.status) // so that unsigned requests cannot suppress a warning
 	i.tally.Log(ctx, i.config.Logger, level, kind, text, "webhook", i.config.Name, "status", said.status, "reason", said.reason)
 }
 
@@ -93,9 +93,9 @@ func (i *Ingest) receive(ctx context.Context, w http.ResponseWriter, r *http.Req
 	if !slices.Contains(sender.Challenge.allowed(), r.Method) {
 		return answer{status: http.StatusMethodNotAllowed}
 	}
-	// Anyone can send a body that never ends, and it has a connection.
+	// Without a deadline, any client could hold a connection with a body that never ends.
 	until, _ := ctx.Deadline()
-	_ = http.NewResponseController(w).SetReadDeadline(until) // else the server's ReadTimeout has to do
+	_ = http.NewResponseController(w).SetReadDeadline(until) // if unsupported, the server's ReadTimeout applies
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, i.config.MaxBodyBytes))
 	if _, large := errors.AsType[*http.MaxBytesError](err); large {
 		return answer{status: http.StatusRequestEntityTooLarge, reason: err}
@@ -123,7 +123,7 @@ func (i *Ingest) receive(ctx context.Context, w http.ResponseWriter, r *http.Req
 	return i.take(ctx, request)
 }
 
-// take stores what can be stored, and refuses the request when that is not all.
+// take stores as many events as it can, and refuses the request unless all are stored.
 func (i *Ingest) take(ctx context.Context, r *Request) answer {
 	if hurry := i.config.Sender.hurry; hurry != nil {
 		var cancel context.CancelFunc

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	keySetFresh = time.Hour        // how long a key that was withdrawn is still believed
-	keySetPause = 10 * time.Second // between two fetches, whatever keys requests name
+	keySetFresh = time.Hour        // how long a withdrawn key is still trusted
+	keySetPause = 10 * time.Second // minimum time between fetches, even for unknown key IDs
 )
 
 // keySet has the RSA keys that a sender publishes at one address, in the form of RFC 7517.
@@ -31,8 +31,8 @@ type keySet struct {
 	fetchedAt time.Time
 }
 
-// key returns [ErrSignature] for an id that the sender does not publish. Keys that can't be
-// fetched anew are used on.
+// key returns the key with this id, or [ErrSignature] if the sender does not publish one. If a refresh fails, the
+// cached keys stay in use.
 func (s *keySet) key(ctx context.Context, id string, now time.Time) (*rsa.PublicKey, error) {
 	switch key, fresh := s.known(id, now); {
 	case key == nil:
@@ -42,7 +42,7 @@ func (s *keySet) key(ctx context.Context, id string, now time.Time) (*rsa.Public
 	}
 	defer s.fetching.Unlock()
 	if now.Sub(s.triedAt).Abs() >= keySetPause {
-		// Others wait for the result, so a request that goes away does not end it; fetchTimeout does.
+		// Other requests wait for the result, so only fetchTimeout cancels the fetch.
 		s.triedAt, s.fault = now, s.refresh(context.WithoutCancel(ctx), now)
 	}
 	if key, _ := s.known(id, now); key != nil {
@@ -68,7 +68,7 @@ func (s *keySet) refresh(ctx context.Context, now time.Time) error {
 	var published struct {
 		Keys []struct{ Kty, Kid, N, E string }
 	}
-	_ = json.Unmarshal(content, &published) // what is malformed has no keys
+	_ = json.Unmarshal(content, &published) // malformed content yields no keys
 	keys := make(map[string]*rsa.PublicKey)
 	for _, one := range published.Keys {
 		n, badN := base64.RawURLEncoding.DecodeString(one.N)
@@ -78,7 +78,7 @@ func (s *keySet) refresh(ctx context.Context, now time.Time) error {
 		}
 	}
 	if len(keys) == 0 {
-		return errors.New("none is there")
+		return errors.New("response has no RSA key")
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

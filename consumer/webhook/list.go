@@ -5,19 +5,18 @@ import (
 	"fmt"
 )
 
-// List reads requests that bring their events in a JSON list. Each event has a claim of its own,
-// so the sender may mix them anew when it tries again.
+// List is a [Reader] for requests that carry their events in a JSON array. Each event has its own claim, so the
+// sender may regroup events when it retries.
 type List struct {
 	// Field is the dotted path of the list: "events". Defaults to the body itself.
 	Field string
-	// Each reads an element as if it were the body of the request: a [OneEvent], or a List for
-	// lists in lists. Required.
+	// Each reads an element as if it were the request body: a [OneEvent], or a List for nested arrays. Required.
 	Each Reader
 }
 
 func (l List) check() error { return checkPart("Each", l.Each) }
 
-// Read returns the events of all elements that can be read, and the first fault of the others.
+// Read returns the events of all readable elements, and the first error among the others.
 func (l List) Read(r *Request) (events []Event, fault error) {
 	elements, err := r.list(l.Field)
 	if err != nil {

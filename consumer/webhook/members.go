@@ -7,18 +7,18 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// members are those of a JSON object of which a sender signs some, each as it was received. To
-// read them costs little, so that it can be done before it is known who has sent them.
+// members holds the raw members of a JSON object, some of which the sender signs. Parsing them is cheap enough to
+// do before the request is verified.
 type members map[string]json.RawMessage
 
 func membersOf(object []byte) (found members) {
-	_ = json.Unmarshal(object, &found) // what is no object has none
+	_ = json.Unmarshal(object, &found) // anything but an object has no members
 	return found
 }
 
-// text is a member that is signed, or one of a member: "amount.value". It is empty when there is
-// no such text. ok is false when another member has the same name but for upper and lower case:
-// nobody has signed that one, and consumers that decode with encoding/json may take it for this.
+// text returns the signed member at a dotted path, such as "amount.value", or "" if there is no such text. ok is
+// false if another member's name differs only in case: that member is unsigned, and consumers that decode with
+// encoding/json may read it instead.
 func (m members) text(path string) (text string, ok bool) {
 	name, rest, nested := strings.Cut(path, ".")
 	for other := range m {

@@ -7,18 +7,16 @@ import (
 	"time"
 )
 
-// HeaderMetaObject holds what an event of [Meta] is about: "whatsapp_business_account", "page",
-// "instagram".
+// HeaderMetaObject holds the object type of a [Meta] event: "whatsapp_business_account", "page", "instagram".
 const HeaderMetaObject = "meta_object"
 
-// Meta is the webhooks of WhatsApp, Messenger, Instagram and Facebook, with the verify token that
-// you have chosen for the endpoint and the secrets of the app. It answers the GET by which Meta
-// tests the address. Meta tries for 36 hours, and for WhatsApp for 7 days.
+// Meta returns the Sender for WhatsApp, Messenger, Instagram and Facebook webhooks. verifyToken is the token that
+// you chose for the endpoint, and secrets are the app secrets. It answers Meta's verification GET. Meta retries for
+// 36 hours, or 7 days for WhatsApp.
 //
-// Each element of an entry's changes, messaging or standby is an event, and belongs to the entry's
-// id. Its type is the field that has changed, or the name of its list. A change of WhatsApp with
-// several messages or statuses is written anew for each, with that one alone in it. Messages of
-// WhatsApp are identified by their id, all else by its content.
+// Each element of an entry's changes, messaging or standby is an event, scoped to the entry's id. Its type is the
+// changed field, or the name of its list. A WhatsApp change with several messages or statuses is split into one
+// re-encoded change for each. WhatsApp messages are identified by their id, and all other events by their content.
 func Meta(verifyToken string, secrets ...string) Sender {
 	return Sender{
 		Name:      "meta",
@@ -54,7 +52,7 @@ func readMetaEntry(entry *Request) (events []Event, _ error) {
 	for _, change := range changes {
 		found := whatsAppEvents(entry.part(change))
 		if len(found) == 0 {
-			// Only the entry's time tells a change from the same one later, as a like that is given again.
+			// Only the entry's time distinguishes a change from an identical later one, such as a repeated like.
 			id := []string{"changes", cmp.Or(entry.Field("time"), "0"), contentID(change)}
 			found = []Event{{ID: id, Type: entry.part(change).Field("field"), Payload: change}}
 		}
@@ -82,7 +80,7 @@ func whatsAppEvents(change *Request) (events []Event) {
 			if message := change.part(element); list == "messages" && message.Field("id") != "" {
 				id = []string{list, message.Field("id"), cmp.Or(message.Field("type"), "unknown")}
 			}
-			// All of these were JSON, and can be written.
+			// These values were parsed from JSON, so Marshal cannot fail.
 			value[list], _ = json.Marshal([]json.RawMessage{element})
 			outer["value"], _ = json.Marshal(value)
 			alone, _ := json.Marshal(outer)

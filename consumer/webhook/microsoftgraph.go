@@ -12,15 +12,15 @@ import (
 	"time"
 )
 
-// MicrosoftGraph is the change and lifecycle notifications of Microsoft Graph, with the clientState
-// values of the subscriptions. It echoes the validation token by which Graph tests the address.
-// Each notification is an event of its own, and belongs to its tenant. Graph tries for 4 hours.
+// MicrosoftGraph returns the Sender for Microsoft Graph change and lifecycle notifications. clientStates are the
+// clientState values of the subscriptions. It echoes the validation token with which Graph tests the endpoint. Each
+// notification is a separate event, scoped to its tenant. Graph retries for 4 hours.
 //
-// Nothing is signed: the clientState comes along, and is stored as part of the payload. Encrypted
-// content is stored as it is, and its validationTokens are not checked.
+// Notifications are not signed: they contain the clientState, which is stored as part of the payload. Encrypted
+// content is stored unchanged, and its validationTokens are not checked.
 //
-// A notification with neither an id nor an ETag, as those of drives are, looks the same for every
-// change. It is stored each time it comes: its handler has to ask Graph what has changed.
+// A notification without an id or an ETag, as for drives, is identical for every change. It is stored on every
+// delivery, and its handler must ask Graph what changed.
 func MicrosoftGraph(clientStates ...string) Sender {
 	states := graphStates{clientStates}
 	return Sender{
@@ -31,8 +31,8 @@ func MicrosoftGraph(clientStates ...string) Sender {
 	}
 }
 
-// graphStates verifies each notification by itself. Graph mixes subscriptions in a request, and one
-// whose clientState is out of date must not cost the events of the others.
+// graphStates verifies each notification separately. Graph mixes subscriptions in a request, and an outdated
+// clientState in one must not lose the events of the others.
 type graphStates struct{ Secrets Secrets }
 
 func (g graphStates) check() error { return g.Secrets.check() }
@@ -46,7 +46,7 @@ func (g graphStates) Verify(_ context.Context, r *Request) error {
 }
 
 func (g graphStates) genuine(notification json.RawMessage) bool {
-	if !bytes.Contains(notification, []byte("clientState")) { // a stranger's long list costs little
+	if !bytes.Contains(notification, []byte("clientState")) { // keeps a long forged list cheap
 		return false
 	}
 	state, _ := membersOf(notification).text("clientState")
@@ -62,7 +62,7 @@ func (g graphStates) read(r *Request) ([]Event, error) {
 			ETag string `json:"@odata.etag"`
 		}
 	}
-	_ = json.Unmarshal(r.Body, &about) // then it has no ETag
+	_ = json.Unmarshal(r.Body, &about) // on error there is no ETag
 	id := rand.Text()
 	if r.Field("id") != "" || about.ResourceData.ETag != "" {
 		// A subscription may be renewed between two tries.

@@ -13,17 +13,16 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// Mollie is the webhookUrl of payments at Mollie, with the API keys of their profiles. Such a
-// request is not signed, and holds only the id of a payment, the same for each change. So the
-// payment is fetched from api.mollie.com, by client, or by the default one if that is nil. Mollie
-// tries for 26 hours.
+// Mollie returns the Sender for the webhookUrl of Mollie payments. keys are the API keys of their profiles. A
+// request is unsigned and holds only the payment ID, which is the same for every change, so client fetches the
+// payment from api.mollie.com. A nil client means a default one. Mollie retries for 26 hours.
 //
-// The payload is the payment as the API has it, with its refunds and chargebacks; the type is its
-// status, and the scope its profile. It is stored once for each state: a refund makes another event
-// whose type is still "paid". A payment that none of the keys finds gets 401, as do ids of orders.
+// The payload is the payment as the API returns it, with its refunds and chargebacks; the type is its status, and
+// the scope its profile. Each state is stored once: a refund is a new event whose type is still "paid". Order IDs,
+// and payments that none of the keys can find, get 401.
 //
-// Whoever knows the id of a payment can have its true state stored again once the claim is
-// forgotten. For Mollie's signed webhooks docs/webhooks.md has a recipe.
+// After a claim is deleted, any client that knows the payment ID can cause its true state to be stored again.
+// docs/webhooks.md has a recipe for Mollie's signed webhooks.
 func Mollie(client *http.Client, keys ...string) Sender {
 	return Sender{
 		Name: "mollie", Signature: mollieAPI{keys, newFetcher(client)}, Events: ReaderFunc(readMollie),
@@ -63,7 +62,8 @@ func (m mollieAPI) Verify(ctx context.Context, r *Request) error {
 	return fault
 }
 
-// readMollie names a state by what Mollie calls for. Links, metadata and settlements change besides.
+// readMollie identifies a state by the fields whose changes trigger a webhook. It ignores links, metadata and
+// settlements, which change independently.
 func readMollie(r *Request) ([]Event, error) {
 	if r.fetched == nil {
 		return nil, errors.New("payment was not fetched: Mollie's Events need its Signature")

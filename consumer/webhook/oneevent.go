@@ -10,39 +10,37 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// Place says where in a request a value is: in a header, in a field or in the query.
+// Place locates a value in a request: in a header, a JSON field or the query.
 type Place struct {
 	// Header is the name of a header.
 	Header string
-	// Field is the dotted path of a field of the JSON body, which must hold a string or an
-	// integer: "data.id". It is looked at when Header is empty.
+	// Field is the dotted path of a string or an integer in the JSON body, such as "data.id". It is used if Header
+	// is empty.
 	Field string
-	// Query is the name of a parameter of the URL. It is looked at when the others are empty.
+	// Query is the name of a URL parameter. It is used if Header and Field are empty.
 	Query string
 }
 
-// OneEvent reads requests that bring one event each, which is the whole body.
+// OneEvent is a [Reader] for requests whose whole body is one event.
 type OneEvent struct {
-	// ID is where the parts of the event's id are, all of which must be there. Names that
-	// suggest something that differs from try to try are refused; see dedup.VetName. Required, unless
-	// ByContent is set.
+	// ID locates the parts of the event's ID, which must all be present. Names that suggest a value that changes
+	// between retries are rejected; see dedup.VetName. Required unless ByContent is set.
 	ID []Place
-	// Scope is where it says who the event belongs to; see [Event]. Optional, in the request
-	// too.
+	// Scope locates the event's scope; see [Event]. Optional, and a request may omit the value.
 	Scope Place
-	// Type is where the event's type is. Optional, in the request too.
+	// Type locates the event's type. Optional, and a request may omit the value.
 	Type Place
 	// AnyBody accepts a body that is not JSON.
 	AnyBody bool
-	// Sure accepts the names in ID whatever they sound like, as "X-Delivery": you know that their
-	// values are the same on every try.
+	// Sure skips the check of the names in ID, to allow one such as "X-Delivery". Set it only if you know that the
+	// values are the same on every retry.
 	Sure bool
-	// ByContent adds a digest of the event to its id, for senders that give it none, or none that
-	// is unique. Two events that say the same are then one, so they must hold a time or a number
-	// of their own. Spaces and the order of JSON members do not count.
+	// ByContent adds a digest of the event to its ID, for senders that provide no unique ID. Events with equal
+	// content are then duplicates, so each must contain its own timestamp or number. Whitespace and the order of
+	// JSON members are ignored.
 	ByContent bool
-	// Except are the dotted paths of fields that ByContent leaves out, because they differ from
-	// try to try. Defaults to none.
+	// Except lists the dotted paths of fields that ByContent ignores because they change between retries. Defaults
+	// to none.
 	Except []string
 }
 
@@ -65,7 +63,7 @@ func (o OneEvent) check() error {
 	return errors.Join(wrong...)
 }
 
-// Read finds the event.
+// Read returns the request's event.
 func (o OneEvent) Read(r *Request) ([]Event, error) {
 	if !o.AnyBody && !json.Valid(r.Body) {
 		return nil, errNotJSON
@@ -93,7 +91,7 @@ func (p Place) find(r *Request) (string, error) {
 	case p.Field != "":
 		return r.text(p.Field)
 	case p.Query != "":
-		query, _ := url.ParseQuery(r.Query) // it has the parameters that can be read
+		query, _ := url.ParseQuery(r.Query) // on error it still holds the valid parameters
 		return query.Get(p.Query), nil
 	}
 	return "", nil

@@ -9,21 +9,21 @@ import (
 )
 
 const (
-	// probeEvery is how often a database that is unavailable is asked. The consumer's own pause grows to
-	// more than a second, which is half of what some senders wait.
+	// probeEvery is how often an unavailable database is probed. The consumer's own backoff grows to more than a
+	// second, which is half the timeout of some senders.
 	probeEvery = 100 * time.Millisecond
-	// probeTimeout gives up a connection to a server that is silent, for the next one.
+	// probeTimeout abandons a connection to a silent server, so that the next can be tried.
 	probeTimeout = time.Second
 	// lastTry is how long before its deadline a request tries for the last time: enough to
 	// connect and to commit.
 	lastTry = 200 * time.Millisecond
 )
 
-// outage holds requests while the database is unavailable. One of them at a time asks whether it is back.
+// outage holds requests while the database is unavailable. One request at a time probes it.
 type outage struct {
 	store Store
 	away  atomic.Bool
-	turn  chan struct{} // full while one asks
+	turn  chan struct{} // full while a request probes
 }
 
 func newOutage(st Store) *outage { return &outage{store: st, turn: make(chan struct{}, 1)} }
@@ -43,7 +43,7 @@ func (o *outage) bridge(ctx context.Context, try func() error) error {
 			o.away.Store(false)
 			return nil
 		case before != nil && ctx.Err() != nil:
-			return before // it says why the time is over
+			return before // the cause of the timeout
 		case waiting.Err() != nil, o.store.Classify(err) != dedup.ClassInfrastructure:
 			return err
 		}

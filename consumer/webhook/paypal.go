@@ -10,13 +10,12 @@ import (
 	"strings"
 )
 
-// PayPal is PayPal, with the id of the webhook as its settings show it, which is part of what is
-// signed. PayPal tries for 3 days, and for 30 by hand. It signs a checksum of the body, not the
-// body: whoever has seen a request's headers can fit another body to them, so keep them out of
-// logs.
+// PayPal returns the Sender for a PayPal webhook. webhookID is the ID in the webhook's settings, which the
+// signature covers. PayPal retries for 3 days, and allows manual resends for 30. It signs only a checksum of the
+// body, so an attacker who has a request's headers can forge a matching body. Keep the headers out of logs.
 //
-// For several webhooks at one address, join their signatures by [AnyOf]. PayPal's simulator signs
-// with the id "WEBHOOK_ID", for whoever asks it: accept that in tests only.
+// For several webhooks at one URL, combine their signatures with [AnyOf]. PayPal's simulator signs with the ID
+// "WEBHOOK_ID" for any user, so accept that ID only in tests.
 func PayPal(webhookID string, certificates Certificates) Sender {
 	return Sender{
 		Name:      "paypal",

@@ -15,14 +15,14 @@ import (
 	"time"
 )
 
-// PubSub is a push subscription of Google Cloud Pub/Sub with authentication. audience is that of
-// the subscription, which is its whole push address unless another is set. accounts are the email
-// addresses of the service accounts that may push: anyone can get a token of Google's for any
-// audience. client fetches Google's keys from www.googleapis.com; nil is the default one.
+// PubSub returns the Sender for an authenticated Google Cloud Pub/Sub push subscription. audience is the
+// subscription's audience, by default its full push URL. accounts are the email addresses of the service accounts
+// that may push; they are needed because any account can get a Google token for any audience. client fetches
+// Google's keys from www.googleapis.com; nil means a default client.
 //
-// The payload is the body as it came, with the data in Base64 at message.data. A subscription that
-// unwraps payloads must write metadata; its attributes are not stored. A message can be redelivered
-// for as long as its topic keeps it, 31 days at most. The token does not cover the body.
+// The payload is the unchanged body, with the data in Base64 at message.data. A subscription that unwraps payloads
+// must write metadata; its attributes are not stored. A message can be redelivered for as long as its topic keeps
+// it, 31 days at most. The token does not cover the body.
 func PubSub(audience string, accounts []string, client *http.Client) Sender {
 	keys := &keySet{from: newFetcher(client), address: "https://www.googleapis.com/oauth2/v3/certs"}
 	return Sender{
@@ -61,7 +61,7 @@ func (g googleToken) check() error {
 	return errors.Join(wrong...)
 }
 
-// Verify knows one algorithm, so that a token can't choose another.
+// Verify accepts only RS256, so that a token cannot choose the algorithm.
 func (g googleToken) Verify(ctx context.Context, r *Request) error {
 	parts := strings.SplitN(bearerToken(r.Header.Get("Authorization")), ".", 3)
 	var header struct{ Alg, Kid string }

@@ -13,23 +13,23 @@ import (
 
 // Request is a request as it was received. It is not safe for concurrent use.
 type Request struct {
-	// Header are its headers.
+	// Header holds the request headers.
 	Header http.Header
 	// Query is the query of its URL, still encoded.
 	Query string
 	// Body is its body; inside a [List], one element.
 	Body []byte
-	// At is when it came, by [Config.Now].
+	// At is the time of arrival, according to [Config.Now].
 	At time.Time
 
 	parsed   bool
 	document dedup.Value
 	fault    error
-	top      members // of the body, once they are asked for
+	top      members // of the body, parsed on first use
 	fetched  []byte  // what a verifier got from the sender, for its reader
 }
 
-// Faults of a body. They never quote it.
+// Errors for a malformed body. They never quote it.
 var (
 	errNotJSON   = errors.New("body is not JSON")
 	errNotList   = errors.New("events are not in a JSON list")
@@ -37,7 +37,7 @@ var (
 	errNotForm   = errors.New("body is not a form")
 )
 
-// JSON reads the body as one document of at most [dedup.MaxJSONBytes]. Errors never show it.
+// JSON parses the body as one document of at most [dedup.MaxJSONBytes]. Errors never quote the body.
 func (r *Request) JSON() (dedup.Value, error) {
 	if !r.parsed {
 		r.document, r.fault = dedup.ParseJSON(r.Body)
@@ -46,8 +46,8 @@ func (r *Request) JSON() (dedup.Value, error) {
 	return r.document, r.fault
 }
 
-// Field returns the string or the integer at a dotted path of the JSON body, such as "data.id",
-// and is empty when there is none. The body may have any size.
+// Field returns the string or integer at a dotted path of the JSON body, such as "data.id", or "" if there is none.
+// It works on a body of any size.
 func (r *Request) Field(path string) string {
 	text, _ := r.text(path)
 	return text
@@ -65,8 +65,8 @@ func (r *Request) text(path string) (string, error) {
 	return value.KeyText()
 }
 
-// raw is the value at a dotted path, as it was received. Only the objects on the way to it are
-// taken apart, so that nothing else in an event keeps it from being stored.
+// raw returns the unparsed value at a dotted path. Only the objects along the path are parsed, so that no other
+// part of an event can prevent storing it.
 func (r *Request) raw(path string) (_ json.RawMessage, err error) {
 	if r.top == nil {
 		if r.top, err = distinctMembers(r.Body); err != nil {
@@ -84,12 +84,12 @@ func (r *Request) raw(path string) (_ json.RawMessage, err error) {
 	return value, nil
 }
 
-// part is the same request with a part of its body.
+// part returns a copy of the request with the given part as its body.
 func (r *Request) part(body []byte) *Request {
 	return &Request{Header: r.Header, Query: r.Query, Body: body, At: r.At}
 }
 
-// distinctMembers refuses a name that is there twice: parsers differ in which of the two they take.
+// distinctMembers parses an object and rejects duplicate names: parsers differ in which one they use.
 func distinctMembers(object []byte) (members, error) {
 	if !json.Valid(object) {
 		return nil, errNotJSON

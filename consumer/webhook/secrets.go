@@ -10,20 +10,20 @@ import (
 	"log/slog"
 )
 
-// Secrets are those that a sender may use, any of them: while one is being replaced there are
-// two. Formatting them shows how many there are.
+// Secrets lists the secrets that a sender may use. Any of them is accepted, so list both during a rotation.
+// Formatting a Secrets prints only their number.
 type Secrets []string
 
-// String says how many there are.
+// String returns the number of secrets, such as "2 secrets".
 func (s Secrets) String() string { return fmt.Sprintf("%d secrets", len(s)) }
 
-// Format shows the same whatever the verb.
+// Format prints [Secrets.String] for every verb.
 func (s Secrets) Format(f fmt.State, _ rune) { _, _ = f.Write([]byte(s.String())) }
 
-// LogValue shows the same.
+// LogValue returns [Secrets.String] for log/slog.
 func (s Secrets) LogValue() slog.Value { return slog.StringValue(s.String()) }
 
-// MarshalText shows the same: a secret can't be got back from it.
+// MarshalText returns [Secrets.String], so the secrets cannot be recovered from it.
 func (s Secrets) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // check refuses an empty secret, with which anyone could sign.
@@ -39,7 +39,7 @@ func (s Secrets) check() error {
 	return nil
 }
 
-// has reports whether text is one of them. Digests are compared, so that not even the length shows.
+// has reports whether text is one of the secrets. It compares digests, so that timing does not reveal a length.
 func (s Secrets) has(text string) bool {
 	given := sha256.Sum256([]byte(text))
 	found := 0
@@ -50,8 +50,8 @@ func (s Secrets) has(text string) bool {
 	return found == 1
 }
 
-// signed reports whether one of the signatures is that of the text, which comes in parts. It
-// takes as long whichever it is.
+// signed reports whether any signature is valid for the concatenated parts of text. Its running time does not
+// depend on which one matches.
 func (s Secrets) signed(algorithm func() hash.Hash, signatures [][]byte, text ...[]byte) bool {
 	found := false
 	for _, secret := range s {

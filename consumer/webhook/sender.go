@@ -7,42 +7,40 @@ import (
 	"time"
 )
 
-// ErrSignature says that a request is not proven to be from its sender.
+// ErrSignature means that a request failed verification.
 var ErrSignature = errors.New("signature does not match")
 
-// Sender is what is known of a sender: how its requests are verified, what identifies an
-// event, and how long it may send one again. [Stripe] and its like return one, which can be
-// changed before it is used.
+// Sender describes a webhook sender: how to verify its requests, what identifies an event, and how long it may
+// redeliver one. Functions such as [Stripe] return a Sender, which you can modify before use.
 type Sender struct {
 	// Name is the sender's name, and part of every event's id: senders whose events go to
 	// one topic need different names. Required.
 	Name string
 	// Signature verifies requests. Required.
 	Signature Verifier
-	// Events finds the events of a request. Required.
+	// Events extracts the events from a request. Required.
 	Events Reader
-	// Handshake answers a request that brings no event, as senders make to test an endpoint:
-	// handled is then true. It sees verified requests only. After an error the sender is told
-	// to try again. Defaults to none.
+	// Handshake is called for each verified request. If the request is a test of the endpoint rather than an event,
+	// it returns the response body and handled = true. An error asks the sender to retry. Defaults to none.
 	Handshake func(ctx context.Context, r *Request) (answer string, handled bool, err error)
-	// HandshakeJSON says that the answers of Handshake are application/json. Defaults to text/plain.
+	// HandshakeJSON sends the responses of Handshake as application/json. Defaults to text/plain.
 	HandshakeJSON bool
-	// Challenge is the sender's test of an endpoint, where that is no signed POST. Defaults to none.
+	// Challenge describes the sender's endpoint test, if that is not a signed POST. Defaults to none.
 	Challenge Challenge
-	// Accepted is the body of the answer once all events are stored. Defaults to none.
+	// Accepted is the response body once all events are stored. Defaults to none.
 	Accepted string
-	// Resends is the longest time after which the same event can be redelivered, also by hand.
-	// Defaults to 30 days, which is as long as payment providers do it.
+	// Resends is the longest time after which an event can be redelivered, including manually. Defaults to 30 days,
+	// the period that payment providers allow.
 	Resends time.Duration
-	// Timeout is how long a request may take from its arrival. It must be below the time that
-	// the sender waits, which counts the way there and back. Defaults to 8 s: many wait for 10.
+	// Timeout is how long a request may take from its arrival. It must be below the sender's own timeout, which
+	// includes the network round trip. Defaults to 8 s, since many senders wait 10 s.
 	Timeout time.Duration
 	// MaxBodyBytes is the default of [Config].MaxBodyBytes. Defaults to [DefaultMaxBodyBytes].
 	MaxBodyBytes int64
 
-	// review fits a configuration to the sender before it gets its defaults, and says what is risky.
+	// review adapts a Config to the sender before defaults are applied, and warns about risky settings.
 	review func(*Config) (warnings []string)
-	// hurry returns a shorter timeout for requests that the sender waits less for; zero for others.
+	// hurry returns a shorter timeout for requests that need one, and zero for others.
 	hurry func(*Request) time.Duration
 }
 
@@ -54,43 +52,42 @@ const (
 	day = 24 * time.Hour
 )
 
-// Verifier checks that a request is from its sender. It returns [ErrSignature] when it is
-// not; any other error says that this can't be told now, and the sender is to try again.
-// Implementations compare in constant time and are safe for concurrent use.
+// Verifier checks that a request comes from its sender, and returns [ErrSignature] if it does not. Any other error
+// means that verification is not possible now, and the sender is asked to retry. Implementations must compare in
+// constant time and be safe for concurrent use.
 type Verifier interface {
 	Verify(ctx context.Context, r *Request) error
 }
 
-// Reader finds the events of a verified request. What it returns along with an error is
-// stored all the same, before the request is refused. Implementations are safe for concurrent
-// use.
+// Reader extracts the events from a verified request. Events returned together with an error are still stored
+// before the request is refused. Implementations must be safe for concurrent use.
 type Reader interface {
 	Read(r *Request) ([]Event, error)
 }
 
-// VerifierFunc makes a [Verifier] of a function.
+// VerifierFunc adapts a function to a [Verifier].
 type VerifierFunc func(ctx context.Context, r *Request) error
 
 // Verify calls f.
 func (f VerifierFunc) Verify(ctx context.Context, r *Request) error { return f(ctx, r) }
 
-// ReaderFunc makes a [Reader] of a function.
+// ReaderFunc adapts a function to a [Reader].
 type ReaderFunc func(r *Request) ([]Event, error)
 
 // Read calls f.
 func (f ReaderFunc) Read(r *Request) ([]Event, error) { return f(r) }
 
-// Event is an event as its sender names it.
+// Event is one event of a request, with the identity that its sender gave it.
 type Event struct {
-	// ID identifies the event for its sender, the same on every try, in one part or several.
-	// None may be empty. Required.
+	// ID identifies the event at its sender, in one or more non-empty parts. It must be the same on every retry.
+	// Required.
 	ID []string
-	// Scope is who the event belongs to, where the sender has several of them: an account, a
-	// shop. At most 128 bytes. Defaults to none.
+	// Scope is the event's owner, such as an account or a shop, if the sender has several. At most 128 bytes.
+	// Defaults to none.
 	Scope string
-	// Type is what kind of event it is, in the sender's words. Optional.
+	// Type is the sender's name for the kind of event. Optional.
 	Type string
-	// Headers are stored with the event, beside ours. Optional.
+	// Headers are stored with the event, in addition to those of this package. Optional.
 	Headers map[string]string
 	// Payload is the event, byte for byte.
 	Payload []byte
@@ -98,10 +95,10 @@ type Event struct {
 	global bool // ID is unique by itself, and Scope is no part of the event's identity
 }
 
-// checked is a Verifier or Reader that may have been made wrongly; [New] finds out.
+// checked is a Verifier or Reader whose configuration [New] validates.
 type checked interface{ check() error }
 
-// checkPart says what is wrong with the value of a field.
+// checkPart validates the value of a field.
 func checkPart(field string, value any) error {
 	if value == nil {
 		return fmt.Errorf("%s: missing", field)

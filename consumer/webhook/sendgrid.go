@@ -10,10 +10,9 @@ import (
 	"fmt"
 )
 
-// SendGrid is the event webhook of SendGrid, with the verification keys of the webhook, which
-// are public. Each element of a request is an event of its own. SendGrid tries for a day, with
-// the signature of the first time, and has been later. An event without an sg_event_id, as some
-// unsubscriptions are, is identified by its content.
+// SendGrid returns the Sender for SendGrid's event webhook. keys are its public verification keys. Each element of
+// a request is a separate event. SendGrid retries for a day with the original signature, and later deliveries have
+// occurred. An event without an sg_event_id, such as some unsubscribes, is identified by its content.
 func SendGrid(keys ...string) Sender {
 	return Sender{
 		Name: "sendgrid", Signature: newSendGridSignature(keys), Events: List{Each: ReaderFunc(readSendGrid)},
@@ -61,8 +60,8 @@ func (s sendGridSignature) Verify(_ context.Context, r *Request) error {
 	return ErrSignature
 }
 
-// readSendGrid takes all that an event says where it has no id: who leaves two groups within a
-// second makes two events that differ in one field.
+// readSendGrid identifies an event without an ID by its whole content: a recipient who leaves two groups within a
+// second causes two events that differ in one field.
 func readSendGrid(r *Request) ([]Event, error) {
 	kind := Place{Field: "event"}
 	if r.Field("sg_event_id") == "" {

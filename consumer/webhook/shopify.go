@@ -2,12 +2,12 @@ package webhook
 
 import "time"
 
-// Shopify is Shopify, with the client secrets of the app. One event id may come for several
-// topics, and for several subscriptions, which are told apart by their names. The scope is the
-// shop. Shopify tries for 4 hours, and has been a day late.
+// Shopify returns the Sender for a Shopify app with the given client secrets. One event ID may be delivered for
+// several topics and subscriptions, which are distinguished by name. The scope is the shop. Shopify retries for 4
+// hours, and deliveries have arrived a day late.
 //
-// Webhooks without an event id, as those about privacy may be, and subscriptions to Shopify's
-// Events, whose headers have no "X-", are identified by their webhook id.
+// The webhook ID identifies requests without an event ID, such as some privacy webhooks, and those of subscriptions
+// to Shopify's Events, whose headers have no "X-" prefix.
 func Shopify(secrets ...string) Sender {
 	return Sender{
 		Name: "shopify",

@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// Slack is the Events API of Slack, with the signing secrets of the app. It answers the
-// challenge by which Slack tests the address. Slack tries three times more within minutes, or
-// for a day where delayed events are on; a header that says so is no reason to drop one.
-// The notice app_rate_limited is an event, too: one for each app, team and minute.
+// Slack returns the Sender for Slack's Events API. secrets are the app's signing secrets. It answers Slack's URL
+// verification challenge. Slack retries three times within minutes, or for a day if delayed events are enabled; a
+// request is never dropped because of its retry header. The notice app_rate_limited is also an event: one per app,
+// team and minute.
 func Slack(secrets ...string) Sender {
 	return Sender{
 		Name: "slack",

@@ -10,10 +10,10 @@ import (
 	"strings"
 )
 
-// SNS is Amazon SNS, with the ARNs of the topics that may send here: anyone's topic has valid
-// signatures. Subscriptions of these topics are confirmed when they ask for it. Raw delivery
-// must be off, since it has no signature. SNS tries for an hour at most; what it gave up can
-// lie in a dead-letter queue for 14 days.
+// SNS returns the Sender for Amazon SNS. topics are the ARNs of the accepted topics; they are needed because every
+// account's topics have valid signatures. Subscriptions to these topics are confirmed automatically. Raw delivery
+// must be off, since it is unsigned. SNS retries for up to an hour, and a dead-letter queue can then keep the
+// message for 14 days.
 func SNS(topics []string, certificates Certificates) Sender {
 	verifier := snsSignature{topics, newKeyring(certificates, isSNS)}
 	return Sender{
@@ -46,8 +46,8 @@ var snsSigned = map[string][]string{
 	"UnsubscribeConfirmation": {"Message", "MessageId", "SubscribeURL", "Timestamp", "Token", "TopicArn", "Type"},
 }
 
-// Verify expects line breaks in the message only. They separate what is signed, and could move
-// text from one field into the next.
+// Verify allows line breaks only in Message: they separate the signed fields, and could shift text from one field
+// into the next.
 func (s snsSignature) Verify(ctx context.Context, r *Request) error {
 	message := membersOf(r.Body)
 	read := func(field string) string { text, _ := message.text(field); return text }
@@ -69,9 +69,9 @@ func (s snsSignature) Verify(ctx context.Context, r *Request) error {
 	return s.keys.verify(ctx, address, r.At, hash, signed, read("Signature"))
 }
 
-// confirm visits the address that confirms a subscription. It is signed.
+// confirm confirms a subscription by fetching its SubscribeURL, which the signature covers.
 func (s snsSignature) confirm(ctx context.Context, r *Request) (string, bool, error) {
-	if r.Field("Type") != snsConfirmation { // what can't be read is refused as an event
+	if r.Field("Type") != snsConfirmation { // an unreadable request is refused later, as an event
 		return "", false, nil
 	}
 	address := r.Field("SubscribeURL")
@@ -84,8 +84,8 @@ func (s snsSignature) confirm(ctx context.Context, r *Request) (string, bool, er
 	return "", true, nil
 }
 
-// snsHost has a region where others could have a name of their own choice, as for a bucket
-// called sns: sns.s3-us-west-2.amazonaws.com.
+// snsHost requires a region name, to exclude hosts that AWS customers can choose, such as that of a bucket called
+// sns: sns.s3-us-west-2.amazonaws.com.
 const snsHost = `^https://sns\.[a-z]{2,4}(-[a-z]+)+-[0-9]+\.amazonaws\.(com|com\.cn|eu)`
 
 var (
@@ -93,7 +93,7 @@ var (
 	snsSubscription = regexp.MustCompile(snsHost + `/?\?`)
 )
 
-// isSNS knows sns.amazonaws.com, and the names that some regions have.
+// isSNS reports whether name is sns.amazonaws.com or a regional variant.
 func isSNS(name string) bool {
 	return strings.HasPrefix(name, "sns") && (strings.HasSuffix(name, ".amazonaws.com") || strings.HasSuffix(name, ".amazonaws.com.cn") || strings.HasSuffix(name, ".amazonaws.eu"))
 }

@@ -12,13 +12,13 @@ import (
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 )
 
-// StandardWebhooks is any sender that follows the specification of that name, as all do that
-// send through Svix, with a name for it and the secrets of the endpoint ("whsec_…"). Such
-// senders try for some 3 days. By hand, Svix can send again whatever it keeps, which is 90 days;
-// set Resends to less if you know that yours keeps less.
+// StandardWebhooks returns a Sender for any service that follows the Standard Webhooks specification, including all
+// that send through Svix. name is the Sender's name, and secrets are the endpoint's secrets ("whsec_…"). Such
+// senders retry for about 3 days. Svix keeps events for 90 days and can resend them manually; lower Resends if you
+// know that your sender keeps them for less.
 //
-// For a sender that signs with Ed25519, give its public key ("whpk_…"). A version before a secret
-// or a key, as in "v1,whsec_…", is ignored.
+// For a sender that signs with Ed25519, pass its public key ("whpk_…"). A secret or key may have a version prefix,
+// as in "v1,whsec_…".
 func StandardWebhooks(name string, secrets ...string) Sender {
 	return Sender{
 		Name:      name,
@@ -75,7 +75,7 @@ func (s *standardSignature) add(secret string) error {
 
 func (s standardSignature) check() error { return s.fault }
 
-// Verify compares the time itself, because the module knows only the process's clock.
+// Verify checks the timestamp itself, because the module can use only the process's clock.
 func (s standardSignature) Verify(_ context.Context, r *Request) error {
 	header := standardHeader(r.Header)
 	genuine := false
@@ -89,7 +89,7 @@ func (s standardSignature) Verify(_ context.Context, r *Request) error {
 	return nil
 }
 
-// signaturesTried bounds the work that a request can ask for. A sender has one for each of its keys.
+// signaturesTried bounds the work that one request can cause. A sender sends one signature per key.
 const signaturesTried = 16
 
 // signedByKey checks signatures of version v1a, which the module does not know.
@@ -113,7 +113,7 @@ func (s standardSignature) signedByKey(header http.Header, body []byte) bool {
 	return false
 }
 
-// standardHeader returns the three headers, which Svix has also sent under names of its own.
+// standardHeader returns the three standard headers, falling back to their svix- names.
 func standardHeader(received http.Header) http.Header {
 	if received.Get(standardwebhooks.HeaderWebhookID) != "" {
 		return received

@@ -8,13 +8,12 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// lanes is how many events of one request are stored at once. A sender's batch of a thousand
-// must be done within its time, or it never is; each lane takes a connection.
+// lanes is how many events of one request are stored concurrently, each on its own connection. A batch of a
+// thousand must finish within the sender's timeout, or it never succeeds.
 const lanes = 4
 
-// storeAll stores each entry, unless it was stored before. It goes on past those that are too
-// large for the outbox, and stops when the store fails. Entries of one ordering key are stored
-// in their order.
+// storeAll stores each entry that is not stored yet. It skips entries too large for the outbox, and stops if the
+// store fails. Entries with the same ordering key are stored in order.
 func (i *Ingest) storeAll(ctx context.Context, entries []entry) (tooLarge, failure error) {
 	var queues [lanes][]entry
 	for n, one := range entries {

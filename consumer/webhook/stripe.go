@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// Stripe is Stripe, with the signing secrets of the endpoint ("whsec_…"). Events of connected
-// accounts are apart from one another. Stripe tries for 3 days, and for 30 by hand. The scope is
-// the account, else the context, which events of version 2 have instead.
+// Stripe returns the Sender for a Stripe endpoint with the given signing secrets ("whsec_…"). The scope is the
+// event's account, which keeps connected accounts separate, or else the context that version 2 events have instead.
+// Stripe retries for 3 days, and allows manual resends for 30.
 func Stripe(secrets ...string) Sender {
 	return Sender{
 		Name:      "stripe",

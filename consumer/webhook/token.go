@@ -6,12 +6,12 @@ import (
 	"strings"
 )
 
-// Token verifies requests that bring a shared secret along, and are not signed.
-// Whoever reads one can send others.
+// Token verifies unsigned requests that carry a shared secret. An attacker who reads one request can forge others.
 type Token struct {
-	// Header holds the secret: "Authorization", "X-Api-Key". Required, unless Query is set.
+	// Header names the header with the secret, such as "Authorization" or "X-Api-Key". Required unless Query is
+	// set.
 	Header string
-	// Values are those of the header that are valid, whole, all of them: "Bearer …". Required.
+	// Values are the accepted values, each in full, such as "Bearer …". Required.
 	Values Secrets
 	// Query is the parameter of the URL that holds the secret instead of a header. URLs end up in
 	// the logs of proxies. Defaults to none.
@@ -29,7 +29,7 @@ func (t Token) check() error {
 	return errors.Join(wrong...)
 }
 
-// Verify compares the header, or the parameter.
+// Verify compares the header or query parameter with Values.
 func (t Token) Verify(_ context.Context, r *Request) error {
 	if given, _ := (Place{Header: t.Header, Query: t.Query}).find(r); !t.Values.has(given) {
 		return ErrSignature

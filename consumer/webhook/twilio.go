@@ -17,14 +17,12 @@ import (
 	"time"
 )
 
-// Twilio is Twilio, with the address of the webhook as Twilio has it, which is part of what is
-// signed, and the account's auth tokens or the secrets of its shared keys. Webhooks must come by
-// POST. The answer is empty: one that must say something, to a call or a message, needs a handler
-// of its own.
+// Twilio returns the Sender for a Twilio webhook. address is the URL as configured at Twilio, which the signature
+// covers. tokens are the account's auth tokens or the secrets of its shared keys. Webhooks must use POST. The
+// response is empty, so a webhook that must reply to a call or a message needs its own handler.
 //
-// After a 503 Twilio tries again only if it is told to, as by "#rc=5&rp=all" behind the address.
-// Event Streams tries for 4 hours; each of its CloudEvents is an event of its own, and its requests
-// are answered within 4 s.
+// Twilio retries after a 503 only if configured to, as with the URL suffix "#rc=5&rp=all". Event Streams retries
+// for 4 hours; each of its CloudEvents is a separate event, and its requests are answered within 4 s.
 func Twilio(address string, tokens ...string) Sender {
 	return Sender{
 		Name: "twilio", Signature: twilioSignature{newAddress(address), tokens}, Events: ReaderFunc(readTwilio),
@@ -63,8 +61,8 @@ func (s twilioSignature) Verify(_ context.Context, r *Request) error {
 	return ErrSignature
 }
 
-// targets are the spellings of a request's URL that may be signed. Twilio's own modules, too, try
-// with and without the port, and with the query escaped anew.
+// targets returns the spellings of the request URL that Twilio may have signed. Twilio's own libraries also try it
+// with and without the port, and with the query re-escaped.
 func (s twilioSignature) targets(r *Request) (all []string) {
 	queries := []string{r.Query, strings.ReplaceAll(r.Query, "'", "%27"), strings.NewReplacer("%27", "'", "+", "%20").Replace(r.Query)}
 	for _, query := range queries {
@@ -76,7 +74,7 @@ func (s twilioSignature) targets(r *Request) (all []string) {
 	return slices.Compact(all)
 }
 
-// twilioAlgorithm reads settings such as "key=…,algorithm=HMAC_SHA256"; nil is one that is unknown.
+// twilioAlgorithm parses settings such as "key=…,algorithm=HMAC_SHA256". It returns nil for an unknown algorithm.
 func twilioAlgorithm(settings string) func() hash.Hash {
 	for setting := range strings.SplitSeq(settings, ",") {
 		if name, value, _ := strings.Cut(setting, "="); strings.TrimSpace(name) == "algorithm" {
@@ -86,9 +84,8 @@ func twilioAlgorithm(settings string) func() hash.Hash {
 	return sha1.New
 }
 
-// twilioFields is what is signed after the address: the fields of a form, without what is between
-// them. Any other body has its digest in the query. covered is false when the body is signed in
-// neither way.
+// twilioFields returns the text that is signed after the URL: the form's fields, without separators. Any other body
+// has its digest in the query. covered is false if the body is signed in neither way.
 func twilioFields(r *Request) (signed []byte, covered bool) {
 	query, err := url.ParseQuery(r.Query)
 	if err != nil {
@@ -118,8 +115,8 @@ func eventStream(r *Request) Reader {
 	return nil
 }
 
-// readTwilio prefers the id that Twilio gives to a request and its repetitions. Without one, a
-// message has each status once.
+// readTwilio prefers the idempotency token that Twilio sends with a request and its retries. Without one, the
+// message SID and status identify the event.
 func readTwilio(r *Request) ([]Event, error) {
 	if stream := eventStream(r); stream != nil {
 		return stream.Read(r)
