@@ -11,8 +11,8 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// omittedHeaders are never stored: cookies, which are secrets of one session, what belongs to one
-// connection or one moment, and what a provider may have said of its own answer.
+// omittedHeaders returns the headers that are never stored: cookies, which are session secrets, hop-by-hop headers,
+// Date, and a ReplayedHeader that the handler may have copied from a provider's response.
 func omittedHeaders(more []string) map[string]bool {
 	omitted := map[string]bool{
 		"Set-Cookie": true, "Date": true, ReplayedHeader: true,
@@ -46,7 +46,7 @@ func (m *recording) finish() {
 	}
 }
 
-// answer is what is stored: the code, the body, and the header as far as the handler has made it.
+// answer returns the response to store: the status, the body, and the headers that the handler set.
 func (m *recording) answer(omitted map[string]bool) store.Answer {
 	if m.left() {
 		m.sent.Write(m.held)
@@ -59,12 +59,12 @@ func (m *recording) answer(omitted map[string]bool) store.Answer {
 	return store.Answer{Code: m.code, Header: kept, Body: m.held}
 }
 
-// failed is the error for an answer that is no success.
+// failed is the error for an unsuccessful status.
 type failed int
 
 func (f failed) Error() string { return fmt.Sprintf("handler answered %d", int(f)) }
 
-// meaning says what an answer means for the record; nil says that the request has taken effect.
+// meaning classifies a status for the record. nil means that the request has taken effect.
 func (g *Guard) meaning(code int) error {
 	switch {
 	case slices.Contains(g.config.NoEffect, code):
@@ -77,8 +77,7 @@ func (g *Guard) meaning(code int) error {
 	return nil
 }
 
-// final reports whether an answer of this meaning ends the intent, so that the client may see it
-// only when it is recorded.
+// final reports whether meaning ends the intent. The client may see such a response only after it is recorded.
 func final(meaning error) bool {
 	return meaning == nil || dedup.ClassOf(meaning) == dedup.ClassPermanent
 }

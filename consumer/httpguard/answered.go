@@ -6,27 +6,27 @@ import (
 	"net/http"
 )
 
-// How a request was answered if it was not refused.
+// Values of [Answered.How] for requests that were not refused.
 const (
-	// AnsweredNew: by its handler.
+	// AnsweredNew means that the handler wrote the response.
 	AnsweredNew = "new"
-	// AnsweredReplay: with the answer of an earlier request.
+	// AnsweredReplay means that the response to an earlier request was replayed.
 	AnsweredReplay = "replayed"
 )
 
-// Answered is how a request was answered, for metrics. It holds nothing of the request.
+// Answered describes how a request was answered, for metrics. It holds no data from the request.
 type Answered struct {
 	// Guard is the guard's name.
 	Guard string
 	// How is [AnsweredNew] or [AnsweredReplay], or the code of the guard's own answer, such as
 	// "in_progress" or "key_reused".
 	How string
-	// Observed says that the request was let through, since the guard only observes. What Enforce would
-	// have found in the store comes with [Config.OnEvent] instead.
+	// Observed reports that the request was let through because the guard is in Observe mode. Verdicts that depend
+	// on the store go to [Config.OnEvent] instead.
 	Observed bool
 }
 
-// tell calls the hook. What goes wrong in it must not touch the answer.
+// tell calls OnAnswer. A panic in the hook must not affect the response.
 func (g *Guard) tell(ctx context.Context, answered Answered) {
 	defer func() {
 		if recover() != nil {
@@ -37,7 +37,7 @@ func (g *Guard) tell(ctx context.Context, answered Answered) {
 	g.config.OnAnswer(ctx, answered)
 }
 
-// answer answers the request, refused or not.
+// answer serves or refuses the request, and reports the result to OnAnswer.
 func (g *Guard) answer(w http.ResponseWriter, r *http.Request, next http.Handler) {
 	how, refused := g.serve(w, r, next)
 	if refused != nil {

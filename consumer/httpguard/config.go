@@ -22,106 +22,100 @@ import (
 const (
 	// DefaultHeader is the header of the IETF's draft, and of most payment providers.
 	DefaultHeader = "Idempotency-Key"
-	// DefaultMaxBodyBytes is what can be compared as JSON.
+	// DefaultMaxBodyBytes is the size of the largest body that can be compared as JSON.
 	DefaultMaxBodyBytes = dedup.MaxJSONBytes
 )
 
 // Config is the configuration of a [Guard].
 type Config struct {
-	// Name is the stable name of what is guarded, and part of every key's identity: with
-	// another name every key is new. At most 128 bytes. Required.
+	// Name identifies the guarded endpoints and is part of every key's identity, so it must be stable: after a
+	// rename, every key is new. At most 128 bytes. Required.
 	Name string
-	// Scope says who asks: a user, an account or a tenant, as it was authenticated. Keys are
-	// unique inside it, and nobody else gets its answers, so it must not be something that a
-	// client can choose. An error refuses the request. Where keys belong to nobody, it is
-	// [Everyone]. Required.
+	// Scope returns the authenticated caller: a user, an account or a tenant. Keys are unique within a scope, and
+	// responses are replayed only within it, so a client must not be able to choose it. An error refuses the
+	// request. Use [Everyone] if keys have no owner. Required.
 	Scope func(*http.Request) (string, error)
-	// Recovery says what happens to a request whose outcome is unknown, because its process
-	// died or its handler answered 5xx. Required.
+	// Recovery is the recovery path for a request whose outcome is unknown, because its process died or its handler
+	// responded with 5xx. Required.
 	Recovery consumer.Recovery
 
-	// Applies says which requests are guarded; the others pass, so that handlers must not take
-	// effect for them. Defaults to those with the methods POST and PATCH.
+	// Applies reports whether a request is guarded. Other requests pass through, so their handlers must have no
+	// side effects. Defaults to POST and PATCH requests.
 	Applies func(*http.Request) bool
-	// Header is the header with the key. Defaults to Idempotency-Key.
+	// Header is the request header that carries the key. Defaults to Idempotency-Key.
 	Header string
-	// Optional lets requests without a key pass unprotected, and without a settlement for
-	// consumer.Settle. By default they are refused.
+	// Optional lets requests without a key pass unprotected; their handlers cannot use consumer.Settle. By default
+	// they are refused.
 	Optional bool
-	// PredictableKeys accepts keys that can be guessed, such as order numbers, of clients that
-	// are trusted. By default they are refused; see [dedup.VetStrength].
+	// PredictableKeys accepts guessable keys, such as order numbers. Set it only for trusted clients. By default
+	// such keys are refused; see [dedup.VetStrength].
 	PredictableKeys bool
 
-	// Fields are the fields of a JSON body which, if changed, mean another request; method,
-	// path, query and media type are compared besides. They must tell apart the requests of all
-	// handlers that are guarded. A body that has none of them, or one that can't be read, is
-	// compared whole. Defaults to the whole body.
+	// Fields are the fields of a JSON body that go into the fingerprint, along with the method, path, query and
+	// media type. They must distinguish the requests of every guarded handler. A body that is unreadable or has
+	// none of them is compared in full. Defaults to the whole body.
 	Fields []dedup.Field
-	// Pepper keeps who reads the store from trying out guesses at bodies; see [dedup.Schema].
+	// Pepper prevents a reader of the store from testing guessed bodies against fingerprints; see [dedup.Schema].
 	// Defaults to none.
 	Pepper []byte
-	// MaxBodyBytes bounds the body of a request, which is read into memory; how long that may
-	// take, the server's ReadTimeout says. Defaults to 1 MiB.
+	// MaxBodyBytes limits the request body, which is read into memory. The server's ReadTimeout limits how long
+	// reading takes. Defaults to 1 MiB.
 	MaxBodyBytes int64
-	// KeyReusedStatus is the status for a key that came with another request before: 422, as
-	// the IETF's draft has it, or 409. Defaults to 422.
+	// KeyReusedStatus is the status for a key that was already used with a different request: 422, as in the IETF
+	// draft, or 409. Defaults to 422.
 	KeyReusedStatus int
-	// NoEffect are the status codes, 400 to 599, by which a handler says that nothing has
-	// happened: they are not stored, and with the same key it runs again. Other 4xx are final.
-	// Defaults to 401, 403, 408, 409, 425 and 429.
+	// NoEffect lists the status codes, 400 to 599, with which a handler reports that it had no effect. These
+	// responses are not stored, and a retry with the same key runs the handler again. Other 4xx are final. Defaults
+	// to 401, 403, 408, 409, 425 and 429.
 	NoEffect []int
-	// OmitHeaders are headers of answers that are not stored, besides Set-Cookie, Date and
-	// those of a connection. Defaults to none.
+	// OmitHeaders lists response headers that are not stored, in addition to Set-Cookie, Date and hop-by-hop
+	// headers. Defaults to none.
 	OmitHeaders []string
 
-	// Retention is how long keys and answers are kept. A retry that comes later is handled as
-	// Expired says. Defaults to 7 days.
+	// Retention is how long keys and responses are kept. Expired applies to later retries. Defaults to 7 days.
 	Retention time.Duration
-	// Expired says whether a key past its retention is refused or may be used again. Defaults
-	// to dedup.RejectExpired.
+	// Expired sets whether a key past its retention is refused or may be reused. Defaults to dedup.RejectExpired.
 	Expired dedup.ExpiredPolicy
-	// HandlerTimeout ends the context of a handler, whose client may have gone. The server's
-	// WriteTimeout must exceed it. Defaults to 30 s.
+	// HandlerTimeout is the timeout of the handler's context, which a client's disconnect does not cancel. The
+	// server's WriteTimeout must exceed it. Defaults to 30 s.
 	HandlerTimeout time.Duration
-	// Lease is how long retries have to wait after a process has died, and the longest Retry-After
-	// of those that come while a handler runs. Defaults to 30 s.
+	// Lease is how long retries must wait after a process has died. It is also the longest Retry-After for a retry
+	// that arrives while the handler runs. Defaults to 30 s.
 	Lease time.Duration
-	// BusyHold is how long a request waits for the answer of another with its key before it
-	// gets 409, which most retrying clients take for final. It holds no connection to the store,
-	// and ends when the client goes away. Defaults to a second more than the longer of
-	// HandlerTimeout and Lease; negative: not at all.
+	// BusyHold is how long a request waits for the response to a concurrent one with the same key. It then gets
+	// 409, which most retrying clients treat as final. The wait holds no store connection, and ends if the client
+	// disconnects. Defaults to the longer of HandlerTimeout and Lease, plus 1 s. A negative value disables it.
 	BusyHold time.Duration
-	// Answers says what is kept of answers, how long, and how it is encrypted. Larger ones than
-	// its MaxBytes leave before they are complete. Defaults to all, up to 1 MiB, in clear text.
+	// Answers configures which parts of a response are stored, for how long, and their encryption. A response
+	// larger than its MaxBytes is sent as it is written. Defaults to the whole response, up to 1 MiB, unencrypted.
 	Answers consumer.AnswerConfig
-	// NewKeys is how many new keys a scope may use within a minute. Defaults to 100; negative:
-	// any number. It does not apply to [Everyone].
+	// NewKeys is how many new keys a scope may use per minute. It does not apply to [Everyone]. Defaults to 100. A
+	// negative value means no limit.
 	NewKeys int
-	// WithholdKeys keeps digests of scopes and keys in the store instead of themselves.
+	// WithholdKeys stores digests of scopes and keys instead of their text.
 	WithholdKeys bool
-	// OwnerBound makes a key belong to the scope that used it first: others get 404 for it. By
-	// default each scope has keys of its own, and learns nothing about others.
+	// OwnerBound binds a key to the scope that used it first; other scopes get 404 for it. By default each scope
+	// has its own keys and learns nothing about those of others.
 	OwnerBound bool
-	// Mode is dedup.Enforce or dedup.Observe, which refuses and replays nothing, and tells
-	// OnEvent and Logger what Enforce would have done. Defaults to Enforce.
+	// Mode is dedup.Enforce or dedup.Observe. Observe never refuses or replays, and reports to OnEvent and Logger
+	// what Enforce would have done. Defaults to Enforce.
 	Mode dedup.Mode
-	// Tracer makes spans as [consumer.Config] says, below the one of the request's context. Defaults
-	// to none.
+	// Tracer creates the spans described at [consumer.Config], as children of the request's span. Defaults to none.
 	Tracer trace.Tracer
-	// OnEvent is told what became of each request that has a key; see consumer.Config. One that
-	// waits for another is told as busy first. Defaults to none.
+	// OnEvent is called with the outcome of each request that has a key; see consumer.Config. A request that waits
+	// for another is first reported as busy. Defaults to none.
 	OnEvent func(context.Context, consumer.Event)
-	// OnAnswer is told how each request was answered, also one without a key that can be used. It must
-	// be quick; a panic in it is dropped. Defaults to none.
+	// OnAnswer is called with how each request was answered, including requests without a valid key. It must return
+	// quickly. A panic in it is recovered and logged. Defaults to none.
 	OnAnswer func(context.Context, Answered)
-	// Logger gets what neither client nor handler are told, each kind once a minute at most, and what
-	// consumer.Config says. Defaults to what slog.Default is then; slog.New(slog.DiscardHandler) is for
-	// silence.
+	// Logger receives problems that neither the client nor the handler sees, each kind at most once a minute, and
+	// the logs described at consumer.Config. Defaults to slog.Default at the time of logging;
+	// slog.New(slog.DiscardHandler) disables logging.
 	Logger *slog.Logger
 }
 
-// Everyone is the [Config].Scope of endpoints whose keys belong to nobody: whoever sends a key
-// gets its answer, so that nothing private may be in one.
+// Everyone is the [Config.Scope] for endpoints whose keys have no owner. Any client that sends a key gets its
+// stored response, so responses must contain nothing private.
 func Everyone(*http.Request) (string, error) { return dedup.Global, nil }
 
 func (c Config) withDefaults() Config {
@@ -147,7 +141,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// validate expects the defaults to be filled in. What the leased consumer has too, it checks.
+// validate expects the defaults to be filled in. The leased consumer validates the fields that it shares.
 func (c Config) validate() error {
 	var wrong []error
 	refuse := func(format string, args ...any) { wrong = append(wrong, fmt.Errorf(format, args...)) }
@@ -181,7 +175,7 @@ func (c Config) leased() consumer.LeasedConfig {
 			Retention: c.Retention, Mode: c.Mode, HandlerTimeout: c.HandlerTimeout,
 			// The context that Do gets ends early, and must not stop the handler: its timeout does.
 			ShutdownGrace: 2 * c.HandlerTimeout,
-			BusyHold:      -1, // the guard waits itself, and sees its client go
+			BusyHold:      -1, // the guard does the waiting, since it sees the client disconnect
 			Front:         "http", OnEvent: c.OnEvent, Tracer: c.Tracer, Logger: c.Logger,
 		},
 		Recovery: c.Recovery, Lease: c.Lease, Answers: c.Answers,

@@ -1,5 +1,5 @@
-// Package httpguard makes an HTTP endpoint take effect once for each Idempotency-Key, and gives
-// whoever tries again the answer of the first time.
+// Package httpguard makes an HTTP endpoint take effect once per Idempotency-Key, and replays the first response to
+// retries.
 //
 //	guard, err := httpguard.New(st, httpguard.Config{
 //		Name:     "charges",
@@ -13,7 +13,7 @@
 //
 //	request ─► key ─► body ─► record ──new──► handler ─► settled ─► the handler's answer
 //	            │       │        │               │           │
-//	         missing,   too      │             panics,    store away,
+//	         missing,   too      │             panics,    store down,
 //	         weak     large      │              5xx       lease lost ────► 503, 409
 //	            ▼       ▼        │               ▼
 //	           400     413       │       the recovery path decides next time
@@ -23,25 +23,24 @@
 //	                                      outcome unknown: 409 · other request: 422
 //	                                      past its retention: 410
 //
-// Answers of the guard itself are application/problem+json with a member code that does not
-// change; docs/http.md lists them.
+// The guard's own responses are application/problem+json with a stable member "code"; docs/http.md lists the codes.
 //
 // # Guarantees
 //
-//   - The handler runs once for each key of a scope. It runs again only when it said that
-//     nothing had happened, or when Recovery or Expired of [Config] say so.
-//   - A client never sees the whole of a success, or of a refusal, that is not recorded.
-//   - A stored answer comes back byte for byte: code, body, and the header that the handler
-//     set, but for cookies and what belongs to a connection.
-//   - A client that goes away stops nothing: the handler goes on, and the retry gets its answer.
-//   - The guard's own answers show nothing of a key, a fingerprint or a stored answer.
+//   - The handler runs once per scope and key. It runs again only if it reported that it had no effect, or if
+//     [Config.Recovery] or [Config.Expired] allows it.
+//   - A client never receives a complete success or final refusal from the handler unless it has been recorded.
+//   - A stored response is replayed byte for byte: the status, the body, and the headers that the handler set,
+//     except for cookies, Date and hop-by-hop headers.
+//   - If the client disconnects, the handler continues, and a retry gets its response.
+//   - The guard's own responses never reveal a key, a fingerprint or a stored response.
 //
 // # Not promised
 //
-//   - Streams: an answer is held back until the handler has returned. Of one that is too large
-//     to be stored the client gets all, and duplicates get the code only.
-//   - Hijacked connections, and interim answers such as 103.
+//   - Streaming: a response is buffered until the handler returns. If it is too large to store, the first client
+//     gets all of it and duplicates get only the status.
+//   - Hijacked connections, and informational responses such as 103.
 //
-// Middleware has the standard form, so it works with net/http, chi, gin and echo. What belongs
-// to a connection or to one try, such as compression, CORS and request ids, goes outside it.
+// Middleware has the standard signature, so it works with net/http, chi, gin and echo. Put middleware that concerns
+// one connection or attempt, such as compression, CORS and request IDs, outside it.
 package httpguard

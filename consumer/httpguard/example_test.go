@@ -28,14 +28,14 @@ import (
 //	gin, echo    http.ListenAndServe(address, guard.Middleware(engine))
 //
 // In the latter it wraps all routes, and Config.Applies chooses among them.
-func ExampleGuard_Middleware() {
+func ExampleNew() {
 	charges := 0
 	charge := func(w http.ResponseWriter, _ *http.Request) {
 		charges++
 		w.WriteHeader(http.StatusCreated)
 		_, _ = fmt.Fprintf(w, "charge %d", charges)
 	}
-	st, mux := memory.New(), http.NewServeMux() // postgres.New in earnest
+	st, mux := memory.New(), http.NewServeMux() // postgres.New in production
 
 	guard, err := httpguard.New(st, httpguard.Config{
 		Name:     "charges",                                                                    // part of every key's identity
@@ -61,7 +61,7 @@ func ExampleGuard_Middleware() {
 	// 201 charge 1, replayed: "true"
 }
 
-// What the handler writes is in the transaction that records its answer.
+// The handler writes in the transaction that records its response.
 func ExampleGuard_Middleware_settle() {
 	pool, err := pgxpool.New(context.Background(), os.Getenv("ONCEBOX_POSTGRES_DSN"))
 	if err != nil {

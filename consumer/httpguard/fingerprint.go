@@ -11,7 +11,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// readBody reads the body of a request and leaves the request as if it had not.
+// readBody reads the request body, and replaces r.Body so that the handler can read it again.
 func (g *Guard) readBody(r *http.Request) ([]byte, *problem) {
 	body, err := io.ReadAll(io.LimitReader(r.Body, g.config.MaxBodyBytes+1))
 	r.Body = unread{io.MultiReader(bytes.NewReader(body), r.Body), r.Body}
@@ -21,14 +21,14 @@ func (g *Guard) readBody(r *http.Request) ([]byte, *problem) {
 	case err != nil:
 		return nil, refuse(http.StatusBadRequest, "body_incomplete", "The body of this request did not come whole.")
 	case len(body) == 0 && len(r.PostForm) > 0 && r.MultipartForm == nil:
-		return []byte(r.PostForm.Encode()), nil // a check against CSRF reads forms, for one
+		return []byte(r.PostForm.Encode()), nil // earlier middleware, such as a CSRF check, parsed the form
 	case len(body) == 0 && (r.ContentLength > 0 || r.MultipartForm != nil):
 		return nil, refuse(http.StatusInternalServerError, "body_gone", "The body of this request was read before it could be compared.")
 	}
 	return body, nil
 }
 
-// unread is a body of which something was read before.
+// unread is a body with the bytes already read put back in front.
 type unread struct {
 	io.Reader
 	io.Closer
@@ -36,8 +36,8 @@ type unread struct {
 
 // requestFields are compared between requests of one key.
 //
-// Invariant: they, and how they are made, stay as they are. Other digests would make a new
-// release refuse the retries of requests that the old one has handled.
+// Invariant: these fields and their encoding never change. With different digests, a new release would refuse
+// retries of requests that the old one handled.
 var requestFields = []dedup.Field{{Name: "method"}, {Name: "path"}, {Name: "query"}, {Name: "media"}, {Name: "body"}}
 
 func newSchema(pepper []byte, fields ...dedup.Field) dedup.Schema {
@@ -59,8 +59,8 @@ func (g *Guard) fingerprint(r *http.Request, body []byte) (dedup.Fingerprint, er
 	})
 }
 
-// pathOf is the path as the guard sees it, and before it, where that differs, the one that the
-// client has sent: [http.StripPrefix] takes away what tells two endpoints apart.
+// pathOf returns the path that the guard sees, preceded by the one that the client sent if they differ:
+// [http.StripPrefix] may remove the part that distinguishes two endpoints.
 func pathOf(r *http.Request) string {
 	path := r.URL.EscapedPath()
 	if sent, err := url.ParseRequestURI(r.RequestURI); err == nil && sent.EscapedPath() != path {
@@ -69,8 +69,8 @@ func pathOf(r *http.Request) string {
 	return path
 }
 
-// content is what counts of a body. JSON counts as what it says: some clients write its members
-// in another order on each try.
+// content returns the body's value in the fingerprint. JSON is compared by value, since some clients reorder its
+// members on each attempt.
 func (g *Guard) content(media, boundary string, body []byte) dedup.Value {
 	isJSON := media == "application/json" || strings.HasSuffix(media, "+json")
 	if isJSON || len(g.config.Fields) > 0 {
@@ -81,14 +81,14 @@ func (g *Guard) content(media, boundary string, body []byte) dedup.Value {
 			return document
 		}
 	}
-	if boundary != "" { // between the parts of a form: clients make a new one for each try
+	if boundary != "" { // clients generate a new multipart boundary for each attempt
 		body = bytes.ReplaceAll(body, []byte("--"+boundary), []byte("--"))
 	}
 	return dedup.Bytes(body)
 }
 
-// fieldsOf digests the fields that [Config].Fields names. A document that has none of them, or one
-// that can't be read, is to be compared whole: else all such requests would be the same.
+// fieldsOf digests the fields in [Config.Fields]. ok is false if the document is unreadable or has none of them. It
+// must then be compared in full, or all such requests would be equal.
 func (g *Guard) fieldsOf(document dedup.Value) (digest dedup.Value, ok bool) {
 	values := make(map[string]dedup.Value)
 	for _, field := range g.config.Fields {

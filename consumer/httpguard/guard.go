@@ -13,12 +13,11 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// storeTimeout bounds how long a request waits for the store before its handler begins: a
-// client had better come back than sit out a failover.
+// storeTimeout bounds how long a request waits for the store before its handler starts. During a failover, a client
+// should retry rather than wait.
 const storeTimeout = 5 * time.Second
 
-// Guard makes requests take effect once for each key. It is safe for concurrent use and keeps
-// nothing that must be closed.
+// Guard makes requests take effect once per key. It is safe for concurrent use and does not need to be closed.
 type Guard struct {
 	config  Config
 	leased  *consumer.Leased
@@ -28,8 +27,7 @@ type Guard struct {
 	tally   logs.Tally
 }
 
-// New returns a guard that keeps its records in st. It names every field of config that is
-// wrong.
+// New returns a Guard that keeps its records in st, or an error that names every invalid field of config.
 func New(st consumer.LeasedStore, config Config) (*Guard, error) {
 	config = config.withDefaults()
 	leased, err := consumer.NewLeased(st, config.leased())
@@ -43,9 +41,9 @@ func New(st consumer.LeasedStore, config Config) (*Guard, error) {
 	}, nil
 }
 
-// Middleware makes next take effect once for each key. It may wrap several handlers: they then
-// share their keys, and one that comes for another of them is refused. A handler must write its
-// answer, if only a status: one that writes nothing may have left its error to a framework.
+// Middleware makes next take effect once per key. Handlers wrapped by the same Guard share its keys, so a key used
+// with one is refused by the others. A handler must write at least a status. If it writes nothing, the guard
+// responds with 500, since the handler may have left its error to a framework.
 func (g *Guard) Middleware(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
@@ -59,10 +57,10 @@ func (g *Guard) Middleware(next http.Handler) http.Handler {
 	})
 }
 
-// Format shows the name, and nothing of the pepper.
+// Format implements fmt.Formatter. It prints the name, and never the pepper.
 func (g *Guard) Format(f fmt.State, _ rune) { _, _ = fmt.Fprintf(f, "HTTP guard %s", g.config.Name) }
 
-// serve answers the request and says how, or why it is refused.
+// serve responds to the request and returns how, or returns the problem to refuse it with.
 func (g *Guard) serve(w http.ResponseWriter, r *http.Request, next http.Handler) (how string, refused *problem) {
 	request, refused := g.read(r)
 	if refused != nil {
@@ -84,12 +82,12 @@ func (g *Guard) serve(w http.ResponseWriter, r *http.Request, next http.Handler)
 		made.send()
 		return AnsweredNew, nil
 	case made.left():
-		panic(http.ErrAbortHandler) // the client has a part of it, and must not take it for whole
+		panic(http.ErrAbortHandler) // the client must not mistake the partial response for a complete one
 	}
 	return "", g.problemOf(err)
 }
 
-// read is the request as the store is asked for it.
+// read returns the request's key and fingerprint.
 func (g *Guard) read(r *http.Request) (request consumer.Request, refused *problem) {
 	if request.Key, refused = g.keyOf(r); refused != nil {
 		return request, refused

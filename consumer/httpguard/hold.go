@@ -10,14 +10,14 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// The time between two looks at a key that is in progress doubles from the first to the last of these.
+// The poll interval for a key in progress doubles from firstLook up to lastLook.
 const (
 	firstLook = 10 * time.Millisecond
 	lastLook  = 500 * time.Millisecond
 )
 
-// do takes a request to its outcome. While another with its key is in progress it waits, for BusyHold
-// at most and only as long as its client does: many clients take a 409 for a failure, and stop.
+// do runs a request through the leased consumer. While another with the same key is in progress, it waits up to
+// BusyHold or until the client disconnects, because many clients treat a 409 as final.
 func (g *Guard) do(client context.Context, request consumer.Request, work func(context.Context) (store.Answer, error)) (consumer.Reply, error) {
 	try := func() (consumer.Reply, error) {
 		ctx, cancel := untilBegun(client)
@@ -33,7 +33,7 @@ func (g *Guard) do(client context.Context, request consumer.Request, work func(c
 	}
 }
 
-// await reports whether it is worth asking again, before end and before the client has gone.
+// await polls until key is no longer held. It reports false if end passes or the client disconnects first.
 func (g *Guard) await(client context.Context, key dedup.Key, end time.Time) bool {
 	holding, cancel := context.WithDeadline(client, end)
 	defer cancel()
@@ -52,12 +52,12 @@ func (g *Guard) await(client context.Context, key dedup.Key, end time.Time) bool
 	return false
 }
 
-// atWork reports whether err says that somebody holds the key. Without a delay nobody does.
+// atWork reports whether err means that another request holds the key. ErrBusy without a delay does not.
 func atWork(err error) bool { return errors.Is(err, consumer.ErrBusy) && dedup.DelayOf(err) > 0 }
 
-// untilBegun bounds what comes before the handler, which goes on when it ends: see
-// [Config.leased]. Invariant: a client that goes away does not end it. It could hit the moment in
-// which the record is taken, and leave one that nobody owns.
+// untilBegun returns the context for the steps before the handler, which outlives it: see [Config.leased].
+// Invariant: a client's disconnect does not cancel it. That could interrupt the claim and leave a record without an
+// owner.
 func untilBegun(client context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(client), storeTimeout)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// keyOf is the key of a request: who asks, and what the client has chosen.
+// keyOf returns the key of a request: the caller's scope and the ID that the client chose.
 func (g *Guard) keyOf(r *http.Request) (dedup.Key, *problem) {
 	sent := r.Header.Values(g.config.Header)
 	if len(sent) == 0 {
@@ -42,7 +42,7 @@ func (g *Guard) keyOf(r *http.Request) (dedup.Key, *problem) {
 	return key, nil
 }
 
-// errNobody is for the log.
+// errNobody is logged, and not sent to the client.
 var errNobody = errors.New("Config.Scope returned an empty one: is the user authenticated before the guard?")
 
 var errNotOne = &dedup.KeyError{Field: "ID", Fault: "is not one string of visible characters"}
@@ -61,12 +61,11 @@ func (g *Guard) unknownScope(r *http.Request, err error) *problem {
 	return refuse(http.StatusForbidden, "scope_unknown", "It is not known on whose behalf this request comes.")
 }
 
-// quotedItem is a string of RFC 8941 and its parameters, which say nothing of the key: "…";v=1.
+// quotedItem matches an RFC 8941 string with parameters, which are not part of the key: "…";v=1.
 var quotedItem = regexp.MustCompile(`^"((?:[^"\\]|\\.)*)"(?:; *[a-z*][a-z0-9_.*-]*(?:=(?:"(?:[^"\\]|\\.)*"|[^\s",;]+))?)*$`)
 
-// readKey reads a key as the IETF's draft has it, a string in quotes with \" and \\ in it, or as
-// most clients send it, bare. Both forms of a text are one key. A bare one has no comma: that is
-// how proxies join two headers.
+// readKey parses a key that is quoted, with \" and \\ escapes as in the IETF draft, or bare, as most clients send
+// it. Both forms yield the same key. A bare key must not contain a comma, with which proxies join two headers.
 func readKey(sent string) (id string, readable bool) {
 	quoted := strings.HasPrefix(sent, `"`)
 	if quoted {

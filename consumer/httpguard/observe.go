@@ -12,10 +12,10 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// observe runs next whatever the record says. Its answer goes out as it is written.
+// observe runs next regardless of the record, and does not buffer its response.
 func (g *Guard) observe(w http.ResponseWriter, r *http.Request, next http.Handler) {
 	request, refused := g.read(r)
-	if refused != nil { // its handler may need a settlement all the same
+	if refused != nil { // the handler may still call consumer.Settle
 		g.wouldRefuse(r, refused.Code)
 		request = consumer.Request{Key: dedup.Key{Scope: dedup.Global, ID: rand.Text()}}
 	}
@@ -38,7 +38,7 @@ func (g *Guard) observe(w http.ResponseWriter, r *http.Request, next http.Handle
 	case seen.code == 0:
 		g.wouldRefuse(r, codeNoAnswer)
 	case err != nil && g.meaning(seen.code) == nil:
-		panic(http.ErrAbortHandler) // its settlement has failed, and the client must not take the answer for whole
+		panic(http.ErrAbortHandler) // the settlement failed, so the client must not see a complete response
 	}
 }
 
@@ -67,7 +67,7 @@ func (o *observed) Write(part []byte) (int, error) {
 	return o.ResponseWriter.Write(part)
 }
 
-// Flush is for handlers that ask for it, Unwrap for [http.ResponseController].
+// Flush implements [http.Flusher]. Unwrap is for [http.ResponseController].
 func (o *observed) Flush() { _ = http.NewResponseController(o.ResponseWriter).Flush() }
 
 func (o *observed) Unwrap() http.ResponseWriter { return o.ResponseWriter }

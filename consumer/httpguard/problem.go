@@ -14,15 +14,14 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// problem is an answer of the guard itself, in the form of RFC 9457. It shows nothing of a key or
-// of what is stored.
+// problem is the guard's own response, in the format of RFC 9457. It never reveals a key or stored data.
 type problem struct {
 	Title  string `json:"title"`
 	Status int    `json:"status"`
 	Code   string `json:"code"`
 	Detail string `json:"detail"`
 
-	wait time.Duration // before the next try; zero leaves it open
+	wait time.Duration // Retry-After; zero omits the header
 }
 
 func refuse(status int, code, detail string) *problem {
@@ -46,10 +45,10 @@ func (p *problem) write(w http.ResponseWriter) {
 	_, _ = w.Write(append(body, '\n'))
 }
 
-// comeBack is how long a client is asked to wait for a store that does not answer.
+// comeBack is the Retry-After while the store is unavailable.
 const comeBack = 5 * time.Second
 
-// problemOf is what a client is told when there is no answer for it.
+// problemOf returns the problem to send when err leaves no response for the client.
 func (g *Guard) problemOf(err error) *problem {
 	is := func(targets ...error) bool {
 		return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })

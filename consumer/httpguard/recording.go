@@ -9,9 +9,8 @@ import (
 	"time"
 )
 
-// recording holds a handler's answer back until its record is settled. Of one that is too large
-// to be stored, all but the last part leaves before; without that part no client takes it for
-// whole.
+// recording buffers a handler's response until its record is settled. A response too large to store is sent early
+// except for its last byte, so that no client considers it complete.
 type recording struct {
 	to     http.ResponseWriter
 	before http.Header // what others had set when the handler began
@@ -20,7 +19,7 @@ type recording struct {
 	final  http.Header // the header as it was then
 	held   []byte
 	limit  int
-	sent   hash.Hash // of the part of the body that has left; nil while nothing has
+	sent   hash.Hash // of the body bytes already sent; nil if there are none
 }
 
 func newRecording(to http.ResponseWriter, limit int) *recording {
@@ -40,7 +39,7 @@ func (m *recording) WriteHeader(code int) {
 	}
 }
 
-// Write keeps a part of the body. It does not fail: a client that has gone will ask again.
+// Write buffers part of the body. It never fails: a disconnected client will retry.
 func (m *recording) Write(part []byte) (int, error) {
 	if m.code == 0 {
 		m.WriteHeader(http.StatusOK)
@@ -59,8 +58,7 @@ func (m *recording) Write(part []byte) (int, error) {
 	return len(part), nil
 }
 
-// Flush does nothing. Without it handlers would take the answer for one that can't be written
-// bit by bit, and some fail.
+// Flush does nothing. It exists because some handlers fail without an [http.Flusher].
 func (m *recording) Flush() {}
 
 // SetReadDeadline is for [http.ResponseController], as is SetWriteDeadline.
@@ -68,7 +66,7 @@ func (m *recording) SetReadDeadline(deadline time.Time) error {
 	return http.NewResponseController(m.to).SetReadDeadline(deadline)
 }
 
-// SetWriteDeadline gives an answer that takes long more time than the server would.
+// SetWriteDeadline lets a slow handler extend the server's write deadline.
 func (m *recording) SetWriteDeadline(deadline time.Time) error {
 	return http.NewResponseController(m.to).SetWriteDeadline(deadline)
 }
@@ -83,7 +81,7 @@ func (m *recording) begin() {
 	m.to.WriteHeader(m.code)
 }
 
-// send lets go of what is still held.
+// send writes the buffered rest of the response.
 func (m *recording) send() {
 	if m.left() {
 		maps.Copy(m.to.Header(), m.final) // only trailers can still leave

@@ -11,10 +11,10 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// ReplayedHeader says, with the value true, that an answer is that of an earlier request.
+// ReplayedHeader is set to "true" on a response that is replayed from an earlier request.
 const ReplayedHeader = "Idempotent-Replayed"
 
-// replay answers with what is stored, unless err says that there is no answer.
+// replay writes the stored response, or returns a problem if err means that there is none.
 func (g *Guard) replay(w http.ResponseWriter, answer store.Answer, err error) *problem {
 	status := http.StatusOK
 	if errors.Is(err, consumer.ErrFailedBefore) {
@@ -24,7 +24,7 @@ func (g *Guard) replay(w http.ResponseWriter, answer store.Answer, err error) *p
 	}
 	header := w.Header()
 	header.Set(ReplayedHeader, "true")
-	if answer.Code == 0 || answer.Omitted != "" { // people who resolve a record may give no code
+	if answer.Code == 0 || answer.Omitted != "" { // an operator may resolve a record without a status
 		refuse(cmp.Or(answer.Code, status), "answer_not_kept",
 			"This request is done, with this status. The rest of its answer was not kept.").write(w)
 		return nil
@@ -35,9 +35,9 @@ func (g *Guard) replay(w http.ResponseWriter, answer store.Answer, err error) *p
 	return nil
 }
 
-// Lookup is a handler that answers with what is stored for a key, and never runs anything: for
-// clients that want to know what became of a request without sending it again. It takes the key
-// from the same header. A key that was not used, or by others only, gives 404.
+// Lookup is an HTTP handler that replays the stored response for the key in [Config.Header], and never runs the
+// guarded handler. Clients use it to learn a request's outcome without resending it. It responds with 404 if the
+// key is unused, or was used only by other scopes.
 func (g *Guard) Lookup(w http.ResponseWriter, r *http.Request) {
 	key, refused := g.keyOf(r)
 	if refused == nil {
@@ -51,7 +51,7 @@ func (g *Guard) Lookup(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// uncached keeps caches away from answers to GET that are for one user.
+// uncached forbids caching, since these GET responses belong to one user.
 type uncached struct{ http.ResponseWriter }
 
 func (u uncached) WriteHeader(code int) {
