@@ -9,7 +9,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// held is the record as others find it at now.
+// held returns the record as other callers see it at now.
 func (r *record) held(now time.Time) *store.HeldRecord {
 	answer := copyAnswer(r.answer)
 	if !r.answerEnd.IsZero() && !r.answerEnd.After(now) && answer.Omitted == "" {
@@ -21,7 +21,7 @@ func (r *record) held(now time.Time) *store.HeldRecord {
 	}
 }
 
-// copyAnswer is the answer as it is kept: without what was omitted.
+// copyAnswer returns a deep copy without the omitted parts.
 func copyAnswer(answer store.Answer) store.Answer {
 	answer.Digest = bytes.Clone(answer.Digest)
 	if answer.Omitted != "" {

@@ -10,7 +10,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// maxBatch is as many as a database takes.
+// maxBatch matches the limit of a database backend.
 const maxBatch = 1000
 
 var _ store.Batches = (*Store)(nil)
@@ -23,7 +23,7 @@ func (s *Store) BeginBatch(ctx context.Context, claims []store.Claim) (store.Bat
 	for number, asked := range claims {
 		err := s.check(asked)
 		if asked.Consumer.Shadow {
-			err = errors.New("claim: Consumer.Shadow: who observes takes no batches")
+			err = errors.New("claim: Consumer.Shadow: a shadow consumer takes no batches")
 		}
 		if err != nil {
 			return nil, nil, &store.ClaimError{Claim: number, Err: err}
@@ -55,7 +55,7 @@ type batch struct {
 	over    bool
 }
 
-// member is a claim of a batch, and the transaction as its handler has it.
+// member is a claim of a batch, with its handler's view of the transaction.
 type member struct {
 	id      dedup.ClaimID
 	claim   *claim // nil when the batch has not got it
@@ -88,7 +88,7 @@ func (b *batch) Done(claim int) (last bool, err error) {
 // Drop gives a claim back; see [store.Batch].
 func (b *batch) Drop(claim int) { b.members[claim].dropped = true }
 
-// Commit makes all claims and what was put seen together; see [store.Batch].
+// Commit commits all claims and writes atomically; see [store.Batch].
 func (b *batch) Commit(context.Context) error {
 	if b.over {
 		return store.ErrTxClosed
@@ -103,7 +103,7 @@ func (b *batch) Commit(context.Context) error {
 	return &store.ClaimError{Claim: slices.IndexFunc(b.members, aborted), Err: err}
 }
 
-// Rollback drops the claims and what was put; see [store.Batch].
+// Rollback discards the claims and writes; see [store.Batch].
 func (b *batch) Rollback(context.Context) error {
 	if !b.over {
 		b.over = true

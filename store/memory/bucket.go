@@ -10,8 +10,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// bucket is how far a bucket is, and who publishes it: the relay in its cursor, while that
-// is not zero.
+// bucket is a bucket's position and lease. The cursor's relay, if not zero, owns it.
 type bucket struct {
 	cursor  store.Cursor
 	until   time.Time
@@ -33,7 +32,7 @@ func (s *Store) Lease(_ context.Context, request store.LeaseRequest) (lease stor
 	now := o.clock.now()
 	o.relays[request.Relay] = now.Add(request.For)
 	for _, cursor := range request.Idle {
-		_ = o.save(cursor) // a lost one is not in the answer
+		_ = o.save(cursor) // a lost bucket is left out of the result
 	}
 	lease = store.Lease{Origin: "memory", Share: o.share(request.Relay, now)}
 	held := 0
@@ -97,7 +96,7 @@ func (s *Store) Save(_ context.Context, cursor store.Cursor) error {
 	return s.outbox.save(cursor)
 }
 
-// SaveAndRead stores a cursor and reads on; see [store.Outbox].
+// SaveAndRead stores a cursor and reads the next page; see [store.Outbox].
 func (s *Store) SaveAndRead(_ context.Context, cursor store.Cursor, limit store.Limit) (store.Page, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -118,7 +117,7 @@ func (s *Store) Release(_ context.Context, cursor store.Cursor) error {
 	return nil
 }
 
-// Leave gives everything back; see [store.Outbox].
+// Leave releases a relay's buckets and unregisters it; see [store.Outbox].
 func (s *Store) Leave(_ context.Context, relay store.RelayID) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -45,7 +45,7 @@ func (s *Store) ClaimAlso(ctx context.Context, asked store.Claim) (*store.Held, 
 	return held, nil
 }
 
-// claim is the claim that the transaction began with, if it did with one.
+// claim returns the claim that the transaction began with, if any.
 func (t *Tx) claim() (own dedup.ClaimID, closed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -6,13 +6,12 @@ import (
 	"time"
 )
 
-// clock is the process's clock, moved by Advance. Everything in the store that judges an age
-// asks it.
+// clock is the process's clock, offset by Advance. The store measures all ages with it.
 type clock struct{ ahead atomic.Int64 }
 
 func (c *clock) now() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) }
 
-// Now is the store's clock: the process's, moved by what [Store.Advance] was given.
+// Now returns the process's time, offset by [Store.Advance].
 func (s *Store) Now(context.Context) (time.Time, error) { return s.clock.now(), nil }
 
 // Advance moves the store's clock by d, so that tests need not wait for a lease to run out. A

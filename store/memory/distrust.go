@@ -7,7 +7,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Distrust says that claims may be missing; see [store.Repairs].
+// Distrust records that claims may be missing; see [store.Repairs].
 func (s *Store) Distrust(_ context.Context, order store.DistrustOrder) error {
 	if err := (store.Order{Who: order.Who, Why: order.Why}).Validate(); err != nil {
 		return fmt.Errorf("distrust claims: %w", err)

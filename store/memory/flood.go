@@ -39,7 +39,7 @@ func (s *Store) mayTake(scope scopeName, newKeys int, now time.Time) bool {
 	return true
 }
 
-// BusiestScopes returns those that use most new keys; see [store.Watched].
+// BusiestScopes returns the scopes with the most new keys; see [store.Watched].
 func (s *Store) BusiestScopes(_ context.Context, limit int) ([]store.BusyScope, error) {
 	if limit < 1 || limit > 1000 {
 		return nil, fmt.Errorf("list scopes: limit: %d is not from 1 to 1000", limit)

@@ -76,7 +76,7 @@ func (s *Store) waitFor(ctx context.Context, asked store.Claim) {
 	}
 }
 
-// Fail counts a failed run and buries the message when it was the last; see [store.Inbox].
+// Fail counts a failed run, and dead-letters the message after the last one; see [store.Inbox].
 func (s *Store) Fail(_ context.Context, failure store.Failure) (store.Settlement, error) {
 	switch {
 	case !failure.Class.Counted() && !failure.Class.Final():
@@ -113,7 +113,7 @@ func (s *Store) Fail(_ context.Context, failure store.Failure) (store.Settlement
 	return result, nil
 }
 
-// Classify says what kind of failure err is; see [store.Inbox].
+// Classify returns the class of err; see [store.Inbox].
 func (s *Store) Classify(err error) dedup.Class {
 	class := dedup.ClassOf(err)
 	if class != dedup.ClassPermanent && (errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknownOutcome)) {

@@ -1,6 +1,5 @@
-// Package memory keeps claims, records, sagas and an outbox in memory, for tests and examples. It
-// keeps the contract of package store except that everything is gone when the process ends;
-// nothing outside the process knows of its claims.
+// Package memory keeps claims, records, sagas and an outbox in memory, for tests and examples. It implements the
+// contract of package store, except that its data is private to the process and lost when that exits.
 package memory
 
 import (
@@ -14,9 +13,9 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Store keeps claims in memory. It implements [store.Inbox], [store.DeadLetters],
-// [store.Outbox], [store.Operator], [store.Records], [store.ProviderCalls], [store.Resolver],
-// [store.Sagas], [store.Repairs] and [store.Batches]. Its clock is the process's, moved by [Store.Advance]. It is safe for
+// Store keeps claims in memory. It implements [store.Inbox], [store.DeadLetters], [store.Outbox], [store.Operator],
+// [store.Records], [store.ProviderCalls], [store.Resolver], [store.Sagas], [store.Repairs], [store.Watched],
+// [store.Sweeping] and [store.Batches]. It uses the process's clock, offset by [Store.Advance], and is safe for
 // concurrent use.
 type Store struct {
 	clock   *clock
@@ -62,8 +61,8 @@ type claim struct {
 	record   dedup.Record
 	consumer store.Consumer
 	timed    bool // its key has a stable time
-	undone   bool // who undoes it relies on its failure
-	relying  int  // transactions that will, if they commit
+	undone   bool // a compensation relies on its failure
+	relying  int  // open transactions that set undone if they commit
 	done     chan struct{}
 }
 
@@ -98,7 +97,7 @@ func New() *Store {
 	}
 }
 
-// Value returns a value that a committed transaction has put.
+// Value returns the committed value of key; see [Tx.Put].
 func (s *Store) Value(key string) (value string, found bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -106,7 +105,7 @@ func (s *Store) Value(key string) (value string, found bool) {
 	return value, found
 }
 
-// Keys returns the keys of all values that committed transactions have put, in order.
+// Keys returns the keys of all committed values, sorted.
 func (s *Store) Keys() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -56,7 +56,7 @@ func (s *Store) RetryParked(_ context.Context, order store.Order) error {
 	})
 }
 
-// SkipParked lets a key go on; see [store.Operator].
+// SkipParked unblocks the key of a dead message; see [store.Operator].
 func (s *Store) SkipParked(_ context.Context, order store.Order) error {
 	return s.order("skip", order, "", func(one *store.ParkedMessage) bool {
 		able := one.Dead && !one.Released
@@ -96,7 +96,7 @@ func (s *Store) EditHeaders(_ context.Context, order store.Order, set map[string
 // ResetOutbox has nothing to do: memory is not restored elsewhere; see [store.Operator].
 func (s *Store) ResetOutbox(context.Context, store.Order) error { return nil }
 
-// State looks at the outbox; see [store.Operator].
+// State returns a summary of the outbox; see [store.Operator].
 func (s *Store) State(context.Context) (state store.OutboxState, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

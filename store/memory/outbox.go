@@ -22,7 +22,7 @@ type outbox struct {
 	messages []stored
 	delayed  []delayed
 	buckets  [store.Buckets]bucket
-	relays   map[store.RelayID]time.Time // until when they live
+	relays   map[store.RelayID]time.Time // when each registration expires
 	parked   map[int64]*store.ParkedMessage
 	retryAt  map[int64]time.Time // of what is parked
 	audit    []store.AuditEntry
@@ -72,7 +72,7 @@ func (s *Store) Append(ctx context.Context, messages ...store.Message) error {
 	})
 }
 
-// commit numbers messages and tells those who wait.
+// commit numbers the messages and notifies listeners.
 func (o *outbox) commit(messages []store.Message) {
 	if len(messages) == 0 {
 		return
@@ -89,10 +89,10 @@ func (o *outbox) commit(messages []store.Message) {
 	o.appended.Ring()
 }
 
-// Appended is rung after commits; see [store.Outbox].
+// Appended returns a channel that is signalled when messages are committed; see [store.Outbox].
 func (s *Store) Appended() (rung <-chan struct{}, stop func()) { return s.outbox.appended.Listen() }
 
-// Open returns the commits so far; see [store.Outbox].
+// Open returns the end of the next window; see [store.Outbox].
 func (s *Store) Open(_ context.Context, beginnings []string) (store.Opening, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -141,7 +141,7 @@ func count(snapshot string) int64 {
 	return n
 }
 
-// MoveDue moves messages whose time has come; see [store.Outbox].
+// MoveDue moves delayed messages that are due into the outbox; see [store.Outbox].
 func (s *Store) MoveDue(_ context.Context, limit int) (moved int, err error) {
 	if limit < 1 {
 		return 0, fmt.Errorf("move delayed messages: limit: %d is less than 1", limit)

@@ -11,7 +11,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Overview looks at the store as a whole; see [store.Watched].
+// Overview returns a summary of the store; see [store.Watched].
 func (s *Store) Overview(context.Context) (store.Overview, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -35,14 +35,14 @@ func (o *outbox) sorted() []*store.ParkedMessage {
 	return all
 }
 
-// Parked returns what holds keys up; see [store.Outbox].
+// Parked returns a bucket's blocked keys and due messages; see [store.Outbox].
 func (s *Store) Parked(_ context.Context, bucket, limit int) (store.Holdup, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.outbox.holdup(bucket, store.Limit{Messages: limit}, nil, false), nil
 }
 
-// ReadHoldup returns what holds keys up, and long queues of it; see [store.HoldupReader].
+// ReadHoldup is like Parked, with several messages per key; see [store.HoldupReader].
 func (s *Store) ReadHoldup(_ context.Context, bucket int, limit store.Limit, except []string) (store.Holdup, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -80,7 +80,7 @@ func (o *outbox) holdup(bucket int, limit store.Limit, except []string, runs boo
 	return held
 }
 
-// Settle records what became of parked messages; see [store.Outbox].
+// Settle records the outcomes of parked messages; see [store.Outbox].
 func (s *Store) Settle(_ context.Context, cursor store.Cursor, outcomes []store.Outcome) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

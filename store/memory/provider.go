@@ -24,13 +24,13 @@ func nameOf(lease store.RecordLease, made provider.Call) callName {
 	return callName{lease.ClaimID, lease.Generation, made.Provider, made.Step, made.Operation}
 }
 
-// OpenCall notes a call before it is made; see [store.ProviderCalls].
+// OpenCall records a call before it is made; see [store.ProviderCalls].
 func (s *Store) OpenCall(ctx context.Context, lease store.RecordLease, asked provider.Call) (key string, err error) {
 	if err := asked.Validate(); err != nil {
 		return "", fmt.Errorf("note call: %w", err)
 	}
 	err = s.change(ctx, lease.ClaimID, func(r *record, now time.Time) error {
-		// The owner is in time as long as nobody could take the record over.
+		// The lease is live as long as the record cannot be reclaimed.
 		if _, err := r.Reclaim(lease.LockVersion, now, time.Second); !errors.Is(err, dedup.ErrLeaseLive) {
 			return fmt.Errorf("note call: %w", dedup.ErrLeaseLost)
 		}
@@ -49,7 +49,7 @@ func (s *Store) OpenCall(ctx context.Context, lease store.RecordLease, asked pro
 	return key, err
 }
 
-// CloseCall notes what a call came to; see [store.ProviderCalls].
+// CloseCall records a call's outcome; see [store.ProviderCalls].
 func (s *Store) CloseCall(_ context.Context, lease store.RecordLease, asked provider.Call, outcome provider.Outcome) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -63,7 +63,7 @@ func (s *Store) CloseCall(_ context.Context, lease store.RecordLease, asked prov
 	return nil
 }
 
-// DismissCalls notes that no call has had an effect; see [store.ProviderCalls].
+// DismissCalls records that no call had an effect; see [store.ProviderCalls].
 func (s *Store) DismissCalls(ctx context.Context, lease store.RecordLease, who, why string) error {
 	if err := (store.Order{Who: who, Why: why}).Validate(); err != nil {
 		return fmt.Errorf("dismiss calls: %w", err)

@@ -10,14 +10,14 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// record is an intent of the leased path. Its rules are the transitions of [dedup.Record]; the
-// store keeps one as it is and puts the next in its place.
+// record is an intent of the leased path. It follows the transitions of [dedup.Record]. A stored record is replaced,
+// never modified.
 type record struct {
 	dedup.Record
 	id        dedup.ClaimID
 	consumer  store.Consumer
 	key       dedup.Key // as it is kept
-	holder    [16]byte  // who owns it, if it says so
+	holder    [16]byte  // the owner, if it identified itself
 	createdAt time.Time
 	beganAt   time.Time     // this generation
 	saga      dedup.ClaimID // on whose behalf it was taken
@@ -138,7 +138,7 @@ func (s *Store) Find(_ context.Context, id dedup.ClaimID, scope string) (*store.
 	return found.held(s.clock.now()), nil
 }
 
-// change puts the next record in the place of the present one, unless run fails.
+// change replaces the record with the copy that run modifies, unless run fails.
 func (s *Store) change(ctx context.Context, id dedup.ClaimID, run func(r *record, now time.Time) error) error {
 	if err := s.lockRecord(ctx, id); err != nil {
 		return err
@@ -164,7 +164,7 @@ func (r *record) lease(claim store.RecordClaim, now time.Time) store.RecordLease
 }
 
 func (s *Store) checkRecord(claim store.RecordClaim) error {
-	claim.At, claim.Wait = time.Time{}, 0 // they take no part
+	claim.At, claim.Wait = time.Time{}, 0 // ignored on the leased path
 	if err := s.check(claim.Claim); err != nil {
 		return err
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// FindClaim returns a claim of the transactional path; see [store.Repairs]. The memory has no ring,
-// so none is timed.
+// FindClaim returns a claim of the transactional path; see [store.Repairs]. Timed is always false, because this store
+// does not keep claims by day.
 func (s *Store) FindClaim(_ context.Context, id dedup.ClaimID) (store.FoundClaim, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// ListLetters returns dead letters without what may be large; see [store.Repairs].
+// ListLetters returns dead letters without metadata and payload; see [store.Repairs].
 func (s *Store) ListLetters(_ context.Context, which store.LetterQuery, limit int) ([]store.StoredLetter, error) {
 	if limit < 1 || limit > 1000 {
 		return nil, fmt.Errorf("list dead letters: limit: %d is not from 1 to 1000", limit)
@@ -68,7 +68,7 @@ func (s *Store) DropLetter(ctx context.Context, order store.LetterOrder) error {
 	return nil
 }
 
-// dropLetter removes a letter and says so. The store is locked.
+// dropLetter removes a letter and records the change. The store is locked.
 func (s *Store) dropLetter(letter *store.StoredLetter, order store.LetterOrder, verb string) {
 	delete(s.letters, letter.ID)
 	s.noteRepair(store.RepairEntry{
@@ -96,7 +96,7 @@ func (s *Store) Redrive(ctx context.Context, order store.RedriveOrder) (time.Dur
 	return kept, nil
 }
 
-// redrive does it while the store is locked, and nobody settles the letter's record.
+// redrive implements Redrive. The store is locked, and the letter's record is not being settled.
 func (s *Store) redrive(ctx context.Context, order store.RedriveOrder) (time.Duration, error) {
 	letter := s.letters[order.Letter]
 	if letter == nil {
@@ -127,7 +127,7 @@ func (s *Store) redrive(ctx context.Context, order store.RedriveOrder) (time.Dur
 	return message.Delay, nil
 }
 
-// standing is how the intent of a letter stands. The store is locked.
+// standing returns the state of a letter's intent. The store is locked.
 func (s *Store) standing(ctx context.Context, letter *store.StoredLetter) store.Standing {
 	known := store.Standing{Claim: s.foundClaim(letter.ClaimID), Calls: s.callsOf(letter.ClaimID)}
 	known.Forgotten, _ = s.Forgotten(ctx, letter.Consumer) // never fails
@@ -137,7 +137,7 @@ func (s *Store) standing(ctx context.Context, letter *store.StoredLetter) store.
 	return known
 }
 
-// reissue opens the next generation of a record that has ended, for whoever comes next.
+// reissue opens the next generation of a terminal record and releases it for the next delivery.
 func (s *Store) reissue(id dedup.ClaimID, now time.Time) error {
 	held := s.records[id]
 	if held == nil || !held.Status.Terminal() {

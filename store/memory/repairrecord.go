@@ -12,7 +12,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// FindRecord returns a record as people see it; see [store.RecordLister].
+// FindRecord returns a record without its key and answer; see [store.RecordLister].
 func (s *Store) FindRecord(_ context.Context, id dedup.ClaimID) (store.RecordState, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -23,7 +23,7 @@ func (s *Store) FindRecord(_ context.Context, id dedup.ClaimID) (store.RecordSta
 	return s.stateOf(found), nil
 }
 
-// stateOf is a record as people see it. The store is locked.
+// stateOf returns the operator's view of a record. The store is locked.
 func (s *Store) stateOf(one *record) store.RecordState {
 	state := store.RecordState{
 		ClaimID: one.id, Consumer: one.consumer, CreatedAt: one.createdAt, Now: s.clock.now(),

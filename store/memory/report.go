@@ -52,7 +52,7 @@ func newWatched() *watched {
 
 func named(consumer store.Consumer) consumerName { return consumerName{consumer.Name, consumer.Shadow} }
 
-// meet remembers a consumer.
+// meet registers a consumer.
 func (w *watched) meet(consumer store.Consumer, now time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -64,8 +64,8 @@ func (w *watched) meet(consumer store.Consumer, now time.Time) {
 	found.Retention = max(found.Retention, consumer.Retention)
 }
 
-// seen is when a consumer was reported last, and how far it has come: of its processes that one
-// counts that is furthest behind. The mutex is held.
+// seen returns the time of a consumer's last report, and the progress of its process that lags most. The mutex is
+// held.
 func (w *watched) seen(consumer consumerName) (at, progress time.Time) {
 	for _, one := range w.reports {
 		if named(one.Consumer) == consumer && one.At.After(at) {
@@ -80,7 +80,7 @@ func (w *watched) seen(consumer consumerName) (at, progress time.Time) {
 	return at, progress
 }
 
-// ReportConsumer takes a report; see [store.Watched].
+// ReportConsumer stores a report; see [store.Watched].
 func (s *Store) ReportConsumer(_ context.Context, told store.Report) error {
 	switch {
 	case told.Process == [16]byte{}:
@@ -102,8 +102,8 @@ func (s *Store) ReportConsumer(_ context.Context, told store.Report) error {
 	return nil
 }
 
-// unstamped is how far a consumer has come whose messages have no time stamps. Time counts for it only
-// while reports come, and twice as fast as it goes by.
+// unstamped returns the progress of a consumer whose messages have no timestamps. It advances only while reports
+// arrive, at double speed.
 func (w *watched) unstamped(consumer consumerName, now time.Time) time.Time {
 	var latest *report
 	for _, one := range w.reports {

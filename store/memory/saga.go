@@ -13,7 +13,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// saga is an instance of a saga. The store keeps one as it is and puts the next in its place.
+// saga is a saga instance. A stored instance is replaced, never modified.
 type saga struct {
 	store.Saga
 	dueAt time.Time // when it can be taken; zero: never
@@ -31,7 +31,7 @@ func (s *Store) OpenSaga(ctx context.Context, opening store.SagaOpening) (found 
 	s.watched.meet(opening.Saga, s.clock.now())
 	err = s.inTx(ctx, func(ctx context.Context, tx *Tx) error {
 		if found = s.seenSaga(opening.ID, tx); found != nil {
-			return nil // who changes it does not keep others from seeing it
+			return nil // a change in progress does not block readers
 		}
 		lock, err := s.lockSaga(ctx, opening.ID, tx)
 		if err != nil {
@@ -60,7 +60,7 @@ func begun(opening store.SagaOpening, now time.Time) *saga {
 	return one
 }
 
-// copy is the instance as others get it.
+// copy returns a deep copy for callers.
 func (i *saga) copy() *store.Saga {
 	one := i.Saga
 	one.Data, one.Done = bytes.Clone(one.Data), slices.Clone(one.Done)

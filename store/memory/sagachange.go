@@ -26,7 +26,7 @@ func (s *Store) ChangeSaga(ctx context.Context, asked store.SagaLock, change fun
 		if asked.Seen != nil && asked.Seen.Version != found.Version {
 			return fmt.Errorf("change saga: %w", store.ErrSagaMoved)
 		}
-		// The unit in which it was opened may have its claim, and so the ids of version 1.
+		// Version 1 is skipped: the unit that opened the instance may have used its message ids.
 		tx.nameMessages(dedup.GenerationID(asked.ID, int(found.Version)+1))
 		becomes, err := change(ctx, *found.copy())
 		if err != nil {

@@ -13,7 +13,7 @@ import (
 
 func (i *saga) due(now time.Time) bool { return !i.dueAt.IsZero() && !i.dueAt.After(now) }
 
-// TakeSagas returns instances whose time has come; see [store.Sagas].
+// TakeSagas leases and returns due instances; see [store.Sagas].
 func (s *Store) TakeSagas(ctx context.Context, wanted store.SagaWanted) ([]store.TakenSaga, error) {
 	if err := wanted.Validate(); err != nil {
 		return nil, fmt.Errorf("take sagas: %w", err)
@@ -46,7 +46,7 @@ func (s *Store) TakeSagas(ctx context.Context, wanted store.SagaWanted) ([]store
 	return taken, nil
 }
 
-// PostponeSaga makes an instance due after so long; see [store.Sagas].
+// PostponeSaga makes an instance due after a delay; see [store.Sagas].
 func (s *Store) PostponeSaga(ctx context.Context, taken store.TakenSaga, after time.Duration) error {
 	if after < 0 {
 		return fmt.Errorf("postpone saga: after: %v is negative", after)
@@ -69,5 +69,5 @@ func (s *Store) PostponeSaga(ctx context.Context, taken store.TakenSaga, after t
 	})
 }
 
-// SagasDue is rung after commits that made an instance due; see [store.Sagas].
+// SagasDue returns a channel that is signalled when a commit makes an instance due; see [store.Sagas].
 func (s *Store) SagasDue() (rung <-chan struct{}, stop func()) { return s.sagasDue.Listen() }

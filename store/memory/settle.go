@@ -62,8 +62,7 @@ func (s *Store) changeWith(ctx context.Context, id dedup.ClaimID, generation int
 	})
 }
 
-// beginSettling returns the record as it will be, and keeps all others from changing it until
-// endSettling, as a row that a transaction has written to.
+// beginSettling returns the changed record and blocks other changes until endSettling, like a row lock.
 func (s *Store) beginSettling(ctx context.Context, id dedup.ClaimID, change func(r *record, now time.Time) error) (*record, error) {
 	if err := s.lockRecord(ctx, id); err != nil {
 		return nil, err
@@ -88,7 +87,7 @@ func (s *Store) endSettling(id dedup.ClaimID) {
 	delete(s.settling, id)
 }
 
-// lockRecord locks the store when nobody settles the record.
+// lockRecord waits until the record is not being settled, and locks the store.
 func (s *Store) lockRecord(ctx context.Context, id dedup.ClaimID) error {
 	for {
 		if err := ctx.Err(); err != nil {

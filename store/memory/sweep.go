@@ -9,7 +9,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Sweep goes through a part as a whole, whatever the order's rows; see [store.Sweeping].
+// Sweep sweeps a whole part, regardless of order.Rows; see [store.Sweeping].
 func (s *Store) Sweep(ctx context.Context, order store.SweepOrder) (store.Swept, error) {
 	if err := order.Validate(); err != nil {
 		return store.Swept{}, fmt.Errorf("sweep: %w", err)
@@ -34,7 +34,7 @@ func (s *Store) Sweep(ctx context.Context, order store.SweepOrder) (store.Swept,
 	return store.Swept{Removed: removed, Done: true}, nil
 }
 
-// forgetUntil says up to when the claims of each consumer are forgotten from now on.
+// forgetUntil returns each consumer's new cutoff for deleting claims, and saves it unless the order is dry.
 func (s *Store) forgetUntil(order store.SweepOrder) map[consumerName]time.Time {
 	now, w := s.clock.now(), s.watched
 	w.mu.Lock()
@@ -56,7 +56,7 @@ func (s *Store) forgetUntil(order store.SweepOrder) map[consumerName]time.Time {
 	return until
 }
 
-// Forgotten returns up to when the consumer's claims were forgotten; see [store.Sweeping].
+// Forgotten returns the time up to which the consumer's claims were deleted; see [store.Sweeping].
 func (s *Store) Forgotten(_ context.Context, consumer store.Consumer) (time.Time, error) {
 	s.watched.mu.Lock()
 	defer s.watched.mu.Unlock()
@@ -66,7 +66,7 @@ func (s *Store) Forgotten(_ context.Context, consumer store.Consumer) (time.Time
 	return time.Time{}, nil
 }
 
-// sweep is one look at a part. The store is locked.
+// sweep is one pass over a part. The store is locked.
 type sweep struct {
 	*Store
 	order store.SweepOrder
@@ -74,7 +74,7 @@ type sweep struct {
 	until map[consumerName]time.Time
 }
 
-// drop removes what is over from all, or counts it.
+// drop deletes the expired entries of all, or only counts them in a dry run.
 func drop[V any](s sweep, all map[dedup.ClaimID]V, over func(id dedup.ClaimID, one V) bool) (removed int64) {
 	for id, one := range all {
 		if over(id, one) {

@@ -20,8 +20,8 @@ func TxFrom(ctx context.Context) (*Tx, error) {
 	return nil, store.ErrNoTx
 }
 
-// Tx is a transaction: what is put in it is seen when its unit commits. After the handler
-// has returned every call fails with [store.ErrTxClosed].
+// Tx is a transaction. Its writes become visible when its unit commits. After the handler has returned, every call
+// fails with [store.ErrTxClosed].
 type Tx struct {
 	*work
 	ids    store.MessageIDs
@@ -35,7 +35,7 @@ type work struct {
 	mu      sync.Mutex // guards the rest, and each Tx of it
 	writes  []write
 	sent    []store.Message
-	aborted *Tx // who can't commit
+	aborted *Tx // the first Tx that aborted
 	ended   bool
 
 	also   map[dedup.ClaimID]*claim // what ClaimAlso has taken; the store's mutex guards it
@@ -85,8 +85,7 @@ func (t *Tx) use(step func()) error {
 // Put sets a value.
 func (t *Tx) Put(key, value string) error { return t.write(write{key: key, text: value}) }
 
-// Append adds text to the end of a value, as it is when the transaction commits. An effect that took
-// place twice is seen so, which Put would hide.
+// Append appends text to the value that key has at commit time. Unlike Put, it reveals an effect that happened twice.
 func (t *Tx) Append(key, text string) error { return t.write(write{key, text, true}) }
 
 func (t *Tx) write(one write) error {
@@ -98,8 +97,7 @@ func (t *Tx) Abort() error {
 	return t.use(func() { t.aborted = cmp.Or(t.aborted, t) })
 }
 
-// commit ends the transaction and makes what was put in it seen, together with what settle
-// does. An aborted one changes nothing.
+// commit ends the transaction and applies its writes atomically with settle. An aborted one changes nothing.
 func (w *work) commit(settle func()) error {
 	writes, sent, aborted := w.end()
 	s := w.store
@@ -153,7 +151,7 @@ func (u *unit) Context(parent context.Context) context.Context {
 	return context.WithValue(parent, txKey{}, u.tx)
 }
 
-// Commit makes the claim and what was put seen together; see [store.Unit].
+// Commit commits the claim and the writes atomically; see [store.Unit].
 func (u *unit) Commit(ctx context.Context) error {
 	if u.ended {
 		return store.ErrTxClosed
@@ -174,7 +172,7 @@ func (u *unit) complete() {
 	}
 }
 
-// Rollback drops the claim and what was put; see [store.Unit].
+// Rollback discards the claim and the writes; see [store.Unit].
 func (u *unit) Rollback(context.Context) error {
 	if u.ended {
 		return nil
