@@ -15,7 +15,7 @@ import (
 type openBatch struct {
 	store.Batch
 	claims []store.Claim
-	next   []int // those that it has, and whose handlers have not run
+	next   []int // taken claims whose handlers have not run
 	done   []dedup.ClaimID
 }
 

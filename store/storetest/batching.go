@@ -13,7 +13,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// asked are billing's claims on keys.
+// asked returns billing's claims on keys.
 func asked(t testing.TB, keys ...string) (claims []store.Claim) {
 	for _, key := range keys {
 		claims = append(claims, claimOf(t, key))
@@ -21,7 +21,7 @@ func asked(t testing.TB, keys ...string) (claims []store.Claim) {
 	return claims
 }
 
-// ask asks for claims at once, and expects an answer at once, too.
+// ask begins a batch and expects it not to block.
 func (b bench) ask(claims ...store.Claim) (store.Batch, []*store.Held) {
 	b.t.Helper()
 	ctx, stop := context.WithTimeout(b.t.Context(), 20*time.Second)
@@ -285,7 +285,7 @@ func batching(t *testing.T, open func(t *testing.T) Backend) {
 	})
 }
 
-// crossing lets batches want the same claims in other orders, until each has taken effect.
+// crossing runs batches that request the same claims in different orders, until each has taken effect.
 func crossing(t *testing.T, b bench) {
 	claims := asked(t, "1", "2", "3", "4", "5", "6")
 	var team sync.WaitGroup

@@ -17,7 +17,7 @@ import (
 // errWrite is what a handler's write fails with.
 var errWrite = errors.New("write failed")
 
-// kindOf is the error among those that callers tell apart, or err itself.
+// kindOf returns the sentinel that err wraps, or err itself.
 func kindOf(err error) error {
 	for _, kind := range []error{
 		dedup.ErrLeaseLost, dedup.ErrLeaseLive, provider.ErrWindowOver, provider.ErrParametersDiffer, store.ErrAborted, errWrite,
@@ -58,7 +58,7 @@ var losses = map[string]func(b bench, claim store.RecordClaim, lease store.Recor
 	},
 }
 
-// lossesToPeople are those by who decides what became of an intent.
+// lossesToPeople are the ways to lose a record to a resolution.
 var lossesToPeople = map[string]func(b bench, claim store.RecordClaim, lease store.RecordLease) error{
 	"resolved": func(b bench, claim store.RecordClaim, lease store.RecordLease) error {
 		b.advance(2 * leaseLength)
@@ -142,7 +142,7 @@ func (b bench) writesNothing(lease store.RecordLease) {
 	require.ErrorIs(b.t, err, dedup.ErrLeaseLost)
 }
 
-// wrong are claims that are refused, by the field that their error names.
+// wrong returns invalid claims, keyed by the field that their error names.
 func wrong(t *testing.T) map[string]store.RecordClaim {
 	bad := make(map[string]store.RecordClaim)
 	for field, spoil := range map[string]func(*store.RecordClaim){

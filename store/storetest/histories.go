@@ -88,7 +88,7 @@ func newHistory(t *testing.T, backend Backend, seed uint64) *history {
 	return h
 }
 
-// step does one random operation on both and compares what they say.
+// step runs one random operation on the backend and the model, and compares the results.
 func (h *history) step() {
 	h.t.Helper()
 	if h.together && h.random.IntN(3) == 0 {
@@ -126,7 +126,7 @@ func (h *history) stepOfUnits() {
 	}
 }
 
-// value is a new one to write.
+// value returns a new value to write.
 func (h *history) value() string {
 	h.writes++
 	return fmt.Sprint("write ", h.writes)
@@ -160,7 +160,7 @@ func (h *history) fail(claim store.Claim, class dedup.Class) {
 	require.Equal(h.t, status, settled.Held.Record.Status)
 }
 
-// compare ends what is open and looks at everything.
+// compare ends open units and compares the final state with the model.
 func (h *history) compare() {
 	h.t.Helper()
 	for id, unit := range h.open {

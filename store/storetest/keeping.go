@@ -10,7 +10,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// keeping is about what is needed for longer than it seems.
+// keeping tests claims and letters that must be kept because something still relies on them.
 var keeping = []fact{
 	{"of a consumer that was never reported claims stay for the longest outage", func(t *testing.T, b bench) {
 		claim := claimOf(t, "1")
@@ -49,7 +49,7 @@ var keeping = []fact{
 		require.NoError(t, err)
 		b.refused(redrive(letter), store.ErrClaimTaken, "undone")
 	}},
-	{"a letter is left alone while somebody relies on its failure", func(t *testing.T, b bench) {
+	{"a letter is left alone while a compensation relies on its failure", func(t *testing.T, b bench) {
 		letter := b.bury(claimOf(t, "do"))
 		unit := b.take(claimOf(t, "undo"))
 		require.Equal(t, dedup.Failed, b.also(unit, claimOf(t, "do")).Record.Status)
@@ -81,7 +81,7 @@ var keepingForSagas = []fact{
 	}},
 }
 
-// undone gives the claim's message up, and commits what relies on that.
+// undone dead-letters the claim's message, and commits a compensation that relies on the failure.
 func (b bench) undone(claim store.Claim) store.StoredLetter {
 	b.t.Helper()
 	letter := b.bury(claim)

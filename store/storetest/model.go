@@ -2,7 +2,7 @@ package storetest
 
 import "github.com/oncebox/oncebox/dedup"
 
-// model is a store in a few lines, to compare with.
+// model is a minimal reference store.
 type model struct {
 	status   map[dedup.ClaimID]dedup.Status // missing: free
 	pending  map[dedup.ClaimID][]string

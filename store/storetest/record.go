@@ -218,7 +218,7 @@ func extendedInTime(t *testing.T, b bench) {
 	}
 }
 
-// unknowingly gets a record in each way without hearing of it.
+// unknowingly acquires a record in each possible way, as if the reply were lost.
 func unknowingly(t *testing.T, b bench) {
 	claim := recordOf(t, "1")
 	claim.Holder[0] = 1

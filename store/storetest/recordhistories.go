@@ -15,8 +15,8 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// RecordHistories is [Histories] for the leased path. The store's clock is moved at random, and
-// begins an hour before, at, and an hour after the process's: neither may matter.
+// RecordHistories is [Histories] for the leased path. It advances the store's clock at random, starting an hour
+// behind, equal to, and an hour ahead of the process's clock. The offset must not affect the results.
 func RecordHistories(t *testing.T, open func(t *testing.T) Backend) {
 	seed := seedOf(t)
 	for name, skew := range map[string]time.Duration{"agrees": 0, "is an hour ahead": -time.Hour, "is an hour behind": time.Hour} {
@@ -36,8 +36,8 @@ func RecordHistories(t *testing.T, open func(t *testing.T) Backend) {
 	})
 }
 
-// recordHistory is one random run. Lengths of time end in the middle of an hour and the clock
-// steps by whole ones, so that the time which a test takes decides nothing.
+// recordHistory is one random run. Durations end on the half hour and the clock steps by whole hours, so the test's
+// own running time does not matter.
 type recordHistory struct {
 	bench
 	model  *recordModel
@@ -64,7 +64,7 @@ func (h *recordHistory) length() time.Duration {
 	return time.Duration(h.random.IntN(4))*time.Hour + 30*time.Minute
 }
 
-// step does one random operation on both and compares what they say.
+// step runs one random operation on the backend and the model, and compares the results.
 func (h *recordHistory) step() {
 	h.t.Helper()
 	if h.random.IntN(5) == 0 {
@@ -81,13 +81,13 @@ func (h *recordHistory) step() {
 		h.deliver(claim)
 	case action < 7:
 		h.use(leases[len(leases)-1])
-	default: // one who wakes up after it has lost its record
+	default: // a former owner resumes
 		h.use(leases[h.random.IntN(len(leases))])
 	}
 	h.compare(claim.ID)
 }
 
-// What those do who have no lease.
+// Operations that need no lease.
 const (
 	taking = iota
 	reclaiming
@@ -96,7 +96,7 @@ const (
 	approaches
 )
 
-// fitting is what can be done to the record, or now and then anything.
+// fitting picks an operation that suits the record, or occasionally any operation.
 func (h *recordHistory) fitting(record modelRecord) int {
 	unresolved := record.Unresolved(h.model.now, 0)
 	switch {
@@ -112,7 +112,7 @@ func (h *recordHistory) fitting(record modelRecord) int {
 	return reclaiming
 }
 
-// deliver does what one does who has no lease.
+// deliver runs an operation that needs no lease.
 func (h *recordHistory) deliver(claim store.RecordClaim) {
 	h.t.Helper()
 	ctx := h.t.Context()

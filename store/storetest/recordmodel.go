@@ -36,7 +36,7 @@ func newRecordModel() *recordModel {
 	}
 }
 
-// change is what an operation that runs a transition comes to.
+// change applies a transition to a record.
 func (m *recordModel) change(id dedup.ClaimID, run func(r modelRecord) (modelRecord, error)) error {
 	found, known := m.records[id]
 	if !known {
@@ -134,7 +134,7 @@ func (m *recordModel) resolve(asked store.Resolution) error {
 	})
 }
 
-// open is what opening charge comes to.
+// open models OpenCall for charge.
 func (m *recordModel) open(lease store.RecordLease) error {
 	held, name := m.records[lease.ClaimID], modelCall{lease.ClaimID, lease.Generation}
 	if held.Status != dedup.Processing || held.LockVersion != lease.LockVersion || !held.LockedUntil.After(m.now) {

@@ -14,7 +14,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// generations is how often an intent that has failed is tried anew.
+// generations bounds the generations of an intent that keeps failing.
 const generations = 3
 
 // team are workers that handle the same few records. They die, and wake up late; their leases

@@ -142,7 +142,7 @@ func redriving(t *testing.T, open func(t *testing.T) Backend) {
 			b.finish(claimOf(t, "1"), "two")
 			require.Equal(t, []string{store.VerbRedriveAsNew, store.VerbRedrive}, b.repaired())
 		}},
-		{"what somebody handles just now is left alone", func(t *testing.T, b bench) {
+		{"an intent in progress is left alone", func(t *testing.T, b bench) {
 			letter := b.quarantined(letterOf(claimOf(t, "1")), dedup.ClassPermanent)
 			unit := b.take(claimOf(t, "1"))
 			b.refused(asNew(letter), store.ErrClaimTaken, inProgress)

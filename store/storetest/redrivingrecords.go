@@ -11,7 +11,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// buryRecord settles the record with a letter, as a consumer does that gives its message up.
+// buryRecord settles the record with a dead letter, as a consumer does.
 func (b bench) buryRecord(lease store.RecordLease, class dedup.Class) store.StoredLetter {
 	b.t.Helper()
 	letter := letterOf(store.Claim{ID: lease.ClaimID, Consumer: lease.Consumer})
@@ -146,7 +146,7 @@ func listingRecords(t *testing.T, open func(t *testing.T) Backend) {
 			}
 			_, err := b.Repairs.ListRecords(t.Context(), store.RecordQuery{}, 10)
 			require.ErrorContains(t, err, "Which")
-			_, err = b.Repairs.FindRecord(t.Context(), recordOf(t, "nobody").ID)
+			_, err = b.Repairs.FindRecord(t.Context(), recordOf(t, "unused").ID)
 			require.ErrorIs(t, err, store.ErrNoClaim)
 		}},
 		{"records are found by the provider that was called, page by page", func(t *testing.T, b bench) {

@@ -11,7 +11,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// bury gives the claim's message up, and returns its letter.
+// bury dead-letters the claim's message and returns the letter.
 func (b bench) bury(claim store.Claim) store.StoredLetter {
 	b.t.Helper()
 	settled, err := b.Inbox.Fail(b.t.Context(), failure(claim, dedup.ClassPermanent))
@@ -111,7 +111,7 @@ func repairing(t *testing.T, open func(t *testing.T) Backend) {
 			}
 			for found, which := range map[int][]store.LetterQuery{
 				6: {{}}, 5: {{Class: dedup.ClassPermanent}, {Topic: "orders"}},
-				1: {{Consumer: "shipping"}, {Class: dedup.ClassInvalidKey}, {Topic: "par\x00cels"}}, 0: {{Consumer: "nobody"}},
+				1: {{Consumer: "shipping"}, {Class: dedup.ClassInvalidKey}, {Topic: "par\x00cels"}}, 0: {{Consumer: "unused"}},
 			} {
 				for _, one := range which {
 					page, err := b.Repairs.ListLetters(t.Context(), one, 1000)

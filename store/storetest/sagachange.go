@@ -17,7 +17,7 @@ import (
 // changing is what is given to ChangeSaga.
 type changing = func(ctx context.Context, found store.Saga) (store.SagaChange, error)
 
-// edit is a change that leaves all as it was found but what run changes, if it is not nil.
+// edit returns a change that applies only run, which may be nil.
 func edit(run func(c *store.SagaChange)) changing {
 	return func(_ context.Context, found store.Saga) (store.SagaChange, error) {
 		change := store.SagaChange{State: found.SagaState, Definition: found.Definition, Data: found.Data, Event: "seen"}
@@ -36,7 +36,7 @@ func (b bench) change(id dedup.ClaimID, run func(c *store.SagaChange)) store.Sag
 	return changed
 }
 
-// stands expects that nobody can change the instance now.
+// stands expects the instance to be locked against changes.
 func (b bench) stands(id dedup.ClaimID) {
 	b.t.Helper()
 	waiting, stop := context.WithTimeout(b.t.Context(), 20*time.Millisecond)
@@ -221,7 +221,7 @@ func nothingChanged(t *testing.T, b bench, fail func(b bench, ctx context.Contex
 	b.written("one")
 }
 
-// takingTurns counts in the data of one instance, in many goroutines.
+// takingTurns increments a counter in one instance's data from many goroutines.
 func takingTurns(t *testing.T, b bench) {
 	const members, turns = 16, 20
 	id := b.start("1")

@@ -31,8 +31,7 @@ func SagaHistories(t *testing.T, open func(t *testing.T) Backend) {
 	})
 }
 
-// modelSaga is an instance in a few words. Lengths of time end in the middle of an hour and the
-// clock steps by whole ones.
+// modelSaga is a minimal model of an instance. Durations end on the half hour and the clock steps by whole hours.
 type modelSaga struct {
 	version, timer    int64
 	takes, definition int
@@ -50,7 +49,7 @@ type sagaHistory struct {
 	writes []string
 }
 
-// step does one random operation on both and compares what they say.
+// step runs one random operation on the backend and the model, and compares the results.
 func (h *sagaHistory) step() {
 	h.t.Helper()
 	opening := sagaOf(h.t, fmt.Sprint(h.random.IntN(6)))

@@ -72,7 +72,7 @@ func takingSagas(t *testing.T, open func(t *testing.T) Backend) {
 				b.advance(time.Second)
 			}
 		}},
-		{"an instance is taken again when the lease is over, and shows that somebody has died", func(t *testing.T, b bench) {
+		{"an instance is taken again when the lease is over, and shows that its runner has died", func(t *testing.T, b bench) {
 			id := b.start("1")
 			b.takeSaga()
 			b.advance(leaseLength / 2)
@@ -155,7 +155,7 @@ func takingSagas(t *testing.T, open func(t *testing.T) Backend) {
 			late.ID = dedup.ClaimID{1}
 			b.postpone(late, 0)
 		}},
-		{"nobody who takes waits for an instance that is being changed", func(t *testing.T, b bench) {
+		{"taking does not wait for an instance that is being changed", func(t *testing.T, b bench) {
 			id, other := b.start("1"), b.start("2")
 			_, err := b.Sagas.ChangeSaga(t.Context(), store.SagaLock{ID: id}, func(ctx context.Context, found store.Saga) (store.SagaChange, error) {
 				require.Equal(t, other, b.takeSaga().ID)

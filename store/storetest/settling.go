@@ -12,7 +12,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// buried is how an intent ends that is dead-lettered.
+// buried returns the ending of a dead-lettered intent.
 func buried(claim store.RecordClaim) store.Ending {
 	letter := letterOf(claim.Claim)
 	letter.Class = dedup.ClassPermanent
@@ -40,7 +40,7 @@ func settling(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, dedup.Replay, b.verdict(claim))
 			b.written("one")
 		}},
-		{"nobody takes a record over while it is being settled", func(t *testing.T, b bench) {
+		{"a record is not taken over while it is being settled", func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			lease := b.own(claim)
 			b.advance(2 * leaseLength)

@@ -1,12 +1,11 @@
-// Package storetest is the contract of package store as tests. Every backend runs it:
+// Package storetest tests a backend against the contract of package store. Every backend runs it:
 //
 //	func TestContract(t *testing.T) {
 //		storetest.Run(t, func(t *testing.T) storetest.Backend { … })
 //	}
 //
-// Each sentence of the contract is a subtest. [Histories] compares random histories with a
-// model, first one operation after another, then many at once; so does [RecordHistories] on the
-// leased path, and [SagaHistories] for sagas.
+// Each sentence of the contract is a subtest. [Histories] compares random sequences of operations with a model, first
+// sequentially, then concurrently. [RecordHistories] covers the leased path, and [SagaHistories] sagas.
 package storetest
 
 import (
@@ -21,33 +20,33 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Backend is a store under test, empty and for one test alone.
+// Backend is a store under test. It must be empty and not shared between tests.
 type Backend struct {
-	// Inbox and Letters are the store.
+	// Inbox and Letters are the store's required roles.
 	Inbox   store.Inbox
 	Letters store.DeadLetters
-	// Repeats says that the store can't see savepoints, and so stores repeated messages again.
+	// Repeats declares that the store cannot detect savepoints, and so stores repeated messages again.
 	Repeats bool
-	// Outbox and Operator are the store too.
+	// Outbox and Operator are the store's outbox roles. Optional.
 	Outbox   store.Outbox
 	Operator store.Operator
-	// Records, Calls and Resolver are the store on the leased path.
+	// Records, Calls and Resolver are its roles on the leased path. Optional.
 	Records  store.Records
 	Calls    store.ProviderCalls
 	Resolver store.Resolver
-	// References says that Calls keeps the reference and the windows of each call.
+	// References declares that Calls stores the reference and windows of each call.
 	References bool
-	// Expects says that Operator heeds [store.Order].Expect, and Repairs the Expect and Until of a [store.LetterOrder].
+	// Expects declares that Operator checks [store.Order].Expect, and that Repairs checks the Expect and Until of a
+	// [store.LetterOrder].
 	Expects bool
-	// Sagas is the store too.
+	// Sagas is the store's role for sagas. Optional.
 	Sagas store.Sagas
-	// Sweeping and Watched are the store too.
+	// Sweeping and Watched are its roles for retention and monitoring. Optional.
 	Sweeping store.Sweeping
 	Watched  store.Watched
-	// Repairs is the store too.
+	// Repairs is its role for managing dead letters and claims. Optional.
 	Repairs store.Repairs
-	// Advance moves the store's clock by d from where it is, back when d is negative. It is not
-	// called twice at once.
+	// Advance moves the store's clock by d, which may be negative. It is never called concurrently.
 	Advance func(ctx context.Context, d time.Duration) error
 	// Write makes a business write in the transaction that ctx carries.
 	Write func(ctx context.Context, value string) error
@@ -57,8 +56,8 @@ type Backend struct {
 	Abort func(ctx context.Context) error
 }
 
-// Run checks the backend that open makes against the contract: all that it says of the roles which the
-// backend has. Inbox and Letters are needed; see package store for the order in which to write the others.
+// Run tests the backend returned by open against the contract of the roles that it has. Inbox and Letters are
+// required; see package store for the order in which to implement the others.
 func Run(t *testing.T, open func(t *testing.T) Backend) {
 	b := open(t)
 	run := group(t, open)
@@ -85,14 +84,14 @@ func Run(t *testing.T, open func(t *testing.T) Backend) {
 	operating(t, open, b)
 }
 
-// group returns what runs a part of the contract beside the others.
+// group returns a function that runs a part of the contract as a parallel subtest.
 func group(t *testing.T, open func(t *testing.T) Backend) func(name string, check func(t *testing.T, open func(t *testing.T) Backend)) {
 	return func(name string, check func(t *testing.T, open func(t *testing.T) Backend)) {
 		t.Run(name, func(t *testing.T) { t.Parallel(); check(t, open) })
 	}
 }
 
-// Batches checks alone what holds for the claims of one unit of work, as [Run] does too.
+// Batches runs only the part of [Run] that tests [store.Batches].
 func Batches(t *testing.T, open func(t *testing.T) Backend) { batches(t, open, open(t)) }
 
 func batches(t *testing.T, open func(t *testing.T) Backend, b Backend) {
@@ -106,12 +105,13 @@ func batches(t *testing.T, open func(t *testing.T) Backend, b Backend) {
 	}
 }
 
-// Operating checks what people and sweepers do alone, as [Run] does too.
+// Operating runs only the part of [Run] that tests monitoring, sweeping and repairs. It tests nothing unless Outbox,
+// Records, Calls, Resolver, Sagas, Repairs, Watched and Sweeping are all set.
 func Operating(t *testing.T, open func(t *testing.T) Backend) { operating(t, open, open(t)) }
 
 func operating(t *testing.T, open func(t *testing.T) Backend, b Backend) {
 	if slices.Contains([]any{b.Outbox, b.Records, b.Calls, b.Resolver, b.Sagas, b.Repairs, b.Watched, b.Sweeping}, nil) {
-		return // they work on all that a store keeps
+		return // these tests span all roles
 	}
 	run := group(t, open)
 	run("Reporting", reporting)
@@ -122,7 +122,7 @@ func operating(t *testing.T, open func(t *testing.T) Backend, b Backend) {
 	run("Redriving", redriving)
 }
 
-// Records checks the leased path alone, as [Run] does too.
+// Records runs only the part of [Run] that tests the leased path.
 func Records(t *testing.T, open func(t *testing.T) Backend) { records(t, open, open(t)) }
 
 func records(t *testing.T, open func(t *testing.T) Backend, b Backend) {
@@ -152,7 +152,7 @@ func records(t *testing.T, open func(t *testing.T) Backend, b Backend) {
 	}
 }
 
-// Sagas checks the instances of sagas alone, as [Run] does too.
+// Sagas runs only the part of [Run] that tests sagas.
 func Sagas(t *testing.T, open func(t *testing.T) Backend) { sagas(t, open, open(t)) }
 
 func sagas(t *testing.T, open func(t *testing.T) Backend, b Backend) {

@@ -30,7 +30,7 @@ func (b bench) sweep(part store.SweepPart) (removed int64) {
 	}
 }
 
-// report says that billing was given messages of the age, by the store's clock.
+// report means that billing was given messages of the age, by the store's clock.
 func (b bench) report(process byte, age time.Duration) {
 	b.t.Helper()
 	now, err := b.Inbox.Now(b.t.Context())

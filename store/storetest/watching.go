@@ -41,7 +41,7 @@ func (b bench) overview() store.Overview {
 	return view
 }
 
-// seen is how the consumer stands.
+// seen returns the consumer's state.
 func (b bench) seen(consumer store.Consumer) store.ConsumerState {
 	b.t.Helper()
 	for _, one := range b.overview().Consumers {
@@ -213,7 +213,7 @@ func overviews(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, []int64{1, 2}, []int64{state.Sagas, state.Parked})
 			require.Equal(t, first.ChangedAt, state.ParkedAt)
 		}},
-		{"it is told since when an instance is due that nobody takes", func(t *testing.T, b bench) {
+		{"it is told since when an instance is due that no runner takes", func(t *testing.T, b bench) {
 			b.start("1")
 			first := b.seen(shipping)
 			require.EqualValues(t, 1, first.Due)
@@ -226,7 +226,7 @@ func overviews(t *testing.T, open func(t *testing.T) Backend) {
 			taken := store.SagaWanted{Name: shipping.Name, Definition: 1, Limit: 10, Lease: time.Minute}
 			_, err := b.Sagas.TakeSagas(t.Context(), taken)
 			require.NoError(t, err)
-			require.Zero(t, b.seen(shipping).Due, "somebody works on them")
+			require.Zero(t, b.seen(shipping).Due, "a runner works on them")
 			require.Zero(t, b.seen(shipping).DueAt)
 		}},
 		{"the tables that grow are there, and the parts that are swept", func(t *testing.T, b bench) {

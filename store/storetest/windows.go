@@ -11,7 +11,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// reader reads an outbox as a relay does that holds all its buckets.
+// reader reads an outbox like a relay that holds all buckets.
 type reader struct {
 	b       bench
 	relay   store.RelayID
@@ -90,7 +90,7 @@ func windows(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, late.Commit(t.Context()))
 			require.Equal(t, []string{"late"}, reader.payloads())
 		}},
-		{"an open unit keeps nobody else's messages back", func(t *testing.T, b bench) {
+		{"an open unit does not delay the messages of other units", func(t *testing.T, b bench) {
 			reader := b.reader()
 			unit := b.take(claimOf(t, "open"))
 			b.write(unit, "something")
