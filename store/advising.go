@@ -1,10 +1,9 @@
 package store
 
-// Advising is the role of a store that helps those who look for a fault. Whoever reports one asks for it,
-// and does without where a store has not got it.
+// Advising is an optional role of a store that adds diagnostic hints to error reports.
 type Advising interface {
-	// AllInUse is how many connections there may be, if all of them are in use; else 0.
+	// AllInUse returns the connection limit if all connections are in use, and 0 otherwise.
 	AllInUse() int
-	// Command is the line for a shell by which oncebox shows what the arguments name, in this store.
+	// Command returns the shell command that runs oncebox with these arguments against this store.
 	Command(arguments ...string) string
 }

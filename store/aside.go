@@ -1,10 +1,9 @@
 package store
 
-// Watchful is the role of a [Unit] that notices a handler which seems to write outside of it. Front
-// doors warn of that.
+// Watchful is the role of a [Unit] that detects a handler which seems to write outside its transaction. Consumers
+// warn about such handlers.
 type Watchful interface {
-	// Aside is asked after Commit. It returns what was seen, and what to do, in words for people; both
-	// are empty when the handler has used the unit's transaction, when nothing can be said against it,
-	// and when its consumer was reported before.
+	// Aside is called after Commit. It returns a human-readable observation and remedy. Both are empty if the handler
+	// used the unit's transaction, nothing suspicious was seen, or the consumer was already reported.
 	Aside() (seen, remedy string)
 }

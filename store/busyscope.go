@@ -2,8 +2,8 @@ package store
 
 // BusyScope is a scope that has used new keys on the leased path.
 type BusyScope struct {
-	// Consumer is the consumer's name, Scope the scope as it is kept; see [RecordClaim].KeptKey.
+	// Consumer is the consumer's name. Scope is the scope as stored; see [RecordClaim].KeptKey.
 	Consumer, Scope string
-	// Keys is how many new ones it has used in its latest minute of the last hour.
+	// Keys counts the scope's new keys in its latest active minute within the last hour.
 	Keys int
 }

@@ -17,11 +17,11 @@ const MaxReasonBytes = 2048
 // DeadLetter is a message that failed permanently or exhausted its retries, stored whole, with the reason. It
 // can be run again once its cause is fixed.
 type DeadLetter struct {
-	// Consumer is the consumer that gave the message up.
+	// Consumer is the consumer that dead-lettered the message.
 	Consumer Consumer
-	// ClaimID is the claim that the message stood for; zero when it gave no usable key.
+	// ClaimID is the message's claim; zero if the message had no usable key.
 	ClaimID dedup.ClaimID
-	// Class says what kind of failure ended its way.
+	// Class is the class of the final failure.
 	Class dedup.Class
 	// Reason is the error's text, cut to [MaxReasonBytes]. It is for operators with access
 	// to the table; it is never logged.
@@ -45,7 +45,7 @@ type StoredLetter struct {
 	ID [16]byte
 	// Seen counts how often this letter was stored.
 	Seen int
-	// FirstAt and LastAt are the store's times of its first and latest storing.
+	// FirstAt and LastAt are when it was first and last stored, by the store's clock.
 	FirstAt, LastAt time.Time
 }
 
@@ -56,10 +56,9 @@ type DeadLetters interface {
 	Letters(ctx context.Context, consumer string, limit int) ([]StoredLetter, error)
 }
 
-// ID identifies a letter: the same message dead-lettered by the same consumer under the same
-// claim has the same id. Metadata takes no part, since brokers change it when they deliver
-// again; but for a message without an id of its own nothing else may tell it from another,
-// so that it is rather stored twice than not at all.
+// ID returns the letter's id, which is the same whenever one consumer dead-letters the same message under the same
+// claim. Metadata is excluded, because brokers change it on redelivery. The exception is a message without an id:
+// metadata may be all that distinguishes it, and storing it twice is better than losing it.
 func (l DeadLetter) ID() [16]byte {
 	hash := sha256.New()
 	part := func(b []byte) {

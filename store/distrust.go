@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// ErrNoConsumer says that no consumer of that name has ever run on a store.
+// ErrNoConsumer means that no consumer of that name has ever run on a store.
 var ErrNoConsumer = errors.New("no such consumer")
 
-// DistrustOrder says that nobody can tell what a consumer has done before an instant.
+// DistrustOrder declares that a consumer's claims from before a given time may be missing.
 type DistrustOrder struct {
 	// Consumer is its name. Required.
 	Consumer string
-	// Until is the instant; zero for now.
+	// Until is that time; zero means now.
 	Until time.Time
-	// Who says so and Why, each 1 to 255 bytes. Required.
+	// Who and Why are the author and the reason, each 1 to 255 bytes. Required.
 	Who, Why string
 }

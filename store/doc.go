@@ -1,19 +1,18 @@
-// Package store says what a backend must do for oncebox, as small role interfaces. The
-// backends are in store/postgres and store/memory; store/storetest is this contract as
-// tests, and every backend runs it.
+// Package store defines what a backend must implement for oncebox, as small interfaces called roles. The backends are
+// store/postgres and store/memory. Every backend runs store/storetest, which tests the contract below.
 //
 // # Where to begin
 //
-// A backend is written role by role. storetest checks those that are there, and wants [DeadLetters] to see what
-// was dead-lettered:
+// Implement a backend one role at a time. storetest checks the roles that exist, and needs [DeadLetters] to inspect
+// dead letters:
 //
 //	consumer.New         9 methods  Inbox, and the Unit that it opens
 //	consumer.NewLeased  11 more     Records, ProviderCalls
 //	outbox.NewRelay     14 more     Outbox
 //
-// Each of the others is for one thing, and may come later or never: [Batches] makes consumers faster, [Sagas]
-// and [Sweeping] are for what their names say, and [Operator], [Resolver], [Repairs] and [Watched] are what people
-// look at and repair. The console needs [Forecasting] and [Auditing] besides.
+// The other roles are optional. [Batches] speeds up consumers, [Sagas] stores sagas, and [Sweeping] deletes expired
+// data. [Operator], [Resolver], [Repairs] and [Watched] let operators inspect and repair the store. The console also
+// needs [Forecasting] and [Auditing].
 //
 // # The contract of an Inbox
 //
@@ -23,24 +22,24 @@
 //   - A claim becomes visible to others when its unit commits, together with everything
 //     written in the unit, and never without it.
 //   - A unit that is rolled back, or whose process dies, leaves no claim and no write.
-//   - A claim that another open unit holds is in flight: Begin says so at once, or after
-//     at most [Claim.Wait], and holds no connection afterwards.
+//   - A claim that another open unit holds is in flight. Begin reports that immediately, or after at most
+//     [Claim.Wait], and holds no connection afterwards.
 //   - A claim that a committed unit holds is returned as a record with its fingerprint.
-//   - Claims of different consumers, and shadow claims and real ones, never meet.
-//   - A unit may take further claims: they are committed with it, or not at all. One that is held
-//     or in flight is said to be so at once, and the unit goes on.
-//   - An intent with a stable time is claimed once, at whatever age its deliveries come;
-//     one from more than a day in the future is refused with [ErrFutureTime].
+//   - Claims of different consumers never conflict, nor do shadow claims and real ones.
+//   - A unit may take further claims, which commit atomically with it. A claim that is held or in flight is reported
+//     immediately, and the unit stays usable.
+//   - An intent with a stable time is claimed once, however late its deliveries arrive. A time more than a day in the
+//     future is refused with [ErrFutureTime].
 //
 // Committing:
 //
-//   - Commit returns nil only if the store has said that the transaction is committed.
+//   - Commit returns nil only if the store has confirmed the commit.
 //   - An aborted transaction is reported as [ErrAborted], never as success.
-//   - When the store's answer is lost the error is [ErrUnknownOutcome]: the effect may or
-//     may not be there; the next claim finds out.
-//   - After Commit or Rollback the transaction in the context refuses further use with
-//     [ErrTxClosed]. The handler can't end it: that is [ErrManagedTx].
-//   - Commit and Rollback run to their end when the caller's context is cancelled.
+//   - If the reply to a commit is lost, the error is [ErrUnknownOutcome]. The next claim reveals whether the
+//     transaction committed.
+//   - After Commit or Rollback, using the transaction in the context fails with [ErrTxClosed]. A handler that tries
+//     to end the transaction gets [ErrManagedTx].
+//   - Commit and Rollback finish even if the caller's context is cancelled.
 //
 // Failing:
 //
@@ -49,184 +48,171 @@
 //     the whole message as a dead letter in one transaction; a claim that was completed or
 //     is in flight meanwhile is left alone and reported.
 //   - Storing the same dead letter again stores nothing more.
-//   - Metadata and payload of a dead letter come back byte for byte.
+//   - The metadata and payload of a dead letter are preserved byte for byte.
 //
 // # The contract of Batches
 //
 // Taking:
 //
-//   - Of the claims that are asked for, a batch has those that are free. The others are as
-//     [Inbox.Begin] finds them: held, with record and fingerprint, or in flight.
-//   - Nobody waits, whatever [Claim.Wait] says; nor do two batches that cross. Each claim has one effect.
-//   - When none was free nothing is open.
-//   - A claim that is refused is named by a [*ClaimError], and none is taken. A shadow claim is.
+//   - A batch takes the requested claims that are free. The others are reported as by [Inbox.Begin]: held, with
+//     record and fingerprint, or in flight.
+//   - A batch never waits, regardless of [Claim.Wait] or of overlapping batches. Each claim has one effect.
+//   - If no claim was free, nothing is open.
+//   - If a claim is refused, a [*ClaimError] identifies it and no claim is taken. Shadow claims are refused.
 //   - An intent with a stable time is claimed once, in a batch or alone.
 //
 // Handling:
 //
-//   - The claims of a batch and all that is written in it are seen together, or there is none of them.
+//   - The claims and writes of a batch commit atomically.
 //   - A claim that was dropped is free when its batch has ended.
-//   - A handler that aborts the transaction is named, by Done or by Commit, and nothing is left of the
-//     batch.
-//   - After Done the transaction is closed to the handler, and not to the next.
-//   - A handler finds the claims of its own batch completed once they are done, and in flight before.
-//   - Messages have the ids that they have singly, and come out in the order in which they were appended.
-//   - Commit and Rollback are as those of a [Unit].
+//   - If a handler aborts the transaction, Done or Commit identifies it, and nothing is committed.
+//   - After Done the transaction is closed to that handler, but open to the next.
+//   - A handler sees the claims of its own batch as in flight until they are done, then as completed.
+//   - Messages have the same ids as without batching, and are read in append order.
+//   - Commit and Rollback behave like those of a [Unit].
 //
 // # The contract of an Outbox
 //
 // Appending:
 //
-//   - Messages of a unit come out when it commits, and not before; those of a unit that is
-//     rolled back or aborted never do.
-//   - Outside a unit, and after it, nothing can be appended.
-//   - A message comes out as it was, byte for byte, under an id that is the same on every run
-//     of the intent. One that can't be sent is refused with its fields, and nothing is stored.
+//   - A unit's messages become readable only when it commits, and never if it is rolled back or aborted.
+//   - Appending requires an open unit.
+//   - A message is preserved byte for byte, and its id is the same on every run of the intent. An invalid message is
+//     refused with an error that names the fields, and nothing is stored.
 //   - Messages of one unit and key are numbered in the order in which they were appended.
-//   - A delayed message comes out when its time has come.
+//   - A delayed message becomes readable when it is due.
 //
 // Windows:
 //
-//   - Each message is in exactly one window, whichever units are open meanwhile and whenever
-//     they end. No open unit keeps the messages of another back.
-//   - Of two messages of one bucket, that of the unit which could see the other's is in a later
-//     window, or later in the same one.
-//   - What every bucket has passed is tidied away, and nothing else.
+//   - Each message is in exactly one window, whichever units are open and whenever they end. An open unit never
+//     delays the messages of another.
+//   - If a unit could see another unit's message, its own messages in that bucket are in a later window, or later in
+//     the same one.
+//   - Tidy removes exactly the messages that every bucket has passed.
 //
 // Leases:
 //
-//   - A bucket has one owner at a time, under an epoch that grows with each take-over. What a
-//     former owner writes is refused with [ErrLeaseLost], whole.
-//   - Relays that live share the buckets evenly; what nobody holds is taken by those that have
-//     less than their share.
-//   - A cursor comes back as it was saved.
+//   - A bucket has one owner at a time, under an epoch that increases with each takeover. A former owner's write is
+//     refused as a whole with [ErrLeaseLost].
+//   - Live relays share the buckets evenly. Unowned buckets go to relays that have less than their share.
+//   - A cursor is returned as it was saved.
 //
 // Parking:
 //
-//   - Of each key the first parked message is due, then the next; one that is dead holds its
-//     key up until it is released, retried or dropped.
-//   - What operators do is recorded, in the same transaction, with who and why.
+//   - The parked messages of a key become due in order. A dead message blocks its key until it is released, retried
+//     or dropped.
+//   - An operator's change is recorded in the same transaction, with who and why.
 //
 // # The contract of Records
 //
 // Owning:
 //
-//   - Of all concurrent claims of one id, exactly one owns the record; the others find it, with
-//     its fingerprint and its scope. An owner that does not know it, since the answer was lost,
-//     is told when it asks again.
-//   - A lease that lives can't be reclaimed. One that has run out is taken over by exactly one,
-//     and only if it was not extended just before.
-//   - Who owned a record before writes nothing to it: neither after it was taken over nor after
-//     it was released, settled, renewed or resolved. That is [dedup.ErrLeaseLost].
-//   - An owner whose lease has run out still owns the record until another has taken it.
-//   - A run whose owner died counts as an attempt; one that was released counts if its owner
-//     says so.
+//   - Of all concurrent claims of one id, exactly one owns the record; the others find it, with its fingerprint and
+//     scope. An owner whose reply was lost gets its lease when it retries.
+//   - A live lease cannot be reclaimed. An expired one is taken over by exactly one caller, unless it was extended
+//     just before.
+//   - Once a record is taken over, released, settled, renewed or resolved, writes by its former owner fail with
+//     [dedup.ErrLeaseLost].
+//   - An owner whose lease has expired still owns the record until it is taken over.
+//   - A run whose owner died counts as an attempt. A released run counts if [Release.Counted] is set.
 //   - New keys beyond [RecordClaim.NewKeys] are refused for the rest of the minute. Duplicates
 //     and other scopes are not.
-//   - A key that is withheld is kept, with its scope, as digests only.
+//   - A withheld key and its scope are stored as digests only.
 //
 // Settling:
 //
-//   - The end of a record, what is written with it, messages and the dead letter are seen
-//     together, or there is none of them: when the write fails, panics or aborts the
-//     transaction, the owner owns the record as before.
-//   - Nobody takes a record over while it is being settled, and no duplicate waits for that.
-//   - An answer comes back byte for byte. One that was omitted, or kept for a shorter time than
-//     its record, says so; the record stays.
+//   - A record's final state commits atomically with the accompanying writes, messages and dead letter. If the write
+//     fails, panics or aborts the transaction, the owner keeps the record.
+//   - A record cannot be taken over while it is being settled, and duplicates do not wait for that.
+//   - An answer is preserved byte for byte. One that was omitted, or expired before its record, is marked as such;
+//     the record stays.
 //   - A new generation begins only where the outcome is known. It has no attempts, answer or
 //     failure, and its messages have ids of their own.
 //
 // Calling providers:
 //
-//   - A call keeps the key that it was first made with in its generation, whoever repeats it.
-//     With other parameters it is refused, unless it did nothing before.
-//   - When its window is over, a call that may have taken effect is not made again. One that did
-//     nothing begins no window.
-//   - A call keeps its first reference, and the windows that it was opened with last. One without a
-//     reference is listed with that of its intent and step, unless the key is withheld.
-//   - A call is noted only while the lease lives; what it came to is noted always. But that a
-//     former owner's call did nothing says nothing about those of its successors.
+//   - Within a generation a call keeps its first key, whichever owner repeats it. A repeat with other parameters is
+//     refused, unless the earlier tries did nothing.
+//   - After the provider window, a call that may have taken effect is not repeated. A call that did nothing does not
+//     start the window.
+//   - A call keeps its first reference and its latest windows. A call without a reference is listed with the one
+//     derived from its intent and step, unless the key is withheld.
+//   - Opening a call requires a live lease; recording its outcome does not. However, a former owner's call that did
+//     nothing proves nothing about the calls of later owners.
 //
 // Resolving:
 //
-//   - Records are unresolved whose owner is silent or did not know, or whose failure is
-//     indeterminate; not those that are owned, were released to be run again, or have a known
-//     end, and no shadow ones.
-//   - An unresolved record is changed only as it was seen, and that is recorded in the same
+//   - A record is unresolved if its owner is silent or released it with an unknown outcome, or if it failed as
+//     indeterminate. Shadow records are not, nor are records that are owned, were released for a retry, or have a
+//     known outcome.
+//   - A record is resolved only if it is unchanged since it was read. The resolution is recorded in the same
 //     transaction, with who and why.
-//   - One that is reopened is run by its next delivery, as if it never had been: its attempts
-//     and its windows begin again. Only its keys for providers stay.
+//   - A reopened record runs on its next delivery as if for the first time: its attempts and provider windows are
+//     reset. Only its provider keys remain.
 //
 // # The contract of Repairs
 //
 // Redriving:
 //
-//   - A letter's message comes out of the outbox with its id, its payload and what its producer has
-//     put into its metadata, in the transaction in which the letter is removed and the intent may
-//     run again; or none of that happens. Of several who redrive a letter, one does.
-//   - An intent that has taken effect by another message is not run again, unless that is asked for;
-//     nor is one of which that is unknown: it is older than what was forgotten, or a call
-//     to a provider may have had an effect.
-//   - Whatever is asked for: a key that belongs to another intent is not taken from it, a record whose
-//     outcome is unknown has to be resolved first, and one that is in progress is left alone.
-//   - Nor does an intent run that was undone since: who undoes it has found that it had failed, and
-//     will not come back.
-//   - An order that says what was seen of a letter changes nothing if that is no longer so.
-//   - A claim is removed, with its failed runs. A record that has ended begins its next generation,
-//     with new keys for providers, and waits for its next delivery. One that waits already goes on as
-//     it is.
-//   - Messages that a claim's handler sends have the ids that they had: who has handled them will not
-//     do so again. Those of a new generation have new ones.
-//   - A message from a broker that drops what it knows is kept back until it has forgotten it.
+//   - A redrive atomically removes the letter, allows its intent to run again, and appends its message to the outbox
+//     with the original id, payload and producer's metadata. Of several redrives of a letter, one succeeds.
+//   - Without [RedriveOrder.AsNew], an intent is not run again if it took effect through another message, or may
+//     have: it is old enough to have been swept, or a provider call may have had an effect.
+//   - Even with AsNew, a key that belongs to another intent is not taken from it, an unknown outcome must be resolved
+//     first, and an intent in progress is left alone.
+//   - A compensated intent never runs again: the compensation relied on its failure, and will not be repeated.
+//   - An order that states the letter's expected state changes nothing if the state differs.
+//   - A claim is removed, along with its count of failed runs. A terminal record begins its next generation, with new
+//     provider keys, and awaits delivery. A record that already awaits delivery is unchanged.
+//   - Messages sent by a claim's handler keep their ids, so receivers deduplicate them. Those of a new generation get
+//     new ids.
+//   - A message from a broker that drops duplicates is delayed until the broker has forgotten its id.
 //
 // Forgetting:
 //
-//   - A claim that is forgotten may be taken again. One that a dead letter stands for is kept.
-//   - Each change is recorded in its own transaction, with who and why.
+//   - A forgotten claim may be taken again. A claim that has a dead letter is kept.
+//   - Each change is recorded in the transaction that makes it, with who and why.
 //
 // # The contract of Sagas
 //
-//   - Of all concurrent openings of one id, exactly one stores an instance; the others find it, with
-//     its fingerprint. Inside a unit of work it is there when that commits, and not before.
-//   - What is written in a change is seen together with the instance's new state, its log and its
-//     messages, or there is none of them: when the change fails, panics or aborts the transaction,
-//     the instance is as before.
-//   - Changes of one instance take turns, and each sees what the one before has left. One that is made
-//     of an instance as it was seen is not saved when that has changed since.
-//   - An instance is taken by one at a time, when its time has come, and again when the lease is
-//     over: those due first, none of a later definition. A timer that was set again, or removed, does
-//     not fire as it was.
-//   - Those that were taken twice without any change are kept apart.
-//   - Data come back byte for byte.
-//   - The rules of each definition are kept for those who have none.
-//   - What people do is recorded, in the same transaction, with who and why.
+//   - Of all concurrent openings of one id, exactly one stores an instance; the others find it, with its fingerprint.
+//     An instance opened in a unit of work becomes visible only when that commits.
+//   - A change's writes commit atomically with the instance's new state, log and messages. If the change fails,
+//     panics or aborts the transaction, the instance is unchanged.
+//   - Changes to one instance are serialized, and each sees the result of the previous one. A change based on an
+//     earlier read is not saved if the instance has changed since.
+//   - A due instance is taken by one runner at a time, and again when the lease expires. The earliest due are taken
+//     first; those of a newer definition are skipped. A reset or removed timer does not fire at its old time.
+//   - Instances taken twice without any change are kept apart; see [SagaWanted.Suspect].
+//   - Data is preserved byte for byte.
+//   - The rules of each definition are stored for programs that lack the definition.
+//   - An operator's change is recorded in the same transaction, with who and why.
 //
 // # The contract of Watched
 //
-//   - The latest report of each process and consumer is kept, with the store's time. Of processes that
-//     are silent for a day only the last of a consumer is.
-//   - A consumer has come as far as its process that is furthest behind, of those that are heard of.
-//   - Where messages have no time stamps, time counts for a consumer only while reports come, and twice
-//     as fast until it has caught up. So after an outage it is as far behind as that was long.
-//   - What grows is estimated, or counted up to a limit.
+//   - The latest report of each process and consumer is kept, with the store's time. After a day it is dropped,
+//     unless it is the consumer's last.
+//   - A consumer's progress is that of its reporting process that is furthest behind.
+//   - If messages have no timestamps, progress advances only while reports arrive, at double speed until it has
+//     caught up. After an outage, a consumer therefore lags by the length of the outage.
+//   - Unbounded quantities are estimated, or counted up to a limit.
 //
 // # The contract of Sweeping
 //
-//   - A claim is forgotten when the retention of its consumer is over, and not before. That counts in
-//     the time of the messages which the consumer handles: while it is down, or behind, claims stay
-//     that its backlog needs, for the longest outage that is allowed for.
-//   - Where the store's clock is not the process's, nothing is forgotten that is not over by the sweeper's, too.
-//     So a server whose clock was wrong for a while has lost no claim.
-//   - Up to when claims were forgotten is told before they are. Whoever takes a claim that was
-//     forgotten, and asks then, is told.
+//   - A claim is deleted only after its consumer's retention, measured by the timestamps of the messages being
+//     handled. While the consumer is down or lagging, the claims that its backlog needs are kept, for up to
+//     [SweepOrder.Outage].
+//   - If the store has its own clock, data must have expired by the sweeper's clock too. A server whose clock was
+//     temporarily wrong therefore loses no claim.
+//   - The cutoff returned by [Sweeping.Forgotten] advances before claims are deleted. A caller that retakes a deleted
+//     claim and then asks sees the new cutoff.
 //   - The claim of a dead letter is kept as long as the letter.
-//   - A record is kept while it is PROCESSING, unless its owner has released it to be run again; while
-//     its outcome is unknown; and while the saga lives on whose behalf it was taken. Then its answer
-//     goes first, and it is refused as expired for a while.
-//   - An ended saga is forgotten with its log when its retention is over. One that lives never is.
-//   - Of many sweepers one sweeps a part at a time, and each claim is forgotten once.
-//   - A dry order changes nothing.
+//   - A record is kept while it is PROCESSING (unless released for a retry), while its outcome is unknown, and while
+//     the saga it was taken for is live. Then its answer is deleted first, and its key is refused as expired for a
+//     while.
+//   - An ended saga and its log are deleted after its retention. A live saga is never deleted.
+//   - One sweeper at a time sweeps each part, and each claim is deleted once.
+//   - A dry run changes nothing.
 //
-// Time is the store's own; no time of the process takes part in a decision, but for that of a sweeper, which
-// can only keep it from forgetting.
+// All decisions use the store's clock. The only exception is the sweeper's clock, which can only prevent deletion.
 package store

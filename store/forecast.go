@@ -9,56 +9,56 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// Forecasting is the role of a store that says what a redrive would do. It locks no row, and a role that may only
-// read can ask. Each answer is of one instant. All methods are safe for concurrent use.
+// Forecasting is the role of a store that predicts what a redrive would do. It locks no rows and works with read-only
+// privileges. Each result is a consistent snapshot. All methods are safe for concurrent use.
 type Forecasting interface {
-	// Forecast returns a forecast for each of up to 1000 letters, in their order. Of a letter it takes ID and
-	// ClaimID, as [Repairs].ListLetters returns them. It does not see a transactional handler that is running.
+	// Forecast returns a forecast for each of up to 1000 letters, in order. It uses their ID and ClaimID, as returned
+	// by [Repairs].ListLetters. It cannot see a running transactional handler.
 	Forecast(ctx context.Context, letters []StoredLetter) ([]Forecast, error)
 
-	// Standings returns how the intents of up to 1000 claims stand, in their order. Records are without their
-	// answers, and Forgotten is zero.
+	// Standings returns the state of the intents of up to 1000 claims, in order. Records omit their answers, and
+	// Forgotten is zero.
 	Standings(ctx context.Context, claims []dedup.ClaimID) ([]Standing, error)
 }
 
 // Forecast is what a redrive of a letter would do now.
 type Forecast struct {
-	// Letter is the letter as it is now, without metadata and payload. If it is Gone, it is as it was asked for.
+	// Letter is the current letter without metadata and payload, or the one passed in if Prospect is Gone.
 	Letter StoredLetter
 	// Prospect is what would happen.
 	Prospect Prospect
-	// Until is when that ends by itself: the lease of one that is InProgress, the providers' memory of one that
-	// RunsWithSameKeys. Else, and where it is not known, it is zero.
+	// Until is when the lease expires for InProgress, or the provider window for RunsWithSameKeys. It is zero
+	// otherwise, or if unknown.
 	Until time.Time
-	// Topic is where its message would go, and Kept how long it would be kept back; see [Resending].
+	// Topic is where the message would go, and Kept how long it would be delayed; see [Resending].
 	Topic string
 	Kept  time.Duration
 }
 
-// Prospect is what a redrive of a letter would come to.
+// Prospect is the predicted result of redriving a letter.
 type Prospect string
 
 // The prospects of letters that are sent.
 const (
-	// Runs: the handler runs, and nothing of the intent has taken effect. Of several letters of one intent the
-	// first does, and the others are duplicates.
+	// Runs: the handler runs, and the intent has had no effect yet. If an intent has several letters, the first runs
+	// and the others are duplicates.
 	Runs Prospect = "runs"
 	// RunsWithSameKeys: the handler runs, and providers recognise the calls that it has made before.
 	RunsWithSameKeys Prospect = "same_keys"
-	// WindowOver: the handler runs, but a provider may have forgotten its call. That is not made again, and the
+	// WindowOver: the handler runs, but a provider may have forgotten its call. The call is not repeated, and the
 	// outcome is unknown again.
 	WindowOver Prospect = "window_over"
-	// NoKey: the message had no usable key. It comes back, unless its consumer finds one now.
+	// NoKey: the message had no usable key. It is dead-lettered again unless its consumer now finds one.
 	NoKey Prospect = "no_key"
 )
 
 // The prospects of letters that are sent only with [RedriveOrder].AsNew, which may repeat an effect.
 const (
-	// AlreadyDone: another message of the intent has taken effect; or a compensation came first, and has taken its claim.
+	// AlreadyDone: another message of the intent has taken effect, or a compensation has forestalled it.
 	AlreadyDone Prospect = "done"
 	// PartlyDone: the intent has failed after a call to a provider that had an effect, or may have.
 	PartlyDone Prospect = "partly_done"
-	// TooOld: whether the intent has taken effect is forgotten.
+	// TooOld: the store no longer knows whether the intent took effect.
 	TooOld Prospect = "too_old"
 )
 
@@ -78,7 +78,7 @@ const (
 	Gone Prospect = "gone"
 )
 
-// Prospects returns all, those first that are sent.
+// Prospects returns all prospects, starting with those of letters that are sent.
 func Prospects() []Prospect {
 	return []Prospect{Runs, RunsWithSameKeys, WindowOver, NoKey, AlreadyDone, PartlyDone, TooOld, InProgress, OutcomeUnknown, KeyTaken, Undone, Unsendable, Gone}
 }
@@ -88,14 +88,14 @@ func (p Prospect) Sent() bool {
 	return slices.Contains([]Prospect{Runs, RunsWithSameKeys, WindowOver, NoKey}, p)
 }
 
-// OnlyAsNew reports whether it takes [RedriveOrder].AsNew to send such a letter.
+// OnlyAsNew reports whether sending such a letter requires [RedriveOrder].AsNew.
 func (p Prospect) OnlyAsNew() bool { return p == AlreadyDone || p == PartlyDone || p == TooOld }
 
-// ErrChanged says that a letter is not as it was seen, and so nothing was done; see [LetterOrder].
+// ErrChanged means that a letter has changed since it was read, so nothing was done; see [LetterOrder].
 var ErrChanged = errors.New("letter has changed since it was seen: look again")
 
-// Prospect is what a redrive of a letter of this intent would come to, if its message can be sent; and
-// [Forecast].Until.
+// Prospect predicts the result of redriving a letter of this intent, assuming that its message can be sent. It also
+// returns [Forecast].Until.
 func (s Standing) Prospect(letter StoredLetter) (Prospect, time.Time) {
 	claimed := s.Claim != nil || s.Record != nil
 	prospect, until := Runs, time.Time{}
@@ -109,8 +109,8 @@ func (s Standing) Prospect(letter StoredLetter) (Prospect, time.Time) {
 			return prospect, until
 		}
 	}
-	// The claim of a letter is freed when another letter of its intent is redriven. What that one has done is
-	// forgotten as any claim is.
+	// Redriving another letter of the same intent frees this letter's claim. The claim of that run is later swept
+	// like any other.
 	freed := !claimed && !letter.ClaimID.IsZero() && letter.Class != dedup.ClassKeyReused
 	switch {
 	case s.Claim != nil && !s.Claim.Failed:
@@ -123,8 +123,8 @@ func (s Standing) Prospect(letter StoredLetter) (Prospect, time.Time) {
 	return prospect, until
 }
 
-// ofRecord is about the leased path. What is unknown has to be found out first, whatever is asked for: a new
-// generation has new keys for providers, and so would charge again.
+// ofRecord is Prospect for the leased path. An unknown outcome must be resolved first, even with AsNew: a new
+// generation has new provider keys and would charge again.
 func (s Standing) ofRecord() (prospect Prospect, until time.Time) {
 	record := s.Record.Record
 	forgets, effect := remembered(s.Calls, record.Generation)

@@ -10,18 +10,16 @@ import (
 // Inbox is the role of a store on the transactional path. All methods are safe for
 // concurrent use. Errors of the database are classified by [Inbox.Classify].
 type Inbox interface {
-	// Begin opens a unit of work and takes the claim in it. When the claim is taken the
-	// unit is returned and held is nil. When it is not, held says what was found, and the
-	// unit is nil: nothing is open. A shadow claim blocks nothing: its unit is always
-	// returned, with held set when the claim was not taken.
+	// Begin opens a unit of work and takes the claim in it. If it gets the claim, held is nil. Otherwise held
+	// describes the existing claim, unit is nil, and nothing is open. A shadow claim blocks nothing: its unit is
+	// always returned, with held set if the claim was not taken.
 	Begin(ctx context.Context, claim Claim) (unit Unit, held *Held, err error)
 
-	// ClaimAlso takes a further claim in the transaction that ctx carries, without waiting: it is
-	// committed with the unit's own, or not at all. held is nil when the transaction has the claim
-	// now, also from an earlier call; else it says what was found, and the transaction goes on. One
-	// that has failed is not run again once the transaction has committed, whoever asks for that; see
-	// [Repairs].
-	// Errors: [ErrNoTx], [ErrTxClosed], [ErrOwnClaim], [ErrFutureTime].
+	// ClaimAlso takes a further claim in the transaction of ctx, without waiting. It commits atomically with the
+	// unit's own claim. held is nil if the transaction now has the claim, possibly from an earlier call. Otherwise
+	// held describes the existing claim, and the transaction stays usable. If that claim has failed, not even
+	// [Repairs] can run its intent again once the transaction commits. Errors: [ErrNoTx], [ErrTxClosed],
+	// [ErrOwnClaim], [ErrFutureTime].
 	ClaimAlso(ctx context.Context, claim Claim) (held *Held, err error)
 
 	// Fail counts a failed run of the handler, in a transaction of its own. When the class
@@ -33,16 +31,15 @@ type Inbox interface {
 	// to another intent. Storing the same letter again only counts it.
 	Quarantine(ctx context.Context, letter DeadLetter) error
 
-	// Classify says what kind of failure err is. It knows the errors of the store's own
-	// driver wherever they are in err, and falls back to [dedup.ClassOf].
+	// Classify returns the class of err. It recognises the errors of the store's driver anywhere in the chain, and
+	// falls back to [dedup.ClassOf].
 	Classify(err error) dedup.Class
 
-	// Now is the store's clock.
+	// Now returns the time by the store's clock.
 	Now(ctx context.Context) (time.Time, error)
 }
 
-// Limited is the role of a store with limits, which front doors compare with their own
-// configuration when they start.
+// Limited is the role of a store with limits. Consumers check their configuration against them at startup.
 type Limited interface {
 	// MaxUnits is how many units can be open at once; 0 for no limit.
 	MaxUnits() int
@@ -58,19 +55,18 @@ type Unit interface {
 	// Context returns parent with the unit's transaction in it, for the handler.
 	Context(parent context.Context) context.Context
 
-	// Commit closes the transaction to the handler and commits it. Any error but
-	// [ErrUnknownOutcome] means that nothing was committed. ctx gives values only:
-	// cancelling it does not interrupt a commit, which has a time limit of its own.
+	// Commit closes the transaction to the handler and commits it. Any error except [ErrUnknownOutcome] means that
+	// nothing was committed. Only the values of ctx are used: cancelling it does not interrupt the commit, which has
+	// its own timeout.
 	Commit(ctx context.Context) error
 
-	// Rollback closes the transaction to the handler and undoes it. After Commit it does
-	// nothing. A connection that can't be cleaned is closed instead of reused. An error
-	// that is [ErrUnavailable] says that the connection was lost before: what the handler
-	// reported may not be its own fault.
+	// Rollback closes the transaction to the handler and undoes it. After Commit it does nothing. A connection that
+	// cannot be cleaned is closed instead of reused. [ErrUnavailable] means that the connection was already lost,
+	// which may be what caused the handler's error.
 	Rollback(ctx context.Context) error
 }
 
-// Claim is what a delivery asks for.
+// Claim is a delivery's request to handle an intent.
 type Claim struct {
 	// ID identifies the claim.
 	ID dedup.ClaimID
@@ -84,13 +80,12 @@ type Claim struct {
 	// Wait is how long to wait for a claim that is in flight. Zero means not at all, which
 	// ties up no connection.
 	Wait time.Duration
-	// IdleTimeout ends the transaction when the handler leaves it idle for longer, so that
-	// a hung handler can't hold its key. A limit of the server's own is left when it is as
-	// long, and not more than twice as long. Zero leaves the server's in any case.
+	// IdleTimeout ends a transaction that is idle for longer, so that a hung handler cannot hold its key. The
+	// server's own limit is kept if it is between one and two times IdleTimeout, or if IdleTimeout is zero.
 	IdleTimeout time.Duration
 }
 
-// Held is what Begin found instead of the claim.
+// Held describes an existing claim that Begin could not take.
 type Held struct {
 	// Record is the held claim, [dedup.InFlight] while its unit is open.
 	Record dedup.Record
@@ -100,7 +95,7 @@ type Held struct {
 
 // Failure is a failed run of a handler.
 type Failure struct {
-	// Claim is the claim that the run had taken and lost by its rollback.
+	// Claim is the claim that the run held until its rollback.
 	Claim Claim
 	// Class is the class of the failure. Classes that are neither counted nor final are
 	// refused: they are not the message's fault.
@@ -111,11 +106,11 @@ type Failure struct {
 	Letter DeadLetter
 }
 
-// Settlement is what became of a failed message.
+// Settlement is the result of [Inbox.Fail].
 type Settlement struct {
 	// Attempts is how many runs have failed so far, this one included.
 	Attempts int
-	// Buried says that the claim is FAILED and the letter stored.
+	// Buried means that the claim is FAILED and the letter stored.
 	Buried bool
 	// Held is set when the claim could not be recorded as FAILED because another delivery
 	// has completed it or is working on it; then nothing was buried.

@@ -2,32 +2,32 @@ package store
 
 import "time"
 
-// JobReport is what a process says of a job that runs on a schedule. Times are the store's.
+// JobReport is a process's report on a scheduled job. Times are by the store's clock.
 type JobReport struct {
-	// Schedule is when it runs, for people.
+	// Schedule is the schedule in human-readable form.
 	Schedule string `json:"schedule"`
-	// Next is its next time.
+	// Next is the next scheduled time.
 	Next time.Time `json:"next"`
-	// Through is up to when its times are settled: whoever looks after the job next goes on there.
+	// Through is the time up to which scheduled runs are settled. The job's next process resumes there.
 	Through time.Time `json:"through"`
 	// Host is the machine that the process is on.
 	Host string `json:"host"`
 	// Running are its runs in this process, the earliest first.
 	Running []JobRun `json:"running,omitempty"`
-	// Last is the run that has ended last in this process; zero when none has.
+	// Last is the latest finished run in this process; zero if there is none.
 	Last JobRun `json:"last"`
-	// Runs counts those that have ended in this process, and Failed those of them that have failed.
+	// Runs counts the finished runs in this process, and Failed the failures among them.
 	Runs   int `json:"runs"`
 	Failed int `json:"failed"`
 }
 
 // JobRun is a run of a job.
 type JobRun struct {
-	// For is the time of the schedule that it is for.
+	// For is the run's scheduled time.
 	For time.Time `json:"for"`
 	// Began is when it began, and Ended when it ended; zero while it runs.
 	Began time.Time `json:"began"`
 	Ended time.Time `json:"ended"`
-	// Failed says that it has failed.
+	// Failed means that it has failed.
 	Failed bool `json:"failed,omitempty"`
 }

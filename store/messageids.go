@@ -2,14 +2,13 @@ package store
 
 import "github.com/oncebox/oncebox/dedup"
 
-// MessageIDs gives the messages of one unit of work their ids. Backends share it, so that
-// all of them derive the same.
+// MessageIDs assigns ids to the messages of one unit of work. All backends use it, so they derive the same ids.
 type MessageIDs struct {
 	// Claim is the unit's claim.
 	Claim dedup.ClaimID
 
-	// Repeats says that a message may be appended again because a savepoint took the first one back,
-	// so that nothing is left out: twice is better than never.
+	// Repeats keeps messages that are appended again, because a rollback to a savepoint may have discarded the first
+	// copy. A duplicate is better than a lost message.
 	Repeats bool
 
 	derived int

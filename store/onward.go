@@ -4,8 +4,8 @@ import "context"
 
 // Onward is the role of a [Unit] that can begin the next one along with its COMMIT.
 type Onward interface {
-	// CommitAndBegin is Commit. Where that keeps nobody from a connection it begins the next unit in the same
-	// trip, and takes its claim. next is nil when that has not come about, for whatever reason, and with any
-	// error: then the next unit has to begin by itself.
+	// CommitAndBegin commits like Commit. Unless others are waiting for a connection, it also begins the next unit
+	// and takes its claim in the same round trip. next is nil on error, or if no unit was begun for any reason; the
+	// caller must then call Begin.
 	CommitAndBegin(ctx context.Context, claim Claim) (next Unit, err error)
 }

@@ -18,58 +18,53 @@ const Buckets = 16
 const (
 	// MaxMessageTextBytes bounds topic, id, ordering key and the name of a header, each.
 	MaxMessageTextBytes = 255
-	// DefaultMaxMessageBytes bounds a message as a whole. It is what NATS and Kafka take
-	// unless they are set otherwise, less some room for what a sink adds.
+	// DefaultMaxMessageBytes bounds a whole message. It is the default limit of NATS and Kafka, less some room for
+	// what a sink adds.
 	DefaultMaxMessageBytes = 1_000_000
-	// MaxHeaderBytes bounds all headers of a message together: their names and values, and 4 bytes for each. It is
-	// what every broker takes, less some room for what a sink adds: JetStream has 64 KB for them, and RabbitMQ
-	// one frame of 128 KB.
+	// MaxHeaderBytes bounds the total size of a message's headers: names, values, and 4 bytes per header. It fits
+	// every broker, with room for what a sink adds: JetStream allows 64 KB, and RabbitMQ one frame of 128 KB.
 	MaxHeaderBytes = 60_000
 )
 
-// Message is a message that a transaction decided to send.
+// Message is a message to be published when its transaction commits.
 type Message struct {
-	// ID names the message, for those who receive it twice: at most 255 bytes. Left empty it
-	// is derived from the claim and the message's number in the handler's run, so it is the
-	// same on every run; without a claim it is random. Under one id a stream keeps one
-	// message, so it must not be used again for something else.
+	// ID lets receivers deduplicate the message; at most 255 bytes. If empty, it is derived from the claim and the
+	// message's position in the handler's run, so it is the same on every run; without a claim it is random. A stream
+	// keeps one message per id, so never reuse an id for another message.
 	ID string
 	// Topic is where the message goes, 1 to 255 bytes. Required.
 	Topic string
-	// Key is the ordering key, at most 255 bytes: messages of one key leave in the order of
-	// their commits. Empty means that order does not matter.
+	// Key is the ordering key, at most 255 bytes. Messages with the same key are published in commit order. Empty
+	// means that order does not matter.
 	Key string
-	// LockKey makes the transaction take a lock on Key until it commits. It is needed where
-	// transactions that send under one key don't lock the same row before they do.
+	// LockKey makes the transaction lock Key until it commits. Set it unless all transactions that send with this key
+	// lock a common row first.
 	LockKey bool
-	// Headers travel with the message. Names and values are UTF-8 without control characters, and have
-	// [MaxHeaderBytes] together.
+	// Headers are sent with the message. Names and values must be UTF-8 without control characters, and total at most
+	// [MaxHeaderBytes].
 	Headers map[string]string
 	// Payload is the message's content.
 	Payload []byte
-	// Delay keeps the message back for this long after its commit. It takes its place in the
-	// order when the delay is over. Not negative.
+	// Delay postpones publishing for this long after the commit. The message takes its place in the order when the
+	// delay ends. It must not be negative.
 	Delay time.Duration
 }
 
 // Appender stores messages in a transaction.
 type Appender interface {
-	// Append stores the messages, in order, in the transaction that ctx carries, or that the
-	// Appender is for: they leave if and only if it commits. It fails with [ErrNoTx] when
-	// there is none, and with [ErrTxClosed] when the handler has returned. An error about a
-	// message itself wraps [ErrMessage]; then none was stored.
+	// Append stores the messages, in order, in the transaction of ctx or the one that the Appender is bound to. They
+	// are published if and only if it commits. Append returns [ErrNoTx] without a transaction, and [ErrTxClosed]
+	// after the handler has returned. If a message is invalid, the error wraps [ErrMessage] and none is stored.
 	//
-	// The same id and topic twice in one unit of work is stored once, if the store can tell
-	// that no savepoint has taken the first one back; the same id with another topic gets an
-	// id derived from both.
+	// A repeated id and topic in one unit of work is stored once, if the store knows that no savepoint rollback
+	// discarded the first copy. The same id with another topic gets an id derived from both.
 	Append(ctx context.Context, messages ...Message) error
 }
 
-// ErrMessage says that a message can't be sent as it is.
+// ErrMessage means that a message can't be sent as it is.
 var ErrMessage = errors.New("message is refused")
 
-// Validate names every field that is wrong, without its value. maxBytes bounds the message
-// as a whole.
+// Validate reports every invalid field, without its value. maxBytes bounds the whole message.
 func (m Message) Validate(maxBytes int) error {
 	wrong := []error{checkText("Topic", m.Topic), checkText("ID", m.ID), checkText("Key", m.Key)}
 	if m.Topic == "" {
@@ -117,7 +112,7 @@ func plain(text string) bool {
 	return utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r == 0x7f })
 }
 
-// Bucket is where the message belongs: by its key, or spread evenly by its id.
+// Bucket returns the message's bucket: a hash of its key, or of its id if it has no key.
 func (m Message) Bucket() int {
 	text := m.Key
 	if text == "" {

@@ -5,58 +5,55 @@ import (
 	"time"
 )
 
-// Watched is the role of a store that can be looked at as a whole, and to which processes report
-// how their consumers are set and how far they have come. All methods are safe for concurrent use.
+// Watched is the role of a store that can be monitored. Processes report the settings and progress of their consumers
+// to it. All methods are safe for concurrent use.
 type Watched interface {
-	// ReportConsumer takes a report. Later ones of the same process and consumer replace it.
+	// ReportConsumer stores a report, replacing the previous one of that process and consumer.
 	ReportConsumer(ctx context.Context, report Report) error
 
-	// Reports returns the latest reports, newest first, up to limit of 1 to 1000. Those of
-	// processes that are silent are kept for a day, and the last one of each consumer for ever.
+	// Reports returns up to limit (1 to 1000) of the latest reports, newest first. Reports of silent processes are
+	// kept for a day, and each consumer's last report forever.
 	Reports(ctx context.Context, limit int) ([]Reported, error)
 
-	// Overview looks at the store as a whole, but for the outbox; see [Operator].State. It costs a
-	// few milliseconds at any size: large tables are estimated, and counts stop at [MaxCount].
+	// Overview summarizes the store, except for the outbox; see [Operator].State. It takes a few milliseconds at any
+	// size: large tables are estimated, and counts stop at [MaxCount].
 	Overview(ctx context.Context) (Overview, error)
 
-	// BusiestScopes returns the scopes that use most new keys on the leased path, up to limit of 1 to
-	// 1000: those first that have used most within a minute. Only consumers count that have a limit
-	// for them.
+	// BusiestScopes returns up to limit (1 to 1000) scopes of the leased path, those with the most new keys in a
+	// minute first. It covers only consumers that limit new keys.
 	BusiestScopes(ctx context.Context, limit int) ([]BusyScope, error)
 }
 
-// MaxCount is where an [Overview] stops to count: that many, or more.
+// MaxCount caps the counts of an [Overview]. It means that many or more.
 const MaxCount = 10_000
 
-// Report is what a process says of one of its consumers.
+// Report is a process's report on one of its consumers.
 type Report struct {
 	// Process identifies the process while it runs.
 	Process [16]byte
 	// Consumer is the consumer.
 	Consumer Consumer
-	// Stamp is how far the consumer has come, in the time by which brokers stamp messages: as long ago
-	// as the oldest message was old when it came, of those since the last report. Zero when they have
-	// no time stamps.
+	// Stamp is the consumer's progress in broker time: the time of the report, minus the greatest age on arrival of
+	// any message since the last report. It is zero if messages have no timestamps.
 	Stamp time.Time
 	// Clock is the process's own clock.
 	Clock time.Time
-	// Slowest is its slowest run of a handler since its last report.
+	// Slowest is the longest handler run since the last report.
 	Slowest time.Duration
-	// Settings are how the consumer is set.
+	// Settings is the consumer's configuration.
 	Settings Settings
 }
 
-// Settings are how a consumer is set, for those who look for mistakes.
+// Settings describes a consumer's configuration, for diagnostics.
 type Settings struct {
 	// Path is "transactional" or "leased".
 	Path string `json:"path"`
-	// Front is what gives it its intents: "messages", "webhook", "http", "schedule" or "calls".
+	// Front is the source of its intents: "messages", "webhook", "http", "schedule" or "calls".
 	Front string `json:"front"`
-	// Broker is what its messages came from, as their subscriber says: "kafka", "nats", "amqp";
-	// empty when that is not known.
+	// Broker is the broker as named by the subscriber: "kafka", "nats", "amqp"; empty if unknown.
 	Broker string `json:"broker,omitempty"`
-	// Topics are those of which a router has given it messages, one a line, in their order. It is empty when
-	// that is not known, as of earlier releases.
+	// Topics lists the topics from which a router has delivered messages, sorted, one per line. It is empty if
+	// unknown, as in reports from earlier releases.
 	Topics string `json:"topics,omitempty"`
 	// Retention, Horizon, HandlerTimeout, Lease and Concurrency are as in its configuration; zero
 	// when they are not declared there.
@@ -65,58 +62,57 @@ type Settings struct {
 	HandlerTimeout time.Duration `json:"handler_timeout"`
 	Lease          time.Duration `json:"lease,omitempty"`
 	Concurrency    int           `json:"concurrency,omitempty"`
-	// NoHeartbeat says that the lease is not extended while the handler runs.
+	// NoHeartbeat means that the lease is not extended while the handler runs.
 	NoHeartbeat bool `json:"no_heartbeat,omitempty"`
 	// Recovery is the recovery path of a leased consumer.
 	Recovery string `json:"recovery,omitempty"`
-	// StableTime says that its keys have a stable time.
+	// StableTime means that its keys have a stable time.
 	StableTime bool `json:"stable_time,omitempty"`
-	// Answers says what is kept of answers: "full", "code" or "nothing"; Sealed that they are
+	// Answers is how much of an answer is stored: "full", "code" or "nothing". Sealed reports whether answers are
 	// encrypted.
 	Answers string `json:"answers,omitempty"`
 	Sealed  bool   `json:"sealed,omitempty"`
-	// Fingerprint says that it compares fingerprints.
+	// Fingerprint means that it compares fingerprints.
 	Fingerprint bool `json:"fingerprint,omitempty"`
-	// Job says how it stands if it is a job that runs on a schedule; nil for others.
+	// Job is the state of a scheduled job; nil for other consumers.
 	Job *JobReport `json:"job,omitempty"`
 }
 
-// Reported is a report as the store knows it.
+// Reported is a stored report.
 type Reported struct {
 	Report
-	// At is when it came, by the store's clock.
+	// At is when it arrived, by the store's clock.
 	At time.Time
-	// Skew is how far the process's clock was ahead of the store's; less by the time that the
-	// report took.
+	// Skew is how far the process's clock was ahead of the store's, minus the report's transit time.
 	Skew time.Duration
 	// Link is how the process is connected.
 	Link Link
 }
 
-// Link is how a process is connected to its database, as its store tells.
+// Link describes a process's database connection, as reported by its store.
 type Link struct {
-	// Connections is how many it may open.
+	// Connections is the process's connection limit.
 	Connections int `json:"connections,omitempty"`
-	// Pooled says that a pooler such as PgBouncer is in between.
+	// Pooled means that a pooler such as PgBouncer is in between.
 	Pooled bool `json:"pooled,omitempty"`
-	// Prepares says that it prepares statements by name.
+	// Prepares means that it prepares statements by name.
 	Prepares bool `json:"prepares,omitempty"`
-	// Units counts the units of work that its consumer has committed on the transactional path, Unused
-	// those whose handler has not asked for the unit's transaction and has sent no message in it: what it
-	// writes elsewhere is not protected. Both are zero where the store can't tell.
+	// Units counts the consumer's committed units of work on the transactional path. Unused counts those whose
+	// handler neither fetched the transaction nor sent a message in it; its writes elsewhere are unprotected. Both
+	// are zero if the store does not track them.
 	Units  int64 `json:"units,omitempty"`
 	Unused int64 `json:"unused,omitempty"`
 }
 
-// Overview is a store as a whole.
+// Overview is a summary of a store.
 type Overview struct {
 	// Now is the store's clock.
 	Now time.Time
-	// Consumers are those that were ever registered, by name.
+	// Consumers lists every consumer ever registered, sorted by name.
 	Consumers []ConsumerState
 	// Tables are the store's tables that grow, by name.
 	Tables []TableState
-	// Sweeps are its parts, as they were swept last.
+	// Sweeps describes the last sweep of each part.
 	Sweeps []SweepState
 	// OldestTransaction is the age of the oldest open transaction in the database; it keeps clean-up
 	// from freeing space.
@@ -125,19 +121,18 @@ type Overview struct {
 	Connections, MaxConnections int
 }
 
-// ConsumerState is how a consumer stands.
+// ConsumerState is the state of a consumer.
 type ConsumerState struct {
 	Consumer
 	// Since is when it was registered, by the store's clock; zero when that is not known.
 	Since time.Time
 	// SeenAt is when a process reported it last; zero when none has.
 	SeenAt time.Time
-	// Behind is how old its messages were then, of the process that was furthest behind; zero when
-	// they have no time stamps.
+	// Behind is the message age at SeenAt in the process that lagged most; zero without timestamps.
 	Behind time.Duration
-	// Progress is the time stamp up to which it had come with them, as a sweeper goes by it.
+	// Progress is the message timestamp that the consumer had reached. Sweepers use it.
 	Progress time.Time
-	// Forgotten is as [Sweeping].Forgotten returns it.
+	// Forgotten is the result of [Sweeping].Forgotten.
 	Forgotten time.Time
 	// Processing counts records of the leased path that are owned, Stuck those whose owner has been
 	// silent for a minute beyond its lease, Unresolved those that FAILED as indeterminate. Counting them
@@ -150,16 +145,16 @@ type ConsumerState struct {
 	// operator, and ParkedAt is when the first of them was parked; zero for none.
 	Sagas, Parked int64
 	ParkedAt      time.Time
-	// Due counts the instances whose time has come and which nobody has taken, and DueAt is when that of the
-	// first came; zero for none. Runners take one within a second. After minutes there are too few of them, or
-	// none that has its version of the saga.
+	// Due counts instances that are due but not taken, and DueAt is the earliest due time; zero for none. Runners
+	// normally take an instance within a second. A wait of minutes means too few runners, or none with that version
+	// of the saga.
 	Due   int64
 	DueAt time.Time
 }
 
-// TableState is a table as the server estimates it. Tables of a ring are one.
+// TableState holds the server's estimates for a table. The tables of a ring count as one.
 type TableState struct {
-	// Name is the table's.
+	// Name is the table's name.
 	Name string
 	// Rows and DeadRows are estimates; Bytes is its size on disk with its indexes.
 	Rows, DeadRows, Bytes int64
@@ -167,12 +162,12 @@ type TableState struct {
 	Inserted int64
 }
 
-// SweepState is how a part was swept last.
+// SweepState describes the last sweep of a part.
 type SweepState struct {
 	// Part is the part.
 	Part SweepPart
-	// DoneAt is when it was gone through last; zero when it never was.
+	// DoneAt is when the last full pass ended; zero if none has.
 	DoneAt time.Time
-	// Removed is how many rows were ever forgotten.
+	// Removed is the total number of rows deleted.
 	Removed int64
 }

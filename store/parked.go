@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-// Parked is a message that could not be published, or that comes after one under its key.
+// Parked is a message that could not be published, or that waits behind one with its ordering key.
 type Parked struct {
 	Outgoing
 	// Attempts is how often publishing it has failed.
@@ -18,24 +18,24 @@ type Parked struct {
 	Wait time.Duration
 	// Error is the text of the last failure, cut to [MaxReasonBytes]; for operators.
 	Error string
-	// Dead says that no further attempt is made, Released that its key goes on without it.
+	// Dead means that no further attempt is made. Released means that it no longer blocks its key.
 	Dead, Released bool
 }
 
-// ParkedState says in a word how a parked message stands.
+// ParkedState is the state of a parked message.
 type ParkedState string
 
 // The states.
 const (
-	// ParkedWaiting: it will be tried, by itself or after the one before it.
+	// ParkedWaiting: it waits for a retry, or for the message before it.
 	ParkedWaiting ParkedState = "waits"
-	// ParkedDead: its retries are exhausted, and it holds its key up.
+	// ParkedDead: its retries are exhausted, and it blocks its key.
 	ParkedDead ParkedState = "dead"
-	// ParkedSkipped: it is dead, and its key goes on.
+	// ParkedSkipped: it is dead, but no longer blocks its key.
 	ParkedSkipped ParkedState = "skipped"
 )
 
-// State is how the message stands.
+// State returns the message's state.
 func (p Parked) State() ParkedState {
 	switch {
 	case p.Released:
@@ -46,30 +46,29 @@ func (p Parked) State() ParkedState {
 	return ParkedWaiting
 }
 
-// Holdup is what holds keys of a bucket up.
+// Holdup describes the parked messages that block a bucket's ordering keys.
 type Holdup struct {
-	// Keys are the ordering keys of which messages are parked and not released.
+	// Keys are the ordering keys that have unreleased parked messages.
 	Keys []string
-	// Due are the messages whose turn it is, the first of each key.
+	// Due are the messages to retry now, the first of each key.
 	Due []Parked
-	// Next is the time until the next one; zero when none waits.
+	// Next is the time until the next message is due; zero if none is waiting.
 	Next time.Duration
 }
 
-// HoldupReader is an [Outbox] that reads long queues of parked messages, as there are when a topic took
-// nothing for a while. A relay does without it, but one message of each key at a time.
+// HoldupReader is an [Outbox] that reads long queues of parked messages, such as after a topic's outage. It is
+// optional: without it, a relay reads one message per key at a time.
 type HoldupReader interface {
-	// ReadHoldup is [Outbox.Parked], but Due goes on with the next messages of a key, in order and without a
-	// gap, as far as the limit allows. It has none of the topics in except, and nothing that comes
-	// after one of them under its key.
+	// ReadHoldup is like [Outbox.Parked], but Due also has each key's following messages, in order and without gaps,
+	// up to limit. It omits messages for the topics in except, and later messages with their keys.
 	ReadHoldup(ctx context.Context, bucket int, limit Limit, except []string) (Holdup, error)
 }
 
-// Outcome is what became of a parked message.
+// Outcome is the result of retrying a parked message.
 type Outcome struct {
-	// Number is the message's.
+	// Number identifies the message.
 	Number int64
-	// Published ends its stay. Otherwise the rest says how it goes on.
+	// Published removes the parked message. Otherwise the remaining fields are its new state.
 	Published bool
 	// Attempts, Wait, Error, Dead and Released are as in [Parked].
 	Attempts       int
@@ -78,21 +77,21 @@ type Outcome struct {
 	Dead, Released bool
 }
 
-// ErrNotParked says that there is no such parked message, or instance of a saga, or not in a state for what
-// was asked.
+// ErrNotParked means that the parked message or saga instance does not exist, or that its state does not allow the
+// operation.
 var ErrNotParked = errors.New("no such parked message, or the saga is not parked")
 
-// Order is what an operator asks for, with who and why; both are kept.
+// Order is an operator's request. Who and Why go to the audit trail.
 type Order struct {
-	// Number is the parked message's.
+	// Number identifies the parked message.
 	Number int64
-	// Who asks and Why, each 1 to 255 bytes. Required.
+	// Who and Why are the author and the reason, each 1 to 255 bytes. Required.
 	Who, Why string
-	// Expect is the state that the operator has seen. A message in another is refused with [ErrNotParked]. Optional.
+	// Expect is the state that the operator saw. Any other state is refused with [ErrNotParked]. Optional.
 	Expect ParkedState
 }
 
-// Validate names what is wrong of who and why, without its value.
+// Validate checks Who and Why. The error omits their values.
 func (o Order) Validate() error {
 	var wrong []error
 	for field, text := range map[string]string{"Who": o.Who, "Why": o.Why} {
@@ -103,27 +102,26 @@ func (o Order) Validate() error {
 	return errors.Join(wrong...)
 }
 
-// Operator is the role of a store in which people repair an outbox. Every change is
-// recorded with who and why.
+// Operator is the role of a store that lets operators repair the outbox. Every change is recorded with who and why.
 type Operator interface {
-	// ListParked returns parked messages by number, those after the given number, up to limit
-	// of 1 to 1000. With dead only dead messages.
+	// ListParked returns up to limit (1 to 1000) parked messages with a number greater than after, in order. If dead
+	// is set, it returns only dead messages.
 	ListParked(ctx context.Context, after int64, limit int, dead bool) ([]ParkedMessage, error)
-	// RetryParked makes a message due now, with its attempts forgotten.
+	// RetryParked makes a message due now and resets its attempts.
 	RetryParked(ctx context.Context, order Order) error
-	// SkipParked lets the key of a dead message go on without it. The message stays.
+	// SkipParked unblocks the key of a dead message. The message stays parked.
 	SkipParked(ctx context.Context, order Order) error
-	// DropParked removes a message permanently, and so lets its key go on.
+	// DropParked removes a message permanently, which unblocks its key.
 	DropParked(ctx context.Context, order Order) error
 	// EditHeaders replaces the headers of a parked message: names in set are set, those in
 	// unset removed.
 	EditHeaders(ctx context.Context, order Order, set map[string]string, unset []string) error
-	// ResetOutbox makes an outbox that [ErrRestored] refuses usable: what had not been
-	// published when it was copied will be. Stop all relays first.
+	// ResetOutbox makes an outbox usable again after [ErrRestored]. Messages that were unpublished when it was copied
+	// will be published. Stop all relays first.
 	ResetOutbox(ctx context.Context, order Order) error
-	// State looks at the outbox as a whole.
+	// State returns a summary of the outbox.
 	State(ctx context.Context) (OutboxState, error)
-	// Audit returns the latest changes, newest first, up to limit of 1 to 1000.
+	// Audit returns up to limit (1 to 1000) of the latest changes, newest first.
 	Audit(ctx context.Context, limit int) ([]AuditEntry, error)
 }
 
@@ -138,24 +136,24 @@ type ParkedMessage struct {
 
 // AuditEntry is a change that an operator made.
 type AuditEntry struct {
-	// At is when.
+	// At is the time of the change.
 	At time.Time
-	// Verb is what was done, Who did it and Why.
+	// Verb, Who and Why are the action, its author and the reason.
 	Verb, Who, Why string
-	// Number, MessageID and Topic are of the message, if it was about one.
+	// Number, MessageID and Topic identify the affected message, if any.
 	Number           int64
 	MessageID, Topic string
-	// Detail says more, such as the names of headers.
+	// Detail has further information, such as header names.
 	Detail string
 }
 
-// OutboxState is an outbox as a whole.
+// OutboxState is a summary of an outbox.
 type OutboxState struct {
 	// Buckets are its buckets, in order.
 	Buckets []BucketState
 	// Parked, Dead and Delayed count messages.
 	Parked, Dead, Delayed int64
-	// Relays counts those that live.
+	// Relays counts live relays.
 	Relays int
 	// Bytes is the size of the messages' tables on disk.
 	Bytes int64
@@ -169,11 +167,11 @@ func (s OutboxState) Oldest() (age time.Duration) {
 	return age
 }
 
-// BucketState is how far a bucket is.
+// BucketState is the progress of a bucket.
 type BucketState struct {
 	// Bucket is its number.
 	Bucket int
-	// Owned says that a relay holds it, under Epoch.
+	// Owned means that a relay holds it, under Epoch.
 	Owned bool
 	Epoch int64
 	// SavedAgo is how long ago its cursor was written.

@@ -9,69 +9,66 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// Records is the role of a store on the leased path, whose effects are outside the database.
-// All methods are safe for concurrent use. Each but SettleRecord is one short transaction of
-// its own, so that none is open while a handler runs.
+// Records is the role of a store on the leased path, where effects are outside the database. All methods are safe for
+// concurrent use. Except for SettleRecord, each runs one short transaction, so none is open while a handler runs.
 type Records interface {
-	// Take records the claim as PROCESSING, owned by the caller. When there is a record
-	// already, held says what was found, and the lease is zero; but one that the claim's Holder
-	// owns is the caller's, with a new lease. [ErrFlooded] refuses a new key beyond the claim's
-	// NewKeys.
+	// Take records the claim as PROCESSING, owned by the caller. If a record exists, held describes it and lease is
+	// zero, unless the claim's Holder owns it: then Take returns a new lease. A new key beyond the claim's NewKeys is
+	// refused with [ErrFlooded].
 	Take(ctx context.Context, claim RecordClaim) (lease RecordLease, held *HeldRecord, err error)
 
-	// Reclaim takes over a lease that has run out, if the record is still as it was seen. The
-	// run that its owner has not ended counts as an attempt. Errors: [dedup.ErrLeaseLive],
-	// [dedup.ErrLeaseLost] when another was faster.
+	// Reclaim takes over an expired lease if the record's lock version still equals seen. The former owner's
+	// unfinished run counts as an attempt. Errors: [dedup.ErrLeaseLive], or [dedup.ErrLeaseLost] if another caller
+	// was faster.
 	Reclaim(ctx context.Context, claim RecordClaim, seen int64) (RecordLease, error)
 
-	// Renew opens the next generation on a record that is terminal with a known outcome, if it
-	// is still as it was seen; [dedup.ErrLeaseLost] otherwise.
+	// Renew opens the next generation of a terminal record with a known outcome, if its lock version still equals
+	// seen. Otherwise it returns [dedup.ErrLeaseLost].
 	Renew(ctx context.Context, claim RecordClaim, seen int64) (RecordLease, error)
 
-	// Extend moves the end of the lease to length from now; [dedup.ErrLeaseLost] when the
-	// caller does not own the record any more.
+	// Extend makes the lease expire length from now. It returns [dedup.ErrLeaseLost] if the caller no longer owns the
+	// record.
 	Extend(ctx context.Context, lease RecordLease, length time.Duration) error
 
-	// ReleaseRecord gives the lease up. With repeatable the next delivery may run the handler
-	// again; otherwise the recovery path has to find out first. [dedup.ErrLeaseLost] as in Extend.
+	// ReleaseRecord releases the lease. With ended.Repeatable, the next delivery may run the handler again; otherwise
+	// the recovery path applies first. It returns [dedup.ErrLeaseLost] like Extend.
 	ReleaseRecord(ctx context.Context, lease RecordLease, ended Release) error
 
-	// SettleRecord makes the record terminal, in one transaction with what write does: its
-	// context carries the transaction, as that of a [Unit] does. The ending's letter and its
-	// resolution are stored in it, too; write may be nil. When write fails nothing is committed,
-	// and its error is returned. Errors otherwise are [dedup.ErrLeaseLost], before write is
-	// called, and those of [Unit.Commit].
+	// SettleRecord makes the record terminal, stores the ending's letter and resolution, and calls write, all in one
+	// transaction. write may be nil; its context carries the transaction like that of a [Unit]. If write fails,
+	// nothing is committed and its error is returned. Other errors are [dedup.ErrLeaseLost], before write is called,
+	// and those of [Unit.Commit].
 	SettleRecord(ctx context.Context, lease RecordLease, ending Ending, write func(ctx context.Context) error) error
 
-	// Find returns the record of a claim; nil when there is none. With a scope, as it was kept,
-	// there is none of another scope: that takes no more time than one that nobody has used.
+	// Find returns the record of a claim, or nil. A non-empty scope, in its stored form, hides records of other
+	// scopes; such a lookup takes no longer than that of an unused key.
 	Find(ctx context.Context, id dedup.ClaimID, scope string) (*HeldRecord, error)
 }
 
-// ErrFlooded says that too many new keys were claimed in a scope within a minute.
+// ErrFlooded means that too many new keys were claimed in a scope within a minute.
 var ErrFlooded = errors.New("too many new keys in this scope within a minute")
 
-// RecordClaim is what a delivery asks for on the leased path. At and Wait of the claim take
-// no part: nobody waits, since no transaction is open while a handler runs.
+// RecordClaim is a claim on the leased path. At and Wait are ignored: no transaction is open while a handler runs, so
+// there is nothing to wait for.
 type RecordClaim struct {
 	Claim
 	// Key is kept for operators, and its scope is what NewKeys limits.
 	Key dedup.Key
-	// WithholdKey keeps digests of the scope and the id instead of themselves.
+	// WithholdKey stores only digests of the scope and id.
 	WithholdKey bool
-	// Saga is the instance of a saga that asks, if one does: the record is kept as long as it lives.
+	// Saga is the requesting saga instance, if any. The record is kept until that instance ends.
 	Saga dedup.ClaimID
 	// Lease is how long ownership lasts. Required.
 	Lease time.Duration
-	// Holder identifies the delivery that asks, so that Take gives it a record which it has
-	// taken, taken over or renewed already when the answer to that was lost. Optional.
+	// Holder identifies the delivery. If the reply to its Take, Reclaim or Renew is lost, another Take with the same
+	// Holder gets the lease. Optional.
 	Holder [16]byte
-	// NewKeys is how many new keys the scope may claim within a minute of the store's clock.
-	// Zero means any number. Many claims at once may go over it by their number.
+	// NewKeys is how many new keys the scope may claim per minute of the store's clock; zero means no limit.
+	// Concurrent claims may exceed it by their number.
 	NewKeys int
 }
 
-// Validate names what is wrong of what a [Claim] does not have. It never shows the key.
+// Validate checks the fields that RecordClaim adds to [Claim]. The error omits the key.
 func (c RecordClaim) Validate() error {
 	key, err := c.Key.Canonical()
 	switch {
@@ -96,18 +93,17 @@ type RecordLease struct {
 	LockVersion int64
 	// Generation counts the permitted executions, from 1.
 	Generation int
-	// Attempts is how many runs of this generation have failed before, those included whose
-	// process died.
+	// Attempts counts the failed runs of this generation, including those whose process died.
 	Attempts int
 	// Age is how long ago this generation began, or was reopened, by the store's clock.
 	Age time.Duration
-	// IdleTimeout is the claim's.
+	// IdleTimeout is copied from the claim.
 	IdleTimeout time.Duration
 }
 
-// Release is how a run ended that is to be repeated, or to be looked into.
+// Release describes a run that ended without settling its record, and needs a retry or recovery.
 type Release struct {
-	// Repeatable says that the handler may run again: its failure is known.
+	// Repeatable means that the handler may run again: its failure is known.
 	Repeatable bool
 	// Counted adds one to the attempts.
 	Counted bool
@@ -123,17 +119,17 @@ type Ending struct {
 	Reason string
 	// Answer is given to later duplicates.
 	Answer Answer
-	// AnswerKept is how long the answer's header and body are kept, at most as long as the
-	// record. Zero means as long as that.
+	// AnswerKept is how long the answer's header and body are kept. It must not exceed the record's retention, which
+	// is the default.
 	AnswerKept time.Duration
-	// Letter is stored with it; nil for none.
+	// Letter is a dead letter to store with the ending, or nil.
 	Letter *DeadLetter
-	// Who has found out how the intent ended, if not its handler, and Why it is known. They are
-	// recorded as a resolution; see [Resolver].
+	// Who names who determined the outcome, if not the handler, and Why gives the evidence. They are recorded as a
+	// resolution; see [Resolver].
 	Who, Why string
 }
 
-// Verb is what a resolution with this ending is called.
+// Verb returns the verb that records this ending as a resolution.
 func (e Ending) Verb() Verb {
 	if e.Class == "" {
 		return ResolveCompleted
@@ -141,7 +137,7 @@ func (e Ending) Verb() Verb {
 	return ResolveFailed
 }
 
-// Validate names what is wrong of the end of a consumer's record. It never shows who and why.
+// Validate checks the ending for a record of the given consumer. The error omits the values of Who and Why.
 func (e Ending) Validate(of Consumer) error {
 	switch {
 	case of.Retention <= 0:
@@ -156,15 +152,15 @@ func (e Ending) Validate(of Consumer) error {
 	return nil
 }
 
-// Answer is what a handler has answered, as it is stored.
+// Answer is a handler's stored response.
 type Answer struct {
-	// Code is a status code, as of HTTP; 0 for none.
+	// Code is a status code, such as HTTP's; 0 for none.
 	Code int
 	// Header has the names and values that come with Body.
 	Header map[string][]string
 	// Body is the answer itself, byte for byte.
 	Body []byte
-	// Sealed says that Body holds header and body, encrypted.
+	// Sealed means that Body holds header and body, encrypted.
 	Sealed bool
 	// Omitted says why header and body are not there; empty when they are.
 	Omitted Omission
@@ -177,7 +173,7 @@ type Omission string
 
 // The reasons for which a body is missing.
 const (
-	// OmittedByPolicy: the code is kept at most.
+	// OmittedByPolicy: the consumer stores at most the code.
 	OmittedByPolicy Omission = "policy"
 	// OmittedSize: it was larger than the limit.
 	OmittedSize Omission = "size"
@@ -190,18 +186,18 @@ const (
 // HeldRecord is a record that was found.
 type HeldRecord struct {
 	Held
-	// Scope is the scope that the record was claimed with, or the digest that stands for it:
-	// the same text for the same scope and WithholdKey; see [RecordClaim.KeptKey].
+	// Scope is the record's scope, or its digest if the key is withheld. Equal scope and WithholdKey give equal text;
+	// see [RecordClaim.KeptKey].
 	Scope string
 	// Attempts is how many runs of this generation have failed.
 	Attempts int
 	// Reason is the text of the last failure, for operators.
 	Reason string
-	// Answer is what was answered.
+	// Answer is the stored answer.
 	Answer Answer
 }
 
-// KeptKey is what stores keep of the claim's key: its scope and id, or digests of them.
+// KeptKey returns the stored form of the claim's key: its scope and id, or their digests.
 func (c RecordClaim) KeptKey() (scope, id string) {
 	if !c.WithholdKey {
 		return c.Key.Scope, c.Key.ID

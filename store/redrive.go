@@ -5,11 +5,10 @@ import (
 	"time"
 )
 
-// Forestalled is the reason of a record that has failed before anybody ran it, because what undoes
-// its intent came first. Nothing may run it any more.
+// Forestalled is the failure reason of a record whose compensation arrived before it ran. Its intent must never run.
 const Forestalled = "forestalled: its undoing came first"
 
-var errUndone = fmt.Errorf("%w: it was undone since, and would not be a second time", ErrClaimTaken)
+var errUndone = fmt.Errorf("%w: it was undone since, and would not be undone a second time", ErrClaimTaken)
 
 // Forgettable returns nil if the intent may run again once its claim is gone, else [ErrClaimTaken].
 func (c FoundClaim) Forgettable() error {
@@ -26,11 +25,11 @@ type Standing struct {
 	// Record is its record on the leased path; nil for none. Calls are those that were made for it.
 	Record *HeldRecord
 	Calls  []MadeCall
-	// Forgotten is as [Sweeping].Forgotten returns it for the consumer.
+	// Forgotten is the result of [Sweeping].Forgotten for the consumer.
 	Forgotten time.Time
 }
 
-// Holds returns [ErrChanged] unless the letter and its prospect are as the order has seen them.
+// Holds returns [ErrChanged] unless the letter and its prospect match the order's Until and Expect.
 func (o LetterOrder) Holds(letter StoredLetter, prospect Prospect) error {
 	switch {
 	case !o.Until.IsZero() && letter.LastAt.After(o.Until):
@@ -41,9 +40,9 @@ func (o LetterOrder) Holds(letter StoredLetter, prospect Prospect) error {
 	return fmt.Errorf("%w: its forecast is %s now", ErrChanged, prospect)
 }
 
-// Allows returns nil if the letter's intent may run again, and else why not: [ErrClaimTaken],
-// [ErrKeyTaken] or [ErrChanged]. Then the claim is to be removed, and the next generation of a record that has ended
-// to be opened, released, so that the next delivery runs it.
+// Allows returns nil if the letter's intent may run again, and otherwise [ErrClaimTaken], [ErrKeyTaken] or
+// [ErrChanged]. After nil, the store must remove the claim, and open and release the next generation of a terminal
+// record, so that the next delivery runs it.
 func (o RedriveOrder) Allows(letter StoredLetter, known Standing) error {
 	prospect, _ := known.Prospect(letter)
 	if err := o.Holds(letter, prospect); err != nil {

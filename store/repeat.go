@@ -11,15 +11,16 @@ import (
 	"github.com/oncebox/oncebox/dedup/provider"
 )
 
-// Repeated is the reason of a record that [ResolveRepeated] has released. Other records that are released have had no
-// effect; this one may have, so it is neither forestalled nor swept.
+// Repeated is the reason of a record released by [ResolveRepeated]. Unlike other released records it may have had an
+// effect, so it is neither forestalled nor swept.
 const Repeated = "repeated: the outcome of an earlier run is unknown"
 
-// ErrNotRepeatable says that no provider's key would keep a second run from a second effect; see [ResolveRepeated].
+// ErrNotRepeatable means that no provider key would deduplicate a second run; see [ResolveRepeated].
 var ErrNotRepeatable = errors.New("no provider would recognise a second run")
 
-// Repeatable returns until when the intent may run again with the same keys, or [ErrNotRepeatable]. The time is zero
-// if no call can have had an effect, or if windows were not stored; they are kept to all the same when the call is made.
+// Repeatable returns the deadline for running the intent again with the same keys, or [ErrNotRepeatable]. The time is
+// zero if no call can have had an effect, or if the windows were not stored; they are still enforced when the call is
+// made.
 func (r RecordState) Repeatable() (until time.Time, err error) {
 	if !slices.ContainsFunc(r.Calls, func(one MadeCall) bool { return one.Generation == r.Record.Generation }) {
 		return until, fmt.Errorf("%w: no call with a key was noted", ErrNotRepeatable)
@@ -30,8 +31,8 @@ func (r RecordState) Repeatable() (until time.Time, err error) {
 	return until, nil
 }
 
-// CheckRepeat is what a [Resolver] asks before [ResolveRepeated]. It needs no lock: only an owner opens calls, and a
-// new owner changes the version that was seen. Errors: [ErrNotRepeatable], [dedup.ErrLeaseLost], those of the store.
+// CheckRepeat is the check that a [Resolver] runs before [ResolveRepeated]. It needs no lock: only an owner opens
+// calls, and a new owner changes the lock version. Errors: [ErrNotRepeatable], [dedup.ErrLeaseLost], or the store's.
 func CheckRepeat(ctx context.Context, records RecordLister, asked Resolution) error {
 	found, err := records.FindRecord(ctx, asked.ClaimID)
 	if errors.Is(err, ErrNoClaim) || err == nil && found.Record.LockVersion != asked.Seen {
@@ -43,8 +44,8 @@ func CheckRepeat(ctx context.Context, records RecordLister, asked Resolution) er
 	return err
 }
 
-// remembered reports whether a call of the generation may have had an effect, and when the first of those can't be
-// made again; zero when that is not known.
+// remembered reports whether a call of the generation may have had an effect, and when the earliest window of such
+// calls ends; zero if unknown.
 func remembered(calls []MadeCall, generation int) (until time.Time, effect bool) {
 	for _, one := range calls {
 		fate := one.Fate()

@@ -8,24 +8,24 @@ import (
 	"time"
 )
 
-// Resending is how long after its last delivery a message may be dropped by a broker that knows its
-// id: JetStream does so within its duplicate window, 2 minutes unless the stream is set otherwise.
-// A stream with a longer one needs the letter to be as old.
+// Resending is how long after its last delivery a broker may drop a message as a duplicate. JetStream does so within
+// its duplicate window, 2 minutes by default. If a stream's window exceeds Resending, redrive only letters older than
+// that window.
 const Resending = 5 * time.Minute
 
-// HeaderRedriven is in messages that were sent again, with the id of their claim. That it may run was
-// found out before, so its consumer does not ask whether it is older than what was forgotten.
+// HeaderRedriven marks a redriven message and holds its claim id. The redrive has already checked that the intent may
+// run, so the consumer skips the check for swept claims.
 const HeaderRedriven = "oncebox_redriven"
 
-// A dead letter has the metadata that its message came with, for as long as it is kept. So what sends it again has to
-// know the names that subscribers and sinks have ever given to these, whichever broker is in use now, and so does
-// every backend. They are data here: nothing of a broker is imported, and the tests hold them against its package.
+// A dead letter keeps its original metadata. A redrive, on any backend and broker, must therefore know every metadata
+// name that subscribers and sinks have ever used. The names are literals so that no broker package is imported; tests
+// compare them with those packages.
 
 // Metadata in which brokers and sinks put the ordering key of a message.
 var orderingKeys = []string{"kafka_key", "Oncebox-Ordering-Key", "oncebox_ordering_key"}
 
-// ofDelivery are metadata that brokers and sinks add: they say how a message came, and would be wrong
-// of its next delivery. So are those that begin with one of ofDeliveries.
+// ofDelivery lists metadata that brokers and sinks add to describe one delivery, and that would be wrong for the
+// next. ofDeliveries lists prefixes of such names.
 var (
 	ofDelivery = []string{
 		"kafka_topic", "kafka_partition", "kafka_offset", "kafka_timestamp", "kafka_key", "kafka_attempt",
@@ -37,8 +37,8 @@ var (
 	ofDeliveries = []string{"x-first-death-", "x-last-death-"}
 )
 
-// Message is the letter's message as it is sent again, with its own id, when the letter was stored
-// last so long ago. Its ordering key is that of its first sending, if the outbox can carry it.
+// Message returns the message that redrives letter, which was last stored age ago. It keeps the original id, and the
+// original ordering key if that is valid in the outbox.
 func (o RedriveOrder) Message(letter StoredLetter, age time.Duration) (Message, error) {
 	from := letter.Metadata
 	message := Message{
@@ -76,8 +76,8 @@ func (o RedriveOrder) Message(letter StoredLetter, age time.Duration) (Message, 
 	return message, nil
 }
 
-// topicOf is where the letter's message came from. Who reads a stream of NATS subscribes to the
-// stream or to a pattern, to which nothing can be sent.
+// topicOf returns the topic that the letter's message came from. It prefers the NATS subject, because a subscription
+// names a stream or a pattern, which cannot be published to.
 func topicOf(letter StoredLetter) string {
 	if subject := letter.Metadata["nats_subject"]; subject != "" && letter.Metadata["kafka_topic"] == "" {
 		return subject

@@ -8,22 +8,20 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// Resolver is the role of a store in which people and reconcilers say what became of records
-// whose outcome is unknown. Every change is recorded with who and why.
+// Resolver is the role of a store that lets operators and reconcilers resolve unknown outcomes. Every change is
+// recorded with who and why.
 type Resolver interface {
-	// Unresolved returns records of the named consumer whose outcome is unknown: those whose
-	// owner has been silent for grace beyond its lease, or gave it up as long ago without
-	// knowing, and those that FAILED as indeterminate; oldest first, without the first skip, up
-	// to limit of 1 to 1000. Shadow records are not among them: their handlers run whatever
-	// becomes of them.
+	// Unresolved returns up to limit (1 to 1000) of the consumer's records with an unknown outcome, oldest first,
+	// after skipping skip. These are records that FAILED as indeterminate, and records whose lease expired, or was
+	// released with an unknown outcome, at least grace ago. Shadow records are excluded, since their handlers run
+	// regardless.
 	Unresolved(ctx context.Context, consumer string, grace time.Duration, skip, limit int) ([]Unresolved, error)
 
-	// Resolve changes such a record, if it is still as it was seen; [dedup.ErrLeaseLost]
-	// otherwise. An owner that wakes up later has lost its lease. What write does, if there is
-	// one, is committed with it, as in [Records].SettleRecord.
+	// Resolve changes such a record, or returns [dedup.ErrLeaseLost] if it has changed since it was read. A former
+	// owner is fenced. write, if not nil, runs in the same transaction, as in [Records].SettleRecord.
 	Resolve(ctx context.Context, resolution Resolution, write func(ctx context.Context) error) error
 
-	// Resolutions returns the latest changes, newest first, up to limit of 1 to 1000.
+	// Resolutions returns up to limit (1 to 1000) of the latest changes, newest first.
 	Resolutions(ctx context.Context, limit int) ([]ResolvedEntry, error)
 }
 
@@ -32,7 +30,7 @@ type Unresolved struct {
 	HeldRecord
 	// ClaimID is its claim.
 	ClaimID dedup.ClaimID
-	// Key is the scope and id as they were kept.
+	// Key is the scope and id as stored.
 	Key dedup.Key
 	// Calls are the calls to providers that were made for it.
 	Calls []MadeCall
@@ -47,21 +45,21 @@ const (
 	ResolveCompleted Verb = "complete"
 	// ResolveFailed: the intent has failed permanently.
 	ResolveFailed Verb = "fail"
-	// ResolveReopened: the intent has not taken effect, and its next delivery may run, with the
-	// same keys for providers. Its attempts are counted afresh.
+	// ResolveReopened: the intent has not taken effect. Its next delivery may run with the same provider keys, and
+	// its attempts are reset.
 	ResolveReopened Verb = "reopen"
-	// ResolveRepeated: the outcome is still unknown, and the next delivery may run with the same keys for
-	// providers. Their windows go on from the first calls, so a run that comes too late makes no call. It
-	// is refused as by [RecordState.Repeatable]. Its attempts are counted afresh.
+	// ResolveRepeated: the outcome is still unknown. The next delivery may run with the same provider keys, and its
+	// attempts are reset. Provider windows still count from the first calls, so a late run makes no call. It is
+	// refused if [RecordState.Repeatable] fails.
 	ResolveRepeated Verb = "repeat"
 )
 
-// Resolution is what became of a record.
+// Resolution is a decision on an unknown outcome.
 type Resolution struct {
-	// ClaimID is the record's claim, Seen the lock version that it was seen with.
+	// ClaimID is the record's claim, and Seen the lock version that the caller read.
 	ClaimID dedup.ClaimID
 	Seen    int64
-	// Generation is the record's; messages that are written get their ids from it.
+	// Generation is the record's generation. Appended messages derive their ids from it.
 	Generation int
 	// Verb is what to do.
 	Verb Verb
@@ -69,11 +67,11 @@ type Resolution struct {
 	Answer Answer
 	// Retention is how long a completed or failed record is kept from now. Required for these.
 	Retention time.Duration
-	// Who says so and Why, each 1 to 255 bytes. Required.
+	// Who and Why are the author and the reason, each 1 to 255 bytes. Required.
 	Who, Why string
 }
 
-// Validate names what is wrong. It never shows who and why.
+// Validate checks the resolution. The error omits the values of Who and Why.
 func (r Resolution) Validate() error {
 	switch r.Verb {
 	case ResolveCompleted, ResolveFailed:
@@ -87,13 +85,13 @@ func (r Resolution) Validate() error {
 	return Order{Who: r.Who, Why: r.Why}.Validate()
 }
 
-// ResolvedEntry is a change that was made.
+// ResolvedEntry is a recorded resolution.
 type ResolvedEntry struct {
-	// At is when.
+	// At is the time of the change.
 	At time.Time
 	// ClaimID is the record's claim.
 	ClaimID dedup.ClaimID
-	// Verb is what was done, Who did it and Why.
+	// Verb, Who and Why are the action, its author and the reason.
 	Verb     Verb
 	Who, Why string
 }

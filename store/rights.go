@@ -5,47 +5,46 @@ import (
 	"errors"
 )
 
-// Use is what a program or a person does with a store, and so says which rights that takes.
+// Use is a way of using a store. It determines the privileges needed.
 type Use string
 
-// What a store is used for. A program has several as a rule.
+// The uses of a store. A program usually has several.
 const (
-	// UseService is handling messages, the steps of sagas and calls, sending through the outbox, and telling
-	// metrics and probes how all that is.
+	// UseService is handling messages, saga steps and calls, appending to the outbox, and serving metrics and probes.
 	UseService Use = "service"
 	// UseRelay is publishing the outbox.
 	UseRelay Use = "relay"
-	// UseSweeper is forgetting what is over.
+	// UseSweeper is deleting expired data.
 	UseSweeper Use = "sweeper"
-	// UseReader is looking, as the doctor and people do.
+	// UseReader is read-only inspection, by the doctor or an operator.
 	UseReader Use = "reader"
-	// UseOperator is repairing, as people do, who look as well.
+	// UseOperator is inspection and repair.
 	UseOperator Use = "operator"
-	// UseMigrator is making the tables.
+	// UseMigrator is creating the tables.
 	UseMigrator Use = "migrator"
 )
 
-// ErrNoRights says that somebody has not granted what a program needs in the store. The error that has it
-// names that, and the remedy. Nothing is lost meanwhile, and no restart is needed when it is granted.
+// ErrNoRights means that a program lacks privileges in the store. The wrapping error names them and the remedy.
+// Nothing is lost meanwhile, and granting them needs no restart.
 var ErrNoRights = errors.New("rights are missing")
 
-// Checking is the role of a store that finds out at the start what would stop a program later, or only at
-// times. Whoever begins to use one asks for it, and does without where a store has not got it.
+// Checking is an optional role of a store that detects at startup what would make a program fail later or
+// intermittently.
 type Checking interface {
-	// Check returns nil if the store can be used for that, [ErrUnavailable] if nobody answers, and else an error
-	// that names what is wrong and the remedy, as [ErrNoTables] or [ErrNoRights]. It changes nothing.
+	// Check returns nil if the store is ready for the given use, and [ErrUnavailable] if it does not respond. Other
+	// errors, such as [ErrNoTables] or [ErrNoRights], name the problem and the remedy. Check changes nothing.
 	Check(ctx context.Context, use Use) error
-	// Ungranted are the roles that lack some of the rights of what they seem to be used for: they have at least
-	// half of those by which it changes something.
+	// Ungranted returns the database roles that lack privileges for an apparent use. A use is apparent if the role
+	// has at least half of its write privileges.
 	Ungranted(ctx context.Context) ([]Ungranted, error)
 }
 
-// Ungranted is a role that lacks rights.
+// Ungranted is a database role that lacks privileges.
 type Ungranted struct {
 	// Role is its name.
 	Role string
 	// Uses are what it seems to be used for.
 	Uses []Use
-	// Lacks names the rights, and Remedy is a command for a shell that prints what grants them.
+	// Lacks names the missing privileges. Remedy is a shell command that prints the grants.
 	Lacks, Remedy string
 }

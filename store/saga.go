@@ -8,63 +8,59 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// Sagas is the role of a store that keeps instances of sagas. All methods are safe for
-// concurrent use. What they write is one transaction of its own, but for OpenSaga and ChangeSaga
-// inside a unit of work: then it is committed with that.
+// Sagas is the role of a store that keeps saga instances. All methods are safe for concurrent use. Each writes in its
+// own transaction, except that OpenSaga and ChangeSaga join an enclosing unit of work.
 type Sagas interface {
-	// OpenSaga stores a new instance, to be taken at once. When there is one under its id, that is
-	// returned as it is, and nothing is changed.
+	// OpenSaga stores a new instance, due immediately. If the id exists, it returns that instance and changes
+	// nothing.
 	OpenSaga(ctx context.Context, opening SagaOpening) (found *Saga, err error)
 
-	// TakeSagas returns instances whose time has come, those due first, and keeps them from others
-	// for the length of the lease. Instances that somebody is taking just now are passed over.
+	// TakeSagas leases and returns due instances, earliest first. It skips instances that another runner is taking.
 	TakeSagas(ctx context.Context, wanted SagaWanted) ([]TakenSaga, error)
 
-	// PostponeSaga makes an instance due after so long, and forgets that it was taken. It does
-	// nothing when its timer was set or taken since.
+	// PostponeSaga undoes a take and makes the instance due after the given delay. It does nothing if the timer was
+	// set or taken again since.
 	PostponeSaga(ctx context.Context, taken TakenSaga, after time.Duration) error
 
-	// ChangeSaga locks an instance, lets change see it and write in the same transaction, which its
-	// context carries, and saves what change returns. It returns the instance as it is then. When
-	// change fails nothing is saved, and its error is returned. Others who want to change the
-	// instance wait, unless lock has it as it was seen. Errors otherwise are [ErrNoSaga],
-	// [ErrSagaMoved], [ErrSagaChangedInside], and those of [Unit.Commit].
+	// ChangeSaga locks an instance, calls change, saves the result and returns the updated instance. The context of
+	// change carries the transaction. If change fails, nothing is saved and its error is returned. Concurrent changes
+	// wait, unless lock.Seen is set. Other errors are [ErrNoSaga], [ErrSagaMoved], [ErrSagaChangedInside], and those
+	// of [Unit.Commit].
 	ChangeSaga(ctx context.Context, lock SagaLock, change func(ctx context.Context, found Saga) (SagaChange, error)) (Saga, error)
 
 	// FindSaga returns an instance, or [ErrNoSaga].
 	FindSaga(ctx context.Context, id dedup.ClaimID) (Saga, error)
 
-	// ListSagas returns instances of the named saga in the order of their set, without the first skip,
-	// up to limit of 1 to 1000.
+	// ListSagas returns up to limit (1 to 1000) instances of the named saga in the set's order, after skipping skip.
 	ListSagas(ctx context.Context, name string, which SagaSet, skip, limit int) ([]Saga, error)
 
-	// SagaLog returns what has happened to an instance, oldest first: its latest limit entries, 1 to
-	// 1000.
+	// SagaLog returns up to limit (1 to 1000) of an instance's latest log entries, oldest first.
 	SagaLog(ctx context.Context, id dedup.ClaimID, limit int) ([]SagaEntry, error)
 
-	// SaveSagaRules keeps the rules of a definition, in JSON, for those who decide about instances
-	// without the program. It writes nothing when they are there already.
+	// SaveSagaRules stores a definition's rules as JSON, so that operators can act on instances without the program.
+	// It writes nothing if they are already stored.
 	SaveSagaRules(ctx context.Context, saga Consumer, definition int, rules []byte) error
 
-	// SagaRules returns the rules of a definition as the same JSON, which may be written in another way, or
-	// [ErrNoSagaRules]. In the context of ChangeSaga it needs no connection of its own.
+	// SagaRules returns a definition's rules as equivalent JSON, possibly reformatted, or [ErrNoSagaRules]. In the
+	// context of ChangeSaga it needs no extra connection.
 	SagaRules(ctx context.Context, name string, definition int) ([]byte, error)
 
-	// SagasDue is rung after commits of this process that made an instance due. stop ends it.
+	// SagasDue returns a channel that is signalled after a commit in this process makes an instance due. stop
+	// unsubscribes.
 	SagasDue() (rung <-chan struct{}, stop func())
 }
 
-// ErrSagaMoved says that somebody else has changed an instance since it was seen.
+// ErrSagaMoved means that another caller has changed an instance since it was read.
 var ErrSagaMoved = errors.New("instance of a saga was changed by another")
 
-// ErrSagaChangedInside says that a change of an instance has changed it by a ChangeSaga of its own, whose
-// state it would overwrite. Neither was saved.
+// ErrSagaChangedInside means that a change called ChangeSaga on its own instance, and would overwrite the result.
+// Neither change was saved.
 var ErrSagaChangedInside = errors.New("instance of a saga was changed inside its own change: return one change for both")
 
-// ErrNoSaga says that there is no instance under an id: it never began, or its retention is over.
+// ErrNoSaga means that there is no instance under an id: it never began, or its retention is over.
 var ErrNoSaga = errors.New("no such instance of a saga")
 
-// ErrNoSagaRules says that the rules of a definition were never stored.
+// ErrNoSagaRules means that the rules of a definition were never stored.
 var ErrNoSagaRules = errors.New("rules of this version of the saga are not stored: start a runner of that version")
 
 // Saga is an instance of a saga.
@@ -72,7 +68,7 @@ type Saga struct {
 	SagaState
 	// ID names the instance.
 	ID dedup.ClaimID
-	// Name is the saga's, Definition the version of its definition that the instance follows.
+	// Name is the saga's name, and Definition the version that the instance follows.
 	Name       string
 	Definition int
 	// Key is the key that it was started with.
@@ -96,27 +92,26 @@ type SagaSet string
 const (
 	// SagasParked need an operator; those that have waited longest come first.
 	SagasParked SagaSet = "parked"
-	// SagasLive have a timer: they are on their way, or were parked and are looked at again. Those
-	// first that are due first.
+	// SagasLive have a timer: they are running, or parked and due to be rechecked. The earliest due come first.
 	SagasLive SagaSet = "live"
 )
 
-// SagaEntry is something that has happened to an instance.
+// SagaEntry is an entry in an instance's log.
 type SagaEntry struct {
-	// Version is the instance's after it.
+	// Version is the instance's version after the event.
 	Version int64
-	// At is when.
+	// At is the time of the event.
 	At time.Time
-	// Event is what has happened, Step to which step, Undoing in which direction.
+	// Event is what happened to Step. Undoing reports whether the instance was compensating.
 	Event   string
 	Step    string
 	Undoing bool
 	// Attempts is how many runs of the step had failed before.
 	Attempts int
-	// Status is the instance's after it.
+	// Status is the instance's status after the event.
 	Status SagaStatus
 	// Reason is the text of a failure.
 	Reason string
-	// Who has done it and Why, if it was a person.
+	// Who and Why are the author and reason of an operator's change.
 	Who, Why string
 }

@@ -9,20 +9,19 @@ import (
 
 // SagaLock says how an instance is to be locked.
 type SagaLock struct {
-	// ID is the instance's.
+	// ID identifies the instance.
 	ID dedup.ClaimID
-	// Seen is the instance as it was seen last, if it was. It need not be read again then: change is
-	// given this, and the instance is saved only if it still has that version; else the error is
-	// [ErrSagaMoved]. Others need not wait until change has returned.
+	// Seen, if set, is the instance as last read. The store may pass it to change without rereading it or blocking
+	// other callers. The result is saved only if the version is unchanged; otherwise the error is [ErrSagaMoved].
 	Seen *Saga
 	// IdleTimeout ends the transaction when it is left idle for longer, so that a process that is
 	// frozen can't hold the instance. Zero leaves the server's limit.
 	IdleTimeout time.Duration
 }
 
-// SagaChange is what becomes of an instance.
+// SagaChange is an update to an instance.
 type SagaChange struct {
-	// State is where it stands now.
+	// State is the new state.
 	State SagaState
 	// Definition is the version of the definition that it follows now.
 	Definition int
@@ -32,14 +31,14 @@ type SagaChange struct {
 	Reason string
 	// Timer says when the instance is to be taken next.
 	Timer SagaTimer
-	// Event is what has happened, for the log, 1 to 64 bytes: the step it has happened to, its
-	// direction and its attempts are those from before the change.
+	// Event names the change in the log, 1 to 64 bytes. It is logged with the step, direction and attempts from
+	// before the change.
 	Event string
-	// Who has changed it and Why, for changes that people make.
+	// Who and Why are the author and reason of an operator's change.
 	Who, Why string
 }
 
-// Validate names what is wrong. It never shows data, who and why.
+// Validate checks the change. The error omits the values of Data, Who and Why.
 func (c SagaChange) Validate() error {
 	switch {
 	case c.Event == "" || len(c.Event) > 64:
@@ -56,10 +55,10 @@ func (c SagaChange) Validate() error {
 	return checkSaga(c.State, c.Data)
 }
 
-// SagaTimer says when an instance is to be taken next. The zero SagaTimer leaves that as it is:
-// whoever has taken the instance goes on with it.
+// SagaTimer sets when an instance is next due. The zero SagaTimer leaves the timer unchanged, so the current runner
+// keeps the instance.
 type SagaTimer struct {
-	// Set makes the instance due After so long.
+	// Set makes the instance due once After has passed.
 	Set   bool
 	After time.Duration
 	// Remove makes it never due, until a timer is set again.

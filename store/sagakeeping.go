@@ -8,13 +8,13 @@ import (
 
 type sagaKey struct{}
 
-// ForSaga returns ctx for work on behalf of an instance of a saga: records that are taken in it are
-// kept as long as the instance lives, however long that is, since it may ask for them again.
+// ForSaga returns a context for work on behalf of a saga instance. Records taken with it are kept until the instance
+// ends, however long that takes, because it may need them again.
 func ForSaga(ctx context.Context, instance dedup.ClaimID) context.Context {
 	return context.WithValue(ctx, sagaKey{}, instance)
 }
 
-// SagaOf returns the instance that ctx works for; zero for none.
+// SagaOf returns the instance set by [ForSaga], or zero.
 func SagaOf(ctx context.Context) dedup.ClaimID {
 	instance, _ := ctx.Value(sagaKey{}).(dedup.ClaimID)
 	return instance

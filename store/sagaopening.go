@@ -7,8 +7,8 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// MaxSagaDataBytes bounds the data of an instance. It is a little less than what a leased consumer keeps
-// of an answer, since the data that a leased step has changed are in one.
+// MaxSagaDataBytes bounds an instance's data. It is slightly below a leased consumer's limit for answers, because a
+// leased step stores its updated data in an answer.
 const MaxSagaDataBytes = 1_000_000
 
 // SagaOpening is a new instance.
@@ -23,13 +23,13 @@ type SagaOpening struct {
 	Key dedup.Key
 	// Fingerprint digests what must not differ under one key; zero declares nothing.
 	Fingerprint dedup.Fingerprint
-	// State is where it begins. Required.
+	// State is the initial state. Required.
 	State SagaState
 	// Data are in JSON, at most [MaxSagaDataBytes]. Required.
 	Data []byte
 }
 
-// Validate names what is wrong. It never shows the key.
+// Validate reports the first invalid field. The error omits the key.
 func (o SagaOpening) Validate() error {
 	_, err := o.Key.Canonical()
 	switch {

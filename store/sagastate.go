@@ -1,6 +1,6 @@
 package store
 
-// SagaStatus is how an instance stands.
+// SagaStatus is the status of an instance.
 type SagaStatus string
 
 // The statuses of an instance.
@@ -9,9 +9,9 @@ const (
 	SagaRunning SagaStatus = "RUNNING"
 	// SagaCompensating: its steps are being undone, the last one first.
 	SagaCompensating SagaStatus = "COMPENSATING"
-	// SagaCompleted: all steps are done. An end.
+	// SagaCompleted: all steps are done. Terminal.
 	SagaCompleted SagaStatus = "COMPLETED"
-	// SagaRolledBack: everything that was done is undone. An end.
+	// SagaRolledBack: all completed steps are compensated. Terminal.
 	SagaRolledBack SagaStatus = "ROLLED_BACK"
 	// SagaCompensationFailed: a step could not be undone. Parked until an operator decides.
 	SagaCompensationFailed SagaStatus = "COMPENSATION_FAILED"
@@ -22,7 +22,7 @@ const (
 	SagaUnknown SagaStatus = "UNKNOWN"
 )
 
-// Ended reports whether nothing more happens to an instance of this status.
+// Ended reports whether the status is terminal.
 func (s SagaStatus) Ended() bool { return s == SagaCompleted || s == SagaRolledBack }
 
 // Parked reports whether an instance of this status needs an operator.
@@ -30,16 +30,15 @@ func (s SagaStatus) Parked() bool {
 	return s == SagaCompensationFailed || s == SagaStuck || s == SagaUnknown
 }
 
-// SagaState is where an instance stands on its way.
+// SagaState is the progress of an instance.
 type SagaState struct {
-	// Status is how it stands.
+	// Status is its current status.
 	Status SagaStatus
-	// Undoing says that it is compensating, also while it is parked there.
+	// Undoing reports whether it is compensating, or was parked while compensating.
 	Undoing bool
-	// Step is the step that is to be done or undone; empty at an end.
+	// Step is the step to run or compensate; empty once the instance has ended.
 	Step string
-	// Sent says that a command of the step is on its way, or has been done; Awaiting that its answer is
-	// waited for.
+	// Sent means that the step's command is in flight or done. Awaiting means that its answer is outstanding.
 	Sent, Awaiting bool
 	// Attempts is how many runs of the step have failed.
 	Attempts int
@@ -51,10 +50,10 @@ type SagaState struct {
 
 // DoneStep is a step that has taken effect.
 type DoneStep struct {
-	// Name is the step's.
+	// Name is the step's name.
 	Name string `json:"name"`
 	// Generation is the execution that took effect.
 	Generation int `json:"generation"`
-	// InDoubt says that it is unknown whether it did; that has to be found out before it is undone.
+	// InDoubt means that the step's outcome is unknown, and must be resolved before it is compensated.
 	InDoubt bool `json:"in_doubt,omitempty"`
 }

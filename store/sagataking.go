@@ -5,22 +5,22 @@ import (
 	"time"
 )
 
-// SagaWanted says which instances are wanted.
+// SagaWanted selects the instances to take.
 type SagaWanted struct {
-	// Name is the saga's.
+	// Name is the saga's name.
 	Name string
-	// Definition is the newest version of the definition that is known; later ones are left.
+	// Definition is the newest version that the caller knows. Instances of later versions are skipped.
 	Definition int
-	// Suspect asks for instances that were taken at least twice without any change. They should be
-	// worked on alone: one of them may be what ends its processes. Otherwise these are left out.
+	// Suspect selects instances that were taken at least twice without any change, which are otherwise skipped. Run
+	// them in isolation: one of them may be crashing its process.
 	Suspect bool
 	// Limit is how many to take, from 1 to 1000.
 	Limit int
-	// Lease is how long they are kept from others. Positive.
+	// Lease is how long the caller has them exclusively. It must be positive.
 	Lease time.Duration
 }
 
-// Validate names what is wrong.
+// Validate checks Limit and Lease.
 func (w SagaWanted) Validate() error {
 	switch {
 	case w.Limit < 1 || w.Limit > 1000:
@@ -34,10 +34,9 @@ func (w SagaWanted) Validate() error {
 // TakenSaga is an instance that was taken.
 type TakenSaga struct {
 	Saga
-	// TimerVersion is the version of the instance for which its timer was set. When it still has that
-	// version, its time has come; else somebody has died on the way.
+	// TimerVersion is the version for which the timer was set. If it equals Version, the timer has fired; otherwise a
+	// runner died partway.
 	TimerVersion int64
-	// Takes is how often it was taken since its timer was set, Vain how often without any change since;
-	// this time included.
+	// Takes counts the takes since the timer was set, and Vain those since the last change. Both include this one.
 	Takes, Vain int
 }

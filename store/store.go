@@ -11,34 +11,33 @@ type Consumer struct {
 	Name string
 	// Retention is how long its claims are kept at least.
 	Retention time.Duration
-	// Shadow marks a consumer that only observes: its claims are apart from real ones.
+	// Shadow marks a consumer that only observes. Its claims are separate from real ones.
 	Shadow bool
 }
 
 // Errors that every backend uses.
 var (
-	// ErrNoTx says that the context carries no transaction of this store: the code does
+	// ErrNoTx means that the context carries no transaction of this store: the code does
 	// not run inside a handler, or its message came from another store.
 	ErrNoTx = errors.New("no transaction in this context: call this inside a handler, with the message's context, " +
 		"and as its consumer's store wants it: postgres.TxFrom for postgres.New, postgres.SQLTxFrom for postgres.NewSQL, memory.TxFrom for memory.New")
-	// ErrTxClosed says that the handler's transaction was used after the handler returned.
+	// ErrTxClosed means that the handler's transaction was used after the handler returned.
 	ErrTxClosed = errors.New("transaction is closed: it ends when the handler returns")
-	// ErrManagedTx says that a handler tried to end the transaction that its claim is in.
+	// ErrManagedTx means that a handler tried to end the transaction that its claim is in.
 	ErrManagedTx = errors.New("transaction is managed: it is committed or rolled back when the handler returns")
-	// ErrOwnClaim says that a handler asked for the claim that it runs under.
+	// ErrOwnClaim means that a handler asked for the claim that it runs under.
 	ErrOwnClaim = errors.New("claim is the handler's own: use the consumer and the key of the other intent")
-	// ErrAborted says that a statement inside the transaction failed, so that it could not
+	// ErrAborted means that a statement inside the transaction failed, so that it could not
 	// be committed although the handler reported success.
 	ErrAborted = errors.New("transaction is aborted: a statement failed and its error was not returned")
-	// ErrUnknownOutcome says that the answer to COMMIT was lost.
+	// ErrUnknownOutcome means that the answer to COMMIT was lost.
 	ErrUnknownOutcome = errors.New("commit outcome is unknown: the connection was lost before the answer")
-	// ErrUnavailable says that the store can't be reached, is shutting down, or refuses what it is
-	// asked for a reason that is not the message's, such as a missing grant.
+	// ErrUnavailable means that the store is unreachable, is shutting down, or refuses a request for a reason
+	// unrelated to the message, such as a missing grant.
 	ErrUnavailable = errors.New("store is unavailable")
-	// ErrNoTables says that the store's tables are missing, or not all there. The error that has it names
-	// the remedy.
+	// ErrNoTables means that some or all of the store's tables are missing. The wrapping error names the remedy.
 	ErrNoTables = errors.New("tables are missing")
-	// ErrFutureTime says that a key's stable time is more than a day ahead of the store's
+	// ErrFutureTime means that a key's stable time is more than a day ahead of the store's
 	// clock.
 	ErrFutureTime = errors.New("stable time is more than a day in the future: the sender's clock is wrong")
 )

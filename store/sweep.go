@@ -6,30 +6,27 @@ import (
 	"time"
 )
 
-// Sweeping is the role of a store that forgets what nobody needs any more. All methods are safe
-// for concurrent use.
+// Sweeping is the role of a store that deletes data past its retention. All methods are safe for concurrent use.
 type Sweeping interface {
-	// Sweep does the next piece of a part, in short transactions of its own, and remembers how far
-	// it has come, for whoever sweeps next. What is forgotten, and what must not be, is in the
-	// contract of this package.
+	// Sweep sweeps the next chunk of a part in short transactions, and saves its position for the next sweeper. The
+	// package documentation specifies what is deleted and what must be kept.
 	Sweep(ctx context.Context, order SweepOrder) (Swept, error)
 
-	// Forgotten returns the instant up to which claims of the consumer have been forgotten; zero
-	// if none has. Of a message that is older nobody can tell whether it was handled. In the
-	// context of a [Unit] it reads what is committed at that moment.
+	// Forgotten returns the time up to which the consumer's claims have been deleted; zero if none has. Whether an
+	// older message was handled is unknown. In the context of a [Unit] it reads the latest committed value.
 	Forgotten(ctx context.Context, consumer Consumer) (time.Time, error)
 }
 
-// SweepPart is a part of a store that is swept by itself.
+// SweepPart is a part of a store that is swept separately.
 type SweepPart string
 
 // The parts of a store, in the order in which they are swept.
 const (
 	// SweepClaims: claims of the transactional path without a stable time.
 	SweepClaims SweepPart = "claims"
-	// SweepDays: those with a stable time, a day at once.
+	// SweepDays: claims with a stable time, a day at a time.
 	SweepDays SweepPart = "days"
-	// SweepRecords: records of the leased path, with their keys for providers.
+	// SweepRecords: records of the leased path, with their provider keys.
 	SweepRecords SweepPart = "records"
 	// SweepAnswers: answers that are kept for a shorter time than their records.
 	SweepAnswers SweepPart = "answers"
@@ -44,26 +41,26 @@ func SweepParts() []SweepPart {
 	return []SweepPart{SweepClaims, SweepDays, SweepRecords, SweepAnswers, SweepSagas, SweepRemains}
 }
 
-// SweepOrder asks for a piece of sweeping.
+// SweepOrder is a request to sweep one chunk.
 type SweepOrder struct {
 	// Part is what to sweep. Required.
 	Part SweepPart
-	// Rows is about how many rows to look at, from 1 to 10,000,000. Required.
+	// Rows is roughly how many rows to examine, from 1 to 10,000,000. Required.
 	Rows int
-	// Outage is the longest time for which a consumer may be down, or behind its messages, without
-	// any claim being forgotten that its backlog needs. Not negative.
+	// Outage is how long a consumer may be down or lagging without losing claims that its backlog needs. It must not
+	// be negative.
 	Outage time.Duration
 	// Tombstones is how long an expired record is kept without its answer, so that its key is
 	// refused as expired instead of being taken for a new one. Not negative.
 	Tombstones time.Duration
-	// Clock is the time by the caller's clock. A server keeps what is over by its own alone, so that one of them
-	// may be wrong. Zero: the server's alone decides.
+	// Clock is the caller's current time. Data must have expired by both this clock and the server's, so one wrong
+	// clock does no harm. If zero, only the server's is used.
 	Clock time.Time
-	// Dry only counts what would be forgotten.
+	// Dry only counts what would be deleted.
 	Dry bool
 }
 
-// Validate names what is wrong.
+// Validate reports the first invalid field.
 func (o SweepOrder) Validate() error {
 	const most = 10_000_000
 	switch {
@@ -82,12 +79,12 @@ func (o SweepOrder) Validate() error {
 	return fmt.Errorf("Part: unknown value of %d bytes", len(o.Part))
 }
 
-// Swept is what a piece of sweeping came to.
+// Swept is the result of sweeping one chunk.
 type Swept struct {
-	// Removed is how many rows were forgotten, or would be.
+	// Removed is how many rows were deleted, or would be.
 	Removed int64
-	// Done says that the part has been gone through; the next piece begins anew.
+	// Done reports whether the pass over the part is complete. The next call starts a new pass.
 	Done bool
-	// Busy says that another is sweeping this part just now; nothing was done.
+	// Busy means that nothing was done, because another sweeper has the part or the sweep yielded to a lock.
 	Busy bool
 }

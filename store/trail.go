@@ -10,10 +10,10 @@ import (
 // Auditing is the role of a store that has one audit trail of what operators and reconcilers did. All methods are
 // safe for concurrent use.
 type Auditing interface {
-	// Trail returns entries, newest first, up to limit of 1 to 1000. Those of a saga are forgotten with its instance.
+	// Trail returns up to limit (1 to 1000) entries, newest first. A saga's entries are deleted with its instance.
 	Trail(ctx context.Context, which TrailQuery, limit int) ([]TrailEntry, error)
 
-	// NoteReveal records that an operator is shown what is hidden from others. Errors: [ErrNoConsumer].
+	// NoteReveal records that an operator viewed hidden data. Errors: [ErrNoConsumer].
 	NoteReveal(ctx context.Context, reveal Reveal) error
 }
 
@@ -34,25 +34,25 @@ const (
 	AboutOutbox Subject = "outbox"
 )
 
-// Subjects returns all.
+// Subjects returns all subjects.
 func Subjects() []Subject {
 	return []Subject{AboutLetter, AboutClaim, AboutRecord, AboutSaga, AboutOutbox}
 }
 
 // TrailQuery selects entries. Empty fields select all.
 type TrailQuery struct {
-	// About, ClaimID, Consumer and Who are as in the entry. For the last two the trail is read until enough is found.
+	// About, ClaimID, Consumer and Who match the entry's fields. The last two scan the trail until enough match.
 	About         Subject
 	ClaimID       dedup.ClaimID
 	Consumer, Who string
-	// Before and BeforeID are At and ID of the last entry of the page before.
+	// Before and BeforeID are the At and ID of the previous page's last entry.
 	Before   time.Time
 	BeforeID string
 }
 
-// TrailEntry is what somebody did.
+// TrailEntry is an action of an operator or a reconciler.
 type TrailEntry struct {
-	// At is when. ID tells entries of one instant apart.
+	// At is the time of the action. ID distinguishes entries with the same time.
 	At time.Time
 	ID string
 	// About is the kind of thing.
@@ -63,7 +63,7 @@ type TrailEntry struct {
 	ClaimID dedup.ClaimID
 	Letter  [16]byte
 	Number  int64
-	// Verb is what was done, Who did it and Why.
+	// Verb, Who and Why are the action, its author and the reason.
 	Verb, Who, Why string
 	// Detail is the step of a saga, or the topic of a parked message.
 	Detail string
@@ -72,13 +72,13 @@ type TrailEntry struct {
 // VerbReveal is what a [Reveal] is recorded as.
 const VerbReveal = "reveal"
 
-// Reveal says who is shown what.
+// Reveal describes an operator's access to hidden data.
 type Reveal struct {
 	// Consumer is the name of the consumer or the saga. Required.
 	Consumer string
 	// ClaimID is the claim or the saga's instance, Letter the letter; zero for none.
 	ClaimID dedup.ClaimID
 	Letter  [16]byte
-	// Who looks and Why, or at what, each 1 to 255 bytes. Required.
+	// Who is the operator, and Why the reason or what was viewed, each 1 to 255 bytes. Required.
 	Who, Why string
 }
