@@ -7,11 +7,10 @@ import (
 	"net/http"
 )
 
-// maxPeekBytes is more than an error has; an answer that is longer is read no further.
+// maxPeekBytes bounds how much of a response is inspected. Error bodies are smaller.
 const maxPeekBytes = 64 << 10
 
-// peek reads the beginning of an answer's body, if it tells what the answer means, and puts it
-// back.
+// peek returns the start of the response body, if classification needs it, without consuming it.
 func (t *Transport) peek(answer *http.Response) []byte {
 	if !t.profile.readsBody(answer.StatusCode) {
 		return nil
@@ -37,7 +36,7 @@ func readAhead(answer *http.Response) []byte {
 	return seen
 }
 
-// brokenOff stands for a body that did not arrive whole: it is no JSON.
+// brokenOff replaces a truncated body. It is deliberately invalid JSON.
 const brokenOff = "{"
 
 type peeked struct {
@@ -45,7 +44,7 @@ type peeked struct {
 	io.Closer
 }
 
-// ended is a reader at whose end err is.
+// ended is a reader that always returns err.
 type ended struct{ err error }
 
 func (e ended) Read([]byte) (int, error) { return 0, e.err }

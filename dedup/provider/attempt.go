@@ -16,36 +16,35 @@ import (
 // recorded stays unknown.
 const closeTimeout = 5 * time.Second
 
-// AttemptConfig says what an attempt does.
+// AttemptConfig describes the call that an [Attempt] makes.
 type AttemptConfig struct {
 	// Operation names what is done, the same on every run: "create payment". Required, at most 255
 	// bytes.
 	Operation string
-	// Parameters are what must not differ between tries, such as amount and account. Leave out
-	// what varies, as for a fingerprint. Their digest is stored without a secret, so leave out
-	// what could be guessed from it, such as a card's number. Required.
+	// Parameters are the values that must be equal on every try, such as amount and account. As for a fingerprint,
+	// leave out values that vary. Their digest is stored without a secret, so also leave out values that could be
+	// guessed from it, such as a card number. Required.
 	Parameters map[string]dedup.Value
-	// Secret makes the key one that nobody can guess: at least 16 bytes. Keys that were kept
-	// outlive a change of it. Optional.
+	// Secret makes the key unguessable; at least 16 bytes. Changing it does not affect stored keys. Optional.
 	Secret []byte
 }
 
-// Attempt is one try of a call whose key the caller puts where it belongs: into a field of the
-// body, a file for a bank. A [Transport] does this for headers.
+// Attempt is one try of a call whose key the caller sends itself, for example in a body field or a bank file. For
+// keys in headers, use a [Transport].
 type Attempt struct {
 	call   Call
 	key    string
 	ledger Ledger
 	tally  *tally
-	// once says that the provider may not know the call when it is repeated, however soon.
+	// once means that the provider may not recognise even an immediate repeat.
 	once bool
-	// keepsFailures says that a refusal may have used the key up.
+	// keepsFailures means that a refusal may have used the key up.
 	keepsFailures bool
 	ended         atomic.Bool
 }
 
-// Begin asks the ledger whether a call may be made, and remembers it. Make the call with the
-// attempt's key, then say what it came to. An attempt that is never ended has an unknown outcome.
+// Begin checks with the ledger that a call may be made, and records it. Make the call with [Attempt.Key], then report
+// the outcome with [Attempt.End]. An attempt that is never ended has an unknown outcome.
 //
 //	attempt, err := provider.Begin(ctx, provider.Square(), provider.AttemptConfig{
 //		Operation:  "create payment",
@@ -56,8 +55,7 @@ type Attempt struct {
 //	}
 //	defer attempt.End(ctx, provider.Unknown) // counts if nothing else was said
 //
-// Errors are [ErrNoIntent], those of [Ledger], and those that name what is wrong with the profile
-// or the configuration.
+// Errors are [ErrNoIntent], those of [Ledger], and validation errors of the profile or configuration.
 func Begin(ctx context.Context, profile Profile, config AttemptConfig) (*Attempt, error) {
 	repeatable, _ := profile.repeatable(config.Operation, nil)
 	attempt, err := begin(ctx, profile, config, repeatable)
@@ -125,11 +123,11 @@ func digestParameters(values map[string]dedup.Value) ([32]byte, error) {
 	return [32]byte(fingerprint.Bytes()[1:]), nil // without the version: it is in the digest, too
 }
 
-// Key is what the provider is to know the call by.
+// Key returns the idempotency key to send to the provider.
 func (a *Attempt) Key() string { return a.key }
 
-// End records what the call came to, also when ctx is cancelled; [Profile.Classify] tells it from
-// an answer. Only the first End counts. On an error the outcome stays unknown.
+// End records the call's outcome, even if ctx is cancelled. [Profile.Classify] derives the outcome from a response.
+// Only the first End counts. On error the outcome stays unknown.
 func (a *Attempt) End(ctx context.Context, outcome Outcome) error {
 	return a.end(ctx, reply{outcome: outcome})
 }
@@ -140,7 +138,7 @@ func (a *Attempt) end(ctx context.Context, said reply) error {
 	if a.ended.Swap(true) {
 		return nil
 	}
-	// The provider has answered, whoever has lost patience since.
+	// Record the provider's answer even if the caller has cancelled.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 	defer cancel()
 	switch {
@@ -167,5 +165,5 @@ func (a *Attempt) followsRefusals(ctx context.Context) bool {
 	return err == nil && kept.Known.Harmless() && kept.Pending == 1 && kept.Parameters == a.call.Parameters
 }
 
-// Format names the call whatever the verb.
+// Format prints only the call's name, for every verb.
 func (a *Attempt) Format(f fmt.State, verb rune) { a.call.Format(f, verb) }

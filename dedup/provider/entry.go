@@ -5,23 +5,23 @@ import (
 	"time"
 )
 
-// Entry is what is kept of one call: all its tries within a generation, which have one key and
-// so one fate. Its methods are the rules of a [Ledger], so that a store only fetches and saves.
-// The zero Entry is a call that was never made.
+// Entry is the stored state of one call: all its tries within a generation, which share one key and so one outcome.
+// Its methods implement the rules of a [Ledger], so a store only loads and saves it. The zero Entry is a call that
+// was never made.
 type Entry struct {
 	// Key is the key of the first try.
 	Key string
-	// Parameters is the digest of what was asked for.
+	// Parameters is the digest of the call's parameters.
 	Parameters [32]byte
-	// FirstAt is when the first try was opened that may have had an effect, by the ledger's clock.
+	// FirstAt is the start of the first try that may have had an effect, by the ledger's clock.
 	FirstAt time.Time
-	// Pending counts tries that were opened and not closed: under way, or lost without a word.
+	// Pending counts tries that were opened but not closed: in flight or lost.
 	Pending int
-	// Known is what the closed tries came to; empty without any.
+	// Known is the combined outcome of the closed tries; empty if there are none.
 	Known Outcome
 }
 
-// Fate is what is known of the call as a whole; empty if it was never made.
+// Fate returns the outcome of the call as a whole; empty if it was never made.
 func (e Entry) Fate() Outcome {
 	if e.Pending > 0 && !e.Known.tookEffect() {
 		return Unknown
@@ -32,7 +32,7 @@ func (e Entry) Fate() Outcome {
 // Open returns the entry with another try at now, to be saved before the call is made with the
 // entry's Key. Errors are [ErrParametersDiffer] and [ErrWindowOver].
 //
-// After a failure that the provider kept the window is still that of the first try.
+// A failure that the provider stored does not restart the window.
 func (e Entry) Open(call Call, now time.Time) (Entry, error) {
 	fate := e.Fate()
 	switch {
@@ -50,7 +50,7 @@ func (e Entry) Open(call Call, now time.Time) (Entry, error) {
 	return e, nil
 }
 
-// Close returns the entry after a try came to outcome.
+// Close returns the entry after a try has ended with outcome.
 func (e Entry) Close(outcome Outcome) Entry {
 	e.Pending = max(e.Pending-1, 0)
 	switch {
@@ -60,13 +60,12 @@ func (e Entry) Close(outcome Outcome) Entry {
 		e.Known = outcome
 	}
 	if outcome.Settled() && outcome != Rejected {
-		e.Pending = 0 // the answer is also that of the lost ones
+		e.Pending = 0 // the answer also covers the lost tries
 	}
 	return e
 }
 
-// Dismiss returns the entry after it was found out that no try has had an effect, or will have
-// one. The key stays.
+// Dismiss returns the entry updated to record that no try had or will have an effect. The key is kept.
 func (e Entry) Dismiss() Entry {
 	e.Pending, e.Known = 0, Rejected
 	return e

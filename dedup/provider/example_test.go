@@ -3,6 +3,8 @@ package provider_test
 import (
 	"context"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"time"
 
 	"github.com/oncebox/oncebox/consumer"
@@ -29,7 +31,7 @@ func ExampleBegin() {
 	// Output: map[idempotency_key:e1e313c3-ac26-569f-b471-aca1f35f1eab]
 }
 
-// In the handler of a leased consumer. PayPal keeps a payout single by a field of its body.
+// In the handler of a leased consumer. PayPal deduplicates a payout by a field of its body.
 func ExampleReference() {
 	pay(func(ctx context.Context) error {
 		reference, err := provider.Reference(ctx)
@@ -60,10 +62,44 @@ func pay(do func(ctx context.Context) error) {
 	}
 }
 
-// Square does not say for how long it knows a key. Ask, and set what you hear.
+// Square does not publish how long it remembers a key. Ask Square and set the window.
 func ExampleProfile() {
 	square := provider.Square()
 	square.Window, square.Margin = 24*time.Hour, time.Hour
 	fmt.Println(square.Validate())
 	// Output: <nil>
+}
+
+// A request made with the context of a leased consumer's handler has the same key on every try.
+func ExampleNewTransport() {
+	stripe := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, req *http.Request) {
+		fmt.Println(req.Header.Get("Idempotency-Key"))
+	}))
+	defer stripe.Close()
+
+	transport, err := provider.NewTransport(provider.StripeV1(), provider.TransportConfig{})
+	if err != nil {
+		panic(err)
+	}
+	client := &http.Client{Transport: transport} // pass it to the provider's SDK
+
+	pay(func(ctx context.Context) error {
+		for range 2 { // as if the SDK retried
+			req, err := http.NewRequestWithContext(ctx, http.MethodPost, stripe.URL+"/v1/charges", http.NoBody)
+			if err != nil {
+				return err
+			}
+			answer, err := client.Do(req)
+			if err != nil {
+				return provider.Mark(ctx, err)
+			}
+			if err := answer.Body.Close(); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	// Output:
+	// a4a7b3ef-3f01-5dd5-b059-79b690f1b8cb
+	// a4a7b3ef-3f01-5dd5-b059-79b690f1b8cb
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// ErrNoIntent says that a call with an effect was made outside a handler of a leased action, or
+// ErrNoIntent means that a call with an effect was made outside a handler of a leased action, or
 // without its context. The call was not made: each try would have had another key.
 var ErrNoIntent = errors.New("context has no intent; pass the handler's context, so that a retry has the same key")
 
@@ -18,11 +18,10 @@ type Intent struct {
 	Consumer string
 	// Key is the intent's idempotency key. Required.
 	Key dedup.Key
-	// Generation counts the permitted executions under the key, from 1. A new one means new
-	// keys towards providers. Required.
+	// Generation counts the permitted executions under the key, from 1. Each has its own provider keys. Required.
 	Generation int
-	// Fresh says that no earlier run of this generation can have had an effect, as is so for the
-	// first. Without it [Mark] never says that nothing has happened. Optional.
+	// Fresh means that no earlier run of this generation can have had an effect, as on the first run. Without it,
+	// [Mark] never applies dedup.NoEffect. Optional.
 	Fresh bool
 	// Ledger remembers the calls of this generation. Required.
 	Ledger Ledger
@@ -48,15 +47,14 @@ type run struct {
 	tally  *tally
 }
 
-// WithIntent returns a context for one run of a handler. It also counts what the calls of this
-// run come to; see [Unsettled].
+// WithIntent returns a context for one run of a handler. It also tracks the outcomes of the run's calls; see
+// [Unsettled].
 func WithIntent(ctx context.Context, intent Intent) context.Context {
 	return context.WithValue(ctx, runKey{}, run{intent: intent, tally: newTally()})
 }
 
-// WithStep names the calls that are made with the context it returns, at most 128 bytes. A
-// handler that makes two calls of one operation, such as two refunds, must tell them apart by a
-// step that is the same on every run.
+// WithStep returns a context whose calls belong to the named step, at most 128 bytes. A handler that calls one
+// operation twice, such as for two refunds, must give each call its own step, the same on every run.
 func WithStep(ctx context.Context, step string) context.Context {
 	return context.WithValue(ctx, stepKey{}, step)
 }

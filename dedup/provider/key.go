@@ -20,16 +20,16 @@ import (
 const (
 	maxStepBytes      = 128
 	maxOperationBytes = 255
-	// minSecretBytes is what can't be guessed.
+	// minSecretBytes is long enough to be unguessable.
 	minSecretBytes = 16
 )
 
-// Form is what derived keys look like.
+// Form is the format of derived keys.
 type Form string
 
 const (
-	// UUIDForm is 36 characters. With a secret it is of version 4 in shape, and nobody without the
-	// secret can guess it; without one it is of version 5, and whoever knows the intent can.
+	// UUIDForm is 36 characters. With a secret it is shaped like version 4, and unguessable without that secret.
+	// Otherwise it is version 5, and can be computed from the intent.
 	UUIDForm Form = "uuid"
 	// ReferenceForm is 26 digits and capital letters without I, L, O and U, of which the first 16
 	// are already unique: for fields that people read and banks cut off.
@@ -70,9 +70,9 @@ func DeriveKey(form Form, secret []byte, intent Intent, step, operation string) 
 	return uuid.NewSHA1(namespace, []byte(of)).String(), nil
 }
 
-// Reference is a text for the provider's own books, such as a merchant's reference or an
-// invoice's number, by which a payment is found when its answer was lost: 26 digits and capital
-// letters, the same on every run of the generation. It is no secret.
+// Reference returns a text for the provider's records, such as a merchant reference or invoice number, by which a
+// payment can be found after a lost answer. It has 26 digits and capital letters, is the same on every run of the
+// generation, and is not secret.
 func Reference(ctx context.Context) (string, error) {
 	found, ok := runFrom(ctx)
 	if !ok {
@@ -81,8 +81,8 @@ func Reference(ctx context.Context) (string, error) {
 	return DeriveKey(ReferenceForm, nil, found.intent, stepFrom(ctx), "reference")
 }
 
-// UETR is the end-to-end reference of ISO 20022 that belongs to a transfer's key: a UUID of
-// version 4 in shape, since banks refuse others.
+// UETR derives the ISO 20022 end-to-end reference from a transfer's key. It is shaped like a version 4 UUID, since
+// banks refuse other versions.
 func UETR(key string) string { return shapedUUID(digest(nil, dedup.JoinParts(uetrDomain, key))) }
 
 func digest(secret []byte, of string) [sha256.Size]byte {
@@ -102,7 +102,7 @@ func shapedUUID(sum [sha256.Size]byte) string {
 	return id.String()
 }
 
-// letters are told apart by eye and on the telephone.
+// letters are easy to distinguish in print and on the phone.
 const letters = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
 
 func reference(sum [sha256.Size]byte) string {

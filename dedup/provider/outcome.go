@@ -1,22 +1,22 @@
 package provider
 
-// Outcome is what a call came to, as far as its answer tells.
+// Outcome is the result of a call, as far as its answer shows.
 type Outcome string
 
-// The outcomes. What is none of these counts as Unknown.
+// The outcomes. Any other value counts as Unknown.
 const (
-	// Completed: the provider has carried the call out. Its answer may still say that a bank has
-	// refused; reading it is the handler's work.
+	// Completed: the provider executed the call. The handler must still read the answer, which may report that a bank
+	// declined.
 	Completed Outcome = "completed"
 	// Replayed: an earlier call took effect, and this answer reports it.
 	Replayed Outcome = "replayed"
 	// InFlight: an earlier call with this key is still being worked on.
 	InFlight Outcome = "in_flight"
-	// Mismatch: the provider knows the key from a call with other parameters. This call did
-	// nothing, and what came of the other is not said.
+	// Mismatch: the provider has seen the key with other parameters. This call did nothing, and the outcome of the
+	// earlier one is not reported.
 	Mismatch Outcome = "mismatch"
-	// Failed: a definitive failure, such as a declined card. There is no effect, and many providers
-	// answer so to each further try under this key.
+	// Failed: a definitive failure without effect, such as a declined card. Many providers replay it to every retry
+	// with this key.
 	Failed Outcome = "failed"
 	// Rejected: nothing happened and nothing was kept, as with a validation error, a 401 or a 429.
 	Rejected Outcome = "rejected"
@@ -40,6 +40,6 @@ func (o Outcome) valid() bool {
 	return o.Settled() || o == InFlight || o == Mismatch || o == Unknown
 }
 
-// Harmless reports whether the call had no effect for certain. Only when that holds for all calls
-// of a generation may another one begin: its keys are new, so it charges again.
+// Harmless reports whether the call certainly had no effect. A new generation may begin only if that holds for all
+// calls of the current one, because its new keys would charge again.
 func (o Outcome) Harmless() bool { return o == Failed || o == Rejected }

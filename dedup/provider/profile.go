@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Fact is what a provider says of itself. The zero Fact is that it says nothing, and then the
-// worse is assumed.
+// Fact is a provider's documented answer to a yes-or-no question. The zero Fact means undocumented, and the worse
+// case is assumed.
 type Fact string
 
 // The facts.
@@ -18,7 +18,7 @@ const (
 	No  Fact = "no"
 )
 
-// Replay is what a provider answers to a call that it has carried out before.
+// Replay is how a provider answers a repeated call.
 type Replay string
 
 // The shapes of replay.
@@ -27,24 +27,21 @@ const (
 	OriginalAnswer Replay = "original_answer"
 	// CurrentState: the payment as it is now.
 	CurrentState Replay = "current_state"
-	// Conflict: an error that says that there was a call before. It may name what was made, to
-	// be fetched.
+	// Conflict: an error that reports an earlier call. It may name the created resource, which can be fetched.
 	Conflict Replay = "conflict"
 	// NoReplay: the provider does not deduplicate.
 	NoReplay Replay = "none"
 )
 
-// Repeat is a call that a provider recognises when it is repeated, or that comes to the same when
-// it is made twice.
+// Repeat describes a call that the provider deduplicates, or that is idempotent by nature.
 type Repeat struct {
-	// Call is the method and the path, with * for each part that varies:
-	// "POST /v1/payments/payment/*/execute". The path of a request may have more in front of it.
-	// Where no [Transport] makes the call, it is compared with [AttemptConfig.Operation]. Required.
+	// Call is the method and path, with * for each variable segment: "POST /v1/payments/payment/*/execute". The
+	// request's path may have an extra prefix. Without a [Transport], Call is matched against
+	// [AttemptConfig.Operation]. Required.
 	Call string
-	// Reference leads to the text in the JSON body by which the provider recognises the call in place
-	// of the key, by names with dots between them. A call without that text is not repeatable, nor is
-	// one that no [Transport] sees. Put there what [Reference] returns: with another text it is unknown
-	// whose call the provider means when it has seen it before. Optional.
+	// Reference is the dotted path of a string in the JSON body by which the provider deduplicates, instead of the
+	// key. The call is then repeatable only if it has that string and goes through a [Transport]. Send the result of
+	// [Reference] there: with another value, a reported duplicate may be another intent's call. Optional.
 	Reference string
 }
 
@@ -64,71 +61,69 @@ func (r Repeat) validate() error {
 	return nil
 }
 
-// Profile has the facts about one API of a provider. Take one from a constructor such as
-// [StripeV1] and set what is different for your account.
+// Profile describes one API of a provider. Start from a constructor such as [StripeV1], and override what differs for
+// your account.
 type Profile struct {
-	// Name is what the ledger remembers calls by: with another name they are new. Required, at
-	// most 64 bytes.
+	// Name identifies the provider in the ledger. After a rename, repeated calls count as new. Required, at most 64
+	// bytes.
 	Name string
 
 	// Header is the request header that carries the key. Either it or Field is required.
 	Header string
-	// Field is the field of the request's body that carries the key, for whoever writes the body
-	// to fill in; see [Begin].
+	// Field is the request body field that carries the key. The caller fills it in; see [Begin].
 	Field string
-	// Form is what the key looks like. Required.
+	// Form is the key's format. Required.
 	Form Form
 	// MinBytes and MaxBytes bound the key. MaxBytes is required.
 	MinBytes, MaxBytes int
 	// Charset has all characters that a key may have. Defaults to visible ASCII.
 	Charset string
 
-	// Window is how long the provider remembers a key at least. Zero, which is also for what is
-	// not known: a call that may have taken effect is never made again.
+	// Window is the minimum time for which the provider remembers a key. Use zero if unknown: a call that may have
+	// taken effect is then never repeated.
 	Window time.Duration
-	// Margin is how long before the end of Window calls stop: more than a call takes with all
-	// that an SDK repeats, and than clocks differ. Required with Window, and less than it.
+	// Margin is how long before the end of Window retries stop. It must cover a call's duration, including SDK
+	// retries, and clock skew. Required with Window, and must be shorter.
 	Margin time.Duration
-	// RemembersErrors says whether the provider still knows the key of a call that ended in a server
-	// error or without an answer. Unless Yes, such a call is never made again: it may have taken
-	// effect, and the next one would be a new one.
+	// RemembersErrors is whether the provider remembers the key of a call that ended in a server error or without an
+	// answer. Unless Yes, such a call is never repeated: it may have taken effect, and a retry would count as new.
 	RemembersErrors Fact
-	// Repeatable are the calls that the provider keeps single. Any other that may have taken effect
-	// is never made again. Defaults to all calls.
+	// Repeatable lists the calls that the provider deduplicates. Any other call that may have taken effect is never
+	// repeated. Defaults to all calls.
 	Repeatable []Repeat
-	// Unrepeatable are calls, written as [Repeat.Call], at whose key the provider does not look. One that may
-	// have taken effect is never made again. Optional.
+	// Unrepeatable lists calls whose key the provider ignores, in the format of [Repeat.Call]. They are never
+	// repeated if they may have taken effect. Optional.
 	Unrepeatable []string
-	// Regional says that a key is known only where it was sent. The host of a request is then one
-	// of its parameters, so that no other region gets the next try.
+	// Regional means that only the region that received a key knows it. The request's host then counts as a
+	// parameter, so that a retry cannot go to another region.
 	Regional bool
 
-	// Replay is what a repeated call is answered with. Required.
+	// Replay is how a repeated call is answered. Required.
 	Replay Replay
-	// ReplayHeader is a header of the answer that is there only when it is a replay. Optional.
+	// ReplayHeader is a response header that is present only on replays. Optional.
 	ReplayHeader string
-	// KeepsFailures says whether a definitive failure is replayed, too. If Yes, a Mismatch after nothing
-	// but refusals is Failed: one of these was kept, and only a new key can pass.
+	// KeepsFailures is whether definitive failures are replayed too. If Yes, a Mismatch that follows only refusals
+	// counts as Failed: the provider stored one of them, and only a new key can succeed.
 	KeepsFailures Fact
-	// ComparesParameters says whether a call with other parameters under the same key is refused.
-	// If not, the first answer is replayed unnoticed, and only the ledger finds out.
+	// ComparesParameters is whether the provider refuses a known key with other parameters. If not, it silently
+	// replays the first answer, and only the ledger detects the difference.
 	ComparesParameters Fact
-	// Signs tell answers apart where the status does not suffice. The first that fits counts.
+	// Signs classify answers whose status alone is ambiguous. The first match wins.
 	Signs []Sign
-	// ErrorSigns classify errors that no Sign fits, also by their headers. The first that fits counts.
+	// ErrorSigns classify errors that no Sign matches, and can test headers. The first match wins.
 	ErrorSigns []ErrorSign
-	// Recall says how a [Transport] fetches the first answer, where a repeated call is only refused. Optional.
+	// Recall is how a [Transport] fetches the first answer from a provider that refuses repeats. Optional.
 	Recall *Recall
 
-	// Decline says for people how a declined payment is answered. With a status of 2xx the call is
-	// Completed, and the handler has to read the answer. Optional.
+	// Decline describes in prose how the provider reports a declined payment. With a 2xx status the call is
+	// Completed, and the handler must read the answer. Optional.
 	Decline string
-	// Find says for people how a payment is found whose outcome is unknown. Errors that ask for that
-	// have it. Optional.
+	// Find describes in prose how to look up a payment with an unknown outcome. Errors that call for a lookup include
+	// it. Optional.
 	Find string
 
-	// Source is where this was read, and SourceDate when it was written, or else read: year,
-	// month and maybe day. Required.
+	// Source is where these facts come from. SourceDate is when it was published, or else read: year, month and
+	// optionally day. Required.
 	Source, SourceDate string
 }
 
@@ -194,8 +189,8 @@ func (p Profile) Validate() error {
 	return errors.Join(wrong...)
 }
 
-// repeatable reports whether the provider keeps the call single, and by which text in the request's
-// body, if not by the key.
+// repeatable reports whether the provider deduplicates the call, and returns the string in the body that it uses
+// instead of the key, if any.
 func (p Profile) repeatable(call string, body []byte) (repeatable bool, reference string) {
 	if slices.ContainsFunc(p.Unrepeatable, func(one string) bool { return Repeat{Call: one}.fits(call) }) {
 		return false, ""
@@ -217,8 +212,7 @@ func (p Profile) repeatable(call string, body []byte) (repeatable bool, referenc
 	return reference != "", reference
 }
 
-// windows are how long after the first call another may be made: one that may have taken effect,
-// and one that is known to have.
+// windows returns how long after the first try a call may be repeated if its outcome is unknown, and if it succeeded.
 func (p Profile) windows(repeatable bool) (unknown, success time.Duration) {
 	if !repeatable || p.Replay == NoReplay {
 		return 0, 0

@@ -10,7 +10,7 @@ const day = 24 * time.Hour
 // maxUUID bounds keys of providers that name no limit: a UUID is what they recommend.
 const maxUUID = 36
 
-// Profiles returns all profiles that are known here.
+// Profiles returns all built-in profiles.
 func Profiles() []Profile {
 	return []Profile{
 		StripeV1(), StripeV2(), Adyen(),
@@ -20,9 +20,9 @@ func Profiles() []Profile {
 	}
 }
 
-// StripeV1 is the API of Stripe whose paths begin with /v1. A key is known across all endpoints
-// of an account and mode. A 500 is kept and replayed, and says nothing of the effect. A 400 may be
-// kept, too: a corrected call then needs a new generation.
+// StripeV1 returns the profile of Stripe's /v1 API. Keys are shared by all endpoints of an account and mode. A 500 is
+// stored and replayed, and leaves the outcome unknown. A 400 may be stored too; a corrected call then needs a new
+// generation.
 func StripeV1() Profile {
 	return Profile{
 		Name: "stripe-v1", Header: "Idempotency-Key", Form: UUIDForm, MaxBytes: 255,
@@ -43,8 +43,7 @@ func StripeV1() Profile {
 	}
 }
 
-// StripeV2 is the API of Stripe whose paths begin with /v2. A repeated call drives to its end
-// what the first one left undone.
+// StripeV2 returns the profile of Stripe's /v2 API. A repeated call finishes what the first left undone.
 func StripeV2() Profile {
 	return Profile{
 		Name: "stripe-v2", Header: "Idempotency-Key", Form: UUIDForm, MaxBytes: 255,
@@ -60,9 +59,9 @@ func StripeV2() Profile {
 	}
 }
 
-// Adyen is the API of Adyen. All credentials of a company account share its keys, so set a
-// secret, or who knows an intent can read its answer. The field reference deduplicates nothing.
-// A refused payment is answered with 200, so it is Completed here.
+// Adyen returns the profile of Adyen's API. All credentials of a company account share keys, so set a secret;
+// otherwise knowing an intent is enough to read its answer. The reference field does not deduplicate. A refused
+// payment has status 200, so it is Completed.
 func Adyen() Profile {
 	return Profile{
 		Name: "adyen", Header: "Idempotency-Key", Form: UUIDForm, MaxBytes: 64,
@@ -82,12 +81,11 @@ func Adyen() Profile {
 	}
 }
 
-// Braintree is the GraphQL API of Braintree, where the key is a field of the input. Its errors
-// come with status 200, and the one for wrong input is also that for a call in flight, so only
-// errors about credentials are certain.
+// Braintree returns the profile of Braintree's GraphQL API, where the key is an input field. Errors have status 200,
+// and invalid input gets the same error as a call in flight, so only credential errors are conclusive.
 //
-// The field is open to some accounts only, so a call with a lost answer is not repeated. If yours takes
-// it, set Window to 30 days, and Margin.
+// The field is available only to some accounts, so a call with a lost answer is not repeated. If your account
+// supports it, set Window to 30 days and set Margin.
 func Braintree() Profile {
 	const class = "errors.extensions.errorClass"
 	return Profile{
@@ -103,9 +101,9 @@ func Braintree() Profile {
 	}
 }
 
-// CheckoutCom is the API of Checkout.com. Only answers with a status of 2xx are kept: a call that
-// ended in a 5xx is carried out again, whatever it has done. So after that, or without an answer,
-// there is no second call: ask for the payment, by GET /payments?reference=.
+// CheckoutCom returns the profile of Checkout.com's API. It stores only 2xx answers, and would execute a call again
+// after a 5xx, whatever its effect. A call is therefore not repeated after a 5xx or a lost answer: look the payment
+// up with GET /payments?reference=.
 func CheckoutCom() Profile {
 	return Profile{
 		Name: "checkout.com", Header: "Cko-Idempotency-Key", Form: UUIDForm, MaxBytes: maxUUID,
@@ -121,8 +119,8 @@ func CheckoutCom() Profile {
 	}
 }
 
-// Square is the API of Square, where the key is a field of the body. How long it is remembered is
-// not published: ask, and set Window and Margin, or a call with a lost answer is not repeated.
+// Square returns the profile of Square's API, where the key is a body field. Square does not publish its window. Ask
+// for it and set Window and Margin; otherwise a call with a lost answer is not repeated.
 func Square() Profile {
 	return Profile{
 		Name: "square", Field: "idempotency_key", Form: UUIDForm, MaxBytes: 45,
@@ -138,9 +136,9 @@ func Square() Profile {
 	}
 }
 
-// GoCardless is the API of GoCardless. A repeated call is a conflict that names what the first one
-// made, in error.errors.links.conflicting_resource_id: fetch it. How long a key is remembered is
-// not known: set Window and Margin, or a call with a lost answer is not repeated.
+// GoCardless returns the profile of GoCardless's API. A repeated call gets a conflict; fetch the resource named in
+// error.errors.links.conflicting_resource_id. The provider window is unknown. Unless you set Window and Margin, a
+// call with a lost answer is not repeated.
 func GoCardless() Profile {
 	return Profile{
 		Name: "gocardless", Header: "Idempotency-Key", Form: UUIDForm, MaxBytes: maxUUID,
@@ -152,8 +150,8 @@ func GoCardless() Profile {
 	}
 }
 
-// Worldline is the API of Worldline Direct. A 409 that is about no call in flight is a conflict with the
-// state of the payment, which may be captured already.
+// Worldline returns the profile of the Worldline Direct API. A 409 means a call in flight, or else a conflict with
+// the state of the payment, which may already be captured.
 func Worldline() Profile {
 	return Profile{
 		Name: "worldline", Header: "X-GCS-Idempotence-Key", Form: UUIDForm, MaxBytes: 40,
@@ -163,7 +161,7 @@ func Worldline() Profile {
 			{Call: "POST /payments"}, {Call: "POST /payments/*/capture"}, {Call: "POST /payments/*/cancel"}, {Call: "POST /payments/*/refund"},
 			{Call: "POST /payments/*/complete"}, {Call: "POST /payments/*/subsequent"}, {Call: "POST /payouts"},
 		},
-		Signs: []Sign{ // as its SDKs tell them, the older ones by 1409
+		Signs: []Sign{ // as in its SDKs; older ones use 1409
 			{http.StatusConflict, "errors.errorCode", "30001002", InFlight},
 			{http.StatusConflict, "errors.errorCode", "1409", InFlight},
 			{http.StatusConflict, "errors.code", "1409", InFlight},
@@ -174,8 +172,8 @@ func Worldline() Profile {
 	}
 }
 
-// Mangopay is the API of Mangopay. A repeated call is a conflict, whatever came of the first one. A
-// [Transport] fetches the first answer and returns that; a refusal is then Failed, since the key is used up.
+// Mangopay returns the profile of Mangopay's API. A repeated call always gets a conflict, so a [Transport] fetches
+// and returns the first answer. If that is a refusal the call is Failed, since the key is used up.
 func Mangopay() Profile {
 	return Profile{
 		Name: "mangopay", Header: "Idempotency-Key", Form: UUIDForm, MinBytes: 16, MaxBytes: 36,
@@ -188,8 +186,8 @@ func Mangopay() Profile {
 	}
 }
 
-// TrueLayer is the Payments API v3 of TrueLayer. Its signature covers the key: sign in a
-// RoundTripper below the [Transport], which is [TransportConfig.Base].
+// TrueLayer returns the profile of TrueLayer's Payments API v3. Its signature covers the key, so sign requests in
+// [TransportConfig.Base], below the [Transport].
 func TrueLayer() Profile {
 	return Profile{
 		Name: "truelayer", Header: "Idempotency-Key", Form: UUIDForm, MaxBytes: maxUUID,
@@ -205,8 +203,8 @@ func TrueLayer() Profile {
 	}
 }
 
-// Qonto is the API of Qonto. It keeps successes only, and for a short time: after a 5xx, or without
-// an answer, there is no second call, and somebody has to look.
+// Qonto returns the profile of Qonto's API. It stores only successes, and briefly. After a 5xx or a lost answer the
+// call is not repeated, and an operator must check.
 func Qonto() Profile {
 	return Profile{
 		Name: "qonto", Header: "X-Qonto-Idempotency-Key", Form: UUIDForm, MaxBytes: maxUUID,
@@ -217,9 +215,9 @@ func Qonto() Profile {
 	}
 }
 
-// BankTransfer is a transfer by an ISO 20022 message. Banks don't deduplicate by EndToEndId, so
-// there is one try; after a lost answer ask the bank. The key also serves as MsgId of a file with
-// one transfer, and [UETR] makes the transfer's UETR of it.
+// BankTransfer returns the profile of an ISO 20022 transfer. Banks don't deduplicate by EndToEndId, so there is one
+// try; after a lost answer, ask the bank. The key also serves as the MsgId of a file with one transfer, and [UETR]
+// derives the UETR from it.
 func BankTransfer() Profile {
 	return Profile{
 		Name: "bank-transfer", Field: "EndToEndId", Form: ReferenceForm, MaxBytes: 35,

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// PayPalOrdersV2 is PayPal's API for orders. PayPal lengthens its window to 72 hours on request.
+// PayPalOrdersV2 returns the profile of PayPal's orders API. PayPal extends its window to 72 hours on request.
 func PayPalOrdersV2() Profile {
 	profile := payPal("paypal-orders-v2", 6*time.Hour, 30*time.Minute)
 	profile.Unrepeatable = []string{"POST /orders/*/confirm-payment-source", "POST /orders/*/track"}
@@ -13,16 +13,16 @@ func PayPalOrdersV2() Profile {
 	return profile
 }
 
-// PayPalVaultV3 is PayPal's API for payment tokens.
+// PayPalVaultV3 returns the profile of PayPal's API for payment tokens.
 func PayPalVaultV3() Profile {
 	profile := payPal("paypal-vault-v3", 3*time.Hour, 15*time.Minute)
 	profile.Find = "GET /v3/vault/payment-tokens?customer_id= lists the tokens of a customer"
 	return profile
 }
 
-// PayPalPaymentsV1 is PayPal's former API for payments. It looks at the key when a payment is
-// executed, refunded or voided, and not when one is created, authorized or captured: a call of that
-// kind that may have taken effect is never made again.
+// PayPalPaymentsV1 returns the profile of PayPal's former payments API. It honours the key when a payment is
+// executed, refunded or voided. Calls that create, authorize or capture one ignore the key, and are never repeated if
+// they may have taken effect.
 func PayPalPaymentsV1() Profile {
 	profile := payPal("paypal-payments-v1", 30*day, time.Hour)
 	profile.Repeatable = []Repeat{
@@ -37,17 +37,16 @@ func PayPalPaymentsV1() Profile {
 	return profile
 }
 
-// PayPalPaymentsV2 is PayPal's API for captures, refunds and authorizations.
+// PayPalPaymentsV2 returns the profile of PayPal's API for captures, refunds and authorizations.
 func PayPalPaymentsV2() Profile {
 	profile := payPal("paypal-payments-v2", 45*day, time.Hour)
 	profile.Decline = "422 such as TRANSACTION_REFUSED, or 201 with status DECLINED, DENIED or FAILED"
 	return profile
 }
 
-// PayPalPayouts is PayPal's API for payouts. What keeps one single is not the key but the field
-// sender_batch_id of sender_batch_header: set it to what [Reference] returns. Without the field a
-// payout that may have been made is never made again. A second one is refused with a link to the
-// first, which is Replayed here.
+// PayPalPayouts returns the profile of PayPal's payouts API. It deduplicates by sender_batch_header.sender_batch_id
+// instead of the key: set that field to the result of [Reference]. Without it, a payout that may have been made is
+// never repeated. PayPal refuses a duplicate with a link to the original, which counts as Replayed.
 func PayPalPayouts() Profile {
 	profile := payPal("paypal-payouts", 30*day, time.Hour)
 	profile.Repeatable = []Repeat{
@@ -63,7 +62,7 @@ func PayPalPayouts() Profile {
 	return profile
 }
 
-// PayPalSubscriptions is PayPal's API for subscriptions.
+// PayPalSubscriptions returns the profile of PayPal's subscriptions API.
 func PayPalSubscriptions() Profile {
 	profile := payPal("paypal-subscriptions", 3*day, time.Hour)
 	profile.Decline = "2xx; a transaction is DECLINED, at once or later"
@@ -71,14 +70,14 @@ func PayPalSubscriptions() Profile {
 	return profile
 }
 
-// PayPalCatalog is PayPal's API for products.
+// PayPalCatalog returns the profile of PayPal's products API.
 func PayPalCatalog() Profile {
 	profile := payPal("paypal-catalog", 3*day, time.Hour)
 	profile.Find = "GET /v1/catalogs/products/{id}, if the reference is the id"
 	return profile
 }
 
-// payPalIssues are the issues of a 422 that do not say that nothing has happened. Any other does.
+// payPalIssues lists the issues of a 422 by outcome. Any other issue means that nothing happened.
 var payPalIssues = map[Outcome][]string{
 	Failed: {"INSTRUMENT_DECLINED", "TRANSACTION_REFUSED", "PAYMENT_SOURCE_DECLINED_BY_PROCESSOR"},
 	// PayPal is working on it by itself.

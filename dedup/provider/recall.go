@@ -11,18 +11,18 @@ import (
 	"strings"
 )
 
-// Recall says where a provider hands out the answer that it has given to a key. After a 409 a [Transport]
-// asks there, at the same host and with the headers of the call, and returns that answer in place of the
-// 409. If there is none, or it has more than 1 MiB, the 409 stands.
+// Recall describes an endpoint that returns the provider's original answer for a key. After a 409, a [Transport]
+// queries it with the call's host and headers, and returns that answer instead. If there is none, or it exceeds 1
+// MiB, the 409 is returned.
 type Recall struct {
-	// Path is what is asked for by GET: "/*/*/responses/{key}". Each * is the part that the path of the call
-	// has in the same place. Required.
+	// Path is the path to GET, such as "/*/*/responses/{key}". Each * is replaced with the corresponding segment of
+	// the call's path. Required.
 	Path string
 	// Status and Body name the members of the JSON object that hold the first answer. Required.
 	Status, Body string
 }
 
-// maxRecallBytes is more than the answer about a payment has.
+// maxRecallBytes is ample for a payment response.
 const maxRecallBytes = 1 << 20
 
 func (r *Recall) validate() error {
@@ -32,7 +32,7 @@ func (r *Recall) validate() error {
 	return nil
 }
 
-// path is where to ask about a call to this path.
+// path returns the recall path for a call.
 func (r *Recall) path(called, key string) string {
 	parts, from := strings.Split(r.Path, "/"), strings.Split(called, "/")
 	for i := range min(len(parts), len(from)) {
@@ -43,8 +43,8 @@ func (r *Recall) path(called, key string) string {
 	return strings.ReplaceAll(strings.Join(parts, "/"), "{key}", key)
 }
 
-// recall returns the first answer to the key of a call; nil when it can't be had. Why not is dropped: the
-// error may have the address, and so the key.
+// recall returns the first answer for key, or nil if it is unavailable. It discards errors, which may contain the URL
+// and so the key.
 func (t *Transport) recall(call *http.Request, key string) *http.Response {
 	where := t.profile.Recall
 	ask := call.Clone(call.Context())

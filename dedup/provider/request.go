@@ -77,9 +77,9 @@ func dropHeaders(header http.Header, names ...string) {
 	}
 }
 
-// operationOf names what a request does: its method and path, with * for each part that has a
-// digit. Such a part may be an id, or a version that the next release of an SDK raises. If it
-// differs between two tries, the parameters tell; in the name it would mean a new key.
+// operationOf returns the request's method and path, with * for each segment that has a digit. Such a segment may be
+// an id, or a version that an SDK upgrade changes. The parameters detect a difference between tries; in the operation
+// it would produce a new key.
 func operationOf(req *http.Request) string {
 	parts := strings.Split(req.URL.EscapedPath(), "/")
 	for i, part := range parts {
@@ -90,7 +90,7 @@ func operationOf(req *http.Request) string {
 	return req.Method + " " + strings.Join(parts, "/")
 }
 
-// parametersOf are the whole request without its headers, so that nothing is replayed unseen.
+// parametersOf returns the whole request except its headers, so that a changed request is never silently replayed.
 func parametersOf(req *http.Request, body []byte) (map[string]dedup.Value, error) {
 	return map[string]dedup.Value{
 		"method": dedup.String(req.Method),
@@ -100,8 +100,8 @@ func parametersOf(req *http.Request, body []byte) (map[string]dedup.Value, error
 	}, nil
 }
 
-// bodyValue reads what an SDK may write in another way on another run: the order of JSON members
-// and of a form's fields, the boundary of a multipart body.
+// bodyValue normalizes what an SDK may vary between runs: the order of JSON members and form fields, and the
+// multipart boundary.
 func bodyValue(contentType string, body []byte) dedup.Value {
 	media, parameters, _ := mime.ParseMediaType(contentType)
 	switch {

@@ -6,19 +6,18 @@ import (
 	"time"
 )
 
-// CheckRetention compares how long claims are kept with how long the provider remembers keys, and
-// with horizon, the longest time after which the same message can still come back.
+// CheckRetention checks the retention of claims against the provider window and against horizon, the longest time
+// after which a message can be redelivered.
 //
-// A long retention does not protect a call whose outcome is unknown: calls stop before the window
-// closes, and that does. What it protects is an intent that is finished. Once its claim is
-// forgotten, the message is new and begins with the keys of the first generation:
+// Retention protects finished intents. (Unknown outcomes are protected by stopping retries before the window ends.)
+// Once its claim is deleted, a message counts as new and uses the keys of the first generation:
 //
 //   - after the provider's window it charges again. So retention must exceed horizon.
 //   - within the window it gets the provider's old answer, and a card that was declined in the
 //     first generation and charged in the second looks declined. So retention must not be shorter
 //     than the window.
 //
-// A horizon of zero is not known, and neither is a profile's window of zero; they are not compared.
+// A zero horizon or window means unknown, and is not compared.
 func CheckRetention(profile Profile, retention, horizon time.Duration) error {
 	var wrong []error
 	refuse := func(format string, args ...any) { wrong = append(wrong, fmt.Errorf(format, args...)) }

@@ -10,16 +10,16 @@ import (
 	"strings"
 )
 
-// Sign tells what an answer means by its status and by a value in its JSON body.
+// Sign classifies an answer by its status and a value in its JSON body.
 type Sign struct {
 	// Status is the HTTP status. Required.
 	Status int
-	// Path leads to the value, through objects by names with dots between them, and into each
-	// element of a list: "errors.reason". Empty: the status suffices.
+	// Path is the dotted path of the value, such as "errors.reason". It searches every element of a list. If empty,
+	// the status alone matches.
 	Path string
-	// Value is what is there. Empty: anything.
+	// Value is the value to match. Empty matches any.
 	Value string
-	// Means is what the call came to then. Required.
+	// Means is the outcome of a matching answer. Required.
 	Means Outcome
 }
 
@@ -36,18 +36,18 @@ func (s Sign) validate() error {
 	return nil
 }
 
-// ErrorSign tells what an error means by a header or by a value in its JSON body, and whether another
-// try can tell more.
+// ErrorSign classifies an error response by a header or a value in its JSON body, and states whether a retry can
+// reveal more.
 type ErrorSign struct {
-	// Status is the HTTP status, from 400. Defaults to any from 500.
+	// Status is the HTTP status, 400 or above. Defaults to any 5xx.
 	Status int
-	// Header is the name of a header, and Path leads into the body as [Sign.Path]. One of them is required.
+	// Header is a header name, and Path a body path like [Sign.Path]. Exactly one is required.
 	Header, Path string
-	// Value is what is there; in a header in any letter case. Empty: anything.
+	// Value is the value to match, case-insensitively for a header. Empty matches any.
 	Value string
-	// Means is what the call came to then. Required.
+	// Means is the outcome of a matching answer. Required.
 	Means Outcome
-	// Final says of an Unknown outcome that each try under this key gets the same answer; see [ErrFinalError].
+	// Final marks an Unknown outcome for which every retry with this key gets the same answer; see [ErrFinalError].
 	Final bool
 }
 
@@ -77,12 +77,11 @@ func (s ErrorSign) fits(header http.Header, document any) bool {
 	return said != "" && (s.Value == "" || strings.EqualFold(said, s.Value))
 }
 
-// Classify says what a call came to whose answer has this status, header and body. Use it with
-// [Attempt.End] where no [Transport] sees the answer; the body may be cut off. An answer whose
-// body can't be read, though it matters, is Unknown.
+// Classify returns the outcome of a call from its response. Use it with [Attempt.End] when there is no [Transport].
+// The body may be truncated; if it is needed and cannot be parsed, the outcome is Unknown.
 //
-// It takes the answer for that of the only request. net/http may have sent a POST with an
-// Idempotency-Key twice; a [Transport] sees that, and then a refusal is Unknown.
+// Classify assumes that the request was sent once. net/http may send a POST with an Idempotency-Key twice; a
+// [Transport] detects that, and then treats a refusal as Unknown.
 func (p Profile) Classify(status int, header http.Header, body []byte) Outcome {
 	outcome, _ := p.classify(status, header, body)
 	return outcome
@@ -114,7 +113,7 @@ func (p Profile) classify(status int, header http.Header, body []byte) (outcome 
 	return replayed(byStatus(status)), false
 }
 
-// replayed is what an answer means that was kept, and is given again.
+// replayed returns the outcome of a replay, given that of the first answer.
 func replayed(first Outcome) Outcome {
 	switch first {
 	case Completed:
@@ -125,7 +124,7 @@ func replayed(first Outcome) Outcome {
 	return first
 }
 
-// byStatus is careful: only what a status says of every server counts.
+// byStatus is conservative: it relies only on what a status means on every server.
 func byStatus(status int) Outcome {
 	switch status {
 	case http.StatusPaymentRequired:

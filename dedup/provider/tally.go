@@ -7,15 +7,14 @@ import (
 	"time"
 )
 
-// tally counts what the calls of one run come to. SDKs hide that from the handler, and handlers
-// from the consumer.
+// tally tracks the outcomes of one run's calls, which SDKs hide from the handler, and handlers from the consumer.
 type tally struct {
 	mu    sync.Mutex // guards the rest
 	calls map[callID]Entry
 	last  reply
 }
 
-// reply is what a try came to.
+// reply is the result of a try.
 type reply struct {
 	// outcome is empty when the call was not made.
 	outcome Outcome
@@ -47,7 +46,7 @@ func (t *tally) close(call Call, said reply) {
 	t.last = said
 }
 
-// refuse notes that the ledger let no call be made. Then an earlier run's may have taken effect.
+// refuse records that the ledger refused a call. An earlier run's try may then have taken effect.
 func (t *tally) refuse(call Call, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -75,8 +74,8 @@ func (t *tally) latest() reply {
 	return t.last
 }
 
-// Called reports whether this run has made a call, and so was told what earlier runs' calls under
-// the same key came to, if its outcome is settled.
+// Called reports whether this run has made the given call, or had it refused with [ErrWindowOver] or
+// [ErrParametersDiffer]. A settled outcome of the call also covers the tries of earlier runs with the same key.
 func Called(ctx context.Context, provider, step, operation string) bool {
 	found, ok := runFrom(ctx)
 	if !ok {
@@ -88,9 +87,8 @@ func Called(ctx context.Context, provider, step, operation string) bool {
 	return made
 }
 
-// Unsettled reports whether some call of this run has an unknown outcome, or was not made
-// because an earlier run's may have taken effect. Of other calls of earlier runs only the ledger
-// knows.
+// Unsettled reports whether a call of this run has an unknown outcome, or was refused because an earlier run's try
+// may have taken effect. Other calls of earlier runs are known only to the ledger.
 func Unsettled(ctx context.Context) bool {
 	found, ok := runFrom(ctx)
 	return ok && !found.tally.all(Outcome.Settled)

@@ -12,28 +12,25 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// DefaultMaxRequestBytes is more than the request for a payment has; uploads may have more.
+// DefaultMaxRequestBytes is ample for a payment request. Uploads may need more.
 const DefaultMaxRequestBytes = 1 << 20
 
 // TransportConfig is the configuration of a transport. The zero value works.
 type TransportConfig struct {
-	// Base makes the requests. What signs them, and with them the key, belongs here. Defaults to
+	// Base sends the requests. Sign them here, so that the signature covers the key. Defaults to
 	// http.DefaultTransport.
 	Base http.RoundTripper
-	// Secret makes keys that nobody can guess: at least 16 bytes. Keys that were kept outlive a
-	// change of it. Optional.
+	// Secret makes keys unguessable; at least 16 bytes. Changing it does not affect stored keys. Optional.
 	Secret []byte
 	// Operation names what a request does, the same on every run. Defaults to method and path,
 	// with * for each part of the path that has a digit.
 	Operation func(req *http.Request) string
-	// Parameters are what must not differ between tries. Its req has no body to read: that is the
-	// second argument. Defaults to method, path, query and body, where the order of JSON members
-	// and form fields does not count. Set it if the SDK sends times, or its own version, or what
-	// could be guessed from a digest.
+	// Parameters returns the values that must be equal on every try. Use body, since req.Body is already consumed.
+	// Defaults to method, path, query and body, ignoring the order of JSON members and form fields. Set it if the SDK
+	// sends times, its own version, or values that could be guessed from a digest.
 	Parameters func(req *http.Request, body []byte) (map[string]dedup.Value, error)
-	// Harmless reports whether a request has no effect, whatever its method, such as a search by
-	// POST. It then passes as it is. GET, HEAD, OPTIONS, TRACE and requests for an OAuth token
-	// always do. Optional.
+	// Harmless reports whether a request has no effect despite its method, such as a search by POST. Such requests
+	// pass through unchanged, as GET, HEAD, OPTIONS, TRACE and OAuth token requests always do. Optional.
 	Harmless func(req *http.Request) bool
 	// MaxRequestBytes bounds a request's body, which is held in memory. Defaults to 1 MiB.
 	MaxRequestBytes int64
@@ -58,20 +55,19 @@ func (c TransportConfig) withDefaults() TransportConfig {
 	return c
 }
 
-// Transport is an http.RoundTripper that gives each request with an effect the key of its call,
-// in place of any that an SDK made up, and records what the call came to. Give it to the
-// http.Client of the provider's SDK. It is safe for concurrent use.
+// Transport is an http.RoundTripper that sets the provider key on each request with an effect, replacing any key from
+// the SDK, and records the outcome. Use it in the http.Client of the provider's SDK. It is safe for concurrent use.
 type Transport struct {
 	profile Profile
 	config  TransportConfig
-	// strict says that the whole request is compared, so that each try has the same reference.
+	// strict means that the whole request is compared, so that each try has the same reference.
 	strict bool
 }
 
 var _ http.RoundTripper = (*Transport)(nil)
 
-// NewTransport returns a transport for a provider that takes its key in a header. It names every
-// field that is wrong.
+// NewTransport returns a transport for a provider that takes its key in a header. The error names every invalid
+// field.
 func NewTransport(profile Profile, config TransportConfig) (*Transport, error) {
 	wrong := []error{profile.Validate(), checkSecret(config.Secret)}
 	if profile.Header == "" {
@@ -86,14 +82,13 @@ func NewTransport(profile Profile, config TransportConfig) (*Transport, error) {
 	return &Transport{profile: profile, config: config.withDefaults(), strict: config.Parameters == nil}, nil
 }
 
-// Format names the provider whatever the verb: the configuration has a secret.
+// Format prints only the provider's name, for every verb, because the configuration holds a secret.
 func (t *Transport) Format(f fmt.State, _ rune) {
 	_, _ = fmt.Fprintf(f, "transport to %s", t.profile.Name)
 }
 
-// RoundTrip makes the request. It fails before anything is sent with [ErrNoIntent] outside a
-// handler, and with the errors of [Ledger]. http.Client wraps them; an SDK may drop them, and
-// [Mark] brings them back.
+// RoundTrip sends the request. It fails without sending anything with [ErrNoIntent] outside a handler, or with an
+// error of [Ledger]. http.Client wraps these errors. If an SDK drops the ledger's error, [Mark] restores it.
 func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if !hasEffect(req.Method) || t.config.Harmless(req) {
 		return t.config.Base.RoundTrip(req)
@@ -134,9 +129,9 @@ func (t *Transport) begin(req *http.Request, body []byte, repeatable bool) (*Att
 	}, repeatable)
 }
 
-// send makes the request and records the outcome. If that fails, the answer counts all the same:
-// the ledger takes the call for unknown then, and the next run finds out. The provider may know a
-// foreign reference from another intent's call.
+// send makes the request and records the outcome. If recording fails, the answer is still returned: the ledger keeps
+// the outcome as unknown, for the next run to resolve. foreign means that the provider may know the reference from
+// another intent's call.
 func (t *Transport) send(ctx context.Context, call *http.Request, attempt *Attempt, foreign bool) (*http.Response, error) {
 	sent, seen := watch(call, t.config.Base)
 	if attempt.once {

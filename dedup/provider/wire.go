@@ -9,16 +9,15 @@ import (
 	"sync/atomic"
 )
 
-// wire is what is seen of a request on its way. One call may be several requests: net/http sends a
-// POST again by itself if it has an Idempotency-Key and a connection breaks that was used before,
-// and other transports have their own reasons.
+// wire traces a request. One call may be several requests: net/http resends a POST with an Idempotency-Key if a
+// reused connection breaks, and other transports have their own retries.
 type wire struct {
 	plain       bool // the transport is that of net/http
 	sought, got atomic.Bool
 	written     atomic.Int32
 }
 
-// watch returns the request so that its way is seen.
+// watch returns the request with tracing attached.
 func watch(req *http.Request, base http.RoundTripper) (*http.Request, *wire) {
 	seen := new(wire)
 	_, seen.plain = base.(*http.Transport)
@@ -32,12 +31,12 @@ func watch(req *http.Request, base http.RoundTripper) (*http.Request, *wire) {
 
 // left reports whether the request may have left this machine.
 //
-// Only net/http's own transport is believed when it says that it had no connection. The error
-// does not tell: it may be that of a second request, and the first has arrived.
+// Only net/http's own transport is trusted to report that it had no connection. The error is no evidence: it may come
+// from a resend after the first request arrived.
 func (w *wire) left() bool { return !w.plain || w.got.Load() || !w.sought.Load() }
 
-// outcome is what the call came to whose last request was answered so. That nothing happened, or
-// that it failed, is then true of the others only if the provider knows them.
+// outcome returns the call's outcome, given that of its last request. A rejection or failure covers earlier requests
+// only if the provider remembers them.
 func (w *wire) outcome(answered Outcome, once bool) Outcome {
 	if w.written.Load() > 1 && (answered == Rejected || once && answered == Failed) {
 		return Unknown
