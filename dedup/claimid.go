@@ -19,8 +19,8 @@ const (
 	sagaDomain   = "oncebox saga 1"
 )
 
-// NewClaimID computes the id of the consumer's claim on key. Errors are [*KeyError]. A key
-// with a stable time gives an id that begins with it, so that claims lie in time order.
+// NewClaimID computes the id of the consumer's claim on key. If the key has a stable time, the id begins with it, so
+// that claims sort by time. Errors are [*KeyError].
 func NewClaimID(consumer string, key Key) (ClaimID, error) {
 	return newClaimID(claimDomain, consumer, key)
 }
@@ -60,8 +60,8 @@ func newClaimID(domain, consumer string, key Key) (ClaimID, error) {
 // generationDomain keeps the ids of later generations apart from all claims.
 const generationDomain = "oncebox generation 1"
 
-// GenerationID stands for one generation of a claim where each must have ids of its own, as
-// the messages that it sends. For the first generation it is the claim's id.
+// GenerationID returns an id for one generation of a claim, from which, for example, its message ids are derived. For
+// the first generation it is the claim's id.
 func GenerationID(claim ClaimID, generation int) ClaimID {
 	if generation <= 1 {
 		return claim
@@ -73,20 +73,19 @@ func GenerationID(claim ClaimID, generation int) ClaimID {
 // IsZero reports whether id is unset.
 func (id ClaimID) IsZero() bool { return id == ClaimID{} }
 
-// String is the id in the form of a UUID.
+// String formats the id as a UUID.
 func (id ClaimID) String() string {
 	text := hex.EncodeToString(id[:])
 	return strings.Join([]string{text[:8], text[8:12], text[12:16], text[16:20], text[20:]}, "-")
 }
 
-// MarshalText is the form of String.
+// MarshalText returns the same text as String.
 func (id ClaimID) MarshalText() ([]byte, error) { return []byte(id.String()), nil }
 
-// LockKey is a number for an advisory lock on the claim, inside a namespace: such locks are
-// shared by all that use one database. Two claims may have the same; that makes one of
-// them wait for the other, and nothing else.
+// LockKey returns an advisory lock key for the claim. It takes a namespace because all users of a database share such
+// locks. A collision only makes one claim wait for the other.
 func (id ClaimID) LockKey(namespace string) int64 {
-	// The id's own head may be a time, which is the same for many claims.
+	// The id's prefix may be a time that many claims share.
 	digest := digestOf("oncebox lock 1", namespace, string(id[:]))
 	return int64(binary.BigEndian.Uint64(digest[:]))
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Class says whose fault a failure is and so what happens to the message.
+// Class is the kind of a failure. It determines what happens to the message.
 type Class string
 
 // The classes of failure. Only ClassTransient counts as an attempt of the message.
@@ -19,8 +19,8 @@ const (
 	ClassExhausted Class = "exhausted"
 	// ClassIndeterminate: the outcome of an outside effect is unknown; parked.
 	ClassIndeterminate Class = "indeterminate"
-	// ClassInfrastructure: a database, that of the claims or another one, the way to it, or what [NotNow]
-	// marks; never the message's fault, not counted.
+	// ClassInfrastructure: any database or the connection to it failed, or [NotNow] marks the error; never the
+	// message's fault, not counted.
 	ClassInfrastructure Class = "infrastructure"
 	// ClassCanceled: the run was cancelled from outside, as by a shutdown; not counted.
 	ClassCanceled Class = "canceled"
@@ -36,8 +36,7 @@ const (
 // Counted reports whether a failure of this class uses up an attempt.
 func (c Class) Counted() bool { return c == ClassTransient }
 
-// Final reports whether a failure of this class ends the message's way: it becomes a
-// dead letter.
+// Final reports whether a failure of this class dead-letters the message.
 func (c Class) Final() bool {
 	switch c {
 	case ClassPermanent, ClassExhausted, ClassIndeterminate, ClassKeyReused, ClassInvalidKey, ClassExpired:
@@ -46,8 +45,8 @@ func (c Class) Final() bool {
 	return false
 }
 
-// After is the class of a failure that was the attempts-th of maxAttempts allowed: a
-// transient one becomes ClassExhausted at the last.
+// After returns the class after the given number of failed attempts: ClassTransient becomes ClassExhausted at
+// maxAttempts.
 func (c Class) After(attempts, maxAttempts int) Class {
 	if c == ClassTransient && attempts >= maxAttempts {
 		return ClassExhausted
@@ -73,10 +72,9 @@ func RetryAfter(err error, delay time.Duration) error {
 	return &retryAfterError{err, delay}
 }
 
-// NoEffect marks err as one after which nothing has taken effect outside the database, so
-// that a leased action may simply run again. Without it the action's recovery path has to
-// find out. Use it only where that is certain: the request was never sent, or was refused
-// before anything was done. A nil err stays nil.
+// NoEffect marks err as a failure without any effect outside the database, so that a leased action may simply run
+// again. Unmarked errors go to the action's recovery path. Use it only when certain: the request was never sent, or
+// was refused before anything was done. A nil err stays nil.
 func NoEffect(err error) error {
 	if err == nil {
 		return nil
@@ -84,9 +82,8 @@ func NoEffect(err error) error {
 	return &noEffectError{err}
 }
 
-// NotNow marks err as one that is not the message's fault: it can't be handled now, or not here, as
-// when somebody else is working on what it needs. It comes back, and no attempt is counted. A nil
-// err stays nil.
+// NotNow marks err as not the message's fault: it cannot be handled now or here, for example because another process
+// holds a resource it needs. The message is redelivered, and no attempt is counted. A nil err stays nil.
 func NotNow(err error) error {
 	if err == nil {
 		return nil
@@ -108,8 +105,8 @@ func DelayOf(err error) time.Duration {
 	return 0
 }
 
-// ClassOf tells from err alone what kind of failure a handler reports. Stores refine a
-// transient verdict: they know which errors are the database's.
+// ClassOf classifies a handler's error by the error alone. Stores refine ClassTransient, because they recognise
+// database errors.
 func ClassOf(err error) Class {
 	if _, ok := errors.AsType[*permanentError](err); ok {
 		return ClassPermanent

@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// Verdict is what a delivery gets when its claim meets a record.
+// Verdict is the decision on a delivery.
 type Verdict string
 
-// The verdicts. What each front door answers is in the decision table of docs/consumers.md.
+// The verdicts. The decision table in docs/consumers.md shows how each kind of consumer responds.
 const (
 	// Proceed: the claim is new; run the handler.
 	Proceed Verdict = "proceed"
-	// Replay: the intent has taken effect; acknowledge, or answer what is stored.
+	// Replay: the intent has taken effect; acknowledge, or return the stored answer.
 	Replay Verdict = "replay"
-	// Busy: another delivery is working; come back later, never acknowledge.
+	// Busy: another delivery is in flight; retry later, never acknowledge.
 	Busy Verdict = "busy"
 	// Retry: the last run has failed, and its owner has released the record; reclaim by
 	// compare-and-swap and run the handler.
@@ -30,12 +30,11 @@ const (
 	Expired Verdict = "expired"
 )
 
-// ErrKeyReused says that a key is held by an intent with another fingerprint; see [KeyReused].
+// ErrKeyReused means that a key is held by an intent with another fingerprint; see [KeyReused].
 var ErrKeyReused = errors.New("key was used for another intent: its fingerprint differs")
 
-// Decide gives the verdict on a delivery with fingerprint fp that found held, at the
-// store's time now. It is asked only when the claim was not taken: a claim that was taken
-// is [Proceed].
+// Decide returns the verdict on a delivery with fingerprint fp that found the record held, at the store's time now.
+// Call it only if the claim could not be taken; otherwise the verdict is [Proceed].
 //
 // Invariant: the fingerprint comes first, so that no state hides a reused key.
 func Decide(held Record, fp Fingerprint, now time.Time) Verdict {
@@ -52,7 +51,7 @@ func Decide(held Record, fp Fingerprint, now time.Time) Verdict {
 		return Recover
 	}
 	if held.Failure == ClassIndeterminate {
-		return FailedBefore // age makes nothing known
+		return FailedBefore // an unknown outcome never expires
 	}
 	if !held.ExpiresAt.IsZero() && !held.ExpiresAt.After(now) {
 		return Expired

@@ -6,8 +6,7 @@ import (
 	"hash"
 )
 
-// digestOf is the digest of a few parts as writePart adds them. Each message needs some of these, so they
-// allocate nothing.
+// digestOf hashes parts in the encoding of writePart. It runs several times per message, so it avoids allocating.
 func digestOf(parts ...string) [sha256.Size]byte {
 	var room [512]byte // longer ones are rare
 	encoded := room[:0]

@@ -11,9 +11,8 @@ import (
 // fp1 is the first version of the encoding that fingerprints digest; see [Schema].
 const fp1 = 1
 
-// Fingerprint is a versioned digest of the fields that make an intent. The zero
-// Fingerprint is not declared: it takes no part in a comparison. Formatting one shows a
-// short digest of it, never itself.
+// Fingerprint is a versioned digest of the fields that define an intent. The zero Fingerprint is undeclared, and
+// [Decide] does not compare it. Formatting a Fingerprint prints only a short digest of it.
 type Fingerprint struct {
 	version byte
 	sum     [sha256.Size]byte
@@ -28,8 +27,7 @@ func (f Fingerprint) Equal(g Fingerprint) bool {
 	return versions&subtle.ConstantTimeCompare(f.sum[:], g.sum[:]) == 1
 }
 
-// Bytes is the form that stores keep: a byte of version and 32 of digest; nil when the
-// fingerprint is not declared.
+// Bytes returns the stored form: a version byte and 32 digest bytes, or nil if the fingerprint is not declared.
 func (f Fingerprint) Bytes() []byte {
 	if !f.Declared() {
 		return nil
@@ -37,7 +35,7 @@ func (f Fingerprint) Bytes() []byte {
 	return append([]byte{f.version}, f.sum[:]...)
 }
 
-// FingerprintFrom reads the form that Bytes writes. No bytes give the zero Fingerprint.
+// FingerprintFrom parses the result of Bytes. Empty input returns the zero Fingerprint.
 func FingerprintFrom(stored []byte) (Fingerprint, error) {
 	if len(stored) == 0 {
 		return Fingerprint{}, nil
@@ -66,5 +64,5 @@ func (f Fingerprint) Format(s fmt.State, _ rune) { _, _ = s.Write([]byte(f.Strin
 // LogValue shows the digest.
 func (f Fingerprint) LogValue() slog.Value { return slog.StringValue(f.String()) }
 
-// MarshalText shows the digest: a fingerprint can't be got back from it.
+// MarshalText returns the short digest, from which the fingerprint cannot be recovered.
 func (f Fingerprint) MarshalText() ([]byte, error) { return []byte(f.String()), nil }

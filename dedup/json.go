@@ -20,11 +20,10 @@ const (
 	MaxJSONDepth = 64
 )
 
-// ParseJSON reads one document with exact numbers. Unlike encoding/json, and unlike the
-// canonical JSON of RFC 8785, whose numbers are doubles, it keeps integers beyond 2^53
-// apart, and it refuses duplicate members, invalid UTF-8 and trailing data. Halves of characters, as
-// "\ud83d" that is left of a text that was cut, are kept apart, too: they may be in a fingerprint, and in no
-// key. Errors never show the document.
+// ParseJSON parses one document with exact numbers. Unlike encoding/json and the canonical JSON of RFC 8785, whose
+// numbers are doubles, it distinguishes integers beyond 2^53. It refuses duplicate members, invalid UTF-8 and
+// trailing data. Unpaired surrogates, such as "\ud83d" in truncated text, are preserved: they are valid in a
+// fingerprint, but not in a key. Errors never quote the document.
 func ParseJSON(document []byte) (Value, error) {
 	if len(document) > MaxJSONBytes {
 		return Value{}, fmt.Errorf("parse JSON: %d bytes, more than %d", len(document), MaxJSONBytes)
@@ -60,8 +59,8 @@ func (p jsonParser) next() (json.Token, error) {
 	return token, err
 }
 
-// exactText reads what is between the quotes of a valid string. Halves of characters, which encoding/json
-// replaces by U+FFFD, become the bytes that UTF-8 would have for them if it had any.
+// exactText unescapes the contents of a valid JSON string. Unpaired surrogates, which encoding/json replaces with
+// U+FFFD, are encoded as if UTF-8 allowed them.
 func exactText(written []byte) string {
 	var text []byte
 	for len(written) > 0 {
@@ -93,7 +92,7 @@ func exactText(written []byte) string {
 
 var unescaped = map[byte]byte{'"': '"', '\\': '\\', '/': '/', 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\r', 't': '\t'}
 
-// codeUnit is the one that written begins with, as \uXXXX; 0 if there is none.
+// codeUnit returns the value of a leading \uXXXX escape, or 0.
 func codeUnit(written []byte) rune {
 	if len(written) < 6 || written[0] != '\\' || written[1] != 'u' {
 		return 0

@@ -57,8 +57,8 @@ type Key struct {
 	At time.Time
 }
 
-// Canonical checks the key and returns the form that claims are made of: a long ID is
-// digested, and At is in UTC without what is below a millisecond. Errors are [*KeyError].
+// Canonical validates the key and returns the form used for claims: a long ID is digested, and At is in UTC,
+// truncated to the millisecond. Errors are [*KeyError].
 func (k Key) Canonical() (Key, error) {
 	if k.Scope == "" {
 		return Key{}, &KeyError{"Scope", "is empty; use dedup.Global if the ID is unique everywhere"}
@@ -81,8 +81,8 @@ func (k Key) Canonical() (Key, error) {
 	return k, nil
 }
 
-// digestMark begins a digested id. Whoever can send a digested form can as well send the
-// long id, so an id that looks like one needs no defence.
+// digestMark prefixes a digested id. Ids that imitate one need no defence: a sender of the digested form could as
+// well send the long id.
 const digestMark = "sha256:"
 
 // digestPrefix is how many bytes of a long id stay readable.
@@ -97,9 +97,8 @@ func digestLongID(id string) string {
 	return digestMark + base64.RawURLEncoding.EncodeToString(sum[:]) + ":" + strings.TrimRight(id[:end], " ")
 }
 
-// checkName refuses what a name or key part must not be: empty, too long, not UTF-8, with
-// control characters, or with space at an end. U+FFFD is what decoders put in place of all that they
-// can't read, so different texts have come to be the same.
+// checkName refuses a name or key part that is empty, too long or not UTF-8, or has control characters or surrounding
+// space. It also refuses U+FFFD, which decoders substitute for any invalid input, making different texts equal.
 func checkName(field, s string, limit int) error {
 	if len(s) <= limit && isPlain(s) {
 		return nil
@@ -140,7 +139,7 @@ func isPlain(s string) bool {
 	return true
 }
 
-// Digest stands for the key where it must not be kept itself: 64 hexadecimal digits.
+// Digest returns 64 hexadecimal digits to use where the key itself must not be stored.
 func (k Key) Digest() string {
 	digest := digestOf("oncebox key 1", k.Scope, k.ID)
 	return hex.EncodeToString(digest[:])
@@ -155,5 +154,5 @@ func (k Key) Format(f fmt.State, _ rune) { _, _ = f.Write([]byte(k.String())) }
 // LogValue shows the digest.
 func (k Key) LogValue() slog.Value { return slog.StringValue(k.String()) }
 
-// MarshalText shows the digest: a key can't be got back from it.
+// MarshalText returns the short digest, from which the key cannot be recovered.
 func (k Key) MarshalText() ([]byte, error) { return []byte(k.String()), nil }

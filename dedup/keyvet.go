@@ -15,7 +15,7 @@ import (
 var varying = map[string]string{
 	"time": "is a time", "timestamp": "is a time", "ts": "is a time", "now": "is a time", "date": "is a time",
 	"datetime": "is a time", "clock": "is a time",
-	"nonce": "is made anew for each try", "random": "is made anew for each try", "salt": "is made anew for each try",
+	"nonce": "changes with each try", "random": "changes with each try", "salt": "changes with each try",
 	"attempt": "counts tries", "attempts": "counts tries", "retry": "counts tries", "retries": "counts tries",
 	"redelivered": "describes the delivery, not the intent", "delivered": "describes the delivery, not the intent",
 	"delivery": "describes the delivery, not the intent", "death": "describes the delivery, not the intent",
@@ -28,9 +28,9 @@ var harmless = map[string]bool{
 	"due_date": true, "business_date": true, "accounting_date": true,
 }
 
-// VetName refuses the name of a key part that varies from try to try: times, counters of
-// tries, nonces, what the broker says of a delivery. A date that belongs to the business,
-// such as value_date, may pass, and so does what may be one, such as sent_at. The error names the word.
+// VetName refuses the name of a key part that varies between retries: times, retry counters, nonces and delivery
+// metadata. It accepts known business dates, such as value_date, and names that could be one, such as sent_at. The
+// error names the offending word.
 func VetName(name string) error {
 	words := nameWords(name)
 	if harmless[strings.Join(words, "_")] {
@@ -110,8 +110,8 @@ func vetFields(t reflect.Type) error {
 	return nil
 }
 
-// JoinParts makes one id of several parts, each after its length, so that no two lists of
-// parts give the same id: ("a", "bc") is 1:a,2:bc and ("ab", "c") is 2:ab,1:c.
+// JoinParts joins length-prefixed parts into one id, so that different lists never give the same id: ("a", "bc") is
+// 1:a,2:bc and ("ab", "c") is 2:ab,1:c.
 func JoinParts(parts ...string) string {
 	joined := make([]string, len(parts))
 	for i, part := range parts {
@@ -120,8 +120,7 @@ func JoinParts(parts ...string) string {
 	return strings.Join(joined, ",")
 }
 
-// KeyParts are the texts of a value whose type [VetType] accepts: itself, or its fields in
-// order.
+// KeyParts returns value as text, or its fields in order if it is a struct. Its type must pass [VetType].
 func KeyParts(value any) []string { return keyParts(reflect.ValueOf(value)) }
 
 func keyParts(v reflect.Value) []string {

@@ -9,19 +9,19 @@ import (
 // messageDomain keeps the ids of messages apart from everything else that is digested here.
 const messageDomain = "oncebox message 1"
 
-// NewMessageID is the id of the n-th message, from 0, that the run under a claim sends: the
-// same on every run of the intent. It has the form of a UUID of version 8.
+// NewMessageID returns the id of the n-th message, from 0, sent under a claim. It is a version 8 UUID, and the same
+// on every run of the intent.
 func NewMessageID(claim ClaimID, n int) string {
 	return messageID(digestOf(messageDomain, string(claim[:]), string(binary.BigEndian.AppendUint64(nil, uint64(n)))))
 }
 
-// CopyMessageID is the id of a message that goes to a second topic: streams drop what comes
-// twice under one id. It has the form of a UUID of version 8.
+// CopyMessageID returns the id for a copy of a message on a second topic, since streams drop a repeated id. It is a
+// version 8 UUID.
 func CopyMessageID(id, topic string) string {
 	return messageID(digestOf(messageDomain, "copy", id, topic))
 }
 
-// RandomMessageID is an id for a message that no claim stands behind, a UUID of version 4.
+// RandomMessageID returns a version 4 UUID, for a message sent without a claim.
 func RandomMessageID() string {
 	var id [16]byte
 	_, _ = rand.Read(id[:]) // never fails

@@ -18,7 +18,7 @@ const (
 	Observe Mode = "observe"
 )
 
-// ExpiredPolicy says what a delivery gets whose record is past its retention.
+// ExpiredPolicy determines how a delivery is treated if its record is past its retention.
 type ExpiredPolicy string
 
 // The policies for expired records. The zero ExpiredPolicy means RejectExpired.
@@ -45,8 +45,8 @@ const (
 	Abandon Recovery = "abandon"
 )
 
-// Action is the policy of one consumer or endpoint. Front doors fill it from their own
-// configuration and refuse to start when [Action.Validate] does.
+// Action is the policy of one consumer or endpoint. They build it from their configuration, and refuse to start if
+// [Action.Validate] fails.
 type Action struct {
 	// Name is the stable name of the logical handler. Required, at most 128 bytes.
 	Name string
@@ -63,7 +63,7 @@ type Action struct {
 	// MaxAttempts is how many failed runs make a transient failure permanent. Required, at
 	// least 1.
 	MaxAttempts int
-	// Expired says what a delivery past the retention gets. Defaults to RejectExpired.
+	// Expired is the policy for a delivery past the retention. Defaults to RejectExpired.
 	Expired ExpiredPolicy
 	// Leased is nil for transactional actions.
 	Leased *LeasePolicy

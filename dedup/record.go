@@ -12,11 +12,11 @@ const (
 	Failed     Status = "FAILED"
 )
 
-// Terminal reports whether nothing more happens to a record of this status.
+// Terminal reports whether the status is COMPLETED or FAILED.
 func (s Status) Terminal() bool { return s == Completed || s == Failed }
 
-// Record is a stored claim as the rules see it. Stores keep more; this is what [Decide]
-// and the transitions read and write. All times are the store's, never the process's.
+// Record is the part of a stored claim that [Decide] and the transitions read and write. All times are by the store's
+// clock, never the process's.
 type Record struct {
 	// Status is PROCESSING, COMPLETED or FAILED.
 	Status Status
@@ -28,8 +28,7 @@ type Record struct {
 	LockVersion int64
 	// LockedUntil is when the lease of a PROCESSING record runs out; zero otherwise.
 	LockedUntil time.Time
-	// Released says that the owner of a PROCESSING record has given its lease up and knows
-	// that the intent may be run again.
+	// Released means that the owner of a PROCESSING record released its lease, knowing that the intent may run again.
 	Released bool
 	// Failure says why a FAILED record failed; empty otherwise.
 	Failure Class

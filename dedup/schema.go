@@ -13,8 +13,8 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// Schema names the fields that make an intent: change one, and it is another intent. Leave
-// out what differs between honest retries: times, request ids, headers.
+// Schema lists the fields that define an intent: if one differs, it is another intent. Leave out fields that vary
+// between retries, such as times, request ids and headers.
 //
 // The first version of the digest, fp1, is SHA-256 over the version, the action, and each
 // field in the order of names: name, kind, and the value after its length.
@@ -23,9 +23,8 @@ type Schema struct {
 	Action string
 	// Fields are the fields. Required, at least one, with different names.
 	Fields []Field
-	// Pepper, when set, makes the digest an HMAC, so that who reads the table can't try out
-	// guesses. At least 16 bytes, from a secret store; changing it makes every stored
-	// fingerprint differ.
+	// Pepper, if set, makes the digest an HMAC, so that a reader of the table cannot test guesses. Use at least 16
+	// bytes from a secret store. After a change, no stored fingerprint matches.
 	Pepper []byte
 }
 
@@ -35,7 +34,7 @@ type Field struct {
 	Name string
 	// Default is the value of a field that is absent. Unset: absent stays absent.
 	Default Value
-	// NullAsAbsent takes a null for absent.
+	// NullAsAbsent treats null as absent.
 	NullAsAbsent bool
 	// Trim removes white space around a string.
 	Trim bool
@@ -43,12 +42,12 @@ type Field struct {
 	NFC bool
 	// UpperCase upper-cases a string of ASCII letters, such as a currency's code.
 	UpperCase bool
-	// Decimal reads a number, or a string that is one, as an amount with exactly Scale
-	// digits behind the point. More digits than that are an error, unless they are zeros.
+	// Decimal reads a number or numeric string as an amount with exactly Scale decimal places. Further digits are an
+	// error, unless they are zeros.
 	Decimal bool
 	// Scale is used with Decimal, from 0 to 18.
 	Scale int
-	// Set takes a list for a set: order and repetition do not count.
+	// Set treats a list as a set, ignoring order and repetition.
 	Set bool
 }
 
@@ -94,8 +93,8 @@ func (s Schema) FromJSON(document []byte) (Fingerprint, error) {
 	return s.Fingerprint(values)
 }
 
-// Fingerprint digests the named values; a field that values does not have is absent, and
-// a value that is no field is an error.
+// Fingerprint digests the named values. A field missing from values is absent; a name that is not in the schema is an
+// error.
 func (s Schema) Fingerprint(values map[string]Value) (Fingerprint, error) {
 	if err := s.Validate(); err != nil {
 		return Fingerprint{}, err
@@ -146,7 +145,7 @@ func (f Field) normalize(v Value) (Value, error) {
 		if f.NFC {
 			v.text = norm.NFC.String(v.text)
 		}
-		if f.UpperCase && utf8.ValidString(v.text) { // else ToUpper makes one of what is different
+		if f.UpperCase && utf8.ValidString(v.text) { // ToUpper would make different invalid bytes equal
 			v.text = strings.ToUpper(v.text)
 		}
 	}

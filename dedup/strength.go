@@ -9,9 +9,8 @@ import (
 // uuidForm finds a UUID and its version.
 var uuidForm = regexp.MustCompile(`(?i)\b[0-9a-f]{8}-[0-9a-f]{4}-([0-9a-f])[0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}\b`)
 
-// readable are parts of a key that whoever guesses tries first. They count only where they
-// stand alone, between signs that are neither letter nor digit: inside random text a date
-// comes up by chance. Of 10^10 NanoIDs, which have such signs, two hold one of these.
+// readable are the parts of a key that an attacker guesses first. They match only between non-alphanumeric
+// characters, because random text can contain a date by chance. NanoIDs have such characters, and two in 10^10 match.
 var readable = []struct {
 	name string
 	form *regexp.Regexp
@@ -26,26 +25,22 @@ var readable = []struct {
 }
 
 const (
-	// minRoom is what a NanoID of 21 characters has room for, in bits: the least of the usual
-	// random keys. A UUID has room for 128.
+	// minRoom is the capacity in bits of a 21-character NanoID, the smallest common random key. A UUID's is 128.
 	minRoom = 126
-	// foreseeable is the chance of being foreseen above which a key is refused. It is so small
-	// that a random key is never refused in practice: see foreseen.
+	// foreseeable is the probability of being predicted above which a key is refused. It is so small that a random
+	// key is never refused in practice; see foreseen.
 	foreseeable = 0x1p-80
 )
 
-// VetStrength refuses the id of a key that others could guess, for keys that clients choose,
-// as in the header Idempotency-Key: who guesses a key of the same scope gets its answer, or
-// blocks it. Ask it for such keys only; a key that names a business fact, as it should inside
-// a system, is meant to be predictable.
+// VetStrength refuses a guessable key id. Use it only for keys that clients choose, as in the Idempotency-Key header:
+// a client that guesses a key in its scope can read its answer or block it. Business keys, the right choice inside a
+// system, are meant to be predictable.
 //
-// UUIDs of version 4 and 7, ULIDs, NanoIDs, 32 hexadecimal digits and 16 bytes in base64
-// pass, also behind a prefix such as order-. ULIDs and UUIDs of version 7 have 80 and 74
-// random bits besides their time, which is enough against guesses that each take a request.
-// UUIDs of the other versions are made of a time, a machine or a name and are refused. So is
-// what is too short, repeats itself, counts, or is little more than a date, a time, an e-mail
-// address or common words; and what has more than [MaxIDBytes] bytes. A digest of something
-// guessable can't be told from a random key.
+// UUIDs of version 4 and 7, ULIDs, NanoIDs, 32 hexadecimal digits and 16 bytes in base64 pass, even after a prefix
+// such as order-. ULIDs and version 7 UUIDs have 80 and 74 random bits, enough when each guess costs a request. Other
+// UUID versions derive from a time, a machine or a name and are refused. So are ids that are too short, longer than
+// [MaxIDBytes], repetitive, sequential, or little more than a date, a time, an e-mail address or common words. A
+// digest of guessable input is indistinguishable from a random key.
 //
 // Errors are [*KeyError].
 func VetStrength(id string) error {
@@ -58,7 +53,7 @@ func VetStrength(id string) error {
 	if strings.ContainsFunc(id, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return refuse("holds a space or another character that random keys do not have")
 	}
-	// To a regular expression an underscore belongs to the word; a space, which is free now, ends it.
+	// \b treats an underscore as part of a word. Replace it with a space, which id cannot contain here.
 	rest := strings.ReplaceAll(id, "_", " ")
 	if uuid := uuidForm.FindStringSubmatch(rest); uuid != nil {
 		if uuid[1] != "4" && uuid[1] != "7" {
@@ -95,9 +90,9 @@ func withoutReadable(text string) (rest string, found []string) {
 	return text, found
 }
 
-// foreseen reports whether a reader who learns from what came before would guess the whole
-// text. It looks at the differences between characters that are lag apart, which are alike
-// where text counts (lag 1) or repeats a block; at lag 0, at the characters themselves.
+// foreseen reports whether an adaptive predictor would guess the whole text. It models the differences between
+// characters that are lag apart, which recur in a sequence (lag 1) or a repeated block. At lag 0 it models the
+// characters themselves.
 //
 // Invariant: whatever came before, the chances of all possible next characters add up to 1 at
 // most. So fewer than 2^80 texts are foreseen at a lag, and of the 2^122 UUIDs of version 4,

@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// ErrLeaseLost says that a write came from one who no longer owns what it is about, and that nothing was
-// written. The lease of a record was reclaimed, or the record is already terminal: the writer's result must be
-// dropped. A bucket of an outbox has another relay.
+// ErrLeaseLost means that the writer is no longer the owner, and nothing was written. For a record, the lease was
+// reclaimed or the record is already terminal, and the writer must drop its result. For an outbox bucket, another
+// relay has taken over.
 var ErrLeaseLost = errors.New("lease lost: another has taken over, or it is finished")
 
-// ErrLeaseLive says that a record can't be reclaimed because its lease has not run out.
+// ErrLeaseLive means that a record can't be reclaimed because its lease has not run out.
 var ErrLeaseLive = errors.New("lease live: its owner may still be running")
 
 // Begin returns the first record of a leased claim: PROCESSING, generation 1, owned with
@@ -70,20 +70,20 @@ func (r Record) Fail(token int64, class Class, now time.Time, retention time.Dur
 	return r.settle(token, Failed, class, now, retention)
 }
 
-// Release gives the lease up at now, so that another delivery may reclaim it at once. With
-// repeatable it may run the handler again; otherwise it must find out first what happened.
+// Release ends the lease at now, so that another delivery may reclaim it immediately. If repeatable, that delivery
+// may run the handler again; otherwise it must determine the outcome first.
 func (r Record) Release(token int64, now time.Time, repeatable bool) (Record, error) {
 	if err := r.owned(token); err != nil {
 		return r, err
 	}
-	r.LockVersion++ // a heartbeat that comes late must not take it back
+	r.LockVersion++ // a late heartbeat must not revive the lease
 	r.LockedUntil, r.Released = now, repeatable
 	return r, nil
 }
 
-// Renew opens the next generation on a terminal record, owned until now plus lease. Only
-// a recorded definitive failure or an [ExpiredPolicy] that says so permits it; the caller
-// decides that, this keeps the token growing across generations.
+// Renew opens the next generation of a terminal record, owned until now plus lease. The caller must check that a
+// recorded definitive failure or the [ExpiredPolicy] permits it. The fencing token keeps increasing across
+// generations.
 func (r Record) Renew(fp Fingerprint, now time.Time, lease time.Duration) (Record, error) {
 	if err := positive("lease", lease); err != nil {
 		return r, err
@@ -109,8 +109,7 @@ func (r Record) Unresolved(now time.Time, grace time.Duration) bool {
 	return r.Status == Failed && r.Failure == ClassIndeterminate
 }
 
-// Reopen makes an unresolved record one that the next delivery may run. The lock version
-// grows, so that an owner who wakes up has lost its lease.
+// Reopen lets the next delivery run an unresolved record. It increments the lock version to fence the former owner.
 func (r Record) Reopen(seen int64, now time.Time) (Record, error) {
 	if err := r.resolvable(seen, now); err != nil {
 		return r, err

@@ -43,7 +43,7 @@ func (k Kind) String() string {
 type Value struct {
 	kind    Kind
 	text    string           // scalars, in canonical form
-	halves  bool             // the text has halves of characters, which are in no UTF-8
+	halves  bool             // text has unpaired surrogates, so it is not valid UTF-8
 	items   []Value          // lists and sets
 	members map[string]Value // JSON objects
 }
@@ -51,13 +51,13 @@ type Value struct {
 // Kind returns the value's kind.
 func (v Value) Kind() Kind { return v.kind }
 
-// NullValue is a null.
+// NullValue returns a null value.
 func NullValue() Value { return Value{kind: Null} }
 
-// String is a text. It must be valid UTF-8, or [Schema.Fingerprint] refuses it.
+// String returns a string value. s must be valid UTF-8, or [Schema.Fingerprint] refuses it.
 func String(s string) Value { return Value{kind: StringKind, text: s} }
 
-// Int is an integer.
+// Int returns an integer value.
 func Int(i int64) Value { return Value{kind: IntKind, text: strconv.FormatInt(i, 10)} }
 
 // Number reads a number of any size exactly, as it is written in JSON. One without a
@@ -74,31 +74,30 @@ func Number(text string) (Value, error) {
 	return Value{kind: DecimalKind, text: placePoint(digits, scale)}, nil
 }
 
-// Bool is a truth value.
+// Bool returns a boolean value.
 func Bool(b bool) Value { return Value{kind: BoolKind, text: strconv.FormatBool(b)} }
 
-// Bytes are bytes as they are.
+// Bytes returns a value of raw bytes.
 func Bytes(b []byte) Value { return Value{kind: BytesKind, text: string(b)} }
 
-// Time is an instant, whatever its zone. A time that differs between two tries of one
-// intent has no place in a fingerprint.
+// Time returns a time value, ignoring the zone. Do not fingerprint a time that varies between retries.
 func Time(t time.Time) Value {
 	return Value{kind: TimeKind, text: t.UTC().Round(0).Format(time.RFC3339Nano)}
 }
 
-// List is a sequence: order and repetition count.
+// List returns a sequence, in which order and repetition matter.
 func List(items ...Value) Value { return Value{kind: ListKind, items: slices.Clone(items)} }
 
-// Set is a collection in which neither order nor repetition counts.
+// Set returns a collection that ignores order and repetition.
 func Set(items ...Value) Value { return Value{kind: SetKind, items: slices.Clone(items)} }
 
-// Object is a JSON object.
+// Object returns a JSON object.
 func Object(members map[string]Value) Value {
 	return Value{kind: JSONKind, members: maps.Clone(members)}
 }
 
-// Lookup follows a dotted path through objects: "order.total". What is not there is
-// absent; a path through something that is not an object is absent too.
+// Lookup follows a dotted path through objects, such as "order.total". The result is absent if a member is missing or
+// the path crosses a non-object.
 func (v Value) Lookup(path string) Value {
 	for name := range strings.SplitSeq(path, ".") {
 		v = v.members[name]
@@ -106,9 +105,8 @@ func (v Value) Lookup(path string) Value {
 	return v
 }
 
-// KeyText is a scalar as exact text, for use as part of a key. It fails on what can't name
-// an intent: absent, null, a fraction, a truth value, a time, an object, a list. Errors name
-// the kind, never the value. A text that is not valid Unicode is returned as it is, and refused by
+// KeyText returns the exact text of a string or integer, for use in a key. Other kinds cannot identify an intent, and
+// return an error that names the kind, never the value. Invalid Unicode is returned unchanged, and refused by
 // [Key.Canonical].
 func (v Value) KeyText() (string, error) {
 	switch v.kind {
