@@ -1,8 +1,8 @@
-// Package migrations holds the tables of oncebox as numbered SQL and brings a database up
-// to date. Everything lives in a schema of its own, "oncebox" unless another is named.
+// Package migrations creates and upgrades the tables of oncebox with numbered SQL migrations. The tables have their
+// own schema, "oncebox" by default.
 //
-// [Up] is safe when many processes start at once: they take turns, and all but the first
-// find nothing to do. A migration that has been released is never edited.
+// [Up] is safe to call from many processes at once: the calls are serialized, and only the first has work to do. A
+// released migration is never edited.
 //
 // Up holds a session's advisory lock while it runs, so it needs a direct connection, not
 // one through PgBouncer in transaction mode.

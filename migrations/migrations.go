@@ -25,18 +25,17 @@ var files embed.FS
 // FS holds the SQL files, as templates in which {{.schema}} stands for the quoted schema.
 func FS() fs.FS { return files }
 
-// Options says where the tables live.
+// Options configures [Up], [Status] and [Print].
 type Options struct {
-	// Schema is the schema's name, of 1 to 63 bytes. It is made when it is missing.
-	// Defaults to [DefaultSchema].
+	// Schema is the schema's name, 1 to 63 bytes. It is created if missing. Defaults to [DefaultSchema].
 	Schema string
-	// OnWait is told each time that [Up] has let others pass, with what it met. Defaults to nothing.
+	// OnWait is called with the error each time [Up] backs off after a lock timeout or deadlock. Optional.
 	OnWait func(met error)
 }
 
-// State says how far a database is.
+// State is the migration state of a database.
 type State struct {
-	// Schema is the schema that was looked at.
+	// Schema is the schema that was inspected.
 	Schema string `json:"schema"`
 	// Current is the number of the last migration that was run; 0 when there is none.
 	Current int `json:"current"`
@@ -47,19 +46,17 @@ type State struct {
 // Pending reports whether [Up] has something to do.
 func (s State) Pending() bool { return s.Current < s.Latest }
 
-// oldestUsable is the last migration that this release can't do without.
+// oldestUsable is the last migration that this release requires.
 const oldestUsable = 5
 
 // Usable reports whether this release works on the tables as they are, although migrations may be pending.
 func (s State) Usable() bool { return s.Current >= oldestUsable }
 
-// Up runs the migrations that are missing, each in a transaction of its own. It does nothing to a
-// database that is newer than this release: an older process works on it, too, and may start again
-// while others are brought up to date.
+// Up runs pending migrations, each in its own transaction. It leaves a database newer than this release unchanged: an
+// older process still works on it, and may restart during a rolling upgrade.
 //
-// It makes nothing that is there: the schema may be somebody else's, and the tables those that the SQL of
-// [Print] has made. A migration waits for a lock for a fifth of a second at most, since others wait behind
-// it. Then it lets them pass, and tries again until ctx ends.
+// Up accepts an existing schema, even another role's, and tables created by the SQL of [Print]. A migration waits at
+// most 200 ms for a lock, because other sessions queue behind it. It then backs off, and retries until ctx ends.
 func Up(ctx context.Context, conn *pgx.Conn, options Options) error {
 	state, err := Status(ctx, conn, options)
 	if err != nil || !state.Pending() {
@@ -81,7 +78,7 @@ func Up(ctx context.Context, conn *pgx.Conn, options Options) error {
 	return nil
 }
 
-// Status says how far the database is, and changes nothing. It knows tables that the SQL of [Print] has made.
+// Status returns the migration state without changing anything. It recognises tables created by the SQL of [Print].
 func Status(ctx context.Context, conn *pgx.Conn, options Options) (State, error) {
 	schema, err := options.schema()
 	if err != nil {
@@ -107,7 +104,7 @@ func Status(ctx context.Context, conn *pgx.Conn, options Options) (State, error)
 	return state, nil
 }
 
-// Print writes the SQL of all migrations, for those who run it by other means.
+// Print writes the SQL of all migrations, to be run with another tool.
 func Print(out io.Writer, options Options) error {
 	schema, err := options.schema()
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 // IF NOT EXISTS alone does not.
 const schemaLock = 0x6f6e6365626f78 // "oncebox"
 
-// createSchema does nothing when the schema is there. Postgres asks for the right to make one before it looks.
+// createSchema creates a missing schema. It checks first, since Postgres requires the privilege even if it exists.
 func createSchema(ctx context.Context, conn *pgx.Conn, schema string) error {
 	quoted := pgx.Identifier{schema}.Sanitize()
 	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
@@ -34,7 +34,7 @@ func createSchema(ctx context.Context, conn *pgx.Conn, schema string) error {
 	})
 }
 
-// lastMade are what each migration makes last: a table, an index, a function, or a column after its table.
+// lastMade is the last object that each migration creates: a table, index, function or table.column.
 var lastMade = []string{"dead_letter", "outbox_audit", "idempotency_audit", "saga_log", "claim_audit", "empty_table", "provider_key.success_window", "saga_log_decided"}
 
 // lastThere stops at the first that is missing: indexes may be made ahead of their migration.
@@ -60,11 +60,11 @@ func made(ctx context.Context, conn *pgx.Conn, schema string) (version int, err 
 	return version, nil
 }
 
-// identify lets the version change where all tables are published, as for Debezium: Postgres refuses to update
-// a row that subscribers could not find.
+// identify keeps the version table updatable when all tables are published, as for Debezium. Postgres refuses to
+// update a published table without a replica identity.
 const identify = `ALTER TABLE %s REPLICA IDENTITY FULL`
 
-// noteVersion makes the version table as the migrator does, at a version.
+// noteVersion returns SQL that creates the version table like the migrator, at the given version.
 func noteVersion(schema string, version int) string {
 	table := qualified(schema, versionTable)
 	return "CREATE TABLE IF NOT EXISTS " + table + " (version int4 NOT NULL);\n" +
@@ -97,13 +97,13 @@ func run(ctx context.Context, conn *pgx.Conn, migrator *migrate.Migrator, state 
 	return errors.Join(migrator.Migrate(ctx), limited)
 }
 
-// Pauses between two tries: others have most of the time.
+// Pauses between retries, long enough to leave the tables unblocked most of the time.
 const (
 	firstPause   = 500 * time.Millisecond
 	longestPause = 10 * time.Second
 )
 
-// giveWay runs try until it has got its locks.
+// giveWay retries try with backoff until it gets its locks.
 func giveWay(ctx context.Context, options Options, try func() error) error {
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
 		met := try()
