@@ -16,21 +16,21 @@ import (
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
-// Case is a handler with messages for it, ready for one situation of [Survives].
+// Case holds a handler and its test messages for one scenario of [Survives].
 type Case struct {
-	// Harness has the handler, and a store on which it has done nothing yet. Required.
+	// Harness holds the handler and a store that it has not used yet. Required.
 	Harness *Harness
-	// Message makes a message as its producer does, also when that sends it once more. Required.
+	// Message builds a message as its producer would; each call represents a resend. Required.
 	Message func() *message.Message
-	// Changed makes a message with the key of Message that means something else, such as an order with
-	// another amount. Without it this situation is skipped.
+	// Changed builds a message with the key of Message but another meaning, such as an order with a
+	// different amount. If nil, that scenario is skipped.
 	Changed func() *message.Message
-	// Poison makes a message, with another key, that the handler can't handle. Without it the handler is made
-	// to fail; a leased one is not tried with it then.
+	// Poison builds a message, with a different key, that the handler can't handle. If nil, a handler
+	// failure is injected instead, or the scenario is skipped for a leased handler.
 	Poison func() *message.Message
-	// Effects returns what the handler has done, such as the rows that it has written; see [Database.Rows]. It
-	// must be the same each time for one message that was handled once. What is in the outbox, and the calls
-	// to a [Provider], are compared besides. Optional, if the handler does nothing else.
+	// Effects returns the handler's effects, such as the rows that it wrote; see [Database.Rows]. Handling
+	// a message once must always give the same result. Outbox messages and calls to a [Provider] are
+	// compared automatically, so Effects is optional if there are no other effects.
 	Effects func() any
 }
 
@@ -39,7 +39,7 @@ type effects struct {
 	own     any
 	sent    []string // topics
 	charges int      // calls with an effect
-	keys    int      // different ones, of all calls
+	keys    int      // distinct keys across all calls
 }
 
 func (c Case) effects() effects {
@@ -64,7 +64,7 @@ func (c Case) effects() effects {
 
 func (e effects) equal(other effects) bool { return reflect.DeepEqual(e, other) }
 
-// String is for people.
+// String formats the effects for a failure message.
 func (e effects) String() string {
 	parts := []string{fmt.Sprintf("%+v", e.own)}
 	if e.own == nil {
@@ -85,7 +85,7 @@ func (e effects) String() string {
 	return strings.Join(parts, "; ")
 }
 
-// check ends the test if the case can't show anything.
+// check fails the test if the case is unusable.
 func (c Case) check(t *testing.T) {
 	t.Helper()
 	if c.Harness == nil || c.Message == nil {
@@ -96,7 +96,7 @@ func (c Case) check(t *testing.T) {
 	}
 	first, err := c.key(c.Message)
 	if err != nil {
-		return // the first delivery tells
+		return // the first delivery reports it
 	}
 	if again, err := c.key(c.Message); err != nil || again != first {
 		t.Fatal("Config.Key gives another key each time that the message is made, so a message that is sent again is a new one, and " +
@@ -115,7 +115,7 @@ func (c Case) key(of func() *message.Message) (dedup.Key, error) {
 	return c.Harness.config.Key.Key(of())
 }
 
-// outside says what to do about a write that is not undone.
+// outside returns advice for a write that was not rolled back.
 func (h *Harness) outside() string {
 	remedy := "Use the store's, and not the pool."
 	switch h.store.(type) {
@@ -129,7 +129,7 @@ func (h *Harness) outside() string {
 	return "The handler writes outside the claim's transaction. " + remedy
 }
 
-// attempts is how often a message is delivered at most before it must have come to an end.
+// attempts returns the number of deliveries within which a message must be acked.
 func (h *Harness) attempts() int {
 	return cmp.Or(h.config.MaxAttempts, consumer.DefaultMaxAttempts) + 1
 }

@@ -20,8 +20,8 @@ const DSNVariable = "ONCEBOX_POSTGRES_DSN"
 
 // Database is a Postgres database of one test.
 type Database struct {
-	// Pool is for the handler, and for looking at what it has done. Its Config().ConnString() is the
-	// database's address, for other drivers. For database/sql there is stdlib.OpenDBFromPool, too.
+	// Pool is for the handler and for inspecting its writes. For other drivers use its
+	// Config().ConnString(); for database/sql you can also use stdlib.OpenDBFromPool.
 	Pool *pgxpool.Pool
 	// Store is a store on Pool.
 	Store *postgres.Store
@@ -29,13 +29,12 @@ type Database struct {
 	t testing.TB
 }
 
-// Postgres returns a database of the test's own, which is dropped when the test ends. prepare makes the tables
-// of the service, as by its migrations; those of oncebox are made besides, unless it has made them. It runs once in
-// each test program: the databases are copies of what it has left.
+// Postgres creates a database for the test and drops it when the test ends. prepare creates the service's
+// tables, for example by running its migrations; oncebox's tables are added if it does not create them. It
+// runs once per test binary, on a template from which the databases are copied.
 //
-// The server is the one that ONCEBOX_POSTGRES_DSN names. Without it the test is skipped. A TestMain may start a
-// server and set the variable. The role needs CREATEDB. What a test program that was killed has left on the
-// server is dropped by later ones.
+// ONCEBOX_POSTGRES_DSN names the server; if it is unset, the test is skipped. A TestMain may start a server and set
+// the variable. The role needs CREATEDB. Later runs drop databases that a killed test binary left behind.
 func Postgres(t testing.TB, prepare func(ctx context.Context, conn *pgx.Conn) error) *Database {
 	t.Helper()
 	dsn := os.Getenv(DSNVariable)
@@ -63,7 +62,7 @@ func Postgres(t testing.TB, prepare func(ctx context.Context, conn *pgx.Conn) er
 	if db.Pool, err = pgxpool.New(ctx, made.dsn); err == nil {
 		db.Store, err = postgres.New(db.Pool, postgres.Config{})
 	}
-	if err == nil { // where messages go, an outbox is known by its origin
+	if err == nil { // destinations identify an outbox by its origin
 		_, err = db.Pool.Exec(ctx, `UPDATE oncebox.outbox_origin SET id = gen_random_uuid()`)
 	}
 	if err != nil {
@@ -72,10 +71,10 @@ func Postgres(t testing.TB, prepare func(ctx context.Context, conn *pgx.Conn) er
 	return db
 }
 
-// patience is long for a busy server.
+// patience is a timeout that is generous even for a busy server.
 const patience = 2 * time.Minute
 
-// explain says what to do about an error, where that is known.
+// explain adds advice to known errors.
 func explain(err error) error {
 	const insufficientPrivilege = "42501"
 	if refusal, ok := errors.AsType[*pgconn.PgError](err); ok && refusal.Code == insufficientPrivilege {

@@ -8,11 +8,11 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 )
 
-// Delivery is what became of a message that was delivered.
+// Delivery is the result of delivering a message.
 type Delivery struct {
-	// Acked says that the broker may forget the message. Otherwise it brings the message back.
+	// Acked reports whether the message was acked. If not, a broker would redeliver it.
 	Acked bool
-	// Crashed says that the process has died: the message was neither acked nor nacked.
+	// Crashed reports whether the simulated process died, so that the message was neither acked nor nacked.
 	Crashed bool
 	// Runs is how often the handler ran; a duplicate does not run it.
 	Runs int
@@ -22,7 +22,7 @@ type Delivery struct {
 	Err error
 }
 
-// String says it in a few words.
+// String summarizes the result in a few words.
 func (d Delivery) String() string {
 	switch {
 	case d.Crashed:
@@ -47,7 +47,7 @@ func (d Delivery) reason() error {
 	return d.Err
 }
 
-// history says what became of all deliveries so far, in their order.
+// history summarizes all deliveries so far, in order.
 func (h *Harness) history() string {
 	var told []string
 	times := 0

@@ -1,5 +1,4 @@
-// Package consumertest shows what a handler does when its message is redelivered, when it fails, and when the process
-// dies between the effect and the ack:
+// Package consumertest tests a handler against redeliveries, failures, and crashes between the effect and the ack:
 //
 //	func TestBill_Survives(t *testing.T) {
 //		consumertest.Survives(t, func(t *testing.T) consumertest.Case {
@@ -14,17 +13,16 @@
 //		})
 //	}
 //
-// A handler that loses or doubles fails with a sentence that says why, such as "After a crash before COMMIT the
-// message takes effect twice. The handler writes outside the claim's transaction."
+// If the handler loses or repeats an effect, the test fails with an explanation, such as "After a crash
+// before COMMIT the message takes effect twice. The handler writes outside the claim's transaction."
 //
-// [Survives] plays all situations. [Harness.Deliver] is for one at a time, with the [Fault] that you choose. [New] is
-// for handlers behind consumer.New, [NewLeased] for those behind consumer.NewLeased, which call a [Provider]. The
-// store is that of [Postgres], or one of package store/memory, without any server.
+// [Survives] runs all scenarios. [Harness.Deliver] makes one delivery, with a [Fault] of your choice. Use
+// [New] for handlers of consumer.New, and [NewLeased] with a [Provider] for those of consumer.NewLeased.
+// Take the store from [Postgres], or from package store/memory, which needs no server.
 //
-// # Not shown
+// # Limits
 //
-// A crash ends the handler's goroutine, and cuts its consumer off from the store and from the provider. The test
-// program lives on, and so do functions that the handler has deferred, and goroutines that it has started: what they
-// do would not happen after a real one. Nor is there a broker; how often and in which order it delivers is the
-// test's choice.
+// A simulated crash ends the handler's goroutine and disconnects its consumer from the store and the
+// provider. Unlike in a real crash, the handler's deferred functions and the goroutines that it started
+// still run. There is no broker: the test chooses the number and order of deliveries.
 package consumertest

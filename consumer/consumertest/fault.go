@@ -2,18 +2,17 @@ package consumertest
 
 import "errors"
 
-// Fault is what goes wrong while a message is handled.
+// Fault is a failure to inject into a delivery.
 type Fault int
 
-// Faults of any handler. On the leased path, COMMIT is that of the record, with what was given to
-// consumer.Settle.
+// Faults for any handler. For a leased one, COMMIT is that of the record and the writes passed to consumer.Settle.
 const (
 	// CrashBeforeCommit: the handler has done its work, and the process dies. Nothing is committed, and
 	// nothing acked.
 	CrashBeforeCommit Fault = iota + 1
 	// CrashAfterCommit: the process dies between COMMIT and the ack.
 	CrashAfterCommit
-	// LostCommit: it is committed, and the database's answer is lost. The consumer then looks for itself.
+	// LostCommit: the COMMIT succeeds, but its response is lost. The consumer then checks the result itself.
 	LostCommit
 	// HandlerFails: the handler has done its work, and returns an error.
 	HandlerFails
@@ -31,7 +30,7 @@ const (
 	ProviderDown
 )
 
-// ofCall reports whether it is the fault of a call.
+// ofCall reports whether f affects a provider call.
 func (f Fault) ofCall() bool { return f >= CrashBeforeCall }
 
 // errFault is the error of HandlerFails.

@@ -21,21 +21,20 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Handler is a handler as a Watermill router takes it, by AddConsumerHandler or AddHandler.
+// Handler is a function that a Watermill router accepts in AddConsumerHandler or AddHandler.
 type Handler interface {
 	~func(*message.Message) error | ~func(*message.Message) ([]*message.Message, error)
 }
 
-// Store is what [New] needs of a store. Those of packages store/postgres and store/memory have it.
+// Store is the store that [New] needs. Packages store/postgres and store/memory implement it.
 type Store interface {
 	store.Inbox
 	store.DeadLetters
 	store.Outbox
 }
 
-// Harness delivers messages to a handler, as a broker would through the handler's consumer. Each delivery
-// is to a new process: nothing of the consumer is left from the one before but what is stored. It is for one
-// goroutine.
+// Harness delivers messages to a handler through its consumer, as a broker would. Each delivery simulates a
+// new process: only the consumer's stored state carries over. It is not safe for concurrent use.
 type Harness struct {
 	t        testing.TB
 	store    Store
@@ -48,9 +47,8 @@ type Harness struct {
 	past     []Delivery
 }
 
-// New returns a harness for a handler, and the consumer that config describes. The consumer is as in the
-// service, but for a name of its own, so that tests may share a database, and for delays, of which it has
-// none. Without a Logger it logs nothing.
+// New returns a harness for handler and the consumer that config describes. Unlike in the service, the consumer has
+// no delays, and gets a unique name so that tests can share a database. Without a Logger it logs nothing.
 func New[H Handler](t testing.TB, st Store, config consumer.Config, handler H) *Harness {
 	t.Helper()
 	h := &Harness{t: t, store: st, config: forTests(config), handler: handlerOf(handler)}
@@ -64,7 +62,7 @@ func New[H Handler](t testing.TB, st Store, config consumer.Config, handler H) *
 	return h.checked()
 }
 
-// forTests changes what says nothing about the handler.
+// forTests overrides the settings that don't affect the handler.
 func forTests(config consumer.Config) consumer.Config {
 	if config.Name != "" { // else it is refused
 		var own [4]byte
@@ -80,7 +78,7 @@ func forTests(config consumer.Config) consumer.Config {
 	return config
 }
 
-// handlerOf returns a handler of any type that [Handler] has as Watermill's.
+// handlerOf converts any [Handler] to a message.HandlerFunc.
 func handlerOf[H Handler](handler H) message.HandlerFunc {
 	given := reflect.ValueOf(handler)
 	if given.IsNil() {
@@ -111,7 +109,7 @@ func (h *Harness) checked() *Harness {
 	return h
 }
 
-// Deliver hands a copy of msg to the handler. With faults, that is what goes wrong on its way.
+// Deliver delivers a copy of msg to the handler and injects the given faults.
 func (h *Harness) Deliver(msg *message.Message, faults ...Fault) Delivery {
 	h.t.Helper()
 	life := newProcess(faults...)
@@ -121,9 +119,9 @@ func (h *Harness) Deliver(msg *message.Message, faults ...Fault) Delivery {
 	return h.ended(h.deliver(msg, life))
 }
 
-// DeliverTogether hands copies of all messages to the handler at the same time, each to a process of its
-// own. No run of the handler begins before every message has come to its own, or was turned away since
-// another is working on its intent. Those come back later: deliver them again.
+// DeliverTogether delivers copies of msgs concurrently, each to its own simulated process. No handler
+// starts until every message has reached its handler or was nacked because its intent is busy. Deliver the
+// nacked messages again yourself.
 func (h *Harness) DeliverTogether(msgs ...*message.Message) []Delivery {
 	h.t.Helper()
 	if limited, ok := h.store.(store.Limited); ok && limited.MaxUnits() > 0 && len(msgs) > limited.MaxUnits() {
@@ -144,10 +142,10 @@ func (h *Harness) DeliverTogether(msgs ...*message.Message) []Delivery {
 	return deliveries
 }
 
-// errEnded says that a handler has ended its goroutine.
+// errEnded means that a handler has ended its goroutine.
 var errEnded = errors.New("the handler has ended its goroutine, as t.FailNow does")
 
-// ended notes a delivery, and ends the test if the handler has wanted that.
+// ended records a delivery, and fails the test if the handler exited its goroutine.
 func (h *Harness) ended(d Delivery) Delivery {
 	h.t.Helper()
 	h.past = append(h.past, d)
@@ -197,7 +195,7 @@ func (h *Harness) deliver(msg *message.Message, life *process) (d Delivery) {
 	return d
 }
 
-// untilItsEnd does work on a goroutine of its own, which work may end.
+// untilItsEnd runs work on its own goroutine, so that it may call runtime.Goexit.
 func untilItsEnd(work func() error) error {
 	err := errEnded
 	done := make(chan struct{})
@@ -221,11 +219,10 @@ func copyOf(msg *message.Message) *message.Message {
 	return fresh
 }
 
-// ReturnTopic is the topic of what a handler returns. In the service it is that of router.AddHandler.
+// ReturnTopic is the topic of the messages that a handler returns. In the service, router.AddHandler sets it.
 const ReturnTopic = "returned"
 
-// send stores what a handler has returned, as its consumer does in a router: only a router can say to
-// which topic it goes.
+// send stores the messages that a handler returned. The consumer can't, because it gets the topic from a router.
 func (h *Harness) send(ctx context.Context, returned []*message.Message) error {
 	if len(returned) == 0 {
 		return nil
@@ -251,8 +248,8 @@ func (h *Harness) Letters() []store.StoredLetter {
 	return letters
 }
 
-// Sent returns the messages that were committed to the store's outbox since the harness was made, by
-// whatever way, in their order. Those with a Delay are not among them.
+// Sent returns, in order, all messages committed to the store's outbox since the harness was created,
+// except those with a Delay.
 func (h *Harness) Sent() []store.Message {
 	h.t.Helper()
 	sent, err := h.sent(context.Background())

@@ -14,17 +14,16 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// LeasedStore is what [NewLeased] needs of a store. Those of packages store/postgres and store/memory have
-// it.
+// LeasedStore is the store that [NewLeased] needs. Packages store/postgres and store/memory implement it.
 type LeasedStore interface {
 	Store
 	store.Records
 	store.ProviderCalls
 }
 
-// NewLeased is [New] for a handler whose effect is outside the database, as behind consumer.NewLeased. to is
-// whom it calls; nil leaves that to the test, and the faults of calls out. After a crash the lease is over at
-// once.
+// NewLeased is like [New], for a handler of consumer.NewLeased, whose effect is outside the database. to is
+// the provider that it calls. If to is nil, the test supplies its own fake, and call faults are
+// unavailable. After a crash the lease expires immediately.
 func NewLeased[H Handler](t testing.TB, st LeasedStore, config consumer.LeasedConfig, to *Provider, handler H) *Harness {
 	t.Helper()
 	h := &Harness{t: t, store: st, config: forTests(config.Config), recovery: &config.Recovery, provider: to, handler: handlerOf(handler)}
@@ -40,7 +39,7 @@ func NewLeased[H Handler](t testing.TB, st LeasedStore, config consumer.LeasedCo
 	return h.checked()
 }
 
-// records is the store as a process on the leased path has it. Dead processes don't get as far as the store.
+// records is a leased process's view of the store. A dead process can't reach the store.
 type records struct {
 	LeasedStore
 	of *process
@@ -130,7 +129,7 @@ func (r records) OpenCall(ctx context.Context, lease store.RecordLease, call pro
 	return r.LeasedStore.OpenCall(ctx, lease, call)
 }
 
-// CloseCall notes what a call came to; see [store.ProviderCalls].
+// CloseCall records the outcome of a call; see [store.ProviderCalls].
 func (r records) CloseCall(ctx context.Context, lease store.RecordLease, call provider.Call, outcome provider.Outcome) error {
 	r.of.live()
 	return r.LeasedStore.CloseCall(ctx, lease, call, outcome)

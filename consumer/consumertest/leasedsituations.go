@@ -44,7 +44,7 @@ func (s *trial) unknown() {
 	}
 }
 
-// needsProvider skips the fault of a call if there is nobody to call.
+// needsProvider skips a call fault if there is no Provider.
 func (s *trial) needsProvider() {
 	s.Helper()
 	if s.Harness.provider == nil && s.fault.ofCall() {
@@ -52,10 +52,10 @@ func (s *trial) needsProvider() {
 	}
 }
 
-// leavesTo reports whether this is what the consumer does when the outcome is unknown.
+// leavesTo reports whether recovery is the consumer's recovery path.
 func (s *trial) leavesTo(recovery consumer.Recovery) bool { return *s.Harness.recovery == recovery }
 
-// calledAnew reports whether the provider was called again in a way that it can't recognise, and says so.
+// calledAnew fails the test and returns true if a call was repeated in a way that the provider can't recognise.
 func (s *trial) calledAnew(now effects) bool {
 	s.Helper()
 	const remedy = "Let provider.NewTransport set it, in the client that the handler calls with."

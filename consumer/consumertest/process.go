@@ -12,8 +12,8 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// process is the service as it lives for one delivery. Its consumer asks the store through it, so that
-// it can die: then nothing that it does reaches anybody any more.
+// process simulates the service for one delivery. Its consumer reaches the store through it, so that it can
+// be cut off when the process dies.
 type process struct {
 	faults  []Fault
 	dead    atomic.Bool
@@ -52,7 +52,7 @@ func (p *process) commit(ctx context.Context, unit store.Unit) error {
 	return p.committed(unit.Commit(ctx))
 }
 
-// committed is what the process gets to know of a COMMIT.
+// committed injects the faults that follow a COMMIT.
 func (p *process) committed(err error) error {
 	if err != nil {
 		return err
@@ -66,7 +66,7 @@ func (p *process) committed(err error) error {
 	return err
 }
 
-// meeting is where messages wait for one another.
+// meeting is a barrier for concurrent deliveries.
 type meeting struct {
 	missing atomic.Int64
 	all     chan struct{}
@@ -78,7 +78,7 @@ func newMeeting(of int) *meeting {
 	return m
 }
 
-// arrive says that this process has come as far as it can.
+// arrive marks this process as having reached the barrier.
 func (p *process) arrive() {
 	if p.meeting == nil {
 		return
@@ -102,7 +102,7 @@ func (p *process) meet(ctx context.Context) {
 	}
 }
 
-// inbox is the store as a process on the transactional path has it.
+// inbox is a transactional process's view of the store.
 type inbox struct {
 	Store
 	of *process

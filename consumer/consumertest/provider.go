@@ -16,32 +16,30 @@ import (
 	"github.com/oncebox/oncebox/dedup/provider"
 )
 
-// Provider stands for a payment provider, or anybody else who is called over HTTP and recognises a repeated
-// call by its idempotency key. Give its [Provider.Transport] to the client of the handler. It is
-// safe for concurrent use.
+// Provider is a fake payment provider, or any HTTP service that deduplicates calls by idempotency key. Use
+// [Provider.Transport] in the handler's client. It is safe for concurrent use.
 type Provider struct {
 	profile provider.Profile
 	answer  http.Handler
 	server  *httptest.Server
 
-	mu    sync.Mutex // guards the rest, and makes calls take turns
-	lives []*process // who may call, if not everybody
+	mu    sync.Mutex // guards the rest, and serializes calls
+	lives []*process // the processes whose faults apply to calls
 	known map[string]*httptest.ResponseRecorder
 	calls []Call
 }
 
-// Call is a call with an effect, as it came to a [Provider].
+// Call is a request other than GET or HEAD that a [Provider] received.
 type Call struct {
-	// Key is the idempotency key that it had; empty for none.
+	// Key is the call's idempotency key, or empty.
 	Key string
-	// Effect says that it has taken effect. A call that was recognised has none of its own.
+	// Effect reports whether the call took effect. It is false for a replayed call.
 	Effect bool
 }
 
-// NewProvider returns a provider that finds the key where profile says, and is there until the test ends. answer
-// answers as the provider does to a call that it does not know. An answer of 2xx is an effect, and is given
-// again to the next call with that key; unless the profile says that the provider forgets it, or recognises
-// nothing. GET and HEAD go to answer each time.
+// NewProvider starts a provider that runs until the test ends. profile specifies where requests carry their key.
+// answer handles calls with an unknown key, and every GET and HEAD. A 2xx response counts as an effect and is
+// replayed to later calls with that key, unless the profile's provider would forget it or never replays.
 func NewProvider(t testing.TB, profile provider.Profile, answer http.Handler) *Provider {
 	t.Helper()
 	if err := profile.Validate(); err != nil {
@@ -53,20 +51,20 @@ func NewProvider(t testing.TB, profile provider.Profile, answer http.Handler) *P
 	return p
 }
 
-// Transport returns the way to the provider. Whatever host a request is for, also by https, it comes here and
-// nowhere else. It is for http.Client, or for provider.TransportConfig.
+// Transport returns a transport that sends every request to p, whatever its host and even for https. Use it
+// in an http.Client or a provider.TransportConfig.
 func (p *Provider) Transport() *http.Transport {
 	return &http.Transport{DialContext: p.dial, DialTLSContext: p.dial, DisableKeepAlives: true}
 }
 
-// Calls returns the calls with an effect so far, also those that were recognised or failed.
+// Calls returns the calls so far, including replayed and failed ones.
 func (p *Provider) Calls() []Call {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Clone(p.calls)
 }
 
-// serve lets a process call until the returned function is called.
+// serve applies a process's faults to calls until end is called.
 func (p *Provider) serve(life *process) (end func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -78,12 +76,12 @@ func (p *Provider) serve(life *process) (end func()) {
 	}
 }
 
-// has reports whether a process that may call has one of these faults. One with faults is alone.
+// has reports whether a current process has one of these faults. A process with faults always runs alone.
 func (p *Provider) has(some ...Fault) bool {
 	return slices.ContainsFunc(p.lives, func(life *process) bool { return life.has(some...) })
 }
 
-// dial connects to the provider, in the place of anybody else.
+// dial connects to the provider, whatever the address.
 func (p *Provider) dial(ctx context.Context, network, _ string) (net.Conn, error) {
 	p.mu.Lock()
 	down := p.has(ProviderDown)
@@ -102,7 +100,7 @@ func (p *Provider) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
-		return // who asked has gone
+		return // the client has disconnected
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	told, again := p.call(r, keyOf(p.profile, r, body))
@@ -114,7 +112,7 @@ func (p *Provider) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(told.Body.Bytes()) // as above
 }
 
-// call works on a call, unless its key is known, or breaks the connection off.
+// call executes a call, replays it if its key is known, or aborts the connection.
 func (p *Provider) call(r *http.Request, key string) (told *httptest.ResponseRecorder, known bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

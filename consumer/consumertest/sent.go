@@ -11,7 +11,7 @@ import (
 // page is more than the messages of a test take.
 var page = store.Limit{Messages: 1000, Bytes: 1 << 20}
 
-// sent reads the outbox as a relay does: all that has been committed between two looks at it.
+// sent reads the outbox as a relay does: everything committed between two snapshots.
 func (h *Harness) sent(ctx context.Context) ([]store.Message, error) {
 	opening, err := h.store.Open(ctx, []string{h.since})
 	if err != nil || opening.Cur == h.since {

@@ -9,14 +9,14 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 )
 
-// Survives shows what becomes of a message in each situation in which handlers lose or double, as subtests.
-// What fails says what is wrong in the handler, and what to do. open gives the handler a store on which it has
-// done nothing yet: for each situation, and once before, to see what one delivery does.
+// Survives runs a subtest for each scenario in which handlers lose or repeat effects. A failure explains
+// the handler's mistake and its fix. open must return a case whose store the handler has not used yet. It
+// is called once to record the effects of a single delivery, and then for each scenario.
 //
-// For a handler of [New] they are: the first delivery, a redelivery, a crash before COMMIT and one after it, a
-// failure and then success, a message that always fails, another message with the same key, and a message that
-// comes twice at the same time. For one of [NewLeased] there are crashes before and after the call to the
-// provider and the record of its success, lost answers, and a provider that is down.
+// For a harness from [New], the scenarios are a first delivery, a redelivery, crashes before and after
+// COMMIT, a failure followed by success, a poison message, a reused key, and two concurrent deliveries. For
+// [NewLeased] they include crashes before and after both the provider call and the recording of its
+// success, lost responses, and a provider outage.
 func Survives(t *testing.T, open func(t *testing.T) Case) {
 	t.Helper()
 	once, situations := compareWith(t, open)
@@ -44,7 +44,7 @@ type situation struct {
 	after string // the fault, in a sentence
 }
 
-// run plays the situation. What fails is reported where [Survives] was called.
+// run runs the scenario. Failures are reported at the call of [Survives].
 func (s situation) run(t *testing.T, open func(t *testing.T) Case, once effects) {
 	t.Helper()
 	t.Run(s.name, func(t *testing.T) {
@@ -96,7 +96,7 @@ type trial struct {
 	none, once effects // before anything was delivered, and after one delivery
 }
 
-// fails says what is wrong, and what there is instead of the effects that are wanted.
+// fails reports a failure with the actual and the wanted effects.
 func (s *trial) fails(now, wanted effects, format string, args ...any) {
 	s.Helper()
 	text := fmt.Sprintf(format, args...) + "\n\tdeliveries: " + s.Harness.history()
@@ -121,7 +121,7 @@ func (s *trial) redelivery() {
 	s.wantsOnce(s.Harness.Deliver(s.Message()))
 }
 
-// committed is for a fault after which the effect is there.
+// committed tests a fault that occurs after the effect is committed.
 func (s *trial) committed() {
 	s.Helper()
 	s.Harness.Deliver(s.Message(), s.fault)
@@ -142,7 +142,7 @@ func (s *trial) wantsOnce(last Delivery) {
 	}
 }
 
-// nothingCommitted is for a fault after which there must be nothing.
+// nothingCommitted tests a fault that must leave no effect.
 func (s *trial) nothingCommitted() {
 	s.Helper()
 	s.Harness.Deliver(s.Message(), s.fault)
@@ -181,7 +181,7 @@ func (s *trial) poisonMessage() {
 	}
 }
 
-// untilAcked delivers a message until it has come to an end, but not for ever.
+// untilAcked redelivers a message until it is acked or its attempts run out.
 func (s *trial) untilAcked(of func() *message.Message, faults ...Fault) (last Delivery) {
 	s.Helper()
 	for range s.Harness.attempts() {

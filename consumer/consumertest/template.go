@@ -22,8 +22,8 @@ import (
 // prepareFunc makes a service's tables.
 type prepareFunc = func(ctx context.Context, conn *pgx.Conn) error
 
-// owner is this test program on a server. Its databases are named after it, and it holds a lock as long as it
-// lives, so that others know which databases nobody needs any more.
+// owner identifies this test binary on a server. Its databases are named after it, and it holds a lock
+// while it runs, so that other binaries can detect unused databases.
 type owner struct {
 	prefix string
 	lock   *pgx.Conn // never closed: it ends with the process
@@ -32,14 +32,13 @@ type owner struct {
 
 // template is a database that others are copies of.
 type template struct {
-	prepare prepareFunc // keeps its identity from being given to another
+	prepare prepareFunc // keeps its address from being reused
 	once    sync.Once
 	name    string
 	err     error
 }
 
-// templateOf tells templates apart: by the function itself, with the variables that it has caught, and not by
-// its code.
+// templateOf identifies a template by the closure, including its captured variables, not just by its code.
 type templateOf struct {
 	dsn     string
 	prepare unsafe.Pointer
@@ -76,7 +75,7 @@ func copyFor(ctx context.Context, dsn string, prepare prepareFunc) (copied, erro
 	return made, err
 }
 
-// ownerOn returns this program on a server. The first time it drops what dead ones have left there.
+// ownerOn returns this binary's owner on a server. The first call drops databases left by dead binaries.
 func ownerOn(ctx context.Context, dsn string) (*owner, error) {
 	owners.Lock()
 	defer owners.Unlock()
@@ -109,10 +108,10 @@ WHERE datname = current_database()`
 
 func (o *owner) newName() string { return fmt.Sprint(o.prefix, o.number.Add(1)) }
 
-// newTemplate makes a database that nobody can connect to afterwards: it could not be copied then.
+// newTemplate creates a template and then disallows connections, which would prevent copying it.
 func (o *owner) newTemplate(ctx context.Context, dsn string, prepare prepareFunc) (string, error) {
 	name := o.newName()
-	// Of template0, to which nobody can be connected either.
+	// template0 allows no connections either.
 	if err := run(ctx, dsn, `CREATE DATABASE `+name+` TEMPLATE template0`); err != nil {
 		return "", fmt.Errorf("make a database: %w", err)
 	}
@@ -143,8 +142,8 @@ func makeTables(ctx context.Context, conn *pgx.Conn) error {
 	return migrations.Up(ctx, conn, migrations.Options{})
 }
 
-// leftovers are the databases of test programs that have had their lock in this one, the newest first, but for those
-// that somebody looks at.
+// leftovers lists, newest first, the databases of test binaries that took their lock in the current
+// database, except those with open connections.
 const leftovers = `
 SELECT datname, split_part(datname, '_', 3)::bigint AS key
 FROM pg_database
@@ -152,8 +151,8 @@ WHERE datname ~ ('^consumertest_' || (SELECT oid FROM pg_database WHERE datname 
   AND NOT EXISTS (SELECT FROM pg_stat_activity AS activity WHERE activity.datname = pg_database.datname)
 ORDER BY oid DESC`
 
-// A program that begins drops more than the one template that most leave, but does not wait for long: each takes a
-// checkpoint.
+// A starting binary drops more than the single template that most leave behind, but limits the time: each
+// drop takes a checkpoint.
 const (
 	dropAtLeast  = 2
 	dropNoLonger = time.Second
@@ -219,7 +218,7 @@ func within(ctx context.Context, dsn string, work prepareFunc) error {
 	return errors.Join(work(ctx, conn), conn.Close(ctx))
 }
 
-// connect takes the address of a pool, too, whose settings a server would refuse.
+// connect also accepts a DSN with pool settings, which a server would reject.
 func connect(ctx context.Context, dsn string) (*pgx.Conn, error) {
 	config, err := pgxpool.ParseConfig(dsn)
 	if err != nil {
