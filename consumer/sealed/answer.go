@@ -7,17 +7,17 @@ import (
 )
 
 var (
-	// ErrUnknownKey says that an answer was sealed with a key that the keyset does not have, or
+	// ErrUnknownKey means that an answer was sealed with a key that the keyset does not have, or
 	// has disabled: it was removed too early, or this process has an older keyset than others.
 	ErrUnknownKey = errors.New("sealed with a key that is not in the keyset; start this process with the newest keyset, and keep a key as long as its answers")
-	// ErrAltered says that an answer was changed, belongs to another claim, or was never sealed.
+	// ErrAltered means that an answer was changed, belongs to another claim, or was never sealed.
 	ErrAltered = errors.New("not sealed for this claim, or changed since; look for who else writes to the store")
 )
 
-// Sealed answers begin with a byte for the form and the number of their key.
+// Sealed answers begin with a format byte and the key ID.
 const prefixBytes = 5
 
-// Encrypt seals an answer for the claim whose id is associatedData. It grows by 45 bytes.
+// Encrypt encrypts an answer for the claim whose ID is associatedData. The result is 45 bytes longer.
 func (k *Keys) Encrypt(plaintext, associatedData []byte) ([]byte, error) {
 	ciphertext, err := k.aead.Encrypt(plaintext, associatedData)
 	if err != nil {
@@ -26,8 +26,7 @@ func (k *Keys) Encrypt(plaintext, associatedData []byte) ([]byte, error) {
 	return ciphertext, nil
 }
 
-// Decrypt opens an answer that was sealed for the claim whose id is associatedData. Errors
-// are [ErrUnknownKey] and [ErrAltered].
+// Decrypt decrypts an answer for the claim whose ID is associatedData. Errors wrap [ErrUnknownKey] or [ErrAltered].
 func (k *Keys) Decrypt(ciphertext, associatedData []byte) ([]byte, error) {
 	plaintext, err := k.aead.Decrypt(ciphertext, associatedData)
 	if err == nil {

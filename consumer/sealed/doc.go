@@ -3,29 +3,28 @@
 //
 //	keys, err := sealed.FromEnvironment(sealed.DefaultVariable)
 //
-// `oncebox keyset new` makes what the variable holds. An answer is sealed for its claim:
+// `oncebox keyset new` prints a value for the variable. Each answer is encrypted (sealed) for its claim:
 //
 //	answer ──► Encrypt ──► store ──► Decrypt ──► answer
 //	              ▲                     ▲
 //	     primary key, claim id    the key that it names, same claim id
 //
-// # Changing keys
+// # Key rotation
 //
-// A keyset is one key ahead. `oncebox keyset rotate` prints it with the next key sealing from
-// then on, which all processes have already, and a fresh one after that. The older ones still
-// open what they have sealed. A key can go when no answer is left that it has sealed: after the
-// retention of answers, counted from the last process that sealed with it.
+// A keyset already contains the next key, so all processes have it before it is used. `oncebox keyset rotate` prints
+// a keyset with that key as the primary and a new next key. Older keys still decrypt their answers. Remove a key only
+// when those are gone: one answer retention period after the last process stopped encrypting with it.
 //
 // # Guarantees
 //
-//   - An answer opens for the claim that it was sealed for, unchanged, or not at all.
-//   - One key is good for any number of answers.
-//   - No key is in an error or a log, and formatting [Keys] shows the keys' numbers only.
+//   - An answer decrypts only if it is unmodified, and only for its own claim.
+//   - One key can encrypt any number of answers.
+//   - Errors and logs never contain a key, and formatting [Keys] shows only a count and a key ID.
 //
-// # Not promised
+// # Not guaranteed
 //
-//   - The status code of an answer is not sealed, and how long the rest is can be seen. An older
-//     answer of the same claim can be put back by whoever may write to the store.
-//   - A process that has missed two rotations can't open what the others seal. It gets
-//     [ErrUnknownKey]: the handler does not run again for that.
+//   - An answer's status code and length are not hidden. An attacker with write access to the store can
+//     restore an older answer of the same claim.
+//   - A process that has missed two rotations can't decrypt the others' new answers. It gets
+//     [ErrUnknownKey], and the handler is not rerun.
 package sealed

@@ -9,7 +9,7 @@ import (
 // DefaultVariable is the environment variable that holds the keyset.
 const DefaultVariable = "ONCEBOX_ANSWER_KEYS"
 
-// maxNameBytes is more than a variable's name has, and less than a keyset.
+// maxNameBytes is longer than a variable name and shorter than a keyset.
 const maxNameBytes = 100
 
 // FromEnvironment reads the keyset from the environment variable of that name; an empty name

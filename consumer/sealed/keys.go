@@ -15,14 +15,13 @@ import (
 	"github.com/tink-crypto/tink-go/v2/tink"
 )
 
-// MaxTextBytes is the longest text of a keyset that is read: more than two hundred keys.
+// MaxTextBytes limits the size of an encoded keyset. It allows more than two hundred keys.
 const MaxTextBytes = 64 << 10
 
 var errUnfit = errors.New("not a keyset in clear with a primary key that is enabled, and with keys for AEAD only; `oncebox keyset new` makes one that is")
 
-// Keys seals answers with its primary key and opens them with any. It is made by [New],
-// [Parse] or [FromEnvironment], never changes, and is safe for concurrent use. Formatting it
-// in any way shows the numbers of its keys, never the keys.
+// Keys is a keyset that encrypts with its primary key and decrypts with any enabled key. Create it with [New],
+// [Parse] or [FromEnvironment]. It is immutable and safe for concurrent use. Formatting it never reveals a key.
 type Keys struct {
 	handle  *keyset.Handle
 	aead    tink.AEAD
@@ -32,7 +31,7 @@ type Keys struct {
 	enabled map[uint32]bool
 }
 
-// New makes a keyset of two fresh keys: one seals, the other will after the first rotation.
+// New generates a keyset of two keys: the primary, and the one that replaces it at the first rotation.
 func New() (*Keys, error) {
 	manager := keyset.NewManager()
 	id, err := addKey(manager)
@@ -45,9 +44,9 @@ func New() (*Keys, error) {
 	return withNextKey(manager)
 }
 
-// Rotate returns the keyset with its next key sealing from then on, and a fresh one after that.
-// Processes with the keyset from before can open what that key seals. A keyset without a next
-// key, as Tink's own tools make it, only gets one. k stays as it is.
+// Rotate returns a copy of k with the next key as its primary and a new next key. Processes that still use
+// k can decrypt what the new primary encrypts. If k has no next key, as with keysets from Tink's tools,
+// Rotate only adds one.
 func (k *Keys) Rotate() (*Keys, error) {
 	manager := keyset.NewManagerFromHandle(k.handle)
 	if k.next != 0 {
@@ -58,8 +57,8 @@ func (k *Keys) Rotate() (*Keys, error) {
 	return withNextKey(manager)
 }
 
-// Keep returns the keyset with no more than that many of the keys that have sealed before, the
-// newest of them. What the others have sealed can't be opened any more.
+// Keep returns a copy of k that retains at most old former primary keys, the newest ones. It can't decrypt
+// answers that were encrypted with the removed keys.
 func (k *Keys) Keep(old int) (*Keys, error) {
 	if old < 0 {
 		return nil, fmt.Errorf("keep keys: %d is negative", old)
@@ -80,8 +79,7 @@ func withNextKey(manager *keyset.Manager) (*Keys, error) {
 	return finish(manager)
 }
 
-// addKey adds one with nonces of 192 bits: with the usual 96 it would have to go after 2^32
-// answers.
+// addKey adds a key with 192-bit nonces. With the usual 96 bits it would have to be retired after 2^32 answers.
 func addKey(manager *keyset.Manager) (uint32, error) {
 	return manager.Add(aead.XAES256GCM192BitNonceKeyTemplate())
 }
@@ -146,8 +144,7 @@ func fromHandle(handle *keyset.Handle) (*Keys, error) {
 	return keys, nil
 }
 
-// Reveal is the keyset as one line of text, with its keys in clear, for the environment
-// variable and nothing else.
+// Reveal encodes the keyset, with its keys unencrypted, as one line. Use it only for the environment variable.
 func (k *Keys) Reveal() (string, error) {
 	var plain bytes.Buffer
 	if err := insecurecleartextkeyset.Write(k.handle, keyset.NewJSONWriter(&plain)); err != nil {
@@ -161,11 +158,11 @@ func (k *Keys) Reveal() (string, error) {
 	return text, nil
 }
 
-// String shows how many keys there are and the number of the one that seals.
+// String returns the number of enabled keys and the ID of the primary key.
 func (k Keys) String() string { return fmt.Sprintf("keys:%d,primary:%d", len(k.enabled), k.primary) }
 
-// Format shows the same whatever the verb.
+// Format prints [Keys.String] for every verb.
 func (k Keys) Format(f fmt.State, _ rune) { _, _ = f.Write([]byte(k.String())) }
 
-// LogValue shows the same.
+// LogValue returns [Keys.String] for slog.
 func (k Keys) LogValue() slog.Value { return slog.StringValue(k.String()) }
