@@ -1,5 +1,5 @@
-// Package subscription is what the subscribers of all brokers share: how subscriptions begin and
-// end, how a message is handed to its handler, and how what a broker says of it becomes metadata.
+// Package subscription holds the code that all brokers' subscribers share: starting and stopping
+// subscriptions, delivering messages to handlers, and converting broker headers to metadata.
 //
 //	Start ─► deliver ─► deliver ─► …
 //	                       │

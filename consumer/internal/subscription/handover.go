@@ -12,19 +12,18 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 )
 
-// Handover is how what a broker has sent gets to its handler: one message at a time, or as many at once as
-// the handler takes.
+// Handover delivers a broker's messages to their handler, singly or in batches that the handler accepts.
 type Handover[M any] struct {
 	Output *Output
 	Log    *Log
-	// Batch is how many may come at once, as the subscriber is configured.
+	// Batch is the subscriber's configured batch size.
 	Batch int
-	// NackDelay is how long a nacked message stays away unless its consumer asks for another time.
+	// NackDelay is the redelivery delay unless the consumer requests another.
 	NackDelay time.Duration
-	// Message makes a message in ctx, for each delivery anew; nil when it can't be read.
+	// Message builds a new message in ctx for each delivery. It returns nil if one can't be decoded.
 	Message func(ctx context.Context, one M) *message.Message
-	// Settle is told what became of each, in their order; away is how long a nacked one is to stay away. It
-	// reports whether to go on with those behind it. The context of its message ends after that.
+	// Settle is called with each outcome, in order; away is the redelivery delay after a nack. It reports
+	// whether to continue with the remaining messages. The message's context ends after it returns.
 	Settle func(one M, became Outcome, away time.Duration) (goOn bool)
 }
 
@@ -36,25 +35,25 @@ func (h *Handover[M]) Room() int {
 	return max(1, min(h.Batch, int(h.Output.room.Load())))
 }
 
-// singlyFor is how long messages come one by one after a batch that has not reached its consumer.
+// singlyFor is how long batching is suspended after a batch did not reach its consumer.
 const singlyFor = time.Minute
 
-// ahead is how many messages are worth knowing while one is handled.
+// ahead is how many messages to collect in advance without batching.
 const ahead = 16
 
-// Ahead is how many messages are worth collecting for the next [Handover.Deliver] where those that wait can be
-// left at any time: who knows the next message saves it a trip to the database.
+// Ahead is like Room, for subscribers that can abandon waiting messages at any time. Knowing the next
+// message saves the consumer a round trip to the database.
 func (h *Handover[M]) Ahead() int {
-	if h.Batch > 1 { // nobody asks for the next one, and a part of a batch would be left
+	if h.Batch > 1 { // batches don't use WithNext, and a partial batch would be left over
 		return h.Room()
 	}
 	return ahead
 }
 
-// Deliver hands all over in their order, and waits until each has an outcome or Settle does not go on.
+// Deliver delivers all in order, and blocks until each has an outcome or Settle returns false.
 func (h *Handover[M]) Deliver(ctx, stopping, patience context.Context, all []M) {
-	most, alone := len(all), -1 // alone is who has to come by itself
-	var next *letter            // for the first of all, when it was known before its turn
+	most, alone := len(all), -1 // alone is the index of the message to deliver by itself
+	var next *letter            // all[0], if it was built in advance
 	defer func() { next.giveBack() }()
 	for goOn := true; goOn && len(all) > 0; {
 		some := all[:min(most, h.Room(), len(all))]
@@ -80,7 +79,7 @@ func (h *Handover[M]) Deliver(ctx, stopping, patience context.Context, all []M) 
 	}
 }
 
-// letter is a message with the end of its context.
+// letter is a message and the function that cancels its context.
 type letter struct {
 	msg     *message.Message
 	answers consumer.Answers
@@ -96,7 +95,7 @@ func (h *Handover[M]) write(ctx context.Context, one M) *letter {
 	return made
 }
 
-// giveBack ends a letter that nobody gets.
+// giveBack releases a letter's context, and any transaction opened for it in advance.
 func (l *letter) giveBack() {
 	if l != nil {
 		if l.msg != nil {
@@ -106,8 +105,8 @@ func (l *letter) giveBack() {
 	}
 }
 
-// one hands the first message over by itself, which may be written already. Its context ends after Settle. It
-// returns the next one if that was written meanwhile.
+// one delivers all[0] alone; first is its letter, if already built. Its context ends after Settle. It
+// returns the next letter if that was built meanwhile.
 func (h *Handover[M]) one(ctx, stopping, patience context.Context, first *letter, all []M) (goOn bool, next *letter) {
 	if stopping.Err() != nil {
 		first.giveBack()
@@ -116,13 +115,13 @@ func (h *Handover[M]) one(ctx, stopping, patience context.Context, first *letter
 	if first == nil {
 		first = h.write(ctx, all[0])
 	}
-	defer first.giveBack() // it may have gone another way than to its handler
+	defer first.giveBack() // it may not have reached its handler
 	if first.msg == nil {
 		return h.Settle(all[0], Nacked, h.NackDelay), nil
 	}
 	var mu sync.Mutex // guards next and over: a handler may outlive its subscription
 	over := false
-	if len(all) > 1 && h.Batch <= 1 { // else it comes with others
+	if len(all) > 1 && h.Batch <= 1 { // otherwise the next one is batched
 		consumer.WithNext(first.msg, func() *message.Message {
 			mu.Lock()
 			defer mu.Unlock()
@@ -136,7 +135,7 @@ func (h *Handover[M]) one(ctx, stopping, patience context.Context, first *letter
 	became, away := h.Output.Deliver(stopping, patience, first.msg, h.NackDelay)
 	if h.Batch > 1 && became == Acked && first.answers.Room() == 0 {
 		h.Output.alone.Do(func() {
-			h.Log.Info("Batch has no effect: the handler takes one message at a time, as processors of cqrs do, and all that are not those of consumer.New, or only observe", nil)
+			h.Log.Info("Batch has no effect: the handler takes one message at a time; batches need consumer.New, without observe mode or processors of cqrs", nil)
 		})
 	}
 	mu.Lock()
@@ -149,8 +148,8 @@ func (h *Handover[M]) one(ctx, stopping, patience context.Context, first *letter
 	return h.Settle(all[0], became, away), next
 }
 
-// several hands messages over as one. It returns how many have an outcome, from the first on, and who has to come
-// by itself; -1 for nobody.
+// several delivers a batch. It returns how many leading messages have an outcome, and the index of the one
+// to deliver alone, or -1.
 func (h *Handover[M]) several(ctx, stopping, patience context.Context, some []M) (done, alone int, goOn bool) {
 	ctx, end := context.WithCancel(ctx)
 	defer end()

@@ -10,9 +10,8 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// Coordinates makes keys of metadata that a broker adds: the values of names, joined by @, in the
-// scope that the metadata scope names. None of the values but the last may hold an @. A message
-// that lacks one of them is an error that wraps consumer.ErrNoKey.
+// Coordinates builds keys from a broker's metadata. The ID is the values of names, joined by @, and the scope is the
+// value of scope. Only the last value may contain an @. If one is missing, the error wraps consumer.ErrNoKey.
 func Coordinates(scope string, names ...string) consumer.Keyer {
 	return consumer.KeyFunc(func(msg *message.Message) (dedup.Key, error) {
 		values := make([]string, 0, len(names)+1)

@@ -6,7 +6,7 @@ import (
 	"github.com/oncebox/oncebox/internal/logs"
 )
 
-// Logger is logger, or in place of nil one that writes to what slog.Default is then.
+// Logger returns logger or, if it is nil, one that writes to the current slog.Default.
 func Logger(logger watermill.LoggerAdapter) watermill.LoggerAdapter {
 	if logger == nil {
 		return watermill.NewSlogLogger(logs.Or(nil))
@@ -14,20 +14,19 @@ func Logger(logger watermill.LoggerAdapter) watermill.LoggerAdapter {
 	return logger
 }
 
-// Log is the logger of a subscription, which a broker that is unavailable does not fill.
+// Log is a subscription's logger. It suppresses repeated lines, as during a broker outage.
 type Log struct {
 	watermill.LoggerAdapter
 	away  logs.Outage
 	tally logs.Tally
 }
 
-// NewLog returns a log that says with each line what it is about.
+// NewLog returns a Log that adds the fields in about to each line.
 func NewLog(to watermill.LoggerAdapter, about watermill.LogFields) *Log {
 	return &Log{LoggerAdapter: to.With(about)}
 }
 
-// Broker notes that the broker can't be reached, or that it answers when err is nil. A line tells when its
-// outage begins, and another when it ends.
+// Broker records the result of contacting the broker, and logs the start and the end of an outage.
 func (l *Log) Broker(err error) {
 	if err != nil {
 		if l.away.Failed() {
@@ -38,7 +37,7 @@ func (l *Log) Broker(err error) {
 	}
 }
 
-// Fault reports what may come with each message, or again and again: one of a kind a minute.
+// Fault logs a recurring error, at most once a minute for each kind.
 func (l *Log) Fault(kind, text string, err error, fields watermill.LogFields) {
 	times := l.tally.Due(kind)
 	if times > 1 {

@@ -7,15 +7,14 @@ import (
 	"github.com/ThreeDotsLabs/watermill"
 )
 
-// lookEvery is how often something is looked for that is missing.
+// lookEvery is the polling interval for a missing topic or queue.
 const lookEvery = time.Second
 
 // Open opens a subscription. Its context ends when the subscription stops before it is open.
 type Open func(context.Context, *Output) (Run, error)
 
-// WhenThere returns an Open that waits for what is to be read where open finds it missing, as when a
-// service is deployed before its topics. What kind of thing that is, such as "Topic", is for the logger,
-// which is told when the waiting begins and when it ends.
+// WhenThere returns an Open that retries if open finds its source missing, as when a service is deployed before its
+// topics. It logs the start and the end of the wait; kind, such as "Topic", names the source there.
 func WhenThere(kind string, missing func(error) bool, logger watermill.LoggerAdapter, open Open) Open {
 	return func(ctx context.Context, output *Output) (Run, error) {
 		run, err := open(ctx, output)

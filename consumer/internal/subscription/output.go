@@ -11,14 +11,14 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 )
 
-// Outcome is what became of a message that was to be delivered.
+// Outcome is the result of a delivery.
 type Outcome int
 
 // The outcomes.
 const (
 	// Acked: the handler acked it.
 	Acked Outcome = iota
-	// Nacked: the handler nacked it; it is to stay away for a while.
+	// Nacked: the handler nacked it; it must be redelivered after a delay.
 	Nacked
 	// Unseen: no handler has seen it, since the subscription stops.
 	Unseen
@@ -30,13 +30,13 @@ const (
 type Output struct {
 	messages  chan *message.Message
 	abandoned *atomic.Int64
-	room      atomic.Int32 // how many messages its handler takes at once, as it said last
-	singly    atomic.Int64 // until then it gets one at a time, whatever it said; in Unix nanoseconds
-	alone     sync.Once    // it was told that it takes one at a time
+	room      atomic.Int32 // the handler's latest batch limit
+	singly    atomic.Int64 // batching is suspended until then, in Unix nanoseconds
+	alone     sync.Once    // logs that the handler takes no batches
 }
 
-// Deliver hands a message over and waits for its handler's word. away is how long a nacked
-// message is to stay away: for as long as the consumer asks, or else nackDelay.
+// Deliver delivers a message and waits for its ack or nack. away is the redelivery delay after a nack: the
+// one that the consumer requests, or else nackDelay.
 func (o *Output) Deliver(stopping, patience context.Context, msg *message.Message, nackDelay time.Duration) (became Outcome, away time.Duration) {
 	asked, answers := consumer.WithNackDelay(msg), consumer.AnswersTo(msg)
 	if stopping.Err() != nil {

@@ -64,7 +64,7 @@ func (s *Set) Start(ctx context.Context, open Open) (<-chan *message.Message, er
 	return output.messages, nil
 }
 
-// enter makes Close wait for a Done of running, unless it was called.
+// enter adds one to running, for Close to wait for. It returns false if the set is already closed.
 func (s *Set) enter() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

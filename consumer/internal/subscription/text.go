@@ -10,8 +10,8 @@ import (
 // UUIDHeader is where Watermill's publishers put a message's UUID, on every broker.
 const UUIDHeader = "_watermill_message_uuid"
 
-// Text returns what a broker says under a name as metadata. What is not text is in base64, and its
-// name has "_base64" behind it.
+// Text converts a broker's header to metadata. A binary value is base64-encoded, and its name gets the
+// suffix "_base64".
 func Text(name, value string) (as, content string) {
 	if IsText(value) {
 		return name, value
@@ -22,7 +22,7 @@ func Text(name, value string) (as, content string) {
 // IsText reports whether a value is UTF-8 without NUL, which Postgres can't store.
 func IsText(value string) bool { return utf8.ValidString(value) && !strings.ContainsRune(value, 0) }
 
-// Joined makes one value of those of a header that is there several times: a JSON array.
+// Joined returns a header's only value, or a JSON array if it is repeated.
 func Joined(values []string) string {
 	if len(values) == 1 {
 		return values[0]
