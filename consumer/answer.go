@@ -15,8 +15,8 @@ import (
 // DefaultAnswerBytes bounds a stored answer.
 const DefaultAnswerBytes = 1 << 20
 
-// AEAD encrypts stored answers and decrypts them; the claim's id is the associated data.
-// Package consumer/sealed has one with keys that can be exchanged.
+// AEAD encrypts and decrypts stored answers, with the claim ID as associated data. Package consumer/sealed
+// provides an implementation with key rotation.
 type AEAD interface {
 	// Encrypt returns plaintext encrypted, bound to associatedData.
 	Encrypt(plaintext, associatedData []byte) ([]byte, error)
@@ -24,7 +24,7 @@ type AEAD interface {
 	Decrypt(ciphertext, associatedData []byte) ([]byte, error)
 }
 
-// AnswerPolicy says how much of an answer is kept for duplicates.
+// AnswerPolicy selects how much of an answer is stored for replay to duplicates.
 type AnswerPolicy string
 
 // The policies for answers. The zero AnswerPolicy means KeepAnswer.
@@ -33,16 +33,16 @@ const (
 	KeepAnswer AnswerPolicy = "full"
 	// KeepCode keeps the code only.
 	KeepCode AnswerPolicy = "code"
-	// KeepNothing keeps that the intent has ended, and nothing else.
+	// KeepNothing records only that the intent has ended.
 	KeepNothing AnswerPolicy = "nothing"
 )
 
-// AnswerConfig says what is kept of answers.
+// AnswerConfig configures how answers are stored.
 type AnswerConfig struct {
 	// Policy is KeepAnswer, KeepCode or KeepNothing. Defaults to KeepAnswer.
 	Policy AnswerPolicy
-	// MaxBytes bounds header and body. Of a larger answer the code and a digest of the body
-	// are kept; the intent still completes. Defaults to 1 MiB.
+	// MaxBytes limits the combined size of header and body. For a larger answer, only the code and a digest
+	// of the body are stored; the intent still completes. Defaults to 1 MiB.
 	MaxBytes int
 	// For is how long duplicates get header and body. Defaults to the retention; it can't exceed
 	// it.
@@ -51,7 +51,7 @@ type AnswerConfig struct {
 	Encryption AEAD
 }
 
-// KeepsAnswers reports whether who asks for an intent again gets what its handler has answered.
+// KeepsAnswers reports whether duplicates receive the handler's full answer.
 func (l *Leased) KeepsAnswers() bool { return l.config.Answers.Policy == KeepAnswer }
 
 func (c AnswerConfig) withDefaults() AnswerConfig {
@@ -78,7 +78,7 @@ func (c AnswerConfig) validate(retention time.Duration) error {
 	return errors.Join(wrong...)
 }
 
-// keep is an answer as it is to be stored.
+// keep returns the form in which answer is stored.
 func (c AnswerConfig) keep(answer store.Answer, claim dedup.ClaimID) (store.Answer, error) {
 	switch size := answerBytes(answer); {
 	case c.Policy == KeepNothing:
@@ -102,7 +102,7 @@ func (c AnswerConfig) keep(answer store.Answer, claim dedup.ClaimID) (store.Answ
 	return store.Answer{Code: answer.Code, Body: sealed, Sealed: true}, nil
 }
 
-// sealedAnswer is what is encrypted of an answer.
+// sealedAnswer is the encrypted part of an answer.
 type sealedAnswer struct {
 	Header map[string][]string
 	Body   []byte
@@ -125,10 +125,10 @@ func answerBytes(answer store.Answer) int {
 	return size
 }
 
-// errNotReadable says that a stored answer was encrypted with keys that are not at hand.
+// errNotReadable means that the key of a stored answer is unavailable.
 var errNotReadable = errors.New("stored answer can't be decrypted: is the key that it was encrypted with still in the configuration?")
 
-// read is a stored answer as it was. With an error it is what can be told without the key.
+// read decrypts a stored answer. On error it still returns the unencrypted part.
 func (c AnswerConfig) read(answer store.Answer, claim dedup.ClaimID) (store.Answer, error) {
 	if !answer.Sealed {
 		return answer, nil

@@ -11,32 +11,32 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 )
 
-// arrival is what the subscriber of a message says of it, and what it is answered.
+// arrival carries information about a message between its subscriber and the consumer.
 type arrival struct {
-	// of is the message: others may inherit its context.
+	// of identifies the message, because other messages may inherit its context.
 	of *message.Message
-	// came is the message as it was before any handler had it, if it is of a batch.
+	// came is the message before any handler changed it. It is set only in a batch.
 	came *message.Message
 
-	at     time.Time // when its broker has stamped it
+	at     time.Time // the broker's timestamp
 	broker string
 
 	delay  NackDelay
-	delays bool // the broker can keep the message away
+	delays bool // the broker can delay redelivery
 
-	batch  []*message.Message // which it stands for
-	ending <-chan struct{}    // closed when no further one of these is to begin
+	batch  []*message.Message // the messages that it represents
+	ending <-chan struct{}    // closed when no more of them may start
 
-	room  atomic.Int32                    // how many may come at once next
-	alone atomic.Pointer[message.Message] // of the batch, which has to come by itself
+	room  atomic.Int32                    // size limit of the next batch
+	alone atomic.Pointer[message.Message] // the message of the batch to redeliver alone
 
 	next  func() *message.Message // see WithNext
-	begun atomic.Pointer[begun]   // what was begun for it before it came
+	begun atomic.Pointer[begun]   // transaction opened for it in advance
 }
 
 type arrivalKey struct{}
 
-// arrivalOf returns what the message's subscriber says of it; nil when that says nothing.
+// arrivalOf returns the arrival that the subscriber attached to msg, or nil.
 func arrivalOf(msg *message.Message) *arrival {
 	if said, ok := msg.Context().Value(arrivalKey{}).(*arrival); ok && said.of == msg {
 		return said
@@ -44,7 +44,7 @@ func arrivalOf(msg *message.Message) *arrival {
 	return nil
 }
 
-// arrive is arrivalOf for subscribers, who have something to say.
+// arrive is like arrivalOf, but attaches an arrival if there is none.
 func arrive(msg *message.Message) *arrival {
 	said := arrivalOf(msg)
 	if said == nil {
@@ -54,16 +54,15 @@ func arrive(msg *message.Message) *arrival {
 	return said
 }
 
-// WithStamp puts into the context of msg when its broker has stamped it, which must be the same for
-// each delivery, and what the broker is, such as "kafka". Subscribers call it for each message. at is
-// zero when it has no stamp. It says how far a consumer is behind, and which messages are so old that
-// their claims may have been forgotten.
+// WithStamp records the broker's timestamp and name, such as "kafka", in the context of msg. Subscribers
+// call it for each message. at must be the same on every delivery, and zero if the message has no
+// timestamp. Consumers use it to measure their lag and to detect messages whose claims may have been swept.
 func WithStamp(msg *message.Message, at time.Time, broker string) {
 	said := arrive(msg)
 	said.at, said.broker = at, broker
 }
 
-// stampOf returns when the message was stamped, and by what; zero for what is not known.
+// stampOf returns the message's timestamp and broker; each is zero if unknown.
 func (c *core) stampOf(msg *message.Message, from *arrival) (at time.Time, broker string) {
 	if from != nil {
 		at, broker = from.at, from.broker
@@ -71,15 +70,15 @@ func (c *core) stampOf(msg *message.Message, from *arrival) (at time.Time, broke
 	if c.config.Stamp != nil {
 		at = c.config.Stamp(msg)
 	}
-	if at.Unix() <= 0 { // as brokers write that there is none
+	if at.Unix() <= 0 { // how brokers encode a missing timestamp
 		at = time.Time{}
 	}
 	return at, broker
 }
 
-// WithFreeNacks returns the context for all messages of a subscription whose nacks are free: they hold no other message
-// up, and count against no limit. If its handler hands them to several consumers, as one for each tenant, a consumer
-// whose database is unavailable nacks its messages at once, instead of keeping all workers waiting.
+// WithFreeNacks returns the context for all messages of a subscription whose nacks delay no other message
+// and count against no limit. If its handler dispatches to several consumers, such as one per tenant, a
+// consumer whose database is unavailable nacks immediately instead of blocking all workers.
 func WithFreeNacks(ctx context.Context) context.Context {
 	return context.WithValue(ctx, takersKey{}, new(takers))
 }
@@ -104,13 +103,13 @@ func (c *core) sharesWorkers(ctx context.Context, d *delivery) bool {
 	return all.several.Load()
 }
 
-// NewBatch returns one message that stands for several, for a subscriber whose messages may share a
-// transaction. It may be as many as [Answers.Room] says, all for one handler and in their order. ctx is that of
-// all of them, instead of their own, and no further one is begun once ending is closed.
+// NewBatch wraps messages in a single message so that they can share a transaction. It is for subscribers.
+// Pass at most [Answers.Room] messages, in order and all for one handler. ctx replaces their own contexts.
+// No further message is started once ending is closed.
 //
-// Each is acked when its effect is committed. When the batch itself is acked or nacked, those that are open
-// have to be delivered again in their order, and that of [Answers.ComesAlone] by itself: then its attempt counts.
-// That one is open even if it is acked, as by its handler.
+// Each message is acked when its effect commits. After the batch itself is acked or nacked, the subscriber
+// must redeliver the unacked messages in order. It must redeliver the message from [Answers.ComesAlone]
+// outside any batch, even if its handler has acked it; that delivery counts as an attempt.
 func NewBatch(ctx context.Context, ending <-chan struct{}, messages []*message.Message) *message.Message {
 	batch := message.NewMessage(messages[0].UUID, nil)
 	batch.SetContext(ctx)
@@ -119,53 +118,53 @@ func NewBatch(ctx context.Context, ending <-chan struct{}, messages []*message.M
 	return batch
 }
 
-// errBatchCopied says that a message is a copy of one of [NewBatch]. Nothing is in it.
+// errBatchCopied reports a copy of a [NewBatch] message. Such a copy is empty.
 var errBatchCopied = errors.New("a middleware outside of the consumer has made a copy of a message that stands for several: pass on what came, or leave Batch of the subscriber at 1")
 
-// copiesBatch reports whether somebody has copied a message of [NewBatch]. Others may have its context, too.
+// copiesBatch reports whether msg is a copy of a [NewBatch] message, and does not merely share its context.
 func copiesBatch(msg *message.Message) bool {
 	said, is := msg.Context().Value(arrivalKey{}).(*arrival)
 	return is && said.batch != nil && said.of != msg && msg.UUID == said.of.UUID && len(msg.Payload)+len(msg.Metadata) == 0
 }
 
-// Answers are what the handler of a message says to its subscriber beside Ack and Nack.
+// Answers is the feedback that a handler gives to its subscriber in addition to Ack and Nack.
 type Answers struct{ said *arrival }
 
-// AnswersTo returns the answers to msg. A subscriber asks for them before it hands the message over: its handler
-// may still be running when it is acked.
+// AnswersTo returns the feedback for msg. A subscriber must call it before delivering the message, because
+// the handler may still be running after the ack.
 func AnswersTo(msg *message.Message) Answers { return Answers{arrive(msg)} }
 
-// Room is how many messages the handler takes at once next. It is 0 when that takes one at a time, as all do that
-// are not wrapped by a [Consumer], and for a batch that has not reached one.
+// Room returns the largest batch that the handler accepts next. It returns 0 if the handler takes only
+// single messages, like any handler without a [Consumer], or if the batch never reached a Consumer.
 func (a Answers) Room() int { return int(a.said.room.Load()) }
 
-// ComesAlone is the message of a batch that has to be delivered by itself when it is redelivered; nil when it is none.
+// ComesAlone returns the message of a batch that must be redelivered alone, or nil.
 func (a Answers) ComesAlone() *message.Message { return a.said.alone.Load() }
 
-// GiveBack ends what was begun for a message that does not come after all, or has gone another way than to its
-// handler. After its handler it does nothing.
+// GiveBack rolls back the transaction opened in advance for a message that will not reach its handler; see
+// [WithNext]. It does nothing after the handler has run.
 func (a Answers) GiveBack() {
 	if waiting := a.said.begun.Swap(nil); waiting != nil {
 		waiting.end()
 	}
 }
 
-// NackDelay tells a subscriber how long a message is to stay away after its nack. A
-// subscriber whose broker can keep a message away gives one to each, by [WithNackDelay],
-// and the consumer then leaves the waiting to the broker. It is safe for concurrent use.
+// NackDelay holds the redelivery delay that a consumer requests with a nack. If a broker can delay
+// redelivery, its subscriber attaches one to each message with [WithNackDelay], and the consumer leaves the
+// waiting to the broker. It is safe for concurrent use.
 type NackDelay struct {
 	asked atomic.Pointer[pace]
 }
 
-// WithNackDelay puts the delay that the nack of msg is to have into its context.
+// WithNackDelay attaches a [NackDelay] to the context of msg and returns it.
 func WithNackDelay(msg *message.Message) *NackDelay {
 	said := arrive(msg)
 	said.delays = true
 	return &said.delay
 }
 
-// Or returns the delay that was asked for last. fallback is the subscriber's own, which applies where
-// the consumer has none: it grows with each failure of the message. Zero is for a nack at once.
+// Or returns the most recently requested delay. If the consumer configures none, it uses fallback, the
+// subscriber's own delay, increased for each failure of the message. Zero means nack immediately.
 func (d *NackDelay) Or(fallback time.Duration) time.Duration {
 	if asked := d.asked.Load(); asked != nil {
 		return asked.delay(fallback)
@@ -173,20 +172,20 @@ func (d *NackDelay) Or(fallback time.Duration) time.Duration {
 	return fallback
 }
 
-// pace is how long a message stays away.
+// pace is a redelivery delay.
 type pace struct {
 	// first is the delay after the first failure; zero leaves it to the subscriber, negative is none.
 	first time.Duration
 	// doublings is how often it has doubled since.
 	doublings int
-	// spared is the part of it that is left out, so that messages which failed together come apart.
+	// spared is the jitter: the fraction subtracted to spread out messages that failed together.
 	spared float64
 }
 
-// maxSpared is enough for a burst to come apart, and leaves each delay longer than the one before.
+// maxSpared spreads out a burst but keeps each delay longer than the previous one.
 const maxSpared = 0.25
 
-// growing is the delay after so many failures.
+// growing returns the delay after the given number of failures.
 func growing(first time.Duration, failures int) pace {
 	if failures <= 1 {
 		return pace{first: first}
@@ -204,8 +203,8 @@ func (p pace) delay(fallback time.Duration) time.Duration {
 	return delay - time.Duration(p.spared*float64(delay))
 }
 
-// stayAway lets the broker keep the message away, if it can, and else holds it here, but not beyond
-// [MaxNackHold] or the end of ctx. Where nobody has set a delay it is [DefaultNackDelay].
+// stayAway delays redelivery: in the broker if possible, otherwise by blocking for at most [MaxNackHold] or
+// until ctx is done. When it blocks, the delay defaults to [DefaultNackDelay].
 func stayAway(ctx context.Context, from *arrival, asked pace) {
 	if from != nil && from.delays {
 		from.delay.asked.Store(&asked)

@@ -8,26 +8,26 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// calls remembers a leased handler's calls to providers in its store.
+// calls records a leased handler's provider calls in the store.
 type calls struct {
 	store store.ProviderCalls
 	lease store.RecordLease
 }
 
-// Open notes a call before it is made; see [provider.Ledger].
+// Open records a call before it is made; see [provider.Ledger].
 func (c calls) Open(ctx context.Context, call provider.Call) (key string, err error) {
 	key, err = c.store.OpenCall(ctx, c.lease, call)
 	failpoint.Hit(failpoint.ProviderKeyKept)
 	return key, err
 }
 
-// Close notes what a call came to; see [provider.Ledger].
+// Close records the outcome of a call; see [provider.Ledger].
 func (c calls) Close(ctx context.Context, call provider.Call, outcome provider.Outcome) error {
 	failpoint.Hit(failpoint.ProviderAnswered)
 	return c.store.CloseCall(ctx, c.lease, call, outcome)
 }
 
-// Entry returns what is kept of a call; see [provider.History].
+// Entry returns the stored entry of a call; see [provider.History].
 func (c calls) Entry(ctx context.Context, call provider.Call) (provider.Entry, error) {
 	all, err := c.store.Calls(ctx, c.lease.ClaimID)
 	for _, one := range callsOf(all, c.lease.Generation) {
@@ -38,28 +38,26 @@ func (c calls) Entry(ctx context.Context, call provider.Call) (provider.Entry, e
 	return provider.Entry{}, err
 }
 
-// evidence is what a run that has failed can say about effects outside.
+// evidence is what a failed run knows about effects outside the database.
 type evidence struct {
-	// fresh says that no earlier run of this generation can have had an effect.
+	// fresh means that no earlier run of this generation can have had an effect.
 	fresh bool
-	// unsettled says that the run may have had one itself, although its error denies it.
+	// unsettled means that the run may have had one itself, although its error denies it.
 	unsettled bool
-	// asked reports whether the run has made a call again, and so knows what it came to.
+	// asked reports whether the run repeated a call, and so knows its outcome.
 	asked func(made store.MadeCall) bool
 }
 
-// evidenceOf is for a run that was given ctx.
+// evidenceOf returns the evidence of the run that received ctx.
 func evidenceOf(ctx context.Context, fresh bool) evidence {
 	return evidence{fresh: fresh, unsettled: provider.Unsettled(ctx), asked: func(made store.MadeCall) bool {
 		return provider.Called(ctx, made.Provider, made.Step, made.Operation)
 	}}
 }
 
-// knowsAll reports whether it is known of each effect of this generation, in any of its runs,
-// if it is there.
+// knowsAll reports whether the outcome of every effect in all runs of this generation is known.
 //
-// Invariant: a run speaks for an earlier one only where it has asked the provider again. It may
-// have failed before it came to that.
+// Invariant: a run resolves an earlier run's call only by repeating it. It may have failed before that call.
 func (l *Leased) knowsAll(ctx context.Context, o *owned, seen evidence) bool {
 	if seen.unsettled {
 		return false

@@ -11,17 +11,17 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// ChainConfig names what goes around oncebox. Everything is optional.
+// ChainConfig selects the middleware that [Chain] combines with oncebox. All fields are optional.
 type ChainConfig struct {
-	// Outer comes first, as metrics do. It must not retry or hide errors of its own.
+	// Outer is the outermost middleware, such as metrics. It must not retry or hide errors.
 	Outer []message.HandlerMiddleware
-	// PoisonQueue is a middleware of Watermill that publishes what fails. Dead letters
-	// already keep such messages, so it is seldom needed; give it a filter that lets
-	// context.Canceled pass, or a shutdown sends healthy messages there.
+	// PoisonQueue is Watermill's middleware that publishes failed messages. It is rarely needed, because
+	// they are stored as dead letters. Give it a filter that excludes context.Canceled, or a shutdown sends
+	// healthy messages to the poison queue.
 	PoisonQueue message.HandlerMiddleware
-	// Retry runs a failed message again in the process. Each run has a transaction of its
-	// own and counts as an attempt. ResetContextOnRetry is switched on. What asked for a
-	// delay by dedup.RetryAfter is not retried here but goes back to the broker.
+	// Retry retries a failed message in the process, with ResetContextOnRetry enabled. Each run has its own
+	// transaction and counts as an attempt. An error marked with dedup.RetryAfter is not retried here: the
+	// message returns to the broker.
 	Retry *middleware.Retry
 	// CorrelationID carries the correlation id to produced messages.
 	CorrelationID bool
@@ -33,7 +33,7 @@ type ChainConfig struct {
 type Protector interface {
 	// Middleware makes a handler take effect once for each intent.
 	Middleware(next message.HandlerFunc) message.HandlerFunc
-	// handlerTimeout is 0 for one that is nil.
+	// handlerTimeout returns 0 for a nil receiver.
 	handlerTimeout() time.Duration
 }
 
@@ -56,8 +56,8 @@ func (l *Leased) handlerTimeout() time.Duration {
 //
 //	outer → poison queue → retry → oncebox → correlation id → timeout → recoverer → handler
 //
-// Add it to the handler, not to the router: handler.AddMiddleware(chain...). Wrong orders
-// are refused before COMMIT; with Chain also a retry inside.
+// Add it to the handler, not to the router: handler.AddMiddleware(chain...). A wrong order is rejected
+// before COMMIT. With Chain, so is a retry inside the transaction.
 func Chain(c Protector, config ChainConfig) ([]message.HandlerMiddleware, error) {
 	if c == nil || c.handlerTimeout() == 0 {
 		return nil, errors.New("chain: consumer: missing")

@@ -25,7 +25,7 @@ const (
 	// DefaultRetention lets a bug that was shipped on Friday be fixed, and its messages sent
 	// again, the week after.
 	DefaultRetention = 7 * 24 * time.Hour
-	// DefaultMaxAttempts bridges about two minutes, at delays that grow as [Config].NackDelay does.
+	// DefaultMaxAttempts covers about two minutes with the backoff of [Config].NackDelay.
 	DefaultMaxAttempts = 10
 	// DefaultHandlerTimeout is below the ack deadline of most brokers.
 	DefaultHandlerTimeout = 30 * time.Second
@@ -36,38 +36,38 @@ const (
 	// DefaultNackDelay keeps a failing message from being delivered a thousand times a second,
 	// where the subscriber has no delay of its own.
 	DefaultNackDelay = time.Second
-	// DefaultStoreRetries bridges a deadlock or a short failover.
+	// DefaultStoreRetries is enough for a deadlock or a short failover.
 	DefaultStoreRetries = 3
 )
 
 // Config is the configuration of a consumer.
 type Config struct {
-	// Name is the stable name of the logical handler and part of every claim's identity:
-	// with another name everything is new. At most 128 bytes. Required.
+	// Name is the stable name of the logical handler and part of every claim's identity: after a rename,
+	// every message counts as new. At most 128 bytes. Required.
 	Name string
-	// Key names the intent of a message. Required.
+	// Key extracts the idempotency key from a message. Required.
 	Key Keyer
 	// Retention is how long a claim is kept at least. A redelivery that comes later is
 	// handled again, so it must exceed the longest redelivery delay. Defaults to 7 days.
 	Retention time.Duration
-	// Horizon is the longest time after which the same message can still come back: broker
-	// redelivery, downtime, redrive, a sender's resend. When set, Retention must exceed it.
+	// Horizon is the longest time after which a message can be redelivered: by the broker, after downtime,
+	// by a redrive or by its sender. When set, Retention must exceed it.
 	Horizon time.Duration
-	// Expired says what a message gets whose claim is past its retention, or may have been forgotten:
-	// one that its broker stamped before what was swept. Defaults to dedup.RejectExpired, which keeps
-	// it as a dead letter. With dedup.NewGeneration its handler runs, perhaps once more.
+	// Expired is the policy for a message whose claim is past its retention or, judging by the broker's
+	// timestamp, may have been swept. Defaults to dedup.RejectExpired, which dead-letters the message. With
+	// dedup.NewGeneration the handler runs, possibly for a second time.
 	Expired dedup.ExpiredPolicy
-	// Fingerprint digests what must not differ under one key, as [JSONFingerprint] does. A message with
-	// the key of another is then kept as a dead letter. Defaults to none: it is taken for a duplicate.
+	// Fingerprint digests the fields that must be equal under one key; see [JSONFingerprint]. A message that reuses a
+	// key with another fingerprint is dead-lettered. Defaults to none: it is acked as a duplicate.
 	Fingerprint FingerprintFunc
-	// Stamp returns when a message was stamped by its broker, the same for each delivery; zero when
-	// that is not known. Defaults to what the subscriber says by [WithStamp], as oncebox's own do. Where
-	// producers stamp messages with times long past, as imports into Kafka may, return zero: such a
-	// message looks as if it had been handled and forgotten.
+	// Stamp returns the broker's timestamp of a message, which must be the same on every delivery, or zero
+	// if it is unknown. Defaults to the time from [WithStamp], which oncebox's subscribers call. Return
+	// zero if producers set timestamps far in the past, as imports into Kafka may: such a message would
+	// appear to have been handled and swept.
 	Stamp func(*message.Message) time.Time
 	// Mode is dedup.Enforce or dedup.Observe. Defaults to Enforce.
 	Mode dedup.Mode
-	// MaxAttempts is how many failed runs give a message up. Defaults to 10.
+	// MaxAttempts is the number of failed runs after which a message is dead-lettered. Defaults to 10.
 	MaxAttempts int
 	// HandlerTimeout bounds one run of the handler; its context ends then, and the database
 	// ends a transaction that is left idle for longer. Defaults to 30 s.
@@ -75,51 +75,47 @@ type Config struct {
 	// ShutdownGrace is how long a running handler may go on after the message's context was
 	// cancelled, as the router does when it closes. Defaults to 10 s; negative: no grace.
 	ShutdownGrace time.Duration
-	// Wait is how long the database waits for a claim that is in flight, which ties up a
-	// connection. Defaults to 0: it answers at once, and the message is held outside.
+	// Wait is how long the database blocks on a claim that is in flight, which ties up a connection.
+	// Defaults to 0: the database returns immediately, and BusyHold applies.
 	Wait time.Duration
-	// BusyHold is how long a message whose claim is in flight is held and looked at again,
-	// without a connection, before it is nacked. Defaults to 5 s; negative: not at all.
+	// BusyHold is how long a message polls a claim that is in flight before it is nacked. It holds no
+	// connection in between. Defaults to 5 s; negative: no polling.
 	BusyHold time.Duration
-	// NackDelay is how long a message stays away after its first failure, so that the broker is
-	// not hammered. It doubles with each further one, up to [MaxNackHold], less up to a quarter at
-	// random; what failed for something else than itself grows in the same way, as long as nothing
-	// succeeds. dedup.RetryAfter overrides it. A broker that can't keep a message away, as its
-	// subscriber says by [WithNackDelay], gets its nack that much later, but no later than
-	// [MaxNackHold]. Defaults to the subscriber's own delay, else to 1 s; negative: not at
-	// all.
+	// NackDelay is the redelivery delay after a message's first failure; it protects the broker. It doubles
+	// with each further failure up to [MaxNackHold], minus up to 25% jitter. After infrastructure failures
+	// it grows in the same way until a handler succeeds. dedup.RetryAfter overrides it. If the broker can't
+	// delay redelivery (see [WithNackDelay]), the consumer delays the nack instead, by at most
+	// [MaxNackHold]. Defaults to the subscriber's own delay, else to 1 s; negative: no delay.
 	NackDelay time.Duration
-	// Front is what gives the consumer its intents, for those who look at it; "http", "webhook".
-	// Defaults to "messages" or "calls", as it is used.
+	// Front labels the source of the consumer's intents for operators, such as "http" or "webhook".
+	// Defaults to "messages" or "calls", depending on how the consumer is used.
 	Front string
-	// Concurrency is how many messages are handled at once, as the subscriber is set: each
-	// needs a connection, and one that waits for a connection uses up its ack deadline.
-	// When set, New refuses a store with fewer. Defaults to unknown.
+	// Concurrency declares how many messages the subscriber delivers concurrently. Each needs a connection,
+	// and waiting for one uses up its ack deadline. When set, New rejects a store with fewer connections.
+	// Defaults to unknown.
 	Concurrency int
-	// StoreRetries is how often a message is run afresh after a failure of the database
-	// before it is nacked. Defaults to 3; negative: never.
+	// StoreRetries is how many times a message is retried after a database failure before it is nacked.
+	// Defaults to 3; negative: never.
 	StoreRetries int
-	// Outbox says how the messages that a handler returns are stored. The zero value works.
+	// Outbox configures how the messages that a handler returns are stored. The zero value works.
 	Outbox outbox.Config
-	// Tracer makes OpenTelemetry spans: one for each delivery, in the trace of its message, and below
-	// it those of its claim, its handler and its COMMIT. They hold what [Event] does, and nothing of
-	// the message. Defaults to none.
+	// Tracer creates an OpenTelemetry span for each delivery, in the message's trace, with child spans for the claim,
+	// the handler and the COMMIT. Spans carry the data of [Event] and no message content. Defaults to none.
 	Tracer trace.Tracer
-	// OnEvent is told each outcome, once, on the message's goroutine. It must be quick; a
-	// panic in it is dropped. Defaults to none.
+	// OnEvent is called once for each outcome, on the message's goroutine. It must return quickly; a panic
+	// in it is recovered and logged. Defaults to none.
 	OnEvent func(context.Context, Event)
-	// Logger gets what nobody else is told: a warning for each dead letter, with the command
-	// that shows it, and a line when the store, or something that handlers need, is unavailable, and when it is
-	// back. Defaults to what slog.Default is then; slog.New(slog.DiscardHandler) is for silence.
+	// Logger receives a warning for each dead letter, with the command that shows it, and a line when the
+	// store or a dependency of the handlers becomes unavailable or recovers. Defaults to the current
+	// slog.Default; use slog.New(slog.DiscardHandler) to disable logging.
 	Logger *slog.Logger
 }
 
-// MaxNackHold bounds how long a message is held before a nack, whatever the handler asked
-// for: the broker would deliver it again meanwhile. Delays of failing messages grow up to it.
+// MaxNackHold is the longest that a consumer holds a message before a nack, whatever delay the handler
+// requests: the broker would redeliver it meanwhile. It also caps the backoff of failing messages.
 const MaxNackHold = 30 * time.Second
 
-// Consumer runs handlers once per intent. It is safe for concurrent use and keeps nothing
-// that must be closed.
+// Consumer runs handlers once per intent. It is safe for concurrent use and needs no closing.
 type Consumer struct {
 	typedHandlers
 	*core
@@ -127,7 +123,7 @@ type Consumer struct {
 	onward onward
 }
 
-// New returns a consumer on st. It names every field of config that is wrong.
+// New returns a consumer that stores its claims in st. The error lists every invalid field of config.
 func New(st store.Inbox, config Config) (*Consumer, error) {
 	if st == nil {
 		return nil, errors.New("new consumer: store: missing")
@@ -141,8 +137,7 @@ func New(st store.Inbox, config Config) (*Consumer, error) {
 	return c, nil
 }
 
-// core is what the transactional and the leased path stand on: who the consumer is, whom it waits for, and
-// what it tells.
+// core is what transactional and leased consumers share: identity, backoff and reporting.
 type core struct {
 	store    store.Inbox
 	config   Config
@@ -152,7 +147,7 @@ type core struct {
 
 	pause   *pause
 	outage  outage
-	horizon atomic.Pointer[time.Time] // up to when claims were forgotten, when that was asked last
+	horizon atomic.Pointer[time.Time] // cached result of forgottenUntil
 
 	voice   voice
 	reports *reports
@@ -162,7 +157,7 @@ type core struct {
 	beginDeadline, handlerDeadline *deadline.Shared
 }
 
-// newCore expects a configuration that is complete and right.
+// newCore expects a validated configuration with its defaults filled in.
 func newCore(st store.Inbox, config Config) *core {
 	return &core{
 		store:    st,

@@ -5,16 +5,15 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 )
 
-// typedHandlers are what package cqrs calls for a consumer, in the place of a middleware.
+// typedHandlers provides the hooks that package cqrs calls instead of a middleware.
 type typedHandlers struct {
 	protect func(at *place, next message.HandlerFunc) message.HandlerFunc
 	place   *place // of event handlers
 }
 
-// HandleEvent is an OnHandle for cqrs.EventProcessorConfig: each event handler's effect
-// commits with its claim. A processor whose OnHandle is that of one consumer can have one handler;
-// with several, events come back with [ErrSeveralHandlers]. Give each handler a consumer then, and let
-// OnHandle choose by params.Handler.HandlerName().
+// HandleEvent is an OnHandle for cqrs.EventProcessorConfig that commits the event handler's effect with its
+// claim. A consumer serves one handler; with several, events are nacked with [ErrSeveralHandlers]. In that
+// case give each handler its own consumer, and select it in OnHandle by params.Handler.HandlerName().
 func (h typedHandlers) HandleEvent(params cqrs.EventProcessorOnHandleParams) error {
 	return h.handle(h.place, params.Message, func(msg *message.Message) error {
 		return params.Handler.Handle(msg.Context(), params.Event)
@@ -29,10 +28,9 @@ func (h typedHandlers) HandleGroupEvent(params cqrs.EventGroupProcessorOnHandleP
 	})
 }
 
-// HandleCommand is an OnHandle for cqrs.CommandProcessorConfig. All commands of the processor share
-// the consumer, so Config.Key has to name the command, and not only what it is about. Without
-// Config.Fingerprint the command's name is its fingerprint: one that comes with the key of another is
-// kept as a dead letter.
+// HandleCommand is an OnHandle for cqrs.CommandProcessorConfig. All commands of the processor share the consumer, so
+// Config.Key must identify the command, not just the entity that it affects. Without Config.Fingerprint, the
+// command's name is its fingerprint, so a command that reuses the key of another kind of command is dead-lettered.
 func (h typedHandlers) HandleCommand(params cqrs.CommandProcessorOnHandleParams) error {
 	msg := params.Message
 	defer msg.SetContext(msg.Context())

@@ -9,13 +9,12 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// Do runs fn once for key, without a message: for code that does not use Watermill. fn
-// finds the claim's transaction in its context, and its writes commit with the claim.
+// Do runs fn once for key, for code that does not use Watermill. The context of fn carries the claim's
+// transaction, and writes in it commit with the claim.
 //
-// The verdict says what happened: Proceed, fn ran and is committed; Replay, it had been
-// before. Any other comes with an error: [ErrBusy] after Config.BusyHold, [ErrFailedBefore],
-// or fn's own, after which nothing is committed and nothing is counted. Failures of the
-// database are retried as for messages.
+// With a nil error, the verdict is Proceed if fn ran and committed, or Replay if an earlier call did.
+// Errors include [ErrBusy] after Config.BusyHold, [ErrFailedBefore], and the error of fn, after which
+// nothing is committed and no attempt is counted. Database failures are retried as for messages.
 func (c *Consumer) Do(ctx context.Context, key dedup.Key, fn func(ctx context.Context) error) (dedup.Verdict, error) {
 	d := c.newDelivery(fn)
 	if err := c.identify(d, key); err != nil {
@@ -25,18 +24,18 @@ func (c *Consumer) Do(ctx context.Context, key dedup.Key, fn func(ctx context.Co
 	return d.verdict, err
 }
 
-// clocksDiffer is more than clocks do that time servers set, and less than who means 23:59:59 is early.
+// clocksDiffer exceeds the skew of synchronized clocks, but leaves a call at 23:59:59 in its own day.
 const clocksDiffer = 500 * time.Millisecond
 
-// RunOnce runs fn once in each window of time, however many processes ask. Windows are counted
-// from the Unix epoch by the database's clock, so a day's window begins at midnight UTC. A run
-// that fails leaves the window free for the next that asks.
+// RunOnce runs fn once per time window, however many processes call it. Windows are counted from the Unix
+// epoch by the database's clock, so a daily window begins at midnight UTC. A failed run leaves the window
+// free for the next caller.
 //
-// Who asks in the last half second of a window, or in the last tenth of a short one, means the next by a
-// clock that is ahead, and waits for it.
+// A call in the last half second of a window, or the last tenth of a short one, waits for the next window:
+// the caller's clock is assumed to be ahead.
 //
-// For a job on a schedule use package jobs. RunOnce guards the window and not the job: nothing that was
-// missed is caught up, and a long run does not keep the next from beginning.
+// For scheduled jobs use package jobs. RunOnce does not catch up on missed windows, and a long run can
+// overlap the next one.
 func (c *Consumer) RunOnce(ctx context.Context, job string, window time.Duration, fn func(ctx context.Context) error) (dedup.Verdict, error) {
 	if window < time.Second {
 		return "", fmt.Errorf("consumer %s: run once: window: %v is shorter than a second", c.config.Name, window)

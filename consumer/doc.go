@@ -6,9 +6,8 @@
 //	})
 //	router.AddConsumerHandler("billing", "orders", sub, handle).AddMiddleware(billing.Middleware)
 //
-// Each handler has a consumer of its own. Set [Config].Fingerprint, too, so that a key which is used for
-// something else is not taken for a duplicate. Run a sweeper ([NewSweeper]): without one, claims are never
-// deleted and the tables keep growing.
+// Give each handler its own consumer. Also set [Config].Fingerprint, so that a reused key is not mistaken for a
+// duplicate. Run a sweeper ([NewSweeper]): without one, claims are never deleted and the tables keep growing.
 //
 // # What happens to a message
 //
@@ -22,25 +21,25 @@
 //	                  └─ held ─► completed: ack · in flight: hold, then nack
 //	                             other fingerprint, failed before: dead letter, ack
 //
-// # Several at once
+// # Batches
 //
-// What costs is the transaction, so messages may share one: it is several times as fast as one for each, and
-// as safe. There are three steps, each of them optional:
+// The transaction is the main cost of a message. Sharing one between messages is several times faster and
+// equally safe. There are three optional steps:
 //
-//  1. Set Batch at the subscriber, as in package consumer/kafka. Handlers stay as they are, and are called one
-//     after another.
-//  2. postgres.Queue sends statements whose answer nobody needs along with COMMIT.
-//  3. [Consumer.HandleAll] gives a handler all that are new, for one statement or a COPY.
+//  1. Set Batch on the subscriber, as in package consumer/kafka. Handlers need no change and run in sequence.
+//  2. Use postgres.Queue for statements whose result is not needed. They are sent with the COMMIT.
+//  3. Use [Consumer.HandleAll] to receive all new messages in one call, for a single statement or a COPY.
 //
-// A batch is what has come while the last one was running: nothing waits for more. When one message fails,
-// none of its batch is committed. It comes alone then, and only this is counted; the others are redelivered
-// together. So effects outside the database are repeated for them, too. A batch ends early, with a COMMIT of
-// what is done, after a second, when its subscriber stops, and after a handler that has changed what the next
-// one would find, as by SET. What a handler has locked stays locked until the batch ends, and now() is the same
-// for all of it.
+// A batch holds the messages that arrived during the previous batch; it never waits for more. If one message fails,
+// the whole batch is rolled back. That message is redelivered alone, and only that delivery counts as an attempt. The
+// others are redelivered together, so their effects outside the database are repeated too.
 //
-// Middlewares outside of [Consumer.Middleware] see one message for all of a batch, without payload and metadata,
-// and have to pass it on; those inside see each. Processors of package cqrs, which choose by these, get one message at a time.
+// A batch commits early after one second, when its subscriber stops, or after a handler changes state that the next
+// would inherit, for example with SET. Locks are held until the batch ends, and now() is constant within it.
+//
+// Middleware outside [Consumer.Middleware] sees a batch as one message without payload or metadata, and
+// must pass that message on. Middleware inside sees each message. Processors of package cqrs dispatch on
+// message content, so they receive no batches.
 //
 // # Guarantees
 //
@@ -48,40 +47,40 @@
 //     commit together or not at all. A redelivery after COMMIT does not run the handler.
 //   - A message is acked only after COMMIT, or after it was stored as a dead letter, or when
 //     its intent has taken effect before.
-//   - Messages that the handler returns, or publishes through package outbox, are stored in
-//     the transaction; they leave if and only if it commits.
-//   - A failed database, also another one that the handler asks, a shutdown, a lost COMMIT or a delivery
-//     that is busy elsewhere is never counted against a message and never dead-letters it.
-//   - While a message waits, it holds no database connection, but for 50 ms behind one that was quick.
+//   - Messages that the handler returns, or publishes through package outbox, are stored in the transaction
+//     and published if and only if it commits.
+//   - A database failure (even of another database that the handler uses), a shutdown, a lost COMMIT or a
+//     busy claim never counts as an attempt and never dead-letters a message.
+//   - A waiting message holds no database connection, except for up to 50 ms after a fast handler.
 //   - No key, payload or fingerprint is logged, passed to [Config.OnEvent], or put into a span of
 //     [Config.Tracer].
 //
 // # Effects outside the database
 //
-// A payment or a mail is in no transaction. [NewLeased] runs handlers with such effects:
+// A payment or an email can't be part of a transaction. Use [NewLeased] for handlers with such effects:
 //
 //	message ─► record, lease ─► handler ─► record and [Settle]'s writes, one transaction ─► ack
 //	                │ held                     ▲
-//	                └─ owner died ─► recovery path: repeat · ask · park · give up
+//	                └─ owner died ─► recovery path: repeat · reconcile · park · abandon
 //
-// What holds there:
+// In a leased consumer:
 //
-//   - No transaction is open while the handler runs. Whoever has lost the lease can't settle
-//     any more: what was given to [Settle] is dropped.
-//   - When it is unknown whether the effect is there, the [Recovery] decides. None of them is a
-//     plain second run, and only [Abandon] acks a message without an effect or a dead letter.
-//   - A shutdown or a failed database in the middle of the handler makes the outcome unknown,
-//     too, so that a message may become a dead letter after it.
+//   - No transaction is open while the handler runs. A process that has lost its lease can't record a
+//     result: the writes that it passed to [Settle] are discarded.
+//   - The [Recovery] decides what happens after an unknown outcome. No recovery path retries blindly, and
+//     only [Abandon] acks a message without an effect or a dead letter.
+//   - A shutdown or a database failure during the handler also leaves the outcome unknown, so it can lead
+//     to a dead letter.
 //
-// # Undoing
+// # Compensation
 //
-// A message that undoes an intent may overtake the intent's own, or come after it has failed.
-// [Consumer.Forestall] and [Leased.Forestall] say whether there is anything to undo; if not, they
-// ensure that there never is.
+// A message that undoes an intent may arrive before the intent's own message, or after that has failed.
+// [Consumer.Forestall] and [Leased.Forestall] check whether there is an effect to undo and, if not, prevent
+// the intent from running later.
 //
-// # Not promised
+// # Not guaranteed
 //
 //   - Effects outside the database in a handler of [New] are repeated when the process dies
 //     between them and COMMIT.
-//   - Order: a message that is held or nacked comes after its successors, as the broker has it.
+//   - Order: depending on the broker, later messages can overtake one that is held or nacked.
 package consumer

@@ -16,11 +16,11 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// elsewhere reports whether a handler has failed since a server that it asks is unavailable, or would do nothing
-// for anybody: not the store's alone, which classifies its own errors. It knows clients by what their errors
-// can say, and imports none of them. What a server says of the message's data is the message's fault.
+// elsewhere reports whether a handler failed because any server that it uses is unavailable or refuses all
+// requests. (The store classifies its own errors.) It recognizes clients by their errors' methods and
+// texts, without importing them. An error about the message's data is the message's fault.
 func elsewhere(err error) bool {
-	if dedup.ClassOf(err) == dedup.ClassPermanent { // the handler has spoken
+	if dedup.ClassOf(err) == dedup.ClassPermanent { // the handler's own classification wins
 		return false
 	}
 	if refusal, ok := errors.AsType[interface { // pgx, lib/pq
@@ -41,7 +41,7 @@ func elsewhere(err error) bool {
 	if connectionFault(err) != nil {
 		return true
 	}
-	// A context that is over, as by middleware.Timeout, may mean that the message takes too long.
+	// An expired context, as from middleware.Timeout, may mean that the message takes too long.
 	if errors.Is(err, context.DeadlineExceeded) || overHTTP(err) {
 		return false
 	}
@@ -53,7 +53,7 @@ func elsewhere(err error) bool {
 	return isLate && late.Timeout() || isUnsent && unsent.SafeToRetry() || errors.Is(err, driver.ErrBadConn)
 }
 
-// connectionFault is what was wrong with a connection; nil when it was something else.
+// connectionFault returns the network error in err, or nil. It ignores errors of HTTP clients.
 func connectionFault(err error) *net.OpError {
 	fault, _ := errors.AsType[*net.OpError](err)
 	if overHTTP(err) {
@@ -62,8 +62,8 @@ func connectionFault(err error) *net.OpError {
 	return fault
 }
 
-// overHTTP reports whether an HTTP client has failed. Whom it asks may be the message's choice, as with
-// webhooks that a service sends, and one that is gone permanently must not be waited for.
+// overHTTP reports whether err is from an HTTP client. The message may determine the host, as with outgoing
+// webhooks, and a host that is permanently gone must not be waited for.
 func overHTTP(err error) bool {
 	_, ok := errors.AsType[*url.Error](err)
 	return ok
@@ -73,25 +73,25 @@ func startsWithOneOf(text string, beginnings []string) bool {
 	return slices.ContainsFunc(beginnings, func(one string) bool { return strings.HasPrefix(text, one) })
 }
 
-// postgresRefusals are the SQLSTATEs, and their beginnings, that Postgres gives for its own state, for how it
-// is set up, or for another transaction. What a message brings has others, such as 22 and 23, and so has a
-// handler's own mistake: a table that is not there may be named wrongly, for this message alone.
+// postgresRefusals are the SQLSTATEs and prefixes caused by the server's state, its configuration or
+// another transaction. They exclude data errors (classes 22 and 23) and handler bugs: the name of a missing
+// table may be wrong for this message only.
 // See https://www.postgresql.org/docs/current/errcodes-appendix.html
 var postgresRefusals = []string{
 	"08", "53", "57P", "58", // connections, resources, shutdown, disk
-	"25006", "55P03", // it only reads; somebody has locked what is asked for
+	"25006", "55P03", // read-only; lock not available
 	"40001", "40P01", // conflicts between transactions
-	"26000", "42P05", // a pooler that knows no prepared statements
-	"28", "3D000", "42501", // it does not let the role in, or has not got the database; no grant
+	"26000", "42P05", // a pooler without prepared statements
+	"28", "3D000", "42501", // login refused; no such database; no grant
 }
 
 func ofPostgres(refusal error, state string) bool {
-	// Two have the SQLSTATE of something else; the function in the server that has reported them tells. pgx
-	// and lib/pq keep it in a field.
+	// Two errors share their SQLSTATE with others and differ only in the server routine that reported them.
+	// pgx and lib/pq expose it as a field.
 	if fields := reflect.Indirect(reflect.ValueOf(refusal)); fields.Kind() == reflect.Struct {
 		switch routine := fields.FieldByName("Routine"); {
 		case !routine.IsValid():
-		case routine.String() == "ExecWithCheckOptions": // a policy does not let this row in
+		case routine.String() == "ExecWithCheckOptions": // a policy rejects this row
 			return false
 		case routine.String() == "RevalidateCachedQuery": // a table has changed since the statement was prepared
 			return true
@@ -100,7 +100,7 @@ func ofPostgres(refusal error, state string) bool {
 	return startsWithOneOf(state, postgresRefusals)
 }
 
-// redisRefusals are the words with which Redis refuses for its own state, or for how it is set up: "The prefix
+// redisRefusals are the prefixes of errors caused by the state or configuration of Redis: "The prefix
 // tells you the kind of error, so your code can check it without reading the description."
 // See https://redis.io/docs/latest/develop/reference/errors/
 var redisRefusals = []string{
@@ -108,20 +108,20 @@ var redisRefusals = []string{
 	"NOAUTH ", "WRONGPASS ", "NOPERM ", "ERR max number of clients",
 }
 
-// mysqlRefusals are the numbers that MySQL gives for the same. Its program perror says what each means.
+// mysqlRefusals are the equivalent MySQL error numbers. MySQL's perror explains each.
 var mysqlRefusals = []int{
 	1021, 1037, 1041, 1114, 1135, // disk, memory, threads or a table are used up
-	1040, 1047, 1053, 1129, 1130, 1203, 1226, // it lets nobody in, stops, or is no part of its cluster yet
-	1290, 1792, 1836, // it only reads
+	1040, 1047, 1053, 1129, 1130, 1203, 1226, // connection refused, shutting down, or not yet in its cluster
+	1290, 1792, 1836, // read-only
 	1205, 1213, 3101, 3572, // locks, and conflicts between transactions
 	mysqlLost,
 	1044, 1045, 1049, 1142, 1143, 1227, 1370, 1698, // no grant, or no such database
 }
 
-// What go-sql-driver/mysql says has no method that tells it from others, so its texts are known here.
+// Errors of go-sql-driver/mysql have no distinguishing method, so they are matched by text.
 var (
-	mysqlText     = regexp.MustCompile(`^Error (\d+)(?: \(\w{5}\))?: `) // what the server has answered
-	mysqlLostText = "invalid connection"                                // it was lost in the middle of a statement
+	mysqlText     = regexp.MustCompile(`^Error (\d+)(?: \(\w{5}\))?: `) // an error from the server
+	mysqlLostText = "invalid connection"                                // connection lost during a statement
 )
 
 // mysqlLost is the number that MySQL's own client gives to a connection that was lost in the same way.
@@ -151,7 +151,7 @@ func mysqlNumber(err error) (number int) {
 	return 0
 }
 
-// notLetIn reports whether a handler's time went by before a server had let it in.
+// notLetIn reports whether a handler timed out while connecting to a server.
 func (c *core) notLetIn(err error) bool {
 	if fault := connectionFault(err); fault != nil {
 		return fault.Op == "dial"

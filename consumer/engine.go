@@ -13,29 +13,29 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// delivery is one arrival of a message, or one call of Do, on its way. Nothing in it knows Watermill.
+// delivery is one delivery of a message, or one call of Do. It is independent of Watermill.
 type delivery struct {
 	claim store.Claim
-	// key is what the claim was made of.
+	// key is the key from which the claim was derived.
 	key dedup.Key
 	// run calls the handler in the transaction that ctx carries, and the guards.
 	run func(ctx context.Context) error
 	// letter is the message as a dead letter; nil when there is none, as in Do.
 	letter *store.DeadLetter
-	// from is what its subscriber says of it; nil when that says nothing.
+	// from is what the subscriber attached to the message, or nil.
 	from *arrival
 	// stamp is when its broker stamped the message; zero when that is not known.
 	stamp time.Time
 	// source is what the message came from, such as "kafka"; empty when that is not known.
 	source string
 
-	// verdict is what the claim met last.
+	// verdict is the result of the latest attempt to claim.
 	verdict dedup.Verdict
-	// isNew says that the claim was free.
+	// isNew means that the claim was free.
 	isNew bool
-	// twin came before it in the same batch, with the same claim; nil for nearly all.
+	// twin is an earlier delivery in the batch with the same claim; usually nil.
 	twin *delivery
-	// number is that of its claim in its transaction.
+	// number is the index of the claim in its transaction.
 	number int
 
 	journal
@@ -52,25 +52,25 @@ func (c *core) newDelivery(run func(ctx context.Context) error) *delivery {
 	}
 }
 
-// batch is the deliveries that share a transaction, in their order. Mostly it is one.
+// batch holds the deliveries that share a transaction, in order. Usually there is one.
 type batch struct {
 	all []*delivery
-	// handleAll handles all that are new at once; nil when each has its own run.
+	// handleAll handles all new deliveries in one call; nil when each has its own run.
 	handleAll func(ctx context.Context, tx store.Batch, all []*delivery) error
 	// ending is closed when no further handler is to begin; nil: never.
 	ending <-chan struct{}
-	// suspect is the delivery that has kept the others from their end; nil when unknown.
+	// suspect is the delivery that stopped the batch; nil when unknown.
 	suspect *delivery
 }
 
 // attempt takes a batch through one transaction:
 //
-//	take     BEGIN and all claims, in one trip     → who is new, and who is held
+//	take     BEGIN and all claims, in one trip     → which are new, and which are held
 //	handle   the new ones, in their order          → their effects, in the transaction
 //	commit   COMMIT, with all that was sent
 //
-// It returns how many are through, from the first on: their effect is there, by now or before. What has
-// stopped the next one is its verdict. With an error nothing is committed.
+// It returns the number of leading deliveries that have taken effect, now or earlier. The verdict of the
+// next one explains the stop. On error nothing is committed.
 func (c *Consumer) attempt(ctx context.Context, b *batch) (done int, err error) {
 	tx, err := c.take(ctx, b.all)
 	if tx == nil || err != nil {
@@ -96,7 +96,7 @@ func (c *Consumer) attempt(ctx context.Context, b *batch) (done int, err error) 
 	return done, nil
 }
 
-// through is how many have nothing in their way, from the first on.
+// through returns the number of leading deliveries whose verdict is Proceed or Replay.
 func (b *batch) through() int {
 	for i, d := range b.all {
 		if d.verdict != dedup.Proceed && d.verdict != dedup.Replay {
@@ -129,7 +129,7 @@ func (c *Consumer) take(ctx context.Context, all []*delivery) (tx store.Batch, e
 	}
 	for _, d := range all {
 		switch found := held[d.number]; {
-		case d.twin != nil: // who comes first is through before, or neither is
+		case d.twin != nil: // it completes only if its twin does
 			d.verdict = dedup.Decide(dedup.Record{Status: dedup.Completed, Fingerprint: d.twin.claim.Fingerprint}, d.claim.Fingerprint, time.Time{})
 		case found == nil:
 			d.verdict, d.isNew = dedup.Proceed, true
@@ -144,7 +144,7 @@ func (c *Consumer) take(ctx context.Context, all []*delivery) (tx store.Batch, e
 	return tx, nil
 }
 
-// begin asks the store: any store knows how to begin with one claim.
+// begin opens the transaction. Every store supports a single claim; several need store.Batches.
 func (c *Consumer) begin(ctx context.Context, all []*delivery) (store.Batch, []*store.Held, error) {
 	if len(all) == 1 {
 		d := all[0]
@@ -182,16 +182,16 @@ func (b batchOfOne) Commit(ctx context.Context) error {
 	return b.by.commitAndGoOn(ctx, b.of, b.Unit)
 }
 
-// LongestBatch is how long handlers begin in one transaction, beside the run of the last one: what they have
-// locked others wait for.
+// LongestBatch is the time after which a batch starts no further handler. It limits how long other
+// transactions wait for the batch's locks. A running handler may still finish.
 const LongestBatch = time.Second
 
-// handleNew calls the handlers of those that are new among the first through. It returns how many are
-// done, and rolls back unless all that have begun succeed, also when one panics.
+// handleNew runs the handlers of the new deliveries in b.all[:through] and returns how many deliveries are
+// done. It rolls back if a handler fails or panics.
 func (c *Consumer) handleNew(ctx context.Context, b *batch, through int, tx store.Batch) (done int, err error) {
 	returned := false
 	defer func() {
-		if !returned { // a panic is on its way
+		if !returned { // panicking
 			_ = tx.Rollback(ctx)
 			if b.handleAll == nil {
 				b.suspect = b.all[done]
@@ -215,7 +215,7 @@ func (c *Consumer) handleNew(ctx context.Context, b *batch, through int, tx stor
 		if done > 0 && (time.Since(began) > LongestBatch || closed(b.ending) || ctx.Err() != nil) {
 			break
 		}
-		if done > 0 && time.Since(since) > c.config.HandlerTimeout/16 { // each has its whole time, as exactly as that is kept
+		if done > 0 && time.Since(since) > c.config.HandlerTimeout/16 { // give each handler nearly its full timeout
 			end(nil)
 			handling, end = c.handlerContext(ctx)
 			since = time.Now()
@@ -239,7 +239,7 @@ func (c *Consumer) handleNew(ctx context.Context, b *batch, through int, tx stor
 	return done, err
 }
 
-// handleAtOnce calls the one handler of those that are new. It has taken the same time for each.
+// handleAtOnce calls handleAll with the new deliveries, and records the same duration for each.
 func (c *Consumer) handleAtOnce(ctx context.Context, b *batch, through []*delivery, tx store.Batch) error {
 	fresh := slices.DeleteFunc(slices.Clone(through), func(d *delivery) bool { return d.verdict != dedup.Proceed })
 	if len(fresh) == 0 {
@@ -267,7 +267,7 @@ func (c *Consumer) within(ctx, handlerCtx context.Context, d *delivery, tx store
 	return c.blame(handlerCtx, d, err, undone)
 }
 
-// commit makes the effects of those that are done stand, and gives the claims of the others back.
+// commit commits all[:done] and drops the claims of the rest.
 func (c *Consumer) commit(ctx context.Context, all []*delivery, done int, tx store.Batch) error {
 	for _, d := range all[done:] {
 		if d.isNew {
@@ -293,7 +293,7 @@ func (c *Consumer) handle(ctx context.Context, d *delivery) error {
 	retries := retries{left: c.config.StoreRetries}
 	attempting := false
 	defer func() {
-		if attempting { // a panic is on its way
+		if attempting { // panicking
 			c.tell(ctx, d, d.event(EventFailed))
 		}
 	}()
@@ -327,11 +327,11 @@ func (c *Consumer) handle(ctx context.Context, d *delivery) error {
 	}
 }
 
-// handleBatch takes several deliveries through one transaction, and returns how many, from the first on,
-// have an outcome. The others are redelivered, one of them alone if it has kept them from theirs.
+// handleBatch runs several deliveries in one transaction and returns how many leading ones have an outcome.
+// The rest are redelivered; the one that stopped the batch, if any, is redelivered alone.
 func (c *Consumer) handleBatch(ctx context.Context, b *batch) (done int) {
 	defer func() {
-		if fault := recover(); fault != nil { // it panics again when it comes alone, and then it is told
+		if fault := recover(); fault != nil { // reported when the message panics again, alone
 			c.failedBatch(ctx, b, panicked(fault))
 		}
 		for _, d := range b.all[done:] {
@@ -347,7 +347,7 @@ func (c *Consumer) handleBatch(ctx context.Context, b *batch) (done int) {
 	}
 	c.report(ctx, b.all[0])
 	through, err := c.attempt(ctx, b)
-	if errors.Is(err, store.ErrUnknownOutcome) { // the claims know
+	if errors.Is(err, store.ErrUnknownOutcome) { // the claims show whether it committed
 		through, err = c.attempt(ctx, b)
 	}
 	switch {
@@ -358,7 +358,7 @@ func (c *Consumer) handleBatch(ctx context.Context, b *batch) (done int) {
 		c.atOnce.worked(through)
 	case b.all[through].verdict != dedup.Proceed && b.all[through].verdict != dedup.Replay:
 		b.suspect = b.all[through]
-	default: // its time was over
+	default: // the batch ended early
 		c.atOnce.failed(2 * through)
 	}
 	for _, d := range b.all[:through] {
@@ -371,10 +371,10 @@ func (c *Consumer) handleBatch(ctx context.Context, b *batch) (done int) {
 	return through
 }
 
-// failedBatch finds out who has kept a batch from its end. What is wrong is told when that comes alone; that
-// batches fail at all is logged, since nobody would see why they have no effect.
+// failedBatch identifies the delivery that failed a batch. Its error is reported when it is redelivered
+// alone. The rollback is logged so that operators can see why batching is ineffective.
 func (c *Consumer) failedBatch(ctx context.Context, b *batch, err error) {
-	if ctx.Err() != nil { // it was interrupted, which is nobody's fault
+	if ctx.Err() != nil { // an interruption is no message's fault
 		return
 	}
 	if fault, ok := errors.AsType[*store.ClaimError](err); ok {
@@ -384,7 +384,7 @@ func (c *Consumer) failedBatch(ctx context.Context, b *batch, err error) {
 	c.logFault(ctx, slog.LevelInfo, "batch is rolled back: its messages are redelivered, in smaller ones or alone", "messages", len(b.all), "class", c.classOf(err))
 }
 
-// claimed returns the delivery that has a claim by its number.
+// claimed returns the delivery with the given claim number.
 func (b *batch) claimed(number int) *delivery {
 	i := slices.IndexFunc(b.all, func(d *delivery) bool { return d.number == number })
 	if i < 0 {
@@ -393,7 +393,7 @@ func (b *batch) claimed(number int) *delivery {
 	return b.all[i]
 }
 
-// room is how many messages may come at once next; 0 where each has a transaction of its own.
+// room returns the size limit of the next batch, or 0 if batches are unsupported.
 func (c *Consumer) room() int {
 	batches, can := c.store.(store.Batches)
 	if !can || c.identity.Shadow {
@@ -402,8 +402,8 @@ func (c *Consumer) room() int {
 	return c.atOnce.limit(batches.MaxBatch())
 }
 
-// atOnce is how many messages may share a transaction. That is halved when something is in their way, and grows by
-// an eighth with each transaction that has had as many: where all but one are always in vain, few are tried.
+// atOnce is the adaptive batch size. It halves after a failure and grows by an eighth after each full
+// batch, so that batches stay small while they keep failing.
 type atOnce struct{ eighths atomic.Int32 } // 0: any number
 
 func (a *atOnce) limit(room int) int {

@@ -6,11 +6,11 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// EventKind says what became of a delivery.
+// EventKind is the outcome of a delivery.
 type EventKind string
 
-// The outcomes of a delivery. Each delivery has exactly one. Observed, in observe mode, and
-// Reclaimed, after a take-over, come before it.
+// Each delivery has exactly one outcome. EventObserved (in observe mode) and EventReclaimed (after a
+// takeover) are additional events that precede it.
 const (
 	// EventClaimed: the handler ran and its effect is committed.
 	EventClaimed EventKind = "claimed"
@@ -24,40 +24,36 @@ const (
 	EventDead EventKind = "dead"
 	// EventUnavailable: the database failed; nacked, not counted.
 	EventUnavailable EventKind = "unavailable"
-	// EventReclaimed: a record was taken over whose last run has an unknown outcome; what
-	// became of it follows.
+	// EventReclaimed: a record with an unknown outcome was taken over; another event follows.
 	EventReclaimed EventKind = "reclaimed"
-	// EventLeaseLost: another has taken the record over; what the handler wanted to be written
-	// is dropped, nacked.
+	// EventLeaseLost: another owner took the record over, and the handler's writes were discarded; nacked.
 	EventLeaseLost EventKind = "lease_lost"
-	// EventReconciled: the other side has told that the intent had taken effect; acked.
+	// EventReconciled: a reconciler found that the intent had taken effect; acked.
 	EventReconciled EventKind = "reconciled"
-	// EventAbandoned: the outcome is unknown, and the consumer is not to care; acked.
+	// EventAbandoned: the outcome is unknown, and the recovery path is Abandon; acked.
 	EventAbandoned EventKind = "abandoned"
 	// EventFlooded: its scope has used too many new keys; nacked, not counted.
 	EventFlooded EventKind = "flooded"
-	// EventObserved: what Enforce would have done is in the verdict or the class.
+	// EventObserved: the verdict or the class shows what Enforce would have done.
 	EventObserved EventKind = "observed"
 )
 
-// Fault is what went wrong on a delivery's way, whatever became of it.
+// Fault is a problem that occurred during a delivery, regardless of its outcome.
 type Fault string
 
 // The faults. The zero Fault is none.
 const (
-	// FaultUnknownCommit: the answer to a COMMIT was lost. The next look at the claim tells what has
-	// become of it: a duplicate may then be of this delivery's own run.
+	// FaultUnknownCommit: the response to a COMMIT was lost. The next attempt to claim reveals the result,
+	// so the delivery may be reported as a duplicate of its own run.
 	FaultUnknownCommit Fault = "unknown_commit"
-	// FaultWindowOver: a call was not made, or a handler not run again, since the other side would
-	// not recognise it any more.
+	// FaultWindowOver: a call or a repeated run was skipped because the provider would no longer recognise its key.
 	FaultWindowOver Fault = "window_over"
 	// FaultHeartbeat: a lease could not be extended while its handler ran. It may have been extended
 	// in time later.
 	FaultHeartbeat Fault = "heartbeat"
 )
 
-// Event is the outcome of a delivery, for metrics and traces. It holds nothing of the
-// message itself.
+// Event describes the outcome of a delivery, for metrics and traces. It holds no message content.
 type Event struct {
 	// Kind is the outcome.
 	Kind EventKind
@@ -65,25 +61,24 @@ type Event struct {
 	Consumer string
 	// ClaimID is the claim's id; zero when the message gave no usable key.
 	ClaimID dedup.ClaimID
-	// Verdict is what the claim met.
+	// Verdict is the decision on the delivery's claim.
 	Verdict dedup.Verdict
-	// New says that this delivery has claimed the intent for the first time. It comes with the outcome
-	// only.
+	// New reports whether this delivery was the first to claim the intent. It is set only in the final event.
 	New bool
 	// Class is the class of the failure, if there was one.
 	Class dedup.Class
-	// Attempts is how many runs have failed so far, when that was counted.
+	// Attempts is the number of failed runs so far, if this failure was counted.
 	Attempts int
 	// Elapsed is the time since the delivery arrived, waits included.
 	Elapsed time.Duration
 
-	// What follows comes with the outcome only. Durations are summed over all tries of the delivery.
+	// The remaining fields are set only in the final event. Durations are summed over the delivery's retries.
 
-	// Fault is what went wrong on the way, the last of several.
+	// Fault is the last problem that occurred during the delivery.
 	Fault Fault
 	// Claiming is how long it took to get the claim or the lease, or to find it held.
 	Claiming time.Duration
-	// Waited is how long the delivery was held since another was working on the intent.
+	// Waited is how long the delivery waited for another delivery of the same intent.
 	Waited time.Duration
 	// Running is how long the handler ran; zero when it did not.
 	Running time.Duration
@@ -91,5 +86,5 @@ type Event struct {
 	Committing time.Duration
 }
 
-// outcome reports whether it is the one event that each delivery has.
+// outcome reports whether k is the final event of a delivery.
 func (k EventKind) outcome() bool { return k != EventObserved && k != EventReclaimed }

@@ -11,9 +11,9 @@ import (
 	"github.com/oncebox/oncebox/store/memory"
 )
 
-// An order that is redelivered has no further effect. Another one with its key is never run, and never dropped.
-func Example() {
-	st := memory.New() // postgres.New in earnest
+// A redelivered order has no further effect. A different order with the same key is dead-lettered.
+func ExampleNew() {
+	st := memory.New() // postgres.New in production
 	sameOrder, err := consumer.JSONFingerprint(dedup.Schema{
 		Action: "bill", Fields: []dedup.Field{{Name: "customer"}, {Name: "amount"}},
 	})

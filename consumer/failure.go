@@ -19,19 +19,18 @@ var (
 	errShutdown       = errors.New("shutdown grace is over")
 )
 
-// settleTimeout bounds what is written about a message after its run; that outlives the
-// message's context, or a shutdown would lose it.
+// settleTimeout bounds the writes that record a run's result. They outlive the message's context, or a
+// shutdown would lose them.
 const settleTimeout = 10 * time.Second
 
-// Errors that [Consumer.Do] returns for a claim that is held. Messages meet them as dead
-// letters.
+// Errors that [Consumer.Do] returns when the claim already exists. A message is dead-lettered instead.
 var (
-	// ErrKeyReused says that the key is held by an intent with another fingerprint. It is [dedup.ErrKeyReused].
+	// ErrKeyReused means that the key is held by an intent with another fingerprint. It is [dedup.ErrKeyReused].
 	ErrKeyReused = dedup.ErrKeyReused
-	// ErrFailedBefore says that the intent failed permanently earlier.
+	// ErrFailedBefore means that the intent failed permanently earlier.
 	ErrFailedBefore = errors.New("intent has already failed permanently")
-	// ErrExpired says that the claim is past its retention, or may have been forgotten since.
-	ErrExpired = errors.New("claim is past its retention: nobody can tell whether this is new")
+	// ErrExpired means that the claim is past its retention, or may have been swept.
+	ErrExpired = errors.New("claim is past its retention: it is unknown whether this is new")
 )
 
 // settleHeld ends a delivery whose claim is held and not in flight.
@@ -70,7 +69,7 @@ func (c *Consumer) settleFailure(ctx context.Context, d *delivery, class dedup.C
 	return c.recordFailure(ctx, d, event, err)
 }
 
-// recordFailure counts the failure, and buries the message when it was the last.
+// recordFailure counts the failure, and dead-letters the message after its last attempt.
 func (c *Consumer) recordFailure(ctx context.Context, d *delivery, event Event, err error) error {
 	letter := *d.letter
 	letter.Reason = err.Error()
@@ -126,11 +125,11 @@ func (c *core) quarantine(ctx context.Context, d *delivery, class dedup.Class, r
 	return nil
 }
 
-// nack tells the outcome, keeps the message away, and returns the error that nacks it.
+// nack reports the outcome, delays redelivery, and returns the error that nacks the message.
 func (c *core) nack(ctx context.Context, d *delivery, event Event, err error) error {
 	d.failed = event
 	c.tell(ctx, d, event)
-	if d.letter != nil { // Do returns to its caller, who knows better when to come back
+	if d.letter != nil { // the caller of Do decides when to retry
 		if event.Kind == EventUnavailable {
 			c.handlersFailed(ctx, err)
 		}
@@ -142,13 +141,13 @@ func (c *core) nack(ctx context.Context, d *delivery, event Event, err error) er
 	return fmt.Errorf("consumer %s: claim %s: %w", c.config.Name, d.claim.ID, err)
 }
 
-// paceOf is how long a message stays away that has ended so.
+// paceOf returns the redelivery delay for an outcome.
 func (c *core) paceOf(event Event, err error) pace {
 	if asked := dedup.DelayOf(err); asked > 0 {
 		return pace{first: asked}
 	}
 	failures := event.Attempts
-	if event.Class == dedup.ClassInfrastructure && !errors.Is(err, store.ErrUnavailable) { // the pause is for that
+	if event.Class == dedup.ClassInfrastructure && !errors.Is(err, store.ErrUnavailable) { // pause covers the store
 		failures = c.outage.failures(cmp.Or(c.config.NackDelay, DefaultNackDelay))
 	}
 	return growing(c.config.NackDelay, failures)
@@ -177,10 +176,10 @@ func (c *core) handlerContext(ctx context.Context) (context.Context, context.Can
 	}
 }
 
-// blame finds out whose fault a handler's error is, when the error alone does not say.
+// blame classifies a handler's error by its circumstances, where the error alone is not enough.
 func (c *core) blame(handlerCtx context.Context, d *delivery, err, undone error) error {
 	cause := context.Cause(handlerCtx)
-	isMessage := d.letter != nil || d.from != nil // others have to hear at once, as a saga that turns back
+	isMessage := d.letter != nil || d.from != nil // callers, such as a saga that compensates, need the error at once
 	switch {
 	case c.store.Classify(err) == dedup.ClassPermanent:
 		return err
@@ -200,7 +199,7 @@ func (c *core) blame(handlerCtx context.Context, d *delivery, err, undone error)
 	return err
 }
 
-// classedError carries a class that was found out from more than the error.
+// classedError carries a class that can't be derived from the error alone.
 type classedError struct {
 	class dedup.Class
 	err   error

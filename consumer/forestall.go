@@ -10,13 +10,12 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// A message that undoes an action may overtake the action's own. Who undoes what never happened
-// gives away stock that nobody took; who does nothing lets the action come later, and its effect stays. So
-// whoever undoes claims the action's key first.
+// A compensation may overtake the action that it undoes. Running it would release stock that was never
+// reserved; skipping it would leave the later action in effect. So it first claims the action's key.
 
-// Forestall makes sure that the intent of key never takes effect by c, unless it has already. It is
-// called in the handler that undoes the intent, with the consumer that does it, and takes that
-// one's claim in the handler's transaction:
+// Forestall prevents c from ever running the intent of key, unless it has already taken effect. Call it in
+// the compensating handler, on the consumer of the original action. It takes that consumer's claim in the
+// handler's transaction:
 //
 //	never, err := reserving.Forestall(msg.Context(), key)
 //	if err != nil || never {
@@ -24,16 +23,15 @@ import (
 //	}
 //	// take the reservation back
 //
-// It reports true when there is no effect, and there will be none once the transaction commits:
-// the intent's message is acked as a duplicate when it comes. It reports false when the effect is
-// there. While c's handler is working the error is [ErrBusy]; returned by the handler, it brings
-// the message back later, and is not counted.
+// It returns true if there is no effect. Once the transaction commits there will be none: the intent's message is
+// acked as a duplicate. It returns false if the intent has taken effect. While c's handler is running it returns
+// [ErrBusy]; return that from your handler to get a redelivery without counting an attempt.
 //
-// Both hold for as long as c keeps its claims; see [Config].Retention. Where an intent may be older than
-// that, ask [Consumer.MayHaveForgotten] after a true: then there may be an effect after all.
+// The result is valid only while c keeps its claims; see [Config].Retention. If the intent may be older,
+// call [Consumer.MayHaveForgotten] after a true result: the effect may exist although its claim is gone.
 //
-// key must be what c derives from the intent's message, with its stable time, and both consumers
-// must be on one store. In observe mode c claims nothing, and it reports false.
+// key must equal the key that c derives from the intent's message, including its stable time, and both
+// consumers must use the same store. In observe mode Forestall claims nothing and returns false.
 func (c *Consumer) Forestall(ctx context.Context, key dedup.Key) (bool, error) {
 	d := c.newDelivery(nil)
 	if err := c.identify(d, key); err != nil {
@@ -58,32 +56,30 @@ func (c *core) notForestalled(d *delivery, err error) error {
 	return fmt.Errorf("consumer %s: forestall: claim %s: %w", c.config.Name, d.claim.ID, err)
 }
 
-// forestalled reports whether a failed record is one of these. No policy may run it again, and its
-// message is no dead letter.
+// forestalled reports whether Forestall wrote a failed record. No policy may rerun its intent, and its
+// message is not dead-lettered.
 func forestalled(held *store.HeldRecord) bool { return held.Reason == store.Forestalled }
 
-// ErrObserves says that a consumer in observe mode can't keep an intent from taking effect.
+// ErrObserves is returned by [Leased.Forestall] in observe mode, which can't prevent an effect.
 var ErrObserves = errors.New("consumer only observes: it can't forestall anything")
 
-// Forestall makes sure that the intent of key never takes effect by l, unless it may have already.
-// It needs no transaction, and its outcome stands at once.
+// Forestall prevents l from ever running the intent of key, unless it may already have taken effect. It
+// needs no transaction and commits immediately.
 //
-// It reports true when there is no effect, and never will be: the record is FAILED, now or before.
-// A message of the intent that comes later is acked.
-// It reports false when the effect is there, and when the outcome is unknown. [Leased.Perform] tells these
-// apart: called with the action itself it answers what is stored, or follows the [Recovery].
-// Forestall never does that, and leaves such a record as it is.
+// It returns true if there is no effect and never will be: the record is FAILED, and a later message of the
+// intent is acked. It returns false, and leaves the record unchanged, if the intent has taken effect or its
+// outcome is unknown. To distinguish these cases, call [Leased.Perform] with the original action: it
+// returns the stored answer or follows the [Recovery], which Forestall never does.
 //
-// Errors: [ErrBusy] and [store.ErrFlooded], marked by [dedup.NotNow] and with the time to wait in
-// [dedup.DelayOf]; [ErrForeignKey]; [ErrObserves]; those of the store. The same call may be made
-// again after each.
+// Errors: [ErrBusy] and [store.ErrFlooded], marked by [dedup.NotNow] and with the time to wait in [dedup.DelayOf];
+// [ErrForeignKey]; [ErrObserves]; store errors. The call is safe to retry after any of them.
 func (l *Leased) Forestall(ctx context.Context, key dedup.Key) (bool, error) {
 	e := l.newEffort(nil)
 	e.relied, e.forestalls = true, true
 	if err := l.identify(e.delivery, key); err != nil {
 		return false, fmt.Errorf("consumer %s: forestall: key: %w", l.config.Name, err)
 	}
-	e.holder = e.claim.ID // so that the next who forestalls it ends what one has begun that died
+	e.holder = e.claim.ID // lets the next Forestall finish the work of one that crashed
 	if l.identity.Shadow {
 		return false, l.notForestalled(e.delivery, ErrObserves)
 	}
@@ -108,8 +104,7 @@ func (l *Leased) Forestall(ctx context.Context, key dedup.Key) (bool, error) {
 	return l.sealFailed(ctx, e, held)
 }
 
-// sealFailed makes sure that an intent which has failed is not run again: its dead letter may be sent
-// once more.
+// sealFailed prevents a failed intent from running again if its dead letter is redriven.
 func (l *Leased) sealFailed(ctx context.Context, e *effort, held *store.HeldRecord) (bool, error) {
 	lease, err := l.store.Renew(ctx, l.recordClaim(e), held.Record.LockVersion)
 	if errors.Is(err, dedup.ErrLeaseLost) {
@@ -121,7 +116,7 @@ func (l *Leased) sealFailed(ctx context.Context, e *effort, held *store.HeldReco
 	return l.seal(ctx, e, &owned{lease: lease, since: time.Now(), of: e.delivery})
 }
 
-// seal records that an intent has failed which nobody has run.
+// seal records an intent as failed without running it.
 func (l *Leased) seal(ctx context.Context, e *effort, o *owned) (bool, error) {
 	err := l.settle(ctx, o, store.Ending{Class: dedup.ClassPermanent, Reason: store.Forestalled}, nil)
 	if err == nil {

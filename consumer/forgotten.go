@@ -13,11 +13,11 @@ import (
 // clockSkew is how far a broker's clock may be ahead of the database's.
 const clockSkew = time.Minute
 
-// recall finds out whether claims that were free may have been there before: only the time stamp that a
-// broker gives a message can tell. The verdict is Expired then; in observe mode that is only told.
+// recall uses the broker's timestamps to detect new claims that may have existed and been swept. Their
+// verdict becomes Expired; observe mode only reports that.
 //
-// Invariant: it comes after the claim. A sweeper says what it forgets before it does, so whoever takes a claim
-// that was deleted finds that said.
+// Invariant: it runs after the claim. A sweeper records its cutoff before it deletes, so a delivery that
+// takes a deleted claim sees that cutoff.
 func (c *Consumer) recall(ctx context.Context, all []*delivery, tx store.Batch) error {
 	var until *time.Time
 	for _, d := range all {
@@ -43,7 +43,7 @@ func (c *Consumer) recall(ctx context.Context, all []*delivery, tx store.Batch) 
 	return nil
 }
 
-// forgotten reports whether the record of a message, which is new, may have been there before.
+// forgotten reports whether an earlier record of the message may have been swept.
 func (c *core) forgotten(ctx context.Context, d *delivery) (bool, error) {
 	if !c.maybeForgotten(d) {
 		return false, nil
@@ -52,9 +52,9 @@ func (c *core) forgotten(ctx context.Context, d *delivery) (bool, error) {
 	return err == nil && c.before(d.stamp, until), err
 }
 
-// maybeForgotten reports whether that has to be asked. Once the store knows this consumer nothing is
-// forgotten before its retention is over, so it has not for most messages; this process's clock may be
-// wrong by half of that. What was forgotten before, perhaps under a shorter retention, is asked once.
+// maybeForgotten reports whether the sweep cutoff must be queried. Most messages skip that: once the store
+// knows this consumer, it sweeps nothing within the retention. Half the retention is allowed for local
+// clock error. The cutoff of earlier sweeps, perhaps under a shorter retention, is queried once.
 func (c *core) maybeForgotten(d *delivery) bool {
 	if _, sweeping := c.store.(store.Sweeping); !sweeping || d.stamp.IsZero() || c.config.Expired == dedup.NewGeneration {
 		return false
@@ -63,7 +63,7 @@ func (c *core) maybeForgotten(d *delivery) bool {
 	return known == nil || c.before(d.stamp, *known) || time.Since(d.stamp) >= c.config.Retention/2
 }
 
-// forgottenUntil asks up to when claims were forgotten. The store has to be one that forgets.
+// forgottenUntil returns the time up to which claims were swept. The store must implement store.Sweeping.
 func (c *core) forgottenUntil(ctx context.Context) (time.Time, error) {
 	until, err := c.store.(store.Sweeping).Forgotten(ctx, c.identity)
 	if err == nil {
@@ -72,8 +72,8 @@ func (c *core) forgottenUntil(ctx context.Context) (time.Time, error) {
 	return until, err
 }
 
-// MayHaveForgotten reports whether a claim that c took at since, or later, may have been forgotten. Who
-// acts on what [Consumer.Forestall] has found asks it afterwards, if the action may be as old.
+// MayHaveForgotten reports whether a claim that c took at or after since may have been swept. Call it after
+// [Consumer.Forestall] if the original action may be older than the retention.
 func (c *core) MayHaveForgotten(ctx context.Context, since time.Time) (bool, error) {
 	sweeping, ok := c.store.(store.Sweeping)
 	if !ok {
@@ -86,14 +86,14 @@ func (c *core) MayHaveForgotten(ctx context.Context, since time.Time) (bool, err
 	return c.before(since, until), nil
 }
 
-// before reports whether the claim of a message with this stamp may have been forgotten. Where claims
-// are kept for moments only, clocks must be as good: each message would look old.
+// before reports whether the claim of a message with this stamp may have been swept. A very short retention
+// allows less clock skew, or every message would look old.
 func (c *core) before(stamp, horizon time.Time) bool {
 	return !horizon.IsZero() && stamp.Before(horizon.Add(min(clockSkew, c.config.Retention/2)))
 }
 
-// remember goes on with a new record of an intent that may have had one before. Whoever can be asked
-// is asked; else it is parked. failed is why it could not be found out.
+// remember handles a new record whose predecessor may have been swept. It calls the reconciler if there is
+// one, and otherwise parks the intent. failed is the error of the sweep check, if any.
 func (l *Leased) remember(ctx context.Context, e *effort, o *owned, failed error) error {
 	event := e.event(EventFailed)
 	switch {

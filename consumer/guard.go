@@ -11,23 +11,23 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// Errors of the guards that look at a message before COMMIT. Each means that the handler
-// or the order of the middleware is wrong, and that nothing was committed.
+// Errors of the checks before COMMIT. Each means that the handler or the middleware order is wrong, and
+// that nothing was committed.
 var (
-	// ErrAckedEarly says that the message was acked before COMMIT. The broker won't bring it
-	// back, so it is stored as a dead letter.
+	// ErrAckedEarly means that the message was acked before COMMIT. The broker won't redeliver it, so it is
+	// stored as a dead letter.
 	ErrAckedEarly = errors.New("message was acked before COMMIT: leave Ack to the router, and InstantAck out of the chain")
-	// ErrNackedEarly says that the handler nacked the message and reported success.
+	// ErrNackedEarly means that the handler nacked the message and reported success.
 	ErrNackedEarly = errors.New("message was nacked by the handler: return an error instead")
-	// ErrSwallowed says that a middleware between oncebox and the handler took the handler's
-	// error, so that half an effect would have been committed.
+	// ErrSwallowed means that a middleware between oncebox and the handler suppressed the handler's error,
+	// which would have committed a partial effect.
 	ErrSwallowed = errors.New("handler failed, and a middleware inside oncebox hid it: put PoisonQueue and the like outside (see consumer.Chain)")
-	// ErrRanTwice says that a middleware between oncebox and the handler ran it again in the
+	// ErrRanTwice means that a middleware between oncebox and the handler ran it again in the
 	// same transaction.
 	ErrRanTwice = errors.New("handler ran more than once in one transaction: put Retry and the like outside (see consumer.Chain)")
 )
 
-// witness sees what the handler itself did. [Chain] puts it next to the handler.
+// witness records the handler's own runs and error. [Chain] installs it next to the handler.
 type witness struct {
 	by   *core
 	of   *message.Message // others may inherit its context
@@ -49,8 +49,8 @@ func watch(next message.HandlerFunc) message.HandlerFunc {
 	}
 }
 
-// runGuarded runs the handler and refuses a success that is none. What it returns is to be
-// sent in the transaction; in observe mode without an outbox it goes the router's way.
+// runGuarded runs the handler and rejects a false success. The returned messages must be stored in the
+// transaction; in observe mode without an outbox the router publishes them.
 func (c *core) runGuarded(ctx context.Context, msg *message.Message, handler message.HandlerFunc) ([]*message.Message, error) {
 	seen := witness{by: c, of: msg}
 	poisoned := msg.Metadata.Get(middleware.ReasonForPoisonedKey)
@@ -58,7 +58,7 @@ func (c *core) runGuarded(ctx context.Context, msg *message.Message, handler mes
 	msg.SetContext(ctx)
 	produced, err := handler(msg)
 	switch {
-	case err != nil && !c.identity.Shadow && closed(msg.Acked()): // it does not come back
+	case err != nil && !c.identity.Shadow && closed(msg.Acked()): // it won't be redelivered
 		return nil, dedup.Permanent(fmt.Errorf("%w: %w", ErrAckedEarly, err))
 	case err != nil:
 		return produced, err

@@ -11,15 +11,14 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// errLeaseSilent says that the lease could not be extended until it ran out.
+// errLeaseSilent means that the lease could not be extended until it ran out.
 var errLeaseSilent = fmt.Errorf("lease may be lost: it could not be extended until it ran out: %w", store.ErrUnavailable)
 
-// whileBeating does work while the lease is extended every third of its length. When the
-// lease is lost, or may be, it calls lost. Work that hangs after the end of its context, which
-// is ctx, does not keep the lease for ever.
+// whileBeating calls work and extends the lease every third of its length. It calls lost if the lease is,
+// or may be, lost. Heartbeats stop after ctx is done, so that hung work can't keep the lease forever.
 //
-// Invariant: no heartbeat is under way when it returns, also by a panic: one that came after
-// the record is settled or released must not exist.
+// Invariant: no heartbeat is in flight when it returns or panics. None may follow the settlement or release
+// of the record.
 func (l *Leased) whileBeating(ctx context.Context, o *owned, lost context.CancelCauseFunc, work func()) {
 	if l.config.NoHeartbeat {
 		over := time.AfterFunc(l.config.Lease-time.Since(o.since), func() { lost(errHandlerTimeout) })
@@ -39,8 +38,7 @@ func (l *Leased) whileBeating(ctx context.Context, o *owned, lost context.Cancel
 	work()
 }
 
-// beat returns nil when ctx ends, or the work should have, and an error when the lease is not
-// ours any more.
+// beat extends the lease until ctx is done or over is closed. It returns an error if the lease is lost.
 func (l *Leased) beat(ctx context.Context, over <-chan struct{}, o *owned) error {
 	length := l.config.Lease
 	for pause := length / 3; hold(ctx, pause) == nil; {
@@ -62,8 +60,8 @@ func (l *Leased) beat(ctx context.Context, over <-chan struct{}, o *owned) error
 	return nil
 }
 
-// freshen extends a lease that has run for a while, so that work which begins now has the whole
-// of it. The answer to its claim may have come late, or somebody was asked under it.
+// freshen extends a partly used lease before work begins. The claim's response may have been slow, or a
+// reconciler may have run under the lease.
 func (l *Leased) freshen(ctx context.Context, o *owned) error {
 	needed := l.config.Lease * 2 / 3
 	if l.config.NoHeartbeat {
@@ -89,7 +87,7 @@ func (l *Leased) extend(ctx context.Context, o *owned) error {
 	case err == nil:
 		o.since = asked
 	case ctx.Err() == nil && !errors.Is(err, dedup.ErrLeaseLost):
-		o.of.fault = FaultHeartbeat // nobody else touches it while a heart beats
+		o.of.fault = FaultHeartbeat // only the heartbeat writes it while it runs
 	}
 	return err
 }

@@ -16,15 +16,15 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// journal is what is reported about a delivery: what it has spent its time with, what went wrong, and its spans.
+// journal collects the timings, faults and spans of a delivery.
 type journal struct {
 	// began is when the delivery arrived.
 	began time.Time
-	// created says that the claim was taken for the first time, and committed.
+	// created means that the claim was taken for the first time, and committed.
 	created bool
 	// fault is as in [Event].
 	fault Fault
-	// failed is what was reported about it when it came to an error.
+	// failed is the event that was reported if the delivery ended in an error.
 	failed Event
 
 	part  part // under way
@@ -34,13 +34,13 @@ type journal struct {
 	span, partSpan trace.Span // nil without a tracer
 }
 
-// part is a part of a delivery's way that is reported.
+// part is a timed phase of a delivery.
 type part int
 
 const (
 	atRest part = iota
 	claiming
-	waiting // for another who is working on the intent
+	waiting // for another delivery of the intent
 	running
 	committing
 	parts
@@ -49,7 +49,7 @@ const (
 // spanOf are the names of the parts that have a span.
 var spanOf = [parts]string{claiming: "claim", running: "handle", committing: "commit"}
 
-// enter begins a part of a delivery's way. The context that it returns has the part's span.
+// enter starts a phase and returns a context with its span.
 func (c *core) enter(ctx context.Context, d *delivery, next part) context.Context {
 	d.part, d.since = next, time.Now()
 	if d.span != nil && spanOf[next] != "" {
@@ -61,7 +61,7 @@ func (c *core) enter(ctx context.Context, d *delivery, next part) context.Contex
 // errPanicked ends a part that has not returned.
 var errPanicked = errors.New("panic")
 
-// leave ends the part that is under way, and says how.
+// leave ends the current phase and records its result.
 func (c *core) leave(d *delivery, err error) {
 	took := time.Since(d.since)
 	d.spent[d.part] += took
@@ -87,12 +87,12 @@ func (c *core) leave(d *delivery, err error) {
 	d.partSpan = nil
 }
 
-// event is the outcome of the delivery so far; tell adds where its time went.
+// event returns an event for the delivery; tell adds the timings.
 func (d *delivery) event(kind EventKind) Event {
 	return Event{Kind: kind, ClaimID: d.claim.ID, Verdict: d.verdict}
 }
 
-// tell tells what became of a delivery. What goes wrong in the hook must not touch the message.
+// tell reports an event to the span and to OnEvent. A panic in the hook must not affect the message.
 func (c *core) tell(ctx context.Context, d *delivery, event Event) {
 	defer func() {
 		if fault := recover(); fault != nil {
@@ -113,8 +113,7 @@ func (c *core) tell(ctx context.Context, d *delivery, event Event) {
 	c.config.OnEvent(ctx, event)
 }
 
-// traceMessage begins the span of a message: below that of its context, or else in the trace that its
-// metadata name.
+// traceMessage starts a message's span as a child of the span in ctx, or else of the one in its metadata.
 func (c *core) traceMessage(ctx context.Context, d *delivery, msg *message.Message) context.Context {
 	if c.config.Tracer == nil {
 		return ctx
@@ -143,7 +142,7 @@ func (c *core) apart(ctx context.Context) context.Context {
 	return trace.ContextWithSpan(ctx, nil)
 }
 
-// traceCall begins the span of what came without a message.
+// traceCall starts the span of a call that has no message.
 func (c *core) traceCall(ctx context.Context, d *delivery) context.Context {
 	if c.config.Tracer == nil {
 		return ctx
@@ -158,9 +157,9 @@ func (c *core) traceDelivery(ctx context.Context, d *delivery, kind trace.SpanKi
 	return ctx
 }
 
-// trace notes what became of a delivery, and ends its span if that was the outcome.
+// trace adds an event to the delivery's span, and ends the span if the event is final.
 //
-// Invariant: no text of an error gets into a span. It may hold anything of the message.
+// Invariant: spans never contain error texts, which may quote the message.
 func (d *delivery) trace(event Event) {
 	about := make([]attribute.KeyValue, 0, 6)
 	add := func(name, value string) {
@@ -189,7 +188,7 @@ func (d *delivery) trace(event Event) {
 	d.span.End()
 }
 
-// comesAgain ends what is reported about a delivery of a batch that has no outcome yet.
+// comesAgain ends the span of a batched delivery that will be redelivered.
 func (d *delivery) comesAgain() {
 	if d.span != nil {
 		d.span.AddEvent("comes again")

@@ -11,25 +11,26 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// ErrNoKey says that a message does not have the key at all. [FirstOf] then asks the next;
-// without a next the message is quarantined.
+// ErrNoKey means that the key is absent from a message. [FirstOf] then tries its next Keyer; if there is
+// none, the message is dead-lettered.
 var ErrNoKey = errors.New("message has no key")
 
-// Keyer finds the key of a message: what names its intent, the same on every delivery. A
-// message whose key is missing wraps [ErrNoKey]; any error quarantines the message.
-// Implementations must be safe for concurrent use and must not change the message. They must not ask the pool of
-// the consumer's store either: the message before may hold its connection still.
+// Keyer extracts the idempotency key of a message, which identifies its intent and is the same on every
+// delivery. If the key is absent, the error wraps [ErrNoKey]. Any error dead-letters the message.
+//
+// Implementations must be safe for concurrent use and must not modify the message. They must not use the
+// store's pool, because the previous message may still hold its connection.
 type Keyer interface {
 	Key(msg *message.Message) (dedup.Key, error)
 }
 
-// KeyFunc makes a [Keyer] of a function.
+// KeyFunc adapts a function to a [Keyer].
 type KeyFunc func(msg *message.Message) (dedup.Key, error)
 
 // Key calls f.
 func (f KeyFunc) Key(msg *message.Message) (dedup.Key, error) { return f(msg) }
 
-// checkedKeyer is a Keyer that may have been made wrongly; [New] finds out.
+// checkedKeyer is a Keyer whose constructor arguments [New] validates.
 type checkedKeyer interface {
 	Keyer
 	check() error
@@ -52,7 +53,7 @@ func timed(keyers ...Keyer) bool {
 	})
 }
 
-// faultOf is what was wrong in the making of k.
+// faultOf returns the error from constructing k, if any.
 func faultOf(k Keyer) error {
 	if k == nil {
 		return errors.New("one of the keys is nil")
@@ -63,8 +64,8 @@ func faultOf(k Keyer) error {
 	return nil
 }
 
-// Metadata takes the key from the metadata of that name, in the global scope. A name that
-// suggests something that varies from try to try is refused; see dedup.VetName, which can't know it of all.
+// Metadata takes the key from the named metadata entry, in the global scope. [New] rejects a name that
+// suggests a value that changes between retries; the check, dedup.VetName, is a heuristic.
 func Metadata(name string) Keyer {
 	fault := dedup.VetName(name)
 	if name == "" {
@@ -79,9 +80,8 @@ func Metadata(name string) Keyer {
 	}, fault, false}
 }
 
-// MessageUUID takes Watermill's UUID of the message. It identifies what the producer's
-// library published, not the intent: a producer that publishes twice makes two. Messages
-// that were not published by Watermill may have none, which is an error here.
+// MessageUUID uses the message's Watermill UUID as the key. That identifies a publication, not the intent: a producer
+// that publishes twice creates two UUIDs. A message that Watermill did not publish may have none, which is an error.
 func MessageUUID() Keyer {
 	return keyer{KeyFunc: func(msg *message.Message) (dedup.Key, error) {
 		if msg.UUID == "" {
@@ -91,16 +91,16 @@ func MessageUUID() Keyer {
 	}}
 }
 
-// NoMessages is for a consumer that no messages come to: who calls Do or Perform has the keys. A
-// message that comes all the same is quarantined.
+// NoMessages is the Keyer for a consumer that is used only through Do or Perform, whose callers pass the
+// key. Any message that reaches it is dead-lettered.
 func NoMessages() Keyer {
 	return keyer{KeyFunc: func(*message.Message) (dedup.Key, error) {
 		return dedup.Key{}, fmt.Errorf("consumer is not for messages: %w", ErrNoKey)
 	}}
 }
 
-// FirstOf takes the first key that is there. A key that is there and invalid is an error:
-// falling through to another would give one intent two keys.
+// FirstOf uses the first key that is present. A present but invalid key is an error: falling through to the
+// next would give one intent two keys.
 func FirstOf(keyers ...Keyer) Keyer {
 	return keyer{func(msg *message.Message) (dedup.Key, error) {
 		for _, one := range keyers {
@@ -113,9 +113,8 @@ func FirstOf(keyers ...Keyer) Keyer {
 	}, faultOfAll(keyers), timed(keyers...)}
 }
 
-// Join makes one key of several, which must all be there and in the same scope. Parts keep
-// their lengths, so no two lists of parts give the same key. The stable time is that of
-// the first part that has one.
+// Join combines several keys, which must all be present and in the same scope. The encoding includes each
+// part's length, so different lists never collide. The stable time is that of the first part that has one.
 func Join(keyers ...Keyer) Keyer {
 	return keyer{func(msg *message.Message) (dedup.Key, error) {
 		var joined dedup.Key
@@ -141,7 +140,7 @@ func Join(keyers ...Keyer) Keyer {
 	}, faultOfAll(keyers), timed(keyers...)}
 }
 
-// InScope puts a key into the scope that another names by its id: a tenant, an account.
+// InScope places key in the scope given by the ID that scope extracts, such as a tenant or an account.
 func InScope(scope, key Keyer) Keyer {
 	return keyer{func(msg *message.Message) (dedup.Key, error) {
 		within, err := scope.Key(msg)
@@ -154,10 +153,9 @@ func InScope(scope, key Keyer) Keyer {
 	}, faultOfAll([]Keyer{scope, key}), timed(key)}
 }
 
-// WithTime names a time that is the same on every try of the intent, as the creation time
-// of an event; never one of sending or arrival. Claims are then kept in time order, which
-// costs less, and expire a day at a time. Config.Retention may then be 31 days at most. An
-// error quarantines the message.
+// WithTime adds a stable time to key. at must return the same time for every message of an intent, such as an event's
+// creation time, and never the time of sending or arrival. Claims are then stored in time order, which is cheaper,
+// and expire a day at a time. Config.Retention is limited to 31 days. An error from at dead-letters the message.
 func WithTime(key Keyer, at func(msg *message.Message) (time.Time, error)) Keyer {
 	fault := faultOf(key)
 	if at == nil {

@@ -13,9 +13,9 @@ import (
 // HTTP and NATS, Kafka, and the two of AMQP.
 var attributePrefixes = []string{"ce-", "ce_", "cloudEvents:", "cloudEvents_"}
 
-// CloudEvent takes source and id of a CloudEvents 1.0 message, which together name an
-// event, from metadata (binary mode) or from a JSON payload (structured mode). The event's
-// time is not used: it may change when an event is sent again.
+// CloudEvent uses the source and id of a CloudEvents 1.0 message, which together identify an event. It
+// reads them from metadata (binary mode) or a JSON payload (structured mode). It ignores the event's time,
+// which may change when the event is resent.
 func CloudEvent() Keyer {
 	return keyer{KeyFunc: func(msg *message.Message) (dedup.Key, error) {
 		source, id := eventAttribute(msg, "source"), eventAttribute(msg, "id")
@@ -24,7 +24,7 @@ func CloudEvent() Keyer {
 			if err != nil {
 				return dedup.Key{}, fmt.Errorf("CloudEvent: %w", err)
 			}
-			source, _ = document.Lookup("source").KeyText() // what is no text is missing
+			source, _ = document.Lookup("source").KeyText() // an unusable value counts as missing
 			id, _ = document.Lookup("id").KeyText()
 		}
 		switch {
@@ -48,7 +48,7 @@ func eventAttribute(msg *message.Message, name string) string {
 	return ""
 }
 
-// isStructured looks at the content type, under the names that adapters give it.
+// isStructured checks the content type, under the names that adapters give it.
 func isStructured(msg *message.Message) bool {
 	for name, value := range msg.Metadata {
 		switch strings.ToLower(name) {

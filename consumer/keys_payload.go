@@ -14,14 +14,12 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// errNoPayload is for a message without content, as a deletion in a compacted topic of Kafka: a key of the payload is not
-// there, and [FirstOf] asks the next.
+// errNoPayload reports an empty message, such as a Kafka tombstone. [FirstOf] then tries its next Keyer.
 var errNoPayload = fmt.Errorf("payload is empty: %w", ErrNoKey)
 
-// JSONFields takes the key from fields of a JSON payload, by dotted paths, in the global
-// scope. Each must hold a string or an integer. A field that is missing, or a payload that
-// is empty or not JSON, is an error; null and "" are too. Paths that suggest something that varies
-// from try to try are refused.
+// JSONFields takes the key from fields of a JSON payload, given as dotted paths, in the global scope. Each
+// must hold a string or an integer. A missing, null or empty field is an error, as is an empty or non-JSON
+// payload. [New] rejects paths that suggest a value that changes between retries.
 func JSONFields(paths ...string) Keyer {
 	var faults []error
 	for _, path := range paths {
@@ -66,8 +64,8 @@ func onePart(parts []string) string {
 	return dedup.JoinParts(parts...)
 }
 
-// JSONFingerprint digests the schema's fields of a JSON payload, for Config.Fingerprint. An empty payload has
-// none of them. A schema that is wrong is an error at once.
+// JSONFingerprint returns a Config.Fingerprint that digests the schema's fields of a JSON payload. In an
+// empty payload all fields count as absent. It returns an error if schema is invalid.
 func JSONFingerprint(schema dedup.Schema) (FingerprintFunc, error) {
 	if err := schema.Validate(); err != nil {
 		return nil, err
@@ -80,12 +78,11 @@ func JSONFingerprint(schema dedup.Schema) (FingerprintFunc, error) {
 	}, nil
 }
 
-// PayloadDigest takes a digest of the whole payload as the key, for messages that have
-// nothing better. It can't tell a retry from an honest repeat ("add one more"), so it needs
-// a scope, and a window of time outside which an equal payload is another intent. The
-// instant that is placed in a window must be the same on every try, such as the broker's
-// stamp of the stored message; two tries on both sides of a window's edge are two intents.
-// An empty payload has no key: deletions of different things would be one intent.
+// PayloadDigest uses a digest of the whole payload as the key, as a last resort. It can't distinguish a
+// retry from an intended repeat ("add one more"), so it needs a scope and a time window: equal payloads in
+// different windows are different intents. instant selects the window and must be the same on every retry,
+// like the broker's timestamp of the stored message. Two tries on either side of a window boundary are two
+// intents. An empty payload has no key, or deletions of different entities would be one intent.
 func PayloadDigest(scope string, window time.Duration, instant func(msg *message.Message) (time.Time, error)) Keyer {
 	var faults []error
 	if scope == "" {
@@ -114,13 +111,14 @@ func PayloadDigest(scope string, window time.Duration, instant func(msg *message
 	}, errors.Join(faults...), false}
 }
 
-// BusinessKey takes the key that pick finds in a JSON payload of type T: a string, an
-// integer, a UUID, or a struct of them, whose fields are joined. Types that vary with time
-// or have no exact text are refused; see dedup.VetType. A zero key is an error: it is what
-// a missing field looks like in Go. So is a struct of which a part is missing or null, and a key that depends on
-// an integer which T holds as a float64 that is not exact. To find that out pick may be called again, with values
-// that were never sent; it should do nothing but pick. Return a struct, and no text that you have joined yourself:
-// what is missing of that can't be seen, nor what is missing of a map, or of a type that decodes itself.
+// BusinessKey decodes a JSON payload into T and uses the result of pick as the key. K may be a string, an
+// integer, a UUID, or a struct of these, whose fields are joined. Types that vary with time or have no
+// exact text form are rejected; see dedup.VetType.
+//
+// A zero key is an error, because a missing field decodes to zero. So is a struct key with a missing or null part, or
+// a key that depends on an integer that T holds as an inexact float64. To detect these, pick may be called again with
+// synthetic values, so it should have no side effects. Return a struct instead of joining strings yourself: a missing
+// part can't be detected in a joined string, a map or a type that decodes itself.
 func BusinessKey[T any, K comparable](pick func(T) K) Keyer {
 	fault := dedup.VetType(reflect.TypeFor[K]())
 	if pick == nil {

@@ -10,21 +10,20 @@ import (
 	"slices"
 )
 
-// BusinessKey decodes into a type of its user, and that loses some of what tells two intents apart: a field that
-// is missing is decoded as if it were 0, and a number may lose its last digits. Only pick knows what it looks
-// at. So where something may be lost, it is asked again with other values in those places: a key that differs
-// then was made of them.
+// Decoding into the user's type can make two intents look equal: a missing field becomes zero, and a number
+// may lose its last digits. Only pick knows which fields it reads, so BusinessKey calls it again with other
+// values in the suspect fields. If the key changes, it depends on them.
 
-// sure says why the key that was picked from a payload may be that of other intents, too.
+// sure returns an error if the picked key may collide with that of another intent.
 func sure[T any, K comparable](payload []byte, body T, pick func(T) K, picked K) (err error) {
 	defer func() {
-		if recover() != nil { // the first time it went well
+		if recover() != nil { // pick did not panic on the real values
 			err = errors.New("business key: depends on a field that is missing, or on a number that float64 can't hold")
 		}
 	}()
 	if key := reflect.ValueOf(picked); key.Kind() == reflect.Struct && zeroPart(key, reflect.Value{}) != "" {
 		var filled T
-		_ = json.Unmarshal(payload, &filled) // as before; now pointers and lists are there, which the decoder uses again
+		_ = json.Unmarshal(payload, &filled) // allocates the pointers and slices that the next decode reuses
 		each(reflect.ValueOf(&filled).Elem(), false, fill)
 		if err := json.Unmarshal(payload, &filled); err != nil {
 			return fmt.Errorf("business key: payload does not fit %T", body)
@@ -39,7 +38,7 @@ func sure[T any, K comparable](payload []byte, body T, pick func(T) K, picked K)
 	return nil
 }
 
-// zeroPart names the first part of a key that is zero, and is not in other, if that is there.
+// zeroPart names the first field that is zero in key and, if other is valid, nonzero in other.
 func zeroPart(key, other reflect.Value) string {
 	for i := range key.NumField() {
 		part, there := key.Field(i), reflect.Value{}
@@ -57,8 +56,8 @@ func zeroPart(key, other reflect.Value) string {
 	return ""
 }
 
-// each lets alter change all scalars of a value that was decoded from JSON, and reports whether it has. inner says
-// that it is a part of a type that decodes itself: what that refers to may be shared, and is left alone.
+// each applies alter to all scalars of a decoded value, and reports whether any changed. inner is true
+// inside a type that decodes itself, whose references may be shared and are not followed.
 func each(v reflect.Value, inner bool, alter func(scalar reflect.Value) bool) (altered bool) {
 	methods := reflect.PointerTo(v.Type())
 	inner = inner || methods.Implements(reflect.TypeFor[json.Unmarshaler]()) || methods.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
@@ -97,7 +96,7 @@ func each(v reflect.Value, inner bool, alter func(scalar reflect.Value) bool) (a
 	return altered
 }
 
-// fill makes a scalar what no missing field is.
+// fill sets a scalar to a nonzero value.
 func fill(scalar reflect.Value) bool {
 	switch {
 	case scalar.Kind() == reflect.String:
@@ -123,7 +122,7 @@ func nextFloat(scalar reflect.Value) bool {
 	return true
 }
 
-// hasLongNumber reports whether so many digits follow one another that a float64 may not hold them.
+// hasLongNumber reports whether payload has a run of digits that a float64 may not hold exactly.
 func hasLongNumber(payload []byte) bool {
 	digits := 0
 	for _, c := range payload {

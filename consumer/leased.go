@@ -19,10 +19,9 @@ type LeasedStore interface {
 	store.ProviderCalls
 }
 
-// Leased runs handlers whose effect is outside the database: they call a payment provider,
-// or send a mail. No transaction is open while such a handler runs; a lease keeps others
-// away, and a recovery path says what happens when the outcome is unknown. It is safe for
-// concurrent use and keeps nothing that must be closed.
+// Leased runs handlers whose effect is outside the database, such as a payment or an email. No transaction
+// is open while a handler runs: a lease excludes other deliveries, and a recovery path handles unknown
+// outcomes. It is safe for concurrent use and needs no closing.
 type Leased struct {
 	typedHandlers
 	*core
@@ -30,7 +29,7 @@ type Leased struct {
 	config LeasedConfig
 }
 
-// NewLeased returns a leased consumer on st. It names every field of config that is wrong.
+// NewLeased returns a leased consumer on st. The error lists every invalid field of config.
 func NewLeased(st LeasedStore, config LeasedConfig) (*Leased, error) {
 	if st == nil {
 		return nil, errors.New("new leased consumer: store: missing")
@@ -46,30 +45,29 @@ func NewLeased(st LeasedStore, config LeasedConfig) (*Leased, error) {
 	return l, nil
 }
 
-// Errors that [Leased.Do] returns beside those of [Consumer.Do].
+// Errors that [Leased.Do] returns in addition to those of [Consumer.Do].
 var (
-	// ErrUnresolved says that it is unknown whether the intent has taken effect; a person or a
-	// reconciler has to find out.
+	// ErrUnresolved means that the intent's outcome is unknown. An operator or a reconciler must resolve it.
 	ErrUnresolved = errors.New("outcome of this intent is unknown: it has to be reconciled")
-	// ErrForeignKey says that the key belongs to another scope. Don't tell this to who asks.
+	// ErrForeignKey means that the key belongs to another scope. Don't reveal this to the client.
 	ErrForeignKey = errors.New("key belongs to another scope")
 )
 
-// Middleware makes next take effect once for each intent. What next returns is stored in the
-// outbox with its success.
+// Middleware makes next take effect once per intent. Messages that next returns are stored in the outbox in
+// the transaction that records its success.
 //
-// It may be on several handlers of a router, as on one for each payment provider: an intent then takes
-// effect by one of them. A message with a key that came to another handler is kept as a dead letter, unless
-// Config.Fingerprint takes it for the same.
+// It may wrap several handlers of a router, such as one per payment provider; only one of them then runs a
+// given intent. A message whose key another handler has used is dead-lettered, unless Config.Fingerprint
+// identifies it as a duplicate.
 func (l *Leased) Middleware(next message.HandlerFunc) message.HandlerFunc {
 	return l.wrap(l.newPlace(), next)
 }
 
-// wrap is Middleware for a handler that is at a place.
+// wrap is Middleware with a given place.
 func (l *Leased) wrap(at *place, next message.HandlerFunc) message.HandlerFunc {
 	return func(msg *message.Message) (produced []*message.Message, err error) {
 		ctx := msg.Context()
-		defer msg.SetContext(ctx) // whoever retries must not see a lease that has ended
+		defer msg.SetContext(ctx) // an outer retry must not see an ended lease
 		if at != nil && errors.Is(l.places.check(ctx, at), ErrSeveralHandlers) {
 			tellApart(msg, "handler", message.HandlerNameFromCtx(ctx))
 		}
@@ -113,33 +111,31 @@ func (l *Leased) wrap(at *place, next message.HandlerFunc) message.HandlerFunc {
 	}
 }
 
-// Request is an intent that comes by another way than a message.
+// Request is an intent that is passed to [Leased.Do] instead of arriving as a message.
 type Request struct {
-	// Key names the intent; its scope is who asks. Required.
+	// Key identifies the intent; its scope identifies the client. Required.
 	Key dedup.Key
-	// Fingerprint digests what must not differ under one key. Zero declares nothing.
+	// Fingerprint digests the fields that must be equal under one key. The zero value declares none.
 	Fingerprint dedup.Fingerprint
 }
 
-// Reply is what became of a [Request].
+// Reply is the result of a [Request].
 type Reply struct {
-	// Verdict is Proceed when fn has run; without an error its success is recorded. It is Replay
-	// when the intent had taken effect before. Any other comes with an error.
+	// Verdict is Proceed if fn ran; a nil error then means that its success is recorded. It is Replay if
+	// the intent had already taken effect. Any other verdict is returned with an error.
 	Verdict dedup.Verdict
-	// Answer is fn's, now or before, or what a reconciler has found in its place. It comes with
-	// ErrFailedBefore too.
+	// Answer is the answer of this or an earlier run of fn, or of a reconciler. It is also set with ErrFailedBefore.
 	Answer store.Answer
-	// Recorded says that the intent has ended by this call, with this answer.
+	// Recorded reports whether this call ended the intent and recorded this answer.
 	Recorded bool
 }
 
-// Do runs fn once for the request's key, under a lease. fn's answer is stored for
-// duplicates; with an error marked by [dedup.Permanent] too.
+// Do runs fn once for the request's key, under a lease. It stores the answer for duplicates if fn succeeds
+// or returns an error marked by [dedup.Permanent].
 //
-// Errors: [ErrBusy], with the time to wait in [dedup.DelayOf]; [ErrKeyReused];
-// [ErrFailedBefore]; [ErrExpired]; [ErrUnresolved]; [ErrForeignKey]; [store.ErrFlooded];
-// [dedup.ErrLeaseLost], when another has taken over and fn's result was dropped; those of
-// the store; and fn's own.
+// Errors: [ErrBusy], with the time to wait in [dedup.DelayOf]; [ErrKeyReused]; [ErrFailedBefore];
+// [ErrExpired]; [ErrUnresolved]; [ErrForeignKey]; [store.ErrFlooded]; [dedup.ErrLeaseLost], if another
+// owner took over and the result of fn was discarded; store errors; and the error of fn.
 func (l *Leased) Do(ctx context.Context, request Request, fn func(ctx context.Context) (store.Answer, error)) (Reply, error) {
 	e := l.newEffort(fn)
 	if err := l.identify(e.delivery, request.Key); err != nil {
@@ -150,10 +146,9 @@ func (l *Leased) Do(ctx context.Context, request Request, fn func(ctx context.Co
 	return Reply{Verdict: e.verdict, Answer: e.answer, Recorded: e.recorded}, err
 }
 
-// Lookup returns what is stored for a key, without running anything. A key that nobody has
-// used, and in OwnerBound one of another scope, gives [ErrUnknownKey]; one whose intent has not
-// ended [ErrBusy], with a delay in [dedup.DelayOf] while it is in progress; others what
-// [Leased.Do] would return.
+// Lookup returns the stored result for key without running anything. It returns [ErrUnknownKey] if the key
+// is unused or, with OwnerBound, belongs to another scope. It returns [ErrBusy] if the intent has not
+// ended, with a delay in [dedup.DelayOf] while it is in progress. Other results are as for [Leased.Do].
 func (l *Leased) Lookup(ctx context.Context, key dedup.Key) (Reply, error) {
 	e := l.newEffort(nil)
 	if err := l.identify(e.delivery, key); err != nil {
@@ -177,5 +172,5 @@ func (l *Leased) Lookup(ctx context.Context, key dedup.Key) (Reply, error) {
 	return Reply{Verdict: e.verdict, Answer: e.answer}, err
 }
 
-// ErrUnknownKey says that nothing is stored for a key.
+// ErrUnknownKey means that nothing is stored for a key.
 var ErrUnknownKey = errors.New("nothing is stored for this key")

@@ -13,55 +13,50 @@ import (
 const (
 	// DefaultLease is how long a message waits after its process has died.
 	DefaultLease = 30 * time.Second
-	// DefaultNewKeys a minute is more than people and ordinary clients need.
+	// DefaultNewKeys is more new keys per minute than people and ordinary clients need.
 	DefaultNewKeys = 100
 )
 
 // LeasedConfig is the configuration of a leased consumer.
 type LeasedConfig struct {
-	// Config is what all consumers have. Wait must be zero: no transaction is open for which
-	// one could wait. Concurrency takes no part: a running handler holds no connection.
-	// StoreRetries is for what comes before the handler; the end of an intent, and that a run has
-	// had no effect, are written for up to 10 s while the database is unavailable.
+	// Config holds the settings common to all consumers. Wait must be zero, because there is no transaction
+	// to wait for. Concurrency is not checked, because a running handler holds no connection. StoreRetries
+	// applies before the handler runs; recording the end of an intent, or that a run had no effect, is
+	// retried for up to 10 s while the database is unavailable.
 	Config
-	// Recovery says what happens when it is unknown whether the effect is there. Required.
+	// Recovery decides what happens after an unknown outcome. Required.
 	Recovery Recovery
-	// Lease is how long an intent belongs to a process that is silent. Its messages wait as
-	// long after a crash. At least a second. Defaults to 30 s.
+	// Lease is how long a process owns an intent without a heartbeat, and so how long its messages wait
+	// after a crash. At least a second. Defaults to 30 s.
 	Lease time.Duration
-	// NoHeartbeat leaves a lease as it is while the handler runs; it must then exceed
-	// HandlerTimeout. By default it is extended every third of its length. A handler that does
-	// not return when its context ends keeps it for one more length.
+	// NoHeartbeat disables lease extension while the handler runs; Lease must then exceed HandlerTimeout.
+	// By default the lease is extended every third of its length, and a handler that ignores the end of its
+	// context keeps the lease for one more length.
 	NoHeartbeat bool
-	// AfterFailure says what a delivery gets whose intent has failed permanently. Defaults to
-	// ReplayFailure.
+	// AfterFailure is the policy for duplicates of a permanently failed intent. Defaults to ReplayFailure.
 	AfterFailure FailurePolicy
-	// Answers says what is kept of answers. The zero value keeps those up to 1 MiB, in clear
-	// text.
+	// Answers configures how answers are stored. The zero value stores up to 1 MiB each, unencrypted.
 	Answers AnswerConfig
-	// NewKeys is how many new keys a scope may use within a minute; more are refused, and their
-	// messages come back later. It does not apply to the scope dedup.Global. Defaults to 100 for
-	// what [Leased.Do] is asked, and to any number for messages, [Leased.Perform] and
-	// [Leased.Forestall], where who asks is your own.
-	// Negative: any number.
+	// NewKeys limits the new keys per scope and minute. Further keys are refused, and their messages are redelivered
+	// later. The scope dedup.Global is exempt. Defaults to 100 for [Leased.Do], and to no limit for messages,
+	// [Leased.Perform] and [Leased.Forestall], whose keys come from your own systems. Negative: no limit.
 	NewKeys int
-	// WithholdKeys keeps digests of scopes and keys in the store instead of themselves.
+	// WithholdKeys stores only digests of scopes and keys.
 	WithholdKeys bool
-	// OwnerBound makes a key belong to the scope that used it first: others who use it get
-	// ErrForeignKey. By default each scope has keys of its own.
+	// OwnerBound binds a key to the first scope that uses it; other scopes get ErrForeignKey. By default
+	// each scope has its own keys.
 	OwnerBound bool
 }
 
-// FailurePolicy says what a delivery gets whose intent has failed permanently.
+// FailurePolicy selects what happens to a duplicate of a permanently failed intent.
 type FailurePolicy string
 
 // The policies for intents that have failed. The zero FailurePolicy means ReplayFailure.
 const (
-	// ReplayFailure answers with the stored failure; a message is kept as a dead letter.
+	// ReplayFailure returns the stored failure; a message is dead-lettered.
 	ReplayFailure FailurePolicy = "replay"
-	// RetryFailure runs the handler again as a new generation, with new keys for providers:
-	// those that replay failures would never let the old ones pass. When a call to one may have
-	// had an effect it does as ReplayFailure.
+	// RetryFailure reruns the handler as a new generation with new provider keys, because a provider may replay the
+	// failure for the old ones. If a provider call may have had an effect, it acts like ReplayFailure.
 	RetryFailure FailurePolicy = "retry"
 )
 

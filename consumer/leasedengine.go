@@ -21,21 +21,21 @@ type effort struct {
 	*delivery
 	// work calls the handler.
 	work func(ctx context.Context) (store.Answer, error)
-	// answer is what the handler has answered, now or before; recorded says that duplicates
-	// get it from now on.
+	// answer is the handler's answer, from this run or an earlier one. recorded is true if this delivery
+	// stored it for duplicates.
 	answer   store.Answer
 	recorded bool
-	// holder is this delivery, to its record.
+	// holder identifies this delivery in its record.
 	holder [16]byte
-	// found is what a reconciler has said of its record, if one was asked.
+	// found is the reconciler's finding, if one was called.
 	found Finding
-	// relied says that who asks acts on how the intent has ended: no policy opens a new generation.
+	// relied means that the caller acts on the outcome, so no policy may open a new generation.
 	relied bool
-	// forestalls says that nothing is to be run, nor any recovery path followed.
+	// forestalls means that nothing is to be run, nor any recovery path followed.
 	forestalls bool
-	// repeats says that an operator lets it run although an earlier run may have had an effect.
+	// repeats means that an operator lets it run although an earlier run may have had an effect.
 	repeats bool
-	// tried is the verdict for which it has asked to take the record over last.
+	// tried is the verdict that led to the latest takeover attempt.
 	tried dedup.Verdict
 }
 
@@ -45,7 +45,7 @@ func (l *Leased) newEffort(work func(ctx context.Context) (store.Answer, error))
 	return e
 }
 
-// recordClaim is the claim as the store wants it.
+// recordClaim builds the store's claim for e.
 func (l *Leased) recordClaim(e *effort) store.RecordClaim {
 	claim := store.RecordClaim{Claim: e.claim, Key: e.key, Holder: e.holder, WithholdKey: l.config.WithholdKeys, Lease: l.config.Lease}
 	claim.At = time.Time{} // it orders claims of the transactional path
@@ -62,8 +62,8 @@ func (l *Leased) recordClaim(e *effort) store.RecordClaim {
 // owned is a lease that this process holds.
 type owned struct {
 	lease store.RecordLease
-	since time.Time // before it was asked for
-	of    *delivery // on whose way it was taken
+	since time.Time // just before the lease was requested
+	of    *delivery // the delivery that took it
 }
 
 // handle takes an effort to its outcome: nil acks a message, an error nacks it.
@@ -107,8 +107,8 @@ func (l *Leased) handle(ctx context.Context, e *effort) error {
 	}
 }
 
-// claim takes the record, or takes it over where that is right. Without a lease, held is
-// what was found, and the verdict of the effort says what to make of it.
+// claim takes the record, or takes it over if permitted. If it gets no lease, held is the existing record
+// and e.verdict the decision on it.
 func (l *Leased) claim(ctx context.Context, e *effort) (o *owned, held *store.HeldRecord, err error) {
 	claim := l.recordClaim(e)
 	claim.Saga = store.SagaOf(ctx)
@@ -155,11 +155,11 @@ func (l *Leased) claim(ctx context.Context, e *effort) (o *owned, held *store.He
 	return o, held, nil
 }
 
-// claimGrace is long for a claim that is under way.
+// claimGrace is ample time for an in-flight claim to finish.
 const claimGrace = time.Second
 
-// askStore asks for a record. The end of ctx, as when a client goes away, does not end it at
-// once: a record that was taken without anybody knowing looks as if its handler had run.
+// askStore calls claim, which may outlive ctx by claimGrace, as when a client disconnects. A record that is
+// taken without this process learning of it looks as if its handler had run.
 func (l *Leased) askStore(ctx context.Context, claim func(ctx context.Context) error) error {
 	asking, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -176,10 +176,10 @@ func (l *Leased) giveBack(ctx context.Context, e *effort, o *owned) error {
 	return l.interrupted(ctx, e.delivery, errors.Join(ctx.Err(), released))
 }
 
-// taking takes a held record over as it was seen.
+// taking takes over a held record if its lock version still equals seen.
 type taking func(ctx context.Context, claim store.RecordClaim, seen int64) (store.RecordLease, error)
 
-// howToTake is how a held record is taken over; nil when it must not be.
+// howToTake returns the function that takes over a held record, or nil if that is not permitted.
 func (l *Leased) howToTake(ctx context.Context, e *effort, held *store.HeldRecord) (taking, error) {
 	switch {
 	case e.repeats && e.forestalls:
@@ -197,7 +197,7 @@ func (l *Leased) howToTake(ctx context.Context, e *effort, held *store.HeldRecor
 	case held.Record.Failure == dedup.ClassIndeterminate || forestalled(held):
 		return nil, nil
 	}
-	// What a run has done before it failed would be done again, with new keys.
+	// New keys would repeat any effect that the failed run had.
 	made, err := l.store.Calls(ctx, e.claim.ID)
 	if err != nil || slices.ContainsFunc(callsOf(made, held.Record.Generation), func(one store.MadeCall) bool { return !one.Fate().Harmless() }) {
 		return nil, err
@@ -205,7 +205,7 @@ func (l *Leased) howToTake(ctx context.Context, e *effort, held *store.HeldRecor
 	return l.store.Renew, nil
 }
 
-// foreign reports whether the key belongs to another scope than the one that asks.
+// foreign reports whether the key belongs to a scope other than the caller's.
 func (l *Leased) foreign(e *effort, held *store.HeldRecord) bool {
 	if !l.config.OwnerBound {
 		return false
@@ -214,7 +214,7 @@ func (l *Leased) foreign(e *effort, held *store.HeldRecord) bool {
 	return subtle.ConstantTimeCompare([]byte(scope), []byte(held.Scope)) == 0
 }
 
-// busyError tells those who are no message how long the lease goes on, at least a second.
+// busyError returns ErrBusy. For direct callers it adds the remaining lease time, at least a second.
 func (l *Leased) busyError(e *effort, held *store.HeldRecord) error {
 	if e.letter != nil {
 		return ErrBusy
@@ -222,7 +222,7 @@ func (l *Leased) busyError(e *effort, held *store.HeldRecord) error {
 	return dedup.RetryAfter(ErrBusy, max(time.Second, held.Record.LockedUntil.Sub(held.Now)))
 }
 
-// unavailable ends an effort whose record could not be asked for.
+// unavailable ends an effort after a store error.
 func (l *Leased) unavailable(ctx context.Context, e *effort, class dedup.Class, err error) error {
 	event := e.event(EventUnavailable)
 	event.Class = class
@@ -232,11 +232,11 @@ func (l *Leased) unavailable(ctx context.Context, e *effort, class dedup.Class, 
 	return l.nack(ctx, e.delivery, event, err)
 }
 
-// own goes on with a record that this process holds now.
+// own continues an effort once this process holds the lease.
 func (l *Leased) own(ctx context.Context, e *effort, o *owned) error {
 	ended := false
 	defer func() {
-		if !ended { // a panic is on its way, and it is unknown what has happened before it
+		if !ended { // panicking: the outcome is unknown
 			_ = l.release(ctx, o, store.Release{Counted: true, Reason: "panic"})
 			l.tell(ctx, e.delivery, e.event(EventFailed))
 		}
@@ -291,7 +291,7 @@ func (l *Leased) work(ctx context.Context, e *effort) error {
 	return err
 }
 
-// settleSuccess records that the effect is there, with what is to be written then.
+// settleSuccess records the success and runs write in the same transaction.
 func (l *Leased) settleSuccess(ctx context.Context, e *effort, o *owned, reason string, write func(ctx context.Context) error) error {
 	if err := l.settle(ctx, o, l.ending(ctx, e, "", reason), write); err != nil {
 		return l.settleFailure(ctx, e, o, &effectDone{err}, evidence{unsettled: true})
@@ -306,8 +306,7 @@ func (l *Leased) settleSuccess(ctx context.Context, e *effort, o *owned, reason 
 	return nil
 }
 
-// effectDone is the error of a settlement: the handler has succeeded, so that its error says
-// nothing about the effect.
+// effectDone wraps a settlement error. The handler has succeeded, so the error implies nothing about the effect.
 type effectDone struct{ err error }
 
 func (e *effectDone) Error() string { return "settle: " + e.err.Error() }
@@ -333,7 +332,7 @@ func (l *Leased) settleFailure(ctx context.Context, e *effort, o *owned, err err
 	}
 	harmless := dedup.HadNoEffect(err) && seen.fresh && !seen.unsettled
 	said := class == dedup.ClassPermanent && !errors.Is(err, ErrAckedEarly) || class == dedup.ClassExhausted && harmless
-	inVain := errors.Is(err, provider.ErrWindowOver) || errors.Is(err, provider.ErrFinalError) // is each further run
+	inVain := errors.Is(err, provider.ErrWindowOver) || errors.Is(err, provider.ErrFinalError) // no retry can succeed
 	switch {
 	case inVain && l.config.Recovery.path == dedup.SafeToRepeat:
 		return l.bury(ctx, e, o, event, dedup.ClassIndeterminate, err, nil)
@@ -348,8 +347,8 @@ func (l *Leased) settleFailure(ctx context.Context, e *effort, o *owned, err err
 	return l.nack(ctx, e.delivery, event, errors.Join(err, released))
 }
 
-// bury records the intent as FAILED, with the message as a dead letter if there is one, and with
-// what is to be written then. Without a message the caller gets err.
+// bury records the intent as FAILED, dead-letters the message and runs write, in one transaction. Without a
+// message it returns err.
 func (l *Leased) bury(ctx context.Context, e *effort, o *owned, event Event, class dedup.Class, err error, write func(ctx context.Context) error) error {
 	event.Class = class
 	ending := l.ending(ctx, e, class, err.Error())
@@ -399,7 +398,7 @@ func (l *Leased) settleHeld(ctx context.Context, e *effort, held *store.HeldReco
 	return l.quarantine(ctx, e.delivery, dedup.ClassPermanent, err)
 }
 
-// replay reads the stored answer and says what a held record means for who asks.
+// replay loads the stored answer and returns the caller's error for a held record.
 func (l *Leased) replay(ctx context.Context, e *effort, held *store.HeldRecord) error {
 	switch e.verdict {
 	case dedup.KeyReused:

@@ -12,10 +12,10 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// voice is what a consumer remembers of what it has logged.
+// voice is the state that suppresses repeated log lines.
 type voice struct {
-	store logs.Outage // it does not answer, or refuses everybody
-	needs logs.Outage // what handlers ask is unavailable
+	store logs.Outage // the store is down or refuses all requests
+	needs logs.Outage // a dependency of the handlers is unavailable
 	tally logs.Tally
 
 	mu      sync.Mutex // guards letters
@@ -25,8 +25,8 @@ type voice struct {
 // maxLetters bounds how many letters are remembered.
 const maxLetters = 1000
 
-// tells notes a letter, and reports whether it has to be reported. A message that arrives again after its intent
-// has failed, as by a producer that sends twice, has the letter that it had.
+// tells records a dead letter and reports whether to log it. A duplicate of a failed intent, such as a
+// producer's resend, has the same letter and is not logged again.
 func (v *voice) tells(letter [16]byte, verdict dedup.Verdict) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -75,7 +75,7 @@ func (c *core) logEnd(ctx context.Context, d *delivery, text string, event Event
 	c.config.Logger.WarnContext(ctx, text, facts...)
 }
 
-// noteStore tells when an outage of the store begins, and when it ends, by what an answer was.
+// noteStore logs the start and the end of a store outage, given the result of a store call.
 func (c *core) noteStore(ctx context.Context, err error) {
 	switch {
 	case err == nil:
@@ -90,8 +90,8 @@ func (c *core) noteStore(ctx context.Context, err error) {
 	}
 }
 
-// named returns the error that says which right is missing, if err comes from that. The store has answered, and
-// will again.
+// named replaces a permission error with one that names the missing privilege. The store has just
+// responded, so it can be queried.
 func (c *core) named(ctx context.Context, err error) error {
 	checking, can := c.store.(store.Checking)
 	if !can || !errors.Is(err, store.ErrNoRights) {
@@ -105,8 +105,8 @@ func (c *core) named(ctx context.Context, err error) error {
 	return err
 }
 
-// handlersFailed tells when an outage of something else begins that handlers need, and handlersWorked when
-// it ends. Of the error only what a connection says is logged: the rest may hold data.
+// handlersFailed logs the start of an outage of a handler's dependency; handlersWorked logs its end. Only
+// the network error is logged, because the rest may hold data.
 func (c *core) handlersFailed(ctx context.Context, err error) {
 	if errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknownOutcome) || !c.voice.needs.Failed() {
 		return
@@ -125,13 +125,13 @@ func (c *core) handlersWorked(ctx context.Context) {
 	}
 }
 
-// logFault reports a fault that may come with each message.
+// logFault logs a fault that may recur with every message.
 func (c *core) logFault(ctx context.Context, level slog.Level, text string, about ...any) {
 	c.voice.tally.Log(ctx, c.config.Logger, level, text, text, append([]any{"consumer", c.config.Name}, about...)...)
 }
 
-// advise adds to the error of one whose time is over that the store has no connection left: whoever has a
-// claim has one, and waits for ever for a second.
+// advise adds a hint to a timeout error if the pool is exhausted: each claim holds a connection, so
+// handlers that need a second one deadlock.
 func (c *core) advise(ctx context.Context, err error) error {
 	cause := context.Cause(ctx)
 	if err == nil || !errors.Is(cause, errHandlerTimeout) && !errors.Is(cause, errBeginTimeout) {

@@ -14,42 +14,40 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Errors of messages that a handler returned, which are never published beside COMMIT.
+// Errors for messages that a handler returns. Such messages are never published outside the transaction.
 var (
-	// ErrNoOutbox says that the store keeps no messages.
+	// ErrNoOutbox means that the store has no outbox.
 	ErrNoOutbox = errors.New("handler returned messages, and the store has no outbox for them")
-	// ErrNoTopic says that the handler was added without a topic to publish to.
+	// ErrNoTopic means that the handler was added without a topic to publish to.
 	ErrNoTopic = errors.New("handler returned messages, and has no topic to publish them to: add it by AddHandler, or publish through outbox.Publisher")
 )
 
-// Middleware makes next take effect once for each intent. It is the innermost middleware
-// but for those that [Chain] puts inside it.
+// Middleware makes next take effect once per intent. It must be the innermost middleware, except for those
+// that [Chain] puts inside it.
 //
-// A consumer is for one handler of a router: handler.AddMiddleware(billing.Middleware). On several, as
-// after router.AddMiddleware, each would take the others' messages for duplicates; all of them then
-// come back with [ErrSeveralHandlers], and none is handled. One function that is for several topics is
-// wrapped once, and what that returns is added for each. Other handlers that are to share their intents
-// get a consumer each, of the same Name.
+// Add a consumer to one handler only: handler.AddMiddleware(billing.Middleware). On several handlers, as after
+// router.AddMiddleware, each would treat the others' messages as duplicates, so all messages are nacked with
+// [ErrSeveralHandlers]. To use one function for several topics, wrap it once and add the result for each topic. To
+// share intents between different handlers, give each its own consumer with the same Name.
 func (c *Consumer) Middleware(next message.HandlerFunc) message.HandlerFunc {
 	return c.wrap(c.newPlace(), next)
 }
 
-// wrap is Middleware for a handler that is at a place.
+// wrap is Middleware with a given place.
 func (c *Consumer) wrap(at *place, next message.HandlerFunc) message.HandlerFunc {
 	return func(msg *message.Message) ([]*message.Message, error) {
 		return c.receive(msg, at, next, nil)
 	}
 }
 
-// HandleAll returns a handler for messages that come several at once, from a subscriber whose Batch is set.
-// handle gets those that are new, in their order, and what it writes for them in the transaction of ctx is
-// committed together, or not at all: one statement may do, or a COPY. It takes the place of a handler with
-// [Consumer.Middleware], which must not be added to it:
+// HandleAll returns a batch handler for a subscriber whose Batch is set. handle receives the new messages
+// of a batch in order, so it can write them with one statement or a COPY. Its writes in the transaction of
+// ctx commit atomically. Don't add [Consumer.Middleware] to the returned handler:
 //
 //	router.AddConsumerHandler("billing", "orders", sub, billing.HandleAll(handle))
 //
-// After an error they are redelivered in smaller batches, until the one that fails comes alone, and only then its
-// attempt is counted. Messages to be sent get the context of the one that they are for.
+// After an error the messages are redelivered in smaller batches until the failing one is alone; only then
+// is an attempt counted. Give each outgoing message the context of the incoming message that caused it.
 func (c *Consumer) HandleAll(handle func(ctx context.Context, messages []*message.Message) error) message.NoPublishHandlerFunc {
 	at := c.newPlace()
 	one := func(msg *message.Message) ([]*message.Message, error) {
@@ -61,13 +59,13 @@ func (c *Consumer) HandleAll(handle func(ctx context.Context, messages []*messag
 	}
 }
 
-// receive handles a message, or those that it stands for. It returns messages only in observe mode, in which
-// everything goes on as if oncebox were not there.
+// receive handles a message or a batch. It returns messages only in observe mode, which behaves as if
+// oncebox were absent.
 func (c *Consumer) receive(msg *message.Message, at *place, handler message.HandlerFunc, all func(context.Context, []*message.Message) error) ([]*message.Message, error) {
 	ctx := msg.Context()
-	defer msg.SetContext(ctx) // whoever retries must not see a transaction that has ended
+	defer msg.SetContext(ctx) // an outer retry must not see a closed transaction
 	from := arrivalOf(msg)
-	if from != nil && at != nil && at != &c.places.late { // else who wraps each message has to know it
+	if from != nil && at != nil && at != &c.places.late { // code that wraps each message can't take batches
 		defer func() { from.room.Store(int32(c.room())) }()
 	}
 	if err := c.misplaced(msg, at); err != nil {
@@ -91,7 +89,7 @@ func (c *Consumer) receiveOne(ctx context.Context, msg *message.Message, from *a
 		return err
 	})
 	defer func() {
-		if !through { // whoever retries, or keeps what has failed, must not see half of what the handler does
+		if !through { // an outer retry or poison queue must not see the handler's partial changes
 			copyOnto(msg, came)
 		}
 	}()
@@ -139,7 +137,7 @@ func (c *Consumer) receiveBatch(ctx context.Context, from *arrival, handler mess
 			return err
 		})
 		if err := c.enlist(ctx, d, msg); err != nil {
-			b.suspect = d // it is dead-lettered when it comes alone
+			b.suspect = d // it is dead-lettered when redelivered alone
 			break
 		}
 		if d.twin = first[d.claim.ID]; d.twin == nil {
@@ -159,7 +157,7 @@ func (c *Consumer) receiveBatch(ctx context.Context, from *arrival, handler mess
 	}
 }
 
-// enlist finds out what a message of a batch claims. One with which that fails, or panics, has to come alone.
+// enlist derives the claim of a batched message. After an error or a panic it must be redelivered alone.
 func (c *core) enlist(ctx context.Context, d *delivery, msg *message.Message) (err error) {
 	defer func() {
 		if fault := recover(); fault != nil {
@@ -169,12 +167,12 @@ func (c *core) enlist(ctx context.Context, d *delivery, msg *message.Message) (e
 			d.comesAgain()
 		}
 	}()
-	msg.SetContext(inside(ctx, msg)) // the key may be made of what the router has put there
+	msg.SetContext(inside(ctx, msg)) // the key may depend on the router's context values
 	c.arrived(ctx, d, msg, arrive(msg))
 	return c.identifyMessage(d, msg)
 }
 
-// inside is ctx, with what the subscriber of msg says of it.
+// inside returns ctx with the arrival of msg.
 func inside(ctx context.Context, msg *message.Message) context.Context {
 	return context.WithValue(ctx, arrivalKey{}, arrive(msg))
 }
@@ -190,14 +188,14 @@ func (c *core) runMessage(ctx context.Context, msg *message.Message, handler mes
 	return nil, c.send(ctx, produced)
 }
 
-// arrived notes whence a message comes. The context that it returns has its span.
+// arrived records a message's origin and returns a context with its span.
 func (c *core) arrived(ctx context.Context, d *delivery, msg *message.Message, from *arrival) context.Context {
 	d.from = from
 	d.stamp, d.source = c.stampOf(msg, from)
 	return c.traceMessage(ctx, d, msg)
 }
 
-// identifyMessage finds out what a message claims.
+// identifyMessage derives the claim of a message.
 func (c *core) identifyMessage(d *delivery, msg *message.Message) error {
 	key, err := c.config.Key.Key(msg)
 	if err != nil {
@@ -218,7 +216,7 @@ func (c *core) identifyMessage(d *delivery, msg *message.Message) error {
 	return nil
 }
 
-// letterOf is the whole message, for the day on which it is dead-lettered.
+// letterOf captures the whole message in case it is dead-lettered.
 func (c *core) letterOf(msg *message.Message) *store.DeadLetter {
 	return &store.DeadLetter{
 		Consumer: c.identity, Topic: message.SubscribeTopicFromCtx(msg.Context()), MessageID: msg.UUID,
@@ -274,8 +272,8 @@ func (c *core) identify(d *delivery, key dedup.Key) (err error) {
 	return err
 }
 
-// FingerprintFunc digests what must not differ between messages of one key. An error
-// quarantines the message.
+// FingerprintFunc digests the fields that must be equal in all messages with one key. An error dead-letters
+// the message.
 type FingerprintFunc func(msg *message.Message) (dedup.Fingerprint, error)
 
 // fingerprintOf is the fingerprint of a message.
@@ -292,14 +290,14 @@ func (c *core) fingerprintOf(msg *message.Message) (dedup.Fingerprint, error) {
 
 type useKey struct{}
 
-// use is what a message is for, where several uses share a consumer.
+// use identifies a message's handler or command when several share a consumer.
 type use struct {
 	what, name string
 	of         *message.Message // others may inherit its context
 }
 
-// tellApart makes the name of its handler or command the fingerprint of a message, unless the consumer has
-// a better one: a key that came by another is then never dropped for a duplicate.
+// tellApart makes the handler or command name the message's default fingerprint, so that a key used by
+// another handler or command is not dropped as a duplicate.
 func tellApart(msg *message.Message, what, name string) {
 	msg.SetContext(context.WithValue(msg.Context(), useKey{}, use{what, name, msg}))
 }

@@ -9,9 +9,8 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// observe runs the handler whatever the record says, or the store, and tells what Enforce would
-// have done. refused is why the delivery has no claim; nil when it has one. Providers get keys
-// that differ on each run, as if oncebox were not there.
+// observe runs the handler regardless of the record or store errors, and reports what Enforce would have done.
+// refused is why the delivery has no claim, or nil. Provider keys differ on each run, as they would without oncebox.
 func (l *Leased) observe(ctx context.Context, e *effort, refused error) error {
 	var o *owned
 	if refused == nil && l.pause.left() > 0 {
@@ -52,8 +51,8 @@ func (l *Leased) observe(ctx context.Context, e *effort, refused error) error {
 	return nil
 }
 
-// writeUnclaimed runs what belongs to a settlement in a transaction that claims nothing which
-// anybody looks for; also when ctx has ended, since the effect is there.
+// writeUnclaimed runs a settlement's writes in a transaction with a random claim. It ignores the
+// cancellation of ctx, because the effect has happened.
 func (l *Leased) writeUnclaimed(ctx context.Context, write func(ctx context.Context) error) error {
 	if write == nil {
 		return nil
@@ -73,8 +72,7 @@ func (l *Leased) writeUnclaimed(ctx context.Context, write func(ctx context.Cont
 	return unit.Commit(ctx)
 }
 
-// settleShadow records how the first run ended, for the verdicts on later ones. Nothing hangs
-// on it.
+// settleShadow records the first run's result for later verdicts. It is best effort.
 func (l *Leased) settleShadow(ctx context.Context, o *owned, failed error) {
 	if failed != nil {
 		_ = l.release(ctx, o, store.Release{Repeatable: true})

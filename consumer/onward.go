@@ -11,32 +11,32 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// A trip to the database costs several times as much as what is done on it. So where a subscriber knows which
-// message comes next, that one's claim is taken along with the COMMIT of the one before, and its handler finds
-// its transaction open: two trips for a message instead of three.
+// A round trip to the database costs several times more than its statements. If a subscriber knows the next
+// message, its claim is sent with the previous COMMIT, and its handler starts with an open transaction: two
+// round trips per message instead of three.
 
 // begun is a transaction that waits for its message.
 type begun struct {
 	by    *Consumer
 	claim store.Claim
 	unit  store.Unit
-	keep  func() bool // ends the time for which it waits
+	keep  func() bool // cancels the timeout
 }
 
-// end gives it back. That it was begun at all has cost a trip, so none is begun for a while.
+// end rolls the transaction back. That wastes a round trip, so none is opened in advance for a while.
 func (b *begun) end() {
 	b.keep()
 	b.by.onward.resting.Store(time.Now().Add(onwardRest).UnixNano())
 	_ = b.unit.Rollback(context.Background()) // else it ends with its connection
 }
 
-// WithNext tells the handler of msg which message comes after it, if its own is acked. next returns nil when that
-// is not known. It is called once at most, before the ack, and its message has to be delivered next or its
-// answers are told to [Answers.GiveBack].
+// WithNext lets a subscriber announce the message that follows msg if msg is acked, so that the consumer
+// can claim it in advance. next is called at most once, before the ack, and returns nil if the message is
+// unknown. The subscriber must deliver the returned message next, or call [Answers.GiveBack] for it.
 func WithNext(msg *message.Message, next func() *message.Message) { arrive(msg).next = next }
 
-// onward is how soon the next message comes. A transaction waits for it for a moment only: where something is
-// between subscriber and handler that takes time, such as a throttle, or that drops messages, each begins its own.
+// onward limits how long a transaction waits for the next message. If a middleware delays or drops
+// messages, as a throttle does, each message opens its own transaction.
 type onward struct {
 	resting atomic.Int64 // until then, in Unix nanoseconds
 	wait    *deadline.Shared
@@ -45,8 +45,8 @@ type onward struct {
 const (
 	longestWait = 50 * time.Millisecond
 	onwardRest  = 10 * time.Second
-	// quickHandler is how long a handler takes at most for which a trip matters. With slower ones others would
-	// wait for the connection, as where a pooler has fewer than there are workers.
+	// quickHandler is the longest handler run for which saving a round trip matters. Slower handlers would keep the
+	// connection from other workers, as when a pooler has fewer connections than there are workers.
 	quickHandler = 20 * time.Millisecond
 )
 
@@ -63,7 +63,7 @@ func (c *Consumer) commitAndGoOn(ctx context.Context, d *delivery, unit store.Un
 		return unit.Commit(ctx)
 	}
 	next := c.newDelivery(nil)
-	if c.lookAt(ctx, next, msg) != nil { // it is told when the message comes
+	if c.lookAt(ctx, next, msg) != nil { // reported when the message is delivered
 		return unit.Commit(ctx)
 	}
 	opened, err := can.CommitAndBegin(ctx, next.claim)
@@ -73,8 +73,8 @@ func (c *Consumer) commitAndGoOn(ctx context.Context, d *delivery, unit store.Un
 	return err
 }
 
-// lookAt is identifyMessage for a message that has not come yet. It is for the same handler as the one before, in
-// whose context it is looked at, and which must not panic for it.
+// lookAt is identifyMessage for the handler's next message. It runs in the current message's context, and
+// recovers a panic so that the current message is unaffected.
 func (c *core) lookAt(ctx context.Context, d *delivery, msg *message.Message) (err error) {
 	own := msg.Context()
 	defer msg.SetContext(own)
@@ -92,12 +92,12 @@ func (c *Consumer) keep(ctx context.Context, of Answers, waiting *begun) {
 	wait := c.onward.wait.Within(ctx)
 	waiting.keep = context.AfterFunc(wait, of.GiveBack)
 	of.said.begun.Store(waiting)
-	if wait.Err() != nil { // it was over before
+	if wait.Err() != nil { // already expired
 		of.GiveBack()
 	}
 }
 
-// waiting returns the transaction that has waited for a delivery; nil when it has to begin.
+// waiting returns the transaction opened in advance for a delivery, or nil.
 func (c *Consumer) waiting(all []*delivery) store.Batch {
 	d := all[0]
 	if len(all) > 1 || d.from == nil {

@@ -8,8 +8,8 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 )
 
-// recoverer makes an error of a handler's panic. Watermill's own would show the value with all that is in
-// it: a message, or the key that a database's error has in its details.
+// recoverer converts a handler's panic to an error. Watermill's Recoverer prints the whole value, which may
+// reveal a message, or a key in the details of a database error.
 func recoverer(next message.HandlerFunc) message.HandlerFunc {
 	return func(msg *message.Message) (produced []*message.Message, err error) {
 		defer func() {
@@ -21,8 +21,8 @@ func recoverer(next message.HandlerFunc) message.HandlerFunc {
 	}
 }
 
-// panicked is a panic as an error, with its stack. Of a value that is neither an error nor a text only
-// the type is told.
+// panicked converts a panic to an error with a stack trace. For a value that is neither an error nor a
+// string it includes only the type.
 func panicked(fault any) error {
 	text := fmt.Sprintf("%T", fault)
 	switch fault := fault.(type) {

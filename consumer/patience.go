@@ -12,12 +12,12 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// pause makes all messages of a consumer wait while its database is unavailable, instead of asking it a thousand
-// times a second: one of them asks, about once a second, and the others go on as soon as it has an answer.
+// pause blocks a consumer's messages while its database is unavailable. One message probes the database
+// about once a second, and the others resume when it responds.
 type pause struct {
 	mu     sync.Mutex // guards the rest
 	growth *backoff.ExponentialBackOff
-	until  time.Time     // when the next one may ask; zero when there is no pause
+	until  time.Time     // time of the next probe; zero when there is no pause
 	over   chan struct{} // closed at the end of the pause
 }
 
@@ -51,14 +51,14 @@ func (p *pause) end() {
 	}
 }
 
-// pending reports whether the database has not answered since it went away.
+// pending reports whether the database is still considered unavailable.
 func (p *pause) pending() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return !p.until.IsZero()
 }
 
-// wait waits until the database has answered, or it is the caller's turn to ask it, or for the end of ctx.
+// wait blocks until the database responds, it is the caller's turn to probe, or ctx is done.
 func (p *pause) wait(ctx context.Context) error {
 	for {
 		left, over := p.turn()
@@ -78,8 +78,7 @@ func (p *pause) wait(ctx context.Context) error {
 	}
 }
 
-// turn returns how long to wait for the next turn. It is not positive when the caller may ask; then others
-// wait for theirs.
+// turn returns the time until the next probe. If it is not positive, the caller has taken this turn.
 func (p *pause) turn() (left time.Duration, over <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -99,8 +98,8 @@ func (p *pause) left() time.Duration {
 	return time.Until(p.until)
 }
 
-// outage is since when handlers have failed for what is no message's fault, and none has succeeded. What
-// they need is then asked less and less often, although no attempt is counted.
+// outage records since when handlers have had only infrastructure failures. It lets redeliveries back off
+// although no attempt is counted.
 type outage struct{ since atomic.Pointer[time.Time] }
 
 // failures is how many a message would have had since the outage began, with delays that double.
@@ -126,7 +125,7 @@ func (o *outage) over() {
 	}
 }
 
-// ask claims within the time that a handler has, and tells the pause how the database is.
+// ask calls claim with a timeout, and updates the pause from the result.
 func (c *core) ask(ctx context.Context, claim func(ctx context.Context) error) error {
 	bounded, cancel := context.WithCancel(c.beginDeadline.Within(ctx))
 	defer cancel()
@@ -143,18 +142,18 @@ func (c *core) ask(ctx context.Context, claim func(ctx context.Context) error) e
 	return err
 }
 
-// ErrBusy says that another delivery is working on the same intent. It is no failure: the
-// message comes back later.
+// ErrBusy means that another delivery is handling the same intent. It does not count as a failure: the
+// message is redelivered later.
 var ErrBusy = errors.New("another delivery is working on this intent")
 
-// busyWait paces the looks at a claim that is in flight.
+// busyWait paces the polling of a claim that is in flight.
 type busyWait struct {
 	hold   time.Duration
 	end    time.Time
 	growth *backoff.ExponentialBackOff // nil until it is needed
 }
 
-// again waits until the next look. It reports false when the hold is over or ctx ended.
+// again waits until the next poll. It reports false when the hold is over or ctx ended.
 func (b *busyWait) again(ctx context.Context) bool {
 	if b.growth == nil {
 		b.end = time.Now().Add(b.hold)
@@ -168,7 +167,7 @@ func (b *busyWait) again(ctx context.Context) bool {
 	return hold(ctx, min(left, b.growth.NextBackOff())) == nil
 }
 
-// awaitClaim waits before the next look at a claim that is in flight.
+// awaitClaim waits before the next poll of a claim that is in flight.
 func (c *core) awaitClaim(ctx context.Context, d *delivery, busy *busyWait) (again bool) {
 	c.enter(ctx, d, waiting)
 	defer c.leave(d, nil)

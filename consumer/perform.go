@@ -8,25 +8,22 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Perform is [Leased.Do] for callers that go by how an intent has ended, and rely on it: they
-// undo what has taken effect, and leave what has not. They need none of this package's errors.
-// The class says what is known:
+// Perform is like [Leased.Do], for callers that act on the outcome, such as those that compensate only what
+// has taken effect. It returns a class, so that they need not inspect this package's errors:
 //
-//	""              run has taken effect, now or before; the answer is the stored one
-//	permanent       it has failed permanently, now or before, and has no effect; with its answer
-//	indeterminate   it is unknown if it has; a person or a reconciler has to find out, and the
-//	                same call tells it then
-//	transient       it has failed, perhaps after its effect; the same call goes on from there
-//	infrastructure  it was not run, or the store can't say how that ended; the same call tells
-//	                it, after [dedup.DelayOf] the error. Another may be running, the scope
-//	                flooded, or the database away
-//	canceled        it was interrupted, perhaps after its effect; as transient
+//	""              run has taken effect, now or earlier; the answer is the stored one
+//	permanent       run failed permanently, now or earlier, without effect; its answer is returned
+//	indeterminate   the outcome is unknown; call again after an operator or a reconciler resolves it
+//	transient       run failed, perhaps after its effect; call again to continue
+//	infrastructure  run was not called, or the store can't confirm the result; call again after
+//	                [dedup.DelayOf] the error. The intent may be in flight, the scope over its limit
+//	                of new keys, or the database unavailable
+//	canceled        run was interrupted, perhaps after its effect; treat it as transient
 //	key_reused      the key belongs to another scope; see [LeasedConfig].OwnerBound
 //	invalid_key     the key can't be used
 //
-// How an intent has ended stands: [LeasedConfig].Expired and AfterFailure take no part, so one
-// that is to be run again needs another key. In observe mode run runs each time, and the class
-// is that of its own error.
+// An outcome is final: [LeasedConfig].Expired and AfterFailure are ignored, so a rerun needs a new key. In
+// observe mode run is called every time, and the class is that of its own error.
 func (l *Leased) Perform(ctx context.Context, key dedup.Key, run func(ctx context.Context) (store.Answer, error)) (store.Answer, dedup.Class, error) {
 	e := l.newEffort(run)
 	e.relied = true
@@ -39,10 +36,9 @@ func (l *Leased) Perform(ctx context.Context, key dedup.Key, run func(ctx contex
 	return e.answer, "", nil
 }
 
-// class is how an effort ended that came to an error.
+// class returns the class of an effort that ended in an error.
 //
-// Invariant: it goes by what was reported about the effort and not by the error, which may come from
-// another consumer that the handler has called.
+// Invariant: it uses the reported event, not the error, which may come from another consumer that the handler called.
 func (e *effort) class() dedup.Class {
 	switch e.failed.Kind {
 	case EventBusy, EventFlooded, EventLeaseLost, EventUnavailable:
@@ -50,7 +46,7 @@ func (e *effort) class() dedup.Class {
 	}
 	class := e.failed.Class
 	if e.verdict == dedup.Recover && !e.recorded && class != dedup.ClassCanceled {
-		return dedup.ClassIndeterminate // whatever has kept the reconciler from an answer
+		return dedup.ClassIndeterminate // regardless of why the reconciler failed
 	}
 	return class
 }

@@ -17,39 +17,39 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// ErrSeveralHandlers says that a [Consumer] is on several handlers of a router, as after
+// ErrSeveralHandlers means that a [Consumer] is on several handlers of a router, as after
 // router.AddMiddleware. Nothing is acked, and no handler is run.
 var ErrSeveralHandlers = errors.New("each would take the other's messages for duplicates: make a consumer for each, with a Name of its own, " +
 	"and add it by handler.AddMiddleware instead of router.AddMiddleware; one function for several topics is wrapped by Middleware once, and then added for each")
 
-var errTwice = errors.New("it is around this handler twice: add its Middleware once, and not at all to a handler that HandleAll has made")
+var errTwice = errors.New("the consumer is around this handler twice: add its Middleware once, and not at all to a handler that HandleAll has made")
 
 const (
-	// settling is how long the first message of a handler waits for the router to start the next one.
-	// Until then nobody can tell whether the consumer is on that, too.
+	// settling is how long a handler's first message waits for the router to start the next handler, which
+	// may use the same consumer.
 	settling = 200 * time.Millisecond
-	// compareAgain is how soon a consumer that was on several handlers may be on one only.
+	// compareAgain is how long an ErrSeveralHandlers result is cached.
 	compareAgain = time.Second
 	// sweepPlacesEvery is how often ended handlers are looked for while there seem to be several.
 	sweepPlacesEvery = time.Minute
 )
 
-// handlerOf is how a router's handler is told from others. Routers of one process may use a name twice.
+// handlerOf identifies a router's handler. Two routers in one process may use the same name.
 type handlerOf struct{ name, topic string }
 
 func (h handlerOf) String() string { return fmt.Sprintf("handler %q of topic %q", h.name, h.topic) }
 
-// places are the handlers that a consumer is on. Only messages from a router name theirs, so that a
-// consumer which is called by hand, as in tests, may be called from anywhere.
+// places tracks the handlers that use a consumer. Only a router's messages name their handler, so direct
+// calls, as in tests, are unrestricted.
 type places struct {
 	mu sync.Mutex
-	// known are those that a router has put the consumer on, and others that had messages from one.
-	// Only what runs them holds them, so one that has ended is gone.
+	// known are the places that a router wrapped or delivered to. The pointers are weak, so that stopped
+	// handlers disappear.
 	known []weak.Pointer[place]
-	// late is for what is wrapped anew for each message, as by package cqrs: there each handler of a
-	// router counts as one of its own.
+	// late is shared by handlers that are wrapped for each message, as by package cqrs. Each router handler
+	// in it counts separately.
 	late place
-	// changed is when a router has added the last.
+	// changed is when a router last added a place.
 	changed time.Time
 	// edition grows when there is more to compare.
 	edition atomic.Int64
@@ -65,7 +65,7 @@ type place struct {
 	last  atomic.Pointer[comparison]
 }
 
-// comparison is what was found when a place was compared with others.
+// comparison is the cached result of compare.
 type comparison struct {
 	err     error // ErrSeveralHandlers, or nil
 	edition int64
@@ -105,7 +105,7 @@ func (p *places) add(at *place) {
 	p.edition.Add(1)
 }
 
-// wrapper is who wraps a handler.
+// wrapper is the kind of caller that wraps a handler.
 type wrapper int
 
 const (
@@ -114,7 +114,7 @@ const (
 	aMessage         // that is being handled
 )
 
-// wrappedBy finds out who has called Middleware, by the functions of Watermill's router.
+// wrappedBy identifies the caller of Middleware by searching the stack for Watermill's router.
 func wrappedBy() wrapper {
 	var callers [64]uintptr
 	frames := runtime.CallersFrames(callers[:runtime.Callers(2, callers[:])])
@@ -131,8 +131,7 @@ func wrappedBy() wrapper {
 	}
 }
 
-// check returns ErrSeveralHandlers if a message that came to at shows the consumer to be on more than
-// one handler.
+// check returns ErrSeveralHandlers if a message delivered to at shows that several handlers use the consumer.
 func (p *places) check(ctx context.Context, at *place) error {
 	of := handlerOf{message.HandlerNameFromCtx(ctx), message.SubscribeTopicFromCtx(ctx)}
 	if of.name == "" {
@@ -152,8 +151,8 @@ func (p *places) check(ctx context.Context, at *place) error {
 	}
 }
 
-// compare looks for other handlers than of, whose message came to at. early is how long it has to wait
-// before it can tell.
+// compare records that at received a message for the handler of, and searches for other handlers. If early
+// is positive, the caller must wait that long and retry.
 func (p *places) compare(at *place, of handlerOf) (early time.Duration, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -171,7 +170,7 @@ func (p *places) compare(at *place, of handlerOf) (early time.Duration, err erro
 	other := p.other(at, of)
 	edition := p.edition.Load()
 	if other != "" && (edition != p.sweptEdition || time.Since(p.swept) > sweepPlacesEvery) {
-		runtime.GC() // a router that was closed, and made anew, may still be there
+		runtime.GC() // a closed and replaced router may not have been collected yet
 		p.swept, p.sweptEdition = time.Now(), edition
 		other = p.other(at, of)
 	}
@@ -197,7 +196,7 @@ func (p *places) other(at *place, of handlerOf) string {
 	unknown := ""
 	for _, one := range p.running() {
 		switch seen := one.handlers(); {
-		case one == at, slices.ContainsFunc(seen, isMine): // the latter when a router was made anew
+		case one == at, slices.ContainsFunc(seen, isMine): // the latter when a router was recreated
 		case len(seen) == 0:
 			unknown = "another, which has had no messages yet"
 		default:
@@ -207,7 +206,7 @@ func (p *places) other(at *place, of handlerOf) string {
 	return unknown
 }
 
-// topics are those of all messages that have come from routers, one a line.
+// topics returns the topics of all messages received from routers, one per line.
 func (p *places) topics() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -221,7 +220,7 @@ func (p *places) topics() string {
 	return strings.Join(slices.Compact(topics), "\n")
 }
 
-// running are the known places that somebody still holds.
+// running returns the known places that are still referenced.
 func (p *places) running() (running []*place) {
 	p.known = slices.DeleteFunc(p.known, func(one weak.Pointer[place]) bool {
 		at := one.Value()
@@ -233,8 +232,8 @@ func (p *places) running() (running []*place) {
 	return running
 }
 
-// misplaced ends the delivery of a message that may not be handled, as the consumer is on several
-// handlers: it comes back, and no attempt is counted. In observe mode everything goes on as before.
+// misplaced nacks a message, without counting an attempt, if several handlers use the consumer. Observe
+// mode skips that check.
 func (c *core) misplaced(msg *message.Message, at *place) error {
 	ctx := msg.Context()
 	if seen, ok := ctx.Value(witnessKey{}).(*witness); ok && seen.by == c && seen.of == msg { // it would wait for its own claim

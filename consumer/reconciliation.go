@@ -16,32 +16,31 @@ import (
 const (
 	// DefaultReconcileEvery finds an outcome before most people ask for it.
 	DefaultReconcileEvery = time.Minute
-	// DefaultReconcileGrace leaves records first to callers that retry by themselves.
+	// DefaultReconcileGrace gives callers time to retry by themselves first.
 	DefaultReconcileGrace = 5 * time.Minute
-	// DefaultReconcilePage keeps a page of records with their answers in memory.
+	// DefaultReconcilePage lets a page of records and their answers fit in memory.
 	DefaultReconcilePage = 100
 )
 
-// maxReconcilePage is what stores list at once.
+// maxReconcilePage is the largest page that stores return.
 const maxReconcilePage = 1000
 
 // ReconciliationConfig is the configuration of a [Reconciliation].
 type ReconciliationConfig struct {
-	// Ask finds out what happened. Required.
+	// Ask determines the outcome of an intent. Required.
 	Ask Reconciler
-	// Who is kept with each change, 1 to 255 bytes. Defaults to "reconciliation".
+	// Who is recorded as the author of each change, 1 to 255 bytes. Defaults to "reconciliation".
 	Who string
-	// Every is the pause between two looks. Defaults to a minute.
+	// Every is the pause between two passes. Defaults to a minute.
 	Every time.Duration
-	// Grace is how long an owner must have been silent beyond its lease. Defaults to 5 min.
+	// Grace is how long after its lease expires a record is left alone. Defaults to 5 min.
 	Grace time.Duration
 	// Page is how many records are read at a time, from 1 to 1000. Defaults to 100.
 	Page int
 }
 
-// Reconciliation finds out about intents of a leased consumer whose outcome is unknown and
-// which are never retried: a client that went away, a message that was parked. Several
-// may run at once; of two findings on one record the first counts.
+// Reconciliation resolves a leased consumer's unknown outcomes that are never retried, because the client
+// is gone or the message was parked. Several may run concurrently; the first finding for a record wins.
 type Reconciliation struct {
 	leased *Leased
 	store  store.Resolver
@@ -49,7 +48,7 @@ type Reconciliation struct {
 }
 
 // NewReconciliation returns a reconciliation of l's records. The store of l must implement
-// [store.Resolver], as all of oncebox do.
+// [store.Resolver], as all oncebox stores do.
 func NewReconciliation(l *Leased, config ReconciliationConfig) (*Reconciliation, error) {
 	if l == nil {
 		return nil, errors.New("new reconciliation: leased consumer: missing")
@@ -81,8 +80,8 @@ func NewReconciliation(l *Leased, config ReconciliationConfig) (*Reconciliation,
 	return &Reconciliation{l, resolver, config}, nil
 }
 
-// Run looks for records until ctx ends, and returns nil then. What fails is logged and tried
-// again at the next look.
+// Run polls for unresolved records until ctx is done, then returns nil. Failures are logged and retried in
+// the next pass.
 func (r *Reconciliation) Run(ctx context.Context) error {
 	var outage logs.Outage
 	logger := r.leased.config.Logger.With("consumer", r.leased.config.Name)
@@ -97,8 +96,8 @@ func (r *Reconciliation) Run(ctx context.Context) error {
 	return nil
 }
 
-// Once takes up the records that are unresolved now, and returns how many it has resolved. A
-// record that fails does not keep the others from their turn.
+// Once makes one pass over the unresolved records and returns how many it resolved. An error for one record
+// does not stop the pass.
 func (r *Reconciliation) Once(ctx context.Context) (resolved int, err error) {
 	var failed []error
 	for skip := 0; ; {
@@ -123,8 +122,8 @@ func (r *Reconciliation) Once(ctx context.Context) (resolved int, err error) {
 	}
 }
 
-// resolve reports false when nothing is known yet, or another was faster. A panic is an error of
-// this record: it would end the process, and at its next start again.
+// resolve returns false if the outcome is still unknown or another process resolved it first. It converts a
+// panic to an error, or one record could crash the process on every start.
 func (r *Reconciliation) resolve(ctx context.Context, one store.Unresolved) (resolved bool, err error) {
 	defer func() {
 		if fault := recover(); fault != nil {

@@ -12,49 +12,46 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Recovery says what happens to an intent whose outcome is unknown: its process died, its
-// lease was lost, or its handler returned an error that is neither [dedup.Permanent] nor marked
-// by [dedup.NoEffect]. There is none that simply tries again. The zero Recovery is refused.
+// Recovery decides what happens to an intent whose outcome is unknown: its process died, its lease was
+// lost, or its handler returned an error marked by neither [dedup.Permanent] nor [dedup.NoEffect]. No
+// Recovery retries blindly. The zero Recovery is invalid.
 type Recovery struct {
 	path   dedup.Recovery
 	window time.Duration
 	ask    Reconciler
 }
 
-// SafeToRepeat is for effects that the other side recognises when they are repeated under the
-// same key, for window after the first try. The handler runs again inside the window, and
-// the intent is parked after it, or after a message's last attempt. Calls through package
-// dedup/provider are guarded by their provider's own window besides.
+// SafeToRepeat is for effects that the provider deduplicates by key for window after the first try. Within
+// the window the handler is rerun. After the window, or a message's last attempt, the intent is parked.
+// Calls through package dedup/provider are also limited by their provider's own window.
 //
-// A run that repeats another and fails has not said what the first one did, so the outcome stays
-// unknown. It is known if the run fails permanently, calls were made through package dedup/provider,
-// and each that may have had an effect was made again.
+// If a rerun fails, the outcome of the first run stays unknown, unless the rerun fails permanently, calls
+// were made through package dedup/provider, and it repeated every call that may have had an effect.
 func SafeToRepeat(window time.Duration) Recovery {
 	return Recovery{path: dedup.SafeToRepeat, window: window}
 }
 
-// Reconcile asks the other side what happened before anything is repeated. A message is parked
-// when that is still unknown after its last attempt.
+// Reconcile calls ask to determine the outcome before anything is repeated. The intent is parked if the
+// outcome is still unknown after a message's last attempt.
 func Reconcile(ask Reconciler) Recovery { return Recovery{path: dedup.Reconcile, ask: ask} }
 
-// Manual parks the intent for a person: its record is FAILED as indeterminate, and a message
-// is kept as a dead letter.
+// Manual parks the intent for an operator: its record is FAILED as indeterminate, and a message is dead-lettered.
 func Manual() Recovery { return Recovery{path: dedup.Manual} }
 
-// Abandon gives the intent up: its record is FAILED as indeterminate, and a message is acked.
+// Abandon drops the intent: its record is FAILED as indeterminate, and a message is acked.
 func Abandon() Recovery { return Recovery{path: dedup.Abandon} }
 
 // follow takes the recovery path of a record whose last run has an unknown outcome.
 func (l *Leased) follow(ctx context.Context, e *effort, o *owned) error {
 	event := e.event(EventFailed)
 	event.Attempts = o.lease.Attempts
-	left := math.MaxInt // there is no message that has to come to an end
+	left := math.MaxInt // only messages have an attempt limit
 	if e.letter != nil {
 		left = l.config.MaxAttempts - o.lease.Attempts
 	}
 	switch l.config.Recovery.path {
 	case dedup.SafeToRepeat:
-		// The last owner may have died before it asked.
+		// The last owner may have died before this check.
 		forgotten, err := l.forgotten(ctx, e.delivery)
 		if err != nil {
 			released := l.release(ctx, o, store.Release{Reason: "could not tell whether it is new"})
@@ -70,7 +67,7 @@ func (l *Leased) follow(ctx context.Context, e *effort, o *owned) error {
 			e.fault = FaultWindowOver
 		}
 	case dedup.Reconcile:
-		if left >= 0 { // below zero the last question has ended the process, or panicked
+		if left >= 0 { // below zero, the last reconciler call crashed or panicked
 			return l.reconcile(ctx, e, o, event, left == 0)
 		}
 	case dedup.Abandon:
@@ -95,8 +92,8 @@ func (l *Leased) abandon(ctx context.Context, e *effort, o *owned, event Event) 
 	return nil
 }
 
-// reconcile asks the other side what happened, and follows that. last says that the message is
-// dead-lettered when the other side does not know.
+// reconcile calls the reconciler and applies its finding. If last is set and the outcome stays unknown, the
+// message is dead-lettered.
 func (l *Leased) reconcile(ctx context.Context, e *effort, o *owned, event Event, last bool) error {
 	found, write, err := l.askReconciler(ctx, e, o)
 	if err != nil {
@@ -122,7 +119,7 @@ func (l *Leased) reconcile(ctx context.Context, e *effort, o *owned, event Event
 	return l.settleSuccess(ctx, e, o, found.why, write)
 }
 
-// askReconciler calls the reconciler under the lease. It returns what is to be written with its finding.
+// askReconciler calls the reconciler under the lease, and returns its finding and its writes.
 func (l *Leased) askReconciler(ctx context.Context, e *effort, o *owned) (found Finding, write func(ctx context.Context) error, err error) {
 	asking, cancel := l.handlerContext(ctx)
 	defer cancel(nil)
@@ -142,8 +139,8 @@ func (l *Leased) askReconciler(ctx context.Context, e *effort, o *owned) (found 
 	return found, write, err
 }
 
-// find asks a reconciler, and collects what it wants to be written with its finding. Its intent
-// has no ledger: references can be derived from it, and calls with an effect are refused.
+// find calls a reconciler and collects its writes. The intent has no ledger: references can be derived from
+// it, but calls with an effect are refused.
 func (l *Leased) find(ctx context.Context, ask Reconciler, pending Pending) (found Finding, write func(ctx context.Context) error, err error) {
 	var writes settlement
 	ctx = context.WithValue(ctx, settlementKey{}, &writes)
@@ -154,7 +151,7 @@ func (l *Leased) find(ctx context.Context, ask Reconciler, pending Pending) (fou
 	case err == nil && found.verb == "":
 		err = errStillUnknown
 	case found.verb == store.ResolveReopened:
-		write = nil // nothing has happened that it could belong to
+		write = nil // there is no effect to record
 	}
 	return found, write, err
 }
@@ -169,16 +166,15 @@ func (r Recovery) check(handlerTimeout time.Duration) error {
 	return nil
 }
 
-// Reconciler asks the other side of an effect what happened.
+// Reconciler determines an unknown outcome by querying the external system.
 type Reconciler interface {
-	// Reconcile finds out about one intent. An error means that it is still unknown; the
-	// intent is then asked about again later. ctx ends after the HandlerTimeout. What belongs
-	// to the effect in the database is written through [Settle], as by the handler, and
-	// provider.Reference gives what the handler got from it.
+	// Reconcile determines the outcome of one intent. After an error the outcome stays unknown, and Reconcile is
+	// called again later. ctx ends after the HandlerTimeout. As in the handler, use [Settle] for database writes that
+	// belong to the effect. provider.Reference returns the same value as in the handler.
 	Reconcile(ctx context.Context, pending Pending) (Finding, error)
 }
 
-// ReconcilerFunc is a function as a [Reconciler].
+// ReconcilerFunc adapts a function to a [Reconciler].
 type ReconcilerFunc func(ctx context.Context, pending Pending) (Finding, error)
 
 // Reconcile calls f.
@@ -188,47 +184,46 @@ func (f ReconcilerFunc) Reconcile(ctx context.Context, pending Pending) (Finding
 
 // Pending is an intent whose outcome is unknown.
 type Pending struct {
-	// ClaimID is its claim.
+	// ClaimID identifies the intent's record.
 	ClaimID dedup.ClaimID
-	// Key is its key; a scheduled run finds digests in it when keys are withheld.
+	// Key is the intent's key. With WithholdKeys, a [Reconciliation] passes digests instead.
 	Key dedup.Key
 	// Generation counts the permitted executions, from 1.
 	Generation int
-	// Calls are the calls to providers that were made for it, with the keys that they had.
+	// Calls are the provider calls made for the intent, with their provider keys.
 	Calls []store.MadeCall
 }
 
-// Finding is what a [Reconciler] found out. The zero Finding says that nothing is known yet.
+// Finding is the result of a [Reconciler]. The zero Finding means that the outcome is still unknown.
 type Finding struct {
 	verb   store.Verb
 	answer store.Answer
 	why    string
 }
 
-// TookEffect says that the effect is there; later duplicates get answer. why is kept for
-// operators; it has 1 to 255 bytes of UTF-8.
+// TookEffect returns the finding that the intent took effect; later duplicates get answer. why is stored
+// for operators and must be 1 to 255 bytes of UTF-8.
 func TookEffect(answer store.Answer, why string) Finding {
 	return finding(store.ResolveCompleted, answer, why)
 }
 
-// FailedForGood says that the effect was refused permanently; later duplicates get answer.
+// FailedForGood returns the finding that the intent failed permanently; later duplicates get answer.
 func FailedForGood(answer store.Answer, why string) Finding {
 	return finding(store.ResolveFailed, answer, why)
 }
 
-// NothingHappened says that there is no effect and that none is under way any more: the
-// handler may run again.
+// NothingHappened returns the finding that there is no effect and none in flight, so the handler may run again.
 func NothingHappened(why string) Finding {
 	return finding(store.ResolveReopened, store.Answer{}, why)
 }
 
-// finding makes sure that a finding can be recorded, whatever its reason is.
+// finding replaces an invalid reason, so that the finding can always be recorded.
 func finding(verb store.Verb, answer store.Answer, why string) Finding {
-	if (store.Order{Who: "anybody", Why: why}).Validate() != nil {
+	if (store.Order{Who: "reconciler", Why: why}).Validate() != nil {
 		why = fmt.Sprintf("the reconciler's reason can't be kept: %d bytes", len(why))
 	}
 	return Finding{verb, answer, why}
 }
 
-// errStillUnknown is the reason when a reconciler could not say.
+// errStillUnknown is the error for a zero Finding.
 var errStillUnknown = errors.New("reconciler does not know yet what happened")

@@ -14,7 +14,7 @@ import (
 const (
 	// reportEvery is often enough to see that a consumer falls behind, and costs nothing.
 	reportEvery = time.Minute
-	// reportTimeout is how long a delivery may be kept for a report.
+	// reportTimeout is how long a report may delay a delivery.
 	reportTimeout = time.Second
 )
 
@@ -24,16 +24,15 @@ var process = sync.OnceValue(func() (id [16]byte) {
 	return id
 })
 
-// reports tell the store now and then how a consumer is set and how far it has come; see
-// [store.Watched].
+// reports periodically sends a consumer's settings and progress to the store; see [store.Watched].
 type reports struct {
 	to       store.Watched  // nil when the store takes none
-	settings store.Settings // but for what only deliveries know
+	settings store.Settings // without the fields that come from deliveries
 	since    time.Time
 
 	next    atomic.Int64 // when the next is due, as time.Duration after since
-	slowest atomic.Int64 // run of a handler since the last, as time.Duration
-	oldest  atomic.Int64 // message since the last: its stamp, less when it came after since, in Unix microseconds; 0 for none
+	slowest atomic.Int64 // longest handler run since the last report, as time.Duration
+	oldest  atomic.Int64 // least stamp − (arrival − since) since the last report, in Unix microseconds; 0 for none
 }
 
 func newReports(st store.Inbox, config Config) *reports {
@@ -52,8 +51,8 @@ func (r *reports) lease(config LeasedConfig) {
 	r.settings.Answers, r.settings.Sealed = string(config.Answers.Policy), config.Answers.Encryption != nil
 }
 
-// report sends a report if one is due. It is called before a delivery claims, when that holds no
-// connection. What fails is tried again when the next is due.
+// report sends a report if one is due. It runs before a delivery claims, while that holds no connection. A
+// failed report is retried when the next is due.
 func (c *core) report(ctx context.Context, d *delivery) {
 	r := c.reports
 	if r.to == nil {
@@ -71,7 +70,7 @@ func (c *core) report(ctx context.Context, d *delivery) {
 		Process: process(), Consumer: c.identity, Clock: time.Now(), Slowest: time.Duration(slowest), Settings: r.settings,
 	}
 	if oldest != 0 {
-		report.Stamp = time.UnixMicro(oldest).Add(now) // the rest between two messages is no delay
+		report.Stamp = time.UnixMicro(oldest).Add(now) // idle time between messages is not lag
 	}
 	front := "calls"
 	if d.letter != nil || d.from != nil {
@@ -90,7 +89,7 @@ func (c *core) report(ctx context.Context, d *delivery) {
 	}
 }
 
-// lower makes least the value if that is less; 0 is no value.
+// lower sets least to value if value is smaller; 0 means unset.
 func lower(least *atomic.Int64, value int64) {
 	for seen := least.Load(); value != 0 && (seen == 0 || value < seen); seen = least.Load() {
 		if least.CompareAndSwap(seen, value) {
@@ -99,7 +98,7 @@ func lower(least *atomic.Int64, value int64) {
 	}
 }
 
-// raise makes most the value if that is more.
+// raise sets most to value if value is larger.
 func raise(most *atomic.Int64, value int64) {
 	for seen := most.Load(); value > seen; seen = most.Load() {
 		if most.CompareAndSwap(seen, value) {

@@ -13,10 +13,10 @@ import (
 
 // Errors of [Settle].
 var (
-	// ErrNotLeased says that the context is not that of a leased handler.
+	// ErrNotLeased means that the context is not that of a leased handler.
 	ErrNotLeased = errors.New("no leased handler in this context: use the transaction of the context itself, or the context that the handler was given")
-	// ErrSettled says that the handler has returned.
-	ErrSettled = errors.New("handler has returned: what belongs to its settlement must be said before")
+	// ErrSettled means that the handler has returned.
+	ErrSettled = errors.New("handler has returned: call Settle before it returns")
 )
 
 // settlement collects what is to be written when a leased handler has succeeded.
@@ -28,11 +28,10 @@ type settlement struct {
 
 type settlementKey struct{}
 
-// Settle makes write run in the transaction that records the success of a leased handler.
-// Its context carries that transaction: local writes and messages to the outbox in it are
-// committed with the record, or not at all. Writes run in the order in which they were
-// given, after the handler has returned nil, and again when the transaction has to be
-// repeated. In a [Reconciler] they belong to its finding.
+// Settle registers write to run in the transaction that records a leased handler's success. The context of
+// write carries that transaction, so its database writes and outbox messages commit atomically with the
+// record. Writes run in registration order after the handler returns nil, and again if the transaction is
+// retried. In a [Reconciler] they commit with the finding.
 func Settle(ctx context.Context, write func(ctx context.Context) error) error {
 	s, ok := ctx.Value(settlementKey{}).(*settlement)
 	if !ok {
@@ -58,7 +57,7 @@ func (s *settlement) close() func(ctx context.Context) error {
 	return func(ctx context.Context) error {
 		for _, write := range s.writes {
 			if err := write(ctx); err != nil {
-				if elsewhere(err) { // the effect is there, so the write is worth some patience
+				if elsewhere(err) { // the effect has happened, so the write is worth retrying
 					err = &classedError{dedup.ClassInfrastructure, err}
 				}
 				return err
@@ -68,7 +67,7 @@ func (s *settlement) close() func(ctx context.Context) error {
 	}
 }
 
-// reconciler is who resolves a record under its lease.
+// reconciler is the recorded author when a record is resolved under its lease.
 const reconciler = "reconciler of the recovery path"
 
 // ending is how the intent ended, with the answer as it is to be kept.
@@ -80,10 +79,10 @@ func (l *Leased) ending(ctx context.Context, e *effort, class dedup.Class, reaso
 	return ending
 }
 
-// kept is an answer as it is to be stored.
+// kept returns the form in which answer is stored.
 //
-// Invariant: one that can't be stored keeps no record from its end. The effect is there, and
-// would be looked for, or repeated.
+// Invariant: an answer that can't be stored never blocks settlement. The effect has happened, and would
+// otherwise be reconciled or repeated.
 func (l *Leased) kept(ctx context.Context, answer store.Answer, claim dedup.ClaimID) store.Answer {
 	kept, err := l.config.Answers.keep(answer, claim)
 	if err != nil {
@@ -105,8 +104,8 @@ func (l *Leased) settle(ctx context.Context, o *owned, ending store.Ending, writ
 	})
 }
 
-// release gives the lease up. When that fails the lease runs out, and then nothing records that the
-// handler may run again; so that is worth some patience.
+// release releases the lease. A repeatable release is retried longer: if the lease just expires, nothing
+// records that the handler may run again.
 func (l *Leased) release(ctx context.Context, o *owned, ended store.Release) error {
 	times := l.config.StoreRetries
 	if ended.Repeatable {
@@ -114,12 +113,12 @@ func (l *Leased) release(ctx context.Context, o *owned, ended store.Release) err
 	}
 	return l.persist(ctx, times, func(ctx context.Context) error {
 		return l.store.ReleaseRecord(ctx, o.lease, ended)
-	}, func(context.Context) bool { return true }) // or another has it, which is as good
+	}, func(context.Context) bool { return true }) // or another owner has it, which is as good
 }
 
-// persist writes how a run has ended, which only this process knows: also when ctx has ended, and
-// again while the database is unavailable, so many times and for settleTimeout. done reports whether a
-// write whose answer was lost was committed.
+// persist writes a run's result, which only this process knows, even after ctx is done. While the database
+// is unavailable it retries, limited by times and settleTimeout. done reports whether a write whose
+// response was lost has committed.
 func (l *Leased) persist(ctx context.Context, times int, write func(ctx context.Context) error, done func(ctx context.Context) bool) error {
 	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()

@@ -8,17 +8,17 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// What is set up wrongly is told once, and as early as it can be known: missing tables and rights when the
-// router starts, and a handler that writes outside of its claim at its first message.
+// Setup mistakes are logged once, as early as possible: missing tables and privileges when the router
+// starts, and a handler that writes outside its transaction on its first message.
 
 const (
-	// tablesMayCome is how long after its router a program may make the tables without being told.
+	// tablesMayCome is how long after starting its router a program may create the tables without a warning.
 	tablesMayCome = 2 * time.Second
-	// lookTimeout bounds all that is done to find out.
+	// lookTimeout bounds the setup checks.
 	lookTimeout = 15 * time.Second
 )
 
-// newPlace returns the place of a handler that is being wrapped. When a router does that, the program starts.
+// newPlace returns the place of a handler that is being wrapped. A router's first call starts the setup check.
 func (c *core) newPlace() *place {
 	at := c.places.enter()
 	if watched, is := c.store.(store.Watched); is && at != &c.places.late && at.known {
@@ -27,9 +27,9 @@ func (c *core) newPlace() *place {
 	return at
 }
 
-// lookForTables warns when there are none: a program without messages would look healthy. It ends by
-// itself, at once if the tables are there. Everything else is told when a message meets it; if one has met
-// this before, it has been told.
+// lookForTables logs missing tables, because an idle program would otherwise look healthy. It returns by
+// itself, immediately if the tables exist, and does not repeat what a message has already logged. Outages
+// are logged when a message runs into them.
 func (c *core) lookForTables(in store.Watched) {
 	ctx, cancel := context.WithTimeout(context.Background(), lookTimeout)
 	defer cancel()
@@ -57,7 +57,7 @@ func (c *core) lookForTables(in store.Watched) {
 	}
 }
 
-// warnOfWritesBeside is asked after each COMMIT; the store knows when there is something to say.
+// warnOfWritesBeside runs after each COMMIT and logs if the store suspects a write outside the transaction.
 func (c *core) warnOfWritesBeside(ctx context.Context, tx store.Batch) {
 	var unit any = tx
 	if one, is := tx.(batchOfOne); is {

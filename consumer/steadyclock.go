@@ -2,15 +2,15 @@ package consumer
 
 import "time"
 
-// steadyClock is this process's clock, but for jumps: often the store is on the same machine, and its clock has
-// jumped as well.
+// steadyClock is the process's wall clock without jumps. The store often runs on the same machine, so its
+// clock jumps too.
 type steadyClock struct {
-	since  time.Time     // when both clocks of the process were read
-	gained time.Duration // how far the one that may jump has got ahead of the other, as far as that is believed
-	jumped time.Duration // when it was found to have jumped, after since; 0 when it has not
+	since  time.Time     // when the wall and monotonic clocks were read
+	gained time.Duration // accepted lead of the wall clock over the monotonic clock
+	jumped time.Duration // when a jump was detected, relative to since; 0 for none
 }
 
-// believedAfter is long enough for somebody to see that a machine lives in another year.
+// believedAfter gives an operator time to notice a wrong clock before a jump is accepted.
 const believedAfter = 24 * time.Hour
 
 func (c *steadyClock) now() time.Time {
@@ -18,8 +18,8 @@ func (c *steadyClock) now() time.Time {
 	return c.judge(read.Round(0), read.Sub(c.since))
 }
 
-// judge returns the earlier of the two times that a jump leaves, until it has lasted. The second one is how long
-// the process runs.
+// judge returns the earlier of the wall and monotonic times until a jump has lasted believedAfter. running
+// is the monotonic time elapsed after c.since.
 func (c *steadyClock) judge(wall time.Time, running time.Duration) time.Time {
 	steady := c.since.Round(0).Add(running + c.gained)
 	gained := wall.Sub(steady)

@@ -16,13 +16,13 @@ import (
 
 // Defaults of [SweeperConfig].
 const (
-	// DefaultSweepEvery keeps what is forgotten at once small.
+	// DefaultSweepEvery keeps each pass small.
 	DefaultSweepEvery = 10 * time.Minute
 	// DefaultOutage is longer than most brokers keep their messages.
 	DefaultOutage = 30 * 24 * time.Hour
 	// DefaultTombstones is as long as most senders resend.
 	DefaultTombstones = 30 * 24 * time.Hour
-	// DefaultSweepPause lets others have the disk in between.
+	// DefaultSweepPause leaves disk time for other work.
 	DefaultSweepPause = 50 * time.Millisecond
 )
 
@@ -30,45 +30,42 @@ const (
 type SweeperConfig struct {
 	// Every is the time between two passes. Defaults to 10 min.
 	Every time.Duration
-	// Budget bounds one pass; the next goes on where it has stopped. Defaults to Every.
+	// Budget bounds one pass; the next resumes where it stopped. Defaults to Every.
 	Budget time.Duration
-	// Pause is between two pieces of a pass, each of which is made to take about half a second. Defaults to
-	// 50 ms; negative: none.
+	// Pause is the delay between the chunks of a pass, which are sized to take about half a second each.
+	// Defaults to 50 ms; negative: none.
 	Pause time.Duration
-	// Outage is the longest time for which a consumer may be down, or behind its messages, without
-	// any claim being forgotten that its backlog needs. Its claims are kept that much longer then.
-	// Defaults to 30 days.
+	// Outage is how long a consumer may be down or lagging without losing claims that its backlog needs.
+	// Its claims are kept up to that much longer. Defaults to 30 days.
 	Outage time.Duration
-	// Tombstones is how long an expired record of the leased path is kept without its answer, so
-	// that its key is refused as expired and not taken for a new one. Defaults to 30 days;
-	// negative: not at all.
+	// Tombstones is how long a leased consumer's expired record is kept without its answer, so that its key
+	// is rejected as expired instead of treated as new. Defaults to 30 days; negative: not at all.
 	Tombstones time.Duration
-	// Dry only counts what would be forgotten.
+	// Dry counts the rows that would be deleted, without deleting them.
 	Dry bool
-	// OnEvent is called for each part that was swept or has failed. It must be quick; a panic in it is
-	// dropped. Defaults to none.
+	// OnEvent is called after each chunk that is swept or fails. It must return quickly; a panic in it is
+	// recovered and logged. Defaults to none.
 	OnEvent func(context.Context, SweepEvent)
-	// Logger gets a line when passes of Run fail, and one when they work again. Defaults to what
-	// slog.Default is then.
+	// Logger receives a line when the passes of Run start failing and when they recover. Defaults to the
+	// current slog.Default.
 	Logger *slog.Logger
 }
 
-// SweepEvent is what sweeping a part came to, for metrics and progress.
+// SweepEvent is the result of sweeping one chunk, for metrics and progress reports.
 type SweepEvent struct {
-	// Part is the part.
+	// Part is the kind of data that was swept.
 	Part store.SweepPart
-	// Removed is how many rows were forgotten since the last event, or would be.
+	// Removed is the number of rows deleted since the last event, or counted in a dry run.
 	Removed int64
-	// Done says that the part has been gone through. Without it and Err more of it is to come.
+	// Done reports whether the part is finished. If it is false and Err is nil, more chunks remain.
 	Done bool
-	// Err is what went wrong, and Failures how many pieces have failed in a row.
+	// Err is the chunk's error, and Failures the number of consecutive failed chunks.
 	Err      error
 	Failures int
 }
 
-// Sweeper forgets claims, records, answers and sagas whose time is over, in small pieces. Any
-// number may run, in the programs that handle messages or elsewhere: each part is swept by one at a
-// time. A sweeper that fails goes on.
+// Sweeper deletes expired claims, records, answers and sagas in small chunks. Any number of sweepers may run, in the
+// consuming programs or elsewhere: only one at a time sweeps each part. A sweeper keeps running after errors.
 type Sweeper struct {
 	store    store.Sweeping
 	config   SweeperConfig
@@ -77,7 +74,7 @@ type Sweeper struct {
 	failures int // in a row
 }
 
-// NewSweeper returns a sweeper of st. It names every field of config that is wrong.
+// NewSweeper returns a sweeper for st. The error lists every invalid field of config.
 func NewSweeper(st store.Sweeping, config SweeperConfig) (*Sweeper, error) {
 	if st == nil {
 		return nil, errors.New("new sweeper: store: missing")
@@ -104,7 +101,7 @@ func NewSweeper(st store.Sweeping, config SweeperConfig) (*Sweeper, error) {
 	return &Sweeper{store: st, config: config, clock: steadyClock{since: time.Now()}, rows: firstPiece}, nil
 }
 
-// Run sweeps until ctx ends, and returns nil then. What fails is logged, told, and tried again.
+// Run sweeps until ctx is done, then returns nil. Failures are logged, passed to OnEvent and retried.
 func (s *Sweeper) Run(ctx context.Context) error {
 	again := backoff.NewExponentialBackOff()
 	again.InitialInterval, again.MaxInterval = time.Second, s.config.Every
@@ -127,7 +124,7 @@ func (s *Sweeper) Run(ctx context.Context) error {
 	return nil
 }
 
-// checkStore reports what is missing, such as rights that are needed once a day only.
+// checkStore logs setup problems, such as missing privileges that are needed only once a day.
 func (s *Sweeper) checkStore(ctx context.Context) {
 	checking, can := s.store.(store.Checking)
 	if !can {
@@ -140,9 +137,9 @@ func (s *Sweeper) checkStore(ctx context.Context) {
 	}
 }
 
-// Once goes through all parts that nobody else is sweeping, until the budget is over. It returns how
-// many rows of each were forgotten, or would be. A part that fails does not keep the others from
-// their turn; an error says which have.
+// Once makes one pass within the budget, skipping parts that another sweeper holds. It returns the number
+// of rows deleted from each part, or counted in a dry run. A failing part does not stop the pass; the error
+// lists all that failed.
 func (s *Sweeper) Once(ctx context.Context) (map[store.SweepPart]int64, error) {
 	end := time.Now().Add(s.config.Budget)
 	removed := make(map[store.SweepPart]int64)
@@ -159,8 +156,8 @@ func (s *Sweeper) Once(ctx context.Context) (map[store.SweepPart]int64, error) {
 	return removed, errors.Join(failed...)
 }
 
-// The size of a piece follows how long the last one took: one that takes long makes duplicates of
-// what it deletes wait. Below the smallest it is the trips that take the time.
+// The chunk size adapts to the previous chunk's duration, because a slow chunk blocks duplicates of the
+// claims that it deletes. Below smallestPiece, round trips dominate.
 const (
 	firstPiece     = 50_000
 	smallestPiece  = 20_000
@@ -168,7 +165,7 @@ const (
 	wantedDuration = 500 * time.Millisecond
 )
 
-// sweep goes through a part, but for its budget.
+// sweep sweeps a part until it is done or the budget is spent.
 func (s *Sweeper) sweep(ctx context.Context, part store.SweepPart, end time.Time, removed map[store.SweepPart]int64) error {
 	for {
 		began := time.Now()
@@ -202,7 +199,7 @@ func (s *Sweeper) sweep(ctx context.Context, part store.SweepPart, end time.Time
 	}
 }
 
-// pieceTimeout is long for a piece, and ends one that hangs.
+// pieceTimeout ends a chunk that hangs.
 const pieceTimeout = 5 * time.Minute
 
 func (s *Sweeper) piece(ctx context.Context, part store.SweepPart) (store.Swept, error) {
@@ -213,7 +210,7 @@ func (s *Sweeper) piece(ctx context.Context, part store.SweepPart) (store.Swept,
 	})
 }
 
-// tell calls the hook. What goes wrong in it must not touch the sweeper.
+// tell calls OnEvent. A panic in it must not affect the sweeper.
 func (s *Sweeper) tell(ctx context.Context, event SweepEvent) {
 	defer func() {
 		if recover() != nil {
