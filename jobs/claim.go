@@ -14,7 +14,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// state is what became of a time that a process wanted to begin.
+// state is the result of trying to start the run for a scheduled time.
 type state int
 
 const (
@@ -24,12 +24,12 @@ const (
 
 var (
 	errBeside = errors.New("another run of this job is at work")
-	errMissed = errors.New("missed: nobody could begin it in time")
+	errMissed = errors.New("missed: no process could begin it in time")
 	errTried  = errors.New("abandoned: too many tries have failed, or ended their process")
 	errLater  = errors.New("abandoned: the run for a later time stands for it")
 )
 
-// claim begins the run for a time, unless another process has or another run is in the way.
+// claim starts the run for a scheduled time, unless another process has started it or another run blocks it.
 func (w *watch) claim(ctx context.Context, due plan) (state, error) {
 	id, err := dedup.NewClaimID(w.config.Name, keyOf(due.at))
 	if err != nil {
@@ -57,10 +57,10 @@ func (w *watch) claim(ctx context.Context, due plan) (state, error) {
 	}
 }
 
-// mostLate is how many runs may be running when one begins that is caught up beside them.
+// mostLate is the number of concurrent runs at which catch-up runs wait.
 const mostLate = 10
 
-// mostBeside is how many other runs keep one from beginning; zero when none do.
+// mostBeside returns the number of other runs that blocks this one, or zero for no limit.
 func (w *watch) mostBeside(due plan) int {
 	switch {
 	case due.missed, due.replaced:
@@ -73,7 +73,7 @@ func (w *watch) mostBeside(due plan) int {
 	return 0
 }
 
-// stateOf is what it means that no run has begun.
+// stateOf interprets the error of a run that did not start.
 func stateOf(err error) (state, error) {
 	switch {
 	case err == nil, errors.Is(err, errMissed), errors.Is(err, errTried), errors.Is(err, errLater), errors.Is(err, consumer.ErrBusy),
@@ -85,7 +85,7 @@ func stateOf(err error) (state, error) {
 	return 0, err
 }
 
-// underWay counts the job's runs that are running beside that with this claim, and reports whether that is, too.
+// underWay counts the job's other active runs, and reports whether the run with this claim is active.
 func (w *watch) underWay(ctx context.Context, claim dedup.ClaimID) (beside int, own bool, err error) {
 	records, err := w.processing(ctx)
 	for _, one := range records {
@@ -100,7 +100,7 @@ func (w *watch) underWay(ctx context.Context, claim dedup.ClaimID) (beside int, 
 	return beside, own, err
 }
 
-// run is one that this process wants to do.
+// run is a run that this process tries to start.
 type run struct {
 	*watch
 	plan
@@ -117,14 +117,14 @@ func (r *run) do(ctx context.Context) error {
 	ended := reply.Recorded || errors.Is(err, consumer.ErrUnresolved)
 	switch {
 	case r.since.IsZero() && (!ended || reply.Verdict == dedup.FailedBefore):
-		return err // it is another's
+		return err // another process has the run
 	case err != nil && ended:
 		text, facts := "run of a job has failed", []any{"known", reply.Recorded}
 		if r.missed {
-			text, facts = "times of a job were missed: nobody could begin a run", []any{"missed", r.passed + 1}
+			text, facts = "times of a job were missed: no process could begin a run", []any{"missed", r.passed + 1}
 		}
 		r.say(ctx, slog.LevelWarn, text, facts...)
-	case err != nil && ctx.Err() == nil && !r.store.Classify(err).Counted(): // it goes on so until somebody fixes that
+	case err != nil && ctx.Err() == nil && !r.store.Classify(err).Counted(): // repeats until the cause is fixed
 		if times := r.refusal.Due(""); times > 0 {
 			r.say(ctx, slog.LevelWarn, "run of a job fails for a reason outside it, and is tried again until it can be done",
 				"class", r.store.Classify(err), "times", times)
@@ -185,10 +185,10 @@ func (r *run) handle(ctx context.Context) error {
 	case r.config.Recovery == dedup.Manual, last && r.store.Classify(err).Counted():
 		return dedup.Permanent(err)
 	}
-	return dedup.NoEffect(err) // none that forbids another try
+	return dedup.NoEffect(err) // no effect that forbids a retry
 }
 
-// givenUp is the end of a run that is not tried again, with the reason why its last try has failed, if that is known.
+// givenUp returns the permanent error of an abandoned run, with the reason for its last failure, if known.
 func givenUp(why error, held *store.HeldRecord) error {
 	if held.Reason != "" {
 		why = fmt.Errorf("%w; the last: %s", why, held.Reason)
@@ -196,7 +196,7 @@ func givenUp(why error, held *store.HeldRecord) error {
 	return dedup.Permanent(why)
 }
 
-// call calls the function. One that panics has failed; where, is in the record.
+// call calls Config.Do. A panic becomes an error, whose stack trace is stored in the record.
 func (r *run) call(ctx context.Context) (err error) {
 	defer func() {
 		if fault := recover(); fault != nil {
@@ -206,7 +206,7 @@ func (r *run) call(ctx context.Context) (err error) {
 	return r.config.Do(ctx, r.at)
 }
 
-// say logs something of the run, with the command that shows more.
+// say logs a line about the run. Warnings include the command that shows its record.
 func (r *run) say(ctx context.Context, level slog.Level, text string, about ...any) {
 	facts := append([]any{"job", r.config.Name, "for", r.at, "claim", r.claim.String()}, about...)
 	if advising, can := r.store.(store.Advising); can && level >= slog.LevelWarn {

@@ -17,72 +17,70 @@ import (
 )
 
 const (
-	// DefaultLease bridges the failover of a database.
+	// DefaultLease outlasts a database failover.
 	DefaultLease = time.Minute
-	// DefaultMaxAttempts is enough for what goes away by itself.
+	// DefaultMaxAttempts is enough for transient failures.
 	DefaultMaxAttempts = 3
-	// LongestRun is after what time a run is broken off.
+	// LongestRun is the time after which a run's context is canceled.
 	LongestRun = 14 * 24 * time.Hour
 
-	// onTime is how late a run may begin that is not to be caught up. A database that is restarted is
-	// no missed time.
+	// onTime is how late a run may start and still count as on time, so that a database restart misses no run.
 	onTime = time.Minute
 )
 
 // Config is the configuration of a job.
 type Config struct {
-	// Name is the stable name of the job, the same on all machines, and of no other job or consumer. At most 128
-	// bytes. Required.
+	// Name is the job's stable name. It must be the same on all machines and unique among jobs and
+	// consumers. At most 128 bytes. Required.
 	Name string
-	// Do is what it does. at is the time of the schedule that the run is for, in its time zone: the same when the run is
-	// tried again. Required.
+	// Do is the job's function. at is the scheduled time, in the schedule's time zone, and is the same on
+	// every retry. Required.
 	Do func(ctx context.Context, at time.Time) error
-	// Cron is when it runs, as in crontab(5): minute, hour, day of the month, month, day of the week; or @hourly and
-	// its like. Required, or Every.
+	// Cron is the schedule as in crontab(5): minute, hour, day of the month, month, day of the week; or a
+	// descriptor such as @hourly. Exactly one of Cron and Every is required.
 	Cron string
-	// Zone is the time zone of Cron, as "Europe/Berlin". Defaults to UTC.
+	// Zone is the time zone of Cron, such as "Europe/Berlin". Defaults to UTC.
 	Zone string
-	// Every is the time from one run to the next, in full seconds. It is counted from 1970, so that all machines
-	// agree: with time.Hour it is the full hour.
+	// Every is the interval between runs, in whole seconds. It is counted from the Unix epoch so that all
+	// machines agree: time.Hour runs on the hour.
 	Every time.Duration
-	// Recovery says what happens when a process died in the middle of a run, or had to stop: [dedup.SafeToRepeat] begins
-	// it again, on another machine if there is one; [dedup.Manual] says that it was broken off, and leaves it to you.
-	// Required.
+	// Recovery decides what happens to a run whose process died or had to stop. [dedup.SafeToRepeat]
+	// restarts it, on another machine if there is one. [dedup.Manual] reports the interruption and leaves
+	// it to an operator. Required.
 	Recovery dedup.Recovery
-	// CatchUp says which times are caught up that nobody could begin, since all processes were down, the database was
-	// unavailable, or an earlier run took long. Defaults to Latest.
+	// CatchUp selects which missed runs to start late, after all processes were down, the database was
+	// unavailable, or an earlier run took too long. Defaults to Latest.
 	CatchUp CatchUp
-	// MaxLate is how late a run may begin. What comes later has failed, and is said to be missed. Defaults to no
-	// limit, and to a minute with Never.
+	// MaxLate is how late a run may start. A later run fails and is reported as missed. Defaults to no
+	// limit, or to a minute with Never.
 	MaxLate time.Duration
-	// Overlap lets a run begin while an earlier one is running. Times that are caught up wait while ten are.
+	// Overlap lets a run start while an earlier one is active. Catch-up runs wait while ten runs are active.
 	Overlap bool
-	// MaxAttempts is how often a time is tried, with dedup.SafeToRepeat, until it has failed: those tries count that
-	// return an error or end the process, and not those that a shutdown or the database breaks off. An error that is
-	// marked by [dedup.Permanent] is the last. Defaults to 3.
+	// MaxAttempts limits the attempts of a run with dedup.SafeToRepeat. Errors and crashes count; shutdowns
+	// and database failures don't. An error marked by [dedup.Permanent] is not retried. Defaults to 3.
 	MaxAttempts int
-	// Lease is how long a run belongs to a process that is silent; it is extended while the run is running. At least a
+	// Lease is how long a process owns a run without a heartbeat; it is extended during the run. At least a
 	// second. Defaults to a minute.
 	Lease time.Duration
 	// ShutdownGrace is how long a run may go on after the context of [Job.Run] has ended. Its own context ends then.
 	// Defaults to 10 s; negative: no grace.
 	ShutdownGrace time.Duration
-	// Tracer, OnEvent and Logger are as those of a consumer: [consumer.Config].
+	// Tracer, OnEvent and Logger work as in [consumer.Config].
 	Tracer  trace.Tracer
 	OnEvent func(context.Context, consumer.Event)
 	Logger  *slog.Logger
 }
 
-// CatchUp says which missed times are caught up.
+// CatchUp selects which missed runs are started late.
 type CatchUp string
 
-// The choices. The zero CatchUp means Latest.
+// The catch-up policies. The zero CatchUp means Latest.
 const (
-	// Latest: the last one, which stands for those before it.
+	// Latest starts only the most recent missed run, which replaces the earlier ones.
 	Latest CatchUp = "latest"
-	// All: each of them, one after the other.
+	// All starts every missed run, in order.
 	All CatchUp = "all"
-	// Never: none. The next run is at the next time.
+	// Never skips missed runs and waits for the next scheduled time.
 	Never CatchUp = "never"
 )
 
@@ -134,7 +132,7 @@ func (c Config) leased() consumer.LeasedConfig {
 	}
 }
 
-// ownEvents leaves out that a time belongs to another process, as each has to find out.
+// ownEvents wraps OnEvent to drop the routine events about runs that another process has claimed.
 func (c Config) ownEvents() func(context.Context, consumer.Event) {
 	if c.OnEvent == nil {
 		return nil

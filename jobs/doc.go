@@ -1,4 +1,4 @@
-// Package jobs runs functions at set times, once for each time, on whichever machine is there.
+// Package jobs runs functions on a schedule, once per scheduled time, on any available machine.
 //
 //	nightly, err := jobs.New(st, jobs.Config{
 //		Name: "nightly", Do: report, Cron: "30 2 * * *", Zone: "Europe/Berlin", Recovery: dedup.SafeToRepeat,
@@ -7,7 +7,7 @@
 //
 // # How it works
 //
-//	each machine: sleep ─► a time has come, by the database's clock
+//	each machine: sleep ─► a run is due, by the database's clock
 //	                            │
 //	                            ▼
 //	                       claim that time ──► taken: another machine runs it
@@ -15,23 +15,22 @@
 //	                            ▼
 //	                       run, under a lease ─► done · failed · tried again
 //
-// What is claimed is the time of the schedule, and not the moment in which somebody asks. So it does not
-// matter how far the machines' clocks are apart, or how quick a run is.
+// The claim is on the scheduled time, not on the time at which a machine wakes up. Neither clock skew
+// between machines nor a very short run can cause a second run.
 //
-// # What holds
+// # Guarantees
 //
-//   - Each time of the schedule has one run, however many processes there are. It is tried again after a
-//     failure, and taken over when its process dies, as [Config].Recovery says.
-//   - No two runs of a job overlap, also while machines still have an older schedule, unless
-//     [Config].Overlap allows it. A process that is frozen for longer than its lease finds its context ended when it
-//     wakes up.
-//   - A time that nobody could begin is caught up, or said to be missed: see [CatchUp]. This is known from the
-//     database, so it also holds when all processes were down. The times of a new job, or of a new schedule,
-//     begin when it is first there.
-//   - A local time that comes twice when clocks are set back has one run, the first time. One that is left out when
-//     they are set forward comes as much later as they are set: 02:30 at 03:30. Jobs that run every hour or more often
-//     go on in both hours.
+//   - Each scheduled time has one run, however many processes there are. [Config].Recovery decides whether
+//     it is retried after a failure and taken over when its process dies.
+//   - Runs of a job never overlap, even while some machines have an older schedule, unless [Config].Overlap is set.
+//     If a process is frozen for longer than its lease, its run's context is canceled when it resumes.
+//   - A run that no process could start is caught up or reported as missed; see [CatchUp]. Progress is
+//     stored in the database, so this holds even if all processes were down. A new job or schedule takes
+//     effect when it is first started, and does not catch up on earlier times.
+//   - A local time that occurs twice when clocks go back runs once, at its first occurrence. A time that is
+//     skipped when they go forward is shifted by the gap: 02:30 runs at 03:30. Jobs that run at least
+//     hourly run in both occurrences of a repeated hour.
 //
-// What the function writes through [consumer.Settle] is committed together with the end of its run, once. All
-// else that it does may be repeated by the next try.
+// Writes passed to [consumer.Settle] commit once, together with the completion of the run. A retry may
+// repeat anything else that the function does.
 package jobs

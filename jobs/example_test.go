@@ -26,7 +26,7 @@ import (
 
 // The same program runs on every machine. What it writes through consumer.Settle is committed with the end of
 // its run, once.
-func Example() {
+func ExampleNew() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	pool, err := pgxpool.New(ctx, os.Getenv("ONCEBOX_POSTGRES_DSN"))
@@ -69,7 +69,7 @@ CREATE TABLE began AS SELECT clock_timestamp() AS at;
 CREATE OR REPLACE FUNCTION oncebox.clock() RETURNS timestamptz LANGUAGE sql AS
   'SELECT timestamptz ''2030-01-01 02:29:58Z'' + (clock_timestamp() - at) FROM public.began'`
 
-func TestExample_WritesItsReportAndEndsWhenItIsTold(t *testing.T) {
+func TestExampleNew_WritesItsReportAndEndsWhenItIsTold(t *testing.T) {
 	conn := pgtest.Example(t, shortBefore, func() {
 		var watching sync.WaitGroup
 		defer watching.Wait()
@@ -81,7 +81,7 @@ func TestExample_WritesItsReportAndEndsWhenItIsTold(t *testing.T) {
 			assert.NoError(t, err)
 			assert.NoError(t, syscall.Kill(os.Getpid(), syscall.SIGTERM))
 		})
-		Example()
+		ExampleNew()
 	})
 	var night time.Time
 	require.NoError(t, conn.QueryRow(t.Context(), `SELECT night FROM report WHERE sold = 42`).Scan(&night))

@@ -11,36 +11,36 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Store is what a job needs of a store; those of postgres and memory have it.
+// Store is the store that a job needs. Packages store/postgres and store/memory implement it.
 type Store interface {
 	consumer.LeasedStore
 	store.Watched
 	store.RecordLister
 }
 
-// Job runs a function at set times, once for each time.
+// Job runs a function once per scheduled time.
 type Job struct {
 	store    Store
 	config   Config
 	schedule schedule
 	runs     *consumer.Leased
 	pace     pace
-	// wall is this machine's clock. It decides nothing.
+	// wall is this machine's clock. It is used only in reports.
 	wall func() time.Time
 }
 
-// pace is how often a process looks.
+// pace holds the polling intervals.
 type pace struct {
-	// clock is how long it sleeps at most: the database's clock may be set, and a process may die.
+	// clock is the longest sleep: the database's clock may be changed, and another process may die.
 	clock time.Duration
-	// report is how often it says how the job stands.
+	// report is the interval between status reports.
 	report time.Duration
 }
 
-// unreported keeps the consumer below from reporting itself: the job says more.
+// unreported disables the underlying consumer's reports, because the job sends fuller ones.
 type unreported struct{ consumer.LeasedStore }
 
-// New returns a job on st. It names every field of config that is wrong.
+// New returns a job that stores its runs in st. The error lists every invalid field of config.
 func New(st Store, config Config) (*Job, error) {
 	if st == nil {
 		return nil, errors.New("new job: store: missing")
@@ -60,9 +60,8 @@ func New(st Store, config Config) (*Job, error) {
 	}, nil
 }
 
-// Run runs the job at its times, until ctx ends. It then waits for the run that is in progress, no longer than
-// [Config].ShutdownGrace and what the function takes to return, and returns nil. While the database is unavailable it
-// goes on trying.
+// Run runs the job on its schedule until ctx is done, and retries while the database is unavailable. It
+// then waits for any active run to return, canceling it after [Config].ShutdownGrace, and returns nil.
 func (j *Job) Run(ctx context.Context) error {
 	w := newWatch(j)
 	for ctx.Err() == nil {
@@ -81,7 +80,7 @@ func (j *Job) Run(ctx context.Context) error {
 	return nil
 }
 
-// keyOf names the run for a time, which is the scope of its key: that can be read from its record.
+// keyOf returns the key of a scheduled run. The time is its scope, so that it can be read back from the record.
 func keyOf(at time.Time) dedup.Key {
 	return dedup.Key{Scope: at.UTC().Format(time.RFC3339), ID: "run"}
 }

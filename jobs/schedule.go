@@ -17,7 +17,7 @@ type schedule interface {
 	latest(t time.Time) time.Time
 	// local is t in its time zone.
 	local(t time.Time) time.Time
-	// String is for people.
+	// String describes the schedule.
 	String() string
 }
 
@@ -59,7 +59,7 @@ type calendar struct {
 	cron cron.SpecSchedule
 }
 
-// asCron reads what crontab(5) describes: with a day of the month and one of the week either is enough.
+// asCron parses crontab(5): if both day of the month and day of the week are set, either may match.
 var asCron = cron.MustNewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor |
 	cron.DowOrDom | cron.StepWildcard)
 
@@ -111,9 +111,9 @@ func (c calendar) String() string { return c.text + " " + c.zone.String() }
 // everyHour are the bits of an expression's hours.
 const everyHour = 1<<24 - 1
 
-// repeated reports whether the job has had the local time t already, before the clock was set back. The
-// cron package moves a time that a clock leaves out to behind the gap, but gives one twice that comes twice.
-// A job that runs in every hour, as "*/5 * * * *" does, goes on in the second one.
+// repeated reports whether t is the second occurrence of a local time after clocks went back. The cron
+// package moves a skipped time past the gap, but returns a repeated time twice. Schedules that match every
+// hour, such as "*/5 * * * *", are exempt.
 func (c calendar) repeated(t time.Time) bool {
 	if t.IsZero() || c.cron.Hour&everyHour == everyHour {
 		return false

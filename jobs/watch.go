@@ -14,16 +14,16 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// watch is what a process knows of a job while it looks after it. All times are the store's.
+// watch is a process's state for a job that it runs. All times are by the store's clock.
 type watch struct {
 	*Job
 	outage  logs.Outage
 	refusal logs.Tally
 
-	// through is up to when the times of the schedule are settled: each of them was begun by somebody, or
-	// passed over. Zero until the store was asked.
+	// through is the time up to which every scheduled run was started by some process, or skipped. It is
+	// zero until start has run.
 	through time.Time
-	// reported is when the store was told last.
+	// reported is the time of the last report.
 	reported time.Time
 	process  [16]byte
 
@@ -31,7 +31,7 @@ type watch struct {
 	news    chan struct{} // a run here has begun or ended
 
 	mu      sync.Mutex // guards the rest, which runs use
-	clock   time.Time  // the store's, when it was asked last, and when that was here
+	clock   time.Time  // the last reading of the store's clock; asked is its local time
 	asked   time.Time
 	says    store.JobReport
 	changed bool // since it was reported
@@ -45,7 +45,7 @@ func newWatch(j *Job) *watch {
 	return w
 }
 
-// look begins what is due, and returns when to look again.
+// look starts the runs that are due, and returns the time until the next poll.
 func (w *watch) look(ctx context.Context) (pause time.Duration, err error) {
 	now, err := ask(ctx, w.store.Now)
 	if err != nil {
@@ -76,13 +76,13 @@ func (w *watch) look(ctx context.Context) (pause time.Duration, err error) {
 		next = due
 	}
 	pause = max(0, next.Sub(now))
-	if waiting { // perhaps for one that waits for us
+	if waiting { // jitter, in case the other process is waiting for this one
 		pause -= rand.N(pause/2 + 1)
 	}
 	return pause, nil
 }
 
-// askTimeout is how long the store may take for an answer. One that was cut off would never give it.
+// askTimeout bounds a store call, which could hang forever after a network partition.
 const askTimeout = 30 * time.Second
 
 func ask[T any](ctx context.Context, question func(context.Context) (T, error)) (T, error) {
@@ -91,8 +91,7 @@ func ask[T any](ctx context.Context, question func(context.Context) (T, error)) 
 	return question(ctx)
 }
 
-// start finds out up to when the job was looked after before. The times of a new job, and those of another
-// schedule, begin now.
+// start loads the job's progress from its last report. A new job or a changed schedule starts from now.
 func (w *watch) start(ctx context.Context, now time.Time) error {
 	reports, err := ask(ctx, func(ctx context.Context) ([]store.Reported, error) { return w.store.Reports(ctx, mostListed) })
 	if err != nil {
@@ -109,7 +108,7 @@ func (w *watch) start(ctx context.Context, now time.Time) error {
 	return nil
 }
 
-// mostListed is what a store lists at once.
+// mostListed is the largest page that a store returns.
 const mostListed = 1000
 
 // processing are the job's runs that have not ended.
@@ -119,8 +118,8 @@ func (w *watch) processing(ctx context.Context) ([]store.RecordState, error) {
 	})
 }
 
-// resume tries runs again that were left: they have failed, were broken off, or their process has died. They may be
-// of an older schedule. It returns when the next is to be tried; zero when there is none.
+// resume retries runs that failed, were interrupted or lost their process, including those of an older
+// schedule. It returns the time of the next retry, or zero.
 func (w *watch) resume(ctx context.Context) (next time.Time, err error) {
 	records, err := w.processing(ctx)
 	slices.SortFunc(records, func(a, b store.RecordState) int { return a.CreatedAt.Compare(b.CreatedAt) })
@@ -151,18 +150,18 @@ func (w *watch) resume(ctx context.Context) (next time.Time, err error) {
 	return next, err
 }
 
-// refused reports whether a run waits for its next try since a server has refused the last one. It may do so for
-// days, and then the latest such run stands for those before it.
+// refused reports whether a run awaits a retry because a server refused its last attempt. That may last for
+// days; the latest such run then replaces the earlier ones.
 func refused(one store.RecordState) bool {
 	return one.Record.Released && one.Attempts == 0 && !strings.Contains(one.Reason, errBeside.Error())
 }
 
-// begin begins what the schedule has since, until nothing is due or an earlier run is in the way.
+// begin starts the runs scheduled after w.through, until none is due or an earlier run blocks them.
 func (w *watch) begin(ctx context.Context, now time.Time) (waiting bool, err error) {
 	for {
 		due := w.due(now)
 		if due.at.IsZero() {
-			w.through = now // also when the database's clock was set back: what was begun has its claim
+			w.through = now // safe even if the database's clock went back: started runs have their claims
 			return false, nil
 		}
 		found, err := w.claim(ctx, due)
@@ -177,17 +176,17 @@ func (w *watch) begin(ctx context.Context, now time.Time) (waiting bool, err err
 type plan struct {
 	// at is the time that is due; zero when none is.
 	at time.Time
-	// passed counts the times before it that it stands for.
+	// passed counts the earlier scheduled times that this run replaces.
 	passed int
-	// missed says that it is too late for it.
+	// missed means that the run is later than MaxLate.
 	missed bool
-	// late says that it is one of many that are caught up.
+	// late marks a catch-up run.
 	late bool
-	// replaced says that a later run stands for it.
+	// replaced means that a later run replaces this one.
 	replaced bool
 }
 
-// due is what to do of the times since w.through.
+// due plans the next run after w.through.
 func (w *watch) due(now time.Time) plan {
 	first := w.schedule.next(w.through)
 	if first.IsZero() || first.After(now) {
@@ -214,7 +213,7 @@ func (w *watch) due(now time.Time) plan {
 // manyPassed is where counting stops.
 const manyPassed = 1000
 
-// sleep waits for the next look: until a time has come, or one of this process's runs has ended.
+// sleep waits for pause, or until one of this process's runs starts or ends.
 func (w *watch) sleep(ctx context.Context, pause time.Duration) {
 	timer := time.NewTimer(pause)
 	defer timer.Stop()
@@ -225,8 +224,7 @@ func (w *watch) sleep(ctx context.Context, pause time.Duration) {
 	}
 }
 
-// catch notes what the store's clock says, and takes what this process's runs have left. It reports whether
-// there is something new to say of the job.
+// catch records the store's time, and reports whether a run has changed the job's status since the last call.
 func (w *watch) catch(now time.Time) (changed bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -235,8 +233,7 @@ func (w *watch) catch(now time.Time) (changed bool) {
 	return changed
 }
 
-// note changes what is said of the job, and has it reported soon. now is the store's clock, as far as this
-// process knows.
+// note updates the job's status and triggers a report. now is an estimate of the store's time.
 func (w *watch) note(change func(now time.Time)) {
 	w.mu.Lock()
 	change(w.clock.Add(time.Since(w.asked)))
@@ -248,10 +245,10 @@ func (w *watch) note(change func(now time.Time)) {
 	}
 }
 
-// reportTimeout is how long a stopping process tries to say so.
+// reportTimeout bounds the final report of a stopping process.
 const reportTimeout = 5 * time.Second
 
-// close waits for the runs of this process, and says how far the job has come.
+// close waits for this process's runs and reports the job's progress.
 func (w *watch) close(ctx context.Context) {
 	w.running.Wait()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportTimeout)
@@ -266,8 +263,7 @@ func (w *watch) close(ctx context.Context) {
 	}
 }
 
-// report says how the job stands, and up to when nothing is left to begin: whoever looks after the job next goes
-// on there; see start.
+// report stores the job's status and w.through, from which the next process resumes; see start.
 func (w *watch) report(ctx context.Context, now time.Time) error {
 	w.mu.Lock()
 	says := w.says
@@ -278,7 +274,7 @@ func (w *watch) report(ctx context.Context, now time.Time) error {
 	settings.Job = &says
 	err := w.store.ReportConsumer(ctx, store.Report{
 		Process: w.process, Consumer: store.Consumer{Name: w.config.Name, Retention: settings.Retention},
-		Clock: w.wall(), Settings: settings, // no Stamp: a long run is no consumer that is behind
+		Clock: w.wall(), Settings: settings, // no Stamp: a long run is not consumer lag
 	})
 	if err == nil {
 		w.reported = now
