@@ -15,22 +15,22 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// Database is one of several. It is printed and logged as its name, since the address may hold a password.
+// Database describes one database. It is printed and logged as its name, since the address may hold a password.
 type Database struct {
-	// Name tells it from the others: 1 to 63 letters, digits, "-" and "_". It suits topics and labels.
+	// Name identifies the database: 1 to 63 letters, digits, "-" and "_". It is safe to use in topics and labels.
 	Name string
 	// Address is a URL as in postgres://user@host/database.
 	Address string
-	// Connections is the most that its pool may have, as [Config].Connections says. Set for [Config].Run.
+	// Connections is the pool's share of [Config].Connections. It is set before [Config].Run is called.
 	Connections int32
 }
 
-// connectTimeout is long for a server that is well, and short for one that takes no packets any more.
+// connectTimeout is ample for a healthy server, and quickly detects one that drops packets.
 const connectTimeout = 5 * time.Second
 
-// Pool opens a pool with as many connections as the database may have. Close it before Run returns.
+// Pool opens a pool of at most d.Connections connections. Close it before [Config].Run returns.
 //
-// Unless the address has a connect_timeout, it is 5 seconds.
+// The connect timeout is 5 seconds unless the address sets connect_timeout.
 func (d Database) Pool(ctx context.Context) (*pgxpool.Pool, error) {
 	config, err := pgxpool.ParseConfig(d.Address)
 	if err != nil {
@@ -49,22 +49,22 @@ func (d Database) Pool(ctx context.Context) (*pgxpool.Pool, error) {
 // Format prints the name, whatever the verb.
 func (d Database) Format(to fmt.State, _ rune) { _, _ = io.WriteString(to, d.Name) }
 
-// LogValue is the name.
+// LogValue returns the name.
 func (d Database) LogValue() slog.Value { return slog.StringValue(d.Name) }
 
-// MarshalText is the name.
+// MarshalText returns the name.
 func (d Database) MarshalText() ([]byte, error) { return []byte(d.Name), nil }
 
 var errAddress = errors.New("its address can't be read; it is a URL, as in postgres://user@host/database")
 
-// Environment lists the databases that an environment variable names, each as name=address, with white space
-// in between:
+// Environment returns a [Config].Databases that reads name=address pairs, separated by white space, from an
+// environment variable:
 //
 //	SHOP_DATABASES="eu1=postgres://shop@db-eu1/shop us1=postgres://shop@db-us1/shop"
 //
-// A process does not see changes of its environment. So that databases can come and go while it runs, the
-// variable may instead hold the absolute path of a file that has the list, such as a mounted secret; lines
-// there that begin with # are comments. Replace the file as a whole, by renaming.
+// A process does not see changes to its environment. To add and remove databases while it runs, set the
+// variable to the absolute path of a file that holds the list, such as a mounted secret. Lines in it that
+// begin with # are comments. Replace the file atomically, by renaming.
 func Environment(variable string) func(context.Context) ([]Database, error) {
 	return func(context.Context) ([]Database, error) {
 		list := strings.TrimSpace(os.Getenv(variable))
@@ -106,7 +106,7 @@ func parse(list string) (databases []Database, err error) {
 	return databases, check(databases)
 }
 
-// check refuses a list that can't be meant.
+// check rejects an empty list, and invalid or duplicate names.
 func check(databases []Database) error {
 	if len(databases) == 0 {
 		return errors.New("it lists no database")

@@ -24,7 +24,7 @@ import (
 )
 
 // One process serves all databases that SHOP_DATABASES lists.
-func Example() {
+func ExampleNew() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	all, err := shards.New(shards.Config{Databases: shards.Environment("SHOP_DATABASES"), Run: one})

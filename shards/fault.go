@@ -13,11 +13,11 @@ var (
 	numbers   = regexp.MustCompile(`\[?[0-9a-fA-F.:]*[.:][0-9a-fA-F.:]*(%\w+)?\]?(:\d+)?`)
 )
 
-// withheld stands for what is not told.
+// withheld replaces redacted text.
 const withheld = "…"
 
-// Withhold is an error without the address and the password: drivers name server and port, and some the whole
-// URL. Its text is one line. errors.Is and errors.As find what is in err.
+// Withhold wraps err in an error whose text is one line, with the address and the password redacted: drivers include
+// the host and port, and some the whole URL. errors.Is and errors.As still work on the result.
 func (d Database) Withhold(err error) error {
 	if err == nil {
 		return nil

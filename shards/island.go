@@ -18,24 +18,24 @@ import (
 
 // Times of an island.
 const (
-	// firstRest and longestRest are between two starts while the database is well.
+	// firstRest and longestRest bound the restart backoff while the database is healthy.
 	firstRest   = 100 * time.Millisecond
 	longestRest = 15 * time.Second
-	// askEvery is the time between two looks at a database that is unavailable.
+	// askEvery is the polling interval for an unavailable database.
 	askEvery = time.Second
-	// wellAfter is how long a program must have run to count as one that works.
+	// wellAfter is how long a program must run to count as healthy.
 	wellAfter = 2 * time.Second
 )
 
-// errReturned says that a program has ended without being asked, and without an error.
+// errReturned means that a program returned nil before it was stopped.
 var errReturned = errors.New("it has returned")
 
-// island is the program of one database, from its first start to the end of all.
+// island is the program of one database, across its restarts.
 type island struct {
 	database Database
 	stop     context.CancelFunc
 	leaving  bool
-	done     chan struct{} // closed when it has ended, and all before it that had its name
+	done     chan struct{} // closed when it and all its predecessors have ended
 }
 
 func (i *island) leave() {
@@ -52,7 +52,7 @@ func (i *island) ended() bool {
 	}
 }
 
-// begin starts an island in place of another one, if that is not nil, as soon as that has ended.
+// begin starts an island. If before is not nil, it is stopped and waited for first.
 func (s *Shards) begin(ctx context.Context, database Database, before *island) *island {
 	ctx, stop := context.WithCancel(ctx)
 	begun := &island{database: database, stop: stop, done: make(chan struct{})}
@@ -70,7 +70,7 @@ func (s *Shards) begin(ctx context.Context, database Database, before *island) *
 	return begun
 }
 
-// keep starts a database's program again and again, until ctx ends.
+// keep runs and restarts a database's program until ctx is done.
 func (s *Shards) keep(ctx context.Context, database Database) {
 	rest := backoff.NewExponentialBackOff()
 	rest.InitialInterval, rest.MaxInterval = firstRest, longestRest
@@ -94,7 +94,7 @@ func (s *Shards) keep(ctx context.Context, database Database) {
 			rest.Reset()
 		}
 		if answers(ctx, database) == nil { // the fault is elsewhere
-			if took >= wellAfter { // each start has ended the outage, so that none is told
+			if took >= wellAfter { // each such run resets outage, which then logs nothing
 				first, _, _ := strings.Cut(err.Error(), "\n")
 				s.ends.Log(ctx, s.config.Logger, slog.LevelWarn, database.Name, "program of a database has ended, and is started again",
 					"database", database.Name, "after", took.Round(time.Millisecond), "error", first)
@@ -113,7 +113,7 @@ func (s *Shards) keep(ctx context.Context, database Database) {
 	}
 }
 
-// once runs the program to its end, which is never without an error.
+// once runs the program once. It always returns an error.
 func (s *Shards) once(ctx context.Context, database Database) (err error) {
 	defer func() {
 		fault := recover()
@@ -122,14 +122,14 @@ func (s *Shards) once(ctx context.Context, database Database) (err error) {
 		}
 		if _, isError := fault.(error); !isError {
 			if _, isText := fault.(string); !isText {
-				fault = fmt.Sprintf("%T", fault) // not all that is in it
+				fault = fmt.Sprintf("%T", fault) // don't reveal its contents
 			}
 		}
 		err = fmt.Errorf("panic: %v", fault) // it must not end the others
 		s.panics.Log(ctx, s.config.Logger, slog.LevelError, database.Name, "program of a database has panicked",
 			"database", database.Name, "error", database.Withhold(err), "stack", string(debug.Stack()))
 	}()
-	ctx, cancel := context.WithCancel(ctx) // what it leaves behind ends
+	ctx, cancel := context.WithCancel(ctx) // stops what the program leaves running
 	defer cancel()
 	if err := s.config.Run(ctx, database); err != nil {
 		return err
@@ -137,7 +137,7 @@ func (s *Shards) once(ctx context.Context, database Database) (err error) {
 	return errReturned
 }
 
-// answers finds out whether the database can be written to.
+// answers returns an error unless the database is reachable and a primary.
 func answers(ctx context.Context, database Database) error {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
@@ -160,7 +160,7 @@ func answers(ctx context.Context, database Database) error {
 	return nil
 }
 
-// hold waits for d, and reports whether ctx goes on.
+// hold waits for d. It returns false if ctx ends first.
 func hold(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

@@ -19,28 +19,28 @@ const (
 	DefaultShutdownGrace = 25 * time.Second
 )
 
-// Config says which databases there are, and what to run for each.
+// Config specifies the databases and the program to run for each.
 type Config struct {
-	// Databases lists them, as [Environment] does. Required.
+	// Databases returns the current list of databases; see [Environment]. Required.
 	//
-	// When a later call fails or names none, all goes on as it is. A database whose address has changed, as by
-	// a new password, is begun anew.
+	// If a later call fails or returns none, the previous list stays in effect. If a database's address
+	// changes, for example its password, its program is restarted.
 	Databases func(ctx context.Context) ([]Database, error)
 	// Run is the program for one database, as main is for a single one: it opens a pool, makes consumers, a
 	// relay and a sweeper, and runs them until ctx ends. Required.
 	//
-	// Whenever it returns before that, it is started again; so it must close what it opens, and return errors
-	// instead of ending the process.
+	// If it returns earlier, it is restarted, so it must close what it opens and return errors instead of
+	// exiting the process.
 	Run func(ctx context.Context, database Database) error
-	// Connections is how many connections to databases the process may have. They are shared out evenly, with
-	// at least 2 for each database. Defaults to 40.
+	// Connections is the process's budget of database connections. It is divided evenly, with at least 2
+	// for each database. Defaults to 40.
 	//
-	// A database keeps its share until that is more than twice what it would be now; then it is begun anew.
+	// A running program keeps its share until that exceeds twice the current share; it is then restarted.
 	Connections int
-	// ReadEvery is the time between two looks at the list. Defaults to 1 minute.
+	// ReadEvery is the interval between calls of Databases. Defaults to 1 minute.
 	ReadEvery time.Duration
-	// ShutdownGrace is how long the end of all may take. Defaults to 25 s, below the 30 s after which
-	// Kubernetes kills.
+	// ShutdownGrace is how long to wait for all programs to stop. Defaults to 25 s, below the 30 s after
+	// which Kubernetes kills a process.
 	ShutdownGrace time.Duration
 	// Logger gets a line when a database's program is down, and one when it runs again. Defaults to what
 	// slog.Default is at that moment.
@@ -83,7 +83,7 @@ type Shards struct {
 	ends   logs.Tally // of programs that had worked
 }
 
-// New returns shards that are run by [Shards.Run].
+// New validates config and returns a Shards. Call [Shards.Run] to start it.
 func New(config Config) (*Shards, error) {
 	if err := config.validate(); err != nil {
 		return nil, fmt.Errorf("new shards: %w", err)
@@ -91,8 +91,8 @@ func New(config Config) (*Shards, error) {
 	return &Shards{config: config.withDefaults()}, nil
 }
 
-// Run runs the program for each database until ctx ends, and returns nil when all have ended in time. It fails
-// at once if the list can't be read at first. No other fault ends it: that is one database's, and logged.
+// Run runs the program for each database until ctx is done, and returns nil if all stop within ShutdownGrace. It
+// returns an error immediately if the initial list can't be read. Other failures are logged and don't stop it.
 func (s *Shards) Run(ctx context.Context) error {
 	list, err := s.read(ctx)
 	if err != nil {
@@ -128,23 +128,23 @@ func (s *Shards) read(ctx context.Context) ([]Database, error) {
 	return list, nil
 }
 
-// leastConnections lets an island go on while one of its connections is busy for long.
+// leastConnections lets an island keep working while one connection is busy for a long time.
 const leastConnections = 2
 
-// follow begins and ends islands, so that there is one for each database of the list.
+// follow starts and stops islands to match list.
 func (s *Shards) follow(ctx context.Context, islands map[string]*island, list []Database) {
 	if ctx.Err() != nil {
 		return
 	}
 	share := int32(max(leastConnections, s.config.Connections/len(list)))
-	shrunk := false // one after another: it interrupts their work
+	shrunk := false // shrink one pool per pass, because a restart interrupts work
 	for _, one := range list {
 		one.Connections = share
 		there := islands[one.Name]
 		switch {
 		case there == nil || there.leaving:
 		case there.database.Address != one.Address:
-			s.config.Logger.InfoContext(ctx, "address of a database has changed: its program is begun anew", "database", one.Name)
+			s.config.Logger.InfoContext(ctx, "address of a database has changed: its program is restarted", "database", one.Name)
 		case !shrunk && there.database.Connections > 2*share:
 			shrunk = true
 		default:

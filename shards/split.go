@@ -7,15 +7,15 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 )
 
-// Split returns a handler for a topic that all islands share, for producers that can't name one: it sends each
-// message on to the topic that topicOf names. It needs no database, and so goes on whichever is unavailable.
+// Split returns a handler that forwards each message from a shared topic to the topic that topicOf returns. Use it
+// for producers that can't choose an island's topic. It uses no database, so no database outage stops it.
 //
-// A message is acked when the publisher has confirmed it, and otherwise is redelivered; what is sent twice by that
-// keeps its id, metadata and payload, and is a duplicate for the island's consumer. Publishers that don't wait
-// for their broker lose messages.
+// A message is acked once the publisher confirms it, and is otherwise redelivered. A message forwarded
+// twice keeps its ID, metadata and payload, so the island's consumer deduplicates it. Publishers that don't
+// wait for their broker lose messages.
 //
-// An error of topicOf nacks the message, which then holds up those behind it. For what can't be told, name a
-// topic that somebody looks at. The topic that a message comes from is refused.
+// An error from topicOf nacks the message, which blocks those behind it. For unroutable messages, return a
+// topic that an operator monitors instead. Returning the source topic is an error.
 func Split(to message.Publisher, topicOf func(*message.Message) (string, error)) message.NoPublishHandlerFunc {
 	return func(msg *message.Message) error {
 		topic, err := topicOf(msg)
