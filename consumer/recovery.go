@@ -170,7 +170,8 @@ func (r Recovery) check(handlerTimeout time.Duration) error {
 type Reconciler interface {
 	// Reconcile determines the outcome of one intent. After an error the outcome stays unknown, and Reconcile is
 	// called again later. ctx ends after the HandlerTimeout. As in the handler, use [Settle] for database writes that
-	// belong to the effect. provider.Reference returns the same value as in the handler.
+	// belong to the effect. provider.Reference returns the same value as in the handler,
+	// except in a [Reconciliation] with WithholdKeys, which has only digests of the keys.
 	Reconcile(ctx context.Context, pending Pending) (Finding, error)
 }
 
