@@ -20,36 +20,35 @@ var (
 	// https://www.rabbitmq.com/docs/maxlength.
 	errCopies = errors.New("other queues of the exchange have it, and get one more copy with each try")
 	errSilent = fmt.Errorf("%w: no confirmation", outbox.ErrOutage)
-	// errClosed says that the broker has closed the channel, because of something that was sent
-	// on it.
+	// errClosed means that the broker has closed the channel, because of something that was sent on it.
 	errClosed = errors.New("broker has closed the channel")
 )
 
-// lookEvery is how long a confirmation may go unnoticed that overtakes an earlier message's.
+// lookEvery is the longest that an out-of-order confirmation goes unnoticed.
 const lookEvery = 2 * time.Millisecond
 
-// channel is a channel with confirms. One goroutine waits for those of all messages: one for each message takes as
-// long as sending it.
+// channel is an AMQP channel in confirm mode. A single goroutine waits for all confirmations: a
+// goroutine per message costs as much as sending it.
 //
-// Invariant: a message that is returned is in returns before its confirmation is known. The
-// client reads both from one connection, in order, so returns must have room for all that is
-// under way: a client that waits there would confirm nothing.
+// Invariant: a returned message is in returns before its confirmation is known. The client reads both
+// in order from one connection, so returns must have room for all messages in flight: a client blocked
+// there would deliver no confirmations.
 type channel struct {
 	open    *amqp.Channel
 	timeout time.Duration // of a confirmation
 	returns chan amqp.Return
 	closed  chan struct{} // closed when the channel is
-	reason  *amqp.Error   // why it was closed, then; nil: by this side
-	more    chan struct{} // has a value when the first one under way has changed
+	reason  *amqp.Error   // set once closed; nil if this side closed it
+	more    chan struct{} // has a value when the first one in flight has changed
 	opened  time.Time
 	refuses atomic.Bool // a queue has refused a message
 
 	mu       sync.Mutex // guards the rest
-	underWay []*sending // by the time at which they were sent, nearly
+	underWay []*sending // roughly in the order sent
 	waiting  bool       // for the first one to be sent
 }
 
-// sending is a message under way.
+// sending is a message in flight.
 type sending struct {
 	exchange, routingKey, id string
 	until                    time.Time
@@ -84,14 +83,14 @@ func openChannel(conn *amqp.Connection, room int, timeout time.Duration) (*chann
 // spentAfter is how long a channel is used at least.
 const spentAfter = time.Second
 
-// isSpent reports whether another channel may have better luck. A quorum queue that was full goes on to refuse what
-// comes on the same one when somebody has raised its limit, as RabbitMQ 3.10 does.
+// isSpent reports whether the channel should be replaced. In RabbitMQ 3.10, a quorum queue that was
+// full keeps refusing messages on the same channel after an operator has raised its limit.
 func (c *channel) isSpent() bool { return c.refuses.Load() && time.Since(c.opened) > spentAfter }
 
-// retire closes the channel when all that was sent on it has its answer.
+// retire closes the channel once all messages sent on it have been answered or timed out.
 func (c *channel) retire() { time.AfterFunc(2*c.timeout, c.close) }
 
-// publish sends one message. The broker's word on it is told from another goroutine.
+// publish sends one message. answer is called from another goroutine.
 func (c *channel) publish(one addressed, answer func(error)) {
 	sent := &sending{
 		exchange: one.exchange, routingKey: one.routingKey, id: one.content.MessageId, until: time.Now().Add(c.timeout), answer: answer,
@@ -111,7 +110,7 @@ func (c *channel) publish(one addressed, answer func(error)) {
 	if wake {
 		select {
 		case c.more <- struct{}{}:
-		default: // it is known already
+		default: // already signalled
 		}
 	}
 	if err != nil {
@@ -119,7 +118,7 @@ func (c *channel) publish(one addressed, answer func(error)) {
 	}
 }
 
-// listen tells the broker's word on all messages, until the channel is closed and nothing is under way.
+// listen delivers the result of each message, until the channel is closed and none is in flight.
 func (c *channel) listen() {
 	look := time.NewTimer(lookEvery)
 	defer look.Stop()
@@ -151,7 +150,7 @@ func (c *channel) listen() {
 	}
 }
 
-// first is closed when the first message under way is confirmed; nil while it is being sent.
+// first is closed when the first message in flight is confirmed; nil while it is being sent.
 func (c *channel) first() (confirmed <-chan struct{}, idle bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -162,8 +161,8 @@ func (c *channel) first() (confirmed <-chan struct{}, idle bool) {
 	return nil, len(c.underWay) == 0
 }
 
-// settle answers for the first messages if they are confirmed, or for all that are, and for those whose time is
-// over.
+// settle delivers the results of the leading confirmed messages or, if all is set, of every message
+// that is confirmed or has timed out.
 func (c *channel) settle(all bool) {
 	c.mu.Lock()
 	count := 0
@@ -218,7 +217,7 @@ func (c *channel) tell(one *sending) {
 	}
 }
 
-// waits is why a message has to wait for its topic. It does not tell the routing key, which may be an ordering key.
+// waits wraps err as a topic outage. It omits the routing key, which may be an ordering key.
 func (s *sending) waits(err error) error { return unavailable(s.exchange, err) }
 
 func unavailable(exchange string, err error) error {
@@ -228,7 +227,7 @@ func unavailable(exchange string, err error) error {
 	return fmt.Errorf("%w: exchange %s: %w", outbox.ErrTopicOutage, exchange, err)
 }
 
-// isConfirmed reports whether the broker has said something of the message, or never will.
+// isConfirmed reports whether the broker has acked or nacked the message, or never will.
 func (s *sending) isConfirmed() bool {
 	if s.confirmation == nil {
 		return false
@@ -241,14 +240,13 @@ func (s *sending) isConfirmed() bool {
 	}
 }
 
-// is reports whether the message may be the one that was returned. Others may share its id, as an event that is sent to
-// two exchanges, and all else; then none of those under way counts as published.
+// is reports whether this may be the returned message. The ID is not enough: an event may go to two
+// exchanges. If several messages in flight match in every field, none of them counts as published.
 func (s *sending) is(returned amqp.Return) bool {
 	return s.id == returned.MessageId && s.exchange == returned.Exchange && s.routingKey == returned.RoutingKey
 }
 
-// fault tells a channel that the broker has closed because of a message from a broker that is
-// unavailable.
+// fault distinguishes a channel that the broker closed because of a message from a broker outage.
 func (c *channel) fault(err error) error {
 	select {
 	case <-c.closed:

@@ -21,18 +21,17 @@ type Config struct {
 	// URL is the server's address: amqp:// or amqps://, with user, password and virtual host. The user
 	// needs the permission to write to the exchanges; the default one is called amq.default. Required.
 	URL string
-	// Connection has further settings of the connection, such as TLS and the heartbeat. Its SASL is
-	// asked for user and password with each new connection, so they may change. Its Recovery is not
-	// used: the sink connects again by itself. Optional.
+	// Connection holds further connection settings, such as TLS and the heartbeat. Its SASL is consulted for each new
+	// connection, so credentials can be rotated. Its Recovery is ignored: the sink reconnects by itself. Optional.
 	Connection amqp.Config
-	// Route returns where a message goes. Defaults to the default exchange, with the topic as
-	// routing key: to the queue of that name.
+	// Route returns a message's exchange and routing key. Defaults to the default exchange with the
+	// topic as routing key, which delivers to the queue of that name.
 	Route func(store.Outgoing) (exchange, routingKey string)
-	// InFlight is how many messages are under way at once, each of another ordering key.
-	// Defaults to 1024: it takes the broker many milliseconds to confirm one.
+	// InFlight is the maximum number of unconfirmed messages, at most one per ordering key. Defaults to
+	// 1024, because a confirmation takes many milliseconds.
 	InFlight int
-	// PublishTimeout is how long a confirmation, or a connection, may take before the broker
-	// counts as away. Defaults to 10 s.
+	// PublishTimeout is how long to wait for a confirmation or a connection before the broker is
+	// considered unavailable. Defaults to 10 s.
 	PublishTimeout time.Duration
 }
 
@@ -54,7 +53,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// validate never tells the address, which may hold a password.
+// validate keeps the URL out of its errors, since it may contain a password.
 func (c Config) validate() error {
 	var wrong []error
 	if c.URL == "" {

@@ -1,10 +1,10 @@
-// Package amqp publishes an outbox to RabbitMQ, at least once: a message may be published again after a
-// crash or a lost connection, under the message id that it had.
+// Package amqp publishes an outbox to RabbitMQ, at least once: after a crash or a lost connection, a
+// message may be published again with the same message ID.
 //
 //	sink, err := amqp.New(amqp.Config{URL: "amqp://localhost:5672"})
 //	relay, err := outbox.NewRelay(st, sink, outbox.RelayConfig{})
 //
-// A message is published when the broker has confirmed it, and has not returned it:
+// A message counts as published when the broker has confirmed it without returning it:
 //
 //	page ──► publish (mandatory, persistent) ──► confirmed ────────────► published
 //	                                        ├──► returned, confirmed ──► waits: no queue takes it
@@ -12,26 +12,25 @@
 //	                                        └──► channel closed ──► again, on a channel of its own:
 //	                                                                  whose fault is it?
 //
-// A message waits with its topic, and no attempt is counted: a queue or an exchange is missing or
-// full, or a right is lacking, which somebody can fix. Only one that is too large, has more headers than
-// one frame takes, which are 128 KB as servers are set, or one that the broker can't take, is marked dead.
+// If a queue or exchange is missing, a queue is full or a permission is missing, the topic's messages wait
+// for an operator to fix it, and no attempt is counted. A message is marked dead only if it is too large, its
+// headers exceed one frame (128 KB with default server settings), or the broker rejects one of its headers.
 //
-// A queue with a length limit confirms messages when it is full, and drops its oldest ones, unless it has
-// x-overflow set to reject-publish. Of an exchange with several queues the others have got what one of them
-// refuses, and get a copy with each try.
+// A full queue with a length limit confirms new messages and drops its oldest, unless x-overflow is set
+// to reject-publish. If one of an exchange's queues refuses a message, the others still receive it, and
+// get another copy with each retry.
 //
-// Of one ordering key one message is under way at a time, so that the queue has them in order.
-// An ordering that outlives the queue needs one consumer at a time: x-single-active-consumer.
+// Only one message per ordering key is in flight at a time, so the queue receives them in order. To
+// consume them in order too, allow one consumer at a time with x-single-active-consumer.
 //
-// # A message
+// # Message format
 //
-// The message's id is the property message-id, and the header that Watermill's subscribers read
-// as UUID. The headers amqp_content_type, amqp_correlation_id and amqp_type become the properties
-// of these names; others that begin with amqp_ belong to the broker, and are not sent. The
-// ordering key is in the header [HeaderKey].
+// The ID is sent in the message-id property, and in the header that Watermill's subscribers read as the UUID. The
+// headers amqp_content_type, amqp_correlation_id and amqp_type become the corresponding properties. Other headers that
+// begin with amqp_ are reserved for the broker and are not sent. The ordering key is in the header [HeaderKey].
 //
 // # Not promised
 //
-// AMQP knows no exactly once: readers claim. A connection that the broker has blocked, for want
-// of memory or disk, counts as a broker that is unavailable.
+// AMQP does not deduplicate, so consumers must claim their messages. A connection that the broker has
+// blocked for lack of memory or disk counts as a broker outage.
 package amqp

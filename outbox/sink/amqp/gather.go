@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// gathering sends together what is written to it while it sends. The client writes each message by itself, and the system
-// call takes longer than all else that it does for it; the broker has less to do, too.
+// gathering is a connection that coalesces the writes made while it is sending. The client writes each message
+// separately, and that system call is most of its cost per message. Coalescing also saves the broker work.
 type gathering struct {
 	net.Conn
 	ended chan struct{} // closed when nothing is sent any more
@@ -20,7 +20,7 @@ type gathering struct {
 	failed  error
 }
 
-// gatherMost is how many bytes may wait; who writes more waits, too.
+// gatherMost is the number of buffered bytes at which Write blocks.
 const gatherMost = 64 << 10
 
 func gathered(dial func(network, address string) (net.Conn, error)) func(network, address string) (net.Conn, error) {
@@ -36,7 +36,7 @@ func gathered(dial func(network, address string) (net.Conn, error)) func(network
 	}
 }
 
-// Write returns an error for what was written before, too: the connection is of no use then.
+// Write buffers data. It also returns the error of an earlier write, which leaves the connection unusable.
 func (g *gathering) Write(data []byte) (int, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -68,7 +68,7 @@ func (g *gathering) send() {
 			continue
 		}
 		g.mu.Unlock()
-		runtime.Gosched() // who is about to write does so first
+		runtime.Gosched() // let pending writers go first
 		g.mu.Lock()
 		leaving, g.waiting = g.waiting, leaving[:0]
 		g.changed.Broadcast()
@@ -80,7 +80,7 @@ func (g *gathering) send() {
 	}
 }
 
-// Close sends what waits, if that is possible soon.
+// Close flushes the buffer, for at most farewell, and closes the connection.
 func (g *gathering) Close() error {
 	g.mu.Lock()
 	g.closed = true

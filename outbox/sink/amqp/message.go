@@ -12,16 +12,16 @@ import (
 )
 
 const (
-	// HeaderKey is the ordering key, if there is one, such as for a consistent-hash exchange.
+	// HeaderKey is the header that carries the ordering key, if any, for example for a consistent-hash exchange.
 	HeaderKey = outbox.MetadataKey
 	// headerUUID is where Watermill's subscribers look for a message's UUID.
 	headerUUID = "_watermill_message_uuid"
-	// brokers is how names begin that are the broker's own, as package consumer/amqp adds them.
+	// brokers is the prefix of the header names that package consumer/amqp uses for the broker's own fields.
 	brokers = "amqp_"
 	// maxShort is AMQP's limit for a routing key, a message id and the name of a header, in bytes.
 	maxShort = 255
-	// What the frame of the headers has beside text, in bytes: 8 around it; class, weight, size of the body, flags,
-	// delivery mode and the length of the table; for each header the length of its name, its kind and its length.
+	// Overhead of the header frame, in bytes. Per frame: 8 of framing, then class, weight, body size,
+	// flags, delivery mode and table length. Per header: name length, type and value length.
 	perFrame    = 8 + 2 + 2 + 8 + 2 + 1 + 4
 	perProperty = 1
 	perHeader   = 1 + 1 + 4
@@ -35,7 +35,7 @@ type addressed struct {
 	headers int
 }
 
-// address makes of a message what is sent. It refuses what AMQP can't carry.
+// address converts and routes a message. It rejects one that AMQP can't carry.
 func (c Config) address(one store.Outgoing) (addressed, error) {
 	made := addressed{content: amqp.Publishing{
 		MessageId: one.ID, DeliveryMode: amqp.Persistent, Body: one.Payload, Headers: amqp.Table{headerUUID: one.ID},

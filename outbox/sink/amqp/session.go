@@ -24,7 +24,7 @@ type session struct {
 	shared *channel
 }
 
-// open connects. Its errors don't tell the address, which may hold a password.
+// open connects. Its errors omit the URL, which may contain a password.
 func open(config Config) (*session, error) {
 	conn, err := amqp.DialConfig(config.URL, config.Connection)
 	if err != nil {
@@ -40,7 +40,7 @@ func open(config Config) (*session, error) {
 	return opened, nil
 }
 
-// channel is the shared one, opened anew after the broker has closed it, or refuses on it.
+// channel returns the shared channel, replacing it if it is closed or spent.
 func (s *session) channel() (_ *channel, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -83,7 +83,7 @@ func (s *session) publish(one addressed, limit *limit, answer func(error)) {
 	})
 }
 
-// publishAlone finds out whether it is this message that the broker closes channels for, and why.
+// publishAlone sends a message on its own channel, to learn whether and why it makes the broker close channels.
 func (s *session) publishAlone(one addressed) error {
 	limit := newLimit(context.Background(), s.config.PublishTimeout)
 	limit.begin(s)
@@ -102,8 +102,8 @@ func (s *session) publishAlone(one addressed) error {
 	return err
 }
 
-// limit ends the connection when opening a channel or writing hangs: nothing else helps then. It may do so for
-// PublishTimeout, and while anybody waits for it.
+// limit closes the connection when opening a channel or writing hangs, since nothing else interrupts
+// them. It does so after PublishTimeout, or when the caller's context ends.
 type limit struct {
 	timeout time.Duration
 	timer   *time.Timer
@@ -133,9 +133,9 @@ func (l *limit) end() {
 	l.writing.Store(nil)
 }
 
-// refused sorts what the broker closes a channel for by its code; see
-// https://www.rabbitmq.com/docs/channels#error-handling. A publisher meets 404 and 403, which somebody can fix;
-// and 406, the message is too large, or a header that the broker reads is wrong.
+// refused classifies the code with which the broker closed a channel; see
+// https://www.rabbitmq.com/docs/channels#error-handling. An operator can fix 404 and 403. 406 means
+// that the message is too large, or that a header which the broker reads is invalid.
 func refused(exchange string, err error) error {
 	reason, _ := errors.AsType[*amqp.Error](err)
 	switch {
@@ -153,5 +153,5 @@ func refused(exchange string, err error) error {
 // close ends the connection, whether the broker answers or not.
 func (s *session) close() { _ = s.conn.CloseDeadline(time.Now().Add(farewell)) }
 
-// farewell is how long the broker has to say good-bye.
+// farewell is how long closing waits for the broker.
 const farewell = time.Second

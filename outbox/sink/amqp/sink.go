@@ -11,11 +11,11 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Sink publishes with confirms. It connects when there is something to publish, and again when
-// the connection is lost. It is safe for concurrent use.
+// Sink publishes to RabbitMQ with publisher confirms. It connects on first use, and reconnects when the
+// connection is lost. It is safe for concurrent use.
 type Sink struct {
 	config  Config
-	room    chan struct{} // has a value for each message under way
+	room    chan struct{} // has a value for each message in flight
 	opening singleflight.Group
 
 	mu      sync.Mutex // guards the rest
@@ -25,7 +25,7 @@ type Sink struct {
 
 var _ outbox.Sink = (*Sink)(nil)
 
-// New returns a sink; it names every field of config that is wrong, and does not connect yet.
+// New returns a sink without connecting. The error names every invalid field of config.
 func New(config Config) (*Sink, error) {
 	config = config.withDefaults()
 	if err := config.validate(); err != nil {
@@ -39,7 +39,7 @@ func (s *Sink) Publish(ctx context.Context, page outbox.Page) []error {
 	waiting, stop := context.WithCancel(ctx)
 	defer stop()
 	limit := newLimit(waiting, s.config.PublishTimeout)
-	var away error // of the broker: the rest of the page does not try to connect once more
+	var away error // connecting failed: the rest of the page does not try again
 	return outbox.StartChains(ctx, page.Messages, s.config.InFlight, func(one store.Outgoing, answer func(error)) {
 		addressed, err := s.config.address(one)
 		if err == nil {
@@ -69,7 +69,7 @@ func (s *Sink) Publish(ctx context.Context, page outbox.Page) []error {
 	})
 }
 
-// session is the connection that works, or a new one: who needs it meanwhile waits for the same.
+// session returns the current connection, or opens a new one. Concurrent callers share one attempt.
 func (s *Sink) session() (*session, error) {
 	s.mu.Lock()
 	current := s.current
@@ -105,7 +105,7 @@ func (s *Sink) reopen(former *session) (*session, error) {
 	return opened, nil
 }
 
-// Close closes the connection. What is under way may have been published.
+// Close closes the connection. Messages in flight may have been published.
 func (s *Sink) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
