@@ -11,22 +11,21 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// async publishes messages without making anybody wait: whoever sends one is called when the
-// server has answered, or when it has not for too long. The client's PublishMsgAsync has a timer for each message, and
-// takes as long to read an answer as to send the message.
+// async publishes without blocking, and calls back when the server answers or the message times out. The client's
+// PublishMsgAsync uses a timer per message, and takes as long to parse an answer as to send the message.
 type async struct {
 	conn    *natsgo.Conn
 	timeout time.Duration
-	inbox   string // begins the subject of each answer, which a message's number ends
+	inbox   string // prefix of reply subjects, followed by the message's number
 
 	mu        sync.Mutex // guards the rest
 	listening bool
-	looking   bool // for messages whose time is over
+	looking   bool // a timeout check is scheduled
 	waiting   map[uint64]waiting
 	last      uint64
 }
 
-// waiting is who waits for the answer to a message.
+// waiting is a message that awaits its answer.
 type waiting struct {
 	subject string
 	until   time.Time
@@ -60,7 +59,7 @@ func (a *async) publish(msg *natsgo.Msg, then answer) {
 	}
 }
 
-// expect notes who waits, and returns the message's number.
+// expect registers a callback, and returns the message's number.
 func (a *async) expect(subject string, then answer) (uint64, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -80,10 +79,10 @@ func (a *async) expect(subject string, then answer) (uint64, error) {
 	return a.last, nil
 }
 
-// lateness is the part of its time by which a message may be told too late that it is over.
+// lateness bounds how late a timeout is reported: by timeout/lateness.
 const lateness = 10
 
-// look answers for messages whose time is over, as long as there are any.
+// look fails messages that have timed out, and reschedules itself while any are waiting.
 func (a *async) look() {
 	now := time.Now()
 	a.mu.Lock()
@@ -94,7 +93,7 @@ func (a *async) look() {
 	a.tellAll(jetstream.ErrAsyncPublishTimeout, func(one waiting) bool { return now.After(one.until) })
 }
 
-// watch answers for all messages when the connection is lost: no answer comes on another one.
+// watch fails all waiting messages when the connection is lost: their answers won't arrive on a new one.
 func (a *async) watch(changes <-chan natsgo.Status) {
 	for status := range changes {
 		a.tellAll(natsgo.ErrDisconnected, func(waiting) bool { return true })
@@ -104,8 +103,8 @@ func (a *async) watch(changes <-chan natsgo.Status) {
 	}
 }
 
-// forbid answers for a message to the subject that err says is forbidden: the server does not. It does not say
-// either which message it is. That is the last one: before, the subject may have been allowed.
+// forbid fails a message to the subject that err forbids, since the server won't answer it. err does not
+// identify the message, so forbid picks the latest: the subject may have been allowed for earlier ones.
 func (a *async) forbid(err error) {
 	subject := forbidden(err)
 	last := uint64(0)
@@ -133,7 +132,7 @@ func (a *async) tellAll(err error, which func(waiting) bool) {
 	}
 }
 
-// tell answers for a message, unless that was done.
+// tell calls a message's callback, at most once.
 func (a *async) tell(number uint64, at stored, err error) {
 	a.mu.Lock()
 	then := a.waiting[number].answer
@@ -144,11 +143,11 @@ func (a *async) tell(number uint64, at stored, err error) {
 	}
 }
 
-// hear takes the server's answer.
+// hear handles a reply from the server.
 func (a *async) hear(msg *natsgo.Msg) {
 	number, err := strconv.ParseUint(msg.Subject[len(a.inbox):], 36, 64)
 	if err != nil {
-		return // nobody has asked
+		return // not a reply to this sink
 	}
 	const noResponders = "503"
 	if len(msg.Data) == 0 && msg.Header.Get("Status") == noResponders {
@@ -159,8 +158,7 @@ func (a *async) hear(msg *natsgo.Msg) {
 	a.tell(number, at, err)
 }
 
-// readAnswer reads what a stream says of a message: {"stream":"ORDERS","seq":12}. Package json gets only what says
-// more.
+// readAnswer parses a stream's acknowledgement. The usual form, {"stream":"ORDERS","seq":12}, bypasses package json.
 func readAnswer(data []byte) (at stored, err error) {
 	rest, plain := bytes.CutPrefix(data, []byte(`{"stream":"`))
 	stream, rest, _ := bytes.Cut(rest, []byte(`","seq":`))

@@ -1,46 +1,46 @@
-// Package jetstream publishes an outbox to NATS JetStream, so that each message is in its
-// stream exactly once.
+// Package jetstream publishes an outbox to NATS JetStream, so that each message is stored in its stream exactly once.
 //
 //	conn, err := nats.Connect(url, nats.ReconnectBufSize(-1), nats.MaxReconnects(-1), nats.IgnoreAuthErrorAbort())
 //	js, err := jetstream.New(conn)
 //	to, err := sink.New(js, sink.Config{})
 //	relay, err := outbox.NewRelay(st, to, outbox.RelayConfig{})
 //
-// The topic is the subject. Headers that instruct the server (Nats-…) are left out. Each message
-// carries its id as Nats-Msg-Id, by which the server drops duplicates inside the stream's
-// duplicate window. A relay that takes a bucket over later than that first reads the tail of the
-// streams, from the last message that the bucket's cursor was saved with, for what its former owner
-// has published and not saved. If that message is not at its place, since the stream was made again or has gone back, it
-// reads from five minutes before the cursor was saved. It does the same for a message whose answer was lost that long ago.
+// The topic is the subject. Headers that control the server (Nats-…) are dropped. Each message carries
+// its ID as Nats-Msg-Id, so the server drops duplicates within the stream's duplicate window.
 //
-// Many messages are under way at once, but of each ordering key only one: the next is sent
-// when the one before it is confirmed.
+// A relay that takes over a bucket after that window first reads the tail of each stream, to find messages that the
+// former owner published without saving its cursor. It starts at the last message recorded with the cursor. If that
+// message is no longer at its sequence, because the stream was recreated or rolled back, it starts five minutes before
+// the cursor was saved. It also reads the tail before it retries a message whose confirmation was lost that long ago.
 //
-// # The connection
+// Many messages are in flight at once, but only one per ordering key: the next is sent after the
+// previous one is confirmed.
 //
-// ReconnectBufSize(-1): what the client keeps while it is reconnecting would leave whenever that
-// succeeds, perhaps after another relay has published it. Without MaxReconnects(-1) the client
-// closes the connection permanently after two minutes, and without IgnoreAuthErrorAbort when a server
-// refuses it twice, as while a password is changed. Then the relay ends with [outbox.ErrClosed].
+// # Connection options
 //
-// # Whose fault it is
+// Without ReconnectBufSize(-1), the client buffers messages while reconnecting and sends them later, possibly
+// after another relay has published them. Without MaxReconnects(-1), it closes the connection permanently
+// after two minutes. Without IgnoreAuthErrorAbort, it does so when a server refuses it twice, for example
+// during a password change. A closed connection stops the relay with [outbox.ErrClosed].
 //
-// A message is marked dead for what no stream would take: it is larger than the stream or the server
-// allows, has more than 64 KB of headers, or its topic is no subject. All else is waited for:
+// # Failures
 //
-//   - one topic waits when its stream is missing, full with Discard: new, sealed, too busy, silent or without a
-//     consumer that it keeps messages for, or when its subject is forbidden;
-//   - all wait when the server or JetStream's API can't be reached, or may not be asked for streams.
+// A message is marked dead if it exceeds the size limit of the stream or the server, has more than
+// 64 KB of headers, or has a topic that is not a valid subject. After any other failure, messages wait:
+//
+//   - One topic waits if its subject is forbidden, or its stream is missing, full with Discard: new,
+//     sealed, overloaded, unresponsive, or has interest retention and no consumer for the subject.
+//   - All topics wait if the server or the JetStream API is unreachable, or the relay may not look up streams.
 //
 // # Not promised
 //
-//   - A process that is frozen in mid-page for longer than both its lease and the duplicate
-//     window may, when it wakes, send the messages that it had under way once more.
-//   - Two messages with one id in one stream: the server keeps the first. Append gives the
-//     second an id of its own only inside one unit of work.
-//   - A stream of another account can't be read: after its duplicate window what was published and not saved is
-//     published again. The Logger is told.
-//   - What is deleted from the stream before the tail is read, by its limits, by hand, or by an ack where
-//     that deletes: it is published again. Only what a limit of each subject has removed does not, so that an old value
-//     never follows a newer one.
+//   - A process that is frozen mid-page for longer than both its lease and the duplicate window may
+//     duplicate its in-flight messages when it resumes.
+//   - If two messages in a stream have the same ID, the server keeps the first. Append gives the second
+//     a distinct ID only within one unit of work.
+//   - A stream in another account can't be read, so after its duplicate window, messages published
+//     without saving the cursor are published again. The sink logs a warning.
+//   - A message deleted from the stream before the tail is read (by its limits, manually, or by an ack
+//     that deletes) is published again. The exception is a message removed by a per-subject limit, so
+//     that an old value never follows a newer one.
 package jetstream

@@ -5,12 +5,11 @@ import (
 	"fmt"
 )
 
-// mark has for each stream a message: whatever the bucket has published to it and not saved
-// comes later.
+// mark holds one message per stream. Everything that the bucket has published there and not saved is later.
 type mark map[string]milestone
 
-// milestone is a message, and its place in a stream. A stream that is made again has another one there. So has one
-// that is restored from a backup or has lost its end, although it keeps the time of its creation.
+// milestone is a message ID with its sequence. The ID reveals a stream that was recreated, and also one
+// that was restored from a backup or lost its tail, which keeps its creation time.
 type milestone struct {
 	Sequence uint64 `json:"seq"`
 	ID       string `json:"id,omitempty"`
@@ -20,7 +19,7 @@ func (m milestone) is(one sent) bool {
 	return one.sequence == m.Sequence && one.id == m.ID
 }
 
-// UnmarshalJSON also reads a mere sequence, as marks had.
+// UnmarshalJSON also accepts a bare sequence, the older format of marks.
 func (m *milestone) UnmarshalJSON(data []byte) error {
 	if json.Unmarshal(data, &m.Sequence) == nil {
 		return nil
@@ -37,8 +36,8 @@ func parseMark(text string) mark {
 	return m
 }
 
-// note records that a message was stored. before is what the streams held when it was sent: what a stream stores
-// later has a higher sequence, as long as nobody has made the stream again, or taken it back.
+// note records that a message was stored. before is the mark at the time it was sent: later messages
+// have higher sequences, unless the stream was recreated or rolled back.
 func (s *Sink) note(id string, at stored, before mark) {
 	s.mu.Lock()
 	last, earlier := s.latest[at.stream], before[at.stream]
@@ -53,8 +52,8 @@ func (s *Sink) note(id string, at stored, before mark) {
 	}
 }
 
-// Mark is what a bucket's cursor is saved with: nothing of it is under way, so what follows
-// has higher sequences than any that this process was given; see [outbox.Resumer].
+// Mark returns the last message that this sink has stored in each stream. The bucket has none in
+// flight, so its later messages get higher sequences; see [outbox.Resumer].
 func (s *Sink) Mark(int) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -29,20 +29,20 @@ func sentIn(stream jetstream.Stream, sequence uint64, headers natsgo.Header) sen
 	return one
 }
 
-// visit is called for every message of a stretch: the outbox and bucket that it is from, and what it is.
+// visit is called for each message in a range. origin identifies its outbox and bucket.
 type visit func(origin string, one sent)
 
 // reader reads the headers of a stream.
 type reader interface {
-	// between reads from one sequence to another. It returns up to which it has read, also with an error.
+	// between reads a range of sequences. It returns the last sequence read, even on error.
 	between(ctx context.Context, from, to uint64, visit visit) (through uint64, err error)
 	// first returns the sequence of the first message since a time.
 	first(ctx context.Context, since time.Time) (uint64, error)
 }
 
-// readerOf returns the reader for a stream. A work queue refuses consumers that don't take messages away
-// (nats-server, server/consumer.go, JSConsumerPullRequiresAckErr), and with interest retention a stream would keep
-// messages for such a one.
+// readerOf returns the reader for a stream. A work queue refuses consumers that don't ack (nats-server,
+// server/consumer.go, JSConsumerPullRequiresAckErr), and a stream with interest retention would keep
+// messages for such a consumer.
 func readerOf(stream jetstream.Stream) reader {
 	config := &stream.CachedInfo().Config
 	if config.Retention == jetstream.LimitsPolicy {
@@ -123,7 +123,7 @@ const (
 	stretch = 10_000
 )
 
-// singly asks for each message that nobody has acked yet.
+// singly reads unacked messages with one request each.
 type singly struct{ stream jetstream.Stream }
 
 func (s singly) between(ctx context.Context, from, to uint64, visit visit) (uint64, error) {

@@ -13,24 +13,23 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// rights hears which subjects the server forbids the connection to publish to. The server says it
-// on the connection, and nothing to who waits for a reply (nats-server, server/client.go,
-// pubPermissionViolation).
+// rights watches for publish permission violations. The server reports them on the connection, not as a
+// reply to the request (nats-server, server/client.go, pubPermissionViolation).
 type rights struct {
 	conn    *natsgo.Conn
 	mu      sync.Mutex // guards the rest
 	waiting map[*denial]bool
 	deaf    error  // no answer can come: the inbox is forbidden
-	since   uint64 // the connection that is deaf
+	since   uint64 // the reconnect count to which deaf applies
 }
 
-// denial is who waits for a reply that won't come.
+// denial is a listener for permission violations.
 type denial struct {
 	concerns func(subject string) bool
 	tell     func(error)
 }
 
-// hearRights leaves the connection's own handler of errors in its place, behind it.
+// hearRights installs an error handler on conn, which then calls the previous one.
 func hearRights(conn *natsgo.Conn) *rights {
 	r := &rights{conn: conn, waiting: make(map[*denial]bool)}
 	next := conn.ErrorHandler()
@@ -64,7 +63,7 @@ func (r *rights) hear(err error) {
 	}
 }
 
-// listen calls tell, perhaps more than once, when a subject is forbidden that it concerns.
+// listen calls tell, possibly more than once, when a subject that matches concerns is forbidden.
 func (r *rights) listen(concerns func(subject string) bool, tell func(error)) (stop func()) {
 	one := &denial{concerns, tell}
 	r.mu.Lock()
@@ -77,13 +76,13 @@ func (r *rights) listen(concerns func(subject string) bool, tell func(error)) (s
 	}
 }
 
-// isInbox reports whether the server forbids to hear answers.
+// isInbox reports whether err forbids subscribing to the reply inbox.
 func (r *rights) isInbox(err error) bool {
 	inbox := r.conn.NewInbox()
 	return errors.Is(err, natsgo.ErrPermissionViolation) && strings.Contains(err.Error(), `for Subscription to "`+inbox[:strings.LastIndex(inbox, ".")+1])
 }
 
-// deafness is why no answer can come on this connection, if that is so.
+// deafness returns the reason why this connection can't receive replies, or nil.
 func (r *rights) deafness() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -93,8 +92,8 @@ func (r *rights) deafness() error {
 	return r.deaf
 }
 
-// ask calls request, which talks to JetStream's API, and ends it when a subject is forbidden that
-// has all these parts: it would wait in vain. The error then names the subject.
+// ask runs a JetStream API request. If a subject containing all of parts is forbidden, no reply will
+// come, so ask cancels the request and returns an error that names the subject.
 func (r *rights) ask(ctx context.Context, request func(context.Context) error, parts ...string) error {
 	if err := r.deafness(); err != nil {
 		return err
@@ -116,11 +115,11 @@ func (r *rights) ask(ctx context.Context, request func(context.Context) error, p
 	return err
 }
 
-// probe ends the subjects that are asked whether they are allowed. There is no such consumer, and the requests are
-// empty, so that they do nothing.
+// probe is the last token of the subjects used to test permissions. No such consumer exists and the
+// requests are empty, so they have no effect.
 const probe = "oncebox-asks"
 
-// lackingFor returns the rights that are missing to read a stream's end, and who reads it.
+// lackingFor returns an error naming the missing permissions to read a stream's tail, or nil.
 func (s *Sink) lackingFor(ctx context.Context, stream string, retention jetstream.RetentionPolicy) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Second) // a denial comes at once, and a cluster does not answer all
 	defer cancel()
@@ -145,7 +144,7 @@ func (s *Sink) lackingFor(ctx context.Context, stream string, retention jetstrea
 	return errors.Join(lacks...)
 }
 
-// api begins the subjects of JetStream's API.
+// api returns the subject prefix of the JetStream API.
 func (s *Sink) api() string {
 	options := s.js.Options()
 	if options.Domain != "" {
@@ -154,7 +153,7 @@ func (s *Sink) api() string {
 	return strings.TrimSuffix(cmp.Or(options.APIPrefix, jetstream.DefaultAPIPrefix), ".") + "."
 }
 
-// forbidden is the subject that the server forbids to publish to; empty if err says something else.
+// forbidden returns the subject of a publish permission violation, or "" for other errors.
 func forbidden(err error) string {
 	if !errors.Is(err, natsgo.ErrPermissionViolation) {
 		return ""

@@ -20,12 +20,11 @@ import (
 
 // Headers that the sink adds.
 const (
-	// HeaderOutbox tells which outbox and bucket a message is from: the outbox's id, a slash,
-	// and the bucket's number.
+	// HeaderOutbox identifies a message's origin: the outbox ID, a slash, and the bucket number.
 	HeaderOutbox = "Oncebox-Outbox"
 	// HeaderKey is the ordering key, if there is one.
 	HeaderKey = "Oncebox-Ordering-Key"
-	// HeaderNumber is the message's place in the order of its bucket, if it has an ordering key.
+	// HeaderNumber is the message's position in its bucket's order. It is set only with an ordering key.
 	HeaderNumber = "Oncebox-Number"
 	// uuidHeader is where Watermill's NATS subscribers look for a message's UUID.
 	uuidHeader = "_watermill_message_uuid"
@@ -33,17 +32,16 @@ const (
 	serverPrefix = "Nats-"
 )
 
-// Config is the configuration of a sink. The zero Config works.
+// Config is the configuration of a sink. The zero value is ready to use.
 type Config struct {
-	// InFlight is how many messages of a page are under way at once. Defaults to 256.
+	// InFlight is how many messages of a page are in flight at once. Defaults to 256.
 	InFlight int
-	// PublishTimeout is how long a confirmation may take before the broker counts as away.
-	// Defaults to 5 s.
+	// PublishTimeout is how long to wait for a confirmation before assuming an outage. Defaults to 5 s.
 	PublishTimeout time.Duration
 	// Subject returns the subject of a topic. Defaults to the topic itself.
 	Subject func(topic string) string
-	// Logger gets what is wrong with streams and rights although messages go through. Defaults to what slog.Default
-	// is then.
+	// Logger receives warnings about stream settings and permissions that do not stop publishing.
+	// Defaults to slog.Default at the time of logging.
 	Logger *slog.Logger
 }
 
@@ -68,8 +66,8 @@ var (
 	_ outbox.Pager   = (*Sink)(nil)
 )
 
-// New returns a sink. Streams for the subjects must exist. The connection's handler of errors is called as
-// before, after the sink has heard them; set it before.
+// New returns a sink. The streams for its subjects must exist. New wraps the connection's error
+// handler, so set yours first: it is still called, after the sink has seen each error.
 func New(js jetstream.JetStream, config Config) (*Sink, error) {
 	if js == nil {
 		return nil, errors.New("new JetStream sink: js: missing")
@@ -95,7 +93,7 @@ func New(js jetstream.JetStream, config Config) (*Sink, error) {
 	}, nil
 }
 
-// PageMessages is large: what a crash leaves is not published again, however much it is.
+// PageMessages returns 2000. Pages can be large because a crash causes no duplicates, whatever their size.
 func (s *Sink) PageMessages() int { return 2000 }
 
 // Publish sends a page; see [outbox.Sink].
@@ -137,14 +135,14 @@ func (s *Sink) Publish(ctx context.Context, page outbox.Page) []error {
 }
 
 const (
-	// awayFor is for how long pages fail at once after the connection was lost, so that it is told.
+	// awayFor is how long pages fail immediately after the connection is lost, so that the outage is reported.
 	awayFor = 3 * time.Second
 	// reconnecting is how long a page waits for the connection then.
 	reconnecting = 30 * time.Second
 )
 
-// awaitConnection says that the connection is lost, if it is. In a longer outage it waits: otherwise the relay's pause
-// would follow when the connection is back.
+// awaitConnection returns an error if there is no connection. In a longer outage it first waits for
+// one, so that the relay is not in its backoff when the connection returns.
 func (s *Sink) awaitConnection(ctx context.Context) error {
 	conn := s.js.Conn()
 	if s.awaySince(conn.IsConnected()) >= awayFor {
@@ -183,11 +181,12 @@ func (s *Sink) awaySince(connected bool) time.Duration {
 	return time.Since(s.away)
 }
 
-// askAgain is the first pause before a message is sent again that the server has under way already. It
-// knows the answer when the message is stored on all servers, a few milliseconds later.
+// askAgain is the initial delay before resending a message that the server is still storing. The server
+// can answer once all replicas have it, a few milliseconds later.
 const askAgain = 5 * time.Millisecond
 
-// send publishes one message. before is what the streams held then. answer is called from another goroutine, or from this one.
+// send publishes one message. before is what the streams held then. answer is called from another
+// goroutine, or from this one.
 func (s *Sink) send(ctx context.Context, msg *natsgo.Msg, before mark, pause time.Duration, answer func(error)) {
 	s.async.publish(msg, func(at stored, err error) {
 		switch {

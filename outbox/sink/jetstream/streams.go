@@ -17,10 +17,10 @@ import (
 	"github.com/oncebox/oncebox/outbox"
 )
 
-// takers is what the sink knows of the streams that take its messages.
+// takers caches which stream stores each subject.
 type takers struct {
 	mu     sync.Mutex        // guards the rest
-	byName map[string]*taker // nothing that keeps messages from being sent
+	byName map[string]*taker // only streams that can be published to
 	// bySubject has the streams that take subjects which they don't list: the account maps or imports those.
 	bySubject map[string]string
 	unlisted  map[string]bool // the first parts of such subjects
@@ -31,12 +31,12 @@ type takers struct {
 type taker struct {
 	name     string
 	subjects []string // that it lists
-	interest bool     // it keeps only what a consumer is there for
-	lacks    error    // rights that a late take-over needs
+	interest bool     // it has interest retention
+	lacks    error    // missing permissions that a late takeover needs
 
 	mu      sync.Mutex // guards the rest
 	readers readers
-	asked   time.Time // when it was asked for them
+	asked   time.Time // when readers was fetched
 }
 
 func newTakers() *takers {
@@ -62,7 +62,7 @@ func (t *takers) find(subject string) *taker {
 	return nil
 }
 
-// forget lets the stream of a subject be asked for again: it may have been changed, or made again.
+// forget drops a subject's stream from the cache: it may have been changed or recreated.
 func (t *takers) forget(subject string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -72,7 +72,7 @@ func (t *takers) forget(subject string) {
 	delete(t.unlisted, firstOf(subject))
 }
 
-// forgetAll lets all be asked for again.
+// forgetAll drops all streams from the cache.
 func (t *takers) forgetAll() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -98,7 +98,7 @@ func (t *takers) note(subject string, one *taker) {
 // mostUnlisted bounds what is remembered: there may be a subject for each order.
 const mostUnlisted = 10_000
 
-// isUnlisted reports whether no stream is likely to list a subject, so that it takes several questions to find it.
+// isUnlisted reports whether a subject is probably listed by no stream, so that a lookup takes several requests.
 func (t *takers) isUnlisted(subject string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -119,7 +119,7 @@ func (t *takers) first(text string) bool {
 	return !before
 }
 
-// untell lets everything be asked and logged again.
+// untell lets one-time checks and warnings run again.
 func (t *takers) untell() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -147,8 +147,8 @@ func matches(pattern, subject string) bool {
 	}
 }
 
-// meet finds the streams that take a page's topics. A topic to which nothing can be sent gets the reason in closed;
-// one that no stream takes is left to the server. doubtful says that messages may be published already.
+// meet finds the streams of a page's topics. If a topic can't be published to, it puts the reason in closed; a
+// topic without a stream is left for the server to refuse. doubtful means that messages may already be published.
 func (s *Sink) meet(ctx context.Context, page outbox.Page, doubtful bool, closed map[string]error) map[string]*taker {
 	found, began := make(map[string]*taker), time.Now()
 	var away error // JetStream's API, for all topics
@@ -189,7 +189,7 @@ func (s *Sink) meet(ctx context.Context, page outbox.Page, doubtful bool, closed
 	return found
 }
 
-// ask asks for the stream that takes a subject; it is nil when there is none. message is one for it, if there is any.
+// ask looks up a subject's stream, and returns nil if there is none. message, if not nil, is used for nameBy.
 func (s *Sink) ask(ctx context.Context, subject string, message *natsgo.Msg) (*taker, error) {
 	name, err := s.streamOf(ctx, subject)
 	if err != nil {
@@ -209,7 +209,7 @@ func (s *Sink) ask(ctx context.Context, subject string, message *natsgo.Msg) (*t
 	return one, nil
 }
 
-// open learns of what kind a stream is. It refuses one that would never confirm anything.
+// open reads a stream's configuration. It rejects a stream that would never confirm a message.
 func (s *Sink) open(ctx context.Context, name string) (*taker, error) {
 	one := &taker{name: name}
 	stream, err := s.openStream(ctx, name)
@@ -217,7 +217,7 @@ func (s *Sink) open(ctx context.Context, name string) (*taker, error) {
 	case isElsewhere(err):
 		s.warn("the stream is another account's, and its end can't be read: what a relay finds unsaved after its duplicate window is published twice", "stream", name)
 		return one, nil
-	case isAny(err, natsgo.ErrPermissionViolation, natsgo.ErrNoResponders): // who imports the API may lack a part of it
+	case isAny(err, natsgo.ErrPermissionViolation, natsgo.ErrNoResponders): // an imported API may be incomplete
 		one.lacks = err
 	case err != nil:
 		return nil, fmt.Errorf("%w: look at stream %s: %w", s.outage(), name, err)
@@ -240,8 +240,8 @@ func (s *Sink) open(ctx context.Context, name string) (*taker, error) {
 	return one, nil
 }
 
-// nameBy lets the stream that takes a message say its name. The account may map the subject to another, or import
-// it from another account: then the API does not know. The stream refuses the message, since it expects another one.
+// nameBy finds the stream of a subject that the account maps or imports, which the API can't look up.
+// It publishes message with a wrong expected stream, so the stream refuses it and reveals its name.
 func (s *Sink) nameBy(ctx context.Context, message *natsgo.Msg) string {
 	message.Header.Set(jetstream.ExpectedStreamHeader, "*")
 	name := make(chan string, 1)
@@ -254,17 +254,17 @@ func (s *Sink) nameBy(ctx context.Context, message *natsgo.Msg) string {
 	}
 }
 
-// readers are the consumers of a stream that keeps only what one is there for: it confirms all else, too.
+// readers describes the consumers of an interest stream, which confirms even the messages that it drops.
 type readers struct {
 	filters []string
 	err     error
 }
 
-// keepReaders is how long a stream's consumers count as there.
+// keepReaders is how long a stream's consumers are cached.
 const keepReaders = time.Second
 
-// wanted says that a stream would drop a subject's messages, if that is so. It asks for the stream's consumers, unless
-// that was done since a time, or shortly before and one was there.
+// wanted returns an error if a stream would drop a subject's messages. It fetches the stream's
+// consumers, unless the cached ones are newer than since, or are recent and match the subject.
 func (s *Sink) wanted(ctx context.Context, one *taker, subject string, since time.Time) error {
 	one.mu.Lock()
 	known, asked := one.readers, one.asked
@@ -304,7 +304,7 @@ func (s *Sink) readersOf(ctx context.Context, name string) (all readers) {
 	return all
 }
 
-// want says that a stream would drop a subject's messages, if that is so.
+// want returns an error if a stream would drop a subject's messages.
 func (r readers) want(one *taker, subject string) error {
 	switch {
 	case errors.Is(r.err, natsgo.ErrPermissionViolation): // it was logged
@@ -354,11 +354,12 @@ func isElsewhere(err error) bool {
 	return errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, jetstream.ErrJetStreamNotEnabledForAccount)
 }
 
-// Check says what would keep messages of these topics from being published, now or when a relay takes over late:
-// a missing stream, one that confirms nothing or would drop them, and missing rights, by their subjects. A program
-// may call it at its start; the relay finds the same with the first message of a stream. The right to publish to a
-// topic is not tried, and of a subject that the account maps or imports the stream is not found. It takes some
-// seconds at most when the server does not answer, or until ctx ends.
+// Check returns an error if messages of these topics could not be published, now or after a late takeover. It finds
+// missing streams, streams that confirm nothing or would drop the messages, and missing permissions, which it names by
+// subject. Calling it at startup is optional: the relay runs the same checks on a stream's first message.
+//
+// Check does not test the permission to publish to a topic, and does not find the stream of a subject that the account
+// maps or imports. If the server does not answer, it returns after a few seconds per topic, or when ctx ends.
 func (s *Sink) Check(ctx context.Context, topics ...string) error {
 	var wrong []error
 	for _, topic := range topics {

@@ -18,9 +18,9 @@ const (
 	keepTail = 30 * time.Second
 )
 
-// tail is what a stretch of a stream holds of one outbox, read once for all its buckets.
+// tail caches one outbox's messages in a range of a stream, so that it is read once for all buckets.
 type tail struct {
-	outbox   string            // begins the origins of its messages
+	outbox   string            // prefix of its messages' origins
 	mu       sync.Mutex        // guards the rest, while it is read too
 	from, to uint64            // the sequences that were read; to is before from when there are none
 	found    map[string][]sent // by origin: outbox and bucket
@@ -28,8 +28,7 @@ type tail struct {
 	used     time.Time
 }
 
-// readTail learns which of the bucket's messages follow a place in a stream, unless the server still knows
-// the ids of them all.
+// readTail finds the bucket's messages after a position in a stream, unless all are still in the duplicate window.
 func (s *Sink) readTail(ctx context.Context, name, own string, d *doubts, from *place) error {
 	ctx, cancel := context.WithTimeout(ctx, tailTimeout)
 	defer cancel()
@@ -69,7 +68,7 @@ func (s *Sink) behind(ctx context.Context, stream jetstream.Stream, own string, 
 			return all, err
 		}
 	}
-	// The stream was made again, or has gone back, or the message is gone.
+	// The stream was recreated, or has gone back, or the message is gone.
 	first, err := reader.first(ctx, from.since.Add(-clockSkew).Truncate(time.Minute))
 	if err != nil {
 		return nil, err
@@ -81,8 +80,8 @@ func (s *Sink) behind(ctx context.Context, stream jetstream.Stream, own string, 
 	return all, err
 }
 
-// learn records what a stream's tail holds. Of each subject it keeps no more than limit messages, if that is
-// not 0: those that others have replaced there were published, and must not replace them in turn.
+// learn records the messages in a stream's tail. limit is the stream's per-subject limit, or 0. Messages that
+// the limit has evicted were published, and must not be sent again to evict their successors.
 func (d *doubts) learn(found []sent, limit int) {
 	numbers := make(map[string][]int64)
 	for _, one := range found {
@@ -111,9 +110,9 @@ func (s *Sink) tailOf(stream *jetstream.StreamInfo, outbox string) *tail {
 	return s.tails[of]
 }
 
-// read makes sure that the stretch from a place to a sequence is read, and returns what it holds of one bucket, and
-// whether the place still has its message. What was read before it failed is kept: a tail that takes longer than a lease must come to
-// its end.
+// read extends the cache to cover the range from place to sequence to. It returns one bucket's
+// messages, and whether place still holds its message. Progress survives an error, so that a tail which
+// takes longer than a lease is eventually read.
 func (t *tail) read(ctx context.Context, reader reader, own string, place milestone, to uint64) (all []sent, holds bool, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -126,7 +125,7 @@ func (t *tail) read(ctx context.Context, reader reader, own string, place milest
 		t.used = time.Now()
 		t.forget.Reset(keepTail)
 	}()
-	from := min(place.Sequence, to+1) // the stream may have been made again, and be shorter
+	from := min(place.Sequence, to+1) // the stream may have been recreated, and be shorter
 	if t.found == nil {
 		t.from, t.to, t.found = from, from-1, make(map[string][]sent)
 	}

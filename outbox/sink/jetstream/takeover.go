@@ -15,11 +15,11 @@ import (
 // stream that a bucket has not published to before.
 const clockSkew = 5 * time.Minute
 
-// leftovers is for how long after a take-over messages come that the former owner has parked without knowing
-// whether they are published: those are tried every few seconds. Later they only come with Page.Inherited.
+// leftovers is how long after a takeover to expect messages that the former owner parked with an unknown
+// outcome; they are retried every few seconds. After that, they arrive only with Page.Inherited.
 const leftovers = time.Minute
 
-// unknown is since when, and behind which sequences, it is not known what was published.
+// unknown is the time and mark after which it is unknown what was published.
 type unknown struct {
 	since time.Time
 	mark  mark
@@ -36,19 +36,19 @@ type place struct {
 	read  bool      // what follows was read: nothing is unknown any more
 }
 
-// window is the time for which a server is sure to know an id: until when a page may begin, and
-// until when it may send, however slow everything is.
+// window holds the deadlines within which the server is sure to remember an ID: one for starting a
+// page, and one for sending, however slow the page is.
 type window struct{ lastBegin, lastSend time.Time }
 
 func windowOf(since time.Time, duplicates time.Duration) window {
 	return window{since.Add(duplicates * 3 / 4), since.Add(duplicates * 7 / 8)}
 }
 
-// doubts are what is not known of a bucket. Nobody but its one page at a time changes them.
+// doubts tracks which messages of a bucket may already be published. Only its current page modifies it.
 type doubts struct {
 	began    time.Time
-	former   *unknown           // what a former owner has left; nil when that is behind
-	streams  map[string]*place  // of the former owner's, those that were looked at
+	former   *unknown           // what a former owner left unsaved; nil once that is passed
+	streams  map[string]*place  // former's position in each stream checked so far
 	lost     map[string]unknown // by id: messages of this process to which no answer came
 	sent     map[string]bool    // by id: messages that are in their stream
 	replaced map[string]int64   // by ordering key: a former owner has published what comes before this number
@@ -60,8 +60,7 @@ func newDoubts(former *unknown) *doubts {
 	}
 }
 
-// Resume makes the bucket's next pages look at what its former owner has published; see
-// [outbox.Resumer].
+// Resume makes the bucket's next pages check for messages that its former owner published; see [outbox.Resumer].
 func (s *Sink) Resume(_ context.Context, from outbox.Takeover) error {
 	s.takers.forgetAll() // the former owner may know another stream
 	s.mu.Lock()
@@ -80,8 +79,8 @@ func (s *Sink) doubtsOf(page outbox.Page) *doubts {
 	return s.doubts[of]
 }
 
-// noteLost remembers which messages of a page may be published although no answer came: an outage may last
-// longer than the server knows ids.
+// noteLost records the unanswered messages of a page, which may have been stored: an outage can outlast
+// the duplicate window.
 func (d *doubts) noteLost(page outbox.Page, results []error, from unknown) {
 	for i, err := range results {
 		id := page.Messages[i].ID
@@ -93,7 +92,7 @@ func (d *doubts) noteLost(page outbox.Page, results []error, from unknown) {
 	}
 }
 
-// given is the unknown that begins now.
+// given returns the current time and mark.
 func (s *Sink) given() unknown {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -109,7 +108,7 @@ func (d *doubts) wasSent(page outbox.Page, one store.Outgoing) bool {
 	return page.Inherited && one.Number < d.replaced[one.Key]
 }
 
-// lookedBack is what looking back says about a page.
+// lookedBack is the result of lookBack.
 type lookedBack struct {
 	until  time.Time        // the page may be sent until then; always if it is zero
 	closed map[string]error // by topic: why nothing can be sent to it
@@ -151,12 +150,12 @@ func (s *Sink) lookBack(ctx context.Context, page outbox.Page, d *doubts) looked
 	return found
 }
 
-// unreadable says whose fault it is that a tail can't be read, so that messages may be published already.
+// unreadable classifies a failure to read a tail, in which case messages may already be published.
 func (s *Sink) unreadable(stream string, err error) error {
 	return unsure{fmt.Errorf("%w: read tail of stream %s: %w", s.outage(), stream, err)}
 }
 
-// outage is what keeps a question about a stream from being answered.
+// outage classifies a failed request about a stream: a broker outage if disconnected, otherwise a topic outage.
 func (s *Sink) outage() error {
 	if !s.js.Conn().IsConnected() {
 		return outbox.ErrOutage
@@ -176,7 +175,7 @@ func (d *doubts) reach(page outbox.Page, takers map[string]*taker) map[string]*r
 	for topic, lost := range d.topics(page) {
 		taker := takers[topic]
 		if taker == nil {
-			continue // publishing will say so
+			continue // publishing will report it
 		}
 		at := streams[taker.name]
 		if at == nil {
@@ -191,7 +190,7 @@ func (d *doubts) reach(page outbox.Page, takers map[string]*taker) map[string]*r
 	return streams
 }
 
-// formerIn returns where in a stream begins what a former owner may have left.
+// formerIn returns the position in a stream at which a former owner's unsaved messages may begin.
 func (d *doubts) formerIn(stream string) *place {
 	if d.former == nil {
 		return &place{read: true}
@@ -202,7 +201,7 @@ func (d *doubts) formerIn(stream string) *place {
 	return d.streams[stream]
 }
 
-// topics are those of messages in doubt, and since when an answer is lost, if one is.
+// topics returns the topics of messages in doubt, each with its earliest lost answer, if any.
 func (d *doubts) topics(page outbox.Page) map[string]*unknown {
 	topics := make(map[string]*unknown)
 	for _, one := range page.Messages {

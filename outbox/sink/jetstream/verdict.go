@@ -15,10 +15,10 @@ import (
 	"github.com/oncebox/oncebox/outbox"
 )
 
-// Codes of nats-server (server/errors.json). These are all for which a message is to blame that this
-// sink sends; whatever else a stream answers is its own state: it is full, sealed, too busy, or wants
-// headers that instruct the server. What is checked is in server/stream.go
-// (processJetStreamMsgWithBatch) and server/jetstream_batching.go (checkMsgHeadersPreClusteredProposal).
+// Error codes of nats-server (server/errors.json), including all that a message from this sink can
+// cause. Other codes reflect the stream's state: it is full, sealed, overloaded, or requires control
+// headers. The checks are in server/stream.go (processJetStreamMsgWithBatch) and
+// server/jetstream_batching.go (checkMsgHeadersPreClusteredProposal).
 const (
 	messageTooLarge = 10054 // for the stream's MaxMsgSize
 	headersTooLarge = 10097 // more than 64 KB
@@ -35,7 +35,7 @@ const tooLargeForStore = "message too large"
 var (
 	errNoStream     = errors.New("no stream takes the topic's subject: create one, or fix the topic")
 	errNotConnected = fmt.Errorf("%w: not connected", outbox.ErrOutage)
-	errClosed       = fmt.Errorf("%w: its connection is; connect with nats.MaxReconnects(-1) and nats.IgnoreAuthErrorAbort()", outbox.ErrClosed)
+	errClosed       = fmt.Errorf("%w: its connection is closed; connect with nats.MaxReconnects(-1) and nats.IgnoreAuthErrorAbort()", outbox.ErrClosed)
 	errSilent       = errors.New("the server answers, but has not confirmed the message: has its stream a leader, and no NoAck?")
 )
 
@@ -45,7 +45,7 @@ func isAnswer(err error, code jetstream.ErrorCode) bool {
 	return errors.As(err, &answer) && answer.ErrorCode == code
 }
 
-// judge says for each failure whose fault it is: the message's own, its topic's, or the broker's.
+// judge attributes each failure to the message, its topic or the broker.
 func (s *Sink) judge(ctx context.Context, page outbox.Page, results []error) {
 	missing := make(map[string]error) // by topic: why no stream has answered
 	alive := sync.OnceValue(func() bool {
@@ -73,14 +73,14 @@ func (s *Sink) judge(ctx context.Context, page outbox.Page, results []error) {
 	}
 }
 
-// unsure is why a message failed that may be stored all the same: the relay takes that from ErrOutage, beside
-// ErrTopicOutage too.
+// unsure wraps the error of a message that may have been stored anyway. It signals this to the relay by
+// matching ErrOutage, even alongside ErrTopicOutage.
 type unsure struct{ error }
 
 func (u unsure) Is(target error) bool { return target == outbox.ErrOutage }
 func (u unsure) Unwrap() error        { return u.error }
 
-// classify judges what needs no question.
+// classify classifies the errors that need no request to the server.
 func classify(err error) error {
 	var answer *jetstream.APIError
 	refused := errors.As(err, &answer)
@@ -97,7 +97,7 @@ func classify(err error) error {
 	return fmt.Errorf("%w: %w", outbox.ErrOutage, err)
 }
 
-// isOwn reports whether the sink has not even sent the message, and says why.
+// isOwn reports whether err is the sink's own reason for not sending a message.
 func isOwn(err error) bool {
 	return isAny(err, outbox.ErrNotTried, outbox.ErrOutage, outbox.ErrTopicOutage, outbox.ErrClosed)
 }
@@ -106,19 +106,19 @@ func isAny(err error, targets ...error) bool {
 	return slices.ContainsFunc(targets, func(one error) bool { return errors.Is(err, one) })
 }
 
-// isSettled reports whether a stream has said what became of a message.
+// isSettled reports whether a stream has definitely stored or refused a message.
 func isSettled(err error) bool {
 	var answer *jetstream.APIError
 	return err == nil || errors.As(err, &answer) && answer.ErrorCode != duplicateInProcess
 }
 
-// mayBeStored reports whether a message that failed, by its answer as it came, may be stored all the same.
+// mayBeStored reports whether a message that failed with the unclassified err may have been stored anyway.
 func mayBeStored(err error) bool {
 	return !isSettled(err) && !isOwn(err) &&
 		!isAny(err, natsgo.ErrBadSubject, natsgo.ErrMaxPayload, natsgo.ErrPermissionViolation, jetstream.ErrNoStreamResponse)
 }
 
-// whyNoStream tells a subject without a stream from a server without JetStream.
+// whyNoStream distinguishes a subject without a stream from a server without JetStream.
 func (s *Sink) whyNoStream(ctx context.Context, subject string) error {
 	name, err := s.streamOf(ctx, subject)
 	switch {
@@ -132,8 +132,8 @@ func (s *Sink) whyNoStream(ctx context.Context, subject string) error {
 	return fmt.Errorf("%w: %w", outbox.ErrTopicOutage, err)
 }
 
-// subjectFault says what keeps a message from being sent to a subject. The client and the server let some of
-// it pass, and no stream ever takes it.
+// subjectFault returns an error for an invalid subject. The client and the server accept some of these,
+// but no stream would store the message.
 func subjectFault(subject string) error {
 	if strings.ContainsAny(subject, " \t\r\n\f\x00") || strings.Contains("."+subject+".", "..") {
 		return fmt.Errorf("%w: %q has a space or an empty part between dots", natsgo.ErrBadSubject, subject)
