@@ -15,9 +15,8 @@ import (
 
 // bucket publishes one bucket under one epoch. Its worker calls it from one goroutine.
 //
-// Invariant: the producer is never made anew. It would fence a later owner; one that loses its
-// connection goes on under its own producer epoch, which the broker refuses once there is a
-// later owner.
+// Invariant: the producer is never recreated, because a new one would fence a later owner. A producer
+// that reconnects keeps its producer epoch, which the broker refuses once there is a later owner.
 type bucket struct {
 	config Config
 	epoch  int64
@@ -27,18 +26,17 @@ type bucket struct {
 	resumed     bool // what earlier producers have left is known
 	numbers     numbers
 	transaction int64
-	// unsure are the messages of the transaction unsureAt, of which it is not known whether it
-	// was committed.
+	// unsure holds the messages of transaction unsureAt, whose outcome is unknown.
 	unsure   []store.Outgoing
 	unsureAt int64
-	// dirty says that the last transaction has to be aborted before the next begins.
+	// dirty means that the last transaction has to be aborted before the next begins.
 	dirty bool
 }
 
 func newBucket(config Config, from outbox.Takeover) (*bucket, error) {
 	key := fmt.Sprintf("%s/%d", from.Origin, from.Bucket)
 	client, err := kgo.NewClient(config.producing(
-		kgo.ManualFlushing(), // else the first records leave alone, and each request costs the broker as much as hundreds of them
+		kgo.ManualFlushing(), // or the first records are sent alone; a request costs as much as hundreds of records
 		kgo.TransactionTimeout(transactionPages*config.PublishTimeout),
 		kgo.TransactionalID(fmt.Sprintf("%s-%s-%d", config.IDPrefix, from.Origin, from.Bucket)),
 		kgo.RecordPartitioner(partitioner{config.Partitioner, config.Numbers, from.Bucket}),
@@ -49,7 +47,7 @@ func newBucket(config Config, from outbox.Takeover) (*bucket, error) {
 	return &bucket{config: config, epoch: from.Epoch, key: key, client: client, numbers: make(numbers)}, nil
 }
 
-// publish sends what of the page is not published yet.
+// publish sends the page's messages that are not published yet.
 func (b *bucket) publish(ctx context.Context, page outbox.Page) []error {
 	if b.dirty {
 		if err := b.recover(ctx); err != nil {
@@ -71,9 +69,8 @@ func (b *bucket) publish(ctx context.Context, page outbox.Page) []error {
 	return results
 }
 
-// send publishes the messages in one transaction. When one of them is refused, nothing is
-// published; then it is those that are at fault for sure, or else the messages are halved until
-// the guilty one is alone.
+// send publishes the messages in one transaction, which aborts if any is refused. It then fails those
+// that are certainly at fault, or else bisects the messages to isolate the culprit.
 func (b *bucket) send(ctx context.Context, messages []store.Outgoing, round int64) []error {
 	if len(messages) == 0 {
 		return nil
@@ -110,7 +107,7 @@ func (b *bucket) send(ctx context.Context, messages []store.Outgoing, round int6
 // of the same batch.
 func atFault(err error) bool { return err != nil && !ofBatch(err) }
 
-// sendBehind sends the second half, but for keys of which something in the first has failed.
+// sendBehind sends the second half, except for keys that had a failure in the first.
 func (b *bucket) sendBehind(ctx context.Context, before []store.Outgoing, failed []error, messages []store.Outgoing, round int64) []error {
 	held := make(map[string]bool)
 	for i, one := range before {
@@ -134,9 +131,9 @@ func (b *bucket) sendBehind(ctx context.Context, before []store.Outgoing, failed
 	return results
 }
 
-// commit publishes messages and what will be known of them in one transaction. It returns
-// either nothing, or why messages were refused, or why the broker, or this owner, is at fault.
-// Unless it returns nothing, nothing is published, or dirty says that it is not known.
+// commit publishes messages and their numbers in one transaction. It returns nil, nil on success,
+// refused if messages were refused, or an error if the broker or this owner is at fault. After a
+// failure nothing is published, unless dirty is set: then the outcome is unknown.
 func (b *bucket) commit(ctx context.Context, messages []store.Outgoing, known numbers) (refused []error, _ error) {
 	b.transaction++
 	records := append(b.config.records(messages), kgo.Record{Topic: b.config.Numbers, Key: []byte(b.key), Value: known.encode(b.epoch, b.transaction)})
@@ -172,8 +169,8 @@ func (b *bucket) commit(ctx context.Context, messages []store.Outgoing, known nu
 func (b *bucket) run(ctx context.Context, records []kgo.Record) ([]error, error) {
 	sending, cancel := context.WithTimeout(ctx, b.config.PublishTimeout)
 	defer cancel()
-	// Without it, the client would wait for its id without end when it begins: Kafka gives none until
-	// the last transaction is over, which can't end while one of its topics lacks replicas.
+	// Otherwise BeginTransaction could wait forever for a producer ID: Kafka issues none until the
+	// previous transaction ends, which it can't while one of its topics lacks replicas.
 	if _, _, err := b.client.ProducerID(sending); err != nil {
 		if ctx.Err() != nil {
 			return nil, gone(ctx)
@@ -193,7 +190,7 @@ func (b *bucket) run(ctx context.Context, records []kgo.Record) ([]error, error)
 		if err := b.abort(); err != nil {
 			return nil, err
 		}
-		if ctx.Err() != nil || errors.Join(answers...) == nil { // nil: they came when the time was over
+		if ctx.Err() != nil || errors.Join(answers...) == nil { // nil: the answers came after the timeout
 			return nil, gone(sending)
 		}
 		b.forget(records, answers)
@@ -209,18 +206,17 @@ func (b *bucket) run(ctx context.Context, records []kgo.Record) ([]error, error)
 	return answers, nil
 }
 
-// gone is an answer that nobody waits for any more.
+// gone returns the outage error for a request whose context has ended.
 func gone(ctx context.Context) error {
 	return fmt.Errorf("%w: no answer: %w", outbox.ErrOutage, context.Cause(ctx))
 }
 
-// abort ends a transaction without publishing. It works without a connection to the lost
-// answer of a commit too: then the broker aborts what is open, if anything is.
+// abort ends a transaction without publishing. It also works after the answer to a commit was lost: the
+// broker aborts the open transaction, if there is one.
 func (b *bucket) abort() error {
 	ctx, cancel := context.WithTimeout(context.Background(), b.config.PublishTimeout)
 	defer cancel()
-	// Without Kafka this would take long, and the client would take a password that Kafka does not
-	// know now for the last word.
+	// If Kafka is down, aborting would be slow, and the client would treat a temporarily rejected password as final.
 	if err := ping(ctx, b.client); err != nil {
 		return err
 	}
@@ -234,8 +230,7 @@ func (b *bucket) abort() error {
 	return nil
 }
 
-// forget lets the client look for topics again that were deleted and made anew: it holds on to the
-// id of the former one. No transaction is open.
+// forget purges recreated topics from the client, which would keep using their old IDs. No transaction is open.
 func (b *bucket) forget(records []kgo.Record, answers []error) {
 	var topics []string
 	for i, answer := range answers {
@@ -246,7 +241,7 @@ func (b *bucket) forget(records []kgo.Record, answers []error) {
 	b.client.PurgeTopicsFromProducing(topics...)
 }
 
-// noNumbers says why numbers can't be stored or read.
+// noNumbers classifies a failure to store or read numbers.
 func (b *bucket) noNumbers(err error) error {
 	if oneOf(err, ofMessage) { // too large: in an outage one message is sent at a time
 		return fmt.Errorf("%w: topic %s: %w", outbox.ErrOutage, b.config.Numbers, err)
@@ -254,9 +249,9 @@ func (b *bucket) noNumbers(err error) error {
 	return b.over(fmt.Errorf("topic %s: %w", b.config.Numbers, forbidden(err, "it", kadm.OpRead, kadm.OpWrite)))
 }
 
-// over says what follows when the producer can't publish, and no message is to blame. If Kafka is
-// unavailable, it goes on later. Else it is the trouble of this bucket alone. An outage of Kafka would be
-// taken for the messages' fault then, since those of other buckets get through.
+// over classifies a producer failure that no message caused. If Kafka is unavailable, the producer
+// continues later. Otherwise only this bucket is affected. Reporting that as an outage would make the
+// relay blame the messages, since those of other buckets succeed.
 func (b *bucket) over(err error) error {
 	switch {
 	case oneOf(err, ofOwner):
@@ -270,8 +265,7 @@ func (b *bucket) over(err error) error {
 	return ended{err}
 }
 
-// ended is why a bucket needs another producer. Its owner, which has to take it over once more, waits
-// then until that is possible.
+// ended means that a bucket needs a new producer. Its owner must take it over again, and waits until it can.
 type ended struct{ error }
 
 func (e ended) Error() string        { return "producer can't go on: " + e.error.Error() }

@@ -25,33 +25,31 @@ const DefaultInFlight = 256
 
 // Config is the configuration of both sinks.
 type Config struct {
-	// Brokers are addresses to begin with, each host:port. Required.
+	// Brokers lists the seed brokers, each as host:port. Required.
 	Brokers []string
 	// Options are further options of the client, such as for TLS and SASL. They must not weaken
 	// acknowledgement or idempotence. Optional.
 	Options []kgo.Opt
-	// Partitioner chooses a message's partition. Defaults to the way of Kafka's own clients: by
-	// a hash of the key.
+	// Partitioner chooses a message's partition. Defaults to a hash of the key, as in Kafka's own clients.
 	Partitioner kgo.Partitioner
-	// Topic returns Kafka's topic for a message's. Defaults to the topic itself.
+	// Topic maps a message's topic to a Kafka topic. Defaults to the topic itself.
 	Topic func(topic string) string
-	// PublishTimeout is how long Kafka may take for messages that leave together before it, or their topic, counts as
-	// away: a page, but for what has to wait for an earlier message of its key. Defaults to 10 s.
+	// PublishTimeout is how long to wait for messages sent together before Kafka or their topic is
+	// considered unavailable. A page is sent together, except for messages that must wait for an
+	// earlier one of their key. Defaults to 10 s.
 	PublishTimeout time.Duration
-	// InFlight is of how many ordering keys the plain sink sends messages at once. Defaults to all
-	// of a page, which is fastest.
+	// InFlight limits how many ordering keys a [Sink] sends at once. Defaults to all keys of a page, which is fastest.
 	InFlight int
-	// Numbers is the compacted topic of the transactional sink, made when it is missing. Several
-	// outboxes may share it. Defaults to "oncebox_numbers".
+	// Numbers names the compacted topic in which a [Transactional] sink records the numbers of published
+	// messages. It is created if missing, and several outboxes may share it. Defaults to "oncebox_numbers".
 	Numbers string
-	// NumbersReplicas is how many replicas that topic gets when it is made. Defaults to 3, or to the number of brokers
-	// if that is less.
+	// NumbersReplicas is the replication factor with which that topic is created. Defaults to 3, or to
+	// the number of brokers if there are fewer.
 	NumbersReplicas int
-	// IDPrefix begins the transactional ids, for brokers that grant them by prefix. Defaults to
-	// "oncebox".
+	// IDPrefix is the prefix of transactional IDs, for brokers that authorize them by prefix. Defaults to "oncebox".
 	IDPrefix string
-	// Logger gets warnings about the topic of numbers, and the right that the relay lacks on it. Defaults to what
-	// slog.Default is then.
+	// Logger receives warnings about the Numbers topic and missing permissions on it. Defaults to
+	// slog.Default at the time of logging.
 	Logger *slog.Logger
 }
 
@@ -98,7 +96,7 @@ func (c Config) producing(more ...kgo.Opt) []kgo.Opt {
 	options := append([]kgo.Opt{
 		kgo.SeedBrokers(c.Brokers...),
 		kgo.RecordPartitioner(c.Partitioner),
-		kgo.MetadataMinAge(metadataMinAge), // a topic that is missing is known after a few looks
+		kgo.MetadataMinAge(metadataMinAge), // a missing topic is detected after a few refreshes
 		kgo.ProducerBatchMaxBytes(batchBytes),
 	}, c.Options...)
 	return append(append(options,
@@ -108,13 +106,12 @@ func (c Config) producing(more ...kgo.Opt) []kgo.Opt {
 }
 
 const (
-	// transactionPages is how many times PublishTimeout the broker keeps a transaction open: as
-	// long as a page and its commit may take. A killed process's holds up readers, and take-overs
-	// of other outboxes with the same topic of numbers.
+	// transactionPages is the transaction timeout in multiples of PublishTimeout: one for a page, one for its commit. A
+	// killed process's open transaction blocks readers, and takeovers in outboxes that share the numbers topic.
 	transactionPages = 2
 	metadataMinAge   = 250 * time.Millisecond
-	// batchBytes has room for a message of store.DefaultMaxMessageBytes and what Kafka writes around it, which the
-	// client's own 1,000,012 have not. Brokers take 1,048,588 by default (message.max.bytes).
+	// batchBytes fits a message of store.DefaultMaxMessageBytes plus Kafka's overhead, unlike the
+	// client's default of 1,000,012. Brokers accept 1,048,588 by default (message.max.bytes).
 	batchBytes = 1 << 20
 	sticky     = 64 << 10 // bytes of messages without a key that go to one partition in a row
 )

@@ -1,57 +1,52 @@
-// Package kafka publishes an outbox to Kafka: at least once by [New], and exactly once, for
-// readers of committed messages, by [NewTransactional].
+// Package kafka publishes an outbox to Kafka. [New] publishes at least once. [NewTransactional]
+// publishes exactly once, as seen by consumers that read only committed messages.
 //
 //	sink, err := kafka.NewTransactional(ctx, kafka.Config{Brokers: []string{"localhost:9092"}})
 //	relay, err := outbox.NewRelay(st, sink, outbox.RelayConfig{})
 //
-// Both wait for all replicas in sync (acks=all) and are idempotent: what the client sends again
-// is stored once. The topic is Kafka's, and must exist; the ordering key is the record's key,
-// so messages of one key go to one partition. A message's id is in the header that Watermill's
-// subscribers read as UUID. A header "kafka_tombstone" with the value "true" makes the record's
-// value null.
+// Both sinks wait for all in-sync replicas (acks=all) and use idempotent producers, so the client's retries
+// are stored once. The Kafka topic must exist. The ordering key becomes the record key, so messages with the
+// same key go to the same partition. The ID is in the header that Watermill's subscribers read as the UUID. A
+// header "kafka_tombstone" with the value "true" makes the record's value null.
 //
-// Kafka refuses batches, not messages: one that is too large takes along whoever shares its
-// batch. The plain sink sends all of those once more, each message in a batch of its own,
-// and only that answer counts; the transactional sink halves the page until the guilty message is
-// alone. A topic with a max.message.bytes below the client's batches of 1 MB is slow for that
-// reason: set kgo.ProducerBatchMaxBytes in Options.
+// Kafka rejects whole batches, so one oversized message fails all others in its batch. [Sink] resends each of them in
+// its own batch, and uses only that result. [Transactional] bisects the page to isolate the message. This makes a topic
+// slow if its max.message.bytes is below the client's batch size of 1 MB: set kgo.ProducerBatchMaxBytes in Options.
 //
 // # Failures
 //
-// They are sorted by Kafka's code. Only a message that is too large or that the broker finds invalid is
-// marked dead, and one whose topic can't have that name. A topic that is missing, was deleted and made
-// again, may not be written to or has too few replicas in sync holds up its own messages. All else
-// is Kafka's fault, such as a password that it does not know any more. Nothing of that counts against
-// a message. A right that the relay lacks is named.
+// Failures are classified by Kafka's error code. A message is marked dead only if it is too large, the broker
+// finds it invalid, or its topic name is invalid. A topic blocks its own messages if it is missing, was recreated,
+// may not be written to, or has too few in-sync replicas. Anything else, such as a rejected password, is a broker
+// outage. Neither kind of outage counts as an attempt. If a permission is missing, the error names it.
 //
 // # Exactly once
 //
-// Each bucket of the outbox has a producer of its own, with a transactional id made of the
-// outbox and the bucket. A transaction holds a page's messages, and in a compacted topic a
-// record with their numbers:
+// Each bucket has its own producer, with a transactional ID derived from the outbox and the bucket. A
+// transaction contains a page's messages, and a record of their numbers in a compacted topic:
 //
 //	page ──► begin ─ messages ─ numbers of the round ─ commit ──► cursor saved in the database
 //	                                                       ╲
 //	                                            killed here: the new owner reads the numbers,
 //	                                            and does not send those messages again
 //
-// Who takes a bucket over first fences the former owner: the broker aborts what that one has
-// open, and refuses whatever it sends later. Then it reads what the last committed transaction
-// has left. So a process that wakes up after its lease is over can publish nothing.
+// A relay that takes over a bucket first fences the former owner: the broker aborts its open
+// transaction and refuses its later writes. The new owner then reads the numbers of the last committed
+// transaction. A process that resumes after losing its bucket therefore can't publish.
 //
-// When the answer to a commit is lost, the outcome is read from the same topic.
+// If the answer to a commit is lost, the outcome is read from the same topic.
 //
-// A transaction costs the broker as much as hundreds of messages, so pages have up to 10,000 unless
-// outbox.RelayConfig says otherwise.
+// A transaction costs the broker as much as hundreds of messages, so pages hold up to 10,000 messages
+// unless outbox.RelayConfig sets another size.
 //
 // # Not promised
 //
-//   - Readers that don't set isolation.level=read_committed see aborted messages too.
-//   - The plain sink publishes again what a crash left unsaved, under the id that it had.
-//   - Order across a change of a topic's number of partitions.
-//   - Order of a key that a Partitioner of your own spreads over partitions.
-//   - That a topic with too few replicas in sync holds up no other, when publishing exactly once: Kafka
-//     can't end the transaction that has met it, so the bucket waits.
-//   - Deleting the topic of numbers, or a record of it, while a bucket has published what is not
-//     saved yet: that page is published again.
+//   - Consumers that don't set isolation.level=read_committed also see aborted messages.
+//   - After a crash, [Sink] publishes the unsaved page again, with the same IDs.
+//   - Order is not preserved across a change in a topic's partition count.
+//   - Order is not preserved if a custom Partitioner spreads a key over partitions.
+//   - With [Transactional], a topic with too few in-sync replicas can block other topics: Kafka can't
+//     end a transaction that includes it, so the whole bucket waits.
+//   - If the numbers topic or one of its records is deleted while a bucket has a published but unsaved
+//     page, that page is published again.
 package kafka

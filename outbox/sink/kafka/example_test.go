@@ -28,3 +28,20 @@ func ExampleNewTransactional() {
 		panic(err)
 	}
 }
+
+// This sink needs no Kafka transactions, but may publish a message again after a crash.
+func ExampleNew() {
+	ctx, st := context.Background(), memory.New() // postgres.New in production
+	to, err := sink.New(sink.Config{Brokers: strings.Split(os.Getenv("ONCEBOX_KAFKA_BROKERS"), ",")})
+	if err != nil {
+		panic(err)
+	}
+	defer to.Close()
+	relay, err := outbox.NewRelay(st, to, outbox.RelayConfig{})
+	if err != nil {
+		panic(err)
+	}
+	if err := relay.Run(ctx); err != nil { // until ctx ends
+		panic(err)
+	}
+}

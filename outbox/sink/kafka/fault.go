@@ -15,15 +15,13 @@ import (
 	"github.com/oncebox/oncebox/outbox"
 )
 
-// What Kafka answers is sorted by its code, whether the protocol calls it retriable or not: that
-// says whether the same request may work a moment later, not whose fault it is. The codes are at
-// https://kafka.apache.org/protocol#protocol_error_codes. What is in none of the lists is the
-// broker's.
+// Errors are classified by code, not by the protocol's retriable flag, which shows whether a retry may succeed but not
+// what is at fault. An unlisted code is a broker outage. See https://kafka.apache.org/protocol#protocol_error_codes.
 var (
 	// ofMessage are failures that waiting does not fix.
 	ofMessage = []error{kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord, kerr.InvalidTopicException}
-	// ofTopic are failures of whatever goes to a topic, or a partition of it, until somebody fixes
-	// that. A record's time is the producer's clock, never the message's.
+	// ofTopic are failures of all messages to a topic or partition, until an operator fixes it. That includes
+	// InvalidTimestamp: a record's time comes from the producer's clock, never from the message.
 	ofTopic = []error{
 		kerr.UnknownTopicOrPartition, kerr.UnknownTopicID, kerr.InconsistentTopicID, kerr.TopicAuthorizationFailed,
 		kerr.InvalidTimestamp, kerr.UnsupportedForMessageFormat, kerr.UnsupportedCompressionType, kerr.PolicyViolation,
@@ -33,27 +31,26 @@ var (
 	// ofOwner are failures that end a transactional producer: another one has its transactional id,
 	// or the broker does not know it any more.
 	ofOwner = []error{kerr.ProducerFenced, kerr.InvalidProducerEpoch, kerr.InvalidProducerIDMapping}
-	// unanswered are what the client says of a record for which its time was over, whatever it has
-	// waited for.
+	// unanswered are the client's errors for a record that timed out, whatever it was waiting for.
 	unanswered = []error{context.DeadlineExceeded, kgo.ErrRecordTimeout, kgo.ErrRecordRetries, kgo.ErrAborting}
 )
 
-// errStuck is for a message without an answer while Kafka has others: its partition has no leader, or
-// too few replicas in sync.
+// errStuck means that a message timed out although Kafka responds: its partition has no leader, or too
+// few in-sync replicas.
 var errStuck = fmt.Errorf("%w: it has stored nothing in time, while Kafka answers", outbox.ErrTopicOutage)
 
 func oneOf(err error, known []error) bool {
 	return slices.ContainsFunc(known, func(one error) bool { return errors.Is(err, one) })
 }
 
-// classify says whose fault it is that a record was not stored in its topic.
+// classify attributes a record's failure to the message, its topic or the broker.
 func classify(err error, topic string) error {
 	switch {
 	case err == nil:
 		return nil
 	case oneOf(err, ofMessage):
 		return dedup.Permanent(err)
-	case errors.Is(err, kerr.CorruptMessage): // corrupted in transit, or permanent: old brokers say so of a key that is missing
+	case errors.Is(err, kerr.CorruptMessage): // in transit, or permanent: old brokers return it for a missing key
 		return err
 	}
 	whose := outbox.ErrOutage
@@ -69,13 +66,13 @@ func ofBatch(err error) bool {
 	return (oneOf(err, ofMessage) || errors.Is(err, kerr.CorruptMessage)) && !errors.Is(err, kerr.InvalidTopicException)
 }
 
-// late reports whether a record had no answer when its time was over.
+// late reports whether a record timed out.
 func late(err error) bool { return oneOf(err, unanswered) }
 
-// pingTimeout is how long Kafka may take to say that it is there.
+// pingTimeout bounds ping.
 const pingTimeout = 3 * time.Second
 
-// ping asks whether Kafka is there, and says why not.
+// ping returns an outage error if Kafka does not respond.
 func ping(ctx context.Context, client *kgo.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
@@ -85,7 +82,7 @@ func ping(ctx context.Context, client *kgo.Client) error {
 	return nil
 }
 
-// remade reports whether a topic was deleted and made again. The client holds on to the id of the former
+// remade reports whether a topic was deleted and recreated. The client holds on to the id of the former
 // one, and fails whatever goes there.
 func remade(err error) bool {
 	return errors.Is(err, kerr.UnknownTopicID) || errors.Is(err, kerr.InconsistentTopicID)

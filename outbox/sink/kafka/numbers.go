@@ -11,16 +11,15 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// numbers are the messages of a bucket that are published, and that its store may not know to
-// be. They are recognised by their number and a digest of their id: after a restore of the
-// database, numbers are given again.
+// numbers holds a bucket's published messages that the store may not have recorded as published. They
+// are identified by number and a digest of their ID, since numbers are reused after a database restore.
 type numbers map[int64]sent
 
 type sent struct {
 	digest uint32
-	// inherited says that a former owner has published it.
+	// inherited means that a former owner has published it.
 	inherited bool
-	// told says that the store's side has been told, in round.
+	// told means that the message was confirmed to the relay, in round.
 	told  bool
 	round int64
 }
@@ -31,7 +30,7 @@ func digestOf(id string) uint32 {
 	return sum.Sum32()
 }
 
-// has reports whether the message is published, and notes that its owner is told so.
+// has reports whether the message is published, and if so marks it as confirmed in round.
 func (n numbers) has(one store.Outgoing, round int64) bool {
 	known, is := n[one.Number]
 	if !is || known.digest != digestOf(one.ID) {
@@ -42,8 +41,8 @@ func (n numbers) has(one store.Outgoing, round int64) bool {
 	return true
 }
 
-// forget drops what the store has saved: what was told in another round, and what a former owner
-// has published, once all of that is behind.
+// forget drops the messages that the store has saved: those confirmed in another round, and a former
+// owner's once pages are no longer inherited.
 func (n numbers) forget(round int64, inherited bool) {
 	maps.DeleteFunc(n, func(_ int64, one sent) bool {
 		if one.told {
@@ -53,7 +52,7 @@ func (n numbers) forget(round int64, inherited bool) {
 	})
 }
 
-// with is n and the messages, as told in round or not.
+// with returns a copy of n with the messages added.
 func (n numbers) with(messages []store.Outgoing, told bool, round int64) numbers {
 	both := make(numbers, len(n)+len(messages))
 	maps.Copy(both, n)

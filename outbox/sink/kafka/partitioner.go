@@ -2,9 +2,8 @@ package kafka
 
 import "github.com/twmb/franz-go/pkg/kgo"
 
-// partitioner sends all that is recorded of a bucket to one partition, whatever its key: who
-// takes the bucket over looks there, and nowhere else. As long as the topic has the partitions
-// it was made with, or more, it is the same one.
+// partitioner sends all of a bucket's records in the numbers topic to one partition, whatever their key,
+// because a new owner reads only that one. It is stable while the topic has at least its original partitions.
 type partitioner struct {
 	kgo.Partitioner
 	numbers string

@@ -15,10 +15,9 @@ import (
 
 // producer publishes the pages of one bucket, at least once.
 //
-// Invariant: no message leaves before all that is sent with it is in the client, which sends nothing by itself.
-// When Kafka refuses a batch, the client fails whatever it has for the partition, and Kafka refuses what is on its way
-// there, since a number is missing before it (franz-go, failAllRecords). So no later message of a key gets past an
-// earlier one, although all leave at once.
+// Invariant: messages sent together are all buffered before the manual flush. When Kafka refuses a batch, the client
+// fails everything buffered for the partition, and Kafka refuses batches in flight because of the sequence gap
+// (franz-go, failAllRecords). So no message overtakes an earlier one of its key, although all are sent at once.
 type producer struct {
 	config  Config
 	client  *kgo.Client
@@ -45,7 +44,7 @@ func (p *producer) publish(ctx context.Context, messages []store.Outgoing) []err
 	for i := range left {
 		left[i] = i
 	}
-	stuck := false // what is left would wait for as long again
+	stuck := false // the remaining messages would time out too
 	for held := make(map[string]bool); len(left) > 0 && !stuck && ctx.Err() == nil; {
 		var now []int
 		now, left = p.together(messages, left, held)
@@ -75,9 +74,9 @@ func (p *producer) publish(ctx context.Context, messages []store.Outgoing) []err
 	return results
 }
 
-// together chooses what may be sent at once of the messages that are left, and what comes after that. Of one key that
-// is everything, but for what the client or Kafka may refuse while it takes a later one: another topic's, one that is
-// very large, and what goes to a topic that the client does not know yet. Keys that are held have nothing left.
+// together splits the remaining messages into those to send now and later. A key's messages go together,
+// except where one could be refused while a later one is accepted: at a change of topic, after a very large
+// message, and for a topic that the client does not know yet. Messages of held keys are left out.
 func (p *producer) together(messages []store.Outgoing, left []int, held map[string]bool) (now, later []int) {
 	const last = "\x00" // no topic: whatever follows in the key waits
 	topics := make(map[string]string)
@@ -121,7 +120,7 @@ func (p *producer) send(ctx context.Context, messages []store.Outgoing, places [
 	for i, at := range places {
 		p.client.Produce(ctx, &records[i], func(one *kgo.Record, err error) { results[at] = classify(err, one.Topic) })
 	}
-	// It returns when all are answered, at the latest when the time of ctx is over. Until then a message may be on its way.
+	// Flush returns when all records are answered, at the latest at ctx's deadline. Until then one may be in flight.
 	_ = p.client.Flush(context.WithoutCancel(ctx))
 	for _, at := range places {
 		topic := messages[at].Topic
@@ -131,13 +130,12 @@ func (p *producer) send(ctx context.Context, messages []store.Outgoing, places [
 	}
 }
 
-// askAgain sends once more, each in a batch of its own, what was refused for what may be the fault of another
-// message, and puts the answers in the place of the former ones. What comes behind such a
-// message in its key stays untried: the relay sends it when it knows this answer.
+// askAgain resends, each in its own batch, the messages that may have been refused because of another, and
+// replaces their results. If one fails again, later messages of its key stay untried for the relay to handle.
 func (p *producer) askAgain(ctx context.Context, messages []store.Outgoing, results []error) {
 	client, err := kgo.NewClient(p.config.producing(kgo.ProducerLinger(0), kgo.AllowIdempotentProduceCancellation())...)
 	if err != nil {
-		return // it was possible before
+		return // the same options worked before
 	}
 	defer client.Close()
 	alone := func(record *kgo.Record) error {
@@ -160,8 +158,8 @@ func (p *producer) askAgain(ctx context.Context, messages []store.Outgoing, resu
 	}
 }
 
-// outworn reports whether the client fails from now on, whatever the broker would say: it holds on to
-// a topic that was made again, or asks no more for the producer id that it was refused.
+// outworn reports whether err leaves the client permanently broken: it keeps the old ID of a recreated
+// topic, or has stopped requesting a producer ID that it was refused.
 func outworn(err error) bool {
 	refused, answered := errors.AsType[*kerr.Error](err)
 	ofID := errors.Is(err, outbox.ErrOutage) || errors.Is(err, kerr.UnknownServerError)

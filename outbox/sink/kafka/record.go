@@ -16,8 +16,8 @@ const (
 	HeaderTombstone = "kafka_tombstone"
 )
 
-// records makes records of messages, with room for one more. All of them share three pieces of memory: they are most of
-// what a page allocates.
+// records converts messages to records, with capacity for one more. They share three allocations, since
+// they are most of what a page allocates.
 func (c Config) records(messages []store.Outgoing) []kgo.Record {
 	size, count := 0, 0
 	for i := range messages {
@@ -53,7 +53,7 @@ func (c Config) records(messages []store.Outgoing) []kgo.Record {
 	return records
 }
 
-// texts holds texts one behind the other.
+// texts packs strings into one buffer.
 type texts []byte
 
 func (t *texts) add(text string) []byte {
@@ -62,7 +62,7 @@ func (t *texts) add(text string) []byte {
 	return (*t)[from:len(*t):len(*t)]
 }
 
-// all is the same answer for each message.
+// all returns err for each message.
 func all(messages []store.Outgoing, err error) []error {
 	return slices.Repeat([]error{err}, len(messages))
 }

@@ -13,13 +13,12 @@ import (
 const (
 	// firstLookBack is how many records are read first when a bucket's numbers are looked for.
 	firstLookBack = 100
-	// readTimeout is long for a partition that is compacted, and for one in which a killed
-	// process of another outbox has left a transaction open.
+	// readTimeout allows for a compacted partition, and for a transaction left open by a killed process
+	// of another outbox.
 	readTimeout = time.Minute
 )
 
-// recover makes sure that nothing is open any more, under this producer or an earlier one of
-// the bucket, and finds out what is published.
+// recover ends any open transaction of this or an earlier producer of the bucket, and finds out what is published.
 func (b *bucket) recover(ctx context.Context) error {
 	if b.dirty {
 		if err := b.abort(); err != nil {
@@ -44,7 +43,7 @@ func (b *bucket) recover(ctx context.Context) error {
 	return b.learn(found)
 }
 
-// learn takes up what the bucket's last record of numbers says.
+// learn applies the bucket's last record of numbers.
 func (b *bucket) learn(found []byte) (err error) {
 	defer func() {
 		if err == nil {

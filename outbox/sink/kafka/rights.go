@@ -10,10 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// ofRights are answers to who may not do what was asked for. They don't say which right is missing.
+// ofRights are the authorization errors. They don't name the missing permission.
 var ofRights = []error{kerr.TopicAuthorizationFailed, kerr.TransactionalIDAuthorizationFailed, kerr.ClusterAuthorizationFailed}
 
-// forbidden names what is missing, if err says that a right is: one of a user's operations on a resource.
+// forbidden adds the required operations and the resource to an authorization error.
 func forbidden(err error, resource string, operations ...kadm.ACLOperation) error {
 	if !oneOf(err, ofRights) {
 		return err
@@ -31,7 +31,7 @@ func forbidden(err error, resource string, operations ...kadm.ACLOperation) erro
 // lacking names the operations that the relay's user may not do on a topic.
 func lacking(on kadm.TopicDetail, operations ...kadm.ACLOperation) error {
 	granted := func(one kadm.ACLOperation) bool { return slices.Contains(on.AuthorizedOperations, one) }
-	// Who could describe it may do so. A broker that says otherwise does not tell rights.
+	// Describing it succeeded, so a broker that does not list OpDescribe does not report permissions.
 	if missing := slices.DeleteFunc(operations, granted); len(missing) > 0 && granted(kadm.OpDescribe) {
 		return forbidden(kerr.TopicAuthorizationFailed, "topic "+on.Topic, missing...)
 	}

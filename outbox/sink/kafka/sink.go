@@ -20,7 +20,7 @@ type Sink struct {
 
 var _ outbox.Pager = (*Sink)(nil)
 
-// New returns a sink; it names every field of config that is wrong, and does not connect yet.
+// New returns an at-least-once sink without connecting. The error names every invalid field of config.
 func New(config Config) (*Sink, error) {
 	config = config.withDefaults()
 	if err := config.validate(); err != nil {
@@ -34,8 +34,8 @@ func New(config Config) (*Sink, error) {
 	return &Sink{config: config, buckets: make(map[place]*producer)}, nil
 }
 
-// PageMessages is larger than the default: a page is a request to each broker, with a batch for each partition. It is
-// also what may be published again after a crash.
+// PageMessages returns 1000, more than the default, since each page costs a request per broker and a
+// batch per partition. That many messages per bucket may be published again after a crash.
 func (s *Sink) PageMessages() int { return 1000 }
 
 // Publish sends a page; see [outbox.Sink].
@@ -62,7 +62,7 @@ func (s *Sink) producer(at place) (*producer, error) {
 			return nil, err
 		}
 		if s.closed {
-			opened.client.Close() // which it says of each message
+			opened.client.Close() // so that each message fails with the client's error
 		}
 		s.buckets[at] = opened
 	}

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// safeReplicas outlive a lost broker, and a second one that is being restarted.
+	// safeReplicas survives the loss of one broker while a second is restarting.
 	safeReplicas = 3
-	// asTheBroker is the broker's own number of replicas.
+	// asTheBroker selects the broker's default replication factor.
 	asTheBroker = -1
 )
 
@@ -56,7 +56,7 @@ func prepareNumbers(ctx context.Context, config Config) error {
 	})
 }
 
-// onceMade asks for a topic that was made just now until the brokers know of it.
+// onceMade retries ask until the brokers know the newly created topic.
 func onceMade(ctx context.Context, ask func() error) error {
 	for {
 		err := ask()
@@ -105,14 +105,14 @@ func (t numbersTopic) check(ctx context.Context) (brokers int, _ error) {
 			"and if that is lost, messages may be sent twice. Give it more by kafka-reassign-partitions.sh", "topic", t.Numbers)
 	}
 	if count := len(found.Partitions); count < store.Buckets {
-		t.logger().WarnContext(ctx, "outbox: the topic of numbers has too few partitions to get more: messages may be sent twice then. "+
+		t.logger().WarnContext(ctx, "outbox: the topic of numbers has too few partitions: adding more may cause messages to be sent twice. "+
 			"Let Config.Numbers name a new topic instead", "topic", t.Numbers, "partitions", count, "safe", store.Buckets)
 	}
 	return len(known.Brokers), nil
 }
 
-// make makes the topic, on one of so many brokers. A managed Kafka forbids some settings: it is asked again without
-// them, the least important ones first.
+// make creates the topic in a cluster of the given size. A managed Kafka forbids some settings, so make
+// retries without them, dropping the least important first.
 func (t numbersTopic) make(ctx context.Context, brokers int) error {
 	replicas := t.NumbersReplicas
 	if replicas == 0 {
@@ -124,7 +124,7 @@ func (t numbersTopic) make(ctx context.Context, brokers int) error {
 		// Only closed segments are compacted, and a new owner may have to read all that is left.
 		{"min.cleanable.dirty.ratio", "0.1"}, {"segment.bytes", "16777216"},
 	}
-	if replicas < safeReplicas { // of two, none could be away
+	if replicas < safeReplicas { // with two replicas, neither could be down
 		settings = slices.Delete(settings, 1, 2)
 	}
 	asked := replicas

@@ -8,8 +8,8 @@ import (
 	"github.com/oncebox/oncebox/outbox"
 )
 
-// Transactional publishes exactly once for readers of committed messages. It is safe for
-// concurrent use; each bucket needs connections of its own.
+// Transactional is a sink that publishes exactly once, as seen by read_committed consumers. It is safe
+// for concurrent use; each bucket has its own connections.
 type Transactional struct {
 	config Config
 
@@ -28,10 +28,9 @@ var (
 	_ outbox.Pager   = (*Transactional)(nil)
 )
 
-// NewTransactional returns a sink; it names every field of config that is wrong. It makes the
-// topic of numbers when it is missing, and refuses one that is not compacted, that deletes
-// by age or size, or on which the relay lacks a right. When the topic can't be made, the error has the command by which
-// an administrator makes it.
+// NewTransactional returns an exactly-once sink, and creates the Numbers topic if it is missing. It fails if that topic
+// is not compacted or deletes by age or size, or if the relay lacks a permission on it. The error names every invalid
+// field of config or, if the topic can't be created, the command with which an administrator can create it.
 func NewTransactional(ctx context.Context, config Config) (*Transactional, error) {
 	config = config.withDefaults()
 	if err := config.validate(); err != nil {
@@ -39,7 +38,7 @@ func NewTransactional(ctx context.Context, config Config) (*Transactional, error
 	}
 	if err := prepareNumbers(ctx, config); err != nil {
 		err = fmt.Errorf("new transactional Kafka sink: topic %s: %w", config.Numbers, err)
-		if oneOf(err, ofRights) { // those who can grant it may see nothing but the log
+		if oneOf(err, ofRights) { // an administrator may see only the log
 			config.logger().ErrorContext(ctx, "outbox: the relay lacks a right", "error", err)
 		}
 		return nil, err
@@ -72,11 +71,11 @@ func (t *Transactional) Resume(ctx context.Context, from outbox.Takeover) error 
 	return nil
 }
 
-// PageMessages is large: a transaction costs the broker as much as hundreds of messages, and what
-// a crash leaves is not sent again, however much it is.
+// PageMessages returns 10,000: a transaction costs the broker as much as hundreds of messages, and a
+// crash causes no duplicates, whatever the page size.
 func (t *Transactional) PageMessages() int { return 10_000 }
 
-// Mark is empty: the sink keeps what it has to know itself.
+// Mark returns "": the sink keeps its state in Kafka.
 func (t *Transactional) Mark(int) string { return "" }
 
 // Publish sends a page; see [outbox.Sink].
@@ -90,7 +89,7 @@ func (t *Transactional) Publish(ctx context.Context, page outbox.Page) []error {
 	return owned.publish(ctx, page)
 }
 
-// Close closes the connections. What is under way is aborted.
+// Close closes the connections. Transactions in flight are aborted.
 func (t *Transactional) Close() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
