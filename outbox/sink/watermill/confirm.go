@@ -9,12 +9,10 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 )
 
-// ErrUnconfirmed says that a publisher returns before the broker has confirmed, so that
-// messages could be lost.
+// ErrUnconfirmed means that a publisher returns before the broker has confirmed, so that messages could be lost.
 var ErrUnconfirmed = errors.New("publisher does not wait until the broker has confirmed")
 
-// known are publishers that can be set so that they don't wait, by the package that they are
-// from. Each returns what has to be changed, or nothing.
+// known lists, by package, the publishers that can be configured not to wait. look returns the required change, or "".
 var known = []struct {
 	path string
 	look func(publisher reflect.Value) string
@@ -49,8 +47,7 @@ var known = []struct {
 	}},
 }
 
-// checkConfirms looks at the publisher's configuration, which adapters keep to themselves,
-// by reflection. What it does not know it accepts.
+// checkConfirms inspects the publisher's unexported configuration by reflection. It accepts unknown publishers.
 func checkConfirms(publisher message.Publisher) error {
 	value := reflect.ValueOf(publisher)
 	kind := value.Type()

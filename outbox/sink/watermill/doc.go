@@ -1,15 +1,14 @@
-// Package watermill publishes an outbox through any Publisher of Watermill, at least once:
-// a message may be published again after a crash, under the id that it had.
+// Package watermill publishes an outbox through any Watermill Publisher, at least once: after a crash,
+// a message may be published again with the same ID.
 //
 //	sink, err := watermill.New(publisher, watermill.Config{})
 //	relay, err := outbox.NewRelay(st, sink, outbox.RelayConfig{})
 //
-// Each message is published by a call of its own, so that it is known which one has failed;
-// messages of different ordering keys are under way at once.
+// Each message gets its own Publish call, so that a failure can be attributed to it. Messages with
+// different ordering keys are published concurrently.
 //
-// A broker that can't take anything, or a topic that can't, gives up no message; see Config.IsOutage.
+// An outage of the broker or a topic marks no message dead; see Config.IsOutage.
 //
-// A publisher that returns before the broker has confirmed would lose messages. Those that
-// are known to, and can be recognised, are refused by [New]; a decorated one can't be
-// recognised.
+// A publisher that returns before the broker has confirmed can lose messages. [New] rejects publishers
+// that are known to do so, but can't recognise one behind a decorator.
 package watermill

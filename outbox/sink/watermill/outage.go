@@ -11,7 +11,7 @@ import (
 	"syscall"
 )
 
-// isAway recognises a broker that is not there, or that can't take anything.
+// isAway reports whether err means that the broker is unreachable or accepts no messages.
 func isAway(err error) bool {
 	for _, known := range []error{
 		context.DeadlineExceeded, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, driver.ErrBadConn,
@@ -25,17 +25,17 @@ func isAway(err error) bool {
 	return errors.As(err, &network) || redisSays(err, redisAway) || sqlSays(err, sqlAway)
 }
 
-// isShut recognises a topic that can't take anything, whatever the message.
+// isShut reports whether err means that a topic accepts no messages.
 func isShut(err error) bool { return redisSays(err, redisShut) || sqlSays(err, sqlShut) }
 
-// redisAway are the beginnings of what Redis answers to every write alike: a replica, one that is full,
-// can't save or is starting, a cluster that is not whole, and a password that is wrong.
+// redisAway lists the prefixes of Redis errors that affect every write: the server is a replica, is
+// full, can't save or is starting, the cluster is incomplete, or the password is wrong.
 var redisAway = []string{
 	"READONLY ", "OOM ", "MISCONF ", "NOREPLICAS ", "LOADING ", "MASTERDOWN ", "CLUSTERDOWN ", "TRYAGAIN ",
 	"NOAUTH ", "WRONGPASS ", "ERR max number of clients",
 }
 
-// redisShut are those of what it answers to every write to one key: no right to it, or it holds no stream.
+// redisShut lists those that affect one key: a permission is missing, or the key is not a stream.
 var redisShut = []string{"NOPERM ", "WRONGTYPE "}
 
 func redisSays(err error, beginnings []string) bool {
@@ -48,11 +48,11 @@ func redisSays(err error, beginnings []string) bool {
 	})
 }
 
-// sqlAway are the beginnings of SQLSTATEs that are about the server or the moment: no connection, a
-// standby, a transaction to repeat, no resources, an operator's intervention, a failing system.
+// sqlAway lists the SQLSTATE prefixes of server-wide or transient errors: no connection, a standby, a
+// transaction to retry, no resources, operator intervention, a system error.
 var sqlAway = []string{"08", "25006", "40", "53", "57", "58"}
 
-// sqlShut are those of one table: it or its schema is missing or another one, or a grant is.
+// sqlShut lists those that affect one table: it or its schema is missing or different, or a grant is missing.
 var sqlShut = []string{"3F", "42"}
 
 func sqlSays(err error, beginnings []string) bool {

@@ -15,27 +15,28 @@ import (
 // MetadataKey carries the ordering key, for marshalers that make a partition key of it.
 const MetadataKey = outbox.MetadataKey
 
-// Config is the configuration of a sink. The zero Config works.
+// Config is the configuration of a sink. The zero value is ready to use.
 type Config struct {
-	// InFlight is how many messages of a bucket are under way at once, each of another
-	// ordering key. Set it to 1 for a publisher that is not safe for concurrent use. Defaults
-	// to 16.
+	// InFlight is the maximum number of concurrent Publish calls per bucket, at most one per ordering key. Buckets
+	// are published concurrently, so even with 1 the publisher must be safe for concurrent use. Defaults to 16.
 	InFlight int
-	// PublishTimeout is how long a call may take; after it the broker counts as away. A call
-	// that hangs for longer goes on, and its message may be published twice. Defaults to 10 s.
+	// PublishTimeout is how long to wait for a Publish call before the broker is considered unavailable. A
+	// call that hangs keeps running, so its message may be published twice. Defaults to 10 s.
 	PublishTimeout time.Duration
-	// IsOutage says whether an error means that the broker can't take anything now. Other errors
-	// count against a message only while others of its topic get through, so what is not recognised
-	// loses nothing either; but then all messages are parked, which takes longer. Defaults to errors of
-	// the network, timeouts, and what Redis and SQL databases answer that are read-only, full,
-	// starting or stopping. What these answer when a right, or the table, is missing concerns one topic in any case.
+	// IsOutage reports whether an error means that the broker currently accepts no messages. Other
+	// errors count against a message only while other messages of its topic succeed. An unrecognised
+	// outage therefore loses nothing, but parks all messages, which is slower.
+	//
+	// The default recognises network errors, timeouts, and Redis or SQL servers that are read-only,
+	// full, starting or stopping. Their errors for a missing permission or table are an outage of one
+	// topic, unless IsOutage returns true for them.
 	IsOutage func(error) bool
 	// AllowUnconfirmed accepts a publisher that is known to return before the broker has
 	// confirmed: messages may be lost. Defaults to false.
 	AllowUnconfirmed bool
 }
 
-// Sink publishes through a Publisher of Watermill. It is safe for concurrent use.
+// Sink publishes through a Watermill Publisher. It is safe for concurrent use.
 type Sink struct {
 	publisher message.Publisher
 	config    Config
@@ -43,8 +44,7 @@ type Sink struct {
 
 var _ outbox.Sink = (*Sink)(nil)
 
-// New returns a sink. It refuses publishers that are known not to wait for confirmation,
-// with [ErrUnconfirmed].
+// New returns a sink for publisher, or [ErrUnconfirmed] if it is known not to wait for confirmation.
 func New(publisher message.Publisher, config Config) (*Sink, error) {
 	if publisher == nil {
 		return nil, errors.New("new Watermill sink: publisher: missing")
