@@ -8,17 +8,15 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Message is a message that a transaction decides to send.
+// Message is a message that is stored in a transaction and published after it commits.
 type Message = store.Message
 
-// Append stores messages in a transaction, for code without Watermill. to is the store, and
-// then the transaction is the one of the handler whose context ctx is; or it is
-// store.Tx(tx), for a transaction of the program's own. Trace context that ctx carries is
-// put into the headers, unless they have some.
+// Append stores messages in a transaction, for code that does not use Watermill. Pass the store as to,
+// and Append uses the handler's transaction in ctx. Pass st.Tx(tx) to use a transaction of your own.
+// The trace context of ctx is added to the headers of messages that have none.
 //
-// It fails with [store.ErrNoTx] outside a transaction and with [store.ErrTxClosed] after the
-// handler has returned. An error about a message itself wraps [store.ErrMessage]; then
-// nothing was stored.
+// Append returns [store.ErrNoTx] outside a transaction and [store.ErrTxClosed] after the handler has
+// returned. If a message is invalid, the error wraps [store.ErrMessage] and nothing is stored.
 func Append(ctx context.Context, to store.Appender, messages ...Message) error {
 	if to == nil {
 		return errors.New("append: store: missing")

@@ -8,9 +8,8 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// bounded gives each call to the store that work under a lease waits for the time of a
-// lease: one that takes longer ends this session of the relay, and with it a connection that
-// has gone silent.
+// bounded limits the store calls that leased work depends on to the duration of a lease. A call that
+// takes longer ends the relay's session, which drops an unresponsive connection.
 type bounded struct {
 	store.Outbox
 	limit time.Duration
@@ -58,7 +57,7 @@ func (b bounded) Park(ctx context.Context, cursor store.Cursor, parked []store.P
 	return b.Outbox.Park(ctx, cursor, parked)
 }
 
-// ReadHoldup is what the store has, or else made of Parked, which has one message of each key.
+// ReadHoldup calls the store's ReadHoldup, or falls back to Parked, which returns one message per key.
 func (b bounded) ReadHoldup(ctx context.Context, bucket int, limit store.Limit, except []string) (store.Holdup, error) {
 	ctx, cancel := context.WithTimeout(ctx, b.limit)
 	defer cancel()

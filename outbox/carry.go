@@ -8,15 +8,13 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 )
 
-// carried are the headers that a handler's messages take over from the message that it
-// handles.
+// carried lists the headers that a handler's messages inherit from the incoming message.
 var carried = []string{middleware.CorrelationIDMetadataKey, "traceparent", "tracestate", "baggage"}
 
 type carriedKey struct{}
 
-// WithIncoming returns ctx with what messages sent in it take over from the message that is
-// handled: its correlation id and its trace context. Package consumer does this for
-// handlers.
+// WithIncoming returns a copy of ctx in which appended messages inherit the correlation ID and trace
+// context of incoming. Package consumer calls it for handlers.
 func WithIncoming(ctx context.Context, incoming *message.Message) context.Context {
 	var kept map[string]string
 	for _, name := range carried {
@@ -33,9 +31,8 @@ func WithIncoming(ctx context.Context, incoming *message.Message) context.Contex
 	return context.WithValue(ctx, carriedKey{}, kept)
 }
 
-// carry gives the message trace context and correlation id, unless it has its own. A span
-// of the program's own comes before the trace of the message that is handled; the state of
-// one never goes with the parent of the other.
+// carry adds trace context and correlation ID to a message that lacks them. A span in ctx takes precedence
+// over the incoming message's trace. The tracestate of one is never paired with the traceparent of the other.
 func carry(ctx context.Context, to *Message) {
 	found := propagation.MapCarrier{}
 	_, traced := to.Headers["traceparent"]

@@ -8,26 +8,25 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// PublishChains is for sinks: it calls send for each message, of different ordering keys up
-// to inFlight at once, of one key one after another. After a failure the rest of the key
-// gets [ErrNotTried]. It returns when all calls have.
+// PublishChains helps a [Sink] preserve order. It calls send for each message: sequentially within an
+// ordering key, and concurrently for up to inFlight keys. After a failure, the remaining messages of
+// that key get [ErrNotTried]. It returns one result per message, after all calls have returned.
 func PublishChains(messages []store.Outgoing, inFlight int, send func(store.Outgoing) error) []error {
 	return StartChains(context.Background(), messages, inFlight, func(one store.Outgoing, answer func(error)) {
 		go func() { answer(send(one)) }() // which StartChains waits for
 	})
 }
 
-// StartChains is [PublishChains] for clients that don't make who sends wait. It calls start from
-// one goroutine; start begins to send a message, and answer is to be called once, from wherever
-// it may be, when the message is confirmed or has failed. What is under way when ctx ends has
-// failed with its cause, whatever is answered later.
+// StartChains is like [PublishChains], for asynchronous clients. It calls start from a single goroutine. start
+// begins sending a message, and must arrange for answer to be called once, from any goroutine, when the message is
+// confirmed or has failed. Messages in flight when ctx ends fail with its cause; later answers are ignored.
 func StartChains(ctx context.Context, messages []store.Outgoing, inFlight int, start func(one store.Outgoing, answer func(error))) []error {
 	type result struct {
 		at  int
 		err error
 	}
 	first, next := chains(messages)
-	answers := make(chan result, len(first)) // there is room: a key has one message under way
+	answers := make(chan result, len(first)) // never full: a key has one message in flight
 	results := slices.Repeat([]error{ErrNotTried}, len(messages))
 	send := func(at int) {
 		results[at] = errUnderWay
@@ -63,11 +62,11 @@ func StartChains(ctx context.Context, messages []store.Outgoing, inFlight int, s
 	return results
 }
 
-// errUnderWay stands for an answer that has not come.
+// errUnderWay is the placeholder result of a message in flight.
 var errUnderWay = errors.New("message is under way")
 
-// chains returns the places of the messages that are first of their key, or have none, and for each message the place
-// of the one that follows it in its key; 0 when there is none.
+// chains returns the indexes of the messages that are first in their key or have no key, and for each
+// message the index of the next one with its key, or 0.
 func chains(messages []store.Outgoing) (first, next []int) {
 	next = make([]int, len(messages))
 	last := make(map[string]int, len(messages))

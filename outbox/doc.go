@@ -1,56 +1,52 @@
-// Package outbox sends messages if and only if the transaction that decided to send them
-// commits, and in the order of commits for each ordering key.
+// Package outbox publishes messages if and only if the transaction that appended them commits, in
+// commit order for each ordering key.
 //
 //	handler ── Append / Publisher ──► unit of work ── COMMIT ──► outbox ◄── Relay ──► Sink ──► broker
 //
 // # Writing
 //
-// A handler of package consumer returns its messages, or publishes them through a
-// [Publisher], which finds the handler's transaction in each message's context; buses of
-// Watermill's cqrs become transactional with it unchanged. Code without Watermill, or
-// without claims, calls [Append] with a transaction of its own. On pgx, what a handler sends
-// travels with COMMIT and costs no trip.
+// A handler of package consumer returns its messages or passes them to a [Publisher], which finds the
+// handler's transaction in each message's context. Watermill's cqrs buses are transactional on a
+// Publisher without changes. Code that does not use Watermill or claims calls [Append] with its own
+// transaction. On pgx, a handler's messages are sent with the COMMIT, at no extra round trip.
 //
 // # Publishing
 //
-// A [Relay] publishes what is committed. Any number of relays, in any number of processes,
-// share the outbox's buckets, each of which is leased to one of them:
+// A [Relay] publishes committed messages. The outbox is partitioned into buckets, which any number of
+// relays in any number of processes can share. Each bucket is leased to one relay at a time:
 //
 //	free ──take──► owned ──► window ──► page ──► sink ──► confirmed ──► cursor saved
 //	  ▲              │          ▲                  │                        │
 //	  │              │          └── next page ◄─────────────────────────────┤
 //	  └──hand over───┴── lease lost: nothing more is written ◄── fenced ────┘
 //
-// A window holds what was committed between two snapshots of the database, and is published
-// by message number. So nothing that commits late is passed over, nothing waits for
-// transactions that have nothing to do with it, and a message comes after all that its
-// transaction could see of its key.
+// A window holds the messages committed between two database snapshots, and is published in order of
+// message number. As a result, a late commit is never skipped, unrelated transactions cause no delay,
+// and a message follows every message of its key that its transaction could see.
 //
 // # Tracing
 //
-// A message takes the trace context of the work that appends it into its headers. If that work has
-// a recorded OpenTelemetry span, the message gets one of its own below it, by the same provider, and
-// with [RelayConfig].Tracer one below that for each time that it is published. Whoever handles the
-// message goes on with the trace. None holds a key, an id or a payload.
+// A message's headers carry the trace context of the code that appended it. If that code has a recording OpenTelemetry
+// span, the message gets a child span from the same provider. With [RelayConfig].Tracer, each publish attempt adds a
+// span below that. The message's consumer continues the trace. Spans contain no key, ID or payload.
 //
 // # Guarantees
 //
-//   - Nothing is lost: a message is passed only when the sink has confirmed it, or when it
-//     lies parked in the database.
-//   - For one ordering key, messages leave in the order of commits, if the transactions that
-//     send under the key lock the same row before they do, or set LockKey. A message that
-//     can't be published holds its key up, and no other.
-//   - After a crash, at most one page per bucket is published again. Sinks that deduplicate,
-//     as package jetstream, remove that too.
-//   - An outage of the broker marks no message dead, and counts no attempt.
-//   - The database is left alone while the broker is talked to: no transaction is open.
+//   - No message is lost: the cursor passes a message only after the sink has confirmed it or it has
+//     been parked in the database.
+//   - Messages with the same ordering key are published in commit order, provided that their transactions lock the
+//     same row before appending, or set LockKey. A message that can't be published blocks only its own key.
+//   - After a crash, at most one page per bucket is published again. Sinks that deduplicate, such as
+//     package jetstream, remove those duplicates too.
+//   - A broker outage marks no message dead and counts no attempt.
+//   - No database transaction is open during calls to the broker.
 //
 // # Not promised
 //
-//   - Order between keys, and of messages without a key.
+//   - Order across keys, or among messages without a key.
 //   - Order of a message that an operator skipped and then retried.
-//   - The same id appended by two transactions is two messages here.
+//   - Deduplication by ID: two transactions that append the same ID store two messages.
 //
-// Operators list, retry, skip, drop and edit what is parked through [store.Operator], which
-// the stores implement; all of it is recorded.
+// Operators list, retry, skip, drop and edit parked messages through [store.Operator], which the stores
+// implement. Changes are recorded in the audit trail.
 package outbox

@@ -6,53 +6,54 @@ import (
 	"time"
 )
 
-// EventKind says what a relay did or met.
+// EventKind is the kind of an [Event].
 type EventKind string
 
-// What a relay reports.
+// The kinds of event that a relay reports.
 const (
-	// EventPublished: Count messages are confirmed and passed; Age is the oldest one's.
+	// EventPublished: the broker confirmed Count messages. Age is the age of the oldest.
 	EventPublished EventKind = "published"
-	// EventParked: Count messages could not be published now, or come after one of their key.
+	// EventParked: Count messages were parked because they can't be published now, or follow a parked
+	// message of their key.
 	EventParked EventKind = "parked"
 	// EventDead: Count messages were marked dead; they stay parked for an operator.
 	EventDead EventKind = "dead"
-	// EventHeldUp: Count keys of the bucket are held up by parked messages. It is told when
-	// they are looked at, and once more when there is none any more.
+	// EventHeldUp: parked messages block Count keys of the bucket. It is reported each time they are
+	// polled, and once with a Count of 0 when none is left.
 	EventHeldUp EventKind = "held_up"
-	// EventLeased: the bucket was taken.
+	// EventLeased: the relay acquired the bucket.
 	EventLeased EventKind = "leased"
-	// EventReleased: the bucket was given back.
+	// EventReleased: the relay released the bucket.
 	EventReleased EventKind = "released"
 	// EventFenced: a write was refused, since another relay has taken the bucket over.
 	EventFenced EventKind = "fenced"
-	// EventOutage: the broker, or the topic that Err names, takes nothing; its messages wait. Of many
-	// topics at once only the first ten are told. EventRecovered: there is no outage any more.
+	// EventOutage: the broker, or the topic named in Err, accepts no messages, so they wait. At most
+	// ten topic outages are reported at a time. EventRecovered: all outages have ended.
 	EventOutage    EventKind = "outage"
 	EventRecovered EventKind = "recovered"
-	// EventEmptied: Count slots of the ring were emptied. EventFull: Count are waiting for it.
+	// EventEmptied: Count slots (tables of the outbox's ring) were emptied. EventFull: Count slots are
+	// waiting to be emptied.
 	EventEmptied EventKind = "emptied"
 	EventFull    EventKind = "full"
-	// EventFailed: the database failed; the relay begins anew.
+	// EventFailed: a database call failed. The relay restarts its session, unless the call was only a cleanup.
 	EventFailed EventKind = "failed"
 )
 
-// Event is something that happened in a relay, for metrics and logs. It holds nothing of a
-// message.
+// Event describes something that happened in a relay, for metrics and logs. It contains no message data.
 type Event struct {
 	// Kind is what happened.
 	Kind EventKind
-	// Bucket is the bucket, -1 when it was none in particular.
+	// Bucket is the bucket concerned, or -1 if there is none.
 	Bucket int
-	// Count is how many.
+	// Count is the number of messages, keys or slots, depending on Kind.
 	Count int
 	// Age is the time since the oldest message of a page was stored, by the store's clock.
 	Age time.Duration
-	// Err is what went wrong, if something did. It may name hosts and topics.
+	// Err is the error, if any. It may name hosts and topics.
 	Err error
 }
 
-// tell calls the hook. What goes wrong in it must not touch the relay.
+// tell calls OnEvent, and recovers from a panic in it.
 func (r *Relay) tell(ctx context.Context, event Event) {
 	defer func() {
 		if recover() != nil {

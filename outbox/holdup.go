@@ -8,34 +8,33 @@ import (
 )
 
 const (
-	// parkedEvery is how often parked messages are looked at for what an operator did.
+	// parkedEvery is how often parked messages are polled for an operator's changes.
 	parkedEvery = 5 * time.Second
-	// parkedAgain is how long they are left alone at least when a topic works again: a full queue does so
-	// whenever somebody reads it.
+	// parkedAgain is the minimum time between polls when a topic recovers: a full queue recovers with every read.
 	parkedAgain = time.Second
-	// parkedAtOnce is how many are read of a store that is no store.HoldupReader.
+	// parkedAtOnce is how many are read from a store that is not a store.HoldupReader.
 	parkedAtOnce = 100
-	// parkedRounds bounds how long they keep other messages back: a key may have many.
+	// parkedRounds limits how long parked messages delay the others: a key may have many.
 	parkedRounds = 20
-	// parkedShare is the part of the time that may go into looking at parked messages of which none
-	// can be published: there may be any number.
+	// parkedShare limits polls that find nothing to publish to about 1/parkedShare of the time, since
+	// any number of messages may be parked.
 	parkedShare = 20
 )
 
-// holdup is what a worker knows of its bucket's parked messages. Its keys may be more than
-// those in the database, where an operator removes some, but never fewer.
+// holdup is a worker's view of its bucket's parked messages. keys is a superset of the blocked keys in
+// the database, where an operator may have removed some.
 type holdup struct {
 	keys   map[string]bool
 	lookAt time.Time
-	looked time.Time       // when they were looked at last
-	works  <-chan struct{} // is closed when a topic that was out then takes something
+	looked time.Time       // time of the last poll
+	works  <-chan struct{} // closed when a topic that was unavailable then recovers
 }
 
 func newHoldup() holdup { return holdup{keys: make(map[string]bool)} }
 
 func (h *holdup) due() bool { return !time.Now().Before(h.lookAt) }
 
-// hurry has parked messages looked at soon, since a topic works again.
+// hurry brings the next poll forward, because a topic has recovered.
 func (h *holdup) hurry() {
 	h.works = nil
 	if next := h.looked.Add(parkedAgain); next.Before(h.lookAt) {
@@ -53,7 +52,7 @@ func (h *holdup) hold(failed store.Outgoing, wait time.Duration, released bool) 
 	}
 }
 
-// diverted are messages that may go, and those that have to wait for others of their key.
+// diverted splits messages into those that can be published and those that must wait.
 type diverted struct {
 	free   []store.Outgoing
 	parked []store.Parked
@@ -79,8 +78,7 @@ func (w *worker) divert(messages []store.Outgoing) (d diverted) {
 	return d
 }
 
-// publishParked tries the parked messages whose turn it is, key by key in order, until none
-// is due or others should have their turn.
+// publishParked retries due parked messages, in order within each key, until none is due or parkedRounds is reached.
 func (w *worker) publishParked(ctx context.Context) error {
 	for round := 0; w.parked.due() && round < parkedRounds; round++ {
 		w.parked.works = w.session.topics.works()
@@ -116,7 +114,7 @@ func (w *worker) publishParked(ctx context.Context) error {
 	return nil
 }
 
-// tried are the messages whose topics may be tried; a key ends where one may not.
+// tried returns the messages whose topics may be tried. A key stops at its first message that may not.
 func (w *worker) tried(due []store.Parked) (tried []store.Parked) {
 	stopped := make(map[string]bool)
 	for _, one := range due {
@@ -130,7 +128,7 @@ func (w *worker) tried(due []store.Parked) (tried []store.Parked) {
 	return tried
 }
 
-// publishDue tries messages, those of a key in order, and records what became of them.
+// publishDue publishes parked messages, in order within each key, and records the outcomes.
 func (w *worker) publishDue(ctx context.Context, due []store.Parked) error {
 	probe, err := w.session.outage.enter(ctx, w.lease.releasing)
 	if err != nil {

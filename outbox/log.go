@@ -9,16 +9,16 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// voice is what a relay remembers of what it has logged.
+// voice tracks the outages that a relay has logged.
 type voice struct {
-	out      time.Time   // since when the broker, or a topic, takes nothing; zero when all do
-	told     bool        // that was logged
-	broker   logs.Outage // whatever topics do
-	database logs.Outage // sessions end before their time
+	out      time.Time   // start of the broker or topic outage; zero if there is none
+	told     bool        // the outage was logged
+	broker   logs.Outage // regardless of topics
+	database logs.Outage // sessions end early
 	ring     logs.Outage // it can't be emptied
 }
 
-// logOut tells that the broker, or a topic, takes nothing.
+// logOut logs an outage of the broker or a topic.
 func (s *session) logOut(ctx context.Context, err error) {
 	s.telling.Lock()
 	defer s.telling.Unlock()
@@ -37,7 +37,7 @@ func (s *session) logRecovered(ctx context.Context) {
 	s.voice.out, s.voice.told = time.Time{}, false
 }
 
-// logFailed tells that the database fails the relay, and logWorking that the present session lasts.
+// logFailed logs a database failure. logWorking logs the recovery once a session has lasted wellFor.
 func (r *Relay) logFailed(ctx context.Context, of *logs.Outage, err error) {
 	of.Log(ctx, r.config.Logger, err, "outbox: the relay can't use its database; messages wait", "")
 }
@@ -52,7 +52,7 @@ func (s *session) logWorking(ctx context.Context) {
 	}
 }
 
-// logRing tells when the ring can't be emptied, and when it can again.
+// logRing logs when emptying the ring starts and stops failing.
 func (s *session) logRing(ctx context.Context, err error) {
 	s.voice.ring.Log(ctx, s.config.Logger, err, "outbox: what was published can't be removed; the table grows", "outbox: what was published is removed again")
 }

@@ -9,27 +9,26 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 )
 
-// Metadata by which a Watermill message says how it is to be stored. It is not sent.
+// Metadata keys that control how a Watermill message is stored. They are removed from its headers.
 const (
 	// MetadataKey is the ordering key.
 	MetadataKey = "oncebox_ordering_key"
-	// MetadataDelay is how long the message is kept back, as time.Duration prints it.
+	// MetadataDelay is how long to delay the message, in the format of [time.ParseDuration].
 	MetadataDelay = "oncebox_delay"
 )
 
-// Config says how Watermill messages become messages of the outbox. The zero Config works.
+// Config controls how Watermill messages are converted to outbox messages. The zero value is ready to use.
 type Config struct {
 	// Key returns a message's ordering key, empty for none. Defaults to the metadata
 	// [MetadataKey].
 	Key func(topic string, msg *message.Message) string
-	// LockKeys makes transactions that send under one key take turns, from the append until
-	// their COMMIT. Without it, order holds for transactions that lock the same row before
-	// they append. Defaults to false.
+	// LockKeys serializes transactions that append under the same key, from the append until COMMIT. Without
+	// it, order holds only for transactions that lock the same row before they append. Defaults to false.
 	LockKeys bool
 }
 
-// Encode makes a message of the outbox of a Watermill message. Its UUID is the id; an empty
-// one is derived when it is stored. ctx gives the trace context.
+// Encode converts a Watermill message to an outbox message, with the trace context of ctx. The UUID
+// becomes the ID; if it is empty, an ID is derived when the message is stored.
 func (c Config) Encode(ctx context.Context, topic string, msg *message.Message) (Message, error) {
 	key := msg.Metadata.Get(MetadataKey)
 	if c.Key != nil {
@@ -44,7 +43,7 @@ func (c Config) Encode(ctx context.Context, topic string, msg *message.Message) 
 	if text := msg.Metadata.Get(MetadataDelay); text != "" {
 		delay, err := time.ParseDuration(text)
 		if err != nil {
-			return Message{}, fmt.Errorf("metadata %s: %d bytes that are no duration", MetadataDelay, len(text))
+			return Message{}, fmt.Errorf("metadata %s: value of %d bytes is not a duration", MetadataDelay, len(text))
 		}
 		encoded.Delay = delay
 	}

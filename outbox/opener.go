@@ -8,18 +8,18 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// window is a new window of a bucket, with its first page unless that is a large one.
+// window is a bucket's newly opened window, with its first page unless that page is large.
 type window struct {
 	cursor store.Cursor
 	page   *store.Page
 }
 
-// openMessages is about how many messages are read when windows are opened. Where a bucket has more than its share of
-// them, its worker reads them, at the same time as others.
+// openMessages is roughly how many messages are read when windows are opened. A bucket with more than
+// its share is read by its own worker, concurrently with the others.
 const openMessages = 1000
 
-// openWindows looks for new messages for the buckets that are idle: at once when this
-// process has committed some, else after a time that grows as long as there are none.
+// openWindows polls for new messages in idle buckets: immediately when this process commits some, and
+// otherwise at an interval that grows while there are none.
 func (s *session) openWindows(ctx context.Context) error {
 	wait := minPoll
 	timer := time.NewTimer(0)
@@ -30,14 +30,14 @@ func (s *session) openWindows(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-s.asked:
-			// Only ever sooner: whoever asks again and again must not put it off.
+			// Only move the poll earlier, so that repeated requests can't postpone it.
 			if soon := time.Now().Add(minPoll); soon.Before(next) {
 				wait, next = minPoll, soon
 				timer.Reset(minPoll)
 			}
 			continue
 		case <-s.rung:
-			if soon := minPoll - time.Since(looked); soon > 0 { // many commit: they share a window
+			if soon := minPoll - time.Since(looked); soon > 0 { // frequent commits share a window
 				next = time.Now().Add(soon)
 				timer.Reset(soon)
 				continue
@@ -61,8 +61,8 @@ func (s *session) openWindows(ctx context.Context) error {
 	}
 }
 
-// open opens the next window of each idle bucket and hands it out. It reports whether there
-// was something in one. Leases are renewed meanwhile.
+// open opens the next window of each idle bucket and hands it to the worker. It reports whether any has
+// messages. It does not block lease renewal.
 func (s *session) open(ctx context.Context) (found bool, err error) {
 	cursors := s.takeIdle()
 	if len(cursors) == 0 {
@@ -81,7 +81,7 @@ func (s *session) open(ctx context.Context) (found bool, err error) {
 	if opening.Due {
 		select {
 		case s.due <- struct{}{}:
-		default: // it is known already
+		default: // already signalled
 		}
 	}
 	failpoint.Hit(failpoint.RelayWindow)
@@ -153,15 +153,15 @@ func (s *session) handOut(cursors []store.Cursor, windows map[int]window) {
 	s.opened.Broadcast()
 }
 
-// finished ends the first window of an owner or a later one: whatever a former one had under
-// way lay in it.
+// finished returns the cursor at the end of its window. Ahead is known from then on: anything that a
+// former owner had in flight was in this owner's first window.
 func (s *session) finished(cursor store.Cursor) store.Cursor {
 	cursor = cursor.Finish()
 	cursor.Ahead = s.config.PageMessages
 	return cursor
 }
 
-// beginnings are where the cursors' next windows begin, each once.
+// beginnings returns the distinct snapshots at which the cursors' next windows begin.
 func beginnings(cursors []store.Cursor) (distinct []string) {
 	seen := make(map[string]bool)
 	for _, cursor := range cursors {

@@ -8,12 +8,12 @@ import (
 	"github.com/cenkalti/backoff/v5"
 )
 
-// broker is what a relay knows of its broker, whatever becomes of the database.
+// broker is the relay's view of its broker. It outlives database sessions.
 type broker struct {
 	outage *outage
 	topics *topics
 	voice  voice
-	// telling is held while an outage's begin or end is told, so that the last event is what is so.
+	// telling serializes reports of an outage's start and end, so that the last event matches the current state.
 	telling sync.Mutex
 }
 
@@ -36,7 +36,7 @@ func (s *session) begins(ctx context.Context, event Event, still func() bool) {
 	}
 }
 
-// ends tells that nothing is out any more, if that is so.
+// ends reports recovery if neither the broker nor any topic is unavailable.
 func (s *session) ends(ctx context.Context) {
 	s.telling.Lock()
 	defer s.telling.Unlock()
@@ -46,7 +46,7 @@ func (s *session) ends(ctx context.Context) {
 	}
 }
 
-// watch tells when topics, or the database, work again.
+// watch reports when topics or the database recover.
 func (s *session) watch(ctx context.Context) error {
 	for hold(ctx, wellFor/5) == nil {
 		if s.topics.settle() {
@@ -57,8 +57,8 @@ func (s *session) watch(ctx context.Context) error {
 	return nil
 }
 
-// outage keeps a relay from hammering a broker that is unavailable: all buckets wait, and one after
-// another tries a single message when the time has come. It is shared by them.
+// outage is a circuit breaker for the broker, shared by all buckets. While it is open they wait, and
+// after each backoff one of them probes with a single message.
 type outage struct {
 	first, longest time.Duration
 
@@ -68,15 +68,15 @@ type outage struct {
 	until   time.Time
 	probing bool
 	changed chan struct{} // closed when any of it changes
-	works   int64         // pages of which something was confirmed
+	works   int64         // pages with at least one confirmed message
 }
 
 func newOutage(first, longest time.Duration) *outage {
 	return &outage{first: first, longest: longest, changed: make(chan struct{})}
 }
 
-// enter waits until the broker may be talked to. probe says that a single message is to be
-// tried, and that exactly one of worked, failed and abandon has to follow.
+// enter waits until the broker may be called. If probe is true, the caller must try a single message
+// and then call exactly one of worked, failed and abandon.
 func (o *outage) enter(ctx context.Context, leave <-chan struct{}) (probe bool, err error) {
 	for {
 		o.mu.Lock()
@@ -99,7 +99,7 @@ func (o *outage) enter(ctx context.Context, leave <-chan struct{}) (probe bool, 
 	}
 }
 
-// rest waits for d, or until changed; a wish to leave is an error.
+// rest waits for d or until changed is closed. It returns errReleasing if leave is closed.
 func rest(ctx context.Context, d time.Duration, changed, leave <-chan struct{}) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -144,7 +144,7 @@ func (o *outage) failed(probe bool) (begins bool) {
 	return begins
 }
 
-// abandon lets another one probe.
+// abandon lets another bucket probe.
 func (o *outage) abandon() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -152,7 +152,7 @@ func (o *outage) abandon() {
 	o.change()
 }
 
-// successes counts pages of which something was confirmed.
+// successes returns the number of pages with at least one confirmed message.
 func (o *outage) successes() int64 {
 	o.mu.Lock()
 	defer o.mu.Unlock()

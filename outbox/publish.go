@@ -13,7 +13,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// publish takes a page to its end: each message is confirmed, or returned as parked.
+// publish sends a page until every message is either confirmed or returned as parked.
 func (w *worker) publish(ctx context.Context, messages []store.Outgoing) (parked []store.Parked, err error) {
 	held := w.divert(messages)
 	pending := held.free
@@ -58,8 +58,8 @@ func (w *worker) publish(ctx context.Context, messages []store.Outgoing) (parked
 	return held.parked, nil
 }
 
-// try sends a batch, or the one message of a probe. A sink may let that wait until the broker is back, so it ends when
-// the bucket is to be given back.
+// try sends a batch, or the single message of a probe. A sink may block a probe until the broker is
+// back, so it is cancelled when the bucket is being released.
 func (w *worker) try(ctx context.Context, batch []store.Outgoing, probe bool) ([]error, error) {
 	if probe {
 		var end context.CancelFunc
@@ -68,7 +68,7 @@ func (w *worker) try(ctx context.Context, batch []store.Outgoing, probe bool) ([
 	}
 	results := w.send(ctx, batch)
 	err := checkResults(results, len(batch))
-	if err == nil && probe && results[0] != nil && w.isReleasing() { // which says nothing of the message, nor of the broker
+	if err == nil && probe && results[0] != nil && w.isReleasing() { // neither message nor broker is at fault
 		w.cursor.Ahead = store.UnknownAhead // it may have been published
 		err = errReleasing
 	}
@@ -94,7 +94,7 @@ func checkResults(results []error, sent int) error {
 	return nil
 }
 
-// blame tells what is a message's own fault from a broker or a topic that can't take anything.
+// blame distinguishes a message's own failure from an outage of the broker or its topic.
 type blame struct {
 	outage *outage
 	topics *topics
@@ -103,17 +103,16 @@ type blame struct {
 
 // suspect is a message that has failed, perhaps through no fault of its own.
 type suspect struct {
-	works int64 // how much had worked when it met an outage last
-	times int   // how often others had got through since it was tried before
-	clock int64 // the topics' when it failed last, if it did
+	works int64 // outage.successes when it last failed with an outage
+	times int   // how often other messages succeeded between its tries
+	clock int64 // topics.clock at its last failure, if any
 }
 
-// suspicions is how often others must get through, between tries of a message that looks like
-// an outage of the broker each time, until the broker is not to blame. One that comes and goes lets
-// others through once or twice.
+// suspicions is how often other messages must succeed between the tries of a message that keeps failing
+// with ErrOutage before the broker is ruled out. A flapping broker lets others through once or twice.
 const suspicions = 3
 
-// sorted is what became of a batch.
+// sorted is the classified outcome of a batch.
 type sorted struct {
 	confirmed int
 	answered  bool             // by the broker, for at least one message
@@ -130,7 +129,7 @@ type failure struct {
 	final   bool // it has failed again after others got through
 }
 
-// sort looks at the answers for a batch. attempts, if there are any, are how often each message has failed.
+// sort classifies the results of a batch. attempts, if not nil, holds each message's earlier failures.
 func (b *blame) sort(batch []store.Outgoing, results []error, attempts []int) (s sorted) {
 	works := b.outage.successes()
 	through := b.through(batch, results)
@@ -152,12 +151,12 @@ func (b *blame) sort(batch []store.Outgoing, results []error, attempts []int) (s
 		}
 	}
 	if !s.answered && len(s.failed) == 0 && s.outage == nil {
-		s.outage = ErrNotTried // nothing was even tried: coming back at once would not help
+		s.outage = ErrNotTried // nothing was tried: an immediate retry would not help
 	}
 	return s
 }
 
-// through notes which topics have taken something.
+// through records and returns the topics that accepted a message.
 func (b *blame) through(batch []store.Outgoing, results []error) map[string]bool {
 	if !b.topics.some.Load() && !slices.ContainsFunc(results, func(err error) bool { return err != nil }) {
 		return nil
@@ -172,7 +171,7 @@ func (b *blame) through(batch []store.Outgoing, results []error) map[string]bool
 	return through
 }
 
-// acquits notes that a message has met an outage, and reports whether the broker is not to blame.
+// acquits records that a message failed with an outage, and reports whether the broker is ruled out.
 func (b *blame) acquits(one store.Outgoing, works int64) bool {
 	before, seen := b.seen[one.Number]
 	if seen && works > before.works {
@@ -183,8 +182,8 @@ func (b *blame) acquits(one store.Outgoing, works int64) bool {
 	return before.times >= suspicions
 }
 
-// judge says whose fault a failure is that is not the broker's. It is the message's own if that is certain, or
-// if others of its topic got through since it failed before, or along with it.
+// judge attributes a failure to the message or its topic. The message is at fault if the error is
+// permanent, or if other messages of its topic succeeded in this batch or since its previous failure.
 func (b *blame) judge(f failure, through, known bool, s *sorted) failure {
 	if dedup.ClassOf(f.err) == dedup.ClassPermanent {
 		delete(b.seen, f.message.Number)
@@ -203,7 +202,7 @@ func (b *blame) judge(f failure, through, known bool, s *sorted) failure {
 	return f
 }
 
-// note tells the breaker how a batch went.
+// note updates the circuit breaker with the outcome of a batch.
 func (s *session) note(ctx context.Context, bucket int, probe bool, batch sorted) {
 	for _, one := range batch.begun {
 		err := fmt.Errorf("topic %s: %w", one.message.Topic, one.err)
@@ -220,7 +219,7 @@ func (s *session) note(ctx context.Context, bucket int, probe bool, batch sorted
 	}
 }
 
-// park makes a parked message of one that failed, and holds its key up.
+// park converts a failure to a parked message, and blocks its key.
 func (w *worker) park(f failure) store.Parked {
 	parked := store.Parked{Outgoing: f.message, Error: f.err.Error()}
 	if f.own {
@@ -232,8 +231,8 @@ func (w *worker) park(f failure) store.Parked {
 	return parked
 }
 
-// verdict says how a message goes on that has failed as often through its own fault. None is marked dead for a
-// failure that may have been the first of an outage.
+// verdict decides what happens to a message after attempts failures of its own. It is never marked dead
+// for a failure that may be the start of an outage.
 func (s *session) verdict(attempts int, f failure) (wait time.Duration, dead, released bool) {
 	dead = f.final && (attempts >= s.config.MaxAttempts || dedup.ClassOf(f.err) == dedup.ClassPermanent)
 	wait = dedup.DelayOf(f.err)

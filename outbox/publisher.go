@@ -21,15 +21,14 @@ var _ message.Publisher = (*Publisher)(nil)
 // NewPublisher returns a publisher with the zero [Config].
 func NewPublisher(to store.Appender) *Publisher { return &Publisher{to: to} }
 
-// NewPublisherWith returns a publisher with a configuration.
+// NewPublisherWith returns a publisher that converts messages according to config.
 func NewPublisherWith(to store.Appender, config Config) *Publisher {
 	return &Publisher{to: to, config: config}
 }
 
-// Publish stores the messages, each in the transaction that its context carries: make it
-// msg.SetContext(ctx) with the context of the message that is handled. It fails with
-// [store.ErrNoTx] for a message without one, and with [store.ErrTxClosed] after the handler
-// has returned. Messages before the first that fails are stored.
+// Publish stores each message in the transaction that its context carries, so call msg.SetContext with the context
+// of the message being handled. It returns [store.ErrNoTx] if there is no transaction, and [store.ErrTxClosed]
+// after the handler has returned. It stops at the first error; earlier messages remain stored.
 func (p *Publisher) Publish(topic string, msgs ...*message.Message) error {
 	if p.to == nil {
 		return errors.New("publish: store: missing")

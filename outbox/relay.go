@@ -15,55 +15,51 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// DeadPolicy says what becomes of a key when a message of it is marked dead.
+// DeadPolicy determines what happens to an ordering key when one of its messages is marked dead.
 type DeadPolicy string
 
 const (
-	// HoldKey keeps the key's later messages back until an operator retries, skips or drops
-	// the dead one.
+	// HoldKey blocks the key's later messages until an operator retries, skips or drops the dead one.
 	HoldKey DeadPolicy = "hold"
-	// ContinueKey lets the key go on without it.
+	// ContinueKey publishes the key's later messages without the dead one.
 	ContinueKey DeadPolicy = "continue"
 )
 
-// RelayConfig is the configuration of a relay. The zero RelayConfig works. Relays of one
-// outbox should agree in it.
+// RelayConfig configures a [Relay]. The zero value is ready to use. All relays of an outbox should use
+// the same settings.
 type RelayConfig struct {
-	// PageMessages is how many messages of a bucket are read at once. More is faster, and
-	// more is sent again after a crash. From 1 to 10,000; defaults to what the sink prefers, see
-	// [Pager], or else to 500.
+	// PageMessages is the maximum number of messages read from a bucket at once. Larger pages are faster, but more is
+	// published again after a crash. From 1 to 10,000; defaults to the sink's preference (see [Pager]), or else 500.
 	PageMessages int
-	// PageBytes is when a page is full although it has fewer messages. With 16 buckets, the
-	// relay's memory is 16 times this, and what the sink keeps. Defaults to 4 MiB.
+	// PageBytes is the size at which a page ends even if it has fewer than PageMessages. With 16
+	// buckets, the relay needs 16 times this much memory, plus the sink's buffers. Defaults to 4 MiB.
 	PageBytes int
-	// LeaseFor is how long a bucket stays with a relay that died. A page is broken off when
-	// the lease is about to end. At least 1 s; defaults to 15 s.
+	// LeaseFor is the duration of a bucket's lease, and so how long a crashed relay keeps the bucket. A
+	// page is cancelled when the lease is about to expire. At least 1 s; defaults to 15 s.
 	LeaseFor time.Duration
-	// PollMax is the longest time between two looks for messages that other processes have
-	// committed; while there are some, it is a few milliseconds. From 5 ms to a minute;
-	// defaults to 1 s.
+	// PollMax is the longest interval between polls for messages that other processes have committed. While
+	// messages keep arriving, the interval is a few milliseconds. From 5 ms to a minute; defaults to 1 s.
 	PollMax time.Duration
-	// MaxAttempts is how many failures give a message up. Only those count at which others of its topic
-	// get through: what nothing gets past is an outage, of the broker or the topic. Defaults to 10.
+	// MaxAttempts is the number of failures after which a message is marked dead. A failure counts only if other
+	// messages of its topic succeed; otherwise it is an outage of the broker or the topic. Defaults to 10.
 	MaxAttempts int
-	// RetryMin and RetryMax are the first and the longest time between two attempts; it grows
-	// by half, with jitter. Default to 1 s and 5 min.
+	// RetryMin and RetryMax are the initial and maximum delay between attempts. The delay grows by a
+	// factor of 1.5, with jitter. They default to 1 s and 5 min.
 	RetryMin, RetryMax time.Duration
 	// OnDead is [HoldKey] or [ContinueKey]. Defaults to HoldKey, so that no message of a key
 	// overtakes one that was marked dead.
 	OnDead DeadPolicy
-	// ShutdownGrace is how long pages under way may take to finish when Run's context ends.
-	// Defaults to 10 s.
+	// ShutdownGrace is how long pages in flight may take to finish when Run's context ends. Defaults to 10 s.
 	ShutdownGrace time.Duration
-	// Tracer makes a span for each published message whose trace is sampled, below the span in which
-	// it was appended. Defaults to none.
+	// Tracer creates a span for each published message whose trace is sampled, as a child of the span
+	// in which the message was appended. Defaults to none.
 	Tracer trace.Tracer
-	// OnEvent is told what happens. It must be quick; a panic in it is dropped. Defaults to
-	// none.
+	// OnEvent is called for each [Event], and must return quickly. A panic in it is recovered and
+	// logged. Defaults to none.
 	OnEvent func(context.Context, Event)
-	// Logger gets a warning for each message that is marked dead, with the command that shows it, and a line
-	// when the broker, a topic or the database is unavailable, and when it is back. Defaults to what slog.Default
-	// is then; slog.New(slog.DiscardHandler) is for silence.
+	// Logger receives a warning for each dead message, with the command that shows it, and a line when
+	// the broker, a topic or the database becomes unavailable or recovers. Defaults to slog.Default at
+	// the time of logging; use slog.New(slog.DiscardHandler) to turn logging off.
 	Logger *slog.Logger
 }
 
@@ -122,7 +118,7 @@ type Relay struct {
 	panics logs.Tally // of its hook
 }
 
-// NewRelay returns a relay. It names every field of config that is wrong.
+// NewRelay returns a relay that publishes st through sink. The error names every invalid field of config.
 func NewRelay(st store.Outbox, sink Sink, config RelayConfig) (*Relay, error) {
 	if st == nil || sink == nil {
 		return nil, errors.New("new relay: store or sink: missing")
@@ -137,16 +133,15 @@ func NewRelay(st store.Outbox, sink Sink, config RelayConfig) (*Relay, error) {
 	return &Relay{store: st, sink: sink, config: config}, nil
 }
 
-// Times between two sessions of a relay, after a failure of the database. One that is back is noticed within
-// two seconds.
+// Backoff between sessions after a database failure. A recovery is noticed within two seconds.
 const (
 	firstRest   = 100 * time.Millisecond
 	longestRest = time.Second
 )
 
-// Run publishes until ctx ends; then it finishes the pages under way, gives its buckets back
-// and returns nil. Failures of the database end everything that it holds in memory, and it
-// begins anew. Only [store.ErrRestored] and [ErrClosed] end it with an error.
+// Run publishes until ctx ends, then finishes the pages in flight, releases its buckets and returns
+// nil. After a database failure it discards its in-memory cursors and starts over. The only errors it
+// returns wrap [store.ErrRestored] or [ErrClosed].
 func (r *Relay) Run(ctx context.Context) error {
 	rung, stop := r.store.Appended()
 	defer stop()
@@ -176,10 +171,10 @@ func (r *Relay) Run(ctx context.Context) error {
 	}
 }
 
-// checkTimeout bounds the check at the start, which a database that does not answer must not hold up.
+// checkTimeout bounds checkStore, so that an unresponsive database does not block the start.
 const checkTimeout = 5 * time.Second
 
-// checkStore reports what is missing, such as rights that are needed only after a million messages.
+// checkStore logs setup problems early, such as privileges that are needed only after a million messages.
 func (r *Relay) checkStore(ctx context.Context) {
 	checking, can := r.store.(store.Checking)
 	if !can {
@@ -192,7 +187,7 @@ func (r *Relay) checkStore(ctx context.Context) {
 	}
 }
 
-// hold waits, or until ctx ends.
+// hold waits for d, or until ctx ends.
 func hold(ctx context.Context, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

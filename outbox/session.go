@@ -15,11 +15,11 @@ import (
 
 // Times of a session.
 const (
-	// minPoll is the time between two looks while there are messages.
+	// minPoll is the polling interval while there are messages.
 	minPoll = 5 * time.Millisecond
-	// tidyEvery is how often slots are looked at; a slot lasts for a million messages.
+	// tidyEvery is how often slots are checked; a slot holds a million messages.
 	tidyEvery = time.Second
-	// tidyTimeout is long for a look at a million messages, and for a database that is slow.
+	// tidyTimeout allows for scanning a million messages on a slow database.
 	tidyTimeout = 2 * time.Minute
 	// endTimeout bounds what is written at the end of a session.
 	endTimeout = 5 * time.Second
@@ -32,8 +32,8 @@ var (
 	errEnded     = errors.New("relay's session has ended")
 )
 
-// session is the time from one beginning of a relay to its end or the next failure of the
-// database. Whatever is known of cursors is known from this session's server.
+// session is one run of a relay, until it stops or the database fails. All of its cursors come from the
+// same database server.
 type session struct {
 	*Relay
 	*broker
@@ -42,13 +42,12 @@ type session struct {
 	id      store.RelayID
 	rung    <-chan struct{}
 	workers sync.WaitGroup
-	failed  chan error    // of a worker, the first one
+	failed  chan error    // the first error of a worker
 	asked   chan struct{} // a worker has become idle
 	due     chan struct{} // delayed messages are due
 
-	// turn guards the rest. While renew saves cursors of idle buckets it is held, so that none
-	// is saved after its bucket went on; those in opening are with the opener, which tells by
-	// opened when it has done with them.
+	// turn guards the rest. renew holds it while saving idle cursors, so that none is saved after its bucket
+	// has advanced. Buckets in opening belong to the opener, which signals opened when it is done with them.
 	turn        sync.Mutex
 	opened      *sync.Cond
 	opening     map[int]bool
@@ -117,8 +116,7 @@ func (s *session) finishPages() {
 	}
 }
 
-// keepLeases renews what the relay holds, and takes and gives buckets so that relays share
-// them evenly.
+// keepLeases renews the relay's leases, and acquires and releases buckets so that relays share them evenly.
 func (s *session) keepLeases(ctx, working context.Context) error {
 	for hold(ctx, s.untilRenewal()) == nil {
 		if err := s.renew(ctx, working, false); err != nil && ctx.Err() == nil {
@@ -183,7 +181,7 @@ func (s *session) renew(ctx, working context.Context, fresh bool) error {
 	return nil
 }
 
-// giveBack hands over as many buckets, idle ones first.
+// giveBack releases excess buckets, idle ones first.
 func (s *session) giveBack(excess int) {
 	candidates := make([]int, 0, len(s.buckets))
 	for bucket, one := range s.buckets {
@@ -209,7 +207,7 @@ func (s *session) giveBack(excess int) {
 	}
 }
 
-// work runs a worker to its end. What ends it may end this session.
+// work runs a worker until it stops. An unexpected error ends the session.
 func (s *session) work(ctx context.Context, one *worker) {
 	err := one.run(ctx)
 	bucket := one.bucket
@@ -226,12 +224,12 @@ func (s *session) work(ctx context.Context, one *worker) {
 	default:
 		select {
 		case s.failed <- err:
-		default: // another one was first
+		default: // another worker failed first
 		}
 	}
 }
 
-// marked is the cursor with the sink's mark, which must not pass what a former owner has left.
+// marked adds the sink's mark to the cursor, unless it could pass messages that a former owner left unsaved.
 func (s *session) marked(cursor store.Cursor) store.Cursor {
 	if sink, ok := s.sink.(Resumer); ok && cursor.Ahead >= 0 {
 		cursor.Mark = sink.Mark(cursor.Bucket)
@@ -239,7 +237,7 @@ func (s *session) marked(cursor store.Cursor) store.Cursor {
 	return cursor
 }
 
-// tidy notes ticks and empties slots.
+// tidy moves due delayed messages, records ticks and empties slots.
 func (s *session) tidy(ctx context.Context) error {
 	tick := time.NewTicker(tidyEvery)
 	defer tick.Stop()

@@ -8,57 +8,56 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Sink publishes messages to a broker. Pages of different buckets come at the same time.
+// Sink publishes messages to a broker. It is called concurrently for pages of different buckets.
 type Sink interface {
-	// Publish sends the page's messages, and returns when each is confirmed or has failed: an
-	// error for each message, nil where the broker has confirmed it.
+	// Publish sends the page's messages and waits until each is confirmed or has failed. It returns one
+	// error per message, nil if the broker confirmed it.
 	//
-	// When a message fails, no later one of its ordering key may be sent; those get
-	// [ErrNotTried]. A message is marked dead only for what is its own fault:
+	// After a message fails, later messages with its ordering key must not be sent; they get [ErrNotTried].
+	// The relay marks a message dead only if the message itself is at fault, which it infers from the error:
 	//
-	//   - [ErrOutage]: the broker can't take anything now. All messages wait, and nothing is counted.
-	//   - [ErrTopicOutage]: the message's topic can't. Its messages wait, and nothing is counted.
-	//   - dedup.Permanent: no broker would ever take this message. It is marked dead at once.
-	//   - any other error counts against the message if others of its topic get through meanwhile;
-	//     if none does, it is an outage of the topic.
+	//   - [ErrOutage]: the broker is unavailable. All messages wait, and no attempt is counted.
+	//   - [ErrTopicOutage]: the topic is unavailable. Its messages wait, and no attempt is counted.
+	//   - dedup.Permanent: no broker would ever accept the message. It is marked dead immediately.
+	//   - Any other error counts as an attempt if other messages of the topic succeed in the meantime,
+	//     and as a topic outage if none does.
 	//
-	// What wraps both of the first two is an outage of the topic at which the message may have been
-	// published all the same.
+	// An error that wraps both ErrOutage and ErrTopicOutage is a topic outage in which the message may
+	// have been published anyway.
 	Publish(ctx context.Context, page Page) []error
 }
 
-// Pager is a [Sink] for which pages of another size than the default are best.
+// Pager is a [Sink] that prefers a page size other than the default.
 type Pager interface {
 	Sink
-	// PageMessages is how many messages a page should have, if [RelayConfig] does not say.
+	// PageMessages returns the number of messages per page to use if [RelayConfig] does not set it.
 	PageMessages() int
 }
 
-// Resumer is a [Sink] that looks after what a former owner of a bucket has left.
+// Resumer is a [Sink] that handles messages which a bucket's former owner published without saving its cursor.
 type Resumer interface {
 	Sink
 	// Resume is called before the first page of a bucket that was taken over.
 	Resume(ctx context.Context, takeover Takeover) error
-	// Mark returns what Resume is to be told after the next take-over. It is asked for when
-	// the bucket has nothing under way and all that a former owner has left is behind, and is
-	// saved with the cursor.
+	// Mark returns a position that is saved with the cursor and passed to Resume after the next takeover. It is
+	// called when the bucket has no messages in flight and has passed all that a former owner left unsaved.
 	Mark(bucket int) string
 }
 
-// Takeover is a bucket that changes its owner.
+// Takeover describes a bucket's change of owner.
 type Takeover struct {
 	// Origin identifies the outbox.
 	Origin string
-	// Bucket and Epoch are the bucket and the number of its owner.
+	// Bucket is the bucket, and Epoch the fencing token of its new owner.
 	Bucket int
 	Epoch  int64
-	// Mark is the former owner's, SavedAgo how long ago: all that it has published and not
-	// saved came later.
+	// Mark is the former owner's last mark, and SavedAgo its age. Any message that the former owner
+	// published without saving its cursor is later than the mark.
 	Mark     string
 	SavedAgo time.Duration
 }
 
-// Page are messages of one bucket, in order.
+// Page holds messages of one bucket, in order.
 type Page struct {
 	// Origin identifies the outbox, Bucket the bucket and Epoch its owner.
 	Origin string
@@ -66,27 +65,25 @@ type Page struct {
 	Epoch  int64
 	// Messages are to be published in order for each ordering key.
 	Messages []store.Outgoing
-	// Inherited says that a former owner may have published, and not saved, some of these
-	// messages or of later ones.
+	// Inherited is true if a former owner may have published some of these or later messages without saving its cursor.
 	Inherited bool
-	// Round grows whenever the store has saved what was confirmed in the rounds before: a new
-	// owner is not given it again. A sink whose broker has transactions stores the numbers of a
-	// round's messages in the transaction that publishes them, and so can tell a new owner what
-	// it need not send.
+	// Round increases each time the store has saved the confirmations of earlier rounds, whose messages
+	// a new owner will not receive. If the broker has transactions, a sink can store a round's message
+	// numbers in the transaction that publishes them, so that a new owner knows which to skip.
 	Round int64
 }
 
 var (
-	// ErrOutage says that the broker can't be reached or can't accept anything now.
+	// ErrOutage means that the broker can't be reached or can't accept anything now.
 	ErrOutage = errors.New("broker is unavailable")
-	// ErrTopicOutage says that the message's topic can't accept anything now, whatever the message, while
-	// others may: its stream is full or missing, or a right is lacking.
+	// ErrTopicOutage means that a topic currently accepts no messages, while other topics may: its
+	// stream is full or missing, or a permission is missing.
 	ErrTopicOutage = errors.New("topic is unavailable")
-	// ErrClosed says that the sink can never publish again, since its connection was closed permanently. It
-	// ends the relay.
+	// ErrClosed means that the sink's connection is permanently closed, so it can never publish again.
+	// It stops the relay.
 	ErrClosed = errors.New("sink is closed")
-	// ErrFenced says that the broker knows a later owner of the bucket: this one has lost it.
+	// ErrFenced means that the broker has seen a newer owner of the bucket, so this relay has lost it.
 	ErrFenced = errors.New("bucket has a later owner")
-	// ErrNotTried says that the message was not sent, because one before it failed.
+	// ErrNotTried means that the message was not sent, because one before it failed.
 	ErrNotTried = errors.New("message was not tried")
 )

@@ -7,43 +7,43 @@ import (
 	"time"
 )
 
-// topics knows which topics can't take anything now, while others may. Their messages wait parked,
-// and one after another is tried when the time has come. A relay's buckets share it.
+// topics tracks the outages of individual topics for all buckets of a relay. The messages of such a
+// topic are parked, and one is tried after each pause.
 type topics struct {
 	first, longest time.Duration
-	some           atomic.Bool // something has failed at some time: until then nobody asks
+	some           atomic.Bool // known is not empty; lets callers skip the lock
 
 	mu    sync.Mutex // guards the rest
-	clock int64      // counts what got through, from 1
+	clock int64      // counts successes, from 1
 	known map[string]*topic
-	told  int // how many topics' outages were told and are not over
-	// again is closed when a topic that was out takes something.
+	told  int // number of reported outages that have not ended
+	// again is closed when an unavailable topic accepts a message.
 	again chan struct{}
 }
 
-// topic is one of which a message has failed.
+// topic is the state of a topic in which a message has failed.
 type topic struct {
 	failed time.Time // when a message failed last
 	worked int64     // the clock when something got through last
 	well   time.Time // since when nothing has failed; zero while it is out
 	out    bool      // nothing gets through
-	closed bool      // and that is so for all messages: none is tried but one after each pause
+	closed bool      // the outage affects all messages: only one is tried after each pause
 	alone  int64     // as long as it is not closed, the number of the only message that has failed
 	pause  time.Duration
 	until  time.Time // when one is tried again
-	told   bool      // an outage was told, and its end was not
+	told   bool      // an outage was reported, and its end was not
 }
 
 const (
-	// maxKnownTopics bounds what is remembered of topics that work.
+	// maxKnownTopics limits how many working topics are remembered.
 	maxKnownTopics = 10_000
-	// maxToldTopics bounds how many outages are told at once: a stream may have any number of subjects.
+	// maxToldTopics limits how many outages are reported at once: a stream may have any number of subjects.
 	maxToldTopics = 10
-	// wellFor is how long a topic must work until its outage is over. A full queue takes a message
-	// whenever somebody reads one.
+	// wellFor is how long a topic must work before its outage is over. A full queue accepts a message
+	// whenever a consumer reads one.
 	wellFor = 5 * time.Second
-	// rememberFor is how long a topic is remembered after a failure: longer than between two tries of a
-	// message, which are compared with what gets through.
+	// rememberFor is how long a topic is remembered after a failure. It exceeds the time between two
+	// tries of a message, since successes in between decide whether the message is at fault.
 	rememberFor = 15 * time.Minute
 )
 
@@ -51,7 +51,7 @@ func newTopics(first, longest time.Duration) *topics {
 	return &topics{first: first, longest: longest, clock: 1, known: make(map[string]*topic), again: make(chan struct{})}
 }
 
-// of returns what is known of a topic, which is known from now on.
+// of returns a topic's state, creating it if necessary.
 func (t *topics) of(name string) *topic {
 	one := t.known[name]
 	if one == nil {
@@ -80,9 +80,8 @@ func (t *topics) takes(name string) bool {
 	return one == nil || !one.closed
 }
 
-// tries reports whether a parked message of a topic may be tried. Of one that is out, one may after
-// each pause; whoever asks first gets it. What has failed before comes later than what has not: it may be
-// what is at fault.
+// tries reports whether a parked message of a topic may be tried. During an outage, the first caller after each
+// pause may try one. Messages that have failed before wait longer, since they may be at fault themselves.
 func (t *topics) tries(name string, failedBefore bool) bool {
 	if !t.some.Load() {
 		return true
@@ -128,7 +127,7 @@ func (t *topics) resting() (names []string) {
 	return names
 }
 
-// next is how long it takes until a message of some topic that is out may be tried; at most limit.
+// next returns the time until some unavailable topic may be tried, at most limit.
 func (t *topics) next(limit time.Duration) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -145,7 +144,7 @@ func (t *topics) next(limit time.Duration) time.Duration {
 	return max(limit, 0)
 }
 
-// now is the clock at a failure of a message, whose topic is known from now on.
+// now records a failure in a topic, and returns the clock.
 func (t *topics) now(name string) int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -153,7 +152,7 @@ func (t *topics) now(name string) int64 {
 	return t.clock
 }
 
-// worked notes that something of a topic got through.
+// worked records that a topic accepted a message.
 func (t *topics) worked(name string) {
 	if !t.some.Load() {
 		return
@@ -171,14 +170,14 @@ func (t *topics) worked(name string) {
 	}
 }
 
-// works is closed when a topic that is out takes something again.
+// works returns a channel that is closed when an unavailable topic recovers.
 func (t *topics) works() <-chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.again
 }
 
-// workedSince reports whether something of a topic got through since the clock said so.
+// workedSince reports whether a topic has accepted a message after the given clock value.
 func (t *topics) workedSince(name string, clock int64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -186,10 +185,9 @@ func (t *topics) workedSince(name string, clock int64) bool {
 	return one != nil && one.worked > clock
 }
 
-// failed notes that a topic has taken nothing. Unless that is certain to be so for all of its messages, a
-// second one has to fail before they aren't tried any more. It reports whether an outage begins
-// that is to be told: a single failure is none, nor is a message that is known to fail while others get
-// through.
+// failed records that a topic accepted nothing. Unless the outage is certain, a second message must
+// fail before the topic is closed. It reports whether a reportable outage begins: a single failure does
+// not count, nor does a message that is known to fail while others succeed.
 func (t *topics) failed(name string, number int64, certain, known bool) (begins bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -208,7 +206,7 @@ func (t *topics) failed(name string, number int64, certain, known bool) (begins 
 	return begins
 }
 
-// anyOut reports whether an outage was told that is not over.
+// anyOut reports whether any reported outage is ongoing.
 func (t *topics) anyOut() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -17,7 +17,7 @@ import (
 // tracerName names this package in the spans that it makes by itself.
 const tracerName = "github.com/oncebox/oncebox/outbox"
 
-// destination are what both spans of a message have. Its id may be a key, and is left out.
+// destination returns the attributes common to both spans of a message. The ID may be a key, so it is omitted.
 func destination(topic, operation, kind string) trace.SpanStartEventOption {
 	return trace.WithAttributes(
 		attribute.String("messaging.operation.name", operation),
@@ -26,8 +26,8 @@ func destination(topic, operation, kind string) trace.SpanStartEventOption {
 	)
 }
 
-// appending returns ctx with the span of a message that is appended, if the work around it is
-// recorded. What becomes of the message is told below that span.
+// appending returns ctx with a span for an appended message, if the surrounding span is recording. The
+// message's later spans descend from it.
 func appending(ctx context.Context, topic string) context.Context {
 	around := trace.SpanFromContext(ctx)
 	if !around.IsRecording() {

@@ -17,7 +17,7 @@ type worker struct {
 	origin  string // of the outbox
 	bucket  int
 	epoch   int64
-	windows chan window // has one when the bucket was idle and there is a new window
+	windows chan window // receives the next window of an idle bucket
 	lease   *lease
 	took    store.LeasedBucket
 	at      time.Time    // when that was
@@ -25,7 +25,7 @@ type worker struct {
 
 	cursor store.Cursor // while it is not idle
 	round  int64        // see Page.Round
-	left   int          // of the messages that the former owner may have published; 0 when it is not known
+	left   int          // remaining messages that the former owner may have published; 0 if unknown
 	parked holdup
 	unsure bool // something is parked that may have been published
 	blame  blame
@@ -51,7 +51,7 @@ func (w *worker) release()                { w.lease.release() }
 func (w *worker) stop(cause error)        { w.lease.stop(cause) }
 func (w *worker) isReleasing() bool       { return w.lease.isReleasing() }
 
-// run publishes until the bucket is to be given back, which it then does, or until it fails.
+// run publishes until it fails, or is asked to release the bucket and has done so.
 func (w *worker) run(ctx context.Context) error {
 	ctx, end := w.lease.context(ctx)
 	defer end()
@@ -107,8 +107,8 @@ func (w *worker) pageOf(messages []store.Outgoing) Page {
 	}
 }
 
-// resume lets the sink look after what a former owner has left. Its failures may be this bucket's alone, so
-// it has pauses of its own, and no other bucket waits for it.
+// resume calls the sink's Resume until it succeeds. A failure may affect only this bucket, so it has
+// its own backoff, for which no other bucket waits.
 func (w *worker) resume(ctx context.Context) error {
 	sink, ok := w.session.sink.(Resumer)
 	if !ok {
@@ -138,8 +138,7 @@ func (w *worker) resume(ctx context.Context) error {
 	}
 }
 
-// await makes the bucket idle until there is a new window. It returns nil when parked
-// messages have to be looked at.
+// await marks the bucket idle until there is a new window. It returns nil when parked messages must be polled.
 func (w *worker) await(ctx context.Context) (*window, error) {
 	s := w.session
 	s.turn.Lock()
@@ -147,7 +146,7 @@ func (w *worker) await(ctx context.Context) (*window, error) {
 	s.turn.Unlock()
 	select {
 	case s.asked <- struct{}{}:
-	default: // it is known already
+	default: // already signalled
 	}
 	timer := time.NewTimer(time.Until(w.parked.lookAt))
 	defer timer.Stop()
@@ -181,7 +180,7 @@ func (w *worker) await(ctx context.Context) (*window, error) {
 	return &next, nil
 }
 
-// publishWindow publishes the window, of which page is the first one if it is read already.
+// publishWindow publishes the current window. page is its first page, or nil if that has not been read.
 func (w *worker) publishWindow(ctx context.Context, page *store.Page) error {
 	if page == nil {
 		pages, err := w.session.store.Read(ctx, []store.Cursor{w.cursor}, w.session.limit())
@@ -213,8 +212,8 @@ func (w *worker) publishWindow(ctx context.Context, page *store.Page) error {
 	}
 }
 
-// after is the cursor behind a page. In a window that was taken over in its middle, the
-// former owner's page begins where this one's first does.
+// after returns the cursor that follows a page. In a window taken over midway, the former owner's
+// unsaved page begins where this owner's first page does.
 func (w *worker) after(page *store.Page) store.Cursor {
 	after := w.cursor
 	after.Last = page.Through
@@ -229,7 +228,7 @@ func (w *worker) after(page *store.Page) store.Cursor {
 	return after
 }
 
-// marked is the cursor with the sink's mark, as far as what was published is known.
+// marked adds the sink's mark to the cursor, unless a parked message may have been published.
 func (w *worker) marked(cursor store.Cursor) store.Cursor {
 	if w.unsure {
 		cursor.Ahead = store.UnknownAhead
@@ -237,8 +236,8 @@ func (w *worker) marked(cursor store.Cursor) store.Cursor {
 	return w.session.marked(cursor)
 }
 
-// saveAndRead saves the cursor, and what has to be parked with it, and reads on in the
-// window; nil when that is done.
+// saveAndRead saves the cursor together with the messages to park. It returns the next page, or nil at
+// the end of the window.
 func (w *worker) saveAndRead(ctx context.Context, parked []store.Parked) (*store.Page, error) {
 	st := w.session.store
 	if w.cursor.Between() {
@@ -260,9 +259,9 @@ func (w *worker) saveAndRead(ctx context.Context, parked []store.Parked) (*store
 	return &page, err
 }
 
-// lease is the time for which a worker may write and publish, and the wish that it ends.
+// lease tracks how long a worker may write and publish, and whether it has been asked to release its bucket.
 type lease struct {
-	releasing chan struct{} // closed when the bucket is to be given back
+	releasing chan struct{} // closed when the bucket is to be released
 	once      sync.Once
 
 	mu    sync.Mutex // guards the rest
@@ -290,7 +289,7 @@ func (l *lease) context(parent context.Context) (context.Context, func()) {
 	}
 }
 
-// untilRelease is a context that also ends when the bucket is to be given back.
+// untilRelease is a context that also ends when the bucket is to be released.
 func (l *lease) untilRelease(parent context.Context) (context.Context, context.CancelFunc) {
 	ctx, end := context.WithCancel(parent)
 	go func() {
@@ -303,7 +302,7 @@ func (l *lease) untilRelease(parent context.Context) (context.Context, context.C
 	return ctx, end
 }
 
-// keepUntil moves the end; it comes a tenth of a second early, for what is on its way.
+// keepUntil sets the lease to expire 100 ms before end, to allow for requests in flight.
 func (l *lease) keepUntil(end time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
