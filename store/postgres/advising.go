@@ -12,7 +12,7 @@ var (
 	_ store.Advising = (*SQLStore)(nil)
 )
 
-// AllInUse is the size of the pool if all of its connections are in use; see [store.Advising].
+// AllInUse returns the pool's size if all its connections are in use, and otherwise 0; see [store.Advising].
 func (s *Store) AllInUse() int {
 	if now := s.pool.Stat(); now.AcquiredConns() >= now.MaxConns() {
 		return int(now.MaxConns())
@@ -20,7 +20,7 @@ func (s *Store) AllInUse() int {
 	return 0
 }
 
-// AllInUse is the limit of db if it is reached; see [store.Advising].
+// AllInUse returns the connection limit of db if it is reached, and otherwise 0; see [store.Advising].
 func (s *SQLStore) AllInUse() int {
 	if now := s.db.Stats(); now.InUse >= now.MaxOpenConnections {
 		return now.MaxOpenConnections // 0 is no limit
@@ -28,7 +28,7 @@ func (s *SQLStore) AllInUse() int {
 	return 0
 }
 
-// Command is oncebox with these arguments, and the schema where it has to be named; see [store.Advising].
+// Command returns a oncebox command line, with --schema if needed; see [store.Advising].
 func (l *ledger) Command(arguments ...string) string { return commandFor(l.schema, arguments...) }
 
 func commandFor(schema string, arguments ...string) string {
@@ -44,7 +44,7 @@ func commandFor(schema string, arguments ...string) string {
 
 var plainWord = regexp.MustCompile(`^[\w.,:/-]+$`)
 
-// quoted is a word as a shell takes it.
+// quoted quotes word for a shell, if necessary.
 func quoted(word string) string {
 	if plainWord.MatchString(word) {
 		return word

@@ -16,10 +16,9 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// appendMessage stores a message in the slot of its id.
+// appendMessage stores a message in the slot of its ID.
 //
-// Invariant: the transaction's number is assigned before the id is drawn, as the nesting
-// makes sure.
+// Invariant: the nesting ensures that the transaction ID is assigned before the message's ID is drawn.
 const appendMessage = `
 INSERT INTO oncebox.outbox (xid, id, slot, bucket, message_id, topic, ordering_key, headers, payload)
 SELECT drawn.xid, drawn.id, (drawn.id >> 20) & 63, $1, $2, $3, $4, $5, $6
@@ -52,7 +51,7 @@ const appendDelayed = `
 INSERT INTO oncebox.outbox_delayed (bucket, message_id, topic, ordering_key, headers, payload, due_at)
 VALUES ($1, $2, $3, $4, $5, $6, oncebox.clock() + make_interval(secs => $7))`
 
-// lockOrderingKey makes transactions that append under one key take turns.
+// lockOrderingKey serializes transactions that append under the same key.
 const lockOrderingKey = `SELECT pg_advisory_xact_lock($1)`
 
 // appendSteps store the messages in their order.
@@ -72,7 +71,7 @@ func (l *ledger) lockSteps(messages []store.Message) (steps []step) {
 			locks = append(locks, orderingLock(l.schema, one.Key))
 		}
 	}
-	slices.Sort(locks) // all lock in the same order, so that none waits in a circle
+	slices.Sort(locks) // a common lock order prevents deadlocks
 	for _, lock := range slices.Compact(locks) {
 		steps = append(steps, step{lockOrderingKey, []any{lock}})
 	}
@@ -87,7 +86,7 @@ func (l *ledger) appendStep(one store.Message) step {
 	return step{l.sql.appendMessage, args}
 }
 
-// together is how many of the messages, from the first on, one statement stores.
+// together returns how many leading messages one statement can store.
 func together(messages []store.Message) (count int) {
 	size := 0
 	for _, one := range messages[:min(len(messages), manyMessages)] {
@@ -147,8 +146,8 @@ func (l *ledger) checkMessages(messages []store.Message) error {
 	return nil
 }
 
-// Append stores messages in the handler's transaction, which ctx carries; see
-// [store.Appender]. They travel with its COMMIT.
+// Append stores messages in the handler's transaction in ctx; see [store.Appender]. They are sent to
+// the database with the COMMIT.
 func (s *Store) Append(ctx context.Context, messages ...store.Message) error {
 	tx, ok := ctx.Value(txKey{}).(*managedTx)
 	if !ok {
@@ -157,13 +156,12 @@ func (s *Store) Append(ctx context.Context, messages ...store.Message) error {
 	return s.Tx(tx).Append(ctx, messages...)
 }
 
-// Tx returns an Appender for a transaction of the program's own, or a handler's. In one of
-// the program's own, messages are sent at once, and relays in this process learn of them
-// by their next look, or by [Store.Wake] after COMMIT.
+// Tx returns an Appender for tx, which may be your own transaction or a handler's. In your own, messages are inserted
+// immediately. Relays in this process find them at their next poll, or when you call [Store.Wake] after COMMIT.
 func (s *Store) Tx(tx pgx.Tx) store.Appender { return txAppender{&s.ledger, tx} }
 
-// Wake makes relays in this process look for new messages now. Call it after the COMMIT of
-// a transaction that was given to [Store.Tx].
+// Wake makes relays in this process poll for new messages now. Call it after committing a transaction
+// that was passed to [Store.Tx].
 func (l *ledger) Wake() { l.bell.Ring() }
 
 type txAppender struct {
@@ -184,7 +182,7 @@ func (a txAppender) Append(ctx context.Context, messages ...store.Message) error
 	return nil
 }
 
-// withIDs gives messages ids that no claim stands behind.
+// withIDs fills in random IDs, for messages that have no claim to derive one from.
 func withIDs(messages []store.Message) []store.Message {
 	messages = slices.Clone(messages)
 	for i := range messages {
@@ -214,8 +212,7 @@ func (s *SQLStore) Append(ctx context.Context, messages ...store.Message) error 
 	return tx.roles.asStore(ctx, tx, func() error { return s.appendNow(ctx, tx.Tx, added) })
 }
 
-// Tx returns an Appender for a transaction of the program's own, or a handler's; see
-// [Store.Tx].
+// Tx returns an Appender for tx, which may be your own transaction or a handler's; see [Store.Tx].
 func (s *SQLStore) Tx(tx *sql.Tx) store.Appender { return sqlTxAppender{s, tx} }
 
 type sqlTxAppender struct {

@@ -12,8 +12,8 @@ var (
 	_ store.Watchful = (*sqlUnit)(nil)
 )
 
-// enoughRuns tell how a handler works that writes nothing on this server. One that has nothing to do for
-// some messages does not ask for its transaction either.
+// enoughRuns is the number of runs after which a handler is reported that writes nothing on this server. One
+// is not enough: a handler that ignores some messages does not request its transaction for them either.
 const enoughRuns = 20
 
 // What a handler should do instead.
@@ -29,23 +29,23 @@ const (
 type use struct {
 	units, unused atomic.Int64
 
-	// trusted says that there is nothing to report about its handler: that has used a transaction, or it was reported.
+	// trusted means that the handler has used a transaction, or has already been reported.
 	trusted atomic.Bool
 }
 
 func (u *use) counts() (units, unused int64) { return u.units.Load(), u.unused.Load() }
 
-// aside is what a unit notices of a handler that does not use it.
+// aside detects a handler that does not use its unit of work.
 type aside struct {
 	use       *use // of the consumer; nil when the unit has no claim
 	unused    bool
 	meanwhile bool // see writtenMeanwhile
 }
 
-// writtenMeanwhile reports whether a handler may have written through a pool, whichever that is, while this
-// transaction had its claim: another one has begun to write since, and has ended, and another connection to
-// the database was busy. Transactions are numbered by their first write, and xmax is one past the highest
-// number that has ended; see https://www.postgresql.org/docs/current/functions-info.html#FUNCTIONS-INFO-SNAPSHOT
+// writtenMeanwhile reports whether a handler may have written through some pool while this transaction
+// held its claim: a later writing transaction has ended, and another connection to the database was
+// active. Transaction IDs are assigned at the first write, and xmax is one past the highest that has
+// ended; see https://www.postgresql.org/docs/current/functions-info.html#FUNCTIONS-INFO-SNAPSHOT
 const writtenMeanwhile = `
 SELECT pg_snapshot_xmax(pg_current_snapshot()) > pg_current_xact_id()
    AND EXISTS (
@@ -53,7 +53,7 @@ SELECT pg_snapshot_xmax(pg_current_snapshot()) > pg_current_xact_id()
      WHERE datname = current_database() AND pid <> pg_backend_pid() AND state_change > now()
    )`
 
-// look returns what goes with COMMIT: last, or a look at what was written meanwhile, if that matters.
+// look returns the call to send with COMMIT: last, or writtenMeanwhile if the handler is suspect.
 func (a *aside) look(used bool, last *call) *call {
 	if last != nil || used || a.use == nil || a.use.trusted.Load() || a.use.unused.Load() >= enoughRuns {
 		return last
@@ -74,7 +74,7 @@ func (a *aside) count(used bool) {
 	}
 }
 
-// against returns what speaks against the handler, and the remedy, once for its consumer.
+// against returns the evidence against the handler and the remedy, once per consumer.
 func (a *aside) against(remedy string) (seen, next string) {
 	if !a.unused || a.use.trusted.Load() {
 		return "", ""

@@ -24,8 +24,8 @@ type batch struct {
 	dropped []int
 }
 
-// BeginBatch opens one unit of work and takes the claims that are free, in one trip; those that are not are read
-// in another one. See [store.Batches].
+// BeginBatch opens one unit of work and takes the free claims in one round trip. It reads the other
+// claims in a second one. See [store.Batches].
 func (s *Store) BeginBatch(ctx context.Context, claims []store.Claim) (store.Batch, []*store.Held, error) {
 	if len(claims) == 0 {
 		return nil, nil, nil
@@ -90,7 +90,7 @@ func (s *Store) beginBatch(ctx context.Context, claims []store.Claim, held []*st
 	}
 	for number := range held {
 		if held[number] != nil {
-			u.shared.handlers[number].close() // nobody has it
+			u.shared.handlers[number].close() // no handler runs for this claim
 		}
 	}
 	return b, nil
@@ -133,10 +133,10 @@ func (b *batch) take(ctx context.Context, consumer int16, allNew bool) (free int
 	return free, err
 }
 
-// read reads the claims that were not free, and takes those that are so for their age. When it is through and
-// none was free, it has ended the transaction.
+// read reads the claims that were not taken, and takes those that were skipped only because of their
+// age. If it succeeds and none was free, it ends the transaction.
 //
-// Invariant: that is by COMMIT, which waits for what awaitReplica has asked.
+// Invariant: it does so by COMMIT, which waits for replicas; see awaitReplica.
 func (b *batch) read(ctx context.Context, held []*store.Held, free int, consumer int16) (int, error) {
 	run := func(calls ...call) error {
 		var trip pgx.Batch

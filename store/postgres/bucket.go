@@ -11,7 +11,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// bucketStatements are about who publishes a bucket, and how far it is.
+// bucketStatements manage the owners and cursors of buckets.
 type bucketStatements struct {
 	origin, renew, forget, rejoin, take, inherit string
 	leased, save, release, leave, gone, states   string
@@ -29,11 +29,10 @@ func newBucketStatements(in func(string) string) bucketStatements {
 // lockBuckets makes relays take turns when they share out buckets.
 const lockBuckets = `SELECT pg_advisory_xact_lock($1)`
 
-// numberedHere reports whether the numbers of transactions are this cluster's, and whether every bucket has its
-// cursor.
+// numberedHere reports whether the stored transaction IDs belong to this cluster, and every bucket has a cursor.
 //
-// pg_upgrade makes a cluster with a name of its own, and keeps the numbers: ticks still have that of the
-// transaction which has put their row there. Wherever else rows are copied, other transactions do so.
+// pg_upgrade changes the system identifier but keeps transaction IDs, so a tick's xid still equals its
+// xmin. Any other copy writes the rows in new transactions.
 const numberedHere = `
   (
     origin.system_identifier = (SELECT system_identifier FROM pg_control_system())
@@ -51,9 +50,9 @@ VALUES ($1, oncebox.clock() + make_interval(secs => least($2::float8, 82800)))
 ON CONFLICT ON CONSTRAINT outbox_relay_once
 DO UPDATE SET alive_until = excluded.alive_until`
 
-// alive are the relays that hold a lease. One that ends more than a day from now was given by a clock that was
-// wrong: its relay may be dead, and would keep its buckets until then. One that lives takes them again. So
-// none is given for longer.
+// alive selects the relays that hold a lease. A lease that ends more than a day from now came from a
+// wrong clock and is ignored, or a dead relay would keep its buckets until then. A live relay takes
+// them again. No lease is therefore granted for that long.
 const (
 	alive       = ` alive_until > oncebox.clock() AND` + aliveInTime
 	aliveInTime = ` alive_until < oncebox.clock() + interval '1 day'`
@@ -63,17 +62,16 @@ const forgetRelays = `
 DELETE FROM oncebox.outbox_relay
 WHERE alive_until < oncebox.clock() - interval '1 minute' OR NOT` + aliveInTime
 
-// nextEpoch is above all that brokers remember, also from after a backup that was restored.
+// nextEpoch exceeds every epoch that brokers remember, even after a backup was restored.
 const nextEpoch = `greatest(epoch + 1, extract(epoch FROM oncebox.clock())::bigint)`
 
-// rejoinBuckets fences off what the relay itself was doing before.
+// rejoinBuckets fences the relay's own previous session.
 const rejoinBuckets = `
 UPDATE oncebox.outbox_bucket
 SET epoch = ` + nextEpoch + `
 WHERE owner = $1`
 
-// relayShare is how many buckets a relay should hold: all alike, the first ones one more
-// when they don't come out even.
+// relayShare is how many buckets a relay should hold: an equal share, with the remainder going to the first relays.
 const relayShare = `
   SELECT 16 / greatest(count(*), 1) + (count(*) FILTER (WHERE relay < $1) < 16 % greatest(count(*), 1))::int AS buckets
   FROM oncebox.outbox_relay
@@ -95,8 +93,8 @@ SET owner = $1, epoch = ` + nextEpoch + `
 FROM free
 WHERE taken.bucket = free.bucket`
 
-// inheritCursors copies the cursors of buckets that were taken just now under their new
-// epoch: whatever their former owner still saves comes before them.
+// inheritCursors copies the cursors of newly taken buckets to their new epoch, so that they supersede
+// anything the former owner still saves.
 const inheritCursors = `
 INSERT INTO oncebox.outbox_cursor (bucket, epoch, prev, cur, last_id, high_id, mark, ahead, known_at)
 SELECT bucket.bucket, bucket.epoch, prev, cur, last_id, high_id, mark, ahead, known_at
@@ -104,8 +102,7 @@ FROM oncebox.outbox_bucket AS bucket
 JOIN oncebox.outbox_position AS position ON position.bucket = bucket.bucket
 WHERE bucket.owner = $1 AND position.epoch < bucket.epoch`
 
-// thisServer is one server's from its start to its end, and the same in all sessions, whatever their time
-// zone is.
+// thisServer identifies one run of a server. It is the same in all sessions, whatever their time zone.
 const thisServer = ` (1000000 * extract(epoch FROM pg_postmaster_start_time()))::bigint::text`
 
 const leasedBuckets = `
@@ -118,7 +115,7 @@ LEFT JOIN oncebox.outbox_bucket AS bucket ON bucket.owner = $1
 LEFT JOIN oncebox.outbox_position AS position ON position.bucket = bucket.bucket
 ORDER BY bucket.bucket`
 
-// Lease renews what the relay holds and takes its share; see [store.Outbox].
+// Lease renews the relay's leases and acquires its share of the buckets; see [store.Outbox].
 func (l *ledger) Lease(ctx context.Context, request store.LeaseRequest) (lease store.Lease, err error) {
 	if request.For < time.Second {
 		return lease, fmt.Errorf("lease buckets: For: %v is less than a second", request.For)
@@ -181,12 +178,11 @@ func scanLeased(scan func(...any) error, relay store.RelayID, lease *store.Lease
 	return nil
 }
 
-// saveCursor writes nothing when the lease is lost, or was given by another server: a replica that has
-// taken over behind a pooler counts on from what it had.
+// saveCursor writes nothing if the lease is lost or came from another server: a replica promoted behind
+// a pooler continues from its own counters.
 //
-// Invariant: it takes no lock. When the bucket is taken over in the same moment, what the
-// former owner has written has a lower epoch than all that the new one writes, and so is
-// never read again. What must not be written at all then is written after holdBucket.
+// Invariant: it takes no lock. In a concurrent takeover, the former owner's row has a lower epoch than all of
+// the new owner's, so it is never read. Writes that must not happen at all in that case follow holdBucket.
 const saveCursor = `
 INSERT INTO oncebox.outbox_cursor (bucket, epoch, prev, cur, last_id, high_id, mark, ahead, known_at)
 SELECT $1, $3, $4, $5, $6, $7, $8, $9, CASE
@@ -210,7 +206,7 @@ func (l *ledger) save(c store.Cursor) call {
 	}
 }
 
-// fence makes err of a call whose statement touched no row.
+// fence returns a call that sets held if its statement returns a row.
 func fence(write call, held *bool) call {
 	write.each = func(func(...any) error) error { *held = true; return nil }
 	return write
@@ -235,7 +231,7 @@ UPDATE oncebox.outbox_bucket
 SET owner = NULL
 WHERE bucket = $1 AND owner = $2 AND epoch = $3`
 
-// Release saves a cursor and gives its bucket back; see [store.Outbox].
+// Release saves a cursor and releases its bucket; see [store.Outbox].
 func (l *ledger) Release(ctx context.Context, cursor store.Cursor) error {
 	held := false
 	release := call{sql: l.sql.bucket.release, args: []any{cursor.Bucket, uuidOf(cursor.Relay), cursor.Epoch}}
@@ -255,7 +251,7 @@ WHERE owner = $1`
 
 const forgetRelay = `DELETE FROM oncebox.outbox_relay WHERE relay = $1`
 
-// Leave gives everything back; see [store.Outbox].
+// Leave releases all of a relay's buckets and unregisters it; see [store.Outbox].
 func (l *ledger) Leave(ctx context.Context, relay store.RelayID) error {
 	args := []any{uuidOf(relay)}
 	return unavailable("leave", l.source.pipeline(ctx,

@@ -15,7 +15,7 @@ WHERE busy.minute > oncebox.clock() - interval '1 hour'
 ORDER BY busy.keys DESC, consumer.name, busy.scope
 LIMIT $1`
 
-// BusiestScopes returns those that use most new keys; see [store.Watched].
+// BusiestScopes returns the scopes that use the most new keys; see [store.Watched].
 func (l *ledger) BusiestScopes(ctx context.Context, limit int) ([]store.BusyScope, error) {
 	if limit < 1 || limit > maxListed {
 		return nil, fmt.Errorf("list scopes: limit: %d is not from 1 to %d", limit, maxListed)

@@ -14,9 +14,9 @@ var (
 	_ store.Checking = (*SQLStore)(nil)
 )
 
-// rightsLacked returns for each role which of the rights in $2 it lacks, in the same form: "INSERT inbox,USAGE ",
-// where the latter is about the schema. What is not there has a question mark. With $3 it is about the role of
-// the session, and else about all that can log in and may look into the schema.
+// rightsLacked returns the privileges in $2 that each role lacks, in the same form: "INSERT inbox,USAGE
+// ", where an empty name means the schema. A missing object gets a question mark. If $3 is true it
+// checks the session's role, and otherwise all roles that can log in and use the schema.
 const rightsLacked = `
 SELECT role.rolname::text, coalesce(string_agg(needed.one || CASE WHEN coalesce(part.oid, called.oid, home.oid) IS NULL THEN '?' ELSE '' END, ','), '')
 FROM pg_roles AS role
@@ -42,7 +42,7 @@ ORDER BY role.rolname`
 // ownRights is $3 of rightsLacked.
 const ownRights = true
 
-// eachLacking hands out the roles that lack any of the rights.
+// eachLacking calls see for each role that lacks any of the rights.
 func (l *ledger) eachLacking(ctx context.Context, rights []right, own bool, see func(role string, lacks lacking, gone string)) error {
 	names := []string{"USAGE "}
 	for _, one := range rights {
@@ -80,7 +80,7 @@ func (e *noRights) Error() string {
 
 func (e *noRights) Unwrap() error { return store.ErrNoRights }
 
-// Check finds out whether the role of this store's sessions has its rights; see [store.Checking].
+// Check verifies that the store's database role has the privileges for use; see [store.Checking].
 func (l *ledger) Check(ctx context.Context, use store.Use) (err error) {
 	asked := l.eachLacking(ctx, rightsOf(use), ownRights, func(role string, lacks lacking, gone string) {
 		if names := lacks.of(use); gone != "" {
@@ -110,7 +110,7 @@ func (l *ledger) grantsFor(role string, uses ...store.Use) string {
 	return l.Command("migrate", "grants", "--role", role, "--for", strings.Join(names, ","))
 }
 
-// Ungranted returns the roles that lack some of the rights that they need; see [store.Checking].
+// Ungranted returns the roles that lack privileges they need; see [store.Checking].
 func (l *ledger) Ungranted(ctx context.Context) (found []store.Ungranted, err error) {
 	uses := []store.Use{store.UseService, store.UseRelay, store.UseSweeper, store.UseReader}
 	err = l.eachLacking(ctx, rightsOf(uses...), !ownRights, func(role string, lacks lacking, _ string) {

@@ -11,11 +11,10 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// claimEnd is what every claim ends with. It is taken when a row comes back.
+// claimEnd ends every claim statement. The claim is taken if a row is returned.
 //
-// Invariant: the number of rows that the server says it has inserted decides nothing. On a table
-// that Citus manages it is 1 for a row that was there (citusdata/citus#3377). Nor may RETURNING
-// hold a function or a parameter, which Citus refuses there.
+// Invariant: the server's count of inserted rows is never used. On a Citus table it is 1 even if the row existed
+// (citusdata/citus#3377). RETURNING must not contain a function or a parameter, which Citus refuses there.
 const claimEnd = `
 ON CONFLICT DO NOTHING
 RETURNING consumer`
@@ -25,11 +24,11 @@ RETURNING consumer`
 const limitIdleToo = `
   AND set_config('idle_in_transaction_session_timeout', coalesce($idle, current_setting('idle_in_transaction_session_timeout')), true) IS NOT NULL`
 
-// claimNow tries the advisory lock and inserts in one statement. Nothing is inserted when a
-// committed claim is there, and when one is in flight.
+// claimNow tries the advisory lock and inserts in one statement. It inserts nothing if the claim is
+// committed or in flight.
 //
-// Invariant: the lock is only there so that nobody waits. The primary key decides, and it
-// sees rows that this statement's snapshot does not.
+// Invariant: the lock only keeps duplicates from waiting. The primary key decides, and it sees rows
+// that this statement's snapshot does not.
 const claimNow = `
 INSERT INTO oncebox.inbox (consumer, claim_id, fingerprint, failed)
 SELECT $2, $3, $4, $5
@@ -86,8 +85,8 @@ func (l *ledger) claimSteps(claim store.Claim, consumer int16, failed bool) (s s
 	return s
 }
 
-// oneStep is all that a claim takes that waits for nobody, on a session with these
-// defaults. An intent with a stable time must not be old, which nearly all are not.
+// oneStep returns the single statement of a claim that does not wait, for a session with these
+// defaults. An intent with a stable time must be younger than youngAge, as nearly all are.
 func (l *ledger) oneStep(claim store.Claim, consumer int16, session defaults) steps {
 	lock, id, fingerprint := claim.ID.LockKey(l.schema), uuidOf(claim.ID), claim.Fingerprint.Bytes()
 	insert, args := l.sql.claimNow, []any{lock, consumer, id, fingerprint, false}
@@ -104,7 +103,7 @@ func (l *ledger) oneStep(claim store.Claim, consumer int16, session defaults) st
 // parameter; the other is for a session that has by default what a claim needs.
 type insertion struct{ explicit, asIs string }
 
-// newInsertion makes them of a text with that many parameters, which ends with conditions.
+// newInsertion builds both forms from a statement that has that many parameters and ends in a WHERE clause.
 func newInsertion(text string, parameters int) insertion {
 	idle := "$" + strconv.Itoa(parameters+1)
 	return insertion{text + strings.ReplaceAll(limitIdleToo, "$idle", idle) + claimEnd, text + claimEnd}
@@ -114,16 +113,16 @@ func (i insertion) step(claim store.Claim, args ...any) step {
 	return step{i.explicit, append(args, limit(claim.IdleTimeout))}
 }
 
-// awaitReplica makes the COMMIT of its transaction wait until synchronous replicas have all that was
-// committed before. Evaluated once, and only with a row that needs it.
+// awaitReplica makes its transaction's COMMIT wait until synchronous replicas have all earlier commits.
+// It is evaluated once, and only if a row needs it.
 //
-// Invariant: who acks a message because of a row that is there has asked for this. The COMMIT of that row
-// may have been broken off while it waited for a replica; Postgres shows it then, and a failover loses it.
+// Invariant: every path that acks a message because of an existing row evaluates it. That row's COMMIT may
+// have been cancelled while waiting for a replica: the row is then visible, but a failover loses it.
 const awaitReplica = `
   (SELECT pg_logical_emit_message(true, 'oncebox', '') WHERE current_setting('synchronous_standby_names') <> '')`
 
-// heldClaim reads a claim that was not taken. Without a row it is in flight, or was swept
-// a moment ago; then coming back later is right as well.
+// heldClaim reads a claim that was not taken. No row means that it is in flight or was just swept; a
+// later retry is right in both cases.
 const heldClaim = `
 SELECT failed, fingerprint, at, oncebox.clock() AS now,` + awaitReplica + ` IS NOT NULL AS awaited
 FROM oncebox.inbox
@@ -176,8 +175,7 @@ func inFlight() *store.Held { return &store.Held{Record: dedup.InFlight()} }
 
 func uuidOf(id [16]byte) pgtype.UUID { return pgtype.UUID{Bytes: id, Valid: true} }
 
-// limit is a time limit in the form of a setting, in milliseconds and rounded up so that
-// it is not off; nil for none.
+// limit formats a timeout setting in milliseconds, rounded up because 0 disables it. It returns nil for none.
 func limit(d time.Duration) any {
 	if d <= 0 {
 		return nil

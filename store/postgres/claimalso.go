@@ -8,19 +8,18 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// A transaction finds its own further claims like those of others, as rows. So it notes which
-// are its own, in a setting: that goes back with a savepoint, as the rows do.
+// A transaction's own additional claims look like any other rows, so it lists them in a setting, which
+// a savepoint rolls back together with the rows.
 const (
 	noteAlso = `SELECT set_config('oncebox_claim.also', concat(current_setting('oncebox_claim.also', true), ' ', $1::text), true)`
 	isAlso   = `SELECT coalesce(strpos(current_setting('oncebox_claim.also', true), $1::text), 0) > 0`
 )
 
-// keepFailure keeps people from letting an intent run again that has failed, until the transaction ends.
-// Who is just doing so has the lock. The claim has to be looked at again after it.
+// keepFailure stops operators from rerunning a failed intent until the transaction ends. An operator
+// who is already doing so holds the lock. The claim must be read again afterwards.
 const keepFailure = `SELECT pg_try_advisory_xact_lock($1)`
 
-// relyOnFailure keeps people from running an intent again that has failed, since the transaction goes
-// by that.
+// relyOnFailure stops operators from rerunning a failed intent, because this transaction depends on the failure.
 const relyOnFailure = `
 INSERT INTO oncebox.inbox_attempt (claim_id, consumer, class)
 VALUES ($1, $2, 'forestalled')
@@ -36,7 +35,7 @@ func (s *Store) ClaimAlso(ctx context.Context, claim store.Claim) (held *store.H
 	root := tx.root()
 	err = root.use(func() (err error) {
 		if root.comesLater(claim.ID) {
-			held = inFlight() // its handler has not run yet: alone, this one may take it
+			held = inFlight() // its handler has not run yet; outside the batch, this one may take it
 			return nil
 		}
 		if err := root.sendQueued(ctx); err != nil {
@@ -73,7 +72,7 @@ func (s *SQLStore) ClaimAlso(ctx context.Context, claim store.Claim) (held *stor
 	return held, err
 }
 
-// comesLater reports whether a claim is that of another handler of the batch, which is not through.
+// comesLater reports whether a claim belongs to another handler of the batch that has not finished.
 func (t *managedTx) comesLater(claim dedup.ClaimID) bool {
 	for i := range t.handlers {
 		if other := &t.handlers[i]; other != t && !other.closed && other.outgoing.ids.Claim == claim {
@@ -121,8 +120,8 @@ func (l *ledger) claimAlso(ctx context.Context, on session, own dedup.ClaimID, c
 	return held, unavailable("claim", err)
 }
 
-// recognise looks for a consumer that this process has not met on the connection that the handler
-// has. Every other one of the pool may belong to a handler that waits for one here as well.
+// recognise looks up a consumer that is new to this process. It uses the handler's connection, since
+// all others in the pool may be held by handlers that would be waiting here too.
 func (l *ledger) recognise(ctx context.Context, on session, consumer store.Consumer) error {
 	if l.consumers.get(consumer) != nil {
 		return nil
@@ -130,7 +129,7 @@ func (l *ledger) recognise(ctx context.Context, on session, consumer store.Consu
 	var id int16
 	err := on.row(ctx, l.sql.findConsumer, consumerArgs(consumer), &id)
 	if errors.Is(err, errNoRows) {
-		return nil // it is registered on one of its own: only the first process ever comes here
+		return nil // it gets registered on another connection; only the very first process gets here
 	}
 	if err == nil {
 		l.consumers.put(consumer, id)

@@ -18,10 +18,9 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// claimMany takes those of many claims that are free, each as claimNow does: nobody waits for the claim of
-// another, so batches that have the same ones in another order can't deadlock. Which are taken is known by
-// the rows that come back. Arrays that are read side by side in a SELECT are never a table of their own, which
-// spares a tenth of a claim.
+// claimMany takes the free claims among many. Like claimNow it never waits, so batches with the same
+// claims in different orders can't deadlock. It returns the claims taken. Unnesting the arrays in the
+// SELECT list avoids materializing them, which saves a tenth of a claim's cost.
 const claimMany = `
 INSERT INTO oncebox.inbox (consumer, claim_id, fingerprint, failed)
 SELECT $1, asked.claim_id, asked.fingerprint, false
@@ -30,8 +29,8 @@ WHERE pg_try_advisory_xact_lock(asked.lock)
 ON CONFLICT DO NOTHING
 RETURNING claim_id`
 
-// claimManyYoung is claimMany for intents with a stable time that one table of the ring is for. What it says
-// of their age is what claimYoung says; an hour is to spare, so one look at the clock does for all.
+// claimManyYoung is claimMany for intents with a stable time in one table of the ring. Its age limits
+// are those of claimYoung; they have an hour's margin, so the clock is read once for all.
 const claimManyYoung = `
 INSERT INTO oncebox.inbox_ring (consumer, claim_id, fingerprint, failed)
 SELECT $1, asked.claim_id, asked.fingerprint, false
@@ -42,16 +41,16 @@ WHERE asked.at <= (SELECT oncebox.clock() + interval '24 hours')
 ON CONFLICT DO NOTHING
 RETURNING claim_id`
 
-// forAllNew is such a statement for claims that are most likely all new. It spares two fifths of a claim:
-// ON CONFLICT searches the index twice and writes to the WAL once more, and the rows need only be counted.
-// A claim that is there fails it by uniqueViolation.
+// forAllNew adapts such a statement to claims that are probably all new, which saves two fifths of a
+// claim's cost: ON CONFLICT searches the index twice and adds a WAL write, and the rows need only be
+// counted. An existing claim makes it fail with uniqueViolation.
 func forAllNew(sql string) string {
 	return strings.TrimSuffix(sql, "ON CONFLICT DO NOTHING\nRETURNING claim_id")
 }
 
 const uniqueViolation = "23505"
 
-// errNotAllNew says that such a statement has left a claim out, and does not tell which.
+// errNotAllNew means that a forAllNew statement skipped a claim; which one is unknown.
 var errNotAllNew = errors.New("a claim is in flight, or old")
 
 // readRoom asks how many locks a transaction may hold when all connections hold as many. They share one
@@ -59,15 +58,15 @@ var errNotAllNew = errors.New("a claim is in flight, or old")
 // https://www.postgresql.org/docs/current/runtime-config-locks.html
 const readRoom = `SELECT current_setting('max_locks_per_transaction')::integer`
 
-// MaxBatch is how many claims a unit takes at most: a lock for each is what the server has room for,
-// whatever others do. That is its setting max_locks_per_transaction, 64 unless it was raised. It is 1 until
-// the first consumer was registered; see [store.Batches].
+// MaxBatch returns the maximum number of claims in a unit of work. Each claim holds a lock, so this is
+// the server's max_locks_per_transaction (64 by default), which all connections can hold at once. It
+// returns 1 until the first consumer is registered; see [store.Batches].
 func (l *ledger) MaxBatch() int { return max(1, int(l.consumers.room.Load())) }
 
-// Intents that are not young take some trips more, all of a batch together. First each is locked, in a statement
-// of its own for the reason of tryLock; then those that are get the inserts of claimInRing and claimBesideRing.
+// Old intents cost a batch a few more round trips in total. They are first locked in a separate statement
+// (see tryLock); those that were locked then get the inserts of claimInRing and claimBesideRing.
 //
-// Invariant: OFFSET makes NOT EXISTS a search for each claim, see lookUpClaims.
+// Invariant: OFFSET makes NOT EXISTS a lookup per claim; see lookUpClaims.
 const (
 	lockMany = `
 SELECT asked.claim_id
@@ -98,7 +97,7 @@ const giveBack = `
 DELETE FROM oncebox.inbox
 WHERE claim_id = ANY ($1::uuid[])`
 
-// besideRing is the table of claims without a stable time, among the days of the ring.
+// besideRing stands in for a ring day, for claims without a stable time.
 const besideRing = -1
 
 // tableOf is the day of a claim's table, or besideRing.
@@ -109,7 +108,7 @@ func tableOf(claim store.Claim) int {
 	return ringDay(claim.At)
 }
 
-// oneTable is those of many claims that one table is for, by their numbers.
+// oneTable holds the indexes of the claims that belong in one table.
 type oneTable struct {
 	day     int
 	numbers []int
@@ -123,7 +122,7 @@ func (t oneTable) ids(claims []store.Claim) []dedup.ClaimID {
 	return ids
 }
 
-// byTable divides those claims for which want is true.
+// byTable groups the claims for which want is true by table.
 func byTable(claims []store.Claim, want func(number int) bool) (tables []oneTable) {
 	for number := range claims {
 		if !want(number) {
@@ -174,7 +173,7 @@ func (l *ledger) takeMany(claims []store.Claim, consumer int16, taken []bool) (c
 	return calls
 }
 
-// noteNumbers is told the ids of claims, and notes them.
+// noteNumbers returns a row callback that marks each returned claim ID in there.
 func noteNumbers(claims []store.Claim, table oneTable, there []bool) func(func(...any) error) error {
 	find := finder{claims: claims, among: table.numbers}
 	var id rowID
@@ -191,11 +190,11 @@ func noteNumbers(claims []store.Claim, table oneTable, there []bool) func(func(.
 	}
 }
 
-// youngAge is that up to which claimManyYoung takes an intent.
+// youngAge is the maximum age of an intent for claimManyYoung.
 const youngAge = RingMaxAge - time.Hour
 
-// takeOld takes those that are in flight for readMany only because they are old. It returns how many it has
-// taken; run runs some calls, in one trip if it can.
+// takeOld takes the claims that readMany reported as in flight only because they are old, and returns
+// how many. run executes calls, in one round trip if it can.
 func (l *ledger) takeOld(claims []store.Claim, consumer int16, taken []bool, held []*store.Held, run func(calls ...call) error) (more int, err error) {
 	old := func(number int) bool {
 		found, at := held[number], claims[number].At
@@ -268,8 +267,8 @@ func (l *ledger) readMany(claims []store.Claim, taken []bool, held []*store.Held
 	return calls
 }
 
-// lookUpMany reads the claims before a transaction begins while most are duplicates, as lookUp does. What is
-// nil has to be claimed.
+// lookUpMany is lookUp for a batch: while most messages are duplicates, it reads the claims before a
+// transaction begins. A nil entry must be claimed.
 func (l *ledger) lookUpMany(ctx context.Context, claims []store.Claim, consumer *registered) []*store.Held {
 	held := make([]*store.Held, len(claims))
 	if !consumer.duplicates.prevail() {
@@ -298,8 +297,8 @@ func (r *registered) metAll(held []*store.Held) {
 	}
 }
 
-// lookAtTimes names the first claim that was not taken since its time is too far ahead. Others that are not
-// there get the time, for takeOld.
+// lookAtTimes returns an error for the first claim that was skipped because its time is too far ahead.
+// It sets Now on the other missing claims, for takeOld.
 func lookAtTimes(claims []store.Claim, held []*store.Held, now time.Time) error {
 	for number, one := range claims {
 		if held[number] == nil || held[number].Record.Status != dedup.Processing {
@@ -329,7 +328,7 @@ func (l *ledger) giveBack(claims []store.Claim, dropped []int) (steps []step) {
 	return steps
 }
 
-// finder knows claims by their ids. They mostly come in the order in which they were asked for.
+// finder finds claims by ID. It is fastest if rows arrive in the order requested, as they usually do.
 type finder struct {
 	claims []store.Claim
 	among  []int

@@ -13,10 +13,10 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// errNotSent says that a statement before COMMIT failed.
+// errNotSent means that a statement before COMMIT failed.
 var errNotSent = errors.New("before COMMIT")
 
-// commit commits, with all that waits for it in the same trip.
+// commit sends all pending statements and COMMIT in one round trip.
 func (u *unit) commit(ctx context.Context) error {
 	var last trip
 	if last.load(u); last.Len() == 0 && u.next == nil {
@@ -44,11 +44,11 @@ func (u *unit) commit(ctx context.Context) error {
 // ofStore is in place of a claim's number, for statements of the store's own.
 const ofStore = -1
 
-// trip is statements that go together: those that begin the transaction, those that handlers have queued, and
-// others.
+// trip is the statements of one round trip: those that begin the transaction, those that handlers have
+// queued, and others.
 type trip struct {
 	pgx.Batch
-	by            []int // whose each is, by the number of its claim
+	by            []int // for each statement, the index of its claim
 	begun, queued int   // how many are of the first kinds
 	after         int   // how many come after COMMIT
 }
@@ -61,7 +61,7 @@ func (t *trip) put(by int, steps ...step) {
 	}
 }
 
-// load adds all that waits, in its order.
+// load adds all pending statements, in order.
 func (t *trip) load(u *unit) {
 	if late, is := u.inner.(*lateTx); is {
 		late.queue(&t.Batch)
@@ -108,7 +108,7 @@ func (t *trip) send(all letters) {
 	}
 }
 
-// read reads the answers, and returns that to the last statement.
+// read reads all results, and returns the tag of the last statement.
 func (t *trip) read(results pgx.BatchResults, from *shared) (last pgconn.CommandTag, err error) {
 	if err := t.readQueued(results, from); err != nil {
 		return last, err
@@ -126,7 +126,7 @@ func (t *trip) read(results pgx.BatchResults, from *shared) (last pgconn.Command
 	return last, t.end(results)
 }
 
-// readQueued reads the answers up to those to the handlers' own statements.
+// readQueued reads the results through the last statement that a handler queued.
 func (t *trip) readQueued(results pgx.BatchResults, from *shared) (err error) {
 	for at := range t.begun + t.queued {
 		if at < t.begun {
@@ -141,9 +141,9 @@ func (t *trip) readQueued(results pgx.BatchResults, from *shared) (err error) {
 	return nil
 }
 
-// fail ends a trip with the error of a statement, and says whose fault it is.
+// fail closes the results, and attributes a statement's error to its claim.
 func (t *trip) fail(results pgx.BatchResults, from *shared, at int, err error) error {
-	_ = results.Close()                                                         // it says the same
+	_ = results.Close()                                                         // returns the same error
 	if early, unsent := errors.AsType[pgx.ErrPreprocessingBatch](err); unsent { // it comes as the first answer
 		at = slices.IndexFunc(t.QueuedQueries, func(one *pgx.QueuedQuery) bool { return one.SQL == early.SQL() })
 	}
@@ -153,7 +153,7 @@ func (t *trip) fail(results pgx.BatchResults, from *shared, at int, err error) e
 	return from.blame(t.whose(at, err), err)
 }
 
-// whose returns whose fault an error is that a statement has met.
+// whose returns the index of the claim that caused a statement's error, or ofStore.
 func (t *trip) whose(at int, err error) int {
 	early, unsent := errors.AsType[pgx.ErrPreprocessingBatch](err)
 	switch {
@@ -163,10 +163,10 @@ func (t *trip) whose(at int, err error) int {
 		return ofStore
 	case sqlState(err) != "" && !unsent:
 		return t.by[at]
-	case !unsent: // no server has said it
+	case !unsent: // not a server error
 		return ofStore
 	}
-	// Many may have the same text; what is wrong with that is so for all of them.
+	// Several statements may share the text, and an error in the text applies to them all.
 	whose := ofStore
 	for at, one := range t.QueuedQueries {
 		switch {

@@ -10,21 +10,18 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// readDefaults asks for what a transaction on this connection has unless it says otherwise. readServer asks
-// besides which server it is.
+// readDefaults reads the connection's default transaction settings. readServer also identifies the server.
 const readDefaults = `
 SELECT current_setting('default_transaction_isolation') = 'read committed',
        (1000 * extract(epoch FROM current_setting('idle_in_transaction_session_timeout')::interval))::bigint`
 
 const readServer = readDefaults + `,` + readTimeline
 
-// defaults are what a transaction on a connection need not ask for. They are read before
-// the connection's first claim, in a trip of their own, and kept with the connection: each
-// setting in a claim's transaction would cost it one or two hundredths of its time.
+// defaults holds the session settings that a transaction need not set. They are read in a separate round trip before a
+// connection's first claim, and cached with it: each setting would add 1 to 2 percent to a claim's transaction.
 //
-// They may change: a SET of a handler is seen and makes them be read again, and what is not
-// seen, as a reload of the server, after a minute. Until then a handler may run with the
-// changed setting; no claim is wrong because of it.
+// They are read again after a handler's SET, and after a minute to catch other changes, such as a
+// server reload. Until then a handler may run with the changed setting, but claims remain correct.
 type defaults struct {
 	readCommitted bool
 	idleMillis    int64 // 0: no limit
@@ -36,7 +33,7 @@ const (
 	defaultsAge = time.Minute
 )
 
-// knownDefaults are those that were read a while ago at most.
+// knownDefaults returns the cached defaults, and whether they are younger than defaultsAge.
 func knownDefaults(conn *pgx.Conn) (defaults, bool) {
 	found, known := conn.PgConn().CustomData()[defaultsKey].(defaults)
 	return found, known && time.Since(found.readAt) < defaultsAge

@@ -23,7 +23,7 @@ SELECT oncebox.clock(), id, 'distrust', $3, $4
 FROM distrusted
 RETURNING id`
 
-// Distrust says that claims may be missing; see [store.Repairs].
+// Distrust records that a consumer's claims may be missing; see [store.Repairs].
 func (l *ledger) Distrust(ctx context.Context, order store.DistrustOrder) error {
 	if err := (store.Order{Who: order.Who, Why: order.Why}).Validate(); err != nil {
 		return fmt.Errorf("distrust claims: %w", err)

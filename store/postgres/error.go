@@ -32,24 +32,23 @@ const (
 	lockNotAvailable      = "55P03"
 )
 
-// fault is whose fault an error of a database is.
+// fault is the party responsible for a database error.
 type fault string
 
 const (
-	// messages: the message, or what its handler does with it, meets the error again. It is counted.
+	// messages: the message or its handler would cause the error again. It counts as an attempt.
 	messages fault = "messages"
-	// servers: the database is unavailable, full, or set up wrongly. The message waits until it is well.
+	// servers: the database is unavailable, full or misconfigured. The message waits until it recovers.
 	servers fault = "servers"
 	// others: another transaction was in the way. The message may run again at once.
 	others fault = "others"
 )
 
-// faults says whose fault an error is, by its SQLSTATE or the beginning of it; the longest that fits
-// counts. It matters who has sent the statement: what is wrong with one of the store's own, but for its
-// data, is wrong with the server or its set-up.
-// Codes: https://www.postgresql.org/docs/current/errcodes-appendix.html
+// faults maps SQLSTATE prefixes to the responsible party; the longest match wins. The statement's
+// sender matters: if one of the store's own fails for a reason other than its data, the server or its
+// setup is at fault. Codes: https://www.postgresql.org/docs/current/errcodes-appendix.html
 var faults = map[string]struct{ ofHandler, ofStore fault }{
-	"":      {messages, servers},  // all that is not listed, and what is no error of a server
+	"":      {messages, servers},  // unlisted codes, and errors that are not from a server
 	"08":    {servers, servers},   // the connection was lost or refused
 	"22":    {messages, messages}, // data that the server does not take
 	"23":    {messages, messages}, // a constraint
@@ -66,12 +65,12 @@ var faults = map[string]struct{ ofHandler, ofStore fault }{
 	"42P05": {servers, servers},   // a pooler again: the statement was prepared already
 	"53":    {servers, servers},   // disk, memory or connections are used up
 	"54":    {messages, messages}, // larger than the server can take
-	"55P03": {others, others},     // a lock that somebody holds for long
+	"55P03": {others, others},     // another transaction holds a lock for too long
 	"57P":   {servers, servers},   // it stops, starts, or was told to end the session
 	"58":    {servers, servers},   // its files can't be read or written
 }
 
-// faultOf returns what [faults] says of a SQLSTATE.
+// faultOf looks up a SQLSTATE in [faults].
 func faultOf(state string) struct{ ofHandler, ofStore fault } {
 	for length := len(state); length > 0; length-- {
 		if found, listed := faults[state[:length]]; listed {
@@ -93,12 +92,11 @@ func sqlState(err error) string {
 	return ""
 }
 
-// classify tells the database's failures from the handler's. Texts are never looked at:
-// servers translate them.
+// classify distinguishes database failures from handler failures. It ignores error texts, which servers translate.
 func classify(err error) dedup.Class {
 	class := dedup.ClassOf(err)
 	switch {
-	case class == dedup.ClassPermanent: // the handler has spoken
+	case class == dedup.ClassPermanent: // the handler's own classification wins
 		return class
 	case errors.Is(err, store.ErrUnavailable), errors.Is(err, store.ErrUnknownOutcome), notConnected(err):
 		return dedup.ClassInfrastructure
@@ -108,22 +106,22 @@ func classify(err error) dedup.Class {
 	return class
 }
 
-// notConnected reports whether a database, the handler's own or another one, let nobody in.
+// notConnected reports whether connecting to a database failed, whether the handler's own or another.
 func notConnected(err error) bool {
 	_, is := errors.AsType[*pgconn.ConnectError](err)
 	return is
 }
 
-// lostEarly reports whether the connection was lost while the driver prepared the statements of a trip. It
-// says so by the type of error that is for wrong ones, too.
+// lostEarly reports whether the connection was lost while the driver prepared a batch. The driver uses
+// the same error type for invalid statements.
 func lostEarly(err error) bool {
 	_, early := errors.AsType[pgx.ErrPreprocessingBatch](err)
 	_, network := errors.AsType[net.Error](err)
 	return early && (network || pgconn.Timeout(err) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed))
 }
 
-// refusedRow reports whether a policy for rows has refused what was written, which has the SQLSTATE of a
-// missing grant. It is the row's fault.
+// refusedRow reports whether a row security policy refused a write. That has the SQLSTATE of a missing
+// grant, but is the row's fault.
 func refusedRow(err error) bool { return raisedBy(err, insufficientPrivilege, "ExecWithCheckOptions") }
 
 // voidPlan reports whether a table was changed since the statement was prepared, as by a deployment. The
@@ -143,8 +141,8 @@ func refused(err error) bool {
 	return state != "" && !strings.HasPrefix(state, "08") && !strings.HasPrefix(state, "57P")
 }
 
-// unavailable wraps an error that a statement of the store's own has met. It is [store.ErrUnavailable] when
-// the server is at fault, and when it could not be asked, unless it is the caller's.
+// unavailable wraps the error of one of the store's own statements. It adds [store.ErrUnavailable] if
+// the server is at fault or unreachable, but not if the caller caused the error.
 func unavailable(doing string, err error) error {
 	switch {
 	case err == nil:
@@ -155,8 +153,7 @@ func unavailable(doing string, err error) error {
 	return fmt.Errorf("%s: %w", doing, err)
 }
 
-// unanswered is unavailable for who only looks, and wants to know whether the server is there: one that
-// refuses is.
+// unanswered is like unavailable, for monitoring reads: a server that answers with an error counts as available.
 func unanswered(doing string, err error) error {
 	if refused(err) {
 		return fmt.Errorf("%s: %w", doing, err)

@@ -18,7 +18,7 @@ import (
 )
 
 // What a handler writes is committed together with its claim, so a message that is redelivered finds it done.
-func ExampleTxFrom() {
+func ExampleNew() {
 	ctx := context.Background()
 	pool, drop := migratedDatabase(ctx) // after `oncebox migrate up`
 	defer drop()

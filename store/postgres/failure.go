@@ -8,8 +8,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// countFailure adds a failed run to those of its claim. That somebody relies on the failure stays; see
-// relyOnFailure.
+// countFailure counts a failed run of a claim. It preserves the mark of relyOnFailure.
 const countFailure = `
 INSERT INTO oncebox.inbox_attempt AS so_far (claim_id, consumer, class)
 VALUES ($1, $2, $3)
@@ -18,13 +17,12 @@ DO UPDATE SET attempts = so_far.attempts + 1, last_at = clock_timestamp(),
               class = CASE WHEN so_far.class = 'forestalled' THEN so_far.class ELSE excluded.class END
 RETURNING attempts`
 
-// Fail counts a failed run of the handler and buries the message when that was the last;
-// see [store.Inbox].
+// Fail counts a failed run of the handler, and dead-letters the message if it was the last attempt; see [store.Inbox].
 func (l *ledger) Fail(ctx context.Context, failure store.Failure) (store.Settlement, error) {
 	if err := checkFailure(failure); err != nil {
 		return store.Settlement{}, fmt.Errorf("record failure: %w", err)
 	}
-	// What is written here does not run the handler's time limits.
+	// The handler's time limits don't apply to these writes.
 	failure.Claim.Wait, failure.Claim.IdleTimeout = 0, 0
 	consumer, err := l.claimant(ctx, failure.Claim)
 	if err != nil {

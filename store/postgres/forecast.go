@@ -17,10 +17,10 @@ var (
 	_ store.Forecasting = (*SQLStore)(nil)
 )
 
-// oneInstant lets all statements of a transaction see the same. Else a redrive could commit between two of them.
+// oneInstant gives all statements of a transaction one snapshot, so that no redrive commits between them.
 const oneInstant = `SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY`
 
-// forecastLetters reads the size of a payload, which leaves a large one where it is.
+// forecastLetters reads only the size of a payload, to avoid fetching large ones.
 const forecastLetters = letterHead + `letter.metadata::text, ''::bytea` + letterTail + letterTimes + `, octet_length(letter.payload)
 FROM oncebox.dead_letter AS letter
 JOIN oncebox.consumer ON consumer.id = letter.consumer
@@ -36,7 +36,7 @@ CROSS JOIN LATERAL (
   SELECT consumer, at, failed, day FROM oncebox.claims WHERE claim_id = asked.id AND (day IS NULL OR day = asked.day) OFFSET 0
 ) AS claim`
 
-// Forecast says what redrives would do; see [store.Forecasting]. On pgx it is one trip.
+// Forecast predicts what redriving each letter would do; see [store.Forecasting]. On pgx it takes one round trip.
 func (l *ledger) Forecast(ctx context.Context, letters []store.StoredLetter) ([]store.Forecast, error) {
 	ids, claims := make([]dedup.ClaimID, len(letters)), make([]dedup.ClaimID, len(letters))
 	for i, one := range letters {
@@ -81,12 +81,12 @@ func (l *ledger) forecast(letter agedLetter, known store.Standing) store.Forecas
 	return forecast
 }
 
-// Standings returns how intents stand; see [store.Forecasting]. On pgx it is one trip.
+// Standings returns the current state of intents; see [store.Forecasting]. On pgx it takes one round trip.
 func (l *ledger) Standings(ctx context.Context, claims []dedup.ClaimID) ([]store.Standing, error) {
 	return l.standings(ctx, "look at intents", claims)
 }
 
-// standings reads more at the same instant.
+// standings also runs the calls in more, in the same snapshot.
 func (l *ledger) standings(ctx context.Context, doing string, ids []dedup.ClaimID, more ...call) ([]store.Standing, error) {
 	if len(ids) > maxListed {
 		return nil, fmt.Errorf("%s: %d are more than %d", doing, len(ids), maxListed)

@@ -5,27 +5,26 @@ import (
 	"sync/atomic"
 )
 
-// gist is what the text of a statement says of the transaction that it is for.
+// gist describes how a statement may affect its transaction, judging by its text.
 type gist struct {
 	sql string
 	// controls is its first word when that is about the transaction or the session.
 	controls string
-	// saves says that it may make a savepoint.
+	// saves means that it may make a savepoint.
 	saves bool
-	// leaves says that the next handler in the transaction might find what it has done to that: a setting, a
-	// temporary table, a lock that is known by its number. Rather one too many: a batch then ends early.
+	// leaves means that it may leave state for the next handler in the transaction: a setting, a
+	// temporary table, an advisory lock. A false positive only ends a batch early.
 	leaves bool
-	// several says that it may be several statements.
+	// several means that it may be several statements.
 	several bool
-	// role says that it may change the role.
+	// role means that it may change the role.
 	role bool
 }
 
-// gists remembers some, since handlers use the same texts again and again, and reading one takes as long as
-// queueing it.
+// gists caches gists: handlers reuse their statements, and scanning one takes as long as queueing it.
 type gists [64]atomic.Pointer[gist]
 
-// longestGist keeps texts that programs have made from filling the memory.
+// longestGist keeps large generated statements out of the cache.
 const longestGist = 4 << 10
 
 func (g *gists) of(sql string) *gist {
@@ -70,12 +69,12 @@ func readGist(sql string) *gist {
 	return read
 }
 
-// begins reports whether text begins with a word in lower case, whatever its case.
+// begins reports whether text starts with word, ignoring case.
 func begins(text, word string) bool {
 	return len(text) >= len(word) && strings.EqualFold(text[:len(word)], word)
 }
 
-// firstWord returns it in capitals, behind spaces, comments and empty statements.
+// firstWord returns the first word of sql in upper case, skipping spaces, comments and empty statements.
 func firstWord(sql string) string {
 	for {
 		sql = strings.TrimLeft(sql, " \t\r\n\f\v;(")

@@ -9,19 +9,16 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// ErrPoolInHandler says that a handler asked the pool for a connection instead of using its
-// transaction: the write would not be part of the claim, and with all connections held by
-// handlers it would wait for ever.
+// ErrPoolInHandler means that a handler acquired a connection from the pool instead of using its transaction.
+// Its writes would not commit with the claim, and it would wait forever if handlers held all connections.
 var ErrPoolInHandler = errors.New("pool is used inside a handler: use the transaction of postgres.TxFrom, or of SQLTxFrom")
 
-// GuardPool makes a pool of this configuration refuse the context of a handler that is
-// running, with [ErrPoolInHandler]. It is for tests and development; it also refuses a
-// consumer.Do inside a handler, which needs a second connection. Hooks that the
-// configuration has are kept.
+// GuardPool changes config so that acquiring a connection with a running handler's context fails with
+// [ErrPoolInHandler]. Existing hooks are kept. It is meant for tests and development: it also rejects a
+// consumer.Do inside a handler, which needs a second connection.
 //
-// On database/sql it guards what pgx's stdlib.OpenDBFromPool makes of the pool, and so GORM, sqlx and others on
-// that. With other drivers there is no such guard: whatever they say, database/sql hands out a connection
-// that is open, unless they call it broken.
+// For database/sql, and so for GORM, sqlx and others, pass the guarded pool to pgx's stdlib.OpenDBFromPool. Other
+// drivers can't be guarded, because database/sql hands out an open connection unless the driver reports it as broken.
 func GuardPool(config *pgxpool.Config) {
 	before := config.PrepareConn
 	config.PrepareConn = func(ctx context.Context, conn *pgx.Conn) (bool, error) {

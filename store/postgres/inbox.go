@@ -10,7 +10,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Begin opens a unit of work and takes the claim in it, in one trip; see [store.Inbox].
+// Begin opens a unit of work and takes the claim in it, in one round trip; see [store.Inbox].
 func (s *Store) Begin(ctx context.Context, claim store.Claim) (store.Unit, *store.Held, error) {
 	consumer, err := s.claimant(ctx, claim)
 	if err != nil {
@@ -27,8 +27,8 @@ func (s *Store) Begin(ctx context.Context, claim store.Claim) (store.Unit, *stor
 	return unit, held, err
 }
 
-// begin opens a unit and takes the claim in it, in one step or in those for any claim. It
-// reports tooOld when nothing was found of an intent that is too old for one step.
+// begin opens a unit and takes the claim, with oneStep or claimSteps. tooOld means that no claim was
+// found and the intent is too old for oneStep.
 func (s *Store) begin(ctx context.Context, claim store.Claim, consumer *registered, inOneStep bool) (_ store.Unit, held *store.Held, tooOld bool, err error) {
 	conn, err := s.from.acquire(ctx)
 	if err != nil {
@@ -85,10 +85,10 @@ func (s *Store) claim(ctx context.Context, u *unit, claim store.Claim, consumer 
 	return taken, results.Close()
 }
 
-// heldInstead reads the claim that is there and ends the transaction, in one trip. Without
-// one it is in flight, or its intent is too old for one step.
+// heldInstead reads the existing claim and ends the transaction, in one round trip. If there is no row,
+// the claim is in flight, or its intent is too old for oneStep.
 //
-// Invariant: it ends with COMMIT, which waits for what awaitReplica has asked.
+// Invariant: it ends with COMMIT, which waits for replicas; see awaitReplica.
 func (s *Store) heldInstead(ctx context.Context, u *unit, claim store.Claim) (held *store.Held, tooOld bool, err error) {
 	defer u.release()
 	var batch pgx.Batch

@@ -20,7 +20,7 @@ type lateTx struct {
 	failed error       // why it can't begin any more
 }
 
-// openLate opens a unit without a trip, which may be left idle for so long.
+// openLate opens a unit with the given idle timeout, without a round trip.
 func (s *Store) openLate(ctx context.Context, messages dedup.ClaimID, idle time.Duration) (*unit, error) {
 	conn, err := s.from.acquire(ctx)
 	if err != nil {
@@ -35,7 +35,7 @@ func (s *Store) openLate(ctx context.Context, messages dedup.ClaimID, idle time.
 
 const limitIdle = `SELECT set_config('idle_in_transaction_session_timeout', $1, true)`
 
-// queue begins a batch with what is to come first.
+// queue adds BEGIN and its settings to batch, unless the transaction has begun.
 func (t *lateTx) queue(batch *pgx.Batch) {
 	if t.Tx != nil {
 		return
@@ -60,7 +60,7 @@ func (t *lateTx) send(ctx context.Context, batch *pgx.Batch) error {
 	return err
 }
 
-// begin is for what can't go along with BEGIN.
+// begin sends BEGIN on its own, for operations that can't be batched with it.
 func (t *lateTx) begin(ctx context.Context) error {
 	if t.Tx != nil || t.failed != nil {
 		return t.failed

@@ -10,11 +10,10 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// A run of duplicates, as after an offset reset, needs no transactions: that a claim is
-// committed can be read, for many messages at once. So while most of a consumer's messages
-// are duplicates they are looked up first, and the messages that come while one statement
-// is under way share the next. What is not found is claimed as ever; a lookup decides
-// nothing that the claim would not, and nothing is remembered in the process.
+// A run of duplicates, as after an offset reset, needs no transactions: committed claims can be read,
+// many at once. So while most of a consumer's messages are duplicates they are looked up first, and
+// messages that arrive during one statement share the next. Those not found are claimed as usual. A
+// lookup never decides differently from a claim, and nothing is cached in the process.
 
 // lookUpClaims reads which of many claims are committed. Invariant: OFFSET makes the inner
 // query a search for each id. A join could be planned to read the whole table.
@@ -26,8 +25,8 @@ CROSS JOIN LATERAL (held_claim OFFSET 0) AS held`
 // maxLookup bounds the claims in one statement.
 const maxLookup = 500
 
-// lookUp returns the claim's record if it is committed and it is worth while to look; nil
-// says that it has to be claimed. It fails to nil as well: the claim finds out why.
+// lookUp returns the claim's record if a lookup is worthwhile and finds it committed. nil means that it
+// must be claimed. Errors also return nil: the claim will report them.
 func (l *ledger) lookUp(ctx context.Context, claim store.Claim, consumer *registered) *store.Held {
 	if claim.Consumer.Shadow || !consumer.duplicates.prevail() {
 		return nil
@@ -104,17 +103,17 @@ func (a *textArray) end() string {
 	return a.String()
 }
 
-// lookupsAtOnce is how many statements may be under way for one table. Fewer make larger
-// groups, which spares a busy server; more make shorter waits, which counts when the
-// network is slow. Two did best where it matters most, when the processor is busy.
+// lookupsAtOnce is how many statements may be in flight for one table. Fewer make larger groups, which
+// spares a busy server; more make shorter waits, which counts when the network is slow. Two did best
+// where it matters most, when the processor is busy.
 const lookupsAtOnce = 2
 
-// lookup gathers the claims that are asked for in one table while statements are under way.
+// lookup gathers the claims that are asked for in one table while statements are in flight.
 type lookup struct {
-	turn chan struct{} // holds a value for each statement under way
+	turn chan struct{} // holds a value for each statement in flight
 
 	mu   sync.Mutex
-	next *lookupGroup // who comes now joins it; nil when there is none
+	next *lookupGroup // the group that new callers join; nil if there is none
 }
 
 // lookupGroup is the claims of one statement. Its first member runs it.
@@ -132,8 +131,7 @@ func newLookups() *[1 + ringDays]lookup {
 	return lookups
 }
 
-// find asks for one claim, together with all who ask meanwhile. It returns nil when the
-// claim is not found or ctx ends.
+// find looks up one claim, in a group with concurrent callers. It returns nil if the claim is not found or ctx ends.
 func (k *lookup) find(ctx context.Context, id dedup.ClaimID, read func([]dedup.ClaimID) map[dedup.ClaimID]store.Held) *store.Held {
 	group, first := k.join(id)
 	if first {
@@ -160,8 +158,7 @@ func (k *lookup) join(id dedup.ClaimID) (group *lookupGroup, first bool) {
 	return k.next, first
 }
 
-// run waits for its turn, closes the group to others and asks. When ctx ends before, all
-// members go and claim.
+// run waits for its turn, closes the group and runs the query. If ctx ends first, all members fall back to claiming.
 func (k *lookup) run(ctx context.Context, group *lookupGroup, read func([]dedup.ClaimID) map[dedup.ClaimID]store.Held) {
 	defer close(group.done)
 	var mine bool

@@ -21,10 +21,9 @@ func (e *noTables) Error() string {
 
 func (e *noTables) Unwrap() []error { return []error{store.ErrNoTables, e.cause} }
 
-// explain names the remedy when tables or rights are missing.
+// explain adds the remedy to an error about missing tables or privileges.
 //
-// Invariant: it is only for what statements of the store's own have met. A handler's own tables are its
-// business.
+// Invariant: it is applied only to the store's own statements, never to errors about a handler's tables.
 func (l *ledger) explain(err error) error { return explained{schema: l.schema}.explain(err) }
 
 // explained is a source whose errors name the remedy when tables or rights are missing.
@@ -37,11 +36,11 @@ func (s explained) explain(err error) error {
 	switch sqlState(err) {
 	case "42P01", "3F000", "42703": // a table, a schema or a column is not there
 		return &noTables{s.schema, err}
-	case "42883": // a function, which may be one that Postgres has and this server has not
-		if strings.Contains(err.Error(), s.schema+".") { // names are in no language
+	case "42883": // a function is missing, possibly a built-in one that this server lacks
+		if strings.Contains(err.Error(), s.schema+".") { // names are not translated
 			return &noTables{s.schema, err}
 		}
-	case insufficientPrivilege: // which one it is nobody says but Check
+	case insufficientPrivilege: // only Check can name the missing privilege
 		return fmt.Errorf("%w: %w: `%s` prints the grants that the program needs", store.ErrNoRights, err, commandFor(s.schema, "migrate", "grants", "--role", "ROLE"))
 	}
 	return err

@@ -10,15 +10,15 @@ import (
 
 var _ store.Onward = (*unit)(nil)
 
-// onward is the unit that begins along with the COMMIT of the one before, on its connection. A trip costs both
-// sides several times as much as a claim does.
+// onward is the unit that begins along with the COMMIT of the one before, on its connection. A round
+// trip costs both sides several times as much as a claim does.
 type onward struct {
 	unit  *unit
 	claim step
 	taken bool
 }
 
-// CommitAndBegin commits, and takes the next claim in the same trip; see [store.Onward].
+// CommitAndBegin commits, and takes the next claim in the same round trip; see [store.Onward].
 func (u *unit) CommitAndBegin(ctx context.Context, claim store.Claim) (store.Unit, error) {
 	u.next = u.goOn(claim)
 	if err := u.Commit(ctx); err != nil || u.next == nil {
@@ -26,15 +26,15 @@ func (u *unit) CommitAndBegin(ctx context.Context, claim store.Claim) (store.Uni
 	}
 	next := u.next.unit
 	if conn := u.conn.Conn(); !u.next.taken || conn.IsClosed() || conn.PgConn().TxStatus() != 'T' {
-		_ = next.Rollback(ctx) // whoever begins finds out why
+		_ = next.Rollback(ctx) // the next Begin finds the cause
 		return nil, nil
 	}
 	u.store.consumers.get(claim.Consumer).met(nil, nil)
 	return next, nil
 }
 
-// goOn returns the next unit, or nil when its claim needs more than one statement, when it may well be a
-// duplicate, and when others may wait for the connection, or the pool for its return.
+// goOn returns the next unit. It returns nil if the claim needs several statements or is likely a
+// duplicate, or if other callers or the pool's hooks may need the connection back.
 func (u *unit) goOn(claim store.Claim) *onward {
 	s, conn := u.store, u.conn.Conn()
 	consumer := s.consumers.get(claim.Consumer)
@@ -43,21 +43,20 @@ func (u *unit) goOn(claim store.Claim) *onward {
 	if s.hooked || consumer == nil || !known || isLate || claim.Wait > 0 || claim.Consumer.Shadow || consumer.duplicates.prevail() || s.crowded() {
 		return nil
 	}
-	// Invariant: the handle of the transaction is one of the connection; COMMIT was sent beside it, so it
-	// does not know that it has ended.
+	// Invariant: the transaction handle only wraps the connection. COMMIT bypasses it, so it stays usable.
 	next := &unit{conn: u.conn, end: u.end, store: s, aside: aside{use: &consumer.use}}
 	next.begin(u.inner, claim.ID)
 	return &onward{unit: next, claim: s.oneStep(claim, consumer.id, session).inserts[0]}
 }
 
-// crowded reports whether all connections are in use, so that somebody may wait for one.
+// crowded reports whether all connections are in use, so that another caller may be waiting for one.
 func (s *Store) crowded() bool {
 	stat := s.pool.Stat()
 	return stat.AcquiredConns() >= stat.MaxConns()
 }
 
-// end puts COMMIT at the end of a trip, with the claim that follows. AND CHAIN begins a transaction like the one
-// before, which has a claim's isolation level; see https://www.postgresql.org/docs/current/sql-commit.html
+// end puts COMMIT at the end of a round trip, with the claim that follows. AND CHAIN begins a transaction like the
+// one before, which has a claim's isolation level; see https://www.postgresql.org/docs/current/sql-commit.html
 func (o *onward) end(last *trip) {
 	if o == nil {
 		last.put(ofStore, step{sql: `COMMIT`})
@@ -69,7 +68,7 @@ func (o *onward) end(last *trip) {
 	last.after = 1
 }
 
-// end closes the results of a trip. When COMMIT has worked, what came after it is nobody's fault.
+// end closes the results. Once COMMIT has succeeded, it ignores the errors of later statements.
 func (t *trip) end(results pgx.BatchResults) error {
 	err := results.Close()
 	if t.after > 0 {

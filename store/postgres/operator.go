@@ -46,7 +46,7 @@ func (l *ledger) ListParked(ctx context.Context, after int64, limit int, dead bo
 	return listed, unavailable("list parked messages", err)
 }
 
-// The verbs. Each returns what the record of it says of the message.
+// The operator's actions. Each returns the message's fields for the audit entry.
 const (
 	retryParked = `
 UPDATE oncebox.outbox_parked
@@ -81,7 +81,7 @@ func (l *ledger) RetryParked(ctx context.Context, order store.Order) error {
 	return l.order(ctx, "retry", order, "", l.sql.parked.retry)
 }
 
-// SkipParked lets a key go on; see [store.Operator].
+// SkipParked unblocks the ordering key of a dead message; see [store.Operator].
 func (l *ledger) SkipParked(ctx context.Context, order store.Order) error {
 	return l.order(ctx, "skip", order, "", l.sql.parked.skip)
 }
@@ -91,8 +91,8 @@ func (l *ledger) DropParked(ctx context.Context, order store.Order) error {
 	return l.order(ctx, "drop", order, "", l.sql.parked.drop)
 }
 
-// EditHeaders changes headers; see [store.Operator]. The record names them, and does not
-// hold their values.
+// EditHeaders changes a parked message's headers; see [store.Operator]. The audit entry records their
+// names, but not their values.
 func (l *ledger) EditHeaders(ctx context.Context, order store.Order, set map[string]string, unset []string) error {
 	changed := slices.Concat(slices.Sorted(maps.Keys(set)), unset)
 	if err := (store.Message{Topic: "any", Headers: set}).Validate(l.largest); err != nil {
@@ -133,7 +133,7 @@ func (l *ledger) order(ctx context.Context, verb string, order store.Order, deta
 
 const lockParked = `SELECT dead_at IS NOT NULL, released FROM oncebox.outbox_parked WHERE id = $1 FOR UPDATE`
 
-// holdParked keeps a message in the state that the order expects, if it expects one.
+// holdParked locks a message and checks that it is in the state that the order expects, if any.
 func (l *ledger) holdParked(ctx context.Context, on session, order store.Order) error {
 	if order.Expect == "" {
 		return nil
@@ -152,7 +152,7 @@ FROM oncebox.outbox_audit
 ORDER BY id DESC
 LIMIT $1`
 
-// Audit returns the latest changes; see [store.Operator].
+// Audit returns operators' latest changes to the outbox; see [store.Operator].
 func (l *ledger) Audit(ctx context.Context, limit int) ([]store.AuditEntry, error) {
 	if limit < 1 || limit > maxListed {
 		return nil, fmt.Errorf("list changes: limit: %d is not from 1 to %d", limit, maxListed)

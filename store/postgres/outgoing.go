@@ -8,19 +8,19 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// outgoing are the messages that a unit of work has appended. They wait for COMMIT, which
-// takes them along, as long as no savepoint could take them back.
+// outgoing holds the messages that a unit of work has appended. They are buffered and sent with COMMIT,
+// unless a savepoint could roll them back.
 type outgoing struct {
 	ids     store.MessageIDs
 	waiting []store.Message
 	ledger  *ledger // which stores them
 	direct  bool    // send at once
-	sent    bool    // something was
+	sent    bool    // a message was sent
 	due     bool    // an instance of a saga was made due
 	closed  bool
 }
 
-// append is called with messages that were looked at.
+// append adds messages that have already been validated.
 func (t *managedTx) append(ctx context.Context, l *ledger, messages []store.Message) error {
 	root := t.root()
 	return root.use(func() error {
@@ -41,17 +41,17 @@ func (t *managedTx) append(ctx context.Context, l *ledger, messages []store.Mess
 	})
 }
 
-// turn is a part of what handlers have appended, as one may do for all claims of a batch.
+// turn records one append, since a handler may append on behalf of any claim in a batch.
 type turn struct{ by, messages int }
 
-// letters are messages that one ledger stores, with whose each is.
+// letters holds messages for one ledger, with the claim index of each.
 type letters struct {
 	ledger   *ledger
 	messages []store.Message
 	by       []int
 }
 
-// takeLetters takes what waits, in the order in which it was appended, but for the messages of one handler.
+// takeLetters removes and returns the buffered messages in append order, except those of handler but.
 func (s *shared) takeLetters(but *managedTx) (all []letters) {
 	take := func(by, most int) {
 		from := &s.handlers[by].outgoing
@@ -71,14 +71,14 @@ func (s *shared) takeLetters(but *managedTx) (all []letters) {
 		take(one.by, one.messages)
 	}
 	s.turns = nil
-	for by := range s.handlers { // a single one has no turns, and a savepoint may have brought some back
+	for by := range s.handlers { // a single handler has no turns, and a rollback may have restored messages
 		take(by, len(s.handlers[by].outgoing.waiting))
 	}
 	return all
 }
 
-// sendAll sends all that waits, and what is appended later at once: a savepoint may follow, which could take it
-// back. One handler may do for all claims of a batch. Its caller holds the mutex.
+// sendAll sends everything buffered and stops buffering messages, because a savepoint may follow. It
+// covers all claims of a batch, since one handler may serve them all. Its caller holds the mutex.
 func (t *managedTx) sendAll(ctx context.Context) error {
 	t.outgoing.direct, t.outgoing.ids.Repeats = true, true
 	for i := range t.handlers {
@@ -87,7 +87,7 @@ func (t *managedTx) sendAll(ctx context.Context) error {
 	return t.sendBut(ctx, nil)
 }
 
-// sendBut sends all that waits, but for the messages of one handler. Its caller holds the mutex.
+// sendBut sends everything buffered, except the messages of handler but. Its caller holds the mutex.
 func (t *managedTx) sendBut(ctx context.Context, but *managedTx) error {
 	var now trip
 	now.take(t.shared)
@@ -108,8 +108,7 @@ func (t *managedTx) sendBut(ctx context.Context, but *managedTx) error {
 	return t.own(err)
 }
 
-// before is called before a statement of the handler is sent, and sends what must not go along. Its caller holds
-// the mutex.
+// before inspects a handler's statement, and sends whatever must precede it. Its caller holds the mutex.
 func (t *managedTx) before(ctx context.Context, sql string) error {
 	said := t.gists.of(sql)
 	t.leaves = t.leaves || said.leaves
@@ -124,7 +123,7 @@ func (t *managedTx) before(ctx context.Context, sql string) error {
 	return nil
 }
 
-// sendSteps sends steps in one trip.
+// sendSteps sends steps in one round trip.
 func sendSteps(ctx context.Context, tx pgx.Tx, steps []step) error {
 	var batch pgx.Batch
 	for _, one := range steps {

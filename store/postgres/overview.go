@@ -18,8 +18,7 @@ func newWatchStatements(in func(string) string) watchStatements {
 	}
 }
 
-// serverState knows transactions of other roles only if this one may read all statistics. Those that
-// were prepared are open too.
+// serverState sees other roles' transactions only with pg_read_all_stats. Prepared transactions count as open.
 const serverState = `
 SELECT oncebox.clock(),
        coalesce(extract(epoch FROM clock_timestamp() - least(
@@ -31,9 +30,8 @@ SELECT oncebox.clock(),
        (SELECT coalesce(sum(numbackends), 0) FROM pg_stat_database)::bigint,
        current_setting('max_connections')::bigint`
 
-// tableStates estimates rows as the planner does, by the size of the table now and how many rows a
-// page had when it was last looked at; before that by what the server has counted. Most tables of a
-// ring are empty, and are not asked for more than that.
+// tableStates estimates rows as the planner does, from the current table size and the last measured rows per page,
+// or else from the server's counters. It skips the total size of empty tables, which most of a ring's are.
 const tableStates = `
 SELECT named.name,
        sum(CASE WHEN found.reltuples > 0 AND found.relpages > 0
@@ -58,11 +56,11 @@ ORDER BY named.name COLLATE "C"`
 
 const sweepStates = `SELECT part, done_at, removed FROM oncebox.sweep`
 
-// consumerStates follows indexes, and no further than $1 entries of each. Of several processes of a
-// consumer the one counts that is furthest behind, as it does for the sweeper.
+// consumerStates reads at most $1 entries of each index. Like the sweeper, it uses the process of a
+// consumer that is furthest behind.
 //
-// Invariant: the planner is kept from reading tables instead by watchSettings. It does not know that
-// a consumer may have no row at all, so it would hope to find $1 of them soon.
+// Invariant: watchSettings prevents table scans. The planner does not know that a consumer may have no
+// rows, so it would expect a scan to find $1 of them quickly.
 const consumerStates = `
 SELECT consumer.name, consumer.shadow, extract(epoch FROM consumer.retention)::float8,
        nullif(consumer.since, '-infinity'), nullif(greatest(consumer.forgotten, consumer.distrusted), '-infinity'),
@@ -122,9 +120,8 @@ ORDER BY consumer.name COLLATE "C", consumer.shadow`
 const watchSettings = `
 SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true)`
 
-// Overview looks at the store as a whole; see [store.Watched]. It is one trip. How old the oldest
-// transaction is it knows only of the store's own role, unless that is a member of
-// pg_read_all_stats.
+// Overview returns the state of the whole store, in one round trip on pgx; see [store.Watched].
+// OldestTransaction covers only the store's own role, unless that role is a member of pg_read_all_stats.
 func (l *ledger) Overview(ctx context.Context) (view store.Overview, err error) {
 	sweeps := make(map[store.SweepPart]store.SweepState)
 	err = l.source.pipeline(ctx,

@@ -17,9 +17,9 @@ func newSlotStatements(in func(string) string) slotStatements {
 	return slotStatements{page: in(readPage), passed: in(slotPassed), lock: in(lockSlot)}
 }
 
-// readPage reads on in a window. The index gives the order; whatever else the planner may
-// think of reads the whole window first, so it is kept from it by pageSettings. An age by extract() is a
-// numeric, which takes a third of the time of the whole row; date_part() gives a float8.
+// readPage reads the next page of a window in index order. Any other plan would read the whole window
+// first, so pageSettings rules them out. The age uses date_part(), a float8: the numeric of extract()
+// takes a third of the time per row.
 const (
 	readPage = `
 SELECT id, message_id, topic, coalesce(ordering_key, ''), headers::text, payload, at,
@@ -36,8 +36,7 @@ SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan'
        set_config('enable_sort', 'off', true)`
 )
 
-// Read returns the next messages of each window; see [store.Outbox]. A page ends with its
-// slot.
+// Read returns the next messages of each window; see [store.Outbox]. A page never spans two slots (outbox tables).
 func (l *ledger) Read(ctx context.Context, cursors []store.Cursor, limit store.Limit) ([]store.Page, error) {
 	pages := make([]store.Page, len(cursors))
 	calls := []call{{sql: pageSettings, each: skipRow}}
@@ -50,7 +49,7 @@ func (l *ledger) Read(ctx context.Context, cursors []store.Cursor, limit store.L
 	return pages, nil
 }
 
-// SaveAndRead stores a cursor and reads on; see [store.Outbox].
+// SaveAndRead stores a cursor and returns the next page; see [store.Outbox].
 func (l *ledger) SaveAndRead(ctx context.Context, cursor store.Cursor, limit store.Limit) (store.Page, error) {
 	var page store.Page
 	held := false
@@ -80,7 +79,7 @@ func (l *ledger) page(c store.Cursor, limit store.Limit, into *store.Page) call 
 			if err != nil {
 				return err
 			}
-			if into.Messages == nil { // the buckets have about the same of the numbers
+			if into.Messages == nil { // numbers are spread about evenly over the buckets
 				into.Messages = make([]store.Outgoing, 0, min(int64(limit.Messages), (end-c.Last)/store.Buckets*5/4+1))
 			}
 			into.Messages = append(into.Messages, one)
@@ -98,7 +97,7 @@ func scanOutgoing(scan func(...any) error, more ...any) (store.Outgoing, error) 
 	return newOutgoingRow(more...).scan(scan)
 }
 
-// outgoingRow is where the rows of a statement are put, one after another.
+// outgoingRow is a reusable scan target for messages.
 type outgoingRow struct {
 	one     store.Outgoing
 	headers string
@@ -125,8 +124,8 @@ func (r *outgoingRow) scan(scan func(...any) error) (one store.Outgoing, err err
 	return one, nil
 }
 
-// readHeaders reads an object of texts as Postgres prints a jsonb: {"a": "1", "b": "2"}. Package json takes as long
-// for it as for the rest of a message twice, and so gets only what has escapes or is something else.
+// readHeaders parses an object of strings as Postgres prints jsonb: {"a": "1", "b": "2"}. Package json
+// would take twice as long as the rest of the message, so it is used only for escapes and other forms.
 func readHeaders(printed string) (headers map[string]string, err error) {
 	if printed == "{}" {
 		return nil, nil

@@ -68,8 +68,7 @@ func (l *ledger) Park(ctx context.Context, cursor store.Cursor, parked []store.P
 
 func leaseArgs(c store.Cursor) []any { return []any{c.Bucket, uuidOf(c.Relay), c.Epoch} }
 
-// headsOfKeys walks from key to key along the index, to the first message of each that is in
-// its way; how many wait behind it does not matter.
+// headsOfKeys skips along the index to the first blocking message of each key, however many wait behind it.
 const headsOfKeys = `
 WITH RECURSIVE head AS (
   (
@@ -109,9 +108,9 @@ WHERE bucket = $1 AND NOT released AND dead_at IS NULL
 ORDER BY next_at, id
 LIMIT $2`
 
-// parkedRuns are the heads whose turn it is, except those of some topics, each with what follows under its key, and the
-// head that is due next. A run ends where a message is not ready. Each gets its share of the limit, so that
-// a single key is as quick as many.
+// parkedRuns returns the due heads, except those of some topics, each with the following messages of
+// its key, and the head that is due next. A run ends at a message that is not ready. The runs share the
+// limit, so a single key drains as fast as many.
 const parkedRuns = headsOfKeys + `, first AS MATERIALIZED (
   SELECT id, ordering_key, next_at, next_at <= oncebox.clock() AS due
   FROM oncebox.outbox_parked
@@ -153,7 +152,7 @@ FROM run
 WHERE bytes_before < $3
 ORDER BY turn_at, turn_id, id`
 
-// ReadHoldup returns what holds keys up, and long queues of it; see [store.HoldupReader].
+// ReadHoldup returns a bucket's blocked keys and due parked messages, several per key; see [store.HoldupReader].
 func (l *ledger) ReadHoldup(ctx context.Context, bucket int, limit store.Limit, except []string) (held store.Holdup, err error) {
 	stopped := make(map[string]bool)
 	err = l.source.pipeline(ctx, l.heldKeys(bucket, &held), call{
@@ -191,7 +190,7 @@ func (l *ledger) heldKeys(bucket int, held *store.Holdup) call {
 	}}
 }
 
-// Parked returns what holds keys up; see [store.Outbox].
+// Parked returns a bucket's blocked keys and due parked messages, one per key; see [store.Outbox].
 func (l *ledger) Parked(ctx context.Context, bucket, limit int) (held store.Holdup, err error) {
 	err = l.source.pipeline(ctx,
 		l.heldKeys(bucket, &held),
@@ -225,7 +224,7 @@ SET attempts = $5, next_at = oncebox.clock() + make_interval(secs => $6), last_e
     dead_at = CASE WHEN $8 THEN oncebox.clock() END, released = $9
 WHERE bucket = $1 AND id = $4 AND` + holding
 
-// Settle records what became of parked messages; see [store.Outbox].
+// Settle records the outcomes of retrying parked messages; see [store.Outbox].
 func (l *ledger) Settle(ctx context.Context, cursor store.Cursor, outcomes []store.Outcome) error {
 	held := false
 	calls := []call{fence(call{sql: l.sql.parked.hold, args: leaseArgs(cursor)}, &held)}

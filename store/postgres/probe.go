@@ -16,11 +16,11 @@ const tooManyConnections = "53300" // SQLSTATE
 // probeWait is how long a probe waits for a connection of the pool.
 const probeWait = 100 * time.Millisecond
 
-// Probe finds out whether the store can be used; see [store.Probing]. When the pool has no connection to spare it
-// opens one of its own, for as long as it asks.
+// Probe checks that the store is usable; see [store.Probing]. If the pool has no free connection, it
+// opens a temporary one.
 func (s *Store) Probe(ctx context.Context) error {
 	err := s.probe(ctx)
-	if sqlState(err) == tooManyConnections && s.pool.Stat().AcquiredConns() > 0 { // it works with those that it has
+	if sqlState(err) == tooManyConnections && s.pool.Stat().AcquiredConns() > 0 { // the open connections still work
 		return nil
 	}
 	return unanswered("probe", s.explain(err))
@@ -28,7 +28,7 @@ func (s *Store) Probe(ctx context.Context) error {
 
 func (s *Store) probe(ctx context.Context) error {
 	ask := func(on pgxQuerier, conn *pgx.Conn) error {
-		if _, err := s.from.defaultsOf(ctx, conn); err != nil { // to an old primary that is back
+		if _, err := s.from.defaultsOf(ctx, conn); err != nil { // detects an old primary
 			return err
 		}
 		return pgxSession{on}.rows(ctx, s.sql.watch.reports, []any{1}, skipRow)

@@ -15,8 +15,8 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// lockRecord makes changes of a record's calls take turns, and says whether the caller owns it.
-// It also limits how long that may last: the process may be frozen, or its machine gone.
+// lockRecord serializes changes to a record's calls, and reports whether the caller owns the record. It
+// also sets an idle timeout, in case the process freezes or its machine fails.
 const lockRecord = `
 SELECT lock_version = $2 AND status = 'PROCESSING',
        set_config('idle_in_transaction_session_timeout', $3, true)
@@ -24,8 +24,8 @@ FROM oncebox.idempotency_store
 WHERE claim_id = $1
 FOR NO KEY UPDATE`
 
-// readCall is a statement of its own after lockRecord, whose time is from before it has waited. It also
-// says whether the table has the columns of migration 7, which may come while the process runs.
+// readCall is separate from lockRecord, whose time predates its wait for the lock. It also reports
+// whether the table has the columns of migration 7, which may be applied while the process runs.
 const readCall = `
 SELECT coalesce(record.locked_until > oncebox.clock(), false), oncebox.clock(),
        coalesce(made.provider_key, ''), made.parameters, coalesce(made.first_at, oncebox.clock()), coalesce(made.pending, 0), coalesce(made.known, ''),
@@ -53,7 +53,7 @@ ON CONFLICT ON CONSTRAINT provider_key_once
 DO UPDATE SET parameters = excluded.parameters, first_at = excluded.first_at, pending = excluded.pending, known = excluded.known,
               times = made.times + CASE WHEN excluded.pending > made.pending THEN 1 ELSE 0 END`
 
-// OpenCall notes a call before it is made; see [store.ProviderCalls].
+// OpenCall records a provider call before it is made; see [store.ProviderCalls].
 func (l *ledger) OpenCall(ctx context.Context, lease store.RecordLease, made provider.Call) (key string, err error) {
 	if err := made.Validate(); err != nil {
 		return "", fmt.Errorf("note call: %w", err)
@@ -69,7 +69,7 @@ func (l *ledger) OpenCall(ctx context.Context, lease store.RecordLease, made pro
 	return key, err
 }
 
-// CloseCall notes what a call came to; see [store.ProviderCalls].
+// CloseCall records the outcome of a provider call; see [store.ProviderCalls].
 func (l *ledger) CloseCall(ctx context.Context, lease store.RecordLease, made provider.Call, outcome provider.Outcome) error {
 	return l.changeCall(ctx, lease, made, func(entry provider.Entry, owned, _ bool, _ time.Time) (provider.Entry, error) {
 		if outcome == provider.Rejected && !owned {
@@ -116,7 +116,7 @@ func (l *ledger) changeCall(ctx context.Context, lease store.RecordLease, made p
 	return unavailable("note call", err)
 }
 
-// callIdleTimeout is long for a process that only decides what becomes of an entry.
+// callIdleTimeout is ample for a transaction that only updates one entry.
 const callIdleTimeout = 5 * time.Second
 
 func lockArgs(lease store.RecordLease) []any {
@@ -135,7 +135,7 @@ FROM oncebox.idempotency_store AS record
 WHERE record.claim_id = $1 AND record.lock_version = $2 AND record.status = 'PROCESSING'
   AND made.claim_id = record.claim_id AND made.generation = record.generation`
 
-// DismissCalls notes that no call has had an effect; see [store.ProviderCalls].
+// DismissCalls records that none of the provider calls had an effect; see [store.ProviderCalls].
 func (l *ledger) DismissCalls(ctx context.Context, lease store.RecordLease, who, why string) error {
 	if err := (store.Order{Who: who, Why: why}).Validate(); err != nil {
 		return fmt.Errorf("dismiss calls: %w", err)
@@ -152,10 +152,10 @@ func (l *ledger) DismissCalls(ctx context.Context, lease store.RecordLease, who,
 	return unavailable("dismiss calls", err)
 }
 
-// madeCalls reads calls, and for those without a reference what that is derived from.
+// madeCalls reads calls and, for those without a reference, the fields to derive it from.
 //
-// Invariant: inside made the columns of migration 7 are named without their table. Where that lacks
-// them, the names then mean those of unmigrated.
+// Invariant: inside made, the columns of migration 7 are unqualified. If the table lacks them, they
+// resolve to those of unmigrated.
 const madeCalls = `
 SELECT claim_id, provider, step, operation, generation, times, provider_key, parameters, first_at, pending, known,
        coalesce(made.reference, ''), date_part('epoch', made.repeat_window), date_part('epoch', made.success_window),
@@ -191,7 +191,7 @@ func (l *ledger) callsOf(ctx context.Context, on session, ids ...dedup.ClaimID) 
 	return made, on.rows(ctx, l.sql.record.calls, []any{uuidArray(ids)}, collectCalls(made))
 }
 
-// collectCalls is told the rows of madeCalls.
+// collectCalls returns the row callback for madeCalls.
 func collectCalls(made map[dedup.ClaimID][]store.MadeCall) func(func(...any) error) error {
 	return func(scan func(...any) error) error {
 		var claim pgtype.UUID

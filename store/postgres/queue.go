@@ -12,19 +12,19 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Queue runs a statement in the transaction of the claim that is being handled, without an answer: it is sent
-// along with the next statement of the transaction, or with COMMIT, so that it costs no trip of its own. Many
-// messages of a batch then need two trips for all of them.
+// Queue adds a statement to the handler's transaction without waiting for its result. The statement is
+// sent with the transaction's next statement or with COMMIT, so it costs no extra round trip. A whole
+// batch of messages then needs only two.
 //
-// What the server says against it fails the message that has queued it, as if its handler had returned the
-// error: by then the handler may be through. How many rows were affected is not known; where that matters, as
-// for an UPDATE that must find its row, use [TxFrom].
+// If the statement fails, the message that queued it fails as if its handler had returned the error,
+// even if the handler has already returned. The number of affected rows is not available. Use [TxFrom]
+// where it matters, as for an UPDATE that must find its row.
 //
-// sql is one statement, and args are not changed until the transaction ends. One that would end the
-// transaction, or change it for others (COMMIT, SAVEPOINT, SET and the like), is refused with
-// [store.ErrManagedTx]. Outside of a handler it is [store.ErrNoTx], and [store.ErrTxClosed] after it.
+// sql must be a single statement, and args must not be modified until the transaction ends. Queue returns
+// [store.ErrManagedTx] for a statement that would end the transaction or change it for other handlers (COMMIT,
+// SAVEPOINT, SET and the like), [store.ErrNoTx] outside a handler, and [store.ErrTxClosed] after it has returned.
 //
-// In a transaction of [WithTx], [WithSQLTx] or a [SQLStore] the statement runs at once.
+// In a transaction of [WithTx], [WithSQLTx] or a [SQLStore], the statement runs immediately.
 func Queue(ctx context.Context, sql string, args ...any) error {
 	if tx, ok := ctx.Value(txKey{}).(*managedTx); ok {
 		return tx.root().queue(ctx, sql, args)
@@ -44,7 +44,7 @@ func Queue(ctx context.Context, sql string, args ...any) error {
 	return err
 }
 
-// queued is a statement that waits for the next trip.
+// queued is a statement that waits for the next round trip.
 type queued struct {
 	step
 	by int // the handler, by the number of its claim
@@ -62,8 +62,8 @@ func (t *managedTx) queue(ctx context.Context, sql string, args []any) error {
 				return err
 			}
 		}
-		// What may be several statements is no part of a trip: the simple protocol takes them, and one might be
-		// a ROLLBACK.
+		// Text that may hold several statements is not batched: the simple protocol accepts it, and one
+		// might be a ROLLBACK.
 		if t.given || said.several || len(args) > 0 && !fitsBatch(args) {
 			if err := t.sendQueued(ctx); err != nil {
 				return err
@@ -76,8 +76,8 @@ func (t *managedTx) queue(ctx context.Context, sql string, args []any) error {
 	})
 }
 
-// refuse refuses a statement whose answer matters: after a ROLLBACK that nobody has seen, what follows would be
-// committed without the claim.
+// refuse rejects transaction and session control statements: after an unnoticed ROLLBACK, later
+// statements would commit without the claim.
 func (g *gist) refuse() error {
 	if g.controls == "" {
 		return nil
@@ -96,7 +96,7 @@ func (t *managedTx) sendQueued(ctx context.Context) error {
 	return t.own(err)
 }
 
-// goesAlong reports whether a statement can be sent in one trip with those that wait.
+// goesAlong reports whether a statement can be sent in one round trip with those that wait.
 func (t *managedTx) goesAlong(args []any) bool {
 	return t.parent == nil && len(t.queued) > 0 && fitsBatch(args)
 }
@@ -133,13 +133,13 @@ func (t *managedTx) query(ctx context.Context, sql string, args []any) (pgx.Rows
 	}
 	rows, err := results.Query()
 	if err != nil {
-		_ = results.Close() // it says the same
+		_ = results.Close() // returns the same error
 		return nil, err
 	}
 	return &lastRows{Rows: rows, results: results}, nil
 }
 
-// lastRows are those of the last statement of a trip, which ends with them.
+// lastRows wraps the rows of a batch's last statement, and closes the batch with them.
 type lastRows struct {
 	pgx.Rows
 	results pgx.BatchResults
@@ -170,7 +170,7 @@ func execQueued(results pgx.BatchResults) error {
 	return err
 }
 
-// errQueued says that a statement of a handler is at fault, and not one of the store.
+// errQueued means that a statement of a handler is at fault, and not one of the store.
 var errQueued = errors.New("queued statement")
 
 // endsTx reports whether a statement with this tag has ended the transaction.
@@ -182,7 +182,7 @@ func endsTx(tag pgconn.CommandTag) bool {
 	return false
 }
 
-// blame says whose fault an error is, where there are several.
+// blame attributes err to a claim, if the unit has several.
 func (s *shared) blame(number int, err error) error {
 	if len(s.handlers) > 1 && number != ofStore {
 		return &store.ClaimError{Claim: number, Err: err}
@@ -190,7 +190,7 @@ func (s *shared) blame(number int, err error) error {
 	return err
 }
 
-// own takes away from an error that it is the handler's own fault, which everybody knows who sees it.
+// own unwraps a ClaimError that blames this handler, since the handler is the one that receives it.
 func (t *managedTx) own(err error) error {
 	if fault, is := errors.AsType[*store.ClaimError](err); is && fault.Claim == t.number {
 		return fault.Err

@@ -34,12 +34,11 @@ func newRecordStatements(in func(string) string) recordStatements {
 	}
 }
 
-// takeRecord inserts a record unless there is one, or its scope is flooded. The count of a
-// scope starts anew with each minute. A record that the same holder owns already, without
-// knowing it, gets a new lease.
+// takeRecord inserts a record unless one exists or its scope is flooded. A scope's count resets every
+// minute. If the same holder already owns the record without knowing it, the lease is renewed.
 //
-// Invariant: the constraint decides who is first. Looking before is for duplicates: an insert
-// would make them wait, with a connection, for a record that is being settled.
+// Invariant: the constraint picks the winner. The prior check is for duplicates: an insert would make
+// them hold a connection while waiting for a record that is being settled.
 const takeRecord = `
 WITH flooded AS (
   SELECT
@@ -73,17 +72,18 @@ FROM owned`
 const leaseTaken = `
 RETURNING lock_version, generation, attempts, extract(epoch FROM oncebox.clock() - began_at)::float8 AS age`
 
-// shortenLease is for a record from a clock that was ahead, whose owner may be dead: its key would be blocked until
-// that time comes. An owner that lives extends what is left.
+// shortenLease handles a record written while the clock was ahead. If its owner is dead, the key would
+// stay blocked until that time; a live owner extends the shortened lease.
 //
-// Invariant: a lease that is only long stays so, since its owner may have other settings. That the clock was set back
-// is known by a record that has begun in the future, or was released there.
+// Invariant: a lease that is merely long is kept, since its owner may have other settings. Only a
+// record that began or was released in the future shows that the clock was set back.
 const shortenLease = `
 UPDATE oncebox.idempotency_store
 SET locked_until = least(locked_until, oncebox.clock() + make_interval(secs => CASE WHEN ended THEN 0 ELSE $2::float8 END))
 WHERE claim_id = $1 AND status = 'PROCESSING' AND (ended OR began_at > oncebox.clock() + interval '1 minute')`
 
-// Take records a claim as PROCESSING; see [store.Records]. It is one trip, unless it meets a much longer lease.
+// Take records a claim as PROCESSING; see [store.Records]. On pgx it takes one round trip, unless it
+// finds a lease much longer than the one requested.
 func (l *ledger) Take(ctx context.Context, claim store.RecordClaim) (lease store.RecordLease, held *store.HeldRecord, err error) {
 	consumer, err := l.recordClaimant(ctx, claim)
 	if err != nil {
@@ -139,15 +139,15 @@ func (l *ledger) recordClaimant(ctx context.Context, claim store.RecordClaim) (*
 	return l.claimant(ctx, claim.Claim)
 }
 
-// reclaimRecord takes over. Invariant: status, version and time are in one WHERE, which is
-// looked at again after a wait: a lease that was just extended is not stolen.
+// reclaimRecord takes over an expired lease. Invariant: status, version and time are in one WHERE,
+// which is rechecked after a lock wait, so a lease that was just extended is not stolen.
 const reclaimRecord = `
 UPDATE oncebox.idempotency_store
 SET lock_version = lock_version + 1, locked_until = oncebox.clock() + make_interval(secs => $3), holder = $4,
     attempts = attempts + CASE WHEN ended THEN 0 ELSE 1 END, ended = false, released = false
 WHERE claim_id = $1 AND lock_version = $2 AND status = 'PROCESSING' AND locked_until <= oncebox.clock()` + leaseTaken
 
-// nextGeneration begins a record anew, as one that was never run.
+// nextGeneration resets a record as if it had never run.
 const nextGeneration = `
     status = 'PROCESSING', generation = generation + 1, lock_version = lock_version + 1, attempts = 0, began_at = oncebox.clock(),
     completed_at = NULL, expires_at = 'infinity', failure_class = NULL, last_error = '',
@@ -201,7 +201,7 @@ SET locked_until = oncebox.clock() + make_interval(secs => $3)
 WHERE claim_id = $1 AND lock_version = $2 AND status = 'PROCESSING'
 RETURNING lock_version`
 
-// Extend moves the end of the lease; see [store.Records].
+// Extend makes the lease expire after length from now; see [store.Records].
 func (l *ledger) Extend(ctx context.Context, lease store.RecordLease, length time.Duration) error {
 	if length <= 0 {
 		return fmt.Errorf("extend lease: length: %v is not positive", length)
@@ -209,7 +209,7 @@ func (l *ledger) Extend(ctx context.Context, lease store.RecordLease, length tim
 	return l.ownerWrite(ctx, "extend lease", l.sql.record.extend, uuidOf(lease.ClaimID), lease.LockVersion, seconds(length))
 }
 
-// releaseLease raises the version too, so that a heartbeat which comes late takes nothing back.
+// releaseLease also increments the version, so that a late heartbeat can't revive the lease.
 const releaseLease = `
 UPDATE oncebox.idempotency_store
 SET lock_version = lock_version + 1, locked_until = oncebox.clock(), ended = true, released = $3,
@@ -217,7 +217,7 @@ SET lock_version = lock_version + 1, locked_until = oncebox.clock(), ended = tru
 WHERE claim_id = $1 AND lock_version = $2 AND status = 'PROCESSING'
 RETURNING lock_version`
 
-// ReleaseRecord gives the lease up; see [store.Records].
+// ReleaseRecord releases the lease; see [store.Records].
 func (l *ledger) ReleaseRecord(ctx context.Context, lease store.RecordLease, ended store.Release) error {
 	return l.ownerWrite(ctx, "release lease", l.sql.record.release,
 		uuidOf(lease.ClaimID), lease.LockVersion, ended.Repeatable, ended.Counted, reasonText(ended.Reason))

@@ -17,9 +17,8 @@ const recordColumns = `
        coalesce(record.response_code, 0), record.response_header::text, record.response_body, record.response_sealed,
        record.response_omitted, record.response_digest, record.response_expires_at, oncebox.clock()`
 
-// findRecord is a statement of its own after one that inserts: in the same one it would not
-// see a record that the insert has waited for. One that has ended is told when synchronous replicas
-// have it, as a claim is; see awaitReplica.
+// findRecord runs separately after an insert, whose snapshot would miss a record that it waited for.
+// Like a claim, a terminal record is reported only once synchronous replicas have it; see awaitReplica.
 const findRecord = `
 SELECT ` + recordColumns + `
 FROM oncebox.idempotency_store AS record

@@ -20,7 +20,7 @@ type registry struct {
 	known map[store.Consumer]*registered
 }
 
-// registered is a consumer with its small number.
+// registered is a consumer with its smallint ID.
 type registered struct {
 	id         int16
 	duplicates share
@@ -42,13 +42,12 @@ func (r *registry) put(consumer store.Consumer, id int16) *registered {
 	defer r.mu.Unlock()
 	if r.known[consumer] == nil {
 		r.known[consumer] = &registered{id: id}
-		r.known[consumer].use.trusted.Store(consumer.Shadow) // who only observes is to change nothing yet
+		r.known[consumer].use.trusted.Store(consumer.Shadow) // an observed handler need not be changed yet
 	}
 	return r.known[consumer]
 }
 
-// findConsumer comes first: an INSERT that conflicts would use up a number each time a
-// process starts, and they are small.
+// findConsumer runs first: a conflicting INSERT would use up a smallint ID each time a process starts.
 const findConsumer = `
 SELECT id
 FROM oncebox.consumer
@@ -65,9 +64,9 @@ func consumerArgs(consumer store.Consumer) []any {
 	return []any{consumer.Name, consumer.Shadow, seconds(consumer.Retention)}
 }
 
-// register returns the consumer with its number, which it gets when it is new. The registered
-// retention is the longest that any process has asked for. It costs a few trips the
-// first time, in transactions of its own, and the first consumer a few more; see vet.
+// register returns the consumer with its number, which it gets when it is new. The registered retention
+// is the longest that any process has asked for. It costs a few round trips the first time, in
+// transactions of its own, and the first consumer a few more; see vet.
 func (l *ledger) register(ctx context.Context, consumer store.Consumer) (*registered, error) {
 	if found := l.consumers.get(consumer); found != nil {
 		return found, unavailable("register consumer", l.vet(ctx, found.id))

@@ -13,8 +13,8 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// repairPatience is how long people wait for a handler that is working on what they want to change, and
-// how long deliveries find it in flight when the people's program is frozen.
+// repairPatience limits how long an operator waits for a running handler, and how long deliveries find
+// the intent in flight if the operator's program freezes.
 const repairPatience = `
 SELECT set_config('lock_timeout', '1s', true), set_config('idle_in_transaction_session_timeout', '10s', true)`
 
@@ -54,8 +54,7 @@ func (l *ledger) findClaim(ctx context.Context, on session, id dedup.ClaimID) (*
 	return &found, err
 }
 
-// dayOf is the table of the ring in which a claim is if its key has a stable time: the id begins
-// with that.
+// dayOf returns the ring table of a claim whose key has a stable time, which is the prefix of its ID.
 func dayOf(id dedup.ClaimID) int {
 	var ms [8]byte
 	copy(ms[2:], id[:6])
@@ -75,8 +74,7 @@ SELECT consumer FROM beside
 UNION ALL
 SELECT consumer FROM timed`
 
-// letterStands looks for a dead letter that a claim is kept for. One whose key was used before has
-// no part in the claim.
+// letterStands checks for a dead letter that the claim is kept for. A key_reused letter does not own the claim.
 const letterStands = `SELECT EXISTS (SELECT FROM oncebox.dead_letter WHERE claim_id = $1 AND class <> 'key_reused')`
 
 const noteForget = `
@@ -119,10 +117,9 @@ func (l *ledger) ForgetClaim(ctx context.Context, order store.ClaimOrder) error 
 	}))
 }
 
-// holdClaim keeps deliveries of an intent away until the transaction ends: they find it in flight,
-// and wait for nothing.
+// holdClaim locks an intent until the transaction ends. Deliveries find it in flight, and don't wait.
 //
-// Invariant: it comes before all other locks, as for those who claim.
+// Invariant: this lock is taken before all others, as it is when claiming.
 func (l *ledger) holdClaim(ctx context.Context, on session, id dedup.ClaimID) error {
 	_, err := on.exec(ctx, l.sql.repair.patience, nil)
 	if err == nil && !id.IsZero() {
@@ -131,7 +128,7 @@ func (l *ledger) holdClaim(ctx context.Context, on session, id dedup.ClaimID) er
 	return err
 }
 
-// repairError tells what was refused from a database that is unavailable.
+// repairError distinguishes a refused repair from an unavailable database.
 func repairError(doing string, err error) error {
 	if sqlState(err) == lockNotAvailable {
 		return fmt.Errorf("%s: %w: it is in progress", doing, store.ErrClaimTaken)
@@ -151,7 +148,7 @@ JOIN oncebox.consumer ON consumer.id = audit.consumer
 ORDER BY audit.id DESC
 LIMIT $1`
 
-// Repaired returns the latest changes; see [store.Repairs].
+// Repaired returns operators' latest changes to claims and dead letters; see [store.Repairs].
 func (l *ledger) Repaired(ctx context.Context, limit int) ([]store.RepairEntry, error) {
 	if limit < 1 || limit > maxListed {
 		return nil, fmt.Errorf("list repairs: limit: %d is not from 1 to %d", limit, maxListed)

@@ -29,7 +29,7 @@ CROSS JOIN LATERAL (SELECT * FROM oncebox.dead_letter WHERE id = page.id OFFSET 
 JOIN oncebox.consumer ON consumer.id = letter.consumer
 ORDER BY letter.last_at DESC, letter.id`
 
-// ListLetters returns dead letters without what may be large; see [store.Repairs].
+// ListLetters returns dead letters without their metadata and payload; see [store.Repairs].
 func (l *ledger) ListLetters(ctx context.Context, which store.LetterQuery, limit int) ([]store.StoredLetter, error) {
 	if limit < 1 || limit > maxLetters {
 		return nil, fmt.Errorf("list dead letters: limit: %d is not from 1 to %d", limit, maxLetters)
@@ -94,7 +94,7 @@ func (l *ledger) findLetter(ctx context.Context, on session, sql string, id [16]
 	return letter, cmp.Or(readErr, err)
 }
 
-// dropLetter removes a letter and says so in the same statement.
+// dropLetter removes a letter and writes the audit entry in one statement.
 const dropLetter = `
 WITH dropped AS (
   DELETE FROM oncebox.dead_letter WHERE id = $1 RETURNING id, claim_id, consumer
@@ -151,8 +151,8 @@ func (l *ledger) Redrive(ctx context.Context, order store.RedriveOrder) (kept ti
 	return kept, nil
 }
 
-// holdLetter locks the claim, the record and then the letter, as those do who bury a message: whoever
-// takes them the other way round may wait in a circle. A letter's claim never changes.
+// holdLetter locks the claim, the record and then the letter, in the same order as dead-lettering does;
+// another order could deadlock. A letter's claim never changes.
 func (l *ledger) holdLetter(ctx context.Context, on session, id [16]byte) (letter agedLetter, known store.Standing, err error) {
 	var claim pgtype.UUID
 	err = on.row(ctx, l.sql.repair.letterOf, []any{uuidOf(id)}, &claim)
@@ -201,11 +201,10 @@ func (l *ledger) redrive(ctx context.Context, on session, order store.RedriveOrd
 	return message.Delay, l.dropLetter(ctx, on, order.LetterOrder, order.Verb())
 }
 
-// lockRecordOf is a statement of its own before those that read: what they see must be younger than
-// the lock.
+// lockRecordOf runs separately before the reads, whose snapshots must be taken after the lock.
 const lockRecordOf = `SELECT FROM oncebox.idempotency_store WHERE claim_id = $1 FOR UPDATE`
 
-// standing finds out how an intent stands, and keeps it that way.
+// standing locks an intent and returns its state.
 func (l *ledger) standing(ctx context.Context, on session, claim dedup.ClaimID) (known store.Standing, err error) {
 	if err := l.holdClaim(ctx, on, claim); err != nil || claim.IsZero() {
 		return known, err
@@ -225,7 +224,7 @@ func (l *ledger) standing(ctx context.Context, on session, claim dedup.ClaimID) 
 	return known, err
 }
 
-// reissueRecord opens the next generation for whoever comes next.
+// reissueRecord opens the next generation for the next delivery.
 const reissueRecord = `
 UPDATE oncebox.idempotency_store
 SET locked_until = oncebox.clock(), holder = NULL, ended = true, released = true,` + nextGeneration + `

@@ -11,7 +11,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// recordStates reads what people may see of records, in no order.
+// recordStates reads the record fields that operators may see, unordered.
 const recordStates = `
 SELECT record.claim_id, consumer.name, consumer.shadow, extract(epoch FROM consumer.retention)::float8,
        record.created_at, oncebox.clock(), record.status, record.generation, record.lock_version, record.locked_until,
@@ -21,7 +21,7 @@ FROM oncebox.idempotency_store AS record
 JOIN oncebox.consumer ON consumer.id = record.consumer
 WHERE record.claim_id = ANY ($1::uuid[])`
 
-// FindRecord returns a record as people see it; see [store.RecordLister].
+// FindRecord returns an operator's view of a record; see [store.RecordLister].
 func (l *ledger) FindRecord(ctx context.Context, id dedup.ClaimID) (store.RecordState, error) {
 	var found []store.RecordState
 	err := l.source.query(ctx, func(on session) (err error) {
@@ -37,7 +37,7 @@ func (l *ledger) FindRecord(ctx context.Context, id dedup.ClaimID) (store.Record
 	return found[0], nil
 }
 
-// Each choice is an index; see there. Of what has ended only the latest part is looked through.
+// Each choice matches an index; see its definition. Only the latest terminal records are searched.
 const (
 	chooseUnresolved = `
 SELECT record.claim_id

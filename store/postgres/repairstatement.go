@@ -43,8 +43,8 @@ func newRepairStatements(in func(string) string) repairStatements {
 	return ready
 }
 
-// filter is conditions with their arguments. One that is left out is not in the statement: behind "$1 is empty OR" the
-// planner would not see that an index can serve it.
+// filter builds conditions with their arguments. Unused conditions are omitted, because "$1 is empty
+// OR" would keep the planner from using an index.
 type filter struct {
 	conditions string
 	args       []any

@@ -12,13 +12,13 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// saveReport replaces the last report of a process on a consumer.
+// saveReport replaces a process's last report on a consumer.
 //
-// Messages without time stamps say nothing of how far the consumer has come. Time counts for it only
-// while reports come, and twice as fast as it goes by: after an outage it is behind by as much, and
-// has caught up after the same time again. least ignores the NULL of a consumer that is new.
+// Messages without timestamps don't show a consumer's progress. It then advances only while reports
+// arrive, at twice the speed of the clock, so catching up after an outage takes as long as the outage
+// did. least ignores the NULL of a new consumer.
 //
-// A pooler gives its clients numbers of their own, and not that of the server's process.
+// A pooler is detected by the process ID that it gives its clients, which is not the backend's.
 const saveReport = `
 INSERT INTO oncebox.report AS report (at, progress, stamp, clock, slowest, consumer, process, settings, link)
 SELECT now.at,
@@ -37,7 +37,7 @@ ON CONFLICT ON CONSTRAINT report_once
 DO UPDATE SET at = excluded.at, progress = excluded.progress, stamp = excluded.stamp, clock = excluded.clock,
               slowest = excluded.slowest, settings = excluded.settings, link = excluded.link`
 
-// ReportConsumer takes a report; see [store.Watched].
+// ReportConsumer stores a process's report on a consumer; see [store.Watched].
 func (l *ledger) ReportConsumer(ctx context.Context, report store.Report) error {
 	if report.Process == ([16]byte{}) {
 		return errors.New("report consumer: Process: missing")
@@ -69,8 +69,7 @@ func (l *ledger) ReportConsumer(ctx context.Context, report store.Report) error 
 	return unavailable("report consumer", err)
 }
 
-// listReports leaves out those of processes that have been silent for a day, but for the last one of
-// each consumer.
+// listReports leaves out those of processes that have been silent for a day, except for the last one of each consumer.
 const listReports = `
 SELECT report.process, consumer.name, consumer.shadow, extract(epoch FROM consumer.retention)::float8,
        report.stamp, report.clock, extract(epoch FROM report.slowest)::float8, report.settings::text, report.link::text,
@@ -116,7 +115,7 @@ func scanReported(scan func(...any) error) (one store.Reported, err error) {
 	return one, errors.Join(json.Unmarshal([]byte(settings), &one.Settings), json.Unmarshal([]byte(link), &one.Link))
 }
 
-// duration is the other way of seconds.
+// duration is the inverse of seconds.
 func duration(seconds float64) time.Duration {
 	return time.Duration(seconds * float64(time.Second)).Round(time.Microsecond)
 }

@@ -33,7 +33,7 @@ func (s sqlSource) linked(ctx context.Context, run func(session, store.Link, uin
 	var link store.Link
 	var process uint32
 	err = conn.Raw(func(driver any) error {
-		if pgxs, is := driver.(interface{ Conn() *pgx.Conn }); is { // other drivers don't tell
+		if pgxs, is := driver.(interface{ Conn() *pgx.Conn }); is { // other drivers don't expose it
 			link, process = linkOf(pgxs.Conn())
 		}
 		return nil

@@ -10,28 +10,28 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// published is what a bucket's cursor says of a message, in the numbers of the cluster in
-// which both were written; comparing them needs no cluster at all.
+// published is true if a bucket's cursor has passed a message. It compares transaction IDs of the
+// cluster that wrote both, which works on any cluster.
 const published = `
   (pg_visible_in_snapshot(message.xid, bucket.prev)
    OR bucket.cur IS NOT NULL AND pg_visible_in_snapshot(message.xid, bucket.cur) AND message.id <= bucket.last_id)`
 
-// Statements of a reset. The beginning of the next window is taken while the transaction has
-// no number: a snapshot does not count its own transaction as running.
+// Statements of a reset. The next window's starting snapshot is taken before the transaction has an ID,
+// because a snapshot does not list its own transaction as running.
 const (
 	keepSnapshot = `SELECT set_config('oncebox_reset.prev', pg_current_snapshot()::text, true)`
 
-	// keepUnpublished sets aside what the cursors don't say is published, and what was written here while the
-	// cursors are from elsewhere: their numbers say nothing about it. That is a message with the number of the
-	// transaction that has put its row in its place, if the ticks, which have such numbers too, don't.
+	// keepUnpublished sets aside the messages that the cursors have not passed. It adds messages written on
+	// this cluster if the cursors come from another, since their transaction IDs are not comparable. A
+	// message is one of those if its xid equals its xmin while that of some tick does not.
 	//
-	// A message from a savepoint has a smaller number than its row. It was written here if it is younger than
-	// the latest cursor, or if that cursor knows numbers which were not given yet when it was saved.
+	// A message from a savepoint has an xid below its xmin. It was written here if it is newer than the
+	// latest cursor, or if that cursor contains IDs that had not been assigned when it was saved.
 	//
-	// A row has only the lower half of a number, which is of the latest transaction that fits.
+	// xmin has only the low 32 bits of an ID, and is taken to mean the latest transaction that matches.
 	//
-	// Invariant: rows are neither updated nor deleted one by one. They have no key, and where all tables are
-	// published, as for Debezium, Postgres refuses that.
+	// Invariant: rows are never updated or deleted individually. They have no key, so Postgres refuses
+	// that if a publication covers all tables, as for Debezium.
 	keepUnpublished = `
 CREATE TEMPORARY TABLE oncebox_unpublished ON COMMIT DROP AS
 WITH here AS (
@@ -54,8 +54,7 @@ WHERE bucket.bucket IS NULL -- a dump may have none: it is unknown what was publ
   OR message.xid::text::bigint <= here.next - ((here.next - message.xmin::text::bigint) & 4294967295)
      AND (message.xid::text::bigint > bucket.saved OR bucket.knows > bucket.saved)`
 
-	// passIDs is for a database that logical replication has filled, which copies no sequences: messages
-	// get ids behind all that are known.
+	// passIDs advances the message sequence past all known IDs, since logical replication does not copy sequences.
 	passIDs = `
 SELECT setval('oncebox.outbox_id', known.id)
 FROM oncebox.outbox_id AS sequence, (
@@ -67,7 +66,7 @@ FROM oncebox.outbox_id AS sequence, (
 ) AS known
 WHERE known.id > sequence.last_value`
 
-	// passRows is the same for a table that numbers its rows, as far as the role may do so.
+	// passRows does the same for a table's ID sequence, if the role may update it.
 	passRows = `
 SELECT setval(pg_get_serial_sequence('oncebox.numbered', 'id'), max(id))
 FROM oncebox.numbered
@@ -100,11 +99,12 @@ FROM oncebox.outbox_bucket`
 // numberedTables are those that passRows is for.
 var numberedTables = []string{"consumer", "outbox_delayed", "outbox_audit", "idempotency_audit", "claim_audit"}
 
-// Statements that part a promoted copy from its old primary, which sends what both have. $1 is the promotion.
+// Statements that split a promoted copy from its old primary, which publishes the messages they share.
+// $1 is the time of promotion.
 const (
 	promotedAt = `SELECT pg_last_xact_replay_timestamp()`
-	// dropSharedDelayed goes by the last tick before the promotion, since delayed messages have no time of their own:
-	// those of the second after it are kept, and so leave from both.
+	// dropSharedDelayed uses the last tick before the promotion, since delayed messages have no
+	// creation time. Those from the second after that tick are kept, so both servers publish them.
 	dropSharedDelayed = `
 WITH known AS (
   SELECT max(xid::text::bigint) AS last, pg_snapshot_xmax(pg_current_snapshot())::text::bigint AS next
@@ -117,10 +117,10 @@ WHERE known.next - ((known.next - message.xmin::text::bigint) & 4294967295) <= k
 	newOrigin        = `UPDATE oncebox.outbox_origin SET id = gen_random_uuid()`
 )
 
-// ErrPromotion says that a server does not know when it was promoted: it never was, or has been started since.
+// ErrPromotion means that the server's promotion time is unknown: it was never promoted, or has restarted since.
 var ErrPromotion = errors.New("this server does not know when it was promoted: only a promoted copy is split off, and one that was started since then has to be told the time")
 
-// ErrRelaysRun says that an outbox can't be reset while relays publish it.
+// ErrRelaysRun means that an outbox can't be reset while relays publish it.
 var ErrRelaysRun = errors.New("relays hold leases: stop them all and wait for their leases to end")
 
 // ResetOutbox makes a restored outbox usable; see [store.Operator]. It rewrites the messages
@@ -129,13 +129,13 @@ func (l *ledger) ResetOutbox(ctx context.Context, order store.Order) error {
 	return l.resetOutbox(ctx, order, "reset", nil)
 }
 
-// SplitOutbox gives the outbox of a promoted copy an identity of its own, while its old primary goes on: with the
-// same one their relays fence each other off. What had waited when it was promoted is dropped, since the other
-// one sends it; what was written here since then is sent. Stop all relays of the copy first.
+// SplitOutbox gives the outbox of a promoted copy its own identity, for when the old primary stays in service. With a
+// shared identity, their relays would fence each other. Messages pending at the promotion are dropped, since the old
+// primary publishes them; messages written to the copy since then are published. Stop all relays of the copy first.
 //
-// The server knows the time of its promotion until it is started again. Then promoted has to be a time between
-// the last write of the old primary that the copy has, and the first one here. Zero asks the server, and fails
-// with [ErrPromotion] if it does not know.
+// If promoted is zero, SplitOutbox asks the server, which remembers its promotion until it restarts,
+// and returns [ErrPromotion] if the time is unknown. In that case, pass a time between the last write
+// replicated from the old primary and the first write to the copy.
 func (l *ledger) SplitOutbox(ctx context.Context, order store.Order, promoted time.Time) error {
 	return l.resetOutbox(ctx, order, "split", func(on session, in func(string) string) error {
 		at := &promoted
@@ -157,7 +157,7 @@ func (l *ledger) SplitOutbox(ctx context.Context, order store.Order, promoted ti
 	})
 }
 
-// resetOutbox lets the outbox begin anew, after what is done first if that is not nil.
+// resetOutbox resets the cursors and rewrites the unpublished messages, after calling first if it is not nil.
 func (l *ledger) resetOutbox(ctx context.Context, order store.Order, verb string, first func(on session, in func(string) string) error) error {
 	if err := order.Validate(); err != nil {
 		return fmt.Errorf("%s outbox: %w", verb, err)
@@ -178,7 +178,7 @@ func (l *ledger) resetOutbox(ctx context.Context, order store.Order, verb string
 			return err
 		}
 		if _, err := on.exec(ctx, in(keepUnpublished), nil); sqlState(err) == insufficientPrivilege {
-			return fmt.Errorf("the role needs TEMPORARY on the database, which all have unless somebody has revoked it: %w", err)
+			return fmt.Errorf("the role needs TEMPORARY on the database, which every role has unless an administrator has revoked it: %w", err)
 		} else if err != nil {
 			return err
 		}

@@ -11,8 +11,8 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// outcomeUnknown is what people and reconcilers may change: records whose owner is silent
-// for $grace, and those that have failed without anybody knowing how.
+// outcomeUnknown selects the records that operators and reconcilers may change: those whose lease
+// expired at least $grace ago, and those that failed with an unknown outcome.
 const outcomeUnknown = `
   AND (record.status = 'PROCESSING' AND NOT record.released AND record.locked_until <= oncebox.clock() - make_interval(secs => $grace)
        OR record.failure_class = 'indeterminate')`
@@ -62,10 +62,9 @@ func (l *ledger) Unresolved(ctx context.Context, consumer string, grace time.Dur
 	return listed, nil
 }
 
-// resolveRecord changes a record and says so in the same statement. The version grows, so
-// that an owner who wakes up has lost its lease. Calls for a reopened record have done nothing:
-// else their windows, which may be over, would refuse the run that is wanted now. Those of a
-// repeated one stay as they are.
+// resolveRecord changes a record and writes the audit entry in one statement. It increments the version
+// to fence an owner that resumes. A reopened record's calls are marked as rejected, or their expired
+// windows could refuse the new run. A repeated record's calls are unchanged.
 const resolveRecord = `
 WITH resolved AS (
   UPDATE oncebox.idempotency_store AS record
@@ -118,7 +117,7 @@ func (l *ledger) resolve(ctx context.Context, r store.Resolution, write func(ctx
 	return l.changeWith(ctx, "resolve record", step{l.sql.record.resolve, args}, dedup.GenerationID(r.ClaimID, r.Generation), open, write)
 }
 
-// noteResolution is for an owner that has found out what became of its record.
+// noteResolution writes the audit entry for an owner that has determined its record's outcome.
 const noteResolution = `
 INSERT INTO oncebox.idempotency_audit (at, claim_id, verb, who, why)
 SELECT oncebox.clock(), claim_id, $3, $4, $5
@@ -135,7 +134,7 @@ FROM oncebox.idempotency_audit
 ORDER BY id DESC
 LIMIT $1`
 
-// Resolutions returns the latest changes; see [store.Resolver].
+// Resolutions returns the latest resolutions of unknown outcomes; see [store.Resolver].
 func (l *ledger) Resolutions(ctx context.Context, limit int) ([]store.ResolvedEntry, error) {
 	if limit < 1 || limit > maxListed {
 		return nil, fmt.Errorf("list resolutions: limit: %d is not from 1 to %d", limit, maxListed)

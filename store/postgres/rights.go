@@ -86,7 +86,7 @@ func rightsOf(uses ...store.Use) (all []right) {
 	return all
 }
 
-// parts are what a name in needs stands for.
+// parts expands a name in needs to the objects it stands for.
 func parts(on string) []string {
 	ring, is := strings.CutSuffix(on, "*")
 	if !is {
@@ -99,11 +99,11 @@ func parts(on string) []string {
 	return all
 }
 
-// Grants returns the statements that give a role the rights for what it is used for, and no others: one a line,
-// for the owner of the tables or an administrator. Names are quoted, so that a role may be called like anything.
-// schema is as in [Config]. Without uses it is a program that is service, relay and sweeper in one.
+// Grants returns the GRANT statements that give role exactly the privileges needed for uses. Each is one line, to
+// be run by the owner of the tables or an administrator. Names are quoted, so role may have any name. schema is as
+// in [Config]. Without uses, it covers a program that is service, relay and sweeper in one.
 //
-// Tables that a later release adds need grants of their own: print them again then.
+// Tables added by a later release need their own grants, so generate the statements again after upgrading.
 func Grants(schema, role string, uses ...store.Use) ([]string, error) {
 	config, err := Config{Schema: schema}.withDefaults()
 	if err != nil {
@@ -138,7 +138,7 @@ type grant struct {
 	parts            []string
 }
 
-// granted puts parts together that need the same.
+// granted groups the objects that need the same privileges.
 func granted(rights []right) (grants []grant) {
 	for len(rights) > 0 {
 		on := rights[0].on
@@ -177,7 +177,7 @@ func (l lacking) on(one right) (count int, first string) {
 	return count, first
 }
 
-// mostNamed is how many parts are named; who lacks more lacks nearly all.
+// mostNamed limits the objects named in an error: a role that lacks more lacks nearly all.
 const mostNamed = 5
 
 // of names the rights that the uses need and that are lacking; empty when there are none.
@@ -206,8 +206,8 @@ func (l lacking) of(uses ...store.Use) string {
 	return strings.Join(names, "; ")
 }
 
-// uses are what a role seems to be used for: it has more than half of the rights that change something. Who
-// changes nothing, and may see more than half, looks.
+// uses guesses what a role is used for: each use for which it has more than half of the write
+// privileges. A role with no such use is a reader if it has more than half of the read privileges.
 func (l lacking) uses() (seems []store.Use) {
 	for _, use := range []store.Use{store.UseService, store.UseRelay, store.UseSweeper, store.UseReader} {
 		all, has := 0, 0

@@ -6,8 +6,8 @@ import "time"
 // numbers a table is emptied before its day comes round again, with two days to spare.
 const (
 	ringDays = 64
-	// RingMaxAge is the age up to which an intent is claimed in the ring; an older one is
-	// claimed beside it.
+	// RingMaxAge is the maximum age at which an intent with a stable time is claimed in the ring of
+	// daily tables. Older intents are claimed in the main inbox table.
 	RingMaxAge = 31 * day
 	// RingRetention is the longest retention of a consumer whose keys have a stable time.
 	RingRetention = 31 * day
@@ -23,9 +23,8 @@ func ringDay(at time.Time) int {
 	return int(at.UTC().Unix() / int64(day/time.Second) % ringDays)
 }
 
-// claimYoung inserts into the ring in one statement, for an intent that stays younger than
-// RingMaxAge (744 hours) for at least an hour more. Nobody can be inserting it beside the
-// ring meanwhile, so there is nothing else to look at.
+// claimYoung inserts into the ring in one statement, for an intent at least an hour short of RingMaxAge
+// (744 hours). No other transaction can be inserting it into inbox, so that needs no check.
 const claimYoung = `
 INSERT INTO oncebox.inbox_ring (consumer, claim_id, fingerprint, failed)
 SELECT $3, $4, $5, $6
@@ -38,12 +37,10 @@ const ageOf = `
 SELECT age < interval '-24 hours', age >= interval '743 hours'
 FROM (SELECT oncebox.clock() - $1::timestamptz AS age OFFSET 0) AS intent`
 
-// tryLock comes before a claim of any age as a statement of its own, and leaves its outcome
-// to it.
+// tryLock is a separate statement before a claim of any age, and passes its result in a setting.
 //
-// Invariant: the claim's snapshot and its clock must be younger than the lock. Two
-// deliveries on the two sides of RingMaxAge would otherwise not see one another, and each
-// would insert into a table of its own.
+// Invariant: the claim's snapshot and clock must be taken after the lock. Otherwise two deliveries on
+// either side of RingMaxAge would not see each other, and would insert into different tables.
 const tryLock = `SELECT set_config('oncebox_claim.locked', pg_try_advisory_xact_lock($1)::text, true)`
 
 // claimInRing and claimBesideRing insert an intent of any age where its age wants it,

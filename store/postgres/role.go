@@ -8,23 +8,23 @@ import (
 	"sync/atomic"
 )
 
-// A handler may take another role for a while, as for row security, which has no rights on the store's tables.
-// What the store writes in the same transaction it writes as the role that has begun that, and then gives the
-// handler its role back: deferred triggers run at COMMIT. The session ends up with its own role again.
+// A handler may switch to a role without privileges on the store's tables, for example for row security. The
+// store makes its own writes as the role that began the transaction, then restores the handler's role,
+// because deferred triggers run at COMMIT. Afterwards the session has its original role.
 //
-// On pgx the store sees it coming; on database/sql it has to ask.
+// On pgx the store sees the handler's statements; on database/sql it has to query the role.
 
 // Statements that change the role. CASE makes sure of the order.
 const (
 	noteRole = `SELECT set_config('oncebox_role.own', current_setting('role'), true)`
-	// A savepoint may have taken the note back, and the handler's role with it.
+	// A savepoint may have rolled back the setting, and the handler's role with it.
 	notedRole = `coalesce(nullif(current_setting('oncebox_role.own', true), ''), current_setting('role'))`
 	ownRole   = `
 SELECT CASE WHEN set_config('oncebox_role.taken', current_setting('role'), true) IS NOT NULL
   THEN set_config('role', ` + notedRole + `, true)
 END`
 	takenRole = `SELECT set_config('role', current_setting('oncebox_role.taken'), true)`
-	// leaveRole also says whether the handler had another one.
+	// leaveRole also reports whether the handler had switched roles.
 	leaveRole = `
 SELECT CASE WHEN set_config('role', ` + notedRole + `, false) <> current_setting('oncebox_role.taken')
   THEN set_config('role', current_setting('oncebox_role.taken'), true) IS NOT NULL
@@ -34,12 +34,12 @@ END`
 
 // roleUse is what is known of the handlers of a transaction.
 type roleUse struct {
-	changed bool // one may have changed the role, and that of the transaction is noted
+	changed bool // a handler may have switched roles, and the original role is saved
 	watched bool // see unseen of roles
-	taken   bool // at COMMIT there was another one
+	taken   bool // the role was different at COMMIT
 }
 
-// changesRole reports whether a statement may do so.
+// changesRole reports whether a statement may change the role.
 func changesRole(word, sql string, several bool) bool {
 	switch word {
 	case "SET", "RESET", "DO":
@@ -51,7 +51,7 @@ func changesRole(word, sql string, several bool) bool {
 	return contains(sql, "role")
 }
 
-// contains reports whether text has a word in lower case in it, whatever its case.
+// contains reports whether text contains word, ignoring case.
 func contains(text, word string) bool {
 	for at := 0; at+len(word) <= len(text); at++ {
 		if strings.EqualFold(text[at:at+len(word)], word) {
@@ -70,7 +70,7 @@ func (t *managedTx) noteRole(ctx context.Context) error {
 	return sendSteps(ctx, t.inner, []step{{sql: noteRole}})
 }
 
-// asStore puts steps between those that change the role, if a handler may have done so.
+// asStore wraps steps in a switch to the store's role, if a handler may have changed the role.
 func (s *shared) asStore(steps []step) []step {
 	if !s.roles.changed || len(steps) == 0 {
 		return steps
@@ -78,7 +78,7 @@ func (s *shared) asStore(steps []step) []step {
 	return append(append([]step{{sql: ownRole}}, steps...), step{sql: takenRole})
 }
 
-// asStoreIn is asStore for what takes several trips.
+// asStoreIn is asStore for what takes several round trips.
 func (t *managedTx) asStoreIn(ctx context.Context, run func() error) error {
 	if !t.roles.changed {
 		return run()
@@ -95,15 +95,15 @@ func (t *managedTx) asStoreIn(ctx context.Context, run func() error) error {
 
 // roles is what a store knows of the roles that handlers take.
 type roles struct {
-	// unseen is for how many more units on pgx the role is noted in any case: a function may change it.
+	// unseen is the number of further pgx units that save the role unconditionally, since a function may change it.
 	unseen atomic.Int32
 
 	// These are for database/sql.
 	own   atomic.Pointer[string] // of its sessions; nil until the database has passed, see vet
-	alike atomic.Int32           // how often a handler still had that, in a row
+	alike atomic.Int32           // consecutive checks that found the role unchanged
 }
 
-// met is told how a unit on pgx has ended, in which nobody has seen the handler change its role.
+// met updates unseen from the outcome of a pgx unit, to catch role changes that no statement revealed.
 func (r *roles) met(err error, in *shared) {
 	switch left := r.unseen.Load(); {
 	case sqlState(err) == insufficientPrivilege, err == nil && in.roles.watched && in.roles.taken:
@@ -113,7 +113,7 @@ func (r *roles) met(err error, in *shared) {
 	}
 }
 
-// enoughAlike is when handlers are taken for ones that change no role: asking costs a trip.
+// enoughAlike is the number of checks after which handlers are assumed to keep their role: each costs a round trip.
 const enoughAlike = 100
 
 const (

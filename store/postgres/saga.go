@@ -98,7 +98,7 @@ WHERE saga_id = $1
 ORDER BY version DESC
 LIMIT $2`
 
-// SagaLog returns what has happened to an instance; see [store.Sagas].
+// SagaLog returns the history of an instance; see [store.Sagas].
 func (l *ledger) SagaLog(ctx context.Context, id dedup.ClaimID, limit int) ([]store.SagaEntry, error) {
 	if limit < 1 || limit > maxListed {
 		return nil, fmt.Errorf("list log of saga: limit: %d is not from 1 to %d", limit, maxListed)

@@ -20,9 +20,8 @@ FROM oncebox.saga
 WHERE saga.id = $1
 FOR NO KEY UPDATE`
 
-// saveSaga writes an instance, its timer and its log. It goes with COMMIT, which must not be
-// reached when the instance is not as it was seen: then the log has an entry without an instance,
-// which its constraint refuses. Data that have not changed are not sent.
+// saveSaga writes an instance, its timer and its log. It is sent with COMMIT, so it must fail if the instance
+// has changed: the log entry then has no instance, which violates a constraint. Unchanged data is not sent.
 const saveSaga = `
 WITH saved AS (
   UPDATE oncebox.saga
@@ -52,7 +51,7 @@ const (
   ON CONFLICT ON CONSTRAINT saga_timer_once
   DO UPDATE SET due_at = excluded.due_at, generation = excluded.generation, definition = excluded.definition, seen = 0, takes = 0, vain = 0
 )`
-	// moveTimer tells it the definition.
+	// moveTimer updates the timer's definition.
 	moveTimer timerWrite = `, timed AS (
   UPDATE oncebox.saga_timer AS timer
   SET definition = saved.definition
@@ -112,7 +111,7 @@ func (l *ledger) changeSaga(ctx context.Context, lock store.SagaLock, change fun
 	return changed, nil
 }
 
-// become is the instance after a change, but for its times.
+// become returns the instance after a change, except for its timestamps.
 func become(found store.Saga, change store.SagaChange) store.Saga {
 	found.SagaState, found.Definition, found.Version = change.State, change.Definition, found.Version+1
 	found.Done, found.Data = slices.Clone(change.State.Done), bytes.Clone(change.Data)

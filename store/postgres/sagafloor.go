@@ -5,14 +5,13 @@ import (
 	"time"
 )
 
-// floors remember for each saga up to when its timers were taken. Timers that are gone stay in the
-// index as long as anybody reads who began before, and there may be millions: they must not be looked
-// at each time.
+// floors remembers up to when each saga's timers were taken. Deleted timers stay in the index while an
+// older transaction is open, and there may be millions, so polls must skip them.
 //
-// Invariant: a floor only makes looks short. Every now and then all timers are looked at, since a
-// transaction that was open for long may have set one below it.
+// Invariant: a floor is only an optimization. All timers are scanned periodically, since a long
+// transaction may have set one below it.
 type floors struct {
-	every time.Duration // all timers are looked at
+	every time.Duration // interval between full scans
 	mu    sync.Mutex
 	known map[wantedSagas]floor
 }
@@ -25,13 +24,13 @@ type wantedSagas struct {
 
 type floor struct {
 	at    time.Time // of the database
-	whole time.Time // of the process: when all timers were looked at last
+	whole time.Time // of the process: time of the last full scan
 }
 
 const (
 	// floorSlack is longer than most transactions that set a timer.
 	floorSlack = 5 * time.Second
-	// wholeEvery is how long a timer waits at most that was set by a longer one.
+	// wholeEvery is the maximum delay of a timer set by a longer transaction.
 	wholeEvery = 10 * time.Second
 )
 

@@ -8,10 +8,10 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// openSaga stores an instance with its timer, unless there is one, or its saga is not registered.
+// openSaga stores an instance with its timer, unless it exists or its saga is not registered.
 //
-// Invariant: the constraint decides who is first. Looking before is for those who come later: an
-// insert would make them wait for who is changing the instance.
+// Invariant: the constraint picks the winner. The prior check is for duplicates: an insert would make
+// them wait for a transaction that is changing the instance.
 const openSaga = `
 WITH opened AS (
   INSERT INTO oncebox.saga
@@ -34,7 +34,7 @@ WITH opened AS (
 SELECT version
 FROM opened`
 
-// OpenSaga stores a new instance; see [store.Sagas]. It is one trip.
+// OpenSaga stores a new instance, in one round trip on pgx; see [store.Sagas].
 func (l *ledger) OpenSaga(ctx context.Context, opening store.SagaOpening) (*store.Saga, error) {
 	if err := opening.Validate(); err != nil {
 		return nil, fmt.Errorf("open saga: %w", err)
@@ -45,9 +45,8 @@ func (l *ledger) OpenSaga(ctx context.Context, opening store.SagaOpening) (*stor
 	}
 	opened := false
 	open := call{l.sql.saga.open, openingArgs(opening), func(func(...any) error) error { opened = true; return nil }}
-	// The other calls see what this one has waited for. It has found no instance either when the
-	// saga is new to the store; then it is registered here, since a handler may have the last
-	// connection.
+	// find sees an instance that open waited for. If there is none, the saga is not registered yet. It
+	// is registered through run, since a handler may hold the last connection.
 	var found store.Saga
 	find := l.findSagaCall(opening.ID, &found)
 	register := call{l.sql.registerConsumer, consumerArgs(opening.Saga), skipRow}

@@ -9,12 +9,11 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// takeSagas moves timers by the lease, and returns their instances, but for those that somebody is
-// changing. Timers are found by their index and changed where they lie: whatever else the planner
-// may think of for small tables reads all of them, so it is kept from it by pageSettings.
+// takeSagas postpones due timers by the lease and returns their instances, skipping locked ones. Timers are found by
+// index and updated by ctid. pageSettings rules out the full scans that the planner may choose for small tables.
 //
-// Invariant: instances are locked after their timers. So each is seen as its latest change has left
-// it, and not as it was when the statement began to look for timers.
+// Invariant: instances are locked after their timers, so each is read as of its latest change, not as
+// of the start of the statement.
 const takeSagas = `
 UPDATE oncebox.saga_timer AS timer
 SET due_at = oncebox.clock() + make_interval(secs => $4), takes = timer.takes + 1,
@@ -46,7 +45,7 @@ const (
 	unsuspected = `NOT (` + suspected + `)`
 )
 
-// TakeSagas returns instances whose time has come; see [store.Sagas]. It is one trip.
+// TakeSagas leases and returns due instances, in one round trip on pgx; see [store.Sagas].
 func (l *ledger) TakeSagas(ctx context.Context, wanted store.SagaWanted) ([]store.TakenSaga, error) {
 	if err := wanted.Validate(); err != nil {
 		return nil, fmt.Errorf("take sagas: %w", err)
@@ -87,7 +86,7 @@ UPDATE oncebox.saga_timer
 SET due_at = oncebox.clock() + make_interval(secs => $4), takes = greatest(takes - 1, 0), vain = greatest(vain - 1, 0)
 WHERE saga_id = $1 AND generation = $2 AND takes = $3`
 
-// PostponeSaga makes an instance due after so long; see [store.Sagas].
+// PostponeSaga makes an instance due after the given delay; see [store.Sagas].
 func (l *ledger) PostponeSaga(ctx context.Context, taken store.TakenSaga, after time.Duration) error {
 	if after < 0 {
 		return fmt.Errorf("postpone saga: after: %v is negative", after)

@@ -26,8 +26,8 @@ func (o *outgoing) nameMessages(found store.Saga) {
 	o.ids.Claim = dedup.GenerationID(found.ID, int(found.Version)+1)
 }
 
-// ChangeSaga changes an instance; see [store.Sagas]. It is two trips besides what change does, or
-// one when the instance was seen.
+// ChangeSaga changes an instance; see [store.Sagas]. It takes two round trips in addition to those of
+// change, or one if lock.Seen is set.
 func (s *Store) ChangeSaga(ctx context.Context, lock store.SagaLock, change func(ctx context.Context, found store.Saga) (store.SagaChange, error)) (store.Saga, error) {
 	if lock.Seen == nil {
 		return s.changeSaga(ctx, lock, change, s.openSaga)

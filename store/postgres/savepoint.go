@@ -9,14 +9,14 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// carried is the transaction of a unit of work that is under way.
+// carried is the transaction of a unit of work that is in flight.
 type carried interface {
-	// run runs the calls, in one trip if the driver can.
+	// run runs the calls, in one round trip if the driver can.
 	run(ctx context.Context, calls ...call) error
-	// sagaDue makes the bell of sagas ring after COMMIT, if due.
+	// sagaDue wakes saga runners after COMMIT, if due is true.
 	sagaDue(due bool)
-	// waiting are the messages that wait for COMMIT. restore makes them wait again, and no others,
-	// when the transaction has gone back to where they did.
+	// waiting returns the messages buffered for COMMIT. restore resets the buffer to them after a
+	// rollback to a savepoint.
 	waiting() []store.Message
 	restore(ctx context.Context, waiting []store.Message) error
 	// spoil makes COMMIT fail.
@@ -84,9 +84,9 @@ func (s pgxSource) carried(ctx context.Context) carried {
 	return nil
 }
 
-// asHandler takes a savepoint, or the rollback to it, from the beginning of calls.
+// asHandler splits a leading SAVEPOINT or ROLLBACK TO from calls.
 //
-// Invariant: it is made while the handler has its own role, since that is what the rollback restores.
+// Invariant: the savepoint is created under the handler's role, since the rollback restores that role.
 func asHandler(calls []call) (first, rest []call) {
 	if calls[0].sql == saveHere || calls[0].sql == goBack {
 		return calls[:1], calls[1:]
@@ -98,7 +98,7 @@ func (t *managedTx) run(ctx context.Context, calls ...call) error {
 	err := t.use(func() error {
 		t.leaves = true // an instance is locked
 		if calls[0].sql == goBack {
-			t.queued = nil // Invariant: none is from before the savepoint, which has taken them along
+			t.queued = nil // Invariant: statements queued before the savepoint were sent with it
 		}
 		if err := t.sendBut(ctx, t); err != nil {
 			return err

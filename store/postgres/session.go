@@ -12,8 +12,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// session runs statements, on a pool or inside one transaction. It is what the parts of
-// the store need that are the same on pgx and on database/sql.
+// session runs statements on a pool or in one transaction, for the code that pgx and database/sql share.
 type session interface {
 	exec(ctx context.Context, sql string, args []any) (affected int64, err error)
 	row(ctx context.Context, sql string, args []any, into ...any) error
@@ -24,11 +23,11 @@ type session interface {
 type source interface {
 	query(ctx context.Context, run func(session) error) error
 	transaction(ctx context.Context, run func(session) error) error
-	// pipeline runs the calls in one transaction, and in one trip if the driver can. All are
-	// sent before the first answer is read, so only the server can stop what comes after.
+	// pipeline runs the calls in one transaction, and in one round trip if the driver can. All are sent
+	// before the first answer is read, so only the server can stop what comes after.
 	pipeline(ctx context.Context, calls ...call) error
-	// linked runs queries on one connection, and says how that is and which process of the server the
-	// driver was told it has; 0 when it does not say.
+	// linked runs queries on one connection. It passes the connection's properties, and the backend
+	// process ID that the driver reports, or 0.
 	linked(ctx context.Context, run func(on session, link store.Link, process uint32) error) error
 	// carried is the transaction of the unit of work that ctx is in; nil outside.
 	carried(ctx context.Context) carried
@@ -38,7 +37,7 @@ type source interface {
 type call struct {
 	sql  string
 	args []any
-	each func(scan func(into ...any) error) error // is told each row; nil without rows
+	each func(scan func(into ...any) error) error // called for each row; nil if there are none
 }
 
 func (c call) queue(batch *pgx.Batch) {
@@ -48,7 +47,7 @@ func (c call) queue(batch *pgx.Batch) {
 	}
 }
 
-// noteRow is told the rows of a statement, and notes that there is one.
+// noteRow returns a row callback that sets there.
 func noteRow(there *bool) func(func(...any) error) error {
 	return func(func(...any) error) error { *there = true; return nil }
 }
@@ -86,7 +85,7 @@ type pgxSource struct {
 	seen *timelines
 }
 
-// acquire returns a connection to a server that is not known to be an old one.
+// acquire returns a connection, unless its server is known to be an old primary.
 func (s pgxSource) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 	conn, err := s.pool.Acquire(ctx)
 	if err != nil {
@@ -95,7 +94,7 @@ func (s pgxSource) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 	_, err = s.defaultsOf(ctx, conn.Conn())
 	if err != nil {
 		if errors.Is(err, errOldPrimary) {
-			_ = conn.Conn().Close(ctx) // a new one may find the other
+			_ = conn.Conn().Close(ctx) // a new connection may reach the new primary
 		}
 		conn.Release()
 		return nil, err
@@ -154,7 +153,7 @@ func (s pgxSource) pipeline(ctx context.Context, calls ...call) error {
 	})
 }
 
-// eachRow hands out rows until there are no more, or enough.
+// eachRow calls each for every row, or until it returns errEnough.
 func eachRow(rows pgx.Rows, each func(func(...any) error) error) error {
 	defer rows.Close()
 	scan := func(into ...any) error { return scanRow(rows, into) }

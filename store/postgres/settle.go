@@ -106,12 +106,12 @@ func (l *ledger) changeIn(ctx context.Context, doing string, first step, message
 	return unit.Commit(ctx)
 }
 
-// SettleRecord makes a record terminal, together with what write does; see [store.Records].
+// SettleRecord makes a record terminal, and runs write in the same transaction; see [store.Records].
 func (s *Store) SettleRecord(ctx context.Context, lease store.RecordLease, ending store.Ending, write func(ctx context.Context) error) error {
 	return s.settle(ctx, lease, ending, write, s.openChange)
 }
 
-// openChange sends BEGIN and the statement in one trip.
+// openChange sends BEGIN and the statement in one round trip.
 func (s *Store) openChange(ctx context.Context, first step, messages dedup.ClaimID) (changed, error) {
 	owned := false
 	u, err := s.openUnit(ctx, messages, func(batch *pgx.Batch) {
@@ -123,7 +123,7 @@ func (s *Store) openChange(ctx context.Context, first step, messages dedup.Claim
 	return changed{u, pgxSession{u.inner}, owned}, err
 }
 
-// openUnit sends BEGIN and what first queues in one trip. The unit is nil when there is no
+// openUnit sends BEGIN and what first queues in one round trip. The unit is nil when there is no
 // connection; after any other error it is there to be rolled back.
 func (s *Store) openUnit(ctx context.Context, messages dedup.ClaimID, first func(batch *pgx.Batch)) (*unit, error) {
 	conn, err := s.from.acquire(ctx)
@@ -141,7 +141,7 @@ func (s *Store) openUnit(ctx context.Context, messages dedup.ClaimID, first func
 	return u, err
 }
 
-// SettleRecord makes a record terminal, together with what write does; see [store.Records].
+// SettleRecord makes a record terminal, and runs write in the same transaction; see [store.Records].
 func (s *SQLStore) SettleRecord(ctx context.Context, lease store.RecordLease, ending store.Ending, write func(ctx context.Context) error) error {
 	return s.settle(ctx, lease, ending, write, s.openChange)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// met notes what became of a claim. One in flight says nothing of what is coming.
+// met records whether a claim was a duplicate. A claim in flight predicts nothing, and is ignored.
 func (r *registered) met(held *store.Held, err error) {
 	if err == nil && (held == nil || held.Record.Status != dedup.Processing) {
 		r.duplicates.note(held != nil)
@@ -15,7 +15,7 @@ func (r *registered) met(held *store.Held, err error) {
 	}
 }
 
-// streak counts new messages in a row. After a long one a batch expects no duplicate; see withoutConflicts.
+// streak counts consecutive new messages. After a long streak a batch expects no duplicate; see forAllNew.
 type streak struct{ length atomic.Int64 }
 
 const (
@@ -35,8 +35,7 @@ func (s *streak) note(duplicate bool) {
 
 func (s *streak) long() bool { return s.length.Load() >= longStreak }
 
-// share is about how much of the latest messages were duplicates. Notes that cross may
-// lose one another, which does not matter.
+// share is a moving average of the fraction of duplicates. Concurrent updates may be lost, which is harmless.
 type share struct{ parts atomic.Int32 }
 
 const (
@@ -52,5 +51,5 @@ func (s *share) note(duplicate bool) {
 	s.parts.Store(parts + (towards-parts)/shareSpan)
 }
 
-// prevail reports that most are duplicates, by far: a vain lookup costs a new message a trip.
+// prevail reports whether over three quarters are duplicates: a failed lookup costs a new message a round trip.
 func (s *share) prevail() bool { return s.parts.Load() > wholeShare/4*3 }

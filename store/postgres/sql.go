@@ -13,20 +13,19 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// SQLStore keeps claims and an outbox in Postgres through database/sql, with any driver for
-// Postgres whose errors have a SQLState method, as those of pgx and lib/pq do. It implements
-// [store.Inbox], [store.DeadLetters], [store.Outbox], [store.Operator], [store.Records],
-// [store.ProviderCalls], [store.Resolver], [store.Sagas], [store.Repairs] and [store.Batches], and is
-// safe for concurrent use.
+// SQLStore stores claims and an outbox in Postgres through database/sql. It works with any Postgres
+// driver whose errors have a SQLState method, such as pgx and lib/pq. It implements [store.Inbox],
+// [store.DeadLetters], [store.Outbox], [store.Operator], [store.Records], [store.ProviderCalls],
+// [store.Resolver], [store.Sagas], [store.Repairs] and [store.Batches], and is safe for concurrent use.
 //
-// It sends the statements of a claim one by one, so a message costs at least one trip more
-// than with [Store], and each message that is appended another.
+// It can't pipeline statements, so a message costs at least one more round trip than with [Store], plus
+// one for each appended message.
 type SQLStore struct {
 	ledger
 	db *sql.DB
 }
 
-// MaxUnits is the limit of db; see [store.Limited].
+// MaxUnits returns the connection limit of db; see [store.Limited].
 func (s *SQLStore) MaxUnits() int { return s.db.Stats().MaxOpenConnections }
 
 var (
@@ -45,9 +44,9 @@ var (
 	_ store.Watched       = (*SQLStore)(nil)
 )
 
-// NewSQL returns a store on db, for code that works on database/sql. It opens no
-// connection; the tables are made by package migrations. EndTimeout does not apply:
-// database/sql can't bound a COMMIT. A running handler holds one connection, so db should allow one for each message that is handled at once.
+// NewSQL returns a store that uses db. It does not connect; create the tables with package migrations.
+// EndTimeout does not apply, because database/sql can't bound a COMMIT. Each running handler holds a
+// connection, so db should allow one per concurrently handled message.
 func NewSQL(db *sql.DB, config Config) (*SQLStore, error) {
 	if db == nil {
 		return nil, errors.New("open store: db: missing")
@@ -86,15 +85,16 @@ func (t *handlerTx) isClosed() bool {
 	return t.outgoing.closed
 }
 
-// SQLTxFrom returns the transaction of the claim that is being handled, or that of [WithSQLTx]; with
-// [store.ErrNoTx], and nil, when ctx comes from somewhere else, or when the consumer's store is not a
-// [SQLStore]. Don't commit it or roll it back: database/sql can't forbid it, so the handler's message then
-// fails with [store.ErrManagedTx], although what it committed stays committed together with the claim.
+// SQLTxFrom returns the handler's transaction, or the one set by [WithSQLTx]. It returns nil and
+// [store.ErrNoTx] if ctx has neither, or if the consumer's store is not a [SQLStore].
 //
-// The handlers of messages that come in one batch get the same transaction, one after another, and it can't be
-// closed to each as [TxFrom] does: what is written in it after a handler has returned counts as the next one's.
-// Only who asks for it then is refused, with [store.ErrTxClosed] and nil. Settings made by SET LOCAL, and
-// temporary tables, stay for the handlers that follow. Commit fails there, and commits nothing.
+// Don't commit the transaction or roll it back. database/sql can't prevent it: the message fails with
+// [store.ErrManagedTx], but whatever was committed stays committed, together with the claim.
+//
+// The handlers of a batch use the same transaction in turn. Unlike with [TxFrom], it can't be closed
+// when each returns, so a handler's late writes count as the next handler's. Only a late call to
+// SQLTxFrom fails, with nil and [store.ErrTxClosed]. SET LOCAL settings and temporary tables remain for
+// later handlers. In a batch, Commit fails and commits nothing.
 func SQLTxFrom(ctx context.Context) (*sql.Tx, error) {
 	if tx, ok := ctx.Value(sqlTxKey{}).(*handlerTx); ok {
 		if tx.batch != nil && tx.isClosed() {
@@ -133,15 +133,14 @@ func (s *SQLStore) Begin(ctx context.Context, claim store.Claim) (store.Unit, *s
 	case held == nil || claim.Consumer.Shadow:
 		return u, held, nil
 	}
-	if err := tx.Commit(); err != nil { // which waits for what awaitReplica has asked
+	if err := tx.Commit(); err != nil { // waits for replicas; see awaitReplica
 		return nil, nil, unavailable("read held claim", err)
 	}
 	return nil, held, nil
 }
 
-// beginTx waits for a connection and for BEGIN as long as ctx allows. The transaction goes on when
-// ctx ends, which may be before the handler does: database/sql rolls back when the context of
-// BeginTx ends.
+// beginTx waits for a connection and BEGIN until ctx ends, then detaches the transaction from ctx.
+// Otherwise database/sql would roll back when ctx ends, possibly while the handler is running.
 func (s *SQLStore) beginTx(ctx context.Context) (*sql.Tx, error) { return beginOn(ctx, s.db) }
 
 func beginOn(ctx context.Context, on interface {
@@ -154,7 +153,7 @@ func beginOn(ctx context.Context, on interface {
 	case begun() && err == nil:
 		return tx, nil
 	case err == nil:
-		_ = tx.Rollback() // which is under way
+		_ = tx.Rollback() // already in progress
 	}
 	giveUp()
 	return nil, cmp.Or(ctx.Err(), err)
@@ -204,7 +203,7 @@ func (u *sqlUnit) release() {
 	}
 }
 
-// met notes what the store's own statements have met.
+// met records whether a statement of the store found the server read-only.
 func (u *sqlUnit) met(err error) {
 	u.readOnly = u.readOnly || sqlState(err) == readOnlyTransaction
 }
@@ -241,8 +240,8 @@ func (u *sqlUnit) Commit(ctx context.Context) error {
 	return nil
 }
 
-// beforeCommit fails in an aborted transaction, and is the trip that database/sql costs: it can't be asked for
-// the transaction's state, nor for the tag of COMMIT.
+// beforeCommit fails in an aborted transaction. This is the extra round trip of database/sql, which
+// exposes neither the transaction's state nor the tag of COMMIT.
 func (u *sqlUnit) beforeCommit(ctx context.Context) error {
 	if u.last != nil {
 		u.before = append(u.before, *u.last)

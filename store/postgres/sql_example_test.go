@@ -14,8 +14,8 @@ import (
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
-// For code on database/sql, and on what is made on it: GORM, sqlx, sqlc, ent.
-func ExampleSQLTxFrom() {
+// For code that uses database/sql or a library built on it: GORM, sqlx, sqlc, ent.
+func ExampleNewSQL() {
 	db, err := sql.Open("pgx", os.Getenv("ONCEBOX_POSTGRES_DSN"))
 	if err != nil {
 		panic(err)
@@ -47,8 +47,8 @@ func ExampleSQLTxFrom() {
 	}
 }
 
-func TestExampleSQLTxFrom_BillsAnOrderThatComesTwiceOnce(t *testing.T) {
-	conn := pgtest.Example(t, `CREATE TABLE invoice (order_id text)`, ExampleSQLTxFrom)
+func TestExampleNewSQL_BillsAnOrderThatComesTwiceOnce(t *testing.T) {
+	conn := pgtest.Example(t, `CREATE TABLE invoice (order_id text)`, ExampleNewSQL)
 	var invoices int
 	require.NoError(t, conn.QueryRow(t.Context(), `SELECT count(*) FROM invoice`).Scan(&invoices))
 	require.Equal(t, 1, invoices)

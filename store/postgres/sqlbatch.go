@@ -16,9 +16,9 @@ import (
 
 var _ store.Batches = (*SQLStore)(nil)
 
-// A handler can end its transaction by a statement, and in a batch it would commit claims of messages that
-// nobody has handled. So a cursor is open whose query fails: the server runs it at COMMIT, since its rows are to
-// be there afterwards, and then commits nothing; see https://www.postgresql.org/docs/current/sql-declare.html
+// A handler's COMMIT statement in a batch would commit the claims of unhandled messages. To prevent
+// that, the batch keeps a WITH HOLD cursor open whose query fails. The server runs the query at COMMIT,
+// and so commits nothing; see https://www.postgresql.org/docs/current/sql-declare.html
 const (
 	refuseCommit = `DECLARE oncebox_batch NO SCROLL CURSOR WITH HOLD FOR SELECT current_setting('the handler must not end the transaction of its batch')`
 	allowCommit  = `CLOSE oncebox_batch`
@@ -72,7 +72,7 @@ func (s *SQLStore) BeginBatch(ctx context.Context, claims []store.Claim) (store.
 	}
 	defer b.release()
 	b.ended = true
-	if err := tx.Commit(); err != nil { // which waits for what awaitReplica has asked
+	if err := tx.Commit(); err != nil { // waits for replicas; see awaitReplica
 		return nil, nil, unavailable("read held claims", err)
 	}
 	return nil, held, nil
@@ -102,7 +102,7 @@ func (b *sqlBatch) take(ctx context.Context, consumer int16, held []*store.Held)
 	}
 	for number, one := range b.claims {
 		tx := &handlerTx{Tx: b.tx.Tx, batch: b, roles: b.store.roles, outgoing: outgoing{ids: store.MessageIDs{Claim: one.ID, Repeats: true}}}
-		tx.outgoing.closed = held[number] != nil // nobody has it
+		tx.outgoing.closed = held[number] != nil // no handler runs for this claim
 		b.handlers = append(b.handlers, tx)
 	}
 	if !slices.Contains(held, nil) {
@@ -116,7 +116,7 @@ func (b *sqlBatch) Context(parent context.Context, claim int) context.Context {
 	return context.WithValue(parent, sqlTxKey{}, b.handlers[claim])
 }
 
-// comesLater reports whether a claim is that of another handler of the batch, which is not through.
+// comesLater reports whether a claim belongs to another handler of the batch that has not finished.
 func (b *sqlBatch) comesLater(own *handlerTx, claim dedup.ClaimID) bool {
 	return b != nil && slices.ContainsFunc(b.handlers, func(other *handlerTx) bool {
 		return other != own && other.outgoing.ids.Claim == claim && !other.isClosed()
@@ -129,10 +129,10 @@ func (b *sqlBatch) Done(claim int) (last bool, err error) {
 	return false, b.committable()
 }
 
-// committable looks at the transaction as a handler left it. The driver of pgx knows without a trip.
+// committable checks the state in which a handler left the transaction. With the pgx driver it needs no round trip.
 func (b *sqlBatch) committable() error {
 	var known *pgx.Conn
-	_ = b.conn.Raw(func(driven any) error { // without a connection the server is asked, and says so
+	_ = b.conn.Raw(func(driven any) error { // if this fails, the query below reports it
 		if pooled, is := driven.(interface{ Conn() *pgx.Conn }); is {
 			known = pooled.Conn()
 		}
@@ -154,7 +154,7 @@ func (b *sqlBatch) committable() error {
 	return nil
 }
 
-// uncommittable is the error of a statement that an open transaction takes.
+// uncommittable translates the error of a statement that would succeed in a healthy open transaction.
 func uncommittable(err error) error {
 	switch {
 	case err == nil:

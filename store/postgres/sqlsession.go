@@ -116,8 +116,7 @@ func (s sqlSession) rows(ctx context.Context, query string, args []any, each fun
 	return rows.Err()
 }
 
-// readable makes places for a row such that every driver can fill them: lib/pq returns the text of a UUID as
-// bytes, which pgtype does not read.
+// readable adapts scan targets to every driver: lib/pq returns a UUID's text as bytes, which pgtype can't scan.
 func readable(into []any) []any {
 	for i, one := range into {
 		if id, is := one.(*pgtype.UUID); is {

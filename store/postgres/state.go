@@ -26,7 +26,7 @@ SELECT NOT (` + numberedHere + `)
   AND EXISTS (SELECT FROM pg_inherits WHERE inhparent = 'oncebox.outbox'::regclass AND pg_relation_size(inhrelid) > 0)
 FROM oncebox.outbox_origin AS origin`
 
-// Restored reports whether the outbox has messages, and relays refuse it with [store.ErrRestored].
+// Restored reports whether the outbox has messages and relays refuse it with [store.ErrRestored].
 func (l *ledger) Restored(ctx context.Context) (restored bool, err error) {
 	err = l.source.query(ctx, func(on session) error { return on.row(ctx, l.sql.bucket.refuses, nil, &restored) })
 	return restored, unanswered("look at the outbox's origin", err)
@@ -35,7 +35,7 @@ func (l *ledger) Restored(ctx context.Context) (restored bool, err error) {
 // maxLooks bounds how many slots are looked into for a bucket's oldest message.
 const maxLooks = 2 * slots
 
-// State looks at the outbox as a whole; see [store.Operator].
+// State returns the state of the outbox and its buckets; see [store.Operator].
 func (l *ledger) State(ctx context.Context) (state store.OutboxState, err error) {
 	var cursors []store.Cursor
 	var beginnings []string

@@ -45,7 +45,7 @@ type ringStatements struct {
 // heldStatements read one claim, or many.
 type heldStatements struct{ one, many string }
 
-// heldBy makes them of a query in which asked.claim_id stands for the claim.
+// heldBy builds both statements from a query in which asked.claim_id stands for the claim.
 func heldBy(query string, in func(string) string) heldStatements {
 	return heldStatements{
 		one:  in(strings.ReplaceAll(query, "asked.claim_id", "$1")),

@@ -17,30 +17,29 @@ import (
 // DefaultSchema is where the tables live unless another schema is named.
 const DefaultSchema = "oncebox"
 
-// defaultEndTimeout is long for a COMMIT and short for a shutdown.
+// defaultEndTimeout is long enough for a COMMIT, and short enough for a shutdown.
 const defaultEndTimeout = 10 * time.Second
 
 var errEndTimeout = errors.New("time for the end of the transaction is over")
 
-// Config is the configuration of a store. The zero Config works.
+// Config is the configuration of a store. The zero value is ready to use.
 type Config struct {
-	// Schema holds the tables that package migrations makes. Defaults to "oncebox".
+	// Schema is the schema in which package migrations created the tables. Defaults to "oncebox".
 	Schema string
 	// EndTimeout bounds COMMIT and ROLLBACK, which are not interrupted when the caller's
 	// context is cancelled. A COMMIT that takes longer has an unknown outcome, and its
 	// connection is closed. Defaults to 10 s.
 	EndTimeout time.Duration
-	// MaxMessageBytes bounds a message that is appended to the outbox: topic, id, key, headers
-	// and payload together. It must not exceed what the broker takes. Defaults to 1,000,000;
-	// at most 64 MiB.
+	// MaxMessageBytes is the maximum size of an outbox message, counting topic, ID, key, headers and
+	// payload. It must not exceed the broker's limit. Defaults to 1,000,000; at most 64 MiB.
 	MaxMessageBytes int
-	// NothingDistributed says that handlers write to no table that Citus distributes. Without it the
-	// coordinator of a cluster with workers is refused with [ErrUnsafeDatabase]: when it crashes, it may
-	// lose the claim of an effect that a worker has committed. No other database needs it.
+	// NothingDistributed declares that handlers write to no distributed Citus table. Without it, the
+	// coordinator of a cluster with workers is refused with [ErrUnsafeDatabase], because in a crash it
+	// can lose the claim of an effect that a worker has committed. Other databases don't need it.
 	NothingDistributed bool
 }
 
-// maxMessageBytes keeps pages in memory.
+// maxMessageBytes ensures that pages fit in memory.
 const maxMessageBytes = 64 << 20
 
 func (c Config) withDefaults() (Config, error) {
@@ -77,15 +76,15 @@ type Store struct {
 	pool *pgxpool.Pool
 	from pgxSource
 	end  *deadline.Shared
-	// hooked says that the pool does something with each connection that it hands out or gets back, as for row
-	// security. Each unit of work then has to ask for its own.
+	// hooked means that the pool has acquire or release hooks, for example for row security. Each unit
+	// of work must then acquire its own connection.
 	hooked bool
 }
 
-// MaxUnits is the size of the pool; see [store.Limited].
+// MaxUnits returns the size of the pool; see [store.Limited].
 func (s *Store) MaxUnits() int { return int(s.pool.Config().MaxConns) }
 
-// MaxTimedRetention is [RingRetention]; see [store.Limited].
+// MaxTimedRetention returns [RingRetention]; see [store.Limited].
 func (l *ledger) MaxTimedRetention() time.Duration { return RingRetention }
 
 var (
@@ -104,9 +103,8 @@ var (
 	_ store.Watched       = (*Store)(nil)
 )
 
-// New returns a store on pool. It opens no connection; the tables are made by package
-// migrations. A running handler holds one connection, so the pool should have one for each
-// message that is handled at once.
+// New returns a store that uses pool. It does not connect; create the tables with package migrations. Each
+// running handler holds a connection, so the pool should have one per concurrently handled message.
 func New(pool *pgxpool.Pool, config Config) (*Store, error) {
 	if pool == nil {
 		return nil, errors.New("open store: pool: missing")
@@ -127,10 +125,10 @@ func New(pool *pgxpool.Pool, config Config) (*Store, error) {
 	}, nil
 }
 
-// Classify says what kind of failure err is; see [store.Inbox].
+// Classify returns the failure class of err; see [store.Inbox].
 func (l *ledger) Classify(err error) dedup.Class { return classify(err) }
 
-// Now is the database's clock.
+// Now returns the database's current time.
 func (l *ledger) Now(ctx context.Context) (now time.Time, err error) {
 	err = l.source.query(ctx, func(s session) error { return s.row(ctx, l.sql.now, nil, &now) })
 	return now, unavailable("read clock", err)

@@ -9,9 +9,8 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// sweepClock is the sweeper's clock; NULL when it has not named it. soberNow is what both clocks agree is over,
-// and latestNow what neither has reached: a server whose clock runs ahead for a moment would forget all that it
-// has, just then.
+// sweepClock is the sweeper's clock, or NULL if it was not given. soberNow is the earlier of it and the database's
+// clock, and latestNow the later. Otherwise a server whose clock briefly ran ahead would delete everything.
 const (
 	setSweepClock = `SELECT set_config('oncebox_sweep.clock', $1, true)`
 	sweepClock    = `nullif(current_setting('oncebox_sweep.clock', true), '')::timestamptz`
@@ -27,10 +26,10 @@ func setClock(order store.SweepOrder) call {
 	return call{sql: setSweepClock, args: []any{clock}, each: skipRow}
 }
 
-// dueClaims says for each consumer up to when its claims may be forgotten. Retention counts in the
-// time of the messages that it handles: while it is down, or behind, the claims stay that its backlog
-// needs, but for no longer than the longest outage. Of several processes the one counts that is
-// furthest behind. One that was never reported may be down. Reports from a time to come are from a clock that was wrong.
+// dueClaims returns the time up to which each consumer's claims may be deleted. Retention is measured
+// from the consumer's progress: while it is down or behind, the claims that its backlog needs are kept,
+// for at most the longest outage. The process furthest behind counts. A consumer that never reported
+// may be down. Reports dated in the future come from a wrong clock, and are ignored.
 const dueClaims = `
 SELECT consumer.id, consumer.retention,
        greatest(least(coalesce(progress.at, '-infinity'), ` + soberNow + `), ` + soberNow + ` - make_interval(secs => $outage)) - consumer.retention AS until
@@ -43,10 +42,10 @@ LEFT JOIN (
   GROUP BY report.consumer
 ) AS progress ON progress.consumer = consumer.id`
 
-// raiseForgotten says what is going to be forgotten. It is committed before anything is. Consumers
-// that have no claim as old are left out: their old messages are new. A minute is not worth a write.
+// raiseForgotten records up to when claims will be deleted, and commits before any is. It skips
+// consumers with no claims that old, to which old messages are new, and advances of less than a minute.
 //
-// Invariant: the retention is looked at again after a wait. A consumer that has registered a longer one
+// Invariant: the retention is rechecked after a lock wait. A consumer that has registered a longer one
 // relies on it from then on.
 const raiseForgotten = `
 UPDATE oncebox.consumer
@@ -54,16 +53,16 @@ SET forgotten = due.until
 FROM (` + dueClaims + `) AS due
 WHERE due.id = consumer.id AND due.retention = consumer.retention AND due.until > consumer.since AND due.until > consumer.forgotten + interval '1 minute'`
 
-// mendForgotten is for a time to come, which all clocks there were have once called the past: until it is there,
-// each message would count as one that may have been forgotten. Those from now on are new.
+// mendForgotten resets future timestamps that were written while all clocks were ahead. Otherwise every
+// message would count as possibly forgotten until that time. Messages from now on count as new.
 const mendForgotten = `
 UPDATE oncebox.consumer
 SET since = least(since, ` + latestNow + `), forgotten = least(forgotten, ` + latestNow + `)
 WHERE greatest(since, forgotten) > ` + latestNow + ` + interval '1 minute' AND ` + sweepClock + ` IS NOT NULL`
 
-// Whoever sweeps a part has its row locked until the piece is done. The time limit lets others go first,
-// who have a lock on what is to be deleted. A sweeper that is frozen loses its transaction: duplicates of
-// what it has deleted wait for that. To compile the next statements would take longer than they do.
+// A sweeper locks a part's row until its chunk is done. lock_timeout makes it yield to transactions that have
+// locked rows to be deleted. The idle timeout ends a frozen sweeper's transaction, for which duplicates of
+// its deleted claims wait. JIT is off because compiling would take longer than the statements.
 const (
 	lockPart = `
 SELECT position, set_config('lock_timeout', '1s', true), set_config('jit', 'off', true),
@@ -77,7 +76,7 @@ SET position = $2, removed = removed + $3, done_at = CASE WHEN $4 THEN oncebox.c
 WHERE part = $1`
 )
 
-// Sweep does the next piece of a part; see [store.Sweeping].
+// Sweep deletes the next chunk of expired rows in order.Part; see [store.Sweeping].
 func (l *ledger) Sweep(ctx context.Context, order store.SweepOrder) (done store.Swept, err error) {
 	if err := order.Validate(); err != nil {
 		return done, fmt.Errorf("sweep: %w", err)
@@ -116,7 +115,7 @@ func (l *ledger) sweepPiece(ctx context.Context, on session, order store.SweepOr
 	if order.Part == store.SweepDays {
 		due := false
 		if err := on.row(ctx, l.sql.sweep.daysDue, nil, &due); err != nil || !due {
-			done.Done = err == nil // and when that was stays as it is
+			done.Done = err == nil // done_at is unchanged
 			return err
 		}
 	}
@@ -129,7 +128,7 @@ func (l *ledger) sweepPiece(ctx context.Context, on session, order store.SweepOr
 	return err
 }
 
-// sweepFrom returns where to go on; 0 when the part has been gone through.
+// sweepFrom sweeps one chunk, and returns the next position, or 0 when the part is finished.
 func (l *ledger) sweepFrom(ctx context.Context, on session, order store.SweepOrder, position int64, done *store.Swept) (next int64, err error) {
 	switch order.Part {
 	case store.SweepDays:
@@ -140,7 +139,7 @@ func (l *ledger) sweepFrom(ctx context.Context, on session, order store.SweepOrd
 	return l.sweepBlocks(ctx, on, order, position, done)
 }
 
-// sweepUpTo deletes so many rows of each table. It is done when there were fewer.
+// sweepUpTo deletes up to order.Rows rows from each table. The part is finished when all had fewer.
 func (l *ledger) sweepUpTo(ctx context.Context, on session, order store.SweepOrder, done *store.Swept) (next int64, err error) {
 	for _, one := range l.sql.sweep.parts[order.Part] {
 		var removed int64
@@ -160,7 +159,7 @@ SELECT nullif(greatest(forgotten, distrusted), '-infinity')
 FROM oncebox.consumer
 WHERE name = $1 AND shadow = $2`
 
-// Forgotten returns up to when the consumer's claims were forgotten; see [store.Sweeping].
+// Forgotten returns the time up to which the consumer's claims may be missing; see [store.Sweeping].
 func (s *Store) Forgotten(ctx context.Context, consumer store.Consumer) (until time.Time, err error) {
 	tx, ok := ctx.Value(txKey{}).(*managedTx)
 	if !ok {
@@ -178,7 +177,7 @@ func (s *Store) Forgotten(ctx context.Context, consumer store.Consumer) (until t
 	return until, err
 }
 
-// Forgotten returns up to when the consumer's claims were forgotten; see [store.Sweeping].
+// Forgotten returns the time up to which the consumer's claims may be missing; see [store.Sweeping].
 func (s *SQLStore) Forgotten(ctx context.Context, consumer store.Consumer) (time.Time, error) {
 	if tx, ok := ctx.Value(sqlTxKey{}).(*handlerTx); ok {
 		return s.forgotten(ctx, sqlSession{tx.Tx}, consumer)

@@ -36,7 +36,7 @@ const doomedClaims = `
 claim.at < due.until
 AND NOT (claim.failed AND EXISTS (SELECT FROM oncebox.dead_letter AS letter WHERE letter.claim_id = claim.claim_id))`
 
-// deleteClaims must read the blocks of the piece only; that is looked at in the test of its plan.
+// deleteClaims must read only the chunk's blocks; a test checks its plan.
 const deleteClaims = `
 WITH gone AS (
   DELETE FROM oncebox.inbox AS claim
@@ -53,7 +53,7 @@ FROM oncebox.inbox AS claim
 JOIN $due AS due ON due.id = claim.consumer
 WHERE $doomed`
 
-// given names the parameters of what counts and of what has a limit, which not all of them use.
+// given declares both parameters, which not every statement uses.
 const given = `WITH given AS (SELECT $1::float8, $2::float8)`
 
 // doomedAnswers are kept for a shorter time than their records. What a step has changed in its saga is
@@ -78,7 +78,7 @@ WHERE $doomed`
 
 const doomedSagas = `saga.ended_at < ` + soberNow + ` - consumer.retention`
 
-// deleteSagas takes the logs along.
+// deleteSagas deletes their logs too.
 const deleteSagas = `
 WITH gone AS (
   DELETE FROM oncebox.saga

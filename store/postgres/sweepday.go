@@ -7,17 +7,17 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// A table of the ring is emptied as a whole. It is over when its youngest intent is too old for the
-// ring, so that nobody writes to it, and each of its claims is forgotten. "inbox_ring" stands for it.
+// A ring table is emptied as a whole. It has expired when its newest intent is too old for the ring, so
+// that it gets no more writes, and all its claims are forgotten. "inbox_ring" stands for its name.
 const (
-	// dayClosed reports whether nobody writes to the table any more, by the time in the youngest
-	// id; NULL when it is empty. Ids begin with the stable time in ms.
+	// dayClosed reports whether the table gets no more writes, judging by its newest ID; NULL if it is
+	// empty. IDs begin with the stable time in ms.
 	dayClosed = `
 SELECT (SELECT to_timestamp(('x' || left(translate(claim_id::text, '-', ''), 12))::bit(48)::bigint / 1000.0) < ` + soberNow + ` - interval '745 hours'
         FROM oncebox.inbox_ring
         ORDER BY claim_id DESC
         LIMIT 1)`
-	// dayBegun looks at some claims, since mostly all of a day are forgotten, or none.
+	// dayBegun samples some claims, since usually all of a day's claims are forgotten, or none.
 	dayBegun = `
 SELECT NOT EXISTS (
   SELECT
@@ -28,15 +28,14 @@ SELECT NOT EXISTS (
 SELECT coalesce(bool_and(claim.at < due.until), true), count(*), count(*) FILTER (WHERE claim.failed)
 FROM oncebox.inbox_ring AS claim
 JOIN $due AS due ON due.id = claim.consumer`
-	// keepDay keeps the claims of dead letters, beside the ring: by now their intents are looked for
-	// there too.
+	// keepDay copies the claims of dead letters to inbox, where intents of that age are also looked up.
 	keepDay = `
 INSERT INTO oncebox.inbox (at, consumer, failed, claim_id, fingerprint)
 SELECT at, consumer, failed, claim_id, fingerprint
 FROM oncebox.inbox_ring AS claim
 WHERE failed AND EXISTS (SELECT FROM oncebox.dead_letter AS letter WHERE letter.claim_id = claim.claim_id)
 ON CONFLICT DO NOTHING`
-	// keepClaimsAway waits for those who write to the table, and keeps others waiting.
+	// keepClaimsAway waits for the table's writers, and blocks new ones.
 	keepClaimsAway = `LOCK TABLE oncebox.inbox_ring IN SHARE MODE`
 	lockDay        = `LOCK TABLE oncebox.inbox_ring IN ACCESS EXCLUSIVE MODE`
 )
@@ -49,16 +48,16 @@ type dayStatements struct {
 // daySteps find out whether a day is over.
 type daySteps struct{ begun, over string }
 
-// daysDue lets the days rest for half an hour: to see that one is not over may take reading it.
+// daysDue limits checks of the ring to one per half hour: finding that a table has not expired may take a scan.
 const daysDue = `
 SELECT position > 0 OR done_at IS NULL OR done_at NOT BETWEEN oncebox.clock() - interval '30 minutes' AND oncebox.clock()
 FROM oncebox.sweep
 WHERE part = 'days'`
 
-// sweepDay empties the next table that is over. Position is the one to look at next.
+// sweepDay empties the next expired table, starting at position.
 //
-// Invariant: that it is over is found while nobody can write to it. Its day may come round again just
-// then, and a claim that is committed after the look would be gone.
+// Invariant: expiry is checked while writers are locked out. The table's day may come round again at
+// that moment, and a claim committed after the check would be lost.
 func (l *ledger) sweepDay(ctx context.Context, on session, position int64, done *store.Swept) (next int64, err error) {
 	for day := position; day < ringDays; day++ {
 		sql := &l.sql.sweep.day[day]
@@ -104,7 +103,7 @@ func execAll(ctx context.Context, on session, statements ...string) error {
 	return nil
 }
 
-// hasBegun reports whether the table may be over, which costs little to see.
+// hasBegun is a cheap check of whether the table may have expired.
 func (s *dayStatements) hasBegun(ctx context.Context, on session, steps daySteps, args ...any) (begun bool, err error) {
 	var closed *bool
 	if err := on.row(ctx, s.closed, nil, &closed); err != nil || closed == nil || !*closed {

@@ -2,8 +2,7 @@ package postgres
 
 import "github.com/oncebox/oncebox/store"
 
-// recordKept is why a record stays whose time is over: its dead letter may be sent again, and its
-// saga may ask for it.
+// recordKept spares an expired record whose dead letter may be redriven, or whose saga may still need it.
 const recordKept = `
 AND NOT EXISTS (SELECT FROM oncebox.dead_letter AS letter WHERE letter.claim_id = record.claim_id)` + sagaHasEnded
 
@@ -21,16 +20,14 @@ AND record.expires_at <= (SELECT ` + soberNow + ` - make_interval(secs => $2))
 AND record.completed_at < due.until
 AND (consumer.shadow OR record.failure_class IS DISTINCT FROM 'indeterminate')` + recordKept
 
-// doomedReleased are PROCESSING, belong to nobody, and have had no effect: they wait for a message
-// that has not come back.
+// doomedReleased selects PROCESSING records that have no owner and had no effect: their message was never redelivered.
 const doomedReleased = `
 record.status = 'PROCESSING'
 AND record.locked_until < due.until
 AND (record.released AND record.last_error <> '` + store.Repeated + `' OR consumer.shadow)` + recordKept
 
-// deleteRecords takes the keys for providers along, those first that come first by $first. What
-// somebody has locked is not over. Invariant: with an array, and not a join, the planner has nothing to
-// choose but the index.
+// deleteRecords deletes records in $first order, with their provider keys, and skips locked ones.
+// Invariant: an array instead of a join leaves the planner no choice but the index.
 const deleteRecords = `
 WITH given AS (SELECT $1::bigint, $2::float8), doomed AS (
   SELECT record.claim_id
@@ -79,9 +76,9 @@ JOIN $due AS due ON due.id = remains.consumer
 WHERE $doomed`
 )
 
-// What remains, by table: failed runs of messages that have not come back, unless a dead letter may
-// bring them back (they say whether that was undone), counts of new keys of
-// minutes that are over, and reports of processes that are gone, but for each consumer's last.
+// doomedRemains selects leftovers by table: the attempts of messages that were never redelivered,
+// unless a dead letter may be redriven (they record whether it was undone); new-key counts of past
+// minutes; and reports of processes that are gone, except each consumer's last.
 var doomedRemains = []struct{ table, doomed string }{
 	{"inbox_attempt", `
 remains.last_at < due.until

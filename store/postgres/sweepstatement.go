@@ -17,7 +17,7 @@ type sweepStatements struct {
 	day    [ringDays]dayStatements
 }
 
-// sweeping deletes what is over, or counts it.
+// sweeping holds the statements that delete and count expired rows.
 type sweeping struct{ delete, count string }
 
 // forgottenNow says up to when claims are forgotten, forgottenThen up to when they would be if a

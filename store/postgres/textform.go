@@ -13,7 +13,7 @@ import (
 // In the modes for poolers (exec, simple_protocol) servers answer in text, whose form depends on settings. pgx
 // reads bytea in hexadecimal form only, and times in that of ISO 8601.
 
-// scanRow is Scan of rows that reads each form of bytea.
+// scanRow is rows.Scan with support for both text formats of bytea.
 func scanRow(rows pgx.Rows, into []any) error {
 	for i, column := range rows.FieldDescriptions() {
 		if column.DataTypeOID != pgtype.ByteaOID || column.Format != pgx.TextFormatCode || i >= len(into) {

@@ -16,13 +16,12 @@ JOIN pg_class AS child ON child.oid = pg_inherits.inhrelid
 WHERE pg_inherits.inhparent = 'oncebox.outbox'::regclass AND pg_relation_size(child.oid) > 0
 ORDER BY child.oid`
 
-// currentSlot also says whether there are many old cursors.
+// currentSlot also reports whether there are many old cursors.
 const currentSlot = `
 SELECT ((last_value >> 20) & 63)::int, pg_relation_size('oncebox.outbox_cursor') > 500000
 FROM oncebox.outbox_id`
 
-// Statements that leave only the last cursors. Nothing is locked for longer than a few
-// milliseconds, nor waited for.
+// Statements that compact the cursor table. They hold or wait for a lock only for milliseconds.
 const (
 	lockTimeout    = `SELECT set_config('lock_timeout', '50ms', true)`
 	lockCursors    = `LOCK TABLE oncebox.outbox_cursor IN ACCESS EXCLUSIVE MODE`
@@ -53,8 +52,8 @@ func (l *ledger) forgetCursors(ctx context.Context) error {
 }
 
 const (
-	// slotPassed reports whether every message in a slot lies in a window that is done. Those of
-	// transactions before all that any bucket waits for do.
+	// slotPassed reports whether every message in a slot is in a finished window. Messages older than
+	// every bucket's snapshot need no check.
 	slotPassed = `
 SELECT NOT EXISTS (
   SELECT FROM oncebox.outbox_slot AS message
@@ -62,13 +61,14 @@ SELECT NOT EXISTS (
   WHERE message.xid >= (SELECT pg_snapshot_xmin(prev) FROM oncebox.outbox_position ORDER BY pg_snapshot_xmin(prev) LIMIT 1)
     AND NOT pg_visible_in_snapshot(message.xid, bucket.prev)
 )`
-	// lockSlot waits for no one: while a transaction that wrote to the slot runs, it fails.
+	// lockSlot does not wait: it fails while a transaction that wrote to the slot is running.
 	lockSlot = `LOCK TABLE oncebox.outbox_slot IN ACCESS EXCLUSIVE MODE NOWAIT`
 	// giveUpLock ends the transaction when this process vanishes while it has the lock.
 	giveUpLock = `SELECT set_config('idle_in_transaction_session_timeout', '10s', true)`
 )
 
-// Tidy notes a tick, forgets old cursors and empties slots; see [store.Outbox].
+// Tidy records the position of the message sequence, deletes old cursors and empties fully published
+// slots (outbox tables); see [store.Outbox].
 func (l *ledger) Tidy(ctx context.Context) (done store.Tidied, err error) {
 	err = l.source.pipeline(ctx,
 		call{sql: l.sql.window.ticked, each: skipRow}, call{sql: l.sql.window.tick}, call{sql: l.sql.window.forgetTicks})
@@ -116,11 +116,10 @@ func (l *ledger) Tidy(ctx context.Context) (done store.Tidied, err error) {
 	return done, nil
 }
 
-// empty empties a slot when every bucket has passed it.
+// empty empties a slot once every bucket has passed it.
 //
-// Invariant: it is looked at again under the lock. What a running transaction has written is
-// not visible to the first look, and it holds the lock off until it ends; what it writes
-// after the lock is kept, and found like any other message.
+// Invariant: the check is repeated under the lock. A running transaction's writes are invisible to the first
+// check, but prevent the lock until it ends. Writes after the lock are kept, and found like any other message.
 func (l *ledger) empty(ctx context.Context, slot int) (emptied bool, err error) {
 	sql := l.sql.slot[slot]
 	err = l.source.query(ctx, func(on session) error { return on.row(ctx, sql.passed, nil, &emptied) })

@@ -8,17 +8,17 @@ import (
 	"sync/atomic"
 )
 
-// readTimeline asks for the cluster and its timeline, whose number grows whenever a replica takes over; NULL on
-// a replica. Other clusters count for themselves: pg_upgrade makes one, and begins anew.
+// readTimeline reads the cluster's identifier and its timeline, which increases with each promotion and
+// is NULL on a replica. Timelines are per cluster: pg_upgrade creates a new one and restarts the count.
 const readTimeline = `
   (SELECT system_identifier FROM pg_control_system()),
   CASE WHEN NOT pg_is_in_recovery() THEN ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint END`
 
 type timeline struct{ cluster, number *int64 }
 
-// timelines are the newest that a store has been connected to, by their cluster. An old primary that is
-// started again beside the new one takes writes which are thrown away later, and knows nothing of what was
-// handled since. Keeping it away is the cluster's task; whoever knows the new one refuses the old one.
+// timelines holds the newest timeline that a store has seen in each cluster. An old primary restarted
+// beside the new one accepts writes that are later discarded, and lacks the claims made since. Fencing
+// it is the cluster's job, but a store that has seen the new primary also refuses the old one.
 type timelines struct {
 	unanswered atomic.Bool // the server does not let this role ask
 
@@ -48,8 +48,8 @@ func (t *timelines) meet(at timeline) error {
 	return nil
 }
 
-// notAnswered is told why a server that works does not say its timeline. Managed ones may not let anybody ask;
-// each refusal would be a line in their logs. What may have been the moment's fault is asked again.
+// notAnswered stops querying the timeline after an error that is not transient. Managed servers may
+// forbid the query, and would log each refusal.
 func (t *timelines) notAnswered(err error) {
 	for _, class := range []string{"40", "53", "57"} {
 		if strings.HasPrefix(sqlState(err), class) {

@@ -49,7 +49,7 @@ FROM (` + strings.Join(parts, "\nUNION ALL\n") + `) AS entry` + page
 // ofConsumer is a condition for a filter.
 const ofConsumer = `consumer IN (SELECT id FROM oncebox.consumer WHERE name = ?)`
 
-// Trail returns what was done; see [store.Auditing].
+// Trail returns entries of the audit trail, newest first; see [store.Auditing].
 func (l *ledger) Trail(ctx context.Context, which store.TrailQuery, limit int) (entries []store.TrailEntry, err error) {
 	if limit < 1 || limit > maxListed {
 		return nil, fmt.Errorf("list trail: limit: %d is not from 1 to %d", limit, maxListed)
@@ -79,7 +79,7 @@ WHERE name = $1
 ORDER BY shadow
 LIMIT 1`
 
-// NoteReveal records who is shown what; see [store.Auditing].
+// NoteReveal records in the audit trail that data was shown to an operator; see [store.Auditing].
 func (l *ledger) NoteReveal(ctx context.Context, reveal store.Reveal) error {
 	if err := (store.Order{Who: reveal.Who, Why: reveal.Why}).Validate(); err != nil {
 		return fmt.Errorf("note reveal: %w", err)

@@ -15,14 +15,12 @@ import (
 
 type txKey struct{}
 
-// TxFrom returns the transaction of the claim that is being handled, or that of [WithTx]. It
-// fails with [store.ErrNoTx] when ctx comes from somewhere else, or when the consumer's store is
-// not a [Store]; the returned transaction is then not nil either, and every call on it fails with
-// that error.
+// TxFrom returns the handler's transaction, or the one set by [WithTx]. It returns [store.ErrNoTx] if
+// ctx has neither, or if the consumer's store is not a [Store]. The transaction is non-nil even then,
+// and every call on it fails with that error.
 //
-// Commit and Rollback fail with [store.ErrManagedTx]; Begin makes a savepoint. After the
-// handler has returned every call fails with [store.ErrTxClosed]. Calls from several
-// goroutines take turns; rows must be closed before the next call.
+// Commit and Rollback fail with [store.ErrManagedTx]; Begin creates a savepoint. After the handler has returned, every
+// call fails with [store.ErrTxClosed]. Concurrent calls are serialized; rows must be closed before the next call.
 func TxFrom(ctx context.Context) (pgx.Tx, error) {
 	if tx, ok := ctx.Value(txKey{}).(*managedTx); ok {
 		tx.root().used.Store(true)
@@ -58,7 +56,7 @@ type shared struct {
 	ended    bool        // a statement of a handler ended the transaction
 	roles    roleUse     // by handlers
 	handlers []managedTx // of all claims, in their order; nil for one of WithTx
-	queued   []queued    // waits for the next trip
+	queued   []queued    // waits for the next round trip
 	turns    []turn      // in which messages were appended, where there are several handlers
 }
 
@@ -70,13 +68,13 @@ func (t *managedTx) root() *managedTx {
 	return t
 }
 
-// use is ask for what a handler calls.
+// use is like ask, and also marks the transaction as used by the handler.
 func (t *managedTx) use(call func() error) error {
 	t.root().used.Store(true)
 	return t.ask(call)
 }
 
-// ask runs call unless the transaction is closed, and remembers what it did to it.
+// ask runs call unless the transaction is closed, and records whether it failed or ended the transaction.
 func (t *managedTx) ask(call func() error) error {
 	root := t.root()
 	root.mu.Lock()
@@ -100,7 +98,7 @@ func (t *managedTx) close() {
 	t.seal()
 }
 
-// seal is close for who holds the mutex.
+// seal is close for callers that hold the mutex.
 func (t *managedTx) seal() {
 	if !t.closed {
 		t.closed, t.reason = true, store.ErrTxClosed
@@ -181,7 +179,7 @@ func (t *managedTx) Rollback(ctx context.Context) error {
 		return t.refuse()
 	}
 	return t.use(func() error {
-		t.root().queued = nil // Invariant: none is from before the savepoint, which has taken them along
+		t.root().queued = nil // Invariant: statements queued before the savepoint were sent with it
 		if err := t.inner.Rollback(ctx); err != nil {
 			return err
 		}
@@ -267,7 +265,7 @@ func (t *managedTx) SendBatch(ctx context.Context, batch *pgx.Batch) (results pg
 		}
 		results = t.inner.SendBatch(ctx, batch)
 		if root := t.root(); !root.given && t.inner.Conn().IsClosed() && root.cause == nil {
-			root.cause = results.Close() // which says the same each time
+			root.cause = results.Close() // repeated calls return the same error
 		}
 		return nil // its errors come with its results
 	})
@@ -301,7 +299,7 @@ func (t *managedTx) LargeObjects() (objects pgx.LargeObjects) {
 // closed. Ending the transaction on it is found out before COMMIT.
 func (t *managedTx) Conn() (conn *pgx.Conn) {
 	_ = t.use(func() error {
-		// Nothing that is done with it is seen here: it may be a savepoint, or a SET.
+		// Statements on the raw connection are invisible here, and may include a savepoint or a SET.
 		t.root().leaves = true
 		if err := t.root().sendAll(context.Background()); err != nil {
 			return err

@@ -21,7 +21,7 @@ type unit struct {
 	end    *deadline.Shared // bounds COMMIT and ROLLBACK
 	store  *Store
 	before []step  // go with COMMIT
-	last   *call   // does, too
+	last   *call   // also goes with COMMIT
 	next   *onward // follows it; nil for none
 	ended  bool
 	aside
@@ -31,7 +31,7 @@ type unit struct {
 	shared   shared
 }
 
-// met notes what the store's own statements have met.
+// met records whether a statement of the store found the server read-only.
 func (u *unit) met(err error) {
 	u.readOnly = u.readOnly || sqlState(err) == readOnlyTransaction
 }
@@ -113,7 +113,7 @@ func (u *unit) undo(ctx context.Context) error {
 	return u.inner.Rollback(u.end.Within(ctx))
 }
 
-// committable looks at the transaction as the handler left it.
+// committable checks the state in which the handler left the transaction.
 func (u *unit) committable() error {
 	conn := u.conn.Conn().PgConn()
 	late, is := u.inner.(*lateTx)
@@ -162,9 +162,8 @@ func (u *unit) Rollback(ctx context.Context) error {
 	return nil
 }
 
-// release gives the connection back. The pool closes one that is broken, busy or still in
-// a transaction. One on which nothing can be written is closed here: it may be to a server that was the
-// primary, and a new one finds the one that is.
+// release returns the connection to the pool, which closes it if it is broken, busy or in a transaction. A read-only
+// connection is closed here: its server may be a former primary, and a new connection finds the current one.
 func (u *unit) release() {
 	if u.ended {
 		return

@@ -10,8 +10,8 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// ErrUnsafeDatabase says that the database can't recognise a duplicate for certain, or that its answers can't be
-// read, and so is not used at all; the error's text says why. No message is handled or dead-lettered meanwhile.
+// ErrUnsafeDatabase means that the store refuses to use a database, because it can't reliably detect duplicates or its
+// results can't be parsed. The error text gives the reason. Until it is fixed, no message is handled or dead-lettered.
 var ErrUnsafeDatabase = errors.New("database is refused")
 
 var (
@@ -29,7 +29,7 @@ SELECT EXISTS (SELECT FROM pg_catalog.pg_dist_local_group WHERE groupid = 0)
    AND EXISTS (SELECT FROM pg_catalog.pg_dist_node WHERE groupid <> 0)`
 )
 
-// errVetted ends a transaction that is to leave nothing.
+// errVetted rolls back the transaction of a successful check.
 var errVetted = errors.New("database is well")
 
 // vet refuses a database that can't recognise a duplicate. It takes one claim twice, in a transaction that

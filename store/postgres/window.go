@@ -28,13 +28,12 @@ func newWindowStatements(in func(string) string) windowStatements {
 	}
 }
 
-// openWindow takes the snapshot that ends the next window. A message of the window was
-// written by a transaction that had not finished in prev; the smallest number that can have
-// is "first". A tick with that number or a smaller one bounds the window from below.
+// openWindow takes the snapshot that ends the next window. The window's messages come from transactions
+// that had not finished in prev, and "first" is the lowest ID that those can have. A tick with an ID up
+// to first gives the window's lower bound.
 //
-// Invariant: a snapshot's xmax is the last finished number + 1, and not the next that is
-// given: a number from xmax on may have been given before the snapshot was taken. So a tick
-// has a number of its own, taken after the sequence was read.
+// Invariant: a snapshot's xmax is the last finished ID + 1, not the next to be assigned: IDs from xmax on may
+// predate the snapshot. So a tick has its own transaction ID, assigned after the sequence was read.
 const openWindow = `
 SELECT pg_current_snapshot()::text, sequence.last_value,` + thisServer + `,
        coalesce((SELECT due_at FROM oncebox.outbox_delayed ORDER BY due_at, id LIMIT 1) <= oncebox.clock(), false),
@@ -51,7 +50,7 @@ LEFT JOIN LATERAL (
   FROM (SELECT one::pg_snapshot AS prev FROM unnest(string_to_array($1, ' ')) AS one) AS given
 ) AS asked ON true`
 
-// Open takes a snapshot; see [store.Outbox].
+// Open takes the snapshot that ends the next window; see [store.Outbox].
 func (l *ledger) Open(ctx context.Context, beginnings []string) (store.Opening, error) {
 	opening := store.Opening{Starts: make(map[string]int64, len(beginnings))}
 	err := l.source.query(ctx, func(on session) error {
@@ -82,7 +81,7 @@ WHERE NOT EXISTS (
      OR latest.at > clock_timestamp() - interval '900 milliseconds'
 )
 ON CONFLICT DO NOTHING`
-	// Older ticks than the oldest that a bucket may still ask for are of no use.
+	// forgetTicks deletes the ticks before the oldest that a bucket may still need.
 	forgetTicks = `
 DELETE FROM oncebox.outbox_tick
 WHERE xid < (
@@ -121,8 +120,8 @@ FROM (
 ) AS drawn
 RETURNING 1`
 
-// MoveDue moves delayed messages into the outbox; see [store.Outbox]. Deleting them assigns
-// the transaction's number before the ids are drawn.
+// MoveDue moves due delayed messages into the outbox; see [store.Outbox]. Deleting them assigns the
+// transaction ID before their message numbers are drawn.
 func (l *ledger) MoveDue(ctx context.Context, limit int) (moved int, err error) {
 	if limit < 1 {
 		return 0, fmt.Errorf("move delayed messages: limit: %d is less than 1", limit)

@@ -11,17 +11,17 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// WithTx returns ctx with a transaction of the caller's own, so that a handler which asks for [TxFrom]
-// runs without a consumer and without a claim: in a unit test, which rolls tx back when it has seen what
-// the handler wrote. tx may be a mock; its Conn is not asked for unless the handler does.
+// WithTx returns a copy of ctx in which [TxFrom] finds tx, so that a handler can run without a consumer
+// or a claim. It is meant for unit tests, which inspect the handler's writes and then roll back. tx may
+// be a mock: its Conn method is called only if the handler calls it.
 //
-// The handler finds what it has in production: Commit and Rollback fail with [store.ErrManagedTx], Begin
-// makes a savepoint, and a pool with [GuardPool] refuses its context. tx stays open when the handler
-// returns, and its end is the caller's business.
+// The handler sees the same behaviour as in production: Commit and Rollback fail with
+// [store.ErrManagedTx], Begin creates a savepoint, and a pool with [GuardPool] rejects its context. tx
+// stays open when the handler returns, and the caller must end it.
 //
-// Messages that the handler sends through the outbox are written at once, by [pgx.Tx.SendBatch], and
-// need the tables of oncebox; they leave if tx commits, and their ids are new for each WithTx. Relays in
-// this process learn of them as with [Store.Tx].
+// Outbox messages are written immediately with [pgx.Tx.SendBatch], and need the oncebox tables. They
+// are published if tx commits, and their derived IDs differ for each call to WithTx. Relays in this
+// process find them as with [Store.Tx].
 func WithTx(ctx context.Context, tx pgx.Tx) context.Context {
 	switch handlers, is := tx.(*managedTx); {
 	case is:
@@ -32,8 +32,8 @@ func WithTx(ctx context.Context, tx pgx.Tx) context.Context {
 	return context.WithValue(ctx, txKey{}, &managedTx{inner: tx, shared: new(shared), given: true, outgoing: ownOutgoing()})
 }
 
-// WithSQLTx is [WithTx] for handlers that ask for [SQLTxFrom]. They get tx itself, so one that commits it
-// or rolls it back does just that; under a consumer its message would fail with [store.ErrManagedTx].
+// WithSQLTx is like [WithTx], for handlers that call [SQLTxFrom]. They receive tx itself, so Commit and
+// Rollback succeed, whereas under a consumer the message would fail with [store.ErrManagedTx].
 func WithSQLTx(ctx context.Context, tx *sql.Tx) context.Context {
 	if handlers, is := ctx.Value(sqlTxKey{}).(*handlerTx); is && handlers.Tx == tx {
 		return ctx
@@ -44,8 +44,8 @@ func WithSQLTx(ctx context.Context, tx *sql.Tx) context.Context {
 	return context.WithValue(ctx, sqlTxKey{}, &handlerTx{Tx: tx, outgoing: ownOutgoing()})
 }
 
-// ownOutgoing is for messages that no COMMIT of a unit takes along. Their ids are as under a claim that
-// nobody else has.
+// ownOutgoing returns the state for messages outside a unit of work. They are written immediately, with
+// IDs derived from a random claim.
 func ownOutgoing() outgoing {
 	var claim dedup.ClaimID
 	_, _ = rand.Read(claim[:]) // never fails
