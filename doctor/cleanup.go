@@ -7,18 +7,18 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Sweepers go through all parts every 10 minutes unless they are set otherwise.
+// sweptWithin is generous: by default, sweepers visit every part every 10 minutes.
 const sweptWithin = day
 
-// manyClaims is where random keys begin to cost: each touches a page of its own.
+// manyClaims is the table size at which random keys become expensive: each insert touches a different page.
 const manyClaims = 10_000_000
 
 func cleanupChecks() []check {
 	return []check{
 		{Rule{
 			Name: "never-swept", Severity: Wrong,
-			Means:  "Claims are kept for ever: nobody has ever cleaned up",
-			Hurts:  "The store grows without end, and gets slower and dearer with it",
+			Means:  "The store has never been swept, so claims are never deleted",
+			Hurts:  "The store grows without bound, and becomes slower and more expensive",
 			Remedy: "Run a consumer.Sweeper in one of the services, or `oncebox sweep` every hour",
 		}, func(f Facts, find finder) {
 			if f.oldestConsumer() < sweptWithin {
@@ -26,27 +26,27 @@ func cleanupChecks() []check {
 			}
 			for _, part := range f.Overview.Sweeps {
 				if part.DoneAt.IsZero() {
-					find(string(part.Part), "it was never gone through")
+					find(string(part.Part), "never swept")
 				}
 			}
 		}},
 		{Rule{
 			Name: "sweeper-stopped", Severity: Risky,
-			Means:  "Clean-up has stopped, or does not get through",
-			Hurts:  "The store grows until somebody notices",
-			Remedy: "Look for a Sweeper that runs, and into its log; give it a larger Budget or a smaller Pause if it never gets through",
+			Means:  "The sweeper has stopped, or does not finish its passes",
+			Hurts:  "Expired rows are not deleted, so the store keeps growing",
+			Remedy: "Check that a Sweeper is running, and read its log. If it never finishes a pass, raise its Budget or lower its Pause",
 		}, func(f Facts, find finder) {
 			for _, part := range f.Overview.Sweeps {
 				if ago := f.Now.Sub(part.DoneAt); !part.DoneAt.IsZero() && ago > sweptWithin {
-					find(string(part.Part), "it was gone through %s ago", span(ago))
+					find(string(part.Part), "last swept %s ago", span(ago))
 				}
 			}
 		}},
 		{Rule{
 			Name: "consumer-behind", Severity: Risky,
-			Means:  "A consumer is behind its messages by half of its Retention, or has got none for so long",
-			Hurts:  "Claims that its backlog needs come near their end. Clean-up waits for it, but for no longer than the sweeper's Outage, and the store grows meanwhile",
-			Remedy: "Start it, or give it more processes. If it is retired, or there was nothing to do, ignore this",
+			Means:  "A consumer is behind by more than half its Retention, or has received no message for that long",
+			Hurts:  "The claims that its backlog needs are close to expiry. The sweeper keeps them for at most its Outage setting, and the store grows meanwhile",
+			Remedy: "Start the consumer, or run more processes. If it is retired or idle, ignore this",
 		}, func(f Facts, find finder) {
 			for _, one := range f.Overview.Consumers {
 				if one.SeenAt.IsZero() || one.Shadow || f.Now.Sub(one.SeenAt) > forgottenAfter {
@@ -62,22 +62,22 @@ func cleanupChecks() []check {
 		}},
 		{Rule{
 			Name: "dead-rows", Severity: Risky,
-			Means:  "A table has more dead rows than living ones",
-			Hurts:  "Autovacuum can't keep up, or something holds it up; the table takes twice its space, and gets slower",
+			Means:  "A table has more dead rows than live rows",
+			Hurts:  "Autovacuum is too slow or is blocked, so the table takes twice the space and gets slower",
 			Remedy: "Look for open transactions (long-transaction, replication-slot); lower autovacuum_vacuum_cost_delay",
 		}, func(f Facts, find finder) {
 			const enough = 100_000
 			for _, one := range f.Overview.Tables {
 				if one.DeadRows > enough && one.DeadRows > one.Rows {
-					find(one.Name, "%d dead rows, %d living ones", one.DeadRows, one.Rows)
+					find(one.Name, "%d dead rows, %d live rows", one.DeadRows, one.Rows)
 				}
 			}
 		}},
 		{Rule{
 			Name: "random-keys", Severity: Advice,
 			Means:  "The table of claims without a stable time is large",
-			Hurts:  "Each claim touches a page of its own, which is written to the log as a whole after each checkpoint: up to 7 kB a message",
-			Remedy: "Name a time that is the same on each retry, if messages have one (consumer.WithTime); set checkpoint_timeout to 15 to 30 minutes, and max_wal_size to match",
+			Hurts:  "Each claim touches a different page, which is written to the WAL in full after each checkpoint: up to 7 kB per message",
+			Remedy: "Use consumer.WithTime if messages carry a time that is the same on each retry. Set checkpoint_timeout to 15 to 30 minutes, and max_wal_size to match",
 		}, randomKeys},
 	}
 }
@@ -94,15 +94,15 @@ func randomKeys(f Facts, find finder) {
 	}
 }
 
-// queued reports whether something may wait for a consumer while it is down: messages, and no requests.
+// queued reports whether a backlog can build up while the consumer is down: it handles messages, not requests.
 func (f Facts) queued(consumer string) bool {
 	return slices.ContainsFunc(f.Reports, func(one store.Reported) bool {
 		return one.Consumer.Name == consumer && one.Settings.Front == "messages"
 	})
 }
 
-// oldestConsumer is how long ago the first consumer was registered, zero without any. Those of which
-// that is not known are older than the sweeper.
+// oldestConsumer returns the time since the first consumer was registered, or zero if there is none. Consumers without
+// a registration time predate the sweeper.
 func (f Facts) oldestConsumer() (age time.Duration) {
 	for _, one := range f.Overview.Consumers {
 		age = max(age, f.since(one))

@@ -12,20 +12,20 @@ func connectionChecks() []check {
 		{Rule{
 			Name: "pool-below-concurrency", Severity: Risky,
 			Means:  "The consumers of a process handle more messages at once than its pool has connections",
-			Hurts:  "Messages wait for a connection, use up their ack deadline and are delivered again",
-			Remedy: "Give the pool (MaxConns) a connection for each message that is handled at once, and some for the rest of the program",
+			Hurts:  "Messages wait for a connection, miss their ack deadline and are redelivered",
+			Remedy: "Raise MaxConns to one connection per concurrent message, plus some for the rest of the program",
 		}, poolBelowConcurrency},
 		{Rule{
 			Name: "pooler-prepares", Severity: Risky,
-			Means:  "Statements are prepared by name behind a pooler that does not know them, as was tried",
-			Hurts:  "The next statement may meet another connection, which does not know the name: errors that come and go",
-			Remedy: "Add default_query_exec_mode=exec to the address of the services; or use PgBouncer 1.21 or newer with max_prepared_statements",
+			Means:  "Services use named prepared statements, and a probe shows that the pooler does not support them",
+			Hurts:  "Queries fail intermittently, whenever they run on a connection that has not prepared the statement",
+			Remedy: "Add default_query_exec_mode=exec to the services' connection string, or use PgBouncer 1.21 or newer with max_prepared_statements",
 		}, poolerPrepares},
 		{Rule{
 			Name: "isolation", Severity: Risky,
-			Means:  "Transactions are stricter than READ COMMITTED by default",
-			Hurts:  "Handlers run in READ COMMITTED all the same, since a duplicate would be a serialization failure: what relies on the stricter level is not protected there",
-			Remedy: "Let handlers lock what they read (SELECT … FOR UPDATE); set default_transaction_isolation back for the role of the services, and ask for more where it is needed",
+			Means:  "The default isolation level is stricter than READ COMMITTED",
+			Hurts:  "Handlers still run in READ COMMITTED, because a duplicate would otherwise be a serialization failure. Handler code that relies on the stricter level is not protected",
+			Remedy: "Make handlers lock the rows that they read (SELECT … FOR UPDATE). Reset default_transaction_isolation for the services' role, and request a stricter level where it is needed",
 		}, func(f Facts, find finder) {
 			f.Server.settings("default_transaction_isolation", func(subject, value string) {
 				if value == "repeatable read" || value == "serializable" {
@@ -36,8 +36,8 @@ func connectionChecks() []check {
 		{Rule{
 			Name: "connections-scarce", Severity: Risky,
 			Means:  "The server has hardly any connections left",
-			Hurts:  "The next process that starts, or the next one of a deployment, gets none",
-			Remedy: "Make pools smaller, put PgBouncer in between, or raise max_connections",
+			Hurts:  "New processes, such as those of a deployment, may be unable to connect",
+			Remedy: "Use smaller pools, add PgBouncer, or raise max_connections",
 		}, func(f Facts, find finder) {
 			if open, most := f.Overview.Connections, f.Overview.MaxConnections; most > 0 && open > most-most/10 {
 				find("", "%d of %d are open", open, most)
@@ -45,9 +45,9 @@ func connectionChecks() []check {
 		}},
 		{Rule{
 			Name: "locks-scarce", Severity: Risky,
-			Means:  "The table of locks that all sessions share is more than half full",
-			Hurts:  "When it is full, any transaction that needs a lock fails, also those of other programs",
-			Remedy: "Raise max_locks_per_transaction, which needs a restart; until then set Batch of the subscribers to less",
+			Means:  "The server's shared lock table is more than half full",
+			Hurts:  "When it is full, every transaction that needs a lock fails, including those of other programs",
+			Remedy: "Raise max_locks_per_transaction, which needs a restart. Until then, lower the subscribers' Batch",
 		}, func(f Facts, find finder) {
 			if taken, room := f.Server.Locks, f.Server.MaxLocks; taken > room/2 {
 				find("", "%d of about %d are taken", taken, room)
@@ -55,19 +55,19 @@ func connectionChecks() []check {
 		}},
 		{Rule{
 			Name: "connect-timeout-missing", Severity: Risky,
-			Means:  "The address of the database names several servers, and does not say how long each is tried",
-			Hurts:  "When the machine of the first one hangs, each new connection waits for it for two minutes, and nothing is handled although another server has taken over",
-			Remedy: "Add connect_timeout=3 to the address, for the services too",
+			Means:  "The connection string lists several servers but has no connect_timeout",
+			Hurts:  "If the first host hangs, each new connection waits two minutes for it, so no messages are handled even after a failover",
+			Remedy: "Add connect_timeout=3 to the connection string, here and in the services",
 		}, func(f Facts, find finder) {
 			if f.Address.Servers > 1 && f.Address.ConnectTimeout == 0 {
-				find("", "it names %d servers, and has no connect_timeout", f.Address.Servers)
+				find("", "the connection string lists %d servers and has no connect_timeout", f.Address.Servers)
 			}
 		}},
 		{Rule{
 			Name: "clock-skew", Severity: Risky,
 			Means:  "The clock of a service differs from the database's",
-			Hurts:  "Claims go by the database's clock alone; but signed times of webhooks are refused, stable times of keys fall on the wrong day, and logs can't be compared",
-			Remedy: "Let both machines follow a time server (chrony)",
+			Hurts:  "Signed webhook timestamps are refused, stable times fall on the wrong day, and logs cannot be compared. Claims use only the database's clock",
+			Remedy: "Synchronize both machines with a time server (chrony)",
 		}, func(f Facts, find finder) {
 			for _, one := range f.current() {
 				if one.Skew.Abs() > 5*time.Second {
@@ -78,7 +78,7 @@ func connectionChecks() []check {
 	}
 }
 
-// poolerPrepares has no reports from services that can't write any because of it.
+// poolerPrepares also fires when there are no reports, because affected services cannot write any.
 func poolerPrepares(f Facts, find finder) {
 	if !f.Address.ForgetsStatements {
 		return
@@ -90,11 +90,11 @@ func poolerPrepares(f Facts, find finder) {
 		}
 	}
 	if len(reports) == 0 {
-		find("", "no service has said that it does without")
+		find("", "no service has reported that it avoids prepared statements")
 	}
 }
 
-// poolBelowConcurrency adds up what shares a pool. A leased handler holds no connection.
+// poolBelowConcurrency sums the concurrency of consumers that share a pool. Leased handlers hold no connection.
 func poolBelowConcurrency(f Facts, find finder) {
 	type process struct {
 		connections, wanted int

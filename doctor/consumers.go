@@ -12,14 +12,14 @@ func consumerChecks() []check {
 	return []check{
 		{Rule{
 			Name: "consumer-renamed", Severity: Risky,
-			Means:  "A consumer has gone silent, and one with a similar name is new",
-			Hurts:  "The name is part of each claim: to the new one all messages are new, and a redelivery takes effect again",
-			Remedy: "Give it its old name back; the claims are still there. If these are two consumers, ignore this",
+			Means:  "A consumer has stopped reporting, and one with a similar name has appeared",
+			Hurts:  "Claims belong to a consumer's name, so after a rename a redelivered message takes effect again",
+			Remedy: "Restore the old name; its claims still exist. If these are different consumers, ignore this",
 		}, consumerRenamed},
 		{Rule{
 			Name: "observing-for-long", Severity: Advice,
-			Means:  "A consumer has only observed for a month",
-			Hurts:  "It blocks no duplicate",
+			Means:  "A consumer has been in observe mode for over a month",
+			Hurts:  "Duplicates are not blocked",
 			Remedy: "See what it would have blocked (oncebox_observed_total), then set Mode to dedup.Enforce",
 		}, func(f Facts, find finder) {
 			for _, one := range f.Overview.Consumers {
@@ -30,12 +30,12 @@ func consumerChecks() []check {
 		}},
 		{Rule{
 			Name: "answers-in-clear", Severity: Risky,
-			Means:  "Whole answers are stored in clear text",
-			Hurts:  "They may hold personal data, which every backup and every reader of the table then has",
-			Remedy: "Set Answers.Encryption (`oncebox keyset new`, consumer/sealed), or keep less with Answers.Policy",
+			Means:  "Full answers are stored unencrypted",
+			Hurts:  "Any personal data in them is exposed in every backup and to every reader of the table",
+			Remedy: "Set Answers.Encryption (`oncebox keyset new`, consumer/sealed), or store less with Answers.Policy",
 		}, func(f Facts, find finder) {
 			for _, one := range f.current() {
-				// A message has nobody who waits for its answer.
+				// No caller waits for the answer to a message.
 				if set := one.Settings; set.Answers == "full" && !set.Sealed && set.Front != "messages" {
 					find(one.Consumer.Name, "for %s", span(set.Retention))
 				}
@@ -44,7 +44,7 @@ func consumerChecks() []check {
 	}
 }
 
-// consumerRenamed looks for the new name while claims under the old one could still be of use.
+// consumerRenamed reports a likely rename for as long as the claims under the old name are still useful.
 func consumerRenamed(f Facts, find finder) {
 	const (
 		overlap = time.Hour // of a rolling deployment
@@ -59,27 +59,26 @@ func consumerRenamed(f Facts, find finder) {
 				continue
 			}
 			if alike(was.Name, is.Name) {
-				find(is.Name, "%s was seen last %s ago, and %s came soon after", was.Name, span(f.Now.Sub(was.SeenAt)), is.Name)
+				find(is.Name, "%s was last seen %s ago, and %s appeared soon after", was.Name, span(f.Now.Sub(was.SeenAt)), is.Name)
 			}
 		}
 	}
 }
 
-// alike reports whether two names may be an old and a new one: one is part of the other, or a third
-// of the letters differs at most.
+// alike reports whether one name contains the other, or at most a third of their letters differ.
 func alike(a, b string) bool {
 	a, b = plain(a), plain(b)
 	if len(a) > len(b) {
 		a, b = b, a
 	}
-	const tooShort = 3 // to tell anything
+	const tooShort = 3 // for a fuzzy match
 	if len(a) <= tooShort {
 		return a == b
 	}
 	return strings.Contains(b, a) || distance(a, b) <= len(b)/3
 }
 
-// plain leaves letters and digits.
+// plain returns the letters and digits of name, in lower case.
 func plain(name string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsLetter(r) || unicode.IsDigit(r) {
@@ -89,7 +88,7 @@ func plain(name string) string {
 	}, name)
 }
 
-// distance is how many bytes have to be changed, put in or left out to make b of a.
+// distance returns the Levenshtein distance between a and b, in bytes.
 func distance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {
@@ -110,7 +109,7 @@ func distance(a, b string) int {
 	return row[len(b)]
 }
 
-// name is how a consumer is shown.
+// name returns a consumer's display name.
 func name(one store.ConsumerState) string {
 	if one.Shadow {
 		return one.Name + " (observes)"

@@ -5,16 +5,16 @@ import (
 	"slices"
 )
 
-// check is a rule with what looks for it.
+// check is a rule and the function that detects it.
 type check struct {
 	Rule
 	look func(f Facts, find finder)
 }
 
-// finder takes what a check has found: about what, and a text with its numbers.
+// finder records a finding, given its subject and a formatted description.
 type finder func(subject, format string, args ...any)
 
-// checks are those of each part. Their order is that of findings of one severity.
+// checks returns all checks. Findings of equal severity are reported in this order.
 func checks() []check {
 	return slices.Concat(
 		schemaChecks(), retentionChecks(), transactionalChecks(), leaseChecks(), connectionChecks(),
@@ -22,7 +22,7 @@ func checks() []check {
 	)
 }
 
-// Rules are all rules of this package, the worst first.
+// Rules returns the rules that [Diagnose] checks, most severe first.
 func Rules() []Rule {
 	all := checks()
 	rules := make([]Rule, len(all))
@@ -33,7 +33,7 @@ func Rules() []Rule {
 	return rules
 }
 
-// Diagnose returns what is found in the facts, the worst first. It is nil when all is well.
+// Diagnose checks facts against all rules and returns the findings, most severe first, or nil if there are none.
 func Diagnose(facts Facts) []Finding {
 	var findings []Finding
 	for _, one := range checks() {
@@ -49,7 +49,7 @@ func Diagnose(facts Facts) []Finding {
 	return findings
 }
 
-// Sort puts the worst findings first, and leaves the order as it is within a severity.
+// Sort sorts findings by severity, most severe first. The sort is stable.
 func Sort(findings []Finding) {
 	slices.SortStableFunc(findings, func(a, b Finding) int { return cmp.Compare(rank(a.Severity), rank(b.Severity)) })
 }

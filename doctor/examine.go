@@ -8,7 +8,7 @@ import (
 
 const serverSettings = `SELECT name, setting FROM pg_settings WHERE name = ANY ($1)`
 
-// roleSettings leaves out roles that have no business with the store.
+// roleSettings omits roles that cannot write to the store.
 const roleSettings = `
 SELECT role.rolname, split_part(one, '=', 1), substr(one, strpos(one, '=') + 1)
 FROM pg_db_role_setting AS kept
@@ -19,7 +19,7 @@ WHERE kept.setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = curre
   AND has_table_privilege(role.oid, to_regclass($2), 'INSERT')
 ORDER BY role.rolname, one`
 
-// openTransactions cuts what clients call themselves; they may put anything there.
+// openTransactions truncates application_name, which clients can set to anything.
 const openTransactions = `
 SELECT pid, left(application_name, 32), xact_start, state LIKE 'idle in transaction%', state_change
 FROM pg_stat_activity
@@ -42,7 +42,7 @@ FROM pg_replication_slots
 WHERE NOT active AND restart_lsn IS NOT NULL
 ORDER BY slot_name`
 
-// unvacuumedTables leaves out the outbox's, which are emptied as a whole, and only inserted into.
+// unvacuumedTables omits the outbox's tables, which are insert-only and are truncated.
 const unvacuumedTables = `
 SELECT class.relname
 FROM pg_class AS class
@@ -52,9 +52,8 @@ WHERE schema.nspname = $1 AND class.relkind = 'r' AND class.relname !~ '^outbox_
   AND option.option_name = 'autovacuum_enabled' AND NOT option.option_value::boolean
 ORDER BY class.relname`
 
-// unkeyedTables looks for a unique index in which some column has no value that the database makes up
-// by itself. An index on an expression is one.
-// unkeyedTables leaves out schemas that have a store.
+// unkeyedTables finds tables without a unique index that includes an expression, or a column whose values the database
+// does not generate. It omits schemas that contain a store.
 const unkeyedTables = `
 SELECT tables.schemaname || '.' || tables.relname
 FROM pg_stat_user_tables AS tables
@@ -72,7 +71,7 @@ AND NOT EXISTS (
 )
 ORDER BY 1`
 
-// numbersUsed asks for locks, too. Those that a session takes without the shared table are not in it.
+// numbersUsed reads the transaction ID age and lock usage. Fast-path locks do not use the shared lock table.
 const numbersUsed = `
 SELECT age(datfrozenxid), NOT pg_has_role('pg_read_all_stats', 'USAGE'),
   (SELECT count(*) FROM pg_locks WHERE NOT fastpath),
@@ -80,7 +79,7 @@ SELECT age(datfrozenxid), NOT pg_has_role('pg_read_all_stats', 'USAGE'),
 FROM pg_database
 WHERE datname = current_database()`
 
-// examine looks at the server, for a store in schema.
+// examine collects the facts about the server of the store in schema.
 func examine(ctx context.Context, conn *pgx.Conn, schema string) (Server, error) {
 	q := &questions{conn: conn}
 	inbox := pgx.Identifier{schema, "inbox"}.Sanitize()

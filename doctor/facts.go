@@ -7,83 +7,83 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Facts are what the checks go by. Without tables there is only what is known of the server.
+// Facts is the input of [Diagnose]. If the tables are missing, it describes only the server.
 type Facts struct {
 	// Now is the store's clock.
 	Now time.Time
-	// Schema is how far the tables are.
+	// Schema is the migration state of the tables.
 	Schema migrations.State
-	// Readable says that they are those of this release.
+	// Readable reports whether this release can use the tables.
 	Readable bool
-	// Reports are what services say of their consumers, newest first.
+	// Reports are the services' reports on their consumers, newest first.
 	Reports []store.Reported
-	// Overview is the store as a whole, and Outbox its outbox.
+	// Overview and Outbox are the state of the store and of its outbox.
 	Overview store.Overview
 	Outbox   store.OutboxState
-	// Restored says that the outbox was copied from another server, so that relays refuse it.
+	// Restored reports whether the outbox was copied from another server, in which case relays refuse it.
 	Restored bool
-	// Ungranted are roles that lack some of the rights of what they seem to be used for.
+	// Ungranted lists the roles that lack some of the privileges for their apparent use.
 	Ungranted []store.Ungranted
-	// Untimed is about how many claims have no stable time.
+	// Untimed is the estimated number of claims without a stable time.
 	Untimed int64
-	// Server is the server.
+	// Server describes the Postgres server.
 	Server Server
-	// Address is how the doctor was told to connect. Services have the same address as a rule.
+	// Address describes the doctor's connection string. Services usually have the same one.
 	Address Address
 }
 
-// Address is what matters of a database's address.
+// Address holds the properties of a connection string that the checks use.
 type Address struct {
-	// Servers is how many servers it names.
+	// Servers is the number of servers listed.
 	Servers int
-	// ConnectTimeout is how long each of them is tried; zero when it does not say.
+	// ConnectTimeout is the timeout for each server, or zero if none is set.
 	ConnectTimeout time.Duration
-	// ForgetsStatements says that it leads to a pooler which does not know statements that were prepared by name.
+	// ForgetsStatements reports whether connections go through a pooler that does not support named prepared
+	// statements.
 	ForgetsStatements bool
 }
 
-// Server is a Postgres server as its database is set.
+// Server holds the settings and state of a Postgres server, as seen from the store's database.
 type Server struct {
-	// Settings are those that matter here, by name, in the server's units; as a new session of this
-	// role has them.
+	// Settings holds the checked settings by name, in the server's units, as a new session of the doctor's role sees
+	// them.
 	Settings map[string]string
-	// Roles are such settings that other roles have, which can write to the store.
+	// Roles lists overrides of those settings for roles that can write to the store.
 	Roles []RoleSetting
-	// Transactions are the oldest that are open in this database.
+	// Transactions are the oldest open transactions in this database.
 	Transactions []Transaction
-	// Prepared are the oldest transactions of two phases that nobody has ended.
+	// Prepared are the oldest two-phase transactions that await a commit or rollback.
 	Prepared []Prepared
-	// Slots are replication slots that nobody reads.
+	// Slots are the inactive replication slots.
 	Slots []Slot
 	// Unvacuumed are tables of the store for which autovacuum is off.
 	Unvacuumed []string
-	// Unkeyed are other tables that are written to, and without a unique constraint on anything but
-	// numbers and ids that the database makes up.
+	// Unkeyed lists tables outside the store that receive inserts and have no unique constraint, except on IDs that
+	// the database generates.
 	Unkeyed []string
-	// Age is how many transactions ago the oldest row was last frozen; numbers run out at two
-	// billion.
+	// Age is the age, in transactions, of the oldest unfrozen transaction ID. IDs run out at two billion.
 	Age int64
-	// Locks are in the table of locks that all sessions share, and MaxLocks is how many have room there.
+	// Locks is the number of locks in the shared lock table, and MaxLocks is its capacity.
 	Locks, MaxLocks int64
-	// Blind says that this role does not see the sessions of others.
+	// Blind reports whether other roles' sessions are hidden from the doctor's role.
 	Blind bool
 }
 
 // RoleSetting is a setting that a role has in this database.
 type RoleSetting struct{ Role, Name, Value string }
 
-// Transaction is an open transaction. What it does is not told: queries may hold payloads.
+// Transaction is an open transaction. Its query is omitted, because queries may contain payloads.
 type Transaction struct {
-	// PID is the server's process, Application how the client calls itself, cut.
+	// PID is the backend's process ID, and Application is the client's application_name, truncated.
 	PID         int32
 	Application string
-	// Since is when it began. Idle says that nothing is done in it, and ChangedAt since when.
+	// Since is when the transaction began, Idle whether it is idle, and ChangedAt when its state last changed.
 	Since     time.Time
 	Idle      bool
 	ChangedAt time.Time
 }
 
-// Prepared is a transaction of two phases, by its number.
+// Prepared is a two-phase transaction, identified by its transaction ID.
 type Prepared struct {
 	Transaction string
 	Since       time.Time
@@ -95,11 +95,11 @@ type Slot struct {
 	Kept int64
 }
 
-// Consumers that report at once are compared as they are set; a process that has ended, as in a
-// rolling deployment, is of no interest.
+// together is how much older than a consumer's latest report another may be and still count. Older ones come from
+// processes that have exited, as in a rolling deployment.
 const together = 5 * time.Minute
 
-// current are the latest reports of each consumer: one for each process that runs, or ran last.
+// current returns the latest reports of each consumer, one for each process that is running or ran last.
 func (f Facts) current() (reports []store.Reported) {
 	latest := make(map[store.Consumer]time.Time)
 	for _, one := range f.Reports {
@@ -114,5 +114,5 @@ func (f Facts) current() (reports []store.Reported) {
 	return reports
 }
 
-// forgottenAfter is when a consumer that is silent is taken for one that is gone.
+// forgottenAfter is how long a consumer can be silent before it counts as retired.
 const forgottenAfter = 30 * day

@@ -5,53 +5,52 @@ import (
 	"time"
 )
 
-// Severity says how bad it is.
+// Severity is how serious a finding is.
 type Severity string
 
 // The severities, the worst first.
 const (
-	// Wrong: messages are lost or take effect twice, or the store grows without end; now, or at the
-	// next fault that is ordinary.
+	// Wrong means that messages are lost or take effect twice, or that the store grows without bound, now or at the
+	// next ordinary fault.
 	Wrong Severity = "wrong"
-	// Risky: it holds until something else happens as well.
+	// Risky means that the system works until something else also goes wrong.
 	Risky Severity = "risky"
-	// Advice: it holds, and could be better or cheaper.
+	// Advice means that the system works, but could be better or cheaper.
 	Advice Severity = "advice"
 )
 
-// Severities are all severities, the worst first.
+// Severities returns all severities, most severe first.
 func Severities() []Severity { return []Severity{Wrong, Risky, Advice} }
 
-// Rule is something that is looked for.
+// Rule describes a problem that the doctor checks for.
 type Rule struct {
-	// Name is its stable name.
+	// Name is the rule's stable identifier.
 	Name string `json:"name"`
-	// Severity is how bad it is.
+	// Severity is how serious the problem is.
 	Severity Severity `json:"severity"`
-	// Means says what was found, in general.
+	// Means describes the problem in general terms.
 	Means string `json:"means"`
-	// Hurts says what comes of it.
+	// Hurts describes the consequences.
 	Hurts string `json:"hurts"`
-	// Remedy says what to do.
+	// Remedy describes the fix.
 	Remedy string `json:"remedy"`
 }
 
-// Finding is something that was found.
+// Finding is one violation of a [Rule].
 type Finding struct {
-	// Rule and Severity are the rule's.
+	// Rule and Severity are the name and severity of the rule.
 	Rule     string   `json:"rule"`
 	Severity Severity `json:"severity"`
-	// Subject is what it is about: a consumer, a setting, a table, a place in a file. Empty for the
-	// store as a whole.
+	// Subject is the affected consumer, setting, table or source position. It is empty for the store as a whole.
 	Subject string `json:"subject"`
-	// Found says what was found, with its numbers.
+	// Found describes this violation, with the observed values.
 	Found string `json:"found"`
-	// Hurts and Remedy are the rule's.
+	// Hurts and Remedy are copied from the rule.
 	Hurts  string `json:"hurts"`
 	Remedy string `json:"remedy"`
 }
 
-// At returns what the rule has found.
+// At returns a finding of r for subject. Its Found is formatted as by [fmt.Sprintf].
 func (r Rule) At(subject, format string, args ...any) Finding {
 	return Finding{
 		Rule: r.Name, Severity: r.Severity, Subject: subject, Found: fmt.Sprintf(format, args...),
@@ -61,7 +60,7 @@ func (r Rule) At(subject, format string, args ...any) Finding {
 
 const day = 24 * time.Hour
 
-// span is a length of time for people: 14 days, 3 hours, 90 s.
+// span formats a duration for display: 14 days, 3 hours, 90 s.
 func span(length time.Duration) string {
 	switch {
 	case length >= 2*day:

@@ -14,18 +14,18 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Store is what the doctor asks of a store.
+// Store is the part of a store that [Gather] reads.
 type Store interface {
 	store.Watched
 	// State is as in [store.Operator].
 	State(ctx context.Context) (store.OutboxState, error)
 }
 
-// mostReports is as many as a store lists.
+// mostReports is the largest limit that a store accepts for a list of reports.
 const mostReports = 1000
 
-// Gather finds out what the checks go by. st is the store whose tables are in the schema of options,
-// in the database of pool. It changes nothing. Without tables, or with older ones, st is not asked.
+// Gather collects the facts for [Diagnose]. It only reads. The tables of st must be in pool's database, in the schema
+// that options names. If they are missing or too old, st is not queried.
 func Gather(ctx context.Context, pool *pgxpool.Pool, st Store, options migrations.Options) (Facts, error) {
 	var facts Facts
 	config := pool.Config()
@@ -41,7 +41,7 @@ func Gather(ctx context.Context, pool *pgxpool.Pool, st Store, options migration
 	return facts, nil
 }
 
-// addressOf counts a server once, also when it is tried with and without TLS.
+// addressOf counts each server once, even if it is tried both with and without TLS.
 func addressOf(config *pgx.ConnConfig) Address {
 	servers := map[string]bool{net.JoinHostPort(config.Host, strconv.Itoa(int(config.Port))): true}
 	for _, next := range config.Fallbacks {
@@ -96,7 +96,7 @@ func (f *Facts) fromServer(ctx context.Context, conn *pgx.Conn, options migratio
 	return q.err
 }
 
-// questions are asked one after another; after the first that fails none is.
+// questions runs queries in sequence, and skips the rest after the first error.
 type questions struct {
 	conn *pgx.Conn
 	err  error

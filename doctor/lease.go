@@ -4,8 +4,8 @@ func leaseChecks() []check {
 	return []check{
 		{Rule{
 			Name: "lease-below-run", Severity: Wrong,
-			Means:  "A handler has run for longer than its lease, which no heartbeat extends",
-			Hurts:  "Another process takes the intent over while the first is still running: two calls for one effect",
+			Means:  "A handler ran longer than its lease, and the heartbeat is off",
+			Hurts:  "Another process takes over the intent while the first is still running, so the call is made twice",
 			Remedy: "Turn the heartbeat on (NoHeartbeat: false), or make Lease longer than the slowest run",
 		}, func(f Facts, find finder) {
 			for _, one := range f.current() {
@@ -16,9 +16,9 @@ func leaseChecks() []check {
 		}},
 		{Rule{
 			Name: "timeout-ignored", Severity: Risky,
-			Means:  "A handler goes on after its time is over",
-			Hurts:  "Its work is rolled back when it ends, and meanwhile it holds a connection, a claim, and what it has locked",
-			Remedy: "Give the message's context to all that the handler calls",
+			Means:  "A handler keeps running after its HandlerTimeout",
+			Hurts:  "It holds its connection, claim and locks until it returns, and its work is then rolled back",
+			Remedy: "Pass the message's context to everything that the handler calls",
 		}, func(f Facts, find finder) {
 			for _, one := range f.current() {
 				if limit := one.Settings.HandlerTimeout; limit > 0 && one.Slowest > limit+limit/4 {
@@ -28,9 +28,9 @@ func leaseChecks() []check {
 		}},
 		{Rule{
 			Name: "timeout-near", Severity: Risky,
-			Means:  "Runs of a handler take nearly as long as they may, or longer",
-			Hurts:  "Those that take longer are rolled back and repeated, and end as dead letters",
-			Remedy: "See what it waits for, such as a connection of the pool. Make it faster, or HandlerTimeout longer; the broker's ack deadline must exceed that",
+			Means:  "A handler's run time is close to its HandlerTimeout, or above it",
+			Hurts:  "Runs that time out are rolled back and retried, and end as dead letters",
+			Remedy: "Find what the handler waits for, such as a pool connection. Make it faster, or raise HandlerTimeout and keep the broker's ack deadline above it",
 		}, func(f Facts, find finder) {
 			for _, one := range f.current() {
 				if limit := one.Settings.HandlerTimeout; limit > 0 && one.Slowest > limit-limit/5 && one.Slowest <= limit+limit/4 {

@@ -6,19 +6,19 @@ func outboxChecks() []check {
 	return []check{
 		{Rule{
 			Name: "outbox-restored", Severity: Wrong,
-			Means:  "The outbox was copied here from another server, as by a restored dump, and relays refuse it",
-			Hurts:  "Nobody hears of what is committed until somebody has looked at it",
-			Remedy: "Stop all relays, then `oncebox outbox reset`: what was not published is sent",
+			Means:  "The outbox was copied from another server, for example by restoring a dump, and relays refuse it",
+			Hurts:  "No messages are published until an operator resets the outbox",
+			Remedy: "Stop all relays, then run `oncebox outbox reset`. Unpublished messages are sent when the relays restart",
 		}, func(f Facts, find finder) {
 			if f.Restored {
-				find("", "its transaction numbers are another server's")
+				find("", "its transaction IDs come from another server")
 			}
 		}},
 		{Rule{
 			Name: "relay-missing", Severity: Wrong,
-			Means:  "Messages wait in the outbox, and no relay runs",
-			Hurts:  "Nobody hears of what has been committed; the outbox grows",
-			Remedy: "Run an outbox.Relay in one of the services; it drains what is there",
+			Means:  "Messages are waiting in the outbox, and no relay is running",
+			Hurts:  "Committed messages are not published, and the outbox grows",
+			Remedy: "Run an outbox.Relay in one of the services; it publishes the backlog",
 		}, func(f Facts, find finder) {
 			if oldest := f.oldestMessage(); f.Outbox.Relays == 0 && !f.Restored && oldest > time.Minute {
 				find("", "the oldest message has waited for %s", span(oldest))
@@ -26,9 +26,9 @@ func outboxChecks() []check {
 		}},
 		{Rule{
 			Name: "relay-behind", Severity: Risky,
-			Means:  "Relays run, and messages wait for more than 10 minutes",
-			Hurts:  "Others learn late of what has happened",
-			Remedy: "See whether the broker takes messages, and the table in docs/operations.md",
+			Means:  "Relays are running, but messages have waited for more than 10 minutes",
+			Hurts:  "Consumers receive the messages late",
+			Remedy: "Check that the broker accepts messages, then see Relay behind in docs/operations.md",
 		}, func(f Facts, find finder) {
 			if oldest := f.oldestMessage(); f.Outbox.Relays > 0 && oldest > 10*time.Minute {
 				find("", "the oldest message has waited for %s", span(oldest))
@@ -37,8 +37,8 @@ func outboxChecks() []check {
 		{Rule{
 			Name: "outbox-dead", Severity: Risky,
 			Means:  "Messages in the outbox are dead, and are no longer retried",
-			Hurts:  "They hold up all later messages of their keys",
-			Remedy: "See why (`oncebox outbox parked`), fix the cause, then `oncebox outbox retry`; or `skip` or `drop` them",
+			Hurts:  "They block all later messages with the same ordering key",
+			Remedy: "Read the error in `oncebox outbox parked`, fix the cause, then run `oncebox outbox retry`. Otherwise `skip` or `drop` the messages",
 		}, func(f Facts, find finder) {
 			if f.Outbox.Dead > 0 {
 				find("", "%d messages", f.Outbox.Dead)

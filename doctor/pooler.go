@@ -11,17 +11,17 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// poolerTimeout is long for a few trips, and bounds the wait for a pooler that has no second connection to give.
+// poolerTimeout is ample for a few round trips, and bounds the wait for a pooler without a spare connection.
 const poolerTimeout = 3 * time.Second
 
-// forgetsStatements finds out whether there is a pooler in between which does not know statements that are
-// prepared by name: it prepares one in a transaction, and runs it while somebody else has the server's process
-// that has seen it. What can't be found out is no.
+// forgetsStatements reports whether connections go through a pooler that does not support named prepared statements.
+// It prepares one, then runs it while another client occupies the backend that prepared it. An inconclusive probe
+// returns false.
 func forgetsStatements(ctx context.Context, pool *pgxpool.Config) bool {
 	ctx, cancel := context.WithTimeout(ctx, poolerTimeout)
 	defer cancel()
 	to := pool.ConnConfig.Copy()
-	if pool.BeforeConnect != nil && pool.BeforeConnect(ctx, to) != nil { // which may know the password
+	if pool.BeforeConnect != nil && pool.BeforeConnect(ctx, to) != nil { // the hook may set the password
 		return false
 	}
 	to.DefaultQueryExecMode = pgx.QueryExecModeExec
@@ -31,7 +31,7 @@ func forgetsStatements(ctx context.Context, pool *pgxpool.Config) bool {
 	}
 	defer closeNow(conn)
 	first, err := processOf(ctx, conn)
-	if err != nil || first == conn.PgConn().PID() { // a pooler gives its clients numbers of their own
+	if err != nil || first == conn.PgConn().PID() { // a pooler reports made-up PIDs to its clients
 		return false
 	}
 	name := "oncebox_doctor_" + rand.Text()
@@ -53,7 +53,7 @@ func forgetsStatements(ctx context.Context, pool *pgxpool.Config) bool {
 			return false
 		}
 		if process == first {
-			defer func() { _, _ = other.Exec(ctx, `DEALLOCATE `+name) }() // which fails where the pooler knows it
+			defer func() { _, _ = other.Exec(ctx, `DEALLOCATE `+name) }() // fails if the pooler tracks statements
 			break
 		}
 	}
@@ -66,7 +66,7 @@ func processOf(ctx context.Context, conn *pgx.Conn) (process uint32, err error) 
 	return uint32(number), err
 }
 
-// refusal reports whether a server, or the pooler itself, has said no.
+// refusal reports whether err is an error response from the server or the pooler.
 func refusal(err error) bool {
 	_, is := errors.AsType[*pgconn.PgError](err)
 	return is

@@ -9,35 +9,34 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// keeps is how long brokers can bring a message again that was acked, unless they are set
-// otherwise. For others it depends on how they are set.
+// keeps is how long each broker can redeliver an acked message by default. For other brokers, that depends on their
+// configuration.
 var keeps = map[string]struct {
 	length time.Duration
 	reason string
 }{
-	"kafka": {14 * day, "a topic keeps records for 7 days after the last one of their segment, which may be 7 days younger"},
+	"kafka": {14 * day, "a topic keeps a segment for 7 days after its last record, and a segment can span 7 days"},
 	"sqs":   {14 * day, "a queue may keep messages for 14 days"},
 }
 
 // forgetful brokers keep nothing that was acked.
 var forgetful = map[string]bool{"amqp": true}
 
-// resends is how late senders of webhooks send an event again, in days; docs/webhooks.md has the
-// reasons.
+// resends is how many days later each webhook sender can resend an event. docs/webhooks.md has the reasons.
 var resends = map[string]int{
 	"stripe": 30, "adyen": 30, "paypal": 30, "github": 7, "gitlab": 7, "shopify": 2, "standardwebhooks": 90,
 	"slack": 2, "twilio": 1, "sendgrid": 3, "sns": 14, "eventbridge": 14, "microsoftgraph": 1, "hubspot": 3, "mollie": 30,
 }
 
-// endless is longer than anybody resends.
+// endless exceeds the resend period of every sender.
 const endless = 400 * day
 
 func retentionChecks() []check {
-	const remedy = "Set Horizon to the longest redelivery delay, and Retention to more; docs/brokers says how long that is"
+	const remedy = "Set Horizon to the longest redelivery delay, and Retention to more than that. docs/brokers gives the delay for each broker"
 	return []check{
 		{Rule{
 			Name: "retention-below-horizon", Severity: Wrong,
-			Means:  "A consumer forgets claims while their messages can still be redelivered",
+			Means:  "A consumer's claims expire while their messages can still be redelivered",
 			Hurts:  "A late redelivery takes effect a second time",
 			Remedy: "Set Retention to more than Horizon",
 		}, func(f Facts, find finder) {
@@ -49,8 +48,8 @@ func retentionChecks() []check {
 		}},
 		{Rule{
 			Name: "retention-below-broker", Severity: Risky,
-			Means:  "Claims are kept for less than the broker keeps messages by default, and no Horizon is declared",
-			Hurts:  "Whoever resets the group's offsets, or sends a queue again, makes old messages take effect twice",
+			Means:  "Retention does not exceed the time that the broker keeps messages by default, and Horizon is not set",
+			Hurts:  "Resetting the group's offsets or replaying a queue makes old messages take effect twice",
 			Remedy: remedy,
 		}, func(f Facts, find finder) {
 			for _, one := range f.undeclared() {
@@ -61,27 +60,27 @@ func retentionChecks() []check {
 		}},
 		{Rule{
 			Name: "retention-below-sender", Severity: Risky,
-			Means:  "A consumer is named after a sender of webhooks that sends events again for longer than claims are kept",
-			Hurts:  "An event that somebody sends again by hand takes effect twice",
-			Remedy: "Take events in with consumer/webhook, which knows its senders, or set Horizon and Retention",
+			Means:  "A consumer is named after a webhook sender that can resend events after their claims have expired",
+			Hurts:  "An event that is resent manually takes effect twice",
+			Remedy: "Receive the events with consumer/webhook, which has a preset for the sender, or set Horizon and Retention",
 		}, retentionBelowSender},
 		{Rule{
 			Name: "horizon-undeclared", Severity: Advice,
-			Means:  "A consumer does not say for how long its messages can be redelivered",
-			Hurts:  "Nobody compares that with its Retention, now or when the broker is set otherwise",
+			Means:  "A consumer has no Horizon, the longest time after which a message can be redelivered",
+			Hurts:  "Its Retention cannot be checked against that time, now or when the broker's settings change",
 			Remedy: remedy,
 		}, func(f Facts, find finder) {
 			for _, one := range f.undeclared() {
 				if one.Settings.Retention > keeps[one.Settings.Broker].length && !forgetful[one.Settings.Broker] {
-					find(one.Consumer.Name, "claims are kept for %s, whatever the broker keeps", span(one.Settings.Retention))
+					find(one.Consumer.Name, "claims are kept for %s, and Horizon is not set", span(one.Settings.Retention))
 				}
 			}
 		}},
 		{Rule{
 			Name: "retention-endless", Severity: Advice,
 			Means:  "Claims are kept for longer than a year",
-			Hurts:  "The store grows with all messages that ever were; docs/performance.md has the size of a claim, and each stored answer adds its own",
-			Remedy: "Set Retention to what Horizon asks for; what must be unique for ever is a unique constraint of your own table",
+			Hurts:  "The store grows with every message. docs/performance.md gives the size of a claim; stored answers add to that",
+			Remedy: "Lower Retention to what Horizon requires. For permanent uniqueness, use a unique constraint on your own table",
 		}, func(f Facts, find finder) {
 			for _, one := range f.current() {
 				if one.Settings.Retention > endless {
@@ -92,7 +91,7 @@ func retentionChecks() []check {
 	}
 }
 
-// undeclared are consumers of messages that have no horizon.
+// undeclared returns the reports of message consumers without a horizon.
 func (f Facts) undeclared() (reports []store.Reported) {
 	for _, one := range f.current() {
 		if one.Settings.Front == "messages" && one.Settings.Horizon == 0 {
@@ -102,7 +101,7 @@ func (f Facts) undeclared() (reports []store.Reported) {
 	return reports
 }
 
-// retentionBelowSender leaves out what comes from an endpoint of ours: that has stopped duplicates.
+// retentionBelowSender finds nothing if a consumer/webhook endpoint is in use, since that already blocks duplicates.
 func retentionBelowSender(f Facts, find finder) {
 	if slices.ContainsFunc(f.current(), func(one store.Reported) bool { return one.Settings.Front == "webhook" }) {
 		return

@@ -5,21 +5,21 @@ import (
 	"strings"
 )
 
-// settings that matter here.
+// settings are the server settings that the checks read.
 var settings = []string{
 	"autovacuum", "checkpoint_timeout", "default_transaction_isolation", "fsync", "full_page_writes",
 	"idle_in_transaction_session_timeout", "synchronous_commit", "track_counts",
 }
 
-// wornOut is half of the transaction numbers that there are. Autovacuum begins at a tenth.
+// wornOut is half of the available transaction IDs. Autovacuum starts freezing at a tenth.
 const wornOut = 1_000_000_000
 
 func serverChecks() []check {
 	return []check{
 		{Rule{
 			Name: "not-durable", Severity: Wrong,
-			Means:  "The server answers a COMMIT before it is on disk",
-			Hurts:  "After a crash claims and effects are gone whose messages were acked: they are never redelivered",
+			Means:  "The server confirms a COMMIT before it is on disk",
+			Hurts:  "A crash can lose the claims and effects of acked messages, which are never redelivered",
 			Remedy: "Set fsync, full_page_writes and synchronous_commit to on, at least for the role of the services",
 		}, func(f Facts, find finder) {
 			for _, name := range []string{"fsync", "full_page_writes", "synchronous_commit"} {
@@ -33,7 +33,7 @@ func serverChecks() []check {
 		{Rule{
 			Name: "autovacuum-off", Severity: Wrong,
 			Means:  "Autovacuum is off, for the server or for tables of the store",
-			Hurts:  "What clean-up deletes is never freed, plans go stale, and in the end the server refuses to write",
+			Hurts:  "The space of swept rows is never freed, query plans go stale, and eventually the server refuses writes",
 			Remedy: "Set autovacuum and track_counts to on; ALTER TABLE … RESET (autovacuum_enabled)",
 		}, func(f Facts, find finder) {
 			for _, name := range []string{"autovacuum", "track_counts"} {
@@ -47,9 +47,9 @@ func serverChecks() []check {
 		}},
 		{Rule{
 			Name: "wraparound", Severity: Wrong,
-			Means:  "Half of the transaction numbers are used up",
+			Means:  "Half of the transaction IDs are used up",
 			Hurts:  "At two billion the server refuses to write",
-			Remedy: "End what holds old rows back (long-transaction, prepared-transaction, replication-slot), then VACUUM FREEZE the oldest tables",
+			Remedy: "Remove whatever blocks vacuum (long-transaction, prepared-transaction, replication-slot), then VACUUM FREEZE the oldest tables",
 		}, func(f Facts, find finder) {
 			if f.Server.Age > wornOut {
 				find("", "the oldest row is %d million transactions old", f.Server.Age/1_000_000)
@@ -57,9 +57,9 @@ func serverChecks() []check {
 		}},
 		{Rule{
 			Name: "replication-slot", Severity: Risky,
-			Means:  "Nobody reads a replication slot, and its log is kept",
+			Means:  "An inactive replication slot is retaining WAL",
 			Hurts:  "The disk fills up, and then the server stops",
-			Remedy: "Start its reader, or pg_drop_replication_slot; set max_slot_wal_keep_size",
+			Remedy: "Start the slot's reader, or drop it with pg_drop_replication_slot. Set max_slot_wal_keep_size",
 		}, func(f Facts, find finder) {
 			const enough = 1 << 30
 			for _, slot := range f.Server.Slots {
@@ -70,9 +70,9 @@ func serverChecks() []check {
 		}},
 		{Rule{
 			Name: "no-business-constraint", Severity: Advice,
-			Means:  "Tables beside the store are written to, and have no unique constraint but on numbers that the database makes up",
-			Hurts:  "Claims are the only net: nothing else stops a second invoice for one order, whoever writes it",
-			Remedy: "CREATE UNIQUE INDEX CONCURRENTLY … ON invoice (order_id): on what must be there once, whichever code wrote it",
+			Means:  "Business tables have no unique constraint, except on IDs that the database generates",
+			Hurts:  "Claims are the only protection: nothing stops other code from writing a second invoice for one order",
+			Remedy: "Add a unique index on the business key, such as CREATE UNIQUE INDEX CONCURRENTLY … ON invoice (order_id)",
 		}, func(f Facts, find finder) {
 			const shown = 5
 			if tables := f.Server.Unkeyed; len(tables) > shown {
@@ -83,12 +83,12 @@ func serverChecks() []check {
 		}},
 		{Rule{
 			Name: "blind", Severity: Advice,
-			Means:  "The doctor's role does not see what other sessions do",
-			Hurts:  "Open transactions of the services are not found",
+			Means:  "The doctor's role cannot see the sessions of other roles",
+			Hurts:  "The doctor cannot find the services' open transactions",
 			Remedy: "GRANT pg_read_all_stats TO the role that runs the doctor",
 		}, func(f Facts, find finder) {
 			if f.Server.Blind {
-				find("", "it is no member of pg_read_all_stats")
+				find("", "the doctor's role is not a member of pg_read_all_stats")
 			}
 		}},
 	}

@@ -15,8 +15,8 @@ func transactionChecks() []check {
 		{Rule{
 			Name: "long-transaction", Severity: Risky,
 			Means:  "A transaction has been open for more than an hour",
-			Hurts:  "No row that was deleted since can be freed, in any table: they fill up with dead rows",
-			Remedy: "See what it is (SELECT * FROM pg_stat_activity WHERE pid = …), then pg_terminate_backend",
+			Hurts:  "Vacuum cannot free rows that were deleted after it began, so all tables accumulate dead rows",
+			Remedy: "Inspect it (SELECT * FROM pg_stat_activity WHERE pid = …), then end it with pg_terminate_backend",
 		}, func(f Facts, find finder) {
 			for _, one := range f.Server.Transactions {
 				if open := f.Now.Sub(one.Since); open > longTransaction {
@@ -26,8 +26,8 @@ func transactionChecks() []check {
 		}},
 		{Rule{
 			Name: "idle-transaction", Severity: Risky,
-			Means:  "A transaction is left idle, and nothing ends it",
-			Hurts:  "It keeps its locks and its claim until somebody ends it; so does one whose process died with its machine",
+			Means:  "A transaction is idle, and no timeout is set to end it",
+			Hurts:  "It holds its locks and its claim until it is terminated, as does any transaction whose client machine has died",
 			Remedy: "Set idle_in_transaction_session_timeout to a minute or so for the role of the services",
 		}, func(f Facts, find finder) {
 			if f.Server.Settings["idle_in_transaction_session_timeout"] != "0" {
@@ -41,8 +41,8 @@ func transactionChecks() []check {
 		}},
 		{Rule{
 			Name: "prepared-transaction", Severity: Wrong,
-			Means:  "A transaction of two phases was prepared, and nobody has ended it",
-			Hurts:  "It keeps its locks and holds back clean-up, also over a restart; no timeout ends it",
+			Means:  "A two-phase transaction was prepared, but neither committed nor rolled back",
+			Hurts:  "It holds its locks and blocks vacuum, even after a restart. No timeout ends it",
 			Remedy: "Find its name in pg_prepared_xacts, then COMMIT PREPARED or ROLLBACK PREPARED, as its coordinator has decided",
 		}, func(f Facts, find finder) {
 			for _, one := range f.Server.Prepared {

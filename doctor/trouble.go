@@ -2,14 +2,14 @@ package doctor
 
 import "time"
 
-// troubleChecks find what waits for people.
+// troubleChecks returns the checks for things that need an operator.
 func troubleChecks() []check {
 	return []check{
 		{Rule{
 			Name: "dead-letters", Severity: Risky,
 			Means:  "Messages were dead-lettered within the last day",
-			Hurts:  "What they ask for has not happened, and more may follow",
-			Remedy: "See why (`oncebox dead list`), fix the cause, then `oncebox dead redrive`",
+			Hurts:  "These messages have not been handled, and more may fail",
+			Remedy: "Inspect them with `oncebox dead list`, fix the cause, then run `oncebox dead redrive`",
 		}, func(f Facts, find finder) {
 			for _, one := range f.Overview.Consumers {
 				if ago := f.Now.Sub(one.LetterAt); one.Letters > 0 && ago < day {
@@ -20,8 +20,8 @@ func troubleChecks() []check {
 		{Rule{
 			Name: "dead-letters-left", Severity: Advice,
 			Means:  "Dead letters have been left for more than a day",
-			Hurts:  "Nobody has decided about them, and their claims are kept for as long",
-			Remedy: "`oncebox dead redrive` what is still wanted, `oncebox dead drop` the rest",
+			Hurts:  "These messages are still unhandled, and their claims cannot be swept",
+			Remedy: "Run `oncebox dead redrive` for those that are still needed, and `oncebox dead drop` for the rest",
 		}, func(f Facts, find finder) {
 			for _, one := range f.Overview.Consumers {
 				if ago := f.Now.Sub(one.LetterAt); one.Letters > 0 && ago >= day {
@@ -31,21 +31,21 @@ func troubleChecks() []check {
 		}},
 		{Rule{
 			Name: "outcome-unknown", Severity: Risky,
-			Means:  "It is unknown whether effects outside the database are there",
-			Hurts:  "Money may be charged and not booked, or the other way round; later deliveries of these intents wait",
-			Remedy: "Ask the other side, then `oncebox records complete`, `fail` or `release`; or run a consumer.Reconciliation",
+			Means:  "Effects outside the database have an unknown outcome",
+			Hurts:  "A payment may be charged but not booked, or booked but not charged. Later deliveries of these intents wait",
+			Remedy: "Check with the provider, then run `oncebox records complete`, `fail` or `release`; or run a consumer.Reconciliation",
 		}, func(f Facts, find finder) {
 			for _, one := range f.Overview.Consumers {
 				if one.Stuck+one.Unresolved > 0 && !one.Shadow {
-					find(one.Name, "%d records whose owner is silent, %d that are parked", one.Stuck, one.Unresolved)
+					find(one.Name, "%d records with an expired lease, %d parked", one.Stuck, one.Unresolved)
 				}
 			}
 		}},
 		{Rule{
 			Name: "sagas-parked", Severity: Risky,
 			Means:  "Sagas have waited for an operator for more than an hour",
-			Hurts:  "They are half done: stock is reserved, or money taken, for what does not go on",
-			Remedy: "`oncebox saga list`, and the table in docs/operations.md for each status",
+			Hurts:  "They are half done: stock may be reserved, or money taken",
+			Remedy: "Run `oncebox saga list`, then look up each status under Parked sagas in docs/operations.md",
 		}, func(f Facts, find finder) {
 			for _, one := range f.Overview.Consumers {
 				if ago := f.Now.Sub(one.ParkedAt); one.Parked > 0 && ago > time.Hour {

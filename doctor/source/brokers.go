@@ -18,21 +18,21 @@ func brokerChecks() []check {
 	return []check{
 		{doctor.Rule{
 			Name: "nats-auto-ack", Severity: doctor.Wrong,
-			Means:  "watermill-nats acks messages of JetStream by itself: ManualAck is missing",
-			Hurts:  "A message that is in flight when the process stops, or whose handler fails, is taken for done",
-			Remedy: "Use consumer/nats; or put nats.ManualAck() into JetStream.SubscribeOptions. How to go over while messages come: docs/brokers/nats.md, Switching from watermill-nats",
+			Means:  "watermill-nats acks JetStream messages automatically, because ManualAck is missing",
+			Hurts:  "A message is lost if its handler fails, or if the process stops while it is in flight",
+			Remedy: "Use consumer/nats, or add nats.ManualAck() to JetStream.SubscribeOptions. To switch a running system, see docs/brokers/nats.md, Switching from watermill-nats",
 		}, autoAck},
 		{doctor.Rule{
 			Name: "amqp-unconfirmed", Severity: doctor.Wrong,
-			Means:  "A publisher to RabbitMQ does not wait until the broker has the message",
-			Hurts:  "What was \"sent\" when the connection breaks may be lost",
+			Means:  "A RabbitMQ publisher does not wait for the broker's confirmation",
+			Hurts:  "Messages that were reported as sent can be lost when the connection breaks",
 			Remedy: "Send through the outbox with outbox/sink/amqp; or set Publish.ConfirmDelivery (Watermill), or call Confirm on the channel and wait",
 		}, unconfirmed},
 		{doctor.Rule{
 			Name: "deduplicator", Severity: doctor.Wrong,
 			Means:  "Watermill's Deduplicator is in use",
-			Hurts:  "It notes a message before its handler runs: when that fails, the next delivery is taken for a duplicate, and the message is lost",
-			Remedy: "Remove it; a consumer's Middleware does what it is for",
+			Hurts:  "It records a message before the handler runs. If the handler fails, the redelivery is dropped as a duplicate and the message is lost",
+			Remedy: "Remove it; a consumer's Middleware already deduplicates",
 		}, func(in folder, find finder) {
 			in.each(func(f file, node ast.Node) {
 				if f.Named(node, watermill+"/message/router/middleware") == "Deduplicator" {
@@ -43,8 +43,8 @@ func brokerChecks() []check {
 	}
 }
 
-// autoAck looks at how subscribers are configured. Options that are made somewhere else count when the
-// folder has ManualAck anywhere.
+// autoAck checks subscriber configurations. Options that are built elsewhere pass if ManualAck appears anywhere in the
+// folder.
 func autoAck(in folder, find finder) {
 	manual := func(f file, node ast.Node) bool { return f.Named(node, natsClient) == "ManualAck" }
 	anywhere := in.some(manual)

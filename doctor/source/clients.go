@@ -5,17 +5,17 @@ import (
 	"slices"
 )
 
-// client is what a program has of a library to reach its database through a pool.
+// client describes a database library's handle on a connection pool.
 type client struct {
 	module string
 	kind   string   // its type, behind a pointer
 	opens  []string // functions that return one
 	runs   []string // methods that reach the database
-	// chained says that they may come after other methods, as in db.Model(order).Update("paid", true).
+	// chained is set if those methods may follow others, as in db.Model(order).Update("paid", true).
 	chained bool
-	// either says that a transaction has the same type. It is told by where it was made: outside of handlers.
+	// either is set if transactions have the same type. A value is then a pool only if created outside a handler.
 	either bool
-	// joins is a method that puts what is chained into a transaction.
+	// joins is the method that binds a call chain to a transaction.
 	joins string
 }
 
@@ -52,22 +52,22 @@ var clients = []client{
 		runs: slices.Concat(runsOfSQL, []string{"Count", "Exists", "RunInTx", "Scan", "ScanAndCount"}),
 	},
 	{module: "gorm.io/gorm", kind: "DB", opens: []string{"Open"}, runs: runsOfGORM, chained: true, either: true},
-	{module: ".../ent", kind: "Client", opens: []string{"NewClient", "Open"}, runs: runsOfEnt, chained: true, either: true}, // made for each program
+	{module: ".../ent", kind: "Client", opens: []string{"NewClient", "Open"}, runs: runsOfEnt, chained: true, either: true}, // generated per program
 }
 
-// reaches reports whether a call of these methods of a client, one after another, asks its pool.
+// reaches reports whether this chain of method calls uses the client's pool.
 func (c client) reaches(methods []string) bool {
 	last := len(methods) - 1
 	return last >= 0 && (last == 0 || c.chained) && slices.Contains(c.runs, methods[last]) && !(c.joins != "" && slices.Contains(methods, c.joins))
 }
 
-// pool is a client by its name.
+// pool is a named client.
 type pool struct {
 	client
 	name string
 }
 
-// pools are those that node declares.
+// pools returns the pools that node declares.
 func (f file) pools(node ast.Node) (found []pool) {
 	names := declared(node)
 	var kind, made ast.Expr
@@ -82,7 +82,7 @@ func (f file) pools(node ast.Node) (found []pool) {
 		}
 	}
 	if made != nil {
-		names = names[:min(1, len(names))] // then comes the error
+		names = names[:min(1, len(names))] // the second result is the error
 	}
 	for _, one := range clients {
 		pointer, is := kind.(*ast.StarExpr)
@@ -95,8 +95,7 @@ func (f file) pools(node ast.Node) (found []pool) {
 	return found
 }
 
-// likely are those of a name's clients that the file imports, if it does: in a folder a name may stand for
-// several.
+// likely narrows named to the clients that the file imports, if any. One name can have several types in a folder.
 func (f file) likely(named []client) []client {
 	imported := slices.DeleteFunc(slices.Clone(named), func(one client) bool { return !f.Imported(one.module) })
 	if len(imported) > 0 {
@@ -105,7 +104,7 @@ func (f file) likely(named []client) []client {
 	return named
 }
 
-// chain is what a call is made of: s, db, Model, Update for s.db.Model(order).Update("paid", true).
+// chain returns the names in a call: s, db, Model, Update for s.db.Model(order).Update("paid", true).
 func chain(call ast.Expr) (names []string) {
 	for {
 		switch part := call.(type) {

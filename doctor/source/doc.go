@@ -1,8 +1,8 @@
-// Package source looks for mistakes in Go programs that handle messages: those that no store can see,
-// and that cost messages or run them twice.
+// Package source checks Go programs for mistakes that lose messages or handle them twice, and that cannot be detected
+// from the store.
 //
 //	findings, err := source.Scan("./...")
 //
-// It reads what is written and no types: code that is made elsewhere, or of which it can't tell whose
-// it is, is passed over. Rules that guess are no more than risky.
+// It analyses syntax without type information, so it skips values that are built elsewhere and calls that it cannot
+// attribute to a package. Heuristic rules have at most the severity risky.
 package source

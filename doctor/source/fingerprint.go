@@ -8,11 +8,10 @@ import (
 	"github.com/oncebox/oncebox/internal/syntax"
 )
 
-// ofMessage are names of fields that name the message itself: what has another one is another message.
+// ofMessage matches the names of fields that identify the message itself.
 var ofMessage = regexp.MustCompile(`(?i)event|message|msg|uuid`)
 
-// noFingerprint passes over keys whose fields it can't read, and folders that set a fingerprint apart
-// from the rest.
+// noFingerprint skips keys whose field names are not literals, and folders that assign Fingerprint separately.
 func noFingerprint(in folder, find finder) {
 	if in.some(func(_ file, node ast.Node) bool { return setsFingerprint(node) }) {
 		return
@@ -36,7 +35,7 @@ func setsFingerprint(node ast.Node) bool {
 	})
 }
 
-// isField tells the element of a literal that sets the field.
+// isField returns a predicate for the element of a composite literal that sets the named field.
 func isField(name string) func(ast.Expr) bool {
 	return func(element ast.Expr) bool {
 		pair, is := element.(*ast.KeyValueExpr)

@@ -12,10 +12,10 @@ const (
 	watermill = "github.com/ThreeDotsLabs/watermill"
 )
 
-// folder are the Go files of a folder, without tests.
+// folder holds the non-test Go files of a directory.
 type folder struct{ syntax.Folder }
 
-// file is a file that knows what it imports.
+// file is a parsed file with its imports.
 type file struct{ syntax.File }
 
 // each visits every node of the folder.
@@ -25,7 +25,7 @@ func (in folder) each(visit func(f file, node ast.Node)) {
 	}
 }
 
-// some reports whether a node of the folder is what is looked for.
+// some reports whether any node in the folder satisfies the predicate.
 func (in folder) some(is func(f file, node ast.Node) bool) (found bool) {
 	in.each(func(f file, node ast.Node) { found = found || is(f, node) })
 	return found

@@ -14,9 +14,9 @@ func handlerChecks() []check {
 	return []check{{
 		doctor.Rule{
 			Name: "pool-in-handler", Severity: doctor.Risky,
-			Means:  "A handler uses a pool, and not the transaction of its claim",
-			Hurts:  "What it writes is committed without the claim, and again on the next delivery; with all connections held by handlers it waits for ever",
-			Remedy: "Use the transaction of postgres.TxFrom (or SQLTxFrom); postgres.GuardPool finds it in tests. In a leased handler it is right: ignore this there",
+			Means:  "A handler uses a pool instead of its claim's transaction",
+			Hurts:  "Its writes commit without the claim, so a redelivery repeats them. It deadlocks when handlers hold all connections",
+			Remedy: "Write through postgres.TxFrom (or SQLTxFrom); postgres.GuardPool catches this mistake in tests. Leased handlers should use the pool: ignore this for them",
 		},
 		poolInHandler,
 	}}
@@ -27,9 +27,9 @@ func (f file) takesMessage(function *ast.FuncType) bool {
 	return syntax.Some(function.Params, func(node ast.Node) bool { return f.Named(node, watermill+"/message") == "Message" })
 }
 
-// handles reports whether a function is given a message, or asks for the claim's transaction, and
-// returns its parameters and body. The functions in it are part of it, but what they ask for is not: a
-// program's main may have its handlers inside.
+// handles returns the signature and body of node if it is a handler: a function that takes a message or gets the
+// claim's transaction. The body includes nested functions, but they do not make the outer function a handler, since
+// main may define its handlers inline.
 func (f file) handles(node ast.Node) (*ast.FuncType, *ast.BlockStmt) {
 	var kind *ast.FuncType
 	var body *ast.BlockStmt
@@ -49,7 +49,7 @@ func (f file) handles(node ast.Node) (*ast.FuncType, *ast.BlockStmt) {
 	return kind, body
 }
 
-// given is the function that a call is to run once for an intent, as billing.Do and cqrs.NewEventHandler are.
+// given returns the handler literal passed to a call such as billing.Do or cqrs.NewEventHandler, or nil.
 func (f file) given(call *ast.CallExpr) *ast.FuncLit {
 	by := call.Fun
 	if typed, is := by.(*ast.IndexExpr); is {
@@ -61,7 +61,7 @@ func (f file) given(call *ast.CallExpr) *ast.FuncLit {
 		return nil
 	}
 	function, is := call.Args[len(call.Args)-1].(*ast.FuncLit)
-	if !is || function.Type.Results.NumFields() != 1 { // that of a leased consumer has an answer, too
+	if !is || function.Type.Results.NumFields() != 1 { // a leased handler also returns an answer
 		return nil
 	}
 	return function
@@ -110,7 +110,7 @@ func poolInHandler(in folder, find finder) {
 	})
 }
 
-// own are the names that a handler declares itself, with the pools that they stand for, or none.
+// own maps the names that a handler declares to the pools that they refer to, if any.
 func (f file) own(kind *ast.FuncType, body *ast.BlockStmt, known map[string][]client) map[string][]client {
 	joined := syntax.Some(body, func(node ast.Node) bool { // GORM in the claim's transaction
 		set, is := node.(*ast.SelectorExpr)

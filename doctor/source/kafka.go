@@ -15,25 +15,25 @@ const (
 )
 
 func kafkaChecks() []check {
-	const remedy = "Use consumer/kafka, which begins with the oldest record and commits what was acked"
+	const remedy = "Use consumer/kafka, which starts at the oldest record and commits only acked records"
 	return []check{
 		{doctor.Rule{
 			Name: "kafka-newest-offset", Severity: doctor.Wrong,
 			Means:  "A new consumer group begins with the newest record",
-			Hurts:  "What was sent before its first start, or while its offsets were lost, is never handled",
+			Hurts:  "Records that were sent before its first start, or while its offsets were lost, are never handled",
 			Remedy: remedy + "; with Sarama set Consumer.Offsets.Initial to OffsetOldest",
 		}, newestOffset},
 		{doctor.Rule{
 			Name: "kafka-auto-commit", Severity: doctor.Wrong,
 			Means:  "franz-go commits records when they were polled, not when they were handled",
-			Hurts:  "A process that dies loses what it had in flight",
+			Hurts:  "A crash loses the records that were in flight",
 			Remedy: remedy + "; or give the client DisableAutoCommit or AutoCommitMarks",
 		}, autoCommit},
 		{doctor.Rule{
 			Name: "kafka-adapter", Severity: doctor.Risky,
-			Means:  "Records come through Watermill's own adapter for Kafka",
-			Hurts:  "It goes on with a nacked record after another member has its partition, and forgets acks that come during a rebalance: handlers run at the same time, and again",
-			Remedy: remedy + ". How to go over while records come: docs/brokers/kafka.md, Switching from watermill-kafka",
+			Means:  "The program consumes through watermill-kafka",
+			Hurts:  "It keeps retrying a nacked record after the partition has moved to another member, and drops acks during a rebalance, so records are handled concurrently and repeatedly",
+			Remedy: remedy + ". To switch a running system, see docs/brokers/kafka.md, Switching from watermill-kafka",
 		}, func(in folder, find finder) {
 			in.each(func(f file, node ast.Node) {
 				if f.Called(node, watermillKafka) == "NewSubscriber" {
@@ -44,7 +44,7 @@ func kafkaChecks() []check {
 	}
 }
 
-// newestOffset knows the defaults: Sarama begins with the newest record, franz-go with the oldest.
+// newestOffset relies on the defaults: Sarama begins with the newest record, franz-go with the oldest.
 func newestOffset(in folder, find finder) {
 	oldest := in.some(func(f file, node ast.Node) bool { return f.Named(node, sarama) == "OffsetOldest" })
 	in.each(func(f file, node ast.Node) {

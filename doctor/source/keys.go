@@ -13,29 +13,29 @@ func keyChecks() []check {
 	return []check{
 		{doctor.Rule{
 			Name: "varying-key", Severity: doctor.Wrong,
-			Means:  "A key is made of the time, or of chance, when a message arrives",
-			Hurts:  "Each delivery has another key: none is ever a duplicate",
-			Remedy: "Take the key from what the producer has stored with its decision: the id of the order, not of the try",
+			Means:  "A key is built from the current time or a random value when the message arrives",
+			Hurts:  "Each delivery gets a different key, so duplicates are never detected",
+			Remedy: "Build the key from a value that the producer has stored, such as the order's ID, not from the ID of an attempt",
 		}, varyingKey},
 		{doctor.Rule{
 			Name: "ignored-error", Severity: doctor.Wrong,
 			Means:  "The error of Forestall or Settle is dropped",
-			Hurts:  "What was to be prevented, or written with the claim, may not be: something is undone that is still to happen, or is never booked",
+			Hurts:  "A failure goes unnoticed: an intent can run after its compensation, or the writes that belong with its claim are never made",
 			Remedy: "Return the error from the handler; the message is redelivered",
 		}, ignoredError},
 		{doctor.Rule{
 			Name: "no-fingerprint", Severity: doctor.Advice,
 			Means:  "A consumer's key is a field such as the number of an order, and it has no Fingerprint",
-			Hurts:  "A key that is used for something else is taken for a duplicate: a second order with the number of another is acked, and never handled",
-			Remedy: "Set Fingerprint to a consumer.JSONFingerprint of the fields that must not differ under one key; such a message is then a dead letter",
+			Hurts:  "A reused key is treated as a duplicate: a different order with the same number is acked and never handled",
+			Remedy: "Set Fingerprint to a consumer.JSONFingerprint of the fields that must be equal under one key. A message that reuses a key then becomes a dead letter",
 		}, noFingerprint},
 	}
 }
 
-// keyers are functions of package consumer that are given a part of a key's making.
+// keyers are the functions of package consumer whose arguments contribute to a key.
 var keyers = []string{"KeyFunc", "WithTime", "PayloadDigest", "BusinessKey"}
 
-// varyingKey looks into what is given to a keyer, and into functions that make a key of a message.
+// varyingKey checks the arguments of keyers, and functions that derive a key from a message.
 func varyingKey(in folder, find finder) {
 	in.each(func(f file, node ast.Node) {
 		makes := slices.Contains(keyers, f.Called(node, oncebox+"/consumer"))
@@ -48,13 +48,13 @@ func varyingKey(in folder, find finder) {
 		}
 		syntax.Each(node, func(below ast.Node) {
 			if varying := f.varying(below); varying != "" {
-				find(below, "%s in the making of a key", varying)
+				find(below, "%s is used to build a key", varying)
 			}
 		})
 	})
 }
 
-// chance are the packages whose functions give something else each time, with their names.
+// chance matches, by package, the functions that return a different value on each call.
 var chance = map[string]*regexp.Regexp{
 	"time":                       regexp.MustCompile(`^Now$`),
 	"math/rand":                  regexp.MustCompile(`.`),
@@ -67,7 +67,7 @@ var chance = map[string]*regexp.Regexp{
 	watermill:                    regexp.MustCompile(`^New(UUID|ShortUUID|ULID)$`),
 }
 
-// varying is the name of a function that gives something else each time, if node calls one.
+// varying returns the name of the function in chance that node calls, or "".
 func (f file) varying(node ast.Node) string {
 	for from, names := range chance {
 		if name := f.Called(node, from); name != "" && names.MatchString(name) {

@@ -12,20 +12,20 @@ import (
 	"github.com/oncebox/oncebox/internal/syntax"
 )
 
-// check is a rule with what looks for it in a folder.
+// check is a rule and the function that detects it in a folder.
 type check struct {
 	doctor.Rule
 	look func(in folder, find finder)
 }
 
-// finder takes what was found, and where.
+// finder records a finding at a node.
 type finder func(at ast.Node, format string, args ...any)
 
 func checks() []check {
 	return slices.Concat(kafkaChecks(), brokerChecks(), keyChecks(), handlerChecks())
 }
 
-// Rules are all rules of this package, the worst first.
+// Rules returns the rules that [Scan] checks, most severe first.
 func Rules() (rules []doctor.Rule) {
 	for _, severity := range doctor.Severities() {
 		for _, one := range checks() {
@@ -37,10 +37,9 @@ func Rules() (rules []doctor.Rule) {
 	return rules
 }
 
-// Scan reads the Go files in the folders, and below those that end in "/...", as the go command takes
-// them; tests are left out, and so are vendor, testdata, and names that begin with a dot or an
-// underscore. The subject of a finding is a file and a line. A file that can't be parsed is an error,
-// and the rest is scanned all the same.
+// Scan checks the Go files in folders. As with the go command, a name that ends in "/..." includes subdirectories.
+// Scan skips tests, vendor, testdata, and names that begin with a dot or an underscore. The subject of each finding is
+// "file:line". If a file cannot be parsed, Scan returns an error along with the findings in the other files.
 func Scan(folders ...string) ([]doctor.Finding, error) {
 	var findings []doctor.Finding
 	var failed []error
