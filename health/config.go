@@ -12,23 +12,22 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Config is the configuration of [New]. The zero Config works. A negative limit is not looked at.
+// Config is the configuration of [New]. The zero Config works. A negative age limit disables its check.
 type Config struct {
-	// Every is how old an answer may be. Defaults to 5 s.
+	// Every is how long a result is cached. Defaults to 5 s.
 	Every time.Duration
 	// Timeout is how long the store may take to answer. It must be shorter than the probe's. Defaults
 	// to 800 ms, since Kubernetes waits for a second.
 	Timeout time.Duration
-	// Unready are the kinds of trouble that make [Health.Ready] say no. Defaults to none: only a store
-	// that can't be used does.
+	// Unready lists the kinds of trouble that make [Health.Ready] fail. By default, only an unavailable or unusable
+	// store does.
 	Unready []Kind
 
 	// OutboxAge is how long a message may wait in the outbox. Defaults to 5 min.
 	OutboxAge time.Duration
-	// SweepAge is how long ago a part of the store may have been swept. Defaults to a day.
+	// SweepAge is how long a part of the store may go without a sweep. Defaults to a day.
 	SweepAge time.Duration
-	// LetterAge is how long a new dead letter is trouble: those that somebody has left are not. Defaults
-	// to 15 min.
+	// LetterAge is how long a new dead letter is reported as trouble. Older ones are ignored. Defaults to 15 min.
 	LetterAge time.Duration
 	// ParkedAge is how long an instance of a saga may wait for an operator. Defaults to 10 min.
 	ParkedAge time.Duration
@@ -37,32 +36,31 @@ type Config struct {
 	// TransactionAge is how long a transaction may be open. Defaults to an hour.
 	TransactionAge time.Duration
 
-	// Logger gets why the store can't be used, once, and when it can again. Defaults to what slog.Default is
-	// then.
+	// Logger gets one entry with the cause when the store fails, and one when it recovers. Defaults to slog.Default at
+	// the time of logging.
 	Logger *slog.Logger
 }
 
-// Store is what a [Health] needs of a store; those of oncebox have it.
+// Store is the part of a store that [Health] reads. The stores of oncebox implement it.
 type Store interface {
 	store.Watched
 	// State is as in [store.Operator].
 	State(ctx context.Context) (store.OutboxState, error)
 }
 
-// Health looks at a store for those who ask. It is safe for concurrent use and keeps nothing that must
-// be closed.
+// Health serves health probes for a store. It is safe for concurrent use and does not need to be closed.
 type Health struct {
 	store  Store
 	config Config
 
 	answers *recent[Kind]
-	wellAt  time.Time // when the store has answered last; for who looks
+	wellAt  time.Time // last successful probe; guarded by answers.turn
 	details *recent[[]Trouble]
 	unused  logs.Outage // the store can't be used
-	silent  logs.Outage // it does not tell how it stands
+	silent  logs.Outage // the store's state can't be read
 }
 
-// New returns the health of a process that works on st. It names every field of config that is wrong.
+// New returns the health probes of a process that uses st. The error names every invalid field of config.
 func New(st Store, config Config) (*Health, error) {
 	if st == nil {
 		return nil, errors.New("new health: store: missing")

@@ -9,7 +9,7 @@ import (
 	"github.com/oncebox/oncebox/store/memory"
 )
 
-func Example() {
+func ExampleNew() {
 	st := memory.New() // postgres.New in earnest
 	h, err := health.New(st, health.Config{})
 	if err != nil {

@@ -7,21 +7,21 @@ import (
 	"slices"
 )
 
-// Report is how a process stands.
+// Report describes the health of a process.
 type Report struct {
-	// Ready says that it can do its work.
+	// Ready reports whether the process can do its work.
 	Ready bool `json:"ready"`
-	// Degraded is what needs somebody's attention; empty when all is well.
+	// Degraded lists the problems that need attention. It is empty if there are none.
 	Degraded []Trouble `json:"degraded"`
 }
 
-// Live answers 200: the process does.
+// Live is the liveness handler. It always responds with 200.
 func (h *Health) Live(w http.ResponseWriter, _ *http.Request) {
 	write(w, http.StatusOK, map[string]bool{"live": true})
 }
 
-// Ready answers 200 when the store can be used and there is nothing of [Config.Unready], else 503
-// with the reasons.
+// Ready is the readiness handler. It responds with 200 if the store is usable and has no trouble listed in
+// [Config.Unready], and otherwise with 503 and the reasons.
 func (h *Health) Ready(w http.ResponseWriter, r *http.Request) {
 	report := h.report(r.Context(), len(h.config.Unready) > 0)
 	report.Degraded = slices.DeleteFunc(report.Degraded, func(one Trouble) bool { return !h.unready(one) })
@@ -32,12 +32,12 @@ func (h *Health) Ready(w http.ResponseWriter, r *http.Request) {
 	write(w, status, report)
 }
 
-// Details answers 200 with a [Report] as JSON, whatever is in it.
+// Details responds with a [Report] as JSON. The status is always 200.
 func (h *Health) Details(w http.ResponseWriter, r *http.Request) {
 	write(w, http.StatusOK, h.report(r.Context(), true))
 }
 
-// report is how the process stands. Without whole only the store is asked whether it can be used.
+// report returns the health of the process. Unless whole is set, it checks only that the store is usable.
 func (h *Health) report(ctx context.Context, whole bool) Report {
 	found := []Trouble{}
 	if kind := h.answers.get(ctx); kind != "" {
@@ -55,7 +55,7 @@ func (h *Health) unready(one Trouble) bool {
 func write(w http.ResponseWriter, status int, answer any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
-	body, _ := json.Marshal(answer) // texts and truths: can't fail
+	body, _ := json.Marshal(answer) // strings and booleans always encode
 	w.WriteHeader(status)
 	_, _ = w.Write(append(body, '\n')) // a prober that has gone will ask again
 }

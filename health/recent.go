@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// recent keeps the last answer of a look for a while. One looks at a time; others wait for that.
+// recent caches the result of look. One caller refreshes it at a time, and the others wait.
 type recent[T any] struct {
 	every, timeout time.Duration
 	look           func(ctx context.Context) T
 
-	turn chan struct{} // is held by who uses the rest
+	turn chan struct{} // guards next and last
 	next time.Time
 	last T
 }
@@ -19,8 +19,7 @@ func newRecent[T any](config Config, look func(ctx context.Context) T) *recent[T
 	return &recent[T]{every: config.Every, timeout: config.Timeout, look: look, turn: make(chan struct{}, 1)}
 }
 
-// get looks again if the last answer is too old. A caller that goes away does not end the look, whose
-// answer is for all.
+// get returns the result, refreshing it if it is stale. Cancelling ctx does not stop the refresh, which is shared.
 func (r *recent[T]) get(ctx context.Context) T {
 	r.turn <- struct{}{}
 	defer func() { <-r.turn }()

@@ -9,34 +9,33 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Kind is a kind of trouble.
+// Kind classifies a [Trouble].
 type Kind string
 
-// The kinds of trouble. The first two make a process unready always.
+// The kinds of trouble. The first two always make a process unready.
 const (
 	// StoreUnavailable: the store does not answer in time.
 	StoreUnavailable Kind = "store_unavailable"
 	// StoreUnusable: the store answers with an error, as when its tables are missing or older than this
 	// release: run oncebox migrate up.
 	StoreUnusable Kind = "store_unusable"
-	// StateUnknown: the store can be used, but does not tell in time how it stands.
+	// StateUnknown: the store is usable, but its state could not be read in time.
 	StateUnknown Kind = "state_unknown"
 	// OutboxBehind: the oldest message of the outbox has waited for too long.
 	OutboxBehind Kind = "outbox_behind"
-	// NoRelay: messages wait in the outbox, and no relay lives.
+	// NoRelay: messages are waiting in the outbox, and no relay is running.
 	NoRelay Kind = "no_relay"
-	// OutboxDead: a relay has given messages up, and all later ones of their keys wait.
+	// OutboxDead: dead messages in the outbox are blocking their ordering keys.
 	OutboxDead Kind = "outbox_dead"
-	// OutcomesUnknown: it is unknown whether effects outside the database are there.
+	// OutcomesUnknown: effects outside the database have an unknown outcome.
 	OutcomesUnknown Kind = "outcomes_unknown"
-	// NotSwept: a part of the store has not been gone through for too long, so that it grows.
+	// NotSwept: a part of the store has not been swept for too long, and is growing.
 	NotSwept Kind = "not_swept"
-	// DeadLetters: a consumer gives messages up.
+	// DeadLetters: a consumer has recently dead-lettered messages.
 	DeadLetters Kind = "dead_letters"
 	// SagasParked: instances of a saga need an operator.
 	SagasParked Kind = "sagas_parked"
-	// SagasWaiting: instances of a saga are due, and nobody works on them: no runner lives that has their
-	// version of it, or there are too few.
+	// SagasWaiting: saga instances are overdue, because no runner has their version or there are too few runners.
 	SagasWaiting Kind = "sagas_waiting"
 	// LongTransaction: an open transaction keeps clean-up from freeing space.
 	LongTransaction Kind = "long_transaction"
@@ -44,18 +43,17 @@ const (
 
 var kinds = []Kind{StoreUnavailable, StoreUnusable, StateUnknown, OutboxBehind, NoRelay, OutboxDead, OutcomesUnknown, NotSwept, DeadLetters, SagasParked, SagasWaiting, LongTransaction}
 
-// Trouble is something that needs somebody's attention.
+// Trouble is a problem that needs an operator's attention.
 type Trouble struct {
-	// Kind is what it is.
+	// Kind classifies the problem.
 	Kind Kind `json:"kind"`
-	// Of is the consumer, the saga or the part of the store, if it is about one.
+	// Of names the affected consumer, saga or part of the store, if any.
 	Of string `json:"of,omitempty"`
-	// Detail says more, for people.
+	// Detail is a human-readable description.
 	Detail string `json:"detail,omitempty"`
 }
 
-// ask finds out whether the store can be used; its answer is empty if so. It reads a table of the
-// latest migration.
+// ask probes the store by reading one of its tables, and returns "" if it is usable.
 func (h *Health) ask(ctx context.Context) Kind {
 	err := h.probe(ctx)
 	h.unused.Log(ctx, h.config.Logger, err, "not ready: the store can't be used", "ready again: the store can be used")
@@ -68,8 +66,7 @@ func (h *Health) ask(ctx context.Context) Kind {
 	return StoreUnusable
 }
 
-// busyFor is how long a store is believed to be well whose connections are all in use, if it can't be asked
-// beside them.
+// busyFor is how long a store is assumed healthy while its pool is exhausted and it cannot open an extra connection.
 const busyFor = time.Minute
 
 // probe asks the store. A process must not be taken out of service for being busy.
@@ -88,14 +85,14 @@ func (h *Health) probe(ctx context.Context) error {
 	return err
 }
 
-// look finds all trouble of a store that can be used.
+// look returns the troubles of a usable store.
 func (h *Health) look(ctx context.Context) []Trouble {
 	view, err := h.store.Overview(ctx)
 	var outbox store.OutboxState
 	if err == nil {
 		outbox, err = h.store.State(ctx)
 	}
-	h.silent.Log(ctx, h.config.Logger, err, "store does not tell how it stands", "store tells again how it stands")
+	h.silent.Log(ctx, h.config.Logger, err, "store's state can't be read", "store's state can be read again")
 	if err != nil {
 		return []Trouble{{Kind: StateUnknown}}
 	}
@@ -121,7 +118,7 @@ func (h *Health) ofOutbox(state store.OutboxState) (found []Trouble) {
 		found = append(found, Trouble{OutboxBehind, "", fmt.Sprintf("the oldest message has waited for %v", rounded(oldest))})
 	}
 	if state.Relays == 0 && oldest > 0 {
-		found = append(found, Trouble{NoRelay, "", "nobody publishes what waits"})
+		found = append(found, Trouble{NoRelay, "", "messages are waiting, and no relay is running"})
 	}
 	if state.Dead > 0 {
 		found = append(found, Trouble{OutboxDead, "", fmt.Sprintf("%d dead", state.Dead)})
@@ -129,7 +126,7 @@ func (h *Health) ofOutbox(state store.OutboxState) (found []Trouble) {
 	return found
 }
 
-// ofSweeper counts from the first consumer on where nothing was ever swept.
+// ofSweeper reports overdue sweeps. A part that was never swept is timed from the first consumer's registration.
 func (h *Health) ofSweeper(view store.Overview) (found []Trouble) {
 	if len(view.Consumers) == 0 {
 		return nil
@@ -143,9 +140,9 @@ func (h *Health) ofSweeper(view store.Overview) (found []Trouble) {
 	for _, one := range view.Sweeps {
 		switch {
 		case one.DoneAt.IsZero() && over(view.Now.Sub(first), h.config.SweepAge):
-			found = append(found, Trouble{NotSwept, string(one.Part), "it never was"})
+			found = append(found, Trouble{NotSwept, string(one.Part), "never swept"})
 		case !one.DoneAt.IsZero() && over(view.Now.Sub(one.DoneAt), h.config.SweepAge):
-			found = append(found, Trouble{NotSwept, string(one.Part), fmt.Sprintf("it was %v ago", rounded(view.Now.Sub(one.DoneAt)))})
+			found = append(found, Trouble{NotSwept, string(one.Part), fmt.Sprintf("last swept %v ago", rounded(view.Now.Sub(one.DoneAt)))})
 		}
 	}
 	return found
