@@ -9,14 +9,13 @@ import (
 	"github.com/oncebox/oncebox/saga"
 )
 
-// Webhook counts how a sender was answered. It is the OnAnswer of [webhook.Config].
+// Webhook counts the responses to webhook senders. Use it as OnAnswer in [webhook.Config].
 func (m *Metrics) Webhook(_ context.Context, answered webhook.Answered) {
 	m.webhooks.WithLabelValues(m.senders.of(answered.Sender), strconv.Itoa(answered.Status)).Inc()
 }
 
-// Request counts how a request with an Idempotency-Key was answered. It is the OnAnswer of
-// [httpguard.Config]. What a guard would have refused that only observes is counted as "observed_"
-// and its reason.
+// Request counts the responses to requests with an Idempotency-Key. Use it as OnAnswer in [httpguard.Config]. In
+// observe mode, a request that would have been refused is labelled "observed_" followed by the reason.
 func (m *Metrics) Request(_ context.Context, answered httpguard.Answered) {
 	how := answered.How
 	if answered.Observed {
@@ -25,7 +24,7 @@ func (m *Metrics) Request(_ context.Context, answered httpguard.Answered) {
 	m.requests.WithLabelValues(m.guards.of(answered.Guard), how).Inc()
 }
 
-// Saga counts what happens to instances of sagas. It is the OnEvent of [saga.RunnerConfig].
+// Saga counts the events of saga instances. Use it as OnEvent in [saga.RunnerConfig].
 func (m *Metrics) Saga(_ context.Context, event saga.Event) {
 	m.sagaEvents.WithLabelValues(m.sagas.of(event.Saga), event.What).Inc()
 }

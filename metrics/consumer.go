@@ -26,33 +26,32 @@ func newConsumerVectors(add *maker) *consumerVectors {
 		return add.histograms(name, help, buckets, "consumer")
 	}
 	return &consumerVectors{
-		duplicates:   count("idempotency_duplicates_blocked_total", "Duplicates that were acked, or answered with what is stored."),
-		lockTimeouts: count("idempotency_lock_timeouts_total", "Deliveries that timed out waiting for a claim or record that another holds."),
-		mismatches:   count("idempotency_fingerprint_mismatches_total", "Keys that came with another fingerprint than before."),
+		duplicates:   count("idempotency_duplicates_blocked_total", "Duplicates that were acked, or given the stored answer."),
+		lockTimeouts: count("idempotency_lock_timeouts_total", "Deliveries that timed out waiting for a claim or record held by another delivery."),
+		mismatches:   count("idempotency_fingerprint_mismatches_total", "Keys that were reused with a different fingerprint."),
 		created:      count("idempotency_keys_created_total", "Intents that were claimed for the first time."),
 		reclaims:     count("idempotency_orphan_reclaims_total", "Records that were taken over from an owner whose lease had expired."),
 
 		unknownCommits: count("oncebox_unknown_commits_total", "Deliveries during which the response to a COMMIT was lost."),
-		leasesLost:     count("oncebox_leases_lost_total", "Results that were dropped, since another had taken the record over."),
+		leasesLost:     count("oncebox_leases_lost_total", "Results that were discarded because another process had taken over the record."),
 		heartbeats:     count("oncebox_heartbeat_failures_total", "Deliveries whose lease could not be extended while the handler ran."),
-		windows:        count("oncebox_provider_window_blocks_total", "Deliveries whose call was not made, since the provider would not recognise it any more."),
-		flooded:        count("oncebox_flooded_total", "Intents that were refused, since their scope has used too many new keys."),
+		windows:        count("oncebox_provider_window_blocks_total", "Deliveries whose call was not made because the provider window had expired."),
+		flooded:        count("oncebox_flooded_total", "Intents that were refused because their scope used too many new keys."),
 
-		deliveries: count("oncebox_deliveries_total", "Deliveries, by what became of them.", "outcome"),
+		deliveries: count("oncebox_deliveries_total", "Deliveries, by outcome.", "outcome"),
 		failedRuns: count("oncebox_failed_runs_total", "Deliveries whose handler ran without a committed result, by the class of the failure.", "class"),
 		dead:       count("oncebox_dead_letters_total", "Messages that were dead-lettered, by the class of the failure.", "class"),
 		observed:   count("oncebox_observed_total", "Deliveries in observe mode that Enforce would not have run as new, by verdict.", "verdict"),
 
 		processing:  measure("idempotency_processing_duration_seconds", "How long handlers run.", workBuckets),
 		claiming:    measure("oncebox_claim_duration_seconds", "How long it takes to get a claim or a lease, or to find it held.", storeBuckets),
-		committing:  measure("oncebox_commit_duration_seconds", "How long COMMIT takes, or the settlement of a record.", storeBuckets),
+		committing:  measure("oncebox_commit_duration_seconds", "How long it takes to commit, or to settle a record.", storeBuckets),
 		transaction: measure("oncebox_transaction_duration_seconds", "How long a claim or a lease is held until it is committed or released.", workBuckets),
-		waited:      measure("oncebox_lock_wait_seconds", "How long deliveries were held since another was working on their intent.", storeBuckets),
+		waited:      measure("oncebox_lock_wait_seconds", "How long deliveries waited for another delivery of the same intent.", storeBuckets),
 	}
 }
 
-// consumerSeries are the metrics of one consumer. They begin at zero, so that the first event of a
-// kind is a rise.
+// consumerSeries are the metrics of one consumer. They start at zero, so that the first event shows as an increase.
 type consumerSeries struct {
 	duplicates, lockTimeouts, mismatches, created, reclaims  prometheus.Counter
 	unknownCommits, leasesLost, heartbeats, windows, flooded prometheus.Counter
@@ -91,8 +90,8 @@ func (v *consumerVectors) series(name string) *consumerSeries {
 // panicked is the class of a run that has ended in a panic.
 const panicked = "panic"
 
-// Consumer counts what became of a delivery. It is an OnEvent of [consumer.Config] and of the front
-// doors that are no broker.
+// Consumer records the outcome of a delivery. Use it as OnEvent in [consumer.Config], and in the configurations of
+// webhook endpoints and HTTP guards.
 func (m *Metrics) Consumer(ctx context.Context, event consumer.Event) {
 	s := m.consumers.of(event.Consumer)
 	switch event.Kind {

@@ -1,4 +1,4 @@
-// Package metrics makes Prometheus metrics of what oncebox does and of how its store stands.
+// Package metrics exports Prometheus metrics for oncebox's activity and the state of its store.
 //
 //	m, err := metrics.New(metrics.Config{Registerer: registry})
 //
@@ -10,17 +10,16 @@
 //	consumer.SweeperConfig{OnEvent: m.Sweeper, …}
 //
 //	err = m.Pool(pool)                                  // how long handlers wait for a connection
-//	err = m.WatchStore(st, metrics.StoreConfig{})       // what is stuck, whoever has left it
+//	err = m.WatchStore(st, metrics.StoreConfig{})       // what is stuck, across all processes
 //
-// Events tell what this process has done, and the store what is true for all: dead letters, unknown
-// outcomes, how far consumers and relays are behind. One process that watches it is enough;
-// when all do, take the maximum and not the sum.
+// Event metrics describe this process. Store metrics describe the whole database: dead letters, unknown outcomes, and
+// the lag of consumers and relays. One process is enough to watch the store; if several do, aggregate with max, not
+// sum.
 //
-// Labels hold names from configurations and words of oncebox, never a key, a scope, a user or an id.
-// Histograms of handlers have exemplars with the trace of a run, where that is sampled; a server offers
-// them in the OpenMetrics format only.
+// Labels contain configured names and fixed values, never a key, scope, user or ID. Handler histograms carry exemplars
+// for sampled traces, which are exposed only in the OpenMetrics format.
 //
-// # The seven to begin with
+// # Core metrics
 //
 // Generic names of idempotency metrics, and their names here:
 //
@@ -29,8 +28,8 @@
 //	idempotency.fingerprint_mismatches      idempotency_fingerprint_mismatches_total
 //	idempotency.store_size                  idempotency_store_size, by table
 //	idempotency.processing_duration_ms      idempotency_processing_duration_seconds
-//	idempotency.keys_created_per_user       idempotency_keys_created_total, of all users: a label for each
-//	                                        would never end. Who creates too many is refused, and counted
+//	idempotency.keys_created_per_user       idempotency_keys_created_total, for all users, to bound the number
+//	                                        of series. Keys over a user's limit are refused, and counted
 //	                                        in oncebox_flooded_total
 //	idempotency.orphan_reclaims             idempotency_orphan_reclaims_total
 package metrics

@@ -22,8 +22,8 @@ import (
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
-// Each part of a service has a hook that tells what it does.
-func Example() {
+// Each part of a service reports its events through a hook.
+func ExampleNew() {
 	pool, err := pgxpool.New(context.Background(), os.Getenv("ONCEBOX_POSTGRES_DSN"))
 	if err != nil {
 		panic(err)
@@ -69,7 +69,7 @@ func Example() {
 }
 
 func TestExample_ShowsWhatTheStoreHolds(t *testing.T) {
-	pgtest.Example(t, ``, Example)
+	pgtest.Example(t, ``, ExampleNew)
 	found, err := prometheus.DefaultGatherer.Gather()
 	require.NoError(t, err)
 	require.True(t, slices.ContainsFunc(found, func(family *dto.MetricFamily) bool { return family.GetName() == "oncebox_store_up" }))

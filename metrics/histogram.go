@@ -8,7 +8,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// Limits of buckets, in seconds. Each range is that of what it measures.
+// Bucket bounds, in seconds.
 var (
 	// storeBuckets: from a claim on the same machine to one behind a failover.
 	storeBuckets = []float64{0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30}
@@ -27,7 +27,7 @@ func histogramOf(name, help string, buckets []float64) prometheus.HistogramOpts 
 	}
 }
 
-// exemplar names the trace that ctx is in; nil when it is not sampled, so that nobody could find it.
+// exemplar returns the trace ID in ctx as labels, or nil if the trace is not sampled and so cannot be looked up.
 func exemplar(ctx context.Context) prometheus.Labels {
 	if span := trace.SpanContextFromContext(ctx); span.IsSampled() {
 		return prometheus.Labels{"trace_id": span.TraceID().String()}
@@ -35,7 +35,7 @@ func exemplar(ctx context.Context) prometheus.Labels {
 	return nil
 }
 
-// observe adds how long something took, unless it did not happen.
+// observe records a duration. It skips zero, which means that the phase did not run.
 func observe(into prometheus.Observer, took time.Duration, seen prometheus.Labels) {
 	if took <= 0 {
 		return

@@ -7,19 +7,19 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// DefaultMaxNames is more than most programs have consumers.
+// DefaultMaxNames is the default of [Config.MaxNames]. Most programs have fewer consumers.
 const DefaultMaxNames = 100
 
 // Config is the configuration of [New]. The zero Config works.
 type Config struct {
-	// Registerer takes the metrics. Defaults to prometheus.DefaultRegisterer.
+	// Registerer is where the metrics are registered. Defaults to prometheus.DefaultRegisterer.
 	Registerer prometheus.Registerer
-	// MaxNames bounds the different consumers, sagas and senders that have series of their own, for
-	// programs that make up names while they run. Later ones share the name "other". Defaults to 100.
+	// MaxNames limits the number of consumers, sagas and senders that get their own series, in case a program
+	// generates names at run time. Further names are reported as "other". Defaults to 100.
 	MaxNames int
 }
 
-// Metrics counts what it is told. It is safe for concurrent use.
+// Metrics records oncebox's events as Prometheus metrics. It is safe for concurrent use.
 type Metrics struct {
 	registerer prometheus.Registerer
 	maxNames   int
@@ -35,8 +35,7 @@ type Metrics struct {
 	sagaEvents, webhooks, requests *prometheus.CounterVec
 }
 
-// New registers the metrics of events. It fails if one is registered already: one [Metrics] serves a
-// whole process.
+// New registers the event metrics. It fails if any is already registered, so use one [Metrics] per process.
 func New(config Config) (*Metrics, error) {
 	if config.Registerer == nil {
 		config.Registerer = prometheus.DefaultRegisterer
@@ -55,7 +54,7 @@ func New(config Config) (*Metrics, error) {
 	m.consumers = newNamed(config.MaxNames, newConsumerVectors(add).series)
 	m.outbox, m.sweeper = newOutboxSeries(add), newSweeperSeries(add)
 	m.sagaEvents = add.counters("oncebox_saga_events_total", "Events of saga instances.", "saga", "event")
-	m.webhooks = add.counters("oncebox_webhook_requests_total", "Requests of webhook senders, by the status that they got.", "sender", "status")
+	m.webhooks = add.counters("oncebox_webhook_requests_total", "Webhook requests, by response status.", "sender", "status")
 	m.requests = add.counters("oncebox_http_requests_total", "Requests that need an Idempotency-Key, by how they were answered.", "consumer", "answer")
 	if err := errors.Join(add.failed...); err != nil {
 		return nil, fmt.Errorf("new metrics: %w", err)
@@ -63,7 +62,7 @@ func New(config Config) (*Metrics, error) {
 	return m, nil
 }
 
-// maker makes and registers metrics, and keeps what fails.
+// maker creates and registers metrics, and collects the errors.
 type maker struct {
 	to     prometheus.Registerer
 	failed []error

@@ -8,7 +8,7 @@ import (
 // otherName is for all names beyond the limit.
 const otherName = "other"
 
-// named keeps something for each name, and for a limited number of them.
+// named holds one value per name, for a limited number of names.
 type named[T any] struct {
 	limit int
 	begin func(name string) T
@@ -23,7 +23,7 @@ func newNamed[T any](limit int, begin func(name string) T) *named[T] {
 
 func itself(name string) string { return name }
 
-// of is what is kept for the name, or for all others.
+// of returns the value for name, or the shared value if name is beyond the limit.
 func (n *named[T]) of(name string) T {
 	n.mu.RLock()
 	found, known := n.known[name]
@@ -34,7 +34,7 @@ func (n *named[T]) of(name string) T {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if len(n.known) >= n.limit {
-		name = otherName // which is one more
+		name = otherName // does not count towards the limit
 	}
 	if found, known = n.known[name]; !known {
 		found = n.begin(strings.ToValidUTF8(name, "?"))

@@ -26,20 +26,20 @@ type heldKeys struct {
 func newOutboxSeries(add *maker) outboxSeries {
 	return outboxSeries{
 		published: add.counter("oncebox_outbox_published_total", "Messages that their broker has confirmed."),
-		parked:    add.counter("oncebox_outbox_parked_total", "Messages that could not be published at once, or came after one of their key."),
+		parked:    add.counter("oncebox_outbox_parked_total", "Messages that were parked because publishing failed or their ordering key was blocked."),
 		dead:      add.counter("oncebox_outbox_dead_total", "Dead messages, which relays no longer retry; they stay parked."),
-		fenced:    add.counter("oncebox_outbox_fenced_total", "Writes of relays that were refused, since another had taken the bucket over."),
+		fenced:    add.counter("oncebox_outbox_fenced_total", "Relay writes that were refused because another relay had taken over the bucket."),
 		failures:  add.counter("oncebox_outbox_failures_total", "Database failures after which a relay restarted."),
 		outages:   add.counter("oncebox_outbox_outages_total", "Outages of the broker."),
 		outage:    add.gauge("oncebox_outbox_outage", "1 while a relay of this process waits for the broker."),
-		heldKeys:  add.gauge("oncebox_outbox_held_keys", "Ordering keys that parked messages hold up, in the buckets of this process."),
+		heldKeys:  add.gauge("oncebox_outbox_held_keys", "Ordering keys blocked by parked messages, in this process's buckets."),
 		age: register(add, prometheus.NewHistogram(histogramOf("oncebox_outbox_publish_age_seconds",
 			"Age of the oldest message of a page when it was published.", ageBuckets))),
 		held: &heldKeys{buckets: map[int]int{}},
 	}
 }
 
-// Outbox counts what a relay does. It is an OnEvent of [outbox.RelayConfig].
+// Outbox records a relay's events. Use it as OnEvent in [outbox.RelayConfig].
 func (m *Metrics) Outbox(ctx context.Context, event outbox.Event) {
 	s, count := &m.outbox, float64(event.Count)
 	switch event.Kind {

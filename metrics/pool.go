@@ -10,17 +10,17 @@ import (
 
 var (
 	poolWaited = prometheus.NewDesc("oncebox_pool_wait_seconds_total",
-		"Time that was spent waiting for a connection, since the pool had none.", nil, nil)
+		"Time spent waiting for a connection because none was free.", nil, nil)
 	poolWaits = prometheus.NewDesc("oncebox_pool_waits_total",
-		"How often a caller had to wait for a connection, since the pool had none.", nil, nil)
+		"Waits for a connection because none was free.", nil, nil)
 	poolConnections = prometheus.NewDesc("oncebox_pool_connections",
 		"Connections of the pool, by their state.", []string{"state"}, nil)
 	poolLimit = prometheus.NewDesc("oncebox_pool_connections_max",
 		"Connections that the pool may open.", nil, nil)
 )
 
-// Pool registers metrics of the pool that handlers take their connections from. There can be one.
-// For database/sql Prometheus has a collector of its own, collectors.NewDBStatsCollector.
+// Pool registers metrics for the connection pool that handlers use. Only one pool can be registered. For database/sql,
+// use Prometheus's collectors.NewDBStatsCollector.
 func (m *Metrics) Pool(pool *pgxpool.Pool) error {
 	if pool == nil {
 		return errors.New("watch pool: pool: missing")

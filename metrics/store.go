@@ -13,33 +13,33 @@ import (
 
 // Defaults of [StoreConfig].
 const (
-	// DefaultLookEvery is as often as most servers scrape.
+	// DefaultLookEvery is the default of [StoreConfig.Every]. It matches the usual scrape interval.
 	DefaultLookEvery = 15 * time.Second
-	// DefaultLookTimeout is long for a look, and short for a scrape.
+	// DefaultLookTimeout is the default of [StoreConfig.Timeout]: ample for a read, and short for a scrape.
 	DefaultLookTimeout = 3 * time.Second
 )
 
 // StoreConfig is the configuration of [Metrics.WatchStore]. The zero StoreConfig works.
 type StoreConfig struct {
-	// Every is how old the metrics may be. Scrapes that come sooner get what is known. Defaults to 15 s.
+	// Every is how long the metrics are cached between scrapes. Defaults to 15 s.
 	Every time.Duration
-	// Timeout bounds one look, and so how long a scrape waits for a store that does not answer. It must
-	// be shorter than the server's scrape_timeout. Defaults to 3 s.
+	// Timeout limits each read of the store, and so how long a scrape can block. It must be shorter than Prometheus's
+	// scrape_timeout. Defaults to 3 s.
 	Timeout time.Duration
-	// Outage is how long a consumer is still asked for that nobody reports any more: after that it is
-	// taken for one that is gone. Defaults to 30 days.
+	// Outage is how long a consumer's lag and report age are exported after its last report. After that it counts as
+	// retired. Defaults to 30 days.
 	Outage time.Duration
 }
 
-// Store is what [Metrics.WatchStore] needs of a store; those of oncebox have it.
+// Store is the part of a store that [Metrics.WatchStore] reads. The stores of oncebox implement it.
 type Store interface {
 	store.Watched
 	// State is as in [store.Operator].
 	State(ctx context.Context) (store.OutboxState, error)
 }
 
-// WatchStore registers metrics of how the store stands as a whole. It looks when it is scraped, and
-// reads estimates and short lists only, so it costs the same at any size. There can be one store.
+// WatchStore registers metrics for the state of the whole store. They are read during a scrape, from estimates and
+// short lists, so the cost does not depend on table size. Only one store can be watched.
 func (m *Metrics) WatchStore(st Store, config StoreConfig) error {
 	if st == nil {
 		return errors.New("watch store: store: missing")
@@ -66,15 +66,14 @@ func (m *Metrics) WatchStore(st Store, config StoreConfig) error {
 	return nil
 }
 
-// storeCollector remembers its last look. One that has failed is remembered too, so that a store in
-// trouble is not asked by each scrape.
+// storeCollector caches its last read. It caches failures too, to spare a struggling store a query per scrape.
 type storeCollector struct {
 	store     Store
 	config    StoreConfig
 	descs     *storeDescs
 	consumers *named[string]
 
-	turn  chan struct{} // is held by who uses the rest, also during a look, which is bounded
+	turn  chan struct{} // guards the fields below; held during a read, which has a timeout
 	next  time.Time
 	seen  []prometheus.Metric
 	sagas map[string]bool // consumers that have had instances
@@ -98,7 +97,7 @@ func (c *storeCollector) Collect(to chan<- prometheus.Metric) {
 	}
 }
 
-// look asks the store. When that fails there is nothing but that: what was true before may not be.
+// look reads the store. On failure it returns only oncebox_store_up, since earlier values may be stale.
 func (c *storeCollector) look() []prometheus.Metric {
 	ctx, cancel := context.WithTimeout(context.Background(), c.config.Timeout)
 	defer cancel()
@@ -121,7 +120,7 @@ func (c *storeCollector) look() []prometheus.Metric {
 	return append(found, c.ofOutbox(outbox)...)
 }
 
-// maxReports is as many as stores list at once.
+// maxReports is the largest limit that a store accepts for a list of reports.
 const maxReports = 1000
 
 func gauge(desc *prometheus.Desc, value float64, labels ...string) prometheus.Metric {

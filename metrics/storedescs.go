@@ -22,13 +22,13 @@ func newStoreDescs() *storeDescs {
 		d.all = append(d.all, made)
 		return made
 	}
-	d.up = desc("oncebox_store_up", "1 when the last look at the store has succeeded.")
+	d.up = desc("oncebox_store_up", "1 if the last read of the store succeeded.")
 
 	d.rows = desc("idempotency_store_size", "Rows of a table, estimated.", "table")
 	d.bytes = desc("oncebox_table_bytes", "Size of a table on disk, with its indexes.", "table")
-	d.deadRows = desc("oncebox_table_dead_rows", "Rows of a table whose space is not free yet, estimated.", "table")
-	d.inserted = desc("oncebox_table_inserted_total", "Rows that were ever inserted into a table, as far as the server remembers.", "table")
-	d.transaction = desc("oncebox_oldest_transaction_seconds", "Age of the oldest open transaction, which keeps clean-up from freeing space.")
+	d.deadRows = desc("oncebox_table_dead_rows", "Rows of a table that await vacuum, estimated.", "table")
+	d.inserted = desc("oncebox_table_inserted_total", "Rows inserted into a table, from the server's statistics.", "table")
+	d.transaction = desc("oncebox_oldest_transaction_seconds", "Age of the oldest open transaction, which stops vacuum from freeing space.")
 	d.connections = desc("oncebox_connections", "Connections that are open on the server.")
 	d.maxConnections = desc("oncebox_connections_max", "Connections that the server allows.")
 	d.swept = desc("oncebox_sweep_last_success_timestamp_seconds", "When a part of the store was last swept by any sweeper; 0 for never.", "part")
@@ -37,13 +37,13 @@ func newStoreDescs() *storeDescs {
 	d.pending = desc("oncebox_reconciliations_pending", "Records whose outcome is unknown, up to 20,000.", "consumer")
 	d.processing = desc("oncebox_records_processing", "Records in progress, up to 10,000.", "consumer")
 	d.behind = desc("oncebox_consumer_behind_seconds", "Age of the messages that a consumer received last.", "consumer")
-	d.reported = desc("oncebox_consumer_report_age_seconds", "Time since a process has reported a consumer, which it does while messages come.", "consumer")
-	d.timeout = desc("oncebox_handler_timeout_seconds", "The HandlerTimeout of a consumer, as a process has reported it last.", "consumer")
+	d.reported = desc("oncebox_consumer_report_age_seconds", "Time since a consumer last reported. It reports only while messages arrive.", "consumer")
+	d.timeout = desc("oncebox_handler_timeout_seconds", "A consumer's HandlerTimeout, as last reported.", "consumer")
 
 	d.sagas = desc("oncebox_sagas_live", "Instances that have not ended, up to 10,000.", "saga")
 	d.parkedSagas = desc("oncebox_sagas_parked", "Instances that need an operator, up to 10,000.", "saga")
 	d.sagaParkedFor = desc("oncebox_saga_parked_age_seconds", "How long the longest-parked instance has waited; 0 for none.", "saga")
-	d.sagaDueFor = desc("oncebox_saga_due_age_seconds", "How long ago the first instance was due that no runner has taken; 0 for none.", "saga")
+	d.sagaDueFor = desc("oncebox_saga_due_age_seconds", "Longest time that a due instance has waited for a runner; 0 for none.", "saga")
 
 	d.oldest = desc("oncebox_outbox_oldest_age_seconds", "Age of the oldest message that is not published; 0 for none.")
 	d.parked = desc("oncebox_outbox_parked_messages", "Messages that are being retried, or wait behind one that is.")

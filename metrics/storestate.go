@@ -8,7 +8,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// whole is the store but for its consumers and its outbox.
+// whole returns the metrics of tables, sweeps and the server.
 func (c *storeCollector) whole(view store.Overview) (found []prometheus.Metric) {
 	d := c.descs
 	for _, one := range view.Tables {
@@ -28,8 +28,8 @@ func (c *storeCollector) whole(view store.Overview) (found []prometheus.Metric) 
 		gauge(d.connections, float64(view.Connections)), gauge(d.maxConnections, float64(view.MaxConnections)))
 }
 
-// ofConsumers has one of each for a name. A consumer that observes has the name of the one that does
-// not, and all beyond the limit have one: they are counted together, and are as they were seen last.
+// ofConsumers returns one set of metrics per name. An observing consumer shares its name with the enforcing one, and
+// all consumers beyond the limit share one. Their counts are summed, and the latest report gives the lag.
 func (c *storeCollector) ofConsumers(view store.Overview) (found []prometheus.Metric) {
 	merged := make(map[string]store.ConsumerState)
 	for _, one := range view.Consumers {
@@ -68,7 +68,7 @@ func (c *storeCollector) ofConsumers(view store.Overview) (found []prometheus.Me
 	return found
 }
 
-// ofReports is how consumers are set. The newest reports come first.
+// ofReports returns the metrics of consumers' settings. reports must be sorted newest first.
 func (c *storeCollector) ofReports(reports []store.Reported) (found []prometheus.Metric) {
 	told := make(map[string]bool)
 	for _, one := range reports {
@@ -87,7 +87,7 @@ func since(now, at time.Time) time.Duration {
 	return max(0, now.Sub(at))
 }
 
-// ofOutbox is what waits in the outbox, and who publishes it.
+// ofOutbox returns the metrics of the outbox's backlog and relays.
 func (c *storeCollector) ofOutbox(state store.OutboxState) []prometheus.Metric {
 	var oldest, saved time.Duration
 	unowned := 0

@@ -26,8 +26,8 @@ func newSweeperSeries(add *maker) sweeperSeries {
 	return s
 }
 
-// Sweeper counts what a sweeper does. It is an OnEvent of [consumer.SweeperConfig], but not of one that
-// is Dry: that reports rows which are still there.
+// Sweeper records a sweeper's events. Use it as OnEvent in [consumer.SweeperConfig], unless Dry is set: a dry run
+// reports rows that it has not deleted.
 func (m *Metrics) Sweeper(_ context.Context, event consumer.SweepEvent) {
 	m.sweeper.removed.WithLabelValues(string(event.Part)).Add(float64(event.Removed))
 	m.sweeper.failures.Set(float64(event.Failures))
