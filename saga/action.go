@@ -11,8 +11,8 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Action is what a step does, or what undoes it. [Local], [Leased] and [Command] make one. What
-// it changes in the saga's data is stored when it has succeeded, and only then.
+// Action is the work of a step, or its compensation. Create one with [Local], [Leased] or [Command]. Its changes to
+// the saga's data are stored only if it succeeds.
 type Action[T any] struct {
 	kind    kind
 	run     func(ctx context.Context, data *T) error
@@ -21,46 +21,42 @@ type Action[T any] struct {
 	receive func(ctx context.Context, data *T, answer *message.Message) error
 }
 
-// Local is an action in the database. Its context carries the transaction in which the instance
-// goes on, as that of a consumer's handler does: what run writes and sends is committed with that,
-// or not at all. An error takes it back; the run is repeated unless [dedup.Permanent] marks it.
+// Local returns an action that runs in the database. As in a consumer's handler, the context carries a transaction:
+// the writes and outbox messages of run commit atomically with the instance's progress. An error rolls them back, and
+// the action is retried unless the error is marked with [dedup.Permanent].
 //
-// Don't call other services in it: a connection is held meanwhile, and what they have done stays
-// when the transaction fails.
+// Don't call other services from run: it holds a connection, and a rollback does not undo their effects.
 func Local[T any](run func(ctx context.Context, data *T) error) Action[T] {
 	return Action[T]{kind: local, run: run}
 }
 
-// Performer makes an effect outside the database happen once for a key. A *consumer.Leased is
-// one; its recovery path says what happens when the outcome is unknown.
+// Performer runs an effect outside the database once per key. *consumer.Leased implements it; its recovery path
+// decides what happens when the outcome is unknown.
 type Performer interface {
-	// Perform calls run under a lease, unless key's effect is there, or has failed permanently. The
-	// class says what became of it: empty when the effect is there, with the answer that run has
-	// given now or before.
+	// Perform calls run under a lease, unless key has already taken effect or failed permanently. On success, the
+	// class is empty and the answer is the one that run returned, now or earlier. Otherwise the class describes the
+	// failure.
 	Perform(ctx context.Context, key dedup.Key, run func(ctx context.Context) (store.Answer, error)) (store.Answer, dedup.Class, error)
-	// Forestall makes sure that key's effect never comes. It reports false when it is there, or may
-	// be.
+	// Forestall prevents key from ever taking effect. It returns false if key has taken effect, or may have.
 	Forestall(ctx context.Context, key dedup.Key) (bool, error)
 }
 
-// Leased is an action outside the database: it calls a payment provider, or sends a mail. by
-// performs it under a key of its own, which is derived from the instance, the step and its
-// generation, and carried on to providers. No transaction is open while it runs.
+// Leased returns an action outside the database, such as calling a payment provider or sending a mail. The performer
+// by runs it under a key that is derived from the instance, the step and its generation, and is propagated to
+// providers. No transaction is open while it runs.
 //
-// Answers must be kept by the consumer, since the data that run changes are stored in them. An
-// answer that a reconciler gives is JSON, too: the fields in it, and no others, are laid over the
-// saga's data.
+// The consumer must store answers, because they hold the data that run changes. An answer from a reconciler must be
+// JSON too: its fields are merged into the saga's data, and other fields are left unchanged.
 func Leased[T any](by Performer, run func(ctx context.Context, data *T) error) Action[T] {
 	return Action[T]{kind: leased, by: by, run: run}
 }
 
-// Command is an action of another service. The message that send returns leaves through the
-// outbox, in the transaction in which the instance begins to wait, and carries what names the
-// step. The service answers with [Done] or [Refused], and [Runner.Answer] handles that; receive
-// takes from the answer what the saga needs. It may be nil. Both run in the instance's
-// transaction.
+// Command returns an action that another service performs. The message that send returns gets headers that identify
+// the step, and is appended to the outbox in the transaction in which the instance starts waiting. The service answers
+// with [Done] or [Refused], which [Runner.Answer] handles. receive, which may be nil, copies what the saga needs from
+// a Done answer. Both functions run in the instance's transaction.
 //
-// A command that undoes another may overtake it; see [Undo].
+// A compensating command can overtake the command that it undoes; see [Undo].
 func Command[T any](send func(ctx context.Context, data *T) (outbox.Message, error), receive func(ctx context.Context, data *T, answer *message.Message) error) Action[T] {
 	return Action[T]{kind: commanded, send: send, receive: receive}
 }

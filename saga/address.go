@@ -10,12 +10,12 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Headers that commands carry, and their answers take back.
+// Headers that commands carry and their answers echo.
 const (
 	headerInstance = "oncebox_saga"
 	headerBegan    = "oncebox_saga_began"
 	headerStep     = "oncebox_saga_step"
-	// headerDone is the generation of the action, headerUndone that of what undoes it.
+	// headerDone is the generation of the action, and headerUndone that of its compensation.
 	headerDone   = "oncebox_saga_generation"
 	headerUndone = "oncebox_saga_undo"
 	// headerOutcome is in answers only, with a reason if the service has refused.
@@ -39,7 +39,7 @@ func addressOf(found store.Saga) address {
 	return address{found.ID, began(found), found.Step, found.Done[len(found.Done)-1].Generation, found.Generation}
 }
 
-// onto returns headers with the address.
+// onto returns a copy of headers with the address added.
 func (a address) onto(headers map[string]string) map[string]string {
 	headers = maps.Clone(headers)
 	if headers == nil {
@@ -53,7 +53,7 @@ func (a address) onto(headers map[string]string) map[string]string {
 	return headers
 }
 
-// ErrNoSagaHeaders says that a message is no command of a saga, nor an answer to one.
+// ErrNoSagaHeaders is returned for a message that is neither a saga's command nor an answer to one.
 var ErrNoSagaHeaders = errors.New("message does not have the headers of a saga: answers are made with Done and Refused")
 
 func addressFrom(headers map[string]string) (a address, err error) {

@@ -28,7 +28,7 @@ const (
 	absent event = "absent"
 	// present: the action in doubt has taken effect.
 	present event = "present"
-	// condemned: the instance can't be worked on.
+	// condemned: the instance cannot be processed, and must be parked.
 	condemned event = "condemned"
 
 	// retried, turned and marked are what operators do.
@@ -40,26 +40,25 @@ const (
 // events are all of them.
 var events = []event{succeeded, sent, failed, refused, unclear, overdue, absent, present, condemned, retried, turned, marked}
 
-// Errors of what operators ask for, and of answers.
+// Errors of operators' decisions and of answers.
 var (
-	// ErrNotParked says that an instance is on its way or has ended: there is nothing to decide. It is
-	// [store.ErrNotParked].
+	// ErrNotParked is returned when a decision needs a parked instance, but the instance is running or has ended. It
+	// is [store.ErrNotParked].
 	ErrNotParked = store.ErrNotParked
-	// ErrNoWayBack says that an instance can't be turned back: it has ended, is compensating, has
-	// passed its pivot, or waits for the answer to a command that can't be undone.
+	// ErrNoWayBack is returned when an instance can't be turned back: it has ended, is already compensating, has
+	// passed its pivot, or awaits the answer to a command that has no compensation.
 	ErrNoWayBack = errors.New("instance can't be turned back from here")
-	// ErrNotAwaited says that an instance does not wait for this answer: it has ended, it has gone on,
-	// or it never asked.
+	// ErrNotAwaited is returned for an answer that its instance is not waiting for: the instance has ended, has moved
+	// on, or never sent the command.
 	ErrNotAwaited = errors.New("answer is not awaited: the instance has ended or has gone on")
 
 	errImpossible = errors.New("event does not fit the instance's state")
 )
 
-// advance is where an instance stands after what has happened to it. It is the whole state
-// machine, and has no other effect. An event that does not fit the state is an error.
+// advance returns an instance's state after an event. It is the whole state machine, and has no side effects. An event
+// that does not fit the state is an error.
 //
-// Invariant: from each state that is no end something leads on: an event of the step itself, or
-// what an operator does.
+// Invariant: every non-final state has an outgoing transition, by an event of the step or an operator's decision.
 func (p plan) advance(state store.SagaState, what event) (store.SagaState, error) {
 	state.Done = slices.Clip(state.Done) // others may share it
 	if state.Status.Ended() {
@@ -90,7 +89,7 @@ func (p plan) advance(state store.SagaState, what event) (store.SagaState, error
 	return p.goOn(state, what)
 }
 
-// possible reports whether an event can happen to the step at which an instance stands.
+// possible reports whether an event can occur at the instance's current step.
 func (p plan) possible(state store.SagaState, what event) bool {
 	kind := p.kindOf(state)
 	looking := kind == leased && inDoubt(state)
@@ -99,7 +98,7 @@ func (p plan) possible(state store.SagaState, what event) bool {
 		return kind == commanded && !state.Awaiting
 	case succeeded:
 		return !looking && (kind == commanded) == state.Sent
-	case refused: // by the service, or by who makes the command
+	case refused: // by the service, or by the send function
 		return !looking
 	case failed:
 		return !state.Awaiting
@@ -113,7 +112,7 @@ func (p plan) possible(state store.SagaState, what event) bool {
 	return false
 }
 
-// goOn is for a step that is being done.
+// goOn applies an event to a step that is running.
 func (p plan) goOn(state store.SagaState, what event) (store.SagaState, error) {
 	switch what {
 	case succeeded:
@@ -137,7 +136,7 @@ func (p plan) goOn(state store.SagaState, what event) (store.SagaState, error) {
 	return state, fmt.Errorf("%w: %s", errImpossible, what)
 }
 
-// goBack is for a step that is being undone.
+// goBack applies an event to a step that is being compensated.
 func (p plan) goBack(state store.SagaState, what event) (store.SagaState, error) {
 	last := len(state.Done) - 1
 	rule := p[p.index(state.Step)]
@@ -166,7 +165,7 @@ func (p plan) goBack(state store.SagaState, what event) (store.SagaState, error)
 	return state, fmt.Errorf("%w: %s", errImpossible, what)
 }
 
-// operate is for what operators do.
+// operate applies an operator's decision.
 func (p plan) operate(state store.SagaState, what event) (store.SagaState, error) {
 	if what == turned {
 		return p.turnBack(state)
@@ -184,7 +183,7 @@ func (p plan) operate(state store.SagaState, what event) (store.SagaState, error
 	return p.goOn(state, succeeded)
 }
 
-// turnBack sends an instance back that is not done.
+// turnBack starts compensating an unfinished instance.
 //
 // Invariant: an action that may be under way is in doubt.
 func (p plan) turnBack(state store.SagaState) (store.SagaState, error) {
@@ -198,7 +197,7 @@ func (p plan) turnBack(state store.SagaState) (store.SagaState, error) {
 	return next, nil
 }
 
-// giveUp is for a step that can't be done: back from it, if there is a way.
+// giveUp abandons a step that cannot succeed, or parks the instance if it cannot turn back.
 func (p plan) giveUp(state store.SagaState) store.SagaState {
 	if next, can := p.abandon(state); can {
 		return next
@@ -206,7 +205,7 @@ func (p plan) giveUp(state store.SagaState) store.SagaState {
 	return stuck(state)
 }
 
-// abandon turns back from a step that may be under way, if there is a way.
+// abandon turns back from a step that may be in progress, and reports whether that is possible.
 func (p plan) abandon(state store.SagaState) (next store.SagaState, can bool) {
 	rule := p[p.index(state.Step)]
 	switch {
@@ -239,7 +238,7 @@ func (p plan) kindOf(state store.SagaState) kind {
 	return rule.Undo
 }
 
-// stuck is an instance that can't go on. When a command is out, its answer still tells what became of it.
+// stuck parks an instance that cannot continue. If a command was sent, its answer can still resolve the step.
 func stuck(state store.SagaState) store.SagaState {
 	if state.Sent {
 		state.Awaiting = true
@@ -261,7 +260,7 @@ func park(state store.SagaState, status store.SagaStatus) store.SagaState {
 	return state
 }
 
-// working is the status of an instance that is on its way.
+// working returns the status of an active instance.
 func working(state store.SagaState) store.SagaStatus {
 	if state.Undoing {
 		return store.SagaCompensating
@@ -269,7 +268,7 @@ func working(state store.SagaState) store.SagaStatus {
 	return store.SagaRunning
 }
 
-// stuckStatus is that of an instance which somebody has to help.
+// stuckStatus returns the status of an instance that needs an operator.
 func stuckStatus(state store.SagaState) store.SagaStatus {
 	if state.Undoing {
 		return store.SagaCompensationFailed

@@ -12,13 +12,13 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Answer handles the answers of services to commands; it is a handler for Watermill's router.
-// [Runner.Run] need not run. Wrap it with a consumer on the same store: then the answer is taken over
-// in the claim's transaction, and one that nobody waits for is kept as a dead letter with the reason.
-// Such an answer gives [ErrNotAwaited] or [store.ErrNoSaga], marked by [dedup.Permanent].
+// Answer is a Watermill handler for services' answers to commands. It works without [Runner.Run]. For an unexpected
+// answer it returns [ErrNotAwaited] or [store.ErrNoSaga], marked with [dedup.Permanent]. Wrap it with a consumer on
+// the same store, so that answers are applied in the claim's transaction and unexpected ones are dead-lettered with
+// the reason.
 //
-// An answer to an instance that follows a newer definition than those the runner knows, or a saga that
-// it does not know, is marked by [dedup.NotNow]: it comes back until a process takes it that does.
+// If the runner does not know the instance's saga, or has only older versions of it, the error is marked with
+// [dedup.NotNow]: the answer is redelivered until it reaches a process that has the definition.
 func (r *Runner) Answer(msg *message.Message) error {
 	err := r.answer(msg.Context(), msg)
 	for _, final := range []error{ErrNotAwaited, store.ErrNoSaga, ErrNoSagaHeaders, errForeign} {

@@ -11,7 +11,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// apply changes an instance that nobody has taken as decide says. One that can go on is due at once.
+// apply applies decide's outcome to an instance without leasing it. If the instance can continue, it is due at once.
 func (o *Operator) apply(ctx context.Context, id dedup.ClaimID, decide func(ctx context.Context, d *definition, current store.Saga) (outcome, error)) error {
 	var was store.Saga
 	var out outcome
@@ -38,8 +38,8 @@ func (o *Operator) apply(ctx context.Context, id dedup.ClaimID, decide func(ctx 
 	return err
 }
 
-// changeBy is what becomes of an instance by an outcome. Its timer is that of an instance which has to wait; one
-// that can go on has none.
+// changeBy returns the change that an outcome makes to an instance. Its timer is zero if the instance can continue
+// immediately.
 func (d *definition) changeBy(out outcome, current store.Saga) (store.SagaChange, error) {
 	next, err := d.plan.advance(current.SagaState, out.what)
 	if err != nil {
@@ -69,12 +69,12 @@ func (d *definition) changeBy(out outcome, current store.Saga) (store.SagaChange
 func (d *definition) answerTimeout(state store.SagaState) time.Duration {
 	timeout := d.step(state).timeout
 	if _, back := d.plan.abandon(state); state.Undoing || !back {
-		return max(timeout, DefaultAnswerTimeout) // after that somebody has to help
+		return max(timeout, DefaultAnswerTimeout) // on expiry the instance needs an operator
 	}
 	return timeout
 }
 
-// pause is the time before the next run, after so many have failed.
+// pause returns the backoff after the given number of failures.
 func (r Retry) pause(failures int) time.Duration {
 	growth := backoff.NewExponentialBackOff()
 	growth.InitialInterval, growth.MaxInterval, growth.Multiplier = r.First, r.Longest, 2

@@ -10,17 +10,16 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// What a service needs that handles commands of sagas. It knows the commands only.
+// This file is for services that handle commands. They do not need the saga's definition.
 
-// Done is a service's answer to a command: it has taken effect. payload is for the saga; it may
-// be nil. Return it from the command's handler, so that it is stored with the effect.
+// Done returns the answer that a command has taken effect. payload is passed to the saga, and may be nil. Return the
+// answer from the command's handler, so that it is stored with the effect.
 func Done(command *message.Message, payload []byte) *message.Message {
 	return answerTo(command, payload, succeeded)
 }
 
-// Refused is a service's answer to a command that it refuses permanently, and that has had no effect.
-// reason is for operators. The saga then turns back. A handler that may succeed later returns an
-// error instead, as any handler does.
+// Refused returns the answer that a command is refused permanently and has had no effect. The saga then turns back.
+// reason is shown to operators. If a retry may succeed, return an error from the handler instead.
 func Refused(command *message.Message, reason string) *message.Message {
 	answer := answerTo(command, nil, refused)
 	answer.Metadata.Set(headerReason, reason)
@@ -39,9 +38,8 @@ func answerTo(command *message.Message, payload []byte, what event) *message.Mes
 	return answer
 }
 
-// CommandKey is the key of a command: a consumer.KeyFunc for the consumers that handle commands. A
-// command that is sent again has the same, unless an operator lets a step run again that had failed
-// permanently.
+// CommandKey is the consumer.KeyFunc for consumers of commands. A command that is sent again has the same key, unless
+// an operator retries a step that failed permanently.
 func CommandKey(command *message.Message) (dedup.Key, error) {
 	to, err := addressFrom(command.Metadata)
 	if err != nil {
@@ -59,18 +57,18 @@ func (a address) key() dedup.Key {
 	return dedup.Key{Scope: dedup.Global, ID: dedup.JoinParts(parts...)}
 }
 
-// Forestaller makes sure that an action never takes effect, unless it has: a *consumer.Consumer or
-// a *consumer.Leased.
+// Forestaller prevents an action that has not yet taken effect from ever running. *consumer.Consumer and
+// *consumer.Leased implement it.
 type Forestaller interface {
 	Forestall(ctx context.Context, key dedup.Key) (bool, error)
 }
 
-// Undo wraps the handler of commands that undo an action. Such a command may overtake that of the
-// action itself: then there is nothing to undo, and nothing may come later. So Undo asks the consumer
-// that does the action, whose keys are [CommandKey], to forestall it; handle is called only when the
-// action's command was handled before, or may have been so long ago that its claim was forgotten. It
-// may have been refused, with the answer still on its way: so handle undoes what is there, and no more.
-// Both consumers must be on one store.
+// Undo wraps the handler of a compensating command. A compensation can overtake its action; there is then nothing to
+// undo, but the action must never run. Undo therefore first forestalls the action on doing, the consumer that handles
+// it, which must use [CommandKey]. Both consumers must use the same store.
+//
+// handle is called only if the action's command was already handled, or is so old that its claim may have been swept.
+// The command may have been refused, with the answer still in flight, so handle must undo only what exists.
 func Undo(doing Forestaller, handle message.HandlerFunc) message.HandlerFunc {
 	return func(command *message.Message) ([]*message.Message, error) {
 		to, err := addressFrom(command.Metadata)
@@ -94,7 +92,7 @@ func Undo(doing Forestaller, handle message.HandlerFunc) message.HandlerFunc {
 	}
 }
 
-// rememberer is a [Forestaller] whose claims may be forgotten.
+// rememberer is a [Forestaller] whose claims can be swept.
 type rememberer interface {
 	// MayHaveForgotten reports whether a claim that was taken at since, or later, may be gone.
 	MayHaveForgotten(ctx context.Context, since time.Time) (bool, error)
@@ -102,6 +100,6 @@ type rememberer interface {
 
 // beganAt is when the instance began: none of its commands is older.
 func (a address) beganAt() time.Time {
-	micros, _ := strconv.ParseInt(a.began, 36, 64) // what can't be read is very old
+	micros, _ := strconv.ParseInt(a.began, 36, 64) // an invalid value counts as very old
 	return time.UnixMicro(micros)
 }

@@ -18,8 +18,8 @@ import (
 // program can.
 var errData = errors.New("data of the saga")
 
-// edit lets f change data. What it does not touch stays as it is stored, also where the type has no field for
-// it, or would round it: a number of 64 bits in a field of type any.
+// edit lets f change data. Untouched values keep their stored form, even if T has no field for them or would round
+// them, like a 64-bit number in a field of type any.
 func edit[T any](data []byte, f func(typed *T) error) ([]byte, error) {
 	var typed T
 	if err := decode(data, &typed); err != nil {
@@ -36,7 +36,7 @@ func edit[T any](data []byte, f func(typed *T) error) ([]byte, error) {
 	return fit(merge(data, before, after))
 }
 
-// merge does to stored what has made after of before. These are what its type made of it.
+// merge applies the difference between before and after to stored. Both are encodings of the typed value.
 func merge(stored, before, after json.RawMessage) json.RawMessage {
 	if bytes.Equal(before, after) {
 		return stored
@@ -47,7 +47,7 @@ func merge(stored, before, after json.RawMessage) json.RawMessage {
 	} else if kept, was, now, are := each[[]json.RawMessage](stored, before, after); are && len(kept) == len(was) {
 		merged = mergeItems(kept, was, now)
 	}
-	written, _ := json.Marshal(merged) // of what was JSON
+	written, _ := json.Marshal(merged) // valid JSON always encodes
 	return written
 }
 
@@ -86,8 +86,8 @@ func mergeMembers(stored, before, after map[string]json.RawMessage) map[string]j
 	return merged
 }
 
-// mergeItems finds items again that have moved. One that is in the place of another, which has not moved, is that
-// one, changed; if there are as many as before.
+// mergeItems matches list items by content, so that moved items keep their stored form. If the length is unchanged, a
+// new item at the index of one that has disappeared counts as an edit of it.
 func mergeItems(stored, before, after []json.RawMessage) []json.RawMessage {
 	find := func(item json.RawMessage, in []json.RawMessage) int {
 		return slices.IndexFunc(in, func(other json.RawMessage) bool { return bytes.Equal(other, item) })
@@ -105,7 +105,7 @@ func mergeItems(stored, before, after []json.RawMessage) []json.RawMessage {
 	return merged
 }
 
-// The errors of package json may show values; so only their types are told.
+// Errors from package json may contain values, so only their types are reported.
 
 func decode(data []byte, into any) error {
 	if err := json.Unmarshal(data, into); err != nil {
@@ -119,7 +119,7 @@ func encode(typed any) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %T can't be encoded: %T", errData, typed, err)
 	}
-	if bytes.Contains(data, []byte(`\ufffd`)) { // as package json writes what is no text
+	if bytes.Contains(data, []byte(`\ufffd`)) { // package json's replacement for invalid UTF-8
 		if place, is := notText(reflect.ValueOf(typed)); is {
 			return nil, fmt.Errorf("%w: %T%s is not valid UTF-8, and would not come back as it is: make it a []byte", errData, typed, place)
 		}
@@ -127,7 +127,7 @@ func encode(typed any) ([]byte, error) {
 	return fit(data)
 }
 
-// fit refuses what can't be stored.
+// fit returns an error if data can't be stored.
 func fit(data []byte) ([]byte, error) {
 	switch {
 	case !utf8.Valid(data):
@@ -144,7 +144,7 @@ func notText(v reflect.Value) (place string, is bool) {
 	case reflect.String:
 		return "", !utf8.ValidString(v.String())
 	case reflect.Pointer, reflect.Interface:
-		return notText(v.Elem()) // of nil it is no value
+		return notText(v.Elem()) // Elem of nil is the zero Value
 	case reflect.Struct:
 		for i := range v.NumField() {
 			if place, is := notText(v.Field(i)); is {

@@ -10,65 +10,64 @@ import (
 
 // Defaults of a [Definition].
 const (
-	// DefaultRetention is as long as most senders come back.
+	// DefaultRetention is the default of [Definition.Retention]. It covers the resend period of most senders.
 	DefaultRetention = 30 * 24 * time.Hour
-	// DefaultTimeout is long for a transaction.
+	// DefaultTimeout is the default of [Step.Timeout] for local actions. It is ample for a transaction.
 	DefaultTimeout = 30 * time.Second
-	// DefaultAnswerTimeout is long for a service that works.
+	// DefaultAnswerTimeout is the default of [Step.Timeout] for commands. It is ample for a healthy service.
 	DefaultAnswerTimeout = 15 * time.Minute
 )
 
-// Definition is a saga: steps in their order, each with its compensation. T is the saga's data; it
-// is stored as JSON, in clear text, so it should hold references instead of secrets.
+// Definition describes a saga as a sequence of steps with their compensations. T is the saga's data. It is stored as
+// unencrypted JSON, so it should hold references instead of secrets.
 type Definition[T any] struct {
 	// Name is the saga's stable name, at most 128 bytes. It is part of each instance's identity.
 	// Required.
 	Name string
-	// Version is the definition's, to be raised when steps change. Instances that began under an
-	// older one go on under this one, if their steps so far are its first ones; otherwise they are
-	// parked, unless the old definition is given to the [Runner] too. Defaults to 1.
+	// Version is the definition's version; raise it when the steps change. An instance of an older version keeps its
+	// definition if the [Runner] has that too. Otherwise it continues under this one if its steps so far are a prefix
+	// of Steps, and is parked if not. Defaults to 1.
 	Version int
 	// Steps are done in this order, and undone in reverse. Required.
 	Steps []Step[T]
-	// Retention is how long an instance is kept after its end, to answer those who start it again.
-	// It must exceed every way by which the same start can come back. Defaults to 30 days.
+	// Retention is how long an instance is kept after it ends, so that a repeated Start finds it. It must exceed the
+	// longest delay after which a start can be repeated. Defaults to 30 days.
 	Retention time.Duration
-	// Fingerprint names the fields of the data, by their path in JSON, that must not differ when the
-	// same key is used to start again. Its Action defaults to Name. Without fields a second start
-	// with other data joins the first.
+	// Fingerprint names the fields of the data, by JSON path, that must be equal when Start is repeated with the same
+	// key. Its Action defaults to Name. Without fields, a second Start joins the first even if its data differs.
 	Fingerprint dedup.Schema
 }
 
-// Step is a step of a saga. Each has exactly one of Compensate, Pivot and NoCompensation. The last
-// one needs none, and those after a pivot can't have one.
+// Step is a step of a saga. Set exactly one of Compensate, Pivot and NoCompensation. The last step needs none of them,
+// and steps after a pivot must have none.
 type Step[T any] struct {
 	// Name is the step's stable name, at most 64 bytes. Required.
 	Name string
-	// Do makes the step's effect. Required.
+	// Do is the step's action. Required.
 	Do Action[T]
 	// Compensate undoes the effect. A step that was not done is not undone.
 	Compensate Action[T]
-	// Pivot says that nothing is compensated from here on: once this step is done, the later ones are
-	// tried until they succeed, or an operator decides.
+	// Pivot marks the point of no return. Once this step is done nothing is compensated: later steps are retried until
+	// they succeed or an operator decides.
 	Pivot bool
-	// NoCompensation says why nothing need be undone, as for a step that only looks.
+	// NoCompensation is the reason why the step needs no compensation, for example that it only reads.
 	NoCompensation string
-	// Retry says how runs are repeated that have failed.
+	// Retry is the retry policy for failed runs.
 	Retry Retry
-	// Timeout bounds a local action, and is how long a command's answer is waited for. When that is
-	// over the saga turns back, or is parked where it can't; then an answer is waited for at least 15
-	// min. Defaults to 30 s, and to 15 min for commands. A leased action has the HandlerTimeout of its consumer.
+	// Timeout limits each run of a local action, or the wait for a command's answer. A local run that times out counts
+	// as a failed attempt. When an answer is overdue, the saga turns back; if it can't, it waits at least 15 min and
+	// is then parked. Defaults to 30 s, or 15 min for commands. A leased action uses its consumer's HandlerTimeout.
 	Timeout time.Duration
 }
 
-// Retry says how runs that have failed are repeated. Failures of the database don't count, and
-// neither does an action that is under way elsewhere.
+// Retry is a step's retry policy. Database failures do not count as attempts, and neither does finding the action in
+// progress elsewhere.
 type Retry struct {
-	// MaxAttempts is how many runs may fail; then the saga turns back. Where it can't, while compensating
-	// and after a pivot, it is three times as many; then it is parked. Defaults to 10.
+	// MaxAttempts is the number of failed runs after which the saga turns back. While compensating or after a pivot,
+	// the limit is three times as high, and the instance is then parked. Defaults to 10.
 	MaxAttempts int
-	// First and Longest are the times before the second run and between later ones; they double, with
-	// jitter. Default to 100 ms and 1 min: ten runs take about a minute, thirty about 20.
+	// First is the delay before the first retry. It doubles, with jitter, up to Longest. They default to 100 ms and 1
+	// min: ten runs take about a minute, and thirty about 20 minutes.
 	First, Longest time.Duration
 }
 
@@ -114,7 +113,7 @@ func (s Step[T]) withDefaults() Step[T] {
 	return s
 }
 
-// validate names what is wrong of all steps.
+// validate returns an error that names every invalid field.
 func (d Definition[T]) validate() error {
 	var wrong []error
 	if d.Name == "" || len(d.Name) > dedup.MaxScopeBytes {
@@ -168,8 +167,8 @@ func (s Step[T]) validate() error {
 	return errors.Join(wrong...)
 }
 
-// checkWayBack says what is wrong with a step's compensation. committed says that it comes after a
-// pivot, last that no step comes after it which could fail.
+// checkWayBack validates a step's compensation. committed is set for steps after a pivot, and last for the final step,
+// after which nothing can fail.
 func (s Step[T]) checkWayBack(committed, last bool) error {
 	said := 0
 	for _, is := range []bool{s.Compensate.kind != "", s.Pivot, s.NoCompensation != ""} {

@@ -7,20 +7,20 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Diagram is a drawing of everything that can become of a saga's instances. It is made from the
-// function that decides it, so the two can't differ. Make one with [Saga.Diagram].
+// Diagram is the state diagram of a saga. It is generated from the function that decides the transitions, so the two
+// can't differ. Create one with [Saga.Diagram].
 type Diagram struct {
 	name string
 	ways []way
 }
 
-// way is how an instance gets from one place to another.
+// way is an edge of the diagram.
 type way struct {
 	from, to place
 	what     []event
 }
 
-// place is a state as it is drawn: parked instances are in one of three, wherever they stand.
+// place is a node of the diagram. Each of the three parked statuses has one node for all steps.
 type place struct {
 	row    row
 	column int // 0 is the beginning, and the end of the compensations
@@ -39,10 +39,10 @@ const (
 	parked             // what needs an operator
 )
 
-// undone is the success of what undoes a step; [plan.advance] knows it as succeeded.
+// undone is the success of a compensation, which [plan.advance] calls succeeded.
 const undone event = "undone"
 
-// Diagram draws the saga. Runs that are repeated at once, at the same place, are left out.
+// Diagram returns the saga's state diagram. It omits retries that stay in the same state.
 func (d *definition) Diagram() Diagram {
 	drawn := Diagram{name: d.name}
 	for _, one := range d.plan.explore() {
@@ -50,7 +50,7 @@ func (d *definition) Diagram() Diagram {
 		case one.what == succeeded && one.from.Undoing:
 			one.what = undone
 		case one.what == turned && !one.from.Status.Parked():
-			one.what = failed // the step is abandoned, whoever does
+			one.what = failed // as after a failure, the step is abandoned
 		}
 		drawn.add(d.plan.place(one.from), d.plan.place(one.to), one.what)
 	}
@@ -109,7 +109,7 @@ func (p place) compare(q place) int {
 	return cmp.Or(cmp.Compare(p.row, q.row), columns, cmp.Compare(p.status, q.status))
 }
 
-// places are all that ways lead from or to, each once, in the order of reading.
+// places returns the distinct nodes, in reading order.
 func (d Diagram) places() []place {
 	var found []place
 	for _, one := range d.ways {

@@ -10,13 +10,12 @@ import (
 // Mermaid returns the diagram as a stateDiagram-v2, for Markdown pages that draw it.
 func (d Diagram) Mermaid() string { return d.drawing().Mermaid() }
 
-// SVG returns the diagram as an element for HTML pages, as wide as a phone: on the left the steps, down to
-// the end, on the right the compensations, up to the beginning, and below what is parked. It needs no styles,
-// scripts or fonts. A page that has colours named --paper, --ink, --soft, --line, --go, --back, --end, --bad and
-// --look gives it those.
+// SVG returns the diagram as an inline element for HTML pages, narrow enough for a phone. Steps run down the left,
+// compensations run up the right, and parked statuses are below. It needs no styles, scripts or fonts, but uses the
+// page's CSS colours --paper, --ink, --soft, --line, --go, --back, --end, --bad and --look if they are defined.
 func (d Diagram) SVG() string { return d.drawing().SVG() }
 
-// drawing has a way for each that instances can take, but for those to what is parked and from there.
+// drawing returns a drawing of all transitions, except those to and from parked statuses.
 func (d Diagram) drawing() drawing.Drawing {
 	places, ids := d.places(), d.ids()
 	drawn := drawing.Drawing{
@@ -42,7 +41,7 @@ func (d Diagram) drawing() drawing.Drawing {
 	return drawn
 }
 
-// ids names places so that no name is one of Mermaid's words, and none is another's.
+// ids gives each place a unique ID that is not a Mermaid keyword.
 func (d Diagram) ids() map[place]string {
 	ids, taken := make(map[place]string), make(map[string]bool)
 	for _, one := range d.places() {

@@ -7,15 +7,14 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// meant says of each parked status what it means.
+// meant explains each parked status.
 var meant = map[store.SagaStatus]string{
 	store.SagaUnknown:            "It is unknown whether a step has taken effect.",
 	store.SagaStuck:              "It can’t go on, and does not turn back by itself.",
 	store.SagaCompensationFailed: "A step can’t be undone.",
 }
 
-// notes say of each parked status from where it is reached, and where it leads. An arrow for each way
-// would hide the others.
+// notes describes the transitions to and from each parked status. As arrows they would clutter the diagram.
 func (d Diagram) notes() (notes []drawing.Note) {
 	for _, one := range d.places() {
 		if one.row != parked {

@@ -5,13 +5,13 @@ import (
 	"strings"
 )
 
-// words are what has happened, in plain words.
+// words are the labels of events.
 var words = map[event]string{
 	succeeded: "done", undone: "undone", failed: "failed", refused: "refused", unclear: "outcome unknown", overdue: "no answer",
 	absent: "never happened", present: "had happened", condemned: "can’t be worked on",
 }
 
-// say joins the words for what leads from one place to another.
+// say joins the labels of an edge's events.
 func say(what []event) string {
 	if slices.Contains(what, absent) && slices.Contains(what, present) {
 		return "either way"

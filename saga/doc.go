@@ -1,5 +1,5 @@
-// Package saga does several steps, each at most once, and undoes them when a later one fails
-// permanently: reserve the stock, charge the card, confirm the order; else refund and release.
+// Package saga runs a sequence of steps, each taking effect at most once, and compensates them if a later step fails
+// permanently: reserve the stock, charge the card and confirm the order, or else refund and release.
 //
 //	checkout, err := saga.New(st, saga.Definition[Order]{
 //		Name: "checkout",
@@ -10,39 +10,37 @@
 //		},
 //	})
 //
-// A step without a compensation is refused, unless it is a pivot, or says why nothing need be undone.
+// Each step before the pivot needs a compensation or a reason why it has none. The last step is exempt.
 //
 //	RUNNING ── each step succeeds ──────────────► COMPLETED
 //	   │  └─ fails permanently after a pivot ──► STUCK ───────┐
 //	   │                                                      │
-//	   │ fails permanently         ┌──► UNKNOWN ──────────────┤ an operator, or whoever finds out,
-//	   ▼                           │                          │ sends it on its way again
+//	   │ fails permanently         ┌──► UNKNOWN ──────────────┤ resumes after an operator's decision,
+//	   ▼                           │                          │ or when the outcome becomes known
 //	COMPENSATING ── last one first ┼──► COMPENSATION_FAILED ──┘
 //	   │                           │
 //	   └───────── all undone ──────┴──► ROLLED_BACK
 //
-// # What is guaranteed
+// # Guarantees
 //
-//   - A key starts one instance, however often and from wherever it is started.
-//   - What a local step writes and sends, the saga's data, its log and its timer are one transaction.
-//     So a step that was interrupted is done again as if it never had been, and one that was done
-//     is not.
-//   - A leased step has a key of its own for each execution that is permitted, and the recovery path
-//     of its consumer. Its effect is there at most once as far as that reaches.
-//   - Steps are undone in reverse, those alone that were done. Of an action that may be under way it
-//     is found out first what became of it; one that has not begun then never will.
-//   - An instance always ends, waits for a time, or is parked where an operator sees it.
+//   - A key starts one instance, however many times and in whichever process Start is called.
+//   - A local step's writes and messages commit in one transaction with the saga's data, log and timer. An
+//     interrupted step is rolled back and runs again; a completed step never does.
+//   - A leased step has a separate key for each permitted execution. It takes effect at most once, within the
+//     limits of its consumer's recovery path.
+//   - Only completed steps are compensated, in reverse order. If an action may be in progress, its outcome is
+//     determined first; if it has not started by then, it never will.
+//   - An instance always ends, waits on a timer, or is parked where an operator can see it.
 //
-// # What is not
+// # Limits
 //
-// Instances are not isolated from one another: others see what a step has done before the saga has
-// ended, and may build on it before it is undone. Steps are not done in parallel. An instance
-// is not for ever: when its retention is over it may be forgotten, and its key starts a new one.
+// Instances are not isolated: a step's effect is visible before the saga ends, and other work may depend on it before
+// it is compensated. Steps do not run in parallel. After its retention, an instance may be deleted, and its key then
+// starts a new one.
 //
 // # Where to start
 //
-// [New] checks a [Definition]; [Saga.Start] begins an instance; a [Runner] works on them;
-// an [Operator] decides about those that are parked.
-// [Saga.Diagram] draws all that can become of one, and [Draw] does so without its program.
-// What becomes of an instance is decided in one pure function, in advance.go.
+// [New] validates a [Definition], [Saga.Start] starts an instance, a [Runner] executes instances, and an [Operator]
+// resolves parked ones. [Saga.Diagram] draws the state diagram, and [Draw] does so from stored rules. The state
+// machine is one pure function, in advance.go.
 package saga

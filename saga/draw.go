@@ -8,9 +8,9 @@ import (
 	"github.com/oncebox/oncebox/outbox"
 )
 
-// Draw draws a saga by the rules of its steps, without its program: as a [Runner] stores them, and
-// SagaRules of [github.com/oncebox/oncebox/store.Sagas] returns them. Rules that [New] would refuse are an
-// error.
+// Draw returns the diagram of a saga from its stored rules, without its code. A [Runner] stores the rules, and
+// [github.com/oncebox/oncebox/store.Sagas.SagaRules] returns them. Draw returns an error for rules that [New] would
+// reject.
 func Draw(name string, rules []byte) (Diagram, error) {
 	d, err := ruled(name, rules)
 	if err != nil {
@@ -32,7 +32,7 @@ func ruled(name string, rules []byte) (*definition, error) {
 		}
 		step := Step[struct{}]{
 			Name: one.Name, Do: one.Kind.idle(), Compensate: one.Undo.idle(), Retry: Retry{MaxAttempts: one.Attempts},
-			Pivot: one.Pivot && i < len(stored)-1, // the last step is one by its place
+			Pivot: one.Pivot && i < len(stored)-1, // the last step is an implicit pivot
 		}
 		if one.Harmless {
 			step.NoCompensation = "stored"

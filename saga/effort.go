@@ -16,28 +16,28 @@ type effort struct {
 	*Runner
 	*definition
 	taken store.TakenSaga
-	found store.Saga // as it is now, if nobody else has changed it
+	found store.Saga // current, unless it was changed concurrently
 	since time.Time  // before it was taken, or its lease extended
 }
 
-// outcome is what became of a step.
+// outcome is the result of a step.
 type outcome struct {
 	what  event
-	data  []byte        // nil: as they are
+	data  []byte        // nil: unchanged
 	err   error         // of a failure
 	delay time.Duration // before the next run, at least
 
-	who, why string // of people
+	who, why string // of an operator's decision
 }
 
-// Times that bound what a runner does besides the steps.
+// Timeouts and delays for the runner's own operations.
 const (
 	saveTimeout = 10 * time.Second
 	sendTimeout = 30 * time.Second
 	outageDelay = time.Second
 )
 
-// work goes on with an instance until it has to wait, or ends.
+// work advances an instance until it ends or has to wait.
 func (r *Runner) work(ctx context.Context, taken atHand) {
 	failpoint.Hit(failpoint.SagaTaken)
 	ctx = store.ForSaga(ctx, taken.ID)
@@ -98,7 +98,7 @@ func (e *effort) step(ctx context.Context) (on bool) {
 	return e.end(ctx, out)
 }
 
-// end saves what became of a step, or gives the instance back when nothing has.
+// end saves a step's outcome, or releases the instance if there is none.
 func (e *effort) end(ctx context.Context, out outcome) (on bool) {
 	switch {
 	case out.what == unclear && e.found.Status == store.SagaUnknown: // there is no news
@@ -112,7 +112,7 @@ func (e *effort) end(ctx context.Context, out outcome) (on bool) {
 	return false
 }
 
-// save stores what became of a step, and reports whether to go on at once.
+// save stores a step's outcome, and reports whether to continue immediately.
 func (e *effort) save(ctx context.Context, out outcome) bool {
 	saving, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTimeout)
 	defer cancel()
@@ -123,8 +123,8 @@ func (e *effort) save(ctx context.Context, out outcome) bool {
 	return on
 }
 
-// commit changes the instance by what decide returns, and reports whether to go on at once. decide
-// may write in the instance's transaction, which may be idle for so long.
+// commit applies the outcome that decide returns, and reports whether to continue immediately. decide may write in the
+// instance's transaction, whose idle timeout is idle.
 func (e *effort) commit(ctx context.Context, idle time.Duration, decide func(ctx context.Context, current store.Saga) (outcome, error)) (on bool, err error) {
 	var out outcome
 	var timer store.SagaTimer
@@ -156,12 +156,12 @@ func (e *effort) commit(ctx context.Context, idle time.Duration, decide func(ctx
 	return on, nil
 }
 
-// leave ends the work on an instance that could not be changed, or of which it is unknown if it was.
+// leave stops work on an instance after a commit that failed or has an unknown outcome.
 func (e *effort) leave(ctx context.Context, err error) {
 	if errors.Is(err, store.ErrSagaMoved) || errors.Is(err, store.ErrNoSaga) {
-		return // whoever has changed it has set its timer too
+		return // the concurrent change has also set its timer
 	}
-	if e.classify(ctx, err).what == "" { // whoever takes sagas reports on the store
+	if e.classify(ctx, err).what == "" { // logTaken reports outages of the store
 		e.postpone(ctx, outageDelay)
 		return
 	}
@@ -169,7 +169,7 @@ func (e *effort) leave(ctx context.Context, err error) {
 		"saga", e.name, "instance", e.found.ID.String(), "error", err)
 }
 
-// postpone gives the instance back.
+// postpone releases the instance, to be due again after the delay.
 func (e *effort) postpone(ctx context.Context, after time.Duration) {
 	saving, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTimeout)
 	defer cancel()
@@ -180,7 +180,7 @@ func (e *effort) postpone(ctx context.Context, after time.Duration) {
 	}
 }
 
-// classify says what a failure in ctx means. Nothing has happened when it is not the instance's fault.
+// classify maps an error to an outcome. The outcome has no event if the failure is not the instance's fault.
 func (e *effort) classify(ctx context.Context, err error) outcome {
 	class := e.store.Classify(err)
 	switch {

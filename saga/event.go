@@ -8,23 +8,24 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Event is something that has happened to an instance, for metrics and traces. It holds nothing of the
-// saga's data. What an answer does in a transaction that is taken back is told again.
+// Event describes a change of an instance, for metrics and traces. It contains none of the saga's data. An answer's
+// event is reported again if its transaction was rolled back.
 type Event struct {
-	// Saga is the saga's name, Instance the instance.
+	// Saga is the saga's name, and Instance the instance's ID.
 	Saga     string
 	Instance dedup.ClaimID
-	// What has happened, as the log of the instance names it, to which step and in which direction.
+	// What is the event's name in the instance's log. Step is the affected step, and Undoing reports whether it was
+	// being compensated.
 	What    string
 	Step    string
 	Undoing bool
-	// Status is the instance's after it.
+	// Status is the instance's status after the event.
 	Status store.SagaStatus
-	// Err is what went wrong, if something did.
+	// Err is the failure, if any.
 	Err error
 }
 
-// tell calls the hook. What goes wrong in it must not touch the instance.
+// tell calls OnEvent. A panic in the hook must not affect the instance.
 func (r *Runner) tell(ctx context.Context, was store.Saga, out outcome, now store.Saga) {
 	defer func() {
 		if recover() != nil {

@@ -71,7 +71,7 @@ func Example_byHand() {
 	// Output: reserve, charge, release, reserve, charge, confirm
 }
 
-func Example() {
+func ExampleNew() {
 	ctx, stop := context.WithTimeout(context.Background(), time.Minute)
 	defer stop()
 	st := memory.New() // postgres.New in earnest
@@ -109,7 +109,7 @@ func Example() {
 	running.Go(func() error { return runner.Run(ctx) })
 
 	key := dedup.Key{Scope: dedup.Global, ID: "order-1"}
-	for range 2 { // whoever starts it again joins it
+	for range 2 { // a second Start joins the first
 		if _, err := checkout.Start(ctx, key, purchase{ID: "order-1"}); err != nil {
 			fmt.Println(err)
 			return

@@ -7,7 +7,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// transition is one of a saga's ways from state to state.
+// transition is an edge of the state machine.
 type transition struct {
 	from, to store.SagaState
 	what     event
@@ -38,7 +38,7 @@ func (p plan) explore() (found []transition) {
 	return found
 }
 
-// identity tells states apart, but for their generations.
+// identity returns a key for a state that ignores generations.
 func identity(state store.SagaState) string {
 	state.Generation = 0
 	state.Done = slices.Clone(state.Done)

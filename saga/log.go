@@ -9,13 +9,13 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// voice is what a runner remembers of what it has logged.
+// voice tracks what a runner has logged, to avoid repeats.
 type voice struct {
 	store logs.Outage // no instance can be taken
-	rules logs.Outage // they can't be stored
+	rules logs.Outage // rules can't be stored
 	steps sync.Map    // *logs.Outage of what a step needs, by stepOf
 	panic logs.Tally  // in its hook
-	left  sync.Map    // versions that nobody works on, by the saga's name
+	left  sync.Map    // versions without a runner, by saga name
 }
 
 // stepOf is a step in one direction.
@@ -33,17 +33,16 @@ func (v *voice) outageOf(found store.Saga) *logs.Outage {
 	return one.(*logs.Outage)
 }
 
-// logTaken tells when no instances can be taken, and when they can again.
+// logTaken logs when taking instances starts to fail, and when it recovers.
 func (r *Runner) logTaken(ctx context.Context, err error) {
 	if ctx.Err() == nil {
 		r.voice.store.Log(ctx, r.config.Logger, err, "sagas wait: the store can't be used", "sagas go on: the store can be used again")
 	}
 }
 
-// logWaits tells when a step can't be done since something that it needs is unavailable, and logGoesOn when
-// it can again.
+// logWaits logs that a step's dependency is unavailable. logGoesOn logs the recovery.
 func (r *Runner) logWaits(ctx context.Context, found store.Saga, err error) {
-	if err == nil || ctx.Err() != nil || errors.Is(err, store.ErrUnavailable) { // the store's outage is told apart
+	if err == nil || ctx.Err() != nil || errors.Is(err, store.ErrUnavailable) { // logTaken logs these
 		return
 	}
 	if r.voice.outageOf(found).Failed() {
@@ -69,10 +68,10 @@ func (r *Runner) logParked(ctx context.Context, was, now store.Saga) {
 	if advising, can := r.store.(store.Advising); can {
 		facts = append(facts, "next", advising.Command("saga", "show", now.ID.String()))
 	}
-	r.config.Logger.WarnContext(ctx, "saga is parked: somebody has to decide", facts...)
+	r.config.Logger.WarnContext(ctx, "saga is parked: an operator has to decide", facts...)
 }
 
-// logLeft tells once of a version that no process has, and logTakenUp when one has it again.
+// logLeft logs once that no runner has a version. logTakenUp logs the recovery.
 func (r *Runner) logLeft(ctx context.Context, first store.Saga, all store.ConsumerState) {
 	if before, told := r.voice.left.Swap(first.Name, first.Definition); told && before == first.Definition {
 		return

@@ -9,51 +9,47 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Operator does to instances what people decide. The store's ListSagas finds those that are parked,
-// and its SagaLog says what has happened to one. No runner need run meanwhile: one goes on with the
-// instance when it does.
+// Operator applies manual decisions to instances. Use the store's ListSagas to find parked instances, and SagaLog for
+// their history. It needs no running [Runner]: the instance continues when one runs.
 type Operator struct {
 	sagas store.Sagas
 	// by finds the definition by which an instance is changed. It may read in the change's transaction.
 	by func(ctx context.Context, current store.Saga) (*definition, error)
-	// told hears of changes; nil for nobody.
+	// told, if not nil, is called after each change.
 	told func(ctx context.Context, was store.Saga, out outcome, now store.Saga)
-	// expected is the only version of an instance that is decided about; nil for any.
+	// expected, if not nil, is the version that the instance must have.
 	expected *int64
 }
 
-// NewOperator returns an operator without any definition: it goes by the rules that a [Runner] stores
-// when it runs. Where none has, of the version that an instance follows, the error is
-// [store.ErrNoSagaRules].
+// NewOperator returns an operator that needs no definitions: it uses the rules that [Runner.Run] stores. Its methods
+// return [store.ErrNoSagaRules] if no runner has stored the rules of an instance's version.
 func NewOperator(st store.Sagas) *Operator {
 	return &Operator{sagas: st, by: storedRules(st)}
 }
 
-// Expecting returns an operator that decides only about an instance whose [store.Saga].Version is still the one that
-// was seen. Retry, TurnBack and MarkDone refuse any other with [store.ErrSagaMoved].
+// Expecting returns a copy of o for optimistic locking: its Retry, TurnBack and MarkDone return [store.ErrSagaMoved]
+// unless the instance's [store.Saga].Version equals version.
 func (o *Operator) Expecting(version int64) *Operator {
 	expecting := *o
 	expecting.expected = &version
 	return &expecting
 }
 
-// Retry lets a parked instance try its step again, in the direction in which it was going. A step
-// that had failed permanently gets new keys for its effects; one whose outcome is unknown keeps them.
-// who and why are recorded, each 1 to 255 bytes. Errors: [ErrNotParked], [store.ErrNoSaga].
+// Retry runs a parked instance's current step or compensation again. A step that failed permanently gets new keys for
+// its effects; one with an unknown outcome keeps its keys. who and why are recorded in the audit trail, and must be 1
+// to 255 bytes each. Errors: [ErrNotParked], [store.ErrNoSaga].
 func (o *Operator) Retry(ctx context.Context, id dedup.ClaimID, who, why string) error {
 	return o.operate(ctx, id, retried, who, why)
 }
 
-// TurnBack undoes what an instance has done so far, whether it is parked or on its way. An action
-// that may be under way is looked into first. who and why are as for Retry. Errors:
-// [ErrNoWayBack], [store.ErrNoSaga].
+// TurnBack makes a parked or running instance compensate its completed steps. If an action may be in progress, its
+// outcome is determined first. who and why are as for Retry. Errors: [ErrNoWayBack], [store.ErrNoSaga].
 func (o *Operator) TurnBack(ctx context.Context, id dedup.ClaimID, who, why string) error {
 	return o.operate(ctx, id, turned, who, why)
 }
 
-// MarkDone lets a parked instance go on as if its step had succeeded, or had been undone when it
-// was compensating: for those who have done that by hand. who and why are as for Retry.
-// Errors: [ErrNotParked], [store.ErrNoSaga].
+// MarkDone continues a parked instance as if its current step or compensation had succeeded. Use it after doing that
+// work by hand. who and why are as for Retry. Errors: [ErrNotParked], [store.ErrNoSaga].
 func (o *Operator) MarkDone(ctx context.Context, id dedup.ClaimID, who, why string) error {
 	return o.operate(ctx, id, marked, who, why)
 }
@@ -74,24 +70,24 @@ func (o *Operator) operate(ctx context.Context, id dedup.ClaimID, what event, wh
 	return nil
 }
 
-// Choices are what an operator can do to an instance.
+// Choices previews the decisions that an operator can make about an instance.
 type Choices struct {
-	// Now is the instance as it stands.
+	// Now is the instance's current state.
 	Now store.Saga
-	// Retry, TurnBack and MarkDone are what the verbs of an [Operator] would come to.
+	// Retry, TurnBack and MarkDone preview the [Operator] methods of the same names.
 	Retry, TurnBack, MarkDone Choice
 }
 
-// Choice is what one verb would come to.
+// Choice is the result that one decision would have.
 type Choice struct {
-	// State is where the instance would stand.
+	// State is the instance's state after the decision.
 	State store.SagaState
-	// Err is why it can't be done: [ErrNotParked] or [ErrNoWayBack].
+	// Err is [ErrNotParked] or [ErrNoWayBack] if the decision is not possible.
 	Err error
 }
 
-// Choices returns what can be done to an instance as it stands, and does nothing. Errors are
-// [store.ErrNoSaga] and, with the instance, [store.ErrNoSagaRules].
+// Choices previews the decisions for an instance without changing it. Errors: [store.ErrNoSaga], and
+// [store.ErrNoSagaRules], in which case choices.Now is still set.
 func (o *Operator) Choices(ctx context.Context, id dedup.ClaimID) (choices Choices, err error) {
 	var d *definition
 	if choices.Now, err = o.sagas.FindSaga(ctx, id); err == nil {

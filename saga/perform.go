@@ -11,10 +11,10 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// wholeData marks an answer that holds all data of the saga. Other answers are laid over them.
+// wholeData marks an answer that holds all of the saga's data. Other answers are merged into the data.
 const wholeData = "application/vnd.oncebox.saga+json"
 
-// began tells an instance from an earlier one of the same key, whose retention is over.
+// began distinguishes an instance from an earlier, expired one with the same key.
 func began(found store.Saga) string { return strconv.FormatInt(found.CreatedAt.UnixMicro(), 36) }
 
 // keyOf is the key of a leased action: its own for each instance, step, direction and generation.
@@ -26,7 +26,7 @@ func (d *definition) keyOf(found store.Saga, undo bool, generation int) dedup.Ke
 	return dedup.Key{Scope: found.Key.Scope, ID: dedup.JoinParts(d.name, found.ID.String(), began(found), found.Step, direction, strconv.Itoa(generation))}
 }
 
-// perform runs a leased action, or learns what became of it.
+// perform runs a leased action, or retrieves its earlier result.
 func (e *effort) perform(ctx context.Context, action *action, undo bool, generation int) outcome {
 	answer, class, err := action.by.Perform(ctx, e.keyOf(e.found, undo, generation), func(ctx context.Context) (store.Answer, error) {
 		data, err := action.run(ctx, e.found.Data)
@@ -45,7 +45,7 @@ func (e *effort) perform(ctx context.Context, action *action, undo bool, generat
 		if ctx.Err() != nil {
 			return outcome{err: err, delay: soon(err)}
 		}
-		return outcome{what: failed, err: err} // by a context of its own
+		return outcome{what: failed, err: err} // the action cancelled a context of its own
 	case dedup.ClassTransient:
 		if errors.Is(err, errData) {
 			return outcome{what: condemned, err: err}
@@ -57,7 +57,7 @@ func (e *effort) perform(ctx context.Context, action *action, undo bool, generat
 
 var errAnswerGone = errors.New("step has taken effect, but its answer is not kept: look at the data, then mark the step as done")
 
-// take is what an answer means for the data.
+// take converts an answer to an outcome with the updated data.
 func (e *effort) take(action *action, answer store.Answer) outcome {
 	switch {
 	case answer.Omitted != "":
@@ -74,8 +74,8 @@ func (e *effort) take(action *action, answer store.Answer) outcome {
 	return outcome{what: succeeded, data: data}
 }
 
-// lookInto finds out about an action in doubt, before it is undone. It takes the action's key
-// first: an action that has not begun then never will.
+// lookInto determines the outcome of an action in doubt, before it is compensated. It forestalls the action first, so
+// one that has not started never will.
 func (e *effort) lookInto(ctx context.Context) outcome {
 	doing, last := &e.definition.step(e.found.SagaState).do, e.found.Done[len(e.found.Done)-1]
 	never, err := doing.by.Forestall(ctx, e.keyOf(e.found, false, last.Generation))
@@ -99,5 +99,5 @@ func (e *effort) lookInto(ctx context.Context) outcome {
 	return out
 }
 
-// soon is when to ask again after an error that is not the instance's fault.
+// soon returns the retry delay after an error that is not the instance's fault.
 func soon(err error) time.Duration { return max(dedup.DelayOf(err), outageDelay) }

@@ -10,11 +10,11 @@ import (
 type kind string
 
 const (
-	// local: in the instance's transaction. A failure has undone it.
+	// local: in the instance's transaction. A failure rolls it back.
 	local kind = "local"
-	// leased: outside the database. What has become of it can be asked.
+	// leased: outside the database. Its outcome can be queried.
 	leased kind = "leased"
-	// commanded: at another service, which answers when it has.
+	// commanded: in another service, which sends an answer.
 	commanded kind = "commanded"
 )
 
@@ -23,7 +23,7 @@ type rule struct {
 	Name     string `json:"name"`
 	Kind     kind   `json:"kind"`
 	Undo     kind   `json:"undo,omitempty"`     // empty when there is no compensation
-	Pivot    bool   `json:"pivot,omitempty"`    // once it is done there is only forward
+	Pivot    bool   `json:"pivot,omitempty"`    // nothing is compensated once it is done
 	Harmless bool   `json:"harmless,omitempty"` // its effect need not be undone
 	Attempts int    `json:"attempts"`           // runs that may fail
 }
@@ -42,8 +42,7 @@ func (p plan) committed(state store.SagaState) bool {
 	})
 }
 
-// persistence is how many times as often a step may fail where the saga can't turn back: giving up
-// then means that somebody has to help.
+// persistence multiplies a step's attempts when the saga can't turn back, since exhausting them needs an operator.
 const persistence = 3
 
 // allowed is how many runs of the step may fail.
@@ -55,10 +54,10 @@ func (p plan) allowed(state store.SagaState) int {
 	return attempts
 }
 
-// begin is where an instance begins.
+// begin returns the initial state.
 func (p plan) begin() store.SagaState { return p.forward(nil) }
 
-// forward stands at the first step that is not done.
+// forward returns the state at the first step that is not done.
 func (p plan) forward(done []store.DoneStep) store.SagaState {
 	if len(done) == len(p) {
 		return store.SagaState{Status: store.SagaCompleted, Done: done}
@@ -66,10 +65,9 @@ func (p plan) forward(done []store.DoneStep) store.SagaState {
 	return store.SagaState{Status: store.SagaRunning, Step: p[len(done)].Name, Generation: 1, Done: done}
 }
 
-// back stands at the last step that is to be undone, or looked into.
+// back returns the state at the last step that needs compensation or is in doubt.
 //
-// Invariant: what is in doubt is never passed over, with or without a compensation: its action may
-// still come.
+// Invariant: a step in doubt is never skipped, even without a compensation: its action may still take effect.
 func (p plan) back(done []store.DoneStep) store.SagaState {
 	for len(done) > 0 {
 		last := done[len(done)-1]
@@ -81,7 +79,7 @@ func (p plan) back(done []store.DoneStep) store.SagaState {
 	return store.SagaState{Status: store.SagaRolledBack}
 }
 
-// inDoubt reports whether the action of the step that is being undone has to be looked into first.
+// inDoubt reports whether the step being compensated has an unknown outcome, which must be determined first.
 func inDoubt(state store.SagaState) bool {
 	return state.Undoing && len(state.Done) > 0 && state.Done[len(state.Done)-1].InDoubt
 }

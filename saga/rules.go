@@ -8,7 +8,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// storeRules keeps the rules of the runner's definitions for operators who don't have these.
+// storeRules stores the rules of the runner's definitions, for [NewOperator].
 func (r *Runner) storeRules(ctx context.Context) error {
 	for name, all := range r.known {
 		for _, one := range all {

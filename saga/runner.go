@@ -11,9 +11,9 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Runner works on the instances of sagas, in any number of processes at once.
+// Runner executes saga instances. Any number of processes can run one concurrently.
 type Runner struct {
-	// Operator goes by the definitions that the runner has, and needs no stored rules.
+	// Operator uses the runner's definitions, and needs no stored rules.
 	Operator
 	store  Store
 	known  versions
@@ -21,13 +21,13 @@ type Runner struct {
 	voice  voice
 }
 
-// Runnable is a saga of any type of data: a *[Saga].
+// Runnable is a *[Saga] with any data type.
 type Runnable interface{ runnable() *definition }
 
 func (d *definition) runnable() *definition { return d }
 
-// NewRunner returns a runner for sagas. It names every field of config that is wrong. Two versions
-// of one saga may be given: each instance is worked on under its own.
+// NewRunner returns a runner for sagas. The error names every invalid field of config. If several versions of a saga
+// are given, each instance runs under its own.
 func NewRunner(st Store, config RunnerConfig, sagas ...Runnable) (*Runner, error) {
 	if st == nil || len(sagas) == 0 {
 		return nil, errors.New("new saga runner: store or sagas: missing")
@@ -51,9 +51,9 @@ func NewRunner(st Store, config RunnerConfig, sagas ...Runnable) (*Runner, error
 }
 
 const (
-	// minPoll is the time between two looks while there is work.
+	// minPoll is the shortest polling interval.
 	minPoll = 5 * time.Millisecond
-	// takenAhead is how many instances a runner may have at hand for each that it works on.
+	// takenAhead is the number of instances that a runner may prefetch per worker.
 	takenAhead = 2
 )
 
@@ -63,8 +63,8 @@ type atHand struct {
 	since time.Time // before it was taken
 }
 
-// Run works on instances until ctx ends; then it finishes the steps under way, gives the rest back
-// and returns nil. Failures of the store are logged, and it tries again.
+// Run executes instances until ctx ends. It then finishes the steps in progress, releases the remaining instances and
+// returns nil. Store failures are logged and retried.
 func (r *Runner) Run(ctx context.Context) error {
 	taken := make(chan atHand, r.config.Concurrency*takenAhead)
 	var takers, workers errgroup.Group
@@ -85,8 +85,8 @@ func (r *Runner) Run(ctx context.Context) error {
 	return workers.Wait()
 }
 
-// take hands out instances whose time has come, many at once, and no more than there is room for:
-// their leases run.
+// take leases due instances in batches. It takes no more than fit in the channel, since their leases run while they
+// wait.
 func (r *Runner) take(ctx context.Context, to chan<- atHand) error {
 	rung, stop := r.store.SagasDue()
 	defer stop()
@@ -109,8 +109,8 @@ func (r *Runner) take(ctx context.Context, to chan<- atHand) error {
 	return nil
 }
 
-// workAlone works on instances one after another at which processes have died before: whichever
-// ends this one is then known.
+// workAlone runs instances that are suspected of crashing processes one at a time, so that another crash identifies
+// the culprit.
 func (r *Runner) workAlone(ctx context.Context) error {
 	for ctx.Err() == nil {
 		found := 0
@@ -127,7 +127,7 @@ func (r *Runner) workAlone(ctx context.Context) error {
 // ask takes instances of a saga, and hands them to each.
 func (r *Runner) ask(ctx context.Context, name string, suspect bool, limit int, each func(atHand)) int {
 	since := time.Now()
-	// Instances that were taken without anybody knowing would wait for a whole lease.
+	// A cancelled call could still lease instances, which would then wait for the lease to expire.
 	taking, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTimeout)
 	defer cancel()
 	taken, err := r.store.TakeSagas(taking, store.SagaWanted{

@@ -13,26 +13,25 @@ import (
 
 // RunnerConfig is the configuration of a runner. The zero RunnerConfig works.
 type RunnerConfig struct {
-	// Concurrency is how many instances are worked on at once. A local step holds a connection, so
-	// the pool should have one for each. Defaults to 16, or to the pool's size when that is less.
+	// Concurrency is the number of instances that run at once. A local step holds a connection, so the pool should
+	// have one for each. Defaults to 16, or to the pool's size if that is less.
 	Concurrency int
 	// Lease is how long an instance waits after its process has died. It must exceed the Timeout of
 	// every local step. Defaults to a minute.
 	Lease time.Duration
-	// PollMax is the longest time between two looks for instances that other processes have
-	// started, or whose time has come. Defaults to 1 s.
+	// PollMax is the longest interval between polls for instances that are due or that other processes have started.
+	// Defaults to 1 s.
 	PollMax time.Duration
-	// LookAgain is how often the outcome of a leased step is asked for again that nobody knew.
-	// Defaults to a minute.
+	// LookAgain is the interval at which the unknown outcome of a leased step is rechecked. Defaults to a minute.
 	LookAgain time.Duration
-	// MaxDeaths is how many processes may die at one step of an instance before it is parked. After
-	// the second it is worked on alone. At least 3; defaults to 5.
+	// MaxDeaths is how many processes may die at one step of an instance before it is parked. After two deaths, such
+	// instances run one at a time. At least 3; defaults to 5.
 	MaxDeaths int
-	// OnEvent is told what happens. It must be quick; a panic in it is dropped. Defaults to none.
+	// OnEvent is called for each [Event]. It must be quick; a panic in it is recovered and logged. Defaults to none.
 	OnEvent func(context.Context, Event)
-	// Logger gets a warning for each instance that is parked, with the command that shows it, and a line when
-	// the store, or something that a step needs, is unavailable, and when it is back. Defaults to what slog.Default
-	// is then; slog.New(slog.DiscardHandler) is for silence.
+	// Logger gets a warning for each parked instance, with the command that shows it. It also gets an entry when the
+	// store or a step's dependency fails, and when it recovers. Defaults to slog.Default at the time of logging; use
+	// slog.New(slog.DiscardHandler) to disable logging.
 	Logger *slog.Logger
 }
 

@@ -12,24 +12,22 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Store is what sagas need of a store.
+// Store is the part of a store that sagas use.
 type Store interface {
 	store.Sagas
 	store.Appender
-	// Classify is that of a [store.Inbox].
+	// Classify is as in [store.Inbox].
 	Classify(err error) dedup.Class
 }
 
-// Saga starts instances of one definition and looks after them. A [Runner] works on them. It is
-// safe for concurrent use.
+// Saga starts and finds the instances of one definition. A [Runner] executes them. It is safe for concurrent use.
 type Saga[T any] struct {
 	definition
 	store       Store
 	fingerprint dedup.Schema
 }
 
-// New returns a saga on st. It names every field of the definition that is wrong; a step without
-// a compensation is refused.
+// New returns a saga on st. The error names every invalid field of d, including missing compensations.
 func New[T any](st Store, d Definition[T]) (*Saga[T], error) {
 	if st == nil {
 		return nil, errors.New("new saga: store: missing")
@@ -45,27 +43,25 @@ func New[T any](st Store, d Definition[T]) (*Saga[T], error) {
 type Instance[T any] struct {
 	// ID names the instance, in logs and for operators.
 	ID dedup.ClaimID
-	// Status is how it stands, Step the step that is being done or undone.
+	// Status is the current status, and Step the step that is running or being compensated.
 	Status store.SagaStatus
 	Step   string
-	// Data are the saga's data after the last step that has succeeded.
+	// Data is the saga's data after the last successful step.
 	Data T
 	// Reason is the text of the last failure, for operators.
 	Reason string
-	// Joined says that the instance was there when it was started.
+	// Joined reports whether Start found an existing instance instead of creating one.
 	Joined bool
 }
 
-// ErrKeyReused says that a key was used to start the saga with other data. It is [dedup.ErrKeyReused].
+// ErrKeyReused is returned when a key has already started the saga with different data. It is [dedup.ErrKeyReused].
 var ErrKeyReused = dedup.ErrKeyReused
 
-// Start begins an instance with data, under a key that names the intent. When the key has started
-// one before, nothing begins, and that one is returned as it stands: so a start can be repeated
-// until it succeeds.
+// Start starts an instance with data, under a key that identifies the intent. If the key already has an instance,
+// Start returns its current state instead, so Start is safe to retry.
 //
-// In a handler of package consumer, with its context, the instance begins if the handler's
-// transaction commits. Otherwise it has begun when Start returns. Errors: [dedup.ErrInvalidKey],
-// [ErrKeyReused], and those of the store.
+// With the context of a consumer's handler, the instance starts only if the handler's transaction commits. Otherwise
+// it has started when Start returns. Errors: [dedup.ErrInvalidKey], [ErrKeyReused], and those of the store.
 func (s *Saga[T]) Start(ctx context.Context, key dedup.Key, data T) (Instance[T], error) {
 	instance, err := s.start(ctx, key, data)
 	if err != nil {
@@ -103,9 +99,9 @@ func (s *Saga[T]) start(ctx context.Context, key dedup.Key, data T) (none Instan
 	return instance, err
 }
 
-// identify is the instance's id, and the key as it is kept.
+// identify returns the instance's ID and the canonical key.
 func (d *definition) identify(key dedup.Key) (dedup.ClaimID, dedup.Key, error) {
-	key.At = time.Time{} // it orders claims of messages
+	key.At = time.Time{} // stable times only order the claims of messages
 	key, err := key.Canonical()
 	if err != nil {
 		return dedup.ClaimID{}, key, err
@@ -132,9 +128,8 @@ func (s *Saga[T]) Find(ctx context.Context, key dedup.Key) (Instance[T], error) 
 	return typed[T](found)
 }
 
-// Wait returns the instance that key has started when it has ended or is parked, or with the error
-// of ctx when that ends before. It is for those who must answer somebody; the saga does not need
-// it.
+// Wait polls the instance that key has started, and returns it once it has ended or is parked. If ctx ends first, Wait
+// returns the context's error. Use it to answer a waiting client; the saga runs without it.
 func (s *Saga[T]) Wait(ctx context.Context, key dedup.Key) (Instance[T], error) {
 	pause := backoff.NewExponentialBackOff()
 	pause.InitialInterval, pause.MaxInterval = 5*time.Millisecond, 250*time.Millisecond
@@ -149,7 +144,7 @@ func (s *Saga[T]) Wait(ctx context.Context, key dedup.Key) (Instance[T], error) 
 	}
 }
 
-// rest waits for d, or until rung is. It returns the error of ctx when that has ended.
+// rest waits for d, a signal on rung or the end of ctx, and returns ctx.Err().
 func rest(ctx context.Context, d time.Duration, rung <-chan struct{}) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

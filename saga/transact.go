@@ -10,14 +10,13 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// transact does what belongs into the instance's transaction: a local action, or the sending of a
-// command.
+// transact runs a local action, or sends a command, in the instance's transaction.
 func (e *effort) transact(ctx context.Context) bool {
 	timeout := sendTimeout
 	if e.plan.kindOf(e.found.SagaState) == local {
 		timeout = e.definition.step(e.found.SagaState).timeout
 	}
-	// A step is short: one that is under way when the process stops is finished.
+	// Steps are short, so one that is in progress at shutdown is allowed to finish.
 	working, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 	began := false
@@ -37,7 +36,7 @@ func (e *effort) transact(ctx context.Context) bool {
 	case out.what == "" && began && working.Err() != nil:
 		out.what = failed // it has taken too long, wherever it was held up
 	case out.what == refused && e.found.Sent:
-		out.what = overdue // the command can't be sent again, but is out
+		out.what = overdue // resending failed, but the first command is still in flight
 	}
 	return e.end(ctx, out)
 }

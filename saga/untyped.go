@@ -36,7 +36,7 @@ func (d Definition[T]) untyped() definition {
 	return made
 }
 
-// step is the step at which the instance stands.
+// step returns the instance's current step.
 func (d *definition) step(state store.SagaState) *step { return &d.steps[d.plan.index(state.Step)] }
 
 // action is what the instance is to do next, if it is not in doubt.

@@ -11,7 +11,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// errForeign says that an instance began under a definition that this process can't go on with.
+// errForeign means that an instance's steps do not match this process's definition.
 var errForeign = errors.New("instance does not fit definition")
 
 // versions are the definitions of each saga that a process knows, by name; the newest is the last.
@@ -38,8 +38,8 @@ func versionsOf(sagas []Runnable) (versions, error) {
 
 func (h history) newest() *definition { return h[len(h)-1] }
 
-// of is the definition under which an instance goes on: its own, or else the newest, if what the
-// instance has done is how that begins.
+// of returns the definition for an instance: its own version, or else the newest, if the instance's steps so far are a
+// prefix of it.
 func (h history) of(found store.Saga) (*definition, error) {
 	for _, one := range h {
 		if one.version == found.Definition {
@@ -53,7 +53,7 @@ func (h history) of(found store.Saga) (*definition, error) {
 	return newest, newest.adopt(found.SagaState)
 }
 
-// of is the definition under which an instance goes on.
+// of returns the definition for an instance.
 func (v versions) of(found store.Saga) (*definition, error) {
 	all := v[found.Name]
 	if all == nil {
@@ -65,8 +65,7 @@ func (v versions) of(found store.Saga) (*definition, error) {
 // errNewer says that an instance follows a newer definition than those that are known.
 var errNewer = errors.New("instance is newer than this process")
 
-// adopt says why an instance that began under another version can't go on under this one: what it
-// has done, and is doing, must be how the definition begins.
+// adopt returns an error unless the instance's completed and current steps are a prefix of the definition.
 func (d *definition) adopt(found store.SagaState) error {
 	if found.Status.Ended() {
 		return nil
@@ -89,11 +88,11 @@ func (d *definition) adopt(found store.SagaState) error {
 	return nil
 }
 
-// longDue is how long an instance is due until somebody is told that no process takes it.
+// longDue is how long an instance can be overdue before the missing runner is logged.
 const longDue = time.Minute
 
-// lookForNewer reports instances that follow a newer version than those which the runner knows, and which nobody
-// else works on: as after a deployment that was taken back.
+// lookForNewer logs instances whose version is newer than this runner's and that no other runner takes, as after a
+// deployment was rolled back.
 func (r *Runner) lookForNewer(ctx context.Context) error {
 	watched, can := r.store.(store.Watched)
 	for can && ctx.Err() == nil {
@@ -109,7 +108,7 @@ func (r *Runner) lookForNewer(ctx context.Context) error {
 	return nil
 }
 
-// lookAfter reports whether somebody seems to take an instance of a newer version, the first that is due.
+// lookAfter reports whether another runner appears to be taking instances of a newer version. first is the next due.
 func (r *Runner) lookAfter(ctx context.Context, in store.Watched, first store.Saga) bool {
 	view, err := in.Overview(ctx)
 	for _, one := range view.Consumers {
