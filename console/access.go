@@ -31,7 +31,7 @@ func (c *Console) serves(host string) bool {
 	return len(c.config.Hosts) == 0 || slices.Contains(c.config.Hosts, strings.ToLower((&url.URL{Host: host}).Hostname()))
 }
 
-// admit finds out who asks, and refuses what they may not.
+// admit identifies the operator, and refuses requests that are not allowed.
 func (v *visit) admit() error {
 	if v.config.Who != nil {
 		if who := v.config.Who(v.r); fitsTrail(who) {
@@ -59,7 +59,7 @@ func (v *visit) may(action Action) bool { return slices.Contains(v.rights, actio
 
 func fitsTrail(text string) bool { return store.Order{Who: text, Why: text}.Validate() == nil }
 
-// readForm takes the body of a POST, and the query of other requests.
+// readForm parses the body of a POST, or the query of any other request.
 func (v *visit) readForm() error {
 	v.r.Body = http.MaxBytesReader(v.w, v.r.Body, maxFormBytes)
 	err := v.r.ParseForm()

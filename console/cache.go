@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// cache asks the store once for all who want the same. It keeps failures too: a database in trouble is asked no more
-// often than a sound one.
+// cache shares one store query among all requests for the same key. It caches failures too, so that a struggling
+// database gets no more queries than a healthy one.
 type cache[T any] struct {
 	keep, timeout time.Duration
 
@@ -27,7 +27,7 @@ type answer[T any] struct {
 func (c *cache[T]) get(ctx context.Context, key string, ask func(context.Context) (T, error)) (value T, err error) {
 	one, first := c.join(key)
 	if first {
-		// Others wait for this answer, also when the first one's tab is closed.
+		// Other requests wait for this result, even if the first is cancelled.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.timeout)
 		defer cancel()
 		defer close(one.ready)
@@ -57,7 +57,7 @@ func (c *cache[T]) join(key string) (one *answer[T], first bool) {
 	return c.answers[key], true
 }
 
-// recent returns the answer that is there, with its age, if that is less than a limit. It never asks or waits.
+// recent returns the cached value and its age, if it is younger than limit. It never queries or waits.
 func (c *cache[T]) recent(key string, limit time.Duration) (value T, age time.Duration, there bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -75,7 +75,7 @@ func (c *cache[T]) clear() {
 	clear(c.answers)
 }
 
-// forget lets the next page show what has just changed.
+// forget clears the caches, so that the next page shows a change.
 func (c *Console) forget() {
 	c.looks.clear()
 	c.groupings.clear()

@@ -15,8 +15,8 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Store is what the console needs of a store. Those of package postgres have it. Give it one with a pool of its own,
-// so that no page takes a connection from a consumer; two connections are enough.
+// Store is the part of a store that the console uses. The stores of package postgres implement it. Use a separate
+// pool, so that pages never take connections from consumers; two connections are enough.
 type Store interface {
 	store.Watched
 	store.Repairs
@@ -28,18 +28,18 @@ type Store interface {
 	store.Advising
 }
 
-// Action is something that an operator needs a right for.
+// Action is an operation that requires permission from [Config.May].
 type Action string
 
 // The actions.
 const (
-	// Redrive sends dead letters again whose effect is not repeated by that.
+	// Redrive redrives dead letters, unless that would repeat an effect.
 	Redrive Action = "redrive"
-	// RedriveAsNew sends those that have taken effect, or may have: a customer may be charged twice.
+	// RedriveAsNew redrives dead letters that have taken effect, or may have: a customer may be charged twice.
 	RedriveAsNew Action = "redrive-as-new"
 	// Drop removes dead letters permanently.
 	Drop Action = "drop"
-	// Resolve says what became of a record whose outcome is unknown, or lets it run again.
+	// Resolve settles a record with an unknown outcome, or lets it run again.
 	Resolve Action = "resolve"
 	// DecideSaga retries instances of sagas, turns them back, or marks their step as done.
 	DecideSaga Action = "decide-saga"
@@ -49,34 +49,34 @@ const (
 	Reveal Action = "reveal"
 )
 
-// Actions returns all.
+// Actions returns all actions.
 func Actions() []Action {
 	return []Action{Redrive, RedriveAsNew, Drop, Resolve, DecideSaga, RepairOutbox, Reveal}
 }
 
-// Config is the configuration of a console. The zero value is a read-only one. Its functions are called concurrently.
+// Config is the configuration of a console. The zero Config is read-only. Its functions are called concurrently.
 type Config struct {
 	// Name is in the header of each page, such as "shop, production". Defaults to none.
 	Name string
-	// Who names the operator of a request as your login knows them, for the trail: 1 to 255 bytes of UTF-8. With any
-	// other name, the empty one too, a request may only read. Required with May.
+	// Who returns the name of the logged-in operator, for the audit trail: 1 to 255 bytes of UTF-8. If the name is
+	// empty or invalid, the request is read-only. Required with May.
 	Who func(r *http.Request) string
-	// May reports whether an operator has a right. It is asked for each action with each page, so it should be quick.
-	// Defaults to no rights.
+	// May reports whether an operator may perform an action. It is called for every action on every page, so it should
+	// be quick. By default, no action is allowed.
 	May func(who string, action Action) bool
-	// Keyers are the consumers' [consumer.Config].Key, by their names. With them the console says what the other
-	// consumers of a topic will do with a redriven message; without, it only names them.
+	// Keyers maps consumer names to their [consumer.Config].Key. The console uses them to forecast what a topic's
+	// other consumers will do with a redriven message. Without them, it only lists those consumers.
 	Keyers map[string]consumer.Keyer
-	// Hosts are the names and addresses that a request's Host may have, without ports. Defaults to any, which is safe
-	// behind a login by cookie or token. Where the network is the login, it leaves the console open to DNS rebinding.
+	// Hosts lists the allowed names and addresses of the Host header, without ports. Defaults to any, which is safe
+	// behind a cookie or token login. If only the network restricts access, set it to prevent DNS rebinding.
 	Hosts []string
-	// Origins are trusted to send forms besides the console's own, as "http://ops.internal:8080". One is needed on
+	// Origins lists additional origins that may submit forms, such as "http://ops.internal:8080". It is needed on
 	// plain HTTP behind a proxy that rewrites Host. Defaults to none.
 	Origins []string
-	// Rate is how many things a second one press changes, 1 to 10,000. Defaults to 50, as in the command.
+	// Rate limits each bulk action to this many changes per second, 1 to 10,000. Defaults to 50, as in the command.
 	Rate int
-	// Timeout bounds the wait for the store, for a page and for each change. Defaults to 10 seconds: grouping 10,000
-	// letters takes about one on an idle database.
+	// Timeout limits the wait for the store, per page and per change. Defaults to 10 seconds; grouping 10,000 letters
+	// takes about a second on an idle database.
 	Timeout time.Duration
 	// Logger gets the store's errors, which pages don't show. Defaults to [slog.Default].
 	Logger *slog.Logger
@@ -84,7 +84,7 @@ type Config struct {
 
 const maxRate = 10_000
 
-// complete fills in the defaults, and names what is wrong.
+// complete applies the defaults and validates the configuration.
 func (c Config) complete() (Config, error) {
 	c.Rate, c.Timeout, c.Logger = cmp.Or(c.Rate, 50), cmp.Or(c.Timeout, 10*time.Second), cmp.Or(c.Logger, slog.Default())
 	c.Keyers, c.Hosts = maps.Clone(c.Keyers), slices.Clone(c.Hosts)

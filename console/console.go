@@ -22,13 +22,13 @@ type Console struct {
 	runs      runs
 }
 
-// How long an answer of the store serves all who ask.
+// How long query results are cached.
 const (
 	lookEvery  = 2 * time.Second
 	groupEvery = 10 * time.Second
 )
 
-// New returns a console, without asking the store. The error names each field of config that is wrong.
+// New returns a console. It does not query the store. The error names every invalid field of config.
 func New(st Store, config Config) (*Console, error) {
 	config, err := config.complete()
 	if st == nil {
@@ -54,16 +54,16 @@ func New(st Store, config Config) (*Console, error) {
 	return c, nil
 }
 
-// Close stops changes that go on after their request, such as a large redrive, and refuses new ones. It waits for the
-// transactions in flight, [Config].Timeout at most. What was not reached stays as it is.
+// Close stops background changes, such as a large redrive, and refuses new ones. It waits up to [Config].Timeout for
+// transactions in flight. The rest of a stopped change is not applied.
 func (c *Console) Close() { c.runs.close() }
 
-// route is what the last segment of a path leads to. All are in one folder, so that links need no base path.
+// route handles one final path segment. All routes share a directory, so that links need no base path.
 type route struct {
 	method string
 	// section is the page in the navigation that it belongs to.
 	section string
-	// needs are rights of which the operator must have one; none for what only reads.
+	// needs lists actions of which the operator must be allowed at least one. It is empty for read-only routes.
 	needs []Action
 	serve func(v *visit, ctx context.Context) error
 }
@@ -83,7 +83,7 @@ var routes = map[string]route{
 	"run":      {http.MethodGet, "", nil, (*visit).run},
 	"progress": {http.MethodGet, "", nil, (*visit).progress},
 	"pulse":    {http.MethodGet, "", nil, (*visit).pulse},
-	"find":     {http.MethodPost, "", nil, (*visit).find}, // so that keys are in no address
+	"find":     {http.MethodPost, "", nil, (*visit).find}, // POST keeps keys out of URLs
 
 	"console.css": {http.MethodGet, "", nil, (*visit).static},
 	"console.js":  {http.MethodGet, "", nil, (*visit).static},
@@ -98,9 +98,9 @@ var routes = map[string]route{
 	"stop":           {http.MethodPost, "", Actions(), (*visit).stop},
 }
 
-// ServeHTTP goes by the last segment of the path, so [http.StripPrefix] is allowed and not needed. It refuses with
-// 400 what is malformed, 403 without the right or from a foreign origin or host, 409 what has changed since it was
-// shown, 413 a form or query of more than 32 KiB, and 503 when the store fails.
+// ServeHTTP routes by the last segment of the path, so [http.StripPrefix] is optional. It responds with 400 to a
+// malformed request, 403 to a missing permission or a foreign origin or host, 409 if the target has changed since it
+// was shown, 413 to a form or query over 32 KiB, and 503 if the store fails.
 func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	protect(w.Header())
 	if !c.serves(r.Host) {

@@ -13,11 +13,11 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// match is something that a search has found.
+// match is a search result.
 type match struct{ Link, Whose, State string }
 
-// find takes a text as the id of a letter, saga or claim, and as the key of each consumer. It looks into nothing that
-// is hidden, and does not repeat the text.
+// find looks up a text as the ID of a letter, saga or claim, and as a key of each consumer. It does not search hidden
+// data or echo the text.
 func (v *visit) find(ctx context.Context) error {
 	key := dedup.Key{Scope: cmp.Or(v.form.Get("scope"), dedup.Global), ID: strings.TrimSpace(v.form.Get("text")), At: v.form.instant("at")}
 	if v.form.err != nil {
@@ -40,7 +40,7 @@ func (v *visit) find(ctx context.Context) error {
 	return v.show(ctx, "find", page{Title: headline(int64(len(matches)), "result"), Body: matches})
 }
 
-// pageOf is the page that shows what has an id; empty if nothing has.
+// pageOf returns the name of the page for id, or "" if id is unknown.
 func (c *Console) pageOf(ctx context.Context, id dedup.ClaimID) (string, error) {
 	if _, err := c.store.FindLetter(ctx, id); !errors.Is(err, store.ErrNoLetter) {
 		return "letter", err

@@ -11,7 +11,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// refusal is an error whose text is for the operator. It repeats nothing of the request.
+// refusal is an error that is shown to the operator. It never echoes the request.
 type refusal struct {
 	status int
 	text   string
@@ -29,7 +29,7 @@ func malformed(field string) error {
 	return refusal{http.StatusBadRequest, "The request's “" + field + "” is not valid."}
 }
 
-// form reads the fields of a request. err is about the first that was wrong.
+// form parses the fields of a request. err describes the first invalid one.
 type form struct {
 	url.Values
 	err error
@@ -61,7 +61,7 @@ func (f *form) instant(name string) time.Time {
 	return at
 }
 
-// several are the 1 to pageSize things that a form is about.
+// several parses a list of 1 to pageSize values.
 func (f *form) several(name string) []string {
 	all := strings.Fields(f.Get(name))
 	f.check(name, len(all) > 0 && len(all) <= pageSize)
@@ -76,10 +76,10 @@ func (f *form) why() string {
 	return why
 }
 
-// exact is an instant as forms and flags take it.
+// exact formats a time for forms and flags.
 func exact(at time.Time) string { return at.UTC().Format(time.RFC3339Nano) }
 
-// link is the relative address of a page, with those names and values whose value is not empty.
+// link returns a page's relative URL. pairs are query names and values; empty values are omitted.
 func link(page string, pairs ...string) string {
 	query := url.Values{}
 	for i := 0; i < len(pairs); i += 2 {
@@ -90,7 +90,7 @@ func link(page string, pairs ...string) string {
 	return strings.TrimSuffix(page+"?"+query.Encode(), "?")
 }
 
-// flags are the same pairs for a command.
+// flags is like link, but returns command arguments.
 func flags(words string, pairs ...string) []string {
 	arguments := strings.Fields(words)
 	for i := 0; i < len(pairs); i += 2 {

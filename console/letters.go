@@ -20,7 +20,7 @@ type grouping struct {
 	// More says that there are older letters than these.
 	More    bool
 	letters int64
-	// at and pulse are of the look before it, which may be older than that of its page.
+	// at and pulse come from the snapshot taken before grouping, which may be older than the page's.
 	at    time.Time
 	pulse string
 }
@@ -39,7 +39,7 @@ func (v *visit) grouping(ctx context.Context, consumer string) (grouping, error)
 		return grouping{}, refusal{http.StatusNotFound, "This database knows no consumer of that name."}
 	}
 	key := consumer
-	if l.counts[triage.DeadLetters] <= maxAsked { // so few are grouped anew at each change
+	if l.counts[triage.DeadLetters] <= maxAsked { // few enough to regroup on every change
 		key = digest(consumer, l.mark)
 	}
 	return v.groupings.get(ctx, key, func(ctx context.Context) (grouping, error) {

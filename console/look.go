@@ -12,14 +12,14 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// look is the store as a whole, as all pages and tabs share it.
+// look is a snapshot of the store, shared by all pages and tabs.
 type look struct {
 	store.Overview
 	Outbox   store.OutboxState
 	Troubles []trouble
 	reports  []store.Reported
 	counts   map[triage.Kind]int64
-	// mark changes with what needs attention, and not with the clock.
+	// mark is a digest of what needs attention. It does not include ages.
 	mark string
 }
 
@@ -48,7 +48,7 @@ func (c *Console) look(ctx context.Context) (look, error) {
 	})
 }
 
-// consumer is how the consumer or saga of a name stands.
+// consumer returns the state of the named consumer or saga.
 func (l look) consumer(name string) (state store.ConsumerState, known bool) {
 	at := slices.IndexFunc(l.Consumers, func(one store.ConsumerState) bool { return one.Name == name })
 	if at < 0 {
@@ -67,7 +67,7 @@ func (l look) Swept() (last time.Time) {
 	return last
 }
 
-// Ago says how long before the look an instant was.
+// Ago formats a time relative to the snapshot.
 func (l look) Ago(at time.Time) string {
 	if at.IsZero() {
 		return "-"
@@ -100,7 +100,7 @@ func (l look) title() string {
 	return fmt.Sprint(len(l.Troubles), " things need attention")
 }
 
-// pulse tells an open page that it is out of date. The page stays as it is: nothing moves under the hand.
+// pulse notifies an open page that it is out of date. The page does not reload, so nothing moves under the pointer.
 func (v *visit) pulse(ctx context.Context) error {
 	l, err := v.look(ctx)
 	if err != nil {

@@ -10,11 +10,11 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// advice is what the first page says of a kind of need.
+// advice is the Now page's text for one kind of need.
 type advice struct {
 	// Title is a noun if the needs have counts, and else a sentence.
 	Title, Then string
-	// Link leads to where it is fixed, by Label; empty if that is not in the console.
+	// Link and Label lead to the page with the fix. They are empty if the console has none.
 	Link, Label string
 }
 
@@ -44,7 +44,7 @@ type trouble struct {
 	Where, Command string
 }
 
-// troubles has those first by which work piles up.
+// troubles groups needs by kind, urgent ones first.
 func (c *Console) troubles(needs []triage.Need, outbox store.OutboxState) []trouble {
 	var urgent, other []trouble
 	for _, alike := range groups(needs, func(one triage.Need) string {
@@ -92,7 +92,7 @@ func where(alike []triage.Need) string {
 	return strings.Join(parts, " · ")
 }
 
-// groups puts those together that have one key, in the order in which the keys come first.
+// groups groups values by key, in order of first appearance.
 func groups[T any](all []T, key func(T) string) (grouped [][]T) {
 	places := make(map[string]int)
 	for _, one := range all {

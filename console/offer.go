@@ -10,18 +10,18 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// offer is a button, with what follows from it. Who lacks the right sees all but the form.
+// offer is a button and a description of its effect. Operators without permission see everything but the form.
 type offer struct {
 	// Action is the right that it needs, and where its form is sent.
 	Action Action
-	// Label names the choice, Then says what follows, and Button is the verb if the label is not.
+	// Label names the choice, and Then describes its effect. Button is the button's text, if not Label.
 	Label, Then, Button string
-	// Fields say what was shown.
+	// Fields are form values that identify what was shown.
 	Fields   map[string]string
 	Commands []string
 	// Confirm has to be typed, unless it is empty.
 	Confirm string
-	// Open unfolds it, Grave marks what can't be taken back, and TryOne adds a button for the oldest alone.
+	// Open expands the offer, Grave marks it as irreversible, and TryOne adds a button for only the oldest letter.
 	Open, Grave, TryOne bool
 
 	Allowed bool
@@ -57,7 +57,7 @@ func (v *visit) reveal(ctx context.Context) error {
 	return malformed("page")
 }
 
-// hide gives texts to a page only if they are asked for, and after the trail has that. what.Why names them.
+// hide returns texts only for a reveal request, after recording it in the audit trail. what.Why describes them.
 func (v *visit) hide(ctx context.Context, page, id, command string, what store.Reveal, texts []secret) (*hidden, error) {
 	if v.name != string(Reveal) {
 		return &hidden{Offer: v.offer(offer{

@@ -17,9 +17,9 @@ import (
 // others is what the other consumers of a topic will do with letters that are sent to it again.
 type others struct {
 	Readers []reader
-	// Unchecked counts the letters that were not read for that.
+	// Unchecked counts the letters that the forecast does not cover.
 	Unchecked int
-	// Keyless read the topic, and the console has no Keyer of theirs. Of Unsure it is not known whether they read it.
+	// Keyless lists consumers of the topic that have no entry in Keyers. Unsure lists those that may read it.
 	Keyless, Unsure []string
 	// Command tells more about those that are Keyless.
 	Command string
@@ -30,7 +30,7 @@ type reader struct {
 	Counts []count
 }
 
-// others needs each letter whole. It reads up to maxAsked, for a tenth of the page's time.
+// others forecasts the other consumers' reactions. It loads up to maxAsked letters, for a tenth of Timeout.
 func (c *Console) others(ctx context.Context, l look, forecasts []store.Forecast) (*others, error) {
 	o := c.readersOf(l, forecasts)
 	if len(o.Readers) == 0 {
@@ -68,7 +68,7 @@ func (c *Console) others(ctx context.Context, l look, forecasts []store.Forecast
 	return o, nil
 }
 
-// readersOf goes by the topics that consumers have reported.
+// readersOf finds the other consumers from the topics that they have reported.
 func (c *Console) readersOf(l look, forecasts []store.Forecast) *others {
 	topics, reads := make(map[string]bool), make(map[string]bool)
 	for _, one := range forecasts {
@@ -97,9 +97,9 @@ func (c *Console) readersOf(l look, forecasts []store.Forecast) *others {
 	return &o
 }
 
-// claimOf is what a consumer will claim for a letter's message as it is sent again; zero if that gives it no key.
+// claimOf returns a consumer's claim ID for a redriven letter, or zero if the message yields no key.
 func (c *Console) claimOf(name string, letter store.StoredLetter) (claim dedup.ClaimID) {
-	defer func() { _ = recover() }() // dead letters are where Keyers meet messages that they were not written for
+	defer func() { _ = recover() }() // a Keyer may panic on a message that it was not written for
 	sent, err := store.RedriveOrder{}.Message(letter, 0)
 	if err != nil {
 		return claim
@@ -112,7 +112,7 @@ func (c *Console) claimOf(name string, letter store.StoredLetter) (claim dedup.C
 	return claim
 }
 
-// reaction is what a consumer does with a message, by how its own intent stands.
+// reaction describes what a consumer will do with a message, given the state of its own claim.
 func reaction(claim dedup.ClaimID, known store.Standing, forgotten bool) (what, sign string) {
 	var verdict dedup.Verdict
 	if held := known.Record; held != nil {

@@ -24,7 +24,7 @@ var repairs = []repair{
 	{"drop", "Drop", "dropped", "A dropped message is deleted, and never published. What waits behind it goes on.", Store.DropParked},
 }
 
-// blockage is messages of one topic that have failed alike. ParkedMessage is the first.
+// blockage groups a topic's messages that failed in the same way. ParkedMessage is the first.
 type blockage struct {
 	store.ParkedMessage
 	Count  int
@@ -46,7 +46,7 @@ func (v *visit) outbox(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// The dead are asked for by themselves: thousands may wait between two of them.
+	// Query dead messages separately: thousands of others may wait between two of them.
 	failed, err := v.store.ListParked(ctx, after, pageSize, true)
 	if err != nil {
 		return err

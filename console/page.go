@@ -41,9 +41,9 @@ type visit struct {
 
 // page is what a template gets.
 type page struct {
-	// Title says how things stand, for who reads nothing else.
+	// Title summarises the state at a glance.
 	Title string
-	// Here is the page's own address, Pulse the one that its script asks for news.
+	// Here is the page's URL, and Pulse the URL that its script polls for changes.
 	Here, Pulse string
 	// At is when the store was asked. Commands show the same in a terminal.
 	At       time.Time
@@ -115,7 +115,7 @@ func (v *visit) redirect(to string) error {
 	return nil
 }
 
-// tell answers the script with texts, by the ids of their elements.
+// tell responds to the script with texts, keyed by element ID.
 func (v *visit) tell(texts map[string]string) error {
 	v.w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(v.w).Encode(texts) // fails when the browser has left
@@ -133,7 +133,7 @@ func (v *visit) static(context.Context) error {
 	return nil
 }
 
-// fail says what went wrong, without asking the store.
+// fail renders an error page without querying the store.
 func (v *visit) fail(ctx context.Context, err error) {
 	p, changing := page{Title: "This can't be shown"}, len(v.route.needs) > 0
 	if changing {

@@ -61,7 +61,7 @@ func (v *visit) measure(ctx context.Context) (p progress, err error) {
 
 var resultSigns = map[triage.Result]string{triage.TookEffect: "done", triage.UnderWay: "wait", triage.CameBack: "back"}
 
-// follow finds out what has become of the intents at these places.
+// follow counts the redrive results of the claims at the given indexes.
 func (c *Console) follow(ctx context.Context, all []dedup.ClaimID, places []int) (counts []count, err error) {
 	for _, result := range []triage.Result{triage.TookEffect, triage.UnderWay, triage.CameBack} {
 		counts = append(counts, count{0, string(result), resultSigns[result]})

@@ -15,7 +15,7 @@ import (
 // outlook is what a redrive would do with letters of one prospect, and what can be done with them.
 type outlook struct {
 	triage.Share
-	// Until is when the first of the forecasts ends by itself, Kept how long the last message is kept back.
+	// Until is when the first forecast expires. Kept is the longest time that a message is held back.
 	Until   time.Time
 	Kept    time.Duration
 	NoRelay bool
@@ -25,7 +25,7 @@ type outlook struct {
 	Offers  []offer
 }
 
-// outlook takes what selects the letters, as arguments of a command and as fields of a form.
+// outlook builds the outlook for share. arguments and fields select its letters in a command and in a form.
 func (v *visit) outlook(ctx context.Context, share triage.Share, arguments []string, fields map[string]string) (outlook, error) {
 	o, first := outlook{Share: share}, share.Forecasts[0].Letter
 	for _, one := range share.Forecasts {
@@ -74,7 +74,7 @@ func (v *visit) outlook(ctx context.Context, share triage.Share, arguments []str
 	return o, err
 }
 
-// seen stands for letters as they are shown: which, when each has failed last, and what a redrive would do.
+// seen returns a digest of letters as shown: their IDs, last failure times and forecasts.
 func seen(forecasts []store.Forecast) string {
 	parts := make([]string, len(forecasts))
 	for i, one := range forecasts {
@@ -83,7 +83,7 @@ func seen(forecasts []store.Forecast) string {
 	return digest(parts...)
 }
 
-// shown selects the letters of a form again, the oldest first, if all are still as its page had them.
+// shown reloads the letters of a form, oldest first. It fails if any has changed since the page was shown.
 func (v *visit) shown(ctx context.Context) (forecasts []store.Forecast, err error) {
 	f := &v.form
 	if f.Has("letter") {

@@ -12,7 +12,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// finding is what an operator can say of an unknown outcome.
+// finding is one way to resolve an unknown outcome.
 type finding struct {
 	// name is that of its command.
 	name string
@@ -30,7 +30,7 @@ var findings = []finding{
 		"As with a declined card. Duplicates get the failure from now on.",
 		"The intent is recorded as failed."},
 	{"release", store.ResolveReopened, Redrive, "Nothing happened", "Let it run",
-		"It runs again, and the provider's window starts anew. Make sure: if there was a charge, a late run charges twice.",
+		"It runs again, and the provider's window restarts. Make sure: if there was a charge, a late run charges twice.",
 		"The intent may run again."},
 	{"repeat", store.ResolveRepeated, Redrive, "I can't tell: run it again with the same key", "Run it again",
 		"The provider answers with the first call's result, or charges now if that never arrived. A run that comes too late makes no call. " +
@@ -38,7 +38,7 @@ var findings = []finding{
 		"The intent may run again with the same keys."},
 }
 
-// settled are the letters that go with a finding: those that wait for it, if the operator has the right.
+// settled returns the letters to drop or redrive with a finding: those of unknown outcome, if the operator may.
 func (v *visit) settled(story triage.Story, found finding) []store.Forecast {
 	return slices.DeleteFunc(slices.Clone(story.Letters), func(one store.Forecast) bool {
 		return one.Prospect != store.OutcomeUnknown || v.may(Resolve) && !v.may(found.letters)
@@ -98,7 +98,7 @@ func (v *visit) resolve(ctx context.Context) error {
 			return err
 		}
 	}
-	// A browser gives its request up at a second click, which must not part the record from its letters.
+	// A second click cancels the request, which must not leave the record resolved and its letters untouched.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), v.config.Timeout)
 	defer cancel()
 	err = v.store.Resolve(ctx, store.Resolution{

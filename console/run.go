@@ -21,10 +21,10 @@ const (
 	briefly = 500 * time.Millisecond
 )
 
-// run is what follows a press: one transaction after another. It goes on when its page is closed.
+// run is a change that a button started, applied one transaction at a time. It continues if its page is closed.
 type run struct {
 	ID, Who, Why string
-	// Done says what becomes of each Noun: "redriven". Note is a sentence about the whole.
+	// Done is the past participle for each Noun, such as "redriven". Note describes the whole run.
 	Noun, Done, Note string
 	action           Action
 	total            int
@@ -33,13 +33,13 @@ type run struct {
 	claims []dedup.ClaimID
 	Kept   time.Duration
 
-	press string // tells a second press of the same button
+	press string // identifies a repeated press of the same button
 	stop  func()
 	ended chan struct{}
 
 	mu      sync.Mutex
 	changed []int
-	left    int // were not as shown any more
+	left    int // skipped because they had changed
 	failed  bool
 }
 
@@ -95,13 +95,13 @@ func (c *Console) work(ctx context.Context, r *run, stopped <-chan struct{}) {
 	}
 }
 
-// notAsShown are the errors that are about one thing, and keep no other from being changed.
+// notAsShown are the errors that skip one target without stopping the run.
 var notAsShown = []error{
 	store.ErrChanged, store.ErrNoLetter, store.ErrClaimTaken, store.ErrKeyTaken, store.ErrMessage,
 	store.ErrNotParked, store.ErrSagaMoved, store.ErrNoSaga, saga.ErrNoWayBack,
 }
 
-// note counts what a change has come to, and returns an error that ends the run.
+// note counts the result of one change. It returns err if that should end the run.
 func (r *run) note(i int, err error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -31,7 +31,7 @@ var decisions = []decision{
 		func(c saga.Choices) saga.Choice { return c.MarkDone }, (*saga.Operator).MarkDone},
 }
 
-// halt is instances that stand at the same place for the same cause. Saga is the first.
+// halt groups instances with the same state and cause. Saga is the first.
 type halt struct {
 	store.Saga
 	Instances []store.Saga
@@ -40,7 +40,7 @@ type halt struct {
 	NoChoice string
 }
 
-// place says where an instance stands.
+// place describes an instance's status and step.
 func place(state store.SagaState) string {
 	status := strings.ReplaceAll(strings.ToLower(string(state.Status)), "_", " ")
 	switch {

@@ -12,7 +12,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// command is a line for a shell. Quotes don't make control characters safe to paste, so with one it is a comment.
+// command returns a shell command, or a comment if it has control characters, which are unsafe to paste even quoted.
 func (c *Console) command(arguments ...string) string {
 	line := c.store.Command(arguments...)
 	if strings.ContainsFunc(line, func(r rune) bool { return !unicode.IsPrint(r) }) {
@@ -42,7 +42,7 @@ func when(at time.Time) string {
 	return at.UTC().Format(layout)
 }
 
-// number is a count of any integer type, with its thousands apart.
+// number formats an integer with thousands separators.
 func number(count any) string {
 	text := fmt.Sprint(count)
 	for at := len(text) - 3; at > 0; at -= 3 {
@@ -51,7 +51,7 @@ func number(count any) string {
 	return text
 }
 
-// capped is a count of an overview, which stops counting.
+// capped formats a count that stops at [store.MaxCount].
 func capped(count int64) string {
 	if count >= store.MaxCount {
 		return number(store.MaxCount) + "+"
@@ -71,7 +71,7 @@ func plural(count any, noun string) string {
 	return text + " " + noun + "s"
 }
 
-// headline is the title of a page of things, or none if there are none.
+// headline returns a title such as "3 dead letters" or "No dead letters".
 func headline(count int64, noun string) string {
 	if count == 0 {
 		return "No " + noun + "s"
@@ -79,7 +79,7 @@ func headline(count int64, noun string) string {
 	return plural(capped(count), noun)
 }
 
-// count is how many things something is true of.
+// count is a labelled number with an icon.
 type count struct {
 	N          int
 	What, Sign string
@@ -96,7 +96,7 @@ func tally(counts []count, what, sign string) []count {
 	return append(counts, count{1, what, sign})
 }
 
-// signs are paths in a box of 20 by 20. They differ in shape, and words always stand beside them.
+// signs are the SVG paths of 20×20 icons. They differ in shape, and always have a text label.
 var signs = map[string]string{
 	"go":   "M5 3l12 7-12 7z",
 	"done": "M3.5 10.5L8 15l8.5-10",

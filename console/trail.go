@@ -9,13 +9,13 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// deed is entries of the trail that follow one another and say the same, as those of one press do. TrailEntry is the newest.
+// deed groups consecutive, equivalent trail entries, such as those of one bulk action. TrailEntry is the newest.
 type deed struct {
 	store.TrailEntry
 	Count int
-	// Each leads to its entries one by one.
+	// Each links to the ungrouped entries.
 	Each string
-	// Results are how the intents of redriven letters stand now.
+	// Results counts the current outcomes of redriven letters.
 	Results []count
 }
 

@@ -108,7 +108,7 @@ func (v *visit) storyOf(ctx context.Context, id dedup.ClaimID) error {
 	return v.show(ctx, "story", page{Title: stateOf(story.Standing), Commands: []string{v.command("story", id.String())}, Body: body})
 }
 
-// stateOf says how an intent stands.
+// stateOf describes an intent's state.
 func stateOf(known store.Standing) string {
 	switch held, result := known.Record, triage.ResultOf(known); {
 	case held != nil && held.Record.Unresolved(held.Now, 0):
