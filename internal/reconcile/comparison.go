@@ -12,27 +12,27 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Comparison holds records against an export. It is not safe for concurrent use.
+// Comparison compares records with an export. It is not safe for concurrent use.
 type Comparison struct {
-	// Export is the provider's, and serves one comparison. Required.
+	// Export is the provider's export. It cannot be reused for another comparison. Required.
 	Export *Export
-	// Provider is the name of its profile. Required.
+	// Provider is the name of the provider's profile. Required.
 	Provider string
-	// Since and Until are where the data begin and end: nothing outside is missed.
+	// Since and Until bound the export's data. Calls outside this period are not reported as missing.
 	Since, Until time.Time
-	// Sure says that somebody has named Until. Else it is only a time that the data can't be newer than.
+	// Sure is set if the operator gave Until. Otherwise Until is only an upper bound on the end of the data.
 	Sure bool
 
-	// Unlisted counts calls that such an export has no row for, as for one that makes a customer.
+	// Unlisted counts calls that this format never lists, such as creating a customer.
 	Unlisted int
-	// Indistinct counts further rows of a call that name no object: the same payment, or a second one.
+	// Indistinct counts a call's additional rows without an object ID, which may or may not be second payments.
 	Indistinct int
 
 	undone []undone
 }
 
-// undone is a payment of a completed record that was given back, perhaps by a record that comes later.
-// There may be as many as rows, so it is small.
+// undone is a completed record's payment that was refunded or cancelled, perhaps by a record not yet compared. It is
+// kept small, since there can be one per row.
 type undone struct {
 	claim     dedup.ClaimID
 	label     unique.Handle[label]
@@ -46,8 +46,8 @@ type label struct {
 	consumer, step, operation string
 }
 
-// Compare says how a record differs from the export, and whether that proves a record completed whose
-// outcome is unknown: each call of its generation has taken effect, once, and stands.
+// Compare returns the differences between a record and the export. proven reports whether the export resolves an
+// unknown outcome as completed: each call of the generation took effect exactly once and was not reversed.
 func (c *Comparison) Compare(record store.RecordState) (found []Difference, proven bool) {
 	calls := make([]call, len(record.Calls))
 	for i, made := range record.Calls {
@@ -91,7 +91,8 @@ func compareNames(a, b call) int {
 	return cmp.Or(cmp.Compare(a.Step, b.Step), cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Provider, b.Provider))
 }
 
-// repeats reports whether two calls of a step, such as an authorization and its capture, say the same of one payment.
+// repeats reports whether two calls of a step, such as an authorization and its capture, have the same verdict on the
+// same payment.
 func (d Difference) repeats(other Difference) bool {
 	return d.What == other.What && d.Step == other.Step && len(d.Objects) > 0 && d.Objects[0] != "?" && slices.Equal(d.Objects, other.Objects)
 }
@@ -121,7 +122,7 @@ func (c *Comparison) judge(record store.RecordState, latest *call, sum tally) (v
 		reversed, declined = false, false
 	}
 	unpaid := sum.has(statement.Pending) || sum.has(statement.Authorized) && (!completed || latest.purpose == captures)
-	// What is no money, such as an invoice, shows that the call has arrived, and not that it was paid.
+	// An object that moves no money, such as an invoice, proves that the call arrived, but not that it was paid.
 	money := slices.ContainsFunc(sum.effects, func(one effect) bool { return one.kind != statement.Other })
 	doubtful := good && !completed && latest.purpose != prepares && !latest.Fate().Harmless() && (!money || !latest.own && !latest.tookEffect())
 	unclear := doubtful || sum.has(statement.Unclear)
@@ -168,7 +169,8 @@ func (c *Comparison) postpone(record store.RecordState, one *call, refunded bool
 	})
 }
 
-// Rest returns, when all records are compared, the payments of completed ones that were given back by none.
+// Rest returns the payments of completed records that were refunded or cancelled, but not by any compared record. Call
+// it after the last Compare.
 func (c *Comparison) Rest() iter.Seq[Difference] {
 	return func(yield func(Difference) bool) {
 		for _, one := range c.undone {

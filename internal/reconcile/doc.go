@@ -1,9 +1,9 @@
-// Package reconcile compares records with what a provider's statement says. It changes nothing.
+// Package reconcile compares records with a provider's statement. It changes nothing.
 //
-// [Load] reads a statement into an [Export]. A [Comparison] is then given each record, says how it
-// differs, and whether the export proves a record whose outcome nobody knew.
+// [Load] reads a statement into an [Export]. A [Comparison] then reports how each record differs from it, and whether
+// it resolves the record's unknown outcome.
 //
-// A key belongs to one call, a reference to all calls of a step. So what is found by a reference
-// proves a call only if no other call of the step can have caused it. Nothing proves that a call has
-// had no effect: the data may be too old, and its handler may never have sent the reference.
+// A key identifies one call, but all calls of a step share a reference. A match by reference therefore proves a call
+// only if no other call of the step can have caused it. An export never proves that a call had no effect: its data may
+// be too old, or the handler may not have sent the reference.
 package reconcile

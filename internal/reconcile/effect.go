@@ -8,7 +8,7 @@ import (
 	"github.com/oncebox/oncebox/internal/statement"
 )
 
-// effect is a payment or refund, as all of its rows have it.
+// effect is a payment or refund, merged from all its rows.
 type effect struct {
 	object string
 	kind   statement.Kind
@@ -16,7 +16,7 @@ type effect struct {
 	rows   []*row // those by which it was found
 }
 
-// effects joins rows by their objects, and adds what other rows say of these.
+// effects groups rows by object, and merges in the states of other rows about those objects.
 func (e *Export) effects(rows []*row) []effect {
 	all := make([]effect, len(rows))
 	for i, one := range rows {
@@ -29,7 +29,7 @@ func (e *Export) effects(rows []*row) []effect {
 		if one.kind == statement.Any && one.object != "" && one.state == statement.Done && declined {
 			one.state = statement.Unclear // it may have failed first, or last
 		}
-		// What came after a try that was declined is the work of another try.
+		// Rows that follow a declined attempt belong to another attempt.
 		if one.rows[0].linked() && one.state != statement.Declined {
 			for other := range e.find(byObject, one.object) {
 				one.state = max(one.state, other.state)
@@ -39,7 +39,7 @@ func (e *Export) effects(rows []*row) []effect {
 	return all
 }
 
-// joined has each object once, in the order of their ids.
+// joined merges the effects of each object, and sorts them by ID.
 func joined(all []effect) []effect {
 	slices.SortFunc(all, func(a, b effect) int { return cmp.Or(cmp.Compare(a.object, b.object), cmp.Compare(a.kind, b.kind)) })
 	once := all[:0]
@@ -70,7 +70,7 @@ func (e *Export) refundsOf(payment effect) []effect {
 	return e.effects(slices.Collect(e.find(byPayment, payment.object)))
 }
 
-// stands reports whether money has moved by it, or yet may.
+// stands reports whether the effect has moved money, or still may.
 func (f effect) stands() bool {
 	return f.state != statement.Declined && f.state != statement.Cancelled && f.state != statement.Reversed
 }
@@ -87,8 +87,8 @@ func (e *Export) isWanted(one *row) bool {
 	return one.marks&wanted != 0
 }
 
-// count is how many payments the effects of one call are. Where a format does not tie them together, a
-// call may have made objects of several kinds, as Stripe's pi_1 with its ch_1, but no two of one kind.
+// count returns the number of payments among one call's effects. In formats that do not link them, one payment can
+// have objects of several kinds, such as Stripe's pi_1 and ch_1, but never two of one kind.
 func count(effects []effect) (most int) {
 	if len(effects) < 2 {
 		return len(effects)

@@ -14,7 +14,8 @@ type call struct {
 	purpose purpose
 	// effects have their states as the call's purpose sees them.
 	effects []effect
-	// own says that no other call can have caused them, rivals how many others may have made one each.
+	// own is set if no other call can have caused the effects. rivals counts other calls that may each have caused
+	// one.
 	own    bool
 	rivals int
 	// undoings has a row for each refund of its payments, or else for each that is refunded or cancelled.
@@ -58,7 +59,7 @@ func (e *Export) gather(c *call, all []call) {
 	}
 	c.see(byKey, true)
 	c.own = slices.ContainsFunc(c.effects, func(one effect) bool { return one.kind != statement.Other })
-	// Under the reference of its payment a refund may be anybody's.
+	// A refund that carries its payment's reference need not come from this call.
 	shared := rivals > 0 || c.purpose.undoes() && len(sharers) > 0
 	switch {
 	case c.purpose == prepares:
@@ -81,7 +82,7 @@ func (e *Export) gather(c *call, all []call) {
 	}
 }
 
-// see adds what says something of the call.
+// see adds the effects that are evidence for the call.
 func (c *call) see(effects []effect, alone bool) {
 	for _, one := range effects {
 		if one.state = c.purpose.sees(one, alone); one.state != 0 {
@@ -90,8 +91,8 @@ func (c *call) see(effects []effect, alone bool) {
 	}
 }
 
-// essential leaves out what another effect says better: the invoice beside a payment, the payment beside
-// its refund, and what has no id beside what has one and is as far.
+// essential drops redundant effects: an invoice next to a payment, a payment next to its refund, and an effect without
+// an ID next to one with an ID and at least the same state.
 func essential(effects []effect) []effect {
 	var money, refund bool
 	var furthest statement.State

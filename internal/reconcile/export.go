@@ -49,17 +49,17 @@ type mark uint8
 
 const (
 	named  mark = 1 << iota // it has a key or a reference
-	known                   // a record has given that out
+	known                   // a record has that key or reference
 	wanted                  // it is the effect of a call that gives money back
 )
 
-// link leads to a row. With 96 bits, two of [MaxNames] digests are equal in one export of 10^14.
+// link is an index entry. With 96 bits, one export in 10^14 has a collision among [MaxNames] digests.
 type link struct {
 	digest [12]byte
 	row    uint32
 }
 
-// relation is what a text is to a row.
+// relation is the field by which a row is indexed.
 type relation byte
 
 const (
@@ -75,7 +75,7 @@ func linkOf(by relation, text string) link {
 
 func compareLinks(a, b link) int { return bytes.Compare(a.digest[:], b.digest[:]) }
 
-// Load reads a statement. Errors are those of [statement.Read] and of ctx, and say so when it is beyond
+// Load reads a statement. It returns the errors of [statement.Read] and ctx, or an error if the statement exceeds
 // [MaxRows] or [MaxNames].
 func Load(ctx context.Context, from io.Reader, columns statement.Columns) (e *Export, err error) {
 	e = &Export{}
@@ -130,7 +130,7 @@ func (r row) linked() bool {
 	return r.length > 0 && (r.kind == statement.Payment || r.kind == statement.Refund)
 }
 
-// link lets a text lead to the row that is added next.
+// link indexes the next row under text.
 func (e *Export) link(by relation, text string) {
 	if text != "" {
 		one := linkOf(by, text)
@@ -140,7 +140,7 @@ func (e *Export) link(by relation, text string) {
 	}
 }
 
-// find returns the rows that a text leads to, in no order.
+// find returns the rows indexed under text, in no particular order.
 func (e *Export) find(by relation, text string) iter.Seq[*row] {
 	return func(yield func(*row) bool) {
 		sought := linkOf(by, text)
@@ -156,8 +156,8 @@ func (e *Export) objectOf(r *row) string {
 	return string(e.objects[r.object/pieceBytes][r.object%pieceBytes:][:r.length])
 }
 
-// Matched counts the rows whose key or reference a record has given out, of those compared so far, and
-// the payments and refunds with another.
+// Matched counts the rows whose key or reference matches a record compared so far, and the payments and refunds whose
+// key or reference matches none.
 func (e *Export) Matched() (ours, others int) {
 	for _, one := range e.rows {
 		switch {

@@ -6,19 +6,19 @@ import (
 	"github.com/oncebox/oncebox/internal/statement"
 )
 
-// purpose is what a call is for, as far as the name of its operation tells.
+// purpose is what a call does, inferred from the name of its operation.
 type purpose uint8
 
 const (
-	pays     purpose = iota // makes a payment; also what is not known
-	confirms                // takes one further, perhaps only to its authorization
+	pays     purpose = iota // makes a payment; the default
+	confirms                // advances a payment, perhaps only to its authorization
 	captures
 	refunds
 	cancels
 	prepares // moves no money
 )
 
-// purposeOf goes by the last name in a path: "POST /*/captures/*/refund" refunds.
+// purposeOf classifies an operation by the last name in its path: "POST /*/captures/*/refund" refunds.
 func purposeOf(operation string) purpose {
 	operation = strings.ToLower(operation)
 	last := strings.TrimRight(operation, "/*")
@@ -52,8 +52,8 @@ func containsAny(text string, parts ...string) bool {
 func (p purpose) takes() bool  { return p <= captures }
 func (p purpose) undoes() bool { return p == refunds || p == cancels }
 
-// sees says what an effect is to a call of this purpose: Done if it is what the call was for, and zero if it
-// says nothing of the call. alone is whether only this call can have caused it.
+// sees interprets an effect for a call with this purpose. It returns Done for the intended effect, and zero for an
+// irrelevant one. alone is set if only this call can have caused the effect.
 func (p purpose) sees(one effect, alone bool) statement.State {
 	givenBack := one.state == statement.Refunded || one.state == statement.Cancelled
 	switch {

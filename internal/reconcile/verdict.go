@@ -17,34 +17,34 @@ const (
 	Absent     Verdict = "absent"
 )
 
-// Verdicts returns them all.
+// Verdicts returns all verdicts.
 func Verdicts() []Verdict {
 	return []Verdict{Unrecorded, Repeated, Reversed, Declined, Pending, Unclear, Missing, Absent}
 }
 
-// Advice says what the verdict means and what to do.
+// Advice explains the verdict and what to do about it.
 //
-// Invariant: none advises to release a record or to pay again. An export can't show that nothing has happened.
+// Invariant: it never advises releasing a record or paying again. An export can't prove that nothing happened.
 func (v Verdict) Advice() string {
 	return map[Verdict]string{
-		Unrecorded: "took effect there, and is not completed here. Book it, and do not release the record; --apply completes those that the export proves",
-		Repeated:   "one call has several effects there. Look at each at the provider; give one back only if it is a second payment that nobody has given back yet",
-		Reversed:   "was refunded, returned or charged back, in whole or in part, by no call that was compared. Find out why, and book it; do not pay or refund again",
-		Declined:   "completed here, declined or cancelled there. See whether your books have it as paid; do not pay again, since a later try may have succeeded",
-		Pending:    "is under way there, or only authorized. Compare again with a later export; do not release the record, or pay again",
-		Unclear:    "the export does not tell how it stands, or which call of a step has made it. Look at the provider; do not release the record, or pay again",
+		Unrecorded: "took effect at the provider, but is not completed here. Book it, and do not release the record; --apply completes those that the export proves",
+		Repeated:   "one call has several effects at the provider. Check each; refund one only if it is a second payment that has not been refunded yet",
+		Reversed:   "was refunded, returned or charged back, in whole or in part, but not by a call that was compared. Find out why, and book it; do not pay or refund again",
+		Declined:   "completed here, declined or cancelled at the provider. Check whether your books have it as paid; do not pay again, since a later try may have succeeded",
+		Pending:    "is in progress at the provider, or only authorized. Compare again with a later export; do not release the record, or pay again",
+		Unclear:    "the export does not show the payment's status, or which call of a step made it. Check with the provider; do not release the record, or pay again",
 		Missing: "confirmed by the provider before --until, and not in the export. Its handler may not send the reference, or the export may begin later than --since. " +
-			"Look at the provider; do not pay again",
-		Absent: "confirmed by the provider, and not in the export, which may be too old or incomplete. Say by --until where its data end; do not pay again",
+			"Check with the provider; do not pay again",
+		Absent: "confirmed by the provider, and not in the export, which may be too old or incomplete. Use --until to say where its data ends; do not pay again",
 	}[v]
 }
 
 // MaxObjects bounds the ids that a difference names.
 const MaxObjects = 20
 
-// Difference is about one call of an intent, in all of its generations.
+// Difference is a mismatch for one call of an intent, across all its generations.
 type Difference struct {
-	// What says how it differs.
+	// What classifies the mismatch.
 	What Verdict
 	// Claim and Consumer are those of the record.
 	Claim    dedup.ClaimID

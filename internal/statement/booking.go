@@ -4,10 +4,10 @@ import "strings"
 
 const batchGap = "a batch is booked as one sum, without its transfers: take the bank's camt.054, or have them booked singly (BtchBookg false)"
 
-// booking is what a bank says of a transaction, in whichever format.
+// booking is a bank transaction, independent of the format.
 type booking struct {
 	credit bool
-	// collected is a direct debit, whose money comes in. That of a transfer goes out.
+	// collected marks a direct debit, which is a credit. A transfer is a debit.
 	collected bool
 	returned  bool
 	fee       bool
@@ -26,7 +26,7 @@ func (b booking) state() State {
 	return Done
 }
 
-// provided is empty for what banks write where they have no reference.
+// provided returns reference, or "" if it is a bank's placeholder for none.
 func provided(reference string) string {
 	switch strings.ToUpper(reference) {
 	case "NOTPROVIDED", "NONREF":

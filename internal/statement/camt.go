@@ -12,11 +12,11 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-// maxElements is how deep elements may lie: those of camt reach a quarter of it.
+// maxElements limits the nesting depth. camt needs a quarter of it.
 const maxElements = 64
 
-// camtReader reads camt.052, .053 and .054 of ISO 20022, in any version. An entry (Ntry) is a booking; it
-// says what holds for all of its transactions (TxDtls) before it lists them.
+// camtReader reads any version of ISO 20022 camt.052, .053 and .054. An entry (Ntry) is a booking; its common fields
+// precede its transactions (TxDtls).
 type camtReader struct {
 	*reader
 	path               []string
@@ -39,7 +39,7 @@ type camtFacts struct {
 var errBrokenXML = errors.New("XML breaks off, or is not valid: download the file again")
 
 func (r *reader) camt() error {
-	// All that counts is ASCII, so what a code page has beyond that may be replaced.
+	// All relevant values are ASCII, so other characters of a code page may be replaced.
 	decoder := xml.NewDecoder(unicode.UTF8.NewDecoder().Reader(r.in))
 	decoder.CharsetReader = func(_ string, in io.Reader) (io.Reader, error) { return in, nil }
 	c := &camtReader{reader: r}
@@ -52,7 +52,7 @@ func (r *reader) camt() error {
 		case errors.Is(err, io.EOF) && len(c.path) == 0:
 			return nil
 		case err != nil:
-			err = errBrokenXML // the decoder's own shows the text
+			err = errBrokenXML // the decoder's error quotes the input
 		}
 		switch token := token.(type) {
 		case xml.StartElement:
@@ -119,7 +119,7 @@ func (c *camtReader) end(name string) error {
 	return nil
 }
 
-// note keeps the value of an element, if it counts.
+// note stores the value of an element, if it is relevant.
 func (c *camtReader) note(parent, name string) {
 	facts, value := &c.entry, func() string { return tidy(string(c.value)) }
 	if c.inTransaction {

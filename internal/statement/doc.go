@@ -1,11 +1,10 @@
-// Package statement reads what payment providers and banks export, and says of each row whose it is
-// and how its payment stands. It knows nothing of records.
+// Package statement parses the exports of payment providers and banks into rows with a key or references and a payment
+// state. It does not depend on records.
 //
-// [Read] tells the format by the content, and holds one row at a time. Files of one format may be
-// joined end to end. Dates and amounts decide nothing, so their spelling can't be misread. A status
-// that is not known is [Unclear], never [Done]. Errors name a line and the way out, and hold nothing
-// of a row, since rows have keys.
+// [Read] detects the format from the content, and streams one row at a time. Files of one format may be concatenated.
+// Dates and amounts are not interpreted, so their notation can't be misread. An unknown status is [Unclear], never
+// [Done]. Errors give a line and a fix, but never quote a row, since rows contain keys.
 //
-// text.go has encodings and lines, table.go and json.go the containers; each other file has the words
-// of one family of formats.
+// text.go handles encodings and lines, and table.go and json.go the containers. Each family of formats has its own
+// file.
 package statement

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// head is the names of a table's columns. It keeps the first fault that is found while they are looked up.
+// head is a table's header. It records the first error of any column lookup.
 type head struct {
 	typed cells
 	names []string // folded, without empty ones at the end
@@ -51,7 +51,7 @@ func (h *head) need(names ...string) int {
 	return at
 }
 
-// chosen is the column that somebody has named, or else one of the usual names.
+// chosen returns the column that the user named, or else one with a usual name.
 func (h *head) chosen(named string, usual ...string) int {
 	if named != "" {
 		return h.need(named)
@@ -69,7 +69,7 @@ func (h *head) matching(fits func(name string) bool) (columns []int) {
 	return columns
 }
 
-// is reports whether a row is the head once more, as where files were joined.
+// is reports whether a row repeats the header, as in concatenated files.
 func (h *head) is(row cells) bool { return slices.Equal(row.trimmed(), h.typed) }
 
 // isReordered reports whether a row has the names of the first columns, anywhere.
@@ -77,7 +77,7 @@ func (h *head) isReordered(row cells) bool {
 	return len(h.typed) > 1 && slices.Contains(row, h.typed[0]) && slices.Contains(row, h.typed[1])
 }
 
-// layoutOf returns the first of the formats that knows the head, that of a plain table, or nil.
+// layoutOf returns the layout of the first format that recognises the header, that of a plain table, or nil.
 func (r *reader) layoutOf(h *head, formats ...func(*head) *layout) (form *layout) {
 	if r.named.Object == "" && r.named.Status == "" && !h.has("took_effect") {
 		for _, format := range formats {

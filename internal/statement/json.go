@@ -10,7 +10,7 @@ import (
 	"strconv"
 )
 
-// maxDepth is how deep lists may lie in lists: a list of pages has three levels.
+// maxDepth limits the nesting of lists. A list of pages has three levels.
 const maxDepth = 8
 
 var errBrokenJSON = errors.New("JSON breaks off, or is not valid: download the file again; comments and a comma after the last member are no JSON")
@@ -27,7 +27,7 @@ type jsonReader struct {
 
 // jsonObject is a row, an event or a page.
 type jsonObject struct {
-	names, values cells // of members; what is no single value is empty
+	names, values cells // of members; non-scalar values are empty
 	event         stripeEvent
 	page          bool
 }
@@ -60,7 +60,7 @@ func (j *jsonReader) list(depth int) error {
 		case depth == 0 && errors.Is(err, io.EOF), token == json.Delim(']'):
 			return nil
 		case err != nil:
-			err = errBrokenJSON // the decoder's own shows the text
+			err = errBrokenJSON // the decoder's error quotes the input
 		case token == json.Delim('['):
 			err = j.list(depth + 1)
 		case token == json.Delim('{'):
@@ -74,7 +74,7 @@ func (j *jsonReader) list(depth int) error {
 	}
 }
 
-// members has each member's value read by read, up to the end of the object.
+// members calls read to consume each member's value, up to the end of the object.
 func (j *jsonReader) members(read func(name string) error) error {
 	for {
 		token, err := j.decoder.Token()
@@ -91,7 +91,7 @@ func (j *jsonReader) members(read func(name string) error) error {
 	}
 }
 
-// decode reads a value. What is of another type than expected is left out.
+// decode reads a value, skipping parts of an unexpected type.
 func (j *jsonReader) decode(into any) error {
 	err := j.decoder.Decode(into)
 	if _, otherType := errors.AsType[*json.UnmarshalTypeError](err); err != nil && !otherType {
@@ -172,7 +172,7 @@ func (j *jsonReader) plainRow(o *jsonObject) error {
 	return j.emit(row)
 }
 
-// textOf is empty for what is no single value.
+// textOf returns a scalar as text, and "" for any other value.
 func textOf(value any) string {
 	switch value := value.(type) {
 	case string:

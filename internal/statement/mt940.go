@@ -85,7 +85,7 @@ func (m *mt940Reader) take(line string) error {
 	return nil
 }
 
-// book hands out the transaction. Its id is its place, since banks may give one reference to many.
+// book emits the transaction. Its ID is its position, since banks may use one reference for many.
 func (m *mt940Reader) book() error {
 	parts := mt940Entry.FindStringSubmatch(strings.ToUpper(m.entry))
 	if parts == nil {

@@ -38,7 +38,7 @@ func paypalRow(codeOrName string, status State, id, related string) Row {
 		if row.Object, row.State = id, status; row.Kind == Refund {
 			row.Payment = related
 		}
-	case Authorized: // it goes without its id, since its capture has another and is no second payment
+	case Authorized: // omit the ID: the capture has a different one, but is not a second payment
 		if status == Declined || status == Cancelled {
 			row.State = status
 		}

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// plain is a table of anybody's making.
+// plain returns the layout of a generic table.
 func (r *reader) plain(h *head) *layout {
 	object, status := h.chosen(r.named.Object, "object"), h.chosen(r.named.Status, "took_effect", "status")
 	isTruth := status >= 0 && h.names[status] == "tookeffect"
@@ -23,7 +23,7 @@ func (r *reader) plain(h *head) *layout {
 	}}
 }
 
-// meaning is what a status says. The zero meaning is that of rows about no payment, such as fees.
+// meaning is the interpretation of a status. It is zero for rows that are not about a payment, such as fees.
 type meaning struct {
 	kind  Kind
 	state State

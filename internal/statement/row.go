@@ -2,18 +2,18 @@ package statement
 
 import "strings"
 
-// Row is what a statement says of one payment, or one refund, at one time.
+// Row is a statement's entry for one payment or refund at one time.
 type Row struct {
-	// Key is the idempotency key of the call that has caused it, or a transfer's EndToEndId. Optional.
+	// Key is the idempotency key of the call that caused the row, or a transfer's EndToEndId. Optional.
 	Key string
-	// References are the texts in it that have the form of a reference, each as [Name] has it.
+	// References are the row's values that look like references, normalised by [Name].
 	References []string
 	// Object is the id of the payment or refund, the same in all rows about it. Optional, at most
 	// [MaxObjectBytes].
 	Object string
-	// Payment is the Object of the payment that a refund gives back. Optional.
+	// Payment is the Object of the refunded payment. Optional.
 	Payment string
-	// Kind is what it is about, State how that stands.
+	// Kind and State are the object's type and status.
 	Kind  Kind
 	State State
 }
@@ -23,17 +23,17 @@ type Kind uint8
 
 // The kinds.
 const (
-	// Any is for formats that do not tell. Its Object may be unique only among the rows of one key.
+	// Any is for formats without kinds. Its Object may be unique only among the rows of one key.
 	Any Kind = iota
 	// Payment is money that is taken or paid out.
 	Payment
 	// Refund is money of a payment that is given back.
 	Refund
-	// Other is no money, such as a customer that was made.
+	// Other is an object that moves no money, such as a new customer.
 	Other
 )
 
-// State is how a payment or refund stands.
+// State is the status of a payment or refund.
 type State uint8
 
 // The states.
@@ -48,7 +48,7 @@ const (
 	Declined
 	// Authorized: the money is reserved, and not taken.
 	Authorized
-	// Cancelled: what was not taken is released.
+	// Cancelled: the uncaptured amount was released.
 	Cancelled
 	// Done: the money has moved.
 	Done
@@ -66,8 +66,8 @@ const (
 	longestReference  = 26
 )
 
-// Name is a key or reference in the form in which two are compared: in capitals, without spaces, and a
-// reference cut to its first 16 characters.
+// Name normalises a key or reference for comparison. It converts to upper case, removes spaces, and truncates a
+// reference to 16 characters.
 func Name(text string) string {
 	text = strings.ToUpper(withoutSpaces(text))
 	if isReference(text) {

@@ -9,7 +9,7 @@ import (
 	"slices"
 )
 
-// Limits of a statement. What is beyond them is refused.
+// Limits of a statement. Input that exceeds them is rejected.
 const (
 	// MaxRowBytes bounds a line, a row, an event and a transaction. Files are read ahead, so JSON
 	// and XML may exceed it by some kilobytes.
@@ -18,35 +18,35 @@ const (
 	MaxObjectBytes = 255
 )
 
-// Columns names columns of a table, or members of JSON objects, in any case and spacing. Each that is
-// empty is the format's own.
+// Columns names the columns of a table, or the members of JSON objects, ignoring case and spacing. An empty field
+// selects the format's default.
 type Columns struct {
-	// Key has idempotency keys.
+	// Key is the column of idempotency keys.
 	Key string
-	// Reference has references. For Stripe's events it is a name in the metadata.
+	// Reference is the column of references. For Stripe events, it is a metadata field.
 	Reference string
-	// Object has the ids of payments, Status says how they stand. With one of them a table is read
-	// as a plain one, whoever has made it.
+	// Object and Status are the columns of payment IDs and statuses. If either is set, the table is read as a generic
+	// one, even if it has a known format.
 	Object, Status string
 }
 
-// Summary is what is known of a statement as a whole.
+// Summary describes a whole statement.
 type Summary struct {
-	// Format names it for people.
+	// Format is the format's display name.
 	Format string
-	// Rows counts what was handed out: fees, totals and the like are not.
+	// Rows counts the emitted rows, which exclude fees, totals and the like.
 	Rows int
-	// Keyed says that the format has keys, and not only references.
+	// Keyed reports whether the format has keys as well as references.
 	Keyed bool
-	// Bank says that it is a bank's, whose keys may be UETRs.
+	// Bank reports whether this is a bank statement, whose keys may be UETRs.
 	Bank bool
-	// NoRefunds says that the format has no rows for refunds.
+	// NoRefunds reports whether the format omits rows for refunds.
 	NoRefunds bool
-	// Gap says why payments may be lacking, and what to do; empty if nothing suggests so.
+	// Gap explains why payments may be missing, and what to do. It is empty if the statement appears complete.
 	Gap string
 }
 
-// reader is one reading under way.
+// reader holds the state of one call to [Read].
 type reader struct {
 	*text
 	Summary
@@ -54,8 +54,8 @@ type reader struct {
 	each  func(Row) error
 }
 
-// Read hands each row of a statement to each, and stops at its first error. After an error what was
-// handed out must not be used: a later row may have undone it.
+// Read calls each for every row of a statement, and stops at the first error. After an error, discard the rows
+// received so far: a later row may have reversed them.
 func Read(from io.Reader, named Columns, each func(Row) error) (Summary, error) {
 	r := &reader{text: newText(from), named: named, each: each}
 	err := r.read()
@@ -70,7 +70,7 @@ var (
 	beginsJSON  = regexp.MustCompile(`^(\{|\[\s*([\[\]{"]|$))`)
 )
 
-// read finds out what kind of file it is by how it begins.
+// read detects the format from the first bytes, and parses the file.
 func (r *reader) read() error {
 	begin, _ := r.in.Peek(2048) // the source keeps its error
 	begin = bytes.TrimSpace(begin)
@@ -101,7 +101,7 @@ func (r *reader) read() error {
 // rounded is a long number after a spreadsheet has saved it, as in 8.51613E+15.
 var rounded = regexp.MustCompile(`^\d([.,]\d+)?[Ee]\+\d+$`)
 
-// emit hands a row out, unless it has no state: then it is about no payment.
+// emit passes a row to the callback. It skips rows without a state, which are not about payments.
 func (r *reader) emit(row Row) error {
 	switch {
 	case row.State == 0:

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// A payment intent and its charges are one payment, which has the id of the intent where a row names that.
+// A payment intent and its charges are one payment, identified by the intent's ID if the row has it.
 
-// stripeEvent is what counts of an event of GET /v1/events.
+// stripeEvent holds the relevant fields of an event from GET /v1/events.
 type stripeEvent struct {
 	request struct {
 		Key string `json:"idempotency_key"`
@@ -24,7 +24,7 @@ type stripeEvent struct {
 	}
 }
 
-// stripeEvents are the types that say how their object stands. Of the others its status does.
+// stripeEvents are the event types that imply a state. For other types, the object's status decides.
 var stripeEvents = newVocabulary(map[meaning]string{
 	{state: Done}:       "charge.succeeded, charge.captured, payment_intent.succeeded, payout.paid, transfer.created, transfer.updated",
 	{state: Authorized}: "payment_intent.amount_capturable_updated",
@@ -35,7 +35,8 @@ var stripeEvents = newVocabulary(map[meaning]string{
 	{state: Reversed}:   "payout.failed, refund.failed",
 })
 
-// row reads the event. References are in the metadata of that name, or without one in all, and in the description.
+// row converts the event. It takes references from the named metadata field or, by default, from all metadata and the
+// description.
 func (e stripeEvent) row(eventType, metadata string) Row {
 	about := e.object
 	row := Row{Key: tidy(e.request.Key), Kind: Payment, Object: tidy(about.ID), State: stripeEvents.of(eventType).state}
@@ -134,7 +135,7 @@ func stripeBalance(h *head) *layout {
 	return &layout{
 		format: "Stripe's balance report", status: category, wanted: "payment_metadata and refund_metadata",
 		references: h.matching(func(name string) bool {
-			// What a customer was made with is on all of that customer's payments.
+			// A customer's metadata appears on all of that customer's payments.
 			return name == "description" || strings.Contains(name, "metadata") && !strings.HasPrefix(name, "customer")
 		}),
 		row: func(c cells) (Row, error) {

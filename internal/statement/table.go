@@ -17,9 +17,9 @@ type layout struct {
 	// references are the columns that may hold one; wanted names them, for a table without any.
 	references []int
 	wanted     string
-	// status is a column that each payment has a value in, and no total.
+	// status is a column that is filled for payments and empty for totals.
 	status int
-	// frames reports whether cells are about the file, and no row. Optional.
+	// frames reports whether a line is a header or footer of the file. Optional.
 	frames func(cells) bool
 	// row reads all but key and references.
 	row func(cells) (Row, error)
@@ -69,7 +69,7 @@ func (r *reader) tableRow(h *head, form *layout, row cells) error {
 	return r.emit(read)
 }
 
-// findHead reads up to the line that names the columns. Rows are separated by whatever separates that.
+// findHead reads up to the header line, and detects the separator from it.
 func (r *reader) findHead() (*head, byte, *layout, error) {
 	for r.number <= maxTitle {
 		line, err := r.line()

@@ -26,7 +26,7 @@ type text struct {
 	number int // of the line that was read last
 }
 
-// newText knows UTF-16 by its byte order mark, or by the zeros beside its first letters.
+// newText detects UTF-16 by its byte order mark, or by zero bytes in the first characters.
 func newText(from io.Reader) *text {
 	raw := bufio.NewReaderSize(from, 64<<10)
 	src := &source{in: raw}
@@ -46,7 +46,7 @@ func newText(from io.Reader) *text {
 	return &text{in: bufio.NewReader(src), source: src}
 }
 
-// beginRow gives what is read from now on [MaxRowBytes].
+// beginRow resets the [MaxRowBytes] budget.
 func (t *text) beginRow() { t.source.spent = 0 }
 
 // line returns the next line in UTF-8, without its end, or io.EOF. What is not UTF-8 is Windows-1252.
@@ -63,7 +63,7 @@ func (t *text) line() (string, error) {
 	return line, nil
 }
 
-// source makes newlines of carriage returns, and bounds a row. It keeps its error, which parsers may hide.
+// source converts carriage returns to newlines and limits row size. It keeps its error, which parsers may hide.
 type source struct {
 	in       io.Reader
 	spent    int
@@ -108,7 +108,7 @@ func tidy(value string) string {
 	return strings.TrimSpace(value)
 }
 
-// fold is a name or a status however it was typed: "Sent for settle" is sentforsettle.
+// fold normalises a name or status: "Sent for settle" becomes sentforsettle.
 func fold(word string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsLetter(r) || unicode.IsDigit(r) {

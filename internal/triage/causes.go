@@ -14,20 +14,20 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Letters is what a store must do for its letters to be sorted.
+// Letters is the part of a store that lists dead letters and forecasts their redrives.
 type Letters interface {
 	store.Forecasting
 	ListLetters(ctx context.Context, which store.LetterQuery, limit int) ([]store.StoredLetter, error)
 }
 
-// Newest is how many letters [Causes] looks at.
+// Newest is the maximum number of letters that [Causes] groups.
 const Newest = 10_000
 
 // maxPatternRunes is enough to tell errors apart. What comes later is often a stack, or an answer's body.
 const maxPatternRunes = 160
 
-// Pattern is the first line of an error without what differs from message to message: a word with a digit or an @
-// becomes #, and so does what is quoted. Other words stay, names too.
+// Pattern returns the first line of an error with its variable parts masked: quoted text and words with a digit or an
+// @ become #. Other words remain, including names.
 func Pattern(reason string) string {
 	rest, _, _ := strings.Cut(strings.TrimSpace(strings.ToValidUTF8(reason, "?")), "\n")
 	var pattern []rune
@@ -44,7 +44,7 @@ func Pattern(reason string) string {
 	return strings.TrimSpace(string(pattern))
 }
 
-// closing are quotation marks by those that they close.
+// closing maps opening quotation marks to closing ones.
 var closing = map[rune]string{'"': `"`, '\'': `'`, '`': "`", '“': "”", '‘': "’", '„': "“", '«': "»"}
 
 // firstPart is the quotation, word or other character with which a text begins.
@@ -70,31 +70,31 @@ func firstPart(text string) (part string, varies bool) {
 	return part, strings.ContainsFunc(part, func(r rune) bool { return unicode.IsDigit(r) || r == '@' })
 }
 
-// CauseID names the cause of a letter by 12 hexadecimal digits: its consumer, class, topic and [Pattern].
+// CauseID returns a digest of a letter's consumer, class, topic and [Pattern], as 12 hexadecimal digits.
 func CauseID(letter store.StoredLetter) string {
 	sum := sha256.Sum256([]byte(dedup.JoinParts(letter.Consumer.Name, string(letter.Class), letter.Topic, Pattern(letter.Reason))))
 	return hex.EncodeToString(sum[:6])
 }
 
-// Cause is letters that have failed alike.
+// Cause is a group of dead letters that failed in the same way.
 type Cause struct {
-	// ID is their [CauseID], which is made of the next four.
+	// ID is the letters' [CauseID], derived from the next four fields.
 	ID              string
 	Consumer, Topic string
 	Class           dedup.Class
 	Pattern         string
-	// First and Last are when the oldest and the newest were stored last.
+	// First and Last are the earliest and latest LastAt of the letters.
 	First, Last time.Time
-	// Forecasts are of each, the oldest first.
+	// Forecasts has one entry per letter, oldest first.
 	Forecasts []store.Forecast
 }
 
-// Selection selects those of the cause's letters that have a prospect, and none that have come since.
+// Selection selects the cause's letters that have the given prospect, excluding later arrivals.
 func (c Cause) Selection(prospect store.Prospect) Selection {
 	return Selection{Consumer: c.Consumer, Cause: c.ID, Since: c.First, Until: c.Last, Prospect: prospect}
 }
 
-// Causes groups the [Newest] letters of a selection, the largest group first. more says that there are older ones.
+// Causes groups the [Newest] letters of a selection, largest group first. more reports whether older letters exist.
 func Causes(ctx context.Context, st Letters, which Selection) (causes []Cause, more bool, err error) {
 	var all []store.Forecast
 	err = which.Each(ctx, st, Newest+1, func(one store.Forecast) { all = append(all, one) })
@@ -117,7 +117,7 @@ func Causes(ctx context.Context, st Letters, which Selection) (causes []Cause, m
 	return causes, len(all) > Newest, nil
 }
 
-// Classes returns those that a letter can have.
+// Classes returns the classes that a dead letter can have.
 func Classes() []dedup.Class {
 	return []dedup.Class{
 		dedup.ClassPermanent, dedup.ClassExhausted, dedup.ClassKeyReused, dedup.ClassInvalidKey, dedup.ClassExpired, dedup.ClassIndeterminate,
@@ -129,13 +129,13 @@ type Selection struct {
 	// Consumer, Topic and Class are as in the letter, Cause is its [CauseID].
 	Consumer, Topic, Cause string
 	Class                  dedup.Class
-	// Since and Until bound when it was stored last. Both instants are inside.
+	// Since and Until are inclusive bounds on the letter's LastAt.
 	Since, Until time.Time
-	// Prospect is what a redrive would come to.
+	// Prospect is the forecast result of a redrive.
 	Prospect store.Prospect
 }
 
-// Flags are those of `oncebox dead` that select the same.
+// Flags returns the equivalent flags of `oncebox dead`.
 func (s Selection) Flags() (flags []string) {
 	instant := func(at time.Time) string {
 		if at.IsZero() {
@@ -154,8 +154,8 @@ func (s Selection) Flags() (flags []string) {
 	return flags
 }
 
-// Each visits up to limit letters with their forecasts, the newest first. No index knows causes and prospects: for
-// those it reads all that the other fields select.
+// Each visits up to limit letters with their forecasts, newest first. Cause and Prospect are not indexed, so filtering
+// by them reads every letter that the other fields select.
 func (s Selection) Each(ctx context.Context, st Letters, limit int, visit func(store.Forecast)) error {
 	query := store.LetterQuery{Consumer: s.Consumer, Class: s.Class, Topic: s.Topic, Before: s.Until} // each id comes after the zero BeforeID
 	for more := true; more && limit > 0; {

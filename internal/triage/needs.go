@@ -1,6 +1,6 @@
-// Package triage is what the command and the console tell an operator, so that both say the same: what needs
-// attention (needs.go), why letters are dead (causes.go), what a redrive will do and has done (prospects.go), and all
-// about one intent (story.go).
+// Package triage holds the diagnostics that the command and the console share: what needs attention (needs.go), the
+// causes of dead letters (causes.go), the forecasts and results of redrives (prospects.go), and the history of an
+// intent (story.go).
 package triage
 
 import (
@@ -12,25 +12,25 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// From when on something needs attention; docs/monitoring/alerts.yaml warns there too.
+// Thresholds above which something needs attention. docs/monitoring/alerts.yaml warns at these too.
 const (
-	// LongWaiting is that of a message in the outbox, and of a saga that is due.
+	// LongWaiting is the threshold for an unpublished outbox message and for an overdue saga.
 	LongWaiting = time.Minute
-	// Silent is when a process that reports each minute is no longer there.
+	// Silent is how long after its last report a process counts as gone. Processes report every minute.
 	Silent = 3 * time.Minute
 
 	longBehind      = 15 * time.Minute
 	longUnswept     = time.Hour
 	longTransaction = 30 * time.Minute
-	// longIdle is when a consumer gets no messages any more: it has caught up, or is down. How far it
-	// was behind when it got the last one says nothing then.
+	// longIdle is how long after its last message a consumer has either caught up or is down. Its last reported lag is
+	// then meaningless.
 	longIdle = 5 * time.Minute
 )
 
-// Kind is what sort of thing needs attention.
+// Kind classifies a [Need].
 type Kind string
 
-// The kinds that wait for an operator. Each is what its things are called.
+// The kinds that need an operator. Each value is a plural noun for display.
 const (
 	UnknownOutcomes Kind = "records with an unknown outcome"
 	ParkedSagas     Kind = "parked sagas"
@@ -58,12 +58,12 @@ func (k Kind) Urgent() bool {
 
 // Need is something that needs attention.
 type Need struct {
-	// Kind is its sort.
+	// Kind classifies the need.
 	Kind Kind
-	// Whose is the consumer, saga or job, or a part such as "outbox". What says the rest: "3 dead letters".
+	// Whose is the consumer, saga or job, or a part such as "outbox". What is the problem: "3 dead letters".
 	Whose, What string
-	// Count is how many things wait for an operator, and Since is since when; of letters, when the latest came. Both
-	// may be zero.
+	// Count is the number of things that need an operator. Since is when the wait began or, for dead letters, when the
+	// latest arrived. Both may be zero.
 	Count int64
 	Since time.Time
 	// Next are the arguments of the command that shows more.
@@ -73,7 +73,7 @@ type Need struct {
 // String is the need in one line.
 func (n Need) String() string { return n.Whose + ": " + n.What }
 
-// Waiting is what waits for an operator, what may cost money first.
+// Waiting returns what needs an operator, starting with what may cost money.
 func Waiting(whole store.Overview, outbox store.OutboxState) (needs []Need) {
 	add := func(kind Kind, whose string, count int64, since time.Time, next ...string) {
 		if count > 0 {
@@ -100,10 +100,10 @@ func Waiting(whole store.Overview, outbox store.OutboxState) (needs []Need) {
 	return needs
 }
 
-// Lags reports whether a consumer needs attention that was so far behind so long ago.
+// Lags reports whether a consumer needs attention, given its last reported lag and the age of that report.
 func Lags(behind, seenAgo time.Duration) bool { return behind > longBehind && seenAgo < longIdle }
 
-// Needs is all that needs attention, [Waiting] first. Of the reports the latest comes first.
+// Needs returns everything that needs attention, starting with [Waiting]. reports must be sorted newest first.
 func Needs(whole store.Overview, outbox store.OutboxState, reports []store.Reported) []Need {
 	needs := Waiting(whole, outbox)
 	add := func(kind Kind, whose, next, format string, args ...any) {
@@ -139,7 +139,7 @@ func Needs(whole store.Overview, outbox store.OutboxState, reports []store.Repor
 	return needs
 }
 
-// OfJobs is what needs attention of jobs, by their names. Of the reports the latest comes first.
+// OfJobs returns the needs of scheduled jobs, sorted by name. reports must be sorted newest first.
 func OfJobs(now time.Time, reports []store.Reported) (needs []Need) {
 	jobs := make(map[string][]store.Reported)
 	for _, one := range reports {
@@ -166,7 +166,7 @@ func OfJobs(now time.Time, reports []store.Reported) (needs []Need) {
 
 const day = 24 * time.Hour
 
-// Age is a length of time for people, such as 3m12s or 2d5h; zero is "-".
+// Age formats a duration for display, such as 3m12s or 2d5h. Zero is "-".
 func Age(length time.Duration) string {
 	switch {
 	case length == 0:

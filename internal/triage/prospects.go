@@ -7,11 +7,11 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Words say what a prospect means, for one letter as for many.
+// Words describes a prospect, in wording that fits one letter or many.
 type Words struct {
 	// Short follows a number: "365 will run".
 	Short string
-	// Why is whole sentences, with the next step.
+	// Why explains the prospect and the next step, in full sentences.
 	Why string
 }
 
@@ -19,24 +19,24 @@ var words = map[store.Prospect]Words{
 	store.Runs:             {"will run", "Nothing has taken effect yet."},
 	store.RunsWithSameKeys: {"will run with the same provider keys", "The provider recognises the earlier call, and does not charge again."},
 	store.WindowOver:       {"will come back as unknown", "The provider may have forgotten the earlier call, so it is not made again."},
-	store.NoKey:            {"will come back without a key", "The consumer found no key. Fix its Config.Key first, or have the producer send it anew."},
+	store.NoKey:            {"will come back without a key", "The consumer found no key. Fix its Config.Key first, or have the producer resend it."},
 	store.AlreadyDone:      {"will stay: already done", "Another message or an operator has completed it, or a compensation has cancelled it. It can be dropped."},
-	store.PartlyDone:       {"will stay: could charge twice", "A call to a provider may have taken effect, and a new run has new keys. Look there first."},
-	store.TooOld:           {"will stay: too old to tell", "Whether the effect is there is forgotten. Look for it first."},
+	store.PartlyDone:       {"will stay: could charge twice", "A call to a provider may have taken effect, and a new run has new keys. Check with the provider first."},
+	store.TooOld:           {"will stay: too old to tell", "Its claim may have been swept. First check whether the effect exists."},
 	store.InProgress:       {"will stay: in progress", "A worker holds the lease. Look again when it has ended."},
-	store.OutcomeUnknown:   {"will stay: outcome unknown", "The effect may be there. Resolve the record first."},
+	store.OutcomeUnknown:   {"will stay: outcome unknown", "It may have taken effect. Resolve the record first."},
 	store.KeyTaken:         {"will stay: key is taken", "The key belongs to another message. Have the producer send the content with a new key, then drop."},
 	store.Undone:           {"will stay: compensated", "A compensation relies on the failure, and would not run a second time."},
 	store.Unsendable:       {"will stay: can't be sent", "The outbox refuses the message: it has no topic, or is too large. `oncebox dead redrive --dry-run` says why."},
 	store.Gone:             {"gone", "Another operator has redriven or dropped it."},
 }
 
-// WordsOf says what a prospect means.
+// WordsOf returns the description of a prospect.
 func WordsOf(prospect store.Prospect) Words { return words[prospect] }
 
-// Share is the letters that have one prospect.
+// Share is a group of letters with the same prospect.
 type Share struct {
-	// Prospect is that, and Forecasts are theirs.
+	// Prospect is common to all Forecasts.
 	Prospect  store.Prospect
 	Forecasts []store.Forecast
 }
@@ -52,7 +52,7 @@ func Shares(forecasts []store.Forecast) []Share {
 	return slices.DeleteFunc(shares, func(one Share) bool { return len(one.Forecasts) == 0 })
 }
 
-// Result is what has become of a letter that was redriven.
+// Result is the outcome of a redrive.
 type Result string
 
 // The results. Each follows a number.
@@ -62,8 +62,8 @@ const (
 	CameBack   Result = "came back"
 )
 
-// ResultOf tells that by how its intent stands now. A letter without a claim, and one whose claim is forgotten since,
-// looks as if it were under way.
+// ResultOf derives the outcome of a redrive from the intent's current state. A letter without a claim, or whose claim
+// has since been deleted, appears as [UnderWay].
 func ResultOf(now store.Standing) Result {
 	switch {
 	case now.Claim != nil && !now.Claim.Failed, now.Record != nil && now.Record.Record.Status == dedup.Completed:

@@ -11,7 +11,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Stories is what a store must do to tell all about an intent.
+// Stories is the part of a store that [StoryOf] reads.
 type Stories interface {
 	Letters
 	FindRecord(ctx context.Context, id dedup.ClaimID) (store.RecordState, error)
@@ -20,11 +20,11 @@ type Stories interface {
 
 // Story is all that is stored about one intent.
 type Story struct {
-	// Standing has its claim, if it is of the transactional path.
+	// Standing holds the claim, if the consumer is transactional.
 	Standing store.Standing
 	// Record is its record with the calls and the saga; nil for none.
 	Record *store.RecordState
-	// Letters are its newest 100 dead letters, and Trail the newest 100 things that were done to it.
+	// Letters and Trail are the newest 100 dead letters and audit trail entries.
 	Letters []store.Forecast
 	Trail   []store.TrailEntry
 }
@@ -56,14 +56,14 @@ func StoryOf(ctx context.Context, st Stories, claim dedup.ClaimID) (story Story,
 	return story, err
 }
 
-// Moment is something that happened.
+// Moment is one event in a [Story].
 type Moment struct {
-	// At is when, and What has no key, payload or whole error.
+	// At is the event's time. What describes it, without a key, payload or full error text.
 	At   time.Time
 	What string
 }
 
-// Moments tells the story, the oldest first.
+// Moments returns the story's events, oldest first.
 func (s Story) Moments() (moments []Moment) {
 	add := func(at time.Time, format string, args ...any) {
 		moments = append(moments, Moment{at, fmt.Sprintf(format, args...)})
