@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// benchFlags say how much to do.
+// benchFlags set the size of a run.
 type benchFlags struct {
 	connections, intents, deliveries int
 	longest                          time.Duration
@@ -37,19 +37,19 @@ type benchView struct {
 	Claims     timesView `json:"claims"`
 	Duplicates timesView `json:"duplicates"`
 	Failed     int       `json:"failed"`
-	// LeastEffects and MostEffects are of any intent. Both must be 1.
+	// LeastEffects and MostEffects are the extremes over all intents. Both must be 1.
 	LeastEffects int64 `json:"least_effects_per_intent"`
 	MostEffects  int64 `json:"most_effects_per_intent"`
 }
 
-// timesView is how long deliveries took, from the first claim to the last look.
+// timesView summarises the latency of deliveries.
 type timesView struct {
 	Count int     `json:"count"`
 	Half  seconds `json:"p50_seconds"`
 	Most  seconds `json:"p99_seconds"`
 }
 
-// seconds is a short time: 1.234ms for people.
+// seconds is a short duration, printed as 1.234ms.
 type seconds time.Duration
 
 func (s seconds) String() string { return time.Duration(s).Round(time.Microsecond).String() }
@@ -61,15 +61,15 @@ func benchCommand() *cobra.Command {
 	var flags benchFlags
 	command := &cobra.Command{
 		Use: "bench", Short: "Load-test this database with concurrent duplicates", Args: noArguments,
-		Long: "Load-test this database with concurrent duplicates: each intent is delivered several times,\n" +
-			"and its handler writes a row. Its effects are counted then: there must be one of each.\n\n" +
-			"It works under a consumer of its own, oncebox-bench, and removes what it has made. Other clients of the\n" +
-			"database feel the load. The user needs the right to create a table in the schema.",
+		Long: "Load-test this database with concurrent duplicates. Each intent is delivered several times to a\n" +
+			"handler that writes a row. The command then checks that each intent has exactly one row.\n\n" +
+			"It uses its own consumer, oncebox-bench, and removes its data afterwards. The load affects other\n" +
+			"clients of the database. The role must be allowed to create a table in the schema.",
 	}
-	command.Flags().IntVar(&flags.connections, "connections", 8, "connections, and deliveries at once")
-	command.Flags().IntVar(&flags.intents, "intents", 2000, "intents")
+	command.Flags().IntVar(&flags.connections, "connections", 8, "number of connections, and of concurrent deliveries")
+	command.Flags().IntVar(&flags.intents, "intents", 2000, "number of intents")
 	command.Flags().IntVar(&flags.deliveries, "deliveries", 5, "deliveries of each intent")
-	command.Flags().DurationVar(&flags.longest, "for", 30*time.Second, "end after this long, if not all is done")
+	command.Flags().DurationVar(&flags.longest, "for", 30*time.Second, "stop after this long, even if deliveries remain")
 	sessionFlags(command)
 	command.RunE = func(command *cobra.Command, _ []string) error {
 		if err := flags.validate(); err != nil {
@@ -102,7 +102,7 @@ func runBench(ctx context.Context, s *session, flags benchFlags) (err error) {
 	case err != nil:
 		return err
 	case view.MostEffects > 1 || view.Intents > 0 && view.LeastEffects != 1:
-		return errors.New("an intent has not taken effect once: please report this")
+		return errors.New("an intent has not taken effect exactly once: please report this")
 	case view.Failed > 0:
 		return fmt.Errorf("%d deliveries failed: %w", view.Failed, b.failure)
 	}

@@ -19,7 +19,7 @@ import (
 
 const benchName = "oncebox-bench"
 
-// Statements of a bench. Its table also keeps two from running at once.
+// The statements of a bench. Its table also prevents concurrent runs.
 const (
 	makeEffects  = `CREATE TABLE oncebox.bench_effect (intent integer NOT NULL)`
 	insertEffect = `INSERT INTO oncebox.bench_effect (intent) VALUES ($1)`
@@ -71,8 +71,8 @@ func (b *bench) key(intent int) dedup.Key {
 	return dedup.Key{Scope: dedup.Global, ID: fmt.Sprintf("%s-%d", b.name, intent)}
 }
 
-// run delivers until all is done or the time is over. The deliveries of an intent follow one another,
-// so that as many are working on it at once as there are connections.
+// run delivers until it is done or time runs out. An intent's deliveries are issued consecutively, so that the
+// connections compete for it.
 func (b *bench) run(ctx context.Context) (benchView, error) {
 	began := time.Now()
 	end := began.Add(b.flags.longest)
@@ -104,7 +104,7 @@ func (b *bench) run(ctx context.Context) (benchView, error) {
 		return view, fmt.Errorf("count effects: %w", err)
 	}
 	if intents < len(b.taken) {
-		view.LeastEffects = 0 // of one that is said to have taken effect
+		view.LeastEffects = 0 // an intent that was reported as handled has no row
 	}
 	return view, nil
 }
@@ -145,10 +145,10 @@ func timesOf(took []time.Duration) timesView {
 	return timesView{Count: len(took), Half: seconds(took[len(took)/2]), Most: seconds(took[len(took)*99/100])}
 }
 
-// removeTimeout is long for what a bench may leave.
+// removeTimeout is ample for deleting a bench's data.
 const removeTimeout = time.Minute
 
-// remove takes everything back that the bench has made, also when it was interrupted.
+// remove deletes everything that the bench created, even after an interrupt.
 func (b *bench) remove(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
 	defer cancel()

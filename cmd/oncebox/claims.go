@@ -12,13 +12,13 @@ import (
 )
 
 func claimsCommand() *cobra.Command {
-	claims := &cobra.Command{Use: "claims", Short: "See and forget what is claimed on the transactional path"}
+	claims := &cobra.Command{Use: "claims", Short: "Inspect and delete the claims of transactional consumers"}
 	claims.AddCommand(showClaimCommand(), forgetClaimCommand(), distrustClaimsCommand())
 	return claims
 }
 
-// byKeyOrID says how a claim is named.
-const byKeyOrID = "The claim is named by its id, as in logs, or by its key on standard input:\n" +
+// byKeyOrID is the help text on identifying a claim.
+const byKeyOrID = "Pass the claim id, as shown in logs, or send the key on standard input:\n" +
 	"  printf 'order-1' | oncebox %s --consumer billing"
 
 type claimView struct {
@@ -46,8 +46,8 @@ func (v claimView) table() table {
 func showClaimCommand() *cobra.Command {
 	var of keyFlags
 	command := &cobra.Command{
-		Use: "show [claim id]", Short: "Say whether an intent was handled", Args: oneClaim,
-		Long: "Say whether an intent was handled.\n\n" + fmt.Sprintf(byKeyOrID, "claims show"),
+		Use: "show [claim id]", Short: "Show whether an intent was handled", Args: oneClaim,
+		Long: "Show whether an intent was handled.\n\n" + fmt.Sprintf(byKeyOrID, "claims show"),
 	}
 	of.add(command)
 	return reads(command, func(ctx context.Context, s *session, args []string) error {
@@ -67,9 +67,9 @@ func showClaimCommand() *cobra.Command {
 func forgetClaimCommand() *cobra.Command {
 	var of keyFlags
 	command := &cobra.Command{
-		Use: "forget [claim id]", Short: "Forget that an intent was handled, so that its next delivery runs again", Args: oneClaim,
-		Long: "Forget that an intent was handled, so that its next delivery runs again.\n\n" +
-			"Its effect is repeated. A claim that a dead letter stands for is kept: redrive or drop that.\n\n" +
+		Use: "forget [claim id]", Short: "Delete a claim, so that the next delivery of its intent runs again", Args: oneClaim,
+		Long: "Delete a claim, so that the next delivery of its intent runs again.\n\n" +
+			"This repeats the effect. The claim of a dead letter is kept: redrive or drop the letter instead.\n\n" +
 			fmt.Sprintf(byKeyOrID, "claims forget"),
 	}
 	of.add(command)
@@ -93,7 +93,7 @@ func forgetClaimCommand() *cobra.Command {
 	})
 }
 
-// findClaim returns a claim of the transactional path, and points to the other one.
+// findClaim returns a transactional claim. If id is a leased record, the error names the right command.
 func (s *session) findClaim(ctx context.Context, id dedup.ClaimID) (store.FoundClaim, error) {
 	claim, err := s.store.FindClaim(ctx, id)
 	if !errors.Is(err, store.ErrNoClaim) {

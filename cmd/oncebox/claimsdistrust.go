@@ -12,13 +12,13 @@ import (
 func distrustClaimsCommand() *cobra.Command {
 	var consumer, until string
 	command := &cobra.Command{
-		Use: "distrust", Short: "Say that a consumer's claims may be missing, as after restoring a backup", Args: noArguments,
-		Long: "Say that a consumer's claims may be missing, as after restoring a backup.\n\n" +
-			"A message that was sent to it earlier and has no claim may or may not have been handled: it is not\n" +
-			"run, but kept for an operator, or the consumer's reconciler is asked. This can't be taken back.",
+		Use: "distrust", Short: "Declare that a consumer's claims may be missing, as after restoring a backup", Args: noArguments,
+		Long: "Declare that a consumer's claims may be missing, as after restoring a backup.\n\n" +
+			"An earlier message without a claim may already have been handled. Instead of running it, the\n" +
+			"consumer keeps it for an operator or calls its reconciler. This cannot be undone.",
 	}
 	command.Flags().StringVar(&consumer, "consumer", "", "the consumer (required)")
-	command.Flags().StringVar(&until, "until", "", "the instant before which claims may be missing, as in 2026-01-02T15:04:05Z; by default now")
+	command.Flags().StringVar(&until, "until", "", "time before which claims may be missing, as in 2026-01-02T15:04:05Z (default now)")
 	return changes(command, func(ctx context.Context, s *session, o order, _ []string) error {
 		asked := store.DistrustOrder{Consumer: consumer, Who: o.who, Why: o.why}
 		if consumer == "" {

@@ -24,7 +24,7 @@ func consoleCommand() *cobra.Command {
 		Use: "console", Short: "Serve the web console on this machine", Args: noArguments,
 		Long: "Serve the web console on 127.0.0.1, until Ctrl-C.\n\n" +
 			"It prints a link that works once, in one browser. From another machine, forward the port with ssh -L.\n" +
-			"Without --allow it is read-only, and a role that may only read is enough.",
+			"Without --allow, the console is read-only and needs only a read-only role.",
 	}
 	known := []string{"all"}
 	for _, action := range console.Actions() {
@@ -32,8 +32,8 @@ func consoleCommand() *cobra.Command {
 	}
 	schemaFlag(command)
 	command.Flags().Uint16Var(&port, "port", 0, "port to listen on (default: a free one)")
-	command.Flags().StringSliceVar(&allowed, "allow", nil, "what may be done, joined by commas: "+strings.Join(known, ", "))
-	command.Flags().StringVar(&who, "who", "", "who asks, for the audit (default $"+operatorVariable+", or the user of this machine)")
+	command.Flags().StringSliceVar(&allowed, "allow", nil, "actions to allow, separated by commas: "+strings.Join(known, ", "))
+	command.Flags().StringVar(&who, "who", "", "your name, for the audit trail (default $"+operatorVariable+", or your login name)")
 	command.RunE = func(command *cobra.Command, _ []string) error {
 		if slices.ContainsFunc(allowed, func(one string) bool { return !slices.Contains(known, one) }) {
 			return wrongUse("--allow takes %s", strings.Join(known, ", "))

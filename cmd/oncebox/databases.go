@@ -23,19 +23,19 @@ import (
 const databasesVariable = "ONCEBOX_DATABASES"
 
 const (
-	// askedAtOnce bounds the databases that are asked at the same time.
+	// askedAtOnce limits the number of databases that are queried concurrently.
 	askedAtOnce = 20
-	// reachedWithin is how long one of several databases may take to answer at first.
+	// reachedWithin is the default connect timeout when there are several databases.
 	reachedWithin = 5 * time.Second
 )
 
 // databaseFlag lets a command work on one of several databases.
 func databaseFlag(command *cobra.Command) {
-	command.Flags().String("database", "", "one of the databases that $"+databasesVariable+" lists")
+	command.Flags().String("database", "", "name of the database to use, from $"+databasesVariable)
 }
 
-// listed returns the databases that the environment lists: all, or the one that was asked for. There is none when
-// it names a single one.
+// listed returns the databases in ONCEBOX_DATABASES, or only the one that --database selects. It returns nil if the
+// variable is not set.
 func listed(command *cobra.Command) ([]shards.Database, error) {
 	wanted, _ := command.Flags().GetString("database")
 	if os.Getenv(databasesVariable) == "" {
@@ -63,8 +63,8 @@ func namesOf(all []shards.Database) string {
 	return strings.Join(names, ", ")
 }
 
-// asksAll makes a command that looks, or does what is the same everywhere, ask all databases at once. What each
-// prints becomes one page, with a column that names the database; one that is down is a row there.
+// asksAll makes a command run on all databases concurrently. It suits commands that only read, or do the same
+// everywhere. The output is merged, with a column for the database and a row for each one that is down.
 func asksAll(command *cobra.Command) *cobra.Command {
 	databaseFlag(command)
 	run := command.RunE
@@ -83,7 +83,7 @@ func asksAll(command *cobra.Command) *cobra.Command {
 	return command
 }
 
-// asksOne makes a command that changes what somebody has decided about ask for the database, if there are several.
+// asksOne makes a command require --database if there are several, as applying an operator's decision does.
 func asksOne(command *cobra.Command) *cobra.Command {
 	databaseFlag(command)
 	run := command.RunE
@@ -95,7 +95,7 @@ func asksOne(command *cobra.Command) *cobra.Command {
 		case len(all) == 0:
 			return run(command, args)
 		case len(all) > 1:
-			return wrongUse("--database is missing: this is done to one; there are: %s", namesOf(all))
+			return wrongUse("--database is missing: this command runs on one database; there are: %s", namesOf(all))
 		case os.Getenv(dsnVariable) != "" && !command.Flags().Changed("database"):
 			return wrongUse("--database is missing: $%s and $%s are both set, and may name different ones; --database %s is that of $%s, or unset that",
 				databasesVariable, dsnVariable, all[0].Name, databasesVariable)
@@ -107,7 +107,7 @@ func asksOne(command *cobra.Command) *cobra.Command {
 
 type answerKey struct{}
 
-// on is a command as it works on one of several databases. What it prints is kept if that is collected.
+// on returns a copy of command that runs on a's database. If collected is set, the output is stored in a.
 func on(command *cobra.Command, a *answer, collected bool) *cobra.Command {
 	a.collected = collected
 	one := *command
@@ -133,14 +133,14 @@ func answerOf(command *cobra.Command) *answer {
 	return nil
 }
 
-// answer is what a command has printed of one database, and how it has ended.
+// answer holds a command's output and error for one database.
 type answer struct {
 	database  shards.Database
 	collected bool
 	values    []any
 	parts     []any
 	err       error
-	// keeps is for a command that prints again and again, and gets each value.
+	// keeps, if set, receives each value of a command that prints repeatedly.
 	keeps func(value any)
 }
 
@@ -173,7 +173,7 @@ func (a *answer) isNowhere() bool {
 
 func (a *answer) hasFailed() bool { return a.err != nil && statusOf(a.err, true) != statusFound }
 
-// askAll runs a command on each database at once. What is on standard input is for each.
+// askAll runs a command on all databases concurrently. Each run gets the whole standard input.
 func askAll(command *cobra.Command, all []shards.Database, run func(*cobra.Command) error) []*answer {
 	in := command.InOrStdin()
 	command.SetIn(&whole{in, sync.OnceValues(func() ([]byte, error) { return io.ReadAll(in) })})
@@ -195,7 +195,7 @@ func askAll(command *cobra.Command, all []shards.Database, run func(*cobra.Comma
 	return answers
 }
 
-// turns lets several write, one line after another.
+// turns serializes concurrent writes.
 type turns struct {
 	mu sync.Mutex // guards to
 	to io.Writer
@@ -207,7 +207,7 @@ func (t *turns) Write(line []byte) (int, error) {
 	return t.to.Write(line)
 }
 
-// whole is an input that many read, each of them all of it.
+// whole is an input that several readers can each read in full.
 type whole struct {
 	io.Reader
 	all func() ([]byte, error)
@@ -219,19 +219,19 @@ func inputOf(command *cobra.Command) io.Reader {
 	if many, is := in.(*whole); is {
 		all, err := many.all()
 		if err != nil {
-			return in // which says it again
+			return in // reading it repeats the error
 		}
 		return bytes.NewReader(all)
 	}
 	return in
 }
 
-// tellAll prints the answers as one page, and returns the worst of their ends.
+// tellAll prints the answers as one page, and returns an error with the worst exit status.
 func tellAll(p page, answers []*answer) error {
 	if slices.ContainsFunc(answers, func(a *answer) bool { return !a.hasFailed() }) {
 		answers = slices.DeleteFunc(answers, (*answer).isNowhere)
 	} else if !slices.ContainsFunc(answers, func(a *answer) bool { return !a.isNowhere() }) {
-		return answers[0].err // which all say
+		return answers[0].err // no database has it
 	}
 	value, err := joined(answers)
 	if err != nil {
@@ -243,7 +243,7 @@ func tellAll(p page, answers []*answer) error {
 	return endOf(answers)
 }
 
-// endOf is the worst end of all. Why one has failed is on the page.
+// endOf returns an error with the worst exit status of the answers. The page already shows why each failed.
 func endOf(answers []*answer) error {
 	worst := 0
 	var said, failed []string
@@ -269,8 +269,8 @@ func endOf(answers []*answer) error {
 	return &statusError{worst, errors.New(strings.Join(said, "\n"))}
 }
 
-// joined is one list of what the databases answer in JSON, each object with its database. One that has failed
-// is an object with the error.
+// joined merges the JSON output into one list and adds the database to each object. A failure becomes an object with
+// the error.
 func joined(answers []*answer) ([]json.RawMessage, error) {
 	all := []json.RawMessage{}
 	for _, a := range answers {
@@ -309,8 +309,8 @@ func (a *answer) named(object json.RawMessage) json.RawMessage {
 	return append([]byte(`{"database":"`+a.database.Name+`"`), rest...)
 }
 
-// merged is a page of all answers for people. Tables with the same head become one, with a column for the
-// database, and lines begin with it.
+// merged merges the text output. Tables with the same header are joined and get a database column; other lines are
+// prefixed with the database.
 func merged(answers []*answer) (parts []any) {
 	tables := make(map[string]int) // by their heads: where they are in parts
 	for _, a := range answers {

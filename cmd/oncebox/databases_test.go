@@ -92,7 +92,7 @@ func TestDatabases_AChangeIsForOne(t *testing.T) {
 	euLetter, usLetter := eu.bury("1"), us.bury("2")
 	status, _, errOut := execute(t, "", "dead", "drop", usLetter, "--why", "test")
 	require.Equal(t, statusWrongUse, status)
-	require.Contains(t, errOut, "--database is missing: this is done to one; there are: eu, us, down")
+	require.Contains(t, errOut, "--database is missing: this command runs on one database; there are: eu, us, down")
 	status, _, errOut = execute(t, "", "dead", "drop", usLetter, "--why", "test", "--database", "us")
 	require.Zero(t, status, errOut)
 	_, out, _ := execute(t, "", "dead", "list")

@@ -54,7 +54,7 @@ func viewOfLetter(one store.Forecast) letterView {
 // letterID has the form of a UUID, as in the table.
 func letterID(id [16]byte) string { return dedup.ClaimID(id).String() }
 
-// foretold says what a redrive would do.
+// foretold describes what a redrive would do.
 func foretold(one store.Forecast) string {
 	words := triage.WordsOf(one.Prospect)
 	if !one.Until.IsZero() {
@@ -69,8 +69,8 @@ func listLettersCommand() *cobra.Command {
 	var reasons bool
 	command := &cobra.Command{Use: "list", Short: "List dead letters, the newest first", Args: noArguments}
 	which.add(command)
-	command.Flags().IntVar(&limit, "limit", 50, "the most letters to list")
-	command.Flags().BoolVar(&reasons, "reasons", false, "add the texts of the errors, which may reveal the contents of the messages")
+	command.Flags().IntVar(&limit, "limit", 50, "maximum number of letters to list")
+	command.Flags().BoolVar(&reasons, "reasons", false, "show the error texts, which may reveal message contents")
 	return reads(command, func(ctx context.Context, s *session, _ []string) error {
 		if limit < 1 {
 			return wrongUse("--limit is less than 1")
@@ -117,9 +117,9 @@ func showLetterCommand() *cobra.Command {
 	var whole bool
 	command := &cobra.Command{
 		Use: "show <letter or claim>", Short: "Show a dead letter, and why it was dead-lettered", Args: cobra.ExactArgs(1),
-		Long: "Show a dead letter, and why it was dead-lettered. It is named by its id, or by that of its claim, as in logs.\n\n" +
-			"Of the message only the names of its metadata are shown, and its size. With --payload all of it\n" +
-			"is, with whatever personal or secret it holds.",
+		Long: "Show a dead letter, and why it was dead-lettered. Pass its id, or its claim id as shown in logs.\n\n" +
+			"By default, only the message's size and metadata names are shown. --payload shows the whole message,\n" +
+			"including any personal or secret data.",
 	}
 	command.Flags().BoolVar(&whole, "payload", false, "show the message itself: metadata and payload")
 	return reads(command, func(ctx context.Context, s *session, args []string) error {
@@ -156,7 +156,7 @@ func showLetterCommand() *cobra.Command {
 			{"forecast", foretold(forecast)}, {"next", view.Next},
 		}}
 		if whole {
-			s.note("this is the message itself, with whatever personal or secret it holds")
+			s.note("this is the whole message, including any personal or secret data")
 			view.Message = viewOfMessage(letter)
 			metadata := table{{"METADATA", "VALUE"}}
 			for _, name := range view.Metadata {
@@ -168,7 +168,7 @@ func showLetterCommand() *cobra.Command {
 	})
 }
 
-// afterLetter says what to do about a letter, by its forecast. The command comes last, to be copied.
+// afterLetter returns the next step for a letter's forecast. The command comes last, for easy copying.
 func (s *session) afterLetter(forecast store.Forecast) string {
 	letter := forecast.Letter
 	id := letterID(letter.ID)
@@ -212,7 +212,7 @@ func viewOfMessage(letter store.StoredLetter) *messageView {
 	return &messageView{Metadata: letter.Metadata, PayloadBase64: base64.StdEncoding.EncodeToString(letter.Payload)}
 }
 
-// letterNamed reads the id of a letter. What is none is not repeated.
+// letterNamed parses a letter ID. The error does not echo invalid input.
 func letterNamed(text string) ([16]byte, error) {
 	id, err := dedup.ParseClaimID(text)
 	if err != nil {

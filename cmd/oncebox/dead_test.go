@@ -98,7 +98,7 @@ func TestDead_AMessageIsShownOnlyWhenThatIsAskedFor(t *testing.T) {
 	for _, form := range [][]string{nil, {"--json"}} {
 		status, out, errOut := execute(t, "", append([]string{"dead", "show", letter, "--payload", "--schema", b.db.Schema}, form...)...)
 		require.Zero(t, status, errOut)
-		require.Contains(t, errOut, "whatever personal or secret it holds")
+		require.Contains(t, errOut, "including any personal or secret data")
 		require.Contains(t, out, "secret-payload")
 		require.Contains(t, out, "secret-header")
 	}

@@ -25,10 +25,10 @@ func (f *letterFlags) add(to *cobra.Command) {
 	flags.StringVar(&f.consumer, "consumer", "", "only letters of this consumer")
 	flags.StringVar(&f.class, "class", "", "only letters of this class, such as permanent or exhausted")
 	flags.StringVar(&f.topic, "topic", "", "only letters that came from this topic")
-	flags.StringVar(&f.cause, "cause", "", "only letters of this cause, as \"oncebox dead causes\" names it")
+	flags.StringVar(&f.cause, "cause", "", "only letters with this cause id, from \"oncebox dead causes\"")
 	flags.StringVar(&f.forecast, "forecast", "", "only letters with this forecast, such as runs or done")
-	flags.StringVar(&f.since, "since", "", "only letters that failed last at this time or later, as in 2026-01-02T15:04:05Z")
-	flags.StringVar(&f.until, "until", "", "only letters that failed last at this time or before: none that came since you looked")
+	flags.StringVar(&f.since, "since", "", "only letters that last failed at or after this time, as in 2026-01-02T15:04:05Z")
+	flags.StringVar(&f.until, "until", "", "only letters that last failed at or before this time; use it to exclude new arrivals")
 }
 
 var causeForm = regexp.MustCompile(`^([0-9a-f]{12})?$`)
@@ -110,13 +110,13 @@ func causesCommand() *cobra.Command {
 	var flags letterFlags
 	var limit int
 	command := &cobra.Command{
-		Use: "causes", Short: "Group dead letters by their errors, and say what a redrive would do", Args: noArguments,
-		Long: "Group the newest 10,000 dead letters by their errors, and say what a redrive would do. It only reads.\n\n" +
-			"In errors, what is quoted and words with a digit or an @ are replaced by #. The rest is shown, and may\n" +
-			"reveal the contents of the messages. Each command that is printed takes what is shown, and nothing that comes later.",
+		Use: "causes", Short: "Group dead letters by error, and forecast what a redrive would do", Args: noArguments,
+		Long: "Group the newest 10,000 dead letters by error, and forecast what a redrive would do. It only reads.\n\n" +
+			"In errors, quoted text and words with a digit or an @ are replaced by #. The rest is shown, and may\n" +
+			"reveal message contents. The suggested commands select only the letters shown, not later ones.",
 	}
 	flags.add(command)
-	command.Flags().IntVar(&limit, "limit", 20, "the most causes to list")
+	command.Flags().IntVar(&limit, "limit", 20, "maximum number of causes to list")
 	return reads(command, func(ctx context.Context, s *session, _ []string) error {
 		which, err := flags.selection()
 		if err != nil {

@@ -19,19 +19,19 @@ func redriveCommand() *cobra.Command {
 	var asNew, anyway bool
 	command := &cobra.Command{
 		Use:   "redrive [letter]...",
-		Short: "Send the messages of dead letters again, the oldest first",
-		Long: "Send the messages of dead letters again, the oldest first: those that are named, or those that\n" +
-			"--consumer, --class, --topic and --cause select. A relay publishes them, and all consumers of the topic get\n" +
-			"them. Who has handled one before acks it, unless its keys are the places of messages in the topic:\n" +
-			"to such a consumer each is new. What the others will do is said as far as this database knows it.\n\n" +
-			"An intent that has taken effect by another message, or may have, is refused. With --as-new it runs\n" +
-			"all the same, and an effect is repeated: a customer may be charged twice.\n\n" +
-			"With --forecast and --until a letter is refused that has changed since you looked. Begin with\n" +
+		Short: "Publish dead letters again, oldest first",
+		Long: "Publish dead letters again, oldest first. Pass their ids, or select them with --consumer, --class,\n" +
+			"--topic and --cause. A relay publishes the messages, and every consumer of the topic gets them.\n" +
+			"Consumers that have already handled a message ack it, unless their keys are offsets: those handle it\n" +
+			"again. The output shows what the other consumers known to this database will do.\n\n" +
+			"A letter is refused if its intent has taken effect through another message, or may have. --as-new\n" +
+			"runs it anyway and repeats the effect: a customer may be charged twice.\n\n" +
+			"--forecast and --until refuse letters that have changed since you inspected them. Start with\n" +
 			"`oncebox dead causes`, which prints such commands, or with --dry-run.",
 	}
-	command.Flags().StringVar(&to, "to", "", "send to this topic (default: where each came from)")
-	command.Flags().BoolVar(&asNew, "as-new", false, "run intents again although they have taken effect, or may have")
-	command.Flags().BoolVar(&anyway, "anyway", false, "go on although no relay is alive that would publish the messages")
+	command.Flags().StringVar(&to, "to", "", "publish to this topic (default: each letter's original topic)")
+	command.Flags().BoolVar(&asNew, "as-new", false, "run intents again even if they have taken effect, or may have")
+	command.Flags().BoolVar(&anyway, "anyway", false, "continue even if no relay is running to publish the messages")
 	return lettersOrder(command, "redriven", func(ctx context.Context, s *session) error {
 		return relayAlive(ctx, s, anyway)
 	}, func(ctx context.Context, s *session, asked store.LetterOrder, dry bool) (kept time.Duration, err error) {
@@ -39,7 +39,7 @@ func redriveCommand() *cobra.Command {
 	})
 }
 
-// relayAlive refuses to go on if nobody would publish.
+// relayAlive returns an error if no relay is running, unless anyway is set.
 func relayAlive(ctx context.Context, s *session, anyway bool) error {
 	if anyway {
 		return nil
@@ -55,9 +55,9 @@ func dropLettersCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use:   "drop [letter]...",
 		Short: "Permanently remove dead letters, with their messages",
-		Long: "Permanently remove dead letters, with their messages: those that are named, or those that --consumer,\n" +
-			"--class, --topic and --cause select. Their claims stay until their retention ends, so that their messages are\n" +
-			"dead-lettered again if they are redelivered.",
+		Long: "Permanently remove dead letters, with their messages. Pass their ids, or select them with\n" +
+			"--consumer, --class, --topic and --cause. Their claims stay until their retention ends, so a\n" +
+			"redelivered message is dead-lettered again.",
 	}
 	ready := func(context.Context, *session) error { return nil }
 	return lettersOrder(command, "dropped", ready, func(ctx context.Context, s *session, asked store.LetterOrder, dry bool) (time.Duration, error) {
@@ -76,8 +76,8 @@ func dropLettersCommand() *cobra.Command {
 	})
 }
 
-// chosenLetters are those that are named, or selected; the oldest first. They are read before any is
-// changed: a letter that comes back must not be taken twice.
+// chosenLetters returns the named letters, or the selected ones oldest first. It reads all before any is changed, so
+// that a letter that fails again is not processed twice.
 func (s *session) chosenLetters(ctx context.Context, which triage.Selection, named []string) (ids [][16]byte, err error) {
 	switch selected := which.Consumer != "" || which.Class != "" || which.Topic != "" || which.Cause != ""; {
 	case selected == (len(named) > 0):
@@ -87,7 +87,7 @@ func (s *session) chosenLetters(ctx context.Context, which triage.Selection, nam
 		slices.Reverse(ids)
 		return ids, err
 	case !which.Since.IsZero():
-		return nil, wrongUse("--since selects letters, and these are named")
+		return nil, wrongUse("--since cannot be combined with letter ids")
 	}
 	for _, text := range named {
 		id, err := letterNamed(text)
@@ -125,8 +125,8 @@ func lettersOrder(
 	var rate float64
 	var limit int
 	flags.add(command)
-	command.Flags().IntVar(&limit, "limit", 0, "take only so many, the oldest first: 1 to try one (default all)")
-	command.Flags().Float64Var(&rate, "rate", 50, "the most letters a second")
+	command.Flags().IntVar(&limit, "limit", 0, "maximum number of letters, oldest first; use 1 to try one (default all)")
+	command.Flags().Float64Var(&rate, "rate", 50, "maximum letters per second")
 	return changes(command, func(ctx context.Context, s *session, o order, args []string) error {
 		which, err := flags.selection()
 		if err != nil {
@@ -184,7 +184,7 @@ func (v *lettersView) each(ctx context.Context, s *session, rate float64, ids []
 	return nil
 }
 
-// note counts what became of a letter. An error that has nothing to do with it is returned.
+// note counts the result for a letter. It returns errors that are not specific to the letter.
 func (v *lettersView) note(id [16]byte, kept time.Duration, err error) error {
 	switch {
 	case errors.Is(err, store.ErrNoLetter):
@@ -202,14 +202,14 @@ func (v *lettersView) note(id [16]byte, kept time.Duration, err error) error {
 	return nil
 }
 
-// print says what was done, then what else there is to say. Under --json it prints view, of which v is a part.
+// print prints a summary followed by more. With --json it prints view, which contains v.
 func (v *lettersView) print(s *session, done string, view any, more ...any) error {
 	said := fmt.Sprintf("%d %s", v.Done, done)
 	if v.DryRun {
 		said = fmt.Sprintf("%d would be %s", v.Done, done)
 	}
 	if v.Kept > 0 {
-		said += fmt.Sprintf(", %d of them kept back for up to %v: their broker would drop what it has just seen", v.Kept, store.Resending)
+		said += fmt.Sprintf(", %d of them kept back for up to %v: the broker would drop them as duplicates", v.Kept, store.Resending)
 	}
 	if v.Gone > 0 {
 		said += fmt.Sprintf("; %d are gone: another operator has handled them", v.Gone)

@@ -17,21 +17,21 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// A letter that goes back to its topic reaches all who read that. What the others will do with it follows from
-// their claims, if they go by the same key as the consumer that has given the message up.
+// A redriven letter reaches every consumer of its topic. Their claims show what they will do with it, provided that
+// they use the same key as the consumer that dead-lettered it.
 
 // readerView is what another consumer of a topic does with the messages that are sent to it again.
 type readerView struct {
 	Topic    string `json:"topic"`
 	Consumer string `json:"consumer"`
-	// Done counts those that it has handled or dead-lettered, and acks; New those of which it knows nothing, and which it
-	// handles; Unknown those whose key can't be found out from the letter.
+	// Done counts messages that the consumer has handled or dead-lettered, and will ack. New counts those that it will
+	// handle, and Unknown those whose key cannot be recovered from the letter.
 	Done    int `json:"has_done"`
 	New     int `json:"will_handle"`
 	Unknown int `json:"unknown"`
 }
 
-// readers finds out who reads topics.
+// readers tracks the consumers of each topic.
 type readers struct {
 	*session
 	of     map[string][]string // consumers by topic, by name
@@ -65,7 +65,7 @@ func (s *session) readers(ctx context.Context) (*readers, error) {
 	return r, err
 }
 
-// redrive sends the message of a letter again, or finds out whether it would be refused, and what others do with it.
+// redrive redrives a letter, or checks it in a dry run, and records what other consumers will do with it.
 func (s *session) redrive(ctx context.Context, order store.RedriveOrder) (kept time.Duration, err error) {
 	letter, err := s.store.FindLetter(ctx, order.Letter)
 	if err != nil {
@@ -139,10 +139,10 @@ func (r *readers) hasDone(ctx context.Context, name string, key dedup.Key) (bool
 	return record != nil, err
 }
 
-// othersView is what the others of the topics do, as far as this database knows.
+// othersView forecasts what the topics' other consumers will do, from this database's data.
 type othersView struct {
 	Readers []readerView `json:"readers"`
-	// Silent are consumers that may read the topics, too: they have not told which they read.
+	// Silent lists consumers that have not reported their topics, and so may also get the messages.
 	Silent []string `json:"topics_unknown_of"`
 	// Alone are topics of which no other consumer has reported to this database.
 	Alone []string `json:"no_other_known_of"`
@@ -159,14 +159,14 @@ func (r *readers) view() *othersView {
 	return &view
 }
 
-// parts are what people read of it.
+// parts returns the text output.
 func (o othersView) parts() (parts []any) {
 	if len(o.Readers) > 0 {
 		rows := table{{"ALSO GOES TO", "TOPIC", "HAS DONE IT", "WILL HANDLE IT", "CAN'T TELL"}}
 		for _, one := range o.Readers {
 			rows = append(rows, []any{one.Consumer, one.Topic, one.Done, one.New, one.Unknown})
 		}
-		parts = append(parts, rows, "This goes by the key of the consumer that gave them up: to one with keys of another kind they may be new.")
+		parts = append(parts, rows, "This assumes the same keys as the consumer that dead-lettered them. A consumer with other keys may handle them as new.")
 	}
 	for _, topic := range o.Alone {
 		parts = append(parts, fmt.Sprintf("No other consumer of topic %s has reported to this database; whether one elsewhere gets them again can't be known.", orDash(topic)))
@@ -190,7 +190,7 @@ func keyOfLetter(letter store.StoredLetter) (dedup.Key, bool) {
 		return key, false
 	}
 	values := append(slices.Collect(maps.Values(letter.Metadata)), letter.MessageID)
-	for name, source := range letter.Metadata { // a CloudEvent has both, whatever is before their names
+	for name, source := range letter.Metadata { // a CloudEvent has source and id, under any prefix
 		if prefix, is := strings.CutSuffix(name, "source"); is {
 			values = append(values, dedup.JoinParts(source, letter.Metadata[prefix+"id"]))
 		}
@@ -198,7 +198,7 @@ func keyOfLetter(letter store.StoredLetter) (dedup.Key, bool) {
 	var document any
 	decoder := json.NewDecoder(bytes.NewReader(letter.Payload))
 	decoder.UseNumber()
-	_ = decoder.Decode(&document) // what is no JSON has no fields
+	_ = decoder.Decode(&document) // a payload that is not JSON has no fields
 	for _, value := range scalars(document, values) {
 		if key, is := matches(dedup.Key{Scope: dedup.Global, ID: value}); is {
 			return key, true

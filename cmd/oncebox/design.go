@@ -10,7 +10,7 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// designFlags say what to write, and of what.
+// designFlags select the inputs and outputs of the design command.
 type designFlags struct {
 	format, layout, to        string
 	answers, codeFolder, date string
@@ -22,14 +22,14 @@ type designFlags struct {
 func designCommand() *cobra.Command {
 	var flags designFlags
 	command := &cobra.Command{
-		Use: "design [folder]...", Short: "Generate a design document on how a system takes effect once, from what runs",
-		Long: "Write a document for reviewers, auditors and colleagues: what may come twice, what that would cost, and\n" +
-			"what becomes of it. It is made from the Go programs in the folders, from the database if\n" +
-			dsnVariable + " names one, and from " + answers.File + ", which has what only people can say. On a\n" +
-			"terminal it asks for that.\n" +
+		Use: "design [folder]...", Short: "Generate an idempotency design document from your code and database",
+		Long: "Write a document for reviewers, auditors and colleagues: where duplicates can occur, what they would\n" +
+			"cost, and how they are handled. Its sources are the Go programs in the folders, the database if\n" +
+			dsnVariable + " is set, and " + answers.File + ", which holds your answers to questions that code cannot\n" +
+			"settle. On a terminal, the command asks those questions.\n" +
 			"  oncebox design ./...\n" +
-			"  oncebox design --check ./...    in CI: fails when program, database, answers and document differ\n\n" +
-			"Without folders it reads ./... .",
+			"  oncebox design --check ./...     in CI: fails if code, database, answers and document disagree\n\n" +
+			"The default folder is ./... .",
 		RunE: func(command *cobra.Command, folders []string) error {
 			if !slices.Contains([]design.Diagrams{"", design.SomeDiagrams, design.AllDiagrams, design.NoDiagrams}, design.Diagrams(flags.diagrams)) {
 				return wrongUse("--diagrams %s: it is all, none or auto", flags.diagrams)
@@ -39,16 +39,16 @@ func designCommand() *cobra.Command {
 	}
 	sessionFlags(command)
 	set := command.Flags()
-	set.StringVar(&flags.format, "format", "", "html or md (default that of the document that is there, else html)")
-	set.StringVar(&flags.layout, "layout", string(document.Auto), "single, folder, or auto: a folder when it is long")
-	set.StringVar(&flags.to, "out", "docs/"+usualName, "where to write it, with or without its ending")
-	set.StringVar(&flags.answers, "answers", "", "file with what people say; with it nothing is asked (default "+answers.File+")")
-	set.BoolVar(&flags.questions, "questions", false, "print what only people can say as JSON, and write nothing")
-	set.BoolVar(&flags.check, "check", false, "write nothing; exit status 3 when the document is no longer true")
-	set.BoolVar(&flags.allowUnmet, "allow-unmet", false, "accept what the design lacks; without it that is exit status 3. The document says what to do instead")
-	set.StringVar(&flags.codeFolder, "code", "", "write the design into this folder, too: as code, tests, alerts and tables")
+	set.StringVar(&flags.format, "format", "", "html or md (default: the existing document's format, or html)")
+	set.StringVar(&flags.layout, "layout", string(document.Auto), "single, folder, or auto (a folder if the document is long)")
+	set.StringVar(&flags.to, "out", "docs/"+usualName, "output path, with or without the extension")
+	set.StringVar(&flags.answers, "answers", "", "read the answers from this file and ask no questions (default "+answers.File+")")
+	set.BoolVar(&flags.questions, "questions", false, "print the open questions as JSON, and write nothing")
+	set.BoolVar(&flags.check, "check", false, "write nothing; exit status 3 if the document is out of date")
+	set.BoolVar(&flags.allowUnmet, "allow-unmet", false, "accept unmet requirements instead of exiting with status 3; the document lists the alternatives")
+	set.StringVar(&flags.codeFolder, "code", "", "also generate code, tests, alerts and tables in this folder")
 	set.StringVar(&flags.date, "date", "", "date of the document, as in 2026-01-31 (default $SOURCE_DATE_EPOCH, else that of its last change)")
-	set.StringVar(&flags.diagrams, "diagrams", "", "all, none, or auto: where a picture says more than a table (default as it was written last, else auto)")
+	set.StringVar(&flags.diagrams, "diagrams", "", "all, none, or auto (where clearer than a table); defaults to the last setting, or auto")
 	set.BoolVar(&flags.force, "force", false, "overwrite files that this command has not written")
 	command.MarkFlagsMutuallyExclusive("check", "questions", "code")
 	return command

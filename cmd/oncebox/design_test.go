@@ -106,7 +106,7 @@ func TestDesign_CheckNamesASettingThatHasChanged(t *testing.T) {
 	require.Contains(t, out, "4 days")
 	require.NotContains(t, out, "time.Hour", "code that the document shows")
 	require.Regexp(t, `and \d+ more, which --json lists`, out)
-	require.Contains(t, errOut, "write the document anew")
+	require.Contains(t, errOut, "regenerate the document")
 	designs(t, 0)
 	designs(t, 0, "--check")
 }

@@ -9,19 +9,19 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// difference is something that a document, the program, the database or people say differently.
+// difference is a disagreement between the document, the program, the database and the answers.
 type difference struct {
 	// Says is what the document has, True what holds now. One is empty where something is new, or gone.
 	Says string `json:"says,omitempty"`
 	True string `json:"true,omitempty"`
-	// Places are where what is true now is from: files with their lines, or the database.
+	// Places are the sources of the current value: files with line numbers, or the database.
 	Places []string `json:"places"`
 }
 
-// mostDifferences is how many a person reads: one change of the program may be in many sentences.
+// mostDifferences limits the text output, since one code change can affect many sentences.
 const mostDifferences = 10
 
-// compare tells where sources differ, and what the document says that is no longer true.
+// compare reports conflicts between the sources, and statements in the document that are out of date.
 func (d *designer) compare(plan design.Plan) error {
 	if len(d.shelf.was) == 0 {
 		return fmt.Errorf("there is no document at %s: write it with `oncebox design`, or name it with --out", d.shelf.base)
@@ -48,7 +48,7 @@ func (d *designer) compare(plan design.Plan) error {
 	if len(differences) == 0 {
 		return d.print(differences, "The document says what is true.")
 	}
-	// What has no place follows from the rest, as in code that the document shows.
+	// Differences without a place, as in the document's code samples, follow from the others.
 	slices.SortStableFunc(differences, func(a, b difference) int { return min(len(b.Places), 1) - min(len(a.Places), 1) })
 	told := differences
 	if placed := slices.IndexFunc(differences, func(one difference) bool { return len(one.Places) == 0 }); placed > 0 {
@@ -73,7 +73,7 @@ func (d *designer) compare(plan design.Plan) error {
 	if err := d.print(differences, lines...); err != nil {
 		return err
 	}
-	return found("%s: fix what is wrong, then write the document anew with `oncebox design`", counted(len(differences), "difference"))
+	return found("%s: fix what is wrong, then regenerate the document with `oncebox design`", counted(len(differences), "difference"))
 }
 
 func places(from []document.Source) []string {
@@ -94,7 +94,7 @@ func counted(number int, noun string) string {
 	return fmt.Sprintf("%d %ss", number, noun)
 }
 
-// inventory says in a line what was found: 3 consumers, 1 webhook door, 1 saga, Stripe.
+// inventory summarises what was found: 3 consumers, 1 webhook door, 1 saga, Stripe.
 func inventory(plan design.Plan) string {
 	nouns := map[design.Kind]string{
 		design.Message: "consumer", design.Request: "HTTP endpoint", design.Webhook: "webhook door", design.Saga: "saga", design.Job: "job", design.Call: "call",

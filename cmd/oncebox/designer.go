@@ -25,7 +25,7 @@ import (
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
-// memory is what a document remembers of how it was written: what the database said, and what is drawn.
+// memory is the state stored in a document: the facts from the database, and the diagram setting.
 type memory struct {
 	Diagrams design.Diagrams `json:"diagrams,omitempty"`
 	Database design.Facts    `json:"database,omitzero"`
@@ -41,7 +41,7 @@ type designer struct {
 	shelf          shelf
 	kept           memory // of the document that is there
 	code, database design.Facts
-	said           []byte // the file with what people say
+	said           []byte // contents of the answers file
 }
 
 func newDesigner(command *cobra.Command, flags designFlags, folders []string) *designer {
@@ -85,8 +85,8 @@ func (d *designer) run(ctx context.Context) (err error) {
 	return d.accept(plan)
 }
 
-// gather reads the program, the database and what people have said. Without a database it goes by what
-// that said when the document was written.
+// gather reads the program, the database and the answers. Without a database, it uses the facts stored in the
+// document.
 func (d *designer) gather(ctx context.Context) (err error) {
 	if len(d.shelf.memory) > 0 {
 		if err := json.Unmarshal(d.shelf.memory, &d.kept); err != nil {
@@ -119,7 +119,7 @@ func (d *designer) gather(ctx context.Context) (err error) {
 	return err
 }
 
-// answersFile is where people's answers are, or will be: here, or beside the one program that is read.
+// answersFile returns the path of the answers file: in the working directory, or beside the only program read.
 func (d *designer) answersFile() string {
 	if d.answers != "" {
 		return d.answers
@@ -133,7 +133,7 @@ func (d *designer) answersFile() string {
 	return answers.File
 }
 
-// plan makes the plan with a version of people's file.
+// plan builds the plan from the given contents of the answers file.
 func (d *designer) plan(said []byte) (design.Plan, error) {
 	people, err := answers.Read(d.answersFile(), said)
 	if err != nil {
@@ -146,7 +146,7 @@ func (d *designer) plan(said []byte) (design.Plan, error) {
 	return design.New(design.Merge(d.code, database, people)), nil
 }
 
-// document words a plan. date is used unless the flags or the environment have another.
+// document renders a plan. --date and SOURCE_DATE_EPOCH override date.
 func (d *designer) document(plan design.Plan, date time.Time) (document.Document, error) {
 	if d.date != "" {
 		given, err := time.Parse(time.DateOnly, d.date)

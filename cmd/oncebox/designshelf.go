@@ -16,20 +16,20 @@ import (
 
 // shelf is where a document is kept: as a file, or as a folder of the same name.
 type shelf struct {
-	base   string // without an ending
+	base   string // without the extension
 	format document.Format
 	layout document.Layout
-	// was is what is there: the file, or those of the folder, the first first. Empty when nothing is.
+	// was holds the existing document's files, if any, with the index page first.
 	was []document.File
-	// memory and written are as [document.Memory] has them; own says that it has any, so that this
-	// command has written what is there.
+	// memory and written come from [document.Memory]. own is set if they exist, which shows that this command wrote
+	// the document.
 	memory  []byte
 	written time.Time
 	own     bool
 }
 
-// findShelf reads what is there in the format that is asked for, or else in any. In a folder of other things the
-// document has its usual name.
+// findShelf reads the existing document in the requested format, or in any if none was requested. If out is a folder
+// that is not a document, the document is usualName inside it.
 func findShelf(out, format, layout string) (s shelf, err error) {
 	if about, err := os.Stat(out); strings.HasSuffix(out, "/") || err == nil && about.IsDir() && !holdsDocument(out) {
 		out = filepath.Join(out, usualName)
@@ -49,7 +49,7 @@ func findShelf(out, format, layout string) (s shelf, err error) {
 		case !is:
 			return s, wrongUse("--format %s: it is html or md", format)
 		case s.format != "" && s.format != asked:
-			return s, wrongUse("--out %s ends otherwise than --format %s", out, format)
+			return s, wrongUse("the extension of --out %s does not match --format %s", out, format)
 		}
 		s.format = asked
 	}
@@ -76,7 +76,7 @@ func findShelf(out, format, layout string) (s shelf, err error) {
 	return s, nil
 }
 
-// usualName is what a document is called that nobody names.
+// usualName is the default name of the document.
 const usualName = "idempotency-design"
 
 // holdsDocument reports whether a folder is a document, or is beside one of its name.
@@ -90,7 +90,7 @@ func holdsDocument(dir string) bool {
 	return false
 }
 
-// single is the file that a document becomes that is one.
+// single returns the path of a single-file document.
 func (s shelf) single(format document.Format) string { return s.base + "." + string(format) }
 
 func (s shelf) read(format document.Format) (files []document.File, err error) {
@@ -114,7 +114,7 @@ func (s shelf) read(format document.Format) (files []document.File, err error) {
 		name, _ := filepath.Rel(s.base, name)
 		name = filepath.ToSlash(name)
 		if name == first || !bytes.Contains(files[0].Content, []byte(name)) {
-			continue // somebody else's: the first page leads to all that are ours
+			continue // not ours: the index page links to all our files
 		}
 		content, err := os.ReadFile(filepath.Join(s.base, name))
 		if err != nil {
@@ -133,7 +133,7 @@ func (s shelf) path(files []document.File, i int) string {
 	return filepath.Join(s.base, filepath.FromSlash(files[i].Name))
 }
 
-// same reports whether the files are just what is there.
+// same reports whether the files match those on disk.
 func (s shelf) same(files []document.File) bool {
 	for i, file := range files {
 		is, err := os.ReadFile(s.path(files, i))

@@ -15,7 +15,7 @@ import (
 func (d *designer) list(questions []design.Question) error {
 	type question struct {
 		design.Question
-		// Written is how an answer stands in the file.
+		// Written is the answer's syntax in the file.
 		Written string `json:"written"`
 	}
 	all := []question{}
@@ -30,7 +30,7 @@ const (
 	askFormat  = "format"  // it is not kept with the others: the document's own format is its answer
 )
 
-// talk asks what only people can say, and puts it into their file.
+// talk asks the open questions and saves the answers.
 func (d *designer) talk(ctx context.Context, plan design.Plan) (design.Plan, error) {
 	person := answers.Lines(ctx, d.command.InOrStdin())
 	for {
@@ -56,11 +56,11 @@ func (d *designer) talk(ctx context.Context, plan design.Plan) (design.Plan, err
 	}
 }
 
-// keep writes answers into people's file, and plans with them.
+// keep saves answers to the answers file and returns the updated plan.
 func (d *designer) keep(answered map[string]string) (plan design.Plan, err error) {
 	d.shelf.format = cmp.Or(document.Format(answered[askFormat]), d.shelf.format)
 	delete(answered, askFormat)
-	// What is open then is known when the answers are in.
+	// The remaining questions are known only after the answers are applied.
 	said, err := answers.Set(d.said, answered, nil)
 	if err != nil {
 		return plan, err
@@ -76,5 +76,5 @@ func (d *designer) keep(answered map[string]string) (plan design.Plan, err error
 	}
 	d.note("wrote %s", d.answersFile())
 	d.said = said
-	return d.plan(said) // its lines are sources
+	return d.plan(said) // again, since the plan cites the file's line numbers
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// accept tells what a design lacks, which is an error unless it is accepted.
+// accept prints the unmet requirements and returns an error, unless --allow-unmet is set.
 func (d *designer) accept(plan design.Plan) error {
 	if len(plan.Unmet) == 0 || d.allowUnmet {
 		return nil
@@ -25,7 +25,7 @@ func (d *designer) accept(plan design.Plan) error {
 	return found("%s missing: say it in %s, or accept that with --allow-unmet", counted(len(plan.Unmet), "thing"), d.answersFile())
 }
 
-// write writes the document, and what else is asked for. One that says the same keeps its date.
+// write writes the document and any requested code. An unchanged document keeps its date.
 func (d *designer) write(plan design.Plan) error {
 	dates := []time.Time{time.Now()}
 	if d.shelf.own {
@@ -59,7 +59,7 @@ func (d *designer) write(plan design.Plan) error {
 	return d.summarise(plan, append(paths, more...))
 }
 
-// aside is what stands behind a file's name.
+// aside formats a summary to follow a file name.
 func aside(summary string) string {
 	if summary == "" {
 		return ""
@@ -67,8 +67,8 @@ func aside(summary string) string {
 	return ": " + summary
 }
 
-// writeCode writes the design as code into the folder that was asked for. Of files that say something else
-// it overwrites none unless it is told to, and never the one with people's handlers.
+// writeCode generates code in the --code folder. It overwrites files that differ only with --force, and never
+// overwrites the user's handlers.
 func (d *designer) writeCode(plan design.Plan) (paths []string, err error) {
 	if d.codeFolder == "" {
 		return nil, nil
@@ -84,7 +84,7 @@ func (d *designer) writeCode(plan design.Plan) (paths []string, err error) {
 		changed := err == nil && string(is) != one.Content
 		switch {
 		case changed && one.Theirs:
-			d.note("left %s as it is, with your handlers; remove it to have it written anew", path)
+			d.note("left %s as it is, with your handlers; remove it to regenerate it", path)
 			continue
 		case changed && !d.force:
 			return nil, fmt.Errorf("%s is there and says something else: look at the difference, then overwrite it with --force", path)
@@ -103,7 +103,7 @@ func (d *designer) writeCode(plan design.Plan) (paths []string, err error) {
 	return paths, nil
 }
 
-// summary is what a design comes to, for programs.
+// summary is the JSON output of the design command.
 type summary struct {
 	Decided []string `json:"decided"`
 	Open    []string `json:"open"`
@@ -111,7 +111,7 @@ type summary struct {
 	Files   []string `json:"files"`
 }
 
-// mostLines is what a person reads before the document.
+// mostLines limits the text summary.
 const mostLines = 20
 
 func (d *designer) summarise(plan design.Plan, paths []string) error {

@@ -18,10 +18,11 @@ func doctorCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use:   "doctor",
 		Short: "Find problems and risks in settings, store, server and source",
-		Long: "Look for what hurts, or will, and say what to do: in the settings that running services report, in the\n" +
-			"store, and in its server. With --source also in Go programs; without a database, only there:\n" +
+		Long: "Find problems and risks, and show how to fix them. The doctor checks the settings that running\n" +
+			"services report, the store and its server. --source also checks Go code, or only that if no database\n" +
+			"is set:\n" +
 			"  oncebox doctor --source ./...\n\n" +
-			"Exit status 3 when something is wrong; what is only risky, or advice, does not count.",
+			"Exit status 3 if a finding has the severity wrong. Risky findings and advice do not affect it.",
 		Args: noArguments,
 		RunE: func(command *cobra.Command, _ []string) error {
 			if len(folders) > 0 && chosen(command).Name != "" && !command.Flags().Changed("database") {
@@ -43,7 +44,7 @@ func doctorCommand() *cobra.Command {
 		},
 	}
 	sessionFlags(command)
-	command.Flags().StringSliceVar(&folders, "source", nil, "folders with Go programs to look into, as in ./...")
+	command.Flags().StringSliceVar(&folders, "source", nil, "folders of Go code to check, as in ./...")
 	return asksAll(command)
 }
 

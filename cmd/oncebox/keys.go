@@ -25,7 +25,7 @@ func idCommand() *cobra.Command {
 		Use:   "id",
 		Short: "Compute the claim id of a key, which logs and tables show",
 		Long: "Compute the claim id of a key, which logs and tables show.\n\n" +
-			"The key is read from standard input, one line, so that it is in no shell history:\n" +
+			"The key is read as one line from standard input, to keep it out of the shell's history:\n" +
 			"  printf 'order-1' | oncebox keys id --consumer billing",
 		Args: noArguments,
 		RunE: func(command *cobra.Command, _ []string) error {
@@ -51,7 +51,7 @@ func (k *keyFlags) add(to *cobra.Command) {
 	to.Flags().StringVar(&k.consumer, "consumer", "", "name of the key's consumer (required with a key)")
 	to.Flags().StringVar(&k.scope, "scope", dedup.Global, "scope of the key")
 	to.Flags().StringVar(&k.at, "at", "", "stable time of the key, as in 2026-01-02T15:04:05.678Z")
-	to.Flags().BoolVar(&k.shadow, "shadow", false, "the id in observe mode")
+	to.Flags().BoolVar(&k.shadow, "shadow", false, "use the claim id of observe mode")
 }
 
 // claim reads a key from standard input and returns its claim id.
@@ -74,7 +74,7 @@ func (k *keyFlags) claimOr(command *cobra.Command, args []string) (dedup.ClaimID
 	return claimNamed(args[0])
 }
 
-// claimNamed reads a claim id. What is none may be a key, and is not repeated.
+// claimNamed parses a claim ID. The error does not echo invalid input, which may be a key.
 func claimNamed(text string) (dedup.ClaimID, error) {
 	id, err := dedup.ParseClaimID(text)
 	if err != nil {
@@ -83,7 +83,7 @@ func claimNamed(text string) (dedup.ClaimID, error) {
 	return id, nil
 }
 
-// oneClaim allows for a claim id, and repeats nothing that may be a key.
+// oneClaim accepts at most one argument. The error does not echo arguments, which may be keys.
 func oneClaim(command *cobra.Command, args []string) error {
 	if len(args) > 1 {
 		return wrongUse("takes one claim id, or a key on standard input; see `%s --help`", command.CommandPath())

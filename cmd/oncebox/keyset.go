@@ -18,10 +18,10 @@ func keysetCommand() *cobra.Command {
 func newKeysetCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "new",
-		Short: "Print a fresh keyset, as " + sealed.DefaultVariable + " takes it",
-		Long: "Print a fresh keyset, as " + sealed.DefaultVariable + " takes it.\n\n" +
-			"It is a secret: send it to where secrets are kept, not to a terminal or a log. It opens\n" +
-			"nothing that another keyset has sealed; to change keys, use `oncebox keyset rotate`.",
+		Short: "Print a new keyset for " + sealed.DefaultVariable,
+		Long: "Print a new keyset for " + sealed.DefaultVariable + ".\n\n" +
+			"The keyset is a secret: pipe it to your secret store, not to a terminal or a log. It cannot decrypt\n" +
+			"answers that another keyset encrypted. To change keys, use `oncebox keyset rotate`.",
 		Args: noKeyset,
 		RunE: func(command *cobra.Command, _ []string) error {
 			return printKeys(command, sealed.New)
@@ -34,11 +34,11 @@ func rotateCommand() *cobra.Command {
 	var keep int
 	rotate := &cobra.Command{
 		Use:   "rotate",
-		Short: "Print the present keyset with its next key, which encrypts from then on",
-		Long: "Print the present keyset with its next key, which encrypts from then on, and a fresh one after it.\n\n" +
-			"The older keys stay in it and open what they have sealed. The environment variable is\n" +
-			"read and not changed: put there what is printed, and restart every process that uses it,\n" +
-			"one after another if you like.",
+		Short: "Print the current keyset, rotated to its next encryption key",
+		Long: "Print the current keyset, rotated to its next encryption key, with a new key for the rotation after\n" +
+			"that.\n\n" +
+			"Older keys stay in the keyset to decrypt existing answers. The command only reads the environment\n" +
+			"variable: set it to the output, and restart every process that uses it. A rolling restart is safe.",
 		Args: noKeyset,
 		RunE: func(command *cobra.Command, _ []string) error {
 			keys, err := sealed.FromEnvironment(variable)
@@ -55,11 +55,11 @@ func rotateCommand() *cobra.Command {
 		},
 	}
 	rotate.Flags().StringVar(&variable, "variable", sealed.DefaultVariable, "name of the environment variable that holds the keyset")
-	rotate.Flags().IntVar(&keep, "keep", 0, "drop all but so many of the keys that have sealed before; by default all stay")
+	rotate.Flags().IntVar(&keep, "keep", 0, "number of former encryption keys to keep (default all)")
 	return rotate
 }
 
-// noKeyset refuses arguments without repeating them, as cobra would: they may be a keyset.
+// noKeyset rejects arguments. Unlike cobra, it does not echo them: they may be a keyset.
 func noKeyset(_ *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		return errors.New("takes no arguments; `oncebox keyset rotate` reads the keyset from the environment")

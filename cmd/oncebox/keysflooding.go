@@ -16,11 +16,12 @@ type scopeView struct {
 func floodingCommand() *cobra.Command {
 	var limit int
 	command := &cobra.Command{
-		Use: "flooding", Short: "List the scopes that use most new keys", Args: noArguments,
-		Long: "List the scopes that use most new keys: tenants, users or accounts, as the consumer names them. Counted\n" +
-			"is their latest minute within the last hour, on the leased path, where NewKeys is a limit.",
+		Use: "flooding", Short: "List the scopes that use the most new keys", Args: noArguments,
+		Long: "List the scopes that use the most new keys: tenants, users or accounts, as the consumer defines\n" +
+			"them. The count is for each scope's latest active minute within the last hour. It covers leased\n" +
+			"consumers with a NewKeys limit.",
 	}
-	command.Flags().IntVar(&limit, "limit", 20, "the most scopes to list, up to 1000")
+	command.Flags().IntVar(&limit, "limit", 20, "maximum number of scopes to list, up to 1000")
 	return reads(command, func(ctx context.Context, s *session, _ []string) error {
 		if limit < 1 || limit > 1000 {
 			return wrongUse("--limit is from 1 to 1000")

@@ -12,19 +12,19 @@ import (
 )
 
 func assessCommand() *cobra.Command {
-	return vetting("assess", "Say which keys others could guess; exit status 3 when some are",
+	return vetting("assess", "Check whether keys can be guessed; exit status 3 if any can",
 		"Keys that clients choose, as in the header Idempotency-Key, reveal their stored answers if guessed.\n"+
-			"A key that names a business fact inside a system is meant to be predictable: don't ask for it.\n\n"+
-			"The keys are read from standard input, a line each, and never shown:\n"+
+			"Do not check internal business keys, which are meant to be predictable.\n\n"+
+			"The keys are read from standard input, one per line, and never shown:\n"+
 			"  oncebox keys assess < keys.txt",
 		dedup.VetStrength)
 }
 
 func vetCommand() *cobra.Command {
-	return vetting("vet", "Say which fields can't be part of a key, since they vary; exit status 3 when some are",
-		"A key must be the same on every try of one intent. Times, counters of tries and what the broker\n"+
-			"says of a delivery are not.\n\n"+
-			"The names of the fields are read from standard input, a line each:\n"+
+	return vetting("vet", "Check for fields that vary between retries and can't be part of a key; exit status 3 if any do",
+		"A key must be the same on every attempt of an intent. Timestamps, attempt counters and the broker's\n"+
+			"delivery metadata are not.\n\n"+
+			"The field names are read from standard input, one per line:\n"+
 			"  printf 'order_id\\ncreated_at\\n' | oncebox keys vet",
 		dedup.VetName)
 }

@@ -1,12 +1,11 @@
-// Command oncebox shows and repairs what consumers, outbox and sagas keep in the database. It
-// makes the tables, cleans them up, computes claim ids, and makes the keys that encrypt stored
-// answers.
+// Command oncebox inspects and repairs the state of consumers, the outbox and sagas in the database. It also creates
+// and sweeps the tables, computes claim IDs, and generates the keys that encrypt stored answers.
 //
-// It reads the database's address from ONCEBOX_POSTGRES_DSN, the keys from ONCEBOX_ANSWER_KEYS, and
-// a broker's address from ONCEBOX_NATS_URL and its like, so that no secret is on a command line. What
-// changes something says who asks and why, which the database keeps, and does nothing with --dry-run.
+// To keep secrets off the command line, it reads the connection string from ONCEBOX_POSTGRES_DSN, the keys from
+// ONCEBOX_ANSWER_KEYS, and broker addresses from variables such as ONCEBOX_NATS_URL. Repair commands record the
+// operator and the reason in the audit trail, and change nothing with --dry-run.
 //
-// Exit status: 0 done, 1 failed, 2 wrong use, 3 something is pending or was found.
+// Exit status: 0 success, 1 failure, 2 usage error, 3 something is pending or needs attention.
 package main
 
 import (
@@ -22,7 +21,7 @@ import (
 )
 
 func main() {
-	slog.SetDefault(slog.New(slog.DiscardHandler)) // commands say themselves what somebody should know
+	slog.SetDefault(slog.New(slog.DiscardHandler)) // commands print their own diagnostics
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	status := run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr)
 	stop()
@@ -46,7 +45,7 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	return statusOf(err, began)
 }
 
-// version is the module's, as it was built.
+// version returns the module version from the build information.
 func version() string {
 	if built, ok := debug.ReadBuildInfo(); ok && built.Main.Version != "" {
 		return built.Main.Version
@@ -57,9 +56,9 @@ func version() string {
 func rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use: "oncebox", Short: "Message consumers that take effect once",
-		Long: "See, clean and repair what message consumers keep in the database that " + dsnVariable + " names.\n\n" +
-			"Exit status: 0 done, 1 failed, 2 wrong use, 3 something is pending or was found.\n" +
-			"To complete commands in your shell, see `oncebox completion --help`.",
+		Long: "Inspect, clean up and repair oncebox's tables. Set " + dsnVariable + " to your database.\n\n" +
+			"Exit status: 0 success, 1 failure, 2 usage error, 3 something is pending or needs attention.\n" +
+			"For shell completion, see `oncebox completion --help`.",
 		SilenceUsage: true, SilenceErrors: true, Version: version(),
 	}
 	root.SetVersionTemplate("{{.Version}}\n")

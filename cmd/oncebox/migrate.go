@@ -14,9 +14,9 @@ import (
 
 func migrateCommand() *cobra.Command {
 	migrate := &cobra.Command{Use: "migrate", Short: "Create and upgrade the tables"}
-	up := &cobra.Command{Use: "up", Short: "Run the migrations that are missing", Args: noArguments, RunE: migrateUp}
+	up := &cobra.Command{Use: "up", Short: "Run the pending migrations", Args: noArguments, RunE: migrateUp}
 	status := &cobra.Command{
-		Use: "status", Short: "Say which migrations are missing; exit status 3 when some are", Args: noArguments, RunE: migrateStatus,
+		Use: "status", Short: "Show the schema version; exit status 3 if migrations are pending", Args: noArguments, RunE: migrateStatus,
 	}
 	sql := &cobra.Command{Use: "print", Short: "Print the SQL of all migrations", Args: noArguments, RunE: migratePrint}
 	grants := migrateGrantsCommand()
@@ -35,7 +35,7 @@ func migrateUp(command *cobra.Command, _ []string) error {
 	return connected(command, 2, func(pool *pgxpool.Pool) error {
 		ctx, options := command.Context(), schemaOf(command)
 		options.OnWait = func(error) {
-			pageOf(command).note("others hold locks on the tables: it lets them pass, and tries again")
+			pageOf(command).note("other sessions hold locks on the tables; waiting for them, then retrying")
 		}
 		st, err := postgres.New(pool, postgres.Config{Schema: options.Schema})
 		if err != nil {
@@ -81,7 +81,7 @@ func migratePrint(command *cobra.Command, _ []string) error {
 	return migrations.Print(command.OutOrStdout(), schemaOf(command))
 }
 
-// onConnection is for what needs no tables.
+// onConnection calls use with one connection. The tables need not exist.
 func onConnection(command *cobra.Command, use func(context.Context, *pgx.Conn) error) error {
 	return connected(command, 1, func(pool *pgxpool.Pool) error {
 		conn, err := pool.Acquire(command.Context())

@@ -15,21 +15,21 @@ import (
 
 func migrateGrantsCommand() *cobra.Command {
 	command := &cobra.Command{
-		Use: "grants --role ROLE", Short: "Print the GRANTs that a role needs for what it does",
-		Long: `Print the GRANTs that a role needs for what it does, and no others. The owner of the tables runs them.
+		Use: "grants --role ROLE", Short: "Print the GRANT statements that a role needs",
+		Long: `Print the minimal GRANT statements for a role. Run them as the owner of the tables. --for takes:
 
-  service   handles messages, calls and sagas, sends, and tells metrics and probes how that is
+  service   handles messages, calls and sagas, appends to the outbox, and serves metrics and probes
   relay     publishes the outbox
-  sweeper   forgets what is over
-  reader    looks, as ` + "`oncebox doctor`, `oncebox top`" + ` and people do
-  operator  repairs, and looks as well
-  migrator  makes the tables, in a schema that is there; it has to own those of earlier migrations`,
+  sweeper   deletes expired rows
+  reader    only reads, as ` + "`oncebox doctor` and `oncebox top`" + ` do
+  operator  reads and repairs
+  migrator  creates the tables in an existing schema; must own the tables of earlier migrations`,
 		Example: "  oncebox migrate grants --role billing\n  oncebox migrate grants --role watcher --for reader",
 		Args:    noArguments,
 		RunE:    migrateGrants,
 	}
-	command.Flags().String("role", "", "name of the role, as it is: quotes and capitals belong to it")
-	command.Flags().StringSlice("for", []string{string(store.UseService), string(store.UseRelay), string(store.UseSweeper)}, "what it does, joined by commas")
+	command.Flags().String("role", "", "exact name of the role; case and quotes are part of it")
+	command.Flags().StringSlice("for", []string{string(store.UseService), string(store.UseRelay), string(store.UseSweeper)}, "uses of the role, separated by commas")
 	return command
 }
 
@@ -51,8 +51,8 @@ func migrateGrants(command *cobra.Command, _ []string) error {
 	return err
 }
 
-// passOn runs migrations, and gives roles that lacked nothing what they need of the new tables. It returns who
-// they are.
+// passOn runs the migrations, then grants privileges on the new tables to the roles that lacked none before. It
+// returns those roles.
 func passOn(ctx context.Context, pool *pgxpool.Pool, st *postgres.Store, schema string, up func() error) (roles []string, err error) {
 	before, err := st.Ungranted(ctx)
 	if err != nil {

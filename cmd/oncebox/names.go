@@ -10,8 +10,8 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// knows refuses the name of a consumer or a saga that the store has never seen. Ask it when nothing was
-// found: to a slip of the pen "none" would sound as if all were well.
+// knows returns an error if the store has never seen a consumer or saga of this name. Call it when a result is empty:
+// after a typo, "none" would suggest that all is well.
 func (s *session) knows(ctx context.Context, name string) error {
 	if name == "" {
 		return nil
@@ -30,8 +30,8 @@ func (s *session) knows(ctx context.Context, name string) error {
 	return wrongUse("no consumer or saga has this name; there are: %s", strings.Join(slices.Compact(names), ", "))
 }
 
-// explain says why there may be no claim of a key although its intent was handled: that nobody has is what
-// people act upon.
+// explain adds to ErrNoClaim why a lookup by key can miss an intent that was handled, since operators act on "never
+// handled".
 func (k *keyFlags) explain(ctx context.Context, s *session, args []string, err error) error {
 	if len(args) > 0 || !errors.Is(err, store.ErrNoClaim) {
 		return err

@@ -12,20 +12,19 @@ import (
 
 const operatorVariable = "ONCEBOX_OPERATOR"
 
-// order is who asks for a change and why. Both are kept in the audit.
+// order holds who requests a change and why, for the audit trail.
 type order struct {
 	who, why string
-	// dry asks for what would be touched, and for no change.
+	// dry requests a dry run.
 	dry bool
 }
 
-// changes makes command one that changes the database: it takes who asks and why, and --dry-run,
-// which run must heed.
+// changes sets up a command that writes to the database. It adds --who, --why and --dry-run, which run must honour.
 func changes(command *cobra.Command, run func(ctx context.Context, s *session, o order, args []string) error) *cobra.Command {
 	sessionFlags(command)
 	flags := command.Flags()
-	flags.String("why", "", "why, for the audit; required for a change")
-	flags.String("who", "", "who asks, for the audit (default $"+operatorVariable+", or the user of this machine)")
+	flags.String("why", "", "reason for the change, for the audit trail (required except in a dry run)")
+	flags.String("who", "", "your name, for the audit trail (default $"+operatorVariable+", or your login name)")
 	flags.Bool("dry-run", false, "show what would be changed, and change nothing")
 	command.RunE = func(command *cobra.Command, args []string) error {
 		o, err := orderOf(command)
@@ -60,7 +59,7 @@ func orderOf(command *cobra.Command) (order, error) {
 	return o, nil
 }
 
-// operator is who sits at the keyboard, as far as the machine knows.
+// operator returns ONCEBOX_OPERATOR, or else the login name.
 func operator() string {
 	if name := os.Getenv(operatorVariable); name != "" {
 		return name

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// sqlStates are the SQLSTATEs by which a database says that no message is to blame, by how they begin.
+// sqlStates are the SQLSTATE prefixes that indicate an outage rather than a bad message.
 var sqlStates = []struct{ begin, cause string }{
 	{"08", "connection to database lost"},
 	{"25006", "database only read"},
@@ -26,12 +26,12 @@ var sqlStates = []struct{ begin, cause string }{
 
 var sqlStateIn = regexp.MustCompile(`SQLSTATE ([0-9A-Z]{5})\b`)
 
-// outages are what clients and servers write when no message is to blame.
+// outages match the error texts that indicate an outage rather than a bad message.
 var outages = []struct {
 	text  *regexp.Regexp
 	cause string
 }{
-	// Redis begins its errors by a word; those are in its server.c.
+	// Redis errors begin with a code word, listed in its server.c.
 	{regexp.MustCompile(`(^|: )READONLY `), "Redis was no master"},
 	{regexp.MustCompile(`(^|: )(OOM|MISCONF) `), "Redis was full"},
 	{regexp.MustCompile(`(^|: )(LOADING|MASTERDOWN|CLUSTERDOWN|TRYAGAIN|NOREPLICAS) `), "Redis was not ready"},
@@ -61,14 +61,13 @@ var outages = []struct {
 	{regexp.MustCompile(`pq: .* in a read-only transaction`), "database only read"},
 	{regexp.MustCompile(`pq: permission denied for `), "grant was missing"},
 	{regexp.MustCompile(`pq: (the database system is|terminating connection|sorry, too many clients|remaining connection slots)`), "database was stopped"},
-	// Whatever is asked.
+	// Any server.
 	{regexp.MustCompile(`^broker is unavailable: `), "broker was away, or did not answer"},
 	{regexp.MustCompile("failed to connect to `"), "database was away"}, // pgx
 	{regexp.MustCompile(`connect: (connection refused|no route to host|network is unreachable)|dial tcp .*i/o timeout|: (connection reset by peer|broken pipe)`), "server was away"},
 }
 
-// outageIn returns what was wrong if the text of an error indicates an outage, which no message is to blame
-// for. Nothing of the text is in what it returns.
+// outageIn reports whether an error text indicates an outage, and returns the cause. The cause never quotes the text.
 func outageIn(text string) (cause string, is bool) {
 	if states := sqlStateIn.FindAllStringSubmatch(text, -1); len(states) > 0 {
 		for _, state := range states {

@@ -57,8 +57,8 @@ func outboxStatusCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use: "status", Short: "Show the outbox's relays and their progress", Args: noArguments,
 		Long: "Show the outbox's relays and their progress.\n\n" +
-			"OLDEST is how long the oldest message has waited that is not published; SAVED is when its relay\n" +
-			"last noted how far it is. A bucket without a relay is taken over within seconds, if one runs.",
+			"OLDEST is the age of the oldest unpublished message. SAVED is the time since the relay last saved\n" +
+			"its position. A running relay takes over an unowned bucket within seconds.",
 	}
 	return reads(command, func(ctx context.Context, s *session, _ []string) error {
 		state, err := s.store.State(ctx)
@@ -96,7 +96,7 @@ type changeView struct {
 func outboxAuditCommand() *cobra.Command {
 	var limit int
 	command := &cobra.Command{Use: "audit", Short: "List operators' changes to the outbox, the latest first", Args: noArguments}
-	command.Flags().IntVar(&limit, "limit", 50, "the most changes to list, up to 1000")
+	command.Flags().IntVar(&limit, "limit", 50, "maximum number of changes to list, up to 1000")
 	return reads(command, func(ctx context.Context, s *session, _ []string) error {
 		if limit < 1 || limit > 1000 {
 			return wrongUse("--limit is not from 1 to 1000")
@@ -119,16 +119,16 @@ func resetCommand() *cobra.Command {
 	var split bool
 	var promoted string
 	command := &cobra.Command{
-		Use: "reset", Short: "Make an outbox usable that was restored into another cluster, or is one of two halves", Args: noArguments,
-		Long: "Make an outbox usable that was restored into another cluster, after its relays have ended with\n" +
-			"\"outbox was restored\". Stop all relays first. What had not been published when the backup was made\n" +
-			"is sent, also if that has happened since: receivers know it by its message ids.\n\n" +
-			"With --split it is a replica that was promoted while its old primary goes on, to halve a database. Run it\n" +
-			"on the replica: its outbox gets an identity of its own, and what had waited is left to the old primary.",
+		Use: "reset", Short: "Reset the outbox after a restore into another cluster, or after a database split", Args: noArguments,
+		Long: "Reset an outbox that was restored into another cluster, whose relays exit with \"outbox was\n" +
+			"restored\". Stop all relays first. Messages that were unpublished at the time of the backup are\n" +
+			"sent, even if they have been published since. Receivers can recognise them by their message ids.\n\n" +
+			"Use --split on a promoted replica whose old primary keeps running, when you split a database in two.\n" +
+			"The replica's outbox gets its own identity, and the earlier backlog is left to the old primary.",
 	}
-	command.Flags().BoolVar(&split, "split", false, "part a promoted replica from its old primary")
+	command.Flags().BoolVar(&split, "split", false, "separate a promoted replica from its old primary")
 	command.Flags().StringVar(&promoted, "promoted", "",
-		"when the replica was promoted, as in 2026-01-02T15:04:05Z; needed with --split if it was started again since then")
+		"when the replica was promoted, as in 2026-01-02T15:04:05Z; needed with --split if it has restarted since")
 	return changes(command, func(ctx context.Context, s *session, o order, _ []string) error {
 		at, err := promotionOf(split, promoted)
 		if err != nil {
@@ -143,7 +143,7 @@ func resetCommand() *cobra.Command {
 			Outbox outboxView `json:"outbox"`
 		}{o.dry, viewOfOutbox(state)}
 		if o.dry {
-			said := fmt.Sprintf("would make the outbox begin anew, with %v of messages", view.Outbox.Bytes)
+			said := fmt.Sprintf("would reset the outbox, with %v of messages", view.Outbox.Bytes)
 			if split {
 				said += "; those from before the promotion would be left to the old primary"
 			}
@@ -179,7 +179,7 @@ func promotionOf(split bool, promoted string) (at time.Time, err error) {
 	return at, nil
 }
 
-// orDash prints nothing as "-", so that no cell is empty.
+// orDash replaces the zero value with "-", so that no cell is empty.
 func orDash[T comparable](value T) any {
 	var nothing T
 	if value == nothing {
@@ -188,7 +188,7 @@ func orDash[T comparable](value T) any {
 	return value
 }
 
-// since is how long before now something was; zero if it never was.
+// since returns the time from then to now, or zero if then is zero.
 func since(now, then time.Time) age {
 	if then.IsZero() {
 		return 0

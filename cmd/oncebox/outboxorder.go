@@ -15,9 +15,9 @@ import (
 
 func retryCommand() *cobra.Command {
 	command := &cobra.Command{
-		Use: "retry [number]...", Short: "Try parked messages again at once, including dead ones",
-		Long: "Try parked messages again at once, including dead ones: those that are named, or all\n" +
-			"that are --dead. First fix the cause of their errors.",
+		Use: "retry [number]...", Short: "Retry parked messages now, including dead ones",
+		Long: "Retry parked messages now, including dead ones. Pass their numbers, or --dead for all dead messages.\n" +
+			"Fix the cause of their errors first.",
 	}
 	return parkedOrder(command, parkedVerb{done: "retried", run: func(ctx context.Context, s *session, order store.Order) error {
 		return s.store.RetryParked(ctx, order)
@@ -26,9 +26,9 @@ func retryCommand() *cobra.Command {
 
 func skipCommand() *cobra.Command {
 	command := &cobra.Command{
-		Use: "skip [number]...", Short: "Let the keys of dead messages go on without them",
-		Long: "Let the keys of dead messages go on without them: of those that are named, or all that are --dead.\n" +
-			"Receivers see a hole in the order. The message stays, and can be retried later, out of order.",
+		Use: "skip [number]...", Short: "Skip dead messages to unblock their ordering keys",
+		Long: "Skip dead messages to unblock their ordering keys. Pass their numbers, or --dead for all of them.\n" +
+			"Receivers see a gap. A skipped message is kept and can be retried later, out of order.",
 	}
 	return parkedOrder(command, parkedVerb{done: "skipped", onlyDead: true, run: func(ctx context.Context, s *session, order store.Order) error {
 		return s.store.SkipParked(ctx, order)
@@ -37,9 +37,9 @@ func skipCommand() *cobra.Command {
 
 func dropCommand() *cobra.Command {
 	command := &cobra.Command{
-		Use: "drop [number]...", Short: "Permanently remove parked messages, so that their keys go on",
-		Long: "Permanently remove parked messages, so that their keys go on: those that are named, or all that are\n" +
-			"--dead. They will never be published.",
+		Use: "drop [number]...", Short: "Permanently remove parked messages to unblock their ordering keys",
+		Long: "Permanently remove parked messages to unblock their ordering keys. Pass their numbers, or --dead for\n" +
+			"all dead messages. They will never be published.",
 	}
 	return parkedOrder(command, parkedVerb{done: "dropped", run: func(ctx context.Context, s *session, order store.Order) error {
 		return s.store.DropParked(ctx, order)
@@ -51,8 +51,8 @@ func editHeaderCommand() *cobra.Command {
 	var unset []string
 	command := &cobra.Command{
 		Use: "edit-header <number>", Short: "Set or remove headers of a parked message, such as one that its broker refuses",
-		Long: "Set or remove headers of a parked message, such as one that its broker refuses. The audit keeps\n" +
-			"their names, and not their values. Then use `oncebox outbox retry`.",
+		Long: "Set or remove headers of a parked message, such as one that its broker refuses. Then run\n" +
+			"`oncebox outbox retry`. The audit trail records the header names, but not their values.",
 		Args: cobra.ExactArgs(1),
 	}
 	command.Flags().StringToStringVar(&set, "set", nil, "header to set, as name=value; may be repeated")
@@ -107,7 +107,7 @@ func parkedOrder(command *cobra.Command, verb parkedVerb) *cobra.Command {
 				err = verb.run(ctx, s, store.Order{Number: one.Number, Who: o.who, Why: o.why, Expect: expect})
 			}
 			switch {
-			case errors.Is(err, store.ErrNotParked): // it was published meanwhile, or somebody was faster
+			case errors.Is(err, store.ErrNotParked): // published meanwhile, or changed by another operator
 				view.Refused = append(view.Refused, one.Number)
 			case err != nil:
 				return fmt.Errorf("after %d of %d messages: %w", len(view.Messages), len(named), err)

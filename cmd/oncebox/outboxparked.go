@@ -19,7 +19,7 @@ type parkedView struct {
 	Bucket    int    `json:"bucket"`
 	Topic     string `json:"topic"`
 	MessageID string `json:"message_id"`
-	// Key stands for the ordering key: messages of one key have the same.
+	// Key is a digest of the ordering key.
 	Key      string   `json:"key,omitempty"`
 	State    string   `json:"state"`
 	Attempts int      `json:"attempts"`
@@ -60,13 +60,13 @@ func parkedCommand() *cobra.Command {
 	var limit int
 	command := &cobra.Command{
 		Use: "parked", Short: "List messages that could not be published, or that wait behind one", Args: noArguments,
-		Long: "List messages that could not be published, or that wait behind one under their ordering key.\n\n" +
-			"Those that wait are tried again by themselves. A dead one is no longer retried: it holds its key up until\n" +
-			"an operator retries, skips or drops it. KEY is a digest; messages of one key have the same.",
+		Long: "List messages that could not be published, or that wait behind one with the same ordering key.\n\n" +
+			"Waiting messages are retried automatically. A dead message is not: it blocks its key until an\n" +
+			"operator retries, skips or drops it. KEY is a digest of the ordering key.",
 	}
 	command.Flags().BoolVar(&dead, "dead", false, "only dead messages")
-	command.Flags().Int64Var(&after, "after", 0, "begin after the message of this number")
-	command.Flags().IntVar(&limit, "limit", 50, "the most messages to list")
+	command.Flags().Int64Var(&after, "after", 0, "start after this message number")
+	command.Flags().IntVar(&limit, "limit", 50, "maximum number of messages to list")
 	return reads(command, func(ctx context.Context, s *session, _ []string) error {
 		if limit < 1 {
 			return wrongUse("--limit is less than 1")
@@ -108,13 +108,13 @@ func eachParked(ctx context.Context, s *session, after int64, dead bool, visit f
 	}
 }
 
-// Which parked messages are meant: those that were stored, or parked, until then.
+// Conditions for heldUp: messages that were stored, or parked, up to a given time.
 const (
 	storedUntil = `at <= $1`
 	parkedUntil = `parked_at <= $1`
 )
 
-// countHeldUp leaves out what waits behind a dead message: that is what needs attention.
+// countHeldUp omits messages behind a dead one, since it is the dead message that needs attention.
 const countHeldUp = `
 SELECT count(*), coalesce(min(parked_at), now())
 FROM oncebox.outbox_parked AS waiting
@@ -126,7 +126,7 @@ WHERE dead_at IS NULL
   )
   AND waiting.`
 
-// heldUp counts parked messages that are tried again by themselves, and says since when the first of them is parked.
+// heldUp counts the parked messages that are still being retried, and returns when the oldest was parked.
 func (s *session) heldUp(ctx context.Context, which string, until time.Time) (count int64, since time.Time, err error) {
 	err = s.pool.QueryRow(ctx, s.in(countHeldUp+which), until).Scan(&count, &since)
 	return count, since, err

@@ -18,7 +18,7 @@ import (
 type page struct {
 	out, errOut io.Writer
 	json        bool
-	// of is the answer that keeps what is printed, when several databases are asked.
+	// of collects the output when several databases are queried.
 	of *answer
 }
 
@@ -54,7 +54,7 @@ func (p page) print(value any, parts ...any) error {
 	return err
 }
 
-// note tells people how it goes, on standard error.
+// note prints a progress message or hint to standard error.
 func (p page) note(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	if p.of != nil {
@@ -95,8 +95,7 @@ func (t table) String() string {
 	return out.String()
 }
 
-// printable keeps what others have written, such as the text of an error, from steering the
-// terminal.
+// printable replaces unprintable characters, so that untrusted text such as an error cannot control the terminal.
 func printable(text string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {

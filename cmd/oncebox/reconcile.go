@@ -18,14 +18,14 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// maxDivergences bounds what is listed of each verdict, so that many of one hide none of another; all are counted.
+// maxDivergences limits the rows listed per verdict, so that one verdict cannot crowd out another. All are counted.
 const maxDivergences = 10_000
 
 type reconcileView struct {
 	Applied bool   `json:"applied"`
 	Format  string `json:"format"`
 	Rows    int    `json:"rows"`
-	// Compared counts records, Unknown rows of the export with a key or reference that none of them has given out.
+	// Compared counts records. Unknown counts export rows whose key or reference matches none of them.
 	Compared int                          `json:"compared"`
 	Unknown  int                          `json:"unknown"`
 	Counts   map[reconcile.Verdict]int    `json:"counts"`
@@ -45,31 +45,31 @@ type divergenceView struct {
 	Resolved  bool              `json:"resolved"`
 }
 
-const reconcileHelp = `Compare records with what a payment provider says has taken effect; exit status 3 when they differ.
+const reconcileHelp = `Compare records with a payment provider's export; exit status 3 if they differ.
 
-The export is known by its content, and should reach back as far as --since:
+The export should reach back as far as --since. Its format is detected from its content:
   Stripe   events (JSON, JSON Lines, pages of the API), payments (CSV), itemized balance report
   Adyen    settlement details report, payment accounting report
   PayPal   activity download, settlement report
   banks    camt.053, camt.054, MT940
   others   a table or JSON objects, with idempotency_key, object, and took_effect or status;
-           or with the columns that flags name
-A payment is found by the key of its call, or by the reference that its handler has sent along.
+           or with the columns given by the --*-column flags
+Payments are matched by provider key, or by the reference that the handler sent with the call.
 
-WHAT says how they differ; what to do is printed with it:
-  unrecorded  took effect there, and is not completed here
-  repeated    one call has several effects there
-  reversed    refunded, returned or charged back, and not by a call that was compared
-  declined    completed here, declined or cancelled there
-  pending     under way there, or only authorized
-  unclear     the export does not tell how it stands
-  missing     completed here before --until, and not in the export
-  absent      the same, but the export is incomplete, or no --until says how far it reaches.
-              It may only be too old: exports are often hours or a day behind
+The WHAT column classifies each difference, and the output says what to do about it:
+  unrecorded  took effect at the provider, but is not completed here
+  repeated    one call has several effects at the provider
+  reversed    refunded, returned or charged back, but not by a call that was compared
+  declined    completed here, declined or cancelled at the provider
+  pending     in progress at the provider, or only authorized
+  unclear     the export does not show the payment's status
+  missing     completed here before --until, but not in the export
+  absent      the same, but the export is incomplete, or --until was not given.
+              The export may just be too old: exports are often hours or a day behind
 
-Nothing is changed unless --apply is given. Then records whose outcome was unknown are completed if
-the export proves each of their calls. What their handlers would have written in the database is not
-written, and no other difference is fixed: that takes a look at the provider.`
+Nothing is changed without --apply, which completes a record with an unknown outcome if the export
+proves all its calls. The handler's database writes are not made. Other differences are not fixed:
+check them with the provider.`
 
 func reconcileCommand() *cobra.Command {
 	var provider, file, until string
@@ -77,17 +77,17 @@ func reconcileCommand() *cobra.Command {
 	var apply bool
 	var columns statement.Columns
 	command := &cobra.Command{
-		Use: "reconcile", Short: "Compare records with what a payment provider says has taken effect; exit status 3 when they differ", Args: noArguments,
+		Use: "reconcile", Short: "Compare records with a payment provider's export; exit status 3 if they differ", Args: noArguments,
 		Long: reconcileHelp,
 	}
 	flags := command.Flags()
-	flags.StringVar(&provider, "provider", "", "name of the provider's profile, as oncebox records show has it (required)")
+	flags.StringVar(&provider, "provider", "", "name of the provider's profile, as printed by 'oncebox records show' (required)")
 	flags.StringVar(&file, "export", "", "file with the provider's export (required)")
-	flags.StringVar(&until, "until", "", "end of the export's data, as in 2026-01-02T15:04:05Z: what was completed later is not missed")
+	flags.StringVar(&until, "until", "", "end of the export's data, as in 2026-01-02T15:04:05Z; later records do not count as missing")
 	flags.StringVar(&columns.Key, "key-column", "", "column with the idempotency keys (default idempotency_key)")
-	flags.StringVar(&columns.Reference, "reference-column", "", "column with the references; of Stripe's events, their name in the metadata")
-	flags.StringVar(&columns.Object, "object-column", "", "column with the ids of payments, in a table of no known format (default object)")
-	flags.StringVar(&columns.Status, "status-column", "", "column that says how payments stand, in a table of no known format (default took_effect, or status)")
+	flags.StringVar(&columns.Reference, "reference-column", "", "column with the references; for Stripe events, the metadata field")
+	flags.StringVar(&columns.Object, "object-column", "", "column with the payment ids, for an unrecognised format (default object)")
+	flags.StringVar(&columns.Status, "status-column", "", "column with the payment status, for an unrecognised format (default took_effect, or status)")
 	flags.DurationVar(&since, "since", 7*24*time.Hour, "how far to look back")
 	flags.BoolVar(&apply, "apply", false, "complete records that the export proves")
 	changes(command, func(ctx context.Context, s *session, o order, _ []string) error {
@@ -114,7 +114,7 @@ func reconcileCommand() *cobra.Command {
 		}
 		return r.print()
 	})
-	// Nothing is changed unless that is asked for.
+	// A dry run is the default.
 	dry := flags.Lookup("dry-run")
 	dry.DefValue = "true"
 	_ = dry.Value.Set(dry.DefValue) // it is a bool
@@ -128,7 +128,7 @@ func reconcileCommand() *cobra.Command {
 	return command
 }
 
-// endOfData reads --until. A date alone is refused: neither its zone is known, nor whether its day belongs to it.
+// endOfData parses --until. It rejects a bare date, which has no zone and may or may not include that day.
 func endOfData(until string, now time.Time) (time.Time, error) {
 	end, err := timeFlag("until", until)
 	if err == nil && end.After(now) {
@@ -229,7 +229,7 @@ func (r *reconciliation) list(one reconcile.Difference, state string, resolved b
 	}
 }
 
-// noteLimits tells what the comparison could not see.
+// noteLimits prints what the comparison could not check.
 func (r *reconciliation) noteLimits(matched int) {
 	counted := func(count int, text string) {
 		if count > 0 {
@@ -238,7 +238,7 @@ func (r *reconciliation) noteLimits(matched int) {
 	}
 	counted(r.Export.Unsaid, "rows of the export do not say whether they took effect: some may be declined payments; name the column by --status-column")
 	counted(r.Export.Nameless, "rows have neither a key nor a reference")
-	counted(r.Indistinct, "rows have the key of another one and no object: whether they are second payments can't be told; name the column by --object-column")
+	counted(r.Indistinct, "rows have the key of another row and no object, so they may be second payments; name the column by --object-column")
 	counted(r.Unlisted, "calls were not looked for: such an export has no row by which they could be found")
 	if r.Export.Gap != "" {
 		r.note("the export is incomplete: %s", r.Export.Gap)
@@ -278,7 +278,7 @@ func (r *reconciliation) print() error {
 	case r.left == 0:
 		return nil
 	case r.view.Counts[reconcile.Absent] == r.left && !r.Sure:
-		return found("%d calls are not in the export; say by --until how far its data reach", r.left)
+		return found("%d calls are not in the export; use --until to say where its data ends", r.left)
 	}
 	return found("%d differences need attention", r.left)
 }

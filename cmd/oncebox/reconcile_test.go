@@ -107,7 +107,7 @@ func TestReconcile_WhatIsNewerThanTheDataIsNotMissing(t *testing.T) {
 	out, errOut := b.do(statusFound, args...)
 	require.Contains(t, out, "absent")
 	require.NotContains(t, out, "missing", "nobody knows how far the data reach")
-	require.Contains(t, errOut, "say by --until")
+	require.Contains(t, errOut, "use --until to say")
 	out, _ = b.do(statusFound, append(args, "--until", time.Now().Format(time.RFC3339Nano))...)
 	require.Contains(t, out, "missing")
 	for _, wrong := range []string{"yesterday", "01/02/2026", "2026-01-02", time.Now().Add(time.Hour).Format(time.RFC3339)} {
@@ -144,7 +144,7 @@ func TestReconcile_APaymentAndItsChargeAreOneEffect(t *testing.T) {
 	require.Contains(t, out, "ch_2 ch_3")
 	require.NotContains(t, out, "pi_1")
 	_, errOut := b.do(0, append(args, exportFile(t, "idempotency_key,took_effect\nsecret-once,true\nsecret-twice,true\nsecret-twice,true\n"))...)
-	require.Contains(t, errOut, "1 rows have the key of another one and no object")
+	require.Contains(t, errOut, "1 rows have the key of another row and no object")
 }
 
 func TestReconcile_AnExportIsReadAsProgramsAndPeopleSaveIt(t *testing.T) {

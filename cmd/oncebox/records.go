@@ -13,20 +13,20 @@ import (
 )
 
 func recordsCommand() *cobra.Command {
-	records := &cobra.Command{Use: "records", Short: "Manage records of the leased path, whose effects are outside the database"}
+	records := &cobra.Command{Use: "records", Short: "Manage records of leased consumers, whose effects are outside the database"}
 	records.AddCommand(
 		listRecordsCommand(), showRecordCommand(),
 		resolveCommand("complete", store.ResolveCompleted, "Record that an intent has taken effect",
-			"Duplicates are acked from now on. What its handler would have written in the database is not written."),
+			"Duplicates are acked from now on. The handler's database writes are not made: make them yourself."),
 		resolveCommand("fail", store.ResolveFailed, "Record that an intent has failed permanently",
 			"Duplicates get the failure from now on."),
-		resolveCommand("release", store.ResolveReopened, "Let an intent run again that has not taken effect",
-			"Make sure of that: ask the provider. Its next delivery runs, with the same keys for providers. If its\n"+
-				"message is a dead letter, redrive that: `oncebox dead list`."),
+		resolveCommand("release", store.ResolveReopened, "Let an intent that has not taken effect run again",
+			"First confirm with the provider that nothing happened. The next delivery runs with the same provider\n"+
+				"keys. If the message is a dead letter, redrive it: see `oncebox dead list`."),
 		resolveCommand("repeat", store.ResolveRepeated, "Let an intent run again with the same keys, although its outcome is unknown",
-			"Providers recognise the calls that it has made. Their windows go on from the first calls, so a run that\n"+
-				"comes too late makes none. What the handler does beside these calls, such as a mail, is done again. If\n"+
-				"its message is a dead letter, redrive that: `oncebox dead list`."),
+			"Providers recognise the repeated calls. Each provider window still counts from the first call, and\n"+
+				"no call is made after it expires. Other effects of the handler, such as a mail, are repeated. If the\n"+
+				"message is a dead letter, redrive it: see `oncebox dead list`."),
 	)
 	return records
 }
@@ -66,7 +66,7 @@ func viewOfRecord(one store.RecordState) recordView {
 		EndedAt: instant(one.Record.CompletedAt), ExpiresAt: instant(one.Record.ExpiresAt), Calls: []callView{},
 	}
 	if view.State == "unresolved" {
-		view.ExpiresAt = instant{} // it is kept until somebody knows
+		view.ExpiresAt = instant{} // kept until it is resolved
 	}
 	if !one.Saga.IsZero() {
 		view.Saga = one.Saga.String()
@@ -80,7 +80,7 @@ func viewOfRecord(one store.RecordState) recordView {
 	return view
 }
 
-// stateOf says in a word how a record stands.
+// stateOf returns a record's state as one word.
 func stateOf(one store.RecordState) string {
 	switch record := one.Record; {
 	case record.Unresolved(one.Now, 0):
@@ -99,11 +99,11 @@ func listRecordsCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use: "list", Short: "List records; by default those whose outcome is unknown", Args: noArguments,
 		Long: "List records; by default those whose outcome is unknown.\n\n" +
-			"Of those that have ended only the latest 100,000 are looked through.",
+			"Of completed and failed records, only the latest 100,000 are searched.",
 	}
 	command.Flags().StringVar(&consumer, "consumer", "", "only records of this consumer")
 	command.Flags().StringVar(&status, "status", string(store.ChooseUnresolved), "unresolved, processing, completed or failed")
-	command.Flags().IntVar(&limit, "limit", 50, "the most records to list, up to 1000")
+	command.Flags().IntVar(&limit, "limit", 50, "maximum number of records to list, up to 1000")
 	return reads(command, func(ctx context.Context, s *session, _ []string) error {
 		which := store.RecordQuery{Consumer: consumer, Which: store.RecordChoice(status)}
 		if which.Validate() != nil || limit < 1 || limit > 1000 {
@@ -134,7 +134,7 @@ func showRecordCommand() *cobra.Command {
 		Long: "Show a record, with its calls to providers.\n\n" + fmt.Sprintf(byKeyOrID, "records show"),
 	}
 	of.add(command)
-	command.Flags().BoolVar(&keys, "provider-keys", false, "show the keys that providers were given, to look for there")
+	command.Flags().BoolVar(&keys, "provider-keys", false, "show the provider keys, to search for them at the provider")
 	return reads(command, func(ctx context.Context, s *session, args []string) error {
 		id, err := of.claimOr(command, args)
 		if err != nil {
@@ -150,7 +150,7 @@ func showRecordCommand() *cobra.Command {
 		}
 		calls := table{{"PROVIDER", "STEP", "OPERATION", "GENERATION", "OUTCOME", "TIMES", "FIRST", "REFERENCE"}}
 		if keys {
-			s.note("these keys repeat a call, or tell what became of it: keep them to yourself")
+			s.note("these keys can repeat a call or reveal its result: keep them to yourself")
 			calls[0] = append(calls[0], "KEY")
 		}
 		for i, made := range one.Calls {
@@ -171,7 +171,7 @@ func showRecordCommand() *cobra.Command {
 	})
 }
 
-// findRecord returns a record of the leased path, and points to the other one.
+// findRecord returns a leased record. If id is a transactional claim, the error names the right command.
 func (s *session) findRecord(ctx context.Context, id dedup.ClaimID) (store.RecordState, error) {
 	one, err := s.store.FindRecord(ctx, id)
 	if !errors.Is(err, store.ErrNoClaim) {
@@ -183,16 +183,16 @@ func (s *session) findRecord(ctx context.Context, id dedup.ClaimID) (store.Recor
 	return one, fmt.Errorf("record %s: %w: it was never handled, or it was forgotten", id, store.ErrNoClaim)
 }
 
-// resolveCommand is a command that says what became of a record.
+// resolveCommand returns a command that resolves an unknown outcome.
 func resolveCommand(name string, verb store.Verb, short, long string) *cobra.Command {
 	var seen int64
 	command := &cobra.Command{
 		Use: name + " <claim id>", Short: short, Args: cobra.ExactArgs(1),
 		Long: short + ".\n\n" + long + "\n\n" +
-			"Only a record whose outcome is unknown can be changed, and only as it was seen: --expect-version is\n" +
-			"what `oncebox records show` says.",
+			"The record must have an unknown outcome, and must not have changed since you inspected it: pass the\n" +
+			"version from `oncebox records show` as --expect-version.",
 	}
-	command.Flags().Int64Var(&seen, "expect-version", 0, "the record's version, as it was seen (required)")
+	command.Flags().Int64Var(&seen, "expect-version", 0, "the record's version, from 'oncebox records show' (required)")
 	return changes(command, func(ctx context.Context, s *session, o order, args []string) error {
 		id, err := claimNamed(args[0])
 		if err != nil {
@@ -239,7 +239,7 @@ func resolutionOf(one store.RecordState, verb store.Verb, o order) store.Resolut
 	}
 }
 
-// resolvable says why a record can't be changed.
+// resolvable returns an error if the record cannot be resolved.
 func resolvable(one store.RecordState, seen int64) error {
 	record := one.Record
 	switch state := stateOf(one); {

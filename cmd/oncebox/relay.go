@@ -23,20 +23,21 @@ func relayCommand() *cobra.Command {
 	var to brokerFlags
 	var patience time.Duration
 	command := &cobra.Command{
-		Use: "relay", Short: "Publish what is in the outbox, then end", Args: noArguments,
-		Long: "Publish what is in the outbox, then end: for who has no relay, as after `oncebox dead redrive`, and\n" +
-			"for emergencies. What is stored after the start is not waited for. Relays that run elsewhere go on, and\n" +
-			"share the work.\n\n" +
-			"Begin with --dry-run, and look where it would publish to: what a wrong broker takes has left the outbox.\n\n" +
-			"Without a flag the broker is the one of " + natsVariable + ", " + kafkaVariable + " or " + amqpVariable + ",\n" +
-			"which keeps its password off the command line. " + kafkaUserVariable + " and " + kafkaPasswordVariable + " log in\n" +
-			"to Kafka, by SCRAM, or over TLS also by PLAIN. Addresses of tls:// (NATS) and amqps:// use TLS.\n\n" +
-			"Topics keep their names: streams need their subjects, and RabbitMQ queues of these names. On Kafka and\n" +
-			"JetStream each message arrives exactly once, as from a relay of your own; Kafka gets the topic\n" +
-			kafka.DefaultNumbers + " for that, if it has none.",
+		Use: "relay", Short: "Publish the outbox's backlog, then exit", Args: noArguments,
+		Long: "Publish the outbox's backlog, then exit. Use it in an emergency, or after `oncebox dead redrive` if\n" +
+			"you have no relay. It does not wait for messages stored after it starts, and it shares the work with\n" +
+			"any running relays.\n\n" +
+			"Check the address with --dry-run first: a message that the wrong broker accepts counts as published.\n\n" +
+			"Without a broker flag, the address comes from " + natsVariable + ", " + kafkaVariable + " or\n" +
+			amqpVariable + ", which keeps the password off the command line. Kafka authenticates with\n" +
+			kafkaUserVariable + " and " + kafkaPasswordVariable + ", by SCRAM or, over TLS, also by PLAIN. Addresses\n" +
+			"with tls:// (NATS) or amqps:// use TLS.\n\n" +
+			"Topics are not renamed: each needs a JetStream subject or RabbitMQ queue of the same name. On Kafka\n" +
+			"and JetStream, each message is published exactly once, as by your own relay. On Kafka, this creates\n" +
+			"the topic " + kafka.DefaultNumbers + " if it is missing.",
 	}
 	to.add(command)
-	command.Flags().DurationVar(&patience, "patience", time.Minute, "how long to go on while nothing gets through")
+	command.Flags().DurationVar(&patience, "patience", time.Minute, "exit after this long without progress")
 	return changes(command, func(ctx context.Context, s *session, o order, _ []string) error {
 		at, err := to.broker()
 		if err != nil {
@@ -68,7 +69,7 @@ func wouldRelay(ctx context.Context, s *session, at broker) error {
 	return s.print(view, said, leftOver(view.Outbox))
 }
 
-// relay publishes until what was there at the start is gone, and says what is left.
+// relay publishes the initial backlog and prints what remains.
 func (s *session) relay(ctx context.Context, o order, at broker, patience time.Duration) error {
 	start, err := s.store.Now(ctx)
 	if err != nil {
@@ -101,14 +102,14 @@ func (s *session) relay(ctx context.Context, o order, at broker, patience time.D
 	return nil
 }
 
-// farewell is how long an interrupted command may take to say how far it has come.
+// farewell is how long an interrupted command may take to report its progress.
 const farewell = 5 * time.Second
 
 const noteRelay = `
 INSERT INTO oncebox.outbox_audit (verb, who, why, detail)
 VALUES ('relay', $1, $2, $3)`
 
-// leftOver says what a relay does not publish, or not yet.
+// leftOver returns a table of the messages that a relay does not publish, or not yet.
 func leftOver(outbox outboxView) table {
 	return table{{"PARKED", "DEAD", "DELAYED"}, {outbox.Parked, outbox.Dead, outbox.Delayed}}
 }

@@ -43,14 +43,14 @@ func (f *brokerFlags) add(to *cobra.Command) {
 	flags.StringVar(&f.kafka, "kafka", "", "Kafka, as host:port,host:port")
 	flags.StringVar(&f.nats, "nats", "", "NATS with JetStream, as nats://host:port")
 	flags.StringVar(&f.amqp, "amqp", "", "RabbitMQ, as amqp://host:port/virtual-host")
-	flags.BoolVar(&f.kafkaTLS, "kafka-tls", false, "speak TLS with Kafka")
+	flags.BoolVar(&f.kafkaTLS, "kafka-tls", false, "connect to Kafka with TLS")
 	flags.StringVar(&f.numbers, "kafka-numbers", kafka.DefaultNumbers, "Config.Numbers of your own relays to Kafka")
 	flags.StringVar(&f.idPrefix, "kafka-id-prefix", kafka.DefaultIDPrefix, "Config.IDPrefix of your own relays to Kafka")
 	to.MarkFlagsMutuallyExclusive("kafka", "nats", "amqp")
 }
 
-// broker is the one that a flag names, or else the environment. Its address, which may hold a password, is
-// in no error.
+// broker returns the broker from the flags, or else from the environment. Errors omit the address, which may contain a
+// password.
 func (f *brokerFlags) broker() (broker, error) {
 	if f.kafka == "" && f.nats == "" && f.amqp == "" {
 		f.kafka, f.nats, f.amqp = os.Getenv(kafkaVariable), os.Getenv(natsVariable), os.Getenv(amqpVariable)
@@ -81,9 +81,9 @@ func toNATS(address string) (broker, error) {
 	}
 	return broker{strings.Join(servers, ","), func(context.Context) (outbox.Sink, func(), error) {
 		conn, err := natsgo.Connect(address, natsgo.Name("oncebox relay"),
-			natsgo.ReconnectBufSize(-1),                             // nothing leaves late
+			natsgo.ReconnectBufSize(-1),                             // no delayed sends after a reconnect
 			natsgo.MaxReconnects(-1), natsgo.IgnoreAuthErrorAbort(), // --patience ends it
-			natsgo.ErrorHandler(func(*natsgo.Conn, *natsgo.Subscription, error) {})) // the sink hears them, too
+			natsgo.ErrorHandler(func(*natsgo.Conn, *natsgo.Subscription, error) {})) // the sink also gets these errors
 		if err != nil {
 			return nil, nil, err
 		}
@@ -103,7 +103,7 @@ func toAMQP(address string) (broker, error) {
 		return broker{}, wrongUse("the address of RabbitMQ is not of the form amqp://host:port/virtual-host")
 	}
 	return broker{name, func(context.Context) (outbox.Sink, func(), error) {
-		conn, err := amqpgo.Dial(address) // the sink would try again and again
+		conn, err := amqpgo.Dial(address) // fail early: the sink would keep retrying
 		if err != nil {
 			return nil, nil, err
 		}
@@ -113,8 +113,8 @@ func toAMQP(address string) (broker, error) {
 	}}, nil
 }
 
-// withoutUser is an address without user, password and options; empty if it can't be told which part is which,
-// as with a password that is not escaped.
+// withoutUser strips the user, password and options from an address. It returns "" if the address is ambiguous, as
+// with an unescaped password.
 func withoutUser(address string) string {
 	parsed, err := url.Parse(address)
 	if err != nil || parsed.Host == "" || strings.Contains(parsed.Host+parsed.Path+parsed.RawQuery+parsed.Fragment, "@") {

@@ -55,14 +55,14 @@ func kafkaLogins(encrypted bool) []kgo.Opt {
 	}
 	login := scram.Auth{User: user, Pass: password}
 	logins := []kgo.Opt{kgo.SASL(login.AsSha512Mechanism()), kgo.SASL(login.AsSha256Mechanism())}
-	if encrypted { // it sends the password itself
+	if encrypted { // PLAIN sends the password itself
 		logins = append(logins, kgo.SASL(saslplain.Auth{User: user, Pass: password}.AsMechanism()))
 	}
 	return logins
 }
 
-// meetKafka returns the first login that the brokers know, or says at once what is wrong. They hang up on a client
-// that begins with one that they don't know, so it can't have several.
+// meetKafka returns the first login that the brokers support, and fails fast on other errors. It tries one per client,
+// because brokers disconnect a client that starts with an unsupported mechanism.
 func meetKafka(ctx context.Context, config kafka.Config, logins []kgo.Opt) (login kgo.Opt, err error) {
 	ctx, cancel := context.WithTimeout(ctx, kafka.DefaultPublishTimeout)
 	defer cancel()

@@ -16,10 +16,10 @@ type relaying struct {
 	patience  time.Duration
 	start     time.Time // by the clock of the database
 	published atomic.Int64
-	telling   sync.Mutex // is held while something is said
+	telling   sync.Mutex // serializes output
 }
 
-// publish runs a relay until nothing from before the start waits, or nothing gets through any more.
+// publish runs a relay until the initial backlog is published or progress stops.
 func (r *relaying) publish(ctx context.Context, to outbox.Sink) error {
 	relay, err := outbox.NewRelay(r.store, to, outbox.RelayConfig{OnEvent: r.hear})
 	if err != nil {
@@ -48,7 +48,7 @@ func (r *relaying) publish(ctx context.Context, to outbox.Sink) error {
 	return err
 }
 
-// hear counts, and tells people what is in the way.
+// hear counts published messages, and prints failures and recoveries.
 func (r *relaying) hear(_ context.Context, event outbox.Event) {
 	switch event.Kind {
 	case outbox.EventPublished:
@@ -66,7 +66,7 @@ func (r *relaying) tell(format string, args ...any) {
 	r.note(format, args...)
 }
 
-// backlog is what waits from before the start.
+// backlog is what remains of the messages stored before the start.
 type backlog struct {
 	published int64 // meanwhile
 	overdue   int64 // delayed messages that should have left
@@ -77,8 +77,8 @@ type backlog struct {
 
 func (b backlog) gone() bool { return b.overdue == 0 && b.buckets == 0 && b.parked == 0 }
 
-// less reports whether something has left since, whoever has published it. What is parked is overtaken, so that
-// others get through says nothing about it.
+// less reports whether any relay has made progress between than and b. Other messages overtake parked ones, so
+// publishing those is no progress for a backlog that is only parked.
 func (b backlog) less(than backlog) bool {
 	const jitter = time.Second // a message's age and the time are not read at once
 	return b.overdue < than.overdue || b.buckets < than.buckets || b.parked < than.parked ||
@@ -90,8 +90,8 @@ SELECT count(*), oncebox.clock()
 FROM oncebox.outbox_delayed
 WHERE due_at <= $1`
 
-// look returns what is left. A relay stores anew what was delayed until the start, so that the start moves on until
-// that has happened; before is what was left then.
+// look returns the remaining backlog; before is the previous result. A relay appends delayed messages again when they
+// are due, so r.start advances until all overdue ones have been appended.
 func (r *relaying) look(ctx context.Context, before backlog) (left backlog, err error) {
 	left.published = r.published.Load()
 	var now time.Time
@@ -117,8 +117,8 @@ func (r *relaying) look(ctx context.Context, before backlog) (left backlog, err 
 	return left, err
 }
 
-// watch returns when nothing is left, when ctx ends, and when nothing gets through any more: with an error, unless
-// all that is left is parked.
+// watch returns when the backlog is gone, ctx ends or progress stops. A lack of progress is an error unless only
+// parked messages remain.
 func (r *relaying) watch(ctx context.Context, left backlog) error {
 	const often = 200 * time.Millisecond
 	next := time.NewTicker(often)

@@ -15,7 +15,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// givenUp are messages that a consumer, or relays, gave up for one cause.
+// givenUp identifies a group of dead letters or dead messages with one cause.
 type givenUp struct {
 	// Consumer is empty for relays.
 	Consumer string `json:"consumer,omitempty"`
@@ -32,8 +32,7 @@ type givenUpView struct {
 type resendView struct {
 	lettersView
 	Groups []givenUpView `json:"groups"`
-	// Skipped counts those that were left because their keys have gone on, Others those that failed
-	// for another reason.
+	// Skipped counts skipped outbox messages that were not resent. Others counts failures not caused by an outage.
 	Skipped int `json:"skipped"`
 	Others  int `json:"others"`
 }
@@ -44,21 +43,20 @@ func resendCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use: "resend", Short: "Resend dead letters and dead messages caused by an outage", Args: noArguments,
 		Long: "Resend dead letters and dead messages caused by an outage: a missing grant, a locked table, a\n" +
-			"pooler, a database that only reads, a full stream, a topic that was made again, a Redis that is no\n" +
-			"master. Earlier releases counted that against messages.\n\n" +
-			"It goes by the errors that were stored with dead letters, of class exhausted, and with dead messages\n" +
-			"of the outbox. First fix what CAUSE names. Letters are sent as by `oncebox dead redrive`: an\n" +
-			"intent that has taken effect is refused, and all consumers of the topic get the message. Who has\n" +
-			"handled it acks it, unless its keys are the places of messages in the topic: to such a consumer each\n" +
-			"is new. What the others will do is said as far as this database knows it. Messages of the outbox are\n" +
-			"sent as by `oncebox outbox retry`, under the ids that they had.\n\n" +
-			"Begin with --dry-run.",
+			"pooler, a read-only database, a full stream, a recreated topic or a Redis replica. Earlier releases\n" +
+			"counted these faults against messages.\n\n" +
+			"It selects dead letters of class exhausted, and dead outbox messages, by their stored errors. Start\n" +
+			"with --dry-run, and fix each CAUSE first.\n\n" +
+			"Letters are sent as by `oncebox dead redrive`: an intent that has taken effect is refused, and every\n" +
+			"consumer of the topic gets the message. Consumers that have already handled it ack it, unless their\n" +
+			"keys are offsets: those handle it again. The output shows what the other consumers known to this\n" +
+			"database will do. Outbox messages are sent as by `oncebox outbox retry`, with their original ids.",
 	}
 	flags := command.Flags()
 	flags.StringVar(&r.topic, "topic", "", "only messages of this topic")
-	flags.BoolVar(&r.skipped, "skipped", false, "also messages of the outbox that were skipped, by people or relays: they come after later ones of their keys")
-	flags.BoolVar(&anyway, "anyway", false, "go on although no relay is alive that would publish the messages")
-	flags.Float64Var(&r.rate, "rate", 50, "the most letters a second")
+	flags.BoolVar(&r.skipped, "skipped", false, "also resend outbox messages that an operator or relay skipped; they arrive out of order")
+	flags.BoolVar(&anyway, "anyway", false, "continue even if no relay is running to publish the messages")
+	flags.Float64Var(&r.rate, "rate", 50, "maximum letters per second")
 	return changes(command, func(ctx context.Context, s *session, o order, _ []string) error {
 		r.session, r.order = s, o
 		r.view = resendView{lettersView: lettersView{DryRun: o.dry, Refused: []refusedLetter{}}, Groups: []givenUpView{}}
@@ -88,7 +86,7 @@ type resending struct {
 	view    resendView
 }
 
-// chosen says why a message failed, if it is to be sent again.
+// chosen reports whether a message should be resent, and returns its group.
 func (r *resending) chosen(consumer, topic, text string) (group givenUp, is bool) {
 	if r.topic != "" && r.topic != topic {
 		return group, false
@@ -100,8 +98,8 @@ func (r *resending) chosen(consumer, topic, text string) (group givenUp, is bool
 	return givenUp{consumer, topic, cause}, is
 }
 
-// letters redrives dead letters, the oldest first. They are read before any is changed: one that comes
-// back must not be taken twice.
+// letters redrives dead letters, oldest first. It reads all before any is changed, so that a letter that fails again
+// is not redriven twice.
 func (r *resending) letters(ctx context.Context) error {
 	var ids [][16]byte
 	groups := make(map[[16]byte]givenUp)

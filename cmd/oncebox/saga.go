@@ -10,7 +10,7 @@ import (
 )
 
 func sagaCommand() *cobra.Command {
-	saga := &cobra.Command{Use: "saga", Short: "See instances of sagas, and decide about those that are parked"}
+	saga := &cobra.Command{Use: "saga", Short: "Inspect saga instances, and resolve parked ones"}
 	saga.AddCommand(listSagasCommand(), showSagaCommand())
 	for _, verb := range sagaVerbs {
 		saga.AddCommand(decideCommand(verb))
@@ -18,7 +18,7 @@ func sagaCommand() *cobra.Command {
 	return saga
 }
 
-// sagaState is where an instance stands.
+// sagaState is an instance's status and current step.
 type sagaState struct {
 	Status  string `json:"status"`
 	Step    string `json:"step,omitempty"`
@@ -73,14 +73,14 @@ func listSagasCommand() *cobra.Command {
 	var limit int
 	command := &cobra.Command{
 		Use: "list [saga]", Short: "List instances that need an operator", Args: cobra.MaximumNArgs(1),
-		Long: "List instances that need an operator, of one saga or of all. Of each saga those come first that\n" +
-			"wait for longest. With --live it lists those that go on by themselves, in the order in which they do.",
+		Long: "List instances that need an operator, for one saga or all. Within a saga, the longest wait comes\n" +
+			"first. --live lists the instances that continue automatically, in the order in which they are due.",
 	}
 	flags := command.Flags()
-	flags.Bool("parked", true, "those that need an operator")
-	flags.BoolVar(&live, "live", false, "those that go on by themselves, or are looked at again")
-	flags.IntVar(&limit, "limit", 50, "the most instances to list")
-	flags.BoolVar(&reasons, "reasons", false, "add the texts of the errors, which may reveal the data")
+	flags.Bool("parked", true, "list instances that need an operator")
+	flags.BoolVar(&live, "live", false, "list instances that continue, or are rechecked, automatically")
+	flags.IntVar(&limit, "limit", 50, "maximum number of instances to list")
+	flags.BoolVar(&reasons, "reasons", false, "show the error texts, which may reveal the saga's data")
 	command.MarkFlagsMutuallyExclusive("parked", "live")
 	return reads(command, func(ctx context.Context, s *session, args []string) error {
 		if limit < 1 || limit >= 1000 {
@@ -128,7 +128,7 @@ func listSagasCommand() *cobra.Command {
 	})
 }
 
-// sagas are the names of those that are asked for: the one in args, or all that have such instances.
+// sagas returns the name in args, or else the names of all sagas with instances in the given set.
 func (s *session) sagas(ctx context.Context, which store.SagaSet, args []string) (names []string, err error) {
 	if len(args) > 0 {
 		return args, nil
@@ -142,7 +142,7 @@ func (s *session) sagas(ctx context.Context, which store.SagaSet, args []string)
 	return names, err
 }
 
-// sagaNamed reads the id of an instance. What is none may be a key, and is not repeated.
+// sagaNamed parses an instance ID. The error does not echo invalid input, which may be a key.
 func sagaNamed(text string) (dedup.ClaimID, error) {
 	id, err := dedup.ParseClaimID(text)
 	if err != nil {

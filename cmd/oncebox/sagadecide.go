@@ -20,16 +20,16 @@ type sagaVerb struct {
 }
 
 var sagaVerbs = []sagaVerb{{
-	name: "retry", short: "Let parked instances try their step again",
-	long: "What had failed permanently gets a new key at the provider; what is unknown keeps its own.",
+	name: "retry", short: "Retry the current step of parked instances",
+	long: "A permanent failure gets a new provider key; an unknown outcome keeps its key.",
 	of:   func(c saga.Choices) saga.Choice { return c.Retry }, do: (*saga.Operator).Retry,
 }, {
 	name: "turn-back", short: "Compensate what parked or running instances have done so far",
-	long: "What may be under way is looked into first. An instance past its pivot can't be turned back.",
+	long: "A step that may be in progress is checked first. An instance past its pivot can't be turned back.",
 	of:   func(c saga.Choices) saga.Choice { return c.TurnBack }, do: (*saga.Operator).TurnBack,
 }, {
 	name: "mark-done", short: "Let parked instances continue as if their step, or its compensation, had succeeded",
-	long: "For what was done by hand. The saga's data stay as they are.",
+	long: "Use it after doing the work by hand. The saga's data is not changed.",
 	of:   func(c saga.Choices) saga.Choice { return c.MarkDone }, do: (*saga.Operator).MarkDone,
 }}
 
@@ -39,15 +39,14 @@ type sagaMove struct {
 	To       sagaState `json:"to"`
 }
 
-// decideCommand does a verb to instances, one after another. Those that refuse it don't keep it from
-// the others.
+// decideCommand returns a command that applies verb to each instance. One refusal does not stop the others.
 func decideCommand(verb sagaVerb) *cobra.Command {
 	command := &cobra.Command{
 		Use: verb.name + " <instance>...", Short: verb.short, Args: cobra.MinimumNArgs(1),
-		Long: verb.short + ".\n\n" + verb.long + "\n\nA runner goes on with them. The rules are those that runners have stored.",
+		Long: verb.short + ".\n\n" + verb.long + "\n\nA runner then continues the instances. The command uses the rules that runners have stored.",
 	}
 	var revisions []int64
-	command.Flags().Int64SliceVar(&revisions, "expect-revision", nil, "refuse instances that have changed: the revision of each, as 'oncebox saga show' has it")
+	command.Flags().Int64SliceVar(&revisions, "expect-revision", nil, "refuse instances that have changed: one revision per instance, from 'oncebox saga show'")
 	return changes(command, func(ctx context.Context, s *session, o order, args []string) error {
 		if len(revisions) > 0 && len(revisions) != len(args) {
 			return wrongUse("--expect-revision takes one revision for each instance, joined by commas")

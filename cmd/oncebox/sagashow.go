@@ -25,7 +25,7 @@ type sagaEntry struct {
 	Why      string  `json:"why,omitempty"`
 }
 
-// sagaChoice is what a command would come to.
+// sagaChoice is the result that a command would have.
 type sagaChoice struct {
 	Command string     `json:"command"`
 	To      *sagaState `json:"to,omitempty"`
@@ -39,14 +39,14 @@ func showSagaCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use: "show [instance]", Short: "Show an instance's status, its history and the possible decisions", Args: oneSaga,
 		Long: "Show an instance's status, its history and the possible decisions.\n\n" +
-			"It is named by its id, as in logs, or by the key that has started it on standard input:\n" +
+			"Pass the instance id, as shown in logs, or send the key that started it on standard input:\n" +
 			"  printf 'order-1' | oncebox saga show --saga checkout\n\n" +
-			"Its data are shown only with --data, with whatever personal they hold.",
+			"The saga's data may include personal data, and is shown only with --data.",
 	}
 	flags := command.Flags()
 	flags.StringVar(&name, "saga", "", "name of the key's saga")
 	flags.StringVar(&scope, "scope", dedup.Global, "scope of the key")
-	flags.IntVar(&entries, "log", 50, "the most entries of the log, from 1 to 1000; the latest are shown")
+	flags.IntVar(&entries, "log", 50, "number of latest log entries to show, from 1 to 1000")
 	flags.BoolVar(&data, "data", false, "show the saga's data, too")
 	return reads(command, func(ctx context.Context, s *session, args []string) error {
 		id, err := sagaOr(command, args, name, scope)

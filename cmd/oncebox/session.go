@@ -18,7 +18,7 @@ import (
 
 const dsnVariable = "ONCEBOX_POSTGRES_DSN"
 
-// session is what a command has while it works on a database.
+// session is a command's state while it is connected to a database.
 type session struct {
 	page
 	store  *postgres.Store
@@ -31,10 +31,10 @@ type session struct {
 	database string
 }
 
-// connections is enough for people, who do one thing after another.
+// connections is the pool size. Interactive commands do one thing at a time.
 const connections = 4
 
-// reads makes command one that looks at the database and changes nothing.
+// reads sets up a command that only reads the database.
 func reads(command *cobra.Command, run func(ctx context.Context, s *session, args []string) error) *cobra.Command {
 	sessionFlags(command)
 	command.RunE = func(command *cobra.Command, args []string) error {
@@ -78,7 +78,7 @@ func (s *session) in(sql string) string {
 	return strings.ReplaceAll(sql, "oncebox.", pgx.Identifier{s.schema}.Sanitize()+".")
 }
 
-// here is a command as it has to be typed for this schema.
+// here adds this session's --database and --schema to a suggested command.
 func (s *session) here(command string) string {
 	if s.database != "" {
 		command += " --database " + s.database
@@ -113,8 +113,7 @@ func migrated(command *cobra.Command, pool *pgxpool.Pool) (schema string, err er
 	return state.Schema, nil
 }
 
-// connected opens the database that was chosen of several, or that the environment names. Its address is in no
-// error.
+// connected calls use with a pool for the chosen database, or for ONCEBOX_POSTGRES_DSN. Errors omit the address.
 func connected(command *cobra.Command, connections int32, use func(*pgxpool.Pool) error) (err error) {
 	const form = "as in postgres://user@host/database"
 	called, dsn := dsnVariable, os.Getenv(dsnVariable)
@@ -131,7 +130,7 @@ func connected(command *cobra.Command, connections int32, use func(*pgxpool.Pool
 		return errors.New(called + " is not the address of a database, " + form)
 	}
 	config.MaxConns, config.MinConns, config.MinIdleConns = connections, 0, 0
-	if config.ConnConfig.DefaultQueryExecMode == pgx.QueryExecModeCacheStatement && command.Name() != "bench" { // which does as services do
+	if config.ConnConfig.DefaultQueryExecMode == pgx.QueryExecModeCacheStatement && command.Name() != "bench" { // bench must behave like a service
 		config.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe // any pooler will do
 	}
 	if config.ConnConfig.RuntimeParams["application_name"] == "" {

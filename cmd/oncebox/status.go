@@ -29,13 +29,13 @@ func wrongUse(format string, args ...any) error {
 	return &statusError{statusWrongUse, fmt.Errorf(format, args...)}
 }
 
-// found tells scripts that something needs attention.
+// found returns an error with exit status 3: something needs attention.
 func found(format string, args ...any) error {
 	return &statusError{statusFound, fmt.Errorf(format, args...)}
 }
 
-// statusOf returns the exit status for err. began says that a command ran: before that, it is
-// cobra that refuses flags or arguments.
+// statusOf returns the exit status for err. If the command has not begun, err is cobra's rejection of flags or
+// arguments.
 func statusOf(err error, began bool) int {
 	if decided, ok := errors.AsType[*statusError](err); ok {
 		return decided.status
@@ -46,8 +46,8 @@ func statusOf(err error, began bool) int {
 	return statusFailed
 }
 
-// watchUse makes commands tell when they begin, and refuses unknown ones and wrong flags without
-// repeating them, as cobra would.
+// watchUse makes commands call began when they start. It rejects unknown commands and invalid flags but, unlike cobra,
+// does not echo them.
 func watchUse(command *cobra.Command, began func()) {
 	for _, below := range command.Commands() {
 		watchUse(below, began)
@@ -73,7 +73,7 @@ func watchUse(command *cobra.Command, began func()) {
 	}
 }
 
-// wrongFlag says which flag is wrong. Its value, and what is no flag at all, may be a key.
+// wrongFlag names the invalid flag. It echoes neither values nor unknown flags, which may be keys.
 func wrongFlag(command *cobra.Command, err error) error {
 	if wrong, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 		return wrongUse("--%s does not take this value; see `%s --help`", wrong.GetFlag().Name, command.CommandPath())
@@ -84,7 +84,7 @@ func wrongFlag(command *cobra.Command, err error) error {
 	return wrongUse("there is no such flag; see `%s --help`", command.CommandPath())
 }
 
-// noArguments refuses arguments without repeating them, as cobra would: they may be a key.
+// noArguments rejects arguments. Unlike cobra, it does not echo them: they may be keys.
 func noArguments(command *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		return wrongUse("takes no arguments; see `%s --help`", command.CommandPath())

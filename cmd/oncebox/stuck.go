@@ -23,11 +23,12 @@ type waitingView struct {
 
 func stuckCommand() *cobra.Command {
 	command := &cobra.Command{
-		Use: "stuck", Short: "List everything that needs an operator; exit status 3 when there is any", Args: noArguments,
-		Long: "List everything that needs an operator, with the command to go on with; exit status 3 when there is\n" +
-			"any. For dead letters SINCE is when the latest came. Messages that a broker does not take are listed\n" +
-			"when they have waited for a minute; before that see `oncebox outbox parked`. So are sagas that no runner\n" +
-			"takes: none is alive that has their version, or there are too few.",
+		Use: "stuck", Short: "List everything that needs an operator; exit status 3 if anything does", Args: noArguments,
+		Long: "List everything that needs an operator, with the next command to run; exit status 3 if anything\n" +
+			"does.\n\n" +
+			"For dead letters, SINCE is the time of the latest one. Messages that the broker refuses are listed\n" +
+			"after a minute; until then, see `oncebox outbox parked`. Sagas without a runner are also listed\n" +
+			"after a minute: either no runner has their version, or there are too few runners.",
 	}
 	return reads(command, func(ctx context.Context, s *session, _ []string) error {
 		whole, err := s.store.Overview(ctx)
@@ -59,7 +60,7 @@ func stuckCommand() *cobra.Command {
 	})
 }
 
-// waiting is what needs an operator, what may cost money first.
+// waiting returns what needs an operator, starting with what may cost money.
 func waiting(whole store.Overview, outbox store.OutboxState) []waitingView {
 	views := []waitingView{}
 	for _, one := range triage.Waiting(whole, outbox) {
@@ -79,7 +80,7 @@ func commandOf(arguments ...string) string {
 
 var plainWord = regexp.MustCompile(`^[\w.:/-]+$`)
 
-// quoted is a word as a shell takes it.
+// quoted quotes a word for the shell, if necessary.
 func quoted(word string) string {
 	if plainWord.MatchString(word) {
 		return word

@@ -11,7 +11,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// sweepView is what one pass came to.
+// sweepView is the result of one pass.
 type sweepView struct {
 	DryRun bool            `json:"dry_run"`
 	Parts  []sweptPartView `json:"parts"`
@@ -30,16 +30,16 @@ func sweepCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use: "sweep", Short: "Run one sweep: delete claims, records, answers and sagas past their retention", Args: noArguments,
 		Long: "Run one sweep: delete claims, records, answers and sagas past their retention.\n\n" +
-			"For those who run no consumer.Sweeper in their programs: every hour, from cron. It works in small\n" +
-			"pieces, lets messages go first, and may run beside others of its kind.",
+			"Run it every hour from cron if your programs have no consumer.Sweeper. It deletes in small batches,\n" +
+			"yields to consumers, and can run alongside other sweepers.",
 	}
 	flags := command.Flags()
-	flags.BoolVar(&config.Dry, "dry-run", false, "only count what would be forgotten")
+	flags.BoolVar(&config.Dry, "dry-run", false, "only count the rows that would be deleted")
 	flags.DurationVar(&config.Outage, "outage", consumer.DefaultOutage,
-		"keep what the backlog of a consumer needs that is down or behind, for up to this long")
+		"keep the claims that a stopped or lagging consumer's backlog needs, for up to this long")
 	flags.DurationVar(&config.Tombstones, "tombstones", consumer.DefaultTombstones,
-		"refuse keys of the leased path as expired for this long, before they count as new")
-	flags.DurationVar(&config.Budget, "budget", consumer.DefaultSweepEvery, "stop after this long; the next pass goes on there")
+		"refuse expired keys of leased consumers for this long, before they count as new")
+	flags.DurationVar(&config.Budget, "budget", consumer.DefaultSweepEvery, "stop after this long; the next sweep resumes there")
 	sessionFlags(command)
 	command.RunE = func(command *cobra.Command, _ []string) error {
 		if config.Outage < 0 || config.Tombstones < 0 || config.Budget <= 0 {

@@ -22,12 +22,13 @@ func topCommand() *cobra.Command {
 		Use: "top", Short: "Watch consumers, outbox, sagas and clean-up, and what needs attention", Args: noArguments,
 		Long: "Watch consumers, outbox, sagas and clean-up. What needs attention is marked, with the command that\n" +
 			"shows more.\n\n" +
-			"CLAIMS/S of a consumer is what its processes report, once a minute; it takes two reports. BEHIND is\n" +
-			"how old its messages were when it was SEEN last. Of jobs, FAILED counts the runs of a day or so, for\n" +
-			"each process since it began. End it with Ctrl-C.",
+			"A consumer's CLAIMS/S comes from its processes, which report once a minute, and appears after two\n" +
+			"reports. SEEN is the time since its last report, and BEHIND is the age of its messages then. For\n" +
+			"jobs, FAILED counts failed runs since each process started, for the processes of about the last day.\n" +
+			"Press Ctrl-C to exit.",
 	}
-	command.Flags().DurationVar(&flags.every, "every", 2*time.Second, "time between two looks")
-	command.Flags().BoolVar(&flags.once, "once", false, "print one frame after two looks, and end")
+	command.Flags().DurationVar(&flags.every, "every", 2*time.Second, "refresh interval")
+	command.Flags().BoolVar(&flags.once, "once", false, "take two samples, print one frame and exit")
 	look := func(ctx context.Context, s *session, on screen, flags topFlags) error {
 		flags.schema = s.schema
 		return top(ctx, s.store, on, flags)
@@ -58,8 +59,8 @@ type watched interface {
 	State(ctx context.Context) (store.OutboxState, error)
 }
 
-// top draws a frame after each look. One that fails is told and tried again: this is watched just when
-// the database is in trouble.
+// top draws a frame after each poll. A failed poll is shown and retried, since operators watch top precisely when the
+// database is in trouble.
 func top(ctx context.Context, st watched, on screen, flags topFlags) error {
 	seen := watch{schema: flags.schema}
 	first, err := lookAt(ctx, st)
@@ -101,10 +102,10 @@ func top(ctx context.Context, st watched, on screen, flags topFlags) error {
 	}
 }
 
-// lookTimeout is long for a look, and short for somebody who waits for it.
+// lookTimeout is ample for a poll, and tolerable for a waiting operator.
 const lookTimeout = 10 * time.Second
 
-// look is what there was to see at one moment.
+// look is the result of one poll.
 type look struct {
 	whole   store.Overview
 	outbox  store.OutboxState

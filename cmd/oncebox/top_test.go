@@ -122,7 +122,7 @@ func TestTop_GoesOnWhenALookFailsAndLeavesTheTerminalAsItWas(t *testing.T) {
 	text := out.String()
 	require.True(t, strings.HasPrefix(text, openScreen))
 	require.True(t, strings.HasSuffix(text, closeScreen))
-	require.Contains(t, text, marked+attention+" the last look failed: server is gone")
+	require.Contains(t, text, marked+attention+" the last refresh failed: server is gone")
 	require.Contains(t, text[strings.LastIndex(text, newFrame):], "billing")
 }
 

@@ -22,7 +22,7 @@ type topOf struct {
 	frames int
 }
 
-// see takes a frame, or why there is none.
+// see stores a frame or an error.
 func (t *topOf) see(view topView, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -33,8 +33,8 @@ func (t *topOf) see(view topView, err error) {
 	}
 }
 
-// topAll watches several databases, a row for each, with all that needs attention. One that is down is a row, and
-// asked again.
+// topAll watches several databases and shows a row for each, followed by what needs attention. A database that is down
+// keeps its row and is retried.
 func topAll(command *cobra.Command, all []shards.Database, flags topFlags, look func(context.Context, *session, screen, topFlags) error) error {
 	ctx, stop := context.WithCancel(command.Context())
 	var watching sync.WaitGroup
@@ -74,7 +74,7 @@ func topAll(command *cobra.Command, all []shards.Database, flags topFlags, look 
 	}
 }
 
-// watch looks at one database until ctx ends.
+// watch polls one database until ctx ends.
 func (t *topOf) watch(ctx context.Context, command *cobra.Command, flags topFlags, look func(context.Context, *session, screen, topFlags) error) {
 	flags.once = false
 	frames := page{json: true, of: &answer{keeps: func(value any) { t.see(value.(topView), nil) }}}
@@ -93,7 +93,7 @@ func (t *topOf) watch(ctx context.Context, command *cobra.Command, flags topFlag
 	}
 }
 
-// snapshot is what was seen of all so far. It is complete when there are rates, or an error, of each.
+// snapshot returns the latest frame of each database. It is complete when each has rates or an error.
 func snapshot(seen []*topOf) (answers []*answer, complete bool) {
 	complete = true
 	for _, one := range seen {
@@ -127,7 +127,7 @@ func (s screen) drawAll(answers []*answer) error {
 				mark = attention
 			}
 			if view.Error != "" {
-				fmt.Fprintf(&attend, "%s %s: the last look failed: %s\n", attention, a.database.Name, printable(a.database.Withhold(errors.New(view.Error)).Error()))
+				fmt.Fprintf(&attend, "%s %s: the last refresh failed: %s\n", attention, a.database.Name, printable(a.database.Withhold(errors.New(view.Error)).Error()))
 			}
 			for _, one := range view.Needs {
 				fmt.Fprintf(&attend, "%s %s: %s: %s --database %[2]s\n", attention, a.database.Name, printable(one.What), printable(one.Next))

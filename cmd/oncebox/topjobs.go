@@ -15,13 +15,13 @@ type topJobView struct {
 	Schedule string  `json:"schedule"`
 	Next     instant `json:"next"`
 	NextIn   age     `json:"next_in_seconds"`
-	// SeenAgo is when a process was there last that looks after it.
+	// SeenAgo is the time since a process last reported the job.
 	SeenAgo age `json:"seen_ago_seconds"`
 	// LastAgo is when its last run ended, Took how long it ran, and LastFailed whether it has failed.
 	LastAgo    age  `json:"last_ended_ago_seconds"`
 	Took       age  `json:"last_took_seconds"`
 	LastFailed bool `json:"last_failed"`
-	// Failed of Runs have failed.
+	// Runs counts all runs, and Failed those that failed.
 	Runs    int          `json:"runs"`
 	Failed  int          `json:"failed"`
 	Running []topRunView `json:"running"`
@@ -57,7 +57,7 @@ func jobs(now look) []topJobView {
 		view.Runs, view.Failed = view.Runs+says.Runs, view.Failed+says.Failed
 		if last := says.Last; last.Ended.After(view.ended) {
 			view.ended, view.LastAgo, view.LastFailed, view.Took = last.Ended, since(now.whole.Now, last.Ended), last.Failed, 0
-			if !last.Began.IsZero() { // it was missed
+			if !last.Began.IsZero() { // zero for a missed run
 				view.Took = age(last.Ended.Sub(last.Began))
 			}
 		}
@@ -81,7 +81,7 @@ func tableOf(jobs []topJobView) table {
 		}
 		switch {
 		case one.SeenAgo >= age(triage.Silent):
-			next = "nobody is there"
+			next = "no process"
 		case one.NextIn < 0:
 			next = "due"
 		}

@@ -64,6 +64,6 @@ func TestTop_MarksJobsThatNeedAttention(t *testing.T) {
 		view := w.view(seen)
 		require.Len(t, view.Needs, 1)
 		require.Contains(t, view.text(), "\n"+attention+" "+says)
-		require.Equal(t, report.At.Before(noon.Add(-triage.Silent)), strings.Contains(view.text(), "nobody is there"))
+		require.Equal(t, report.At.Before(noon.Add(-triage.Silent)), strings.Contains(view.text(), "  no process  "))
 	}
 }

@@ -57,7 +57,7 @@ func (s screen) show(text string) error {
 	return err
 }
 
-// isTerminal reports whether somebody may sit at the other end. /dev/null looks like a terminal, and is none.
+// isTerminal reports whether stream is a terminal. It excludes /dev/null, which is also a character device.
 func isTerminal(stream any) bool {
 	file, is := stream.(*os.File)
 	if !is || os.Getenv("TERM") == "dumb" {
@@ -78,7 +78,7 @@ const mostConsumers = 30
 func (v topView) text() string {
 	var out strings.Builder
 	if v.Error != "" {
-		fmt.Fprintf(&out, "%s the last look failed: %s\n", attention, printable(v.Error))
+		fmt.Fprintf(&out, "%s the last refresh failed: %s\n", attention, printable(v.Error))
 	}
 	fmt.Fprintf(&out, "%v  claims %v/s  messages %v/s  connections %d of %d  oldest transaction %v\n\n",
 		v.At, v.Claims, v.Messages, v.Connections, v.MaxConnections, v.OldestTransaction)

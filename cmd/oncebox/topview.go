@@ -22,7 +22,7 @@ type topView struct {
 	Connections       int               `json:"connections"`
 	MaxConnections    int               `json:"max_connections"`
 	Needs             []needView        `json:"needs_attention"`
-	// Error is why the last look failed; the rest is from the one before.
+	// Error is set if the last poll failed. The other fields are then from the previous one.
 	Error string `json:"error,omitempty"`
 }
 
@@ -67,7 +67,7 @@ func (r *rate) String() string {
 	return fmt.Sprintf("%.1f", float64(*r))
 }
 
-// watch remembers what rates are made of.
+// watch holds the previous samples, for computing rates.
 type watch struct {
 	schema    string
 	last      *store.Overview
@@ -86,7 +86,7 @@ type processSeen struct {
 	rate  *rate
 }
 
-// view compares a look with the ones before.
+// view builds a frame from a poll and the previous samples.
 func (w *watch) view(now look) topView {
 	whole, jobs := now.whole, jobs(now)
 	view := topView{
@@ -114,7 +114,7 @@ func (w *watch) view(now look) topView {
 	return view
 }
 
-// inserted is how many rows a second came into tables since the last look.
+// inserted returns the rows per second inserted into tables since the last poll.
 func (w *watch) inserted(now store.Overview, tables ...string) *rate {
 	if w.last == nil || !now.Now.After(w.last.Now) {
 		return nil
@@ -160,7 +160,7 @@ func (w *watch) reported(now look) map[processOf]*rate {
 	return rates
 }
 
-// perSecond is unknown when a count has begun anew.
+// perSecond returns a rate, or nil if the counter was reset.
 func perSecond(count int64, in time.Duration) *rate {
 	if count < 0 || in <= 0 {
 		return nil

@@ -35,7 +35,7 @@ func viewOfEntry(one store.TrailEntry) entryView {
 	return entryView{instant(one.At), one.About, one.Consumer, named(one.ClaimID), named(one.Letter), one.Number, one.Detail, one.Verb, one.Who, one.Why}
 }
 
-// id is that by which other commands find the thing.
+// id returns the identifier that other commands accept for the entry's subject.
 func (v entryView) id() string {
 	if v.Number != 0 {
 		return strconv.FormatInt(v.Number, 10)
@@ -50,15 +50,15 @@ func trailCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use: "trail", Short: "List who changed what and why, the newest first", Args: noArguments,
 		Long: "List who changed what and why, the newest first: dead letters, claims, records, sagas and the outbox.\n" +
-			"Decisions about a saga are forgotten with its instance.",
+			"Decisions about a saga are deleted with its instance.",
 	}
 	flags := command.Flags()
-	flags.StringVar(&about, "about", "", "only entries about a letter, claim, record, saga or the outbox")
+	flags.StringVar(&about, "about", "", "only entries of this kind: letter, claim, record, saga or outbox")
 	flags.StringVar(&claim, "claim", "", "only entries of this claim, or instance of a saga")
 	flags.StringVar(&which.Consumer, "consumer", "", "only entries of this consumer or saga")
 	flags.StringVar(&which.Who, "who", "", "only entries of this operator")
 	flags.StringVar(&before, "before", "", "only entries before this time, as in 2026-01-02T15:04:05Z")
-	flags.IntVar(&limit, "limit", 50, "the most entries to list")
+	flags.IntVar(&limit, "limit", 50, "maximum number of entries to list")
 	return reads(command, func(ctx context.Context, s *session, _ []string) (err error) {
 		which := which // each database has its own pages
 		if limit < 1 {
@@ -106,8 +106,8 @@ type momentView struct {
 func storyCommand() *cobra.Command {
 	var of keyFlags
 	command := &cobra.Command{
-		Use: "story [claim id]", Short: "Show all about one intent: its claim, calls, dead letters, and who did what", Args: oneClaim,
-		Long: "Show all about one intent: its claim, calls, dead letters, and who did what. Errors are shown as by\n`oncebox dead causes`.\n\n" + fmt.Sprintf(byKeyOrID, "story"),
+		Use: "story [claim id]", Short: "Show an intent's history: its claim, calls, dead letters and audit trail", Args: oneClaim,
+		Long: "Show an intent's history: its claim, calls, dead letters and audit trail. Errors are masked as in\n`oncebox dead causes`.\n\n" + fmt.Sprintf(byKeyOrID, "story"),
 	}
 	of.add(command)
 	return reads(command, func(ctx context.Context, s *session, args []string) error {
