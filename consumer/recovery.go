@@ -128,7 +128,7 @@ func (l *Leased) askReconciler(ctx context.Context, e *effort, o *owned) (found 
 		return found, nil, err
 	}
 	l.whileBeating(asking, o, cancel, func() {
-		found, write, err = l.find(asking, l.config.Recovery.ask, Pending{ClaimID: e.claim.ID, Key: e.key, Generation: o.lease.Generation, Calls: made})
+		found, write, err = l.find(asking, l.config.Recovery.ask, Pending{ClaimID: e.claim.ID, Key: e.key, Generation: o.lease.Generation, Calls: made}, false)
 	})
 	if err == nil && found.verb == store.ResolveReopened {
 		err = l.store.DismissCalls(asking, o.lease, reconciler, found.why)
@@ -140,11 +140,16 @@ func (l *Leased) askReconciler(ctx context.Context, e *effort, o *owned) (found 
 }
 
 // find calls a reconciler and collects its writes. The intent has no ledger: references can be derived from
-// it, but calls with an effect are refused.
-func (l *Leased) find(ctx context.Context, ask Reconciler, pending Pending) (found Finding, write func(ctx context.Context) error, err error) {
+// it, but calls with an effect are refused. withheld means that pending.Key holds digests.
+func (l *Leased) find(ctx context.Context, ask Reconciler, pending Pending, withheld bool) (found Finding, write func(ctx context.Context) error, err error) {
 	var writes settlement
 	ctx = context.WithValue(ctx, settlementKey{}, &writes)
-	ctx = provider.WithIntent(ctx, provider.Intent{Consumer: l.config.Name, Key: pending.Key, Generation: pending.Generation})
+	if withheld {
+		// Invariant: no reference is derived from digests. It would match no payment, and so allow a second one.
+		ctx = provider.WithReferences(ctx, pending.references())
+	} else {
+		ctx = provider.WithIntent(ctx, provider.Intent{Consumer: l.config.Name, Key: pending.Key, Generation: pending.Generation})
+	}
 	found, err = ask.Reconcile(ctx, pending)
 	write = writes.close()
 	switch {
@@ -170,8 +175,8 @@ func (r Recovery) check(handlerTimeout time.Duration) error {
 type Reconciler interface {
 	// Reconcile determines the outcome of one intent. After an error the outcome stays unknown, and Reconcile is
 	// called again later. ctx ends after the HandlerTimeout. As in the handler, use [Settle] for database writes that
-	// belong to the effect. provider.Reference returns the same value as in the handler,
-	// except in a [Reconciliation] with WithholdKeys, which has only digests of the keys.
+	// belong to the effect. provider.Reference returns the same value as in the handler. In a [Reconciliation] with
+	// WithholdKeys, it fails with provider.ErrNoReference for a step without a stored reference.
 	Reconcile(ctx context.Context, pending Pending) (Finding, error)
 }
 
@@ -193,6 +198,17 @@ type Pending struct {
 	Generation int
 	// Calls are the provider calls made for the intent, with their provider keys.
 	Calls []store.MadeCall
+}
+
+// references returns the stored references of the current generation, by step.
+func (p Pending) references() map[string]string {
+	byStep := make(map[string]string)
+	for _, call := range p.Calls {
+		if call.Generation == p.Generation && call.Reference != "" {
+			byStep[call.Step] = call.Reference
+		}
+	}
+	return byStep
 }
 
 // Finding is the result of a [Reconciler]. The zero Finding means that the outcome is still unknown.

@@ -50,7 +50,7 @@ type MadeCall struct {
 // DerivedReference recomputes the call's [provider.Reference] from the consumer's name and the record's key. It
 // returns "" if they are invalid, or look like the digests of a withheld key; see [RecordClaim.KeptKey].
 func (m MadeCall) DerivedReference(consumer string, key dedup.Key) string {
-	if isDigest(key.Scope) && isDigest(key.ID) {
+	if withheld(key) {
 		return ""
 	}
 	intent := provider.Intent{Consumer: consumer, Key: key, Generation: m.Generation}
@@ -60,6 +60,8 @@ func (m MadeCall) DerivedReference(consumer string, key dedup.Key) string {
 	}
 	return reference
 }
+
+func withheld(key dedup.Key) bool { return isDigest(key.Scope) && isDigest(key.ID) }
 
 // isDigest reports whether a text looks like a [dedup.Key.Digest].
 func isDigest(text string) bool {

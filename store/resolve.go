@@ -36,6 +36,9 @@ type Unresolved struct {
 	Calls []MadeCall
 }
 
+// Withheld reports whether Key holds digests instead of the intent's scope and id; see [RecordClaim.KeptKey].
+func (u Unresolved) Withheld() bool { return withheld(u.Key) }
+
 // Verb is what is done to a record whose outcome is unknown.
 type Verb string
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 
 	"github.com/oncebox/oncebox/dedup"
 )
@@ -45,12 +46,22 @@ type (
 type run struct {
 	intent Intent
 	tally  *tally
+	// references replace the intent unless nil; see [WithReferences].
+	references map[string]string
 }
 
 // WithIntent returns a context for one run of a handler. It also tracks the outcomes of the run's calls; see
 // [Unsettled].
 func WithIntent(ctx context.Context, intent Intent) context.Context {
 	return context.WithValue(ctx, runKey{}, run{intent: intent, tally: newTally()})
+}
+
+// WithReferences replaces [WithIntent] for looking up the calls of an intent whose key is withheld. [Reference] then
+// returns the given references, by step. Calls with an effect are refused.
+func WithReferences(ctx context.Context, byStep map[string]string) context.Context {
+	references := make(map[string]string, len(byStep))
+	maps.Copy(references, byStep)
+	return context.WithValue(ctx, runKey{}, run{tally: newTally(), references: references})
 }
 
 // WithStep returns a context whose calls belong to the named step, at most 128 bytes. A handler that calls one

@@ -72,14 +72,25 @@ func DeriveKey(form Form, secret []byte, intent Intent, step, operation string) 
 
 // Reference returns a text for the provider's records, such as a merchant reference or invoice number, by which a
 // payment can be found after a lost answer. It has 26 digits and capital letters, is the same on every run of the
-// generation, and is not secret.
+// generation, and is not secret. It returns [ErrNoIntent] outside a handler or reconciler, and [ErrNoReference] if the
+// reference can be neither derived nor looked up.
 func Reference(ctx context.Context) (string, error) {
 	found, ok := runFrom(ctx)
 	if !ok {
 		return "", ErrNoIntent
 	}
-	return DeriveKey(ReferenceForm, nil, found.intent, stepFrom(ctx), "reference")
+	if found.references == nil {
+		return DeriveKey(ReferenceForm, nil, found.intent, stepFrom(ctx), "reference")
+	}
+	if stored := found.references[stepFrom(ctx)]; stored != "" {
+		return stored, nil
+	}
+	return "", ErrNoReference
 }
+
+// ErrNoReference means that an intent's key is withheld and no reference is stored for the step: the step made no call
+// through this package, or made it before schema version 7. It does not prove that nothing happened.
+var ErrNoReference = errors.New("the intent's key is withheld, and no reference is stored for this step")
 
 // UETR derives the ISO 20022 end-to-end reference from a transfer's key. It is shaped like a version 4 UUID, since
 // banks refuse other versions.
