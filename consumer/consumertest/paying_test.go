@@ -38,6 +38,27 @@ func TestPay_Survives(t *testing.T) {
 	})
 }
 
+func TestSurvives_ADeclinedChargeIsNoEffect(t *testing.T) {
+	t.Parallel()
+	declining := func(w http.ResponseWriter, r *http.Request) {
+		if r.FormValue("amount") == "666" {
+			http.Error(w, `{"error": {"type": "card_error"}}`, http.StatusPaymentRequired)
+			return
+		}
+		succeed(w, r)
+	}
+	db := consumertest.Postgres(t, createTables)
+	consumertest.Survives(t, func(t *testing.T) consumertest.Case {
+		_, err := db.Pool.Exec(t.Context(), `TRUNCATE invoice`)
+		require.NoError(t, err)
+		stripe := consumertest.NewProvider(t, provider.StripeV1(), http.HandlerFunc(declining))
+		return consumertest.Case{
+			Harness: consumertest.NewLeased(t, db.Store, paying(), stripe, pay(stripe.Transport())),
+			Message: placed("o1", 100), Poison: placed("o2", 666),
+		}
+	})
+}
+
 // succeed answers as the provider does to a charge.
 func succeed(w http.ResponseWriter, _ *http.Request) {
 	fmt.Fprint(w, `{"id": "ch_1", "status": "succeeded"}`)

@@ -169,6 +169,7 @@ func (s *trial) poisonMessage() {
 	}
 	last := s.untilAcked(poison, faults...)
 	now, letters := s.effects(), s.Harness.Letters()
+	now.keys = s.none.keys // a declined call has a key, but no effect
 	switch {
 	case !last.Acked:
 		s.fails(now, s.none, "A message that always fails is never dead-lettered: its error is taken for an outage of something else, and is not counted. %v", last.reason())
