@@ -233,6 +233,9 @@ func (r *reader) rest(taken int, err error) time.Duration {
 	default:
 		r.poll = min(2*max(r.poll, firstPoll), r.config.PollInterval)
 	}
+	if len(r.held) > 0 {
+		return min(r.poll, r.config.Lease/3) // the next trip renews their lease
+	}
 	return r.poll
 }
 

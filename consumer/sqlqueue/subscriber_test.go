@@ -116,6 +116,30 @@ func TestSubscriber_SlowHandlerKeepsItsMessages(t *testing.T) {
 	})
 }
 
+func TestSubscriber_RenewsBetweenRarePolls(t *testing.T) {
+	both(t, func(b *bed) {
+		const lease = time.Second
+		b.publish(0, 1)
+		messages, err := b.subscriber(func(config *sqlqueue.Config) {
+			config.Lease, config.PollInterval = lease, time.Minute
+			if config.Group == "" {
+				config.Concurrency = 2 // one worker is idle
+			}
+		}).Subscribe(t.Context(), "orders")
+		require.NoError(b.t, err)
+		msg := <-messages
+		first := b.leasedUntil()
+		last := first
+		require.Eventually(b.t, func() bool {
+			before := last
+			last = b.leasedUntil()
+			return before.Sub(first) > 2*lease && last.After(before) && last.Sub(before) < lease
+		}, patience, 10*time.Millisecond, "the lease is renewed in time, even when polls have become rare")
+		msg.Ack()
+		b.settled()
+	})
+}
+
 func (b *bed) leasedUntil() (until time.Time) {
 	b.t.Helper()
 	require.NoError(b.t, b.db.Pool.QueryRow(b.t.Context(), `SELECT max(until) FROM `+b.in("oncebox_reading")).Scan(&until))
