@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 	"github.com/oncebox/oncebox/store/storetest"
@@ -13,6 +15,12 @@ import (
 func TestStore_KeepsTheContract(t *testing.T) {
 	t.Parallel()
 	storetest.Run(t, func(*testing.T) storetest.Backend { return backend(memory.New()) })
+}
+
+func TestAudit_RefusesANegativeLimit(t *testing.T) {
+	t.Parallel()
+	_, err := memory.New().Audit(t.Context(), -1)
+	require.ErrorContains(t, err, "limit")
 }
 
 // A backend is written role by role, in the order that package store gives.

@@ -131,6 +131,9 @@ func (s *Store) State(context.Context) (state store.OutboxState, err error) {
 
 // Audit returns the latest changes; see [store.Operator].
 func (s *Store) Audit(_ context.Context, limit int) ([]store.AuditEntry, error) {
+	if limit < 0 {
+		return nil, fmt.Errorf("list changes: limit: %d is negative", limit)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	entries := slices.Clone(s.outbox.audit)

@@ -27,7 +27,7 @@ func (s *Store) Overview(context.Context) (store.Overview, error) {
 	}
 	s.countSagas(states, now)
 	for _, one := range states {
-		for _, count := range []*int64{&one.Processing, &one.Stuck, &one.Unresolved, &one.Letters, &one.Sagas, &one.Parked} {
+		for _, count := range []*int64{&one.Processing, &one.Stuck, &one.Unresolved, &one.Letters, &one.Sagas, &one.Due, &one.Parked} {
 			*count = min(*count, store.MaxCount)
 		}
 		view.Consumers = append(view.Consumers, *one)
