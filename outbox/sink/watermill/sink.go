@@ -17,8 +17,8 @@ const MetadataKey = outbox.MetadataKey
 
 // Config is the configuration of a sink. The zero value is ready to use.
 type Config struct {
-	// InFlight is the maximum number of concurrent Publish calls per bucket, at most one per ordering key. Buckets
-	// are published concurrently, so even with 1 the publisher must be safe for concurrent use. Defaults to 16.
+	// InFlight is the maximum number of concurrent Publish calls per bucket, at most one per ordering key. Set it
+	// to 1 for a publisher that is not safe for concurrent use: then all buckets take turns, too. Defaults to 16.
 	InFlight int
 	// PublishTimeout is how long to wait for a Publish call before the broker is considered unavailable. A
 	// call that hangs keeps running, so its message may be published twice. Defaults to 10 s.
@@ -40,6 +40,7 @@ type Config struct {
 type Sink struct {
 	publisher message.Publisher
 	config    Config
+	turn      chan struct{} // held during each call if InFlight is 1
 }
 
 var _ outbox.Sink = (*Sink)(nil)
@@ -66,7 +67,7 @@ func New(publisher message.Publisher, config Config) (*Sink, error) {
 			return nil, fmt.Errorf("new Watermill sink: %w", err)
 		}
 	}
-	return &Sink{publisher: publisher, config: config}, nil
+	return &Sink{publisher: publisher, config: config, turn: make(chan struct{}, 1)}, nil
 }
 
 // Publish sends a page; see [outbox.Sink].
@@ -89,7 +90,7 @@ func (s *Sink) publish(ctx context.Context, one store.Outgoing) error {
 	defer cancel()
 	msg.SetContext(ctx)
 	done := make(chan error, 1)
-	go func() { done <- s.call(one.Topic, msg) }()
+	go func() { done <- s.call(ctx, one.Topic, msg) }()
 	select {
 	case err := <-done:
 		switch {
@@ -106,7 +107,15 @@ func (s *Sink) publish(ctx context.Context, one store.Outgoing) error {
 	}
 }
 
-func (s *Sink) call(topic string, msg *message.Message) (err error) {
+func (s *Sink) call(ctx context.Context, topic string, msg *message.Message) (err error) {
+	if s.config.InFlight == 1 {
+		select {
+		case s.turn <- struct{}{}:
+			defer func() { <-s.turn }()
+		case <-ctx.Done():
+			return fmt.Errorf("%w: publisher is busy: %w", outbox.ErrOutage, context.Cause(ctx))
+		}
+	}
 	defer func() {
 		if recover() != nil {
 			err = errors.New("publisher panicked")

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill"
@@ -65,6 +66,34 @@ func TestSink_PublishesOneMessageACallWithAllItHas(t *testing.T) {
 	require.Equal(t, "id", got.UUID)
 	require.Equal(t, "p", string(got.Payload))
 	require.Equal(t, message.Metadata{"h": "1", sink.MetadataKey: "key"}, got.Metadata)
+}
+
+func TestSink_OneInFlightIsOneAcrossBuckets(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var calls atomic.Int64
+		confirm := make(chan struct{})
+		defer close(confirm)
+		to := open(t, func(string, *message.Message) error {
+			calls.Add(1)
+			<-confirm
+			return nil
+		}, sink.Config{InFlight: 1})
+		results := make(chan error, 3)
+		for range cap(results) {
+			go func() { results <- to.Publish(t.Context(), page(store.Message{ID: "id", Topic: "topic"}))[0] }()
+		}
+		synctest.Wait()
+		require.EqualValues(t, 1, calls.Load())
+		confirm <- struct{}{}
+		require.NoError(t, <-results)
+
+		require.ErrorIs(t, <-results, outbox.ErrOutage)
+		require.ErrorIs(t, <-results, outbox.ErrOutage)
+		confirm <- struct{}{}
+		synctest.Wait()
+		require.EqualValues(t, 2, calls.Load(), "what timed out behind a hanging call is not published late")
+	})
 }
 
 func TestSink_AKeyStopsAtItsFirstFailureAndOthersGoOn(t *testing.T) {
