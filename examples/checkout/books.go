@@ -12,7 +12,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// books compare what the sagas say with what the world has.
+// books compares the sagas' states with the actual charges, stock and confirmations.
 type books struct {
 	sagas, completed, rolledBack, parked int
 	chargedTwice                         int // orders
@@ -20,7 +20,7 @@ type books struct {
 	wrong                                []error
 }
 
-// doBooks looks at every order.
+// doBooks checks every order.
 func (w *world) doBooks(ctx context.Context, checkout *saga.Saga[order]) (b books, err error) {
 	charges := w.bank.Charges() // and refunds
 	confirmed, err := count(ctx, w.shop.pool, `SELECT order_id, count(*) FROM confirmed GROUP BY order_id`)

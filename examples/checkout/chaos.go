@@ -13,7 +13,7 @@ import (
 // services are the processes, by what each runs. Any number of each may work side by side.
 var services = []string{"shop", "shop", "inventory", "inventory"}
 
-// calmAfter is when the kills end, so that a slow machine gets done, too.
+// calmAfter is when the kills stop, so that the run finishes on a slow machine, too.
 const calmAfter = 20 * time.Second
 
 // chaos starts the services, and kills one of them every now and then. It ends them all when ctx ends.

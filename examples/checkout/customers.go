@@ -20,7 +20,7 @@ const (
 	atlantis = "Atlantis"
 )
 
-// fate is what an order suffers.
+// fate holds the failures simulated for an order.
 type fate struct {
 	clicks  int // how often the customer sends it
 	charges []fakeprovider.Fault
@@ -57,7 +57,7 @@ func makeOrder(seed uint64, number int) (order, fate) {
 	return o, f
 }
 
-// keyOf names the intent: whoever sends an order again gets the saga that there is.
+// keyOf identifies the intent: a repeated order joins the existing saga.
 func keyOf(o order) dedup.Key { return dedup.Key{Scope: dedup.Global, ID: o.ID} }
 
 func refundOf(id string) string { return "refund of " + id }

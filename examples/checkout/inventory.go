@@ -12,8 +12,8 @@ import (
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
-// runInventory has the stock, in a database of its own. Of the saga it knows the commands only, and
-// does what each of them wants once.
+// runInventory runs the inventory service, which has its own database. It sees only the saga's commands, and executes
+// each once.
 func runInventory(ctx context.Context, s *service) error {
 	reserving, err := consumer.New(s.store, consumer.Config{Name: reserve, Key: consumer.KeyFunc(saga.CommandKey)})
 	if err != nil {

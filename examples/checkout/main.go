@@ -1,5 +1,5 @@
-// Command checkout sells things by a saga over three services, two of which are killed all the time.
-// Whoever is charged gets what was ordered, or the money back. Start with shop.go: it has the saga.
+// Command checkout runs a saga across three services, two of which are killed repeatedly. Every customer who is charged
+// gets the order or a refund. Start with shop.go, which defines the saga.
 package main
 
 import (
@@ -25,7 +25,7 @@ func main() {
 	if len(os.Args) == 3 && programs[os.Args[1]] != nil {
 		err = serve(ctx, os.Args[1], os.Args[2])
 	} else {
-		err = play(ctx, os.Args[1:]) // the rest of the world; it starts this program again, as each service
+		err = play(ctx, os.Args[1:]) // the simulation, which starts this program again for each service
 	}
 	stop()
 	if err != nil && !errors.Is(err, flag.ErrHelp) {
@@ -47,7 +47,7 @@ func serve(ctx context.Context, name, told string) error {
 	return programs[name](ctx, s)
 }
 
-// settings are what can be chosen.
+// settings holds the command's flags.
 type settings struct {
 	broker    string
 	orders    int
@@ -58,10 +58,10 @@ type settings struct {
 func play(ctx context.Context, args []string) error {
 	var s settings
 	flags := flag.NewFlagSet("checkout", flag.ContinueOnError)
-	flags.StringVar(&s.broker, "broker", brokers.NATS, "what is between the services: nats or rabbitmq")
-	flags.IntVar(&s.orders, "orders", 200, "how many orders there are; 25 come in a second")
-	flags.DurationVar(&s.killEvery, "kill-every", 500*time.Millisecond, "time between two kills, which end after 20 s; 0 kills nobody")
-	flags.Uint64Var(&s.seed, "seed", 1, "decides which order suffers what")
+	flags.StringVar(&s.broker, "broker", brokers.NATS, "the broker between the services: nats or rabbitmq")
+	flags.IntVar(&s.orders, "orders", 200, "number of orders, sent at 25 a second")
+	flags.DurationVar(&s.killEvery, "kill-every", 500*time.Millisecond, "time between two kills, which end after 20 s; 0 disables them")
+	flags.Uint64Var(&s.seed, "seed", 1, "seed that assigns failures to orders")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}

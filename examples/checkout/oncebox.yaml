@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../docs/oncebox.schema.json
 #
-# What neither the program nor the database can say. `make design` writes docs/example-design from both.
+# Facts that the program and the database cannot show. `make design` writes docs/example-design from both.
 
 system: Checkout
 stack:
@@ -13,22 +13,22 @@ actions:
     money: the customer gets two parcels, and pays for both
     repeated-by: [double-click, client-retry]
     compare:
-      nothing: orders get their numbers from us, so a number never stands for two
+      nothing: we assign the order numbers, so two orders never share one
 
   payments:
     money: the customer is charged twice
     compare:
-      nothing: the saga calls with a key of its own for each step
+      nothing: the saga uses a separate key for each step
     lease:
-      2s: this program kills its processes all the time, and nobody is to wait for the show
+      2s: this demo kills its processes, and a short lease keeps the run short
 
   reserve, release:
-    data: stock and shelves differ until somebody counts
+    data: the recorded stock is wrong until the next stocktaking
 
   answers:
-    nothing: the second would find nobody who waits for it
+    nothing: no saga step is waiting for the duplicate
 
-# Rows that may be there once, whoever writes them.
+# Columns that must be unique, for every writer.
 once:
   confirmed: order_id
   reservation: order_id

@@ -14,7 +14,7 @@ import (
 	"github.com/oncebox/oncebox/dedup/provider"
 )
 
-// card is a client of the payment provider. Yours is the provider's own, on the same http.Client.
+// card is a client of the payment provider. In production, use the provider's SDK on the same http.Client.
 type card struct {
 	client *http.Client
 	url    string
@@ -34,13 +34,13 @@ func newPayments(s *service) (*consumer.Leased, card, error) {
 	return payments, card{&http.Client{Transport: transport}, s.Provider}, err
 }
 
-// charge takes the money. The name of the payment is stored with the saga.
+// charge charges the card. The payment ID is stored with the saga.
 func (c card) charge(ctx context.Context, o *order) (err error) {
 	o.Payment, err = c.post(ctx, "/v1/charges", url.Values{"amount": {strconv.Itoa(o.Cents)}, "metadata[intent]": {o.ID}})
 	return err
 }
 
-// refund gives it back.
+// refund refunds the payment.
 func (c card) refund(ctx context.Context, o *order) error {
 	_, err := c.post(ctx, "/v1/refunds", url.Values{"charge": {o.Payment}, "metadata[intent]": {refundOf(o.ID)}})
 	return err

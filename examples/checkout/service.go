@@ -26,15 +26,14 @@ const (
 
 var topics = []string{reserve, release, answers}
 
-// Here processes die all the time, so what they had in hand must not wait for long. The defaults suit
-// a real system.
+// These durations are short because the example keeps killing its processes. The defaults suit production.
 const (
-	lease        = 2 * time.Second // of what a process has in hand
-	answerWithin = 3 * time.Second // or the saga turns back
+	lease        = 2 * time.Second // on work in flight
+	answerWithin = 3 * time.Second // after that, the saga compensates
 	concurrency  = 4
 )
 
-// place is what the services are told.
+// place is the configuration that is passed to the services.
 type place struct {
 	Run      string // begins the names of schemas and topics, which are new each time
 	Broker   string
@@ -59,7 +58,7 @@ func openService(ctx context.Context, p place, name string) (*service, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &service{place: p, schema: p.Run + "_" + name, router: message.NewDefaultRouter(watermill.NopLogger{})} // yours logs
+	s := &service{place: p, schema: p.Run + "_" + name, router: message.NewDefaultRouter(watermill.NopLogger{})} // use yours
 	config.ConnConfig.RuntimeParams["search_path"] = s.schema
 	config.MaxConns = 3 * concurrency
 	if s.pool, err = pgxpool.NewWithConfig(ctx, config); err != nil {
@@ -92,7 +91,7 @@ func (s *service) subscribe(topic string) (message.Subscriber, error) {
 	return s.broker.Subscriber(s.topic(topic), brokers.Reading{Concurrency: concurrency, Back: lease, NackDelay: 100 * time.Millisecond})
 }
 
-// run handles messages and publishes the outbox, and does what more there is, until the process ends.
+// run runs the router, the relay and the functions in more, until the process ends.
 func (s *service) run(ctx context.Context, more ...func(context.Context) error) error {
 	to, closeSink, err := s.broker.Sink(ctx)
 	if err != nil {

@@ -20,9 +20,9 @@ type order struct {
 	Pieces  int    `json:"pieces"`
 	Cents   int    `json:"cents"`
 	City    string `json:"city"`
-	Payment string `json:"payment,omitempty"` // the provider's name for the charge
+	Payment string `json:"payment,omitempty"` // the provider's ID for the charge
 
-	// Late is how long the reservation is on its way: some are overtaken by their release.
+	// Late delays the reservation, so that some are overtaken by their release.
 	Late time.Duration `json:"late,omitempty"`
 }
 
@@ -53,7 +53,7 @@ func newCheckout(s *service) (*saga.Saga[order], error) {
 	})
 }
 
-// inventoryClient words the shop's commands. They leave with the saga's state, by the outbox.
+// inventoryClient builds the shop's commands. They commit with the saga's state, through the outbox.
 type inventoryClient struct{ place }
 
 func (i inventoryClient) reserve(_ context.Context, o *order) (outbox.Message, error) {
@@ -67,10 +67,10 @@ func (i inventoryClient) release(_ context.Context, o *order) (outbox.Message, e
 
 var errNoCourier = errors.New("no courier goes to that city")
 
-// confirm writes where the saga is: both are committed, or neither.
+// confirm writes the confirmation in the saga's transaction.
 func confirm(ctx context.Context, o *order) error {
 	if o.City == atlantis {
-		return dedup.Permanent(errNoCourier) // so the saga turns back
+		return dedup.Permanent(errNoCourier) // so the saga compensates
 	}
 	tx, err := postgres.TxFrom(ctx)
 	if err != nil {
@@ -80,7 +80,7 @@ func confirm(ctx context.Context, o *order) error {
 	return err
 }
 
-// runShop works on the sagas, and takes the inventory's answers.
+// runShop runs the sagas, and consumes the inventory's replies.
 func runShop(ctx context.Context, s *service) error {
 	checkout, err := newCheckout(s)
 	if err != nil {

@@ -16,10 +16,10 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// patience is how long it may take before something must be wrong.
+// patience is the timeout of the whole run.
 const patience = 10 * time.Minute
 
-// world is what is around the services. It is not killed.
+// world is the simulation around the services. It is never killed.
 type world struct {
 	settings
 	place
@@ -28,7 +28,7 @@ type world struct {
 	ordered, kills  atomic.Int64
 }
 
-// shopTables and inventoryTables are the business. No constraint hides what would be done twice.
+// shopTables and inventoryTables are the business tables. They have no constraint that would hide a duplicate.
 const (
 	shopTables      = `CREATE TABLE confirmed (order_id text NOT NULL)`
 	inventoryTables = `
@@ -103,7 +103,7 @@ func (w *world) run(ctx context.Context) error {
 	return b.report()
 }
 
-// watch tells how it goes, until every saga has ended or is parked.
+// watch prints progress until every saga has ended or is parked.
 func (w *world) watch(ctx context.Context) error {
 	const limit = 1000
 	tick := time.NewTicker(time.Second)
@@ -119,7 +119,7 @@ func (w *world) watch(ctx context.Context) error {
 			return err
 		}
 		fmt.Fprintf(os.Stderr, "%4d orders, %3d under way, %2d parked, %3d processes killed\n", ordered, len(live), len(parked), w.kills.Load())
-		// One whose outcome is unknown may still hear of it.
+		// A saga with an unknown outcome may still be resolved automatically.
 		unknown := slices.ContainsFunc(parked, func(one store.Saga) bool { return one.Status == store.SagaUnknown })
 		if ordered == w.orders && len(live) == 0 && !unknown {
 			return nil

@@ -12,13 +12,13 @@ import (
 	"github.com/oncebox/oncebox/examples/internal/shop"
 )
 
-// The keys that the client makes, one for each order. Yours are made anew.
+// The client's keys, one for each order. A real client generates them randomly.
 const (
 	first  = "8e03978e-40d5-43e8-bc93-6894a57f9324"
 	second = "c2b5a7f0-1d3e-4f6a-9b8c-7e5d4c3b2a19"
 )
 
-// play is a client that gets no answer, or does not wait for it, and tries again.
+// play simulates a client that retries because it got no answer, or did not wait for it.
 func play(ctx context.Context, address string, books *shop.Books, out io.Writer) error {
 	book, lamp := `{"item": "book"}`, `{"item": "lamp"}`
 	for _, c := range []struct{ title, key, body string }{
@@ -34,7 +34,7 @@ func play(ctx context.Context, address string, books *shop.Books, out io.Writer)
 		fmt.Fprintf(out, "%-22s %s\n", c.title, said)
 	}
 
-	// A double click: whichever comes first is running when the other comes, which waits for its answer.
+	// A double click: the second request arrives while the first is running, and waits for its answer.
 	type answer struct {
 		said string
 		err  error
@@ -102,5 +102,5 @@ func slowly(next http.HandlerFunc) http.Handler {
 	})
 }
 
-// nobody sends orders but the clients: there is no broker.
-func nobody(context.Context, *shop.Books) error { return nil }
+// noOrders publishes nothing: orders come from clients, and there is no broker.
+func noOrders(context.Context, *shop.Books) error { return nil }

@@ -25,7 +25,7 @@ import (
 )
 
 func main() {
-	listen := flag.String("listen", "", "serve on this address, for curl; by default a client of its own is played")
+	listen := flag.String("listen", "", "serve on this address, for curl; by default a built-in client sends requests")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := run(ctx, *listen, os.Stdout)
@@ -36,7 +36,7 @@ func main() {
 }
 
 func run(ctx context.Context, listen string, out io.Writer) error {
-	books, err := shop.Open(ctx, "http", "ONCEBOX_POSTGRES_DSN", nobody)
+	books, err := shop.Open(ctx, "http", "ONCEBOX_POSTGRES_DSN", noOrders)
 	if err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func run(ctx context.Context, listen string, out io.Writer) error {
 	guard, err := httpguard.New(st, httpguard.Config{
 		Name:     "orders",
 		Scope:    signedIn,
-		Recovery: consumer.SafeToRepeat(24 * time.Hour), // all that bill does is in its settlement
+		Recovery: consumer.SafeToRepeat(24 * time.Hour), // bill only writes through consumer.Settle
 	})
 	if err != nil {
 		return err
@@ -75,8 +75,8 @@ func run(ctx context.Context, listen string, out io.Writer) error {
 	return nil
 }
 
-// signedIn returns the user whose keys these are. Yours asks whatever has signed the user in: who can
-// choose a name here gets the answers of others.
+// signedIn returns the user who owns the key. Use your real authentication here: a client that can choose this name can
+// read other users' answers.
 func signedIn(r *http.Request) (string, error) {
 	user, password, _ := r.BasicAuth()
 	if subtle.ConstantTimeCompare([]byte(password), []byte("secret")) == 0 {
@@ -85,7 +85,7 @@ func signedIn(r *http.Request) (string, error) {
 	return user, nil
 }
 
-// bill writes the invoice in the transaction that records the answer: both are there, or neither.
+// bill writes the invoice in the transaction that records the answer: both commit, or neither.
 func bill(w http.ResponseWriter, r *http.Request) {
 	order := rand.Text()
 	err := consumer.Settle(r.Context(), func(ctx context.Context) error {

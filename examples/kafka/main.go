@@ -1,5 +1,5 @@
-// Command kafka bills orders from a topic of Kafka, each once although it comes twice, and announces each
-// invoice exactly once in another topic. It takes ONCEBOX_POSTGRES_DSN and ONCEBOX_KAFKA_BROKERS.
+// Command kafka bills each order from a Kafka topic once, although it is delivered twice, and publishes each invoice
+// event exactly once to another topic. It needs ONCEBOX_POSTGRES_DSN and ONCEBOX_KAFKA_BROKERS.
 package main
 
 import (
@@ -57,7 +57,7 @@ func run(ctx context.Context, stop func()) error {
 		return err
 	}
 
-	// The example ends when it has done all; a service runs until it is told to stop.
+	// The example stops when all orders are handled; a real service runs until shutdown.
 	var deliveries, events atomic.Int64
 	enough := func() {
 		if deliveries.Load() >= 20 && events.Load() >= 10 {
@@ -119,7 +119,7 @@ func run(ctx context.Context, stop func()) error {
 	return err
 }
 
-// prepare makes oncebox's tables, in a schema of their own, and that of the business.
+// prepare creates oncebox's tables in their own schema, and the invoice table.
 func prepare(ctx context.Context, pool *pgxpool.Pool) error {
 	err := pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error {
 		return migrations.Up(ctx, conn.Conn(), migrations.Options{})
@@ -146,14 +146,14 @@ func bill(msg *message.Message) ([]*message.Message, error) {
 	return []*message.Message{event}, nil
 }
 
-// produce makes the topics and sends ten orders, each twice, as a producer does that got no answer.
+// produce creates the topics and sends ten orders, each twice, like a producer that retries.
 func produce(ctx context.Context, brokers []string) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.UnknownTopicRetries(-1)) // the topics are new
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	const partitions, replicas = 3, -1 // as many replicas as the broker is set to make
+	const partitions, replicas = 3, -1 // -1 is the broker's default
 	made, err := kadm.NewClient(client).CreateTopics(ctx, partitions, replicas, nil, orders, invoices)
 	if err == nil {
 		err = made.Error()

@@ -1,5 +1,5 @@
-// Command nats bills orders from a stream of NATS JetStream, each once although it comes twice, and
-// announces each invoice exactly once in another stream. It takes ONCEBOX_POSTGRES_DSN and ONCEBOX_NATS_URL.
+// Command nats bills each order from a JetStream stream once, although it is delivered twice, and publishes each
+// invoice event exactly once to another stream. It needs ONCEBOX_POSTGRES_DSN and ONCEBOX_NATS_URL.
 package main
 
 import (
@@ -66,7 +66,7 @@ func run(ctx context.Context, stop func()) error {
 		return err
 	}
 
-	// The example ends when it has done all; a service runs until it is told to stop.
+	// The example stops when all orders are handled; a real service runs until shutdown.
 	var deliveries, events atomic.Int64
 	enough := func() {
 		if deliveries.Load() >= 20 && events.Load() >= 10 {
@@ -127,7 +127,7 @@ func run(ctx context.Context, stop func()) error {
 	return err
 }
 
-// prepare makes oncebox's tables, in a schema of their own, and that of the business.
+// prepare creates oncebox's tables in their own schema, and the invoice table.
 func prepare(ctx context.Context, pool *pgxpool.Pool) error {
 	err := pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error {
 		return migrations.Up(ctx, conn.Conn(), migrations.Options{})
@@ -154,7 +154,7 @@ func bill(msg *message.Message) ([]*message.Message, error) {
 	return []*message.Message{event}, nil
 }
 
-// produce makes the streams and sends ten orders, each twice, as a producer does that got no answer.
+// produce creates the streams and sends ten orders, each twice, like a producer that retries.
 func produce(ctx context.Context, js jetstream.JetStream) error {
 	for _, stream := range []string{orders, invoices} {
 		if _, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: stream, Subjects: []string{stream}}); err != nil {

@@ -27,7 +27,7 @@ var errNotNow = errors.New("the tax service does not answer")
 type biller struct {
 	settings settings
 	schema   string
-	tries    *pgxpool.Pool // outside the transaction, which a failure takes back
+	tries    *pgxpool.Pool // outside the transaction, which a failure rolls back
 }
 
 // bill does the work of one message in tx, and returns the event that announces it.

@@ -9,7 +9,7 @@ import (
 	"github.com/oncebox/oncebox/internal/brokers"
 )
 
-// books are what came of a column.
+// books holds the results of a column.
 type books struct {
 	Consumer   string `json:"consumer"`
 	Broker     string `json:"broker"`
@@ -20,7 +20,7 @@ type books struct {
 	Effects    int    `json:"effects"`
 	Lost       int    `json:"lost"`
 	Doubled    int    `json:"doubled"`
-	// Balanced says that each account holds exactly what its invoices say.
+	// Balanced reports whether each account's balance matches its invoices.
 	Balanced bool `json:"balanced"`
 	// Cents and DueCents are what is on the accounts, and what should be.
 	Cents    int64 `json:"cents"`
@@ -30,8 +30,8 @@ type books struct {
 	Published    published `json:"published"`
 	// Findings are those of the doctor, while everything ran.
 	Findings []string `json:"findings"`
-	// PerSecond is how many messages a second take effect while nobody is killed, and PerSecondInBatches how
-	// many when they share transactions. 0 when it was not measured.
+	// PerSecond is the throughput without kills, and PerSecondInBatches the same with shared transactions. Both are 0
+	// if they were not measured.
 	PerSecond          int `json:"messages_per_second,omitempty"`
 	PerSecondInBatches int `json:"messages_per_second_in_batches,omitempty"`
 }
@@ -68,10 +68,10 @@ func doBooks(ctx context.Context, pool *pgxpool.Pool, crew *crew) (books, error)
 	return b, nil
 }
 
-// balance says what is wrong with the books.
+// balance returns an error if the totals are wrong.
 func (b books) balance() error {
 	events := published{Events: b.Effects}
-	if b.Broker != brokers.Kafka && b.Broker != brokers.NATS { // the others know no exactly once
+	if b.Broker != brokers.Kafka && b.Broker != brokers.NATS { // the others publish at least once
 		events.Doubled = b.Published.Doubled
 		events.Events += events.Doubled
 	}

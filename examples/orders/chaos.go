@@ -79,8 +79,8 @@ func (c *crew) run(ctx context.Context) (err error) {
 	}
 }
 
-// start runs this program in a role, and counts what it says. Whoever is started in place of
-// another has its number.
+// start runs this program in a role, and counts the lines that it reports. A replacement keeps its predecessor's
+// number.
 func (c *crew) start(role string, number int) (*exec.Cmd, error) {
 	self, err := os.Executable()
 	if err != nil {

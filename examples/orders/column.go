@@ -13,7 +13,7 @@ import (
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
-// patience is how long a column may take before something must be wrong.
+// patience is the timeout of one column.
 const patience = 10 * time.Minute
 
 // runColumn publishes the orders, lets the workers loose on them, and checks the results when

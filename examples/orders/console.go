@@ -16,8 +16,8 @@ import (
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
-// showConsole serves a console until ctx ends. The kills leave nothing to repair, so it is that of another shop. Its
-// consumers and its relay run, and most causes are fixed: what is redriven takes effect.
+// showConsole serves a console until ctx ends. The demo leaves nothing to repair, so the console shows a separate shop.
+// Its consumers and relay are running and most causes are fixed, so a redrive takes effect.
 func showConsole(ctx context.Context, dsn string, out io.Writer) (err error) {
 	fmt.Fprintln(out, "\nconsole: a small shop has a bad night …")
 	pool, err := pgxpool.New(ctx, dsn)

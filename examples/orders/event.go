@@ -10,7 +10,7 @@ import (
 	"github.com/oncebox/oncebox/outbox"
 )
 
-// invoice is what invoices.issued tells: the account's invoices are numbered from 1.
+// invoice is the payload of invoices.issued. Each account's invoices are numbered from 1.
 type invoice struct {
 	Order   string `json:"order_id"`
 	Account int    `json:"account"`

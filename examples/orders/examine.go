@@ -11,8 +11,8 @@ import (
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
-// expected are findings about the demo's server: it writes nothing through to the disk, so that it is
-// quick, and other programs may have tables there.
+// expected lists findings about the demo's server: it does not sync to disk, for speed, and may hold other programs'
+// tables.
 var expected = []string{"not-durable", "no-business-constraint"}
 
 // examine is what `oncebox doctor` says of the running column.

@@ -55,11 +55,11 @@ func run(ctx context.Context, args []string) error {
 	flags.Float64Var(&s.Duplicates, "duplicates", 0.2, "share of orders that the producer publishes twice, from 0 to 1")
 	flags.IntVar(&s.Workers, "workers", 4, "worker processes")
 	flags.IntVar(&s.Relays, "relays", 2, "relay processes, in the column of oncebox")
-	flags.DurationVar(&s.KillEvery, "kill-every", 300*time.Millisecond, "time between two kills; 0 kills nobody")
-	flags.Uint64Var(&s.Seed, "seed", 1, "decides which order suffers what")
-	flags.DurationVar(&s.Measure, "measure", 5*time.Second, "longest time to find out how many messages a second take effect without kills; 0 leaves it out")
-	asJSON := flags.Bool("json", false, "print the books as JSON")
-	withConsole := flags.Bool("console", false, "afterwards, serve the console of a shop that has had a bad night, until Ctrl-C")
+	flags.DurationVar(&s.KillEvery, "kill-every", 300*time.Millisecond, "time between two kills; 0 disables them")
+	flags.Uint64Var(&s.Seed, "seed", 1, "seed that assigns failures to orders")
+	flags.DurationVar(&s.Measure, "measure", 5*time.Second, "time limit for measuring throughput without kills; 0 skips it")
+	asJSON := flags.Bool("json", false, "print the results as JSON")
+	withConsole := flags.Bool("console", false, "afterwards, serve the console of a shop with sample failures, until Ctrl-C")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}

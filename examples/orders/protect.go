@@ -24,8 +24,7 @@ const (
 	columnOncebox      = "oncebox"
 )
 
-// protection is what makes a column: where the handler has its transaction from, what is
-// around it, and what becomes of the events that it returns.
+// protection defines a column: the handler with its transaction, its middleware, and the publisher of its events.
 type protection struct {
 	handle    message.HandlerFunc
 	around    message.HandlerMiddleware
@@ -47,8 +46,7 @@ func protect(column string, pool *pgxpool.Pool, b biller, direct message.Publish
 	return protection{}, fmt.Errorf("there is no column %q", column)
 }
 
-// ownTransaction is the handler as one writes it first. The router publishes what it returns
-// after its COMMIT.
+// ownTransaction is the naive handler. The router publishes its events after COMMIT.
 func ownTransaction(pool *pgxpool.Pool, b biller) message.HandlerFunc {
 	return func(msg *message.Message) (events []*message.Message, err error) {
 		err = pgx.BeginFunc(msg.Context(), pool, func(tx pgx.Tx) (err error) {
@@ -73,7 +71,7 @@ func rememberOrders() (message.HandlerMiddleware, error) {
 	}).Middleware, nil
 }
 
-// claimOrders is oncebox.
+// claimOrders protects the handler with oncebox.
 func claimOrders(pool *pgxpool.Pool, b biller) (protection, error) {
 	st, err := postgres.New(pool, postgres.Config{Schema: b.schema})
 	if err != nil {
@@ -93,8 +91,8 @@ func claimOrders(pool *pgxpool.Pool, b biller) (protection, error) {
 	return protection{claimedTransaction(b), billing.Middleware, outbox.NewPublisher(st)}, nil
 }
 
-// claimedTransaction is the handler that writes where its claim is. What it returns is
-// stored there too.
+// claimedTransaction is the handler that writes in its claim's transaction. The events that it returns are stored
+// there, too.
 func claimedTransaction(b biller) message.HandlerFunc {
 	return func(msg *message.Message) ([]*message.Message, error) {
 		tx, err := postgres.TxFrom(msg.Context())
@@ -105,8 +103,7 @@ func claimedTransaction(b biller) message.HandlerFunc {
 	}
 }
 
-// tally says that a delivery has come, and when it was kept from running. It says so at once,
-// so that a kill loses nothing of it.
+// tally reports each delivery, and whether it was blocked. It does so immediately, so that a kill loses no count.
 func tally(say func(string)) message.HandlerMiddleware {
 	return func(next message.HandlerFunc) message.HandlerFunc {
 		return func(msg *message.Message) ([]*message.Message, error) {

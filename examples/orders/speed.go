@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	// timedFor is how long each way is timed, unless it is through before.
+	// timedFor is how long each variant is timed, unless it finishes earlier.
 	timedFor = 600 * time.Millisecond
-	// untimed are the first messages of each: connections are opened then.
+	// untimed is the number of warm-up messages, during which connections are opened.
 	untimed = 200
 	// atOnce is how many messages, or batches, are in flight, where the broker lets one have several.
 	atOnce = 8
@@ -32,7 +32,7 @@ const (
 	together = 100
 )
 
-// way is how messages are handled: each writes an invoice.
+// way is a variant of handling messages, each of which writes an invoice.
 type way struct {
 	name     string
 	messages int
@@ -46,8 +46,8 @@ var ways = []way{
 	{"batch", 4000, together, (*timing).addClaimed},
 }
 
-// addSpeed adds to the books how many messages a second take effect while nobody is killed. What goes wrong is
-// told, and leaves the books as they are.
+// addSpeed adds the throughput without kills to the results. On an error, it prints it and leaves the results
+// unchanged.
 func addSpeed(ctx context.Context, at brokers.Addresses, s settings, all []books) {
 	ctx, cancel := context.WithTimeout(ctx, s.Measure)
 	defer cancel()
@@ -195,7 +195,7 @@ func (t *timing) count() {
 	}
 }
 
-// rate has two digits that count.
+// rate returns messages per second, to two significant digits.
 func (t *timing) rate() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()

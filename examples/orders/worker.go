@@ -23,17 +23,17 @@ const (
 	// soon, and slow handlers are overtaken by their own redelivery.
 	redeliverAfter = time.Second
 
-	// concurrency is how many orders a worker has in hand, where the broker lets it have several.
+	// concurrency is how many orders a worker has in flight, where the broker lets it have several.
 	concurrency = 4
 
-	// What workers say, each in a line.
+	// The lines that workers print.
 	saidDelivered = "delivered"
 	saidBlocked   = "blocked"
 )
 
-// assignment is what a worker process is told.
+// assignment is the configuration of a worker process.
 type assignment struct {
-	Process  string // names the process, and who is started in its place
+	Process  string // names the process and its replacements
 	Column   string
 	Schema   string
 	Orders   string // the topic that they come from
@@ -42,14 +42,14 @@ type assignment struct {
 	Settings settings
 }
 
-// post is what a process works with.
+// post holds a worker process's configuration and connections.
 type post struct {
 	assignment
 	pool   *pgxpool.Pool
 	broker brokers.Broker
 }
 
-// takeUp reads the assignment and opens what it takes.
+// takeUp reads the process's configuration and opens its connections.
 func takeUp(ctx context.Context) (p post, err error) {
 	if err := json.Unmarshal([]byte(os.Getenv(workerVariable)), &p.assignment); err != nil {
 		return p, fmt.Errorf("read assignment: %w", err)

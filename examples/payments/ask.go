@@ -12,8 +12,8 @@ import (
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
-// addAsked adds the consumer of orders that are paid at Checkout.com. It forgets a charge that ended in
-// an error, so what is not known is asked for, and never tried again.
+// addAsked adds the consumer for Checkout.com. That provider forgets the key of a charge that ended in an error, so an
+// unknown outcome is looked up instead of retried.
 func addAsked(router *message.Router, st *postgres.Store, told post, samePayment consumer.FingerprintFunc) error {
 	checkout := provider.CheckoutCom()
 	transport, err := provider.NewTransport(checkout, provider.TransportConfig{})
@@ -43,7 +43,7 @@ func ask(client sdk) consumer.ReconcilerFunc {
 		id, err := client.find(ctx, reference)
 		switch {
 		case err != nil:
-			return consumer.Finding{}, err // it is asked again later
+			return consumer.Finding{}, err // the lookup is retried later
 		case id == "":
 			return consumer.NothingHappened("the provider has no payment with this reference"), nil
 		}

@@ -15,8 +15,8 @@ import (
 // transfers is the consumer that pays by bank transfer.
 const transfers = "transfers"
 
-// addBank adds the consumer of orders that are paid by bank transfer. A bank does not recognise one
-// that comes twice, so none is sent again before a person has looked.
+// addBank adds the consumer for bank transfers. A bank does not recognise a duplicate, so no transfer is resent until
+// an operator has checked.
 func addBank(router *message.Router, st *postgres.Store, told post, samePayment consumer.FingerprintFunc) error {
 	payments, err := consumer.NewLeased(st, consumer.LeasedConfig{
 		Config:   consumer.Config{Name: transfers, Key: consumer.Metadata("order_id"), Fingerprint: samePayment},
@@ -38,8 +38,8 @@ func addBank(router *message.Router, st *postgres.Store, told post, samePayment 
 	return nil
 }
 
-// transfer sends the money. The transfer's EndToEndId is kept before, so that a person can look for
-// it on the bank's statement.
+// transfer sends the money. The EndToEndId is stored first, so that an operator can find the transfer on the bank
+// statement.
 func transfer(ctx context.Context, client sdk, order string) error {
 	attempt, err := provider.Begin(ctx, provider.BankTransfer(), provider.AttemptConfig{
 		Operation:  "transfer",
@@ -49,7 +49,7 @@ func transfer(ctx context.Context, client sdk, order string) error {
 		return err
 	}
 	if err := client.transfer(ctx, order, attempt.Key()); err != nil {
-		return err // the attempt has no end: its outcome is unknown
+		return err // the attempt stays open: its outcome is unknown
 	}
 	return attempt.End(ctx, provider.Completed)
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
-// books are what came of a provider's orders, or of all.
+// books holds the results of one provider, or their sum.
 type books struct {
 	name          string
 	orders, calls int
@@ -63,7 +63,7 @@ func (b *books) enter(calls, charges, invoices int) {
 	}
 }
 
-// countParked returns how many orders were parked, and how many of them a person has resolved.
+// countParked returns how many orders were parked, and how many of them an operator has resolved.
 func countParked(ctx context.Context, st *postgres.Store) (parked, resolved int, err error) {
 	const limit = 1000
 	letters, err := st.Letters(ctx, transfers, limit)

@@ -1,6 +1,6 @@
-// Command payments pays orders at four providers and by bank transfer. Its worker is killed between a
-// charge and its record, and the providers charge and say that they failed, or nothing. No order is
-// paid twice, and what nobody can know goes to a person.
+// Command payments pays orders at four providers and by bank transfer. Its worker is killed between a charge and its
+// record, and providers charge and then report a failure or do not answer. No order is paid twice, and unknown outcomes
+// go to an operator.
 package main
 
 import (
@@ -23,7 +23,7 @@ import (
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	run := play // the rest of the world; it starts this program again, as the worker
+	run := play // the simulation, which starts this program again as the worker
 	if len(os.Args) > 1 {
 		run = work
 	}
@@ -57,13 +57,13 @@ func work(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	router := message.NewDefaultRouter(watermill.NopLogger{}) // yours logs
+	router := message.NewDefaultRouter(watermill.NopLogger{}) // use your logger
 	for _, profile := range []provider.Profile{provider.StripeV1(), provider.Adyen(), provider.PayPalOrdersV2()} {
 		transport, err := provider.NewTransport(profile, provider.TransportConfig{})
 		if err != nil {
 			return err
 		}
-		client := sdk{&http.Client{Transport: transport}, told.URLs[profile.Name]} // yours is the provider's own
+		client := sdk{&http.Client{Transport: transport}, told.URLs[profile.Name]} // use the provider's SDK here
 		router.AddConsumerHandler(profile.Name, profile.Name, told.queue, pay(client)).AddMiddleware(payments.Middleware)
 	}
 	if err := addAsked(router, st, told, samePayment); err != nil {

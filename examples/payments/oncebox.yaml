@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../../docs/oncebox.schema.json
 #
-# What neither the program nor the database can say. `make design` writes docs/example-design from both.
+# Facts that the program and the database cannot show. `make design` writes docs/example-design from both.
 
 system: Payments
 runs: several servers
@@ -12,15 +12,15 @@ actions:
     compare:
       cents: another amount is another payment
     lease:
-      2s: this program kills its processes, and nobody is to wait for the show
+      2s: this demo kills its processes, and a short lease keeps the run short
 
   transfers:
     money: we pay twice, and get it back only if the receiver agrees
     compare:
       cents: another amount is another transfer
     lease:
-      2s: nobody is to wait for the show here either
+      2s: a short lease keeps the demo short
 
-# Rows that may be there once, whoever writes them.
+# Columns that must be unique, for every writer.
 once:
   invoice: order_id

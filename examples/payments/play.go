@@ -13,7 +13,7 @@ import (
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
-// patience is how long it may take before something must be wrong.
+// patience is the timeout of the whole run.
 const patience = 10 * time.Minute
 
 // play has orders paid by a worker that is killed at bad moments, and checks the results.
@@ -61,7 +61,7 @@ func play(ctx context.Context) error {
 	return report(os.Stdout, all, parked, resolved)
 }
 
-// sendAll sends the orders, one provider's after another's, and has a person look at what is parked,
+// sendAll sends the orders, one provider's after another's, and has an operator look at what is parked,
 // until nothing is.
 func sendAll(ctx context.Context, pool *pgxpool.Pool, st *postgres.Store, tills []till) error {
 	for _, till := range tills {

@@ -15,10 +15,10 @@ import (
 
 var schema = sql.PostgreSQLQueueSchema{}
 
-// newQueue lets Postgres stand for a broker, so that nothing else is needed.
+// newQueue uses Postgres as the broker, so that the example needs no other server.
 func newQueue(pool *pgxpool.Pool) (*sqlqueue.Subscriber, error) {
 	return sqlqueue.NewSubscriber(sqlqueue.Config{
-		Pool: pool, Lease: lease, PollInterval: 50 * time.Millisecond, Logger: watermill.NopLogger{}, // yours logs
+		Pool: pool, Lease: lease, PollInterval: 50 * time.Millisecond, Logger: watermill.NopLogger{}, // use your logger
 	})
 }
 
@@ -32,7 +32,7 @@ func makeQueue(ctx context.Context, pool *pgxpool.Pool, name string) error {
 	return err
 }
 
-// send puts orders into a queue, each twice, as a producer does that got no answer.
+// send puts orders into a queue, each twice, like a producer that retries.
 func send(pool *pgxpool.Pool, queue string, orders ...string) error {
 	publisher, err := sql.NewPublisher(sql.BeginnerFromPgx(pool), sql.PublisherConfig{SchemaAdapter: schema}, nil)
 	if err != nil {

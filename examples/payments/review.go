@@ -13,10 +13,10 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// review is what a person does with parked orders: look for each at the bank, and say what became of
-// it. Who said so and why is kept.
+// review plays an operator: it looks for each parked order at the bank, and resolves it. The audit trail records who
+// decided and why.
 func review(ctx context.Context, pool *pgxpool.Pool, st store.Resolver, bank till) (parked int, err error) {
-	const grace, limit = time.Hour, 100 // what a worker may have in hand is left alone
+	const grace, limit = time.Hour, 100 // skip records that a worker may still be handling
 	listed, err := st.Unresolved(ctx, transfers, grace, 0, limit)
 	for _, one := range listed {
 		order := one.Key.ID

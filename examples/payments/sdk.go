@@ -12,8 +12,7 @@ import (
 // cents is what each order costs.
 const cents = 12_00
 
-// sdk plays a provider's own: it makes requests with the client that it is given, and knows nothing
-// of oncebox.
+// sdk stands in for a provider's SDK: it uses the given HTTP client, and is unaware of oncebox.
 type sdk struct {
 	client *http.Client
 	url    string
@@ -23,7 +22,7 @@ func (s sdk) charge(ctx context.Context, order, reference string) error {
 	return s.post(ctx, "/v1/payments", map[string]any{"amount": cents, "currency": "EUR", "intent": order, "reference": reference})
 }
 
-// find returns the id of the payment with a reference; none if there is none.
+// find returns the ID of the payment with this reference, or "" if there is none.
 func (s sdk) find(ctx context.Context, reference string) (id string, err error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, s.url+"/v1/payments?reference="+reference, nil)
 	if err != nil {

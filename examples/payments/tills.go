@@ -8,15 +8,13 @@ import (
 	"github.com/oncebox/oncebox/internal/fakeprovider"
 )
 
-// till is a provider, played on this machine, with the orders that are paid there.
+// till is a local fake provider, with the orders that it is paid for.
 type till struct {
 	provider.Profile
 	orders []string
-	// unlucky is the order after whose charge the worker is killed: the money has moved, and the
-	// worker does not live to hear of it. None if empty.
+	// unlucky is the order for which the worker is killed between the charge and its answer. Optional.
 	unlucky string
-	// nasty is the order that meets the faults. Most of them charge, and let it look as if they had
-	// not; said tells how.
+	// nasty is the order that gets the faults, most of which charge but appear to fail. said describes them.
 	nasty, said string
 	faults      []fakeprovider.Fault
 	fake        *fakeprovider.Server

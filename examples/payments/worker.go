@@ -16,7 +16,7 @@ import (
 // wait; the default of 30 s suits a real system.
 const lease = 2 * time.Second
 
-// post is what the worker process works with.
+// post holds a worker process's configuration and connections.
 type post struct {
 	Schema string            // of the tables
 	URLs   map[string]string // of the providers
@@ -25,7 +25,7 @@ type post struct {
 	queue message.Subscriber
 }
 
-// takeUp reads what the process was told, and opens what it takes.
+// takeUp reads the process's configuration and opens its connections.
 func takeUp(ctx context.Context) (p post, err error) {
 	if err := json.Unmarshal([]byte(os.Args[1]), &p); err != nil {
 		return p, fmt.Errorf("read argument: %w", err)
@@ -43,7 +43,7 @@ func takeUp(ctx context.Context) (p post, err error) {
 	return p, err
 }
 
-// worker is a process that pays, and whoever is started in its place.
+// worker is the paying process, and its replacements after a kill.
 type worker struct {
 	kills chan chan struct{} // each is closed when the process is dead
 }

@@ -1,5 +1,5 @@
-// Command rabbitmq bills orders from a queue of RabbitMQ, each once although it comes twice, and announces
-// each invoice in another queue. It takes ONCEBOX_POSTGRES_DSN and ONCEBOX_AMQP_URL.
+// Command rabbitmq bills each order from a RabbitMQ queue once, although it is delivered twice, and publishes invoice
+// events to another queue. It needs ONCEBOX_POSTGRES_DSN and ONCEBOX_AMQP_URL.
 package main
 
 import (
@@ -56,7 +56,7 @@ func run(ctx context.Context, stop func()) error {
 		return err
 	}
 
-	// The example ends when it has done all; a service runs until it is told to stop.
+	// The example stops when all orders are handled; a real service runs until shutdown.
 	var deliveries, events atomic.Int64
 	enough := func() {
 		if deliveries.Load() >= 20 && events.Load() >= 10 {
@@ -118,7 +118,7 @@ func run(ctx context.Context, stop func()) error {
 	return err
 }
 
-// prepare makes oncebox's tables, in a schema of their own, and that of the business.
+// prepare creates oncebox's tables in their own schema, and the invoice table.
 func prepare(ctx context.Context, pool *pgxpool.Pool) error {
 	err := pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error {
 		return migrations.Up(ctx, conn.Conn(), migrations.Options{})
@@ -145,7 +145,7 @@ func bill(msg *message.Message) ([]*message.Message, error) {
 	return []*message.Message{event}, nil
 }
 
-// produce makes the queues and sends ten orders, each twice, as a producer does that got no answer.
+// produce makes the queues and sends ten orders, each twice, like a producer that retries.
 func produce(ctx context.Context, url string) error {
 	conn, err := rabbitmq.Dial(url)
 	if err != nil {

@@ -1,5 +1,5 @@
-// Command redis bills orders from a stream of Redis, each once although it comes twice, and announces
-// each invoice in another stream. It takes ONCEBOX_POSTGRES_DSN and ONCEBOX_REDIS_URL.
+// Command redis bills each order from a Redis stream once, although it is delivered twice, and publishes invoice events
+// to another stream. It needs ONCEBOX_POSTGRES_DSN and ONCEBOX_REDIS_URL.
 package main
 
 import (
@@ -60,7 +60,7 @@ func run(ctx context.Context, stop func()) error {
 		return err
 	}
 
-	// The example ends when it has done all; a service runs until it is told to stop.
+	// The example stops when all orders are handled; a real service runs until shutdown.
 	var deliveries, events atomic.Int64
 	enough := func() {
 		if deliveries.Load() >= 20 && events.Load() >= 10 {
@@ -131,7 +131,7 @@ func run(ctx context.Context, stop func()) error {
 	return err
 }
 
-// prepare makes oncebox's tables, in a schema of their own, and that of the business.
+// prepare creates oncebox's tables in their own schema, and the invoice table.
 func prepare(ctx context.Context, pool *pgxpool.Pool) error {
 	err := pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error {
 		return migrations.Up(ctx, conn.Conn(), migrations.Options{})
@@ -158,7 +158,7 @@ func bill(msg *message.Message) ([]*message.Message, error) {
 	return []*message.Message{event}, nil
 }
 
-// produce sends ten orders, each twice, as a producer does that got no answer.
+// produce sends ten orders, each twice, like a producer that retries.
 func produce(ctx context.Context, client *redis.Client) error {
 	for range 10 {
 		order := &redis.XAddArgs{Stream: orders, Values: []string{"order_id", watermill.NewUUID(), "payload", `{"cents": 1250}`}}

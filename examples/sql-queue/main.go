@@ -1,5 +1,5 @@
-// Command sql-queue bills orders from a table of Postgres, each once although it comes twice, and announces
-// each invoice in another table. There is no other server. It takes ONCEBOX_POSTGRES_DSN.
+// Command sql-queue bills each order from a Postgres table once, although it is delivered twice, and publishes invoice
+// events to another table. It needs only ONCEBOX_POSTGRES_DSN, and no other server.
 package main
 
 import (
@@ -61,7 +61,7 @@ func run(ctx context.Context, stop func()) error {
 		return err
 	}
 
-	// The example ends when it has done all; a service runs until it is told to stop.
+	// The example stops when all orders are handled; a real service runs until shutdown.
 	var deliveries, events atomic.Int64
 	enough := func() {
 		if deliveries.Load() >= 20 && events.Load() >= 10 {
@@ -122,7 +122,7 @@ func run(ctx context.Context, stop func()) error {
 	return err
 }
 
-// prepare makes oncebox's tables, in a schema of their own, and that of the business.
+// prepare creates oncebox's tables in their own schema, and the invoice table.
 func prepare(ctx context.Context, pool *pgxpool.Pool) error {
 	err := pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error {
 		return migrations.Up(ctx, conn.Conn(), migrations.Options{})
@@ -149,7 +149,7 @@ func bill(msg *message.Message) ([]*message.Message, error) {
 	return []*message.Message{event}, nil
 }
 
-// produce sends ten orders, each twice, as a producer does that got no answer.
+// produce sends ten orders, each twice, like a producer that retries.
 func produce(publisher message.Publisher) error {
 	for range 10 {
 		order := message.NewMessage(watermill.NewUUID(), []byte(`{"cents": 1250}`))

@@ -1,4 +1,4 @@
-// Command webhook takes in payments that a sender reports again and again, and bills each once.
+// Command webhook receives payment events that their sender repeats, and bills each payment once.
 package main
 
 import (
@@ -46,7 +46,7 @@ func run(ctx context.Context, stop func()) error {
 	endpoint := func() (http.Handler, error) {
 		return webhook.New(st, webhook.Config{
 			Name: "stripe", Topic: "payments", Sender: webhook.Stripe(secret),
-			OrderingKey: func(webhook.Event) string { return "stripe" }, // as they came
+			OrderingKey: func(webhook.Event) string { return "stripe" }, // in order of arrival
 		})
 	}
 
@@ -57,7 +57,7 @@ func run(ctx context.Context, stop func()) error {
 		return err
 	}
 	logger := watermill.NewSlogLogger(nil)
-	// Yours is a broker.
+	// Use a real broker in production.
 	channel := gochannel.NewGoChannel(gochannel.Config{Persistent: true, BlockPublishUntilSubscriberAck: true}, logger)
 	router := message.NewDefaultRouter(logger)
 	router.AddConsumerHandler("billing", "payments", channel, bill).AddMiddleware(billing.Middleware)
@@ -78,7 +78,7 @@ func run(ctx context.Context, stop func()) error {
 	return errors.Join(g.Wait(), stripe.report(books.Pool))
 }
 
-// bill writes the invoice where the claim is.
+// bill writes the invoice in the claim's transaction.
 func bill(msg *message.Message) error {
 	tx, err := postgres.TxFrom(msg.Context())
 	if err != nil {

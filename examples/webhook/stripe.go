@@ -16,7 +16,7 @@ import (
 	"github.com/oncebox/oncebox/examples/internal/shop"
 )
 
-// secret is what Stripe shows for an endpoint. Yours is not in the code.
+// secret is the endpoint's signing secret from Stripe. Keep yours out of the code.
 const secret = "whsec_example"
 
 // stripe plays the sender: it signs as Stripe does, and reports most payments twice.
@@ -33,7 +33,7 @@ func newStripe() *stripe {
 // noOrders prepares nothing: payments come once there is an endpoint.
 func noOrders(context.Context, *shop.Books) error { return nil }
 
-// billed is told what became of what the relay brought.
+// billed counts the consumer's events.
 func (s *stripe) billed(_ context.Context, event consumer.Event) {
 	switch event.Kind {
 	case consumer.EventClaimed:

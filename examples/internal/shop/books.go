@@ -18,9 +18,9 @@ const Orders = 10
 // closeTimeout bounds what is done after the example's context has ended.
 const closeTimeout = 10 * time.Second
 
-// Books are those of one run: where it writes, and what came of it.
+// Books holds the resources and counters of one run.
 type Books struct {
-	// Pool is connected to Postgres, where a table invoice is.
+	// Pool is connected to the database with the invoice table.
 	Pool *pgxpool.Pool
 	// Schema holds that table, and oncebox's.
 	Schema string
@@ -30,7 +30,7 @@ type Books struct {
 	Orders, Invoices string
 
 	example string
-	settled chan struct{} // closed when all is billed and told
+	settled chan struct{} // closed when all orders are billed and all events published
 
 	mu                         sync.Mutex // guards the rest
 	deliveries, acked, relayed int
@@ -65,7 +65,7 @@ func (b *Books) count(add func()) {
 
 func (b *Books) complete() bool { return b.acked >= 2*Orders && b.relayed >= Orders }
 
-// Wait returns when each order was delivered twice and each invoice was told.
+// Wait blocks until each order has been delivered twice and each invoice event published.
 func (b *Books) Wait(ctx context.Context) error {
 	select {
 	case <-b.settled:

@@ -1,4 +1,3 @@
-// Package shop is what the small examples have in common and are not about: the tables of a shop
-// that bills orders, and the count by which an example knows that it is done. A program of yours
-// needs nothing of it.
+// Package shop is scaffolding shared by the examples: the tables of a shop that bills orders, and counters that show
+// when an example is done. Your own program does not need it.
 package shop

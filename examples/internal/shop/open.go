@@ -16,9 +16,8 @@ import (
 // postgresVariable names the database.
 const postgresVariable = "ONCEBOX_POSTGRES_DSN"
 
-// Open makes the tables for an example, in a schema of its own, so that it can be run again, and
-// then has the orders sent by produce. brokerVariable is the environment's variable that holds the
-// broker's address.
+// Open creates an example's tables in a new schema, so that it can be rerun, and calls produce to send the orders.
+// brokerVariable names the environment variable with the broker's address.
 func Open(ctx context.Context, example, brokerVariable string, produce func(context.Context, *Books) error) (*Books, error) {
 	for _, variable := range []string{postgresVariable, brokerVariable} {
 		if os.Getenv(variable) == "" {
@@ -47,7 +46,7 @@ func Open(ctx context.Context, example, brokerVariable string, produce func(cont
 	return b, nil
 }
 
-// prepare makes oncebox's tables, and that of the business.
+// prepare creates oncebox's tables and the invoice table.
 func (b *Books) prepare(ctx context.Context, conn *pgx.Conn) error {
 	if err := migrations.Up(ctx, conn, migrations.Options{Schema: b.Schema}); err != nil {
 		return err
