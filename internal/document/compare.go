@@ -6,16 +6,16 @@ import (
 	"strings"
 )
 
-// Change is something that a written document says, and what is true now. One of them is empty where
-// something is new, or gone.
+// Change is a difference between a written document and the current one. One side is empty for an addition or a
+// removal.
 type Change struct {
 	Was, Now string
-	// From is where what is true now is from, as far as that is known.
+	// From holds the sources of the current text, if they are known.
 	From []Source
 }
 
-// Compare says which sentences of a written document are no longer those of the new one. Dates, places and
-// looks are no changes.
+// Compare returns the sentences that differ between a written document and the new one. It ignores dates, source
+// positions and styling.
 func Compare(was []File, now Document) ([]Change, error) {
 	_, written, err := Memory(was)
 	if err != nil {

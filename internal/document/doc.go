@@ -1,5 +1,4 @@
-// Package document holds a text for people as a model, and writes it as HTML or as Markdown: one file,
-// or a folder when it is long.
+// Package document models a document and renders it as HTML or Markdown: as one file, or as a folder if it is long.
 //
-// Whatever is given as an argument is text and stays text: only formats of [Textf] have marks.
+// Only the format strings of [Textf] can contain markup. Arguments are always escaped.
 package document

@@ -7,14 +7,14 @@ import (
 
 // Document is a text in sections, with what matters most on its first screen.
 type Document struct {
-	// Kind says what the document is; it stands above Title.
+	// Kind is the type of document, shown above Title.
 	Kind, Title string
 	Lead        Text
 	// Points are lists on the first screen, side by side where there is room.
 	Points []Points
 	// Sections are numbered in their order.
 	Sections []Section
-	// Date is when what the document says was true. It stands in the footer, before Footer.
+	// Date is the date of the content, shown before Footer.
 	Date   time.Time
 	Footer Text
 	// Memory is kept in a comment, for the program that writes the document again.
@@ -27,7 +27,7 @@ type Points struct {
 	Items []Paragraph
 	// Beside puts it into the second column.
 	Beside bool
-	// Soft is for what matters less.
+	// Soft de-emphasises the list.
 	Soft bool
 }
 
@@ -49,7 +49,7 @@ type Section struct {
 // Block is a [Paragraph], [List], [Table], [Code], [Heading] or [Figure].
 type Block interface{ block() }
 
-// Paragraph is a text with where it is from.
+// Paragraph is a text with its sources.
 type Paragraph struct {
 	Text Text
 	From []Source
@@ -76,13 +76,13 @@ type Code struct {
 	Language, Text string
 }
 
-// Heading is one within a section, numbered like 4.2 where the section is.
+// Heading is a subheading. In a numbered section it has a number such as 4.2.
 type Heading struct {
 	ID    string
 	Title Text
 }
 
-// Figure is a drawing. Beside stands next to it where there is room, else below.
+// Figure is a drawing. Beside is shown next to it if there is room, and below it otherwise.
 type Figure struct {
 	Drawing Drawing
 	Beside  []Block
@@ -103,12 +103,12 @@ func (Code) block()      {}
 func (Heading) block()   {}
 func (Figure) block()    {}
 
-// Origin is who says something.
+// Origin is the kind of a [Source].
 type Origin string
 
 // The origins of what a document says.
 const (
-	// Person: somebody has answered a question.
+	// Person: it is an answer to a question.
 	Person Origin = "person"
 	// Program: it is in the source.
 	Program Origin = "program"
@@ -118,10 +118,10 @@ const (
 	Known Origin = "known"
 )
 
-// Source is where something is from.
+// Source identifies where a statement comes from.
 type Source struct {
 	By Origin `json:"by"`
-	// File has slashes and begins where the command ran. Empty for what has no file.
+	// File is a slash-separated path relative to the working directory, or empty if there is no file.
 	File string `json:"file,omitempty"`
 	// Line counts from 1; 0 for the whole file.
 	Line int `json:"line,omitempty"`

@@ -153,7 +153,7 @@ func (b *book) markdownSources(w *strings.Builder, all []sourced) {
 	if len(all) == 0 {
 		return
 	}
-	w.WriteString("<details><summary>Where this is from</summary>\n\n")
+	w.WriteString("<details><summary>Sources</summary>\n\n")
 	for _, one := range all {
 		fmt.Fprintf(w, "- %s: %s\n", mark(one.about), mark(places(one.from)))
 	}

@@ -20,12 +20,12 @@ func uncomment(text string) string {
 	return html.UnescapeString(strings.ReplaceAll(text, "\r\n", "\n"))
 }
 
-// memory is what the document keeps for whoever writes it again, and its date.
+// memory returns the comment that stores the document's Memory and date.
 func (b *book) memory() string {
 	return comment("written "+b.Date.Format(time.RFC3339), string(b.Memory))
 }
 
-// Memory returns what [Document.Memory] held when the files were written, which is text, and the date then.
+// Memory returns the text of [Document.Memory] and the date that were stored in the written files.
 func Memory(was []File) (memory []byte, written time.Time, err error) {
 	for _, file := range was {
 		for _, found := range comments.FindAllSubmatch(file.Content, -1) {
@@ -35,5 +35,5 @@ func Memory(was []File) (memory []byte, written time.Time, err error) {
 			}
 		}
 	}
-	return nil, time.Time{}, errors.New("it keeps no memory: another program has written it, or somebody has changed its last lines")
+	return nil, time.Time{}, errors.New("its closing metadata comment is missing: another program wrote it, or its last lines were edited")
 }

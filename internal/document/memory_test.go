@@ -30,5 +30,5 @@ func TestMemory_IsWhatWasKept(t *testing.T) {
 		}
 	}
 	_, _, err := Memory([]File{{Name: "README.md", Content: []byte("# Ours")}})
-	require.ErrorContains(t, err, "keeps no memory")
+	require.ErrorContains(t, err, "metadata comment is missing")
 }

@@ -130,7 +130,7 @@ func (b *book) htmlSources(w *strings.Builder, all []sourced) {
 	if len(all) == 0 {
 		return
 	}
-	w.WriteString("<details>\n<summary>Where this is from</summary>\n<dl>\n")
+	w.WriteString("<details>\n<summary>Sources</summary>\n<dl>\n")
 	for _, one := range all {
 		fmt.Fprintf(w, "<div><dt>%s</dt><dd>%s</dd></div>\n", escape(one.about), escape(places(one.from)))
 	}

@@ -24,8 +24,8 @@ func (s spoken) String() string {
 var number = regexp.MustCompile(`^\d+$`)
 
 var (
-	// silent is what says nothing about the system: how it looks, where something is, and what is kept for
-	// programs. Of a drawing its source speaks.
+	// silent matches what comparisons ignore: styling, navigation, sources and metadata. Drawings are compared by their
+	// source.
 	silent = regexp.MustCompile(`(?s)<head>.*?</head>|<nav.*?</nav>|<svg.*?</svg>|<details>.*?</details>|<!-- written.*?-->|<!-- mermaid[^\n]*|\n-->`)
 
 	htmlCells = regexp.MustCompile(`</t[hd]>`)

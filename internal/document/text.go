@@ -18,7 +18,7 @@ const (
 	Break // a new line; it has no text
 )
 
-// Tone is what a [Span] says by its colour, besides its words.
+// Tone is the meaning of a [Span]'s colour.
 type Tone string
 
 // The tones.
@@ -34,8 +34,8 @@ type Span struct {
 	Text  string
 	Style Style
 	Tone  Tone
-	// To is where it leads: "#" and the anchor of a [Section] or [Heading], or an address with https. A link
-	// without a text shows the number of where it leads, or else its title.
+	// To is the link target: "#" and the anchor of a [Section] or [Heading], or an https URL. A link without text shows
+	// its target's number, or else its title.
 	To string
 }
 
@@ -95,8 +95,8 @@ var marks = regexp.MustCompile("`[^`]+`|\\*\\*[^*]+\\*\\*|\\[[^\\]]*\\]\\([^)]+\
 
 var verb = regexp.MustCompile(`%[-+#0-9.]*[a-zA-Z]`)
 
-// Textf makes a text of a format in which `code`, **bold**, [words](#anchor) and line breaks are marks.
-// Arguments are text, whatever they hold; a [Text] keeps its own styles. A % that no letter follows is one.
+// Textf formats a Text. The format may contain `code`, **bold**, [words](#anchor) and line breaks. Arguments are never
+// interpreted as markup, but a [Text] keeps its styles. A % without a letter after it is literal.
 func Textf(format string, args ...any) Text {
 	var made Text
 	add := func(piece string, like Span) {
@@ -143,7 +143,7 @@ func Textf(format string, args ...any) Text {
 	return made
 }
 
-// append adds text that looks like a span, to the last one if that does, too.
+// append adds text in the style of like, extending the last span if its style is the same.
 func (t Text) append(like Span, text string) Text {
 	if text == "" {
 		return t

@@ -26,7 +26,7 @@ const (
 	Folder Layout = "folder"
 )
 
-// File is one of a written document.
+// File is an output file.
 type File struct {
 	// Name is relative to the folder and has slashes. The first file is index.html or README.md.
 	Name    string
