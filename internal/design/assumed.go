@@ -7,26 +7,25 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// UsualRetention and UsualLease are what the library does that was told nothing else. They are assumed of
-// actions that nothing protects yet.
+// UsualRetention and UsualLease are the library's defaults. They are assumed for unprotected actions.
 const (
 	UsualRetention = 7 * day
 	UsualLease     = 30 * time.Second
 )
 
-// assumed is what nobody has said, and what comes of it if it is wrong.
+// assumed lists the assumptions made for missing answers, and the consequences if they are wrong.
 func (f Facts) assumed() (all []document.Paragraph) {
 	assume := func(format string, args ...any) {
 		all = append(all, document.Paragraph{Text: document.Textf(format, args...)})
 	}
 	switch {
 	case !f.Language.Known():
-		assume("Nobody has said what the system is built of. So the tables are for PostgreSQL, and the code must be adapted.")
+		assume("The stack is not specified, so the tables are for PostgreSQL, and the code must be adapted.")
 	case !f.Database.Known():
-		assume("Its own data is in PostgreSQL. For another database the tables must be adapted.")
+		assume("The system’s data is in PostgreSQL. For another database the tables must be adapted.")
 	}
 	if some := f.which(Action.clicked); len(some) > 0 {
-		assume("People click twice, and clients that get no answer ask again. So %s must know the same request by a key.", these(called(some)...))
+		assume("Users double-click, and clients retry when they get no answer. So %s must recognise a repeated request by its key.", these(called(some)...))
 	}
 	if !f.Runs.Known() {
 		regional := document.Textf("a database in each would know only its own keys")
@@ -40,27 +39,27 @@ func (f Facts) assumed() (all []document.Paragraph) {
 		assume("The system runs in one region. In several, %s.", regional)
 	}
 	if some := f.which(func(one Action) bool { return one.Retention.Is == 0 && !one.ours() && one.Damage.Is.Kind != None }); len(some) > 0 {
-		assume("It is enough to remember for %s what was done. What comes later takes effect again, in %s.", Lasting(UsualRetention), these(called(some)...))
+		assume("A retention of %s is enough. A later duplicate takes effect again in %s.", Lasting(UsualRetention), these(called(some)...))
 	}
 	if some := f.which(func(one Action) bool {
 		return one.Kind == Message && one.enforced() && one.Retention.Is > 0 && one.Horizon.Is == 0
 	}); len(some) > 0 {
-		assume("Messages aren’t redelivered after they are forgotten. A broker that keeps them for longer lets old ones take effect again, in %s.", these(called(some)...))
+		assume("Messages are not redelivered after the retention. If the broker keeps them longer, old messages can take effect again in %s.", these(called(some)...))
 	}
 	if !f.SecondTry.Known() {
-		assume("A duplicate may be turned away at once while the first is still running. Who asks comes back by itself.")
+		assume("A duplicate may be rejected immediately while the first attempt is running. Its sender will retry.")
 	}
 	return all
 }
 
-// clicked reports whether people may ask for it, and nobody has said whether they click twice.
+// clicked reports whether users may trigger the action, and no source settles whether they double-click.
 func (a Action) clicked() bool {
 	return (a.Kind == Request || a.Kind == Saga) && !slices.ContainsFunc(a.Again, func(one Fact[Sender]) bool {
 		return one.Is == DoubleClick || slices.ContainsFunc(one.From, func(place document.Source) bool { return place.By == document.Person })
 	})
 }
 
-// kind is how it is asked for, if nobody has said it.
+// kind returns the action's kind, inferring it if it is not specified.
 func (a Action) kind() Kind {
 	switch {
 	case a.Kind != "":
@@ -73,7 +72,7 @@ func (a Action) kind() Kind {
 	return Request
 }
 
-// again is who sends the same again, if nobody has said it: what is so by the kind of the action.
+// again returns the sources of duplicates, with those typical of the action's kind if they are not specified.
 func (a Action) again() []Fact[Sender] {
 	if len(a.Again) > 0 && !a.clicked() {
 		return a.Again

@@ -8,8 +8,7 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// build is the order in which to protect, the costliest first. Of the moves that are not done the first is
-// the one to make now.
+// build returns the build order, costliest action first. The first pending move gets the state Now.
 func (f Facts) build() []Move {
 	if len(f.Actions) == 0 {
 		return nil
@@ -43,15 +42,15 @@ func (f Facts) either(ours, others document.Text) document.Text {
 func (f Facts) tablesMove() []Move {
 	is := state(f.Schema.Known())
 	if !f.Schema.Known() && !f.looked() && len(f.which(Action.ours)) > 0 {
-		is = Unseen // the program needs them, and nobody has looked
+		is = Unseen // the program needs the tables, but the database was not read
 	}
 	return []Move{{is,
-		f.either(document.Textf("Make the tables: `oncebox migrate up`."), document.Textf("Make the table for keys: [files](#files).")),
+		f.either(document.Textf("Create the tables: `oncebox migrate up`."), document.Textf("Create the table for keys: [files](#files).")),
 		f.either(document.Textf("They are new. Nothing else is touched."), document.Textf("It is new. Nothing else is touched.")),
 		f.either(document.Textf("Drop them."), document.Textf("Drop it.")), f.Schema.From}}
 }
 
-// first is the action to begin with: none costs more. If some of them are protected, it was one of those.
+// first returns the costliest action, preferring one that is already protected.
 func (f Facts) first() (first Action, found bool) {
 	harmful := f.harmful()
 	if len(harmful) == 0 {
@@ -76,20 +75,20 @@ func (f Facts) firstMoves() []Move {
 	why := document.Text(nil)
 	switch {
 	case first.Damage.Known():
-		why = document.Textf(" No duplicates cost more.")
+		why = document.Textf(" No action has costlier duplicates.")
 	case first.pays():
-		why = document.Textf(" It pays.")
+		why = document.Textf(" It makes payments.")
 	}
 	return []Move{
 		{state(first.built()),
-			f.either(document.Textf("Let `%s` observe: `Mode: dedup.Observe`.%s", first.Name, why),
+			f.either(document.Textf("Run `%s` in observe mode: `Mode: dedup.Observe`.%s", first.Name, why),
 				document.Textf("Let `%s` store its keys, and only log what it would refuse.%s", first.Name, why)),
-			document.Textf("It blocks nothing, and tells what it would."),
-			document.Textf("Take it out again."), first.Guard.From},
+			document.Textf("It blocks nothing, and reports what it would block."),
+			document.Textf("Remove it."), first.Guard.From},
 		{state(first.enforced()),
-			document.Textf("Let `%s` block duplicates, when no backlog waits: what it did while it observed is not known.", first.Name),
-			document.Textf("It is one action. The others don’t notice."),
-			document.Textf("Observe again."), sourcesOf(first.Guard.From, first.Observes.From)},
+			document.Textf("Let `%s` block duplicates. Switch when there is no backlog: intents handled in observe mode are not recognised afterwards.", first.Name),
+			document.Textf("Other actions are not affected."),
+			document.Textf("Return to observe mode."), sourcesOf(first.Guard.From, first.Observes.From)},
 	}
 }
 
@@ -104,9 +103,9 @@ func (f Facts) contentMoves() (moves []Move) {
 		}
 		built := !slices.ContainsFunc(chosen, func(one Action) bool { return !one.built() })
 		moves = append(moves, Move{state(len(blind) == 0 && len(chosen) > 0 && built),
-			document.Textf("Compare [fingerprints](#fingerprints), and refuse a key that comes with other content%s.", with),
+			document.Textf("Compare [fingerprints](#fingerprints), and refuse a key that is reused with different content%s.", with),
 			document.Textf("Keys that were stored without one match any content."),
-			document.Textf("Compare nothing again."), nil})
+			document.Textf("Stop comparing."), nil})
 		for _, one := range chosen {
 			moves[0].From = sourcesOf(moves[0].From, one.Fingerprint.From)
 		}
@@ -119,25 +118,25 @@ func (f Facts) contentMoves() (moves []Move) {
 			about = without
 		}
 		moves = append(moves, Move{state(len(without) == 0),
-			document.Textf("Give a lease and a [way to recover](#partial-failure) to what calls others: %s.", these(called(about)...)),
-			document.Textf("It holds for new intents only."),
-			document.Textf("Let the queue run dry first."), where(about, guard)})
+			document.Textf("Add a lease and a [recovery path](#partial-failure) to actions that call other services: %s.", these(called(about)...)),
+			document.Textf("It applies only to new intents."),
+			document.Textf("Drain the queue first."), where(about, guard)})
 	}
 	return moves
 }
 
-// careMoves keep it running.
+// careMoves are clean-up and monitoring.
 func (f Facts) careMoves() []Move {
-	seen := document.Textf("Watch [metrics](#metrics), and let the alerts call somebody.")
+	seen := document.Textf("Watch the [metrics](#metrics), and route the alerts to an operator.")
 	if f.imports("oncebox/metrics") {
-		seen = document.Textf("Let the alerts call somebody. The program has the [metrics](#metrics) already.")
+		seen = document.Textf("Route the alerts to an operator. The program already has the [metrics](#metrics).")
 	}
 	return []Move{
 		{state(f.Sweeps.Known()),
-			f.either(document.Textf("Clean up: run a `consumer.Sweeper`, or `oncebox sweep` by a clock."), document.Textf("Clean up: remove by a clock what is past its time.")),
-			document.Textf("It removes only what is past its time."),
+			f.either(document.Textf("Clean up: run a `consumer.Sweeper`, or `oncebox sweep` on a schedule."), document.Textf("Clean up: delete expired rows on a schedule.")),
+			document.Textf("It removes only expired rows."),
 			document.Textf("Stop it."), f.Sweeps.From},
-		{Unseen, seen, document.Textf("They only look."), document.Textf("Remove them."), nil},
+		{Unseen, seen, document.Textf("They change nothing."), document.Textf("Remove them."), nil},
 	}
 }
 
@@ -151,23 +150,23 @@ func (f Facts) otherMoves() (moves []Move) {
 	open := slices.DeleteFunc(others, func(one Action) bool { return one.enforced() || one.Kind == Saga })
 	text := document.Textf("Protect the other actions.")
 	if len(open) > 0 {
-		text = document.Textf("Protect the other actions, one after the other: %s. Let each observe first.", these(called(open)...))
+		text = document.Textf("Protect the other actions, one at a time: %s. Start each in observe mode.", these(called(open)...))
 	}
 	moves = append(moves, Move{state(len(open) == 0), text,
-		document.Textf("Each is deployed alone."), document.Textf("Observe again."), where(open, guard)})
+		document.Textf("Each is deployed separately."), document.Textf("Return to observe mode."), where(open, guard)})
 	if sagas := f.which(func(one Action) bool { return one.Kind == Saga }); len(sagas) > 0 {
 		done := !slices.ContainsFunc(sagas, func(one Action) bool { return !one.enforced() })
 		moves = append(moves, Move{state(done),
-			document.Textf("Let what takes several steps go on after a crash, or back: %s. Each of its steps is protected before.", these(called(sagas)...)),
-			document.Textf("It holds for those that begin from then on."), document.Textf("Let those that run end first."), where(sagas, guard)})
+			document.Textf("Make multi-step operations resume or compensate after a crash: %s. Protect each of their steps first.", these(called(sagas)...)),
+			document.Textf("It applies only to new sagas."), document.Textf("Let running sagas finish first."), where(sagas, guard)})
 	}
 	return moves
 }
 
 func (f Facts) lastMoves() []Move {
 	moves := []Move{{Unseen,
-		f.either(document.Textf("Send duplicates that come at once: `oncebox bench`, on a copy of the database."), document.Textf("Send the same request fifty times at once, to a copy of the system: [tests](#tests).")),
-		document.Textf("It is a copy."), document.Textf("Nothing is left."), nil}}
+		f.either(document.Textf("Test concurrent duplicates: `oncebox bench`, on a copy of the database."), document.Textf("Send the same request fifty times at once, to a copy of the system: [tests](#tests).")),
+		document.Textf("It runs on a copy."), document.Textf("None needed."), nil}}
 	var missing []string
 	var from []document.Source
 	for _, one := range f.Once {
@@ -184,9 +183,9 @@ func (f Facts) lastMoves() []Move {
 	if len(missing)+len(f.Once) == 0 {
 		return moves
 	}
-	text := document.Textf("Unique indexes keep rows single, whoever writes them.")
+	text := document.Textf("Unique indexes prevent duplicate rows from any writer.")
 	if len(missing) > 0 {
-		text = document.Textf("Add the missing [unique indexes](#constraints), after a look for doubles: %s.", these(missing...))
+		text = document.Textf("Check for duplicate rows, then add the missing [unique indexes](#constraints): %s.", these(missing...))
 	}
 	is := state(len(missing) == 0)
 	if len(missing) > 0 && !f.looked() {

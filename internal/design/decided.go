@@ -25,8 +25,8 @@ func (f Facts) decided() (all []document.Paragraph) {
 	return all
 }
 
-// recovered are the actions that go a way after a crash, because something leads them there or a person wants it.
-// What something else protects has ways of its own.
+// recovered returns the actions with this recovery path, enforced or planned in the answers. It omits actions that are
+// protected by other means than oncebox.
 func (f Facts) recovered(path Path, also func(Action) bool) []Action {
 	return f.which(func(one Action) bool {
 		planned := slices.ContainsFunc(one.Recovery.From, func(place document.Source) bool { return place.By == document.Person })
@@ -36,7 +36,7 @@ func (f Facts) recovered(path Path, also func(Action) bool) []Action {
 
 func whatever(Action) bool { return true }
 
-// sentence is one about some actions, with where it is from.
+// sentence returns a paragraph about some actions with its sources, or an empty one if there are no actions.
 func sentence(about []Action, from func(Action) []document.Source, format string, args ...any) document.Paragraph {
 	if len(about) == 0 {
 		return document.Paragraph{}
@@ -44,7 +44,7 @@ func sentence(about []Action, from func(Action) []document.Source, format string
 	return document.Paragraph{Text: document.Textf(format, args...), From: where(about, from)}
 }
 
-// where is what says something of actions, of those that a sentence can name.
+// where returns the sources of as many actions as a sentence can name.
 func where(about []Action, from func(Action) []document.Source) (places []document.Source) {
 	for _, one := range about[:min(len(about), few+1)] {
 		places = sourcesOf(places, from(one))
@@ -59,7 +59,7 @@ func recovery(one Action) []document.Source { return sourcesOf(one.Guard.From, o
 func (f Facts) commits() document.Paragraph {
 	some := f.recovered(RollBack, whatever)
 	return sentence(some, recovery,
-		"**A write commits with its claim,** the mark that it was done. In %s the two are [one transaction](#partial-failure): both are there, or neither.", these(called(some)...))
+		"**A write commits with its claim,** the row that marks it as done. In %s they share [one transaction](#partial-failure): both commit, or neither.", these(called(some)...))
 }
 
 // repeatsPayments tells for how long a call to a provider is made again. Of several providers it names the one
@@ -86,7 +86,7 @@ func (f Facts) repeatsPayments() document.Paragraph {
 		return cmp.Or(cmp.Compare(b.length, a.length), cmp.Compare(a.memory, b.memory))
 	})
 	return sentence([]Action{first.of}, func(one Action) []document.Source { return sourcesOf(one.Recovery.From, first.from) },
-		"**A payment is tried again with its first key, for %s, then never.** %s forgets keys after %s; from then on the [same call](#providers) may pay again.",
+		"**A payment is retried with its original key for at most %s.** %s forgets keys after %s; after that, the [same call](#providers) could pay twice.",
 		Lasting(first.length), capital(first.company), Lasting(first.memory))
 }
 
@@ -98,17 +98,17 @@ func isTransfer(one Action) bool {
 
 func (f Facts) decidesTransfers() document.Paragraph {
 	return sentence(f.recovered(Decide, isTransfer), recovery,
-		"**No machine repeats a bank transfer.** A bank pays twice. After a crash a [person](#partial-failure) looks at the statement.")
+		"**A bank transfer is never retried automatically.** The bank would pay twice. After a crash, an [operator](#partial-failure) checks the bank statement.")
 }
 
 func (f Facts) decides() document.Paragraph {
 	some := f.recovered(Decide, func(one Action) bool { return !isTransfer(one) })
-	return sentence(some, recovery, "**No machine repeats %s.** After a crash a [person](#partial-failure) finds out what became of it.", these(called(some)...))
+	return sentence(some, recovery, "**There is no automatic retry of %s.** After a crash, an [operator](#partial-failure) determines the outcome.", these(called(some)...))
 }
 
 func (f Facts) asks() document.Paragraph {
 	some := f.recovered(Ask, whatever)
-	return sentence(some, recovery, "**After a crash the other side is asked first.** Until it says what became of it, nothing is repeated in %s.", these(called(some)...))
+	return sentence(some, recovery, "**After a crash, the outcome is looked up first.** Nothing is retried in %s until the remote service reports it.", these(called(some)...))
 }
 
 func (f Facts) repeats() document.Paragraph {
@@ -118,19 +118,19 @@ func (f Facts) repeats() document.Paragraph {
 	}
 	length := some[0].Recovery.Is.Window
 	some = slices.DeleteFunc(some, func(one Action) bool { return one.Recovery.Is.Window != length })
-	return sentence(some, recovery, "**After a crash %s may run again with the same key, for %s.** What comes later [waits for a person](#partial-failure).", these(called(some)...), Lasting(length))
+	return sentence(some, recovery, "**After a crash %s may run again with the same key, for %s.** After that, the intent [is parked for an operator](#partial-failure).", these(called(some)...), Lasting(length))
 }
 
 func (f Facts) abandons() document.Paragraph {
 	some := f.recovered(Abandon, whatever)
-	return sentence(some, recovery, "**What a crash has cut off is abandoned in %s.** It never runs again, whatever was done.", these(called(some)...))
+	return sentence(some, recovery, "**Work interrupted by a crash is abandoned in %s.** It never runs again, whether or not it took effect.", these(called(some)...))
 }
 
 // refuses tells what becomes of messages whose key came with other content before.
 func (f Facts) refuses() document.Paragraph {
 	some := f.which(func(one Action) bool { return one.Kind == Message && one.enforced() && one.Fingerprint.Is })
 	return sentence(some, func(one Action) []document.Source { return one.Fingerprint.From },
-		"**A known key with other content does not run.** What counts is [compared](#fingerprints) in %s, and such a message waits for a person.", these(called(some)...))
+		"**A message that reuses a key with different content is dead-lettered.** Content is [compared](#fingerprints) in %s.", these(called(some)...))
 }
 
 // undoes describes the compensations of the costliest saga.
@@ -147,29 +147,29 @@ func (f Facts) undoes() document.Paragraph {
 			undone = append(undone, document.Textf("`%s`", step.Name))
 		}
 	}
-	way := document.Textf("%s is undone", undone[0])
+	way := document.Textf("%s is compensated", undone[0])
 	if len(undone) > 1 {
 		way = document.Textf("first %s", undone[0])
 		for _, step := range undone[1:] {
 			way = document.Textf("%s, then %s", way, step)
 		}
 	}
-	return sentence(some[:1], recovery, "**When %s fails, what was done is undone backwards:** %s. What [can’t be undone](#sagas) waits for a person.", these(some[0].Name), way)
+	return sentence(some[:1], recovery, "**When %s fails, completed steps are compensated in reverse order:** %s. If that is [not possible](#sagas), the saga is parked for an operator.", these(some[0].Name), way)
 }
 
 func (f Facts) answersAgain() document.Paragraph {
 	some := f.which(func(one Action) bool { return one.Kind == Request && one.enforced() && one.Answers.Is == "full" })
 	refused := document.Text{}
 	if len(some) > 0 && !slices.ContainsFunc(some, func(one Action) bool { return !one.Fingerprint.Is }) {
-		refused = document.Textf(" The same key with other content is [refused](#fingerprints).")
+		refused = document.Textf(" The same key with different content is [refused](#fingerprints).")
 	}
 	return sentence(some, func(one Action) []document.Source {
 		return sourcesOf(one.Guard.From, one.Answers.From, one.Fingerprint.From)
 	},
-		"**A second click has no second effect.** It gets the answer to the first, as soon as there is one.%s", refused)
+		"**A second click has no second effect.** It gets the first request’s answer, once that is available.%s", refused)
 }
 
-// remembers tells how long most actions know a duplicate, and the one that does so for longest.
+// remembers states the most common retention, and the longest.
 func (f Facts) remembers() document.Paragraph {
 	some := f.which(func(one Action) bool { return one.enforced() && one.Retention.Is > 0 })
 	if len(some) == 0 {
@@ -191,7 +191,7 @@ func (f Facts) remembers() document.Paragraph {
 			late = max(late, one.Horizon.Is)
 		}
 	}
-	text := document.Textf("**What was done is remembered for %s.**", Lasting(usual))
+	text := document.Textf("**Completed operations are remembered for %s.**", Lasting(usual))
 	if late > 0 && late < usual {
 		text = document.Textf("%s Messages [are redelivered](#concurrency) for %s at most.", text, Lasting(late))
 	} else if why := some[0].Retention.Why; why != "" && !slices.ContainsFunc(some, func(one Action) bool { return one.Retention.Why != why }) {
@@ -200,7 +200,7 @@ func (f Facts) remembers() document.Paragraph {
 	if longest.Retention.Is > usual {
 		text = document.Textf("%s In `%s` it is %s", text, longest.Name, Lasting(longest.Retention.Is))
 		if again := longest.Horizon.Is; again > 0 && again < longest.Retention.Is {
-			text = document.Textf("%s, since there it may be repeated for %s", text, Lasting(again))
+			text = document.Textf("%s, since duplicates can arrive there for %s", text, Lasting(again))
 		} else if why := longest.Retention.Why; why != "" {
 			text = document.Textf("%s: %s", text, why)
 		}

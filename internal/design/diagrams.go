@@ -1,6 +1,6 @@
 package design
 
-// Diagrams says what a document draws.
+// Diagrams selects the diagrams of a document.
 type Diagrams string
 
 // What is drawn. The zero value is [SomeDiagrams].

@@ -9,14 +9,14 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// differences are what sources say differently. About is the action that is joined; empty for the whole.
+// differences collects contradictions between sources. about names the action being merged, or is empty for the system.
 type differences struct {
 	about string
 	found []Finding
 }
 
-// origins are those whose word counts, the first of them most. What is known of a library is what a
-// program does that says nothing else.
+// origins lists origins by precedence, highest first. Defaults rank next to the program, since they apply unless it
+// overrides them.
 var origins = []document.Origin{document.Program, document.Known, document.Running, document.Person}
 
 func weight(from []document.Source) int {
@@ -29,13 +29,13 @@ func weight(from []document.Source) int {
 	return least
 }
 
-// saying is how one thing is said: "`billing` keeps claims for 7 days".
+// saying is the wording of one setting in a contradiction: "`billing` keeps claims for 7 days".
 type saying[T comparable] struct {
 	rule string
-	// does is the verb with its object, and value says what differs, of either.
+	// does is the verb with its object, and value formats either source's value.
 	does  string
 	value func(T) string
-	// agree returns what both mean, if the first, whose word counts, leaves room for the other. Optional.
+	// agree returns the combined value if other is compatible with first, which has precedence. Optional.
 	agree func(first, other Fact[T]) (both T, agree bool)
 }
 
@@ -43,7 +43,7 @@ func says[T comparable](rule, does, value string, agree func(first, other Fact[T
 	return saying[T]{rule, does, func(is T) string { return fmt.Sprintf(value, is) }, agree}
 }
 
-// settle joins what sources say of one thing. A reason of its own, without a value, contradicts nobody.
+// settle merges the sources' values of one setting. A reason without a value contradicts nothing.
 func settle[T comparable](d *differences, say saying[T], said []Fact[T]) Fact[T] {
 	said = ordered(said)
 	if len(said) == 0 {
@@ -69,7 +69,7 @@ func settle[T comparable](d *differences, say saying[T], said []Fact[T]) Fact[T]
 	return settled
 }
 
-// favourite is a text for people: what one of them has written is the best, and nothing contradicts it.
+// favourite picks a descriptive fact, preferring the answers. It never reports a contradiction.
 func favourite[T any](said []Fact[T]) Fact[T] {
 	said = ordered(said)
 	if len(said) == 0 {
@@ -83,7 +83,7 @@ func favourite[T any](said []Fact[T]) Fact[T] {
 	return said[0]
 }
 
-// ordered are the facts that are known, those first whose word counts most.
+// ordered returns the known facts by precedence.
 func ordered[T any](said []Fact[T]) []Fact[T] {
 	said = slices.DeleteFunc(slices.Clone(said), func(one Fact[T]) bool { return !one.Known() })
 	slices.SortStableFunc(said, func(a, b Fact[T]) int { return cmp.Compare(weight(a.From), weight(b.From)) })
@@ -100,14 +100,14 @@ func (d *differences) subject() document.Text {
 // note keeps a contradiction, and says what to do about it.
 func (d *differences) note(rule string, first, other []document.Source, text document.Text) {
 	running, person := weight(other) == 2, weight(other) == 3
-	remedy := "Let both say the same, or give one of them a name of its own."
+	remedy := "Make them agree, or rename one of them."
 	switch {
 	case person && weight(first) < 2:
-		remedy = "The program does as it says: fix the answer, or the program."
+		remedy = "The program’s value applies: fix the answer, or the program."
 	case person:
-		remedy = "What runs does as it says: fix the answer, or what runs."
+		remedy = "The running system’s value applies: fix the answer, or the deployment."
 	case running:
-		remedy = "Deploy the program, or write into it what runs."
+		remedy = "Deploy the program, or change it to match the running system."
 	}
 	d.found = append(d.found, Finding{
 		Rule: "differs-" + rule, Differs: true, About: d.about, From: sourcesOf(first, other),
@@ -130,7 +130,7 @@ func placed(from []document.Source) string {
 	return "somewhere"
 }
 
-// alike takes two names for the same product: "Postgres" and "PostgreSQL 16".
+// alike reports whether two names mean the same product, such as "Postgres" and "PostgreSQL 16".
 func alike(first, other Fact[string]) (string, bool) {
 	a, b := strings.ToLower(first.Is), strings.ToLower(other.Is)
 	return first.Is, strings.HasPrefix(a, b) || strings.HasPrefix(b, a)

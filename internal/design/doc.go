@@ -1,10 +1,10 @@
-// Package design is the model of how a system lets each intent take effect once: what may come twice,
-// what that would cost, and what becomes of it.
+// Package design models how a system makes each intent take effect once: which operations can be repeated, what a
+// duplicate would cost, and how each recovers from a crash.
 //
 //	program  ──┐
 //	running  ──┼─► Facts ──► Merge ──► Plan ──► chapters ──► document
 //	answers  ──┘
 //
-// Whoever reads a program, a database or a person's answers gives [Facts], and each fact knows where it
-// is from. Where two of them disagree, that is a [Finding].
+// The readers of a program, a database and an answer file each return [Facts], and every fact carries its sources. A
+// contradiction between sources becomes a [Finding].
 package design

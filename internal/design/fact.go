@@ -6,19 +6,19 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// Fact is something known, with where it is from. The zero Fact is something unknown. One with a Why and
-// no Is is a person's reason for what another source says.
+// Fact is a value with its sources. The zero Fact is unknown. A Fact with Why but without Is gives a reason for a value
+// that another source supplies.
 type Fact[T any] struct {
 	Is T `json:",omitzero"`
-	// Why is a person's reason, or a default's own; a sentence without its full stop. Optional.
+	// Why is the reason for the value, from the answers or for a default: a sentence without its full stop. Optional.
 	Why  string            `json:",omitzero"`
 	From []document.Source `json:",omitzero"`
 }
 
-// Known reports whether anybody has said it.
+// Known reports whether the fact has a source.
 func (f Fact[T]) Known() bool { return len(f.From) > 0 }
 
-// Or is the fact, or else what is assumed.
+// Or returns the value if it is known, and assumed otherwise.
 func (f Fact[T]) Or(assumed T) T {
 	if f.Known() {
 		return f.Is
@@ -26,34 +26,34 @@ func (f Fact[T]) Or(assumed T) T {
 	return assumed
 }
 
-// Facts are what one source says, or all of them after [Merge].
+// Facts holds the facts of one source, or of all sources after [Merge].
 type Facts struct {
-	// System is what the whole is called.
+	// System is the system's name.
 	System Fact[string] `json:",omitzero"`
 	// Language, Framework and Database are what it is built of: "Go", "Watermill", "PostgreSQL".
 	// Another stack than these gets the reference schema, pseudocode, and what to adapt.
 	Language, Framework, Database Fact[string] `json:",omitzero"`
-	// Broker is who brings messages to actions that don't say it themselves.
+	// Broker is the broker of actions that do not name their own.
 	Broker Fact[string] `json:",omitzero"`
 	// Runs says where its processes are.
 	Runs Fact[Runs] `json:",omitzero"`
-	// SecondTry says what one who asks again while the first is running gets.
+	// SecondTry is what a duplicate gets while the first attempt is running.
 	SecondTry Fact[Contended] `json:",omitzero"`
-	// Actions are what may come twice, each once, by name.
+	// Actions are the operations that can be repeated. Their names are unique.
 	Actions []Action `json:",omitzero"`
 	// Once are columns of the system's own tables that are unique, or are meant to be; see [Unique].
 	Once []Fact[Unique] `json:",omitzero"`
-	// Sweeps says how clean-up runs: "sweeper" in a process, "command" by oncebox sweep. Unknown: nobody
-	// has seen it run.
+	// Sweeps is how clean-up runs: "sweeper" in a process, or "command" for oncebox sweep. It is unknown if none was
+	// found.
 	Sweeps Fact[string] `json:",omitzero"`
-	// Relays says that an outbox is published, and where to: "kafka", "jetstream", "amqp", "watermill".
+	// Relays lists the sinks that the outbox is published to: "kafka", "jetstream", "amqp", "watermill".
 	Relays []Fact[string] `json:",omitzero"`
-	// Imports are the packages of other modules that the program uses, by path. They choose the mistakes
-	// that are named.
+	// Imports are the paths of the packages that the program uses from other modules. They select the mistakes that the
+	// document lists.
 	Imports []Fact[string] `json:",omitzero"`
 	// Schema is the version of oncebox's tables in the database; unknown when there are none.
 	Schema Fact[int] `json:",omitzero"`
-	// Noted is what a reader has found wrong, as doctor/source does.
+	// Noted holds the findings of readers, such as doctor/source.
 	Noted []Finding `json:",omitzero"`
 }
 
@@ -67,71 +67,70 @@ const (
 	SeveralRegions Runs = "several regions"
 )
 
-// Contended says what becomes of a second try while the first is running.
+// Contended is how a duplicate is handled while the first attempt is running.
 type Contended string
 
 // What a second try gets.
 const (
-	Refused Contended = "refuse" // at once; who asks comes back
+	Refused Contended = "refuse" // immediately; the sender retries
 	Waits   Contended = "wait"
 )
 
-// Unique says that there may be one row for each value of these columns.
+// Unique is a set of columns that must be unique in a table.
 type Unique struct {
 	Table   string
 	Columns []string
-	// Held says that the database has an index for it. A person says what is meant, not what is held.
+	// Held reports whether the database has the index. Answers only state what is intended.
 	Held bool
 }
 
-// Action is something that may come twice.
+// Action is an operation that can be triggered twice.
 type Action struct {
-	// Name is the consumer's, as operators know it; of what nothing protects it is its handler's, route's
-	// or job's.
+	// Name is the consumer's name. An unprotected action is named after its handler, route or job.
 	Name string `json:",omitzero"`
-	// Registered is the name that the database has for it, where Name begins with its program because
-	// others have an action of the same name. Empty when it is Name.
+	// Registered is the name in the database, if Name has its program as a prefix to make it unique. Otherwise it is
+	// empty.
 	Registered string `json:",omitzero"`
-	// Program is the folder of the program that has it, which tells programs apart that were read
-	// together; empty where several may have it.
+	// Program is the folder of the action's program, which distinguishes programs that were read together. It is empty
+	// if several may share the action.
 	Program string `json:",omitzero"`
 	Kind    Kind   `json:",omitzero"`
-	// Guard says what lets it take effect once.
+	// Guard is the mechanism that protects the action.
 	Guard Fact[Guard] `json:",omitzero"`
-	// Observes says that its guard lets duplicates pass, and only counts them.
+	// Observes reports whether the guard only counts duplicates, without blocking them.
 	Observes Fact[bool] `json:",omitzero"`
 	// Places are where the program sets it up.
 	Places []document.Source `json:",omitzero"`
 
 	// Does says in a few words what it does: "writes an invoice for each order".
 	Does Fact[string] `json:",omitzero"`
-	// Route is the method and path of an HTTP endpoint, Topic what its messages come from, Broker who
-	// brings them: "kafka", "nats", "amqp", "redis", "sql", "go channel".
+	// Route is the method and path of an HTTP endpoint. Topic and Broker are the source of its messages; Broker is
+	// "kafka", "nats", "amqp", "redis", "sql" or "go channel".
 	Route, Topic, Broker Fact[string] `json:",omitzero"`
 	// Damage is what it costs if it runs twice.
 	Damage Fact[Damage] `json:",omitzero"`
-	// Again says who sends the same again.
+	// Again lists the sources of duplicates.
 	Again []Fact[Sender] `json:",omitzero"`
 
 	Key   Fact[Key]   `json:",omitzero"`
 	Scope Fact[Scope] `json:",omitzero"`
-	// Fingerprint says that something is compared. Compared are the fields, Ignored those left out; Why
-	// says for each what it means.
+	// Fingerprint reports whether content is compared. Compared and Ignored list the fields, each with its reason in
+	// Why.
 	Fingerprint Fact[bool]     `json:",omitzero"`
 	Compared    []Fact[string] `json:",omitzero"`
 	Ignored     []Fact[string] `json:",omitzero"`
 
-	// Recovery says what becomes of it when its process dies.
+	// Recovery is the recovery path after a crash.
 	Recovery Fact[Recovery] `json:",omitzero"`
-	// Lease is how long it belongs to a process that is silent, Timeout how long one run may take,
-	// Retention how long it is remembered, Horizon how late the same may come at the latest.
+	// Lease is how long an unresponsive process keeps an intent, Timeout how long one run may take, Retention how long
+	// claims are kept, and Horizon how late a duplicate can arrive.
 	Lease, Timeout, Retention, Horizon Fact[time.Duration] `json:",omitzero"`
-	// Answers says what is kept of answers: "full", "code", "nothing"; Why what is in them. Sealed says that
-	// they are encrypted.
+	// Answers is how much of an answer is stored: "full", "code" or "nothing". Its Why describes the content. Sealed
+	// reports whether answers are encrypted.
 	Answers Fact[string] `json:",omitzero"`
 	Sealed  Fact[bool]   `json:",omitzero"`
-	// ReusedStatus is what a request gets whose key came with another one before: 422 or 409. Renewed says
-	// that a key past its retention may be used again; else it is refused.
+	// ReusedStatus is the HTTP status for a reused key: 422 or 409. Renewed reports whether an expired key may be used
+	// again instead of being refused.
 	ReusedStatus Fact[int]  `json:",omitzero"`
 	Renewed      Fact[bool] `json:",omitzero"`
 
@@ -141,13 +140,13 @@ type Action struct {
 	// Changes are columns that it counts up or down, as in "account.balance": a second run changes them again.
 	Changes []Fact[string] `json:",omitzero"`
 	Calls   []Fact[string] `json:",omitzero"`
-	// Deals say what it wants of those that it calls, where the program shows it.
+	// Deals are the purposes of its calls, where the program shows them.
 	Deals []Fact[Deal] `json:",omitzero"`
 	// Steps are those of a saga.
 	Steps []Step `json:",omitzero"`
 }
 
-// Kind says how an action is asked for.
+// Kind is how an action is triggered.
 type Kind string
 
 // The kinds.
@@ -156,11 +155,11 @@ const (
 	Request Kind = "request" // by a client, over HTTP
 	Webhook Kind = "webhook" // by another company
 	Saga    Kind = "saga"    // by the program, in several steps
-	Job     Kind = "job"     // by a clock
+	Job     Kind = "job"     // by a schedule
 	Call    Kind = "call"    // by the program itself
 )
 
-// Guard says what lets an action take effect once.
+// Guard is the mechanism that makes an action take effect once.
 type Guard string
 
 // The guards.
@@ -169,7 +168,7 @@ const (
 	Transaction Guard = "transaction" // claim and effect commit together
 	Lease       Guard = "lease"       // a record with a lease, for effects outside the database
 	Steps       Guard = "steps"       // a saga
-	Own         Guard = "own"         // something that is not oncebox, as a person says
+	Own         Guard = "own"         // other means than oncebox, according to the answers
 )
 
 // Damage is what a second run costs.
@@ -190,7 +189,7 @@ const (
 	None     Cost = "nothing"
 )
 
-// Sender is a way by which duplicates arrive.
+// Sender is a source of duplicates.
 type Sender string
 
 // The senders.
@@ -203,15 +202,15 @@ const (
 	LoadBalancer  Sender = "load-balancer"
 )
 
-// Key is what names an intent.
+// Key describes the idempotency key of an action.
 type Key struct {
 	// How says what it is made of: "metadata order_id", "header Idempotency-Key", "JSON id", "message id".
 	How string
-	// Example is one, made up.
+	// Example is a sample key.
 	Example string
 	// By is who makes it.
 	By Maker
-	// Bits is how much chance is in a key that people make up; 0 when it is none, or not known.
+	// Bits is the number of random bits in the key, or 0 if it is not random or unknown.
 	Bits int
 }
 
@@ -220,13 +219,13 @@ type Maker string
 
 // Who makes keys.
 const (
-	Client  Maker = "client"  // whoever asks
-	Server  Maker = "server"  // the system, when it decides
-	Derived Maker = "derived" // from fields, anew each time
+	Client  Maker = "client"  // the caller
+	Server  Maker = "server"  // the system, when it creates the intent
+	Derived Maker = "derived" // computed from fields on each attempt
 	Other   Maker = "other"   // another company, as with webhooks
 )
 
-// Scope is within what a key is unique.
+// Scope is the namespace of a key.
 type Scope string
 
 // Scopes.
@@ -237,22 +236,22 @@ const (
 	Everyone Scope = "everyone"
 )
 
-// Recovery is what becomes of an intent whose process has died.
+// Recovery describes how an intent is recovered after its process has died.
 type Recovery struct {
 	Path Path
 	// Window is how long a repetition is safe, for [Repeat].
 	Window time.Duration
 }
 
-// Path is the way of a [Recovery]. None of them is just trying again.
+// Path is the kind of a [Recovery]. None is a blind retry.
 type Path string
 
 // The paths.
 const (
 	RollBack Path = "roll back" // nothing was committed, and the message is redelivered
 	Repeat   Path = "repeat"    // the same call with the same key, within a window
-	Ask      Path = "ask"       // the provider is asked what became of it
-	Decide   Path = "decide"    // a person does
+	Ask      Path = "ask"       // the outcome is looked up at the provider
+	Decide   Path = "decide"    // an operator decides
 	Abandon  Path = "abandon"   // it is abandoned, and never run again
 	Resume   Path = "resume"    // a saga goes on with its next step, or undoes those that are done
 )
@@ -262,20 +261,20 @@ type Write struct {
 	Table string
 	// Columns are those of the statement, as far as they can be read.
 	Columns []string
-	// Conflict says that the statement takes a row that is there already for no error.
+	// Conflict reports whether the statement tolerates an existing row.
 	Conflict bool
-	// Tx says that it is written in the transaction of the claim; false when that can't be seen.
+	// Tx reports whether the row is known to be written in the claim's transaction.
 	Tx bool
 }
 
-// AnotherService is who is called at an address that only the running program knows.
+// AnotherService names a called service whose address is known only at run time.
 const AnotherService = "another service"
 
 // Deal is what a provider is called for.
 type Deal struct {
 	// With is the provider, as in [Action].Calls.
 	With string
-	// For is what money moves by; empty for a call that moves none, or goes on with what another began.
+	// For is the call's purpose. It is empty if the call moves no money, or continues an earlier call.
 	For Purpose
 }
 
@@ -295,7 +294,7 @@ type Step struct {
 	// Kind and Undo are "local", "leased" or "commanded"; Undo is empty without a compensation.
 	Kind string `json:"kind"`
 	Undo string `json:"undo,omitempty"`
-	// Pivot says that there is only forward once it is done; Harmless that it need not be undone.
+	// Pivot marks the step after which the saga cannot be compensated, and Harmless a step that needs no compensation.
 	Pivot    bool `json:"pivot,omitempty"`
 	Harmless bool `json:"harmless,omitempty"`
 	// Attempts is how many runs may fail.

@@ -8,9 +8,9 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-var contended = says[Contended]("second-try", "lets a second try", "%s", nil)
+var contended = says[Contended]("second-try", "sets second-try", "to %s", nil)
 
-// moreThanSeen: a database sees some of the places where a system runs, and a person knows all.
+// moreThanSeen lets the answers name a larger deployment than the database has seen.
 func moreThanSeen(first, other Fact[Runs]) (Runs, bool) {
 	size := []Runs{OneServer, SeveralServers, SeveralRegions}
 	return other.Is, weight(first.From) == 2 && slices.Index(size, first.Is) < slices.Index(size, other.Is)
@@ -20,7 +20,7 @@ func lasts(rule, does, value string) saying[time.Duration] {
 	return saying[time.Duration]{rule, does, func(is time.Duration) string { return value + " " + Lasting(is) }, nil}
 }
 
-// joined is what the entries of one action say together.
+// joined merges the entries of one action.
 func joined(entries []Action, d *differences) Action {
 	slices.SortStableFunc(entries, func(a, b Action) int { return weight(a.sources()) - weight(b.sources()) })
 	one := entries[0]
@@ -62,7 +62,7 @@ func joined(entries []Action, d *differences) Action {
 	one.Lease = settle(d, lasts("lease", "has a lease", "of"), times(func(a Action) Fact[time.Duration] { return a.Lease }))
 	one.Timeout = settle(d, lasts("timeout", "may run", "for"), times(func(a Action) Fact[time.Duration] { return a.Timeout }))
 	one.Retention = settle(d, lasts("retention", "keeps claims", "for"), times(func(a Action) Fact[time.Duration] { return a.Retention }))
-	one.Horizon = settle(d, lasts("horizon", "expects the same", "for"), times(func(a Action) Fact[time.Duration] { return a.Horizon }))
+	one.Horizon = settle(d, lasts("horizon", "expects duplicates", "for"), times(func(a Action) Fact[time.Duration] { return a.Horizon }))
 	one.Answers = settle(d, says("answers", "keeps", "%s of its answers", alike), texts(func(a Action) Fact[string] { return a.Answers }))
 	one.Sealed = settle(d, sealing, each(entries, func(a Action) Fact[bool] { return a.Sealed }))
 	one.Writes = writes(each(entries, func(a Action) []Fact[Write] { return a.Writes }))
@@ -72,7 +72,7 @@ func joined(entries []Action, d *differences) Action {
 	return one
 }
 
-// calls are the providers that anybody names. A person who says "stripe" means the API that is called.
+// calls merges the providers of all sources. "stripe" in the answers means the Stripe API that the program calls.
 func calls(said [][]Fact[string]) []Fact[string] {
 	all := union(said...)
 	return slices.DeleteFunc(slices.Clone(all), func(one Fact[string]) bool {
@@ -88,14 +88,14 @@ var (
 	}, func(first, other Fact[Guard]) (Guard, bool) { return Own, first.Is == Nothing && other.Is == Own }}
 	observing = either("mode", "only observes", "blocks duplicates")
 	comparing = either("fingerprint", "compares contents", "compares nothing")
-	sealing   = either("sealed", "encrypts answers", "keeps answers in clear")
+	sealing   = either("sealed", "encrypts answers", "stores answers in clear text")
 
-	// The database knows the path only, and not how long it is open.
+	// The database stores the path, but not its window.
 	recovering = saying[Recovery]{"recovery", "is recovered", func(is Recovery) string {
 		if is.Path == Repeat && is.Window > 0 {
-			return "by the way “repeat”, for " + Lasting(is.Window) + ","
+			return "by the path “repeat”, for " + Lasting(is.Window) + ","
 		}
-		return "by the way “" + string(is.Path) + "”"
+		return "by the path “" + string(is.Path) + "”"
 	}, func(first, other Fact[Recovery]) (Recovery, bool) {
 		both := Recovery{first.Is.Path, max(first.Is.Window, other.Is.Window)}
 		return both, first.Is.Path == other.Is.Path && (first.Is.Window == 0 || other.Is.Window == 0)
@@ -149,7 +149,7 @@ func writes(said [][]Fact[Write]) (all []Fact[Write]) {
 	return all
 }
 
-// fields are what is compared. A program that compares some fields has them all; a person gives reasons.
+// fields merges the compared fields. If the program lists any, its list is complete, and the answers only add reasons.
 func (d *differences) fields(entries []Action) []Fact[string] {
 	all := union(each(entries, func(a Action) []Fact[string] { return a.Compared })...)
 	if !slices.ContainsFunc(all, func(one Fact[string]) bool { return weight(one.From) < 3 }) {
@@ -160,7 +160,7 @@ func (d *differences) fields(entries []Action) []Fact[string] {
 			return false
 		}
 		d.note("fields", entries[0].sources()[:1], one.From,
-			document.Textf("**%s does not compare %s, which counts %s.**", d.subject(), these(one.Is), placed(one.From)))
+			document.Textf("**%s does not compare %s, which is listed %s.**", d.subject(), these(one.Is), placed(one.From)))
 		return true
 	})
 }
@@ -177,9 +177,9 @@ func (d *differences) steps(one, other Action) []Step {
 		names := func(steps []Step) string {
 			return strings.Join(each(steps, func(step Step) string { return step.Name }), ", ")
 		}
-		text := document.Textf("**%s has other steps %s than %s**: %s, and %s.", d.subject(), placed(one.sources()), placed(other.sources()), names(one.Steps), names(other.Steps))
+		text := document.Textf("**%s has different steps %s than %s**: %s, and %s.", d.subject(), placed(one.sources()), placed(other.sources()), names(one.Steps), names(other.Steps))
 		if names(one.Steps) == names(other.Steps) {
-			text = document.Textf("**%s has the same steps %s as %s, but not in the same way.**", d.subject(), placed(one.sources()), placed(other.sources()))
+			text = document.Textf("**%s has the same steps %s as %s, but with different settings.**", d.subject(), placed(one.sources()), placed(other.sources()))
 		}
 		d.note("steps", one.sources(), other.sources(), text)
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// Merge joins what several sources say. Where they disagree it takes the program's word, and notes it.
+// Merge combines the facts of several sources. If they disagree, the program wins and the contradiction is noted.
 func Merge(sources ...Facts) Facts {
 	var d differences
 	all := Facts{
@@ -43,7 +43,7 @@ func Merge(sources ...Facts) Facts {
 	return all
 }
 
-// each is what the sources, or the entries of an action, say of one thing.
+// each applies of to every source and returns the results.
 func each[S, T any](sources []S, of func(S) T) []T {
 	said := make([]T, 0, len(sources))
 	for _, one := range sources {
@@ -80,7 +80,7 @@ func within(columns, others []string) bool {
 	})
 }
 
-// union has what anybody says, each once.
+// union returns the facts of all sources, without duplicates.
 func union[T comparable](sources ...[]Fact[T]) (all []Fact[T]) {
 	for _, one := range slices.Concat(sources...) {
 		at := slices.IndexFunc(all, func(held Fact[T]) bool { return held.Is == one.Is })

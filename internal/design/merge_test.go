@@ -46,10 +46,10 @@ func TestMerge_WhatSourcesSayDifferentlyIsNamedWithBothPlaces(t *testing.T) {
 		"billing keeps claims for 7 days by default, and for 15 days in the database. Deploy the program,": {
 			kept(7*day, usual), kept(15*day, database),
 		},
-		"billing keeps claims for 7 days in shop/protect.go:97, and for 15 days in oncebox.yaml:9. The program does as it says:": {
+		"billing keeps claims for 7 days in shop/protect.go:97, and for 15 days in oncebox.yaml:9. The program’s value applies:": {
 			kept(7*day, code), kept(15*day, answer),
 		},
-		"billing keeps claims for 7 days in the database, and for 15 days in oncebox.yaml:9. What runs does as it says:": {
+		"billing keeps claims for 7 days in the database, and for 15 days in oncebox.yaml:9. The running system’s value applies:": {
 			kept(7*day, database), kept(15*day, answer),
 		},
 		"billing only observes in shop/protect.go:97, and blocks duplicates in the database.": {
@@ -60,17 +60,17 @@ func TestMerge_WhatSourcesSayDifferentlyIsNamedWithBothPlaces(t *testing.T) {
 			billing(code, func(*design.Action) {}),
 			billing(database, func(a *design.Action) { a.Guard.Is = design.Lease }),
 		},
-		"billing is recovered by the way “ask” in shop/protect.go:97, and by the way “decide” in oncebox.yaml:9.": {
+		"billing is recovered by the path “ask” in shop/protect.go:97, and by the path “decide” in oncebox.yaml:9.": {
 			billing(code, func(a *design.Action) { a.Recovery = said(design.Recovery{Path: design.Ask}, code) }),
 			billing(answer, func(a *design.Action) { a.Recovery = said(design.Recovery{Path: design.Decide}, answer) }),
 		},
-		"billing does not compare city, which counts in oncebox.yaml:9.": {
+		"billing does not compare city, which is listed in oncebox.yaml:9.": {
 			billing(code, func(a *design.Action) { a.Compared = []design.Fact[string]{said("item", code)} }),
 			billing(answer, func(a *design.Action) {
 				a.Compared = []design.Fact[string]{said("item", answer), said("city", answer)}
 			}),
 		},
-		"billing has other steps in shop/protect.go:97 than in the database: reserve, charge, and reserve.": {
+		"billing has different steps in shop/protect.go:97 than in the database: reserve, charge, and reserve.": {
 			billing(code, func(a *design.Action) { a.Steps = []design.Step{{Name: "reserve"}, {Name: "charge", By: "payments"}} }),
 			billing(database, func(a *design.Action) { a.Steps = []design.Step{{Name: "reserve"}} }),
 		},

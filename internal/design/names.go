@@ -8,8 +8,7 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// gather puts entries of one action together. Programs and databases have the same names, since to another
-// one all messages are new; people may write them their own way.
+// gather use yours
 func gather(entries []Action, d *differences) (groups [][]Action) {
 	slices.SortStableFunc(entries, func(a, b Action) int { return cmp.Compare(weight(a.sources()), weight(b.sources())) })
 	for _, one := range entries {
@@ -21,7 +20,7 @@ func gather(entries []Action, d *differences) (groups [][]Action) {
 			if first := groups[i][0]; alike {
 				d.found = append(d.found, Finding{
 					Rule: "spelling", About: first.Name, From: sourcesOf(one.sources()),
-					Text: document.Textf("**The program writes %s, and the answers %s.** Write it as the program does.", these(first.Name), these(one.Name)),
+					Text: document.Textf("**The program spells it %s, but the answers spell it %s.** Use the program’s spelling.", these(first.Name), these(one.Name)),
 				})
 			} else if len(at) > 1 && one.isFrom(document.Running) { // it runs, but it is unknown whose settings these are
 				one = Action{Name: one.Name, Guard: Fact[Guard]{Is: first.Guard.Is, From: one.Guard.From}}
@@ -52,12 +51,12 @@ func groupsOf(one Action, groups [][]Action) (at []int, alike bool) {
 	return at, find(func(first Action) bool { return plain(first.Name) == plain(one.Name) })
 }
 
-// onlyAnswered reports whether nobody but people says anything of it.
+// onlyAnswered reports whether only the answers mention the action.
 func (a Action) onlyAnswered() bool {
 	return weight(a.sources()) >= slices.Index(origins, document.Person)
 }
 
-// strangers notes actions that not all sources know which should, and returns those that there are.
+// strangers notes actions that are missing from a source that should have them, and returns those that exist.
 func (d *differences) strangers(all []Action) (real []Action) {
 	written := slices.ContainsFunc(all, func(one Action) bool { return one.isFrom(document.Program) })
 	seen := slices.ContainsFunc(all, func(one Action) bool { return one.isFrom(document.Running) })
@@ -73,7 +72,7 @@ func (d *differences) strangers(all []Action) (real []Action) {
 		switch {
 		case inProgram && !runs && seen && one.ours():
 			fresh = append(fresh, one)
-		case written && !inProgram && runs && !answered: // otherwise somebody knows that it is another program's
+		case written && !inProgram && runs && !answered: // an answer would mark it as another program's
 			d.forgotten(one, Nearest(one.Name, names))
 		case (written || seen) && !inProgram && !runs && one.Kind == "" && !one.Guard.Known():
 			d.unfounded(one, Nearest(one.Name, names))
@@ -84,7 +83,7 @@ func (d *differences) strangers(all []Action) (real []Action) {
 	if len(fresh) > 0 {
 		d.found = append(d.found, Finding{
 			Rule: "never-ran", About: only(fresh), From: where(fresh, guard),
-			Text: document.Textf("**No process runs %s.** At least none has told the database so lately. Deploy the program, or read the database that it uses.", these(called(fresh)...)),
+			Text: document.Textf("**No process runs %s.** None has reported to the database recently. Deploy the program, or read the database that it uses.", these(called(fresh)...)),
 		})
 	}
 	return real
@@ -101,29 +100,29 @@ func (a Action) ours() bool {
 
 // forgotten notes an action that only the database has.
 func (d *differences) forgotten(one Action, near string) {
-	remedy := document.Textf("If it is another program’s, say in the answers what it `does`. If it was removed, stop the processes that still have it.")
+	remedy := document.Textf("If it belongs to another program, say in the answers what it `does`. If it was removed, stop the processes that still have it.")
 	if near != "" {
-		remedy = document.Textf("If it is called `%s` now, give it back its old name: to a new one, all messages are new.", near)
+		remedy = document.Textf("If it was renamed to `%s`, restore the old name: under a new name, every message counts as new.", near)
 	}
 	d.found = append(d.found, Finding{
 		Rule: "unknown-consumer", Differs: true, About: one.Name, From: sourcesOf(one.sources()),
-		Text: document.Textf("**%s runs, and the program does not have it.** %s", these(one.Name), remedy),
+		Text: document.Textf("**%s is running, but is not in the program.** %s", these(one.Name), remedy),
 	})
 }
 
-// unfounded notes an answer about an action that nobody has.
+// unfounded notes an answer about an action that does not exist.
 func (d *differences) unfounded(one Action, near string) {
-	remedy := document.Textf("Remove the answer, or say of which `kind` the action is if another program has it.")
+	remedy := document.Textf("Remove the answer, or set the action’s `kind` if it belongs to another program.")
 	if near != "" {
-		remedy = document.Textf("Is it `%s`?", near)
+		remedy = document.Textf("Did you mean `%s`?", near)
 	}
 	d.found = append(d.found, Finding{
 		Rule: "unknown-answer", Differs: true, About: one.Name, From: sourcesOf(one.sources()),
-		Text: document.Textf("**Nobody has the action %s, which is described %s.** %s", these(one.Name), placed(one.sources()), remedy),
+		Text: document.Textf("**The action %s, described %s, was not found.** %s", these(one.Name), placed(one.sources()), remedy),
 	})
 }
 
-// only is the name of an action that is alone.
+// only returns the action's name if there is exactly one.
 func only(actions []Action) string {
 	if len(actions) == 1 {
 		return actions[0].Name
@@ -131,9 +130,9 @@ func only(actions []Action) string {
 	return ""
 }
 
-// Nearest is the one of names that was probably meant, or empty.
+// Nearest returns the name that written is probably a misspelling of, or "".
 func Nearest(written string, names []string) string {
-	best, least := "", 3 // two slips of the pen
+	best, least := "", 3 // at most two typos
 	for _, name := range names {
 		if slips := distance(plain(written), plain(name)); slips < min(least, (len(name)+1)/2) {
 			best, least = name, slips
@@ -142,12 +141,12 @@ func Nearest(written string, names []string) string {
 	return best
 }
 
-// plain is a name without what people write differently.
+// plain returns name in lower case, without separators.
 func plain(name string) string {
 	return strings.NewReplacer("-", "", "_", "", " ", "").Replace(strings.ToLower(name))
 }
 
-// distance is how many letters must be put in, left out or exchanged to make one name of the other.
+// distance returns the edit distance between a and b.
 func distance(a, b string) int {
 	from, to := []rune(a), []rune(b)
 	row := make([]int, len(to)+1)

@@ -43,11 +43,11 @@ func TestMerge_ActionsThatNotAllKnow(t *testing.T) {
 	}{
 		"people write names their way": {
 			[]design.Facts{named(code, "send-mail"), named(answer, "Send mail")},
-			1, "spelling", false, "The program writes send-mail, and the answers Send mail.",
+			1, "spelling", false, "The program spells it send-mail, but the answers spell it Send mail.",
 		},
 		"an answer to nobody, with what was meant": {
 			[]design.Facts{named(code, "billing"), named(answer, "biling")},
-			1, "unknown-answer", true, "Nobody has the action biling, which is described in oncebox.yaml:9. Is it billing?",
+			1, "unknown-answer", true, "The action biling, described in oncebox.yaml:9, was not found. Did you mean billing?",
 		},
 		"an answer to nobody": {
 			[]design.Facts{named(code, "billing"), named(answer, "mail")},
@@ -58,11 +58,11 @@ func TestMerge_ActionsThatNotAllKnow(t *testing.T) {
 		},
 		"a consumer that was renamed": {
 			[]design.Facts{named(code, "billing"), named(database, "billing", "Billing")},
-			2, "unknown-consumer", true, "Billing runs, and the program does not have it. If it is called billing now, give it back its old name",
+			2, "unknown-consumer", true, "Billing is running, but is not in the program. If it was renamed to billing, restore the old name",
 		},
 		"a consumer that was removed": {
 			[]design.Facts{named(code, "billing"), named(database, "billing", "mail")},
-			2, "unknown-consumer", true, "If it is another program’s, say in the answers what it does.",
+			2, "unknown-consumer", true, "If it belongs to another program, say in the answers what it does.",
 		},
 		"a consumer that somebody knows about": {
 			[]design.Facts{named(code, "billing"), named(database, "billing", "mail"), named(answer, "mail")}, 2, "", false, "",

@@ -9,7 +9,7 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// New checks what is known and makes the plan of it.
+// New checks the facts and derives a plan from them.
 func New(facts Facts) Plan {
 	facts.Actions = slices.Clone(facts.Actions)
 	slices.SortStableFunc(facts.Actions, func(a, b Action) int {
@@ -39,8 +39,8 @@ func compareBool(a, b bool) int {
 	return 1
 }
 
-// price is how much a second run costs, the most first. Of what nobody has said anything, a call to a
-// payment provider costs money.
+// price ranks the cost of a second run, with 0 as the highest. Without an answer, a call to a payment provider counts
+// as costing money.
 func (a Action) price() int {
 	costs := []Cost{Money, Records, "", Patience, None}
 	switch {
@@ -62,8 +62,8 @@ var (
 // priced reports whether more is known of what a second run costs than that it writes something.
 func (a Action) priced() bool { return a.Damage.Known() || a.pays() || a.dear() }
 
-// dear reports whether nobody has said what a second run costs, and its name speaks of money. Payments may
-// be made by a client that is unknown here.
+// dear reports whether the action's cost is unspecified and its name suggests money. It may pay through an unknown
+// client.
 func (a Action) dear() bool {
 	return !a.Damage.Known() && slices.ContainsFunc(words.FindAllString(a.Name, -1), func(word string) bool {
 		return money.MatchString(strings.ToLower(word))
@@ -80,8 +80,8 @@ func (a Action) bare() bool {
 	return a.Guard.Known() && a.Guard.Is == Nothing && a.Damage.Is.Kind != None
 }
 
-// built reports whether something protects it, or at least observes. Of what only people describe nobody
-// can tell, and so it is still to be built.
+// built reports whether the action has a guard, even one that only observes. If its guard is unknown, it counts as not
+// built.
 func (a Action) built() bool {
 	return a.Guard.Known() && a.Guard.Is != Nothing
 }

@@ -7,13 +7,13 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// check looks for what its rules say.
+// check is a function that returns findings, and the rules that it reports.
 type check struct {
 	look  func(Facts) []Finding
 	rules []string
 }
 
-// checks are all, those first whose findings cost most.
+// checks returns all checks, those with the costliest findings first.
 func checks() []check {
 	return []check{
 		{func(f Facts) []Finding { return f.perProgram(Facts.waysIn) }, []string{"two-ways"}},
@@ -47,7 +47,7 @@ func (f Facts) open() []Finding {
 		}
 	}
 	own := slices.Clone(all)
-	for _, noted := range f.Noted { // what a reader of the source has seen in one place may be told above of all
+	for _, noted := range f.Noted { // a check above may already cover a reader's finding
 		if slices.ContainsFunc(own, func(one Finding) bool { return one.Rule == noted.Rule && !noted.Differs }) {
 			continue
 		}
@@ -78,13 +78,13 @@ func about(rule string, actions []Action, from func(Action) []document.Source, f
 func (f Facts) unprotected() []Finding {
 	bare := f.which(Action.bare)
 	return about("unprotected", bare, guard,
-		"**Nothing protects %s.** What comes twice takes effect twice. Begin with [what costs most](#build-order).")
+		"**Nothing protects %s.** Every duplicate takes effect. Start with [the costliest action](#build-order).")
 }
 
 func (f Facts) observing() []Finding {
 	some := f.which(func(one Action) bool { return one.Observes.Is })
 	return about("observes", some, func(one Action) []document.Source { return one.Observes.From },
-		"**Duplicates still pass in %s.** So far they are only counted. [Block them](#build-order) when no backlog waits.")
+		"**Duplicates are not blocked yet in %s.** They are only counted. [Block them](#build-order) when there is no backlog.")
 }
 
 func (f Facts) unswept() []Finding {
@@ -93,16 +93,15 @@ func (f Facts) unswept() []Finding {
 		return nil
 	}
 	return []Finding{{Rule: "no-clean-up", From: where(ours, guard),
-		Text: document.Textf("**No clean-up was found.** What is past its time stays, and tables grow. Run a `consumer.Sweeper` in a process, or `oncebox sweep` by a clock.")}}
+		Text: document.Textf("**No clean-up was found.** Expired rows are never deleted, so the tables grow. Run a `consumer.Sweeper` in a process, or `oncebox sweep` on a schedule.")}}
 }
 
-// leases compares how long a silent process keeps its work with how long it may take. Those of oncebox are
-// renewed while a handler runs.
+// leases finds leases that are no longer than a run. It skips those of oncebox, which are renewed while a handler runs.
 func (f Facts) leases() (found []Finding) {
 	for _, one := range f.Actions {
 		if lease, run := one.Lease.Is, one.Timeout.Is; !one.ours() && one.Guard.Is != Nothing && lease > 0 && run >= lease {
 			found = append(found, Finding{Rule: "lease-below-run", About: one.Name, From: sourcesOf(one.Lease.From, one.Timeout.From),
-				Text: document.Textf("**Two processes can work on the same in %s.** A run may take %s, and after %s another takes over. Make the lease longer than the slowest run, or renew it.",
+				Text: document.Textf("**Two processes can handle the same intent in %s.** A run may take %s, and after %s another takes over. Make the lease longer than the slowest run, or renew it.",
 					these(one.Name), Lasting(run), Lasting(lease))})
 		}
 	}

@@ -34,26 +34,26 @@ func TestNew_OneFactOneFinding(t *testing.T) {
 		"Nothing protects POST /gifts and payments.": {"unprotected", func(f *design.Facts) {
 			the(*f, "payments").Guard.Is = design.Nothing
 		}},
-		"Duplicates still pass in billing and transfers. So far they are only counted.": {"observes", func(f *design.Facts) {
+		"Duplicates are not blocked yet in billing and transfers. They are only counted.": {"observes", func(f *design.Facts) {
 			the(*f, "transfers").Observes = said(true, code)
 		}},
-		"Stripe forgets after 24 hours. payments would try for 23 h 30 min, and what comes too late is paid again, unless dedup/provider makes the call. Let it end after 23 hours": {"provider-forgets", func(f *design.Facts) {
+		"Stripe forgets keys after 24 hours. payments would retry for 23 h 30 min, and a late retry pays twice, unless dedup/provider makes the call. Stop retrying after 23 hours": {"provider-forgets", func(f *design.Facts) {
 			one := the(*f, "payments")
 			one.Recovery.Is.Window, one.Calls = 23*time.Hour+30*time.Minute, one.Calls[:1]
 		}},
-		"The bank may not know a call again. transfers would try for 24 hours": {"provider-forgets", func(f *design.Facts) {
+		"The bank may not recognise a repeated call. transfers would retry for 24 hours": {"provider-forgets", func(f *design.Facts) {
 			the(*f, "transfers").Recovery = said(design.Recovery{Path: design.Repeat, Window: day}, code)
 		}},
 		"Adyen knows a key only in the region where it was sent.": {"provider-regional", func(f *design.Facts) {
 			f.Runs.Is = design.SeveralRegions
 		}},
-		"transfers forgets too early. It remembers for 7 days, and the same may be repeated for 7 days: then it takes effect twice.": {"retention-below-horizon", func(f *design.Facts) {
+		"The retention of transfers is too short. It is 7 days, but duplicates can arrive for 7 days, and a late one takes effect again.": {"retention-below-horizon", func(f *design.Facts) {
 			the(*f, "transfers").Horizon.Is = 7 * day
 		}},
-		"PayPal remembers for longer than payments. It knows keys for 45 days, we for 7 days.": {"retention-below-provider", func(f *design.Facts) {
+		"PayPal remembers keys longer than payments. It keeps them for 45 days, and we keep them for 7 days.": {"retention-below-provider", func(f *design.Facts) {
 			the(*f, "payments").Calls[2].Is = "paypal-payments-v2"
 		}},
-		"Two processes can work on the same in orders. A run may take 90 s, and after 30 s another takes over.": {"lease-below-run", func(f *design.Facts) {
+		"Two processes can handle the same intent in orders. A run may take 90 s, and after 30 s another takes over.": {"lease-below-run", func(f *design.Facts) {
 			one := the(*f, "orders")
 			one.Guard.Is, one.Timeout = design.Own, said(90*time.Second, answer)
 		}},
@@ -63,25 +63,25 @@ func TestNew_OneFactOneFinding(t *testing.T) {
 		"The whole message is the key in transfers.": {"whole-message-key", func(f *design.Facts) {
 			the(*f, "transfers").Key.Is.How = "the whole message"
 		}},
-		"Two keys of orders can be the same by chance. They have 32 random bits: of 77,000 within 7 days, two are the same as likely as not": {"keys-collide", func(f *design.Facts) {
+		"Two keys of orders can collide. They have 32 random bits: 77,000 keys within 7 days give an even chance of a collision": {"keys-collide", func(f *design.Facts) {
 			the(*f, "orders").Key.Is.Bits = 32
 		}},
-		"Another order under the same key is dropped in transfers.": {"no-fingerprint", func(f *design.Facts) {
+		"A different intent with the same key is dropped in transfers.": {"no-fingerprint", func(f *design.Facts) {
 			the(*f, "transfers").Fingerprint.Is = false
 		}},
 		"No clean-up was found.": {"no-clean-up", func(f *design.Facts) {
 			f.Sweeps = design.Fact[string]{}
 		}},
-		"invoice can get the same row twice. billing and orders write it, and no unique index stops the second row. Say what": {"shared-table", func(f *design.Facts) {
+		"invoice can get the same row twice. billing and orders write to it, and no unique index stops the second row. Specify which": {"shared-table", func(f *design.Facts) {
 			f.Once = nil
 		}},
-		"invoice can get two rows for one order_id. billing and orders write it, and no unique index is known that stops the second row.": {"shared-table", func(f *design.Facts) {
+		"invoice can get two rows for one order_id. billing and orders write to it, and no known unique index stops the second row.": {"shared-table", func(f *design.Facts) {
 			f.Schema = design.Fact[int]{}
 		}},
-		"Rows that may be there once have no unique index: parcel (order_id).": {"missing-index", func(f *design.Facts) {
+		"Columns that must be unique have no unique index: parcel (order_id).": {"missing-index", func(f *design.Facts) {
 			f.Once = append(f.Once, said(design.Unique{Table: "parcel", Columns: []string{"order_id"}}, answer))
 		}},
-		"A payment at the bank has two ways in: payouts and transfers.": {"two-ways", func(f *design.Facts) {
+		"A payment at the bank has two entry points: payouts and transfers.": {"two-ways", func(f *design.Facts) {
 			f.Actions = append(f.Actions, *the(*f, "transfers"))
 			f.Actions[len(f.Actions)-1].Name = "payouts"
 		}},
@@ -145,7 +145,7 @@ func TestNew_WhatIsFoundInSeveralPlacesIsToldOnce(t *testing.T) {
 	}
 	open = design.New(tables).Open
 	require.Len(t, open, 2)
-	require.Contains(t, open[1].Text.String(), "shows and tickets can get the same row twice. Several handlers write each of them,")
+	require.Contains(t, open[1].Text.String(), "shows and tickets can get the same row twice. Several handlers write to each of them,")
 }
 
 func TestNew_ARefundIsNoSecondWayToAPayment(t *testing.T) {
@@ -163,5 +163,5 @@ func TestNew_ARefundIsNoSecondWayToAPayment(t *testing.T) {
 	require.Empty(t, open(design.Payment, design.Refund, design.Payout, "", ""))
 	found := open(design.Refund, design.Payment, design.Refund)
 	require.Len(t, found, 1)
-	require.Contains(t, found[0].Text.String(), "A refund at Stripe has two ways in: a and c. An order that takes two of them has two keys, and is refunded twice.")
+	require.Contains(t, found[0].Text.String(), "A refund at Stripe has two entry points: a and c. An order that passes through two of them gets two keys, and is refunded twice.")
 }

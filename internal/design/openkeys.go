@@ -7,8 +7,8 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// many is how many keys a busy action has in a retention, for who does not know. Among so many, one in a
-// million systems may have two that are the same by chance.
+// many is the assumed number of keys of a busy action per retention. The accepted chance of a collision among them is
+// one in a million.
 const many = 1e6
 
 func (f Facts) collisions() (found []Finding) {
@@ -22,7 +22,7 @@ func (f Facts) collisions() (found []Finding) {
 			within = " within " + Lasting(one.Retention.Is)
 		}
 		found = append(found, Finding{Rule: "keys-collide", About: one.Name, From: one.Key.From,
-			Text: document.Textf("**Two keys of %s can be the same by chance.** They have %d random bits: of %s%s, two are the same as likely as not, and the second is taken for a duplicate. Use random UUIDs.",
+			Text: document.Textf("**Two keys of %s can collide.** They have %d random bits: %s keys%s give an even chance of a collision, and the second intent is treated as a duplicate. Use random UUIDs.",
 				these(one.Name), bits, Rough(EvenChance(bits)), within)})
 	}
 	return found
@@ -36,16 +36,16 @@ func (k Key) isWhole() bool {
 func (f Facts) wholeMessages() []Finding {
 	some := f.which(func(one Action) bool { return one.Key.Is.isWhole() })
 	return about("whole-message-key", some, keyed,
-		"**The whole message is the key in %s.** Who wants the same once more is taken for a duplicate, and a try with another trace id is not. Let [the key](#keys) name what is wanted, such as an order.")
+		"**The whole message is the key in %s.** A deliberate repeat is treated as a duplicate, while a retry with a new trace id is not. Use [a key](#keys) that identifies the intent, such as an order id.")
 }
 
 // chosen reports whether the same key can come with other content: not if each message has a new one, as
 // events of other companies do.
 func (k Key) chosen() bool {
-	anew := slices.ContainsFunc([]string{"whole", "message id", "event", "saga"}, func(word string) bool {
+	perMessage := slices.ContainsFunc([]string{"whole", "message id", "event", "saga"}, func(word string) bool {
 		return strings.Contains(strings.ToLower(k.How), word)
 	})
-	return k != (Key{}) && k.By != Other && !anew
+	return k != (Key{}) && k.By != Other && !perMessage
 }
 
 // chosen is the same for an action. Sagas make a new key for each step that they have performed.
@@ -66,14 +66,14 @@ func (f Facts) unchecked() []Finding {
 		return one.Guard.Known() && one.Guard.Is != Nothing && f.chosen(one) && one.Fingerprint.Known() && !one.Fingerprint.Is && !one.excused()
 	})
 	return about("no-fingerprint", some, keyed,
-		"**Another order under the same key is dropped in %s.** It is taken for a duplicate, since only keys are compared. [Compare](#fingerprints) what must not differ, too.")
+		"**A different intent with the same key is dropped in %s.** Only keys are compared, so it is treated as a duplicate. Also [compare](#fingerprints) the fields that must not change.")
 }
 
-// foreignAnswers finds keys that clients choose, and that count for everybody.
+// foreignAnswers finds client-chosen keys with a global scope.
 func (f Facts) foreignAnswers() []Finding {
 	some := f.which(func(one Action) bool {
 		return one.Kind == Request && one.Key.Is.By == Client && one.Scope.Is == Everyone && one.Scope.Why == ""
 	})
 	return about("scope-everyone", some, keyed,
-		"**Clients can get each other’s answers in %s.** They choose keys, and a key counts for everybody. Let it count for [one user](#security), or say why all may know.")
+		"**Clients can get each other’s answers in %s.** They choose the keys, and the scope is global. Scope keys to [one user](#security), or explain why answers may be shared.")
 }

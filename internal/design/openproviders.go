@@ -8,13 +8,13 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// way is one by which a provider is called: the action that is asked for it.
+// way is an entry point: an action that leads to a provider call.
 type way struct {
 	by   string
 	from []document.Source
 }
 
-// ways are all by which an action is asked to call somebody: by its own messages or requests, and by sagas.
+// ways returns the entry points of caller: its own messages or requests, and the sagas that use it.
 func (f Facts) ways(caller Action, from []document.Source) (all []way) {
 	for _, one := range f.Actions {
 		if slices.ContainsFunc(one.Steps, func(step Step) bool { return step.By == caller.Name }) {
@@ -27,7 +27,7 @@ func (f Facts) ways(caller Action, from []document.Source) (all []way) {
 	return all
 }
 
-// deals are what an action moves money for at a provider. Where nobody shows it, that is a payment.
+// deals returns the purposes for which an action moves money at a provider. The default is a payment.
 func (a Action) deals(with Fact[string]) (all []Fact[Deal]) {
 	shown := false
 	for _, one := range a.Deals {
@@ -47,8 +47,8 @@ func (a Action) deals(with Fact[string]) (all []Fact[Deal]) {
 // paid says what becomes of an order that is dealt with twice.
 var paid = map[Purpose]string{Payment: "paid", Refund: "refunded", Payout: "paid out"}
 
-// waysIn finds payments that can be asked for in two ways, each with keys of its own. Refunds are no second
-// way to a payment, but they may have several themselves.
+// waysIn finds payments with several entry points, each with its own keys. Refunds are checked separately from
+// payments.
 func (f Facts) waysIn() (found []Finding) {
 	ways := make(map[Deal][]way)
 	var deals []Deal
@@ -79,13 +79,13 @@ func (f Facts) waysIn() (found []Finding) {
 		}
 		told = append(told, names)
 		found = append(found, Finding{Rule: "two-ways", From: from, Text: document.Textf(
-			"**A %s at %s has %s ways in:** %s. An order that takes two of them has two keys, and is %s twice. Make sure that each takes one.",
+			"**A %s at %s has %s entry points:** %s. An order that passes through two of them gets two keys, and is %s twice. Make sure that each order uses only one.",
 			string(deal.For), Company(deal.With), count(len(names)), these(names...), paid[deal.For])})
 	}
 	return found
 }
 
-// limit is how long a call that may have taken effect is made again at most.
+// limit returns how long a call with an unknown outcome may be retried.
 func limit(profile provider.Profile) time.Duration {
 	if profile.RemembersErrors != provider.Yes || profile.Replay == provider.NoReplay {
 		return 0
@@ -93,8 +93,8 @@ func limit(profile provider.Profile) time.Duration {
 	return max(profile.Window-profile.Margin, 0)
 }
 
-// forgetful finds providers that forget a key before the last try. Actions that they forget alike are told
-// together.
+// forgetful finds providers that forget a key before the last retry. Actions with the same provider and window share a
+// finding.
 func (f Facts) forgetful() (found []Finding) {
 	type trial struct {
 		company string
@@ -122,16 +122,16 @@ func (f Facts) forgetful() (found []Finding) {
 }
 
 func (f Facts) forgets(company string, window time.Duration, profile provider.Profile, by []Action) Finding {
-	begins, remedy := document.Textf("**%s forgets after %s.**", capital(company), Lasting(profile.Window)),
-		document.Textf("Let it end after %s, or ask before repeating.", Lasting(limit(profile)))
+	begins, remedy := document.Textf("**%s forgets keys after %s.**", capital(company), Lasting(profile.Window)),
+		document.Textf("Stop retrying after %s, or look up the outcome before a retry.", Lasting(limit(profile)))
 	if limit(profile) == 0 {
-		begins, remedy = document.Textf("**%s may not know a call again.**", capital(company)), document.Textf("Let a person decide, or ask before repeating.")
+		begins, remedy = document.Textf("**%s may not recognise a repeated call.**", capital(company)), document.Textf("Let an operator decide, or look up the outcome before a retry.")
 	}
-	late := document.Textf("what comes too late is paid again, unless `dedup/provider` makes the call")
+	late := document.Textf("a late retry pays twice, unless `dedup/provider` makes the call")
 	if f.imports("oncebox/dedup/provider") {
-		late = document.Textf("what comes too late waits for a person")
+		late = document.Textf("a late retry is parked for an operator")
 	}
-	one := Finding{Rule: "provider-forgets", Text: document.Textf("%s %s would try for %s, and %s. %s", begins, these(called(by)...), Lasting(window), late, remedy)}
+	one := Finding{Rule: "provider-forgets", Text: document.Textf("%s %s would retry for %s, and %s. %s", begins, these(called(by)...), Lasting(window), late, remedy)}
 	if len(by) == 1 {
 		one.About = by[0].Name
 	}
@@ -155,14 +155,14 @@ func (f Facts) foreignRegions() (found []Finding) {
 		for _, call := range one.Calls {
 			if profile, known := Profile(call.Is); known && profile.Regional {
 				found = append(found, Finding{Rule: "provider-regional", About: one.Name, From: sourcesOf(f.Runs.From, call.From),
-					Text: document.Textf("**%s knows a key only in the region where it was sent.** `%s` runs in several. Let each payment have one region, and call from there on every try.", Company(call.Is), one.Name)})
+					Text: document.Textf("**%s knows a key only in the region where it was sent.** `%s` runs in several. Assign each payment to one region, and call from there on every attempt.", Company(call.Is), one.Name)})
 			}
 		}
 	}
 	return found
 }
 
-// shortMemory finds claims that are forgotten while the same may still come.
+// shortMemory finds retentions that do not cover the horizon or a provider window.
 func (f Facts) shortMemory() (found []Finding) {
 	for _, one := range f.Actions {
 		kept := one.Retention.Is
@@ -171,12 +171,12 @@ func (f Facts) shortMemory() (found []Finding) {
 		}
 		if late := one.Horizon.Is; late >= kept {
 			found = append(found, Finding{Rule: "retention-below-horizon", About: one.Name, From: sourcesOf(one.Retention.From, one.Horizon.From),
-				Text: document.Textf("**%s forgets too early.** It remembers for %s, and the same may be repeated for %s: then it takes effect twice. Keep claims for longer than that.", these(one.Name), Lasting(kept), Lasting(late))})
+				Text: document.Textf("**The retention of %s is too short.** It is %s, but duplicates can arrive for %s, and a late one takes effect again. Keep claims for longer than that.", these(one.Name), Lasting(kept), Lasting(late))})
 		}
 		for _, call := range one.Calls {
 			if profile, known := Profile(call.Is); known && profile.Window > kept {
 				found = append(found, Finding{Rule: "retention-below-provider", About: one.Name, From: sourcesOf(one.Retention.From, call.From),
-					Text: document.Textf("**%s remembers for longer than %s.** It knows keys for %s, we for %s. What comes between gets an old answer, which may no longer be true. Keep claims for as long.",
+					Text: document.Textf("**%s remembers keys longer than %s.** It keeps them for %s, and we keep them for %s. A call in between gets an old answer, which may be out of date. Keep claims at least as long.",
 						capital(Company(call.Is)), these(one.Name), Lasting(profile.Window), Lasting(kept))})
 			}
 		}

@@ -11,7 +11,7 @@ import (
 type inserts struct {
 	table   string
 	writers []Action
-	// careful says that each of them reckons with a row that is there already.
+	// careful reports whether every insert tolerates an existing row.
 	careful bool
 	columns [][]string
 	from    []document.Source
@@ -35,7 +35,7 @@ func (f Facts) tables() (all []inserts) {
 	return all
 }
 
-// meant are the columns that shall be unique in a table, if anybody has said so.
+// meant returns the columns of a table that should be unique and have no known index.
 func (f Facts) meant(table string) (one Fact[Unique], said bool) {
 	at := slices.IndexFunc(f.Once, func(one Fact[Unique]) bool { return !one.Is.Held && strings.EqualFold(one.Is.Table, table) })
 	if at < 0 {
@@ -44,8 +44,8 @@ func (f Facts) meant(table string) (one Fact[Unique], said bool) {
 	return f.Once[at], true
 }
 
-// held reports whether a unique index stops the second row, whoever writes it: all have its columns. Where
-// nobody has looked for indexes, statements with ON CONFLICT tell that there is one.
+// held reports whether a unique index covers every insert. If the database was not read, ON CONFLICT in every statement
+// counts as evidence of one.
 func (f Facts) held(in inserts) bool {
 	return in.careful && !f.looked() || slices.ContainsFunc(f.Once, func(index Fact[Unique]) bool {
 		return index.Is.Held && strings.EqualFold(index.Is.Table, in.table) && !slices.ContainsFunc(in.columns, func(columns []string) bool {
@@ -54,7 +54,7 @@ func (f Facts) held(in inserts) bool {
 	})
 }
 
-// answeredOnce reports whether somebody has said which rows may be there once.
+// answeredOnce reports whether the answers name any unique columns.
 func (f Facts) answeredOnce() bool {
 	return slices.ContainsFunc(f.Once, func(one Fact[Unique]) bool {
 		return slices.ContainsFunc(one.From, func(place document.Source) bool { return place.By == document.Person })
@@ -84,7 +84,7 @@ func (f Facts) sharedNames() (names []string) {
 func (f Facts) sharedTables() (found []Finding) {
 	unseen := "no unique index stops the second row"
 	if !f.looked() {
-		unseen = "no unique index is known that stops the second row"
+		unseen = "no known unique index stops the second row"
 	}
 	var unsaid []inserts
 	for _, one := range f.shared() {
@@ -94,7 +94,7 @@ func (f Facts) sharedTables() (found []Finding) {
 			continue
 		}
 		found = append(found, Finding{Rule: "shared-table", From: sourcesOf(one.from, once.From), Text: document.Textf(
-			"**%s can get two rows for one %s.** %s write it, and %s. Add [the missing one](#constraints).",
+			"**%s can get two rows for one %s.** %s write to it, and %s. Add [the missing index](#constraints).",
 			these(one.table), these(once.Is.Columns...), these(called(one.writers)...), unseen)})
 	}
 	if len(unsaid) == 0 {
@@ -105,15 +105,15 @@ func (f Facts) sharedTables() (found []Finding) {
 	for _, one := range unsaid {
 		tables, from = append(tables, one.table), sourcesOf(from, one.from)
 	}
-	who := document.Textf("Several handlers write each of them")
+	who := document.Textf("Several handlers write to each of them")
 	if len(unsaid) == 1 {
-		who = document.Textf("%s write it", these(called(unsaid[0].writers)...))
+		who = document.Textf("%s write to it", these(called(unsaid[0].writers)...))
 	}
 	return append(found, Finding{Rule: "shared-table", From: from, Text: document.Textf(
-		"**%s can get the same row twice.** %s, and %s. Say what may be there once, and add [an index](#constraints).", these(tables...), who, unseen)})
+		"**%s can get the same row twice.** %s, and %s. Specify which columns must be unique, and add [an index](#constraints).", these(tables...), who, unseen)})
 }
 
-// missingIndexes finds rows that may be there once, and that the database lets in again.
+// missingIndexes finds columns that must be unique but have no unique index.
 func (f Facts) missingIndexes() []Finding {
 	var missing []document.Text
 	var from []document.Source
@@ -128,5 +128,5 @@ func (f Facts) missingIndexes() []Finding {
 		return nil
 	}
 	return []Finding{{Rule: "missing-index", From: from,
-		Text: document.Textf("**Rows that may be there once have no unique index:** %s. A script or a second handler can write them again. [Add it](#constraints).", and(missing...))}}
+		Text: document.Textf("**Columns that must be unique have no unique index:** %s. A script or a second handler can insert duplicates. [Add the index](#constraints).", and(missing...))}}
 }

@@ -4,53 +4,52 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// Plan is a design that was checked: all that a document says is taken from here.
+// Plan is a checked design, and the only input of a document.
 type Plan struct {
 	Facts // merged; actions are sorted, the costliest first
 	// Decided are the key decisions, in the order of their weight.
 	Decided []document.Paragraph
 	// Open are findings, the worst first.
 	Open []Finding
-	// Assumed is what nobody has said, and what the document goes by instead.
+	// Assumed lists the assumptions that replace missing answers.
 	Assumed []document.Paragraph
-	// Questions are what only a person can answer, those first that matter most.
+	// Questions are those that only a person can answer, the most important first.
 	Questions []Question
 	// Unmet are requirements that the design does not fulfil.
 	Unmet []Deviation
-	// Build is the order in which to protect what is not, or not yet wholly.
+	// Build is the order in which to add the missing protection.
 	Build []Move
-	// Diagrams says what is drawn of it.
+	// Diagrams selects what the document draws.
 	Diagrams Diagrams
 }
 
-// Finding is something that is wrong, or that two sources say differently.
+// Finding is a fault in the design, or a contradiction between sources.
 type Finding struct {
 	// Rule is its stable name, as in "shared-table".
 	Rule string
 	// Differs says that sources contradict one another, which fails a check.
 	Differs bool
-	// Text says what is the matter, its first sentence in bold, and what to do.
+	// Text states the problem, with its first sentence in bold, and the remedy.
 	Text document.Text
-	// About is the action's name; empty for the whole.
+	// About is the action's name, or empty for the whole system.
 	About string
 	From  []document.Source
 }
 
-// Question is one to a person.
+// Question asks for a fact that neither the program nor the database shows.
 type Question struct {
 	// ID is the path of its answer in oncebox.yaml: "actions.billing.damage".
 	ID string `json:"id"`
 	// Text is the question, Example an answer.
 	Text    string `json:"question"`
 	Example string `json:"example,omitempty"`
-	// Choices are the answers there are; empty for a text of one's own.
+	// Choices are the valid answers. It is empty for free text.
 	Choices []string `json:"choices,omitempty"`
-	// Meanings say what each of the choices means, where their words don't.
+	// Meanings explain the choices that are not self-explanatory.
 	Meanings []string `json:"meanings,omitempty"`
-	// Required says that without an answer the design is not complete: TC-1 and its like. Others have a
-	// sensible assumption.
+	// Required reports whether the design is incomplete without an answer. Other questions have a sensible default.
 	Required bool `json:"required"`
-	// Assumed is what is taken without an answer.
+	// Assumed is the default answer.
 	Assumed string `json:"assumed,omitempty"`
 }
 
@@ -67,12 +66,12 @@ type Deviation struct {
 // Move is a step of the build order.
 type Move struct {
 	State State
-	// Do says what to do, Safe why it can be deployed alone, Back how it is taken back.
+	// Do is the task, Safe why it can be deployed alone, and Back how to roll it back.
 	Do, Safe, Back document.Text
 	From           []document.Source
 }
 
-// State is how far a [Move] is.
+// State is the progress of a [Move].
 type State string
 
 // The states.

@@ -48,19 +48,19 @@ func unguarded(handlers int) (f design.Facts) {
 func TestNew_DecisionsAreMadeOfFacts(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, []string{
-		"A write commits with its claim, the mark that it was done. In stripe the two are one transaction: both are there, or neither.",
-		"A payment is tried again with its first key, for 23 hours, then never. Stripe forgets keys after 24 hours; from then on the same call may pay again.",
-		"No machine repeats a bank transfer. A bank pays twice. After a crash a person looks at the statement.",
-		"When checkout fails, what was done is undone backwards: first charge, then reserve. What can’t be undone waits for a person.",
-		"A second click has no second effect. It gets the answer to the first, as soon as there is one. The same key with other content is refused.",
-		"After a crash orders may run again with the same key, for 24 hours. What comes later waits for a person.",
-		"What was done is remembered for 7 days. Messages are redelivered for 3 days at most. In stripe it is 37 days, since there it may be repeated for 30 days.",
+		"A write commits with its claim, the row that marks it as done. In stripe they share one transaction: both commit, or neither.",
+		"A payment is retried with its original key for at most 23 hours. Stripe forgets keys after 24 hours; after that, the same call could pay twice.",
+		"A bank transfer is never retried automatically. The bank would pay twice. After a crash, an operator checks the bank statement.",
+		"When checkout fails, completed steps are compensated in reverse order: first charge, then reserve. If that is not possible, the saga is parked for an operator.",
+		"A second click has no second effect. It gets the first request’s answer, once that is available. The same key with different content is refused.",
+		"After a crash orders may run again with the same key, for 24 hours. After that, the intent is parked for an operator.",
+		"Completed operations are remembered for 7 days. Messages are redelivered for 3 days at most. In stripe it is 37 days, since duplicates can arrive there for 30 days.",
 	}, sentences(planned(unchanged).Decided))
 
 	require.Contains(t, sentences(planned(func(f design.Facts) design.Facts {
 		the(f, "payments").Recovery.Is.Window = 5 * time.Hour
 		return f
-	}).Decided)[1], "for 5 hours, then never. PayPal forgets keys after 6 hours;")
+	}).Decided)[1], "for at most 5 hours. PayPal forgets keys after 6 hours;")
 	require.Empty(t, design.New(unguarded(3)).Decided, "nothing was")
 
 	reasons := kept(7*day, usual)
@@ -68,17 +68,17 @@ func TestNew_DecisionsAreMadeOfFacts(t *testing.T) {
 	reasons.Actions = append(reasons.Actions, kept(30*day, answer).Actions...)
 	reasons.Actions[1].Name, reasons.Actions[1].Guard = "sales", said(design.Steps, code)
 	reasons.Actions[1].Retention.Why = "nobody comes back later"
-	require.Equal(t, []string{"What was done is remembered for 7 days. A bug can be mended the week after. In sales it is 30 days: nobody comes back later."},
+	require.Equal(t, []string{"Completed operations are remembered for 7 days. A bug can be mended the week after. In sales it is 30 days: nobody comes back later."},
 		sentences(design.New(reasons).Decided))
 }
 
 func TestNew_EachWayOfRecoveryHasItsSentence(t *testing.T) {
 	t.Parallel()
 	for path, want := range map[design.Path]string{
-		design.RollBack: "A write commits with its claim, the mark that it was done. In billing the two",
-		design.Ask:      "After a crash the other side is asked first. Until it says what became of it, nothing is repeated in billing.",
-		design.Decide:   "No machine repeats billing. After a crash a person finds out what became of it.",
-		design.Abandon:  "What a crash has cut off is abandoned in billing.",
+		design.RollBack: "A write commits with its claim, the row that marks it as done. In billing they share",
+		design.Ask:      "After a crash, the outcome is looked up first. Nothing is retried in billing until the remote service reports it.",
+		design.Decide:   "There is no automatic retry of billing. After a crash, an operator determines the outcome.",
+		design.Abandon:  "Work interrupted by a crash is abandoned in billing.",
 	} {
 		decided := design.New(billing(code, func(a *design.Action) { a.Recovery = said(design.Recovery{Path: path}, code) })).Decided
 		require.Len(t, decided, 1)
@@ -95,17 +95,17 @@ func TestNew_TheCostliestComesFirst(t *testing.T) {
 
 func TestNew_WhatNobodyHasSaidIsAssumed(t *testing.T) {
 	t.Parallel()
-	const atOnce = "A duplicate may be turned away at once while the first is still running. Who asks comes back by itself."
+	const atOnce = "A duplicate may be rejected immediately while the first attempt is running. Its sender will retry."
 	for want, change := range map[string]func(*design.Facts){
 		atOnce: func(*design.Facts) {},
-		"People click twice, and clients that get no answer ask again. So orders must know the same request by a key.": func(f *design.Facts) { the(*f, "orders").Again = nil },
-		"The system runs in one region. In several, Adyen would not recognise a call that comes from another one.":     func(f *design.Facts) { f.Runs = design.Fact[design.Runs]{} },
-		"It is enough to remember for 7 days what was done. What comes later takes effect again, in POST /gifts.":      func(*design.Facts) {},
-		"Messages aren’t redelivered after they are forgotten. A broker that keeps them for longer lets old ones take effect again, in transfers.": func(f *design.Facts) {
+		"Users double-click, and clients retry when they get no answer. So orders must recognise a repeated request by its key.": func(f *design.Facts) { the(*f, "orders").Again = nil },
+		"The system runs in one region. In several, Adyen would not recognise a call that comes from another one.":               func(f *design.Facts) { f.Runs = design.Fact[design.Runs]{} },
+		"A retention of 7 days is enough. A later duplicate takes effect again in POST /gifts.":                                  func(*design.Facts) {},
+		"Messages are not redelivered after the retention. If the broker keeps them longer, old messages can take effect again in transfers.": func(f *design.Facts) {
 			the(*f, "transfers").Horizon = design.Fact[time.Duration]{}
 		},
-		"Nobody has said what the system is built of. So the tables are for PostgreSQL, and the code must be adapted.": func(f *design.Facts) { f.Language = design.Fact[string]{} },
-		"Its own data is in PostgreSQL. For another database the tables must be adapted.":                              func(f *design.Facts) { f.Database = design.Fact[string]{} },
+		"The stack is not specified, so the tables are for PostgreSQL, and the code must be adapted.": func(f *design.Facts) { f.Language = design.Fact[string]{} },
+		"The system’s data is in PostgreSQL. For another database the tables must be adapted.":        func(f *design.Facts) { f.Database = design.Fact[string]{} },
 	} {
 		require.Contains(t, sentences(planned(func(f design.Facts) design.Facts { change(&f); return f }).Assumed), want)
 	}
@@ -126,11 +126,11 @@ func TestNew_WhoSendsAgainFollowsFromTheKind(t *testing.T) {
 func TestNew_ASystemWithoutProtectionGetsAnOrderToBuildIn(t *testing.T) {
 	t.Parallel()
 	plan := design.New(design.Merge(unguarded(60)))
-	require.Equal(t, "Nothing protects handler01, handler08, handler15, handler22 and 56 others. What comes twice takes effect twice. Begin with what costs most.", plan.Open[1].Text.String())
+	require.Equal(t, "Nothing protects handler01, handler08, handler15, handler22 and 56 others. Every duplicate takes effect. Start with the costliest action.", plan.Open[1].Text.String())
 	require.Len(t, plan.Open, 2, "it is told of all at once")
 	require.Len(t, plan.Unmet, 3, "one for each way to mend it")
-	require.Equal(t, "Make the tables: oncebox migrate up.", plan.Build[0].Do.String())
-	require.Equal(t, "Let handler01 observe: Mode: dedup.Observe. It pays.", plan.Build[1].Do.String())
+	require.Equal(t, "Create the tables: oncebox migrate up.", plan.Build[0].Do.String())
+	require.Equal(t, "Run handler01 in observe mode: Mode: dedup.Observe. It makes payments.", plan.Build[1].Do.String())
 	require.Equal(t, []design.State{design.Now, design.Next, design.Next}, []design.State{plan.Build[0].State, plan.Build[1].State, plan.Build[2].State})
 }
 
@@ -197,7 +197,7 @@ func TestNew_ASystemOfAnotherStackIsPlannedToo(t *testing.T) {
 	t.Parallel()
 	plan := design.New(design.Merge(described()))
 	require.Empty(t, plan.Open, "nobody knows what protects it")
-	require.Contains(t, plan.Decided[0].Text.String(), "A payment is tried again with its first key, for 23 hours, then never. Stripe forgets")
+	require.Contains(t, plan.Decided[0].Text.String(), "A payment is retried with its original key for at most 23 hours. Stripe forgets")
 	for _, text := range texts(plan) {
 		require.NotRegexp(t, `oncebox|dedup\.|consumer\.`, text.String())
 	}

@@ -66,7 +66,7 @@ func folder(actions []Action) (name Fact[string]) {
 	if len(common) == 0 || strings.Trim(common[len(common)-1], ".") == "" {
 		return Fact[string]{}
 	}
-	return Fact[string]{Is: Titled(common[len(common)-1]), Why: "its folder is called so", From: []document.Source{{By: document.Known}}}
+	return Fact[string]{Is: Titled(common[len(common)-1]), Why: "it is the name of its folder", From: []document.Source{{By: document.Known}}}
 }
 
 // Titled is the name of a folder or a module as people write it: "Book shop" for "book-shop", "HTTP" for "http".

@@ -8,12 +8,12 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// questions are all that neither the program nor the database can answer, those first that matter most. Who asks
-// begins with a few.
+// questions returns what neither the program nor the database can answer, the most important first. Callers ask the
+// first few.
 func (f Facts) questions() (all []Question) {
 	if len(f.Actions) == 0 {
 		all = append(all, Question{ID: "actions", Required: true, Example: "charge-card, write-invoice",
-			Text: "What may be asked for twice, and must take effect once? Give each action a short name."})
+			Text: "Which operations can be requested twice, but must take effect once? Give each action a short name."})
 	}
 	all = append(all, f.stack()...)
 	for _, one := range f.Actions {
@@ -51,29 +51,29 @@ func (f Facts) required(a Action) (all []Question) {
 		all = append(all, a.ask("does", "writes an invoice for each order", "what does it do?"))
 	}
 	if described && a.Kind == "" {
-		one := a.ask("kind", string(a.kind()), "how is it asked for?")
+		one := a.ask("kind", string(a.kind()), "how is it triggered?")
 		one.choose(string(Request), "by a client, over HTTP", string(Message), "by a broker", string(Webhook), "by another company",
-			string(Job), "by a clock", string(Saga), "by the program, in several steps", string(Call), "by the program itself")
+			string(Job), "by a schedule", string(Saga), "by the program, in several steps", string(Call), "by the program itself")
 		all = append(all, one)
 	}
 	if described && !a.Key.Known() {
-		all = append(all, a.ask("key", "the order's id", "what names the same intent on each try?"))
+		all = append(all, a.ask("key", "the order's id", "which key identifies the intent, and is the same on every attempt?"))
 	}
 	if a.Recovery.Is.Path == "" && !(a.bare() && !described) {
-		one := a.ask("recovery", string(Ask), "its process dies in the middle. What becomes of it?")
-		one.choose(string(RollBack), "all that it does is one transaction: nothing is left", string(Repeat)+" within 24h", "it runs again; who is called knows the same key for so long",
-			string(Ask), "the other side is asked what became of it", string(Decide), "a person finds out", string(Abandon), "it never runs again")
+		one := a.ask("recovery", string(Ask), "how does it recover if its process dies mid-run?")
+		one.choose(string(RollBack), "all its work is one transaction, which rolls back", string(Repeat)+" within 24h", "it is retried; the remote service remembers the key that long",
+			string(Ask), "the outcome is looked up at the remote service", string(Decide), "an operator determines the outcome", string(Abandon), "it never runs again")
 		all = append(all, one)
 	}
 	if f.fieldless(a) && !a.bare() {
 		all = append(all, a.ask("compare", "cents: another amount is another payment",
-			"which fields make it another one when they differ, and why? If none, say nothing, and the reason."))
+			"which fields must be equal under one key, and why? If none, answer `nothing` with a reason."))
 	}
 	if unreasoned(a.Lease, UsualLease) {
-		all = append(all, a.ask("lease", "the slowest run takes a second", "why is it taken over after %s?", Lasting(a.Lease.Is)))
+		all = append(all, a.ask("lease", "the slowest run takes a second", "why is its lease %s?", Lasting(a.Lease.Is)))
 	}
 	if a.Horizon.Is == 0 && unreasoned(a.Retention, UsualRetention) {
-		all = append(all, a.ask("retention", "nobody comes back to it later", "why is it remembered for %s?", Lasting(a.Retention.Is)))
+		all = append(all, a.ask("retention", "no client retries later than that", "why are its keys kept for %s?", Lasting(a.Retention.Is)))
 	}
 	for i := range all {
 		all[i].Required = true
@@ -82,12 +82,12 @@ func (f Facts) required(a Action) (all []Question) {
 }
 
 func (a Action) damage() Question {
-	one := a.ask("damage", "money: the customer is charged twice", "what goes wrong if it runs twice? Nothing is an honest answer.")
-	one.choose(string(Money), "somebody pays twice, or is paid twice", string(Records), "something is stored twice, or is wrong",
-		string(Patience), "somebody is bothered, as by a second mail", string(None), "")
+	one := a.ask("damage", "money: the customer is charged twice", "what goes wrong if it runs twice? `nothing` is a valid answer.")
+	one.choose(string(Money), "a payment is made twice", string(Records), "data is duplicated or wrong",
+		string(Patience), "a user is annoyed, for example by a second mail", string(None), "")
 	switch {
 	case a.pays(), a.dear() && len(a.Writes) == 0:
-		one.Assumed = "money: somebody pays twice"
+		one.Assumed = "money: a payment is made twice"
 	case len(a.Changes) > 0:
 		one.Assumed = "data: " + a.Changes[0].Is + " is changed twice"
 	case len(a.Writes) > 0:
@@ -105,22 +105,22 @@ func (a Action) optional() (all []Question) {
 		}
 	}
 	if len(silent) > 0 {
-		all = append(all, a.ask("compare", silent[0]+": with another one it is another order", "why must this stay the same under one key: %s?", strings.Join(silent, ", ")))
+		all = append(all, a.ask("compare", silent[0]+": a different value means a different order", "why must this stay the same under one key: %s?", strings.Join(silent, ", ")))
 	}
 	if a.clicked() {
-		one := a.ask("repeated-by", string(DoubleClick), "who sends the same again?")
+		one := a.ask("repeated-by", string(DoubleClick), "where do duplicates come from?")
 		one.Choices = []string{string(DoubleClick), string(ClientRetry), string(Redelivery), string(WebhookResend), string(CronOverlap), string(LoadBalancer)}
 		one.Assumed = string(DoubleClick) + ", " + string(ClientRetry)
 		all = append(all, one)
 	}
 	if a.Key.Is.By == Client && a.Scope.Is == "" {
-		one := a.ask("scope", string(User), "within what is a key of a client unique?")
+		one := a.ask("scope", string(User), "in which scope is a client's key unique?")
 		one.Choices = []string{string(User), string(Account), string(Tenant), string(Everyone)}
 		one.Assumed = string(User)
 		all = append(all, one)
 	}
 	if a.Kind == Request && a.Answers.Is == "full" && !a.Sealed.Is && a.Answers.Why == "" {
-		one := a.ask("answers", "an order number, nothing personal", "what is in its answers? They are kept in clear text.")
+		one := a.ask("answers", "an order number, nothing personal", "what do its answers contain? They are stored in clear text.")
 		one.Assumed = "nothing personal"
 		all = append(all, one)
 	}
@@ -137,7 +137,7 @@ func (f Facts) once() []Question {
 		return nil
 	}
 	return []Question{{ID: "once", Example: shared[0] + ": order_id",
-		Text:    fmt.Sprintf("Several handlers write %s. Which rows may be there once, whoever writes them?", strings.Join(shared[:min(len(shared), few)], ", ")),
+		Text:    fmt.Sprintf("Several handlers write to %s. Which columns must be unique?", strings.Join(shared[:min(len(shared), few)], ", ")),
 		Assumed: "any number of rows"}}
 }
 
@@ -150,10 +150,10 @@ func (f Facts) stack() (all []Question) {
 		id, text, example, assumed string
 		known                      bool
 	}{
-		{"stack.language", "What is it written in?", "Java", "any language", f.Language.Known()},
-		{"stack.framework", "What do its handlers run in?", "Spring", "none", f.Framework.Known() || f.Language.Known() && f.inGo()},
-		{"stack.database", "Where is its own data?", "MySQL", "PostgreSQL", f.Database.Known()},
-		{"stack.broker", "What brings its messages?", "RabbitMQ", "any broker", f.Broker.Known() || !slices.ContainsFunc(f.Actions, func(one Action) bool { return one.Kind == Message && !one.Broker.Known() })},
+		{"stack.language", "Which language is it written in?", "Java", "any language", f.Language.Known()},
+		{"stack.framework", "Which framework do its handlers use?", "Spring", "none", f.Framework.Known() || f.Language.Known() && f.inGo()},
+		{"stack.database", "Which database holds its data?", "MySQL", "PostgreSQL", f.Database.Known()},
+		{"stack.broker", "Which broker delivers its messages?", "RabbitMQ", "any broker", f.Broker.Known() || !slices.ContainsFunc(f.Actions, func(one Action) bool { return one.Kind == Message && !one.Broker.Known() })},
 	} {
 		if !one.known {
 			all = append(all, Question{ID: one.id, Text: one.text, Example: one.example, Assumed: one.assumed})
@@ -168,7 +168,7 @@ func (f Facts) surroundings() (all []Question) {
 		all = append(all, Question{ID: "runs", Text: "Where does it run?", Choices: []string{string(OneServer), string(SeveralServers), string(SeveralRegions)}, Assumed: string(SeveralServers)})
 	}
 	if !f.SecondTry.Known() {
-		all = append(all, Question{ID: "second-try", Text: "Somebody asks again while the first is still running. Refuse at once, or let them wait?",
+		all = append(all, Question{ID: "second-try", Text: "A duplicate arrives while the first attempt is running. Refuse it at once, or let it wait?",
 			Choices: []string{string(Refused), string(Waits)}, Assumed: string(Refused)})
 	}
 	return all

@@ -67,19 +67,19 @@ func TestNew_AsksFirstWhatMattersMost(t *testing.T) {
 func TestNew_WhatIsNotMetHasAReasonAndAnAlternative(t *testing.T) {
 	t.Parallel()
 	for want, change := range map[string]func(*design.Facts){
-		"Nobody has said what follows when a process dies while running billing. Trying again is no way to recover: it is unknown what was done. Let writes commit": func(f *design.Facts) {
+		"No recovery path is specified for billing. A blind retry after a crash is unsafe: the first attempt’s outcome is unknown. Commit the writes": func(f *design.Facts) {
 			the(*f, "billing").Recovery = design.Fact[design.Recovery]{}
 		},
-		"Nobody has said which fields count in payments. Another order under the same key may be taken for a duplicate. Compare what makes it another intent,": func(f *design.Facts) {
+		"No fields to compare are specified for payments. A different intent with the same key may be treated as a duplicate. Compare the fields that distinguish intents,": func(f *design.Facts) {
 			the(*f, "payments").Compared = nil
 		},
-		"The lease of payments has no reason. It is 2 s. A process that pauses for so long loses its work to another. Say why, or use the usual 30 s.": func(f *design.Facts) {
+		"No reason is given for the lease of payments. It is 2 s. A process that pauses that long loses its work to another. Give a reason, or use the default of 30 s.": func(f *design.Facts) {
 			the(*f, "payments").Lease.Is = 2 * time.Second
 		},
-		"The lease of payments has no reason. It is 10 minutes. For so long it waits after a crash.": func(f *design.Facts) {
+		"No reason is given for the lease of payments. It is 10 minutes. Recovery after a crash is delayed that long.": func(f *design.Facts) {
 			the(*f, "payments").Lease.Is = 10 * time.Minute
 		},
-		"How long checkout must be remembered has no reason. It is 30 days. Say how late the same may come, or why it is enough.": func(f *design.Facts) {
+		"No reason is given for the retention of checkout. It is 30 days. Specify how late a duplicate can arrive, or explain why this is enough.": func(f *design.Facts) {
 			the(*f, "checkout").Retention.Why = ""
 		},
 	} {
@@ -93,7 +93,7 @@ func TestNew_WhatIsNotMetHasAReasonAndAnAlternative(t *testing.T) {
 		return f
 	}).Unmet
 	require.Len(t, alike, 2, "actions that lack the same are told together")
-	require.Contains(t, alike[1].Missing.String(), "The lease of payments and transfers has no reason.")
+	require.Contains(t, alike[1].Missing.String(), "No reason is given for the lease of payments and transfers.")
 
 	require.Empty(t, planned(func(f design.Facts) design.Facts {
 		the(f, "POST /gifts").Damage = said(design.Damage{Kind: design.None, Text: "a voucher counts once"}, answer)

@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// Besides returns what f says and others don't contradict. It is for what a database said when a document
-// was written, and may no longer say: it adds to the program, and contradicts nobody. Where both say the
-// same it stays, so that a document is the same with the database and without.
+// Besides returns the facts of f that others do not contradict. It is for database facts saved in a document, which may
+// be stale: they add to the program's, but never contradict them. Matching facts are kept, so that a document is the
+// same with and without the database.
 func (f Facts) Besides(others Facts) Facts {
 	f.Actions = slices.Clone(f.Actions)
 	for i := range f.Actions {
@@ -21,7 +21,7 @@ func (f Facts) Besides(others Facts) Facts {
 	return f
 }
 
-// besides goes through all facts of an action, so that none is left out when there is a new one.
+// besides uses reflection, so that it covers fields that are added to Action later.
 func (a Action) besides(other Action) Action {
 	said, others := reflect.ValueOf(&a).Elem(), reflect.ValueOf(other)
 	for i := range said.NumField() {

@@ -17,7 +17,7 @@ import (
 
 const day = 24 * time.Hour
 
-// Lasting says a length of time as people do: "7 days", "23 hours", "5 h 30 min", "30 s".
+// Lasting formats a duration for readers: "7 days", "23 hours", "5 h 30 min", "30 s".
 func Lasting(length time.Duration) string {
 	whole := func(unit time.Duration) bool { return length >= unit && length%unit == 0 }
 	switch {
@@ -84,8 +84,7 @@ var companies = []struct{ begins, name string }{
 	{"qonto", "Qonto"}, {"bank-transfer", "the bank"},
 }
 
-// Company is who is behind the profile of that name, as in "Stripe" for "stripe-v1"; the name itself
-// where that is not known.
+// Company returns the company behind a profile, such as "Stripe" for "stripe-v1", or profile itself if it is unknown.
 func Company(profile string) string {
 	for _, one := range companies {
 		if strings.HasPrefix(strings.ToLower(profile), one.begins) {
@@ -98,8 +97,7 @@ func Company(profile string) string {
 // profiles are read for each call of each action.
 var profiles = sync.OnceValue(provider.Profiles)
 
-// Profile is what is known of a provider that an action calls: by the name of its profile, or of the
-// company, whose first API it is then.
+// Profile looks up a provider profile by its name. For a company's name, it returns the company's first profile.
 func Profile(name string) (profile provider.Profile, known bool) {
 	all := profiles()
 	at := slices.IndexFunc(all, func(one provider.Profile) bool { return one.Name == name })
@@ -112,13 +110,12 @@ func Profile(name string) (profile provider.Profile, known bool) {
 	return all[at], true
 }
 
-// EvenChance is how many keys with so many random bits there may be until it is as likely as not that
-// two of them are the same.
+// EvenChance returns the number of random keys of that many bits at which a collision has a chance of 50%.
 func EvenChance(bits int) float64 {
 	return math.Sqrt(2 * math.Ln2 * math.Pow(2, float64(bits)))
 }
 
-// Rough says a large number with the two digits that count: "77,000", "5.1 billion".
+// Rough formats a large number with two significant digits: "77,000", "5.1 billion".
 func Rough(number float64) string {
 	for _, one := range []struct {
 		size float64

@@ -9,7 +9,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// answer is what somebody said in one line, with its place in the file.
+// answer is a one-line answer, with its path in the file.
 type answer struct {
 	path []string
 	// entries are the values, each with its reason; a text of one's own is one without. None of them is a
@@ -18,8 +18,8 @@ type answer struct {
 	of      form
 }
 
-// understood takes a line as an answer to the question with this ID: "7d", "item, cents" or
-// "money: the customer is charged twice". Some give several.
+// understood parses a line as the answer to the question with this ID: "7d", "item, cents" or "money: the customer is
+// charged twice". A line may yield several answers.
 func understood(id, line string) ([]answer, error) {
 	path := pathOf(id)
 	of, err := formAt(path)
@@ -28,7 +28,7 @@ func understood(id, line string) ([]answer, error) {
 	}
 	line = strings.Join(strings.Fields(line), " ")
 	if said := id + line; !utf8.ValidString(said) || strings.ContainsFunc(said, unicode.IsControl) { // arrow keys, too
-		return nil, errors.New("there are signs in it that are no text")
+		return nil, errors.New("it contains control characters or invalid UTF-8")
 	}
 	switch of := of.(type) {
 	case text, either:
@@ -45,7 +45,7 @@ func understood(id, line string) ([]answer, error) {
 	case names:
 		return of.line(path, line)
 	}
-	return nil, errors.New("it has several parts, and each is answered by itself")
+	return nil, errors.New("it has several parts: answer each separately")
 }
 
 // line understands values in a line, or only the reason for what the program says.
@@ -56,7 +56,7 @@ func (e entries) line(line string) ([]entry, error) {
 	case len(r.mistakes) == 0 && len(said.entries) > 0:
 		return said.entries, nil
 	case len(r.mistakes) == 0:
-		return nil, errors.New("nothing is said")
+		return nil, errors.New("the answer is empty")
 	case e.alone && isSentence.MatchString(line) && strings.IndexAny(line, "0123456789") != 0 && e.value.nearest(line) == "":
 		return []entry{{why: line}}, nil
 	}
@@ -92,7 +92,7 @@ func (n names) line(path []string, line string) (all []answer, err error) {
 		name, rest, _ := strings.Cut(one, ":")
 		named := answer{path: append(path[:len(path):len(path)], unquoted(name)), of: n.each}
 		if valued && strings.TrimSpace(rest) == "" {
-			return nil, errors.New("a name is wanted, then a colon, and then what is said of it")
+			return nil, errors.New("expected a name, a colon and a value")
 		}
 		if valued {
 			if named.entries, err = values.line(strings.TrimSpace(rest)); err != nil {
@@ -100,7 +100,7 @@ func (n names) line(path []string, line string) (all []answer, err error) {
 			}
 		}
 		if unquoted(name) == "" || !valued && rest != "" {
-			return nil, errors.New("names are wanted, with commas between them")
+			return nil, errors.New("expected names separated by commas")
 		}
 		all = append(all, named)
 	}

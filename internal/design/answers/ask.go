@@ -11,11 +11,10 @@ import (
 	"github.com/oncebox/oncebox/internal/design"
 )
 
-// Ask asks questions one by one. An empty line takes what is assumed. What is no answer gets the question once
-// more, with an example. The answers are by the questions' IDs; that of a question that was asked in vain is
-// empty.
+// Ask asks the questions one by one, and returns the answers by question ID. An empty line accepts the assumption.
+// After an invalid answer, it asks once more with an example. A question that was asked but not answered maps to "".
 //
-// When the lines of the person end or ctx does, the answers until then are returned, and no error.
+// If person is closed or ctx ends, Ask returns the answers so far and no error.
 func Ask(ctx context.Context, questions []design.Question, person <-chan string, out io.Writer) (answered map[string]string, err error) {
 	answered = make(map[string]string)
 	if len(questions) == 0 {
@@ -28,7 +27,7 @@ func Ask(ctx context.Context, questions []design.Question, person <-chan string,
 		w.help(one)
 		said, more := w.answer(ctx, one)
 		if !more {
-			w.say("\nThe answers until here are kept.\n")
+			w.say("\nYour answers so far are kept.\n")
 			break
 		}
 		answered[one.ID] = said
@@ -43,7 +42,7 @@ func many(questions int) string {
 	return fmt.Sprintf("There are %d questions that", questions)
 }
 
-// wizard is a talk with one person.
+// wizard is an interactive session.
 type wizard struct {
 	lines <-chan string
 	out   io.Writer
@@ -76,8 +75,8 @@ func (w *wizard) help(one design.Question) {
 	}
 }
 
-// answer waits for one, and asks once more if it is none, or if its reason is missing. There is no more when the
-// person has left.
+// answer reads an answer, and asks once more if it is invalid or lacks a reason. more is false once the input has
+// ended.
 func (w *wizard) answer(ctx context.Context, one design.Question) (said string, more bool) {
 	first := "" // what was said the first time
 	kept := ""  // of that what can be used
@@ -132,7 +131,7 @@ func reasoned(one design.Question, value string) design.Question {
 	return one
 }
 
-// instance is an example for somebody who did not find an answer.
+// instance returns the example to show after an invalid answer.
 func instance(one design.Question) string {
 	switch {
 	case one.Example != "":
@@ -145,8 +144,8 @@ func instance(one design.Question) string {
 
 func capital(text string) string { return strings.ToUpper(text[:1]) + text[1:] }
 
-// Lines are those of a reader, until it ends or ctx does. Nobody else may read from in afterwards, since a read
-// that has begun can't be called off.
+// Lines sends the lines of in until it or ctx ends. The caller must not read from in afterwards, since a pending read
+// cannot be cancelled.
 func Lines(ctx context.Context, in io.Reader) <-chan string {
 	each := make(chan string)
 	go func() {

@@ -122,7 +122,7 @@ func TestAsk_KeepsWhatWasAnsweredWhenThePersonLeaves(t *testing.T) {
 	t.Parallel()
 	answered, seen := typed(t, questions, "ask", "calls take a second")
 	require.Equal(t, map[string]string{"actions.billing.recovery": "ask", "actions.billing.lease": "calls take a second"}, answered)
-	require.Contains(t, seen, "The answers until here are kept.")
+	require.Contains(t, seen, "Your answers so far are kept.")
 
 	changed, err := answers.Set(nil, answered, questions[2:])
 	require.NoError(t, err)
@@ -162,5 +162,5 @@ func TestAsk_SaysWhatChoicesMean(t *testing.T) {
 	facts := design.Facts{Actions: []design.Action{{Name: "billing"}}}
 	at := slices.IndexFunc(design.New(facts).Questions, func(one design.Question) bool { return one.ID == "actions.billing.recovery" })
 	_, seen := typed(t, design.New(facts).Questions[at:at+1], "3")
-	require.Contains(t, seen, "\n  3  ask                the other side is asked what became of it\n")
+	require.Contains(t, seen, "\n  3  ask                the outcome is looked up at the remote service\n")
 }

@@ -18,7 +18,7 @@ var hidden = regexp.MustCompile("(?m)^[ \u00a0\u2007\u2009\u202f\u3000]*[\u00a0\
 // joined is a colon with a space after it that is none for YAML.
 var joined = regexp.MustCompile("(?m)^([^:#]+:)[\u00a0\u2007\u2009\u202f\u3000]")
 
-// blank are lines of spaces and tabs, which nobody sees.
+// blank matches lines of only spaces and tabs.
 var blank = regexp.MustCompile(`(?m)^[ \t]+$`)
 
 // ends are line ends of Windows and of old Macs.
@@ -50,8 +50,8 @@ func decode(name string, content []byte) ([]byte, error) {
 	}), nil
 }
 
-// utf8Of takes UTF-16, which Windows calls Unicode, for what it is. Without a mark it is known by the zeros
-// of its first letter.
+// utf8Of converts UTF-16, which Windows calls Unicode, to UTF-8. Without a byte order mark, it detects UTF-16 by the
+// zero byte of the first character.
 func utf8Of(content []byte) []byte {
 	var order binary.ByteOrder
 	switch {

@@ -1,5 +1,4 @@
-// Package answers keeps in oncebox.yaml what only people can say of a design, and asks for it.
+// Package answers asks for the facts of a design that only people know, and stores them in oncebox.yaml.
 //
-// What may stand in the file is the table in file.go. [Read] and [Schema], which is for editors, both go by
-// it, and so they agree.
+// The table in file.go defines the file's format. [Read] and the editors' [Schema] both derive from it, so they agree.
 package answers

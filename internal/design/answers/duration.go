@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// units are how people write a measure of time. Each takes as many digits as stay below a lifetime.
+// units are the accepted units of time. Each limits its digits to keep durations below a lifetime.
 var units = []struct {
 	pattern string
 	digits  int
@@ -47,7 +47,7 @@ func noDuration(text string) string {
 	return fmt.Sprintf("`%s` is no duration: write whole numbers, as in `30s`, `15m`, `36h`, `7d` or `2 weeks`", short(text))
 }
 
-// lasting is how long a text that matches long says.
+// lasting parses a text that matches long.
 func lasting(text string) (whole time.Duration) {
 	for _, measured := range measures.FindAllStringSubmatch(text, -1) {
 		many, _ := strconv.Atoi(measured[1]) // long has no more digits than fit

@@ -38,7 +38,7 @@ func (e entries) read(r *reader, at *yaml.Node) said {
 		found = e.pairs(r, at)
 	case yaml.SequenceNode:
 		if !e.many {
-			r.wrong(at, "one is wanted here, and no list")
+			r.wrong(at, "expected one value, not a list")
 			return said{}
 		}
 		for _, one := range at.Content {
@@ -55,7 +55,7 @@ func (e entries) read(r *reader, at *yaml.Node) said {
 		found = e.pieces(r, at, e.split(r.words(at)))
 	}
 	if len(found) > 1 && !e.many {
-		r.wrong(found[1].at, "there can be only one, and `%s` is it already", short(found[0].is))
+		r.wrong(found[1].at, "only one value is allowed, and `%s` is already given", short(found[0].is))
 	}
 	var whole said
 	for _, one := range found {
@@ -70,7 +70,7 @@ func (e entries) read(r *reader, at *yaml.Node) said {
 func (e entries) pairs(r *reader, at *yaml.Node) (found []entry) {
 	for _, pair := range r.pairs(at) {
 		if pair.value.Kind != yaml.ScalarNode {
-			r.wrong(pair.value, "a reason is wanted here, as a text")
+			r.wrong(pair.value, "expected a reason, as text")
 			continue
 		}
 		why := r.words(pair.value)

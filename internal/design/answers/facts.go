@@ -75,7 +75,7 @@ func isNothing(text string) bool {
 	return strings.EqualFold(text, "nothing") || strings.EqualFold(text, "none")
 }
 
-// listed are texts of people's own, of which "nothing" is none.
+// listed returns the free-text entries, except "nothing".
 func (r *reader) listed(says said) []design.Fact[string] {
 	if len(says.entries) == 1 && isNothing(says.entries[0].is) {
 		return nil
@@ -95,7 +95,7 @@ func (r *reader) damage(says map[string]said) (damage design.Fact[design.Damage]
 		switch {
 		case !is:
 		case damage.Known():
-			r.wrong(said.at, "what it costs is in line %d already: leave the worst of them", damage.From[0].Line)
+			r.wrong(said.at, "the cost is already given in line %d: keep only the worst", damage.From[0].Line)
 		default:
 			damage = known(r, entry{at: said.at}, design.Damage{Kind: design.Cost(cost)})
 			if len(said.entries) > 0 {

@@ -8,7 +8,7 @@ import (
 	"github.com/oncebox/oncebox/internal/design"
 )
 
-// fields are what has a name in the file's own words.
+// fields is a mapping with fixed keys.
 type fields []field
 
 // field is one of [fields].
@@ -17,7 +17,7 @@ type field struct {
 	form form
 	// about says what it is, for people who write the file.
 	about string
-	// also are names that others have for it. They are proposed from, not understood.
+	// also lists synonyms, which are used for suggestions but not accepted.
 	also []string
 }
 

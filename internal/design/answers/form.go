@@ -6,7 +6,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// form is what may stand at a place of the file: [text], [entries], [fields], [names] or [either].
+// form is the shape allowed at a path of the file: [text], [entries], [fields], [names] or [either].
 type form interface {
 	// read takes what stands there, and notes what is wrong with it.
 	read(r *reader, at *yaml.Node) said
@@ -29,18 +29,18 @@ type named struct {
 	said said
 }
 
-// text is a text of one's own.
+// text is free text.
 type text struct{}
 
 func (text) read(r *reader, at *yaml.Node) said {
 	if at.Kind != yaml.ScalarNode {
-		r.wrong(at, "a text is wanted here, in one piece")
+		r.wrong(at, "expected a single text")
 		return said{}
 	}
 	return said{entries: []entry{{at: at, is: r.words(at)}}}
 }
 
-// names are names of one's own, with the same form for each. Several may share one: `reserve, release`.
+// names is a mapping with user-chosen keys, whose values have one form. Keys may share a value: `reserve, release`.
 type names struct {
 	each   form
 	shared bool

@@ -9,7 +9,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Mistake is an entry that can't be understood.
+// Mistake is an invalid entry in the file.
 type Mistake struct {
 	File string
 	// Line and Column count from 1.
@@ -18,15 +18,15 @@ type Mistake struct {
 	Text string
 }
 
-// Error begins with the place.
+// Error returns the position, followed by Text.
 func (m Mistake) Error() string {
 	return fmt.Sprintf("%s, line %d, column %d: %s", m.File, m.Line, m.Column, m.Text)
 }
 
-// Mistakes are all that were found in a file, in its order.
+// Mistakes lists the mistakes of a file, in file order.
 type Mistakes []Mistake
 
-// most is how many mistakes are looked for: nobody fixes more at a time.
+// most limits the mistakes that are reported at a time.
 const most = 50
 
 // Error has a line for each mistake.
@@ -65,7 +65,7 @@ func quoted(words []string) string {
 	return strings.Join(all[:len(all)-1], ", ") + " or " + all[len(all)-1]
 }
 
-// short is the beginning of what somebody wrote, on one line.
+// short truncates user text to one short line.
 func short(text string) string {
 	text = strings.Join(strings.Fields(text), " ")
 	if letters := []rune(text); len(letters) > 40 {

@@ -17,8 +17,7 @@ const (
 // enough is how many questions are asked at a time: a dozen, with that for the document's format.
 const enough = 11
 
-// Unasked are the questions to ask of someone who has this file: the first ones of those that were not asked
-// before.
+// Unasked returns the next questions to ask: the first ones that the file does not list as already asked.
 func Unasked(content []byte, questions []design.Question) (ask []design.Question) {
 	text, err := decode(File, content)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// page is a file that is changed line by line, so that all else in it stays as somebody wrote it.
+// page is a file that is edited line by line, to preserve the rest of its formatting.
 type page struct{ lines []string }
 
 // put writes an answer to its place.
@@ -72,7 +72,7 @@ func shared(key string) (all []string) {
 	return all
 }
 
-// exchange writes an entry anew, with the answer in it. Its comments stay.
+// exchange rewrites an entry with the answer, and keeps its comments.
 func (p *page) exchange(key, value *yaml.Node, one answer, depth int) error {
 	if value.Kind == yaml.AliasNode || value.Anchor != "" {
 		return errors.New("an anchor or alias of YAML is there: write it yourself")

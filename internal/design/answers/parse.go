@@ -8,8 +8,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// parse gives the document in a text. It notes each slip of the pen against YAML that it can see past, and
-// else the first thing that is no YAML.
+// parse parses YAML. It notes every typo that it can recover from, or else the first syntax error.
 func (r *reader) parse(content []byte) *yaml.Node {
 	lines := strings.Split(string(content), "\n")
 	for range most {
@@ -125,12 +124,12 @@ func unreadable(lines []string, at int, complaint string) (int, string) {
 	switch {
 	case strings.Contains(complaint, "expected key"):
 		if line := misplaced(lines); line > 0 {
-			return line, "this line begins in another column than those that it belongs with"
+			return line, "this line is indented differently from the lines that it belongs with"
 		}
 	case strings.Contains(complaint, "mapping values"):
-		return at, "this line begins further right than the one before, which has its text already"
+		return at, "this line is indented under a line that already has a value"
 	}
-	return at, "this is no YAML: " + complaint
+	return at, "invalid YAML: " + complaint
 }
 
 // misplaced is the first line that goes back to a column in which none before it began, or 0.

@@ -9,8 +9,8 @@ import (
 	"github.com/oncebox/oncebox/internal/design"
 )
 
-// Read takes from a file what people have said. Its name is that of the file, as sources have it. An error is
-// a [Mistake], or all [Mistakes] of the file. One of more than 1 MB is not read.
+// Read parses an answer file of up to 1 MB. name is the file's name in sources. An error is a [Mistake], or all
+// [Mistakes] of the file.
 //
 // A fact without a value has a reason only: the value is the program's.
 func Read(name string, content []byte) (design.Facts, error) {
@@ -66,7 +66,7 @@ func (r *reader) resolve(at *yaml.Node) *yaml.Node {
 	return at
 }
 
-// numbered is a comment that is none, as in "order #61 is charged twice".
+// numbered matches text that YAML mistakes for a comment, as in "order #61 is charged twice".
 var numbered = regexp.MustCompile(`^#\d`)
 
 // words are a text as it was meant: an empty entry is none, and quotes of word processors are quotes.

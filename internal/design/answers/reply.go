@@ -52,8 +52,7 @@ func costed(one design.Question, line string) string {
 
 var predicate = regexp.MustCompile(`^(is|are|was|were|gets?|goes|may|can|could|will|would|has|have|moves?|leaves?)\b`)
 
-// guess is what a person may mean who says what happens, but not of which kind that is: of the kind that is
-// assumed.
+// guess prefixes a description of damage with the assumed kind, if it names none.
 func guess(one design.Question, line string) string {
 	kind, _, known := strings.Cut(one.Assumed, ": ")
 	if !known || !strings.HasSuffix(one.ID, ".damage") || !isSentence.MatchString(line) || evasive.MatchString(line) || strings.Contains(line, ":") {
@@ -87,13 +86,13 @@ func chosen(one design.Question, line string) string {
 	return strings.Join(words, ", ")
 }
 
-// evasive is what people say who have no answer.
+// evasive matches non-answers such as "no idea".
 var evasive = regexp.MustCompile(`(?i)^(\W*|help|yes|no|y|n|ok|idk|tbd|todo|n/?a|unknown|not sure|no idea|((i|we) )?(don'?t|don’t|do not) know.*)\W*$`)
 
 // usable says why a line is no answer to a question.
 func usable(one design.Question, line string) error {
 	if evasive.MatchString(line) {
-		return errors.New("that is no answer yet")
+		return errors.New("that does not answer the question")
 	}
 	if slices.Contains(one.Choices, line) {
 		return nil

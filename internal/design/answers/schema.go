@@ -10,12 +10,12 @@ import (
 // object is one of JSON.
 type object = map[string]any
 
-// Schema describes the file to editors, as JSON Schema: what they complete, explain and underline.
+// Schema returns the file's JSON Schema, which editors use for completion, help and validation.
 func Schema() []byte {
 	whole := file.schema()
 	whole["$schema"] = "http://json-schema.org/draft-07/schema#"
 	whole["$id"] = Address
-	whole["description"] = "What only people can say about what a system does twice."
+	whole["description"] = "Facts about a system's idempotency that its code and database cannot show."
 	whole["definitions"] = object{"text": object{"type": scalar}}
 	var b bytes.Buffer
 	written := json.NewEncoder(&b)
@@ -27,7 +27,7 @@ func Schema() []byte {
 	return b.Bytes()
 }
 
-// Address is where editors find what [Schema] gives.
+// Address is the URL at which [Schema] is published.
 const Address = "https://raw.githubusercontent.com/oncebox/oncebox/main/docs/oncebox.schema.json"
 
 // words are texts. YAML takes some for numbers or the like: a key may be 61.

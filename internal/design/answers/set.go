@@ -12,7 +12,7 @@ import (
 	"github.com/oncebox/oncebox/internal/design"
 )
 
-// File is what the file is called.
+// File is the name of the answer file.
 const File = "oncebox.yaml"
 
 // heading begins a new file.
@@ -23,10 +23,9 @@ const heading = `# yaml-language-server: $schema=` + Address + `
 # Please review changes like code: ` + "`oncebox design --check`" + ` fails when the three disagree.
 `
 
-// Set puts answers into a file, by the IDs of their questions, and leaves all else as it is: comments, order,
-// empty lines. An empty file becomes a new one. Open are the questions that remain once the answers are in.
-// They are listed at the end as comments, with what is assumed; those that were asked, with an empty answer or
-// another one, are not asked again.
+// Set writes answers, keyed by question ID, into a file's content, and preserves its comments, order and empty lines.
+// Empty content starts a new file. open holds the remaining questions, which are listed at the end as comments with
+// their assumptions. Those that appear in answered, even with an empty answer, are not asked again.
 //
 // An error names all answers that can't be understood.
 func Set(content []byte, answered map[string]string, open []design.Question) ([]byte, error) {
@@ -77,7 +76,7 @@ func Set(content []byte, answered map[string]string, open []design.Question) ([]
 	return changed, nil
 }
 
-// Written is how an answer to a question stands in the file: the example, or else what is assumed.
+// Written returns the YAML lines for a question's example answer, or else for its assumption.
 func Written(one design.Question) string {
 	said := cmp.Or(one.Example, one.Assumed, strings.Join(one.Choices[:min(len(one.Choices), 1)], ""))
 	written, err := Set([]byte("#\n"), map[string]string{one.ID: said}, nil)

@@ -111,8 +111,8 @@ func TestSet_NamesAllAnswersThatAreNone(t *testing.T) {
 		"actions.billing.damage: `mony: all of it` is unknown: write `money`, `data`, `patience` or `nothing`",
 		"actions.billing.shape: `shape` is unknown: did you mean `scope`?",
 		"runs: `in a cellar` is unknown: write `one server`, `several servers` or `several regions`",
-		"second-try: there are signs in it that are no text",
-		"stack: it has several parts, and each is answered by itself",
+		"second-try: it contains control characters or invalid UTF-8",
+		"stack: it has several parts: answer each separately",
 	}, "\n"))
 
 	_, err = answers.Set([]byte("sistem: Shop\n"), nil, nil)

@@ -19,7 +19,7 @@ type value struct {
 	measured bool
 	// none says what is wrong with a text that isn't one, beyond that it is unknown.
 	none func(text string) string
-	// also are other people's words for some of words. They are proposed from, not understood.
+	// also maps synonyms to words. They are used for suggestions but not accepted.
 	also map[string]string
 	// number is the schema of those that YAML takes for numbers.
 	number object
@@ -81,7 +81,7 @@ func measure(pattern string, none func(string) string, examples ...string) *valu
 	return &value{words: examples, pattern: pattern, none: none, measured: true, compiled: regexp.MustCompile("^" + pattern + "$")}
 }
 
-// anything is a value that is a text of one's own.
+// anything accepts free text.
 var anything = (*value)(nil)
 
 // of is the value as the file's own words have it.

@@ -8,24 +8,24 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// longest is how many rows a map of actions has; a longer one is a table for each cost.
+// longest is the most rows in one table of actions. Beyond it, each kind of cost gets its own table.
 const longest = 20
 
 func actionsSection(plan design.Plan) (document.Section, bool) {
 	section := document.Section{
 		ID: "actions", Title: "Actions",
-		Summary: "What may come twice, what that would cost, and what becomes of it after a crash",
+		Summary: "The operations that can be repeated, the cost of a duplicate, and recovery after a crash",
 	}
 	if len(plan.Actions) == 0 {
 		section.Blocks = []document.Block{document.Paragraph{Text: document.Textf(
-			"Nothing was found that may come twice: no handler of messages, no endpoint, no job.")}}
+			"No repeatable operation was found: no message handler, endpoint or job.")}}
 		return section, true
 	}
-	intro := document.Textf("What can happen twice, the costliest first.")
+	intro := document.Textf("These operations can be triggered twice. The costliest come first.")
 	if !elsewhere(plan) && len(those(plan, protectedHere)) > 0 {
-		intro = append(intro, document.Textf(" What was done is stored in PostgreSQL by [oncebox]("+home+"), a library for Go: so a repetition is recognised.")...)
+		intro = append(intro, document.Textf(" The Go library [oncebox]("+home+") records completed operations in PostgreSQL to recognise duplicates.")...)
 	} else if !elsewhere(plan) {
-		intro = append(intro, document.Textf(" [oncebox]("+home+") is a library for Go that keeps it single: it stores in PostgreSQL what was done.")...)
+		intro = append(intro, document.Textf(" [oncebox]("+home+") is a Go library that blocks duplicates by recording completed operations in PostgreSQL.")...)
 	}
 	section.Blocks = append(section.Blocks, document.Paragraph{Text: intro})
 	rows := alike(plan.Actions, func(a design.Action) []document.Text {
@@ -49,13 +49,13 @@ func actionsSection(plan design.Plan) (document.Section, bool) {
 	}
 	if open := those(plan, bare); len(open) > 0 && len(plan.Build) > 0 {
 		section.Blocks = append(section.Blocks, document.Paragraph{From: sources(open, placed), Text: document.Textf(
-			"Where to begin with the rest: [build order](#build-order).")})
+			"The [build order](#build-order) shows which unprotected action to start with.")})
 	}
 	return section, true
 }
 
 func actionMap(rows []group) document.Table {
-	table := document.Table{Columns: []string{"Action", "If it ran twice", "Sent again by", "Key", "After a crash"}}
+	table := document.Table{Columns: []string{"Action", "If it ran twice", "Repeated by", "Key", "After a crash"}}
 	for _, one := range rows {
 		row := document.Row{Cells: append([]document.Text{titles(one)}, one.cells[1:5]...), From: sources(one.actions, func(a design.Action) []document.Source {
 			from := [][]document.Source{a.Places, a.Does.From, a.Damage.From, a.Key.From, a.Recovery.From}
@@ -69,7 +69,7 @@ func actionMap(rows []group) document.Table {
 	return table
 }
 
-// titles names the actions of a row, and says what they do and how they stand.
+// titles returns a row's first cell: its actions, what they do, and how they are protected.
 func titles(row group) document.Text {
 	return lines(names(row.actions), does(row.actions[0]), row.cells[0])
 }
@@ -81,13 +81,13 @@ func does(a design.Action) document.Text {
 	return lines(mono(a.Route.Is), plain(a.Does.Is))
 }
 
-// stands says how far an action is protected, if it is not wholly by oncebox.
+// stands describes an action's protection, or returns nil if oncebox enforces it.
 func stands(a design.Action) document.Text {
 	switch {
 	case bare(a):
 		return plain("not protected yet").Toned(document.Bad)
 	case a.Observes.Is:
-		return plain("duplicates still pass, and are counted").Toned(document.Risky)
+		return plain("duplicates are counted, but not blocked yet").Toned(document.Risky)
 	case a.Guard.Is != design.Own:
 		return nil
 	case a.Guard.Why != "":
@@ -113,7 +113,7 @@ func damage(a design.Action) document.Text {
 	return plain(a.Damage.Is.Text)
 }
 
-// doubled says what there would be twice, where nobody has said what that costs.
+// doubled describes the effect of a second run, for actions whose cost is not specified.
 func doubled(a design.Action) document.Text {
 	var twice []document.Text
 	if len(a.Calls) == 1 && a.Calls[0].Is == "mail" {
@@ -129,14 +129,14 @@ func doubled(a design.Action) document.Text {
 	case len(a.Steps) > 0:
 		return plain("each of its steps is done twice")
 	case a.Kind == design.Webhook && len(twice) == 0:
-		return plain("its event is handed on twice")
+		return plain("its event is forwarded twice")
 	case len(twice) == 0:
-		return plain("not said yet").Toned(document.Soft)
+		return plain("not specified").Toned(document.Soft)
 	}
 	return join(twice, ", and ")
 }
 
-// pays says that an action calls a provider of payments.
+// pays reports whether an action calls a payment provider.
 func pays(a design.Action) bool {
 	return slices.ContainsFunc(a.Calls, func(one design.Fact[string]) bool {
 		_, known := design.Profile(one.Is)
@@ -144,7 +144,7 @@ func pays(a design.Action) bool {
 	})
 }
 
-// senders says who sends the same again.
+// senders lists the sources of an action's duplicates.
 func senders(a design.Action) document.Text {
 	var told []document.Text
 	for _, sender := range a.Again {
@@ -154,7 +154,7 @@ func senders(a design.Action) document.Text {
 		return plain("its caller, when it got no answer")
 	}
 	if len(told) == 0 {
-		return plain("not said yet").Toned(document.Soft)
+		return plain("not specified").Toned(document.Soft)
 	}
 	return join(told, "; ")
 }
@@ -173,43 +173,43 @@ func resends(a design.Action, sender design.Sender) string {
 		}
 		return "its sender, when it got no answer"
 	case design.CronOverlap:
-		return "its next start, while the last run goes on"
+		return "its next scheduled run, overlapping the previous one"
 	case design.LoadBalancer:
 		return "a load balancer that got no answer"
 	}
 	return string(sender)
 }
 
-// afterCrash says what becomes of an action whose process has died.
+// afterCrash describes an action's recovery path.
 func afterCrash(a design.Action) document.Text {
 	if bare(a) && !a.Recovery.Known() {
-		return append(plain("to be chosen, ").Toned(document.Soft), document.Textf("[by what it does](#partial-failure)")...)
+		return append(plain("to be chosen ").Toned(document.Soft), document.Textf("[according to its effects](#partial-failure)")...)
 	}
 	if bare(a) {
 		a.Guard = design.Fact[design.Guard]{}
-		return append(plain("to be: ").Toned(document.Soft), afterCrash(a)...)
+		return append(plain("planned: ").Toned(document.Soft), afterCrash(a)...)
 	}
 	switch a.Recovery.Is.Path {
 	case design.RollBack:
 		return document.Textf("nothing was written; %s", comesAgain(a))
 	case design.Repeat:
 		if a.Recovery.Is.Window > 0 {
-			return document.Textf("runs again under the same key, for %s; after that a person decides", span(a.Recovery.Is.Window))
+			return document.Textf("runs again under the same key, for %s; after that an operator decides", span(a.Recovery.Is.Window))
 		}
 		return plain("runs again under the same key")
 	case design.Ask:
-		return plain("the other side is asked what became of it, before anything is repeated")
+		return plain("the outcome is looked up at the remote service before any retry")
 	case design.Decide:
-		return plain("a person decides; nothing is repeated by itself")
+		return plain("an operator decides; there is no automatic retry")
 	case design.Abandon:
 		return plain("it is abandoned, and never run again")
 	case design.Resume:
-		return plain("another process goes on at the same step")
+		return plain("another process resumes at the same step")
 	}
 	return plain("not decided yet").Toned(document.Bad)
 }
 
-// comesAgain says who brings again what was rolled back.
+// comesAgain describes how a rolled-back action is retried.
 func comesAgain(a design.Action) string {
 	switch a.Kind {
 	case design.Message:
@@ -219,8 +219,8 @@ func comesAgain(a design.Action) string {
 	case design.Webhook:
 		return "its sender sends it again"
 	case design.Job:
-		return "the next start does it"
+		return "the next scheduled run does the work"
 	case design.Saga, design.Call:
 	}
-	return "who asked asks again"
+	return "the caller retries"
 }

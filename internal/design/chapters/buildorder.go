@@ -10,7 +10,7 @@ const testsPage = "06-tests-and-build-order"
 // states are how far a step is, in words.
 var states = map[design.State]document.Text{
 	design.Done: plain("done").Toned(document.Good), design.Now: document.Textf("**now**"), design.Next: plain("next"),
-	design.Unseen: plain("not known").Toned(document.Soft),
+	design.Unseen: plain("unknown").Toned(document.Soft),
 }
 
 // buildOrderSection says in which order to protect what is not protected yet.
@@ -18,7 +18,7 @@ func buildOrderSection(plan design.Plan) (document.Section, bool) {
 	if len(plan.Build) == 0 {
 		return document.Section{}, false
 	}
-	table := document.Table{Columns: []string{"Step", "Do", "State", "Safe, because", "Back"}}
+	table := document.Table{Columns: []string{"Step", "Task", "State", "Why it is safe", "Rollback"}}
 	unseen := false
 	for i, one := range plan.Build {
 		state, known := states[one.State]
@@ -30,9 +30,9 @@ func buildOrderSection(plan design.Plan) (document.Section, bool) {
 			Cells: []document.Text{document.Textf("%d", i+1), one.Do, state, one.Safe, one.Back}, From: one.From,
 		})
 	}
-	text := document.Textf("Each step is deployed alone, and can be taken back alone. Old and new processes may run side by side meanwhile.")
+	text := document.Textf("Each step can be deployed and rolled back on its own. Old and new processes may run side by side during a deployment.")
 	if unseen {
-		text = append(text, document.Textf(" What is not known leaves no trace in the program or the database.")...)
+		text = append(text, document.Textf(" A state is unknown if neither the program nor the database shows it.")...)
 	}
 	return document.Section{
 		ID: "build-order", Title: "Build order", Page: testsPage, Blocks: []document.Block{document.Paragraph{Text: text}, table},

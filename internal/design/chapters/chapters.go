@@ -9,10 +9,10 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// first is how many points of a list the first screen has; the rest is in a section of its own.
+// first is the number of points per list on the first screen. The rest get their own section.
 const first = 7
 
-// Write words a plan as a document. Sections of which the system has nothing are left out.
+// Write turns a plan into a document. It omits sections that do not apply to the system.
 func Write(plan design.Plan, date time.Time) document.Document {
 	written := document.Document{
 		Kind: "Idempotency design", Title: plan.System.Or("This system"), Lead: lead(plan),
@@ -34,7 +34,7 @@ func Write(plan design.Plan, date time.Time) document.Document {
 	return written
 }
 
-// lead says in a line or two what it is about.
+// lead returns the document's opening summary.
 func lead(plan design.Plan) document.Text {
 	var what []document.Text
 	for _, kind := range []struct {
@@ -49,9 +49,9 @@ func lead(plan design.Plan) document.Text {
 		}
 	}
 	if len(what) == 0 {
-		return plain("Nothing was found here that may come twice.")
+		return plain("No repeatable operation was found.")
 	}
-	text := upper(document.Textf("%s may come more than once. Each is to take effect once", all(what)))
+	text := upper(document.Textf("%s may arrive more than once. Each must take effect only once", all(what)))
 	switch points := len(findings(plan)) + len(plan.Unmet); points {
 	case 0:
 		text = append(text, plain(".")...)
@@ -70,13 +70,13 @@ func lead(plan design.Plan) document.Text {
 func pointsOf(plan design.Plan) (lists []document.Points, more document.Section) {
 	more = document.Section{
 		ID: "more", Title: "More points", Unnumbered: true,
-		Summary: "What is open or assumed besides the first page",
+		Summary: "Open points and assumptions that do not fit on the first page",
 	}
 	for _, one := range []document.Points{
 		{Title: "Decided", Items: plan.Decided},
 		{Title: "Open", Items: findings(plan), Beside: len(plan.Decided) > 0},
 		{Title: "Not met", Items: unmet(plan), Beside: len(plan.Decided) > 0},
-		{Title: "Assumed, since nobody has said", Items: plan.Assumed, Beside: len(plan.Decided) > 0, Soft: true},
+		{Title: "Assumed, not confirmed", Items: plan.Assumed, Beside: len(plan.Decided) > 0, Soft: true},
 	} {
 		if len(one.Items) == 0 {
 			continue
@@ -91,7 +91,7 @@ func pointsOf(plan design.Plan) (lists []document.Points, more document.Section)
 	return lists, more
 }
 
-// findings has the worst of each kind in front, so that one that many actions share does not hide others.
+// findings lists the worst finding of each rule first, so that a frequent rule does not hide the others.
 func findings(plan design.Plan) []document.Paragraph {
 	var worst, others []document.Paragraph
 	seen := make(map[string]bool)
@@ -113,10 +113,10 @@ func findings(plan design.Plan) []document.Paragraph {
 	return append(worst, others...)
 }
 
-// saysMore has requirements which, when they are not met, say what a finding says, and more.
+// saysMore maps the rule of a finding to the unmet requirement that makes it redundant.
 var saysMore = map[string]string{"unprotected": "no-recovery", "no-fingerprint": "no-fields"}
 
-// headline is what a text begins with in bold, with the names in it; all of a text without such a beginning.
+// headline returns the bold first sentence of text, or all of text if there is none.
 func headline(text document.Text) document.Text {
 	for i, one := range text {
 		if one.Style == document.Bold && strings.HasSuffix(one.Text, ".") {
@@ -134,7 +134,7 @@ func unmet(plan design.Plan) (items []document.Paragraph) {
 	return items
 }
 
-// footer says where the document is from, by what it was made of.
+// footer names the sources of the document.
 func footer(plan design.Plan) document.Text {
 	var from []document.Text
 	for _, one := range []struct {
@@ -148,11 +148,11 @@ func footer(plan design.Plan) document.Text {
 	if len(from) == 0 {
 		return document.Textf("Written by `oncebox design`.")
 	}
-	return document.Textf("Written by `oncebox design` from %s. Don’t change it here: `oncebox design --check` compares %s.", all(from),
+	return document.Textf("Written by `oncebox design` from %s. Don’t edit this document: `oncebox design --check` compares %s.", all(from),
 		verb(len(from), "the two", "it with them"))
 }
 
-// says reports whether an origin has said something of the system or its actions.
+// says reports whether any fact about the system or its actions has this origin.
 func says(plan design.Plan, by document.Origin) bool {
 	from := once(plan.System.From, plan.Language.From, plan.Runs.From, plan.Schema.From, plan.Sweeps.From)
 	for _, a := range plan.Actions {

@@ -26,15 +26,15 @@ func TestWrite_AChangedSettingChangesItsSentence(t *testing.T) {
 	}{
 		"Lease": {"Lease of payments, transfers, orders | 30 s", "Lease of payments | 45 s",
 			func(_ *design.Facts, a *design.Action) { a.Lease = known(45 * time.Second) }},
-		"Retention": {"Keys of payments | 7 days", "Keys of payments | 9 days",
+		"Retention": {"Retention of payments | 7 days", "Retention of payments | 9 days",
 			func(_ *design.Facts, a *design.Action) { a.Retention = known(9 * 24 * time.Hour) }},
-		"Horizon": {"may be repeated for 3 days. And", "may be repeated for 5 days. And",
+		"Horizon": {"can arrive for 3 days. We keep", "can arrive for 5 days. We keep",
 			func(_ *design.Facts, a *design.Action) { a.Horizon = known(5 * 24 * time.Hour) }},
 		"Window": {"metadata | runs again under the same key, for 23 hours", "metadata | runs again under the same key, for 20 hours",
 			func(_ *design.Facts, a *design.Action) {
 				a.Recovery = known(design.Recovery{Path: design.Repeat, Window: 20 * time.Hour})
 			}},
-		"Recovery": {"during or after the call to Stripe, Adyen or PayPal", "Stripe, Adyen or PayPal is asked what became of it",
+		"Recovery": {"during or after the call to Stripe, Adyen or PayPal", "Stripe, Adyen or PayPal is asked for the outcome",
 			func(_ *design.Facts, a *design.Action) { a.Recovery = known(design.Recovery{Path: design.Ask}) }},
 		"Damage": {"the customer is charged twice", "Patience: somebody waits",
 			func(_ *design.Facts, a *design.Action) {
@@ -44,13 +44,13 @@ func TestWrite_AChangedSettingChangesItsSentence(t *testing.T) {
 			func(_ *design.Facts, a *design.Action) {
 				a.Compared, a.Fingerprint = nil, design.Fact[bool]{Why: "each has its own key", From: a.Places}
 			}},
-		"Observes": {"during or after the call to Stripe, Adyen or PayPal", "The next try does all of it again, for as long as duplicates pass.",
+		"Observes": {"during or after the call to Stripe, Adyen or PayPal", "The next attempt repeats all the work, because duplicates are not blocked yet.",
 			func(_ *design.Facts, a *design.Action) { a.Observes = known(true) }},
 		"SecondTry": {"gets status 409 at once", "waits for the answer of the first",
 			func(f *design.Facts, _ *design.Action) { f.SecondTry = known(design.Waits) }},
 		"Sweeps": {"A Sweeper in the program removes", "Clean-up is not set up",
 			func(f *design.Facts, _ *design.Action) { f.Sweeps = design.Fact[string]{} }},
-		"Once": {"CREATE UNIQUE INDEX CONCURRENTLY invoice_order_id_once ON invoice (order_id);", "An index makes sure that there is only one row in invoice for each order_id",
+		"Once": {"CREATE UNIQUE INDEX CONCURRENTLY invoice_order_id_once ON invoice (order_id);", "A unique index allows only one row in invoice for each order_id",
 			func(f *design.Facts, _ *design.Action) { f.Once[0].Is.Held = true }},
 		"Guard": {"Not built yet for POST /gifts", "Not built yet for payments and POST /gifts",
 			func(_ *design.Facts, a *design.Action) { a.Guard = known(design.Nothing) }},
@@ -186,11 +186,11 @@ func TestWrite_AProgramThatUsesNothingYetGetsWhatShouldBe(t *testing.T) {
 	}))
 	for _, sentence := range []string{
 		"Nothing is protected yet.",
-		"to be: the header Idempotency-Key", "to be: the event’s id",
-		"to be: runs again under the same key, for 5 h 30 min", // PayPal's memory is the shortest
-		"to be: a person decides", "to be: nothing was written; the message is redelivered", "to be: another process goes on",
-		"to be chosen, by what it does", // of what does nothing that can be seen
-		"when a process dies, the next try does all of it again", "Clean-up is to run, too",
+		"planned: the header Idempotency-Key", "planned: the event’s id",
+		"planned: runs again under the same key, for 5 h 30 min", // PayPal's memory is the shortest
+		"planned: an operator decides", "planned: nothing was written; the message is redelivered", "planned: another process resumes",
+		"to be chosen according to its effects", // of what does nothing that can be seen
+		"when a process dies, the next attempt repeats all the work", "Clean-up is required, too",
 	} {
 		require.Contains(t, told, sentence)
 	}

@@ -14,20 +14,20 @@ const recoveryPage = "03-concurrency-and-recovery"
 func concurrencySection(plan design.Plan) (document.Section, bool) {
 	section := document.Section{
 		ID: "concurrency", Title: "Concurrency", Page: recoveryPage,
-		Summary: "How long everything may take and is remembered, and what makes a second row impossible",
+		Summary: "Time limits and retention, and the constraints that prevent duplicate rows",
 	}
 	whole := plan
 	plan, section.Blocks = built(plan)
 	notYet := len(section.Blocks)
-	table := document.Table{Columns: []string{"What", "How long", "Because"}}
+	table := document.Table{Columns: []string{"Setting", "Duration", "Reason"}}
 	for _, one := range []struct {
 		what string
 		is   func(design.Action) design.Fact[time.Duration]
 		why  func(design.Action) string
 	}{
 		{"Lease of %s", func(a design.Action) design.Fact[time.Duration] { return a.Lease }, whyLease},
-		{"One run of %s", func(a design.Action) design.Fact[time.Duration] { return a.Timeout }, whyTimeout},
-		{"Keys of %s", func(a design.Action) design.Fact[time.Duration] { return a.Retention }, whyRetention},
+		{"Timeout of %s", func(a design.Action) design.Fact[time.Duration] { return a.Timeout }, whyTimeout},
+		{"Retention of %s", func(a design.Action) design.Fact[time.Duration] { return a.Retention }, whyRetention},
 	} {
 		groups := alike(plan.Actions, func(a design.Action) []document.Text {
 			fact := one.is(a)
@@ -42,7 +42,7 @@ func concurrencySection(plan design.Plan) (document.Section, bool) {
 		})
 		largest := slices.MaxFunc(append(groups, group{}), func(a, b group) int { return len(a.actions) - len(b.actions) })
 		rest := slices.IndexFunc(groups, func(g group) bool { return len(g.actions) > most && len(g.actions) == len(largest.actions) })
-		if rest >= 0 { // a list that nobody would read
+		if rest >= 0 { // too many names to list
 			groups = append(slices.Delete(groups, rest, rest+1), largest)
 		}
 		for i, some := range groups {
@@ -55,46 +55,46 @@ func concurrencySection(plan design.Plan) (document.Section, bool) {
 		}
 	}
 	if len(table.Rows) > 0 {
-		section.Blocks = append(section.Blocks, document.Paragraph{Text: document.Textf("How long each may take, or is kept, and why:")}, table)
+		section.Blocks = append(section.Blocks, document.Paragraph{Text: document.Textf("The timeout limits one run. The retention is how long a key is kept.")}, table)
 	}
 	if len(table.Rows) > 0 && !elsewhere(plan) {
-		clock := "How old a key is goes by the clock of PostgreSQL, whatever those of the processes say."
+		clock := "The age of a key is measured by PostgreSQL’s clock, not by the clocks of the processes."
 		if len(those(plan, leased)) > 0 {
-			clock = "Leases and keys go by the clock of PostgreSQL. A process with a wrong clock can neither take a lease early nor keep it."
+			clock = "Leases and keys expire by PostgreSQL’s clock. A process with a wrong clock can neither take a lease early nor keep it too long."
 		}
 		section.Blocks = append(section.Blocks, document.Paragraph{Text: document.Textf(clock)})
 	}
 	if plan.Runs.Is == design.SeveralRegions {
 		section.Blocks = append(section.Blocks, document.Paragraph{From: plan.Runs.From, Text: because(document.Textf(
-			"**All regions need one database for their keys.** With one in each, the same could run once in every region."), plan.Runs.Why)})
+			"**All regions need one database for their keys.** With a database per region, an intent could run once in each."), plan.Runs.Why)})
 	}
 	if late := tooLate(plan); len(late) > 0 {
 		section.Blocks = append(section.Blocks, document.Paragraph{Text: late})
 	}
 	held := constraints(whole)
 	if len(held) > 0 {
-		section.Blocks = append(section.Blocks, document.Heading{ID: "constraints", Title: document.Textf("What makes a second row impossible")})
+		section.Blocks = append(section.Blocks, document.Heading{ID: "constraints", Title: document.Textf("Unique constraints")})
 		section.Blocks = append(section.Blocks, held...)
 	}
 	return section, len(section.Blocks) > notYet
 }
 
 func whyLease(design.Action) string {
-	return "A process that is silent for so long is dead or cut off, and another may take over. One that works renews its lease three times meanwhile, " +
-		"so a run may take longer. Shorter, and a process that pauses loses its work to another; longer, and everybody waits after a crash."
+	return "A process that does not renew its lease in this time is presumed dead or disconnected, and another may take over. A healthy one renews it three times per period, " +
+		"so a run may take longer. With a shorter lease a paused process loses its work; a longer one delays recovery after a crash."
 }
 
 func whyTimeout(a design.Action) string {
 	if a.Kind == design.Message {
-		return "Then it is told to stop. " + upperFirst(broker(a)) + " must wait for longer before it gives the message to somebody else."
+		return "After that, the run is cancelled. " + upperFirst(broker(a)) + " must wait longer than this before it redelivers the message."
 	}
-	return "Then it is told to stop."
+	return "After that, the run is cancelled."
 }
 
 func whyRetention(a design.Action) string {
-	why := "Nobody has said how late the same may still come. It must be sooner than this."
+	why := "How late a duplicate can arrive is not specified. It must be sooner than this."
 	if a.Horizon.Known() {
-		why = "The same may be repeated for " + span(a.Horizon.Is) + "."
+		why = "Duplicates can arrive for " + span(a.Horizon.Is) + "."
 		if a.Retention.Is <= a.Horizon.Is {
 			return why + " Keep the keys for longer than that."
 		}
@@ -106,7 +106,7 @@ func whyRetention(a design.Action) string {
 		}
 	}
 	if longest.Window > 0 && longest.Window <= a.Retention.Is {
-		why += " And we remember for no less than " + design.Company(longest.Name) + " does: " + span(longest.Window) + "."
+		why += " We keep keys at least as long as " + design.Company(longest.Name) + " does: " + span(longest.Window) + "."
 	}
 	return why
 }

@@ -25,7 +25,7 @@ func constraints(plan design.Plan) []document.Block {
 		}
 	}
 	if len(there) > 0 {
-		blocks = append(blocks, document.Paragraph{Text: document.Textf("An index makes sure that there is only %s.", all(rowsOf(there))), From: fromOnce(there)})
+		blocks = append(blocks, document.Paragraph{Text: document.Textf("A unique index allows only %s.", all(rowsOf(there))), From: fromOnce(there)})
 	}
 	if len(missing) > 0 {
 		blocks = append(blocks, missingIndexes(plan, missing)...)
@@ -54,9 +54,9 @@ func ownConstraints(plan design.Plan, others bool) []document.Block {
 	if len(used) == 0 {
 		return nil
 	}
-	text := document.Textf(verb(len(used), "The primary key %s makes", "The primary keys %s make")+" sure that an intent is there once, for whoever asks oncebox.", all(used))
+	text := document.Textf(verb(len(used), "The primary key %s allows", "The primary keys %s allow")+" one row per intent, for all work that goes through oncebox.", all(used))
 	if others {
-		text = append(text, document.Textf(" For everybody else, a script or a colleague, the system’s own tables need theirs.")...)
+		text = append(text, document.Textf(" To stop other writers, such as scripts or manual changes, the system’s own tables need unique indexes.")...)
 	}
 	return []document.Block{document.Paragraph{Text: text}}
 }
@@ -66,15 +66,15 @@ func missingIndexes(plan design.Plan, missing []design.Fact[design.Unique]) []do
 	look, create := indexes(plan, missing)
 	blocks := []document.Block{
 		document.Paragraph{From: fromOnce(missing), Text: document.Textf(
-			"There is to be %s, and no index is known that makes sure. First look for doubles, since with them no index is built:", all(rowsOf(missing)))},
+			"There must be only %s, but no unique index is known to enforce that. First look for duplicates, which would make the index build fail:", all(rowsOf(missing)))},
 		document.Code{Language: "sql", Text: look},
-		document.Paragraph{Text: document.Textf("Then, when those are fixed:")},
+		document.Paragraph{Text: document.Textf("Resolve them, then run:")},
 		document.Code{Language: "sql", Text: create},
 	}
 	return append(blocks, refused(plan, missing)...)
 }
 
-// refused says what a second row is when there are indexes, to those who write it.
+// refused explains how the new indexes affect the actions that write to their tables.
 func refused(plan design.Plan, missing []design.Fact[design.Unique]) []document.Block {
 	var writers []design.Action
 	var conflicts []document.Text
@@ -98,14 +98,14 @@ func refused(plan design.Plan, missing []design.Fact[design.Unique]) []document.
 	if len(writers) == 0 {
 		return nil
 	}
-	text := document.Textf("From then on a second row is an error in %s. Where the row may be there already, let the `INSERT` say so", called(writers))
+	text := document.Textf("From then on a second row is an error in %s. Where the row may already exist, handle the conflict in the `INSERT`", called(writers))
 	if onPostgres(plan) {
 		text = append(text, document.Textf(": %s", either(conflicts))...)
 	}
 	return []document.Block{document.Paragraph{Text: append(text, plain(".")...), From: from}}
 }
 
-// indexes looks for doubles, and makes unique indexes.
+// indexes returns the SQL that finds duplicate rows, and the SQL that creates the unique indexes.
 func indexes(plan design.Plan, missing []design.Fact[design.Unique]) (looks, creates string) {
 	concurrently := ""
 	if onPostgres(plan) {
@@ -145,18 +145,18 @@ func undecidedTables(plan design.Plan, open []design.Fact[design.Write]) []docum
 			}
 		}
 	}
-	text := document.Textf("Nobody has said yet which rows may be there only once in %s.", all(tables))
+	text := document.Textf("It is not specified which columns must be unique in %s.", all(tables))
 	if len(likely) == 0 {
-		return []document.Block{document.Paragraph{From: from, Text: document.Textf("%s If there are such, give them a unique index, too.", text)}}
+		return []document.Block{document.Paragraph{From: from, Text: document.Textf("%s If any must be, add a unique index on them.", text)}}
 	}
 	_, create := indexes(plan, likely)
 	return []document.Block{
-		document.Paragraph{From: from, Text: document.Textf("%s If it is %s, this makes sure:", text, all(rowsOf(likely)))},
+		document.Paragraph{From: from, Text: document.Textf("%s To allow only %s, run:", text, all(rowsOf(likely)))},
 		document.Code{Language: "sql", Text: create},
 	}
 }
 
-// undecided are tables that handlers write, and of which nobody has said what is there once.
+// undecided returns the tables that handlers write and for which no unique columns are specified.
 func undecided(plan design.Plan) (found []design.Fact[design.Write]) {
 	for _, a := range plan.Actions {
 		for _, one := range a.Writes {

@@ -2,8 +2,7 @@ package chapters
 
 import "time"
 
-// What holds where a program does not set it otherwise: defaults of packages consumer and webhook, which a
-// test compares.
+// Defaults of packages consumer and webhook. A test keeps them equal.
 const (
 	newKeys        = 100 // within a minute, of one scope
 	handlerTimeout = 30 * time.Second
@@ -15,7 +14,7 @@ const (
 // claimBytes is what a claim takes with its index, as docs/performance.md has it.
 const claimBytes = 100
 
-// home is where readers find out what oncebox is, guide where the runbook has its long form.
+// home is the project's page, and guide the full runbook.
 const (
 	home  = "https://github.com/oncebox/oncebox"
 	guide = home + "/blob/main/docs/operations.md"

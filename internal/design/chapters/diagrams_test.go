@@ -37,9 +37,9 @@ func TestWrite_DrawsWhatWasAskedFor(t *testing.T) {
 	require.Equal(t, 6, all, "the way of each protected action")
 	none, text := drawn(design.NoDiagrams)
 	require.Zero(t, none)
-	require.Contains(t, text, "The database decides who is first.", "what stood beside a drawing is still there")
-	require.Contains(t, text, "charge is a call to the outside")
-	require.NotContains(t, text, "Drawn for")
+	require.Contains(t, text, "The database picks one winner.", "what stood beside a drawing is still there")
+	require.Contains(t, text, "charge is an external call")
+	require.NotContains(t, text, "The flow for")
 }
 
 // OF-20

@@ -1,3 +1,3 @@
-// Package chapters writes the design of a system for those who review it: a section for each question
-// that they ask. Every sentence is made of facts, and says where they are from.
+// Package chapters writes a system's design document for its reviewers, with a section for each topic. Statements are
+// built from facts, and cite their sources.
 package chapters

@@ -5,7 +5,7 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// commonMistakes are those that anybody may make, as far as this system has what they are about.
+// commonMistakes returns the mistakes that are independent of the stack and apply to this system.
 func commonMistakes(plan design.Plan) (common []mistake) {
 	add := func(is bool, name string, then, here document.Text, from []document.Source) {
 		if is {
@@ -19,16 +19,16 @@ func commonMistakes(plan design.Plan) (common []mistake) {
 		}
 		return document.Textf(instead)
 	}
-	ends := "Transactions that nobody goes on with end by themselves. The database’s clock decides."
+	ends := "Idle transactions time out, by the database’s clock."
 	if len(those(plan, owned)) > 0 {
-		ends = "Leases end, and so do transactions that nobody goes on with. The database’s clock decides."
+		ends = "Leases expire and idle transactions time out, by the database’s clock."
 	}
-	rest := document.Textf("The key names the intent, and nothing besides.")
+	rest := document.Textf("The key identifies only the intent.")
 	if len(those(plan, func(a design.Action) bool { return a.Fingerprint.Is })) > 0 {
-		rest = document.Textf("The key names the intent. [Fingerprints](#fingerprints) compare the rest.")
+		rest = document.Textf("The key identifies the intent. [Fingerprints](#fingerprints) compare the rest.")
 	}
 	decides, from := unique(plan)
-	add(true, "“Is it there? No? Then write it.”", document.Textf("Two ask at the same time, and both write."), decides, from)
+	add(true, "Checking first, then inserting", document.Textf("Two processes check at the same time, and both insert."), decides, from)
 	clicks := those(plan, func(a design.Action) bool {
 		for _, one := range a.Again {
 			if one.Is == design.DoubleClick {
@@ -38,32 +38,32 @@ func commonMistakes(plan design.Plan) (common []mistake) {
 		return a.Kind == design.Request
 	})
 	add(len(clicks) > 0, "A button that is disabled after the click", document.Textf("It stops neither a reload nor a proxy that tries again."),
-		document.Textf("It may stay, as a courtesy. The key decides."), sources(clicks, placed))
-	add(true, "A time in the key", document.Textf("`%s-14:59` and `%s-15:01` are two intents.", exampleKey(plan), exampleKey(plan)),
-		either("Names and types of keys that look like a time are refused at start.", "Make the key once, where it is decided what to do, and store it there."), nil)
-	add(true, "The whole message as the key", document.Textf("“Another one of these” is dropped, and a try with a new trace id runs."),
+		document.Textf("Keep it for usability. The key is what blocks duplicates."), sources(clicks, placed))
+	add(true, "A timestamp in the key", document.Textf("`%s-14:59` and `%s-15:01` are two intents.", exampleKey(plan), exampleKey(plan)),
+		either("A key whose name or type looks like a timestamp is rejected at startup.", "Generate the key once, where the intent is created, and store it there."), nil)
+	add(true, "The whole message as the key", document.Textf("A deliberate second, identical order is dropped, while a retry with a new trace id runs again."),
 		rest, nil)
 	calls := those(plan, func(a design.Action) bool { return len(a.Calls) > 0 })
-	add(len(calls) > 0, "Trusting the provider alone", document.Textf("It stops a second charge, and not our second invoice or parcel."),
-		either("What we write has claims of our own.", "Protect what you write by a row of your own, too."), sources(calls, placed))
-	add(true, "A lock without an end, or by the process’s clock", document.Textf("A crash blocks the intent for ever; a wrong clock frees it too early."),
-		either(ends, "Give each lock an end, and compare it with the database’s clock."), nil)
+	add(len(calls) > 0, "Trusting the provider alone", document.Textf("It prevents a second charge, but not our second invoice or parcel."),
+		either("Our own writes are protected by claims.", "Protect your own writes with a claim, too."), sources(calls, placed))
+	add(true, "A lock that never expires, or uses the process’s clock", document.Textf("A crash blocks the intent forever; a wrong clock frees it too early."),
+		either(ends, "Give each lock an expiry, and compare it with the database’s clock."), nil)
 	clear := those(plan, func(a design.Action) bool { return a.Answers.Is == "full" && !a.Sealed.Is })
-	add(len(clear) > 0 || !ours, "Whole answers, in clear text", document.Textf("Whoever reads the database, or a backup, reads them."),
-		either("See what is in them: [security](#security).", "Encrypt them, or keep their status alone."),
+	add(len(clear) > 0 || !ours, "Storing full answers in clear text", document.Textf("Read access to the database or a backup exposes them."),
+		either("Check what they contain: [security](#security).", "Encrypt them, or store only their status."),
 		sources(clear, func(a design.Action) []document.Source { return a.Answers.From }))
-	grown := document.Textf("The table and its indexes grow without end, and each look into them takes longer.")
+	grown := document.Textf("The table and its indexes grow without limit, and lookups slow down.")
 	if ours {
-		grown = document.Textf("A million a day are %d GB a year.", claimBytes*365/1000)
+		grown = document.Textf("A million keys a day take %d GB a year.", claimBytes*365/1000)
 	}
-	add(true, "Keys that are kept for ever", grown, swept(plan), plan.Sweeps.From)
+	add(true, "Keys that are kept forever", grown, swept(plan), plan.Sweeps.From)
 	return common
 }
 
-// unique says what decides instead of a question.
+// unique names the constraints that replace a check before the insert.
 func unique(plan design.Plan) (document.Text, []document.Source) {
 	if elsewhere(plan) {
-		return document.Textf("Insert the key first. Its primary key decides, not a question."), nil
+		return document.Textf("Insert the key first, and let the primary key reject the duplicate."), nil
 	}
 	var held []document.Text
 	var from []document.Source
@@ -74,9 +74,9 @@ func unique(plan design.Plan) (document.Text, []document.Source) {
 		}
 	}
 	if len(held) > 0 {
-		return document.Textf("The primary key of the claims decides, and a unique index of %s.", all(held)), from
+		return document.Textf("The primary key of the claims rejects the duplicate, as does a unique index of %s.", all(held)), from
 	}
-	return document.Textf("The primary key of the claims decides, not a question."), nil
+	return document.Textf("The primary key of the claims rejects the duplicate."), nil
 }
 
 // exampleKey is one of this system.
@@ -93,14 +93,14 @@ func exampleKey(plan design.Plan) string {
 func swept(plan design.Plan) document.Text {
 	switch {
 	case elsewhere(plan):
-		return document.Textf("Delete what has expired every hour, in small pieces. With more than a million a day, use a table for each day, and empty it whole.")
+		return document.Textf("Delete expired rows every hour, in small batches. Above a million a day, use daily tables and truncate them.")
 	case plan.Sweeps.Is == "sweeper":
-		return document.Textf("Clean-up runs every %s. Claims with a stable time lie in a table for each day, which is emptied as a whole.", span(sweptEvery))
+		return document.Textf("Clean-up runs every %s. Claims with a stable time are stored in daily tables, each emptied at once.", span(sweptEvery))
 	case plan.Sweeps.Known():
-		return document.Textf("`oncebox sweep` removes them. Claims with a stable time lie in a table for each day, which is emptied as a whole.")
+		return document.Textf("`oncebox sweep` removes them. Claims with a stable time are stored in daily tables, each emptied at once.")
 	}
 	if len(those(plan, protectedHere)) == 0 {
 		return document.Textf("A `consumer.Sweeper` removes them, or `oncebox sweep`.")
 	}
-	return document.Textf("Nobody has seen clean-up run: [what to do](#partitions).").Toned(document.Risky)
+	return document.Textf("No clean-up was found: [what to do](#partitions).").Toned(document.Risky)
 }

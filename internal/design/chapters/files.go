@@ -8,10 +8,10 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// filesSection has the files that a plan is written as, word for word; of long ones what tells most.
+// filesSection shows the generated files verbatim, or excerpts of the long ones.
 func filesSection(plan design.Plan) (document.Section, bool) {
 	made, err := files.Make(plan, "")
-	if err != nil { // who writes the files is told why
+	if err != nil { // the command reports this error when it writes the files
 		return document.Section{}, false
 	}
 	intro := document.Textf("`oncebox design --code DIR` writes these files.")
@@ -22,7 +22,7 @@ func filesSection(plan design.Plan) (document.Section, bool) {
 		intro = append(intro, document.Textf(" They compile, and their tests pass on a real PostgreSQL. Put your handlers into `handlers_test.go`.")...)
 	}
 	section := document.Section{
-		ID: "files", Title: "Files", Page: testsPage, Unnumbered: true, Summary: "The same as files: what protects each action, fingerprints, tests, tables, alerts and clean-up",
+		ID: "files", Title: "Files", Page: testsPage, Unnumbered: true, Summary: "Generated files: the protection of each action, fingerprints, tests, tables, alerts and clean-up",
 		Blocks: []document.Block{document.Paragraph{Text: intro}},
 	}
 	for _, one := range made {
@@ -49,7 +49,7 @@ func fileBlocks(one files.File) []document.Block {
 		return []document.Block{document.Paragraph{Text: append(text, document.Textf(" They are in [](#constraints).")...)}}
 	}
 	if one.Long {
-		text = append(text, document.Textf(" This is a part of its %d lines:", strings.Count(one.Content, "\n"))...)
+		text = append(text, document.Textf(" An excerpt of its %d lines:", strings.Count(one.Content, "\n"))...)
 	}
 	parts := make([]string, len(one.Shown))
 	for i, part := range one.Shown {

@@ -25,13 +25,13 @@ func fingerprintsSection(plan design.Plan) (document.Section, bool) {
 	}
 	section := document.Section{
 		ID: "fingerprints", Title: "Fingerprints", Page: keysPage,
-		Summary: "Which fields tell that a known key came with something else, and what happens then",
+		Summary: "The fields that reveal a reused key, and how a reused key is handled",
 		Blocks: []document.Block{document.Paragraph{Text: document.Textf(
-			"The same key with other content is another intent, sent by mistake or by fraud. A fingerprint tells: a digest of what counts in the content.")}},
+			"A key that is reused with different content, by mistake or by fraud, stands for a different intent. A fingerprint detects this: it is a digest of the fields that must not change.")}},
 	}
 	if len(compares) == 0 {
 		section.Blocks[0] = document.Paragraph{Text: document.Textf(
-			"The same key with other content is another intent, sent by mistake or by fraud. A fingerprint, a digest of what counts in the content, would tell.")}
+			"A key that is reused with different content, by mistake or by fraud, stands for a different intent. A fingerprint, a digest of the fields that must not change, would detect this.")}
 	} else {
 		table := document.Table{Columns: []string{"Action", "Compared", "Left out"}}
 		for _, one := range alike(compares, func(a design.Action) []document.Text {
@@ -49,26 +49,26 @@ func fingerprintsSection(plan design.Plan) (document.Section, bool) {
 			about = plain("each action")
 		}
 		section.Blocks = append(section.Blocks, document.Paragraph{From: sources(open, placed), Text: document.Textf(
-			"**To be chosen** for %s: the fields which, if changed, mean that somebody wants something else, such as an amount. "+
-				"What differs between honest tries is left out: times, request ids, most headers.", about)})
+			"**To be chosen** for %s: the fields that distinguish one intent from another, such as an amount. "+
+				"Leave out fields that change between legitimate retries: timestamps, request ids, most headers.", about)})
 	}
 	return section, true
 }
 
-// uncompared are actions for which only keys count, with a person's reason or what comes of it.
+// uncompared describes the actions without a fingerprint, with the given reason or the consequence.
 func uncompared(actions []design.Action) (said []document.Block) {
 	for _, one := range alike(actions, func(a design.Action) []document.Text {
 		switch {
 		case a.Fingerprint.Why != "":
 			return []document.Text{document.Textf("%s.", a.Fingerprint.Why)}
 		case a.Key.Is.By == design.Other:
-			return []document.Text{plain("who sends it makes a key for each event.")}
+			return []document.Text{plain("the sender generates a key for each event.")}
 		case strings.HasPrefix(a.Key.Is.How, "the saga"):
-			return []document.Text{plain("the saga makes a key for each of its steps.")}
+			return []document.Text{plain("the saga generates a key for each step.")}
 		case a.Key.Is.How == "message id":
 			return []document.Text{plain("each message has an id of its own.")}
 		}
-		return []document.Text{plain("whatever comes under a known key is taken for a duplicate.")}
+		return []document.Text{plain("any content with a known key is treated as a duplicate.")}
 	}) {
 		said = append(said, document.Paragraph{
 			Text: document.Textf("%s %s nothing: %s", called(one.actions), verb(len(one.actions), "compares", "compare"), one.cells[0]),
@@ -90,7 +90,7 @@ func fingerprintFrom(a design.Action) []document.Source {
 
 func compared(a design.Action) document.Text {
 	if len(a.Compared) == 0 {
-		return plain("fields that nobody has named yet").Toned(document.Soft)
+		return plain("fields not specified yet").Toned(document.Soft)
 	}
 	return fields(a.Compared)
 }
@@ -111,13 +111,13 @@ func fields(some []design.Fact[string]) document.Text {
 	return lines(told...)
 }
 
-// reused says what becomes of a key that comes with something else.
+// reused describes how a reused key is handled.
 func reused(plan design.Plan, compares []design.Action) []document.Block {
-	text := document.Textf("Stored is a SHA-256 (`fp1`) over each field’s name, type and value, so `12` and `\"12\"` differ.")
+	text := document.Textf("The stored fingerprint is a SHA-256 (`fp1`) over each field’s name, type and value, so `12` and `\"12\"` differ.")
 	here := design.Plan{Facts: design.Facts{Actions: compares}}
 	requests := len(those(here, of(design.Request))) > 0
 	if len(those(here, of(design.Message, design.Webhook))) > 0 {
-		text = append(text, document.Textf(" If it differs, a message is not run, but kept for a person, as a dead letter of the class `key_reused`.")...)
+		text = append(text, document.Textf(" A message whose fingerprint differs is not handled. It becomes a dead letter of the class `key_reused`.")...)
 	}
 	if !requests {
 		return []document.Block{document.Paragraph{Text: text}}
@@ -125,7 +125,7 @@ func reused(plan design.Plan, compares []design.Action) []document.Block {
 	if elsewhere(plan) {
 		text = append(text, document.Textf(" A client gets this answer, which shows nothing of the first request:")...)
 	} else {
-		text = append(text, document.Textf(" A client gets this answer, which shows nothing of the first request. For clients that expect a 409 there is `KeyReusedStatus`.")...)
+		text = append(text, document.Textf(" A client gets this answer, which shows nothing of the first request. Set `KeyReusedStatus` for clients that expect 409.")...)
 	}
 	return []document.Block{document.Paragraph{Text: text}, document.Code{Language: "http", Text: keyReused}}
 }

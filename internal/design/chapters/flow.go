@@ -24,17 +24,16 @@ func worthDrawing(plan design.Plan, action design.Action) bool {
 		return len(action.Steps) >= 2
 	case design.Lease:
 		return enforced || len(plan.Actions) > 1
-	case design.Transaction: // others are told at once that it was there, or why not
+	case design.Transaction: // other kinds get their result at once
 		return action.Kind == design.Message && (enforced || len(plan.Actions) > 1)
 	}
 	return false
 }
 
-// requestFlow draws what becomes of a request or a message, by the rules of package dedup and of the front
-// door that it comes by.
+// requestFlow draws how a request or message is handled, by the rules of package dedup and of its entry point.
 func requestFlow(_ design.Plan, action design.Action) document.Drawing {
 	f := &flow{said: flowWordsOf(action)}
-	f.Title = action.Name + ": what becomes of " + f.said.start
+	f.Title = action.Name + ": handling of " + f.said.start
 	if action.Observes.Is {
 		f.said.start += ", once enforced"
 	}
@@ -62,7 +61,7 @@ func requestFlow(_ design.Plan, action design.Action) document.Drawing {
 	return f.Drawing
 }
 
-// flow is a drawing on its way.
+// flow is a drawing under construction.
 type flow struct {
 	drawing.Drawing
 	said flowWords
@@ -76,20 +75,20 @@ func (f *flow) way(from, to, label string, tone drawing.Tone) {
 	f.Ways = append(f.Ways, drawing.Way{From: from, To: to, Label: label, Tone: tone})
 }
 
-// next is a question to which an answer to the last one leads.
+// next adds a question that follows from an answer to the previous one.
 func (f *flow) next(from, id, text, answer string) {
 	f.ask(id, text, drawing.Question)
 	f.way(from, id, answer, drawing.Plain)
 }
 
-// leads ends the flow where an answer leads to.
+// leads adds the end state that an answer leads to.
 func (f *flow) leads(from, answer, end string, tone drawing.Tone) {
 	id := fmt.Sprintf("end_%d", len(f.Places))
 	f.Places = append(f.Places, drawing.Place{ID: id, Text: end, Kind: drawing.End, Tone: tone, Right: true})
 	f.way(from, id, answer, tone)
 }
 
-// held are the answers of a record that was there, as dedup.Decide has them.
+// held adds the verdicts of dedup.Decide for an existing record.
 func (f *flow) held(action design.Action) {
 	f.leads("status", "completed", f.said.replay, drawing.Good)
 	f.leads("status", "failed", f.said.refusal, drawing.Bad)
@@ -112,23 +111,23 @@ func (f *flow) recovered(action design.Action) {
 	case design.Repeat:
 		question = "released, or within " + design.Lasting(recovery.Window) + "?"
 	case design.Ask:
-		question, yes = "released? Else ask what has happened", "nothing"
+		question, yes = "released? Else look up the outcome", "no effect"
 	}
 	f.next("take", "again", question, "won")
 	if recovery.Path == design.Ask {
-		f.leads("again", "the effect", "COMPLETED", drawing.Good)
-		f.leads("again", "a refusal", "FAILED", drawing.Bad)
-		f.leads("again", "can’t tell", f.said.asked, drawing.Plain)
+		f.leads("again", "succeeded", "COMPLETED", drawing.Good)
+		f.leads("again", "refused", "FAILED", drawing.Bad)
+		f.leads("again", "unknown", f.said.asked, drawing.Plain)
 	} else {
 		f.leads("again", "no", f.said.unknown, drawing.Bad)
 	}
 	f.way("again", "run", yes, drawing.Go)
 }
 
-// flowWords are what becomes of it, in the words of who asks.
+// flowWords are the labels of a flow, worded for the kind of action.
 type flowWords struct {
 	start, run string
-	// What a repetition gets, by what has become of the first. After asked the other side is asked again.
+	// What a duplicate gets, by the state of the first attempt. After asked, the outcome is looked up again.
 	reused, replay, refusal, unknown, expired, busy, asked string
 	ends                                                   []flowEnd
 }
@@ -149,7 +148,7 @@ func flowWordsOf(action design.Action) flowWords {
 			unknown: "409 needs_reconciliation", expired: "410 key_expired", busy: "409 in_progress", asked: "409 needs_reconciliation",
 			ends: []flowEnd{
 				{"2xx, 3xx", "COMPLETED", drawing.Good}, {"409, 429 …", "released", drawing.Plain},
-				{"other 4xx", "FAILED", drawing.Bad}, {"5xx, crash", "next try takes it over", drawing.Plain},
+				{"other 4xx", "FAILED", drawing.Bad}, {"5xx, crash", "next attempt takes over", drawing.Plain},
 			},
 		}
 	case action.Kind != design.Message: // the program asks, and gets errors
@@ -159,7 +158,7 @@ func flowWordsOf(action design.Action) flowWords {
 			unknown: "error: unresolved", expired: "error: expired", busy: "error: busy", asked: "error: unresolved",
 			ends: []flowEnd{
 				{"success", "COMPLETED", drawing.Good}, {"permanent error", "FAILED", drawing.Bad},
-				{"no effect", "released", drawing.Plain}, {"else, crash", "next try takes it over", drawing.Plain},
+				{"no effect", "released", drawing.Plain}, {"other error, crash", "next attempt takes over", drawing.Plain},
 			},
 		}
 	}
@@ -169,7 +168,7 @@ func flowWordsOf(action design.Action) flowWords {
 		expired: "dead letter", busy: "redelivered", asked: "redelivered",
 		ends: []flowEnd{
 			{"success", "COMPLETED", drawing.Good}, {"permanent error", "FAILED, dead letter", drawing.Bad},
-			{"no effect", "released, redelivered", drawing.Plain}, {"else, crash", "redelivered", drawing.Plain},
+			{"no effect", "released, redelivered", drawing.Plain}, {"other error, crash", "redelivered", drawing.Plain},
 		},
 	}
 	if action.Recovery.Is.Path == design.Abandon {
@@ -179,7 +178,7 @@ func flowWordsOf(action design.Action) flowWords {
 		said.run = "run the handler in a transaction"
 		said.ends = []flowEnd{
 			{"success", "COMPLETED", drawing.Good}, {"permanent error", "FAILED, dead letter", drawing.Bad},
-			{"else, crash", "rolled back, redelivered", drawing.Plain},
+			{"other error, crash", "rolled back, redelivered", drawing.Plain},
 		}
 	}
 	return said

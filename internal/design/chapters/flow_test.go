@@ -65,7 +65,7 @@ func TestRequestFlow_ShowsEachWayOfARequest(t *testing.T) {
 		"run the handler 2xx, 3xx: COMPLETED",
 		"run the handler 409, 429 …: released",
 		"run the handler other 4xx: FAILED",
-		"run the handler 5xx, crash: next try takes it over",
+		"run the handler 5xx, crash: next attempt takes over",
 	}, flowOf(t, "orders", nil))
 }
 
@@ -87,7 +87,7 @@ func TestRequestFlow_MessagesComeAgainOrAreKept(t *testing.T) {
 		"status? running: redelivered",
 		"run the handler in a transaction success: COMPLETED",
 		"run the handler in a transaction permanent error: FAILED, dead letter",
-		"run the handler in a transaction else, crash: rolled back, redelivered",
+		"run the handler in a transaction other error, crash: rolled back, redelivered",
 	}, flowOf(t, "billing", nil), "there is no lease")
 }
 
@@ -95,8 +95,8 @@ func TestRequestFlow_FollowsTheRecoveryPathAndTheSettings(t *testing.T) {
 	t.Parallel()
 	for path, want := range map[design.Path][]string{
 		design.Ask: {
-			"take it over won: released? Else ask what has happened", "released? Else ask what has happened nothing: run the handler",
-			"released? Else ask what has happened can’t tell: redelivered",
+			"take it over won: released? Else look up the outcome", "released? Else look up the outcome no effect: run the handler",
+			"released? Else look up the outcome unknown: redelivered",
 		},
 		design.Decide:  {"take it over won: released?", "released? no: dead letter", "released? yes: run the handler"},
 		design.Abandon: {"take it over won: released?", "released? no: acknowledged, abandoned", "status? unknown: acknowledged, abandoned"},

@@ -7,13 +7,13 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// group is a row of a table: actions of which the same is said.
+// group is a table row shared by actions with equal cells.
 type group struct {
 	actions []design.Action
 	cells   []document.Text
 }
 
-// alike joins actions of which the same is to be said. Those without cells are left out.
+// alike groups the actions for which say returns equal cells. It omits those without cells.
 func alike(actions []design.Action, say func(design.Action) []document.Text) (groups []group) {
 	for _, one := range actions {
 		cells := say(one)

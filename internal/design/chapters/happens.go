@@ -5,7 +5,7 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// What may need somebody at night: the headings of the runbook, by their anchors.
+// The anchors of the runbook's entries.
 const (
 	stuck       = "stuck"
 	unknownEnd  = "unknown-end"
@@ -18,7 +18,7 @@ const (
 	partitions  = "partitions"
 )
 
-// happens says whether it can happen in this system.
+// happens reports whether a runbook entry applies to this system.
 func happens(plan design.Plan, what string) bool {
 	actions, _ := protected(plan)
 	has := func(holds func(design.Action) bool) bool { return len(some(actions, holds)) > 0 }
@@ -41,12 +41,12 @@ func happens(plan design.Plan, what string) bool {
 	return false
 }
 
-// owned says that an action has a record with a lease, or is to get one.
+// owned reports whether an action has a record with a lease, or is planned to get one.
 func owned(a design.Action) bool {
 	return a.Guard.Is == design.Lease || leased(a) || bare(a) && (a.Kind == design.Request || len(a.Calls) > 0)
 }
 
-// howTo leads to what to do about it.
+// howTo returns a "what to do" link to a runbook entry, or nil if the entry does not apply.
 func howTo(plan design.Plan, what string) document.Text {
 	if !happens(plan, what) {
 		return nil
@@ -54,7 +54,7 @@ func howTo(plan design.Plan, what string) document.Text {
 	return document.Textf(": %s", leads(plan, what, "what to do"))
 }
 
-// leads has words that lead to an entry of the runbook, if there is one.
+// leads links words to a runbook entry, if it applies.
 func leads(plan design.Plan, what, words string) document.Text {
 	if !happens(plan, what) {
 		return plain(words)
@@ -62,7 +62,7 @@ func leads(plan design.Plan, what, words string) document.Text {
 	return document.Text{{Text: words, To: "#" + what}}
 }
 
-// link has words that lead to a section, if there is one.
+// link links words to a section, if the document has it.
 func link(plan design.Plan, section func(design.Plan) (document.Section, bool), words string) document.Text {
 	if one, is := section(plan); is {
 		return document.Text{{Text: words, To: "#" + one.ID}}

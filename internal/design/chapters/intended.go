@@ -7,8 +7,7 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// intended proposes how an action is to go on after a crash, and for how long it is remembered, where
-// nothing protects it and nobody has said it.
+// intended proposes a key, recovery path, retention and lease for unprotected actions that do not specify them.
 func intended(plan design.Plan) design.Plan {
 	plan.Actions = slices.Clone(plan.Actions)
 	for i, a := range plan.Actions {
@@ -34,7 +33,7 @@ func propose[T any](fact *design.Fact[T], is T) {
 	}
 }
 
-// named is what can name an intent.
+// named proposes a key for an action.
 func named(a design.Action) design.Key {
 	switch a.Kind {
 	case design.Request:
@@ -45,15 +44,15 @@ func named(a design.Action) design.Key {
 		return design.Key{How: "the day or hour for which it runs", By: design.Derived}
 	case design.Message, design.Saga, design.Call:
 	}
-	return design.Key{How: "the id of what it is about, such as an order’s", By: design.Server}
+	return design.Key{How: "the id of its subject, such as an order", By: design.Server}
 }
 
-// proposed says that nobody has said it, and no program has it.
+// proposed reports whether a fact has no source but defaults.
 func proposed(from []document.Source) bool {
 	return !slices.ContainsFunc(from, func(one document.Source) bool { return one.By != document.Known })
 }
 
-// advised is the path that fits an action by what it does. It has none where nobody can see what that is.
+// advised returns the recovery path that fits an action's effects, or none if they are unknown.
 func advised(a design.Action) design.Recovery {
 	switch {
 	case a.Kind == design.Saga:
@@ -78,14 +77,14 @@ func advised(a design.Action) design.Recovery {
 	return repeat
 }
 
-// built are the actions that are protected. If there are none, it is all of them, and that nothing is yet.
+// built narrows the plan to its protected actions. If there are none, it keeps all and returns a note that says so.
 func built(plan design.Plan) (design.Plan, []document.Block) {
 	if elsewhere(plan) {
 		return plan, nil
 	}
 	held := those(plan, func(a design.Action) bool { return !bare(a) && a.Guard.Is != design.Own })
 	if len(held) == 0 && len(those(plan, bare)) > 0 {
-		return plan, []document.Block{document.Paragraph{Text: document.Textf("**Nothing is protected yet.** What follows holds when oncebox does it.")}}
+		return plan, []document.Block{document.Paragraph{Text: document.Textf("**Nothing is protected yet.** This section applies once oncebox is in use.")}}
 	}
 	plan.Actions = held
 	return plan, nil

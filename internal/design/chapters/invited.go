@@ -12,27 +12,27 @@ import (
 var tools = []struct{ module, rule, name, then, here string }{
 	{
 		"github.com/ThreeDotsLabs/watermill", "deduplicator", "Watermill’s `Deduplicator`",
-		"It notes a message before the handler runs. If that fails, the next delivery is “a duplicate”, and the message is lost.",
-		"A claim commits together with what the handler writes, and goes when that is rolled back.",
+		"It marks a message as seen before the handler runs. If the handler fails, the redelivery is dropped as a duplicate, and the message is lost.",
+		"A claim commits or rolls back together with the handler’s writes.",
 	},
 	{
 		"github.com/ThreeDotsLabs/watermill-nats", "nats-auto-ack", "watermill-nats without `ManualAck`",
-		"It acks by itself, also when the process stops or the handler fails: what was in flight is lost.",
-		"`consumer/nats` acks after COMMIT only. An adapter of Watermill’s own needs `ManualAck`.",
+		"It acks automatically, even when the process stops or the handler fails, so messages in flight are lost.",
+		"`consumer/nats` acks only after COMMIT. Watermill’s own adapter needs `ManualAck`.",
 	},
 	{
 		"github.com/ThreeDotsLabs/watermill-kafka", "kafka-newest-offset", "watermill-kafka’s first start",
-		"A new consumer group begins with the newest record. What was sent before is never handled.",
+		"A new consumer group starts at the newest record. Earlier records are never handled.",
 		"`consumer/kafka` begins with the oldest.",
 	},
 	{
 		"github.com/twmb/franz-go", "kafka-auto-commit", "Kafka’s auto-commit",
-		"franz-go commits records when they were polled. A process that dies loses what it had in flight.",
+		"franz-go commits records once they have been polled. A crash loses the records in flight.",
 		"`consumer/kafka` commits what was acked. A client of your own needs `DisableAutoCommit` or `AutoCommitMarks`.",
 	},
 	{
 		"github.com/ThreeDotsLabs/watermill-amqp", "amqp-unconfirmed", "RabbitMQ without confirms",
-		"A publisher that does not wait for them calls a message sent that the broker never had.",
+		"A publisher that does not wait for confirms can report success for a message that the broker never received.",
 		"The outbox waits for the broker’s answer. A publisher of your own needs `ConfirmDelivery`.",
 	},
 	{
@@ -41,8 +41,8 @@ var tools = []struct{ module, rule, name, then, here string }{
 		"`consumer/redis` reads the entries of any producer.",
 	},
 	{
-		"github.com/jackc/pgx/v5", "pool-in-handler", "The pool, in a handler",
-		"What it writes there is committed without the claim, and again with the next delivery.",
+		"github.com/jackc/pgx/v5", "pool-in-handler", "Using the pool in a handler",
+		"Those writes commit without the claim, and a redelivery repeats them.",
 		"Handlers take their transaction from `postgres.TxFrom`. In tests `postgres.GuardPool` finds those that don’t.",
 	},
 }
@@ -63,9 +63,9 @@ func invitedMistakes(plan design.Plan) (invited []mistake) {
 	}
 	invited = append(invited, payingMistakes(plan)...)
 	return append(invited, mistake{
-		name: document.Textf("The error of a unique index, caught"),
-		then: document.Textf("PostgreSQL has given the transaction up by then, and its COMMIT becomes a ROLLBACK."),
-		here: document.Textf("Write `ON CONFLICT DO NOTHING`. A handler that hides such an error is refused before COMMIT."),
+		name: document.Textf("Catching a unique violation"),
+		then: document.Textf("PostgreSQL has already aborted the transaction, and its COMMIT becomes a ROLLBACK."),
+		here: document.Textf("Write `ON CONFLICT DO NOTHING`. A handler that hides such an error fails before COMMIT."),
 		from: plan.Database.From,
 	})
 }
@@ -86,13 +86,13 @@ func payingMistakes(plan design.Plan) []mistake {
 	outside := some(calls, func(a design.Action) bool { return a.Guard.Is == design.Lease })
 	call := mistake{
 		name: document.Textf("A call to a provider inside a transaction"),
-		then: document.Textf("The card is charged, COMMIT fails, and the next try charges it again."),
-		here: document.Textf("Protect %s by a lease, and not by a transaction.", called(calls)),
+		then: document.Textf("The card is charged, COMMIT fails, and the next attempt charges it again."),
+		here: document.Textf("Protect %s with a lease instead of a transaction.", called(calls)),
 		from: sources(calls, from),
 	}
 	switch {
 	case len(inside) > 0:
-		call.here = document.Textf("%s %s it. Effects outside the database belong into a leased consumer.", called(inside), verb(len(inside), "does", "do")).Toned(document.Bad)
+		call.here = document.Textf("%s %s it. Effects outside the database belong in a leased consumer.", called(inside), verb(len(inside), "does", "do")).Toned(document.Bad)
 		call.from = sources(inside, from)
 	case len(outside) > 0:
 		call.here = document.Textf("No transaction %s open while %s %s.", map[bool]string{true: "may be", false: "is"}[elsewhere(plan)], called(outside), verb(len(outside), "runs", "run"))
@@ -102,14 +102,14 @@ func payingMistakes(plan design.Plan) []mistake {
 	if from := imported(plan, "github.com/stripe/stripe-go"); len(from) > 0 {
 		invited = append(invited, mistake{
 			name: document.Textf("A key made by stripe-go"),
-			then: document.Textf("Where none is set, it makes up a new one for each call. So a second run is a second charge."),
-			here: document.Textf("`provider.NewTransport` puts the intent’s own key in its place. Each client of Stripe needs it."), from: from,
+			then: document.Textf("If no key is set, it generates a new one for each call, so a second run is a second charge."),
+			here: document.Textf("`provider.NewTransport` replaces it with the intent’s provider key. Every Stripe client needs that transport."), from: from,
 		})
 	}
 	return invited
 }
 
-// builtWith says where somebody has named a part of the stack.
+// builtWith returns the sources that name this part of the stack.
 func builtWith(plan design.Plan, name string) (from []document.Source) {
 	stack := []design.Fact[string]{plan.Language, plan.Framework, plan.Database, plan.Broker}
 	for _, one := range plan.Actions {

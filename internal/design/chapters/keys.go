@@ -15,19 +15,19 @@ func keysSection(plan design.Plan) (document.Section, bool) {
 	if len(keyed) == 0 {
 		return document.Section{}, false
 	}
-	table := document.Table{Columns: []string{"Action", "Key", "For example", "Made by", "Unique for", "Because"}}
+	table := document.Table{Columns: []string{"Action", "Key", "Example", "Created by", "Scope", "Reason"}}
 	for _, one := range alike(keyed, func(a design.Action) []document.Text {
 		return []document.Text{keyOf(a), example(a), maker(a), scope(a), plain(a.Scope.Why)}
 	}) {
 		table.Rows = append(table.Rows, one.row(func(a design.Action) []document.Source { return once(a.Key.From, a.Scope.From) }))
 	}
-	primary := "A digest of the three is the primary key of its row."
+	primary := "A digest of key, action and scope is the primary key of its row."
 	if elsewhere(plan) {
-		primary = "The three are the primary key of its row."
+		primary = "Key, action and scope are the primary key of its row."
 	}
 	blocks := []document.Block{
-		document.Paragraph{Text: document.Textf("A key names an intent: something that somebody wants once. It stays the same on every try, " +
-			"and counts for one action and within its scope, such as one user. " + primary)},
+		document.Paragraph{Text: document.Textf("A key identifies an intent: an operation that must happen once. It is the same on every attempt, " +
+			"and is unique within one action and one scope, such as a user. " + primary)},
 		withoutEmpty(table),
 		document.Paragraph{Text: limits(plan)},
 	}
@@ -36,7 +36,7 @@ func keysSection(plan design.Plan) (document.Section, bool) {
 	}
 	return document.Section{
 		ID: "keys", Title: "Keys", Page: keysPage, Blocks: blocks,
-		Summary: "What names an intent, who makes it, and within what it is unique",
+		Summary: "The key that identifies each intent, who creates it, and its scope",
 	}, true
 }
 
@@ -45,10 +45,10 @@ func keyOf(a design.Action) document.Text {
 	how := a.Key.Is.How
 	if bare(a) && how != "" {
 		a.Guard = design.Fact[design.Guard]{}
-		return append(plain("to be: ").Toned(document.Soft), keyOf(a)...)
+		return append(plain("planned: ").Toned(document.Soft), keyOf(a)...)
 	}
 	if how == "" {
-		return plain("not said yet").Toned(document.Soft)
+		return plain("not specified").Toned(document.Soft)
 	}
 	for _, known := range []struct{ begins, told string }{
 		{"metadata ", "`%s` in the message’s metadata"},
@@ -75,13 +75,13 @@ func example(a design.Action) document.Text {
 func maker(a design.Action) document.Text {
 	switch a.Key.Is.By {
 	case design.Client:
-		return plain("whoever asks, once for each thing they want")
+		return plain("the client, once for each intent")
 	case design.Server:
-		return plain("this system, when it decides")
+		return plain("this system, when it creates the intent")
 	case design.Derived:
-		return plain("computed on each try, from the same fields")
+		return plain("computed on each attempt, from the same fields")
 	case design.Other:
-		return plain("who sends it")
+		return plain("the sender")
 	}
 	return nil
 }
@@ -89,11 +89,11 @@ func maker(a design.Action) document.Text {
 func scope(a design.Action) document.Text {
 	switch {
 	case !a.Scope.Known() && a.Kind == design.Call:
-		return plain("whom its caller names")
+		return plain("set by the caller")
 	case !a.Scope.Known():
-		return plain("not said yet").Toned(document.Soft)
+		return plain("not specified").Toned(document.Soft)
 	case a.Scope.Is == design.Everyone:
-		return plain("everybody")
+		return plain("global")
 	}
 	return plain("each " + string(a.Scope.Is))
 }
@@ -101,32 +101,32 @@ func scope(a design.Action) document.Text {
 func limits(plan design.Plan) document.Text {
 	text := document.Textf("**Limits.** A key has 1 to %d bytes, its scope up to %d. Others are refused.", dedup.MaxIDBytes, dedup.MaxScopeBytes)
 	if !elsewhere(plan) && len(those(plan, of(design.Message))) > 0 {
-		text = document.Textf("**Limits.** A key has up to %d bytes, its scope up to %d. Of a longer key, up to %d KiB, a digest is kept. "+
-			"Control characters are refused, and spaces at either end.", dedup.MaxIDBytes, dedup.MaxScopeBytes, dedup.MaxLongIDBytes>>10)
+		text = document.Textf("**Limits.** A key has up to %d bytes, its scope up to %d. A longer key, up to %d KiB, is stored as a digest. "+
+			"Control characters and leading or trailing spaces are rejected.", dedup.MaxIDBytes, dedup.MaxScopeBytes, dedup.MaxLongIDBytes>>10)
 	}
 	if len(those(plan, of(design.Message))) > 0 {
-		text = append(text, document.Textf(" A message without a key is not run, but kept for a person.")...)
+		text = append(text, document.Textf(" A message without a key is dead-lettered without being handled.")...)
 	}
 	if len(those(plan, of(design.Request))) > 0 {
-		text = append(text, document.Textf(" A request without one is refused with status 400.")...)
+		text = append(text, document.Textf(" A request without a key is refused with status 400.")...)
 	}
 	return text
 }
 
-// enough is how many keys may be made before two are alike with an even chance.
+// enough is the least acceptable number of keys for an even chance of a collision.
 const enough = 1e9
 
-// byChance says when two keys that people make up are the same.
+// byChance describes the risk that random keys collide.
 func byChance(keyed []design.Action) (said []document.Paragraph) {
 	for _, one := range alike(keyed, func(a design.Action) []document.Text {
 		if a.Key.Is.Bits == 0 {
 			return nil
 		}
 		keys := design.EvenChance(a.Key.Is.Bits)
-		text := document.Textf("are never the same in practice: they have %d random bits or more, and with these it takes %s of them for an even chance.", a.Key.Is.Bits, design.Rough(keys))
+		text := document.Textf("never collide in practice: with %d random bits or more, it takes %s keys for an even chance of a collision.", a.Key.Is.Bits, design.Rough(keys))
 		if keys < enough {
-			text = document.Textf("may be the same: with %d random bits %s of them are enough for an even chance, "+
-				"and then the second is taken for the first. Make them longer.", a.Key.Is.Bits, design.Rough(keys)).Toned(document.Bad)
+			text = document.Textf("can collide: with %d random bits, %s keys give an even chance of a collision, "+
+				"and the second intent is then treated as a duplicate. Use longer keys.", a.Key.Is.Bits, design.Rough(keys)).Toned(document.Bad)
 		}
 		return []document.Text{text}
 	}) {

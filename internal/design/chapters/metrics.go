@@ -10,7 +10,7 @@ import (
 // alertsFile has the alerts for any system.
 const alertsFile = "https://github.com/oncebox/oncebox/blob/main/docs/monitoring/alerts.yaml"
 
-// metric is a row: what is measured, when it tells somebody, and when it wakes somebody.
+// metric is a row of the table: a metric, and its thresholds for a warning and a page.
 type metric struct {
 	name, kind        string
 	tell, wake, means document.Text
@@ -25,7 +25,7 @@ func metricsSection(plan design.Plan) (document.Section, bool) {
 	if len(actions) == 0 {
 		return document.Section{}, false
 	}
-	table := document.Table{Columns: []string{"Metric", "Type", "Tells us", "Wakes us", "It means"}}
+	table := document.Table{Columns: []string{"Metric", "Type", "Warning", "Page", "Meaning"}}
 	all := append(duplicateMetrics(plan, actions), effectMetrics(plan, actions)...)
 	if !elsewhere(plan) {
 		all = append(all, serviceMetrics(plan, actions)...)
@@ -40,10 +40,10 @@ func metricsSection(plan design.Plan) (document.Section, bool) {
 	}
 	section := document.Section{
 		ID: "metrics", Title: "Metrics and alerts", Page: securityPage, Blocks: []document.Block{table},
-		Summary: "What is measured, from when on it matters, and whom it wakes",
+		Summary: "The metrics to watch, and the thresholds for warnings and pages",
 	}
 	text := document.Textf("No label holds a key or a user. These and more alerts are in [alerts.yaml](" + alertsFile + "), for Prometheus. " +
-		"Those for this system alone are written by `oncebox design --code DIR`.")
+		"`oncebox design --code DIR` writes the alerts specific to this system.")
 	if elsewhere(plan) {
 		text = document.Textf("Count these in the code that claims keys. No label may hold a key or a user: each would be a series of its own. " +
 			"`oncebox design --code DIR` writes the alerts for Prometheus.")
@@ -59,12 +59,12 @@ func duplicateMetrics(plan design.Plan, actions []design.Action) []metric {
 	compares := some(actions, func(a design.Action) bool { return (a.Fingerprint.Is || len(a.Compared) > 0) && a.Kind != design.Saga })
 	var wake document.Text
 	if costly := some(compares, costsMoney); len(costly) > 0 {
-		wake = document.Textf("one, where it is about money: %s", called(costly))
+		wake = document.Textf("one, where money is at stake: %s", called(costly))
 	}
 	refused := metric{
 		name: "idempotency_keys_created_total", kind: "counter", is: happens(plan, flooding), then: flooding,
 		tell:  document.Textf("`oncebox_flooded_total` grows, for %s", span(flood.Lasts)),
-		means: document.Textf("a client makes a new key for each try"),
+		means: document.Textf("a client makes a new key for each attempt"),
 	}
 	if elsewhere(plan) {
 		refused.tell = document.Textf("ten times as many as usual, for %s", span(10*time.Minute))
@@ -72,7 +72,7 @@ func duplicateMetrics(plan design.Plan, actions []design.Action) []metric {
 	return []metric{{
 		name: "idempotency_duplicates_blocked_total", kind: "counter", is: true,
 		tell:  document.Textf("more than %g a second, and %g × as many as usual, for %s", spike.Above[0], spike.Above[1], span(spike.Lasts)),
-		means: document.Textf("a sender repeats itself; all were blocked"),
+		means: document.Textf("a sender is repeating itself; all duplicates were blocked"),
 	}, {
 		name: "idempotency_lock_timeouts_total", kind: "counter", is: true, then: stuck,
 		tell:  document.Textf("any, for %s", span(busy.Lasts)),
@@ -103,14 +103,14 @@ func effectMetrics(plan design.Plan, actions []design.Action) []metric {
 		means: document.Textf("the tables grow"),
 	}
 	if elsewhere(plan) {
-		grows.tell, grows.wake = document.Textf("half as many rows again within a day"), nil
+		grows.tell, grows.wake = document.Textf("the row count grows by half within a day"), nil
 		grows.means = document.Textf("the business grows, or clean-up does not run")
 	}
 	return []metric{{
 		name: "idempotency_processing_duration_seconds", kind: "histogram", is: len(runs) > 0, from: sources(runs, timed),
 		tell:  slow(runs, thresholds["OnceboxHandlersSlow warn"]),
 		wake:  slow(runs, thresholds["OnceboxHandlersSlow page"]),
-		means: document.Textf("one run in a hundred comes near its timeout, where it is broken off and repeated"),
+		means: document.Textf("one run in a hundred is close to the timeout, at which it is cancelled and retried"),
 	}, {
 		name: "idempotency_orphan_reclaims_total", kind: "counter", is: happens(plan, splitBrain), then: stuck,
 		tell:  document.Textf("any, for %s", span(orphans.Lasts)),
@@ -118,7 +118,7 @@ func effectMetrics(plan design.Plan, actions []design.Action) []metric {
 	}, grows}
 }
 
-// slow says from when on a run is, by the timeouts of this system.
+// slow returns the latency thresholds, derived from the system's timeouts.
 func slow(runs []design.Action, limit threshold) document.Text {
 	groups := alike(runs, func(a design.Action) []document.Text {
 		timeout := a.Timeout.Or(handlerTimeout)

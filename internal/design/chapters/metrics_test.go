@@ -126,8 +126,8 @@ func TestMetrics_SlowIsMeasuredByTheTimeoutsOfTheSystem(t *testing.T) {
 
 func TestMetrics_WakeWhereItIsAboutMoney(t *testing.T) {
 	t.Parallel()
-	const money = "one, where it is about money: "
-	require.Contains(t, said(shop(nil)), "more than 50; any where it is about money: payments, transfers and orders")
+	const money = "one, where money is at stake: "
+	require.Contains(t, said(shop(nil)), "more than 50; any where money is at stake: payments, transfers and orders")
 	require.Contains(t, said(shop(nil)), money+"payments, transfers and orders")
 	require.Contains(t, said(shop(func(f *design.Facts) {
 		action(t, f, "orders").Damage = known(design.Damage{Kind: design.Patience})

@@ -13,28 +13,27 @@ type mistake struct {
 	// here says what keeps it from happening in this system, or what to do.
 	name, then, here document.Text
 	from             []document.Source
-	// rule is what a reader of programs calls it, who finds the places where it is made.
+	// rule is the name of the source check that finds this mistake.
 	rule string
 }
 
-// mistakesSection begins with what this program does, goes on with what its parts invite, and ends with what
-// anybody may get wrong.
+// mistakesSection lists the mistakes found in the program, then those specific to its stack, then the general ones.
 func mistakesSection(plan design.Plan) (document.Section, bool) {
 	if len(plan.Actions) == 0 {
 		return document.Section{}, false
 	}
 	section := document.Section{
 		ID: "mistakes", Title: "Mistakes to avoid", Page: securityPage,
-		Summary: "What others got wrong with the same tools, and what keeps it from happening here",
+		Summary: "Common mistakes with this stack, and how this system avoids them",
 	}
 	if made := noted(plan); len(made) > 0 {
 		section.Blocks = append(section.Blocks,
-			document.Paragraph{Text: document.Textf("**Made in this program:**")}, document.List{Items: made})
+			document.Paragraph{Text: document.Textf("**Found in this program:**")}, document.List{Items: made})
 	}
 	invited := slices.DeleteFunc(invitedMistakes(plan), func(one mistake) bool {
 		return one.rule != "" && slices.ContainsFunc(plan.Noted, func(f design.Finding) bool { return f.Rule == one.rule })
 	})
-	table := document.Table{Columns: []string{"Mistake", "Then", "Here"}}
+	table := document.Table{Columns: []string{"Mistake", "Consequence", "In this system"}}
 	if elsewhere(plan) {
 		table.Columns[2] = "Instead"
 	} else if len(those(plan, protectedHere)) == 0 {
@@ -48,10 +47,10 @@ func mistakesSection(plan design.Plan) (document.Section, bool) {
 	switch len(invited) {
 	case 0:
 	case 1:
-		section.Blocks = append(section.Blocks, document.Paragraph{Text: document.Textf("The first is invited by what this system is built of.")})
+		section.Blocks = append(section.Blocks, document.Paragraph{Text: document.Textf("The first is specific to this system’s stack.")})
 	default:
 		section.Blocks = append(section.Blocks, document.Paragraph{
-			Text: document.Textf("The first %s are invited by what this system is built of.", number(len(invited)))})
+			Text: document.Textf("The first %s are specific to this system’s stack.", number(len(invited)))})
 	}
 	section.Blocks = append(section.Blocks, table)
 	return section, true

@@ -75,7 +75,7 @@ func TestMistakes_ACallToAProviderInATransactionIsNamed(t *testing.T) {
 func TestMistakes_AreAboutWhatThereIs(t *testing.T) {
 	t.Parallel()
 	for said, name := range map[string]string{
-		"A button that is disabled": "orders", "Trusting the provider alone": "payments", "Whole answers, in clear text": "payments",
+		"A button that is disabled": "orders", "Trusting the provider alone": "payments", "Storing full answers in clear text": "payments",
 	} {
 		alone := func(name string) string {
 			return read(t, shop(func(f *design.Facts) { f.Actions = []design.Action{*action(t, f, name)} }), "mistakes")
@@ -84,5 +84,5 @@ func TestMistakes_AreAboutWhatThereIs(t *testing.T) {
 		require.NotContains(t, alone("billing"), said)
 	}
 	require.Contains(t, read(t, write(designtest.Shop()), "mistakes"), "Clean-up runs")
-	require.Contains(t, read(t, shop(func(f *design.Facts) { f.Sweeps = design.Fact[string]{} }), "mistakes"), "Nobody has seen clean-up run")
+	require.Contains(t, read(t, shop(func(f *design.Facts) { f.Sweeps = design.Fact[string]{} }), "mistakes"), "No clean-up was found")
 }

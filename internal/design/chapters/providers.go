@@ -19,7 +19,7 @@ func providersSection(plan design.Plan) (document.Section, bool) {
 	if len(called) == 0 {
 		return document.Section{}, false
 	}
-	table := document.Table{Columns: []string{"Provider", "Knows a key for", "We try for", "The same call again gets", "Source"}}
+	table := document.Table{Columns: []string{"Provider", "Remembers a key for", "Limit on attempts", "A retry returns", "Source"}}
 	var profiles []provider.Profile
 	var others []call
 	for _, one := range called {
@@ -36,7 +36,7 @@ func providersSection(plan design.Plan) (document.Section, bool) {
 	if len(profiles) == 0 {
 		return document.Section{
 			ID: "providers", Title: "Other services", Page: paymentsPage, Blocks: []document.Block{unasked(plan, others)},
-			Summary: "Who is called, and what to ask them",
+			Summary: "The services that are called, and what to ask their owners",
 		}, true
 	}
 	section := document.Section{
@@ -44,21 +44,21 @@ func providersSection(plan design.Plan) (document.Section, bool) {
 		Summary: "How long each provider recognises a repeated call, and what it does then",
 		Blocks: []document.Block{
 			document.Paragraph{Text: document.Textf(
-				"A charge can’t be rolled back. What keeps it single is a key that the provider knows it by, for as long as the provider remembers.")},
+				"A charge can’t be rolled back. An idempotency key prevents a second charge until the provider forgets the key.")},
 			table,
-			document.Paragraph{Text: document.Textf("**The key is made from that of the intent,** and is stored before the first call. " +
-				"Each try, on any machine, uses the stored one; none makes up a new one.")},
+			document.Paragraph{Text: document.Textf("**The provider key is derived from the intent’s key,** and is stored before the first call. " +
+				"Every attempt, on any machine, uses the stored key.")},
 		},
 	}
 	if !elsewhere(plan) {
 		section.Blocks = append(section.Blocks, carried(plan))
 	}
 	section.Blocks = append(section.Blocks, document.Paragraph{Text: document.Textf(
-		"**An answer that reports an earlier call is a success:** the payment is there, and is recorded. " +
-			"Whoever asks again gets what was recorded, and the provider is not called.")})
+		"**An answer that reports an earlier call is a success:** the payment exists, and is recorded. " +
+			"Later duplicates get the recorded answer, without a call to the provider.")})
 	if happens(plan, divergence) {
 		section.Blocks = append(section.Blocks, document.Paragraph{Text: document.Textf(
-			"**Whether both sides tell the same,** a comparison with the provider’s own list shows%s.", howTo(plan, divergence))})
+			"**To verify that our records match the provider’s,** compare them with its list of payments%s.", howTo(plan, divergence))})
 	}
 	if notes := particular(profiles); len(notes) > 0 {
 		section.Blocks = append(section.Blocks, document.List{Items: notes})
@@ -70,22 +70,22 @@ func providersSection(plan design.Plan) (document.Section, bool) {
 	return section, true
 }
 
-// unasked is about those of whom nothing is known: another service, or who sends mails.
+// unasked describes the called services that have no provider profile, such as a mail service.
 func unasked(plan design.Plan, others []call) document.Paragraph {
 	var names []document.Text
 	var from []document.Source
 	for _, one := range others {
 		names, from = append(names, plain(one.name)), once(from, one.from)
 	}
-	text := document.Textf("**Nobody has said whether a repeated call is recognised** at these: %s. Ask them: do they take a key, and for how long do they remember it? "+
-		"While that is open, it is safest that a person decides after a crash. Where the same twice does no harm, as with most mails, let it be repeated", all(names))
+	text := document.Textf("**It is unknown whether these services recognise a repeated call:** %s. Find out whether they accept an idempotency key, and how long they remember it. "+
+		"Until then, it is safest to let an operator decide after a crash. If a duplicate is harmless, as most mails are, allow retries", all(names))
 	if !elsewhere(plan) {
 		text = append(text, document.Textf(" (`consumer.SafeToRepeat`)")...)
 	}
 	return document.Paragraph{Text: append(text, plain(".")...), From: from}
 }
 
-// carried says who gives a call its key.
+// carried explains how calls get their provider keys.
 func carried(plan design.Plan) document.Paragraph {
 	ours := func(path string) (from []document.Source) {
 		for _, one := range plan.Imports {
@@ -100,7 +100,7 @@ func carried(plan design.Plan) document.Paragraph {
 			"The program’s calls get these keys from package `dedup/provider`.")}
 	}
 	said := document.Paragraph{From: ours(""), Text: document.Textf(
-		"Give the provider’s SDK an `http.Client` for that, with the transport of `provider.NewTransport`.")}
+		"To send these keys, give the provider’s SDK an `http.Client` with the transport from `provider.NewTransport`.")}
 	if len(said.From) > 0 {
 		said.Text = document.Textf("**The program does not do that yet:** it does not use `dedup/provider`. %s", said.Text).Toned(document.Bad)
 	}
@@ -132,22 +132,22 @@ func calledBy(plan design.Plan) (called []call) {
 	return called
 }
 
-// tries says for how long an action calls a provider again, by the paths of those who do.
+// tries describes how long calls to the provider are retried, by the recovery paths of its callers.
 func (c call) tries() document.Text {
 	profile, _ := design.Profile(c.name)
 	groups := alike(c.by, func(a design.Action) []document.Text {
 		switch {
 		case bare(a):
-			return []document.Text{plain("as often as somebody asks").Toned(document.Bad)}
+			return []document.Text{plain("no limit: every duplicate makes a call").Toned(document.Bad)}
 		case goes(design.Repeat)(a):
 			if length := min(tries(profile), a.Recovery.Is.Window); length > 0 {
 				return []document.Text{plain(span(length))}
 			}
-			return []document.Text{plain("one call; if its answer is lost, a person decides")}
+			return []document.Text{plain("one call; if its answer is lost, an operator decides")}
 		case goes(design.Ask)(a):
-			return []document.Text{plain("one call; if its answer is lost, they are asked first")}
+			return []document.Text{plain("one call; if its answer is lost, the outcome is looked up first")}
 		case goes(design.Decide)(a):
-			return []document.Text{plain("one call; if its answer is lost, a person decides")}
+			return []document.Text{plain("one call; if its answer is lost, an operator decides")}
 		case goes(design.Abandon)(a):
 			return []document.Text{plain("one call")}
 		}
@@ -185,8 +185,8 @@ func memory(profile provider.Profile) document.Text {
 
 var replays = map[provider.Replay]document.Text{
 	provider.OriginalAnswer: plain("the first answer"),
-	provider.CurrentState:   plain("the payment as it is now"),
-	provider.Conflict:       plain("a refusal that reports the first"),
+	provider.CurrentState:   plain("the payment’s current state"),
+	provider.Conflict:       plain("an error that refers to the first call"),
 	provider.NoReplay:       plain("a second payment").Toned(document.Bad),
 }
 
@@ -199,7 +199,7 @@ func source(profile provider.Profile) document.Text {
 	return document.Text{{Text: host, To: profile.Source}, {Text: ", " + profile.SourceDate}}
 }
 
-// particular is what one has to know of the providers that are called.
+// particular returns notes on the quirks of these providers.
 func particular(profiles []provider.Profile) (notes []document.Paragraph) {
 	said := make(map[string][]document.Text) // by company
 	note := func(holds func(provider.Profile) bool, format string, args ...any) {
@@ -216,17 +216,17 @@ func particular(profiles []provider.Profile) (notes []document.Paragraph) {
 	named := func(profile provider.Profile) func(provider.Profile) bool {
 		return func(one provider.Profile) bool { return one.Name == profile.Name }
 	}
-	note(named(provider.StripeV1()), "an answer with status 500 is repeated, too. It says nothing of the money, so it is no failure.")
-	note(named(provider.Adyen()), "the field `reference` keeps no payment single. The header `%s` does.", provider.Adyen().Header)
-	note(named(provider.PayPalOrdersV2()), "keys are remembered for 72 hours if you ask for it.")
+	note(named(provider.StripeV1()), "an answer with status 500 is replayed, too. It does not show whether money moved, so it is not treated as a failed payment.")
+	note(named(provider.Adyen()), "the field `reference` does not prevent a duplicate payment. The header `%s` does.", provider.Adyen().Header)
+	note(named(provider.PayPalOrdersV2()), "keys are remembered for 72 hours on request.")
 	note(func(one provider.Profile) bool { return one.Regional },
-		"a key is known only in the region to which it was sent. The next try has to go there, too.")
+		"a key is known only in the region to which it was sent. Retries must go to the same region.")
 	note(func(one provider.Profile) bool {
 		return one.Replay != provider.NoReplay && one.ComparesParameters != provider.Yes
-	}, "the first payment may be the answer although the amount differs. So we compare it ourselves.")
+	}, "a retry may return the first payment even if the amount differs, so we compare the amount ourselves.")
 	note(func(one provider.Profile) bool {
 		return one.Replay != provider.NoReplay && one.RemembersErrors != provider.Yes
-	}, "the key is forgotten of a call that ended in an error or without an answer. It is not made again, before somebody has asked what became of it.")
+	}, "the key is forgotten if a call ends in an error or without an answer. Such a call is not retried until its outcome has been looked up.")
 	for _, one := range profiles {
 		of := design.Company(one.Name)
 		if len(said[of]) > 0 {
@@ -237,7 +237,7 @@ func particular(profiles []provider.Profile) (notes []document.Paragraph) {
 	return notes
 }
 
-// forgotten says whether we remember for long enough.
+// forgotten warns of each retention that is shorter than a provider window.
 func forgotten(plan design.Plan) (said []document.Block) {
 	for _, a := range plan.Actions {
 		for _, one := range a.Calls {
@@ -246,14 +246,14 @@ func forgotten(plan design.Plan) (said []document.Block) {
 				continue
 			}
 			said = append(said, document.Paragraph{From: a.Retention.From, Text: document.Textf(
-				"`%s` forgets its keys after %s, sooner than %s does (%s). Keep them for longer: else a payment that is asked for again gets the answer to the first.",
+				"`%s` forgets its keys after %s, sooner than %s does (%s). Keep them longer, or a payment requested again in between gets the first payment’s answer.",
 				a.Name, span(a.Retention.Is), design.Company(one.Is), span(profile.Window))})
 		}
 	}
 	return said
 }
 
-// written are names that are not written as they begin.
+// written holds the names that have capitals in the middle.
 var written = map[string]string{"paypal": "PayPal", "gocardless": "GoCardless", "truelayer": "TrueLayer"}
 
 // api names what a profile is of: "Stripe v1", "PayPal Orders v2".

@@ -21,11 +21,11 @@ func requestsSection(plan design.Plan) (document.Section, bool) {
 		return document.Section{}, false
 	}
 	section := document.Section{
-		ID: "requests", Title: "What a message goes through", Page: "02-request-handling",
-		Summary: "Who is first when the same comes several times at once, and what the others get",
+		ID: "requests", Title: "How a message is handled", Page: "02-request-handling",
+		Summary: "Which of several concurrent duplicates runs, and what the others get",
 	}
 	if len(those(plan, of(design.Request, design.Webhook))) > 0 {
-		section.Title = "What a request goes through"
+		section.Title = "How a request is handled"
 	}
 	section.Blocks = notYet
 	said := elsewhereRequests(plan)
@@ -42,7 +42,7 @@ func requestsSection(plan design.Plan) (document.Section, bool) {
 	}
 	for _, one := range worth {
 		section.Blocks = append(section.Blocks,
-			document.Paragraph{Text: document.Textf("Drawn for `%s`:", one.Name), From: one.Places},
+			document.Paragraph{Text: document.Textf("The flow for `%s`:", one.Name), From: one.Places},
 			document.Figure{Drawing: requestFlow(plan, one), Beside: said})
 		said = nil
 	}
@@ -52,34 +52,34 @@ func requestsSection(plan design.Plan) (document.Section, bool) {
 // requests is the way of a request, or a message, with oncebox.
 func requests(plan design.Plan, within, outside []design.Action) []document.Block {
 	said := []document.Block{document.Paragraph{Text: document.Textf(
-		"**The database decides who is first.** Each try inserts a row with the same primary key, its claim, by `INSERT … ON CONFLICT DO NOTHING`. " +
-			"However many come at once, PostgreSQL lets one in.")}}
+		"**The database picks one winner.** Each attempt inserts a claim, a row whose primary key identifies the intent, with `INSERT … ON CONFLICT DO NOTHING`. " +
+			"However many attempts arrive at once, only one insert succeeds.")}}
 	if len(those(plan, func(a design.Action) bool { return a.Fingerprint.Is })) > 0 {
 		said = append(said, document.Paragraph{Text: document.Textf(
-			"**The content is compared before the status,** by its [fingerprint](#fingerprints), so that no status hides a key that was used for something else.")})
+			"**The content is compared before the status,** by its [fingerprint](#fingerprints), so a reused key is detected in every status.")})
 	}
 	said = append(said, meanwhile(plan)...)
 	if len(within) > 0 {
 		said = append(said, document.Paragraph{
-			Text: document.Textf("**What stays in the database is there with its claim, or not at all.** For %s, effect and claim are one transaction.",
+			Text: document.Textf("**Database writes commit with their claim, or not at all.** For %s, effect and claim are one transaction.",
 				called(within)),
 			From: sources(within, func(a design.Action) []document.Source { return a.Guard.From }),
 		})
 	}
 	if len(outside) > 0 {
 		said = append(said, document.Paragraph{
-			Text: document.Textf("**A lease keeps others out** while %s %s running. "+
-				"When it is over, another may take over: one `UPDATE` checks status, version and time, and changes them. Two can’t both win, and a lease that was renewed a moment ago is not stolen:",
+			Text: document.Textf("**A lease keeps other processes out** while %s %s running. "+
+				"Once it expires, another process may take over with a single `UPDATE` that checks and changes status, version and expiry. Only one can win, and a lease that was just renewed is not taken:",
 				called(outside), verb(len(outside), "is", "are")),
 			From: sources(outside, func(a design.Action) []document.Source { return a.Guard.From }),
 		}, document.Code{Language: "sql", Text: takeover}, document.Paragraph{Text: document.Textf(
-			"From then on the first owner can write nothing more: its version is too old.")})
+			"The previous owner is then fenced: its version is out of date, so its writes are rejected.")})
 	}
 	return said
 }
 
-// drawn are the actions whose ways are worth a drawing: first requests, then what has a lease, since more can
-// become of it. One that nothing protects yet is drawn as it is to be.
+// drawn returns the actions worth a diagram: requests first, then leased actions, which have more outcomes. An
+// unprotected action is drawn as planned.
 func drawn(plan design.Plan) (worth []design.Action) {
 	inner := of(design.Message, design.Webhook, design.Job, design.Call)
 	for _, which := range []func(design.Action) bool{
@@ -105,16 +105,16 @@ func drawn(plan design.Plan) (worth []design.Action) {
 // meanwhile says what the second gets while the first is running.
 func meanwhile(plan design.Plan) (said []document.Block) {
 	if requests := those(plan, func(a design.Action) bool { return a.Kind == design.Request }); len(requests) > 0 {
-		text := document.Textf("**A second request meanwhile** gets status 409 at once, and is told when to come back (`Retry-After`). " +
-			"To wait would tie up a connection for each impatient click.")
+		text := document.Textf("**A concurrent duplicate request** gets status 409 at once, and a `Retry-After` header. " +
+			"Waiting would tie up a connection for each impatient click.")
 		if plan.SecondTry.Is == design.Waits {
-			text = document.Textf("**A second request meanwhile** waits for the answer of the first. If that takes too long, it gets status 409 and is told when to come back (`Retry-After`).")
+			text = document.Textf("**A concurrent duplicate request** waits for the answer of the first. If that takes too long, it gets status 409 and a `Retry-After` header.")
 		}
 		said = append(said, document.Paragraph{Text: because(text, plan.SecondTry.Why), From: plan.SecondTry.From})
 	}
 	if len(those(plan, func(a design.Action) bool { return a.Kind == design.Message })) > 0 {
 		said = append(said, document.Paragraph{Text: document.Textf(
-			"**A second message meanwhile** is held for a few seconds, and then goes back to its broker. It is never acknowledged, so nothing is lost if the first dies.")})
+			"**A concurrent duplicate message** is held for a few seconds, then returned to its broker. It is not acknowledged, so nothing is lost if the first attempt dies.")})
 	}
 	return said
 }

@@ -51,7 +51,7 @@ func TestRunbook_HasWhatCanHappenInThisSystem(t *testing.T) {
 }
 
 // over is followed by what one can see.
-var over = regexp.MustCompile(`Over when \S+ \S+`)
+var over = regexp.MustCompile(`Resolved when \S+ \S+`)
 
 func TestRunbook_EachEntrySaysWhenItIsOver(t *testing.T) {
 	t.Parallel()

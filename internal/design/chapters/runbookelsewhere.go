@@ -13,42 +13,42 @@ func runbookElsewhere(plan design.Plan) []entry {
 	say := statements(plan)
 	return []entry{
 		{
-			id: stuck, title: "Something is held, and does not end", query: true, look: say(heldTooLong),
-			sign: document.Textf("Its row stays PROCESSING, and its lease is over."),
-			do:   after("The next try takes it over.", plan),
+			id: stuck, title: "An intent is stuck", query: true, look: say(heldTooLong),
+			sign: document.Textf("Its row stays PROCESSING, and its lease has expired."),
+			do:   after("The next attempt takes it over.", plan),
 			over: document.Textf("the query finds nothing."),
 		},
 		{
-			id: unknownEnd, title: "It is unknown whether something took effect", query: true, look: say(settledByHand),
+			id: unknownEnd, title: "An outcome is unknown", query: true, look: say(settledByHand),
 			sign: document.Textf("A process died during a call, or the answer was lost."),
-			do: document.Textf("Look at the other side first. The effect is there: set COMPLETED, as above, with the version that you have seen. It was refused: FAILED. " +
-				"Nothing has happened, and nothing is under way: delete the row, and the next try runs."),
-			over: document.Textf("no row is PROCESSING whose lease is over."),
+			do: document.Textf("Check the remote service first. If the effect happened, set COMPLETED as above, with the version that you read. If it was refused, set FAILED. " +
+				"If nothing happened and no call is in flight, delete the row, and the next attempt runs."),
+			over: document.Textf("no PROCESSING row has an expired lease."),
 		},
 		{
-			id: divergence, title: "A provider and we disagree", query: true, look: say(doneSince),
+			id: divergence, title: "Our records differ from a provider’s", query: true, look: say(doneSince),
 			sign: document.Textf("Export the provider’s payments with their idempotency keys, and compare them with what is COMPLETED here."),
-			do: document.Textf("Paid there, unknown here: complete the row, then book it. One key, several payments: refund all but one. " +
-				"Done here, not in the export: look for it at the provider before anybody charges again."),
-			over: document.Textf("both tell the same."),
+			do: document.Textf("If a payment is not recorded here, complete its row, then book it. If one key has several payments, refund all but one. " +
+				"If a completed row is not in the export, look for the payment at the provider before charging again."),
+			over: document.Textf("both lists match."),
 		},
 		{
-			id: splitBrain, title: "Two processes worked on the same", query: true, look: say(takenOver),
-			sign: document.Textf("A settlement updates no row, since its version is too old: a process froze, another took over, and the first came back. Count that."),
-			do:   document.Textf("Compare these with the provider, and refund what is there twice. Then find out why processes freeze."),
-			over: document.Textf("the count stands still."),
+			id: splitBrain, title: "Two processes handled the same intent", query: true, look: say(takenOver),
+			sign: document.Textf("The final `UPDATE` matches no row because its version is out of date: a process froze, another took over, and the first resumed. Count these cases."),
+			do:   document.Textf("Compare these rows with the provider’s list, and refund duplicate payments. Then find out why processes freeze."),
+			over: document.Textf("the count stops increasing."),
 		},
 		{
-			id: flooding, title: "A client makes too many keys", query: true, look: say(keysOfEach),
+			id: flooding, title: "A client creates too many keys", query: true, look: say(keysOfEach),
 			sign: document.Textf("The table grows faster than the business."),
-			do:   document.Textf("Block that client where requests come in, or talk to it."),
-			over: document.Textf("nobody stands out."),
+			do:   document.Textf("Block that client at the ingress, or contact its owner."),
+			over: document.Textf("no client stands out."),
 		},
 		{
 			id: parkedSagas, title: "A saga needs an operator",
-			sign: document.Textf("Some of its steps are done, and it can go neither on nor back."),
-			do:   document.Textf("Fix the cause, then let it try that step again. What you do by hand, write down as done, or it is done twice."),
-			over: document.Textf("each saga is completed, or undone."),
+			sign: document.Textf("Some of its steps are done, and it can neither continue nor be compensated."),
+			do:   document.Textf("Fix the cause, then retry the step. If you perform a step manually, record it as done, or it runs twice."),
+			over: document.Textf("every saga is completed or compensated."),
 		},
 		{
 			id: partitions, title: "The table grows", query: true, look: say(forget),

@@ -18,36 +18,36 @@ func seldom(plan design.Plan) []entry {
 	return []entry{
 		{
 			id: parkedSagas, title: "A saga needs an operator",
-			sign: document.Textf("Some of its steps are done, and it can go neither on nor back."),
+			sign: document.Textf("Some of its steps are done, and it can neither continue nor be compensated."),
 			look: "oncebox saga list" + saga + " --reasons\n" +
 				"oncebox saga retry \"$INSTANCE\" --why \"the provider is back\"",
-			do: document.Textf("Fix the cause first. What you have done by hand is `mark-done`; what nobody wants any more, `turn-back`. "+
-				"If it is UNKNOWN, resolve its record %s: the saga then goes on by itself.", leads(plan, unknownEnd, "first")),
+			do: document.Textf("Fix the cause first. Use `mark-done` for a step that you performed manually, and `turn-back` to compensate a saga that is no longer wanted. "+
+				"If it is UNKNOWN, resolve its record %s: the saga then resumes automatically.", leads(plan, unknownEnd, "first")),
 			over: document.Textf("`oncebox saga list` prints `none`."),
 		},
 		{
 			id: deadLetters, title: "Messages were dead-lettered",
-			sign: document.Textf("They are kept whole, and the queue has gone on."),
+			sign: document.Textf("They are stored in full, and no longer block the queue."),
 			look: "oncebox dead list --reasons\n" +
 				"oncebox dead redrive --consumer " + shellWord(consumerOf(plan)) + " --why \"the cause is fixed\"",
-			do: document.Textf("Fix the cause first. Those of the class `key_reused` would be refused again: let their sender make new keys, then `drop` them. " +
-				"Nothing runs twice by this."),
+			do: document.Textf("Fix the cause first. Dead letters of the class `key_reused` would be rejected again: have their sender use new keys, then `drop` them. " +
+				"A redrive runs nothing twice."),
 			over: document.Textf("`oncebox dead list` prints `none`."),
 		},
 		{
-			id: relayBehind, title: "The outbox is not emptied",
-			sign: document.Textf("What was done is stored, but not published. Nothing is lost."),
+			id: relayBehind, title: "The outbox has a backlog",
+			sign: document.Textf("Messages are stored, but not yet published. Nothing is lost."),
 			look: "oncebox outbox status\noncebox outbox parked --dead",
-			do: document.Textf("If no relay lives, start the program that has one. If the broker is unavailable, fix that. " +
-				"A dead message holds up those with its key: fix what `ERROR` says, then `oncebox outbox retry --dead`."),
+			do: document.Textf("If no relay is running, start the program that has one. If the broker is unavailable, fix that. " +
+				"A dead message blocks later ones with its ordering key: fix the cause shown under `ERROR`, then run `oncebox outbox retry --dead`."),
 			over: document.Textf("`OLDEST` is `-`."),
 		},
 		{
 			id: partitions, title: "The tables grow",
-			sign: document.Textf("There are no partitions to make or drop: 64 tables take turns, one a day, and clean-up empties the oldest."),
+			sign: document.Textf("There are no partitions to create or drop: 64 daily tables are used in rotation, and clean-up empties the oldest."),
 			look: "oncebox sweep status\noncebox sweep",
-			do:   document.Textf("The second does it now, and says what is in the way: mostly a transaction that somebody left open."),
-			over: document.Textf("`oncebox sweep status` shows minutes for each part."),
+			do:   document.Textf("`oncebox sweep` cleans up now and reports what blocks it, usually a transaction that was left open."),
+			over: document.Textf("`oncebox sweep status` shows that each part was swept minutes ago."),
 		},
 	}
 }

@@ -19,9 +19,9 @@ func sagasSection(plan design.Plan) (document.Section, bool) {
 	}
 	section := document.Section{
 		ID: "sagas", Title: "Sagas", Page: paymentsPage,
-		Summary: "What is done in several steps, and how it is undone when one fails",
+		Summary: "Operations with several steps, and how they are compensated when a step fails",
 		Blocks: []document.Block{document.Paragraph{Text: document.Textf(
-			"A saga does several steps that no transaction spans. Each has a row that says how far it is, so after a crash another process goes on where the last one stopped.")}},
+			"A saga runs steps that cannot share a transaction. Its progress is stored in a row, so after a crash another process resumes where the last one stopped.")}},
 	}
 	for _, one := range sagas {
 		section.Blocks = append(section.Blocks, document.Heading{ID: "saga-" + anchor(one.Name), Title: mono(one.Name)})
@@ -34,7 +34,7 @@ func sagaOf(plan design.Plan, a design.Action) []document.Block {
 	var blocks []document.Block
 	if key := keyOf(a); a.Key.Known() {
 		blocks = append(blocks, document.Paragraph{From: a.Key.From, Text: document.Textf(
-			"Its key is %s. Who starts it again under that key joins it, and gets its result.", key)})
+			"Its key is %s. A second start with that key joins the existing saga, and gets its result.", key)})
 	}
 	if len(a.Steps) == 0 {
 		return append(blocks, document.Paragraph{From: placed(a), Text: document.Textf("Its steps are not known: no runner has stored them yet.")})
@@ -63,8 +63,7 @@ func sagaOf(plan design.Plan, a design.Action) []document.Block {
 
 func times(number int) string { return fmt.Sprintf("%d %s", number, verb(number, "time", "times")) }
 
-// drawSaga draws what can become of a saga. That of steps which no program would be let have is an error;
-// the list tells what is wrong with them.
+// drawSaga draws the states of a saga. It returns an error for invalid steps, whose faults the list of steps shows.
 func drawSaga(a design.Action) (document.Drawing, error) {
 	rules, err := json.Marshal(a.Steps)
 	if err != nil {
@@ -80,9 +79,9 @@ func where(step design.Step) document.Text {
 		return plain("a write in the saga’s own database")
 	case "leased":
 		if step.By == "" {
-			return plain("a call to the outside, with a key of its own")
+			return plain("an external call with its own key")
 		}
-		return document.Textf("a call to the outside, with a key of its own, by `%s`", step.By)
+		return document.Textf("an external call with its own key, by `%s`", step.By)
 	case "commanded":
 		return plain("a command to another service, which answers")
 	}
@@ -96,19 +95,19 @@ func back(steps []design.Step, i int) document.Text {
 	case step.Pivot:
 		return plain("from here on nothing is compensated")
 	case i == len(steps)-1:
-		return plain("nothing comes after it that could fail")
+		return plain("no later step can fail")
 	case slices.ContainsFunc(steps[:i], func(s design.Step) bool { return s.Pivot }):
-		return plain("it stays")
+		return plain("it is never compensated")
 	case step.Harmless:
-		return plain("nothing needs to be undone")
+		return plain("it needs no compensation")
 	case step.Undo == "commanded":
-		return plain("another command undoes it")
+		return plain("another command compensates it")
 	case step.Undo == "leased":
-		return plain("another call undoes it")
+		return plain("another call compensates it")
 	case step.Undo != "":
-		return plain("another write undoes it")
+		return plain("another write compensates it")
 	}
-	return plain("it can’t be undone").Toned(document.Bad)
+	return plain("it has no compensation").Toned(document.Bad)
 }
 
 // explained says how to read the drawing of a saga.
@@ -117,14 +116,14 @@ func explained(plan design.Plan, a design.Action) []document.Block {
 	has := func(holds func(design.Step) bool) bool { return slices.ContainsFunc(a.Steps, holds) }
 	if has(func(s design.Step) bool { return s.Undo != "" }) {
 		said = append(said, document.Paragraph{Text: document.Textf(
-			"**What fails goes back:** the steps that were done are undone, the last one first.")})
+			"**If a step fails,** the completed steps are compensated in reverse order.")})
 	}
 	if has(func(s design.Step) bool { return s.Kind != "local" }) {
 		said = append(said, document.Paragraph{Text: document.Textf(
-			"**A lost answer is no refusal.** Whether a step took effect is found out before anything is undone.")})
+			"**A lost answer does not count as a failure.** The step’s outcome is established before anything is compensated.")})
 	}
 	return append(said, document.Paragraph{Text: document.Textf(
-		"**What can go neither on nor back is parked,** until somebody decides%s.", howTo(plan, parkedSagas))})
+		"**A saga that can neither continue nor be compensated is parked** until an operator decides%s.", howTo(plan, parkedSagas))})
 }
 
 // anchor is a name as links have it.

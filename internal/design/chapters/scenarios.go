@@ -7,7 +7,7 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// scenario is a test: what comes, what it gets, and what holds whatever happens.
+// scenario is a test: its input, expected result and invariant.
 type scenario struct {
 	name, comes, gets, always document.Text
 	from                      []document.Source
@@ -25,7 +25,7 @@ func testsSection(plan design.Plan) (document.Section, bool) {
 	if sagas := some(actions, func(a design.Action) bool { return len(a.Steps) > 1 }); len(sagas) > 0 {
 		found = append(found, sagaScenarios(sagas[0])...)
 	}
-	table := document.Table{Columns: []string{"Test", "Comes", "Gets", "Always"}}
+	table := document.Table{Columns: []string{"Test", "Input", "Expected result", "Invariant"}}
 	for _, one := range found {
 		table.Rows = append(table.Rows, document.Row{
 			Cells: []document.Text{one.name, one.comes, one.gets, one.always}, From: one.from,
@@ -33,21 +33,21 @@ func testsSection(plan design.Plan) (document.Section, bool) {
 	}
 	if first.Observes.Is {
 		intro = append(intro, document.Paragraph{
-			Text: document.Textf("Duplicates still pass in `%s`. This holds when that has ended.", first.Name), From: first.Observes.From,
+			Text: document.Textf("Duplicates are not blocked yet in `%s`. These results apply once they are.", first.Name), From: first.Observes.From,
 		})
 	}
-	text := document.Textf("They run against a real PostgreSQL: a fake has no races. `oncebox design --code DIR` writes such tests for each action.")
+	text := document.Textf("These tests run against a real PostgreSQL: a fake cannot reproduce races. `oncebox design --code DIR` writes such tests for each action.")
 	if elsewhere(plan) {
-		text = document.Textf("Run them against the real database: a fake has no races.")
+		text = document.Textf("Run these tests against the real database: a fake cannot reproduce races.")
 	}
 	return document.Section{
 		ID: "tests", Title: "Tests", Page: testsPage, Blocks: append(intro, document.Paragraph{Text: text}, table),
-		Summary: "What to try, what has to come of it, and what may never happen",
+		Summary: "Test scenarios, their expected results, and the invariants that they check",
 	}, true
 }
 
-// foremost is the action that most tests are about: of the costliest one that a client asks for, else one
-// that a message does, else any. Sagas have tests of their own.
+// foremost picks the action for most scenarios. Among the costliest it prefers a request, then a message, then a
+// webhook. Sagas have their own scenarios.
 func foremost(actions []design.Action) design.Action {
 	singles := some(actions, func(a design.Action) bool { return a.Kind != design.Saga })
 	if len(singles) == 0 {
@@ -62,7 +62,7 @@ func foremost(actions []design.Action) design.Action {
 	return costliest[0]
 }
 
-// effect is what there may be one of.
+// effect describes the effect that must happen only once.
 func effect(a design.Action) document.Text {
 	tables := tablesOf(a, func(design.Write) bool { return true })
 	row := verb(len(tables), "one row", "one row each")

@@ -58,15 +58,15 @@ func TestScenarios_AreInTheWordsOfTheSystem(t *testing.T) {
 			func(f *design.Facts) {
 				action(t, f, "orders").Writes = []design.Fact[design.Write]{known(design.Write{Table: "receipt"})}
 			}},
-		"Retention": {"the same, 8 days later | 410", "the same, 31 days later | 410",
+		"Retention": {"a duplicate, 8 days later | 410", "a duplicate, 31 days later | 410",
 			func(f *design.Facts) { action(t, f, "orders").Retention = known(30 * 24 * time.Hour) }},
 		"Lease": {"409 until 30 s have passed; then it runs", "409 until 2 minutes have passed; then it runs",
 			func(f *design.Facts) { action(t, f, "orders").Lease = known(2 * time.Minute) }},
-		"Recovery": {"409 until 30 s have passed; then it runs", "409 until 30 s have passed; then the other side is asked",
+		"Recovery": {"409 until 30 s have passed; then it runs", "409 until 30 s have passed; then the outcome is looked up",
 			func(f *design.Facts) { action(t, f, "orders").Recovery = known(design.Recovery{Path: design.Ask}) }},
-		"SecondTry": {"one gets the answer, the others that or 409", "all get the answer of the first",
+		"SecondTry": {"one gets the answer; the others get the same answer or 409", "all get the answer of the first",
 			func(f *design.Facts) { f.SecondTry = known(design.Waits) }},
-		"Scope": {"another user asks what became of that key", "somebody else uses that key",
+		"Scope": {"another user looks up that key", "another client uses that key",
 			func(f *design.Facts) { action(t, f, "orders").Scope = known(design.Everyone) }},
 		"Steps": {"charge, the second step of checkout", "pack, the second step of checkout",
 			func(f *design.Facts) {
@@ -74,7 +74,7 @@ func TestScenarios_AreInTheWordsOfTheSystem(t *testing.T) {
 				one.Steps = append([]design.Step{}, one.Steps...)
 				one.Steps[1].Name = "pack"
 			}},
-		"Pivot": {"charge and reserve are undone once", "nothing is undone after charge",
+		"Pivot": {"charge and reserve are compensated once", "nothing is compensated after charge",
 			func(f *design.Facts) {
 				one := action(t, f, "checkout")
 				one.Steps = append([]design.Step{}, one.Steps...)
@@ -100,8 +100,8 @@ func TestScenarios_OtherContentIsRefusedOnlyIfItIsCompared(t *testing.T) {
 			f.Actions = []design.Action{*one}
 		}), "tests")
 	}
-	require.Contains(t, alone(known(true)), "something else under that key | it is kept for a person")
-	require.Contains(t, alone(known(false)), "something else under that key | it is taken for the first, and dropped")
+	require.Contains(t, alone(known(true)), "different content with the same key | it is dead-lettered")
+	require.Contains(t, alone(known(false)), "different content with the same key | it is treated as a duplicate, and dropped")
 	with := known(false)
 	with.Why = "each number is ours"
 	require.Contains(t, alone(with), "that does not happen: each number is ours")
@@ -117,8 +117,8 @@ func TestBuildOrder_SaysHowFarEachStepIs(t *testing.T) {
 	told := read(t, written, "build-order")
 	require.Contains(t, told, "1 | Observe | done | it only looks | stop it |")
 	require.Contains(t, told, "2 | Enforce | now")
-	require.Contains(t, told, "3 | Watch | not known")
-	require.Contains(t, told, "What is not known leaves no trace")
+	require.Contains(t, told, "3 | Watch | unknown")
+	require.Contains(t, told, "A state is unknown if neither the program nor the database shows it")
 }
 
 func TestScenarios_AProviderThatForgetsIsNotCalledAgain(t *testing.T) {
@@ -128,9 +128,9 @@ func TestScenarios_AProviderThatForgetsIsNotCalledAgain(t *testing.T) {
 			action(t, f, "payments").Calls = []design.Fact[string]{known(provider)}
 		}), "tests")
 	}
-	require.Contains(t, calls("stripe-v1"), "the provider gets the same key again, and knows it")
+	require.Contains(t, calls("stripe-v1"), "the provider gets the same key and recognises the retry")
 	for _, forgets := range []string{"bank-transfer", "checkout.com", "somebody"} {
-		require.Contains(t, calls(forgets), "then it waits for a person, if a call may have arrived")
+		require.Contains(t, calls(forgets), "then it is parked for an operator, if a call may have arrived")
 	}
 }
 

@@ -11,10 +11,10 @@ import (
 
 const securityPage = "05-security-and-monitoring"
 
-// storedPrivately is a question that some answer for their own system, also where oncebox does not run.
+// storedPrivately is the one security topic that uses the system's own answers on other stacks, too.
 const storedPrivately = "Stored answers hold personal data"
 
-// securitySection says what becomes of those who mean harm, and of what nobody should see.
+// securitySection covers attacks and the protection of private data.
 func securitySection(plan design.Plan) (document.Section, bool) {
 	actions, intro := protected(plan)
 	if len(actions) == 0 {
@@ -41,24 +41,23 @@ func securitySection(plan design.Plan) (document.Section, bool) {
 			add(one.what, answers)
 		}
 	} else {
-		add("Someone uses another’s key", foreignKey(actions))
-		add("Someone guesses keys", guessed(actions))
-		add("Someone makes keys without end", endless(actions))
-		add("Someone sends messages of their own", forged(actions))
-		add("Something old is sent again", late(actions))
-		add("Someone takes over a session", stolen(actions))
-		add("A refusal gives something away", revealed(actions))
+		add("A client uses another client’s key", foreignKey(actions))
+		add("An attacker guesses keys", guessed(actions))
+		add("A client floods the system with keys", endless(actions))
+		add("An attacker forges messages", forged(actions))
+		add("An old key is sent again", late(actions))
+		add("An attacker hijacks a session", stolen(actions))
+		add("A rejection leaks information", revealed(actions))
 		add(storedPrivately, stored(actions))
 		add("Keys get into logs", logged(actions))
 	}
 	return document.Section{
 		ID: "security", Title: "Security", Page: securityPage, Blocks: append(intro, table),
-		Summary: "Whose keys count, what strangers get, and what is kept of answers",
+		Summary: "The scope of keys, what an attacker can learn, and how answers are stored",
 	}, true
 }
 
-// protected are the actions that oncebox lets take effect once. While there are none they are those that it
-// is to protect, and the paragraph says so.
+// protected returns the actions that oncebox protects. If there are none, it returns the unprotected ones and a note.
 func protected(plan design.Plan) ([]design.Action, []document.Block) {
 	if elsewhere(plan) {
 		return plan.Actions, nil
@@ -71,7 +70,7 @@ func protected(plan design.Plan) ([]design.Action, []document.Block) {
 		return nil, nil
 	}
 	return open, []document.Block{document.Paragraph{Text: document.Textf(
-		"Nothing is protected yet. This holds when the %s is done.", link(plan, buildOrderSection, "build order"))}}
+		"Nothing is protected yet. This section applies once the %s is complete.", link(plan, buildOrderSection, "build order"))}}
 }
 
 // some are the actions for which something holds.
@@ -79,7 +78,7 @@ func some(actions []design.Action, holds func(design.Action) bool) []design.Acti
 	return those(design.Plan{Facts: design.Facts{Actions: actions}}, holds)
 }
 
-// told is a paragraph for all actions of which the same is said. A format has their names as its %s.
+// told returns a paragraph for each group of actions with the same format, whose %s takes their names.
 func told(actions []design.Action, format func(design.Action) string, from func(design.Action) []document.Source) (said []document.Paragraph) {
 	for _, one := range alike(actions, func(a design.Action) []document.Text {
 		if text := format(a); text != "" {
@@ -102,40 +101,40 @@ func foreignKey(actions []design.Action) []document.Paragraph {
 	return told(some(actions, of(design.Request)), func(a design.Action) string {
 		switch a.Scope.Is {
 		case design.User, design.Account, design.Tenant:
-			return "In %s each " + string(a.Scope.Is) + " has keys of their own, so to this one it is a new key. " +
-				"Asked what became of it, `Lookup` says 404, as for any key that was never used."
+			return "In %s each " + string(a.Scope.Is) + " has separate keys, so the key counts as new. " +
+				"`Lookup` returns 404 for it, as for any unused key."
 		case design.Everyone:
-			return "Keys of %s belong to nobody: whoever sends one gets its answer. So nothing private may be in it."
+			return "Keys of %s are global: any client that sends a key gets its answer, so answers must hold no private data."
 		}
-		return "Nobody has said yet whose the keys of %s are. `Scope` must return who has signed in, and nothing that a client may choose."
+		return "The scope of the keys of %s is not specified. `Scope` must return the authenticated user, never a value that a client can choose."
 	}, scopeFrom)
 }
 
 func guessed(actions []design.Action) []document.Paragraph {
 	said := told(some(actions, of(design.Request)), func(design.Action) string {
-		return "The guard of %s refuses what can be guessed: order numbers, dates, counters. A random UUID has 122 bits of chance. " +
-			"`PredictableKeys` lets others pass, and is for callers who are trusted."
+		return "The guard of %s refuses guessable keys: order numbers, dates, counters. A random UUID has 122 random bits. " +
+			"`PredictableKeys` accepts guessable keys, and is meant for trusted callers."
 	}, keyFrom)
 	ours := func(a design.Action) bool {
 		return a.Kind != design.Request && (a.Key.Is.By == design.Server || a.Key.Is.By == design.Derived) && a.Key.Is.How != "message id"
 	}
 	return append(said, told(some(actions, ours), func(design.Action) string {
-		return "Keys of %s can be guessed, since they name what they are about. Only our own programs send them."
+		return "Keys of %s can be guessed, since they are business identifiers. Only our own programs send them."
 	}, keyFrom)...)
 }
 
 func endless(actions []design.Action) []document.Paragraph {
 	return told(some(actions, of(design.Request)), func(a design.Action) string {
 		if a.Scope.Is == design.Everyone {
-			return "Nothing limits new keys of %s, since they belong to nobody. Limit requests where they come in."
+			return "New keys of %s are not limited, since their scope is global. Limit the request rate at the ingress."
 		}
-		return fmt.Sprintf("More than %d new ones in a minute get 429 (`NewKeys`). No person clicks so often, and others notice nothing.", newKeys)
+		return fmt.Sprintf("More than %d new keys in a minute get 429 (`NewKeys`). No person clicks that often, and other clients are not affected.", newKeys)
 	}, scopeFrom)
 }
 
 func forged(actions []design.Action) []document.Paragraph {
 	said := told(some(actions, of(design.Webhook)), func(design.Action) string {
-		return "The door of %s checks the sender’s signature, or its secret, before it reads anything. Without it a request gets 401."
+		return "The endpoint of %s checks the sender’s signature, or its secret, before it reads anything. Without it a request gets 401."
 	}, placed)
 	queued := some(actions, func(a design.Action) bool { return a.Kind == design.Message && a.Topic.Known() })
 	if len(queued) == 0 {
@@ -153,7 +152,7 @@ func forged(actions []design.Action) []document.Paragraph {
 		topics = append(topics[:most-1], document.Textf("%d others", len(topics)-most+1))
 	}
 	return append(said, document.Paragraph{
-		Text: document.Textf("Whoever may publish to %s may use any key there. The broker’s rights have to say who that is.", all(topics)),
+		Text: document.Textf("Any producer that may publish to %s can use any key there. Restrict publishing with the broker’s permissions.", all(topics)),
 		From: sources(queued, func(a design.Action) []document.Source { return a.Topic.From }),
 	})
 }

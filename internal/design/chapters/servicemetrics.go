@@ -14,14 +14,14 @@ func serviceMetrics(plan design.Plan, actions []design.Action) []metric {
 	late, later := thresholds["OnceboxOutboxBehind warn"], thresholds["OnceboxOutboxBehind page"]
 	wake := document.Textf("more than %g", many.Above[0])
 	if costly := some(actions, func(a design.Action) bool { return costsMoney(a) && owned(a) }); len(costly) > 0 {
-		wake = document.Textf("%s; any where it is about money: %s", wake, called(costly))
+		wake = document.Textf("%s; any where money is at stake: %s", wake, called(costly))
 	}
 	watching := some(actions, func(a design.Action) bool { return a.Observes.Is })
 	return []metric{{
 		name: "oncebox_reconciliations_pending", kind: "gauge", is: happens(plan, unknownEnd), then: unknownEnd,
 		tell:  document.Textf("any, for %s", span(pending.Lasts)),
 		wake:  wake,
-		means: document.Textf("it is unknown whether something has taken effect"),
+		means: document.Textf("the outcome of an intent is unknown"),
 	}, {
 		name: "oncebox_provider_window_blocks_total", kind: "counter", is: happens(plan, divergence), then: divergence,
 		tell:  document.Textf("any in %s", span(forgot.Within)),
@@ -33,8 +33,8 @@ func serviceMetrics(plan design.Plan, actions []design.Action) []metric {
 	}, {
 		name: "oncebox_sagas_parked", kind: "gauge", is: happens(plan, parkedSagas), then: parkedSagas,
 		tell:  document.Textf("any, for %s", span(parked.Lasts)),
-		wake:  document.Textf("one that waits for %s", waits.seconds()),
-		means: document.Textf("something is half done, and can go neither on nor back"),
+		wake:  document.Textf("one parked for %s", waits.seconds()),
+		means: document.Textf("a saga is half done, and can neither continue nor be compensated"),
 	}, {
 		name: "oncebox_dead_letters_total", kind: "counter", is: happens(plan, deadLetters), then: deadLetters,
 		tell:  document.Textf("any, for %s", span(dead.Lasts)),
@@ -44,12 +44,12 @@ func serviceMetrics(plan design.Plan, actions []design.Action) []metric {
 		name: "oncebox_outbox_oldest_age_seconds", kind: "gauge", is: happens(plan, relayBehind), then: relayBehind,
 		tell:  document.Textf("above %s, for %s", late.seconds(), span(late.Lasts)),
 		wake:  document.Textf("above %s", later.seconds()),
-		means: document.Textf("what was done is not told to others yet"),
+		means: document.Textf("committed messages are not published yet"),
 	}, {
 		name: "oncebox_observed_total", kind: "counter", is: len(watching) > 0,
 		from:  sources(watching, func(a design.Action) []document.Source { return a.Observes.From }),
 		tell:  document.Textf("a duplicate in %s", called(watching)),
-		means: document.Textf("its effect was repeated, since duplicates still pass there; see %s", link(plan, buildOrderSection, "build order")),
+		means: document.Textf("its effect was repeated, since duplicates are not blocked there yet; see %s", link(plan, buildOrderSection, "build order")),
 	}, {
 		name: "oncebox_store_up", kind: "gauge", is: true,
 		wake:  document.Textf("0 for %s", span(thresholds["OnceboxStoreDown page"].Lasts)),
@@ -57,14 +57,14 @@ func serviceMetrics(plan design.Plan, actions []design.Action) []metric {
 	}}
 }
 
-// meanwhileAway says what becomes of what comes while the database is unavailable.
+// meanwhileAway describes what happens to messages and requests while the database is unavailable.
 func meanwhileAway(actions []design.Action) document.Text {
 	var told document.Text
 	if len(some(actions, of(design.Message))) > 0 {
 		told = append(told, plain("; messages wait at their broker")...)
 	}
 	if len(some(actions, of(design.Request, design.Webhook))) > 0 {
-		told = append(told, plain("; requests get 503, and come back")...)
+		told = append(told, plain("; requests get 503, and are retried")...)
 	}
 	return told
 }

@@ -7,26 +7,26 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// elsewhere says that oncebox does not run in this system, which is not of Go and PostgreSQL.
+// elsewhere reports whether the stack is other than Go and PostgreSQL, so that it cannot use oncebox.
 func elsewhere(plan design.Plan) bool {
 	return !strings.EqualFold(plan.Language.Is, "Go") || !onPostgres(plan)
 }
 
-// onPostgres is also so when nobody has named a database.
+// onPostgres reports whether the database is PostgreSQL or unspecified.
 func onPostgres(plan design.Plan) bool {
 	return !plan.Database.Known() || strings.HasPrefix(strings.ToLower(plan.Database.Is), "postgres")
 }
 
-// onMySQL is also so for MariaDB.
+// onMySQL reports whether the database is MySQL or MariaDB.
 func onMySQL(plan design.Plan) bool {
 	database := strings.ToLower(plan.Database.Is)
 	return strings.Contains(database, "mysql") || strings.Contains(database, "mariadb")
 }
 
-// bare says that nothing lets an action take effect once.
+// bare reports whether an action is known to be unprotected.
 func bare(a design.Action) bool { return a.Guard.Known() && a.Guard.Is == design.Nothing }
 
-// goes says what becomes of an action when its process dies.
+// goes returns a predicate for actions with one of these recovery paths.
 func goes(paths ...design.Path) func(design.Action) bool {
 	return func(a design.Action) bool {
 		for _, one := range paths {
@@ -38,10 +38,10 @@ func goes(paths ...design.Path) func(design.Action) bool {
 	}
 }
 
-// leased says that an action has a record with a lease.
+// leased reports whether an action has a record with a lease.
 var leased = goes(design.Repeat, design.Ask, design.Decide, design.Abandon)
 
-// of says that an action is of a kind.
+// of returns a predicate for actions of these kinds.
 func of(kinds ...design.Kind) func(design.Action) bool {
 	return func(a design.Action) bool {
 		for _, one := range kinds {
@@ -53,10 +53,10 @@ func of(kinds ...design.Kind) func(design.Action) bool {
 	}
 }
 
-// brokers are those whose names are written otherwise than in a program.
+// brokers maps brokers to their display names.
 var brokers = map[string]string{
 	"kafka": "Kafka", "nats": "NATS", "amqp": "RabbitMQ", "redis": "Redis",
-	"sql": "the queue in the database", "go channel": "the Go channel",
+	"sql": "the SQL queue", "go channel": "the Go channel",
 }
 
 // broker names who brings an action's messages.

@@ -4,9 +4,9 @@ import "time"
 
 // threshold is when an alert fires.
 type threshold struct {
-	// Above is what its expression compares with, in its order.
+	// Above holds the numbers that the alert's expression compares with, in order.
 	Above []float64
-	// Within is the time that it looks back, Lasts how long it must hold.
+	// Within is the range of the query, and Lasts how long the condition must hold.
 	Within, Lasts time.Duration
 }
 

@@ -16,7 +16,7 @@ func tooLate(plan design.Plan) (text document.Text) {
 		return len(those(plan, func(a design.Action) bool { return of(kinds...)(a) && a.Retention.Known() })) > 0
 	}
 	if kept(design.Request) {
-		text = append(text, document.Textf("A request whose key is past its time does not run again: for another %s it is refused with status 410.", span(refusedFor))...)
+		text = append(text, document.Textf("A request whose key has expired does not run again: for another %s it is refused with status 410.", span(refusedFor))...)
 	}
 	if kept(design.Message) {
 		if len(text) > 0 {
@@ -32,8 +32,8 @@ func removed(actions []design.Action) (text document.Text) {
 	messages := some(actions, of(design.Message))
 	runAgain := some(messages, undated)
 	if len(runAgain) < len(messages) {
-		text = document.Textf("A message whose key may have been removed is not run, but kept for a person, " +
-			"if its subscriber says when it was sent, as those of oncebox for Kafka and NATS do.")
+		text = document.Textf("A message whose key may have been removed is dead-lettered without being handled, " +
+			"if its subscriber reports when it was sent, as oncebox’s Kafka and NATS subscribers do.")
 	}
 	if len(runAgain) == 0 {
 		return text
@@ -50,10 +50,11 @@ func removed(actions []design.Action) (text document.Text) {
 		what = document.Textf("one for %s", either(nameEach(runAgain)))
 	}
 	return append(text, document.Textf(
-		"No subscriber for %s says when a message was sent: %s that comes after its key was removed runs again.", either(silent), what)...)
+		"Subscribers for %s do not report when a message was sent, so %s that arrives after its key was removed runs again.", either(silent), what)...)
 }
 
-// undated says that no subscriber for an action's broker calls consumer.WithStamp. People may have named it: "Redis Streams".
+// undated reports whether no subscriber for the action's broker calls consumer.WithStamp. The name may be free text,
+// such as "Redis Streams".
 func undated(a design.Action) bool {
 	broker := strings.ToLower(a.Broker.Is)
 	return strings.Contains(broker, "redis") || strings.Contains(broker, "sql")

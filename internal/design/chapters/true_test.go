@@ -17,9 +17,9 @@ import (
 func TestWrite_LateMessageRunsAgainWhereNobodySaysWhenItWasSent(t *testing.T) {
 	t.Parallel()
 	for broker, wanted := range map[string]string{
-		"nats":  "is not run, but kept for a person, if its subscriber says when it was sent",
-		"redis": "No subscriber for Redis says when a message was sent: one for payments that comes after its key was removed runs again.",
-		"sql":   "No subscriber for the queue in the database says when a message was sent: one for payments",
+		"nats":  "is dead-lettered without being handled, if its subscriber reports when it was sent",
+		"redis": "Subscribers for Redis do not report when a message was sent, so one for payments that arrives after its key was removed runs again.",
+		"sql":   "Subscribers for the SQL queue do not report when a message was sent, so one for payments",
 	} {
 		t.Run(broker, func(t *testing.T) {
 			t.Parallel()
@@ -92,12 +92,12 @@ func TestWrite_WhoTakesNoPaymentsIsNoProviderOfThem(t *testing.T) {
 				facts.Actions = []design.Action{*gifts}
 			}
 		})
-		require.Contains(t, said(written), "to be: a person decides")
+		require.Contains(t, said(written), "planned: an operator decides")
 		var text strings.Builder
 		for _, one := range inSection(section(t, written, "providers")) {
 			text.WriteString(one.String() + "\n")
 		}
-		require.Contains(t, text.String(), "Nobody has said whether a repeated call is recognised at these: mail.")
+		require.Contains(t, text.String(), "It is unknown whether these services recognise a repeated call: mail.")
 		return text.String()
 	}
 	require.NotContains(t, mails(true), "payment")
@@ -107,9 +107,9 @@ func TestWrite_WhoTakesNoPaymentsIsNoProviderOfThem(t *testing.T) {
 func TestWrite_KeysThatNeedNoFingerprintSayWhy(t *testing.T) {
 	t.Parallel()
 	for how, why := range map[string]string{
-		"the saga's step": "payments compares nothing: the saga makes a key for each of its steps.",
+		"the saga's step": "payments compares nothing: the saga generates a key for each step.",
 		"message id":      "payments compares nothing: each message has an id of its own.",
-		"JSON id":         "payments compares nothing: whatever comes under a known key is taken for a duplicate.",
+		"JSON id":         "payments compares nothing: any content with a known key is treated as a duplicate.",
 	} {
 		require.Contains(t, said(shop(func(facts *design.Facts) {
 			payments := action(t, facts, "payments")

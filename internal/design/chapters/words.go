@@ -14,7 +14,7 @@ const day = 24 * time.Hour
 // span says how long something is.
 func span(length time.Duration) string { return design.Lasting(length) }
 
-// plain is a text that somebody has written.
+// plain returns text without interpreting markup.
 func plain(text string) document.Text { return document.Textf("%s", text) }
 
 // mono is a name in the program.
@@ -100,7 +100,7 @@ func upper(text document.Text) document.Text {
 	return upper
 }
 
-// verb is the first for one, the second for several.
+// verb returns the singular or plural form for count.
 func verb(count int, one, several string) string {
 	if count == 1 {
 		return one

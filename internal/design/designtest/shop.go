@@ -1,4 +1,4 @@
-// Package designtest has the design of a shop, for tests of whatever is made from one.
+// Package designtest provides the design of a sample shop for tests.
 package designtest
 
 import (
@@ -40,8 +40,8 @@ func money(text string) design.Fact[design.Damage] {
 	return fact(design.Damage{Kind: design.Money, Text: text}, said(12))
 }
 
-// Shop is a shop that takes orders, charges cards and writes invoices. What people have said of it holds
-// marks of HTML and Markdown, line breaks and letters that are read from the right.
+// Shop returns the facts of a shop that takes orders, charges cards and writes invoices. Its answers contain HTML,
+// Markdown, line breaks and right-to-left text.
 func Shop() design.Facts {
 	order := fact(design.Key{How: "metadata order_id", Example: "order-61", By: design.Server}, code(41))
 	invoice := func(line int) []design.Fact[design.Write] {
@@ -63,7 +63,7 @@ func Shop() design.Facts {
 			},
 			Ignored:   []design.Fact[string]{because("payment", "the saga writes it down itself, after the charge")},
 			Recovery:  fact(design.Recovery{Path: design.Resume}),
-			Retention: design.Fact[time.Duration]{Is: 30 * day, Why: "nobody comes back to a basket later", From: []document.Source{code(24)}},
+			Retention: design.Fact[time.Duration]{Is: 30 * day, Why: "no customer returns to a basket later", From: []document.Source{code(24)}},
 			Steps: []design.Step{
 				{Name: "reserve", Kind: "commanded", Undo: "commanded", Attempts: 10},
 				{Name: "charge", Kind: "leased", Undo: "leased", Attempts: 10, By: "payments"},

@@ -1,2 +1,2 @@
-// Package files writes a plan as code: what protects each action, its tests, alerts, clean-up and tables.
+// Package files generates files from a plan: the protection of each action, tests, alerts, clean-up and tables.
 package files

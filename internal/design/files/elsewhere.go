@@ -38,15 +38,15 @@ func pseudocode(plan design.Plan) File {
 		line("recovery path", paths[way.Path], why)
 	}
 	all.WriteString("\n" + text("reference/tests.txt"))
-	return File{Name: "pseudocode.txt", Language: "text", Summary: "The way of a request, what each action needs of it, and what to test.", Content: all.String()}
+	return File{Name: "pseudocode.txt", Language: "text", Summary: "How a request is handled, the settings of each action, and what to test.", Content: all.String()}
 }
 
 // paths say what becomes of an action whose process has died.
 var paths = map[design.Path]string{
-	design.RollBack: "nothing was committed, so the next try runs: insert the row as COMPLETED in the transaction of the effect",
-	design.Repeat:   "make the same call with the same key, as long as the other side recognises it",
-	design.Ask:      "ask the other side what became of it, then complete the row or run again",
-	design.Decide:   "a person finds out and decides",
+	design.RollBack: "nothing was committed, so the next attempt runs: insert the row as COMPLETED in the transaction of the effect",
+	design.Repeat:   "make the same call with the same key, as long as the remote service recognises it",
+	design.Ask:      "look up the outcome at the remote service, then complete the row or run again",
+	design.Decide:   "an operator determines the outcome and decides",
 	design.Abandon:  "set it FAILED, and never run it again",
-	design.Resume:   "go on with the first step that is not done, or undo those that are",
+	design.Resume:   "resume at the first incomplete step, or compensate the completed ones",
 }

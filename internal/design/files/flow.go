@@ -6,7 +6,7 @@ import (
 	"github.com/oncebox/oncebox/internal/design"
 )
 
-// step is a step of a saga, with the fields by which the program gives what it does.
+// step is a saga step, with the names of the generated fields that hold its implementation.
 type step struct {
 	Name, Do, Undo string
 	// How says how it is done, and undone: "by saga.Leased, on payments".

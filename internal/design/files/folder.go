@@ -15,7 +15,7 @@ import (
 	"strings"
 )
 
-// neighbours are the Go files beside which those of a plan are written.
+// neighbours describes the Go files already in the output folder.
 type neighbours struct {
 	name string // of the package; empty without any
 	// declared are names of the package, imported those that single files have for others.
@@ -41,7 +41,7 @@ func lookAround(folder string, written []string) (neighbours, error) {
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(folder, entry.Name()), nil, parser.SkipObjectResolution)
 		if err != nil {
-			return n, fmt.Errorf("read the package that is there: %w", err)
+			return n, fmt.Errorf("read the existing package: %w", err)
 		}
 		n.add(file)
 	}

@@ -26,9 +26,9 @@ type builder struct {
 	// Fingerprints says that messages are compared by their fields.
 	Fingerprints bool
 
-	who  map[string]string // who asks, by what they are called
+	who  map[string]string // the scope functions, by name
 	seal string
-	// explained says that what a key is was said.
+	// explained reports whether the comment on keys has been written.
 	explained bool
 	// refuses says that a second try is to be turned away while the first is running.
 	refuses bool
@@ -63,7 +63,7 @@ func build(plan design.Plan) *builder {
 		b.Client = b.own("NewProviderClient")
 	}
 	if b.Relay = b.Relay || len(plan.Relays) > 0; b.Relay {
-		b.needs(need{Name: "Sink", Type: "outbox.Sink", Test: "nowhere{}", Why: "Sink is where messages go from the outbox, as from jetstream.New in outbox/sink" + where(plan.Relays) + "."})
+		b.needs(need{Name: "Sink", Type: "outbox.Sink", Test: "nowhere{}", Why: "Sink publishes the outbox's messages. Create it with a package of outbox/sink, such as jetstream.New" + where(plan.Relays) + "."})
 	}
 	return b
 }
@@ -77,10 +77,10 @@ func where(relays []design.Fact[string]) string {
 	if len(relays) == 0 || relays[0].Is == "" {
 		return ""
 	}
-	return "; it is " + relays[0].Is + " here"
+	return "; this system uses " + relays[0].Is
 }
 
-// about says what an action does, and what a second run would cost, behind what names it.
+// about returns named, followed by what the action does and what a second run would cost.
 func about(named string, p part) string {
 	text := named + "."
 	if does := strings.TrimRight(plain(p.Does.Is), "."); does != "" {

@@ -41,8 +41,7 @@ func called(path_ string) string {
 	return path.Base(path_)
 }
 
-// finish makes whole Go files of declarations: with the package's name and imports, and with other names where
-// the files beside them have the same.
+// finish adds the package clause and imports to each body, and renames identifiers that clash with existing files.
 func (n neighbours) finish(bodies map[string]string) error {
 	parsed := make(map[string]*ast.File, len(bodies))
 	sets := token.NewFileSet()

@@ -7,7 +7,7 @@ import (
 	"github.com/oncebox/oncebox/internal/design"
 )
 
-// Stand is what stands for a part's handler in its test.
+// Stand returns the name of the placeholder handler for the part's test.
 func (p part) Stand() string {
 	switch {
 	case p.Door == steps, p.Door == ingest:
@@ -22,7 +22,7 @@ func (p part) Stand() string {
 	return "writeRow"
 }
 
-// Method is that of its requests, in Go.
+// Method returns the Go expression for the HTTP method of the part's requests.
 func (p part) Method() string {
 	for _, one := range p.Settings {
 		if one.Name == "Applies" {
@@ -36,7 +36,7 @@ func (p part) Method() string {
 	return "http.MethodPost"
 }
 
-// AfterDeath is the status for who tries a request again when a process has died with it.
+// AfterDeath returns the Go expression for the status that a retry gets after a crash.
 func (p part) AfterDeath() string {
 	if p.Again == design.Repeat || p.Again == design.Ask {
 		return "http.StatusCreated"
@@ -44,7 +44,7 @@ func (p part) AfterDeath() string {
 	return "http.StatusConflict"
 }
 
-// played are the files with what can happen, in their order, for what a plan has.
+// played concatenates the test scenarios that the plan needs.
 func (b *builder) played() string {
 	has := map[string]bool{"head": true, "tail": true, "relay": b.Relay}
 	for _, one := range b.Parts {

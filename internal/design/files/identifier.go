@@ -19,7 +19,7 @@ const keywords = " all analyse analyze and any array as asc asymmetric authoriza
 
 var simple = regexp.MustCompile("^[a-z_][a-z0-9_]*$")
 
-// Identifier is a name as the system's database has it, in quotes where it needs them.
+// Identifier quotes name for the system's database, where needed.
 func Identifier(plan design.Plan, name string) string {
 	name = strings.ReplaceAll(strings.ToValidUTF8(name, ""), "\x00", "")
 	if dialect(plan) == "mysql" {

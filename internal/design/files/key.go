@@ -9,7 +9,7 @@ import (
 	"github.com/oncebox/oncebox/internal/design"
 )
 
-// came is what a test sends: twice the same, and something else under the same key.
+// came is a test's input: a duplicate, and different content with the same key.
 type came struct {
 	// ID says that the message's own id is the key, Others that a test can't make a message with one.
 	ID, Others bool
@@ -17,7 +17,7 @@ type came struct {
 	Metadata []string
 	// One and Another are bodies; Another is empty where nothing is compared.
 	One, Another string
-	// Scoped says that somebody else may have the same key.
+	// Scoped reports whether the same key can exist in another scope.
 	Scoped bool
 }
 
@@ -67,7 +67,7 @@ func (b *builder) keyed(p *part) {
 // key is the setting that names the intent of a message.
 func (b *builder) key(p *part) setting {
 	if !p.Messages {
-		return setting{"Key", "consumer.NoMessages()", "who calls Do says the key"}
+		return setting{"Key", "consumer.NoMessages()", "the caller of Do passes the key"}
 	}
 	value, name := keyerOf(p.Key).Value, plain(p.Key.Is.How)
 	if value == "" {
@@ -75,11 +75,11 @@ func (b *builder) key(p *part) setting {
 		if p.Came.Scoped {
 			test = `consumer.InScope(consumer.Metadata("scope"), consumer.Metadata("key"))`
 		}
-		why := p.Ident + "Key finds what names the intent of a message, as consumer.Metadata does: " + name + "."
+		why := p.Ident + "Key extracts the key of a message, as consumer.Metadata does: " + name + "."
 		if name == "" && b.explained {
 			why = ""
 		} else if name == "" {
-			why = "Each of these finds what names the intent of a message, as consumer.Metadata does: the same each time that it comes, and another for each intent."
+			why = "Each Keyer extracts the key of a message, as consumer.Metadata does. The key must be the same on every delivery, and different for each intent."
 			b.explained = true
 		}
 		return setting{"Key", b.needs(need{Name: p.Ident + "Key", Type: "consumer.Keyer", Test: test, Why: why}), p.Key.Why}
@@ -87,7 +87,7 @@ func (b *builder) key(p *part) setting {
 	if p.Came.Scoped {
 		scope := b.needs(need{
 			Name: p.Ident + "Scope", Type: "consumer.Keyer", Test: `consumer.Metadata("scope")`,
-			Why: p.Ident + "Scope finds whose key it is, as consumer.Metadata does: the " + string(p.Scope.Is) + ".",
+			Why: p.Ident + "Scope extracts the scope of the key, as consumer.Metadata does: the " + string(p.Scope.Is) + ".",
 		})
 		value = "consumer.InScope(" + scope + ", " + value + ")"
 	}

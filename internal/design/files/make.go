@@ -9,7 +9,7 @@ import (
 	"github.com/oncebox/oncebox/internal/design"
 )
 
-// File is a file that a plan is written as.
+// File is a generated file.
 type File struct {
 	Name string
 	// Language is that of Markdown's fences, as in "go" or "sql".
@@ -17,17 +17,17 @@ type File struct {
 	// Summary says in a sentence what is in it.
 	Summary string
 	Content string
-	// Shown is what a document has of it, word for word: the parts that tell most where Long says that the
-	// whole is too much, else all but what Go needs above it.
+	// Shown holds the verbatim parts that a document shows: excerpts if Long is set, and otherwise everything but a Go
+	// file's package clause and imports.
 	Shown []string
 	Long  bool
-	// Theirs says that people write in it: once it is there it is never written again.
+	// Theirs marks a file that users edit. It is never overwritten.
 	Theirs bool
 }
 
-// Make writes a plan as files, the same each time. Go files fit to those that are in folder: they belong to their
-// package, and give other names than they do. Where there are none, the package is
-// called like the folder, and without a folder like the system. Nothing is written to the disk.
+// Make generates the files of a plan, deterministically and without writing to disk. Go files join the package in
+// folder and avoid its names. If there is none, the package is named after the folder, or after the system if folder is
+// empty.
 func Make(plan design.Plan, folder string) (made []File, err error) {
 	plan.Actions = asSaid(plan.Actions)
 	if runsOncebox(plan) {
@@ -63,10 +63,10 @@ func Make(plan design.Plan, folder string) (made []File, err error) {
 func goFiles(plan design.Plan, folder string) ([]File, error) {
 	b := build(plan)
 	made := []File{
-		{Name: "protect.go", Summary: "What protects each action, with its settings and their reasons."},
+		{Name: "protect.go", Summary: "The protection of each action, with its settings and their reasons."},
 		{Name: "fingerprints.go", Summary: "The fields that tell two intents apart."},
-		{Name: "handlers_test.go", Theirs: true, Summary: "Handlers for the tests: put your own in their place."},
-		{Name: "duplicates_test.go", Summary: "What can come twice, and what must be there afterwards."},
+		{Name: "handlers_test.go", Theirs: true, Summary: "Placeholder handlers for the tests. Replace them with your own."},
+		{Name: "duplicates_test.go", Summary: "Tests that send duplicates and check the effects."},
 	}
 	names := make([]string, len(made))
 	bodies := make(map[string]string)

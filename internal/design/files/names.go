@@ -9,8 +9,8 @@ import (
 // names gives each thing an identifier of its own.
 type names map[string]bool
 
-// exported makes a Go identifier of what somebody has called something: "OrdersV2" of "orders/v2". Whatever
-// is given comes out as a name that no keyword, package or variable of the files has.
+// exported turns any text into an exported Go identifier, such as "OrdersV2" for "orders/v2". The result clashes with
+// no keyword, package or variable of the generated files.
 func (n names) exported(text string) string {
 	words := strings.FieldsFunc(text, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
 	var made strings.Builder

@@ -11,7 +11,7 @@ import (
 	"github.com/oncebox/oncebox/internal/document"
 )
 
-// door is what lets an action in, and lets it take effect once.
+// door is the component that protects an action.
 type door string
 
 // The doors, by their constructors.
@@ -23,7 +23,7 @@ const (
 	steps         door = "saga.New"
 )
 
-// Type is what the constructor returns, Config what it is given.
+// Type returns the type of the constructor's result.
 func (d door) Type() string {
 	return map[door]string{transactional: "*consumer.Consumer", leased: "*consumer.Leased", guard: "*httpguard.Guard", ingest: "*webhook.Ingest"}[d]
 }
@@ -33,12 +33,12 @@ func (d door) Config() string {
 	return map[door]string{transactional: "consumer.Config", leased: "consumer.LeasedConfig", guard: "httpguard.Config", ingest: "webhook.Config"}[d]
 }
 
-// part is an action as the files have it.
+// part is the template data of an action.
 type part struct {
 	design.Action
 	Ident string
 	Door  door
-	// New says that nothing protects it yet, so that it only looks at first.
+	// New reports whether the action is unprotected, and so starts in observe mode.
 	New bool
 	// Settings are those of its configuration, Fields the paths in its JSON that are compared.
 	Settings []setting
@@ -49,10 +49,10 @@ type part struct {
 	Messages bool
 	// Came is how a test makes what comes in.
 	Came came
-	// Flow are its steps, if it is a saga; Maker makes it of what they do, which is a Doing.
+	// Flow holds a saga's steps. Maker names its constructor, and Doing the struct of step implementations.
 	Flow         []step
 	Maker, Doing string
-	// Again is what who tries again gets after a process has died.
+	// Again is the recovery path that a retry follows after a crash.
 	Again design.Path
 	// Known is the constructor of a provider that a test can play; empty without one.
 	Known string
@@ -116,7 +116,7 @@ func (b *builder) partsOf(actions []design.Action) {
 // registered is the name that an action's consumer has.
 func registered(action design.Action) string { return nameOf(cmp.Or(action.Registered, action.Name)) }
 
-// asSaid leaves out what nobody has said of actions that nothing protects: what fits them is chosen here.
+// asSaid removes proposed settings from unprotected actions, since this package chooses its own.
 func asSaid(actions []design.Action) []design.Action {
 	actions = slices.Clone(actions)
 	for i := range actions {
@@ -136,7 +136,7 @@ func forget[T any](fact *design.Fact[T]) {
 	}
 }
 
-// nameOf is an action's name, in which a new one has no character that a consumer's can't have.
+// nameOf turns an action's name into a valid consumer name.
 func nameOf(name string) string {
 	const longest = 128 // bytes, as dedup.MaxScopeBytes
 	name = plain(strings.Map(func(r rune) rune {
@@ -167,7 +167,7 @@ func fieldsOf(action design.Action) (fields []design.Fact[string]) {
 	return fields
 }
 
-// said reports whether somebody has chosen a setting. What is a default is left to oncebox.
+// said reports whether a setting is explicit. Defaults are left to oncebox.
 func said[T any](fact design.Fact[T]) bool {
 	return slices.ContainsFunc(fact.From, func(source document.Source) bool { return source.By != document.Known })
 }
@@ -184,10 +184,10 @@ func times(names map[string]design.Fact[time.Duration]) (settings []setting) {
 
 // reasons say what a time is for.
 var reasons = map[string]string{
-	"Retention":      "how long it is known after its end",
-	"Horizon":        "how late the same can be repeated",
+	"Retention":      "how long a completed intent is remembered",
+	"Horizon":        "how late a duplicate can arrive",
 	"HandlerTimeout": "how long one run may take",
-	"Lease":          "how long it belongs to a process that is silent",
+	"Lease":          "how long an unresponsive process keeps the intent",
 }
 
 // because joins what something is for with a person's reason.

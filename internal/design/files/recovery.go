@@ -7,8 +7,7 @@ import (
 	"github.com/oncebox/oncebox/internal/design"
 )
 
-// recovery says what becomes of an action when its process dies: as the program has it, else as the
-// providers allow that it calls.
+// recovery returns the Recovery setting: the specified path, or else the one that the action's providers permit.
 func (b *builder) recovery(p *part) setting {
 	way := p.Recovery.Is
 	known := p.Recovery.Known() && (way.Path != design.Repeat || way.Window > 0) && way.Path != design.RollBack && way.Path != design.Resume
@@ -22,18 +21,18 @@ func (b *builder) recovery(p *part) setting {
 	}
 	switch way.Path {
 	case design.Repeat:
-		return setting{"Recovery", "consumer.SafeToRepeat(" + duration(way.Window) + ")", because("for so long it may run again, with the same key", why)}
+		return setting{"Recovery", "consumer.SafeToRepeat(" + duration(way.Window) + ")", because("how long a retry with the same key is safe", why)}
 	case design.Ask:
 		p.Known = ""
 		ask := b.needs(need{
 			Name: p.Ident + "Ask", Type: "consumer.Reconciler", Test: "nothingHappened",
-			Why: p.Ident + "Ask asks the other side what became of an intent whose process has died.",
+			Why: p.Ident + "Ask looks up an intent's outcome at the remote service after a crash.",
 		})
-		return setting{"Recovery", "consumer.Reconcile(" + ask + ")", because("the other side is asked before anything is repeated", why)}
+		return setting{"Recovery", "consumer.Reconcile(" + ask + ")", because("the outcome is looked up before any retry", why)}
 	case design.Abandon:
 		return setting{"Recovery", "consumer.Abandon()", because("it is abandoned", why)}
 	}
-	return setting{"Recovery", "consumer.Manual()", because("a person decides", why)}
+	return setting{"Recovery", "consumer.Manual()", because("an operator decides", why)}
 }
 
 // permitted is the recovery path that fits what an action does, and whom it calls.
@@ -44,25 +43,25 @@ func permitted(action design.Action) (design.Recovery, string) {
 		return design.Recovery{Path: design.Resume}, ""
 	}
 	if len(action.Calls) == 0 {
-		return design.Recovery{Path: design.Repeat, Window: 24 * time.Hour}, "if all that it writes goes through consumer.Settle"
+		return design.Recovery{Path: design.Repeat, Window: 24 * time.Hour}, "provided that all its writes go through consumer.Settle"
 	}
 	shortest := time.Duration(0)
 	for _, call := range action.Calls {
 		profile, _, known := profileOf(call.Is)
 		switch {
 		case !known:
-			return design.Recovery{Path: design.Decide}, "nobody has said whether " + call.Is + " recognises a repeated call"
+			return design.Recovery{Path: design.Decide}, "it is unknown whether " + call.Is + " recognises a repeated call"
 		case !recognises(profile):
-			return design.Recovery{Path: design.Decide}, design.Company(call.Is) + " does not recognise each repeated call; where it can be asked, consumer.Reconcile does that"
+			return design.Recovery{Path: design.Decide}, design.Company(call.Is) + " does not recognise every repeated call; if it offers a lookup, use consumer.Reconcile"
 		}
 		if window := profile.Window - profile.Margin; shortest == 0 || window < shortest {
 			shortest = window
 		}
 	}
-	return design.Recovery{Path: design.Repeat, Window: shortest}, "who is called recognises it"
+	return design.Recovery{Path: design.Repeat, Window: shortest}, "the provider recognises the retry"
 }
 
-// recognises reports whether a provider keeps calls single, also those whose answer was lost.
+// recognises reports whether a provider deduplicates calls, even after a lost answer.
 func recognises(profile provider.Profile) bool {
 	return profile.Window > 0 && profile.RemembersErrors == provider.Yes && profile.Replay != provider.NoReplay
 }

@@ -6,8 +6,7 @@ import (
 	"github.com/oncebox/oncebox/internal/design"
 )
 
-// Reference is the table for systems in which oncebox does not run: for MySQL and MariaDB where that is the
-// database, else for PostgreSQL.
+// Reference returns the table definition for systems without oncebox: for MySQL and MariaDB, or else for PostgreSQL.
 func Reference(plan design.Plan) string { return text("reference/" + dialect(plan) + ".sql") }
 
 // dialect is the database whose SQL is written.
@@ -19,7 +18,7 @@ func dialect(plan design.Plan) string {
 	return "postgresql"
 }
 
-// Pseudocode is the way of a request with the table of [Reference].
+// Pseudocode returns the steps for handling a request with the table of [Reference].
 func Pseudocode() string { return text("reference/once.txt") }
 
 // text is an embedded file.

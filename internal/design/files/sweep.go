@@ -10,17 +10,17 @@ import (
 func sweep(plan design.Plan) File {
 	intro := "Clean-up every hour, for systems in which no process runs a consumer.Sweeper."
 	if plan.Sweeps.Is == "sweeper" {
-		intro += " One does here, so that this is needed only when none does any more."
+		intro += " This system runs one, so you need this job only if you remove it."
 	}
 	return File{
-		Name: "sweep.yaml", Language: "yaml", Summary: "Clean-up, if no process does it.",
+		Name: "sweep.yaml", Language: "yaml", Summary: "A clean-up job, for use if no process runs a sweeper.",
 		Content: comment("#", intro) + strings.ReplaceAll(text("templates/sweep.yaml"), "SYSTEM", hostName(plan.System.Or("shop"))),
 	}
 }
 
 // referenceSweep is the clean-up for systems without oncebox.
 func referenceSweep(plan design.Plan) File {
-	return File{Name: "sweep.sql", Language: "sql", Summary: "Clean-up of what nobody needs any more.", Content: text("reference/sweep-" + dialect(plan) + ".sql")}
+	return File{Name: "sweep.sql", Language: "sql", Summary: "Deletes expired rows.", Content: text("reference/sweep-" + dialect(plan) + ".sql")}
 }
 
 // hostName makes a part of a name that Kubernetes accepts: small letters, digits and dashes.

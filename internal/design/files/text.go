@@ -9,8 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-// plain is what somebody has written, in one line that ends no comment and hides nothing: without control
-// characters, and without those that turn the direction of what follows.
+// plain makes user text safe for a one-line comment, by removing control and bidirectional formatting characters.
 func plain(text string) string {
 	text = strings.Map(func(r rune) rune {
 		switch {

@@ -36,13 +36,13 @@ func unique(plan design.Plan) (File, bool) {
 		fmt.Fprintf(&all, "\n%sSELECT %s, count(*) FROM %s WHERE %s GROUP BY %s HAVING count(*) > 1;\n%s\n",
 			comment("--", sentence(one.Why)), listed, on, strings.Join(there, " AND "), listed, create)
 	}
-	intro := "One row for each of these, whoever writes it. The tables can be written to meanwhile. Run each statement by itself, outside a transaction. " +
-		"The first of each two must find nothing: rows that are there twice keep the index from being made."
+	intro := "These indexes prevent duplicate rows from any writer. The tables stay writable during the build. Run each statement separately, outside a transaction. " +
+		"Each SELECT must return nothing: duplicate rows make the index build fail."
 	if !mysql {
-		intro += " One that has failed leaves an index that is not valid: drop it by DROP INDEX CONCURRENTLY, and begin again."
+		intro += " A failed build leaves an invalid index: remove it with DROP INDEX CONCURRENTLY, and start again."
 	}
 	return File{
-		Name: "unique.sql", Language: "sql", Summary: "Indexes that are missing, to be made while the system runs.", Content: comment("--", intro) + all.String(),
+		Name: "unique.sql", Language: "sql", Summary: "The missing unique indexes, which can be built while the system runs.", Content: comment("--", intro) + all.String(),
 	}, all.Len() > 0
 }
 

@@ -11,8 +11,8 @@ import (
 
 // Why the defaults are what they are, as package consumer has it.
 const (
-	whyRetention = "a bug that is shipped on Friday can be fixed, and its messages sent again, the week after"
-	whyTimeout   = "it is below the time that most brokers wait for an answer"
+	whyRetention = "a bug shipped on Friday can be fixed, and its messages redriven, the week after"
+	whyTimeout   = "it is shorter than most brokers wait for an acknowledgement"
 )
 
 // transactional reads a consumer whose claim and effect commit together.

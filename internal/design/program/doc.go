@@ -1,2 +1,2 @@
-// Package program finds in Go programs what may come twice, and what protects it.
+// Package program reads Go source to find the operations that can be repeated, and their protection.
 package program

@@ -107,12 +107,12 @@ func (r *reader) webhook(g *guard, config syntax.Value) {
 		}
 	}
 	if resends := g.Horizon; resends.Known() {
-		g.Retention = r.length(config, "Retention", known(resends.Is+webhookSpare, "it is a week more than the sender can take"))
+		g.Retention = r.length(config, "Retention", known(resends.Is+webhookSpare, "it is a week longer than the sender's retry period"))
 	}
 	g.Timeout = r.length(config, "Timeout", known(timeout, ""))
-	g.Does = fact("takes in the events of "+whose, r.at(g.made))
+	g.Does = fact("receives the events of "+whose, r.at(g.made))
 	if topic, set := r.set(config, "Topic"); set && r.text(topic) != "" {
-		g.Does.Is += ", and hands them on to topic " + r.text(topic)
+		g.Does.Is += ", and forwards them to topic " + r.text(topic)
 	}
 	g.Observes, g.Fingerprint = known(false, ""), known(false, "")
 }

@@ -58,7 +58,7 @@ func (e *effect) deal(one design.Fact[design.Deal]) {
 	}
 }
 
-// walk is a look at what a handler runs.
+// walk is a traversal of the code that a handler runs.
 type walk struct {
 	*reader
 	effect
@@ -66,7 +66,7 @@ type walk struct {
 	steps int
 }
 
-// The same function is looked at a few times, since it may be given other things; all in all this often.
+// again limits the visits to one function, whose arguments may differ, and steps limits all visits.
 const again, steps = 4, 1500
 
 // effects follows functions through the program, and says which it has seen.

@@ -29,14 +29,14 @@ times: timeout ~30s, retention ~168h
 changes: stock.pieces
 
 payments, call, lease
-does: takes the money; gives it back
+does: charges the card; refunds the payment
 key: the saga's step, server, everyone
 recovery: repeat, 23h
 times: timeout ~30s, lease 2s, retention ~168h
 calls: stripe-v1
 
 checkout, saga, steps
-does: goes through reserve, charge and confirm, or takes them back
+does: runs reserve, charge and confirm, or compensates them
 key: the order's id, server, everyone
 recovery: resume
 times: retention ~720h
@@ -46,7 +46,7 @@ step: charge, leased, leased, payments, 10
 step: confirm, local, 10
 
 answers, message, transaction
-does: takes what other services answer to the steps of a saga
+does: receives other services' replies to saga commands
 from: …_answers
 again: ~redelivery
 key: message id, server, everyone

@@ -124,8 +124,8 @@ func (r *reader) finish(one *guard) {
 	}
 }
 
-// takesEffect reports whether an action that nothing protects is worth a word. What a broker or another
-// company brings always is; the rest is if it writes, sends messages or calls somebody.
+// takesEffect reports whether an unprotected action is worth listing. Messages and webhooks always are; others are if
+// they write, publish or call a service.
 func (g *guard) takesEffect() bool {
 	route := g.Route.Is
 	if strings.HasPrefix(route, "GET ") || strings.HasPrefix(route, "HEAD ") || g.delegates {
@@ -158,8 +158,8 @@ func (r *reader) findCallers() {
 	}
 }
 
-// name gives each action a name of its own. Actions of several programs have the folder of each before
-// their name, and its parents' as far as they are needed; others of one name are one.
+// name makes the names of actions unique. Actions of different programs get as much of their folder as a prefix as is
+// needed; other actions with the same name are merged.
 func (r *reader) name() {
 	byName := make(map[string][]*guard)
 	for _, one := range r.order {

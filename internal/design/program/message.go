@@ -31,7 +31,7 @@ func (r *reader) subscription(call *ast.CallExpr) func(*syntax.Frame) way {
 	}
 }
 
-// message is a way that a broker has.
+// message returns an entry point for a broker's messages.
 func (r *reader) message() way {
 	return way{Action: design.Action{Kind: design.Message, Again: []design.Fact[design.Sender]{known(design.Redelivery, "")}}}
 }
@@ -155,7 +155,7 @@ func (r *reader) once(call *ast.CallExpr) func(*syntax.Frame) way {
 func (r *reader) scheduled(g *guard, config syntax.Value) {
 	g.Kind, g.Guard = design.Job, fact(design.Lease, r.at(g.made))
 	g.Retention = known(consumer.DefaultRetention, whyRetention)
-	g.Lease = r.length(config, "Lease", known(jobs.DefaultLease, "it bridges the failover of a database"))
+	g.Lease = r.length(config, "Lease", known(jobs.DefaultLease, "it outlasts a database failover"))
 	g.Key, g.Scope = fact(design.Key{How: "the time of its schedule", By: design.Derived}, r.at(g.made)), fact(design.Everyone, r.at(g.made))
 	paths := map[string]design.Path{"SafeToRepeat": design.Repeat, "Manual": design.Decide}
 	if path, at := r.option(config, "Recovery"); paths[path] != "" {

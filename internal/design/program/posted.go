@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	// changing are the HTTP methods by which somebody is asked for a change.
+	// changing matches the HTTP methods that request a change.
 	changing = regexp.MustCompile(`^(POST|PUT|PATCH|DELETE)$`)
 	// generated are methods of clients that oapi-codegen makes for other services.
 	generated = regexp.MustCompile(`^(Post|Put|Patch|Delete|Create|Update)\w*WithResponse$`)

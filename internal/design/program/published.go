@@ -8,18 +8,19 @@ import (
 	"github.com/oncebox/oncebox/internal/syntax"
 )
 
-// publishers are what the packages begin with by which programs send messages.
+// publishers are the path prefixes of packages that publish messages.
 var publishers = []string{
 	watermill, "github.com/twmb/franz-go", "github.com/IBM/sarama", "github.com/segmentio/kafka-go", "github.com/confluentinc/confluent-kafka-go",
 	"github.com/nats-io/nats.go", "github.com/rabbitmq/amqp091-go",
 }
 
-// publishing is what they call that.
+// publishing lists the names of their publish methods.
 var publishing = []string{
 	"Publish", "PublishMsg", "PublishAsync", "PublishWithContext", "Send", "SendWithModifiedMessage", "SendMessage", "SendMessages", "Produce", "ProduceSync", "WriteMessages",
 }
 
-// published notes that a message is sent. Who asks for that twice sends two, and their consumers can't tell.
+// published notes that a handler publishes a message. A second run sends another, which consumers cannot recognise as a
+// duplicate.
 func (w *walk) published(call *ast.CallExpr, in *syntax.Frame) {
 	method, is := call.Fun.(*ast.SelectorExpr)
 	if !is || w.sends || !slices.Contains(publishing, method.Sel.Name) {

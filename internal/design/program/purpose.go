@@ -34,7 +34,7 @@ func (r *reader) purpose(does []work) design.Fact[string] {
 		if method, is := one.run.Expr.(*ast.SelectorExpr); is && method.Sel.Name == "Answer" {
 			for _, from := range r.madeBy(syntax.Value{Expr: method.X, In: one.run.In}) {
 				if from == inSaga {
-					also(&all, fact("takes what other services answer to the steps of a saga", r.at(one.at)))
+					also(&all, fact("receives other services' replies to saga commands", r.at(one.at)))
 				}
 			}
 		}

@@ -11,11 +11,10 @@ import (
 	"github.com/oncebox/oncebox/internal/syntax"
 )
 
-// Read finds what the Go files in the folders say of a design. Folders are those of [source.Scan]. What
-// can't be parsed is an error, beside the facts of the rest.
+// Read extracts design facts from the Go files in folders, which are given as for [source.Scan]. If a file cannot be
+// parsed, it returns an error along with the facts of the other files.
 //
-// Where several programs below the folders have an action of the same name, the folder of each stands
-// before it, as in "shop/payments".
+// If several programs have an action of the same name, each gets its folder as a prefix, as in "shop/payments".
 func Read(folders ...string) (design.Facts, error) {
 	var findings []doctor.Finding
 	var failed error

@@ -15,8 +15,8 @@ const attempts = 10
 // saga reads the definition of a saga.
 func (r *reader) saga(g *guard, config syntax.Value) {
 	g.Kind, g.Guard = design.Saga, fact(design.Steps, r.at(g.made))
-	g.Recovery = known(design.Recovery{Path: design.Resume}, "what each step has done is stored with it")
-	g.Retention = r.length(config, "Retention", known(saga.DefaultRetention, "who starts it again until then gets the first one"))
+	g.Recovery = known(design.Recovery{Path: design.Resume}, "the result of each step is stored with the saga")
+	g.Retention = r.length(config, "Retention", known(saga.DefaultRetention, "until then, a second start joins the first saga"))
 	g.Observes = known(false, "")
 	r.fingerprint(g, config)
 	var names []string
@@ -28,7 +28,7 @@ func (r *reader) saga(g *guard, config syntax.Value) {
 		}
 	}
 	if last := len(names) - 1; last > 0 {
-		g.Does = fact("goes through "+strings.Join(names[:last], ", ")+" and "+names[last]+", or takes them back", r.at(g.made))
+		g.Does = fact("runs "+strings.Join(names[:last], ", ")+" and "+names[last]+", or compensates them", r.at(g.made))
 	}
 }
 

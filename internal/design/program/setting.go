@@ -12,8 +12,8 @@ import (
 	"github.com/oncebox/oncebox/internal/syntax"
 )
 
-// setting is what a field of a configuration is given, also where that is part of another. It is not set
-// when it is left out, and not sure when only the running program knows.
+// setting returns the value of a configuration field, which may be in an embedded configuration. set is false if the
+// field is omitted, and sure is false if it is known only at run time.
 func (r *reader) setting(config syntax.Value, name string) (value syntax.Value, set, sure bool) {
 	value, set, sure = r.Setting(config, name)
 	if set || !sure {

@@ -25,7 +25,7 @@ answers: code, ~false
 calls: stripe-v1
 
 github, webhook, transaction
-does: takes in the events of GitHub, and hands them on to topic pushes
+does: receives the events of GitHub, and forwards them to topic pushes
 from: POST /webhooks/github
 again: ~webhook-resend
 key: the event's id, other, ~account
@@ -40,7 +40,7 @@ times: timeout ~30s, lease ~30s, retention ~168h
 calls: mailgun
 
 baskets, saga, steps
-does: goes through look, book and tell, or takes them back
+does: runs look, book and tell, or compensates them
 compared: items
 recovery: resume
 times: retention 1440h

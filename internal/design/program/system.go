@@ -26,5 +26,5 @@ func system(folders []string) design.Fact[string] {
 	if version.MatchString(path.Base(module)) {
 		module = path.Dir(module)
 	}
-	return known(design.Titled(path.Base(module)), "its module is called so")
+	return known(design.Titled(path.Base(module)), "it is the name of its module")
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/oncebox/oncebox/internal/syntax"
 )
 
-// way is one by which a handler is asked for.
+// way is an entry point of a handler.
 type way struct {
 	design.Action // as far as the way tells it
 	program       string
@@ -16,7 +16,7 @@ type way struct {
 	guards        []*guard
 }
 
-// work is a function that takes effect, and where it is given away.
+// work is a function with effects, and the place where it is registered.
 type work struct {
 	run syntax.Value
 	at  ast.Node

@@ -1,3 +1,2 @@
-// Package running says what the database knows of a system's design: consumers as they report
-// themselves, sagas, clean-up.
+// Package running reads design facts from the database: the settings that consumers report, sagas and clean-up.
 package running

@@ -18,14 +18,14 @@ import (
 )
 
 const (
-	// gone is when a consumer that is silent is no part of the design any more.
+	// gone is how long after its last report a consumer is left out of the design.
 	gone = 30 * 24 * time.Hour
-	// unswept is when clean-up that was seen once is taken for one that has stopped.
+	// unswept is how long after the last sweep clean-up counts as stopped.
 	unswept = 2 * 24 * time.Hour
 )
 
-// Read says what the database knows. It changes nothing, and what it returns stays the same while
-// nobody changes a setting. A database without tables, or with older ones, says how far they are.
+// Read returns the design facts in the database. It only reads, and its result is stable until a setting changes. If
+// the tables are missing or outdated, it reports their version.
 func Read(ctx context.Context, pool *pgxpool.Pool, st doctor.Store, options migrations.Options) (design.Facts, error) {
 	seen, err := doctor.Gather(ctx, pool, st, options)
 	if err != nil {
@@ -62,7 +62,7 @@ func fact[T any](is T) design.Fact[T] {
 	return design.Fact[T]{Is: is, From: []document.Source{{By: document.Running}}}
 }
 
-// known is a fact unless it is zero, which stands for what nobody has reported.
+// known returns a fact, which is unknown if the value is zero (not reported).
 func known[T comparable](is T) (none design.Fact[T]) {
 	if is == *new(T) {
 		return none

@@ -1,4 +1,4 @@
--- Clean-up: run it every hour, again and again until it deletes nothing.
+-- Clean-up: run it every hour, repeating until it deletes nothing.
 DELETE FROM idempotency_store
 WHERE status <> 'PROCESSING' AND expires_at < utc_timestamp(6)
 LIMIT 10000;

@@ -1,4 +1,4 @@
--- Clean-up: run it every hour, again and again until it deletes nothing. Several at once don't wait for each other.
+-- Clean-up: run it every hour, repeating until it deletes nothing. Concurrent runs don't wait for each other.
 DELETE FROM idempotency_store
 WHERE (idempotency_key, user_id, action) IN (
     SELECT idempotency_key, user_id, action FROM idempotency_store
