@@ -11,7 +11,7 @@ var (
 	commands = regexp.MustCompile(`(?s)<code class="command">(.*?)</code>`)
 )
 
-// Crawl returns each page of a console that links lead to from the first, by its relative address.
+// Crawl returns every console page that is reachable from the first, by relative URL.
 func Crawl(get func(address string) string) map[string]string {
 	pages := make(map[string]string)
 	for todo := []string{"./"}; len(todo) > 0; todo = todo[1:] {
@@ -23,7 +23,7 @@ func Crawl(get func(address string) string) map[string]string {
 	return pages
 }
 
-// Commands are the lines for a shell that a page shows.
+// Commands returns the shell commands that a page shows.
 func Commands(page string) []string { return texts(commands, page) }
 
 func texts(pattern *regexp.Regexp, page string) (found []string) {

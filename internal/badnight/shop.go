@@ -1,5 +1,5 @@
-// Package badnight is a small shop with the troubles that the console shows, for its tests and the demo. Consumers,
-// relay and saga runner are the real ones; the broker is in memory, and the provider is a fake.
+// Package badnight runs a small shop with the failures that the console shows, for its tests and the demo. The
+// consumers, relay and saga runner are real; the broker is in memory, and the provider is a fake.
 package badnight
 
 import (
@@ -22,27 +22,27 @@ import (
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
-// Config says how bad the night is. The zero value works.
+// Config sets the number of failures. The zero value works.
 type Config struct {
-	// Letters is how many orders billing gives up. Defaults to 3.
+	// Letters is how many orders billing dead-letters. Defaults to 3.
 	Letters int
 	// Unknown is how many charges lose their answer, Sagas how many sagas are parked, and Refunds how many messages
 	// the broker refuses, each with one behind it. Each defaults to 1.
 	Unknown, Sagas, Refunds int
-	// Suffix ends each name of a consumer, topic and saga, each error, and the address. Defaults to none.
+	// Suffix is appended to the names of consumers, topics and sagas, to errors, and to the address. Defaults to none.
 	Suffix string
 }
 
-// Address is in each payload, in metadata, in the data of sagas and in errors: personal data.
+// Address is sample personal data. It appears in every payload, and in metadata, saga data and errors.
 const Address = "12 Harbour Lane"
 
-// Shop is the shop on the morning after: it runs, and all causes are fixed but that of shipping's one letter.
+// Shop is the running shop after the failures. All causes are fixed, except that of shipping's one dead letter.
 type Shop struct {
 	// Keyers are those of its consumers.
 	Keyers map[string]consumer.Keyer
-	// Stripe keeps the books of charges, by order.
+	// Stripe records the charges, by order.
 	Stripe *fakeprovider.Server
-	// Billed counts invoices, Refunded the refunds that were published, and Confirmed the sagas that came through.
+	// Billed counts invoices, Refunded the refunds that were published, and Confirmed the sagas that completed.
 	Billed, Refunded, Confirmed atomic.Int64
 
 	store     *postgres.Store
@@ -55,7 +55,7 @@ type Shop struct {
 
 var quiet = slog.New(slog.DiscardHandler)
 
-// Open plays the night in an empty store, and returns when all its troubles are stored. The shop runs until Close.
+// Open causes the failures in an empty store, and returns once they are stored. The shop runs until Close.
 func Open(ctx context.Context, st *postgres.Store, config Config) (s *Shop, err error) {
 	config.Letters, config.Unknown = cmp.Or(config.Letters, 3), cmp.Or(config.Unknown, 1)
 	config.Sagas, config.Refunds = cmp.Or(config.Sagas, 1), cmp.Or(config.Refunds, 1)
@@ -128,7 +128,7 @@ func (s *Shop) sell(ctx context.Context) (err error) {
 	})
 }
 
-// fault is a permanent error, until the morning.
+// fault returns a permanent error until the causes are fixed.
 func (s *Shop) fault(format string, args ...any) error {
 	if s.fixed.Load() {
 		return nil
