@@ -1,18 +1,18 @@
-// Package bell wakes those in a process who wait for what others in it do.
+// Package bell broadcasts wake-up signals between the goroutines of a process.
 package bell
 
 import "sync"
 
-// Bell is heard by all who listen. Make one with [New]; it is safe for concurrent use.
+// Bell wakes all its listeners. Create one with [New]; it is safe for concurrent use.
 type Bell struct {
 	mu      sync.Mutex
 	hearing map[chan struct{}]bool
 }
 
-// New returns a bell that nobody hears yet.
+// New returns a bell without listeners.
 func New() *Bell { return &Bell{hearing: make(map[chan struct{}]bool)} }
 
-// Ring wakes all who listen. Who has not heard the last ring yet hears one.
+// Ring wakes all listeners. Rings that a listener has not received yet are coalesced into one.
 func (b *Bell) Ring() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -24,7 +24,7 @@ func (b *Bell) Ring() {
 	}
 }
 
-// Listen returns a channel on which rings are heard, until stop is called.
+// Listen returns a channel that receives rings until stop is called.
 func (b *Bell) Listen() (rung <-chan struct{}, stop func()) {
 	one := make(chan struct{}, 1)
 	b.mu.Lock()
