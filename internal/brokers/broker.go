@@ -31,20 +31,19 @@ type Broker interface {
 	// Make makes a topic, Remove removes it. Names have letters, digits and underscores.
 	Make(ctx context.Context, topic string) error
 	Remove(ctx context.Context, topic string) error
-	// Publish stores messages in order, by the broker's own client, as a producer does that does
-	// not know Watermill.
+	// Publish sends messages in order with the broker's own client, like a producer that does not use Watermill.
 	Publish(ctx context.Context, topic string, messages ...Message) error
 	// Subscriber opens a member of the consumer that reads the topic.
 	Subscriber(topic string, reading Reading) (message.Subscriber, error)
-	// Progress returns how many messages the consumer has done with, and how many there are. A
-	// broker that was killed may have forgotten the first.
+	// Progress returns how many messages the consumer has finished, and the total. A killed broker may have lost the
+	// first count.
 	Progress(ctx context.Context, topic string) (done, total int, err error)
 	// Rewind makes the consumer read the topic once more from its start. None of its members may run.
 	Rewind(ctx context.Context, topic string) error
-	// Redeliver makes the broker deliver again what members have in flight, where that takes more than
-	// [Reading.Back] or another member.
+	// Redeliver forces the redelivery of messages in flight, on brokers where [Reading.Back] or another member is not
+	// enough.
 	Redeliver(ctx context.Context, topic string) error
-	// Sink returns a sink for an outbox, and what ends its connections.
+	// Sink returns an outbox sink, and a function that closes its connections.
 	Sink(ctx context.Context) (to outbox.Sink, end func(), err error)
 	// Read returns the payloads of a topic, those of one key in their order. It may empty the
 	// topic.
@@ -54,7 +53,7 @@ type Broker interface {
 
 // Message is what a producer publishes.
 type Message struct {
-	// Key chooses the partition where there are some: what has one key stays in order.
+	// Key selects the partition, if there are any. Messages with the same key stay in order.
 	Key     string
 	Headers map[string]string
 	Payload []byte
@@ -62,17 +61,17 @@ type Message struct {
 
 // Reading says how a topic is read.
 type Reading struct {
-	// Member names a process that is started again after its end. Where the broker knows members
-	// by name, it then goes on where it was, instead of being waited for. Optional.
+	// Member identifies a process across restarts. A broker with named members lets it resume without waiting for the
+	// old one. Optional.
 	Member string
 	// Concurrency is how many messages a member has in flight at once, where one can have several.
 	Concurrency int
 	// Batch is how many messages may share a transaction, where the subscriber has that. Defaults to 1.
 	Batch int
-	// Back is how soon the messages of a killed process come back, where that takes a timeout. A
-	// handler that takes longer may be overtaken by its message's redelivery.
+	// Back is the timeout after which a killed process's messages are redelivered, on brokers that use one. A slower
+	// handler may be overtaken by the redelivery.
 	Back time.Duration
-	// NackDelay is how long a nacked message stays away.
+	// NackDelay is the delay before a nacked message is redelivered.
 	NackDelay time.Duration
 	// Logger gets what the subscriber can't return. Defaults to the subscriber's own default.
 	Logger watermill.LoggerAdapter

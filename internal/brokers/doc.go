@@ -1,6 +1,5 @@
-// Package brokers has each real broker as tests and the demo need it: make a topic, publish to it
-// as any producer would, subscribe, know how far the consumer is, publish an outbox, read a topic
-// back. It starts no server.
+// Package brokers gives tests and the demo one interface to the real brokers: create a topic, publish, subscribe, check
+// a consumer's progress, publish an outbox, and read a topic back. It starts no server.
 //
-// It is a module of its own, so that the library does not depend on the adapters that it takes.
+// It is a separate module, so that the library does not depend on its adapters.
 package brokers

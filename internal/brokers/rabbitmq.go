@@ -83,13 +83,13 @@ func (b *rabbitBroker) Subscriber(topic string, r Reading) (message.Subscriber, 
 	return amqp.NewSubscriber(amqp.Config{URL: b.at.RabbitMQ, Queue: topic, Concurrency: r.Concurrency, Batch: r.Batch, NackDelay: r.NackDelay, Logger: r.Logger})
 }
 
-// quiet is when a queue was seen last that has changed.
+// quiet records the last observed change of a queue.
 type quiet struct {
 	state string
 	since time.Time
 }
 
-// statisticsEvery is how old may be what the management API tells, and some more.
+// statisticsEvery is the maximum age of the management API's statistics, plus a margin.
 const statisticsEvery = 6 * time.Second
 
 // Progress counts acks. The broker forgets some that come just before their connection ends; then

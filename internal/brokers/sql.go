@@ -15,7 +15,7 @@ import (
 	sink "github.com/oncebox/oncebox/outbox/sink/watermill"
 )
 
-// pollEvery is short, for brokers that wait for tests.
+// pollEvery is short, to keep tests fast.
 const pollEvery = 10 * time.Millisecond
 
 type sqlBroker struct{ pool *pgxpool.Pool }

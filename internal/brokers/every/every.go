@@ -1,4 +1,4 @@
-// Package every opens every broker. It is apart because Redis' client takes longer to compile than those of
+// Package every opens every broker. It is separate because Redis' client takes longer to compile than those of
 // all others.
 package every
 

@@ -1,4 +1,4 @@
-// Package withkafka opens Kafka, too. It is apart from package brokers because Kafka's client is a third of
+// Package withkafka opens Kafka, too. It is separate from package brokers because Kafka's client is a third of
 // what the demo would download, and people wait for that.
 package withkafka
 
