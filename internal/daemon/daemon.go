@@ -17,7 +17,7 @@ const (
 	stopTimeout = 10 * time.Second
 	// lookEvery is how often a starting server is asked whether it is ready.
 	lookEvery = 20 * time.Millisecond
-	// logTail is how much of a server's log an error tells.
+	// logTail is how much of a server's log an error includes.
 	logTail = 4 << 10
 )
 
@@ -28,11 +28,11 @@ type Config struct {
 	Args []string
 	// Env are further environment variables, as in "NAME=value".
 	Env []string
-	// Dir is the folder that it works in; what it says goes to the file "log" there. Required.
+	// Dir is the working directory. Output goes to the file "log" in it. Required.
 	Dir string
-	// Account is whom it runs as. Defaults to this process's user.
+	// Account is the user to run as. Defaults to this process's user.
 	Account *syscall.Credential
-	// Ready says whether it answers; it is asked until it returns nil. Required.
+	// Ready checks whether the server answers. It is polled until it returns nil. Required.
 	Ready func(ctx context.Context) error
 	// Signal asks it to stop. Defaults to SIGTERM.
 	Signal syscall.Signal
@@ -45,8 +45,8 @@ type Process struct {
 	exited  chan struct{} // closed when the command has ended
 }
 
-// Start runs the program and waits until it is ready. ctx bounds the start only. An error
-// ends with what the server has said.
+// Start runs the program and waits until it is ready. ctx bounds only the start. An error includes the end of the
+// server's log.
 func Start(ctx context.Context, config Config) (*Process, error) {
 	log, err := os.OpenFile(filepath.Join(config.Dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -68,7 +68,7 @@ func Start(ctx context.Context, config Config) (*Process, error) {
 		return nil, fmt.Errorf("run %s: %w", config.Path, err)
 	}
 	go func() {
-		_ = p.command.Wait() // its state tells
+		_ = p.command.Wait() // ProcessState has the result
 		close(p.exited)
 	}()
 	if err := p.ready(ctx, config.Ready); err != nil {
@@ -79,8 +79,8 @@ func Start(ctx context.Context, config Config) (*Process, error) {
 	return p, nil
 }
 
-// Turn is for programs whose start takes all of a processor for seconds. It waits until no other one starts on
-// this machine, and lets the next one begin when next is called: several at once take minutes.
+// Turn serializes CPU-heavy server starts on this machine, since several at once take minutes. It blocks until no other
+// server is starting; call next to let the following one start.
 func Turn(ctx context.Context) (next func(), err error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -112,7 +112,7 @@ func (p *Process) ready(ctx context.Context, answers func(context.Context) error
 	for {
 		err := answers(ctx)
 		select {
-		case <-p.exited: // whoever has answered is another one
+		case <-p.exited: // a different server has answered
 			return fmt.Errorf("%s ended: %v", filepath.Base(p.command.Path), p.command.ProcessState)
 		default:
 		}
@@ -154,7 +154,7 @@ func (p *Process) Kill() {
 // killGroup ends the server and what it has left behind.
 func (p *Process) killGroup() { _ = syscall.Kill(-p.command.Process.Pid, syscall.SIGKILL) }
 
-// FreePort returns a loopback port that is free now. Somebody may take it before it is used.
+// FreePort returns a loopback port that is free now. Another process may take it before it is used.
 func FreePort(ctx context.Context) (int, error) {
 	var config net.ListenConfig
 	listener, err := config.Listen(ctx, "tcp", "127.0.0.1:0")
@@ -165,7 +165,7 @@ func FreePort(ctx context.Context) (int, error) {
 	return listener.Addr().(*net.TCPAddr).Port, nil
 }
 
-// Dial returns a readiness check that asks only whether somebody listens on the loopback port.
+// Dial returns a readiness check that only connects to the loopback port.
 func Dial(port int) func(context.Context) error {
 	return func(ctx context.Context) error {
 		var dialer net.Dialer
@@ -177,7 +177,7 @@ func Dial(port int) func(context.Context) error {
 	}
 }
 
-// Tail is the end of what a server has said.
+// Tail returns the end of a server's output.
 func Tail(output []byte) string {
 	if len(output) > logTail {
 		output = output[len(output)-logTail:]
