@@ -25,13 +25,12 @@ type Shared struct {
 	renewAt time.Time
 }
 
-// New returns contexts that end with cause after timeout, and up to a sixteenth later.
+// New returns a Shared whose contexts end with cause after timeout, or up to a sixteenth later.
 func New(timeout time.Duration, cause error) *Shared {
 	return &Shared{timeout: timeout, cause: cause}
 }
 
-// Within returns a context with the values of parent, but not its end, that ends after the
-// timeout.
+// Within returns a context that ends after the timeout. It has parent's values, but ignores its cancellation.
 func (s *Shared) Within(parent context.Context) context.Context {
 	return bounded{s.shared(time.Now()), parent}
 }
@@ -44,7 +43,7 @@ func (s *Shared) shared(now time.Time) context.Context {
 		s.renewAt = now.Add(grain)
 		var release context.CancelFunc
 		s.current, release = context.WithTimeoutCause(context.Background(), s.timeout+grain, s.cause)
-		context.AfterFunc(s.current, release) // nobody ends it before its time
+		context.AfterFunc(s.current, release) // use yours
 	}
 	return s.current
 }
@@ -55,8 +54,7 @@ type bounded struct {
 	values context.Context
 }
 
-// Value asks the ending context first, which has no values but that by which package
-// context knows its own.
+// Value checks the deadline context first. Its only value is the one by which package context recognises its own types.
 func (b bounded) Value(key any) any {
 	if value := b.Context.Value(key); value != nil {
 		return value
