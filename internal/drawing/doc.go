@@ -1,8 +1,7 @@
-// Package drawing draws what has places and ways between them: as Mermaid for Markdown, and as SVG for
-// HTML. Both are made from one model.
+// Package drawing renders a graph of places (nodes) and ways (edges) as Mermaid for Markdown, and as SVG for HTML.
 //
-// A picture has two columns, and is as wide as a phone. On the left it is read downwards; each place
-// there is as tall as it has answers, and they lead to the right:
+// A picture has two columns, and fits a phone. The left column reads downwards. Each place in it has one row for each
+// way to the right:
 //
 //	┌─────────┐ no  ┌──────────┐
 //	│ known?  ├────►│ refused  │
@@ -15,6 +14,5 @@
 //	│         ├────►│ failed   │
 //	└─────────┘     └──────────┘
 //
-// Ways that pass a place run beside their column, in one lane: of those that meet there each must lead
-// to the same place.
+// Ways that skip a place share one lane beside their column. Ways that meet in the lane must lead to the same place.
 package drawing

@@ -1,25 +1,25 @@
 package drawing
 
-// Drawing is places and ways between them. It can be drawn in both formats.
+// Drawing is a graph that can be rendered in both formats.
 type Drawing struct {
-	// Title says what is drawn, to screen readers too.
+	// Title describes the drawing, also for screen readers.
 	Title string
-	// States says that the places are states of one thing; else they are questions and what follows.
+	// States selects a state diagram instead of a flowchart.
 	States bool
 	// Places are drawn in their order.
 	Places []Place
 	// Ways leave a place in their order. Those from the right to the left lead to the next place there.
 	Ways []Way
-	// Notes stand below, under the title Noted.
+	// Notes are shown below, under the title Noted.
 	Notes []Note
 	Noted string
 }
 
-// Place is where something is, or can be.
+// Place is a node.
 type Place struct {
-	// ID names the place in [Way]. It has letters, digits and underscores, and is none of Mermaid's words.
+	// ID names the place in [Way]. It has letters, digits and underscores, and is not a Mermaid keyword.
 	ID string
-	// Text is drawn, whatever it holds.
+	// Text is the label, which is never interpreted as markup.
 	Text string
 	Kind Kind
 	Tone Tone
@@ -38,21 +38,21 @@ const (
 	Start // the first place; its text may be empty
 )
 
-// Way leads from a place to another.
+// Way is an edge between two places.
 type Way struct {
 	From, To string
 	Label    string
 	Tone     Tone
 }
 
-// Note is a place that ways lead to from everywhere. They are said, not drawn.
+// Note is a place that is reachable from all others. Its ways are described instead of drawn.
 type Note struct {
 	ID, Name string
 	Tone     Tone
 	Lines    []string
 }
 
-// Tone is a colour by what it says.
+// Tone is a semantic colour.
 type Tone string
 
 // The tones, as pages name their colours.

@@ -82,8 +82,8 @@ func statePlace(p Place) string {
 // https://github.com/mermaid-js/mermaid/blob/develop/packages/mermaid/src/diagrams/flowchart/parser/flow.jison
 var direction = regexp.MustCompile(`(?i)(direction) `)
 
-// plain writes what Mermaid or Markdown could take for a mark as the number of its letter, which
-// both show as it was: https://mermaid.js.org/syntax/flowchart.html#entity-codes-to-escape-characters
+// plain escapes characters that Mermaid or Markdown could read as markup, as numeric entities:
+// https://mermaid.js.org/syntax/flowchart.html#entity-codes-to-escape-characters
 func plain(text string) string {
 	var b strings.Builder
 	letters := []rune(strings.Join(strings.Fields(text), " "))

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// SVG returns the drawing as an element for HTML pages. It takes its colours from the page's variables,
-// as --go, and stands on a ground of its own where there are none.
+// SVG returns the drawing as an HTML element. It uses the page's CSS variables, such as --go, and falls back to its own
+// colours and background.
 func (d Drawing) SVG() string {
 	l := newLayout(d)
 	s := &sheet{layout: l}
