@@ -9,7 +9,7 @@ import (
 	"syscall"
 )
 
-// Account is whom a server runs as that refuses root, as Postgres and PgBouncer do; nil when this
+// Account returns the user for servers that refuse to run as root, such as Postgres and PgBouncer, or nil if this
 // process is not root.
 func Account() (*syscall.Credential, error) {
 	if os.Geteuid() != 0 {

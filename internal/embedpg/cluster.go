@@ -95,7 +95,7 @@ func (c *cluster) run(ctx context.Context, name string, arguments ...string) err
 	return nil
 }
 
-// listen starts the server on a port that is free now; somebody may take it in between,
+// listen starts the server on a port that is free now; another process may take it in between,
 // so the caller tries again.
 func (c *cluster) listen(ctx context.Context, config Config) (string, error) {
 	port, err := daemon.FreePort(ctx)
@@ -116,7 +116,7 @@ func (c *cluster) arguments(port int, config Config) []string {
 		"max_connections":  "300",
 		"listen_addresses": "127.0.0.1",
 		"port":             strconv.Itoa(port),
-		// Debian's default folder for the socket belongs to somebody else.
+		// Debian's default folder for the socket belongs to another user.
 		"unix_socket_directories": c.dir,
 	}
 	if !config.Durable {

@@ -13,11 +13,9 @@ import (
 // DSNVariable names the environment variable with the address of a server to use.
 const DSNVariable = "ONCEBOX_POSTGRES_DSN"
 
-// Config says what kind of server is wanted. The zero Config is a fast server that
-// forgets everything in a power cut.
+// Config configures a server. The zero Config gives a fast server that is not durable.
 type Config struct {
-	// Own starts a server also when the environment names one: for tests that stop it, or set it
-	// in a way that others would feel.
+	// Own starts a private server even if the environment names one, for tests that stop or reconfigure it.
 	Own bool
 	// Durable keeps fsync, synchronous_commit and full_page_writes on, as in production.
 	Durable bool
@@ -27,11 +25,11 @@ type Config struct {
 	Fallbacks []Fallback
 }
 
-// Fallback is another way to come by a server.
+// Fallback is another way to obtain a server.
 type Fallback struct {
 	// Name says what is tried, as in "Docker".
 	Name string
-	// Find returns what it found. It must respect ctx.
+	// Find locates or starts a server. It must respect ctx.
 	Find func(ctx context.Context) (Found, error)
 }
 

@@ -18,10 +18,10 @@ func (s *Server) Halt(ctx context.Context) error {
 	return s.local.run(ctx, "pg_ctl", "stop", "-D", s.local.data(), "-m", "fast", "-w")
 }
 
-// argument is one of those that Postgres notes of itself.
+// argument matches one of the command-line arguments that Postgres has saved.
 var argument = regexp.MustCompile(`"([^"]*)"`)
 
-// Resume starts a server again that was halted, at its old address.
+// Resume restarts a halted server at its old address.
 func (s *Server) Resume(ctx context.Context) error {
 	written, err := os.ReadFile(filepath.Join(s.local.data(), "postmaster.opts"))
 	if err != nil {

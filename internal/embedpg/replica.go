@@ -21,8 +21,7 @@ func (s *Server) Replica(ctx context.Context, config Config) (*Server, error) {
 	})
 }
 
-// CutOff ends replication into s, as when the network between the two is gone, and returns when
-// nothing more can come.
+// CutOff stops replication into s, like a network partition, and returns once no more data can arrive.
 func (s *Server) CutOff(ctx context.Context) error {
 	return s.order(ctx, "cut off replica", func(conn *pgx.Conn) error {
 		for _, sql := range []string{`ALTER SYSTEM SET primary_conninfo = ''`, `SELECT pg_reload_conf()`} {
@@ -58,7 +57,7 @@ func (s *Server) Promote(ctx context.Context) error {
 	})
 }
 
-// order has something done on a connection of its own.
+// order runs do on a new connection.
 func (s *Server) order(ctx context.Context, doing string, do func(*pgx.Conn) error) error {
 	conn, err := pgx.Connect(ctx, s.DSN)
 	if err != nil {
