@@ -19,13 +19,13 @@ const (
 	// Failed: a failed run is recorded, the message is neither acked nor nacked.
 	Failed = "failed"
 
-	// Arrived: a message for a leased action is there, nothing was done. Test workers hit it.
+	// Arrived: a message for a leased action has arrived, nothing is done yet. Test workers hit it.
 	Arrived = "arrived"
 	// LeaseTaken: the record of a leased action is taken, its handler has not run.
 	LeaseTaken = "lease_taken"
 	// ProviderKeyKept: the key for a provider is stored, the call is not made.
 	ProviderKeyKept = "provider_key_kept"
-	// ProviderAnswered: the provider has answered, nobody else knows.
+	// ProviderAnswered: the provider has answered, the answer is not recorded.
 	ProviderAnswered = "provider_answered"
 	// BeforeSettle: the leased handler has returned, its record is not settled.
 	BeforeSettle = "before_settle"
@@ -40,17 +40,17 @@ const (
 	RelaySaving = "relay_saving"
 	// RelayWindow: a new window is opened, nothing of it is read.
 	RelayWindow = "relay_window"
-	// RelayHandOver: the relay is to stop, and holds its buckets still.
+	// RelayHandOver: the relay is stopping, and still owns its buckets.
 	RelayHandOver = "relay_hand_over"
 
 	// SagaTaken: a runner has taken an instance, and done nothing.
 	SagaTaken = "saga_taken"
 	// SagaWritten: a local step has run, or a command is stored; nothing is committed.
 	SagaWritten = "saga_written"
-	// SagaPerformed: a leased step is performed, and its instance does not know.
+	// SagaPerformed: a leased step is performed, its instance is not updated.
 	SagaPerformed = "saga_performed"
-	// SagaSaved: what has become of a step is committed, and nothing is done after it.
+	// SagaSaved: a step's result is committed, nothing is done after it.
 	SagaSaved = "saga_saved"
-	// SagaAnswered: the answer to a command is taken over, and not committed.
+	// SagaAnswered: the answer to a command is applied, and not committed.
 	SagaAnswered = "saga_answered"
 )
