@@ -27,7 +27,7 @@ func write(w http.ResponseWriter, told answer) {
 		w.Header().Set(name, value)
 	}
 	w.WriteHeader(told.status)
-	_ = json.NewEncoder(w).Encode(told.body) // whoever asked may have gone
+	_ = json.NewEncoder(w).Encode(told.body) // the client may have disconnected
 }
 
 // inTheFirstLine is an answer that breaks off. Without a byte of it, net/http would send a request

@@ -11,7 +11,7 @@ import (
 // Charge is an effect that has taken place.
 type Charge struct {
 	ID string `json:"id"`
-	// Intent is what the test said, and Reference the field of that name in the request's body.
+	// Intent is the intent that the test named, and Reference the field of that name in the request's body.
 	Intent    string `json:"intent"`
 	Reference string `json:"reference"`
 	// Amount is the field of that name, in cents.
@@ -53,7 +53,7 @@ func (s *Server) charge(asked request) Charge {
 	return made
 }
 
-// lookUp answers who asks what happened.
+// lookUp serves queries for charges.
 func (s *Server) lookUp(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	found := slices.DeleteFunc(s.Books(), func(charge Charge) bool {

@@ -23,7 +23,7 @@ type dialect struct {
 	keeps bool
 	// forgets says that only calls are remembered whose answer was a success and has arrived.
 	forgets bool
-	// ignores are the ends of paths on which nobody looks at the key.
+	// ignores lists the path suffixes on which the key is ignored.
 	ignores []string
 	// field of the body is looked at in place of the key.
 	field string

@@ -21,11 +21,11 @@ const (
 	ChargeAndBreak Fault = "charge and break"
 	// Decline: the card is declined.
 	Decline Fault = "decline"
-	// Invalid: a validation error, of which nothing is kept.
+	// Invalid: a validation error, which is not stored under the key.
 	Invalid Fault = "invalid"
-	// Refuse: the input is refused after work has begun, which is kept where failures are.
+	// Refuse: the input is refused after work has begun. Providers that store failures replay it.
 	Refuse Fault = "refuse"
-	// Transient: an internal error of which nothing is kept. Some providers say so in a header.
+	// Transient: an internal error which is not stored under the key. Some providers say so in a header.
 	Transient Fault = "transient"
 	// BadGateway: the provider does its work, and a gateway in front of it answers with 502.
 	BadGateway Fault = "bad gateway"
@@ -33,14 +33,13 @@ const (
 	Unauthorized Fault = "unauthorized"
 	// Throttle: too many requests, with a Retry-After of 7 seconds.
 	Throttle Fault = "throttle"
-	// Break: an internal error before anything is done, which is kept where failures are.
+	// Break: an internal error before anything is done. Providers that store failures replay it.
 	Break Fault = "break"
 	// KeysDown: the provider can't look up keys, and does nothing.
 	KeysDown Fault = "keys down"
 )
 
-// Plan lets the next requests for an intent go wrong, one for each fault. An empty intent is for
-// whichever comes.
+// Plan applies the faults to the next requests for intent, one each. An empty intent matches any request.
 func (s *Server) Plan(intent string, faults ...Fault) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -60,7 +59,7 @@ func (s *Server) next(intent string) Fault {
 	return ""
 }
 
-// Hold is a request that hangs in the middle of its work, until it is told to go on.
+// Hold blocks a request in mid-processing until Release is called.
 type Hold struct {
 	// Reached is closed when the request hangs.
 	Reached chan struct{}

@@ -1,7 +1,6 @@
 package fakeprovider
 
-// Paths are where payments are made at a provider with this name. It looks at the key on the first
-// and on no other.
+// Paths returns the payment endpoints of the named provider. Only the first honours the idempotency key.
 func Paths(name string) []string {
 	switch name {
 	case "paypal-payments-v1":

@@ -34,7 +34,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	asked, err := s.read(r)
 	if err != nil {
-		return // whoever asked has gone
+		return // the client may have disconnected
 	}
 	s.mu.Lock()
 	s.calls[asked.intent]++

@@ -17,8 +17,7 @@ const IntentHeader = "Fake-Intent"
 type Config struct {
 	// Address is where Start listens. Defaults to a free port on 127.0.0.1.
 	Address string
-	// OnCharge is called when an effect has taken place and before it is answered: the moment to
-	// kill who asked for it. Defaults to nothing.
+	// OnCharge is called after a charge and before its answer, which is the moment to kill the client. Optional.
 	OnCharge func(Charge)
 }
 
@@ -73,7 +72,7 @@ func Start(profile provider.Profile, config Config) (*Server, error) {
 	return server, nil
 }
 
-// Close stops a started server and lets go of what is held. The books stay.
+// Close stops a started server and releases held requests. The charges stay readable.
 func (s *Server) Close() {
 	s.mu.Lock()
 	for _, hold := range s.holds {
