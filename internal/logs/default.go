@@ -1,5 +1,5 @@
-// Package logs keeps what oncebox logs few and useful: who sets no logger hears of it by [slog.Default],
-// what is unavailable is two lines, and what strangers cause is counted.
+// Package logs keeps oncebox's logs short and useful: a missing logger falls back to [slog.Default], an outage logs two
+// lines, and events that outsiders can trigger are counted.
 package logs
 
 import (
@@ -8,8 +8,8 @@ import (
 	"slices"
 )
 
-// Or returns logger, or in place of nil one that passes everything on to what [slog.Default] is at that
-// moment: programs may set it after they have made their consumers.
+// Or returns logger or, if it is nil, a logger that resolves [slog.Default] on every call, since programs may set the
+// default after creating their consumers.
 func Or(logger *slog.Logger) *slog.Logger {
 	if logger != nil {
 		return logger

@@ -9,20 +9,20 @@ import (
 	"time"
 )
 
-// noticed is how long something must fail until that is an outage: what works at its next try is none.
+// noticed is how long failures must last to count as an outage, so that a successful retry logs nothing.
 const noticed = time.Second
 
-// Outage says when to tell that something is unavailable, and when that it is back: once each, however many meet
-// it. The zero Outage is ready, and safe for concurrent use.
+// Outage reports the start and the end of an outage once each, however many callers see it. The zero Outage is ready,
+// and safe for concurrent use.
 type Outage struct {
-	failing atomic.Bool // spares those who succeed the lock
+	failing atomic.Bool // lets successes skip the lock
 
 	mu    sync.Mutex // guards the rest
 	since time.Time  // the first failure
 	told  bool
 }
 
-// Failed notes a failure, and reports whether an outage is to be told.
+// Failed records a failure, and reports whether to log the start of an outage.
 func (o *Outage) Failed() (begins bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -35,7 +35,7 @@ func (o *Outage) Failed() (begins bool) {
 	return begins
 }
 
-// Worked notes a success, and reports whether that ends an outage which was told, and how long it has taken.
+// Worked records a success, and reports whether it ends a logged outage, and how long that lasted.
 func (o *Outage) Worked() (took time.Duration, ends bool) {
 	if !o.failing.Load() {
 		return 0, false
@@ -48,8 +48,8 @@ func (o *Outage) Worked() (took time.Duration, ends bool) {
 	return time.Since(o.since).Round(time.Millisecond), ends
 }
 
-// Log notes that something has failed now, or has worked when err is nil, and tells when an outage begins or
-// ends by that. Of several errors it tells the first: they mostly say the same.
+// Log records a failure, or a success if err is nil, and logs if an outage begins or ends. Of several errors it logs
+// the first, since they are usually alike.
 func (o *Outage) Log(ctx context.Context, to *slog.Logger, err error, begins, ends string, about ...any) {
 	if err != nil {
 		if o.Failed() {

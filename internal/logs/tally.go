@@ -8,14 +8,14 @@ import (
 )
 
 const (
-	// toldEvery is how often a kind is told at most.
+	// toldEvery is the minimum interval between log lines of one kind.
 	toldEvery = time.Minute
-	// maxKinds bounds what is remembered; all further kinds are one.
+	// maxKinds bounds the memory used; further kinds share one counter.
 	maxKinds = 100
 )
 
-// Tally logs what may come any number of times, as by a stranger's choice: the first of a kind at once, and
-// then one a minute at most, with how many there were since the last. The zero Tally is ready, and safe for
+// Tally rate-limits log lines that can occur without bound, such as those that outsiders trigger. It logs the first of
+// a kind at once, then at most one a minute, with the count since the last. The zero Tally is ready, and safe for
 // concurrent use.
 type Tally struct {
 	mu    sync.Mutex
@@ -27,7 +27,7 @@ type tallied struct {
 	times int // since then
 }
 
-// Log logs to a logger what is of a kind.
+// Log counts an event of this kind, and logs it if it is due.
 func (t *Tally) Log(ctx context.Context, to *slog.Logger, level slog.Level, kind, text string, about ...any) {
 	if !to.Enabled(ctx, level) {
 		return
@@ -39,8 +39,8 @@ func (t *Tally) Log(ctx context.Context, to *slog.Logger, level slog.Level, kind
 	}
 }
 
-// Due notes one of a kind, and returns how many there were since it was told last; zero when that is less
-// than a minute ago.
+// Due counts an event, and returns the count since its kind was last logged, or zero if that was less than a minute
+// ago.
 func (t *Tally) Due(kind string) (times int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
