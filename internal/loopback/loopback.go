@@ -1,5 +1,5 @@
-// Package loopback serves a handler to one browser on this machine. Loopback alone is no login: other users of the
-// machine reach it, and so does any web page whose name is pointed at it.
+// Package loopback serves a handler to one browser on this machine. Listening on loopback is not authentication: other
+// local users can connect, and so can any web page whose host name resolves to it.
 package loopback
 
 import (
@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// Serve listens on a port of 127.0.0.1, 0 for any, and tells a link that works once. It returns nil when ctx has ended.
+// Serve listens on 127.0.0.1 at port (0 for any), and calls tell with a single-use link. It returns nil when ctx ends.
 func Serve(ctx context.Context, port uint16, next http.Handler, tell func(link string) error) error {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", fmt.Sprint("127.0.0.1:", port))
 	if err != nil {
@@ -28,7 +28,7 @@ func Serve(ctx context.Context, port uint16, next http.Handler, tell func(link s
 		return err
 	}
 	server := &http.Server{Handler: g, ReadTimeout: time.Minute}
-	defer context.AfterFunc(ctx, func() { _ = server.Close() })() // Serve tells
+	defer context.AfterFunc(ctx, func() { _ = server.Close() })() // Serve returns the error
 	if err := server.Serve(listener); ctx.Err() == nil {
 		return err
 	}
@@ -37,7 +37,7 @@ func Serve(ctx context.Context, port uint16, next http.Handler, tell func(link s
 
 const cookieName = "oncebox"
 
-// gate exchanges its token for a cookie, once, and lets in who has that.
+// gate exchanges its token for a cookie once, and admits requests with that cookie.
 type gate struct {
 	next http.Handler
 	// folder is random, since a browser sends a cookie to every port of a host, but only under its path.
