@@ -12,8 +12,7 @@ import (
 	"github.com/oncebox/oncebox/migrations"
 )
 
-// Empty makes a database with nothing in it, as who tries oncebox has one, and returns its address. Options are
-// those of CREATE DATABASE.
+// Empty creates an empty database, like a new user's, and returns its address. options are passed to CREATE DATABASE.
 func Empty(t testing.TB, options ...string) string {
 	t.Helper()
 	name := "test_" + randomName()
@@ -32,9 +31,9 @@ func Empty(t testing.TB, options ...string) string {
 	return dsn
 }
 
-// Example runs one that needs a Postgres, which go test leaves out since it has no output to compare. It
-// finds the address of a database in the environment, with the tables of oncebox and those that tables
-// makes. The connection that is returned is for a look at what it has done.
+// Example runs an example that needs Postgres, which go test skips because it has no output to compare. The environment
+// points it to a database with oncebox's tables and those that tables creates. Use the returned connection to check its
+// effects.
 //
 // The test can't be parallel, since the environment is the process's.
 func Example(t *testing.T, tables string, example func()) *pgx.Conn {

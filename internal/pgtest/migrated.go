@@ -40,7 +40,7 @@ func Migrated(t testing.TB) *DB {
 	dsn, err = inDatabase(dsn, name)
 	require.NoError(t, err)
 	db := &DB{Pool: openPool(t, dsn), Schema: name, DSN: dsn}
-	// Where messages go, an outbox is known by its origin.
+	// Sinks identify an outbox by its origin, so each copy needs its own.
 	_, err = db.Pool.Exec(t.Context(), `UPDATE oncebox.outbox_origin SET id = gen_random_uuid()`)
 	require.NoError(t, err)
 	_, err = db.Pool.Exec(t.Context(), `ALTER SCHEMA oncebox RENAME TO `+quoted)

@@ -24,7 +24,7 @@ import (
 	"github.com/oncebox/oncebox/internal/embedpg"
 )
 
-// patience bounds what takes a second on a machine that has time.
+// patience bounds operations that take a second on an idle machine.
 const patience = 5 * time.Minute
 
 // poolSize suits tests that run in parallel against one server of 300 connections.
@@ -100,7 +100,7 @@ func (db *DB) Counts(t testing.TB, query, table string) map[string]int {
 	return counts
 }
 
-// shared is the server of this test binary. Nobody stops it: it dies with the process.
+// shared is the server of this test binary. It is never stopped: it dies with the process.
 var shared = sync.OnceValues(func() (*embedpg.Server, error) {
 	return embedpg.Start(context.Background(), embedpg.Config{})
 })

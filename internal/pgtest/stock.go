@@ -10,11 +10,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Stock lends databases to the subtests of one test, and makes them again what they were when a
-// subtest ends. That takes a tenth of the time of a new one, which counts for hundreds of subtests.
+// Stock lends databases to the subtests of one test, and resets each when its subtest ends. That takes a tenth of the
+// time of creating one, which matters for hundreds of subtests.
 //
-// What is undone are rows, numbers from sequences, and functions that were replaced: a subtest that
-// changes tables needs [Migrated].
+// A reset restores rows, sequences and replaced functions. A subtest that alters tables needs [Migrated].
 type Stock struct {
 	t       testing.TB
 	prepare func(t testing.TB, db *DB)
@@ -44,7 +43,7 @@ func (s *Stock) Take(t testing.TB) *DB {
 	}
 	t.Cleanup(func() {
 		if t.Failed() || one.Pool.Stat().AcquiredConns() > 0 {
-			return // somebody may still write to it
+			return // the subtest may still be writing to it
 		}
 		one.restore(t)
 		s.mu.Lock()
@@ -65,7 +64,7 @@ func (s *Stock) take() *lent {
 	return last
 }
 
-// lent is a database with what it was like when it was new.
+// lent is a database with a snapshot of its initial state.
 type lent struct {
 	*DB
 	conn      *pgx.Conn         // no test gets it
