@@ -11,16 +11,16 @@ import (
 // Counter counts round trips on the connections that it has dialled: one begins with the first byte
 // that is written after an answer was read.
 type Counter struct {
-	// Network is added to each trip, as by a network that is so long. Defaults to nothing.
+	// Network is a simulated latency that is added to each round trip. Defaults to 0.
 	Network time.Duration
 
 	count atomic.Int64
 }
 
-// Count is how many there were so far.
+// Count returns the number of round trips so far.
 func (c *Counter) Count() int64 { return c.count.Load() }
 
-// Dial returns a function that dials by next and counts on what it gets.
+// Dial wraps next, to count the round trips on its connections.
 func (c *Counter) Dial(next func(ctx context.Context, network, address string) (net.Conn, error)) func(ctx context.Context, network, address string) (net.Conn, error) {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		dialled, err := next(ctx, network, address)
