@@ -1,3 +1,3 @@
-// Package syntax reads Go programs as they are written: folders, what a file imports, and whose a name
-// is. It needs neither the go command nor the modules that a program uses.
+// Package syntax analyses Go source: folders, imports, and what names refer to. It needs neither the go command nor a
+// program's dependencies.
 package syntax

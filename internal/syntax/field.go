@@ -109,7 +109,7 @@ func (t *tracer) fieldOutside(v Value, e *ast.SelectorExpr) {
 	}
 }
 
-// Field are the values that a field of a struct of another module is given, in its literal or later.
+// Field returns the values assigned to a field of another module's struct, in its literal or later.
 func (p *Program) Field(of Value, name string) (values []Value) {
 	for _, made := range p.Origins(of) {
 		if literal, is := made.Expr.(*ast.CompositeLit); is {
@@ -124,8 +124,8 @@ func (p *Program) Field(of Value, name string) (values []Value) {
 	return values
 }
 
-// Setting is what a field of a configuration of another module is given. set is false when it is left out.
-// sure is false when only the running program knows that, or which of several values it is.
+// Setting returns the value of a field of another module's configuration. set is false if the field is omitted. sure is
+// false if that, or which of several values applies, is known only at run time.
 func (p *Program) Setting(of Value, name string) (value Value, set, sure bool) {
 	if of.In == nil {
 		of.In = &Frame{}

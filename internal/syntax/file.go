@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// File is a file that knows what it imports.
+// File is a parsed file with its imports.
 type File struct {
 	*ast.File
-	// Imports has paths by the names that the file has for them.
+	// Imports maps the file's import names to paths.
 	Imports map[string]string
 }
 
@@ -44,8 +44,8 @@ func newFile(syntax *ast.File) File {
 	return f
 }
 
-// Within reports whether the package is the module's, or one below it, also as a later version. A module
-// that begins with "..." is one of any beginning.
+// Within reports whether the package from belongs to module, in any major version. A leading "..." in module matches
+// any prefix.
 func Within(from, module string) bool {
 	if end, any := strings.CutPrefix(module, "..."); any {
 		return strings.HasSuffix(from, end)
@@ -53,8 +53,8 @@ func Within(from, module string) bool {
 	return from == module || strings.HasPrefix(from, module+"/")
 }
 
-// Named returns what node takes from a package of the module: "NewSubscriber" for
-// kafka.NewSubscriber. It is empty for everything else.
+// Named returns the name that node selects from a package of module, such as "NewSubscriber" for kafka.NewSubscriber,
+// or "".
 func (f File) Named(node ast.Node, module string) string {
 	if selector, is := node.(*ast.SelectorExpr); is {
 		if owner, is := selector.X.(*ast.Ident); is && Within(f.Imports[owner.Name], module) {
@@ -64,7 +64,7 @@ func (f File) Named(node ast.Node, module string) string {
 	return ""
 }
 
-// Called is Named for what a call calls.
+// Called is like Named, for the function of a call.
 func (f File) Called(node ast.Node, module string) string {
 	if call, is := node.(*ast.CallExpr); is {
 		return f.Named(call.Fun, module)
@@ -92,7 +92,7 @@ func Each(root ast.Node, visit func(node ast.Node)) {
 	})
 }
 
-// Some reports whether a node at or below root is what is looked for.
+// Some reports whether any node at or below root satisfies is.
 func Some(root ast.Node, is func(node ast.Node) bool) (found bool) {
 	Each(root, func(node ast.Node) { found = found || is(node) })
 	return found

@@ -11,14 +11,14 @@ import (
 	"strings"
 )
 
-// Folder are the Go files of a folder, without tests.
+// Folder holds the Go files of a folder, without tests.
 type Folder struct {
 	Positions *token.FileSet
 	Files     []File
 }
 
-// Expand returns the folder, or all at and below it that the go command would take when its name ends in
-// "/...": not vendor, testdata, and names that begin with a dot or an underscore.
+// Expand returns the folder or, if name ends in "/...", all folders at and below it. Like the go command, it skips
+// vendor, testdata, and names that begin with a dot or an underscore.
 func Expand(name string) (dirs []string, err error) {
 	root, below := strings.CutSuffix(filepath.ToSlash(name), "/...")
 	if name == "..." {
@@ -44,7 +44,7 @@ func Expand(name string) (dirs []string, err error) {
 	return dirs, err
 }
 
-// Parse reads the files of a folder. One that can't be parsed is an error, beside the others.
+// Parse parses the files of a folder. If one fails, it returns an error along with the others.
 func Parse(positions *token.FileSet, dir string) (Folder, error) {
 	in := Folder{Positions: positions}
 	entries, err := os.ReadDir(dir)

@@ -8,14 +8,14 @@ import (
 	"slices"
 )
 
-// Function is a function of the program, and what it knows of the one around it.
+// Function is a function of the program, with its enclosing frame.
 type Function struct {
 	// Node is a FuncDecl or a FuncLit.
 	Node ast.Node
 	In   *Frame
 }
 
-// Body is nil for what has none.
+// Body returns the function's body, or nil.
 func (f Function) Body() *ast.BlockStmt {
 	switch node := f.Node.(type) {
 	case *ast.FuncDecl:
@@ -26,7 +26,7 @@ func (f Function) Body() *ast.BlockStmt {
 	return nil
 }
 
-// Functions are those of the program that a value may be.
+// Functions returns the program's functions that a value may refer to.
 func (p *Program) Functions(of Value) (all []Function) {
 	for _, one := range p.Origins(of) {
 		all = append(all, p.function(one)...)
@@ -110,7 +110,7 @@ func bare(kind types.Type) types.Type {
 	return kind
 }
 
-// Enter returns the functions of the program that a call in a frame calls, knowing their parameters.
+// Enter returns the program's functions that call may invoke, with their parameters bound.
 func (p *Program) Enter(call *ast.CallExpr, in *Frame) (all []Function) {
 	if in.depth >= deepest {
 		return nil
@@ -131,7 +131,7 @@ func (p *Program) Enter(call *ast.CallExpr, in *Frame) (all []Function) {
 	return all
 }
 
-// Results are the values that a function returns as one of its results.
+// Results returns the values that a function may return at this result index.
 func (p *Program) Results(by Function, result int) (all []Value) {
 	ast.Inspect(by.Body(), func(node ast.Node) bool {
 		switch node := node.(type) {
@@ -174,8 +174,8 @@ func resultName(function ast.Node, result int) *ast.Ident {
 	return nil
 }
 
-// Outside returns the package and the name of what an expression takes from a package of another module,
-// or of oncebox, as kafka.NewSubscriber does.
+// Outside returns the package and name of an expression that refers to another module or to oncebox, such as
+// kafka.NewSubscriber.
 func (p *Program) Outside(named ast.Expr) (from, name string) {
 	switch named := ast.Unparen(named).(type) {
 	case *ast.IndexExpr:
@@ -234,8 +234,7 @@ func (p *Program) Returned(by types.Type, name string) string {
 	return ""
 }
 
-// Wrapped are the functions that one without a name was made around, as middleware makes them; none when
-// it does the work itself.
+// Wrapped returns the functions that a function literal wraps, as middleware does, or none if it does the work itself.
 func (p *Program) Wrapped(by Function) (all []Function) {
 	literal, is := by.Node.(*ast.FuncLit)
 	if !is {

@@ -16,7 +16,7 @@ type index struct {
 	decls   map[types.Object]*ast.FuncDecl      // bodies of functions
 	sites   map[types.Object][]*ast.CallExpr    // calls, by function or by the variable that holds it
 	named   map[*ast.FuncLit]types.Object       // variables that hold a function
-	loose   map[types.Object]bool               // whose address somebody has: set at run time
+	loose   map[types.Object]bool               // address taken, so set at run time
 	later   map[types.Object]map[string][]given // fields that are set after the literal, of types of other modules
 	parents map[ast.Node]ast.Node
 	methods map[string][]*types.Func

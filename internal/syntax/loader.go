@@ -15,8 +15,8 @@ import (
 	"sync"
 )
 
-// apart are modules whose packages are known by their paths also in their own repositories: who looks for
-// calls to them must not find what is inside.
+// apart lists modules that count as external even in their own repositories, so that a search for calls to them does
+// not descend into them.
 var apart = []string{"github.com/oncebox/oncebox", "github.com/ThreeDotsLabs/watermill"}
 
 type loader struct {

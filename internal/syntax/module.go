@@ -8,8 +8,8 @@ import (
 
 var moduleLine = regexp.MustCompile(`(?m)^module\s+"?([^\s"]+)`)
 
-// ModuleOf returns the module that a folder is in, and the way up to the folder of its go.mod: "." or "../..".
-// The module is empty when there is none.
+// ModuleOf returns the module that contains dir, or "", and the relative path to the folder of its go.mod: "." or
+// "../..".
 func ModuleOf(dir string) (module, up string) {
 	full, err := filepath.Abs(dir)
 	if err != nil {

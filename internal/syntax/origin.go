@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Origins are what a value may be: constants, literals, functions, and calls of other modules' functions.
-// What nothing is known of stays the name that it has.
+// Origins returns the expressions that a value may come from: constants, literals, functions, and calls into other
+// modules. A name that cannot be resolved is returned as it is.
 func (p *Program) Origins(of Value) []Value {
 	t := tracer{Program: p, seen: make(map[visit]bool)}
 	if of.In == nil {
@@ -27,7 +27,7 @@ func (p *Program) trace(of Value) ([]Value, []Value) {
 	return t.found, *t.in
 }
 
-// farthest bounds what is looked at for one value, and deepestLook how many looks are within one another.
+// farthest bounds the steps for tracing one value, and deepestLook the nesting of traces.
 const farthest, deepestLook = 3000, 16
 
 // deeper begins a look at a value, which may be within another.
@@ -43,7 +43,7 @@ type tracer struct {
 	*Program
 	found []Value
 	seen  map[visit]bool
-	in    *[]Value // variables on the way, if anybody asks
+	in    *[]Value // collects the variables passed through, if not nil
 }
 
 type visit struct {

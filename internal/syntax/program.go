@@ -11,8 +11,8 @@ import (
 	"slices"
 )
 
-// Program are packages, and what each name in them stands for. Packages of other modules are known by
-// their paths only, so nothing has to be there but the program.
+// Program is a set of packages with their names resolved. Packages of other modules are known only by path, so they
+// need not be present.
 type Program struct {
 	Positions *token.FileSet
 	// Packages are those of the folders that were asked for, and those of the same modules that they import.
@@ -33,8 +33,8 @@ type Package struct {
 	types *types.Package
 }
 
-// Load reads the packages in the folders, as [Expand] takes them. What can't be parsed is an error
-// beside the rest; what can't be compiled is none.
+// Load reads the packages in folders, given as for [Expand]. It returns parse errors along with the rest of the
+// program, and ignores compile errors.
 func Load(folders ...string) (*Program, error) {
 	l := &loader{
 		program: &Program{Positions: token.NewFileSet(), info: &types.Info{
@@ -80,10 +80,10 @@ func (p *Program) Place(node ast.Node) (file string, line int) {
 	return filepath.ToSlash(place.Filename), place.Line
 }
 
-// Above is the node that a node is in; nil for a file.
+// Above returns the parent of a node, or nil for a file.
 func (p *Program) Above(node ast.Node) ast.Node { return p.parents[node] }
 
-// Around is the function that a node is in; nil outside of all. An unnamed one counts.
+// Around returns the function or function literal that encloses a node, or nil.
 func (p *Program) Around(node ast.Node) ast.Node {
 	for at := p.parents[node]; at != nil; at = p.parents[at] {
 		switch at.(type) {
@@ -94,7 +94,7 @@ func (p *Program) Around(node ast.Node) ast.Node {
 	return nil
 }
 
-// Type is an expression's, as far as it is one of the program or of the language.
+// Type returns an expression's type, if it is predeclared or declared in the program.
 func (p *Program) Type(of ast.Expr) types.Type { return p.info.Types[of].Type }
 
 // Kind returns the package and the name of the type of another module that a variable or field was
@@ -110,7 +110,7 @@ func (p *Program) Kind(of ast.Expr) (from, name string) {
 	return p.Outside(kind)
 }
 
-// Identity is the same for two values that were made in one place, or that have one name.
+// Identity returns a key that is equal for values created in the same place, or with the same name.
 func (p *Program) Identity(of Value) any {
 	if named := p.object(of.Expr); named != nil {
 		return named

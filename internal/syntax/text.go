@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Text is a text, in which … stands for what is known only at run time. It is empty when nothing is
-// known, or when it may be several.
+// Text returns a value's string, with … for parts known only at run time. It returns "" if the string is unknown or
+// ambiguous.
 func (p *Program) Text(of Value) string {
 	text := p.several(of)
 	if strings.Contains(text, "…") && strings.Trim(text, "…._-/: ") == "" {
@@ -60,7 +60,7 @@ func (p *Program) text(one Value) string {
 	return "…"
 }
 
-// Constant is the number, text or truth that a value is; nil when it is known only at run time, or may be several.
+// Constant returns a value's number, string or boolean, or nil if it is ambiguous or known only at run time.
 func (p *Program) Constant(of Value) constant.Value {
 	var known constant.Value
 	for _, one := range p.Origins(of) {
@@ -73,8 +73,8 @@ func (p *Program) Constant(of Value) constant.Value {
 	return known
 }
 
-// Texts visits the texts in a node that are known before the program runs, or in part: each with its
-// expression. A text that is put together is one.
+// Texts visits each string in a node that is fully or partly known statically, with its expression. A concatenation
+// counts as one.
 func (p *Program) Texts(in ast.Node, frame *Frame, visit func(text string, at ast.Expr)) {
 	ast.Inspect(in, func(node ast.Node) bool {
 		expr, is := node.(ast.Expr)

@@ -6,16 +6,15 @@ import (
 	"maps"
 )
 
-// Value is an expression, and what the parameters that it uses stand for.
+// Value is an expression with the bindings of the parameters that it uses.
 type Value struct {
 	Expr ast.Expr
 	In   *Frame
-	// Result counts the results of a call with several, from 0.
+	// Result is the index of the result, for a call that has several.
 	Result int
 }
 
-// Frame is what parameters stand for while a function runs. Its zero value knows none: then each stands
-// for what any caller gives.
+// Frame binds parameters to values during a call. In the zero Frame, each parameter may be the argument of any caller.
 type Frame struct {
 	bound map[types.Object]Value
 	up    *Frame // of the function around, for one without a name
@@ -48,9 +47,8 @@ func (f *Frame) find(named types.Object) (Value, bool) {
 // most bounds the ways in which a function is called, or a loop runs, that are told apart.
 const most = 300
 
-// Vary calls read for each way in which a piece of the program runs: for each call of the function that
-// it is in, and each element of the list that a loop goes through. They are told apart only if read asks
-// for something that differs.
+// Vary calls read for each context in which a piece of code runs: each call of its function, and each element that its
+// loop ranges over. Contexts are distinguished only if read uses a value that differs between them.
 func Vary[T any](p *Program, read func(in *Frame) T) (all []T) {
 	var vary func(in *Frame, depth int)
 	vary = func(in *Frame, depth int) {
@@ -144,7 +142,7 @@ func (p *Program) bind(bound map[types.Object]Value, function ast.Node, call *as
 	}
 }
 
-// Elements are those of the lists, or the values of the maps, that a value may be.
+// Elements returns the elements of the slices, or the values of the maps, that a value may refer to.
 func (p *Program) Elements(of Value) (all []Value) {
 	for _, one := range p.elements(of) {
 		all = append(all, one.value)
@@ -152,8 +150,8 @@ func (p *Program) Elements(of Value) (all []Value) {
 	return all
 }
 
-// Part returns the call of a method that a router, or its like, is a part by: it has made it, or was given
-// the function whose parameter it is, as in r.Route("/orders", func(r chi.Router) { … }).
+// Part returns the method call that creates a subrouter or the like, either as its result or as the parameter of a
+// callback, as in r.Route("/orders", func(r chi.Router) { … }).
 func (p *Program) Part(of Value) *ast.CallExpr {
 	call, is := of.Expr.(*ast.CallExpr)
 	if !is {
