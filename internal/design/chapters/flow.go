@@ -158,7 +158,7 @@ func flowWordsOf(action design.Action) flowWords {
 			unknown: "error: unresolved", expired: "error: expired", busy: "error: busy", asked: "error: unresolved",
 			ends: []flowEnd{
 				{"success", "COMPLETED", drawing.Good}, {"permanent error", "FAILED", drawing.Bad},
-				{"no effect", "released", drawing.Plain}, {"other error, crash", "next attempt takes over", drawing.Plain},
+				{"no effect", "released", drawing.Plain}, {"else, crash", "next attempt takes over", drawing.Plain},
 			},
 		}
 	}
@@ -168,7 +168,7 @@ func flowWordsOf(action design.Action) flowWords {
 		expired: "dead letter", busy: "redelivered", asked: "redelivered",
 		ends: []flowEnd{
 			{"success", "COMPLETED", drawing.Good}, {"permanent error", "FAILED, dead letter", drawing.Bad},
-			{"no effect", "released, redelivered", drawing.Plain}, {"other error, crash", "redelivered", drawing.Plain},
+			{"no effect", "released, redelivered", drawing.Plain}, {"else, crash", "redelivered", drawing.Plain},
 		},
 	}
 	if action.Recovery.Is.Path == design.Abandon {
@@ -178,7 +178,7 @@ func flowWordsOf(action design.Action) flowWords {
 		said.run = "run the handler in a transaction"
 		said.ends = []flowEnd{
 			{"success", "COMPLETED", drawing.Good}, {"permanent error", "FAILED, dead letter", drawing.Bad},
-			{"other error, crash", "rolled back, redelivered", drawing.Plain},
+			{"else, crash", "rolled back, redelivered", drawing.Plain},
 		}
 	}
 	return said

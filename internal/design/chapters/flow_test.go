@@ -87,7 +87,7 @@ func TestRequestFlow_MessagesComeAgainOrAreKept(t *testing.T) {
 		"status? running: redelivered",
 		"run the handler in a transaction success: COMPLETED",
 		"run the handler in a transaction permanent error: FAILED, dead letter",
-		"run the handler in a transaction other error, crash: rolled back, redelivered",
+		"run the handler in a transaction else, crash: rolled back, redelivered",
 	}, flowOf(t, "billing", nil), "there is no lease")
 }
 
