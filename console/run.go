@@ -98,7 +98,7 @@ func (c *Console) work(ctx context.Context, r *run, stopped <-chan struct{}) {
 // notAsShown are the errors that skip one target without stopping the run.
 var notAsShown = []error{
 	store.ErrChanged, store.ErrNoLetter, store.ErrClaimTaken, store.ErrKeyTaken, store.ErrMessage,
-	store.ErrNotParked, store.ErrSagaMoved, store.ErrNoSaga, saga.ErrNoWayBack,
+	store.ErrNotParked, store.ErrSagaMoved, store.ErrNoSaga, saga.ErrCannotTurnBack,
 }
 
 // note counts the result of one change. It returns err if that should end the run.

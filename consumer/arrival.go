@@ -104,11 +104,11 @@ func (c *core) sharesWorkers(ctx context.Context, d *delivery) bool {
 }
 
 // NewBatch wraps messages in a single message so that they can share a transaction. It is for subscribers.
-// Pass at most [Answers.Room] messages, in order and all for one handler. ctx replaces their own contexts.
+// Pass at most [Feedback.Room] messages, in order and all for one handler. ctx replaces their own contexts.
 // No further message is started once ending is closed.
 //
 // Each message is acked when its effect commits. After the batch itself is acked or nacked, the subscriber
-// must redeliver the unacked messages in order. It must redeliver the message from [Answers.ComesAlone]
+// must redeliver the unacked messages in order. It must redeliver the message from [Feedback.ComesAlone]
 // outside any batch, even if its handler has acked it; that delivery counts as an attempt.
 func NewBatch(ctx context.Context, ending <-chan struct{}, messages []*message.Message) *message.Message {
 	batch := message.NewMessage(messages[0].UUID, nil)
@@ -127,24 +127,24 @@ func copiesBatch(msg *message.Message) bool {
 	return is && said.batch != nil && said.of != msg && msg.UUID == said.of.UUID && len(msg.Payload)+len(msg.Metadata) == 0
 }
 
-// Answers is the feedback that a handler gives to its subscriber in addition to Ack and Nack.
-type Answers struct{ said *arrival }
+// Feedback is what a consumer reports to its subscriber in addition to Ack and Nack.
+type Feedback struct{ said *arrival }
 
-// AnswersTo returns the feedback for msg. A subscriber must call it before delivering the message, because
+// FeedbackFor returns the feedback for msg. A subscriber must call it before delivering the message, because
 // the handler may still be running after the ack.
-func AnswersTo(msg *message.Message) Answers { return Answers{arrive(msg)} }
+func FeedbackFor(msg *message.Message) Feedback { return Feedback{arrive(msg)} }
 
 // Room returns the largest batch that the handler accepts next. It returns 0 if the handler takes only
 // single messages, like any handler without a [Consumer], or if the batch never reached a Consumer.
-func (a Answers) Room() int { return int(a.said.room.Load()) }
+func (f Feedback) Room() int { return int(f.said.room.Load()) }
 
 // ComesAlone returns the message of a batch that must be redelivered alone, or nil.
-func (a Answers) ComesAlone() *message.Message { return a.said.alone.Load() }
+func (f Feedback) ComesAlone() *message.Message { return f.said.alone.Load() }
 
 // GiveBack rolls back the transaction opened in advance for a message that will not reach its handler; see
 // [WithNext]. It does nothing after the handler has run.
-func (a Answers) GiveBack() {
-	if waiting := a.said.begun.Swap(nil); waiting != nil {
+func (f Feedback) GiveBack() {
+	if waiting := f.said.begun.Swap(nil); waiting != nil {
 		waiting.end()
 	}
 }

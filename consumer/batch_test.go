@@ -116,7 +116,7 @@ func TestBatch_WhatMeetsAnOldClaimDoesSoAlone(t *testing.T) {
 	messages := append(ordersOf("1", "2"), reused, order("3"))
 	acked, batch := b.together(b.Middleware(bill), messages...)
 	require.Equal(t, []string{"1", "2"}, acked)
-	require.Same(t, reused, consumer.AnswersTo(batch).ComesAlone())
+	require.Same(t, reused, consumer.FeedbackFor(batch).ComesAlone())
 	b.effects("1", "2")
 	acked, _ = b.together(b.Middleware(bill), ordersOf("3", "4")...)
 	require.Equal(t, []string{"3", "4"}, acked, "the claim behind it was given back")
@@ -135,7 +135,7 @@ func TestBatch_OneThatIsInWorkElsewhereIsLeft(t *testing.T) {
 	messages := ordersOf("1", "2", "3")
 	acked, batch := b.together(b.Middleware(bill), messages...)
 	require.Equal(t, []string{"1"}, acked)
-	require.Same(t, messages[1], consumer.AnswersTo(batch).ComesAlone())
+	require.Same(t, messages[1], consumer.FeedbackFor(batch).ComesAlone())
 	close(done)
 	require.NoError(t, <-owner)
 }
@@ -150,8 +150,8 @@ func TestBatch_EndsEarlyWhenItsTimeIsOver(t *testing.T) {
 		})
 		acked, batch := b.together(slow, ordersOf("1", "2", "3", "4", "5")...)
 		require.Equal(t, []string{"1", "2", "3"}, acked)
-		require.Nil(t, consumer.AnswersTo(batch).ComesAlone())
-		require.Equal(t, 3, consumer.AnswersTo(batch).Room(), "so many can be done in time")
+		require.Nil(t, consumer.FeedbackFor(batch).ComesAlone())
+		require.Equal(t, 3, consumer.FeedbackFor(batch).Room(), "so many can be done in time")
 		b.effects("1", "2", "3")
 		acked, _ = b.together(slow, ordersOf("4", "5")...)
 		require.Equal(t, []string{"4", "5"}, acked)
@@ -183,7 +183,7 @@ func TestBatch_OneThatWouldChangeTheNextIsTheLast(t *testing.T) {
 	b.faulty.last = 1 // as after a SET
 	acked, batch := b.together(b.Middleware(bill), ordersOf("1", "2", "3")...)
 	require.Equal(t, []string{"1", "2"}, acked)
-	require.Nil(t, consumer.AnswersTo(batch).ComesAlone())
+	require.Nil(t, consumer.FeedbackFor(batch).ComesAlone())
 	b.effects("1", "2")
 }
 
@@ -194,13 +194,13 @@ func TestBatch_ADatabaseThatIsAwayIsAskedByOne(t *testing.T) {
 	require.ErrorIs(t, b.nacked(order("1"), bill), store.ErrUnavailable)
 	acked, batch := b.together(b.Middleware(bill), ordersOf("1", "2")...)
 	require.Empty(t, acked)
-	require.Equal(t, 1, consumer.AnswersTo(batch).Room())
+	require.Equal(t, 1, consumer.FeedbackFor(batch).Room())
 	for range 10 { // all but the first are duplicates
 		b.acked(order("1"), bill)
 	}
 	acked, batch = b.together(b.Middleware(bill), ordersOf("2", "3")...)
 	require.Equal(t, []string{"2", "3"}, acked)
-	require.Equal(t, 2, consumer.AnswersTo(batch).Room(), "it grows again")
+	require.Equal(t, 2, consumer.FeedbackFor(batch).Room(), "it grows again")
 }
 
 // A SET in each handler ends each batch after one message; the claims of the others were in vain.
@@ -217,14 +217,14 @@ func TestBatch_HandlersThatAlwaysEndItGetFewMore(t *testing.T) {
 		claimed += len(all)
 		if len(all) == 1 {
 			consumer.WithStamp(all[0], time.Now(), "kafka")
-			answers := consumer.AnswersTo(all[0])
+			answers := consumer.FeedbackFor(all[0])
 			b.acked(all[0], bill)
 			room, next = answers.Room(), next+1
 			continue
 		}
 		acked, batch := b.together(b.Middleware(bill), all...)
 		next += len(acked)
-		room = consumer.AnswersTo(batch).Room()
+		room = consumer.FeedbackFor(batch).Room()
 	}
 	require.Less(t, claimed, 100+100+20)
 }
@@ -244,7 +244,7 @@ func TestBatch_MessagesHaveTheKeyThatTheyHaveSingly(t *testing.T) {
 		batch := consumer.NewBatch(from(name), nil, ordersOf("1", "2"))
 		_, err := b.Middleware(bill)(batch)
 		require.NoError(t, err)
-		require.Nil(t, consumer.AnswersTo(batch).ComesAlone())
+		require.Nil(t, consumer.FeedbackFor(batch).ComesAlone())
 	}
 	again := order("2")
 	again.SetContext(from("returns"))
@@ -305,7 +305,7 @@ func TestBatch_LeasedHandlersAreNeverGivenOne(t *testing.T) {
 	consumer.WithStamp(msg, time.Now(), "kafka")
 	_, err = paying.Middleware(func(*message.Message) ([]*message.Message, error) { return nil, nil })(msg)
 	require.NoError(t, err)
-	require.Zero(t, consumer.AnswersTo(msg).Room())
+	require.Zero(t, consumer.FeedbackFor(msg).Room())
 }
 
 func TestBatch_ProcessorsOfCQRSAreNeverGivenOne(t *testing.T) {
@@ -327,7 +327,7 @@ func TestBatch_ProcessorsOfCQRSAreNeverGivenOne(t *testing.T) {
 		msg := order(name)
 		consumer.WithStamp(msg, time.Now(), "kafka")
 		require.NoError(t, handle(msg))
-		require.Zero(t, consumer.AnswersTo(msg).Room(), "the processor would look for the name of an %s in it", name)
+		require.Zero(t, consumer.FeedbackFor(msg).Room(), "the processor would look for the name of an %s in it", name)
 	}
 }
 

@@ -32,7 +32,7 @@ func (b *begun) end() {
 
 // WithNext lets a subscriber announce the message that follows msg if msg is acked, so that the consumer
 // can claim it in advance. next is called at most once, before the ack, and returns nil if the message is
-// unknown. The subscriber must deliver the returned message next, or call [Answers.GiveBack] for it.
+// unknown. The subscriber must deliver the returned message next, or call [Feedback.GiveBack] for it.
 func WithNext(msg *message.Message, next func() *message.Message) { arrive(msg).next = next }
 
 // onward limits how long a transaction waits for the next message. If a middleware delays or drops
@@ -68,7 +68,7 @@ func (c *Consumer) commitAndGoOn(ctx context.Context, d *delivery, unit store.Un
 	}
 	opened, err := can.CommitAndBegin(ctx, next.claim)
 	if opened != nil {
-		c.keep(ctx, AnswersTo(msg), &begun{by: c, claim: next.claim, unit: opened})
+		c.keep(ctx, FeedbackFor(msg), &begun{by: c, claim: next.claim, unit: opened})
 	}
 	return err
 }
@@ -88,7 +88,7 @@ func (c *core) lookAt(ctx context.Context, d *delivery, msg *message.Message) (e
 }
 
 // keep lets a transaction wait for its message.
-func (c *Consumer) keep(ctx context.Context, of Answers, waiting *begun) {
+func (c *Consumer) keep(ctx context.Context, of Feedback, waiting *begun) {
 	wait := c.onward.wait.Within(ctx)
 	waiting.keep = context.AfterFunc(wait, of.GiveBack)
 	of.said.begun.Store(waiting)

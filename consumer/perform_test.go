@@ -57,7 +57,7 @@ func TestPerform_SaysWhatIsKnown(t *testing.T) {
 		"abandon: " + died:                 {by: consumer.Abandon(), before: died, failures: []error{nil, nil}, want: []dedup.Class{dedup.ClassIndeterminate, dedup.ClassIndeterminate}, charges: 1},
 		"repeat: " + died:                  {by: consumer.SafeToRepeat(time.Hour), before: died, failures: []error{nil, nil}, want: []dedup.Class{"", ""}, charges: 2},
 		"found: " + died:                   {by: finding(consumer.TookEffect(created, "found"), nil), before: died, failures: []error{nil, nil}, want: []dedup.Class{"", ""}, charges: 1},
-		"found refused: " + died:           {by: finding(consumer.FailedForGood(created, "declined"), nil), before: died, failures: []error{nil, nil}, want: []dedup.Class{dedup.ClassPermanent, dedup.ClassPermanent}, charges: 1},
+		"found refused: " + died:           {by: finding(consumer.FailedPermanently(created, "declined"), nil), before: died, failures: []error{nil, nil}, want: []dedup.Class{dedup.ClassPermanent, dedup.ClassPermanent}, charges: 1},
 		"found nothing: " + died:           {by: finding(consumer.NothingHappened("none"), nil), before: died, failures: []error{nil, nil}, want: []dedup.Class{"", ""}, charges: 2},
 		"still unknown: " + died:           {by: finding(consumer.Finding{}, nil), before: died, failures: []error{nil, nil}, want: []dedup.Class{dedup.ClassIndeterminate, dedup.ClassIndeterminate}, charges: 1},
 		"provider refuses to say: " + died: {by: finding(consumer.Finding{}, dedup.Permanent(errDown)), before: died, failures: []error{nil}, want: []dedup.Class{dedup.ClassIndeterminate}, charges: 1},

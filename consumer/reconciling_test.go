@@ -81,7 +81,7 @@ func TestReconciling_WhatBelongsToAFindingIsWrittenWithIt(t *testing.T) {
 	t.Parallel()
 	for name, found := range map[string]consumer.Finding{
 		"effect":  consumer.TookEffect(store.Answer{}, "found ch_1"),
-		"failure": consumer.FailedForGood(store.Answer{}, "declined"),
+		"failure": consumer.FailedPermanently(store.Answer{}, "declined"),
 	} {
 		b := setupLeased(t, recovering(consumer.Reconcile(consumer.ReconcilerFunc(func(ctx context.Context, _ consumer.Pending) (consumer.Finding, error) {
 			return found, consumer.Settle(ctx, func(ctx context.Context) error {

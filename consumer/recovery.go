@@ -224,8 +224,8 @@ func TookEffect(answer store.Answer, why string) Finding {
 	return finding(store.ResolveCompleted, answer, why)
 }
 
-// FailedForGood returns the finding that the intent failed permanently; later duplicates get answer.
-func FailedForGood(answer store.Answer, why string) Finding {
+// FailedPermanently returns the finding that the intent failed permanently; later duplicates get answer.
+func FailedPermanently(answer store.Answer, why string) Finding {
 	return finding(store.ResolveFailed, answer, why)
 }
 

@@ -110,7 +110,7 @@ func TestRecovery_ReconcilerDecides(t *testing.T) {
 	}{
 		"took effect: completed, not run": {found: consumer.TookEffect(store.Answer{}, "found ch_1"), charges: 1, status: dedup.Completed},
 		"nothing happened: run":           {found: consumer.NothingHappened("no charge"), charges: 2, paid: []string{"1"}, status: dedup.Completed},
-		"failed: a dead letter":           {found: consumer.FailedForGood(store.Answer{}, "declined"), charges: 1, status: dedup.Failed, dead: dedup.ClassPermanent},
+		"failed: a dead letter":           {found: consumer.FailedPermanently(store.Answer{}, "declined"), charges: 1, status: dedup.Failed, dead: dedup.ClassPermanent},
 		"nothing known: asked again":      {nacked: true, charges: 1, status: dedup.Processing},
 		"not reached: asked again":        {err: errDown, nacked: true, charges: 1, status: dedup.Processing},
 	} {
@@ -187,7 +187,7 @@ func TestReconciliation_ResolvesRecordsAndBooksTheirEffects(t *testing.T) {
 	t.Parallel()
 	b := setupLeased(t, nil)
 	known := map[string]consumer.Finding{
-		"paid": consumer.TookEffect(store.Answer{Code: 200}, "found ch_1"), "declined": consumer.FailedForGood(store.Answer{Code: 402}, "declined"),
+		"paid": consumer.TookEffect(store.Answer{Code: 200}, "found ch_1"), "declined": consumer.FailedPermanently(store.Answer{Code: 402}, "declined"),
 		"nothing": consumer.NothingHappened("no charge"), "unknown": {},
 	}
 	for id := range known {

@@ -45,9 +45,13 @@ var (
 	// ErrNotParked is returned when a decision needs a parked instance, but the instance is running or has ended. It
 	// is [store.ErrNotParked].
 	ErrNotParked = store.ErrNotParked
-	// ErrNoWayBack is returned when an instance can't be turned back: it has ended, is already compensating, has
+	// ErrCannotTurnBack is returned when an instance can't be turned back: it has ended, is already compensating, has
 	// passed its pivot, or awaits the answer to a command that has no compensation.
-	ErrNoWayBack = errors.New("instance can't be turned back from here")
+	ErrCannotTurnBack = errors.New("instance can't be turned back from here")
+	// ErrNoWayBack is the former name of [ErrCannotTurnBack].
+	//
+	// Deprecated: use ErrCannotTurnBack.
+	ErrNoWayBack = ErrCannotTurnBack
 	// ErrNotAwaited is returned for an answer that its instance is not waiting for: the instance has ended, has moved
 	// on, or never sent the command.
 	ErrNotAwaited = errors.New("answer is not awaited: the instance has ended or has gone on")
@@ -66,7 +70,7 @@ func (p plan) advance(state store.SagaState, what event) (store.SagaState, error
 		case retried, marked:
 			return state, ErrNotParked
 		case turned:
-			return state, ErrNoWayBack
+			return state, ErrCannotTurnBack
 		}
 		return state, errImpossible
 	}
@@ -188,11 +192,11 @@ func (p plan) operate(state store.SagaState, what event) (store.SagaState, error
 // Invariant: an action that may be under way is in doubt.
 func (p plan) turnBack(state store.SagaState) (store.SagaState, error) {
 	if state.Undoing {
-		return state, ErrNoWayBack
+		return state, ErrCannotTurnBack
 	}
 	next, can := p.abandon(state)
 	if !can {
-		return state, ErrNoWayBack
+		return state, ErrCannotTurnBack
 	}
 	return next, nil
 }

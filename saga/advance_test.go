@@ -100,7 +100,7 @@ func TestAdvance_ACommandThatIsOutStaysInDoubt(t *testing.T) {
 	t.Parallel()
 	p := plan{{Name: "charge", Kind: leased, Undo: leased, Attempts: 2}, {Name: "ship", Kind: commanded, Pivot: true, Attempts: 2}}
 	_, err := p.advance(after(t, p, succeeded, sent, overdue, retried), turned)
-	require.ErrorIs(t, err, ErrNoWayBack)
+	require.ErrorIs(t, err, ErrCannotTurnBack)
 	unsent := after(t, p, succeeded, sent, overdue, retried, failed, failed)
 	require.Equal(t, store.SagaUnknown, unsent.Status, "it can't be sent again")
 	require.Equal(t, store.SagaCompleted, after(t, p, succeeded, sent, overdue, retried, failed, failed, succeeded).Status, "the answer comes at last")
@@ -120,9 +120,9 @@ func TestAdvance_RefusesWhatOperatorsCannotDo(t *testing.T) {
 		{nil, retried, ErrNotParked},
 		{nil, marked, ErrNotParked},
 		{[]event{refused}, retried, ErrNotParked},
-		{[]event{refused}, turned, ErrNoWayBack},
-		{[]event{succeeded, refused}, turned, ErrNoWayBack},
-		{[]event{succeeded, succeeded, succeeded, sent, succeeded, succeeded}, turned, ErrNoWayBack},
+		{[]event{refused}, turned, ErrCannotTurnBack},
+		{[]event{succeeded, refused}, turned, ErrCannotTurnBack},
+		{[]event{succeeded, succeeded, succeeded, sent, succeeded, succeeded}, turned, ErrCannotTurnBack},
 	} {
 		_, err := checkout.advance(after(t, checkout, row.events...), row.what)
 		require.ErrorIs(t, err, row.want)

@@ -43,7 +43,7 @@ func (o *Operator) Retry(ctx context.Context, id dedup.ClaimID, who, why string)
 }
 
 // TurnBack makes a parked or running instance compensate its completed steps. If an action may be in progress, its
-// outcome is determined first. who and why are as for Retry. Errors: [ErrNoWayBack], [store.ErrNoSaga].
+// outcome is determined first. who and why are as for Retry. Errors: [ErrCannotTurnBack], [store.ErrNoSaga].
 func (o *Operator) TurnBack(ctx context.Context, id dedup.ClaimID, who, why string) error {
 	return o.operate(ctx, id, turned, who, why)
 }
@@ -82,7 +82,7 @@ type Choices struct {
 type Choice struct {
 	// State is the instance's state after the decision.
 	State store.SagaState
-	// Err is [ErrNotParked] or [ErrNoWayBack] if the decision is not possible.
+	// Err is [ErrNotParked] or [ErrCannotTurnBack] if the decision is not possible.
 	Err error
 }
 

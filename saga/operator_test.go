@@ -132,7 +132,7 @@ func TestOperator_SeesWhatEachVerbWouldComeTo(t *testing.T) {
 		require.Equal(t, store.SagaCompensationFailed, choices.Now.Status)
 		require.Equal(t, []string{"COMPENSATING", "charge"}, []string{string(choices.Retry.State.Status), choices.Retry.State.Step})
 		require.Equal(t, []string{"COMPENSATING", "reserve"}, []string{string(choices.MarkDone.State.Status), choices.MarkDone.State.Step})
-		require.ErrorIs(t, choices.TurnBack.Err, saga.ErrNoWayBack)
+		require.ErrorIs(t, choices.TurnBack.Err, saga.ErrCannotTurnBack)
 	}
 	require.Equal(t, parked.Status, b.wait(checkout, "order-1").Status, "nothing was done")
 }

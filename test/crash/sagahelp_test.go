@@ -36,7 +36,7 @@ func (b *shop) turnBack(runner *saga.Runner, order string) {
 	instance, err := dedup.NewSagaID("checkout", intent(order))
 	require.NoError(b.t, err)
 	err = runner.TurnBack(b.t.Context(), instance, "ada", "the customer has called")
-	if !errors.Is(err, saga.ErrNoWayBack) && !errors.Is(err, store.ErrNoSaga) {
+	if !errors.Is(err, saga.ErrCannotTurnBack) && !errors.Is(err, store.ErrNoSaga) {
 		require.NoError(b.t, err)
 	}
 }
@@ -70,7 +70,7 @@ func (b *shop) help(profile provider.Profile) int {
 // the provider repeats a failure.
 func (s seller) concludePayment(ctx context.Context, pending consumer.Pending) (consumer.Finding, error) {
 	if reference, err := s.find(ctx); reference == "" && err == nil {
-		return consumer.FailedForGood(store.Answer{}, "the provider has no payment"), nil
+		return consumer.FailedPermanently(store.Answer{}, "the provider has no payment"), nil
 	}
 	return s.reconcilePayment(ctx, pending)
 }

@@ -60,7 +60,7 @@ func (s *shop) recover(t *testing.T) {
 		"too late":    {consumer.SafeToRepeat(time.Minute + time.Nanosecond), true},
 		"given up":    {consumer.Abandon(), true},
 		"found":       {said(consumer.TookEffect(store.Answer{Body: []byte(s.Secret("answer"))}, "it is there"), nil), true},
-		"refused":     {said(consumer.FailedForGood(store.Answer{Body: []byte(s.Secret("answer"))}, "it was declined"), nil), true},
+		"refused":     {said(consumer.FailedPermanently(store.Answer{Body: []byte(s.Secret("answer"))}, "it was declined"), nil), true},
 		"not there":   {said(consumer.NothingHappened("it is not there"), nil), true},
 		"not known":   {said(consumer.Finding{}, nil), false},
 		"not reached": {said(consumer.Finding{}, errNoAccount), false},

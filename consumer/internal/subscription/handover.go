@@ -81,16 +81,16 @@ func (h *Handover[M]) Deliver(ctx, stopping, patience context.Context, all []M) 
 
 // letter is a message and the function that cancels its context.
 type letter struct {
-	msg     *message.Message
-	answers consumer.Answers
-	end     context.CancelFunc
+	msg      *message.Message
+	feedback consumer.Feedback
+	end      context.CancelFunc
 }
 
 func (h *Handover[M]) write(ctx context.Context, one M) *letter {
 	ctx, end := context.WithCancel(ctx)
 	made := &letter{msg: h.Message(ctx, one), end: end}
 	if made.msg != nil {
-		made.answers = consumer.AnswersTo(made.msg)
+		made.feedback = consumer.FeedbackFor(made.msg)
 	}
 	return made
 }
@@ -99,7 +99,7 @@ func (h *Handover[M]) write(ctx context.Context, one M) *letter {
 func (l *letter) giveBack() {
 	if l != nil {
 		if l.msg != nil {
-			l.answers.GiveBack()
+			l.feedback.GiveBack()
 		}
 		l.end()
 	}
@@ -133,7 +133,7 @@ func (h *Handover[M]) one(ctx, stopping, patience context.Context, first *letter
 		})
 	}
 	became, away := h.Output.Deliver(stopping, patience, first.msg, h.NackDelay)
-	if h.Batch > 1 && became == Acked && first.answers.Room() == 0 {
+	if h.Batch > 1 && became == Acked && first.feedback.Room() == 0 {
 		h.Output.alone.Do(func() {
 			h.Log.Info("Batch has no effect: the handler takes one message at a time; batches need consumer.New, without observe mode or processors of cqrs", nil)
 		})
@@ -165,16 +165,16 @@ func (h *Handover[M]) several(ctx, stopping, patience context.Context, some []M)
 		return 0, 0, true
 	}
 	batch := consumer.NewBatch(ctx, stopping.Done(), messages)
-	answers := consumer.AnswersTo(batch)
+	feedback := consumer.FeedbackFor(batch)
 	became, away := h.Output.Deliver(stopping, patience, batch, h.NackDelay)
 	over := became == Acked || became == Nacked // else its handler may be running
-	suspect := answers.ComesAlone()
+	suspect := feedback.ComesAlone()
 	for over && done < len(messages) && messages[done] != suspect && isClosed(messages[done].Acked()) {
 		if done++; !h.Settle(some[done-1], Acked, 0) {
 			return done, -1, false
 		}
 	}
-	if over && done == 0 && answers.Room() == 0 {
+	if over && done == 0 && feedback.Room() == 0 {
 		h.Output.singly.Store(time.Now().Add(singlyFor).UnixNano())
 		h.Log.Fault("batch", "Batch has not reached its consumer; its messages come one by one", errNotApart, nil)
 		return 0, 0, true

@@ -38,7 +38,7 @@ type Output struct {
 // Deliver delivers a message and waits for its ack or nack. away is the redelivery delay after a nack: the
 // one that the consumer requests, or else nackDelay.
 func (o *Output) Deliver(stopping, patience context.Context, msg *message.Message, nackDelay time.Duration) (became Outcome, away time.Duration) {
-	asked, answers := consumer.WithNackDelay(msg), consumer.AnswersTo(msg)
+	asked, feedback := consumer.WithNackDelay(msg), consumer.FeedbackFor(msg)
 	if stopping.Err() != nil {
 		return Unseen, 0
 	}
@@ -49,10 +49,10 @@ func (o *Output) Deliver(stopping, patience context.Context, msg *message.Messag
 	}
 	select {
 	case <-msg.Acked():
-		o.room.Store(int32(answers.Room()))
+		o.room.Store(int32(feedback.Room()))
 		return Acked, 0
 	case <-msg.Nacked():
-		o.room.Store(int32(answers.Room()))
+		o.room.Store(int32(feedback.Room()))
 		return Nacked, asked.Or(nackDelay)
 	case <-patience.Done():
 		o.abandoned.Add(1)
