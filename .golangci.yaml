@@ -25,7 +25,7 @@ linters:
         linters: [containedctx]
       - path: (_test\.go|^test/.*|^examples/.*) # processes and sockets that outlive a context
         linters: [noctx, errcheck]
-      - path: store/postgres/tx(_test)?\.go # hands rows to whoever asked for them
+      - path: store/postgres/tx(_test)?\.go # hands rows to the caller
         linters: [sqlclosecheck]
 formatters:
   enable: [gofmt]

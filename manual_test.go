@@ -47,8 +47,12 @@ func isTest(file string) bool {
 	return strings.HasSuffix(file, "_test.go") || strings.HasPrefix(file, "test/")
 }
 
-// compared are words of the release in values that are stored or that programs read.
-var compared = map[string]string{"jobs/claim.go": "at work", "cmd/oncebox/outage.go": "was away", "consumer/journal.go": "comes again"}
+// exempt matches what only looks like prose: released anchors, values that are stored or that programs read,
+// identifiers, and the name of a Unix user.
+var exempt = regexp.MustCompile(`<a id="[^"]+">|"comes again"|\b(?:No|Any)Body\b|"nobody"`)
+
+// compared are words in texts that the program recognises in what a release has stored.
+var compared = map[string]string{"jobs/claim.go": "at work", "cmd/oncebox/outage.go": "was away"}
 
 func TestManual_HasTheWordsOfTheGlossaryAndSoHasTheCode(t *testing.T) {
 	t.Parallel()
@@ -61,7 +65,8 @@ func TestManual_HasTheWordsOfTheGlossaryAndSoHasTheCode(t *testing.T) {
 		if file == glossary || isTest(file) && path.Ext(file) != ".md" {
 			continue
 		}
-		text = strings.Join(strings.Fields(strings.ReplaceAll(strings.ToLower(text), "//", " ")), " ")
+		text = strings.ToLower(exempt.ReplaceAllString(text, ""))
+		text = strings.Join(strings.Fields(strings.ReplaceAll(text, "//", " ")), " ")
 		for _, words := range avoided {
 			if compared[file] == words || !strings.Contains(text, words) { // quicker than the pattern
 				continue
@@ -71,6 +76,25 @@ func TestManual_HasTheWordsOfTheGlossaryAndSoHasTheCode(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestManual_EachConstructorHasAnExample(t *testing.T) {
+	t.Parallel()
+	folders := make(map[string]string)
+	for file, text := range textsOf(t, ".go") {
+		if !strings.HasPrefix(file, "test/") && !strings.Contains(file, "internal/") {
+			folders[path.Dir(file)] += text
+		}
+	}
+	constructors := 0
+	for folder, code := range folders {
+		for _, name := range found(`\nfunc (New\w*)`, code) {
+			if constructors++; !strings.Contains(code, "\nfunc Example"+name+"(") && !strings.Contains(code, "\nfunc Example"+name+"_") {
+				t.Errorf("%s has no Example%s", folder, name)
+			}
+		}
+	}
+	require.NotZero(t, constructors)
 }
 
 func TestManual_WhatItNamesIsThere(t *testing.T) {

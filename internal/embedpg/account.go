@@ -30,5 +30,5 @@ func Account() (*syscall.Credential, error) {
 		}
 		return &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}, nil
 	}
-	return nil, errors.New("this process is root, which Postgres refuses, and there is neither a user postgres nor nobody")
+	return nil, errors.New(`this process is root, which Postgres refuses, and there is neither a user "postgres" nor "nobody"`)
 }
