@@ -96,7 +96,8 @@ func (f Facts) firstMoves() []Move {
 func (f Facts) contentMoves() (moves []Move) {
 	chosen := f.which(func(one Action) bool { return f.chosen(one) && one.Damage.Is.Kind != None })
 	blind := slices.DeleteFunc(slices.Clone(chosen), func(one Action) bool { return one.Fingerprint.Is || one.excused() })
-	if len(chosen) > 0 || len(f.which(Action.built)) < len(f.Actions) {
+	compares := slices.ContainsFunc(chosen, func(one Action) bool { return one.Fingerprint.Is })
+	if compares || len(blind) > 0 || len(f.which(Action.built)) < len(f.Actions) {
 		with := document.Text(nil)
 		if len(blind) > 0 {
 			with = document.Textf(", in %s", these(called(blind)...))

@@ -59,6 +59,13 @@ func TestFingerprints_TheAnswerToAReusedKeyIsTheGuardsOwn(t *testing.T) {
 	require.True(t, json.Valid([]byte(body)))
 }
 
+func TestFingerprints_AReusedKeyGetsTheConfiguredStatus(t *testing.T) {
+	t.Parallel()
+	written := shop(func(f *design.Facts) { action(t, f, "orders").ReusedStatus = known(http.StatusConflict) })
+	require.Contains(t, strings.Join(code(section(t, written, "fingerprints"), "http"), ""), `"title": "Conflict", "status": 409`)
+	require.Contains(t, read(t, written, "tests"), "409, revealing nothing")
+}
+
 func TestRequests_ATakeoverIsWhatTheStoreDoes(t *testing.T) {
 	t.Parallel()
 	source, err := os.ReadFile("../../../store/postgres/record.go")

@@ -1,6 +1,8 @@
 package chapters
 
 import (
+	"strconv"
+
 	"github.com/oncebox/oncebox/internal/design"
 	"github.com/oncebox/oncebox/internal/document"
 )
@@ -60,7 +62,7 @@ func requestScenarios(plan design.Plan, a design.Action) []scenario {
 	return []scenario{
 		first,
 		test("Duplicate", "a duplicate", "the same answer, marked `Idempotent-Replayed`", one, a.Answers.From),
-		test("Different content", "different content with the same key", "422, revealing nothing of the first request", one, a.Fingerprint.From),
+		test("Different content", "different content with the same key", strconv.Itoa(reusedStatus(a))+", revealing nothing of the first request", one, a.Fingerprint.From),
 		test("Concurrent", crowd(), meanwhile, one, plan.SecondTry.From),
 		stranger,
 		test("Late", later(a), "410", document.Textf("nothing runs"), a.Retention.From),

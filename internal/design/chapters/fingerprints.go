@@ -1,6 +1,9 @@
 package chapters
 
 import (
+	"fmt"
+	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/oncebox/oncebox/internal/design"
@@ -8,11 +11,13 @@ import (
 )
 
 // keyReused is what the HTTP guard answers to a key that came with another request before.
-const keyReused = `HTTP/1.1 422 Unprocessable Entity
+const keyReused = `HTTP/1.1 %[1]d %[2]s
 Content-Type: application/problem+json
 
-{"title": "Unprocessable Entity", "status": 422, "code": "key_reused",
+{"title": %[2]q, "status": %[1]d, "code": "key_reused",
  "detail": "This key was used for another request. Use a new key for a new request."}`
+
+func reusedStatus(a design.Action) int { return a.ReusedStatus.Or(http.StatusUnprocessableEntity) }
 
 func fingerprintsSection(plan design.Plan) (document.Section, bool) {
 	compares := those(plan, func(a design.Action) bool { return a.Fingerprint.Is || len(a.Compared) > 0 })
@@ -115,17 +120,26 @@ func fields(some []design.Fact[string]) document.Text {
 func reused(plan design.Plan, compares []design.Action) []document.Block {
 	text := document.Textf("The stored fingerprint is a SHA-256 (`fp1`) over each field’s name, type and value, so `12` and `\"12\"` differ.")
 	here := design.Plan{Facts: design.Facts{Actions: compares}}
-	requests := len(those(here, of(design.Request))) > 0
+	var statuses []int
+	for _, a := range those(here, of(design.Request)) {
+		if !slices.Contains(statuses, reusedStatus(a)) {
+			statuses = append(statuses, reusedStatus(a))
+		}
+	}
 	if len(those(here, of(design.Message, design.Webhook))) > 0 {
 		text = append(text, document.Textf(" A message whose fingerprint differs is not handled. It becomes a dead letter of the class `key_reused`.")...)
 	}
-	if !requests {
+	if len(statuses) == 0 {
 		return []document.Block{document.Paragraph{Text: text}}
 	}
-	if elsewhere(plan) {
+	if elsewhere(plan) || slices.Contains(statuses, http.StatusConflict) {
 		text = append(text, document.Textf(" A client gets this answer, which shows nothing of the first request:")...)
 	} else {
 		text = append(text, document.Textf(" A client gets this answer, which shows nothing of the first request. Set `KeyReusedStatus` for clients that expect 409.")...)
 	}
-	return []document.Block{document.Paragraph{Text: text}, document.Code{Language: "http", Text: keyReused}}
+	blocks := []document.Block{document.Paragraph{Text: text}}
+	for _, status := range statuses {
+		blocks = append(blocks, document.Code{Language: "http", Text: fmt.Sprintf(keyReused, status, http.StatusText(status))})
+	}
+	return blocks
 }

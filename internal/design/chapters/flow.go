@@ -2,7 +2,6 @@ package chapters
 
 import (
 	"fmt"
-	"net/http"
 
 	"github.com/oncebox/oncebox/internal/design"
 	"github.com/oncebox/oncebox/internal/document"
@@ -141,7 +140,7 @@ type flowEnd struct {
 func flowWordsOf(action design.Action) flowWords {
 	switch {
 	case action.Kind == design.Request:
-		reused := action.ReusedStatus.Or(http.StatusUnprocessableEntity)
+		reused := reusedStatus(action)
 		return flowWords{
 			start: "a request with a key", run: "run the handler",
 			reused: fmt.Sprintf("%d key_reused", reused), replay: "replay: the first answer", refusal: "replay: the first refusal",

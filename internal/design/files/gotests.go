@@ -64,8 +64,9 @@ func (b *builder) played() string {
 		}
 		has["asks"] = has["asks"] || one.Again == design.Ask
 	}
+	has["config"] = has["messages"] || has["work"]
 	var all strings.Builder
-	for _, one := range []string{"head", "messages", "transactional", "leased", "requests", "events", "calls", "leasedCalls", "work", "sagas", "asks", "relay", "tail"} {
+	for _, one := range []string{"head", "messages", "config", "transactional", "leased", "requests", "events", "calls", "leasedCalls", "work", "sagas", "asks", "relay", "tail"} {
 		if has[one] {
 			all.WriteString("\n" + text("played/"+one+".txt"))
 		}

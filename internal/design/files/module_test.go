@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -72,7 +73,13 @@ func TestMake_GoFilesCompileAnywhereAndTheirTestsPass(t *testing.T) {
 	save("whole/main.go", program)
 	whole := designtest.Shop() // both in one, since each test program takes seconds to link
 	whole.Actions = append(whole.Actions, start().Actions...)
-	for folder, facts := range map[string]design.Facts{"shop": designtest.Shop(), "sixty": sixty(), "start": start(), "whole": whole} {
+	systems := map[string]design.Facts{"shop": designtest.Shop(), "sixty": sixty(), "start": start(), "whole": whole}
+	for i := range whole.Actions { // no kind of action may need the helpers of another
+		alone := whole
+		alone.Actions = whole.Actions[i : i+1]
+		systems["alone"+strconv.Itoa(i)] = alone
+	}
+	for folder, facts := range systems {
 		made, err := files.Make(design.Plan{Facts: facts}, filepath.Join(dir, folder))
 		require.NoError(t, err)
 		for _, one := range made {
