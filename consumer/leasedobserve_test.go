@@ -3,6 +3,8 @@ package consumer_test
 import (
 	"context"
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 )
@@ -103,4 +106,32 @@ func TestReconciliation_LeavesWhatWasOnlyObserved(t *testing.T) {
 	resolved, err := all.Once(t.Context())
 	require.NoError(t, err)
 	require.Zero(t, resolved)
+}
+
+// A service that sends stable keys of its own must not begin to charge twice because it is being observed.
+func TestLeasedObserve_KeepsTheHandlersOwnProviderKey(t *testing.T) {
+	t.Parallel()
+	keys := make(chan string, 1)
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { keys <- r.Header.Get("Idempotency-Key") }))
+	defer server.Close()
+	transport, err := provider.NewTransport(provider.StripeV1(), provider.TransportConfig{Base: server.Client().Transport})
+	require.NoError(t, err)
+	sent := func(b *leasedBed, header http.Header) string {
+		b.acked("1", func(msg *message.Message) ([]*message.Message, error) {
+			request, err := http.NewRequestWithContext(msg.Context(), http.MethodPost, server.URL+"/v1/charges", nil)
+			require.NoError(t, err)
+			request.Header = header
+			answer, err := transport.RoundTrip(request)
+			require.NoError(t, err)
+			return nil, answer.Body.Close()
+		})
+		return <-keys
+	}
+	b := setupLeased(t, observing)
+	require.Equal(t, "order-1", sent(b, http.Header{"Idempotency-Key": {"order-1"}}))
+	require.Equal(t, "order-1", sent(b, http.Header{"idempotency-key": {"order-1"}}))
+	first := sent(b, http.Header{})
+	require.NotEqual(t, first, sent(b, http.Header{}), "without a key of its own, the provider blocks nothing either")
+	enforcing := setupLeased(t, func(*consumer.LeasedConfig) {})
+	require.NotEqual(t, "order-1", sent(enforcing, http.Header{"Idempotency-Key": {"order-1"}}))
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // observe runs the handler regardless of the record or store errors, and reports what Enforce would have done.
-// refused is why the delivery has no claim, or nil. Provider keys differ on each run, as they would without oncebox.
+// refused is why the delivery has no claim, or nil. Derived provider keys differ on each run, so they block nothing.
 func (l *Leased) observe(ctx context.Context, e *effort, refused error) error {
 	var o *owned
 	if refused == nil && l.pause.left() > 0 {
@@ -33,7 +33,7 @@ func (l *Leased) observe(ctx context.Context, e *effort, refused error) error {
 	var writes settlement
 	handlerCtx = context.WithValue(handlerCtx, settlementKey{}, &writes)
 	handlerCtx = provider.WithIntent(handlerCtx, provider.Intent{
-		Consumer: l.config.Name, Key: dedup.Key{Scope: dedup.Global, ID: rand.Text()}, Generation: 1, Ledger: forgetful{},
+		Consumer: l.config.Name, Key: dedup.Key{Scope: dedup.Global, ID: rand.Text()}, Generation: 1, Ledger: forgetful{}, Observed: true,
 	})
 	var err error
 	if err = l.work(handlerCtx, e); err == nil {

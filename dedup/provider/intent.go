@@ -26,6 +26,9 @@ type Intent struct {
 	Fresh bool
 	// Ledger remembers the calls of this generation. Required.
 	Ledger Ledger
+	// Observed means that the consumer is in observe mode, where Key is random. A [Transport] then keeps the key that a
+	// request already has, since it may be the only protection. Optional.
+	Observed bool
 }
 
 // validate checks what keys are made of.

@@ -1,12 +1,14 @@
 package provider
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
@@ -108,9 +110,22 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, fmt.Errorf("call %s: %w", t.profile.Name, err)
 	}
+	if found, _ := runFrom(req.Context()); found.intent.Observed {
+		attempt.key = cmp.Or(t.keyOf(req), attempt.key)
+	}
 	dropHeaders(sent.Header, t.profile.Header)
 	sent.Header.Set(t.profile.Header, attempt.Key())
 	return t.send(req.Context(), sent, attempt, foreign)
+}
+
+// keyOf returns the key that the caller has set, or "". Some SDKs don't canonicalize header names.
+func (t *Transport) keyOf(req *http.Request) string {
+	for name, values := range req.Header {
+		if strings.EqualFold(name, t.profile.Header) && len(values) > 0 {
+			return values[0]
+		}
+	}
+	return ""
 }
 
 func (t *Transport) begin(req *http.Request, body []byte, repeatable bool) (*Attempt, error) {
