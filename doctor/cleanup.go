@@ -45,7 +45,7 @@ func cleanupChecks() []check {
 		{Rule{
 			Name: "consumer-behind", Severity: Risky,
 			Means:  "A consumer is behind by more than half its Retention, or has received no message for that long",
-			Hurts:  "The claims that its backlog needs are close to expiry. The sweeper keeps them for at most its Outage setting, and the store grows meanwhile",
+			Hurts:  "The claims that its backlog needs are close to expiry. The sweeper delays their deletion by at most its Outage setting, and the store grows meanwhile",
 			Remedy: "Start the consumer, or run more processes. If it is retired or idle, ignore this",
 		}, func(f Facts, find finder) {
 			for _, one := range f.Overview.Consumers {

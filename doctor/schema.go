@@ -4,8 +4,8 @@ func schemaChecks() []check {
 	return []check{
 		{Rule{
 			Name: "migrations-pending", Severity: Wrong,
-			Means:  "Tables are missing, or older than this release",
-			Hurts:  "Below version 5, services of this release fail and the doctor cannot examine the store. From version 5 on, they lack the features of later migrations",
+			Means:  "Tables are missing, or older than schema version 5",
+			Hurts:  "Services of this release fail, and the doctor cannot examine the store",
 			Remedy: "Run `oncebox migrate up`; each migration says what it locks",
 		}, func(f Facts, find finder) {
 			if !f.Readable {

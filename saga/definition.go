@@ -55,8 +55,8 @@ type Step[T any] struct {
 	// Retry is the retry policy for failed runs.
 	Retry Retry
 	// Timeout limits each run of a local action, or the wait for a command's answer. A local run that times out counts
-	// as a failed attempt. When an answer is overdue, the saga turns back; if it can't, it waits at least 15 min and
-	// is then parked. Defaults to 30 s, or 15 min for commands. A leased action uses its consumer's HandlerTimeout.
+	// as a failed attempt. When an answer is overdue, the saga turns back; if it can't, the timeout is at least 15 min
+	// and parks it. Defaults to 30 s, or 15 min for commands. A leased action uses its consumer's HandlerTimeout.
 	Timeout time.Duration
 }
 

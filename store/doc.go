@@ -199,7 +199,7 @@
 //
 // # The contract of Sweeping
 //
-//   - A claim is deleted only after its consumer's retention, measured by the timestamps of the messages being
+//   - A claim is deleted when its consumer's retention has passed, not before, by the timestamps of the messages being
 //     handled. While the consumer is down or lagging, the claims that its backlog needs are kept, for up to
 //     [SweepOrder.Outage].
 //   - If the store has its own clock, data must have expired by the sweeper's clock too. A server whose clock was

@@ -35,7 +35,7 @@ type Checking interface {
 	// errors, such as [ErrNoTables] or [ErrNoRights], name the problem and the remedy. Check changes nothing.
 	Check(ctx context.Context, use Use) error
 	// Ungranted returns the database roles that lack privileges for an apparent use. A use is apparent if the role
-	// has at least half of its write privileges.
+	// has more than half of its write privileges.
 	Ungranted(ctx context.Context) ([]Ungranted, error)
 }
 

@@ -15,7 +15,8 @@ func distrustClaimsCommand() *cobra.Command {
 		Use: "distrust", Short: "Declare that a consumer's claims may be missing, as after restoring a backup", Args: noArguments,
 		Long: "Declare that a consumer's claims may be missing, as after restoring a backup.\n\n" +
 			"An earlier message without a claim may already have been handled. Instead of running it, the\n" +
-			"consumer keeps it for an operator or calls its reconciler. This cannot be undone.",
+			"consumer keeps it for an operator or calls its reconciler. This cannot be undone.\n\n" +
+			"A consumer with Expired: dedup.NewGeneration runs such messages anyway: remove that setting first.",
 	}
 	command.Flags().StringVar(&consumer, "consumer", "", "the consumer (required)")
 	command.Flags().StringVar(&until, "until", "", "time before which claims may be missing, as in 2026-01-02T15:04:05Z (default now)")

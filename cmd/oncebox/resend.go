@@ -49,7 +49,7 @@ func resendCommand() *cobra.Command {
 			"with --dry-run, and fix each CAUSE first.\n\n" +
 			"Letters are sent as by `oncebox dead redrive`: an intent that has taken effect is refused, and every\n" +
 			"consumer of the topic gets the message. Consumers that have already handled it ack it, unless their\n" +
-			"keys are offsets: those handle it again. The output shows what the other consumers known to this\n" +
+			"keys are offsets or sequence numbers: those handle it again. The output shows what the other consumers known to this\n" +
 			"database will do. Outbox messages are sent as by `oncebox outbox retry`, with their original ids.",
 	}
 	flags := command.Flags()

@@ -16,7 +16,7 @@ func handlerChecks() []check {
 			Name: "pool-in-handler", Severity: doctor.Risky,
 			Means:  "A handler uses a pool instead of its claim's transaction",
 			Hurts:  "Its writes commit without the claim, so a redelivery repeats them. It deadlocks when handlers hold all connections",
-			Remedy: "Write through postgres.TxFrom (or SQLTxFrom); postgres.GuardPool catches this mistake in tests. Leased handlers should use the pool: ignore this for them",
+			Remedy: "Write through postgres.TxFrom (or SQLTxFrom); postgres.GuardPool catches this mistake in tests. Leased handlers may use the pool: ignore this for them",
 		},
 		poolInHandler,
 	}}

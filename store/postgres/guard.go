@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// ErrPoolInHandler means that a handler acquired a connection from the pool instead of using its transaction.
+// ErrPoolInHandler means that a handler tried to acquire a connection from the pool instead of using its transaction.
 // Its writes would not commit with the claim, and it would wait forever if handlers held all connections.
 var ErrPoolInHandler = errors.New("pool is used inside a handler: use the transaction of postgres.TxFrom, or of SQLTxFrom")
 
