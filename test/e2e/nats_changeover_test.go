@@ -149,6 +149,10 @@ func TestNATS_AKilledAdapterLeavesItsDurableToThoseThatBind(t *testing.T) {
 			return err == nil && durable.AckFloor.Stream == uint64(10*(i+1))
 		}, patience, 20*time.Millisecond)
 		one.end(syscall.SIGKILL)
+		require.Eventually(t, func() bool { // or the next message is pushed to the dead process
+			durable, err := js.ConsumerInfo(q.topic, "billing")
+			return err == nil && !durable.PushBound
+		}, patience, 20*time.Millisecond)
 	}
 	durable, err := js.ConsumerInfo(q.topic, "billing")
 	require.NoError(t, err)

@@ -244,7 +244,7 @@ func TestKafkaSinks_ARelayWhosePasswordIsWrongForAWhileTellsOneOutageAndParksNot
 		t.Cleanup(to.(interface{ Close() }).Close)
 		st, told, before := memory.New(), &told{counts: make(map[outbox.EventKind]int)}, k.count("orders")
 		var published atomic.Int64
-		relay, err := outbox.NewRelay(st, to, outbox.RelayConfig{RetryMax: time.Second, OnEvent: func(ctx context.Context, event outbox.Event) {
+		relay, err := outbox.NewRelay(st, to, outbox.RelayConfig{RetryMax: time.Second, MaxAttempts: 1, OnEvent: func(ctx context.Context, event outbox.Event) {
 			if told.note(ctx, event); event.Kind == outbox.EventPublished {
 				published.Add(int64(event.Count))
 			}
@@ -270,6 +270,9 @@ func TestKafkaSinks_ARelayWhosePasswordIsWrongForAWhileTellsOneOutageAndParksNot
 			outages = told.count(outbox.EventOutage)
 			return through && outages == told.count(outbox.EventRecovered)
 		}, patience, 20*time.Millisecond)
+		// A timeout of a broker that accepts the login is an outage of the topic, which parks. A slow start can
+		// cause one, and so can a password that is corrected in mid-page.
+		parked := told.count(outbox.EventParked)
 		k.password("changed")
 		send(2)
 		require.Eventually(t, func() bool { return told.count(outbox.EventOutage) > outages }, patience, 20*time.Millisecond)
@@ -277,9 +280,10 @@ func TestKafkaSinks_ARelayWhosePasswordIsWrongForAWhileTellsOneOutageAndParksNot
 		require.Eventually(t, func() bool { return k.cables.count() > tried+8 }, patience, 20*time.Millisecond, "the relay does not try again")
 		require.Equal(t, outages, told.count(outbox.EventRecovered), "nothing gets through")
 		require.Equal(t, outages+1, told.count(outbox.EventOutage))
+		require.Equal(t, parked, told.count(outbox.EventParked), "a refused login parks nothing")
 		k.password("right")
 		require.Eventually(t, func() bool { return k.count("orders") >= before+200 }, patience, 20*time.Millisecond)
-		require.Zero(t, told.count(outbox.EventParked), "no message is to blame")
+		require.Zero(t, told.count(outbox.EventDead), "no message is to blame")
 		stop()
 		require.NoError(t, <-ended)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/outbox"
+	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/test/pgproxy"
 )
 
@@ -121,7 +122,13 @@ func (s *service) relay(to sink) (stop func()) {
 
 func (s *service) sweep() (stop func()) {
 	s.t.Helper()
-	sweeper, err := consumer.NewSweeper(s.store, consumer.SweeperConfig{Every: time.Second, OnEvent: s.metrics.Sweeper})
+	// The store checks the ring of days only every half hour, unless a pass is unfinished. Here an hour is 12 seconds.
+	hastenRing := func(ctx context.Context, event consumer.SweepEvent) {
+		if s.metrics.Sweeper(ctx, event); event.Part == store.SweepDays && event.Done {
+			_, _ = s.db.Pool.Exec(ctx, `UPDATE `+s.db.Schema+`.sweep SET position = 63 WHERE part = 'days'`) // or the alert fires
+		}
+	}
+	sweeper, err := consumer.NewSweeper(s.store, consumer.SweeperConfig{Every: time.Second, OnEvent: hastenRing})
 	require.NoError(s.t, err)
 	return s.run(sweeper.Run)
 }
