@@ -54,7 +54,7 @@ func TestSurvives_ADeclinedChargeIsNoEffect(t *testing.T) {
 		stripe := consumertest.NewProvider(t, provider.StripeV1(), http.HandlerFunc(declining))
 		return consumertest.Case{
 			Harness: consumertest.NewLeased(t, db.Store, paying(), stripe, pay(stripe.Transport())),
-			Message: placed("o1", 100), Poison: placed("o2", 666),
+			Message: placed("o1", 100), Changed: placed("o1", 99900), Poison: placed("o2", 666),
 		}
 	})
 }

@@ -7,6 +7,6 @@
 //
 // A started server lives in a temporary folder, listens on a Unix socket in it and on a
 // random loopback port, and dies with this process even when that is killed (Linux). It
-// also works for root, which Postgres refuses: the server then runs as user postgres or
-// nobody.
+// also works for root, which Postgres refuses: the server then runs as user "postgres" or
+// "nobody".
 package embedpg
