@@ -143,7 +143,7 @@ check: format vet static test race ## Everything that must pass before a change 
 
 .PHONY: format
 format:
-	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); test -z "$$unformatted" || { echo "not formatted (make fmt):"; echo "$$unformatted"; exit 1; }
+	@unformatted=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); test -z "$$unformatted" || { echo "not formatted (make fmt):"; echo "$$unformatted"; exit 1; }
 
 .PHONY: vet
 vet:
@@ -166,7 +166,7 @@ lint: ## Run golangci-lint (it takes a quarter of an hour to build the first tim
 
 .PHONY: fmt
 fmt: ## Format the code
-	gofmt -w $$(git ls-files '*.go')
+	gofmt -w $$(git ls-files -co --exclude-standard '*.go')
 
 .PHONY: tidy
 tidy: ## Tidy every module

@@ -40,7 +40,7 @@ func (c Config) creation() right {
 // and handled messages would be redelivered forever.
 func lacking(conn *nats.Conn, rights ...right) error {
 	if !conn.IsConnected() || conn.FlushTimeout(flushTimeout) != nil {
-		return nil // the next real request reports the outage
+		return nil //nolint:nilerr // the next real request reports the outage
 	}
 	lacks := []error{deafness(conn)}
 	for _, one := range rights {
