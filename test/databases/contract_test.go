@@ -24,6 +24,9 @@ func TestPQ_KeepsTheContract(t *testing.T) {
 	stock := pgtest.NewStock(t, func(t testing.TB, db *pgtest.DB) {
 		_, err := db.Pool.Exec(t.Context(), `CREATE TABLE `+effect(db)+` (value text NOT NULL UNIQUE DEFERRABLE INITIALLY DEFERRED)`)
 		require.NoError(t, err)
+		// lib/pq cancels once, to no effect if the statement has not begun. A test that waits for its own lock would hang.
+		_, err = db.Pool.Exec(t.Context(), `ALTER DATABASE `+pgx.Identifier{db.Pool.Config().ConnConfig.Database}.Sanitize()+` SET lock_timeout = '15s'`)
+		require.NoError(t, err)
 	})
 	storetest.Run(t, func(t *testing.T) storetest.Backend {
 		db := stock.Take(t)
