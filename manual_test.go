@@ -47,12 +47,11 @@ func isTest(file string) bool {
 	return strings.HasSuffix(file, "_test.go") || strings.HasPrefix(file, "test/")
 }
 
-// exempt matches what only looks like prose: released anchors, values that are stored or that programs read,
-// identifiers, and the name of a Unix user.
-var exempt = regexp.MustCompile(`<a id="[^"]+">|"comes again"|\b(?:No|Any)Body\b|"nobody"`)
+// exempt matches what only looks like prose: released anchors, identifiers, and the name of a Unix user.
+var exempt = regexp.MustCompile(`<a id="[^"]+">|\b(?:No|Any)Body\b|"nobody"`)
 
-// compared are words in texts that the program recognises in what a release has stored.
-var compared = map[string]string{"jobs/claim.go": "at work", "cmd/oncebox/outage.go": "was away"}
+// compared are words of the release in values that are stored or that programs read.
+var compared = map[string]string{"jobs/claim.go": "at work", "cmd/oncebox/outage.go": "was away", "consumer/journal.go": "comes again"}
 
 func TestManual_HasTheWordsOfTheGlossaryAndSoHasTheCode(t *testing.T) {
 	t.Parallel()
