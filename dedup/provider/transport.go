@@ -59,6 +59,8 @@ func (c TransportConfig) withDefaults() TransportConfig {
 
 // Transport is an http.RoundTripper that sets the provider key on each request with an effect, replacing any key from
 // the SDK, and records the outcome. Use it in the http.Client of the provider's SDK. It is safe for concurrent use.
+//
+// In observe mode, a request keeps its own key; see [Intent.Observed].
 type Transport struct {
 	profile Profile
 	config  TransportConfig
