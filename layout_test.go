@@ -38,7 +38,7 @@ var layout = map[string][]string{
 	"dedup/provider": {module + "/dedup", "github.com/google/uuid"},
 
 	"store/memory":    {module + "/dedup", module + "/dedup/provider", module + "/store", module + "/internal/bell"},
-	"store/postgres":  {module + "/dedup", module + "/dedup/provider", module + "/store", module + "/internal/bell", module + "/internal/deadline", pgx},
+	"store/postgres":  {module + "/dedup", module + "/dedup/provider", module + "/store", module + "/internal/bell", module + "/internal/deadline", module + "/internal/repeats", pgx},
 	"store/storetest": {module + "/dedup", module + "/dedup/provider", module + "/store", testify},
 	"migrations":      {pgx, "github.com/jackc/tern/v2/migrate"},
 
@@ -55,6 +55,7 @@ var layout = map[string][]string{
 
 	"consumer": {
 		module + "/dedup", module + "/dedup/provider", module + "/store", module + "/outbox", module + "/internal/deadline", module + "/internal/failpoint", module + "/internal/logs",
+		module + "/consumer/internal/wiring", module + "/internal/repeats",
 		watermill, "github.com/cenkalti/backoff/v5",
 		"go.opentelemetry.io/otel/propagation", "go.opentelemetry.io/otel/trace", "go.opentelemetry.io/otel/attribute", "go.opentelemetry.io/otel/codes",
 	},
@@ -70,8 +71,10 @@ var layout = map[string][]string{
 	// Front doors that are no broker.
 	"consumer/httpguard": {module + "/consumer", module + "/dedup", module + "/internal/logs", module + "/store", "go.opentelemetry.io/otel/trace"},
 	"consumer/webhook":   {module + "/consumer", module + "/dedup", module + "/internal/logs", module + "/store", "github.com/standard-webhooks/standard-webhooks/libraries", "go.opentelemetry.io/otel/trace"},
+	// What stands between a subscriber and its consumer; both ask.
+	"consumer/internal/wiring": {watermill},
 	// What the subscribers below share.
-	"consumer/internal/subscription": {module + "/consumer", module + "/dedup", module + "/internal/logs", watermill},
+	"consumer/internal/subscription": {module + "/consumer", module + "/consumer/internal/wiring", module + "/dedup", module + "/internal/logs", watermill},
 	// Watermill's own adapters can't be made safe by settings, so these are on the clients.
 	"consumer/amqp":  {module + "/consumer", module + "/consumer/internal/subscription", watermill, "github.com/rabbitmq/amqp091-go", "github.com/cenkalti/backoff/v5"},
 	"consumer/kafka": {module + "/consumer", module + "/consumer/internal/subscription", watermill, "github.com/twmb/franz-go"},
@@ -106,6 +109,8 @@ var layout = map[string][]string{
 
 	// Not for tests alone: bounds short operations with few timers; the standard library only.
 	"internal/deadline": {},
+	// Not for tests alone: tells a failure that keeps happening to one message from an outage.
+	"internal/repeats": {},
 	// Not for tests alone: what stores commit is heard in their process.
 	"internal/bell": {},
 	// Not for tests alone: what is logged is few and useful; the standard library only.

@@ -30,6 +30,10 @@ type arrival struct {
 	room  atomic.Int32                    // size limit of the next batch
 	alone atomic.Pointer[message.Message] // the message of the batch to redeliver alone
 
+	consumer atomic.Pointer[core]   // the first that it has reached
+	shared   atomic.Bool            // it has reached a second one, or a leased one
+	refuse   atomic.Pointer[func()] // logs why room is 0
+
 	next  func() *message.Message // see WithNext
 	begun atomic.Pointer[begun]   // transaction opened for it in advance
 }
@@ -135,8 +139,15 @@ type Feedback struct{ said *arrival }
 func FeedbackFor(msg *message.Message) Feedback { return Feedback{arrive(msg)} }
 
 // Room returns the largest batch that the handler accepts next. It returns 0 if the handler takes only
-// single messages, like any handler without a [Consumer], or if the batch never reached a Consumer.
-func (f Feedback) Room() int { return int(f.said.room.Load()) }
+// single messages, like any handler without a [Consumer], or if the batch never reached a Consumer. Subscribers from
+// outside oncebox get room only with [Config].OuterCodePassesThrough; without it, the consumer logs that once.
+func (f Feedback) Room() int {
+	room := int(f.said.room.Load())
+	if refuse := f.said.refuse.Load(); room == 0 && refuse != nil {
+		(*refuse)()
+	}
+	return room
+}
 
 // ComesAlone returns the message of a batch that must be redelivered alone, or nil.
 func (f Feedback) ComesAlone() *message.Message { return f.said.alone.Load() }

@@ -16,6 +16,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/repeats"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -94,6 +95,17 @@ type Config struct {
 	// and waiting for one uses up its ack deadline. When set, New rejects a store with fewer connections.
 	// Defaults to unknown.
 	Concurrency int
+	// OuterCodePassesThrough promises that everything between the subscriber and this consumer (subscriber decorators,
+	// middleware, a function that calls it) passes on every message unchanged, whatever its content. Such code sees a
+	// batch as one empty message. Without the promise there are batches only if nothing is in between but the router
+	// and Watermill's Recoverer, Retry, PoisonQueue, CorrelationID, Timeout and handler metrics. If the promise is
+	// false, messages miss what that code does to them.
+	OuterCodePassesThrough bool
+	// HandlerLeavesNoState promises that no message affects another through their shared transaction: by a setting or
+	// a role, by rows in a temporary table, or by a constraint or trigger that is deferred to COMMIT. Without the
+	// promise a batch ends where the store can't rule that out, which on database/sql is always. If the promise is
+	// false, a message can run with the tenant of another, or pass a check because of a later one.
+	HandlerLeavesNoState bool
 	// StoreRetries is how many times a message is retried after a database failure before it is nacked.
 	// Defaults to 3; negative: never.
 	StoreRetries int
@@ -119,8 +131,9 @@ const MaxNackHold = 30 * time.Second
 type Consumer struct {
 	typedHandlers
 	*core
-	atOnce atOnce
-	onward onward
+	sharing   sharing
+	onward    onward
+	cancelled repeats.Counts[dedup.ClaimID] // see spareCancels
 }
 
 // New returns a consumer that stores its claims in st. The error lists every invalid field of config.

@@ -41,6 +41,9 @@ func elsewhere(err error) bool {
 	if connectionFault(err) != nil {
 		return true
 	}
+	if strings.Contains(err.Error(), "conn busy") { // pgx calls it safe to retry, but the handler has left rows open
+		return false
+	}
 	// An expired context, as from middleware.Timeout, may mean that the message takes too long.
 	if errors.Is(err, context.DeadlineExceeded) || overHTTP(err) {
 		return false

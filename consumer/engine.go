@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
@@ -84,6 +83,10 @@ func (c *Consumer) attempt(ctx context.Context, b *batch) (done int, err error) 
 	if done = b.through(); done == 0 {
 		return 0, tx.Rollback(ctx)
 	}
+	if done, err = c.shareAmong(ctx, b, done, tx); err != nil {
+		_ = tx.Rollback(ctx)
+		return 0, err
+	}
 	if done, err = c.handleNew(ctx, b, done, tx); err != nil {
 		return 0, err
 	}
@@ -94,6 +97,23 @@ func (c *Consumer) attempt(ctx context.Context, b *batch) (done int, err error) 
 	failpoint.Hit(failpoint.Committed)
 	c.warnOfWritesBeside(ctx, tx)
 	return done, nil
+}
+
+// shareAmong returns how many of b.all[:through] may share the transaction, judging before any handler has run.
+func (c *Consumer) shareAmong(ctx context.Context, b *batch, through int, tx store.Batch) (int, error) {
+	if len(b.all) == 1 {
+		return through, nil
+	}
+	may := false
+	err := c.ask(ctx, func(ctx context.Context) (err error) {
+		may, err = c.mayShare(ctx, tx)
+		return err
+	})
+	if may || err != nil {
+		return through, err
+	}
+	c.sharing.rest()
+	return min(through, 1+slices.IndexFunc(b.all, func(d *delivery) bool { return d.isNew })), nil
 }
 
 // through returns the number of leading deliveries whose verdict is Proceed or Replay.
@@ -176,8 +196,13 @@ type batchOfOne struct {
 func (b batchOfOne) Context(parent context.Context, _ int) context.Context {
 	return b.Unit.Context(parent)
 }
-func (b batchOfOne) Done(int) (last bool, err error) { return false, nil } // its Commit finds out
-func (b batchOfOne) Drop(int)                        {}
+func (b batchOfOne) Done(claim int) (last bool, err error) {
+	if checked, is := b.Unit.(interface{ Done(int) (bool, error) }); is {
+		return checked.Done(claim)
+	}
+	return false, nil // its Commit finds out
+}
+func (b batchOfOne) Drop(int) {}
 func (b batchOfOne) Commit(ctx context.Context) error {
 	return b.by.commitAndGoOn(ctx, b.of, b.Unit)
 }
@@ -204,7 +229,7 @@ func (c *Consumer) handleNew(ctx context.Context, b *batch, through int, tx stor
 		return through, err
 	}
 	began := time.Now()
-	handling, end := c.handlerContext(ctx)
+	handling, end := c.contextFor(ctx, b)
 	defer func() { end(nil) }()
 	since := began
 	for last := false; done < through && !last; done++ {
@@ -217,7 +242,7 @@ func (c *Consumer) handleNew(ctx context.Context, b *batch, through int, tx stor
 		}
 		if done > 0 && time.Since(since) > c.config.HandlerTimeout/16 { // give each handler nearly its full timeout
 			end(nil)
-			handling, end = c.handlerContext(ctx)
+			handling, end = c.contextFor(ctx, b)
 			since = time.Now()
 		}
 		handlerCtx, over := handling, context.CancelFunc(func() {})
@@ -225,18 +250,38 @@ func (c *Consumer) handleNew(ctx context.Context, b *batch, through int, tx stor
 			handlerCtx, over = context.WithCancel(handling) // it ends with its handler, and not with the batch
 		}
 		err = c.within(ctx, handlerCtx, d, tx, d.run)
-		if over(); err == nil {
+		if err == nil {
 			if last, err = tx.Done(d.number); err != nil {
 				_ = tx.Rollback(ctx)
 			}
 		}
-		if err != nil {
+		if over(); err != nil {
 			b.suspect = d
 			break
+		}
+		if done+1 < through {
+			last = c.endsBatch(ctx, tx, last)
 		}
 	}
 	returned = true
 	return done, err
+}
+
+// endsBatch reports whether the handler that has just returned must be the last. last is what the store has said.
+func (c *Consumer) endsBatch(ctx context.Context, tx store.Batch, last bool) bool {
+	may, _ := c.mayShare(ctx, tx) // only the first call can fail
+	if may && last {
+		c.explain(ctx, "the handler leaves a lock, a named savepoint, a setting or a saga in its transaction", adviseEnds)
+	}
+	return last || !may
+}
+
+// contextFor returns the context for the handlers of b. A message's own deadline ends it at once.
+func (c *Consumer) contextFor(ctx context.Context, b *batch) (context.Context, context.CancelCauseFunc) {
+	if d := b.all[0]; d.letter == nil && d.from == nil { // a call of Do
+		return c.handlerContext(ctx)
+	}
+	return c.outlive(ctx, 0)
 }
 
 // handleAtOnce calls handleAll with the new deliveries, and records the same duration for each.
@@ -245,13 +290,21 @@ func (c *Consumer) handleAtOnce(ctx context.Context, b *batch, through []*delive
 	if len(fresh) == 0 {
 		return nil
 	}
-	handling, end := c.handlerContext(ctx)
+	handling, end := c.contextFor(ctx, b)
 	defer end(nil)
 	err := c.within(ctx, handling, fresh[0], tx, func(ctx context.Context) error { return b.handleAll(ctx, tx, fresh) })
 	for _, d := range fresh[1:] {
 		d.spent[running] = fresh[0].spent[running]
 	}
-	return err
+	if err != nil || len(fresh) == 1 {
+		return err
+	}
+	if may, _ := c.mayShare(ctx, tx); !may { // only the first call can fail
+		c.sharing.rest()
+		_ = tx.Rollback(ctx)
+		return errNotShared
+	}
+	return nil
 }
 
 // within runs a delivery's handler in the transaction, which it rolls back when that fails.
@@ -287,14 +340,23 @@ func (c *Consumer) commit(ctx context.Context, all []*delivery, done int, tx sto
 }
 
 // handle takes one delivery to its outcome: nil acks it, an error nacks it.
-func (c *Consumer) handle(ctx context.Context, d *delivery) error {
+func (c *Consumer) handle(ctx context.Context, d *delivery) (outcome error) {
 	c.report(ctx, d)
 	busy := busyWait{hold: c.config.BusyHold}
 	retries := retries{left: c.config.StoreRetries}
 	attempting := false
 	defer func() {
-		if attempting { // panicking
+		switch {
+		case !attempting:
+		case d.letter == nil || c.identity.Shadow: // panicking
 			c.tell(ctx, d, d.event(EventFailed))
+		default:
+			// The panic is counted, and goes on to whoever reports panics unless the message is a dead letter now.
+			if fault := recover(); fault != nil {
+				if outcome = c.settleFailure(ctx, d, dedup.ClassTransient, panicked(fault)); outcome != nil {
+					panic(fault)
+				}
+			}
 		}
 	}()
 	for {
@@ -310,16 +372,16 @@ func (c *Consumer) handle(ctx context.Context, d *delivery) error {
 		switch {
 		case err != nil:
 			class := c.classOf(err)
-			if class == dedup.ClassInfrastructure && !errors.Is(err, errHandlerTimeout) && retries.again(ctx) {
+			if class == dedup.ClassInfrastructure && !errors.Is(err, errHandlerTimeout) && !errors.Is(err, errDeadline) && retries.again(ctx) {
 				continue
 			}
 			return c.settleFailure(ctx, d, class, err)
 		case d.verdict == dedup.Proceed:
-			c.atOnce.worked(1)
+			c.sharing.size.worked(1)
 			c.tell(ctx, d, d.event(EventClaimed))
 			return nil
 		case d.verdict != dedup.Busy:
-			c.atOnce.worked(1)
+			c.sharing.size.worked(1)
 			return c.settleHeld(ctx, d)
 		case !c.awaitClaim(ctx, d, &busy):
 			return c.nack(ctx, d, d.event(EventBusy), ErrBusy)
@@ -342,7 +404,7 @@ func (c *Consumer) handleBatch(ctx context.Context, b *batch) (done int) {
 	case len(b.all) == 0, closed(b.ending), ctx.Err() != nil:
 		return 0
 	case c.pause.pending(): // one is enough to find out when the database is back
-		c.atOnce.failed(1)
+		c.sharing.size.failed(1)
 		return 0
 	}
 	c.report(ctx, b.all[0])
@@ -355,11 +417,11 @@ func (c *Consumer) handleBatch(ctx context.Context, b *batch) (done int) {
 		c.failedBatch(ctx, b, err)
 		return 0
 	case through == len(b.all):
-		c.atOnce.worked(through)
+		c.sharing.size.worked(through)
 	case b.all[through].verdict != dedup.Proceed && b.all[through].verdict != dedup.Replay:
 		b.suspect = b.all[through]
 	default: // the batch ended early
-		c.atOnce.failed(2 * through)
+		c.sharing.size.failed(2 * through)
 	}
 	for _, d := range b.all[:through] {
 		kind := EventClaimed
@@ -374,13 +436,13 @@ func (c *Consumer) handleBatch(ctx context.Context, b *batch) (done int) {
 // failedBatch identifies the delivery that failed a batch. Its error is reported when it is redelivered
 // alone. The rollback is logged so that operators can see why batching is ineffective.
 func (c *Consumer) failedBatch(ctx context.Context, b *batch, err error) {
-	if ctx.Err() != nil { // an interruption is no message's fault
+	if ctx.Err() != nil || errors.Is(err, errNotShared) { // neither is a message's fault
 		return
 	}
 	if fault, ok := errors.AsType[*store.ClaimError](err); ok {
 		b.suspect = b.claimed(fault.Claim)
 	}
-	c.atOnce.failed(len(b.all))
+	c.sharing.size.failed(len(b.all))
 	c.logFault(ctx, slog.LevelInfo, "batch is rolled back: its messages are redelivered, in smaller ones or alone", "messages", len(b.all), "class", c.classOf(err))
 }
 
@@ -391,37 +453,4 @@ func (b *batch) claimed(number int) *delivery {
 		return nil
 	}
 	return b.all[i]
-}
-
-// room returns the size limit of the next batch, or 0 if batches are unsupported.
-func (c *Consumer) room() int {
-	batches, can := c.store.(store.Batches)
-	if !can || c.identity.Shadow {
-		return 0
-	}
-	return c.atOnce.limit(batches.MaxBatch())
-}
-
-// atOnce is the adaptive batch size. It halves after a failure and grows by an eighth after each full
-// batch, so that batches stay small while they keep failing.
-type atOnce struct{ eighths atomic.Int32 } // 0: any number
-
-func (a *atOnce) limit(room int) int {
-	if most := int(a.eighths.Load() / 8); most > 0 {
-		return min(most, room)
-	}
-	return room
-}
-
-func (a *atOnce) failed(size int) { a.eighths.Store(int32(8 * max(size/2, 1))) }
-
-func (a *atOnce) worked(size int) {
-	most := a.eighths.Load()
-	switch {
-	case most == 0 || int32(size) < most/8:
-	case most > 1<<16:
-		a.eighths.Store(0)
-	default:
-		a.eighths.CompareAndSwap(most, most+most/8)
-	}
 }

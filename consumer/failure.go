@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ThreeDotsLabs/watermill/message"
+
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/store"
@@ -17,6 +19,7 @@ var (
 	errHandlerTimeout = errors.New("handler timeout is over")
 	errBeginTimeout   = errors.New("time for the claim is over")
 	errShutdown       = errors.New("shutdown grace is over")
+	errDeadline       = errors.New("deadline of the message is over")
 )
 
 // settleTimeout bounds the writes that record a run's result. They outlive the message's context, or a
@@ -50,8 +53,15 @@ func (c *Consumer) settleHeld(ctx context.Context, d *delivery) error {
 	return c.nack(ctx, d, d.event(EventBusy), fmt.Errorf("%w: verdict %s", ErrBusy, d.verdict))
 }
 
+// spareCancels is how often a message may end with context.Canceled, uncounted, although its own context lives. The
+// program may be stopping in a way of its own; if it goes on, the handler cancels itself.
+const spareCancels = 5
+
 // settleFailure ends a delivery that failed.
 func (c *Consumer) settleFailure(ctx context.Context, d *delivery, class dedup.Class, err error) error {
+	if class == dedup.ClassCanceled && d.letter != nil && ctx.Err() == nil && c.cancelled.Add(d.claim.ID, 1) > spareCancels {
+		class = dedup.ClassTransient
+	}
 	event := d.event(EventFailed)
 	event.Class = class
 	switch {
@@ -125,6 +135,15 @@ func (c *core) quarantine(ctx context.Context, d *delivery, class dedup.Class, r
 	return nil
 }
 
+// unlessAcked returns the error that nacks a message. If something has acked the message already, it will not be
+// redelivered, so it is stored as a dead letter instead.
+func (c *core) unlessAcked(ctx context.Context, d *delivery, msg *message.Message, err error) error {
+	if err == nil || c.identity.Shadow || !closed(msg.Acked()) {
+		return err
+	}
+	return c.quarantine(ctx, d, dedup.ClassPermanent, fmt.Errorf("%w: %w", ErrAckedEarly, err))
+}
+
 // nack reports the outcome, delays redelivery, and returns the error that nacks the message.
 func (c *core) nack(ctx context.Context, d *delivery, event Event, err error) error {
 	d.failed = event
@@ -164,10 +183,19 @@ func (c *core) interrupted(ctx context.Context, d *delivery, err error) error {
 // handler timeout. The handler's database work is thus not torn down in the moment in
 // which the router closes.
 func (c *core) handlerContext(ctx context.Context) (context.Context, context.CancelCauseFunc) {
+	return c.outlive(ctx, c.config.ShutdownGrace)
+}
+
+// outlive is handlerContext with another grace for a context that ends by its deadline, as from middleware.Timeout.
+func (c *core) outlive(ctx context.Context, pastDeadline time.Duration) (context.Context, context.CancelCauseFunc) {
 	handlerCtx, cancel := context.WithCancelCause(c.handlerDeadline.Within(ctx))
 	stop := context.AfterFunc(ctx, func() {
-		if hold(handlerCtx, c.config.ShutdownGrace) == nil {
-			cancel(errShutdown)
+		grace, cause := c.config.ShutdownGrace, errShutdown
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			grace, cause = pastDeadline, errDeadline
+		}
+		if hold(handlerCtx, grace) == nil {
+			cancel(cause)
 		}
 	})
 	return handlerCtx, func(cause error) {
@@ -183,14 +211,19 @@ func (c *core) blame(handlerCtx context.Context, d *delivery, err, undone error)
 	switch {
 	case c.store.Classify(err) == dedup.ClassPermanent:
 		return err
-	case errors.Is(cause, errShutdown):
+	case errors.Is(cause, errShutdown), errors.Is(cause, errDeadline) && !isMessage:
 		return &classedError{dedup.ClassCanceled, err}
-	case errors.Is(cause, errHandlerTimeout):
+	case errors.Is(cause, errHandlerTimeout), errors.Is(cause, errDeadline):
 		class := dedup.ClassTransient
 		if isMessage && c.notLetIn(err) {
 			class = dedup.ClassInfrastructure
 		}
+		if errors.Is(cause, errDeadline) {
+			return &classedError{class, fmt.Errorf("%w: %w", errDeadline, err)}
+		}
 		return &classedError{class, fmt.Errorf("%w after %v: %w", errHandlerTimeout, c.config.HandlerTimeout, err)}
+	case errors.Is(undone, store.ErrAborted):
+		return &classedError{dedup.ClassTransient, errors.Join(err, undone)}
 	case errors.Is(undone, store.ErrUnavailable) && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled):
 		return &classedError{dedup.ClassInfrastructure, errors.Join(err, undone)}
 	case isMessage && elsewhere(err) && !errors.Is(err, context.Canceled):

@@ -64,16 +64,25 @@ func (c *core) runGuarded(ctx context.Context, msg *message.Message, handler mes
 		return produced, err
 	case c.identity.Shadow:
 		return produced, nil
-	case closed(msg.Acked()):
-		return nil, dedup.Permanent(ErrAckedEarly)
-	case closed(msg.Nacked()):
-		return nil, ErrNackedEarly
+	case settledEarly(msg) != nil:
+		return nil, settledEarly(msg)
 	case seen.runs > 1:
 		return nil, ErrRanTwice
 	case seen.err != nil, msg.Metadata.Get(middleware.ReasonForPoisonedKey) != poisoned:
 		return nil, ErrSwallowed
 	}
 	return produced, nil
+}
+
+// settledEarly returns an error if msg was acked or nacked before COMMIT.
+func settledEarly(msg *message.Message) error {
+	switch {
+	case closed(msg.Acked()):
+		return dedup.Permanent(ErrAckedEarly)
+	case closed(msg.Nacked()):
+		return ErrNackedEarly
+	}
+	return nil
 }
 
 func closed(done <-chan struct{}) bool {

@@ -68,7 +68,11 @@ func (l *Leased) wrap(at *place, next message.HandlerFunc) message.HandlerFunc {
 	return func(msg *message.Message) (produced []*message.Message, err error) {
 		ctx := msg.Context()
 		defer msg.SetContext(ctx) // an outer retry must not see an ended lease
-		if at != nil && errors.Is(l.places.check(ctx, at), ErrSeveralHandlers) {
+		from := arrivalOf(msg)
+		if err := l.reaches(msg, from, false); err != nil {
+			return nil, fmt.Errorf("consumer %s: %w", l.config.Name, err)
+		}
+		if at != nil && errors.Is(l.places.check(stillThere(ctx, msg), at), ErrSeveralHandlers) {
 			tellApart(msg, "handler", message.HandlerNameFromCtx(ctx))
 		}
 
@@ -93,11 +97,13 @@ func (l *Leased) wrap(at *place, next message.HandlerFunc) message.HandlerFunc {
 			})
 		})
 		e.letter = l.letterOf(msg)
-		ctx = l.arrived(ctx, e.delivery, msg, arrivalOf(msg))
-		err = l.identifyMessage(e.delivery, msg)
+		ctx = l.arrived(stillThere(ctx, msg), e.delivery, msg, from)
+		err = l.identifySafely(e.delivery, msg)
 		switch {
 		case err == nil:
-			err = l.handle(ctx, e)
+			if err = l.handle(ctx, e); err != nil {
+				return nil, l.unlessAcked(ctx, e.delivery, msg, err)
+			}
 		case l.identity.Shadow:
 			err = l.observe(ctx, e, &classedError{dedup.ClassInvalidKey, err})
 		default:

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
+	"go.opentelemetry.io/otel/trace"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/outbox"
@@ -66,15 +67,15 @@ func (c *Consumer) receive(msg *message.Message, at *place, handler message.Hand
 	defer msg.SetContext(ctx) // an outer retry must not see a closed transaction
 	from := arrivalOf(msg)
 	if from != nil && at != nil && at != &c.places.late { // code that wraps each message can't take batches
-		defer func() { from.room.Store(int32(c.room())) }()
+		defer c.offer(ctx, from, c.between(ctx, from))
+	}
+	if err := c.reaches(msg, from, true); err != nil {
+		return nil, fmt.Errorf("consumer %s: %w", c.config.Name, err)
 	}
 	if err := c.misplaced(msg, at); err != nil {
 		return nil, err
 	}
-	switch {
-	case from == nil && copiesBatch(msg):
-		return nil, fmt.Errorf("consumer %s: %w", c.config.Name, errBatchCopied)
-	case from == nil || from.batch == nil:
+	if from == nil || from.batch == nil {
 		return c.receiveOne(ctx, msg, from, handler)
 	}
 	c.receiveBatch(ctx, from, handler, all)
@@ -94,8 +95,8 @@ func (c *Consumer) receiveOne(ctx context.Context, msg *message.Message, from *a
 		}
 	}()
 	d.letter = c.letterOf(msg)
-	ctx = c.arrived(ctx, d, msg, from)
-	if err := c.identifyMessage(d, msg); err != nil {
+	ctx = c.arrived(stillThere(ctx, msg), d, msg, from)
+	if err := c.identifySafely(d, msg); err != nil {
 		if !c.identity.Shadow {
 			return nil, c.quarantine(ctx, d, dedup.ClassInvalidKey, err)
 		}
@@ -106,7 +107,7 @@ func (c *Consumer) receiveOne(ctx context.Context, msg *message.Message, from *a
 		_, _ = rand.Read(d.claim.ID[:]) // never fails
 	}
 	if err := c.handle(ctx, d); err != nil {
-		return nil, err
+		return nil, c.unlessAcked(ctx, d, msg, err)
 	}
 	through = true
 	return produced, nil
@@ -121,9 +122,20 @@ func (c *Consumer) receiveBatch(ctx context.Context, from *arrival, handler mess
 			for i, d := range fresh {
 				messages[i] = d.from.of
 				copyOnto(d.from.of, d.from.came)
-				messages[i].SetContext(outbox.WithIncoming(tx.Context(ctx, d.number), messages[i]))
+				own := ctx
+				if i > 0 && d.span != nil { // ctx is in the first one's trace
+					own = trace.ContextWithSpan(ctx, d.span)
+				}
+				messages[i].SetContext(outbox.WithIncoming(tx.Context(own, d.number), messages[i]))
 			}
-			return all(ctx, messages)
+			err := all(ctx, messages)
+			for _, d := range fresh {
+				if early := settledEarly(d.from.of); early != nil {
+					b.suspect = d
+					return early
+				}
+			}
+			return err
 		}
 	}
 	ctx = c.apart(ctx)
@@ -170,6 +182,25 @@ func (c *core) enlist(ctx context.Context, d *delivery, msg *message.Message) (e
 	msg.SetContext(inside(ctx, msg)) // the key may depend on the router's context values
 	c.arrived(ctx, d, msg, arrive(msg))
 	return c.identifyMessage(d, msg)
+}
+
+// identifySafely is identifyMessage, with a panic of the key or fingerprint function as its error.
+func (c *core) identifySafely(d *delivery, msg *message.Message) (err error) {
+	defer func() {
+		if fault := recover(); fault != nil {
+			err = panicked(fault)
+		}
+	}()
+	return c.identifyMessage(d, msg)
+}
+
+// stillThere returns the context in which to handle msg. Subscribers end it with the ack, but a message that was acked
+// too early must still become a dead letter.
+func stillThere(ctx context.Context, msg *message.Message) context.Context {
+	if closed(msg.Acked()) {
+		return context.WithoutCancel(ctx)
+	}
+	return ctx
 }
 
 // inside returns ctx with the arrival of msg.

@@ -235,7 +235,7 @@ func (p *places) running() (running []*place) {
 // misplaced nacks a message, without counting an attempt, if several handlers use the consumer. Observe
 // mode skips that check.
 func (c *core) misplaced(msg *message.Message, at *place) error {
-	ctx := msg.Context()
+	ctx := stillThere(msg.Context(), msg)
 	if seen, ok := ctx.Value(witnessKey{}).(*witness); ok && seen.by == c && seen.of == msg { // it would wait for its own claim
 		return dedup.NotNow(errTwice)
 	}
@@ -253,5 +253,5 @@ func (c *core) misplaced(msg *message.Message, at *place) error {
 	if !errors.Is(err, ErrSeveralHandlers) {
 		event.Class = dedup.ClassCanceled
 	}
-	return c.nack(ctx, d, event, err)
+	return c.unlessAcked(ctx, d, msg, c.nack(ctx, d, event, err))
 }

@@ -57,3 +57,11 @@ func (e *ClaimError) Error() string {
 
 // Unwrap returns the error.
 func (e *ClaimError) Unwrap() error { return e.Err }
+
+// Leftovers is the role of a [Batch] in which a handler can leave state that affects other messages, such as a setting.
+type Leftovers interface {
+	// Leftover describes, for a log line, why the next handler might not find the transaction as it would find one of
+	// its own. It returns "" if the store knows that it would. The first call must come before the first handler; only
+	// that call can fail, or take a round trip.
+	Leftover(ctx context.Context) (string, error)
+}

@@ -50,7 +50,8 @@ type Limited interface {
 
 // Unit is one unit of work: an open transaction with a claim in it. It is used by one
 // goroutine at a time, except for the transaction in its context, which the handler may
-// share out as its driver allows.
+// share out as its driver allows. If it has the method Done of [Batch], consumers call that before they end the
+// handler's context.
 type Unit interface {
 	// Context returns parent with the unit's transaction in it, for the handler.
 	Context(parent context.Context) context.Context
@@ -62,7 +63,7 @@ type Unit interface {
 
 	// Rollback closes the transaction to the handler and undoes it. After Commit it does nothing. A connection that
 	// cannot be cleaned is closed instead of reused. [ErrUnavailable] means that the connection was already lost,
-	// which may be what caused the handler's error.
+	// which may be what caused the handler's error. [ErrAborted] means that the handler has caused that loss itself.
 	Rollback(ctx context.Context) error
 }
 

@@ -209,7 +209,7 @@ func (s *SQLStore) Append(ctx context.Context, messages ...store.Message) error 
 	}
 	added := tx.outgoing.ids.Assign(messages)
 	tx.outgoing.sent = tx.outgoing.sent || len(added) > 0
-	return tx.roles.asStore(ctx, tx, func() error { return s.appendNow(ctx, tx.Tx, added) })
+	return tx.mustHaveRun(tx.roles.asStore(ctx, tx, func() error { return s.appendNow(ctx, tx.Tx, added) }))
 }
 
 // Tx returns an Appender for tx, which may be your own transaction or a handler's; see [Store.Tx].

@@ -22,6 +22,7 @@ type batch struct {
 	claims  []store.Claim
 	taken   []bool
 	dropped []int
+	edition string // of the catalog
 }
 
 // BeginBatch opens one unit of work and takes the free claims in one round trip. It reads the other
@@ -105,6 +106,7 @@ func (b *batch) take(ctx context.Context, consumer int16, allNew bool) (free int
 		idle, ids[number] = max(idle, one.IdleTimeout), one.ID
 	}
 	limited := store.Claim{IdleTimeout: idle}
+	b.patience = idle
 	session, err := b.store.from.defaultsOf(ctx, conn)
 	if err != nil {
 		return 0, err
@@ -127,9 +129,14 @@ func (b *batch) take(ctx context.Context, consumer int16, allNew bool) (free int
 		one.queue(&trip)
 	}
 	trip.Queue(refuseCommit)
+	temporary := false
+	trip.Queue(readEdition).QueryRow(func(row pgx.Row) error { return row.Scan(&b.edition, &temporary) })
 	results := conn.SendBatch(ctx, &trip)
 	b.begin(results.Tx(), ids...)
 	err = results.Close() // which counts them
+	if temporary {
+		b.shared.leftover = "the connection has a temporary table"
+	}
 	return free, err
 }
 
@@ -173,6 +180,13 @@ func (b *batch) Done(claim int) (last bool, err error) {
 	tx.close()
 	if err := b.committable(); err != nil {
 		return false, err
+	}
+	b.shared.mu.Lock()
+	defer b.shared.mu.Unlock()
+	if tx.outgoing.direct && !tx.leaves { // its savepoints are none of the next handlers' business
+		for i := range b.shared.handlers {
+			b.shared.handlers[i].outgoing.direct, b.shared.handlers[i].outgoing.ids.Repeats = false, false
+		}
 	}
 	return tx.leaves, nil
 }

@@ -42,7 +42,7 @@ func (s *Store) ClaimAlso(ctx context.Context, claim store.Claim) (held *store.H
 			return err
 		}
 		root.leaves = true
-		return root.asStoreIn(ctx, func() error {
+		return root.asStore(ctx, func() error {
 			held, err = s.claimAlso(ctx, pgxSession{root.inner}, root.outgoing.ids.Claim, claim)
 			return err
 		})

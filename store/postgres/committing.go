@@ -16,10 +16,54 @@ import (
 // errNotSent means that a statement before COMMIT failed.
 var errNotSent = errors.New("before COMMIT")
 
-// commit sends all pending statements and COMMIT in one round trip.
+// handlersTime bounds the handler's work that is left for the end. It ignores the cancellation of ctx.
+func (u *unit) handlersTime(ctx context.Context) (context.Context, context.CancelFunc) {
+	if u.patience <= 0 {
+		return u.end.Within(ctx), func() {}
+	}
+	return context.WithTimeout(context.WithoutCancel(ctx), u.patience)
+}
+
+// runDeferred runs now what would run at COMMIT.
+const runDeferred = `SET CONSTRAINTS ALL IMMEDIATE`
+
+// beforeCommit sends what can't share the round trip of COMMIT. Usually that is nothing.
+func (u *unit) beforeCommit(ctx context.Context) error {
+	var steps []step
+	if u.shared.careful() {
+		steps = append(steps, step{sql: runDeferred})
+	}
+	if u.shared.roles.changed { // the store's statements can't even be prepared with a tenant's rights
+		steps = append(steps, step{sql: ownRole})
+	}
+	if len(steps) == 0 {
+		return nil
+	}
+	ctx, done := u.handlersTime(ctx)
+	defer done()
+	u.shared.mu.Lock()
+	defer u.shared.mu.Unlock()
+	err := u.tx.sendQueued(ctx)
+	if err == nil {
+		err = sendSteps(ctx, u.inner, steps)
+	}
+	if err != nil {
+		u.shared.cause = err
+		return fmt.Errorf("commit: queued statements and deferred triggers: %w", err)
+	}
+	return nil
+}
+
+// commit sends all pending statements and COMMIT in one round trip. Cancelling the caller does not reach it: an
+// interrupted COMMIT has an unknown outcome.
 func (u *unit) commit(ctx context.Context) error {
 	var last trip
-	if last.load(u); last.Len() == 0 && u.next == nil {
+	last.load(u)
+	if last.queued > 0 {
+		var done context.CancelFunc
+		ctx, done = u.handlersTime(ctx)
+		defer done()
+	} else if ctx = u.end.Within(ctx); last.Len() == 0 && u.next == nil {
 		return u.inner.Commit(ctx)
 	}
 	u.next.end(&last)
@@ -29,9 +73,11 @@ func (u *unit) commit(ctx context.Context) error {
 		late.Tx = results.Tx()
 	}
 	tag, err := last.read(results, &u.shared)
-	_, unsent := errors.AsType[pgx.ErrPreprocessingBatch](err)
+	_, early := errors.AsType[pgx.ErrPreprocessingBatch](err)
 	switch {
-	case err != nil && (unsent || !conn.IsClosed() && conn.PgConn().TxStatus() != 'I'):
+	case early && last.queued > 1 && sqlState(err) != "" && u.shared.beCareful() && last.mayRedefine():
+		return fmt.Errorf("%w: %w: %w", errNotSent, errTogether, err)
+	case err != nil && (early || !conn.IsClosed() && conn.PgConn().TxStatus() != 'I'):
 		return fmt.Errorf("%w: %w", errNotSent, err) // COMMIT was not reached
 	case err != nil:
 		return err
@@ -50,6 +96,7 @@ type trip struct {
 	pgx.Batch
 	by            []int // for each statement, the index of its claim
 	begun, queued int   // how many are of the first kinds
+	stores        int   // how many store messages
 	after         int   // how many come after COMMIT
 }
 
@@ -68,9 +115,8 @@ func (t *trip) load(u *unit) {
 		t.by = make([]int, t.Len())
 	}
 	t.begun = t.Len()
-	t.take(&u.shared)
+	t.take(&u.shared, len(u.shared.queued))
 	if u.shared.roles.changed {
-		t.put(ofStore, step{sql: ownRole})
 		defer func() {
 			call{sql: leaveRole, each: func(scan func(...any) error) error { return scan(&u.shared.roles.taken) }}.queue(&t.Batch)
 			t.by = append(t.by, ofStore)
@@ -86,16 +132,27 @@ func (t *trip) load(u *unit) {
 	}
 }
 
-// take adds what handlers have queued.
-func (t *trip) take(from *shared) {
-	for _, one := range from.queued {
+// take adds the first count statements that handlers have queued.
+func (t *trip) take(from *shared, count int) {
+	for _, one := range from.queued[:count] {
 		t.put(one.by, one.step)
 	}
-	t.queued, from.queued = len(from.queued), nil
+	t.queued, from.queued = count, from.queued[count:]
 }
+
+// mayRedefine reports whether a queued statement is of a kind that can change what the following ones mean.
+func (t *trip) mayRedefine() bool {
+	return slices.ContainsFunc(t.QueuedQueries[t.begun:t.begun+t.queued-1], func(one *pgx.QueuedQuery) bool {
+		return slices.Contains([]string{"SELECT", "CALL", "DO", "WITH", "CREATE", "ALTER"}, firstWord(one.SQL))
+	})
+}
+
+// ofHandlers returns the number of statements that are not the store's.
+func (t *trip) ofHandlers() int { return t.Len() - t.begun - t.stores }
 
 // send adds messages, whose locks come first.
 func (t *trip) send(all letters) {
+	defer func(before int) { t.stores += t.Len() - before }(t.Len())
 	t.put(ofStore, all.ledger.lockSteps(all.messages)...)
 	for len(all.messages) > 0 {
 		count := together(all.messages)

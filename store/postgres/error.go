@@ -98,7 +98,9 @@ func classify(err error) dedup.Class {
 	switch {
 	case class == dedup.ClassPermanent: // the handler's own classification wins
 		return class
-	case errors.Is(err, store.ErrUnavailable), errors.Is(err, store.ErrUnknownOutcome), notConnected(err):
+	case errors.Is(err, errOwnFault) && class != dedup.ClassCanceled:
+		return dedup.ClassTransient
+	case errors.Is(err, errTogether), errors.Is(err, store.ErrUnavailable), errors.Is(err, store.ErrUnknownOutcome), notConnected(err):
 		return dedup.ClassInfrastructure
 	case faultOf(sqlState(err)).ofHandler != messages && !refusedRow(err), voidPlan(err):
 		return dedup.ClassInfrastructure

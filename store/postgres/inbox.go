@@ -34,7 +34,7 @@ func (s *Store) begin(ctx context.Context, claim store.Claim, consumer *register
 	if err != nil {
 		return nil, nil, false, unavailable("acquire connection", err)
 	}
-	u := &unit{conn: conn, end: s.end, store: s, aside: aside{use: &consumer.use}}
+	u := &unit{conn: conn, end: s.end, store: s, aside: aside{use: &consumer.use}, patience: claim.IdleTimeout}
 	taken, err := s.claim(ctx, u, claim, consumer.id, inOneStep)
 	switch u.met(err); {
 	case err != nil && sqlState(err) == lockNotAvailable && claim.Wait > 0 && !claim.Consumer.Shadow:

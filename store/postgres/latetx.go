@@ -26,7 +26,7 @@ func (s *Store) openLate(ctx context.Context, messages dedup.ClaimID, idle time.
 	if err != nil {
 		return nil, err
 	}
-	u := &unit{conn: conn, end: s.end, store: s}
+	u := &unit{conn: conn, end: s.end, store: s, patience: idle}
 	late := &lateTx{conn: conn.Conn(), asked: store.Claim{IdleTimeout: idle}}
 	u.begin(late, messages)
 	late.found, err = s.from.defaultsOf(ctx, late.conn)

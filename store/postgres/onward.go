@@ -44,7 +44,7 @@ func (u *unit) goOn(claim store.Claim) *onward {
 		return nil
 	}
 	// Invariant: the transaction handle only wraps the connection. COMMIT bypasses it, so it stays usable.
-	next := &unit{conn: u.conn, end: u.end, store: s, aside: aside{use: &consumer.use}}
+	next := &unit{conn: u.conn, end: u.end, store: s, aside: aside{use: &consumer.use}, patience: claim.IdleTimeout}
 	next.begin(u.inner, claim.ID)
 	return &onward{unit: next, claim: s.oneStep(claim, consumer.id, session).inserts[0]}
 }

@@ -1,7 +1,9 @@
 package postgres
 
 import (
+	"bytes"
 	"context"
+	"maps"
 
 	"github.com/jackc/pgx/v5"
 
@@ -23,9 +25,12 @@ type outgoing struct {
 // append adds messages that have already been validated.
 func (t *managedTx) append(ctx context.Context, l *ledger, messages []store.Message) error {
 	root := t.root()
-	return root.use(func() error {
+	return root.must(func() error {
 		added := root.outgoing.ids.Assign(messages)
 		if !root.outgoing.direct {
+			for i := range added { // the handler may reuse their memory
+				added[i].Payload, added[i].Headers = bytes.Clone(added[i].Payload), maps.Clone(added[i].Headers)
+			}
 			root.outgoing.waiting = append(root.outgoing.waiting, added...)
 			root.outgoing.ledger = l
 			if len(root.handlers) > 1 {
@@ -37,7 +42,10 @@ func (t *managedTx) append(ctx context.Context, l *ledger, messages []store.Mess
 		if err := root.sendQueued(ctx); err != nil {
 			return err
 		}
-		return sendSteps(ctx, root.inner, root.asStore(l.appendSteps(added)))
+		if len(added) == 0 {
+			return nil
+		}
+		return root.asStore(ctx, func() error { return sendSteps(ctx, root.inner, l.appendSteps(added)) })
 	})
 }
 
@@ -80,6 +88,9 @@ func (s *shared) takeLetters(but *managedTx) (all []letters) {
 // sendAll sends everything buffered and stops buffering messages, because a savepoint may follow. It
 // covers all claims of a batch, since one handler may serve them all. Its caller holds the mutex.
 func (t *managedTx) sendAll(ctx context.Context) error {
+	if err := ctx.Err(); err != nil && !t.given {
+		return err // everything goes on waiting
+	}
 	t.outgoing.direct, t.outgoing.ids.Repeats = true, true
 	for i := range t.handlers {
 		t.handlers[i].outgoing.direct, t.handlers[i].outgoing.ids.Repeats = true, true
@@ -89,29 +100,36 @@ func (t *managedTx) sendAll(ctx context.Context) error {
 
 // sendBut sends everything buffered, except the messages of handler but. Its caller holds the mutex.
 func (t *managedTx) sendBut(ctx context.Context, but *managedTx) error {
+	if t.given {
+		return nil // nothing is buffered
+	}
+	if err := ctx.Err(); err != nil {
+		return err // everything goes on waiting
+	}
+	if t.roles.changed || t.careful() {
+		if err := t.sendQueued(ctx); err != nil {
+			return err
+		}
+	}
 	var now trip
-	now.take(t.shared)
-	waiting := t.takeLetters(but)
-	if t.roles.changed && len(waiting) > 0 {
-		now.put(ofStore, step{sql: ownRole})
-	}
-	for _, one := range waiting {
+	now.take(t.shared, len(t.queued))
+	for _, one := range t.takeLetters(but) {
 		now.send(one)
-	}
-	if t.roles.changed && len(waiting) > 0 {
-		now.put(ofStore, step{sql: takenRole})
 	}
 	if now.Len() == 0 {
 		return nil
 	}
-	_, err := now.read(t.inner.SendBatch(ctx, &now.Batch), t.shared)
-	return t.own(err)
+	return t.failed(&now, t.asStore(ctx, func() error {
+		_, err := now.read(t.inner.SendBatch(ctx, &now.Batch), t.shared)
+		return err
+	}))
 }
 
 // before inspects a handler's statement, and sends whatever must precede it. Its caller holds the mutex.
 func (t *managedTx) before(ctx context.Context, sql string) error {
 	said := t.gists.of(sql)
 	t.leaves = t.leaves || said.leaves
+	t.runs(sql)
 	if said.role || t.roles.watched {
 		if err := t.noteRole(ctx); err != nil {
 			return err

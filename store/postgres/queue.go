@@ -20,7 +20,10 @@ import (
 // even if the handler has already returned. The number of affected rows is not available. Use [TxFrom]
 // where it matters, as for an UPDATE that must find its row.
 //
-// sql must be a single statement, and args must not be modified until the transaction ends. Queue returns
+// A queued statement runs, or the transaction does not commit, even if the handler ignores an error. args are copied;
+// if one of them can't be, as when it has a pointer in an unexported field, the statement runs immediately.
+//
+// sql must be a single statement. Queue returns
 // [store.ErrManagedTx] for a statement that would end the transaction or change it for other handlers (COMMIT,
 // SAVEPOINT, SET and the like), [store.ErrNoTx] outside a handler, and [store.ErrTxClosed] after it has returned.
 //
@@ -41,7 +44,9 @@ func Queue(ctx context.Context, sql string, args ...any) error {
 	}
 	tx.used.Store(true)
 	_, err := tx.ExecContext(ctx, sql, args...)
-	return err
+	tx.mu.Lock()
+	defer tx.mu.Unlock()
+	return tx.mustHaveRun(err)
 }
 
 // queued is a statement that waits for the next round trip.
@@ -55,25 +60,46 @@ func (t *managedTx) queue(ctx context.Context, sql string, args []any) error {
 	if err := said.refuse(); err != nil {
 		return err
 	}
-	return t.use(func() error {
+	return t.must(func() error {
 		t.leaves = t.leaves || said.leaves
+		t.runs(sql)
 		if said.role || t.roles.watched {
 			if err := t.noteRole(ctx); err != nil {
 				return err
 			}
 		}
-		// Text that may hold several statements is not batched: the simple protocol accepts it, and one
-		// might be a ROLLBACK.
-		if t.given || said.several || len(args) > 0 && !fitsBatch(args) {
-			if err := t.sendQueued(ctx); err != nil {
-				return err
+		// Text that may hold several statements does not wait: the simple protocol accepts it, and one might be a
+		// ROLLBACK. Nor does a setting: pgx prepares all statements of a round trip before it runs the first.
+		if waits := !t.given && !t.eager && !said.several && !said.leaves && (len(args) == 0 || fitsBatch(args)); waits {
+			if own, copied := detach(args); copied {
+				t.queued = append(t.queued, queued{step{sql, own}, t.number})
+				return nil
 			}
-			_, err := t.inner.Exec(ctx, sql, args...)
+		}
+		if err := t.sendQueued(ctx); err != nil {
 			return err
 		}
-		t.queued = append(t.queued, queued{step{sql, args}, t.number})
-		return nil
+		_, err := t.inner.Exec(ctx, sql, args...)
+		return err
 	})
+}
+
+// must is use for what a handler queues or publishes.
+func (t *managedTx) must(call func() error) error {
+	return t.use(func() error { return t.mustHaveRun(call()) })
+}
+
+// mustHaveRun forbids COMMIT if err has left the transaction healthy, so that nothing else would. Its caller holds
+// the mutex.
+func (t *managedTx) mustHaveRun(err error) error {
+	if err != nil && !t.given && t.dropped == nil && t.healthy() {
+		t.dropped = notRun(err)
+	}
+	return err
+}
+
+func notRun(cause error) error {
+	return fmt.Errorf("%w: what was queued or published has not run: %w", store.ErrAborted, cause)
 }
 
 // refuse rejects transaction and session control statements: after an unnoticed ROLLBACK, later
@@ -87,49 +113,79 @@ func (g *gist) refuse() error {
 
 // sendQueued sends the statements that wait. Its caller holds the mutex.
 func (t *managedTx) sendQueued(ctx context.Context) error {
-	if len(t.queued) == 0 {
+	for len(t.queued) > 0 {
+		if err := ctx.Err(); err != nil {
+			return err // they go on waiting
+		}
+		var now trip
+		if t.careful() {
+			now.take(t.shared, 1)
+		} else {
+			now.take(t.shared, len(t.queued))
+		}
+		if _, err := now.read(t.inner.SendBatch(ctx, &now.Batch), t.shared); err != nil {
+			return t.failed(&now, err)
+		}
+	}
+	return nil
+}
+
+// failed returns the handler's error for a trip that has taken work out of the queue.
+func (t *managedTx) failed(now *trip, err error) error {
+	if err == nil {
 		return nil
 	}
-	var now trip
-	now.take(t.shared)
-	_, err := now.read(t.inner.SendBatch(ctx, &now.Batch), t.shared)
-	return t.own(err)
+	if now.ofHandlers() > 1 && unsent(t.inner.Conn(), err) {
+		if t.beCareful() {
+			err = fmt.Errorf("%w: %w", errTogether, err)
+		}
+		t.dropped = notRun(err) // no savepoint may hide it
+	}
+	return t.own(t.mustHaveRun(err))
+}
+
+// unsent reports whether a trip has failed while it was prepared, before any of its statements ran.
+func unsent(conn *pgx.Conn, err error) bool {
+	if _, early := errors.AsType[pgx.ErrPreprocessingBatch](err); early {
+		return !lostEarly(err)
+	}
+	return sqlState(err) == "" && !conn.IsClosed() && !errors.Is(err, store.ErrManagedTx)
 }
 
 // goesAlong reports whether a statement can be sent in one round trip with those that wait.
-func (t *managedTx) goesAlong(args []any) bool {
-	return t.parent == nil && len(t.queued) > 0 && fitsBatch(args)
+func (t *managedTx) goesAlong(ctx context.Context, args []any) bool {
+	return t.parent == nil && len(t.queued) > 0 && fitsBatch(args) && ctx.Err() == nil && !t.careful()
 }
 
 // exec runs a statement of the handler behind those that wait. Its caller holds the mutex.
 func (t *managedTx) exec(ctx context.Context, sql string, args []any) (pgconn.CommandTag, error) {
-	if !t.goesAlong(args) {
+	if !t.goesAlong(ctx, args) {
 		if err := t.root().sendQueued(ctx); err != nil {
 			return pgconn.CommandTag{}, err
 		}
 		return t.inner.Exec(ctx, sql, args...)
 	}
 	var now trip
-	now.take(t.shared)
+	now.take(t.shared, len(t.queued))
 	now.put(t.number, step{sql, args})
 	tag, err := now.read(t.inner.SendBatch(ctx, &now.Batch), t.shared)
-	return tag, t.own(err)
+	return tag, t.failed(&now, err)
 }
 
 // query is exec for a statement that returns rows.
 func (t *managedTx) query(ctx context.Context, sql string, args []any) (pgx.Rows, error) {
-	if !t.goesAlong(args) {
+	if !t.goesAlong(ctx, args) {
 		if err := t.root().sendQueued(ctx); err != nil {
 			return nil, err
 		}
 		return t.inner.Query(ctx, sql, args...)
 	}
 	var now trip
-	now.take(t.shared)
+	now.take(t.shared, len(t.queued))
 	now.put(t.number, step{sql, args})
 	results := t.inner.SendBatch(ctx, &now.Batch)
 	if err := now.readQueued(results, t.shared); err != nil {
-		return nil, t.own(err)
+		return nil, t.failed(&now, err)
 	}
 	rows, err := results.Query()
 	if err != nil {

@@ -70,16 +70,10 @@ func (t *managedTx) noteRole(ctx context.Context) error {
 	return sendSteps(ctx, t.inner, []step{{sql: noteRole}})
 }
 
-// asStore wraps steps in a switch to the store's role, if a handler may have changed the role.
-func (s *shared) asStore(steps []step) []step {
-	if !s.roles.changed || len(steps) == 0 {
-		return steps
-	}
-	return append(append([]step{{sql: ownRole}}, steps...), step{sql: takenRole})
-}
-
-// asStoreIn is asStore for what takes several round trips.
-func (t *managedTx) asStoreIn(ctx context.Context, run func() error) error {
+// asStore runs the store's statements with its own role, if a handler may have changed the role. The switch has a
+// round trip of its own, because pgx prepares all statements of a trip before it runs the first, and preparing needs
+// rights on the schema. Its caller holds the mutex.
+func (t *managedTx) asStore(ctx context.Context, run func() error) error {
 	if !t.roles.changed {
 		return run()
 	}
@@ -88,7 +82,7 @@ func (t *managedTx) asStoreIn(ctx context.Context, run func() error) error {
 		return err
 	}
 	if err = run(); sqlState(err) == "" { // the transaction lives, and the handler may go on
-		err = errors.Join(err, sendSteps(ctx, t.inner, []step{{sql: takenRole}}))
+		err = errors.Join(err, t.mustHaveRun(sendSteps(ctx, t.inner, []step{{sql: takenRole}})))
 	}
 	return err
 }

@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"context"
-	"slices"
 
 	"github.com/jackc/pgx/v5"
 
@@ -103,14 +102,21 @@ func (t *managedTx) run(ctx context.Context, calls ...call) error {
 		if err := t.sendBut(ctx, t); err != nil {
 			return err
 		}
-		if first, rest := asHandler(calls); t.roles.changed && len(rest) > 0 {
-			calls = slices.Concat(first, []call{{sql: ownRole, each: skipRow}}, rest, []call{{sql: takenRole, each: skipRow}})
+		send := func(calls []call) error {
+			var batch pgx.Batch
+			for _, one := range calls {
+				one.queue(&batch)
+			}
+			return t.inner.SendBatch(ctx, &batch).Close()
 		}
-		var batch pgx.Batch
-		for _, one := range calls {
-			one.queue(&batch)
+		first, rest := asHandler(calls)
+		if !t.roles.changed || len(rest) == 0 {
+			return send(calls)
 		}
-		return t.inner.SendBatch(ctx, &batch).Close()
+		if err := send(first); err != nil {
+			return err
+		}
+		return t.asStore(ctx, func() error { return send(rest) })
 	})
 	if sqlState(err) == inFailedTransaction {
 		return t.abortedBy()

@@ -67,6 +67,7 @@ type ledger struct {
 	sagaBell  *bell.Bell
 	floors    *floors
 	roles     *roles
+	setbacks  *setbacks
 	largest   int // bytes of a message
 
 	nothingDistributed bool
@@ -75,7 +76,7 @@ type ledger struct {
 func newLedger(config Config, from source) ledger {
 	return ledger{
 		schema: config.Schema, sql: newStatements(config.Schema), source: explained{from, config.Schema},
-		gists: new(gists), roles: new(roles), consumers: newRegistry(), lookups: newLookups(), bell: bell.New(), sagaBell: bell.New(), floors: &floors{every: wholeEvery, known: make(map[wantedSagas]floor)}, largest: config.MaxMessageBytes,
+		gists: new(gists), roles: new(roles), setbacks: new(setbacks), consumers: newRegistry(), lookups: newLookups(), bell: bell.New(), sagaBell: bell.New(), floors: &floors{every: wholeEvery, known: make(map[wantedSagas]floor)}, largest: config.MaxMessageBytes,
 		nothingDistributed: config.NothingDistributed,
 	}
 }
@@ -112,7 +113,11 @@ func (s pgxSource) acquireFunc(ctx context.Context, use func(*pgxpool.Conn) erro
 }
 
 func (s pgxSource) query(ctx context.Context, run func(session) error) error {
-	return s.acquireFunc(ctx, func(conn *pgxpool.Conn) error { return run(pgxSession{conn}) })
+	return s.acquireFunc(ctx, func(conn *pgxpool.Conn) error {
+		err := run(pgxSession{conn})
+		closeUseless(ctx, conn.Conn(), err)
+		return err
+	})
 }
 
 func (s pgxSource) transaction(ctx context.Context, run func(session) error) error {
@@ -120,14 +125,21 @@ func (s pgxSource) transaction(ctx context.Context, run func(session) error) err
 		err := pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{IsoLevel: pgx.ReadCommitted}, func(tx pgx.Tx) error {
 			return run(pgxSession{tx})
 		})
-		closeReadOnly(ctx, conn.Conn(), err)
+		closeUseless(ctx, conn.Conn(), err)
 		return err
 	})
 }
 
-// closeReadOnly closes a connection on which nothing can be written; see release of a unit.
-func closeReadOnly(ctx context.Context, conn *pgx.Conn, err error) {
-	if sqlState(err) == readOnlyTransaction {
+// useless reports whether a statement of the store has failed for a reason that a new connection may not have: the
+// server is a former primary, or a function has left the session with a tenant's role.
+func useless(err error) bool {
+	state := sqlState(err)
+	return state == readOnlyTransaction || state == insufficientPrivilege
+}
+
+// closeUseless closes conn if err shows that it is [useless].
+func closeUseless(ctx context.Context, conn *pgx.Conn, err error) {
+	if useless(err) {
 		_ = conn.Close(ctx)
 	}
 }
@@ -143,7 +155,7 @@ func (s pgxSource) pipeline(ctx context.Context, calls ...call) error {
 		conn := pooled.Conn()
 		results := conn.SendBatch(ctx, &batch)
 		err := results.Close()
-		closeReadOnly(ctx, conn, err)
+		closeUseless(ctx, conn, err)
 		if err != nil && !conn.IsClosed() {
 			ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), defaultEndTimeout)
 			defer cancel()

@@ -4,10 +4,14 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
@@ -70,6 +74,23 @@ type handlerTx struct {
 
 	mu       sync.Mutex // guards the rest
 	outgoing outgoing
+	dropped  error // why something that was queued or published has not run; it forbids COMMIT
+}
+
+// mustHaveRun forbids COMMIT after an error that is not the server's, since such an error may leave the transaction
+// healthy. Its caller holds the mutex.
+func (t *handlerTx) mustHaveRun(err error) error {
+	if err != nil && t.dropped == nil && sqlState(err) == "" {
+		t.dropped = notRun(err)
+	}
+	return err
+}
+
+// incomplete returns an error if something that was queued or published has not run.
+func (t *handlerTx) incomplete() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.dropped
 }
 
 // close seals the transaction against further messages.
@@ -115,13 +136,11 @@ func (s *SQLStore) Begin(ctx context.Context, claim store.Claim) (store.Unit, *s
 	if held := s.lookUp(ctx, claim, consumer); held != nil {
 		return nil, held, nil
 	}
-	tx, err := s.beginTx(ctx)
+	u, err := s.beginUnit(ctx, claim.ID, consumer)
 	if err != nil {
-		return nil, nil, unavailable("begin", err)
+		return nil, nil, err
 	}
-	u := s.newUnit(tx, claim.ID)
-	u.use = &consumer.use
-	held, err := s.claimStepwise(ctx, sqlSession{tx}, claim, consumer.id)
+	held, err := s.claimStepwise(ctx, sqlSession{u.tx.Tx}, claim, consumer.id)
 	consumer.met(held, err)
 	switch u.met(err); {
 	case err != nil && sqlState(err) == lockNotAvailable && claim.Wait > 0 && !claim.Consumer.Shadow:
@@ -133,10 +152,32 @@ func (s *SQLStore) Begin(ctx context.Context, claim store.Claim) (store.Unit, *s
 	case held == nil || claim.Consumer.Shadow:
 		return u, held, nil
 	}
-	if err := tx.Commit(); err != nil { // waits for replicas; see awaitReplica
+	defer u.release()
+	if err := u.tx.Commit(); err != nil { // waits for replicas; see awaitReplica
 		return nil, nil, unavailable("read held claim", err)
 	}
 	return nil, held, nil
+}
+
+// beginUnit opens a consumer's unit on a connection that it can inspect and close. Like db.BeginTx, it passes over
+// idle connections that turn out to be broken.
+func (s *SQLStore) beginUnit(ctx context.Context, claim dedup.ClaimID, consumer *registered) (*sqlUnit, error) {
+	for left := s.db.Stats().Idle; ; left-- {
+		conn, err := s.db.Conn(ctx)
+		if err != nil {
+			return nil, unavailable("acquire connection", err)
+		}
+		tx, err := beginOn(ctx, conn)
+		if err == nil {
+			u := s.newUnit(tx, claim)
+			u.conn, u.use = conn, &consumer.use
+			return u, nil
+		}
+		_ = conn.Close() // BeginTx has closed a broken one
+		if left <= 0 || !errors.Is(err, driver.ErrBadConn) {
+			return nil, unavailable("begin", err)
+		}
+	}
 }
 
 // beginTx waits for a connection and BEGIN until ctx ends, then detaches the transaction from ctx.
@@ -190,22 +231,57 @@ type sqlUnit struct {
 	ended bool
 	aside
 
-	readOnly bool // the server does not write
+	useless bool // its connection is
 
-	conn   *sql.Conn // of a batch; nil: the transaction has one of the pool
+	conn   *sql.Conn // of a consumer's unit; nil: the transaction has one of the pool
 	before []call    // go before COMMIT in a batch
 }
 
-// release gives the connection of a batch back.
+// release gives the connection of a consumer's unit back, or closes it if it is [useless].
 func (u *sqlUnit) release() {
+	if u.conn != nil && u.useless {
+		discard(context.Background(), u.conn)
+	}
 	if u.conn != nil {
 		_ = u.conn.Close()
 	}
 }
 
-// met records whether a statement of the store found the server read-only.
-func (u *sqlUnit) met(err error) {
-	u.readOnly = u.readOnly || sqlState(err) == readOnlyTransaction
+// met records whether the error of one of the store's statements shows the connection to be [useless].
+func (u *sqlUnit) met(err error) { u.useless = u.useless || useless(err) }
+
+// onPgx calls look with the unit's connection, if the driver is pgx and the connection is open.
+func (u *sqlUnit) onPgx(look func(conn *pgconn.PgConn)) {
+	if u.conn == nil {
+		return
+	}
+	_ = u.conn.Raw(func(driven any) error { // if this fails, so does the next statement
+		if pooled, is := driven.(interface{ Conn() *pgx.Conn }); is && !pooled.Conn().IsClosed() {
+			look(pooled.Conn().PgConn())
+		}
+		return nil
+	})
+}
+
+var errRowsOpen = errors.New("commit: the handler left rows open; close them before it returns")
+
+// Done looks for open rows before the end of the handler's context closes them, sooner or later; see [store.Unit].
+func (u *sqlUnit) Done(int) (last bool, err error) {
+	u.onPgx(func(conn *pgconn.PgConn) {
+		if conn.IsBusy() {
+			err = errRowsOpen
+		}
+	})
+	return false, err
+}
+
+// broke is given an error of the transaction. It returns another if the handler keeps breaking its connection.
+func (u *sqlUnit) broke(err error) error {
+	claim := u.tx.outgoing.ids.Claim
+	if !errors.Is(err, store.ErrUnavailable) || refused(err) || u.use == nil || claim.IsZero() || !u.tx.used.Load() {
+		return err
+	}
+	return cmp.Or(u.store.setbacks.lost(claim), err)
 }
 
 // Context returns parent with the transaction in it.
@@ -223,11 +299,13 @@ func (u *sqlUnit) Commit(ctx context.Context) error {
 	u.tx.close()
 	u.last = u.look(u.tx.used.Load(), u.last)
 	err := u.beforeCommit(context.WithoutCancel(ctx))
-	switch {
+	switch dropped := u.tx.incomplete(); {
 	case errors.Is(err, sql.ErrTxDone):
 		return uncommittable(err)
 	case err != nil:
-		return errors.Join(uncommittable(err), u.tx.Rollback())
+		return errors.Join(u.broke(uncommittable(err)), u.tx.Rollback())
+	case dropped != nil:
+		return errors.Join(fmt.Errorf("commit: %w", dropped), u.tx.Rollback())
 	}
 	if err := u.tx.Commit(); err != nil {
 		if refused(err) {
@@ -236,6 +314,7 @@ func (u *sqlUnit) Commit(ctx context.Context) error {
 		return fmt.Errorf("commit: %w: %w", store.ErrUnknownOutcome, err)
 	}
 	u.store.committed(&u.tx.outgoing)
+	u.store.setbacks.Forget(u.tx.outgoing.ids.Claim)
 	u.count(u.tx.used.Load())
 	return nil
 }
@@ -248,7 +327,7 @@ func (u *sqlUnit) beforeCommit(ctx context.Context) error {
 	}
 	if len(u.before) > 0 {
 		err := u.tx.roles.asStore(ctx, u.tx, func() error { return sqlSession{u.tx}.run(ctx, u.before...) })
-		if err != nil || u.tx.roles.trusted() {
+		if err != nil {
 			return err
 		}
 	}
@@ -264,11 +343,11 @@ func (u *sqlUnit) Rollback(ctx context.Context) error {
 	u.tx.close()
 	err := u.tx.Rollback()
 	u.release()
-	if u.readOnly {
+	if u.useless && u.conn == nil {
 		sqlSource{u.store.db}.closeReadOnly(ctx)
 	}
 	if err == nil || errors.Is(err, sql.ErrTxDone) {
 		return nil
 	}
-	return unavailable("roll back", err)
+	return u.broke(unavailable("roll back", err))
 }

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -8,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
@@ -49,16 +50,11 @@ func (s *SQLStore) BeginBatch(ctx context.Context, claims []store.Claim) (store.
 		consumer.metAll(held)
 		return nil, held, nil
 	}
-	conn, err := s.db.Conn(ctx)
+	u, err := s.beginUnit(ctx, dedup.ClaimID{}, consumer)
 	if err != nil {
-		return nil, nil, unavailable("acquire connection", err)
+		return nil, nil, err
 	}
-	tx, err := beginOn(ctx, conn)
-	if err != nil {
-		return nil, nil, errors.Join(unavailable("begin", err), conn.Close())
-	}
-	b := &sqlBatch{sqlUnit: s.newUnit(tx, dedup.ClaimID{}), claims: claims}
-	b.conn, b.use = conn, &consumer.use
+	b := &sqlBatch{sqlUnit: u, claims: claims}
 	err = b.take(ctx, consumer.id, held)
 	if b.met(err); err != nil {
 		if _, one := errors.AsType[*store.ClaimError](err); !one {
@@ -72,7 +68,7 @@ func (s *SQLStore) BeginBatch(ctx context.Context, claims []store.Claim) (store.
 	}
 	defer b.release()
 	b.ended = true
-	if err := tx.Commit(); err != nil { // waits for replicas; see awaitReplica
+	if err := b.tx.Commit(); err != nil { // waits for replicas; see awaitReplica
 		return nil, nil, unavailable("read held claims", err)
 	}
 	return nil, held, nil
@@ -130,28 +126,24 @@ func (b *sqlBatch) Done(claim int) (last bool, err error) {
 }
 
 // committable checks the state in which a handler left the transaction. With the pgx driver it needs no round trip.
-func (b *sqlBatch) committable() error {
-	var known *pgx.Conn
-	_ = b.conn.Raw(func(driven any) error { // if this fails, the query below reports it
-		if pooled, is := driven.(interface{ Conn() *pgx.Conn }); is {
-			known = pooled.Conn()
+func (b *sqlBatch) committable() (err error) {
+	known := false
+	b.onPgx(func(conn *pgconn.PgConn) {
+		switch known = true; {
+		case conn.IsBusy():
+			err = errRowsOpen
+		case conn.TxStatus() == 'E':
+			err = fmt.Errorf("commit: %w", store.ErrAborted)
+		case conn.TxStatus() != 'T':
+			err = uncommittable(sql.ErrTxDone)
 		}
-		return nil
 	})
-	if known == nil || known.IsClosed() {
-		ctx, cancel := context.WithTimeout(context.Background(), defaultEndTimeout)
-		defer cancel()
-		return uncommittable(sqlSession{b.tx}.run(ctx, call{sql: isOpen}))
+	if known {
+		return err
 	}
-	switch conn := known.PgConn(); {
-	case conn.IsBusy():
-		return errors.New("commit: the handler left rows open; close them before it returns")
-	case conn.TxStatus() == 'E':
-		return fmt.Errorf("commit: %w", store.ErrAborted)
-	case conn.TxStatus() != 'T':
-		return uncommittable(sql.ErrTxDone)
-	}
-	return nil
+	ctx, cancel := context.WithTimeout(context.Background(), defaultEndTimeout)
+	defer cancel()
+	return uncommittable(sqlSession{b.tx}.run(ctx, call{sql: isOpen}))
 }
 
 // uncommittable translates the error of a statement that would succeed in a healthy open transaction.
@@ -193,6 +185,7 @@ func (b *sqlBatch) close() {
 		if one.used.Load() {
 			b.tx.used.Store(true)
 		}
+		b.tx.dropped = cmp.Or(b.tx.dropped, one.incomplete())
 		b.tx.outgoing.sent = b.tx.outgoing.sent || one.outgoing.sent
 		b.tx.outgoing.due = b.tx.outgoing.due || one.outgoing.due
 	}

@@ -47,6 +47,11 @@ func (s sqlSource) closeReadOnly(ctx context.Context) {
 	if conn.QueryRowContext(ctx, `SELECT current_setting('transaction_read_only')`).Scan(&only) != nil || only != "on" {
 		return
 	}
+	discard(ctx, conn)
+}
+
+// discard closes a connection instead of giving it back.
+func discard(ctx context.Context, conn *sql.Conn) {
 	_ = conn.Raw(func(driven any) error {
 		if pooled, is := driven.(interface{ Conn() *pgx.Conn }); is { // a pool of pgx below would keep it
 			_ = pooled.Conn().Close(ctx)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -79,6 +80,8 @@ type Store struct {
 	// hooked means that the pool has acquire or release hooks, for example for row security. Each unit
 	// of work must then acquire its own connection.
 	hooked bool
+
+	catalog atomic.Pointer[catalog] // nil until a batch has asked for it
 }
 
 // MaxUnits returns the size of the pool; see [store.Limited].

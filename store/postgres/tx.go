@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,6 +38,7 @@ type managedTx struct {
 	*shared            // nil in a savepoint
 	number  int        // of its claim in a batch
 	given   bool       // by WithTx, so that it may be a mock, and ends elsewhere
+	over    bool       // the savepoint was committed or rolled back; guarded by mu
 
 	used atomic.Bool // a handler has asked for it
 
@@ -49,11 +51,16 @@ type managedTx struct {
 
 // shared is what the handlers of a batch share, which use a transaction one after another.
 type shared struct {
-	gists *gists // nil for one of WithTx
+	gists    *gists // nil for one of WithTx
+	setbacks *setbacks
 
 	mu       sync.Mutex  // guards the rest, and makes calls take turns
-	cause    error       // the first statement that failed
+	cause    error       // the statement that has aborted the transaction or closed its connection
+	dropped  error       // why something that was queued or published has not run; it forbids COMMIT
+	eager    bool        // nothing may wait in the queue, since a handler can bypass it
 	ended    bool        // a statement of a handler ended the transaction
+	catalog  *catalog    // nil unless a batch was asked for its leftovers
+	leftover string      // see [store.Leftovers]
 	roles    roleUse     // by handlers
 	handlers []managedTx // of all claims, in their order; nil for one of WithTx
 	queued   []queued    // waits for the next round trip
@@ -82,14 +89,28 @@ func (t *managedTx) ask(call func() error) error {
 	if root.closed {
 		return root.reason
 	}
+	if misfit(root.cause) && !root.given && root.inner.Conn().IsClosed() { // "conn closed" would pass for an outage
+		return root.cause
+	}
 	err := call()
-	if err != nil && root.cause == nil {
+	if !root.given && root.healthy() {
+		root.cause = nil
+	} else if root.cause == nil {
 		root.cause = err
 	}
 	if !root.given && begun(root.inner) && root.inner.Conn().PgConn().TxStatus() == 'I' {
 		root.ended = true
 	}
 	return err
+}
+
+// healthy reports whether the transaction could still commit, as after an error that the driver raised before sending.
+func (t *managedTx) healthy() bool {
+	conn := t.inner.Conn().PgConn()
+	if late, is := t.inner.(*lateTx); is && late.failed != nil {
+		return false
+	}
+	return !conn.IsClosed() && conn.TxStatus() != 'E'
 }
 
 func (t *managedTx) close() {
@@ -129,8 +150,27 @@ func (s *shared) metReadOnly() bool {
 func (s *shared) unfit() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_, early := errors.AsType[pgx.ErrPreprocessingBatch](s.cause)
-	return early && !lostEarly(s.cause)
+	return misfit(s.cause)
+}
+
+// misfit reports whether a statement or its arguments were refused while the driver prepared a round trip.
+func misfit(err error) bool {
+	_, early := errors.AsType[pgx.ErrPreprocessingBatch](err)
+	return early && !lostEarly(err)
+}
+
+// cutShort reports whether the driver has closed the connection since the context of a statement ended.
+func (s *shared) cutShort() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return errors.Is(s.cause, context.DeadlineExceeded) || errors.Is(s.cause, context.Canceled)
+}
+
+// incomplete returns an error if something that was queued or published has not run and never will.
+func (s *shared) incomplete() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.dropped
 }
 
 // abortedBy names the statement's error that aborted the transaction, if it passed here.
@@ -165,9 +205,12 @@ func (t *managedTx) Commit(ctx context.Context) error {
 		return t.refuse()
 	}
 	return t.use(func() error {
-		if err := t.root().sendQueued(ctx); err != nil {
-			return err
+		if !t.over && ctx.Err() == nil { // else pgx sends nothing, and the savepoint ends all the same
+			if err := t.root().sendQueued(ctx); err != nil {
+				return err
+			}
 		}
+		t.over = true
 		return t.inner.Commit(ctx)
 	})
 }
@@ -179,11 +222,13 @@ func (t *managedTx) Rollback(ctx context.Context) error {
 		return t.refuse()
 	}
 	return t.use(func() error {
-		t.root().queued = nil // Invariant: statements queued before the savepoint were sent with it
-		if err := t.inner.Rollback(ctx); err != nil {
-			return err
+		ended := t.over
+		t.over = true
+		if err := t.inner.Rollback(ctx); err != nil || ended {
+			return err // nothing was undone, so what is queued still has to run
 		}
-		t.root().cause = nil
+		// Invariant: statements queued before the savepoint were sent with it.
+		t.root().queued, t.root().cause = nil, nil
 		return nil
 	})
 }
@@ -247,6 +292,7 @@ func (t *managedTx) CopyFrom(ctx context.Context, table pgx.Identifier, columns 
 		if err := t.root().sendQueued(ctx); err != nil {
 			return err
 		}
+		t.root().runs("COPY " + table.Sanitize())
 		n, err = t.inner.CopyFrom(ctx, table, columns, from)
 		return err
 	})
@@ -277,6 +323,12 @@ func (t *managedTx) SendBatch(ctx context.Context, batch *pgx.Batch) (results pg
 
 func (t *managedTx) Prepare(ctx context.Context, name, sql string) (described *pgconn.StatementDescription, err error) {
 	err = t.use(func() (err error) {
+		if err := t.root().before(ctx, sql); err != nil {
+			return err
+		}
+		if err := t.root().sendQueued(ctx); err != nil {
+			return err
+		}
 		described, err = t.inner.Prepare(ctx, name, sql)
 		return err
 	})
@@ -287,7 +339,7 @@ func (t *managedTx) Prepare(ctx context.Context, name, sql string) (described *p
 // has no other way to say so.
 func (t *managedTx) LargeObjects() (objects pgx.LargeObjects) {
 	if err := t.use(func() error {
-		objects = t.inner.LargeObjects()
+		objects, t.root().eager = t.inner.LargeObjects(), true
 		return t.root().sendQueued(context.Background())
 	}); err != nil {
 		panic(err)
@@ -300,7 +352,8 @@ func (t *managedTx) LargeObjects() (objects pgx.LargeObjects) {
 func (t *managedTx) Conn() (conn *pgx.Conn) {
 	_ = t.use(func() error {
 		// Statements on the raw connection are invisible here, and may include a savepoint or a SET.
-		t.root().leaves = true
+		t.root().leaves, t.root().eager = true, true
+		t.root().leftover = cmp.Or(t.root().leftover, "the handler uses Conn, whose statements oncebox can't see")
 		if err := t.root().sendAll(context.Background()); err != nil {
 			return err
 		}

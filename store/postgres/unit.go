@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -26,19 +27,21 @@ type unit struct {
 	ended  bool
 	aside
 
-	readOnly bool // the server does not write
+	patience time.Duration // how long queued statements may take; 0: as long as COMMIT
+	loss     error         // see lost
+
+	useless  bool // its connection is
 	handedOn bool // the next one has the connection
 	shared   shared
 }
 
-// met records whether a statement of the store found the server read-only.
-func (u *unit) met(err error) {
-	u.readOnly = u.readOnly || sqlState(err) == readOnlyTransaction
-}
+// met records whether the error of one of the store's statements shows the connection to be [useless].
+func (u *unit) met(err error) { u.useless = u.useless || useless(err) }
 
 // begin gives each claim the transaction.
 func (u *unit) begin(inner pgx.Tx, claims ...dedup.ClaimID) {
 	u.inner, u.shared.gists, u.shared.roles.watched = inner, u.store.gists, u.store.roles.unseen.Load() > 0
+	u.shared.setbacks = u.store.setbacks
 	u.shared.handlers = make([]managedTx, len(claims))
 	for number, claim := range claims {
 		tx := &u.shared.handlers[number]
@@ -69,14 +72,17 @@ func (u *unit) Commit(ctx context.Context) error {
 	if u.ended {
 		return store.ErrTxClosed
 	}
+	defer u.release()
 	used := u.close()
-	if err := u.committable(); err != nil {
+	err := u.committable()
+	if err == nil {
+		err = u.beforeCommit(ctx)
+	}
+	if err != nil {
 		return errors.Join(err, u.Rollback(ctx))
 	}
-	defer u.release()
 	u.last = u.look(used, u.last)
-	// Cancelling the caller must not reach here: an interrupted COMMIT has an unknown outcome.
-	err := u.commit(u.end.Within(ctx))
+	err = u.commit(ctx)
 	u.store.roles.met(err, &u.shared)
 	switch u.met(err); {
 	case err == nil:
@@ -86,6 +92,7 @@ func (u *unit) Commit(ctx context.Context) error {
 		for i := range u.shared.handlers {
 			one := &u.shared.handlers[i].outgoing
 			left.sent, left.due = left.sent || one.sent, left.due || one.due
+			u.store.setbacks.Forget(one.ids.Claim)
 		}
 		u.store.committed(&left)
 		return nil
@@ -102,6 +109,7 @@ func (u *unit) Commit(ctx context.Context) error {
 		// The server has refused: a deferred constraint, a conflict, a full disk.
 		return fmt.Errorf("commit: %w", err)
 	}
+	u.shared.beCareful() // a queued statement or a deferred trigger may be too slow
 	return fmt.Errorf("commit: %w: %w", store.ErrUnknownOutcome, err)
 }
 
@@ -117,13 +125,15 @@ func (u *unit) undo(ctx context.Context) error {
 func (u *unit) committable() error {
 	conn := u.conn.Conn().PgConn()
 	late, is := u.inner.(*lateTx)
-	switch {
+	switch dropped := u.shared.incomplete(); {
+	case dropped != nil:
+		return fmt.Errorf("commit: %w", dropped)
 	case is && late.failed != nil:
 		return fmt.Errorf("commit: %w", u.shared.abortedBy())
 	case conn.IsClosed() && u.shared.unfit():
 		return fmt.Errorf("commit: %w", u.shared.abortedBy())
 	case conn.IsClosed():
-		return fmt.Errorf("commit: connection was lost in the handler: %w", store.ErrUnavailable)
+		return fmt.Errorf("commit: %w", u.lost())
 	case conn.IsBusy():
 		return errors.New("commit: the handler left rows or a batch open; close them before it returns")
 	case conn.TxStatus() == 'E':
@@ -132,6 +142,23 @@ func (u *unit) committable() error {
 		return fmt.Errorf("commit: the handler ended it by a statement: %w", store.ErrManagedTx)
 	}
 	return nil
+}
+
+// lost says whose fault it is that the connection was closed before COMMIT. Only a consumer's handler is blamed.
+func (u *unit) lost() error {
+	switch {
+	case u.loss != nil:
+		return u.loss
+	case u.use == nil:
+	case u.shared.cutShort():
+		u.loss = fmt.Errorf("%w: %w", errOwnFault, u.shared.cause)
+	case len(u.shared.handlers) == 1 && u.tx.used.Load():
+		u.loss = u.store.setbacks.lost(u.tx.outgoing.ids.Claim)
+	}
+	if u.loss == nil {
+		u.loss = fmt.Errorf("connection was lost in the handler: %w", store.ErrUnavailable)
+	}
+	return u.loss
 }
 
 // Rollback closes the transaction to the handler and undoes it; see [store.Unit].
@@ -149,7 +176,7 @@ func (u *unit) Rollback(ctx context.Context) error {
 	case conn.IsClosed() && u.shared.unfit():
 		return nil // the server rolls back when the connection ends
 	case conn.IsClosed():
-		return fmt.Errorf("roll back: connection was lost: %w", store.ErrUnavailable)
+		return fmt.Errorf("roll back: %w", u.lost())
 	}
 	ctx = u.end.Within(ctx)
 	if conn.PgConn().IsBusy() {
@@ -162,8 +189,8 @@ func (u *unit) Rollback(ctx context.Context) error {
 	return nil
 }
 
-// release returns the connection to the pool, which closes it if it is broken, busy or in a transaction. A read-only
-// connection is closed here: its server may be a former primary, and a new connection finds the current one.
+// release returns the connection to the pool, which closes it if it is broken, busy or in a transaction. A
+// [useless] one is closed here.
 func (u *unit) release() {
 	if u.ended {
 		return
@@ -172,7 +199,7 @@ func (u *unit) release() {
 	if u.handedOn {
 		return
 	}
-	if u.readOnly || u.shared.metReadOnly() {
+	if u.useless || u.shared.metReadOnly() {
 		_ = u.conn.Conn().Close(u.end.Within(context.Background()))
 	}
 	u.conn.Release()

@@ -10,6 +10,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/internal/wiring"
 )
 
 // Handover delivers a broker's messages to their handler, singly or in batches that the handler accepts.
@@ -55,6 +56,9 @@ func (h *Handover[M]) Deliver(ctx, stopping, patience context.Context, all []M) 
 	most, alone := len(all), -1 // alone is the index of the message to deliver by itself
 	var next *letter            // all[0], if it was built in advance
 	defer func() { next.giveBack() }()
+	if h.Batch > 1 {
+		ctx = wiring.With(ctx, &h.Output.wiring)
+	}
 	for goOn := true; goOn && len(all) > 0; {
 		some := all[:min(most, h.Room(), len(all))]
 		if alone >= 0 {
@@ -133,7 +137,7 @@ func (h *Handover[M]) one(ctx, stopping, patience context.Context, first *letter
 		})
 	}
 	became, away := h.Output.Deliver(stopping, patience, first.msg, h.NackDelay)
-	if h.Batch > 1 && became == Acked && first.feedback.Room() == 0 {
+	if h.noteRoom(first.feedback, became) == 0 && h.Batch > 1 && became == Acked && !h.Output.wiring.Explained.Load() {
 		h.Output.alone.Do(func() {
 			h.Log.Info("Batch has no effect: the handler takes one message at a time; batches need consumer.New, without observe mode or processors of cqrs", nil)
 		})
@@ -146,6 +150,15 @@ func (h *Handover[M]) one(ctx, stopping, patience context.Context, first *letter
 		next = nil
 	}
 	return h.Settle(all[0], became, away), next
+}
+
+// noteRoom records and returns how many messages the handler takes next, once it has answered.
+func (h *Handover[M]) noteRoom(feedback consumer.Feedback, became Outcome) (room int) {
+	if h.Batch > 1 && (became == Acked || became == Nacked) {
+		room = feedback.Room()
+		h.Output.room.Store(int32(room))
+	}
+	return room
 }
 
 // several delivers a batch. It returns how many leading messages have an outcome, and the index of the one
@@ -168,13 +181,13 @@ func (h *Handover[M]) several(ctx, stopping, patience context.Context, some []M)
 	feedback := consumer.FeedbackFor(batch)
 	became, away := h.Output.Deliver(stopping, patience, batch, h.NackDelay)
 	over := became == Acked || became == Nacked // else its handler may be running
-	suspect := feedback.ComesAlone()
+	room, suspect := h.noteRoom(feedback, became), feedback.ComesAlone()
 	for over && done < len(messages) && messages[done] != suspect && isClosed(messages[done].Acked()) {
 		if done++; !h.Settle(some[done-1], Acked, 0) {
 			return done, -1, false
 		}
 	}
-	if over && done == 0 && feedback.Room() == 0 {
+	if over && done == 0 && room == 0 {
 		h.Output.singly.Store(time.Now().Add(singlyFor).UnixNano())
 		h.Log.Fault("batch", "Batch has not reached its consumer; its messages come one by one", errNotApart, nil)
 		return 0, 0, true

@@ -9,6 +9,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/internal/wiring"
 )
 
 // Outcome is the result of a delivery.
@@ -30,6 +31,7 @@ const (
 type Output struct {
 	messages  chan *message.Message
 	abandoned *atomic.Int64
+	wiring    wiring.Subscription
 	room      atomic.Int32 // the handler's latest batch limit
 	singly    atomic.Int64 // batching is suspended until then, in Unix nanoseconds
 	alone     sync.Once    // logs that the handler takes no batches
@@ -38,7 +40,7 @@ type Output struct {
 // Deliver delivers a message and waits for its ack or nack. away is the redelivery delay after a nack: the
 // one that the consumer requests, or else nackDelay.
 func (o *Output) Deliver(stopping, patience context.Context, msg *message.Message, nackDelay time.Duration) (became Outcome, away time.Duration) {
-	asked, feedback := consumer.WithNackDelay(msg), consumer.FeedbackFor(msg)
+	asked := consumer.WithNackDelay(msg)
 	if stopping.Err() != nil {
 		return Unseen, 0
 	}
@@ -49,10 +51,8 @@ func (o *Output) Deliver(stopping, patience context.Context, msg *message.Messag
 	}
 	select {
 	case <-msg.Acked():
-		o.room.Store(int32(feedback.Room()))
 		return Acked, 0
 	case <-msg.Nacked():
-		o.room.Store(int32(feedback.Room()))
 		return Nacked, asked.Or(nackDelay)
 	case <-patience.Done():
 		o.abandoned.Add(1)

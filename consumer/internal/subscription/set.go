@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/consumer/internal/wiring"
 )
 
 // ErrClosed is returned by Subscribe after Close.
@@ -34,7 +36,7 @@ func NewSet(closeTimeout time.Duration) *Set {
 // when patience has ended. ctx is that of Subscribe.
 type Run func(ctx, stopping, patience context.Context)
 
-// Start opens a subscription and lets it run. The context of open ends with ctx and at Close. The
+// Start opens a subscription and lets it run. Subscribe must call it directly. The context of open ends with ctx and at Close. The
 // channel is closed last, so that a router that waits for it also waits for the acks.
 func (s *Set) Start(ctx context.Context, open Open) (<-chan *message.Message, error) {
 	if !s.enter() {
@@ -51,6 +53,7 @@ func (s *Set) Start(ctx context.Context, open Open) (<-chan *message.Message, er
 		}
 	})
 	output := &Output{messages: make(chan *message.Message), abandoned: &s.abandoned}
+	output.wiring.Between = wiring.BeforeRouter(2)
 	run, err := open(opening, output)
 	opened()
 	watching.Wait()

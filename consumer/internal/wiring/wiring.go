@@ -1,0 +1,107 @@
+// Package wiring finds out what stands between a subscriber and its consumer.
+//
+// A batch crosses the router as one empty message, so nothing on that way may care about a message's content. That is
+// known only if every caller on the stack is code of Watermill that is listed here. Anything else is named in the
+// answer, and so is a stack that is not understood: it costs speed, never an effect.
+package wiring
+
+import (
+	"context"
+	"path"
+	"reflect"
+	"runtime"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+)
+
+// Subscription is what a subscriber that wants batches tells the consumers of its messages.
+type Subscription struct {
+	// Between is the result of [BeforeRouter].
+	Between string
+	// Explained is set by a consumer that has logged why it takes no batches.
+	Explained atomic.Bool
+}
+
+type subscriptionKey struct{}
+
+// With returns the context for the messages of a subscription.
+func With(ctx context.Context, of *Subscription) context.Context {
+	return context.WithValue(ctx, subscriptionKey{}, of)
+}
+
+// Of returns what [With] has put into ctx, or nil.
+func Of(ctx context.Context) *Subscription {
+	of, _ := ctx.Value(subscriptionKey{}).(*Subscription)
+	return of
+}
+
+// watermill is the folder of Watermill's source, as stacks name it. Files identify its code better than functions,
+// which the compiler renames when it inlines them.
+var watermill = func() string {
+	known := runtime.FuncForPC(reflect.ValueOf(message.NewRouter).Pointer())
+	file, _ := known.FileLine(known.Entry())
+	return path.Dir(path.Dir(file)) + "/"
+}()
+
+const (
+	router    = "message/router.go"
+	decorator = "message/decorator.go"
+)
+
+// harmless is the middleware that passes on every message as it is, and acts only on errors and returned messages.
+var harmless = []string{
+	router,
+	"message/router/middleware/correlation.go",
+	"message/router/middleware/poison.go",
+	"message/router/middleware/recoverer.go",
+	"message/router/middleware/retry.go",
+	"message/router/middleware/timeout.go",
+	"components/metrics/handler.go",
+}
+
+// BeforeRouter names what receives a subscription's messages in addition to a router, or returns "" if nothing does. It
+// must run inside Subscribe; skip is the number of frames from its caller to Subscribe, both included.
+//
+// A router wraps each subscriber in one decorator of its own, and then in those of the program.
+func BeforeRouter(skip int) string {
+	stack := callers(skip)
+	switch {
+	case len(stack) > 1 && stack[0].File == watermill+decorator && stack[1].File == watermill+router:
+		return ""
+	case slices.ContainsFunc(stack, func(f runtime.Frame) bool { return f.File == watermill+router }):
+		return "a subscriber decorator"
+	}
+	return "code that subscribes without a router"
+}
+
+// AfterRouter names a function between the router and the consumer that may care about a message's content, or returns
+// "" if there is none. It must run while a message is handled; skip is the number of the consumer's own frames.
+func AfterRouter(skip int) string {
+	for _, frame := range callers(skip) {
+		file, isWatermill := strings.CutPrefix(frame.File, watermill)
+		switch {
+		case isWatermill && strings.HasSuffix(frame.Function, ".(*handler).handleMessage"):
+			return ""
+		case isWatermill && slices.Contains(harmless, file):
+		case strings.HasPrefix(frame.Function, "github.com/cenkalti/backoff/"): // on behalf of its caller, such as Retry
+		default:
+			return frame.Function
+		}
+	}
+	return "a long chain of middleware"
+}
+
+// callers returns the stack without its own frame, that of its caller, and skip more.
+func callers(skip int) (stack []runtime.Frame) {
+	var counters [32]uintptr
+	frames := runtime.CallersFrames(counters[:runtime.Callers(3+skip, counters[:])])
+	for more := true; more; {
+		var frame runtime.Frame
+		frame, more = frames.Next()
+		stack = append(stack, frame)
+	}
+	return stack
+}
