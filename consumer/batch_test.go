@@ -26,6 +26,9 @@ func ordersOf(ids ...string) (messages []*message.Message) {
 	return messages
 }
 
+// passesThrough lets a consumer ask for batches without a router.
+func passesThrough(config *consumer.Config) { config.OuterCodePassesThrough = true }
+
 // together hands messages over as one, and returns those that are acked.
 func (b *bed) together(handler message.HandlerFunc, messages ...*message.Message) (acked []string, batch *message.Message) {
 	b.t.Helper()
@@ -206,7 +209,7 @@ func TestBatch_ADatabaseThatIsAwayIsAskedByOne(t *testing.T) {
 // A SET in each handler ends each batch after one message; the claims of the others were in vain.
 func TestBatch_HandlersThatAlwaysEndItGetFewMore(t *testing.T) {
 	t.Parallel()
-	b := setup(t, nil)
+	b := setup(t, passesThrough)
 	b.faulty.alone = true
 	claimed, room := 0, 100
 	for next := 0; next < 100; {
@@ -310,7 +313,7 @@ func TestBatch_LeasedHandlersAreNeverGivenOne(t *testing.T) {
 
 func TestBatch_ProcessorsOfCQRSAreNeverGivenOne(t *testing.T) {
 	t.Parallel()
-	b := setup(t, nil)
+	b := setup(t, passesThrough)
 	type placed struct{}
 	event := cqrs.NewEventHandler("billing", func(context.Context, *placed) error { return nil })
 	for name, handle := range map[string]func(msg *message.Message) error{

@@ -131,9 +131,8 @@ const MaxNackHold = 30 * time.Second
 type Consumer struct {
 	typedHandlers
 	*core
-	sharing   sharing
-	onward    onward
-	cancelled repeats.Counts[dedup.ClaimID] // see spareCancels
+	sharing sharing
+	onward  onward
 }
 
 // New returns a consumer that stores its claims in st. The error lists every invalid field of config.
@@ -161,6 +160,9 @@ type core struct {
 	pause   *pause
 	outage  outage
 	horizon atomic.Pointer[time.Time] // cached result of forgottenUntil
+
+	doubtful  repeats.Counts[dedup.ClaimID] // see spareRuns
+	keyPanics repeats.Counts[string]        // by message ID
 
 	voice   voice
 	reports *reports

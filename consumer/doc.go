@@ -34,12 +34,12 @@
 // the whole batch is rolled back. That message is redelivered alone, and only that delivery counts as an attempt. The
 // others are redelivered together, so their effects outside the database are repeated too.
 //
-// A batch commits early after one second, when its subscriber stops, or after a handler changes state that the next
-// would inherit, for example with SET. Locks are held until the batch ends, and now() is constant within it.
+// A batch commits early after one second, when its subscriber stops, or after a handler that may have left state for
+// the next, such as a setting. Locks are held until the batch ends, and now() is constant within it.
 //
-// Middleware outside [Consumer.Middleware] sees a batch as one message without payload or metadata, and
-// must pass that message on. Middleware inside sees each message. Processors of package cqrs dispatch on
-// message content, so they receive no batches.
+// Messages go one by one wherever a batch could change their effects, and one log line says why. Two fields of [Config]
+// let a program promise what oncebox can't know: OuterCodePassesThrough and HandlerLeavesNoState. Middleware inside
+// [Consumer.Middleware] sees each message, and needs no promise.
 //
 // # Guarantees
 //

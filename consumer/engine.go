@@ -351,7 +351,7 @@ func (c *Consumer) handle(ctx context.Context, d *delivery) (outcome error) {
 		case d.letter == nil || c.identity.Shadow: // panicking
 			c.tell(ctx, d, d.event(EventFailed))
 		default:
-			// The panic is counted, and goes on to whoever reports panics unless the message is a dead letter now.
+			// The panic is counted, and goes on to the router unless the message is a dead letter now.
 			if fault := recover(); fault != nil {
 				if outcome = c.settleFailure(ctx, d, dedup.ClassTransient, panicked(fault)); outcome != nil {
 					panic(fault)

@@ -3,6 +3,8 @@ package consumer
 import (
 	"cmp"
 	"context"
+	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"time"
@@ -53,13 +55,13 @@ func (c *Consumer) settleHeld(ctx context.Context, d *delivery) error {
 	return c.nack(ctx, d, d.event(EventBusy), fmt.Errorf("%w: verdict %s", ErrBusy, d.verdict))
 }
 
-// spareCancels is how often a message may end with context.Canceled, uncounted, although its own context lives. The
-// program may be stopping in a way of its own; if it goes on, the handler cancels itself.
-const spareCancels = 5
+// spareRuns is how often a message may fail uncounted with an error that could be its own or not. One is
+// context.Canceled while the message's context lives: the program may be stopping in a way of its own.
+const spareRuns = 5
 
 // settleFailure ends a delivery that failed.
 func (c *Consumer) settleFailure(ctx context.Context, d *delivery, class dedup.Class, err error) error {
-	if class == dedup.ClassCanceled && d.letter != nil && ctx.Err() == nil && c.cancelled.Add(d.claim.ID, 1) > spareCancels {
+	if class == dedup.ClassCanceled && d.letter != nil && ctx.Err() == nil && c.doubtful.Add(d.claim.ID, 1) > spareRuns {
 		class = dedup.ClassTransient
 	}
 	event := d.event(EventFailed)
@@ -226,10 +228,19 @@ func (c *core) blame(handlerCtx context.Context, d *delivery, err, undone error)
 		return &classedError{dedup.ClassTransient, errors.Join(err, undone)}
 	case errors.Is(undone, store.ErrUnavailable) && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled):
 		return &classedError{dedup.ClassInfrastructure, errors.Join(err, undone)}
+	case isMessage && undone == nil && c.blocksOwnConnection(d, err):
+		return &classedError{dedup.ClassTransient, fmt.Errorf("%w; close rows before the next statement", err)}
 	case isMessage && elsewhere(err) && !errors.Is(err, context.Canceled):
 		return &classedError{dedup.ClassInfrastructure, err}
 	}
 	return err
+}
+
+// blocksOwnConnection reports whether a message keeps meeting a "bad connection" on a database/sql transaction that
+// then rolls back well. That is all that pgx's driver says about a statement while rows are open.
+func (c *core) blocksOwnConnection(d *delivery, err error) bool {
+	_, onSQL := c.store.(interface{ Tx(*sql.Tx) store.Appender })
+	return onSQL && errors.Is(err, driver.ErrBadConn) && c.doubtful.Add(d.claim.ID, 1) > spareRuns
 }
 
 // classedError carries a class that can't be derived from the error alone.

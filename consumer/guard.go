@@ -51,7 +51,14 @@ func watch(next message.HandlerFunc) message.HandlerFunc {
 
 // runGuarded runs the handler and rejects a false success. The returned messages must be stored in the
 // transaction; in observe mode without an outbox the router publishes them.
-func (c *core) runGuarded(ctx context.Context, msg *message.Message, handler message.HandlerFunc) ([]*message.Message, error) {
+func (c *core) runGuarded(ctx context.Context, msg *message.Message, handler message.HandlerFunc) (_ []*message.Message, err error) {
+	defer func() {
+		if !c.identity.Shadow && closed(msg.Acked()) { // it won't be redelivered, so a panic must not leave
+			if fault := recover(); fault != nil {
+				err = dedup.Permanent(fmt.Errorf("%w: %w", ErrAckedEarly, panicked(fault)))
+			}
+		}
+	}()
 	seen := witness{by: c, of: msg}
 	poisoned := msg.Metadata.Get(middleware.ReasonForPoisonedKey)
 	ctx = context.WithValue(ctx, witnessKey{}, &seen)

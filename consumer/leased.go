@@ -98,7 +98,7 @@ func (l *Leased) wrap(at *place, next message.HandlerFunc) message.HandlerFunc {
 		})
 		e.letter = l.letterOf(msg)
 		ctx = l.arrived(stillThere(ctx, msg), e.delivery, msg, from)
-		err = l.identifySafely(e.delivery, msg)
+		err = l.identifyPatiently(e.delivery, msg)
 		switch {
 		case err == nil:
 			if err = l.handle(ctx, e); err != nil {

@@ -48,7 +48,7 @@ func (c *Consumer) wrap(at *place, next message.HandlerFunc) message.HandlerFunc
 //	router.AddConsumerHandler("billing", "orders", sub, billing.HandleAll(handle))
 //
 // After an error the messages are redelivered in smaller batches until the failing one is alone; only then
-// is an attempt counted. Give each outgoing message the context of the incoming message that caused it.
+// is an attempt counted. A panic, or an Ack or Nack of one message, is such an error. Give each outgoing message the context of the incoming message that caused it.
 func (c *Consumer) HandleAll(handle func(ctx context.Context, messages []*message.Message) error) message.NoPublishHandlerFunc {
 	at := c.newPlace()
 	one := func(msg *message.Message) ([]*message.Message, error) {
@@ -96,7 +96,7 @@ func (c *Consumer) receiveOne(ctx context.Context, msg *message.Message, from *a
 	}()
 	d.letter = c.letterOf(msg)
 	ctx = c.arrived(stillThere(ctx, msg), d, msg, from)
-	if err := c.identifySafely(d, msg); err != nil {
+	if err := c.identifyPatiently(d, msg); err != nil {
 		if !c.identity.Shadow {
 			return nil, c.quarantine(ctx, d, dedup.ClassInvalidKey, err)
 		}
@@ -184,10 +184,15 @@ func (c *core) enlist(ctx context.Context, d *delivery, msg *message.Message) (e
 	return c.identifyMessage(d, msg)
 }
 
-// identifySafely is identifyMessage, with a panic of the key or fingerprint function as its error.
-func (c *core) identifySafely(d *delivery, msg *message.Message) (err error) {
+// identifyPatiently is identifyMessage for a key or fingerprint function that may panic. Without a claim the store can't
+// count such runs, so this process does: after MaxAttempts the panic becomes the error.
+func (c *core) identifyPatiently(d *delivery, msg *message.Message) (err error) {
 	defer func() {
 		if fault := recover(); fault != nil {
+			if c.keyPanics.Add(msg.UUID, 1) < c.config.MaxAttempts && !closed(msg.Acked()) {
+				panic(fault)
+			}
+			c.keyPanics.Forget(msg.UUID)
 			err = panicked(fault)
 		}
 	}()

@@ -75,11 +75,16 @@ func (c *Consumer) commitAndGoOn(ctx context.Context, d *delivery, unit store.Un
 
 // lookAt is identifyMessage for the handler's next message. It runs in the current message's context, and
 // recovers a panic so that the current message is unaffected.
-func (c *core) lookAt(ctx context.Context, d *delivery, msg *message.Message) error {
+func (c *core) lookAt(ctx context.Context, d *delivery, msg *message.Message) (err error) {
 	own := msg.Context()
 	defer msg.SetContext(own)
 	msg.SetContext(inside(ctx, msg))
-	return c.identifySafely(d, msg)
+	defer func() {
+		if fault := recover(); fault != nil {
+			err = panicked(fault)
+		}
+	}()
+	return c.identifyMessage(d, msg)
 }
 
 // keep lets a transaction wait for its message.

@@ -24,7 +24,7 @@ func BenchmarkDeliver(b *testing.B) {
 	})
 	for _, batch := range []int{1, 100, 1000} {
 		b.Run(fmt.Sprint("batch=", batch), func(b *testing.B) {
-			billing, err := consumer.New(memory.New(), consumer.Config{Name: "billing", Key: consumer.Metadata("order_id"), Logger: slog.New(slog.DiscardHandler)})
+			billing, err := consumer.New(memory.New(), consumer.Config{Name: "billing", Key: consumer.Metadata("order_id"), Logger: slog.New(slog.DiscardHandler), OuterCodePassesThrough: true})
 			require.NoError(b, err)
 			deliver(b, batch, billing.Middleware)
 		})

@@ -140,6 +140,7 @@ func (b *bed) billing(changes ...func(*consumer.Config)) *consumer.Consumer {
 	for _, change := range changes {
 		change(&config)
 	}
+	config.OuterCodePassesThrough = true // the tests call the handler without a router
 	billing, err := consumer.New(b.memory, config)
 	require.NoError(b.t, err)
 	return billing

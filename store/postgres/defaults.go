@@ -10,10 +10,12 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// readDefaults reads the connection's default transaction settings. readServer also identifies the server.
+// readDefaults reads the connection's default transaction settings, and looks for functions that set the role.
+// readServer also identifies the server.
 const readDefaults = `
 SELECT current_setting('default_transaction_isolation') = 'read committed',
-       (1000 * extract(epoch FROM current_setting('idle_in_transaction_session_timeout')::interval))::bigint`
+       (1000 * extract(epoch FROM current_setting('idle_in_transaction_session_timeout')::interval))::bigint,
+       EXISTS (SELECT FROM pg_proc WHERE oid >= 16384 AND prosrc ~* $$set\s+(session\s+)?role|set_config\s*\(\s*'role'$$)`
 
 const readServer = readDefaults + `,` + readTimeline
 
@@ -25,6 +27,7 @@ const readServer = readDefaults + `,` + readTimeline
 type defaults struct {
 	readCommitted bool
 	idleMillis    int64 // 0: no limit
+	roleFunctions bool  // a function of the database may change the session's role
 	readAt        time.Time
 }
 
@@ -48,11 +51,11 @@ func (s pgxSource) defaultsOf(ctx context.Context, conn *pgx.Conn) (defaults, er
 	read, at := defaults{readAt: time.Now()}, timeline{}
 	err := errNotAsked
 	if !s.seen.unanswered.Load() {
-		err = conn.QueryRow(ctx, readServer).Scan(&read.readCommitted, &read.idleMillis, &at.cluster, &at.number)
+		err = conn.QueryRow(ctx, readServer).Scan(&read.readCommitted, &read.idleMillis, &read.roleFunctions, &at.cluster, &at.number)
 	}
 	if err == errNotAsked || refused(err) {
 		asked := err
-		if err = conn.QueryRow(ctx, readDefaults).Scan(&read.readCommitted, &read.idleMillis); err == nil {
+		if err = conn.QueryRow(ctx, readDefaults).Scan(&read.readCommitted, &read.idleMillis, &read.roleFunctions); err == nil {
 			s.seen.notAnswered(asked)
 		}
 	}

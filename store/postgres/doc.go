@@ -46,9 +46,10 @@
 // connection to do the same. Larger batches pay off when a few statements handle all their messages.
 // For batches of 1000, set it to 1024 and restart the server.
 //
-// A batch ends early when a handler leaves state that the next one could see: a SET, a temporary table,
-// an advisory lock, a savepoint, a saga that it starts or answers, or an action that it forestalls. All
-// handlers of a batch see the same now().
+// A batch ends early when a handler leaves state that the next one could see: a SET, a temporary table, an advisory
+// lock, a SAVEPOINT statement, a saga that it starts or answers, or an action that it forestalls. The store also reads
+// from the catalog which tables, views and functions may change a setting or defer a trigger, and reports a handler
+// that names one; see [store.Leftovers]. All handlers of a batch see the same now().
 //
 // # PgBouncer
 //

@@ -114,8 +114,8 @@ func (t *handlerTx) isClosed() bool {
 //
 // The handlers of a batch use the same transaction in turn. Unlike with [TxFrom], it can't be closed
 // when each returns, so a handler's late writes count as the next handler's. Only a late call to
-// SQLTxFrom fails, with nil and [store.ErrTxClosed]. SET LOCAL settings and temporary tables remain for
-// later handlers. In a batch, Commit fails and commits nothing.
+// SQLTxFrom fails, with nil and [store.ErrTxClosed]. Settings and temporary tables would remain for
+// later handlers, so a consumer makes batches only with HandlerLeavesNoState. In a batch, Commit fails and commits nothing.
 func SQLTxFrom(ctx context.Context) (*sql.Tx, error) {
 	if tx, ok := ctx.Value(sqlTxKey{}).(*handlerTx); ok {
 		if tx.batch != nil && tx.isClosed() {

@@ -29,7 +29,7 @@ type Config struct {
 	Schema string
 	// EndTimeout bounds COMMIT and ROLLBACK, which are not interrupted when the caller's
 	// context is cancelled. A COMMIT that takes longer has an unknown outcome, and its
-	// connection is closed. Defaults to 10 s.
+	// connection is closed. One that carries queued statements has the handler's time instead. Defaults to 10 s.
 	EndTimeout time.Duration
 	// MaxMessageBytes is the maximum size of an outbox message, counting topic, ID, key, headers and
 	// payload. It must not exceed the broker's limit. Defaults to 1,000,000; at most 64 MiB.

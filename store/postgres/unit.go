@@ -40,7 +40,8 @@ func (u *unit) met(err error) { u.useless = u.useless || useless(err) }
 
 // begin gives each claim the transaction.
 func (u *unit) begin(inner pgx.Tx, claims ...dedup.ClaimID) {
-	u.inner, u.shared.gists, u.shared.roles.watched = inner, u.store.gists, u.store.roles.unseen.Load() > 0
+	session, _ := u.conn.Conn().PgConn().CustomData()[defaultsKey].(defaults)
+	u.inner, u.shared.gists, u.shared.roles.watched = inner, u.store.gists, session.roleFunctions || u.store.roles.unseen.Load() > 0
 	u.shared.setbacks = u.store.setbacks
 	u.shared.handlers = make([]managedTx, len(claims))
 	for number, claim := range claims {

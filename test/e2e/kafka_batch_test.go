@@ -38,7 +38,9 @@ type kafkaRun struct {
 func makeKafkaBatches(t *testing.T, partitions int32) *kafkaBatches {
 	t.Helper()
 	b := &kafkaBatches{bed: setup(t), kafkaGroup: makeKafkaGroup(t, partitions), runs: make(map[int32][]kafkaRun)}
-	b.billing = b.consumer(b.db.Pool, func(config *consumer.Config) { config.Key, config.MaxAttempts = kafka.Coordinates(), 3 })
+	b.billing = b.consumer(b.db.Pool, func(config *consumer.Config) {
+		config.Key, config.MaxAttempts, config.OuterCodePassesThrough = kafka.Coordinates(), 3, true
+	})
 	return b
 }
 
@@ -194,7 +196,7 @@ func TestKafka_WhatWaitsForBatchesTakesBoundedMemory(t *testing.T) {
 		}
 		g.produce(some...)
 	}
-	billing, err := consumer.New(memory.New(), consumer.Config{Name: "billing", Key: kafka.Coordinates(), Logger: log})
+	billing, err := consumer.New(memory.New(), consumer.Config{Name: "billing", Key: kafka.Coordinates(), Logger: log, OuterCodePassesThrough: true})
 	require.NoError(t, err)
 	waiting := new(waiting)
 	handle := billing.Middleware(func(*message.Message) ([]*message.Message, error) {

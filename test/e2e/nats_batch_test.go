@@ -52,7 +52,7 @@ func serve(t *testing.T, config nats.Config, handle message.HandlerFunc) (stop f
 // inMemory is a consumer without a database.
 func inMemory(t *testing.T) *consumer.Consumer {
 	t.Helper()
-	box, err := consumer.New(memory.New(), consumer.Config{Name: "billing", Key: consumer.Metadata("order_id"), Logger: log})
+	box, err := consumer.New(memory.New(), consumer.Config{Name: "billing", Key: consumer.Metadata("order_id"), Logger: log, OuterCodePassesThrough: true})
 	require.NoError(t, err)
 	return box
 }
@@ -82,7 +82,7 @@ func TestNATS_OnePoisonMessageAmongAHundredCostsItsNeighboursNothing(t *testing.
 	conn := startNATS(t).connect(t)
 	stream := makeOrders(t, conn)
 	stream.publishOrders(t, numbered(101)...)
-	box := b.consumer(b.db.Pool, func(config *consumer.Config) { config.MaxAttempts = 3 })
+	box := b.consumer(b.db.Pool, func(config *consumer.Config) { config.MaxAttempts, config.OuterCodePassesThrough = 3, true })
 	stop := serve(t, inBatches(conn), box.Middleware(func(msg *message.Message) ([]*message.Message, error) {
 		if _, err := b.write(msg); err != nil || msg.Metadata.Get("order_id") != "order-50" {
 			return nil, err
@@ -104,7 +104,7 @@ func TestNATS_ShutdownInMidBatchLosesNothingAndLeavesNothingHanging(t *testing.T
 	conn := startNATS(t).connect(t)
 	stream := makeOrders(t, conn)
 	stream.publishOrders(t, numbered(101)...)
-	box := b.consumer(b.db.Pool, nil)
+	box := b.consumer(b.db.Pool, func(config *consumer.Config) { config.OuterCodePassesThrough = true })
 	inMid, stopping := make(chan struct{}), make(chan struct{})
 	stop := serve(t, inBatches(conn), box.Middleware(func(msg *message.Message) ([]*message.Message, error) { // with an AckWait of a minute
 		if msg.Metadata.Get("order_id") == "order-50" {

@@ -61,7 +61,7 @@ func measureSQLQueue(b *testing.B, kind, way string) {
 	if strings.Contains(way, "oncebox") {
 		st, err := postgres.New(db.Pool, postgres.Config{Schema: db.Schema})
 		require.NoError(b, err)
-		billing, err := consumer.New(st, consumer.Config{Name: "billing", Key: consumer.Metadata("order_id"), Logger: log})
+		billing, err := consumer.New(st, consumer.Config{Name: "billing", Key: consumer.Metadata("order_id"), Logger: log, OuterCodePassesThrough: true})
 		require.NoError(b, err)
 		handle = billing.Middleware(func(msg *message.Message) ([]*message.Message, error) {
 			return nil, insert(msg.Context(), db.Schema, msg.Metadata.Get("order_id"))

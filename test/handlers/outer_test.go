@@ -233,10 +233,13 @@ func TestHandleAll_MessageThatIsNackedIsNotCompleted(t *testing.T) {
 
 func TestInstantAck_MessageIsHandledOrADeadLetter(t *testing.T) {
 	b := newBed(t)
-	b.publish("o1", "o2", "o3", "o4", "o5")
+	b.publish("o1", "o2", "o3:panics", "o4", "o5")
 	c := b.consumer(b.store(), "billing")
 	b.route(1, func(router *message.Router, sub message.Subscriber) {
 		router.AddConsumerHandler("billing", "orders", sub, func(msg *message.Message) error {
+			if tag(msg) != "" {
+				panic("no customer")
+			}
 			return run(msg.Context(), bill, id(msg))
 		}).AddMiddleware(middleware.InstantAck, c.Middleware)
 	})

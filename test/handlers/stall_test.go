@@ -80,6 +80,7 @@ func TestRole_ThatAFunctionHasSetForTheConnectionStopsNothing(t *testing.T) {
 		return run(ctx, bill, id(msg))
 	})
 	require.Equal(t, "o1 o2 o3", b.invoices(), "%v", b)
+	require.NotContains(t, b.String(), "unavailable")
 }
 
 func TestTimeout_OutsideDoesNotKeepAHangingMessageFromItsDeadLetter(t *testing.T) {
@@ -178,6 +179,15 @@ func TestHandler_ThatKeepsFailingInAWayThatLooksLikeAnOutageIsCounted(t *testing
 			defer rows.Close()
 			rows.Next()
 			return run(ctx, `SELECT 1`)
+		},
+		"database/sql: writes while it reads rows": func(ctx context.Context) error {
+			tx, _ := postgres.SQLTxFrom(ctx)
+			rows, err := tx.QueryContext(ctx, `SELECT generate_series(1, 3)`)
+			if err == nil {
+				defer rows.Close()
+				_, err = tx.ExecContext(ctx, `SELECT 1`)
+			}
+			return err
 		},
 		"ends its own session": func(ctx context.Context) error { return run(ctx, `SELECT pg_terminate_backend(pg_backend_pid())`) },
 		"cancels itself":       func(context.Context) error { return context.Canceled },

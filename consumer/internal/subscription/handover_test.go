@@ -48,6 +48,7 @@ func newPost(t *testing.T, changes ...func(*consumer.Config)) *post {
 		change(&config)
 	}
 	var err error
+	config.OuterCodePassesThrough = true // the tests call the handler without a router
 	p.billing, err = consumer.New(counting{p.memory, &p.begun}, config)
 	require.NoError(t, err)
 	return p
