@@ -1,0 +1,50 @@
+package postgres
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestReadStatements_KnowsOnlyOrdinaryOnesToLeaveNothing(t *testing.T) {
+	t.Parallel()
+	for sql, does := range map[string]string{
+		`UPDATE invoice SET note = 'set_config'`:                        "",
+		`INSERT INTO temp VALUES ($1) ON CONFLICT DO UPDATE SET id = 1`: usesTemporary, // a table of that name looks alike
+		`(SELECT 1) UNION (SELECT 2);`:                                  "",
+		`SELECT E'\'; SET a = 1', $$; SET a = 1$$, "; SET" -- ; SET`:    "",
+		`SELECT '\'; SET a.b = 1`:                                       changesSetting,
+		"SELECT 1 -- x\r; reset all":                                    changesSetting,
+		`SELECT $1, $2; /* /* */ */ set local a.b = 1`:                  changesSetting,
+		`SELECT a$b$ FROM c; SET d.e = $b$f$b$`:                         changesSetting,
+		`SELECT pg_catalog."set_config"('a.b', 'c', true)`:              changesSetting,
+		`UPDATE pg_settings SET setting = '1'`:                          changesSetting,
+		`SELECT 1 INTO TEMP staged`:                                     usesTemporary,
+		`CREATE TEMP TABLE staged ()`:                                   isUnknown,
+		`EXECUTE enter('acme')`:                                         isUnknown,
+		`SELECT U&"\0065nter"()`:                                        isUnknown,
+		`insert`:                                                        isUnknown,
+		`insert-invoice`:                                                isUnknown,
+	} {
+		found, _ := readStatements(sql)
+		require.Equal(t, does, found, sql)
+	}
+}
+
+func TestReadStatements_SpellsNamesAsTheCatalogDoes(t *testing.T) {
+	t.Parallel()
+	long := strings.Repeat("ä", 40)
+	_, names := readStatements(`SELECT Shop."A""b"(), ÄB_1 FROM db . shop . ` + long)
+	require.Subset(t, names, []string{`shop.A"b`, "Äb_1", "shop." + long[:62]})
+}
+
+func FuzzReadStatements(f *testing.F) {
+	f.Add(`SELECT $a$ $a$, E'\'', "a""b" /* /* */ FROM $1 . $`)
+	f.Fuzz(func(t *testing.T, sql string) {
+		readFunction(sql)
+		if does, _ := readStatements("SET a.b = 1;" + sql); does != changesSetting {
+			t.Errorf("what follows has hidden a SET: %q", does)
+		}
+	})
+}
