@@ -59,11 +59,17 @@ func (c *Consumer) settleHeld(ctx context.Context, d *delivery) error {
 // context.Canceled while the message's context lives: the program may be stopping in a way of its own.
 const spareRuns = 5
 
+// unlessSelfCancelled returns the class of a failure, which is a counted one if the handler keeps cancelling itself.
+func (c *core) unlessSelfCancelled(ctx context.Context, d *delivery, class dedup.Class) dedup.Class {
+	if class == dedup.ClassCanceled && d.letter != nil && ctx.Err() == nil && c.doubtful.Add(d.claim.ID, 1) > spareRuns {
+		return dedup.ClassTransient
+	}
+	return class
+}
+
 // settleFailure ends a delivery that failed.
 func (c *Consumer) settleFailure(ctx context.Context, d *delivery, class dedup.Class, err error) error {
-	if class == dedup.ClassCanceled && d.letter != nil && ctx.Err() == nil && c.doubtful.Add(d.claim.ID, 1) > spareRuns {
-		class = dedup.ClassTransient
-	}
+	class = c.unlessSelfCancelled(ctx, d, class)
 	event := d.event(EventFailed)
 	event.Class = class
 	switch {
@@ -140,10 +146,17 @@ func (c *core) quarantine(ctx context.Context, d *delivery, class dedup.Class, r
 // unlessAcked returns the error that nacks a message. If something has acked the message already, it will not be
 // redelivered, so it is stored as a dead letter instead.
 func (c *core) unlessAcked(ctx context.Context, d *delivery, msg *message.Message, err error) error {
-	if err == nil || c.identity.Shadow || !closed(msg.Acked()) {
+	acked := closed(msg.Acked()) || copiesAcked(ctx, msg) && ctx.Err() != nil
+	if err == nil || !acked || c.identity.Shadow || d.from != nil && d.from.batch != nil { // a batch's own messages are not acked
 		return err
 	}
 	return c.quarantine(ctx, d, dedup.ClassPermanent, fmt.Errorf("%w: %w", ErrAckedEarly, err))
+}
+
+// copiesAcked reports whether msg is a copy, made on the way from the subscriber, of a message that is acked.
+func copiesAcked(ctx context.Context, msg *message.Message) bool {
+	said, is := ctx.Value(arrivalKey{}).(*arrival)
+	return is && said.of.UUID == msg.UUID && closed(said.of.Acked())
 }
 
 // nack reports the outcome, delays redelivery, and returns the error that nacks the message.

@@ -53,10 +53,11 @@ func watch(next message.HandlerFunc) message.HandlerFunc {
 // transaction; in observe mode without an outbox the router publishes them.
 func (c *core) runGuarded(ctx context.Context, msg *message.Message, handler message.HandlerFunc) (_ []*message.Message, err error) {
 	defer func() {
-		if !c.identity.Shadow && closed(msg.Acked()) { // it won't be redelivered, so a panic must not leave
-			if fault := recover(); fault != nil {
-				err = dedup.Permanent(fmt.Errorf("%w: %w", ErrAckedEarly, panicked(fault)))
-			}
+		if c.identity.Shadow || !closed(msg.Acked()) && !copiesAcked(ctx, msg) {
+			return
+		}
+		if fault := recover(); fault != nil { // the message won't be redelivered, so it has to become a dead letter
+			err = panicked(fault)
 		}
 	}()
 	seen := witness{by: c, of: msg}

@@ -315,7 +315,7 @@ func (e *effectDone) Unwrap() error { return e.err }
 // settleFailure ends a run that has failed.
 func (l *Leased) settleFailure(ctx context.Context, e *effort, o *owned, err error, seen evidence) error {
 	event := e.event(EventFailed)
-	event.Class = l.classOf(err)
+	event.Class = l.unlessSelfCancelled(ctx, e.delivery, l.classOf(err))
 	if errors.Is(err, provider.ErrWindowOver) {
 		e.fault = FaultWindowOver
 	}

@@ -72,7 +72,7 @@ func (c *Consumer) receive(msg *message.Message, at *place, handler message.Hand
 	if err := c.reaches(msg, from, true); err != nil {
 		return nil, fmt.Errorf("consumer %s: %w", c.config.Name, err)
 	}
-	if err := c.misplaced(msg, at); err != nil {
+	if refused, err := c.misplaced(msg, at); refused {
 		return nil, err
 	}
 	if from == nil || from.batch == nil {

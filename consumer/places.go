@@ -232,19 +232,19 @@ func (p *places) running() (running []*place) {
 	return running
 }
 
-// misplaced nacks a message, without counting an attempt, if several handlers use the consumer. Observe
-// mode skips that check.
-func (c *core) misplaced(msg *message.Message, at *place) error {
+// misplaced refuses a message, without counting an attempt, if several handlers use the consumer. outcome is then the
+// handler's result. Observe mode skips that check.
+func (c *core) misplaced(msg *message.Message, at *place) (refused bool, outcome error) {
 	ctx := stillThere(msg.Context(), msg)
 	if seen, ok := ctx.Value(witnessKey{}).(*witness); ok && seen.by == c && seen.of == msg { // it would wait for its own claim
-		return dedup.NotNow(errTwice)
+		return true, dedup.NotNow(errTwice)
 	}
 	if at == nil || c.identity.Shadow {
-		return nil
+		return false, nil
 	}
 	err := c.places.check(ctx, at)
 	if err == nil {
-		return nil
+		return false, nil
 	}
 	d := c.newDelivery(nil)
 	d.letter, d.from = c.letterOf(msg), arrivalOf(msg)
@@ -253,5 +253,5 @@ func (c *core) misplaced(msg *message.Message, at *place) error {
 	if !errors.Is(err, ErrSeveralHandlers) {
 		event.Class = dedup.ClassCanceled
 	}
-	return c.unlessAcked(ctx, d, msg, c.nack(ctx, d, event, err))
+	return true, c.unlessAcked(ctx, d, msg, c.nack(ctx, d, event, err))
 }

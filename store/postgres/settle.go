@@ -2,6 +2,8 @@ package postgres
 
 import (
 	"context"
+	"database/sql/driver"
+	"errors"
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
@@ -101,6 +103,13 @@ func (l *ledger) changeIn(ctx context.Context, doing string, first step, message
 		return fmt.Errorf("%s: %w", doing, dedup.ErrLeaseLost)
 	}
 	if err := write(unit.Context(ctx), unit.on); err != nil {
+		own := unit.Rollback(ctx)
+		if own == nil && errors.Is(err, driver.ErrBadConn) { // as when rows are open
+			own = l.setbacks.lost(messages)
+		}
+		if errors.Is(own, errOwnFault) {
+			return fmt.Errorf("%w: %s", own, err.Error()) // not wrapped, since it looks like an outage
+		}
 		return err
 	}
 	return unit.Commit(ctx)
@@ -120,6 +129,7 @@ func (s *Store) openChange(ctx context.Context, first step, messages dedup.Claim
 	if u == nil {
 		return changed{}, err
 	}
+	u.settles = true
 	return changed{u, pgxSession{u.inner}, owned}, err
 }
 
@@ -154,5 +164,6 @@ func (s *SQLStore) openChange(ctx context.Context, first step, messages dedup.Cl
 	u, on, owned := s.newUnit(tx, messages), sqlSession{tx}, false
 	err = on.rows(ctx, first.sql, first.args, noteRow(&owned))
 	u.met(err)
+	u.settles = true
 	return changed{u, on, owned}, err
 }

@@ -232,6 +232,7 @@ type sqlUnit struct {
 	aside
 
 	useless bool // its connection is
+	settles bool // it records the end of a leased intent
 
 	conn   *sql.Conn // of a consumer's unit; nil: the transaction has one of the pool
 	before []call    // go before COMMIT in a batch
@@ -278,7 +279,7 @@ func (u *sqlUnit) Done(int) (last bool, err error) {
 // broke is given an error of the transaction. It returns another if the handler keeps breaking its connection.
 func (u *sqlUnit) broke(err error) error {
 	claim := u.tx.outgoing.ids.Claim
-	if !errors.Is(err, store.ErrUnavailable) || refused(err) || u.use == nil || claim.IsZero() || !u.tx.used.Load() {
+	if !errors.Is(err, store.ErrUnavailable) || refused(err) || u.use == nil && !u.settles || claim.IsZero() || !u.tx.used.Load() {
 		return err
 	}
 	return cmp.Or(u.store.setbacks.lost(claim), err)

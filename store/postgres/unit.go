@@ -28,6 +28,7 @@ type unit struct {
 	aside
 
 	patience time.Duration // how long queued statements may take; 0: as long as COMMIT
+	settles  bool          // it records the end of a leased intent
 	loss     error         // see lost
 
 	useless  bool // its connection is
@@ -145,13 +146,13 @@ func (u *unit) committable() error {
 	return nil
 }
 
-// lost says whose fault it is that the connection was closed before COMMIT. Only a consumer's handler is blamed.
+// lost says whose fault it is that the connection was closed before COMMIT. A saga's step is never blamed.
 func (u *unit) lost() error {
 	switch {
 	case u.loss != nil:
 		return u.loss
-	case u.use == nil:
-	case u.shared.cutShort():
+	case u.use == nil && !u.settles:
+	case u.shared.cutShort() && !u.settles: // a settlement's time may have run out in an outage
 		u.loss = fmt.Errorf("%w: %w", errOwnFault, u.shared.cause)
 	case len(u.shared.handlers) == 1 && u.tx.used.Load():
 		u.loss = u.store.setbacks.lost(u.tx.outgoing.ids.Claim)

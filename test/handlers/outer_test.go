@@ -232,6 +232,12 @@ func TestHandleAll_MessageThatIsNackedIsNotCompleted(t *testing.T) {
 }
 
 func TestInstantAck_MessageIsHandledOrADeadLetter(t *testing.T) {
+	t.Parallel()
+	t.Run("itself", func(t *testing.T) { behindInstantAck(t, func(msg *message.Message) *message.Message { return msg }) })
+	t.Run("a copy", func(t *testing.T) { behindInstantAck(t, (*message.Message).CopyWithContext) })
+}
+
+func behindInstantAck(t *testing.T, passed func(*message.Message) *message.Message) {
 	b := newBed(t)
 	b.publish("o1", "o2", "o3:panics", "o4", "o5")
 	c := b.consumer(b.store(), "billing")
@@ -241,7 +247,9 @@ func TestInstantAck_MessageIsHandledOrADeadLetter(t *testing.T) {
 				panic("no customer")
 			}
 			return run(msg.Context(), bill, id(msg))
-		}).AddMiddleware(middleware.InstantAck, c.Middleware)
+		}).AddMiddleware(middleware.InstantAck, func(next message.HandlerFunc) message.HandlerFunc {
+			return func(msg *message.Message) ([]*message.Message, error) { return next(passed(msg)) }
+		}, c.Middleware)
 	})
 	require.Equal(t, "o1 o2 o3 o4 o5", b.list(`SELECT order_id FROM invoice UNION ALL SELECT message_id FROM oncebox.dead_letter`), "neither billed nor dead: %v", b)
 }

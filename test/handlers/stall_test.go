@@ -211,6 +211,42 @@ func TestHandler_ThatKeepsFailingInAWayThatLooksLikeAnOutageIsCounted(t *testing
 	}
 }
 
+func TestLeased_ThatKeepsFailingInAWayThatLooksLikeAnOutageIsCounted(t *testing.T) {
+	t.Parallel()
+	ignoresTimeout := func(ctx context.Context) error {
+		return consumer.Settle(ctx, func(ctx context.Context) error {
+			optional, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
+			defer cancel()
+			if tx, err := postgres.SQLTxFrom(ctx); err == nil {
+				_, _ = tx.ExecContext(optional, `SELECT pg_sleep(600)`)
+			} else {
+				_ = run(optional, `SELECT pg_sleep(600)`)
+			}
+			return postgres.Queue(ctx, bill, "o1")
+		})
+	}
+	for name, fail := range map[string]func(ctx context.Context) error{
+		"cancels itself":                  func(context.Context) error { return context.Canceled },
+		"ignores a timeout":               ignoresTimeout,
+		"database/sql: ignores a timeout": ignoresTimeout,
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newBed(t)
+			b.publish("o1")
+			var st consumer.LeasedStore = b.store()
+			if strings.HasPrefix(name, "database/sql") {
+				st, _ = b.sqlStore()
+			}
+			leased, err := consumer.NewLeased(st, consumer.LeasedConfig{Config: b.config("mails"), Recovery: consumer.SafeToRepeat(time.Hour)})
+			require.NoError(t, err)
+			b.route(1, func(router *message.Router, sub message.Subscriber) {
+				router.AddConsumerHandler("mails", "orders", sub, func(msg *message.Message) error { return fail(msg.Context()) }).AddMiddleware(leased.Middleware)
+			})
+			require.Equal(t, "; dead: o1", b.invoices()+"; dead: "+b.dead())
+		})
+	}
+}
+
 func TestCommit_WorkThatOverrunsTheHandlersTimeIsCounted(t *testing.T) {
 	t.Parallel()
 	for name, slow := range map[string]string{
