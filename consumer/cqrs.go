@@ -1,6 +1,8 @@
 package consumer
 
 import (
+	"context"
+
 	"github.com/ThreeDotsLabs/watermill/components/cqrs"
 	"github.com/ThreeDotsLabs/watermill/message"
 )
@@ -8,41 +10,81 @@ import (
 // typedHandlers provides the hooks that package cqrs calls instead of a middleware.
 type typedHandlers struct {
 	protect func(at *place, next message.HandlerFunc) message.HandlerFunc
-	place   *place // of event handlers
+	of      *core
 }
 
 // HandleEvent is an OnHandle for cqrs.EventProcessorConfig that commits the event handler's effect with its
 // claim. A consumer serves one handler; with several, events are nacked with [ErrSeveralHandlers]. In that
 // case give each handler its own consumer, and select it in OnHandle by params.Handler.HandlerName().
+// An event whose key was used by an event of another type is dead-lettered.
 func (h typedHandlers) HandleEvent(params cqrs.EventProcessorOnHandleParams) error {
-	return h.handle(h.place, params.Message, func(msg *message.Message) error {
-		return params.Handler.Handle(msg.Context(), params.Event)
+	return h.handle(&h.of.places.late, dispatch{eventHook, params.EventName, params.Message}, func(ctx context.Context) error {
+		return params.Handler.Handle(ctx, params.Event)
 	})
 }
 
-// HandleGroupEvent is an OnHandle for cqrs.EventGroupProcessorConfig. All handlers of the
-// group share the consumer, so an event that two of them handle takes effect in one only.
+// HandleGroupEvent is an OnHandle for cqrs.EventGroupProcessorConfig. The handlers of one group share the consumer.
+// Events of different types are different intents, even if they have the same key, so renaming a type makes its events
+// new. Each new event costs one more round trip than with [Consumer.HandleEvent].
+//
+// If the group has two handlers for one type, the event is nacked with [ErrSeveralHandlers] after the first. Call
+// both from one handler, or give each its own consumer and select it in OnHandle by params.Handler.
 func (h typedHandlers) HandleGroupEvent(params cqrs.EventGroupProcessorOnHandleParams) error {
-	return h.handle(h.place, params.Message, func(msg *message.Message) error {
-		return params.Handler.Handle(msg.Context(), params.Event)
+	c, msg := h.of, params.Message
+	if !c.identity.Shadow && c.served.other(msg, params.Handler) {
+		return c.refuseSecond(msg, params.GroupName)
+	}
+	err := h.handle(&c.places.late, dispatch{groupHook, params.EventName, msg}, func(ctx context.Context) error {
+		return params.Handler.Handle(ctx, params.Event)
 	})
+	if err == nil {
+		c.served.note(msg, params.Handler)
+	}
+	return err
 }
 
 // HandleCommand is an OnHandle for cqrs.CommandProcessorConfig. All commands of the processor share the consumer, so
-// Config.Key must identify the command, not just the entity that it affects. Without Config.Fingerprint, the
-// command's name is its fingerprint, so a command that reuses the key of another kind of command is dead-lettered.
+// Config.Key must identify the command, not just the entity that it affects. A command that reuses the key of another
+// kind of command is dead-lettered, with or without Config.Fingerprint.
+//
+// Leave the processor's AckCommandHandlingErrors off: it would also ack commands that have to be redelivered.
 func (h typedHandlers) HandleCommand(params cqrs.CommandProcessorOnHandleParams) error {
-	msg := params.Message
-	defer msg.SetContext(msg.Context())
-	tellApart(msg, "command", params.CommandName)
-	return h.handle(nil, msg, func(msg *message.Message) error {
-		return params.Handler.Handle(msg.Context(), params.Command)
+	return h.handle(nil, dispatch{commandHook, params.CommandName, params.Message}, func(ctx context.Context) error {
+		return params.Handler.Handle(ctx, params.Command)
 	})
 }
 
-func (h typedHandlers) handle(at *place, msg *message.Message, handle func(*message.Message) error) error {
+type dispatchKey struct{}
+
+// dispatch is what a processor has told a hook about a message.
+type dispatch struct {
+	hook hook
+	name string           // of the message's type
+	of   *message.Message // others may inherit its context
+}
+
+func (h typedHandlers) handle(at *place, told dispatch, handle func(context.Context) error) error {
+	msg := told.of
+	defer msg.SetContext(msg.Context())
+	msg.SetContext(context.WithValue(msg.Context(), dispatchKey{}, told))
+	if told.hook == commandHook {
+		tellApart(msg, "command", told.name)
+	}
 	_, err := h.protect(at, watch(func(msg *message.Message) ([]*message.Message, error) {
-		return nil, handle(msg)
+		return nil, handle(msg.Context())
 	}))(msg)
 	return err
+}
+
+// warnOfProcessor warns once if the handler inside Middleware has turned out to be a processor. given is the context
+// that the handler got. A processor leaves a trace in the context only if it has dispatched the message; one that
+// ignores a message looks like any handler that has succeeded.
+func (c *core) warnOfProcessor(given context.Context, msg *message.Message) {
+	if msg.Context() == given || cqrs.OriginalMessageFromCtx(msg.Context()) != msg || cqrs.OriginalMessageFromCtx(given) == msg ||
+		c.aroundProcessor.Swap(true) {
+		return
+	}
+	c.config.Logger.WarnContext(given, "Middleware is around a processor of package cqrs", "consumer", c.config.Name,
+		"risk", "a message that the processor ignores takes its key, and a later one with that key is not handled",
+		"next", "set the processor's OnHandle to HandleEvent, HandleGroupEvent or HandleCommand instead")
 }

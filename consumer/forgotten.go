@@ -21,6 +21,14 @@ const clockSkew = time.Minute
 func (c *Consumer) recall(ctx context.Context, all []*delivery, tx store.Batch) error {
 	var until *time.Time
 	for _, d := range all {
+		if d.isNew && d.kind.own != nil {
+			if err := c.claimOwnToo(tx.Context(ctx, d.number), d); err != nil {
+				return err
+			}
+			if d.verdict == dedup.Busy {
+				continue
+			}
+		}
 		if !d.isNew || !c.maybeForgotten(d) {
 			continue
 		}

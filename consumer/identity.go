@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -22,6 +23,9 @@ func (c *core) identifyMessage(d *delivery, msg *message.Message) error {
 	}
 	if d.claim.Fingerprint, err = c.fingerprintOf(msg); err != nil {
 		return fmt.Errorf("fingerprint: %w", err)
+	}
+	if err := c.identifyType(d, msg); err != nil {
+		return fmt.Errorf("type: %w", err)
 	}
 	if d.letter != nil {
 		d.letter.ClaimID = d.claim.ID
@@ -62,10 +66,37 @@ func (c *core) fingerprintOf(msg *message.Message) (dedup.Fingerprint, error) {
 		return c.config.Fingerprint(msg)
 	}
 	if use, ok := msg.Context().Value(useKey{}).(use); ok && use.of == msg {
-		return dedup.Schema{Action: use.what, Fields: []dedup.Field{{Name: "name"}}}.
-			Fingerprint(map[string]dedup.Value{"name": dedup.String(use.name)})
+		return nameFingerprint(use.what, use.name)
 	}
 	return dedup.Fingerprint{}, nil
+}
+
+// nameFingerprint is the default fingerprint of a handler or a command.
+func nameFingerprint(what, name string) (dedup.Fingerprint, error) {
+	return dedup.Schema{Action: what, Fields: []dedup.Field{{Name: "name"}}}.
+		Fingerprint(map[string]dedup.Value{"name": dedup.String(name)})
+}
+
+// identifyType adds the type of a message, if it has one, to the fingerprint of its claim.
+func (c *core) identifyType(d *delivery, msg *message.Message) (err error) {
+	ctx, k := msg.Context(), kind{name: msg.Metadata.Get(typeMetadata)}
+	if told, ok := ctx.Value(dispatchKey{}).(dispatch); ok && told.of == msg {
+		k.name, k.hook = cmp.Or(told.name, k.name), told.hook
+	}
+	if k.name == "" {
+		return nil
+	}
+	byName := c.config.Fingerprint == nil && d.claim.Fingerprint.Declared()
+	k.mark = newMark(d.key, k.name, message.HandlerNameFromCtx(ctx), d.claim.Fingerprint)
+	k.byHandler = byName && k.hook != commandHook
+	d.kind = k
+	if byName && k.hook == commandHook { // the fingerprint is the type already
+		return nil
+	}
+	if d.claim.Fingerprint, err = k.mark.fingerprint(); err != nil || k.hook != groupHook {
+		return err
+	}
+	return c.identifyInGroup(d, msg)
 }
 
 type useKey struct{}

@@ -110,6 +110,9 @@ func (l *Leased) handle(ctx context.Context, e *effort) error {
 // claim takes the record, or takes it over if permitted. If it gets no lease, held is the existing record
 // and e.verdict the decision on it.
 func (l *Leased) claim(ctx context.Context, e *effort) (o *owned, held *store.HeldRecord, err error) {
+	if err := l.findOwn(ctx, e); err != nil {
+		return nil, nil, err
+	}
 	claim := l.recordClaim(e)
 	claim.Saga = store.SagaOf(ctx)
 	o = &owned{since: time.Now(), of: e.delivery}
@@ -134,7 +137,7 @@ func (l *Leased) claim(ctx context.Context, e *effort) (o *owned, held *store.He
 	if e.relied {
 		held.Record.ExpiresAt = time.Time{}
 	}
-	e.verdict = dedup.Decide(held.Record, e.claim.Fingerprint, held.Now)
+	e.verdict = l.decide(ctx, e.delivery, held.Record, held.Now)
 	e.repeats = e.verdict == dedup.Retry && held.Reason == store.Repeated
 	take, err := l.howToTake(ctx, e, held)
 	if take == nil || err != nil {
@@ -402,7 +405,7 @@ func (l *Leased) settleHeld(ctx context.Context, e *effort, held *store.HeldReco
 func (l *Leased) replay(ctx context.Context, e *effort, held *store.HeldRecord) error {
 	switch e.verdict {
 	case dedup.KeyReused:
-		return ErrKeyReused
+		return e.reused()
 	case dedup.Expired:
 		return ErrExpired
 	}

@@ -78,7 +78,7 @@ func (c *core) report(ctx context.Context, d *delivery) {
 	}
 	report.Settings.Front, report.Settings.Broker = cmp.Or(report.Settings.Front, front), d.source
 	report.Settings.Topics = c.places.topics()
-	report.Settings.Fingerprint = report.Settings.Fingerprint || d.claim.Fingerprint.Declared()
+	report.Settings.Fingerprint = report.Settings.Fingerprint || d.comparesContent()
 
 	bounded, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
