@@ -145,7 +145,7 @@ func New(st store.Inbox, config Config) (*Consumer, error) {
 		return nil, fmt.Errorf("new consumer: %w", err)
 	}
 	c := &Consumer{core: newCore(st, config), onward: onward{wait: deadline.New(longestWait, nil)}}
-	c.protect, c.place = c.wrap, &c.places.late
+	c.typedHandlers = typedHandlers{c.wrap, c.core}
 	return c, nil
 }
 
@@ -168,6 +168,9 @@ type core struct {
 	reports *reports
 	places  places
 	started sync.Once // by a router
+
+	served          served
+	aroundProcessor atomic.Bool // see warnOfProcessor
 
 	beginDeadline, handlerDeadline *deadline.Shared
 }

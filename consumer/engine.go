@@ -17,6 +17,8 @@ type delivery struct {
 	claim store.Claim
 	// key is the key from which the claim was derived.
 	key dedup.Key
+	// kind is the type of its message, if that has one.
+	kind kind
 	// run calls the handler in the transaction that ctx carries, and the guards.
 	run func(ctx context.Context) error
 	// letter is the message as a dead letter; nil when there is none, as in Do.
@@ -150,11 +152,11 @@ func (c *Consumer) take(ctx context.Context, all []*delivery) (tx store.Batch, e
 	for _, d := range all {
 		switch found := held[d.number]; {
 		case d.twin != nil: // it completes only if its twin does
-			d.verdict = dedup.Decide(dedup.Record{Status: dedup.Completed, Fingerprint: d.twin.claim.Fingerprint}, d.claim.Fingerprint, time.Time{})
+			d.verdict = c.decide(ctx, d, dedup.Record{Status: dedup.Completed, Fingerprint: d.twin.claim.Fingerprint}, time.Time{})
 		case found == nil:
 			d.verdict, d.isNew = dedup.Proceed, true
 		default:
-			d.verdict = dedup.Decide(found.Record, d.claim.Fingerprint, found.Now)
+			d.verdict = c.decide(ctx, d, found.Record, found.Now)
 		}
 		if c.identity.Shadow && !d.isNew {
 			c.tell(ctx, d, d.event(EventObserved))

@@ -45,7 +45,7 @@ func (c *Consumer) settleHeld(ctx context.Context, d *delivery) error {
 		c.tell(ctx, d, d.event(EventDuplicate))
 		return nil
 	case dedup.KeyReused:
-		return c.quarantine(ctx, d, dedup.ClassKeyReused, ErrKeyReused)
+		return c.quarantine(ctx, d, dedup.ClassKeyReused, d.reused())
 	case dedup.FailedBefore:
 		return c.quarantine(ctx, d, dedup.ClassPermanent, ErrFailedBefore)
 	case dedup.Expired:
@@ -110,7 +110,7 @@ func (c *Consumer) recordFailure(ctx context.Context, d *delivery, event Event, 
 		return nil
 	}
 	if settled.Held != nil {
-		if d.verdict = dedup.Decide(settled.Held.Record, d.claim.Fingerprint, settled.Held.Now); d.verdict != dedup.Busy {
+		if d.verdict = c.decide(ctx, d, settled.Held.Record, settled.Held.Now); d.verdict != dedup.Busy {
 			return c.settleHeld(ctx, d)
 		}
 	}

@@ -65,6 +65,7 @@ func (c *core) runGuarded(ctx context.Context, msg *message.Message, handler mes
 	ctx = context.WithValue(ctx, witnessKey{}, &seen)
 	msg.SetContext(ctx)
 	produced, err := handler(msg)
+	c.warnOfProcessor(ctx, msg)
 	switch {
 	case err != nil && !c.identity.Shadow && closed(msg.Acked()): // it won't be redelivered
 		return nil, dedup.Permanent(fmt.Errorf("%w: %w", ErrAckedEarly, err))

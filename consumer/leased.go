@@ -41,7 +41,7 @@ func NewLeased(st LeasedStore, config LeasedConfig) (*Leased, error) {
 	l := &Leased{store: st, config: config, core: newCore(st, config.Config)}
 	l.ownerBound = config.OwnerBound
 	l.reports.lease(config)
-	l.protect, l.place = l.wrap, &l.places.late
+	l.typedHandlers = typedHandlers{l.wrap, l.core}
 	return l, nil
 }
 
