@@ -14,7 +14,8 @@ import (
 const clockSkew = time.Minute
 
 // recall uses the broker's timestamps to detect new claims that may have existed and been swept. Their
-// verdict becomes Expired; observe mode only reports that.
+// verdict becomes Expired; observe mode only reports that. For an event of a group it also checks the
+// claim of the event's type.
 //
 // Invariant: it runs after the claim. A sweeper records its cutoff before it deletes, so a delivery that
 // takes a deleted claim sees that cutoff.
@@ -29,11 +30,11 @@ func (c *Consumer) recall(ctx context.Context, all []*delivery, tx store.Batch) 
 				continue
 			}
 		}
-		if !d.isNew || !c.maybeForgotten(d) {
+		if !d.isNew || d.stamp.IsZero() || until == nil && !c.maybeForgotten(d) {
 			continue
 		}
 		if until == nil {
-			said, err := c.forgottenUntil(tx.Context(ctx, d.number))
+			said, err := c.readCutoff(tx.Context(ctx, d.number), d)
 			if err != nil {
 				return err
 			}
@@ -51,31 +52,74 @@ func (c *Consumer) recall(ctx context.Context, all []*delivery, tx store.Batch) 
 	return nil
 }
 
-// forgotten reports whether an earlier record of the message may have been swept.
-func (c *core) forgotten(ctx context.Context, d *delivery) (bool, error) {
-	if !c.maybeForgotten(d) {
+// forgotten reports whether an earlier record of the message may have been swept, or is distrusted. It always asks
+// the store: one more round trip is little beside an outside effect, and that must not be repeated.
+func (l *Leased) forgotten(ctx context.Context, d *delivery) (bool, error) {
+	if !l.hasCutoff(d) {
 		return false, nil
 	}
-	until, err := c.forgottenUntil(ctx)
-	return err == nil && c.before(d.stamp, until), err
+	until, err := l.cutoff(ctx)
+	return err == nil && l.before(d.stamp, until), err
 }
 
-// maybeForgotten reports whether the sweep cutoff must be queried. Most messages skip that: once the store
+// hasCutoff reports whether the store has a cutoff with which the delivery can be compared.
+func (c *core) hasCutoff(d *delivery) bool {
+	_, has := c.store.(store.Sweeping)
+	if c.config.Expired == dedup.NewGeneration {
+		_, has = c.store.(store.Distrusting)
+	}
+	return has && !d.stamp.IsZero()
+}
+
+// cutoff returns the time up to which a missing claim proves nothing; see hasCutoff. The policy NewGeneration
+// accepts that of swept claims, but not of distrusted ones.
+func (c *core) cutoff(ctx context.Context) (time.Time, error) {
+	if c.config.Expired == dedup.NewGeneration {
+		return c.store.(store.Distrusting).Distrusted(ctx, c.identity)
+	}
+	return c.store.(store.Sweeping).Forgotten(ctx, c.identity)
+}
+
+// reading is the cutoff as a transactional consumer has last read it.
+type reading struct {
+	until time.Time
+	at    time.Time // when it was read
+	stamp time.Time // of the message for which it was read
+}
+
+// An operator may distrust claims at any time, so a reading does not last. A message is fresh if it is younger than
+// freshAge. Others are part of a backlog or a replay, as after a restore.
+const (
+	freshAge     = time.Minute
+	freshLasts   = time.Minute
+	backlogLasts = time.Second
+)
+
+// maybeForgotten reports whether the cutoff must be queried. Most messages skip that: once the store
 // knows this consumer, it sweeps nothing within the retention. Half the retention is allowed for local
-// clock error. The cutoff of earlier sweeps, perhaps under a shorter retention, is queried once.
+// clock error. The cutoff of earlier sweeps, perhaps under a shorter retention, is in the last reading.
 func (c *core) maybeForgotten(d *delivery) bool {
-	if _, sweeping := c.store.(store.Sweeping); !sweeping || d.stamp.IsZero() || c.config.Expired == dedup.NewGeneration {
+	if !c.hasCutoff(d) {
 		return false
 	}
-	known := c.horizon.Load()
-	return known == nil || c.before(d.stamp, *known) || time.Since(d.stamp) >= c.config.Retention/2
+	last, age := c.horizon.Load(), time.Since(d.stamp)
+	switch {
+	case last == nil, c.before(d.stamp, last.until):
+		return true
+	case age >= c.config.Retention/2 && c.config.Expired != dedup.NewGeneration:
+		return true
+	case age < freshAge:
+		return time.Since(last.at) >= freshLasts
+	}
+	return time.Since(last.at) >= backlogLasts || last.stamp.Sub(d.stamp) >= freshAge // the latter when a replay begins
 }
 
-// forgottenUntil returns the time up to which claims were swept. The store must implement store.Sweeping.
-func (c *core) forgottenUntil(ctx context.Context) (time.Time, error) {
-	until, err := c.store.(store.Sweeping).Forgotten(ctx, c.identity)
+// readCutoff queries the cutoff for a delivery, and keeps the reading.
+func (c *core) readCutoff(ctx context.Context, d *delivery) (time.Time, error) {
+	asked := time.Now()
+	until, err := c.cutoff(ctx)
 	if err == nil {
-		c.horizon.Store(&until)
+		c.horizon.Store(&reading{until, asked, d.stamp})
 	}
 	return until, err
 }

@@ -16,7 +16,9 @@ func distrustClaimsCommand() *cobra.Command {
 		Long: "Declare that a consumer's claims may be missing, as after restoring a backup.\n\n" +
 			"An earlier message without a claim may already have been handled. Instead of running it, the\n" +
 			"consumer keeps it for an operator or calls its reconciler. This cannot be undone.\n\n" +
-			"A consumer with Expired: dedup.NewGeneration runs such messages anyway: remove that setting first.",
+			"Running consumers need no restart: a leased one obeys at once, a transactional one within a minute.\n" +
+			"This also holds with Expired: dedup.NewGeneration. Messages need the broker's timestamps.\n" +
+			"To allow for its clock, those from the minute after --until count as earlier too.",
 	}
 	command.Flags().StringVar(&consumer, "consumer", "", "the consumer (required)")
 	command.Flags().StringVar(&until, "until", "", "time before which claims may be missing, as in 2026-01-02T15:04:05Z (default now)")

@@ -3,9 +3,22 @@ package memory
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/oncebox/oncebox/store"
 )
+
+var _ store.Distrusting = (*Store)(nil)
+
+// Distrusted returns the time up to which the consumer's claims are distrusted; see [store.Distrusting].
+func (s *Store) Distrusted(_ context.Context, consumer store.Consumer) (time.Time, error) {
+	s.watched.mu.Lock()
+	defer s.watched.mu.Unlock()
+	if found := s.watched.consumers[named(consumer)]; found != nil {
+		return found.distrusted, nil
+	}
+	return time.Time{}, nil
+}
 
 // Distrust records that claims may be missing; see [store.Repairs].
 func (s *Store) Distrust(_ context.Context, order store.DistrustOrder) error {

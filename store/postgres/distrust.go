@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
 
@@ -37,4 +38,21 @@ func (l *ledger) Distrust(ctx context.Context, order store.DistrustOrder) error 
 		return fmt.Errorf("distrust claims: %w", store.ErrNoConsumer)
 	}
 	return unavailable("distrust claims", err)
+}
+
+var (
+	_ store.Distrusting = (*Store)(nil)
+	_ store.Distrusting = (*SQLStore)(nil)
+)
+
+// Distrusted returns the time up to which the consumer's claims are distrusted; see [store.Distrusting].
+func (s *Store) Distrusted(ctx context.Context, consumer store.Consumer) (time.Time, error) {
+	until, err := s.cutoffs(ctx, consumer)
+	return until.distrusted, err
+}
+
+// Distrusted returns the time up to which the consumer's claims are distrusted; see [store.Distrusting].
+func (s *SQLStore) Distrusted(ctx context.Context, consumer store.Consumer) (time.Time, error) {
+	until, err := s.cutoffs(ctx, consumer)
+	return until.distrusted, err
 }

@@ -155,12 +155,26 @@ func (l *ledger) sweepUpTo(ctx context.Context, on session, order store.SweepOrd
 }
 
 const readForgotten = `
-SELECT nullif(greatest(forgotten, distrusted), '-infinity')
+SELECT nullif(greatest(forgotten, distrusted), '-infinity'), nullif(distrusted, '-infinity')
 FROM oncebox.consumer
 WHERE name = $1 AND shadow = $2`
 
+// cutoffs are the times up to which a consumer's claims may be missing for any reason, and because they are distrusted.
+type cutoffs struct{ forgotten, distrusted time.Time }
+
 // Forgotten returns the time up to which the consumer's claims may be missing; see [store.Sweeping].
-func (s *Store) Forgotten(ctx context.Context, consumer store.Consumer) (until time.Time, err error) {
+func (s *Store) Forgotten(ctx context.Context, consumer store.Consumer) (time.Time, error) {
+	until, err := s.cutoffs(ctx, consumer)
+	return until.forgotten, err
+}
+
+// Forgotten returns the time up to which the consumer's claims may be missing; see [store.Sweeping].
+func (s *SQLStore) Forgotten(ctx context.Context, consumer store.Consumer) (time.Time, error) {
+	until, err := s.cutoffs(ctx, consumer)
+	return until.forgotten, err
+}
+
+func (s *Store) cutoffs(ctx context.Context, consumer store.Consumer) (until cutoffs, err error) {
 	tx, ok := ctx.Value(txKey{}).(*managedTx)
 	if !ok {
 		err = s.source.query(ctx, func(on session) error {
@@ -177,19 +191,18 @@ func (s *Store) Forgotten(ctx context.Context, consumer store.Consumer) (until t
 	return until, err
 }
 
-// Forgotten returns the time up to which the consumer's claims may be missing; see [store.Sweeping].
-func (s *SQLStore) Forgotten(ctx context.Context, consumer store.Consumer) (time.Time, error) {
+func (s *SQLStore) cutoffs(ctx context.Context, consumer store.Consumer) (cutoffs, error) {
 	if tx, ok := ctx.Value(sqlTxKey{}).(*handlerTx); ok {
 		return s.forgotten(ctx, sqlSession{tx.Tx}, consumer)
 	}
 	return s.forgotten(ctx, sqlSession{s.db}, consumer)
 }
 
-func (l *ledger) forgotten(ctx context.Context, on session, consumer store.Consumer) (time.Time, error) {
-	var until *time.Time
-	err := on.row(ctx, l.sql.sweep.forgotten, []any{consumer.Name, consumer.Shadow}, &until)
+func (l *ledger) forgotten(ctx context.Context, on session, consumer store.Consumer) (cutoffs, error) {
+	var forgotten, distrusted *time.Time
+	err := on.row(ctx, l.sql.sweep.forgotten, []any{consumer.Name, consumer.Shadow}, &forgotten, &distrusted)
 	if errors.Is(err, errNoRows) {
-		return time.Time{}, nil
+		return cutoffs{}, nil
 	}
-	return orZero(until), unavailable("read what was forgotten", err)
+	return cutoffs{orZero(forgotten), orZero(distrusted)}, unavailable("read what was forgotten", err)
 }

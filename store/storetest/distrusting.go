@@ -12,6 +12,23 @@ import (
 func distrusting(t *testing.T, open func(t *testing.T) Backend) {
 	order := store.DistrustOrder{Consumer: billing.Name, Who: "ann", Why: "restored a backup"}
 	runFacts(t, open, []fact{
+		{"a store that tells distrusted claims from swept ones does so inside a unit too", func(t *testing.T, b bench) {
+			role, has := b.Inbox.(store.Distrusting)
+			if !has {
+				return
+			}
+			b.finish(claimOf(t, "1"), "1")
+			unit, _, err := b.Inbox.Begin(t.Context(), claimOf(t, "2"))
+			require.NoError(t, err)
+			defer func() { require.NoError(t, unit.Rollback(t.Context())) }()
+			until, err := role.Distrusted(unit.Context(t.Context()), billing)
+			require.NoError(t, err)
+			require.Zero(t, until)
+			require.NoError(t, b.Repairs.Distrust(t.Context(), order))
+			until, err = role.Distrusted(unit.Context(t.Context()), billing)
+			require.NoError(t, err)
+			require.WithinDuration(t, b.now(), until, time.Minute)
+		}},
 		{"what a consumer has done before an instant can be distrusted, and the claims that are there stay", func(t *testing.T, b bench) {
 			b.finish(claimOf(t, "1"), "1")
 			now := b.now()
