@@ -56,7 +56,7 @@ type Config struct {
 	Horizon time.Duration
 	// Expired is the policy for a message whose claim is past its retention or, judging by the broker's
 	// timestamp, may have been swept. Defaults to dedup.RejectExpired, which dead-letters the message. With
-	// dedup.NewGeneration the handler runs, possibly for a second time.
+	// dedup.NewGeneration the handler runs, possibly for a second time, unless an operator has distrusted the claims.
 	Expired dedup.ExpiredPolicy
 	// Fingerprint digests the fields that must be equal under one key; see [JSONFingerprint]. A message that reuses a
 	// key with another fingerprint is dead-lettered. Defaults to none: it is acked as a duplicate.
@@ -159,7 +159,7 @@ type core struct {
 
 	pause   *pause
 	outage  outage
-	horizon atomic.Pointer[time.Time] // cached result of forgottenUntil
+	horizon atomic.Pointer[reading]
 
 	doubtful  repeats.Counts[dedup.ClaimID] // see spareRuns
 	keyPanics repeats.Counts[string]        // by message ID
