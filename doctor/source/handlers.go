@@ -55,7 +55,7 @@ func (f file) given(call *ast.CallExpr) *ast.FuncLit {
 	if typed, is := by.(*ast.IndexExpr); is {
 		by = typed.X
 	}
-	typed := strings.HasSuffix(f.Named(by, watermill+"/components/cqrs"), "Handler")
+	typed := strings.HasSuffix(f.Named(by, watermillCQRS), "Handler")
 	once := f.Imported(oncebox+"/consumer") && (syntax.Method(call) == "Do" || syntax.Method(call) == "RunOnce")
 	if !typed && !once || len(call.Args) == 0 {
 		return nil

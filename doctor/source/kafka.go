@@ -2,6 +2,7 @@ package source
 
 import (
 	"go/ast"
+	"slices"
 	"strings"
 
 	"github.com/oncebox/oncebox/doctor"
@@ -41,6 +42,12 @@ func kafkaChecks() []check {
 				}
 			})
 		}},
+		{doctor.Rule{
+			Name: "partition-key-lost", Severity: doctor.Risky,
+			Means:  "A marshaler of watermill-kafka chooses the partition, but messages go through the outbox without an ordering key",
+			Hurts:  "The outbox does not know that key, so the events of one entity are published in any order",
+			Remedy: "Publish through outbox.NewPublisherWith, with a Config.Key that returns the same key as the marshaler; or set the metadata outbox.MetadataKey",
+		}, partitionKeyLost},
 	}
 }
 
@@ -71,6 +78,21 @@ func autoCommit(in folder, find finder) {
 	in.each(func(f file, node ast.Node) {
 		if !careful && f.Called(node, kgo) == "ConsumerGroup" {
 			find(node, "ConsumerGroup without DisableAutoCommit or AutoCommitMarks")
+		}
+	})
+}
+
+// partitionKeyLost skips folders that give messages an ordering key in any way.
+func partitionKeyLost(in folder, find finder) {
+	const outbox = oncebox + "/outbox"
+	stores := in.some(func(f file, node ast.Node) bool { return strings.HasPrefix(f.Called(node, outbox), "NewPublisher") })
+	keyed := in.some(func(f file, node ast.Node) bool {
+		config, is := node.(*ast.CompositeLit)
+		return f.Named(node, outbox) == "MetadataKey" || is && f.Named(config.Type, outbox) == "Config" && slices.ContainsFunc(config.Elts, isField("Key"))
+	})
+	in.each(func(f file, node ast.Node) {
+		if stores && !keyed && f.Called(node, watermillKafka) == "NewWithPartitioningMarshaler" {
+			find(node, "NewWithPartitioningMarshaler, and an outbox publisher without Config.Key")
 		}
 	})
 }

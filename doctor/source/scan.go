@@ -22,7 +22,7 @@ type check struct {
 type finder func(at ast.Node, format string, args ...any)
 
 func checks() []check {
-	return slices.Concat(kafkaChecks(), brokerChecks(), keyChecks(), handlerChecks())
+	return slices.Concat(kafkaChecks(), brokerChecks(), keyChecks(), handlerChecks(), cqrsChecks())
 }
 
 // Rules returns the rules that [Scan] checks, most severe first.
