@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/internal/triage"
-	"github.com/oncebox/oncebox/store"
 )
 
 // waitingView is something that needs an operator.
@@ -25,22 +24,18 @@ func stuckCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use: "stuck", Short: "List everything that needs an operator; exit status 3 if anything does", Args: noArguments,
 		Long: "List everything that needs an operator, with the next command to run; exit status 3 if anything\n" +
-			"does.\n\n" +
+			"does. That is what `oncebox top` marks, including a missing relay or sweeper.\n\n" +
 			"For dead letters, SINCE is the time of the latest one. Messages that the broker refuses are listed\n" +
 			"after a minute; until then, see `oncebox outbox parked`. Sagas without a runner are also listed\n" +
 			"after a minute: either no runner has their version, or there are too few runners.",
 	}
 	return reads(command, func(ctx context.Context, s *session, _ []string) error {
-		whole, err := s.store.Overview(ctx)
+		now, err := poll(ctx, s.store)
 		if err != nil {
 			return err
 		}
-		outbox, err := s.store.State(ctx)
-		if err != nil {
-			return err
-		}
-		views := waiting(whole, outbox)
-		held, since, err := s.heldUp(ctx, parkedUntil, whole.Now.Add(-triage.LongWaiting))
+		views := waiting(now)
+		held, since, err := s.heldUp(ctx, parkedUntil, now.whole.Now.Add(-triage.LongWaiting))
 		if err != nil {
 			return err
 		}
@@ -60,11 +55,19 @@ func stuckCommand() *cobra.Command {
 	})
 }
 
-// waiting returns what needs an operator, starting with what may cost money.
-func waiting(whole store.Overview, outbox store.OutboxState) []waitingView {
+// waiting returns what top marks, starting with what may cost money. It leaves out parked messages, which its
+// caller lists once they have waited for a while.
+func waiting(now look) []waitingView {
 	views := []waitingView{}
-	for _, one := range triage.Waiting(whole, outbox) {
-		views = append(views, waitingView{string(one.Kind), one.Whose, one.Count, instant(one.Since), commandOf(one.Next...)})
+	for _, one := range triage.Needs(now.whole, now.outbox, now.reports) {
+		if one.Kind == triage.BlockedMessages {
+			continue
+		}
+		what := string(one.Kind)
+		if one.Count == 0 { // it is a state, such as a missing relay, and not a number of things
+			what = one.What
+		}
+		views = append(views, waitingView{what, one.Whose, max(one.Count, 1), instant(one.Since), commandOf(one.Next...)})
 	}
 	return views
 }

@@ -6,10 +6,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres"
 )
 
 func TestStuck_NamesWhatWaitsWithACommandThatWorks(t *testing.T) {
@@ -59,14 +61,43 @@ func TestStuck_ListsWhatCouldNotBePublishedForAMinute(t *testing.T) {
 	require.Regexp(t, `messages that can't be published +relay +1 `, out)
 }
 
+func TestStuck_ListsMessagesThatWaitWithoutARelay(t *testing.T) {
+	b := setup(t)
+	st, err := postgres.New(b.db.Pool, postgres.Config{Schema: b.db.Schema})
+	require.NoError(t, err)
+	require.NoError(t, pgx.BeginFunc(t.Context(), b.db.Pool, func(tx pgx.Tx) error {
+		return st.Tx(tx).Append(t.Context(), store.Message{Topic: "invoices"})
+	}))
+	out, _ := b.do(statusFound, "stuck")
+	require.Regexp(t, `messages wait for \S+, and no relay is alive +outbox .* oncebox outbox status --schema `+b.db.Schema+`\n`, out)
+}
+
+func TestStuck_ListsWhatTopMarks(t *testing.T) {
+	t.Parallel()
+	at := time.Unix(1_000_000, 0)
+	now := look{
+		whole: store.Overview{
+			Now: at, OldestTransaction: time.Hour, Sweeps: []store.SweepState{{Part: store.SweepClaims}},
+			Consumers: []store.ConsumerState{{Consumer: store.Consumer{Name: "billing"}, Letters: 2, Behind: time.Hour, SeenAt: at}},
+		},
+		outbox: store.OutboxState{Relays: 1, Buckets: []store.BucketState{{Oldest: time.Hour}}},
+	}
+	marked, listed := new(watch).view(now).Needs, waiting(now)
+	require.Len(t, marked, 5)
+	require.Len(t, listed, len(marked))
+	for i, one := range listed {
+		require.Contains(t, marked[i].What, one.What)
+	}
+}
+
 // What is named at three in the morning must exist.
 func TestStuck_EachCommandThatItNamesExists(t *testing.T) {
 	t.Parallel()
-	views := waiting(store.Overview{Consumers: []store.ConsumerState{
+	views := waiting(look{whole: store.Overview{Consumers: []store.ConsumerState{
 		{Consumer: store.Consumer{Name: "it's"}, Stuck: 1, Parked: 1, Letters: 1},
 		{Consumer: store.Consumer{Name: "watched", Shadow: true}, Stuck: 1},
 		{Consumer: store.Consumer{Name: "checkout"}, Due: 1, DueAt: time.Unix(1, 0)},
-	}, Now: time.Unix(100, 0)}, store.OutboxState{Dead: 1})
+	}, Now: time.Unix(100, 0)}, outbox: store.OutboxState{Dead: 1}})
 	require.Len(t, views, 5)
 	for _, one := range views {
 		words := strings.Fields(one.Next)[1:]

@@ -112,9 +112,14 @@ type look struct {
 	reports []store.Reported
 }
 
-func lookAt(ctx context.Context, st watched) (seen look, err error) {
+func lookAt(ctx context.Context, st watched) (look, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
+	return poll(ctx, st)
+}
+
+// poll is lookAt without a time limit of its own.
+func poll(ctx context.Context, st watched) (seen look, err error) {
 	if seen.whole, err = st.Overview(ctx); err != nil {
 		return seen, err
 	}
