@@ -24,6 +24,13 @@ func (b *Bell) Ring() {
 	}
 }
 
+// Heard reports whether the bell has a listener.
+func (b *Bell) Heard() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.hearing) > 0
+}
+
 // Listen returns a channel that receives rings until stop is called.
 func (b *Bell) Listen() (rung <-chan struct{}, stop func()) {
 	one := make(chan struct{}, 1)
