@@ -136,12 +136,15 @@ func orderingLock(schema, key string) int64 {
 	return int64(binary.BigEndian.Uint64(sum[:]))
 }
 
-// checkMessages names the first message that can't be sent.
+// checkMessages names the first message that can't be sent. Every append passes it.
 func (l *ledger) checkMessages(messages []store.Message) error {
 	for i, one := range messages {
 		if err := one.Validate(l.largest); err != nil {
 			return fmt.Errorf("append message %d of %d: %w", i+1, len(messages), err)
 		}
+	}
+	if len(messages) > 0 {
+		l.expectRelay()
 	}
 	return nil
 }

@@ -38,3 +38,9 @@ func DeleteRecords(schema string) string {
 
 // ListenTo makes stores of one process of which one commits and the other listens.
 func (s *Store) ListenTo(other *Store) { s.bell, s.sagaBell = other.bell, other.sagaBell }
+
+// LookForRelay does at once what follows some seconds after an append.
+func (l *ledger) LookForRelay() { l.lookForRelay() }
+
+// ExpectRelayAtOnce removes the delay between an append and the look for a relay.
+func (l *ledger) ExpectRelayAtOnce() { l.unrelayed.delay = 0 }

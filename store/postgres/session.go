@@ -65,6 +65,7 @@ type ledger struct {
 	lookups   *[1 + ringDays]lookup // by table: beside the ring, then its days
 	bell      *bell.Bell            // of the outbox
 	sagaBell  *bell.Bell
+	unrelayed *unrelayed
 	floors    *floors
 	roles     *roles
 	setbacks  *setbacks
@@ -77,7 +78,7 @@ func newLedger(config Config, from source) ledger {
 	return ledger{
 		schema: config.Schema, sql: newStatements(config.Schema), source: explained{from, config.Schema},
 		gists: new(gists), roles: new(roles), setbacks: new(setbacks), consumers: newRegistry(), lookups: newLookups(), bell: bell.New(), sagaBell: bell.New(), floors: &floors{every: wholeEvery, known: make(map[wantedSagas]floor)}, largest: config.MaxMessageBytes,
-		nothingDistributed: config.NothingDistributed,
+		nothingDistributed: config.NothingDistributed, unrelayed: newUnrelayed(config.Logger),
 	}
 }
 

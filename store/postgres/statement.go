@@ -20,7 +20,7 @@ type statements struct {
 	countFailure                   string
 	storeLetter, listLetters       string
 	appendMessage, appendMany      string
-	appendDelayed                  string
+	appendDelayed, anyRelay        string
 	bucket                         bucketStatements
 	window                         windowStatements
 	slot                           [slots]slotStatements
@@ -73,6 +73,7 @@ func newStatements(schema string) statements {
 		listLetters:      in(listLetters),
 		appendMessage:    in(appendMessage),
 		appendMany:       in(appendMany),
+		anyRelay:         in(anyRelay),
 		appendDelayed:    in(appendDelayed),
 		bucket:           newBucketStatements(in),
 		window:           newWindowStatements(in),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -38,6 +39,9 @@ type Config struct {
 	// coordinator of a cluster with workers is refused with [ErrUnsafeDatabase], because in a crash it
 	// can lose the claim of an effect that a worker has committed. Other databases don't need it.
 	NothingDistributed bool
+	// Logger receives a warning when messages are appended while no relay is alive. Defaults to slog.Default at the
+	// time of logging; use slog.New(slog.DiscardHandler) to turn it off.
+	Logger *slog.Logger
 }
 
 // maxMessageBytes ensures that pages fit in memory.
