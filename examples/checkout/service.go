@@ -102,9 +102,11 @@ func (s *service) run(ctx context.Context, more ...func(context.Context) error) 
 	if err != nil {
 		return err
 	}
-	g, ctx := errgroup.WithContext(ctx)
-	for _, loop := range append(more, s.router.Run, relay.Run) {
-		g.Go(func() error { return loop(ctx) })
-	}
-	return g.Wait()
+	return relay.RunAround(ctx, func(ctx context.Context) error {
+		g, ctx := errgroup.WithContext(ctx)
+		for _, loop := range append(more, s.router.Run) {
+			g.Go(func() error { return loop(ctx) })
+		}
+		return g.Wait()
+	})
 }

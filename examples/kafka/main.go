@@ -107,9 +107,8 @@ func run(ctx context.Context, stop func()) error {
 	}
 
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return router.Run(ctx) })
-	g.Go(func() error { return relay.Run(ctx) })   // publishes what bill returns
-	g.Go(func() error { return sweeper.Run(ctx) }) // removes keys that are past their retention
+	g.Go(func() error { return relay.RunAround(ctx, router.Run) }) // publishes what bill returns, and stops last
+	g.Go(func() error { return sweeper.Run(ctx) })                 // removes keys that are past their retention
 	if err := g.Wait(); err != nil {
 		return err
 	}
