@@ -500,3 +500,29 @@ func TestCQRS_ATypeIsNotReportedAsAFingerprint(t *testing.T) {
 	require.Len(t, reports, 1)
 	require.False(t, reports[0].Settings.Fingerprint)
 }
+
+func TestCQRS_TypesOfAGroupThatRaceRunOnceEach(t *testing.T) {
+	eachConsumer(t, func(t *testing.T, s *typedShop) {
+		var want []string
+		var racing sync.WaitGroup
+		processes := []hooks{s.process("shop"), s.process("shop")}
+		for i := range 5 {
+			id := fmt.Sprint("o", i)
+			want = append(want, "placed "+id, "paid "+id)
+			for _, process := range processes {
+				for event, handler := range map[any]cqrs.GroupEventHandler{
+					&placed{id, 100}: cqrs.NewGroupEventHandler(s.onPlaced), &paid{id, 100}: cqrs.NewGroupEventHandler(s.onPaid),
+				} {
+					params := cqrs.EventGroupProcessorOnHandleParams{Handler: handler, Event: event, EventName: byStruct.Name(event), Message: s.marshal(event)}
+					racing.Go(func() {
+						for errors.Is(process.HandleGroupEvent(params), consumer.ErrBusy) {
+						}
+					})
+				}
+			}
+		}
+		racing.Wait()
+		require.ElementsMatch(t, want, s.ran)
+		require.Empty(t, s.letters())
+	})
+}
