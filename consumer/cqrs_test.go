@@ -20,6 +20,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres"
 )
 
 type (
@@ -79,6 +80,14 @@ func (s *typedShop) logged() string {
 	return s.log.String()
 }
 
+// noteIn is note for a handler that uses its transaction, if it has one.
+func (s *typedShop) noteIn(ctx context.Context, what string) error {
+	if _, err := postgres.TxFrom(ctx); err != nil && !s.leased {
+		return err
+	}
+	return s.note(what)
+}
+
 func (s *typedShop) note(what string) error {
 	s.guard.Lock()
 	defer s.guard.Unlock()
@@ -93,10 +102,12 @@ func (s *typedShop) hasRun(what ...string) {
 	require.Equal(s.t, what, s.ran)
 }
 
-func (s *typedShop) onPlaced(_ context.Context, e *placed) error {
-	return s.note("placed " + e.OrderID)
+func (s *typedShop) onPlaced(ctx context.Context, e *placed) error {
+	return s.noteIn(ctx, "placed "+e.OrderID)
 }
-func (s *typedShop) onPaid(_ context.Context, e *paid) error { return s.note("paid " + e.OrderID) }
+func (s *typedShop) onPaid(ctx context.Context, e *paid) error {
+	return s.noteIn(ctx, "paid "+e.OrderID)
+}
 
 // process returns the consumer of a process that has just started.
 func (s *typedShop) process(name string) hooks {
@@ -249,7 +260,7 @@ func TestCQRS_APlainHandlerTakesTheMessagesOfABus(t *testing.T) {
 			stop := s.run(func(router *message.Router) {
 				from, _ := s.inbox(name)
 				router.AddConsumerHandler(name, "orders", from, func(msg *message.Message) error {
-					return s.note(byStruct.NameFromMessage(msg))
+					return s.noteIn(msg.Context(), byStruct.NameFromMessage(msg))
 				}).AddMiddleware(s.process("shop").Middleware)
 			})
 			s.acks(name, placed{"o1", 100}, placed{"o1", 100}, paid{"o2", 100})
@@ -525,4 +536,16 @@ func TestCQRS_TypesOfAGroupThatRaceRunOnceEach(t *testing.T) {
 		require.ElementsMatch(t, want, s.ran)
 		require.Empty(t, s.letters())
 	})
+}
+
+func TestCQRS_AGroupThatNeverTakesItsTransactionIsReported(t *testing.T) {
+	t.Parallel()
+	s := &typedShop{shop: openShop(t)}
+	defer s.run(func(router *message.Router) {
+		s.group(router, s.process("shop").HandleGroupEvent, cqrs.NewGroupEventHandler(func(context.Context, *placed) error { return nil }))
+	})()
+	for i := range 20 {
+		s.acks("h", placed{fmt.Sprint("o", i), 100})
+	}
+	require.Contains(t, s.logged(), "handler may write outside of its claim")
 }

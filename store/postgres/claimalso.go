@@ -33,7 +33,10 @@ func (s *Store) ClaimAlso(ctx context.Context, claim store.Claim) (held *store.H
 		return nil, store.ErrNoTx
 	}
 	root := tx.root()
-	err = root.use(func() (err error) {
+	if byHandler(claim) {
+		root.used.Store(true)
+	}
+	err = root.ask(func() (err error) {
 		if root.comesLater(claim.ID) {
 			held = inFlight() // its handler has not run yet; outside the batch, this one may take it
 			return nil
@@ -59,7 +62,9 @@ func (s *SQLStore) ClaimAlso(ctx context.Context, claim store.Claim) (held *stor
 	if tx.batch.comesLater(tx, claim.ID) {
 		return inFlight(), nil
 	}
-	tx.used.Store(true)
+	if byHandler(claim) {
+		tx.used.Store(true)
+	}
 	tx.mu.Lock()
 	defer tx.mu.Unlock()
 	if tx.outgoing.closed {
@@ -71,6 +76,10 @@ func (s *SQLStore) ClaimAlso(ctx context.Context, claim store.Claim) (held *stor
 	})
 	return held, err
 }
+
+// byHandler reports whether a further claim shows that the handler uses its transaction. One that forestalls an
+// intent does. One with a fingerprint is the message's own second claim, which the consumer takes.
+func byHandler(claim store.Claim) bool { return !claim.Fingerprint.Declared() }
 
 // comesLater reports whether a claim belongs to another handler of the batch that has not finished.
 func (t *managedTx) comesLater(claim dedup.ClaimID) bool {
