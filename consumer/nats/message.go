@@ -2,6 +2,7 @@ package nats
 
 import (
 	"fmt"
+	"maps"
 	"strconv"
 	"strings"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
+	"github.com/oncebox/oncebox/internal/headers"
 )
 
 // Metadata that [Unmarshal] adds. Headers with these names are dropped, so the values come from the server, except
@@ -39,7 +41,8 @@ const serverPrefix = "Nats-"
 // Unmarshal converts a delivery from any producer into a Watermill message. The UUID is never empty: it is the
 // Nats-Msg-Id if present, else Watermill's UUID header, else stream:sequence@time, which is unique even if the
 // stream was recreated. Headers become metadata, and a header with several values becomes a JSON array. Server
-// headers (Nats-…) are dropped. Unmarshal returns an error if msg was not delivered by JetStream.
+// headers (Nats-…) are dropped. A message from an outbox gets back the ID and the headers that it was appended with,
+// even if NATS could not carry them as they were. Unmarshal returns an error if msg was not delivered by JetStream.
 func Unmarshal(msg jetstream.Msg) (*message.Message, error) {
 	at, err := msg.Metadata()
 	if err != nil {
@@ -59,8 +62,9 @@ func unmarshal(msg *nats.Msg) (*message.Message, *nats.MsgMetadata, error) {
 }
 
 func build(msg *nats.Msg, stream string, number, delivered uint64, stored time.Time) *message.Message {
-	metadata := make(message.Metadata, len(msg.Header)+6)
-	for name, values := range msg.Header {
+	all := decoded(msg.Header)
+	metadata := make(message.Metadata, len(all)+6)
+	for name, values := range all {
 		if len(values) > 0 && !reserved(name) {
 			metadata[name] = subscription.Joined(values)
 		}
@@ -72,8 +76,11 @@ func build(msg *nats.Msg, stream string, number, delivered uint64, stored time.T
 	metadata[MetadataTimestamp] = stored.UTC().Format(time.RFC3339Nano)
 	metadata[MetadataSubject] = msg.Subject
 
-	uuid := first(msg.Header[subscription.UUIDHeader])
-	if id := first(msg.Header[jetstream.MsgIDHeader]); id != "" {
+	uuid := first(all[subscription.UUIDHeader])
+	if id := first(all[jetstream.MsgIDHeader]); id != "" {
+		if uuid != "" && headers.IsNATSOwnID(id, first(all[headers.NATSRow])) {
+			id = uuid
+		}
 		metadata[MetadataMsgID] = id
 		uuid = id
 	}
@@ -85,10 +92,26 @@ func build(msg *nats.Msg, stream string, number, delivered uint64, stored time.T
 	return made
 }
 
+// decoded returns the headers together with those that the outbox's sink has encoded. A value that someone has
+// changed since then is kept.
+func decoded(sent nats.Header) nats.Header {
+	encoded := first(sent[headers.NATSEncoded])
+	if encoded == "" {
+		return sent
+	}
+	all := maps.Clone(sent)
+	for name, values := range headers.ParseNATSEncoded(encoded) {
+		if len(all[name]) == 0 || first(all[name]) == headers.NATSValue(values[0]) {
+			all[name] = values
+		}
+	}
+	return all
+}
+
 func reserved(name string) bool {
 	switch name {
 	case subscription.UUIDHeader, MetadataStream, MetadataSequence, MetadataDelivered,
-		MetadataTimestamp, MetadataSubject, MetadataMsgID:
+		MetadataTimestamp, MetadataSubject, MetadataMsgID, headers.NATSRow, headers.NATSEncoded:
 		return true
 	}
 	return len(name) >= len(serverPrefix) && strings.EqualFold(name[:len(serverPrefix)], serverPrefix)

@@ -6,7 +6,9 @@
 //	relay, err := outbox.NewRelay(st, to, outbox.RelayConfig{})
 //
 // The topic is the subject. Headers that control the server (Nats-…) are dropped. Each message carries
-// its ID as Nats-Msg-Id, so the server drops duplicates within the stream's duplicate window.
+// its ID as Nats-Msg-Id, so the server drops duplicates within the stream's duplicate window. If the stream has
+// seen that ID on another message, such as the one that a handler has passed on, the Nats-Msg-Id gets a suffix. Headers
+// that NATS would refuse or trim are encoded in the header Oncebox-Encoded. Package consumer/nats undoes both.
 //
 // A relay that takes over a bucket after that window first reads the tail of each stream, to find messages that the
 // former owner published without saving its cursor. It starts at the last message recorded with the cursor. If that
@@ -36,8 +38,10 @@
 //
 //   - A process that is frozen mid-page for longer than both its lease and the duplicate window may
 //     duplicate its in-flight messages when it resumes.
-//   - If two messages in a stream have the same ID, the server keeps the first. Append gives the second
-//     a distinct ID only within one unit of work.
+//   - Two messages of an outbox with the same ID and topic count as one: the server keeps the first.
+//   - If the first message with an ID is deleted or can't be read, the sink can't tell whose it was. After a takeover
+//     or a lost answer it takes it for its own, unless the message is redriven or has the ID of its cause. At other
+//     times it sends the message again.
 //   - A stream in another account can't be read, so after its duplicate window, messages published
 //     without saving the cursor are published again. The sink logs a warning.
 //   - A message deleted from the stream before the tail is read (by its limits, manually, or by an ack

@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -9,22 +10,30 @@ import (
 
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/oncebox/oncebox/internal/headers"
 )
 
 // sent is a message in a stream.
 type sent struct {
 	sequence uint64
-	id       string
+	id       string // its Nats-Msg-Id
+	// The ID that it has in the outbox, and its row; see rowOf.
+	messageID, row string
 	// The ordering key and the place in the order of its bucket, in a stream that limits each subject.
 	key    string
 	number int64
 }
 
-func sentIn(stream jetstream.Stream, sequence uint64, headers natsgo.Header) sent {
-	one := sent{sequence: sequence, id: headers.Get(natsgo.MsgIdHdr)}
+func sentIn(stream jetstream.Stream, sequence uint64, all natsgo.Header) sent {
+	one := sent{sequence: sequence, id: all.Get(natsgo.MsgIdHdr), row: all.Get(headers.NATSRow)}
+	encoded := headers.ParseNATSEncoded(all.Get(headers.NATSEncoded))
+	if one.messageID = one.id; headers.IsNATSOwnID(one.id, one.row) {
+		one.messageID = cmp.Or(encoded.Get(uuidHeader), all.Get(uuidHeader))
+	}
 	if stream.CachedInfo().Config.MaxMsgsPerSubject > 0 {
-		one.key = headers.Get(HeaderKey)
-		one.number, _ = strconv.ParseInt(headers.Get(HeaderNumber), 10, 64)
+		one.key = cmp.Or(encoded.Get(HeaderKey), all.Get(HeaderKey))
+		one.number, _ = strconv.ParseInt(all.Get(HeaderNumber), 10, 64)
 	}
 	return one
 }
@@ -51,6 +60,9 @@ func readerOf(stream jetstream.Stream) reader {
 	config.AllowDirect = false // else the client may ask a server that is behind, and not the leader
 	return singly{stream}
 }
+
+// keepReader is how long the server keeps a consumer that has finished reading.
+const keepReader = 10 * time.Second
 
 // streaming reads with a consumer of its own.
 type streaming struct{ stream jetstream.Stream }
@@ -82,7 +94,7 @@ func (s streaming) first(ctx context.Context, since time.Time) (uint64, error) {
 }
 
 func (s streaming) read(ctx context.Context, from jetstream.OrderedConsumerConfig, to uint64, visit visit) error {
-	from.HeadersOnly = true
+	from.HeadersOnly, from.InactiveThreshold = true, keepReader
 	reader, err := s.stream.OrderedConsumer(ctx, from)
 	if err != nil {
 		return err

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -109,6 +107,7 @@ func (s *Sink) Publish(ctx context.Context, page outbox.Page) []error {
 		defer cancel()
 	}
 	given, own := s.given(), origin(page.Origin, page.Bucket)
+	sender := &sending{Sink: s, page: page, before: given.mark, firsts: make(map[string]*firsts)}
 	results := outbox.StartChains(ctx, page.Messages, s.config.InFlight, func(one store.Outgoing, answer func(error)) {
 		conn := s.js.Conn()
 		switch {
@@ -126,7 +125,7 @@ func (s *Sink) Publish(ctx context.Context, page outbox.Page) []error {
 				answer(err)
 				return
 			}
-			s.send(ctx, msg, given.mark, askAgain, answer)
+			sender.publish(ctx, one, msg, doubts.covers(page, one), answer)
 		}
 	})
 	doubts.noteLost(page, results, given)
@@ -185,48 +184,19 @@ func (s *Sink) awaySince(connected bool) time.Duration {
 // can answer once all replicas have it, a few milliseconds later.
 const askAgain = 5 * time.Millisecond
 
-// send publishes one message. before is what the streams held then. answer is called from another
-// goroutine, or from this one.
-func (s *Sink) send(ctx context.Context, msg *natsgo.Msg, before mark, pause time.Duration, answer func(error)) {
+// send publishes one message. then is called from another goroutine, or from this one.
+func (s *Sink) send(ctx context.Context, msg *natsgo.Msg, pause time.Duration, then answer) {
 	s.async.publish(msg, func(at stored, err error) {
-		switch {
-		case err == nil:
-			s.note(msg.Header.Get(natsgo.MsgIdHdr), at, before)
-			answer(nil)
-		case isAnswer(err, duplicateInProcess) && pause < s.config.PublishTimeout:
-			time.AfterFunc(pause, func() {
-				if ctx.Err() != nil {
-					answer(err)
-					return
-				}
-				s.send(ctx, msg, before, 2*pause, answer)
-			})
-		default:
-			answer(err)
+		if !isAnswer(err, duplicateInProcess) || pause >= s.config.PublishTimeout {
+			then(at, err)
+			return
 		}
+		time.AfterFunc(pause, func() {
+			if ctx.Err() != nil {
+				then(at, err)
+				return
+			}
+			s.send(ctx, msg, 2*pause, then)
+		})
 	})
 }
-
-func (s *Sink) message(page outbox.Page, one store.Outgoing, origin string) *natsgo.Msg {
-	headers := make(natsgo.Header, len(one.Headers)+5)
-	values := make([]string, 0, len(one.Headers)+5) // of all headers, in one piece of memory
-	set := func(name, value string) {
-		values = append(values, value)
-		headers[name] = values[len(values)-1 : len(values) : len(values)]
-	}
-	for name, value := range one.Headers {
-		if !strings.HasPrefix(name, serverPrefix) {
-			set(name, value)
-		}
-	}
-	set(natsgo.MsgIdHdr, one.ID)
-	set(uuidHeader, one.ID)
-	set(HeaderOutbox, origin)
-	if one.Key != "" {
-		set(HeaderKey, one.Key)
-		set(HeaderNumber, strconv.FormatInt(one.Number, 10))
-	}
-	return &natsgo.Msg{Subject: s.config.Subject(one.Topic), Header: headers, Data: one.Payload}
-}
-
-func origin(id string, bucket int) string { return id + "/" + strconv.Itoa(bucket) }

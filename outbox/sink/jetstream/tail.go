@@ -85,8 +85,8 @@ func (s *Sink) behind(ctx context.Context, stream jetstream.Stream, own string, 
 func (d *doubts) learn(found []sent, limit int) {
 	numbers := make(map[string][]int64)
 	for _, one := range found {
-		if _, lost := d.lost[one.id]; lost || d.former != nil {
-			d.sent[one.id] = true
+		if _, lost := d.lost[one.messageID]; lost || d.former != nil {
+			d.sent[sentAs{one.messageID, one.row}] = true
 		}
 		if limit > 0 && one.key != "" && d.former != nil {
 			numbers[one.key] = append(numbers[one.key], one.number)

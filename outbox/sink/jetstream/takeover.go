@@ -50,13 +50,13 @@ type doubts struct {
 	former   *unknown           // what a former owner left unsaved; nil once that is passed
 	streams  map[string]*place  // former's position in each stream checked so far
 	lost     map[string]unknown // by id: messages of this process to which no answer came
-	sent     map[string]bool    // by id: messages that are in their stream
+	sent     map[sentAs]bool    // messages that are in their stream
 	replaced map[string]int64   // by ordering key: a former owner has published what comes before this number
 }
 
 func newDoubts(former *unknown) *doubts {
 	return &doubts{
-		began: time.Now(), former: former, streams: make(map[string]*place), lost: make(map[string]unknown), sent: make(map[string]bool), replaced: make(map[string]int64),
+		began: time.Now(), former: former, streams: make(map[string]*place), lost: make(map[string]unknown), sent: make(map[sentAs]bool), replaced: make(map[string]int64),
 	}
 }
 
@@ -101,12 +101,25 @@ func (s *Sink) given() unknown {
 
 // wasSent reports whether the message is published already.
 func (d *doubts) wasSent(page outbox.Page, one store.Outgoing) bool {
-	if d.sent[one.ID] {
-		delete(d.sent, one.ID)
-		return true
+	if len(d.sent) > 0 {
+		for _, as := range []sentAs{{one.ID, rowOf(page, one)}, {one.ID, ""}} {
+			if d.sent[as] && (as.row != "" || redriveOf(one) == "") {
+				delete(d.sent, as)
+				return true
+			}
+		}
 	}
 	return page.Inherited && one.Number < d.replaced[one.Key]
 }
+
+// covers reports whether a relay may have sent the message before.
+func (d *doubts) covers(page outbox.Page, one store.Outgoing) bool {
+	_, lost := d.lost[one.ID]
+	return lost || page.Inherited || d.former != nil
+}
+
+// sentAs is a message's ID and its row; see rowOf. Relays of earlier releases sent no row.
+type sentAs struct{ id, row string }
 
 // lookedBack is the result of lookBack.
 type lookedBack struct {

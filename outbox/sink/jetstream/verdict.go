@@ -39,6 +39,9 @@ var (
 	errSilent       = errors.New("the server answers, but has not confirmed the message: has its stream a leader, and no NoAck?")
 )
 
+// unsendable are the errors with which the client refuses a message before it sends anything.
+var unsendable = []error{natsgo.ErrMaxPayload, natsgo.ErrBadSubject, natsgo.ErrBadHeaderMsg, natsgo.ErrInvalidMsg}
+
 // isAnswer reports whether err is a server's answer with that code.
 func isAnswer(err error, code jetstream.ErrorCode) bool {
 	var answer *jetstream.APIError
@@ -87,7 +90,7 @@ func classify(err error) error {
 	switch {
 	case isOwn(err):
 		return err
-	case isAny(err, natsgo.ErrMaxPayload, natsgo.ErrBadSubject),
+	case isAny(err, unsendable...),
 		refused && (answer.ErrorCode == messageTooLarge || answer.ErrorCode == headersTooLarge),
 		refused && answer.ErrorCode == storeFailed && answer.Description == tooLargeForStore:
 		return dedup.Permanent(err)
@@ -115,7 +118,7 @@ func isSettled(err error) bool {
 // mayBeStored reports whether a message that failed with the unclassified err may have been stored anyway.
 func mayBeStored(err error) bool {
 	return !isSettled(err) && !isOwn(err) &&
-		!isAny(err, natsgo.ErrBadSubject, natsgo.ErrMaxPayload, natsgo.ErrPermissionViolation, jetstream.ErrNoStreamResponse)
+		!isAny(err, unsendable...) && !isAny(err, natsgo.ErrPermissionViolation, jetstream.ErrNoStreamResponse)
 }
 
 // whyNoStream distinguishes a subject without a stream from a server without JetStream.
