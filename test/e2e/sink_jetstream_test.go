@@ -71,7 +71,7 @@ func TestJetStream_ATopicThatIsNoSubjectHoldsUpNothingElse(t *testing.T) {
 	b := setupJetStreamSink(t, os.Getenv("ONCEBOX_NATS_URL"))
 	b.stream(b.name, nil)
 	require.NoError(t, b.to.Resume(t.Context(), outbox.Takeover{Origin: "o"}))
-	topics := []string{b.name + ".", "." + b.name, b.name + "..a", b.name + ".a b", b.name + ".a"}
+	topics := []string{b.name + ".", "." + b.name, b.name + "..a", b.name + ".a b", b.name + ".a>b", b.name + ".a"}
 	var page []store.Outgoing
 	for i, topic := range topics {
 		page = append(page, out(topic, "", int64(i)))
@@ -80,7 +80,7 @@ func TestJetStream_ATopicThatIsNoSubjectHoldsUpNothingElse(t *testing.T) {
 	for _, err := range results[:4] {
 		require.Equal(t, "the message's", fault(err), "%v", err)
 	}
-	require.NoError(t, results[4])
+	require.Equal(t, noErrors(2), results[4:])
 }
 
 func TestJetStream_StreamsThatTakeNothingHoldUpNoOtherAndLoseNothing(t *testing.T) {

@@ -333,7 +333,7 @@ func (s *Sink) streamOf(ctx context.Context, subject string) (name string, err e
 		name, err = s.js.StreamNameBySubject(ctx, subject)
 		return err
 	}, "STREAM", "NAMES")
-	if isElsewhere(err) {
+	if isElsewhere(err) || errors.Is(err, jetstream.ErrInvalidSubject) { // the client won't ask for "a>b", which a stream takes
 		return "", nil
 	}
 	return name, err
