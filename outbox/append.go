@@ -24,6 +24,7 @@ func Append(ctx context.Context, to store.Appender, messages ...Message) error {
 	ready := make([]Message, len(messages))
 	for i, one := range messages {
 		one.Headers = maps.Clone(one.Headers)
+		dropRedrive(one.Headers)
 		carry(ctx, &one)
 		ready[i] = one
 	}

@@ -34,9 +34,16 @@ func TestPublisher_EventsOfAnIntentThatRunsAgainHaveTheSameIDs(t *testing.T) {
 			return outbox.NewPublisher(st).Publish("invoices", event)
 		},
 		"by Watermill's cqrs": func(st *memory.Store, msg *message.Message) error {
-			bus, err := cqrs.NewEventBusWithConfig(outbox.NewPublisher(st), cqrs.EventBusConfig{
+			publisher := outbox.NewPublisherWith(st, outbox.Config{
+				Key: func(_ string, msg *message.Message) string { return msg.Metadata.Get("partition_key") },
+			})
+			bus, err := cqrs.NewEventBusWithConfig(publisher, cqrs.EventBusConfig{
 				GeneratePublishTopic: func(cqrs.GenerateEventPublishTopicParams) (string, error) { return "invoices", nil },
-				Marshaler:            cqrs.JSONMarshaler{NewUUID: func() string { return "" }}, // ids are made of the intent
+				Marshaler:            cqrs.JSONMarshaler{NewUUID: func() string { return "" }}, // the outbox derives the IDs
+				OnPublish: func(params cqrs.OnEventSendParams) error {
+					params.Message.Metadata.Set("partition_key", params.Event.(issued).Order)
+					return nil
+				},
 			})
 			if err != nil {
 				return err

@@ -40,6 +40,7 @@ func (c Config) Encode(ctx context.Context, topic string, msg *message.Message) 
 	}
 	delete(encoded.Headers, MetadataKey)
 	delete(encoded.Headers, MetadataDelay)
+	dropRedrive(encoded.Headers)
 	if text := msg.Metadata.Get(MetadataDelay); text != "" {
 		delay, err := time.ParseDuration(text)
 		if err != nil {

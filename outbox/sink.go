@@ -63,7 +63,8 @@ type Page struct {
 	Origin string
 	Bucket int
 	Epoch  int64
-	// Messages are to be published in order for each ordering key.
+	// Messages are to be published in order for each ordering key. A redriven message has the ID, key and headers that
+	// its broker delivered, which may be any bytes.
 	Messages []store.Outgoing
 	// Inherited is true if a former owner may have published some of these or later messages without saving its cursor.
 	Inherited bool

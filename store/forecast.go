@@ -72,7 +72,8 @@ const (
 	KeyTaken Prospect = "key_taken"
 	// Undone: a compensation relies on its failure.
 	Undone Prospect = "undone"
-	// Unsendable: it may run, but the outbox refuses its message, which has no topic or is too large.
+	// Unsendable: it may run, but the outbox refuses its message, which has no topic, or whose payload or
+	// headers are too large.
 	Unsendable Prospect = "unsendable"
 	// Gone: the letter was redriven or dropped.
 	Gone Prospect = "gone"

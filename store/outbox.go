@@ -7,7 +7,8 @@ import (
 	"hash/fnv"
 	"strings"
 	"time"
-	"unicode/utf8"
+
+	"github.com/oncebox/oncebox/internal/headers"
 )
 
 // Buckets is how many buckets an outbox has. An ordering key always falls into the same
@@ -30,7 +31,7 @@ const (
 type Message struct {
 	// ID lets receivers deduplicate the message; at most 255 bytes. If empty, it is derived from the claim and the
 	// message's position in the handler's run, so it is the same on every run; without a claim it is random. A stream
-	// keeps one message per id, so never reuse an id for another message.
+	// keeps one message per id and topic, so never reuse an id for another message.
 	ID string
 	// Topic is where the message goes, 1 to 255 bytes. Required.
 	Topic string
@@ -80,7 +81,7 @@ func (m Message) Validate(maxBytes int) error {
 	for name, value := range m.Headers {
 		size += len(name) + len(value)
 		headers += len(name) + len(value) + 4
-		if name == "" || strings.ContainsRune(name, ':') || checkText("", name) != nil {
+		if !isHeaderName(name) {
 			wrong = append(wrong, errors.New("Headers: a name is empty, longer than 255 bytes, or holds a colon, a control character or bad UTF-8"))
 		} else if !plain(value) {
 			wrong = append(wrong, fmt.Errorf("Headers: the value of %q holds a control character or bad UTF-8", name))
@@ -108,9 +109,11 @@ func checkText(field, text string) error {
 	return nil
 }
 
-func plain(text string) bool {
-	return utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r == 0x7f })
+func isHeaderName(name string) bool {
+	return name != "" && !strings.ContainsRune(name, ':') && checkText("", name) == nil
 }
+
+func plain(text string) bool { return headers.IsPlain(text) }
 
 // Bucket returns the message's bucket: a hash of its key, or of its id if it has no key.
 func (m Message) Bucket() int {

@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/amqp"
 	"github.com/oncebox/oncebox/consumer/kafka"
 	"github.com/oncebox/oncebox/consumer/nats"
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -21,12 +22,15 @@ func letterFrom(topic string, msg *message.Message) store.StoredLetter {
 	return store.StoredLetter{DeadLetter: store.DeadLetter{Topic: topic, MessageID: msg.UUID, Metadata: msg.Metadata, Payload: msg.Payload}}
 }
 
-// resent is the message of a letter, which the outbox must take.
+// resent is the message of a letter, which the outbox must take, without the headers that say whom it is for and
+// where it was.
 func resent(t *testing.T, letter store.StoredLetter, age time.Duration) store.Message {
 	t.Helper()
 	sent, err := store.RedriveOrder{}.Message(letter, age)
 	require.NoError(t, err)
 	require.NoError(t, sent.Validate(store.DefaultMaxMessageBytes))
+	delete(sent.Headers, headers.Redrive)
+	delete(sent.Headers, headers.OnWire)
 	return sent
 }
 
@@ -41,7 +45,9 @@ func TestRedrive_WhatKafkaSaidOfADeliveryIsLeftOut(t *testing.T) {
 
 	for name, key := range map[string]string{"not text": "\xff\x00", "control characters": "a\nb", "too long": strings.Repeat("x", 256)} {
 		record.Key = []byte(key)
-		require.Empty(t, resent(t, letterFrom("orders", kafka.Unmarshal(record)), 0).Key, name)
+		sent := resent(t, letterFrom("orders", kafka.Unmarshal(record)), 0)
+		require.Equal(t, headers.Digest(key), sent.Key, name)
+		require.Equal(t, key, string(headers.Decode[headers.Exact](sent.Headers[headers.Restore]).Key), name)
 	}
 }
 
@@ -67,7 +73,11 @@ func TestRedrive_WhatAMQPSaidOfADeliveryIsLeftOut(t *testing.T) {
 		Headers: amqp091.Table{"order": "1", "oncebox_ordering_key": "customer-1", "x-first-death-queue": "q", "x-death": []any{amqp091.Table{"count": int64(1)}}},
 	})
 	require.NoError(t, err)
+	sent := resent(t, letterFrom("orders-queue", msg), 0)
+	headers.Decode[headers.Exact](sent.Headers[headers.Restore]).Apply(sent.Headers)
+	delete(sent.Headers, headers.Restore)
 	require.Equal(t, store.Message{
-		ID: "m-1", Topic: "orders-queue", Key: "customer-1", Headers: map[string]string{"order": "1", amqp.MetadataType: "order"},
-	}, resent(t, letterFrom("orders-queue", msg), 0))
+		ID: "m-1", Topic: "orders-queue", Key: "customer-1",
+		Headers: map[string]string{"order": "1", amqp.MetadataType: "order", amqp.MetadataContentType: "text/\nplain"},
+	}, sent)
 }

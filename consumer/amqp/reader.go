@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
+	"github.com/oncebox/oncebox/internal/headers"
 )
 
 // Bounds of the reconnect backoff.
@@ -139,7 +140,7 @@ func (r *reader) handover(reading context.Context, from *session) *subscription.
 				r.log.Fault("read", "Message can't be read", err, nil)
 				return nil
 			}
-			made.SetContext(ctx)
+			made.SetContext(headers.WithWire(ctx, made, wireOf(one.Delivery)))
 			consumer.WithStamp(made, one.Timestamp, "amqp")
 			return made
 		},

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
+	"github.com/oncebox/oncebox/internal/headers"
 )
 
 // worker delivers the records of one partition in order, while this member owns it.
@@ -78,7 +79,7 @@ func (w *worker) message(ctx context.Context, record *kgo.Record) *message.Messa
 		attempt += w.nacks
 	}
 	made.Metadata[MetadataAttempt] = strconv.Itoa(attempt)
-	made.SetContext(ctx)
+	made.SetContext(headers.WithWire(ctx, made, wireOf(record)))
 	consumer.WithStamp(made, record.Timestamp, "kafka")
 	return made
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
+	"github.com/oncebox/oncebox/internal/headers"
 )
 
 // ackTimeout bounds the wait for the server to confirm acks. A lost ack only causes a duplicate delivery.
@@ -103,7 +104,7 @@ func (w *worker) message(ctx context.Context, msg *nats.Msg) *message.Message {
 		return nil
 	}
 	w.pending = at.NumPending
-	made.SetContext(ctx)
+	made.SetContext(headers.WithWire(ctx, made, wireOf(msg)))
 	consumer.WithStamp(made, at.Timestamp, "nats")
 	return made
 }

@@ -3,6 +3,7 @@ package storetest
 import (
 	"errors"
 	"maps"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -74,9 +76,13 @@ func redriving(t *testing.T, open func(t *testing.T) Backend) {
 				b.redriven(redrive(letter))
 				sent := reader.read()
 				require.Len(t, sent, 1)
-				headers := maps.Clone(letter.Metadata)
-				headers[store.HeaderRedriven] = claim.ID.String()
-				require.Equal(t, store.Message{ID: "m-1", Topic: "orders", Headers: headers, Payload: letter.Payload}, sent[0].Message)
+				want := maps.Clone(letter.Metadata)
+				want[store.HeaderRedriven] = claim.ID.String()
+				said := sent[0].Headers[headers.Redrive]
+				require.Equal(t, billing.Name, headers.ParseCopy(said).Consumer)
+				require.WithinRange(t, headers.ParseCopy(said).At, letter.LastAt, letter.LastAt.Add(time.Hour))
+				want[headers.Redrive] = said
+				require.Equal(t, store.Message{ID: "m-1", Topic: "orders", Headers: want, Payload: letter.Payload}, sent[0].Message)
 				b.finish(claim, claim.ID.String())
 				_, err := b.Repairs.Redrive(t.Context(), redrive(letter))
 				require.ErrorIs(t, err, store.ErrNoLetter)
@@ -200,8 +206,8 @@ func redriving(t *testing.T, open func(t *testing.T) Backend) {
 		}},
 		{"a message that can't be sent is refused, and nothing is changed", func(t *testing.T, b bench) {
 			letter := letterOf(claimOf(t, "1"))
-			letter.Metadata = map[string]string{"note": "two\nlines"}
-			b.refused(redrive(b.quarantined(letter, dedup.ClassInvalidKey)), store.ErrMessage, "note")
+			letter.Metadata = map[string]string{"note": strings.Repeat("x", store.MaxHeaderBytes)}
+			b.refused(redrive(b.quarantined(letter, dedup.ClassInvalidKey)), store.ErrMessage, "Headers")
 		}},
 		{"a message that its broker still knows is kept back", func(t *testing.T, b bench) {
 			reader, letter := b.reader(), letterOf(claimOf(t, "1"))

@@ -7,6 +7,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -44,6 +45,7 @@ func (c Config) address(one store.Outgoing) (addressed, error) {
 	if one.Key != "" {
 		made.content.Headers[HeaderKey] = one.Key
 	}
+	wire := headers.WireOf(one.Headers, headers.AMQP)
 	for name, value := range one.Headers {
 		switch {
 		case name == brokers+"content_type":
@@ -52,11 +54,12 @@ func (c Config) address(one store.Outgoing) (addressed, error) {
 			made.content.CorrelationId = value
 		case name == brokers+"type":
 			made.content.Type = value
-		case name == headerUUID || strings.HasPrefix(name, brokers):
+		case name == headerUUID, name == headers.OnWire, strings.HasPrefix(name, brokers), wire.Replaces(name):
 		default:
 			made.content.Headers[name] = value
 		}
 	}
+	restore(&made.content, wire)
 	return made, made.check()
 }
 
@@ -65,6 +68,7 @@ func (a *addressed) check() error {
 	for i, one := range [...]struct{ name, value string }{
 		{"exchange", a.exchange}, {"routing key", a.routingKey}, {"id", a.content.MessageId}, {"content type", a.content.ContentType},
 		{"correlation id", a.content.CorrelationId}, {"type", a.content.Type},
+		{"content encoding", a.content.ContentEncoding}, {"reply to", a.content.ReplyTo}, {"app id", a.content.AppId},
 	} {
 		if len(one.value) > maxShort {
 			return dedup.Permanent(fmt.Errorf("%s: %d bytes are more than AMQP's %d", one.name, len(one.value), maxShort))
@@ -77,8 +81,10 @@ func (a *addressed) check() error {
 		if len(name) > maxShort {
 			return dedup.Permanent(fmt.Errorf("name of a header: %d bytes are more than AMQP's %d", len(name), maxShort))
 		}
-		text, _ := value.(string) // all are
-		a.headers += perHeader + len(name) + len(text)
+		a.headers += perHeader + len(name) + sizeOf(value)
+	}
+	if a.content.Priority != 0 {
+		a.headers++
 	}
 	return nil
 }

@@ -30,8 +30,14 @@ func (s *Sink) message(page outbox.Page, one store.Outgoing, origin string) *nat
 		values = append(values, value)
 		all[name] = values[len(values)-1 : len(values) : len(values)]
 	}
+	wire := headers.WireOf(one.Headers, headers.NATS)
+	for _, field := range wire.Headers { // of a redriven message
+		if name := string(field.Name); headers.IsNATSName(name) && !isSinks(name) {
+			all.Add(name, string(field.Value))
+		}
+	}
 	for name, value := range one.Headers {
-		if !isSinks(name) && (name != HeaderKey || one.Key == "") {
+		if !isSinks(name) && all[name] == nil && (name != HeaderKey || one.Key == "") {
 			set(name, value)
 		}
 	}
@@ -56,7 +62,7 @@ func (s *Sink) message(page outbox.Page, one store.Outgoing, origin string) *nat
 // isSinks reports whether only the sink may set a header. A handler may have passed on those of another message.
 func isSinks(name string) bool {
 	switch name {
-	case uuidHeader, HeaderOutbox, HeaderNumber, headers.NATSRow, headers.NATSEncoded:
+	case uuidHeader, HeaderOutbox, HeaderNumber, headers.NATSRow, headers.NATSEncoded, headers.OnWire:
 		return true
 	}
 	return strings.HasPrefix(name, serverPrefix)

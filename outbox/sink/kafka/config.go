@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -30,7 +31,9 @@ type Config struct {
 	// Options are further options of the client, such as for TLS and SASL. They must not weaken
 	// acknowledgement or idempotence. Optional.
 	Options []kgo.Opt
-	// Partitioner chooses a message's partition. Defaults to a hash of the key, as in Kafka's own clients.
+	// Partitioner chooses a message's partition. Defaults to a hash of the key, as in Kafka's own clients; the
+	// sink then warns once per topic if messages without a key are spread over partitions. A redriven message returns
+	// to the partition that it came from.
 	Partitioner kgo.Partitioner
 	// Topic maps a message's topic to a Kafka topic. Defaults to the topic itself.
 	Topic func(topic string) string
@@ -48,8 +51,8 @@ type Config struct {
 	NumbersReplicas int
 	// IDPrefix is the prefix of transactional IDs, for brokers that authorize them by prefix. Defaults to "oncebox".
 	IDPrefix string
-	// Logger receives warnings about the Numbers topic and missing permissions on it. Defaults to
-	// slog.Default at the time of logging.
+	// Logger receives warnings about messages without a key, the Numbers topic and missing permissions on it.
+	// Defaults to slog.Default at the time of logging.
 	Logger *slog.Logger
 }
 
@@ -59,9 +62,11 @@ func (c Config) withDefaults() Config {
 	if c.Topic == nil {
 		c.Topic = func(topic string) string { return topic }
 	}
+	chosen := choosing{Partitioner: c.Partitioner, warned: new(sync.Map)}
 	if c.Partitioner == nil {
-		c.Partitioner = kgo.UniformBytesPartitioner(sticky, true, true, nil)
+		chosen.Partitioner, chosen.logger = kgo.UniformBytesPartitioner(sticky, true, true, nil), c.logger
 	}
+	c.Partitioner = chosen
 	if c.PublishTimeout == 0 {
 		c.PublishTimeout = DefaultPublishTimeout
 	}

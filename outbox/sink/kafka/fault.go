@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -35,6 +36,9 @@ var (
 	unanswered = []error{context.DeadlineExceeded, kgo.ErrRecordTimeout, kgo.ErrRecordRetries, kgo.ErrAborting}
 )
 
+// badChoice begins the client's error for a partitioner that names a partition which the topic does not have.
+const badChoice = "invalid record partitioning choice"
+
 // errStuck means that a message timed out although Kafka responds: its partition has no leader, or too
 // few in-sync replicas.
 var errStuck = fmt.Errorf("%w: it has stored nothing in time, while Kafka answers", outbox.ErrTopicOutage)
@@ -48,13 +52,13 @@ func classify(err error, topic string) error {
 	switch {
 	case err == nil:
 		return nil
-	case oneOf(err, ofMessage):
+	case oneOf(err, ofMessage), topic == "": // the client refuses a record without a topic, by an error without a name
 		return dedup.Permanent(err)
 	case errors.Is(err, kerr.CorruptMessage): // in transit, or permanent: old brokers return it for a missing key
 		return err
 	}
 	whose := outbox.ErrOutage
-	if oneOf(err, ofTopic) {
+	if oneOf(err, ofTopic) || strings.HasPrefix(err.Error(), badChoice) {
 		whose = outbox.ErrTopicOutage
 	}
 	return fmt.Errorf("%w: %w", whose, forbidden(err, "topic "+topic, kadm.OpWrite))

@@ -1,10 +1,12 @@
 package kafka
 
 import (
+	"context"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -28,9 +30,9 @@ func (c Config) records(messages []store.Outgoing) []kgo.Record {
 			size += len(value)
 		}
 	}
-	texts, headers, records := make(texts, 0, size), make([]kgo.RecordHeader, 0, count), make([]kgo.Record, len(messages), len(messages)+1)
+	texts, sent, records := make(texts, 0, size), make([]kgo.RecordHeader, 0, count), make([]kgo.Record, len(messages), len(messages)+1)
 	for i := range messages {
-		one, made, from := &messages[i], &records[i], len(headers)
+		one, made, from := &messages[i], &records[i], len(sent)
 		made.Topic, made.Value = c.Topic(one.Topic), one.Payload
 		if one.Key != "" {
 			made.Key = texts.add(one.Key)
@@ -38,19 +40,39 @@ func (c Config) records(messages []store.Outgoing) []kgo.Record {
 		if made.Value == nil {
 			made.Value = []byte{}
 		}
-		headers = append(headers, kgo.RecordHeader{Key: headerUUID, Value: texts.add(one.ID)})
+		sent = append(sent, kgo.RecordHeader{Key: headerUUID, Value: texts.add(one.ID)})
+		wire := headers.WireOf(one.Headers, headers.Kafka)
 		for name, value := range one.Headers {
 			switch {
-			case name == headerUUID:
+			case name == headerUUID, name == headers.OnWire, wire.Replaces(name):
 			case name == HeaderTombstone && value == "true":
 				made.Value = nil
 			default:
-				headers = append(headers, kgo.RecordHeader{Key: name, Value: texts.add(value)})
+				sent = append(sent, kgo.RecordHeader{Key: name, Value: texts.add(value)})
 			}
 		}
-		made.Headers = slices.Clip(headers[from:])
+		made.Headers = slices.Clip(sent[from:])
+		restore(made, wire)
 	}
 	return records
+}
+
+// restore gives a redriven record the headers, the key and the partition that it came with.
+func restore(record *kgo.Record, wire headers.Wire) {
+	for _, one := range wire.Headers {
+		record.Headers = append(record.Headers, kgo.RecordHeader{Key: string(one.Name), Value: one.Value})
+	}
+	switch was := wire.Record; {
+	case was == nil:
+		return
+	case was.NullKey:
+		record.Key = nil
+	case was.EmptyKey:
+		record.Key = []byte{}
+	}
+	if wire.Record.Topic == record.Topic {
+		record.Context = pinned{context.Background(), wire.Record.Partition}
+	}
 }
 
 // texts packs strings into one buffer.

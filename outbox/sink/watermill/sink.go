@@ -8,6 +8,7 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -83,6 +84,7 @@ func (s *Sink) publish(ctx context.Context, one store.Outgoing) error {
 	for name, value := range one.Headers {
 		msg.Metadata.Set(name, value)
 	}
+	delete(msg.Metadata, headers.OnWire)
 	if one.Key != "" {
 		msg.Metadata.Set(MetadataKey, one.Key)
 	}
