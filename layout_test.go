@@ -33,28 +33,28 @@ const (
 var layout = map[string][]string{
 	".":     {},
 	"dedup": {"golang.org/x/text/unicode/norm"}, // one text has one fingerprint, however it is composed
-	"store": {module + "/dedup", module + "/dedup/provider"},
+	"store": {module + "/internal/headers", module + "/dedup", module + "/dedup/provider"},
 	// Rules about payment providers, and their keys on the way out.
 	"dedup/provider": {module + "/dedup", "github.com/google/uuid"},
 
 	"store/memory":    {module + "/dedup", module + "/dedup/provider", module + "/store", module + "/internal/bell"},
 	"store/postgres":  {module + "/dedup", module + "/dedup/provider", module + "/store", module + "/internal/bell", module + "/internal/deadline", module + "/internal/repeats", pgx},
-	"store/storetest": {module + "/dedup", module + "/dedup/provider", module + "/store", testify},
+	"store/storetest": {module + "/internal/headers", module + "/dedup", module + "/dedup/provider", module + "/store", testify},
 	"migrations":      {pgx, "github.com/jackc/tern/v2/migrate"},
 
 	"outbox": {
-		module + "/dedup", module + "/store", module + "/internal/failpoint", module + "/internal/logs", watermill,
+		module + "/internal/headers", module + "/dedup", module + "/store", module + "/internal/failpoint", module + "/internal/logs", watermill,
 		"github.com/cenkalti/backoff/v5", "golang.org/x/sync/errgroup",
 		// Trace context in the headers, and spans.
 		"go.opentelemetry.io/otel/propagation", "go.opentelemetry.io/otel/trace", "go.opentelemetry.io/otel/attribute", "go.opentelemetry.io/otel/codes",
 	},
-	"outbox/sink/amqp":      {module + "/dedup", module + "/outbox", module + "/store", "github.com/rabbitmq/amqp091-go", "golang.org/x/sync/singleflight"},
-	"outbox/sink/jetstream": {module + "/dedup", module + "/outbox", module + "/store", "github.com/nats-io/nats.go"},
-	"outbox/sink/kafka":     {module + "/dedup", module + "/outbox", module + "/store", "github.com/twmb/franz-go"},
-	"outbox/sink/watermill": {module + "/outbox", module + "/store", watermill},
+	"outbox/sink/amqp":      {module + "/internal/headers", module + "/dedup", module + "/outbox", module + "/store", "github.com/rabbitmq/amqp091-go", "golang.org/x/sync/singleflight"},
+	"outbox/sink/jetstream": {module + "/internal/headers", module + "/dedup", module + "/outbox", module + "/store", "github.com/nats-io/nats.go"},
+	"outbox/sink/kafka":     {module + "/internal/headers", module + "/dedup", module + "/outbox", module + "/store", "github.com/twmb/franz-go"},
+	"outbox/sink/watermill": {module + "/internal/headers", module + "/outbox", module + "/store", watermill},
 
 	"consumer": {
-		module + "/dedup", module + "/dedup/provider", module + "/store", module + "/outbox", module + "/internal/deadline", module + "/internal/failpoint", module + "/internal/logs",
+		module + "/internal/headers", module + "/dedup", module + "/dedup/provider", module + "/store", module + "/outbox", module + "/internal/deadline", module + "/internal/failpoint", module + "/internal/logs",
 		module + "/consumer/internal/wiring", module + "/internal/repeats",
 		watermill, "github.com/cenkalti/backoff/v5",
 		"go.opentelemetry.io/otel/propagation", "go.opentelemetry.io/otel/trace", "go.opentelemetry.io/otel/attribute", "go.opentelemetry.io/otel/codes",
@@ -76,9 +76,9 @@ var layout = map[string][]string{
 	// What the subscribers below share.
 	"consumer/internal/subscription": {module + "/consumer", module + "/consumer/internal/wiring", module + "/dedup", module + "/internal/logs", watermill},
 	// Watermill's own adapters can't be made safe by settings, so these are on the clients.
-	"consumer/amqp":  {module + "/consumer", module + "/consumer/internal/subscription", watermill, "github.com/rabbitmq/amqp091-go", "github.com/cenkalti/backoff/v5"},
-	"consumer/kafka": {module + "/consumer", module + "/consumer/internal/subscription", watermill, "github.com/twmb/franz-go"},
-	"consumer/nats":  {module + "/consumer", module + "/consumer/internal/subscription", watermill, "github.com/nats-io/nats.go"},
+	"consumer/amqp":  {module + "/internal/headers", module + "/consumer", module + "/consumer/internal/subscription", watermill, "github.com/rabbitmq/amqp091-go", "github.com/cenkalti/backoff/v5"},
+	"consumer/kafka": {module + "/internal/headers", module + "/consumer", module + "/consumer/internal/subscription", watermill, "github.com/twmb/franz-go"},
+	"consumer/nats":  {module + "/internal/headers", module + "/consumer", module + "/consumer/internal/subscription", watermill, "github.com/nats-io/nats.go"},
 	// Watermill's own hands over one message at a time, and keeps a transaction open meanwhile.
 	"consumer/sqlqueue": {module + "/consumer", module + "/consumer/internal/subscription", watermill, pgx, "github.com/google/uuid"},
 	// For users' tests of their handlers, on real stores.
@@ -111,6 +111,8 @@ var layout = map[string][]string{
 	"internal/deadline": {},
 	// Not for tests alone: tells a failure that keeps happening to one message from an outage.
 	"internal/repeats": {},
+	// Not for tests alone: the headers that one package writes and another reads; the standard library only.
+	"internal/headers": {},
 	// Not for tests alone: what stores commit is heard in their process.
 	"internal/bell": {},
 	// Not for tests alone: what is logged is few and useful; the standard library only.

@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/store"
 )
 
 // identifyMessage derives the claim of a message.
@@ -30,9 +28,7 @@ func (c *core) identifyMessage(d *delivery, msg *message.Message) error {
 	if d.letter != nil {
 		d.letter.ClaimID = d.claim.ID
 	}
-	if redriven := msg.Metadata.Get(store.HeaderRedriven); redriven != "" && redriven == d.claim.ID.String() {
-		d.stamp = time.Time{}
-	}
+	c.renewRedriven(d, msg)
 	return nil
 }
 

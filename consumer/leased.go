@@ -97,7 +97,10 @@ func (l *Leased) wrap(at *place, next message.HandlerFunc) message.HandlerFunc {
 			})
 		})
 		e.letter = l.letterOf(msg)
-		ctx = l.arrived(stillThere(ctx, msg), e.delivery, msg, from)
+		ctx, admitted := l.admitRedriven(l.arrived(stillThere(ctx, msg), e.delivery, msg, from), e.delivery, msg)
+		if !admitted {
+			return nil, nil
+		}
 		err = l.identifyPatiently(e.delivery, msg)
 		switch {
 		case err == nil:

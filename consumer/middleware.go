@@ -94,7 +94,10 @@ func (c *Consumer) receiveOne(ctx context.Context, msg *message.Message, from *a
 		}
 	}()
 	d.letter = c.letterOf(msg)
-	ctx = c.arrived(stillThere(ctx, msg), d, msg, from)
+	ctx, admitted := c.admitRedriven(c.arrived(stillThere(ctx, msg), d, msg, from), d, msg)
+	if !admitted {
+		return nil, nil
+	}
 	if err := c.identifyPatiently(d, msg); err != nil {
 		if !c.identity.Shadow {
 			return nil, c.quarantine(ctx, d, dedup.ClassInvalidKey, err)
@@ -180,6 +183,9 @@ func (c *core) enlist(ctx context.Context, d *delivery, msg *message.Message) (e
 	}()
 	msg.SetContext(inside(ctx, msg)) // the key may depend on the router's context values
 	c.arrived(ctx, d, msg, arrive(msg))
+	if isRedriven(msg) {
+		return errRedriven
+	}
 	return c.identifyMessage(d, msg)
 }
 
@@ -234,7 +240,7 @@ func (c *core) arrived(ctx context.Context, d *delivery, msg *message.Message, f
 func (c *core) letterOf(msg *message.Message) *store.DeadLetter {
 	return &store.DeadLetter{
 		Consumer: c.identity, Topic: message.SubscribeTopicFromCtx(msg.Context()), MessageID: msg.UUID,
-		Metadata: msg.Metadata, Payload: msg.Payload, // handlers change copies of them
+		Metadata: keptMetadata(msg), Payload: msg.Payload, // handlers change copies of them
 	}
 }
 

@@ -59,7 +59,7 @@ func (c *Consumer) commitAndGoOn(ctx context.Context, d *delivery, unit store.Un
 	}
 	msg := d.from.next()
 	d.from.next = nil
-	if msg == nil {
+	if msg == nil || isRedriven(msg) {
 		return unit.Commit(ctx)
 	}
 	next := c.newDelivery(nil)
