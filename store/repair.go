@@ -41,10 +41,9 @@ type Repairs interface {
 	FindLetter(ctx context.Context, id [16]byte) (StoredLetter, error)
 
 	// Redrive appends a letter's message to the outbox, allows its intent to run again and removes the letter, in one
-	// transaction. A relay publishes the message to the letter's topic, so all consumers of that topic get it; one
-	// that keys on the position in the topic treats it as new. kept is how long the message is delayed so that the
-	// broker does not drop it as a duplicate; see [Resending]. Errors: [ErrNoLetter], [ErrClaimTaken], [ErrKeyTaken],
-	// [ErrMessage], [ErrChanged].
+	// transaction. A relay publishes the message to the letter's topic, where other consumers ack it without running;
+	// see [RedriveOrder.Message]. kept is how long the message is delayed so that the broker does not drop it as a
+	// duplicate; see [Resending]. Errors: [ErrNoLetter], [ErrClaimTaken], [ErrKeyTaken], [ErrMessage], [ErrChanged].
 	Redrive(ctx context.Context, order RedriveOrder) (kept time.Duration, err error)
 
 	// DropLetter removes a letter permanently, or returns [ErrNoLetter] or [ErrChanged]. Its claim stays, until its

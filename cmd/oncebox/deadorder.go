@@ -22,8 +22,8 @@ func redriveCommand() *cobra.Command {
 		Short: "Publish dead letters again, oldest first",
 		Long: "Publish dead letters again, oldest first. Pass their ids, or select them with --consumer, --class,\n" +
 			"--topic and --cause. A relay publishes the messages, and every consumer of the topic gets them.\n" +
-			"Consumers that have already handled a message ack it, unless their keys are offsets or sequence numbers: those handle it\n" +
-			"again. The output shows what the other consumers known to this database will do.\n\n" +
+			"Other consumers of oncebox ack them without running. Those of an earlier release, and those of another\n" +
+			"topic named by --to, go by their claims: the output shows what these say.\n\n" +
 			"A letter is refused if its intent has taken effect through another message, or may have. --as-new\n" +
 			"runs it anyway and repeats the effect: a customer may be charged twice.\n\n" +
 			"--forecast and --until refuse letters that have changed since you inspected them. Start with\n" +

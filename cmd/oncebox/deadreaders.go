@@ -166,7 +166,8 @@ func (o othersView) parts() (parts []any) {
 		for _, one := range o.Readers {
 			rows = append(rows, []any{one.Consumer, one.Topic, one.Done, one.New, one.Unknown})
 		}
-		parts = append(parts, rows, "This assumes the same keys as the consumer that dead-lettered them. A consumer with other keys may handle them as new.")
+		parts = append(parts, rows, "The table is for consumers of an earlier release, or of another topic named by --to. The others ack these messages without running.",
+			"This assumes the same keys as the consumer that dead-lettered them. A consumer with other keys may handle them as new.")
 	}
 	for _, topic := range o.Alone {
 		parts = append(parts, fmt.Sprintf("No other consumer of topic %s has reported to this database; whether one elsewhere gets them again can't be known.", orDash(topic)))

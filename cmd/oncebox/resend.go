@@ -48,9 +48,9 @@ func resendCommand() *cobra.Command {
 			"It selects dead letters of class exhausted, and dead outbox messages, by their stored errors. Start\n" +
 			"with --dry-run, and fix each CAUSE first.\n\n" +
 			"Letters are sent as by `oncebox dead redrive`: an intent that has taken effect is refused, and every\n" +
-			"consumer of the topic gets the message. Consumers that have already handled it ack it, unless their\n" +
-			"keys are offsets or sequence numbers: those handle it again. The output shows what the other consumers known to this\n" +
-			"database will do. Outbox messages are sent as by `oncebox outbox retry`, with their original ids.",
+			"consumer of the topic gets the message. Other consumers of oncebox ack it without running. Those of an\n" +
+			"earlier release go by their claims: the output shows what these say. Outbox messages are sent as by\n" +
+			"`oncebox outbox retry`, with their original ids.",
 	}
 	flags := command.Flags()
 	flags.StringVar(&r.topic, "topic", "", "only messages of this topic")
