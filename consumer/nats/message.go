@@ -2,7 +2,6 @@ package nats
 
 import (
 	"fmt"
-	"maps"
 	"strconv"
 	"strings"
 	"time"
@@ -62,7 +61,7 @@ func unmarshal(msg *nats.Msg) (*message.Message, *nats.MsgMetadata, error) {
 }
 
 func build(msg *nats.Msg, stream string, number, delivered uint64, stored time.Time) *message.Message {
-	all := decoded(msg.Header)
+	all := headers.DecodeNATS(msg.Header)
 	metadata := make(message.Metadata, len(all)+6)
 	for name, values := range all {
 		if len(values) > 0 && !reserved(name) {
@@ -90,22 +89,6 @@ func build(msg *nats.Msg, stream string, number, delivered uint64, stored time.T
 	made := message.NewMessage(uuid, msg.Data)
 	made.Metadata = metadata
 	return made
-}
-
-// decoded returns the headers together with those that the outbox's sink has encoded. A value that someone has
-// changed since then is kept.
-func decoded(sent nats.Header) nats.Header {
-	encoded := first(sent[headers.NATSEncoded])
-	if encoded == "" {
-		return sent
-	}
-	all := maps.Clone(sent)
-	for name, values := range headers.ParseNATSEncoded(encoded) {
-		if len(all[name]) == 0 || first(all[name]) == headers.NATSValue(values[0]) {
-			all[name] = values
-		}
-	}
-	return all
 }
 
 func reserved(name string) bool {

@@ -1,6 +1,7 @@
 package headers
 
 import (
+	"maps"
 	"net/url"
 	"strings"
 )
@@ -26,11 +27,14 @@ func IsNATSName(name string) bool {
 	})
 }
 
+// trimmed are the characters that the client removes from both ends of a value.
+const trimmed = " \t\r\n"
+
 var lineBreaks = strings.NewReplacer("\r", " ", "\n", " ")
 
 // NATSValue returns a header's value as the NATS client sends it: trimmed, and on one line.
 func NATSValue(value string) string {
-	value = strings.Trim(value, " \t\r\n")
+	value = strings.Trim(value, trimmed)
 	if strings.ContainsAny(value, "\r\n") {
 		return lineBreaks.Replace(value)
 	}
@@ -40,16 +44,37 @@ func NATSValue(value string) string {
 // sparing escapes only what it must, because a stream limits the size of headers.
 var sparing = strings.NewReplacer("%", "%25", "&", "%26", "=", "%3D", ";", "%3B", "+", "%2B", " ", "+", "\t", "%09", "\r", "%0D", "\n", "%0A")
 
-// AppendNATSEncoded adds a header to the value of [NATSEncoded].
+// In [NATSEncoded], a name with this prefix holds only what was trimmed from both ends of a value, with a bar between.
+const margins = ":"
+
+// AppendNATSEncoded adds a header to the value of [NATSEncoded]. If its name is valid, the header must also be sent
+// as [NATSValue] returns it.
 func AppendNATSEncoded(encoded, name, value string) string {
 	if encoded != "" {
 		encoded += "&"
 	}
+	if before, after, found := strings.Cut(value, NATSValue(value)); found && IsNATSName(name) {
+		name, value = margins+name, before+"|"+after
+	}
 	return encoded + sparing.Replace(name) + "=" + sparing.Replace(value)
 }
 
-// ParseNATSEncoded returns the headers in the value of [NATSEncoded], without any that are malformed.
-func ParseNATSEncoded(encoded string) url.Values {
-	all, _ := url.ParseQuery(encoded)
+// DecodeNATS returns a message's headers as they were before [AppendNATSEncoded]. It does not change sent.
+func DecodeNATS(sent map[string][]string) map[string][]string {
+	if len(sent[NATSEncoded]) == 0 {
+		return sent
+	}
+	all := maps.Clone(sent)
+	encoded, _ := url.ParseQuery(sent[NATSEncoded][0]) // what is malformed is left out
+	for name, values := range encoded {
+		name, areMargins := strings.CutPrefix(name, margins)
+		switch has := sent[name]; {
+		case areMargins && len(has) == 1:
+			before, after, _ := strings.Cut(values[0], "|")
+			all[name] = []string{before + has[0] + after}
+		case !areMargins && (len(has) == 0 || has[0] == NATSValue(values[0])): // else someone has changed it since
+			all[name] = values
+		}
+	}
 	return all
 }

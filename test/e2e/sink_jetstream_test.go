@@ -211,3 +211,14 @@ func TestJetStream_AConnectionThatIsClosedForGoodEndsTheRelay(t *testing.T) {
 	require.ErrorIs(t, err, outbox.ErrClosed)
 	require.ErrorContains(t, err, "MaxReconnects")
 }
+
+func TestJetStream_HeadersThatNATSWouldChangeFitAtTheirLargest(t *testing.T) {
+	t.Parallel()
+	b := setupJetStreamSink(t, os.Getenv("ONCEBOX_NATS_URL"))
+	stream := b.stream(b.name, nil)
+	one, half := out(b.name+".a", "", 1), strings.Repeat("x", store.MaxHeaderBytes/2-20)
+	one.Headers = map[string]string{"trimmed": " " + half + " ", "Заказ": half}
+	require.NoError(t, one.Validate(store.DefaultMaxMessageBytes))
+	require.Equal(t, noErrors(1), b.publish(one))
+	require.Subset(t, map[string]string(b.take(stream, one.Topic, 1)[0].Metadata), one.Headers)
+}

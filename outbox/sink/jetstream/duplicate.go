@@ -13,7 +13,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// A stream drops a message whose Nats-Msg-Id it has seen, whoever sent the first and to whichever subject. So the
+// A stream drops a message whose Nats-Msg-Id it has seen, from any producer and on any subject. So the
 // answer "duplicate" means "published" only if the first copy was this message. Otherwise the message is sent again
 // with a Nats-Msg-Id of its own, which every relay derives alike.
 

@@ -11,10 +11,6 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// longTwin is the length from which an encoded value is not also sent in its trimmed form, so that the headers
-// stay within the 64 KB that a stream allows.
-const longTwin = 1024
-
 // message converts a message. Headers that NATS would refuse or change go into one that consumer/nats decodes.
 func (s *Sink) message(page outbox.Page, one store.Outgoing, origin string) *natsgo.Msg {
 	all := make(natsgo.Header, len(one.Headers)+6)
@@ -23,7 +19,7 @@ func (s *Sink) message(page outbox.Page, one store.Outgoing, origin string) *nat
 	set := func(name, value string) {
 		if sent, named := headers.NATSValue(value), headers.IsNATSName(name); sent != value || !named {
 			encoded = headers.AppendNATSEncoded(encoded, name, value)
-			if value = sent; !named || len(value) >= longTwin {
+			if value = sent; !named {
 				return
 			}
 		}

@@ -1,7 +1,6 @@
 package jetstream
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -27,12 +26,12 @@ type sent struct {
 
 func sentIn(stream jetstream.Stream, sequence uint64, all natsgo.Header) sent {
 	one := sent{sequence: sequence, id: all.Get(natsgo.MsgIdHdr), row: all.Get(headers.NATSRow)}
-	encoded := headers.ParseNATSEncoded(all.Get(headers.NATSEncoded))
+	all = headers.DecodeNATS(all)
 	if one.messageID = one.id; headers.IsNATSOwnID(one.id, one.row) {
-		one.messageID = cmp.Or(encoded.Get(uuidHeader), all.Get(uuidHeader))
+		one.messageID = all.Get(uuidHeader)
 	}
 	if stream.CachedInfo().Config.MaxMsgsPerSubject > 0 {
-		one.key = cmp.Or(encoded.Get(HeaderKey), all.Get(HeaderKey))
+		one.key = all.Get(HeaderKey)
 		one.number, _ = strconv.ParseInt(all.Get(HeaderNumber), 10, 64)
 	}
 	return one
