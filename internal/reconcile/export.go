@@ -13,7 +13,7 @@ import (
 )
 
 // Limits of an export, which is held in memory: 8 bytes and the id for each row, and 16 for each of its
-// keys, references and ids.
+// keys, references and ids. A row of Adyen takes 16 more while the export is read.
 const (
 	// MaxRows bounds its rows.
 	MaxRows = 10_000_000
@@ -79,10 +79,12 @@ func compareLinks(a, b link) int { return bytes.Compare(a.digest[:], b.digest[:]
 // [MaxRows] or [MaxNames].
 func Load(ctx context.Context, from io.Reader, columns statement.Columns) (e *Export, err error) {
 	e = &Export{}
+	var tried tries
 	e.Summary, err = statement.Read(from, columns, func(one statement.Row) error {
 		if len(e.rows) == MaxRows || e.links > MaxNames {
 			return fmt.Errorf("it has more than %d rows, or %d keys, references and ids: export a shorter time", MaxRows, MaxNames)
 		}
+		tried.add(len(e.rows), one.Try)
 		e.add(one)
 		return ctx.Err()
 	})
@@ -92,6 +94,7 @@ func Load(ctx context.Context, from io.Reader, columns statement.Columns) (e *Ex
 	for _, piece := range e.index {
 		slices.SortFunc(piece, compareLinks)
 	}
+	e.weighFailures(tried)
 	return e, nil
 }
 
@@ -143,10 +146,17 @@ func (e *Export) link(by relation, text string) {
 // find returns the rows indexed under text, in no particular order.
 func (e *Export) find(by relation, text string) iter.Seq[*row] {
 	return func(yield func(*row) bool) {
+		e.numbers(by, text)(func(number int) bool { return yield(&e.rows[number]) })
+	}
+}
+
+// numbers is find for the positions of the rows.
+func (e *Export) numbers(by relation, text string) iter.Seq[int] {
+	return func(yield func(int) bool) {
 		sought := linkOf(by, text)
 		piece := e.index[sought.digest[0]]
 		at, _ := slices.BinarySearchFunc(piece, sought, compareLinks)
-		for at < len(piece) && piece[at].digest == sought.digest && yield(&e.rows[piece[at].row]) {
+		for at < len(piece) && piece[at].digest == sought.digest && yield(int(piece[at].row)) {
 			at++
 		}
 	}

@@ -46,7 +46,11 @@ func (c *Comparison) tally(generations, all []call) (sum tally) {
 				}
 			}
 		}
-		sum.paid += count(paid)
+		if c.Export.Bank { // a bank's ids are free text, and do not name kinds
+			sum.paid += len(paid)
+		} else {
+			sum.paid += count(paid)
+		}
 		sum.effects = append(sum.effects, one.effects...)
 	}
 	latest := &generations[len(generations)-1]

@@ -17,6 +17,15 @@ var adyenTypes = newVocabulary(map[meaning]string{
 		ReserveAdjustment, Balancetransfer`,
 })
 
+// adyenStages are the journal types of a try. Adyen itself tries a capture or refund again if it has failed for a technical
+// reason; see https://docs.adyen.com/online-payments/capture/failure-reasons.
+var adyenStages = map[string]stage{
+	"sentforsettle": sent, "settled": settled, "settledbulk": settled, "settledexternally": settled,
+	"settledexternallywithinfo": settled, "capturefailed": failed,
+	"sentforrefund": sent, "refunded": settled, "refundedbulk": settled, "refundedexternally": settled,
+	"refundedexternallywithinfo": settled, "refundfailed": failed,
+}
+
 // adyenReport is the settlement details report or the payment accounting report. Each row of a payment
 // has its Psp Reference and Merchant Reference; those of captures and refunds have their own besides.
 func adyenReport(h *head) *layout {
@@ -26,6 +35,7 @@ func adyenReport(h *head) *layout {
 	payment, journal := h.need("Psp Reference"), h.need("Record Type", "Type", "Status")
 	modification := h.find("Modification Psp Reference", "Modification Reference")
 	ours := h.find("Modification Merchant Reference")
+	date := h.find("Booking Date", "Creation Date")
 	h.need("Merchant Reference")
 	return &layout{
 		format: "Adyen's report", status: journal,
@@ -35,6 +45,7 @@ func adyenReport(h *head) *layout {
 		row: func(c cells) (Row, error) {
 			means := adyenTypes.of(c.at(journal))
 			row := Row{Kind: means.kind, State: means.state, Object: c.at(payment)}
+			row.Try = newTry(adyenStages[fold(c.at(journal))], c.at(modification), c.at(date))
 			if row.Kind == Refund {
 				row.Payment, row.Object = row.Object, c.at(modification)
 				if row.Object == "" { // the report was made without that column

@@ -1,6 +1,11 @@
 package statement
 
-import "strings"
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"strconv"
+	"strings"
+)
 
 const batchGap = "a batch is booked as one sum, without its transfers: take the bank's camt.054, or have them booked singly (BtchBookg false)"
 
@@ -24,6 +29,14 @@ func (b booking) state() State {
 		return Unclear
 	}
 	return Done
+}
+
+// placeID is the id of a transaction that has none of its own: the name of its statement, its position there, and a
+// digest of facts. Banks reuse the names of statements, also across accounts, so the facts have to tell such statements
+// apart. They must be the same in every download, so that a statement that is there twice counts once.
+func placeID(statement string, position int, facts ...string) string {
+	sum := sha256.Sum256([]byte(strings.ToUpper(strings.ReplaceAll(strings.Join(facts, "\n"), " ", ""))))
+	return statement + "#" + strconv.Itoa(position) + "@" + hex.EncodeToString(sum[:6])
 }
 
 // provided returns reference, or "" if it is a bank's placeholder for none.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -21,18 +22,30 @@ type camtReader struct {
 	*reader
 	path               []string
 	value              []byte
-	statement          string
-	entries, details   int // of the file, of the entry
+	page               string // of the message
+	statement          camtStatement
+	balance            camtBalance
+	details            int // of the entry
 	announced          int // transactions of the entry, if it is a batch
 	entry, transaction camtFacts
 	inTransaction      bool
 }
+
+// camtStatement is what tells a statement from others, and is the same in each download.
+type camtStatement struct {
+	id, number, page, account, currency, opening string
+	entries                                      int
+}
+
+// camtBalance is a balance (Bal) of a statement.
+type camtBalance struct{ kind, amount, direction, date string }
 
 // camtFacts are those of an entry, or of a transaction together with its entry's.
 type camtFacts struct {
 	booking
 	direction, status string
 	key, uetr, id     string
+	amount, date, ref string // of the entry
 	text              []string
 }
 
@@ -81,12 +94,17 @@ func (c *camtReader) begin(name string) error {
 		c.Format = "camt.053"
 	case "BkToCstmrDbtCdtNtfctn":
 		c.Format = "camt.054"
+	case "GrpHdr":
+		c.page = ""
 	case "Stmt", "Ntfctn", "Rpt":
 		c.beginRow()
+		c.statement = camtStatement{page: c.page}
+	case "Bal":
+		c.balance = camtBalance{}
 	case "Ntry":
 		c.beginRow()
 		c.entry, c.details, c.announced = camtFacts{}, 0, 0
-		c.entries++
+		c.statement.entries++
 	case "TxDtls":
 		c.beginRow()
 		c.transaction, c.inTransaction = c.entry, true
@@ -112,8 +130,14 @@ func (c *camtReader) end(name string) error {
 		if c.details == 0 {
 			return c.book(c.entry)
 		}
+	case name == "Bal":
+		// Only the opening balance: the others change while the day's report grows.
+		if b := c.balance; b.kind == "opbd" || b.kind == "prcd" {
+			c.statement.opening = b.amount + b.direction + b.date
+		}
 	case last > 0:
 		c.note(c.path[last-1], name)
+		c.notePlace(name)
 	}
 	c.value = c.value[:0]
 	return nil
@@ -126,8 +150,6 @@ func (c *camtReader) note(parent, name string) {
 		facts = &c.transaction
 	}
 	switch parent + "/" + name {
-	case "Stmt/Id", "Ntfctn/Id", "Rpt/Id":
-		c.statement = value()
 	case "Ntry/CdtDbtInd", "TxDtls/CdtDbtInd":
 		facts.direction = fold(value())
 	case "Ntry/Sts", "Sts/Cd":
@@ -159,13 +181,55 @@ func (c *camtReader) note(parent, name string) {
 	}
 }
 
+// notePlace stores the value of an element, if it is part of the id of an entry that has no AcctSvcrRef.
+func (c *camtReader) notePlace(name string) {
+	var into *string
+	parent, within := c.path[len(c.path)-1], func(outer string) bool { return slices.Contains(c.path, outer) }
+	switch parent + "/" + name {
+	case "Stmt/Id", "Ntfctn/Id", "Rpt/Id":
+		into = &c.statement.id
+	case "Stmt/ElctrncSeqNb", "Ntfctn/ElctrncSeqNb", "Rpt/ElctrncSeqNb":
+		into = &c.statement.number
+	case "MsgPgntn/PgNb":
+		into = &c.page
+	case "StmtPgntn/PgNb", "NtfctnPgntn/PgNb", "RptPgntn/PgNb":
+		into = &c.statement.page
+	case "Id/IBAN", "Othr/Id":
+		if within("Acct") && !within("Ownr") && !within("Svcr") {
+			into = &c.statement.account
+		}
+	case "Acct/Ccy":
+		into = &c.statement.currency
+	case "CdOrPrtry/Cd":
+		if within("Bal") {
+			c.balance.kind = fold(string(c.value))
+		}
+	case "Bal/Amt":
+		into = &c.balance.amount
+	case "Bal/CdtDbtInd":
+		into = &c.balance.direction
+	case "Dt/Dt", "Dt/DtTm":
+		into = &c.balance.date
+	case "Ntry/Amt":
+		into = &c.entry.amount
+	case "BookgDt/Dt", "BookgDt/DtTm":
+		into = &c.entry.date
+	case "Ntry/NtryRef":
+		into = &c.entry.ref
+	}
+	if into != nil {
+		*into = tidy(string(c.value))
+	}
+}
+
 func (c *camtReader) book(facts camtFacts) error {
 	if facts.credit = facts.direction == "crdt"; !facts.credit && facts.direction != "dbit" {
 		return errors.New("an entry does not say by CdtDbtInd whether it is a debit: download the file again")
 	}
 	row := Row{Key: cmp.Or(facts.key, facts.uetr), Object: facts.id, State: facts.state()}
 	if row.Object == "" {
-		row.Object = c.statement + "#" + strconv.Itoa(c.entries)
+		s := c.statement
+		row.Object = placeID(s.id, s.entries, s.account, s.currency, s.number, s.page, s.opening, facts.ref, facts.date, facts.direction, facts.amount)
 	}
 	if c.details > 1 && facts.id == c.entry.id {
 		row.Object += "/" + strconv.Itoa(c.details)

@@ -6,7 +6,6 @@ import (
 	"io"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -16,6 +15,8 @@ type mt940Reader struct {
 	field     string   // the tag of the field that is being read
 	open      bool     // a statement lacks its closing balance so far
 	statement string   // its number
+	account   string   // its :25:
+	opening   string   // its opening balance, with the date
 	entries   int      // of the statement
 	entry     string   // the first line of :61:
 	entryLine int      // where that is
@@ -73,7 +74,11 @@ func (m *mt940Reader) take(line string) error {
 		if m.open {
 			return fmt.Errorf("line %d: %w", m.number, errNoBalance)
 		}
-		m.open = true
+		m.open, m.statement, m.account, m.opening, m.entries = true, "", "", "", 0
+	case "25":
+		m.account = line
+	case "60":
+		m.opening = line
 	case "28":
 		m.statement, m.entries = line, 0
 	case "61":
@@ -95,7 +100,8 @@ func (m *mt940Reader) book() error {
 	ours, _, _ := strings.Cut(parts[4], "//")
 	code, purpose, structured := purposeOf(strings.ToUpper(strings.Join(m.details, "")))
 	isCode := func(codes ...string) bool { return slices.Contains(codes, code) }
-	row := Row{Key: endToEndID(purpose), Object: date + ":" + m.statement + "#" + strconv.Itoa(m.entries), State: booking{
+	id := placeID(date+":"+m.statement, m.entries, m.account, m.opening, m.entry)
+	row := Row{Key: endToEndID(purpose), Object: id, State: booking{
 		credit:    mark == "C",
 		collected: kind == "DDT" || isCode("171", "174"),
 		returned:  mark[0] == 'R' || kind == "RTI" || isCode("108", "109", "159") || strings.Contains(purpose, "/RTRN/"),

@@ -16,6 +16,8 @@ type Row struct {
 	// Kind and State are the object's type and status.
 	Kind  Kind
 	State State
+	// Try is set for a row about a capture or refund that may fail and be tried again. Optional.
+	Try Try
 }
 
 // Kind is what a row is about.
@@ -38,7 +40,8 @@ type State uint8
 
 // The states.
 //
-// Invariant: of several rows about one object the greatest state holds, in whatever order they come.
+// Invariant: of several rows about one object the greatest state holds, in whatever order they come. A failure
+// that a later try has made good loses its state first; see [Outcome].
 const (
 	// Unsaid: the format has no status.
 	Unsaid State = iota + 1

@@ -45,7 +45,8 @@ func read(text string, columns statement.Columns) (string, statement.Summary, er
 	kinds, states := []string{"", "payment", "refund", "other"}, strings.Fields("- unsaid pending declined authorized cancelled done refunded reversed unclear")
 	var rows []string
 	summary, err := statement.Read(strings.NewReader(text), columns, func(row statement.Row) error {
-		words := []string{kinds[row.Kind], row.Object, row.Payment, states[row.State]}
+		object, _, _ := strings.Cut(row.Object, "@") // without the digest
+		words := []string{kinds[row.Kind], object, row.Payment, states[row.State]}
 		for _, name := range append([]string{statement.Name(row.Key)}, row.References...) {
 			if strings.HasSuffix(name, referenceA[4:16]) {
 				name = name[:1]
