@@ -11,6 +11,8 @@ TAGS     := -tags failpoint
 FUZZTIME ?= 10s
 ARGS     ?=
 BROKER   ?= nats
+# The commits that are released.
+RELEASES := 1bfadef 1f313ed
 # With FLAKY=file a test that failed runs again, alone, at most twice; the file tells which. More than
 # five failures, a panic or a data race fail at once.
 RERUN     = .bin/gotestsum --format standard-verbose --hide-summary skipped,output --rerun-fails=2 \
@@ -139,7 +141,7 @@ upgrade: ## Replace the processes of a release by those of this tree, under load
 	@$(ENV) -postgres -nats -- go run ./test/upgrade $(ARGS)
 
 .PHONY: check
-check: format vet static test race ## Everything that must pass before a change lands
+check: format vet static api test race ## Everything that must pass before a change lands
 
 .PHONY: format
 format:
@@ -152,6 +154,13 @@ vet:
 .PHONY: static
 static: .bin/staticcheck
 	.bin/staticcheck $(TAGS) $(MODULES)
+
+.PHONY: api
+api: .bin/apidiff ## Check that programs for each release still compile
+	@sh tools/api.sh .bin/apidiff $(RELEASES)
+
+.bin/apidiff: tools/go.mod
+	cd tools && GOWORK=off go build -o ../.bin/apidiff golang.org/x/exp/cmd/apidiff
 
 .bin/staticcheck: tools/go.mod
 	cd tools && GOWORK=off go build -o ../.bin/staticcheck honnef.co/go/tools/cmd/staticcheck

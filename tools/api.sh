@@ -1,0 +1,48 @@
+#!/bin/sh
+# Usage: tools/api.sh APIDIFF RELEASE…
+#
+# Fails if the library has a change that keeps a program for one of the releases from compiling, unless
+# testdata/accepted.txt lists it. A release is a commit. Run it in the root of the repository, as `make api` does.
+set -eu
+apidiff=$(realpath "$1")
+shift
+export GOWORK=off LC_ALL=C
+module=$(go list -m)
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+
+for release in "$@"; do
+	git cat-file -e "$release^{commit}" 2>/dev/null && continue
+	if [ "$(git rev-parse --is-shallow-repository 2>/dev/null)" = true ]; then
+		echo "api: this clone is shallow, and lacks the release $release: run git fetch --unshallow" >&2
+	else
+		echo "api: the release $release is not in the history here: use a full clone of the repository" >&2
+	fi
+	exit 1
+done
+
+"$apidiff" -m -w "$work/now" "$module"
+status=0
+for release in "$@"; do
+	# A release never changes, so its API is read once.
+	before=$apidiff.$release
+	if [ ! -s "$before" ] || [ "$apidiff" -nt "$before" ]; then
+		mkdir "$work/$release"
+		git archive "$release" | tar -x -C "$work/$release"
+		(cd "$work/$release" && "$apidiff" -m -w "$work/before" "$module")
+		mv "$work/before" "$before"
+	fi
+	"$apidiff" -m -incompatible "$before" "$work/now" >"$work/found" 2>"$work/log" || { cat "$work/log" >&2; exit 1; }
+	sed "s/^- /$release /" "$work/found" | sort >"$work/changes"
+	sed -n "/^$release /p" testdata/accepted.txt | sort >"$work/accepted"
+	if comm -23 "$work/changes" "$work/accepted" | grep .; then
+		echo "api: these changes break programs that were written for $release" >&2
+		status=1
+	elif comm -13 "$work/changes" "$work/accepted" | grep .; then
+		echo "api: these changes are no longer found: remove them from testdata/accepted.txt" >&2
+		status=1
+	else
+		echo "api: compatible with $release; accepted changes: $(wc -l <"$work/accepted")"
+	fi
+done
+exit $status
