@@ -24,9 +24,13 @@ const (
 // numbers are doubles, it distinguishes integers beyond 2^53. It refuses duplicate members, invalid UTF-8 and
 // trailing data. Unpaired surrogates, such as "\ud83d" in truncated text, are preserved: they are valid in a
 // fingerprint, but not in a key. Errors never quote the document.
-func ParseJSON(document []byte) (Value, error) {
-	if len(document) > MaxJSONBytes {
-		return Value{}, fmt.Errorf("parse JSON: %d bytes, more than %d", len(document), MaxJSONBytes)
+func ParseJSON(document []byte) (Value, error) { return ParseJSONUpTo(document, MaxJSONBytes) }
+
+// ParseJSONUpTo is [ParseJSON] for a document of up to maxBytes instead of [MaxJSONBytes]. The value can take 40 times
+// as much memory as the document.
+func ParseJSONUpTo(document []byte, maxBytes int) (Value, error) {
+	if len(document) > maxBytes {
+		return Value{}, fmt.Errorf("parse JSON: %d bytes, more than %d", len(document), maxBytes)
 	}
 	if !utf8.Valid(document) {
 		return Value{}, errors.New("parse JSON: not valid UTF-8")
@@ -135,33 +139,36 @@ func (p jsonParser) value(depth int) (Value, error) {
 }
 
 func (p jsonParser) object(depth int) (Value, error) {
-	members := make(map[string]Value)
+	var members []member
+	names := make(map[string]bool)
 	for p.More() {
 		token, err := p.next()
 		name, isName := token.(string)
 		if err != nil || !isName {
 			return Value{}, fmt.Errorf("malformed at byte %d", p.InputOffset())
 		}
-		if _, twice := members[name]; twice {
+		if names[name] {
 			return Value{}, fmt.Errorf("duplicate member at byte %d", p.InputOffset())
 		}
-		if members[name], err = p.value(depth + 1); err != nil {
+		value, err := p.value(depth + 1)
+		if err != nil {
 			return Value{}, err
 		}
+		members, names[name] = append(members, member{name, value}), true
 	}
-	return Value{kind: JSONKind, members: members}, p.closing()
+	return objectOf(members), p.closing()
 }
 
 func (p jsonParser) list(depth int) (Value, error) {
-	list := Value{kind: ListKind}
+	var items []Value
 	for p.More() {
 		item, err := p.value(depth + 1)
 		if err != nil {
 			return Value{}, err
 		}
-		list.items = append(list.items, item)
+		items = append(items, item)
 	}
-	return list, p.closing()
+	return sequenceOf(ListKind, items), p.closing()
 }
 
 func (p jsonParser) closing() error {

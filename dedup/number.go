@@ -14,8 +14,8 @@ var (
 	errOverflow  = errors.New("has more than 400 digits")
 )
 
-// parseNumber reads a JSON number exactly as digits × 10^-scale, in the shortest form: a
-// number without fraction has scale 0. Digits begin with "-" for a negative number.
+// parseNumber reads a JSON number exactly as digits × 10^-scale, in the shortest form: the digits
+// do not end in a zero, unless they are "0" with scale 0. Digits begin with "-" for a negative number.
 func parseNumber(text string) (digits string, scale int, err error) {
 	sign, rest := "", text
 	if strings.HasPrefix(rest, "-") {
@@ -50,16 +50,34 @@ func shorten(sign, digits string, fraction, exponent int) (string, int, error) {
 		return "", 0, errOverflow
 	}
 	scale := fraction - exponent
-	for scale > 0 && strings.HasSuffix(digits, "0") {
+	for strings.HasSuffix(digits, "0") {
 		digits, scale = digits[:len(digits)-1], scale-1
 	}
-	if scale < 0 {
-		digits, scale = digits+strings.Repeat("0", -scale), 0
-	}
-	if len(digits) > maxDigits || scale > maxDigits {
+	if len(digits)-scale > maxDigits || scale > maxDigits {
 		return "", 0, errOverflow
 	}
 	return sign + digits, scale, nil
+}
+
+// allZeros has the longest run of zeros in a number.
+var allZeros = strings.Repeat("0", maxDigits)
+
+// fewZeros is the longest run of zeros that is written out. An int64 has no longer one, so [Int] and [Number] agree.
+const fewZeros = 18
+
+// numberOf returns the value of a result of parseNumber.
+func numberOf(digits string, scale int) Value {
+	unsigned := strings.TrimPrefix(digits, "-")
+	switch leading := scale - len(unsigned); {
+	case -scale > fewZeros:
+		return Value{kind: IntKind, text: digits, zeros: uint16(-scale), zerosAt: uint16(len(digits))}
+	case scale <= 0:
+		return Value{kind: IntKind, text: digits + allZeros[:-scale]}
+	case leading > fewZeros:
+		text := placePoint(digits, len(unsigned))
+		return Value{kind: DecimalKind, text: text, zeros: uint16(leading), zerosAt: uint16(len(text) - len(unsigned))}
+	}
+	return Value{kind: DecimalKind, text: placePoint(digits, scale)}
 }
 
 // placePoint writes digits × 10^-scale with exactly scale digits behind the point.

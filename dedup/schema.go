@@ -99,8 +99,9 @@ func (s Schema) Fingerprint(values map[string]Value) (Fingerprint, error) {
 	if err := s.Validate(); err != nil {
 		return Fingerprint{}, err
 	}
-	sum := s.newHash()
-	writePart(sum, "oncebox fp1", s.Action)
+	into := encoder{sum: s.newHash(), buffer: make([]byte, 0, 256)}
+	into.part("oncebox fp1")
+	into.part(s.Action)
 	fields := slices.SortedFunc(slices.Values(s.Fields), func(a, b Field) int { return strings.Compare(a.Name, b.Name) })
 	known := make(map[string]bool, len(fields))
 	for _, field := range fields {
@@ -109,18 +110,19 @@ func (s Schema) Fingerprint(values map[string]Value) (Fingerprint, error) {
 		if err != nil {
 			return Fingerprint{}, fmt.Errorf("fingerprint: field %q: %w", field.Name, err)
 		}
-		encoded, err := value.encode(nil)
-		if err != nil {
-			return Fingerprint{}, fmt.Errorf("fingerprint: field %q: %w", field.Name, err)
+		if value.invalid() {
+			return Fingerprint{}, fmt.Errorf("fingerprint: field %q: string is not valid UTF-8", field.Name)
 		}
-		writePart(sum, field.Name, string(encoded))
+		into.part(field.Name)
+		into.sized(value)
 	}
 	for name := range values {
 		if !known[name] {
 			return Fingerprint{}, fmt.Errorf("fingerprint: value %q is no field of the schema", name)
 		}
 	}
-	return Fingerprint{version: fp1, sum: [sha256.Size]byte(sum.Sum(nil))}, nil
+	into.flush()
+	return Fingerprint{version: fp1, sum: [sha256.Size]byte(into.sum.Sum(nil))}, nil
 }
 
 func (s Schema) newHash() hash.Hash {
@@ -150,7 +152,7 @@ func (f Field) normalize(v Value) (Value, error) {
 		}
 	}
 	if f.Set && v.kind == ListKind {
-		v.kind = SetKind
+		v = Set(v.within().items...)
 	}
 	if f.Decimal && v.kind != Absent && v.kind != Null {
 		return v.toScale(f.Scale)
@@ -165,7 +167,7 @@ func (v Value) toScale(scale int) (Value, error) {
 	default:
 		return Value{}, fmt.Errorf("is of kind %s, not an amount", v.kind)
 	}
-	digits, has, err := parseNumber(v.text)
+	digits, has, err := parseNumber(v.written())
 	if err != nil {
 		return Value{}, err
 	}

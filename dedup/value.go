@@ -3,12 +3,10 @@ package dedup
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 )
 
 // Kind tells values apart that would print alike: the string "1" and the number 1, a
@@ -41,11 +39,28 @@ func (k Kind) String() string {
 
 // Value is a field's value of one [Kind]. The zero Value is absent.
 type Value struct {
-	kind    Kind
-	text    string           // scalars, in canonical form
-	halves  bool             // text has unpaired surrogates, so it is not valid UTF-8
-	items   []Value          // lists and sets
-	members map[string]Value // JSON objects
+	_      [0]func() // == would compare the addresses of contents
+	kind   Kind
+	halves bool // text has unpaired surrogates, so it is not valid UTF-8
+	// zeros counts those that are left out of a number's text, at the byte zerosAt: 1e399 has 400 digits.
+	zeros, zerosAt uint16
+	text           string    // scalars, in canonical form
+	contents       *contents // lists, sets and JSON objects, unless they are empty
+}
+
+// contents are the values within a value. They never change.
+type contents struct {
+	items   []Value  // of a list; of a set, in the order of their encodings and without repetition
+	members []member // of a JSON object, in the order of their names
+	// size is the number of bytes that they are encoded in.
+	size int64
+	// invalid means that a string among them, at any depth, can't be encoded.
+	invalid bool
+}
+
+type member struct {
+	name  string
+	value Value
 }
 
 // Kind returns the value's kind.
@@ -68,10 +83,7 @@ func Number(text string) (Value, error) {
 	if err != nil {
 		return Value{}, err
 	}
-	if scale == 0 {
-		return Value{kind: IntKind, text: digits}, nil
-	}
-	return Value{kind: DecimalKind, text: placePoint(digits, scale)}, nil
+	return numberOf(digits, scale), nil
 }
 
 // Bool returns a boolean value.
@@ -86,21 +98,70 @@ func Time(t time.Time) Value {
 }
 
 // List returns a sequence, in which order and repetition matter.
-func List(items ...Value) Value { return Value{kind: ListKind, items: slices.Clone(items)} }
+func List(items ...Value) Value { return sequenceOf(ListKind, slices.Clone(items)) }
 
 // Set returns a collection that ignores order and repetition.
-func Set(items ...Value) Value { return Value{kind: SetKind, items: slices.Clone(items)} }
+func Set(items ...Value) Value { return sequenceOf(SetKind, slices.Clone(items)) }
+
+// sequenceOf returns a list or a set, which keeps items.
+func sequenceOf(kind Kind, items []Value) Value {
+	if len(items) == 0 {
+		return Value{kind: kind}
+	}
+	within := &contents{items: items, invalid: slices.ContainsFunc(items, Value.invalid)}
+	if kind == SetKind {
+		slices.SortFunc(items, compareEncoded)
+		within.items = slices.CompactFunc(items, func(a, b Value) bool { return compareEncoded(a, b) == 0 })
+	}
+	for _, item := range within.items {
+		within.size += countBytes + item.size()
+	}
+	return Value{kind: kind, contents: within}
+}
 
 // Object returns a JSON object.
 func Object(members map[string]Value) Value {
-	return Value{kind: JSONKind, members: maps.Clone(members)}
+	all := make([]member, 0, len(members))
+	for name, value := range members {
+		all = append(all, member{name, value})
+	}
+	return objectOf(all)
 }
+
+// objectOf returns a JSON object, which keeps members. Their names must differ.
+func objectOf(members []member) Value {
+	if len(members) == 0 {
+		return Value{kind: JSONKind}
+	}
+	slices.SortFunc(members, func(a, b member) int { return strings.Compare(a.name, b.name) })
+	within := &contents{members: members}
+	for _, one := range members {
+		within.size += countBytes + int64(len(one.name)) + one.value.size()
+		within.invalid = within.invalid || one.value.invalid()
+	}
+	return Value{kind: JSONKind, contents: within}
+}
+
+// within returns the contents, which are empty for a scalar.
+func (v Value) within() *contents {
+	if v.contents == nil {
+		return &noContents
+	}
+	return v.contents
+}
+
+var noContents contents
 
 // Lookup follows a dotted path through objects, such as "order.total". The result is absent if a member is missing or
 // the path crosses a non-object.
 func (v Value) Lookup(path string) Value {
 	for name := range strings.SplitSeq(path, ".") {
-		v = v.members[name]
+		members := v.within().members
+		at, found := slices.BinarySearchFunc(members, name, func(one member, name string) int { return strings.Compare(one.name, name) })
+		if !found {
+			return Value{}
+		}
+		v = members[at].value
 	}
 	return v
 }
@@ -111,58 +172,17 @@ func (v Value) Lookup(path string) Value {
 func (v Value) KeyText() (string, error) {
 	switch v.kind {
 	case StringKind, IntKind:
-		return v.text, nil
+		return v.written(), nil
 	case Absent:
 		return "", errors.New("is missing")
 	}
 	return "", fmt.Errorf("is of kind %s, which can't name an intent", v.kind)
 }
 
-// encode writes the value so that different values are written differently.
-func (v Value) encode(into []byte) ([]byte, error) {
-	into = append(into, byte(v.kind))
-	switch v.kind {
-	case Absent, Null:
-		return into, nil
-	case JSONKind:
-		return v.encodeMembers(into)
-	case ListKind, SetKind:
-		return v.encodeItems(into)
-	case StringKind:
-		if !v.halves && !utf8.ValidString(v.text) {
-			return nil, errors.New("string is not valid UTF-8")
-		}
+// written returns a scalar's text in canonical form.
+func (v Value) written() string {
+	if v.zeros == 0 {
+		return v.text
 	}
-	return appendPart(into, v.text), nil
-}
-
-func (v Value) encodeMembers(into []byte) (_ []byte, err error) {
-	into = appendCount(into, len(v.members))
-	for _, name := range slices.Sorted(maps.Keys(v.members)) {
-		into = appendPart(into, name)
-		if into, err = v.members[name].encode(into); err != nil {
-			return nil, err
-		}
-	}
-	return into, nil
-}
-
-func (v Value) encodeItems(into []byte) ([]byte, error) {
-	encoded := make([]string, len(v.items))
-	for i, item := range v.items {
-		one, err := item.encode(nil)
-		if err != nil {
-			return nil, err
-		}
-		encoded[i] = string(one)
-	}
-	if v.kind == SetKind {
-		slices.Sort(encoded)
-		encoded = slices.Compact(encoded)
-	}
-	into = appendCount(into, len(encoded))
-	for _, one := range encoded {
-		into = appendPart(into, one)
-	}
-	return into, nil
+	return v.text[:v.zerosAt] + allZeros[:v.zeros] + v.text[v.zerosAt:]
 }
