@@ -22,7 +22,7 @@ import (
 const (
 	// DefaultHeader is the header of the IETF's draft, and of most payment providers.
 	DefaultHeader = "Idempotency-Key"
-	// DefaultMaxBodyBytes is the size of the largest body that can be compared as JSON.
+	// DefaultMaxBodyBytes is the size of the largest body that is compared as JSON without Fields.
 	DefaultMaxBodyBytes = dedup.MaxJSONBytes
 )
 
@@ -59,7 +59,8 @@ type Config struct {
 	// Defaults to none.
 	Pepper []byte
 	// MaxBodyBytes limits the request body, which is read into memory. The server's ReadTimeout limits how long
-	// reading takes. Defaults to 1 MiB.
+	// reading takes. Defaults to 1 MiB. Fields apply at any size, and reading them can take 40 times the body's size in
+	// memory. Without them, JSON above 1 MiB is compared byte for byte.
 	MaxBodyBytes int64
 	// KeyReusedStatus is the status for a key that was already used with a different request: 422, as in the IETF
 	// draft, or 409. Defaults to 422.

@@ -44,7 +44,8 @@ func newSchema(pepper []byte, fields ...dedup.Field) dedup.Schema {
 	return dedup.Schema{Action: "http", Fields: fields, Pepper: pepper}
 }
 
-func (g *Guard) fingerprint(r *http.Request, body []byte) (dedup.Fingerprint, error) {
+// fingerprint digests a request. Config.Fields apply to a body of up to fieldsUpTo bytes.
+func (g *Guard) fingerprint(r *http.Request, body []byte, fieldsUpTo int) (dedup.Fingerprint, error) {
 	query := r.URL.RawQuery
 	if values, err := url.ParseQuery(query); err == nil {
 		query = values.Encode() // in the order of names
@@ -55,7 +56,7 @@ func (g *Guard) fingerprint(r *http.Request, body []byte) (dedup.Fingerprint, er
 		"path":   dedup.Bytes([]byte(pathOf(r))),
 		"query":  dedup.Bytes([]byte(query)),
 		"media":  dedup.Bytes([]byte(media)),
-		"body":   g.content(media, parameters["boundary"], body),
+		"body":   g.content(media, parameters["boundary"], body, fieldsUpTo),
 	})
 }
 
@@ -70,11 +71,11 @@ func pathOf(r *http.Request) string {
 }
 
 // content returns the body's value in the fingerprint. JSON is compared by value, since some clients reorder its
-// members on each attempt.
-func (g *Guard) content(media, boundary string, body []byte) dedup.Value {
-	isJSON := media == "application/json" || strings.HasSuffix(media, "+json")
+// members on each attempt. Above dedup.MaxJSONBytes only Config.Fields are, and any other body byte for byte.
+func (g *Guard) content(media, boundary string, body []byte, fieldsUpTo int) dedup.Value {
+	isJSON := (media == "application/json" || strings.HasSuffix(media, "+json")) && len(body) <= dedup.MaxJSONBytes
 	if isJSON || len(g.config.Fields) > 0 {
-		document, err := dedup.ParseJSON(body)
+		document, err := dedup.ParseJSONUpTo(body, fieldsUpTo)
 		if fields, ok := g.fieldsOf(document); ok {
 			return fields
 		} else if isJSON && err == nil {

@@ -3,6 +3,7 @@ package httpguard_test
 import (
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -161,5 +162,37 @@ func TestMiddleware_TheHandlerGetsTheBodyWhole(t *testing.T) {
 		r.Body = io.NopCloser(iotest.TimeoutReader(iotest.OneByteReader(strings.NewReader("123"))))
 	}
 	refused(t, b.send(order(otherKey, broken), read), http.StatusBadRequest, "body_incomplete")
+	b.charged(1)
+}
+
+// large is a request of more than dedup.MaxJSONBytes.
+func large(amount, sentAt int) *http.Request {
+	return order(key, with("application/json", fmt.Sprintf(`{"amount": %d, "sent_at": %d, "scan": %q}`, amount, sentAt, strings.Repeat("x", dedup.MaxJSONBytes))))
+}
+
+func TestMiddleware_FieldsHoldForEachBodyThatIsAccepted(t *testing.T) {
+	t.Parallel()
+	b := setup(t, func(config *httpguard.Config) {
+		config.MaxBodyBytes, config.Fields = 2<<20, []dedup.Field{{Name: "amount"}}
+	})
+	first := b.send(large(1, 1), b.charge)
+	replayed(t, first, b.send(large(1, 2), b.charge))
+	refused(t, b.send(large(2, 1), b.charge), http.StatusUnprocessableEntity, "key_reused")
+	b.charged(1)
+}
+
+// Release 1f313ed stored the digest of such a body's bytes, with or without Fields.
+func TestMiddleware_ALargeBodyThatWasStoredWholeIsKnownAgain(t *testing.T) {
+	t.Parallel()
+	var config httpguard.Config
+	b := setup(t, func(its *httpguard.Config) { its.MaxBodyBytes = 2 << 20; config = *its })
+	first := b.send(large(1, 1), b.charge)
+	require.Equal(t, "01d4ca29ca478610aae99d8054b62a3f0ee445cd02fca190a637fbaeca6cdfa9ad", hex.EncodeToString(b.record(key).Record.Fingerprint.Bytes()))
+	config.Fields = []dedup.Field{{Name: "amount"}}
+	var err error
+	b.Guard, err = httpguard.New(b.store, config)
+	require.NoError(t, err)
+	replayed(t, first, b.send(large(1, 1), b.charge))
+	refused(t, b.send(large(2, 1), b.charge), http.StatusUnprocessableEntity, "key_reused")
 	b.charged(1)
 }

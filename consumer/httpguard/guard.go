@@ -68,13 +68,17 @@ func (g *Guard) serve(w http.ResponseWriter, r *http.Request, next http.Handler)
 	}
 	var made *recording
 	var failure error
-	reply, err := g.do(r.Context(), request, func(ctx context.Context) (store.Answer, error) {
+	work := func(ctx context.Context) (store.Answer, error) {
 		made = newRecording(w, g.config.Answers.MaxBytes)
 		next.ServeHTTP(made, r.WithContext(ctx))
 		made.finish()
 		failure = g.meaning(made.code)
 		return made.answer(g.omitted), failure
-	})
+	}
+	reply, err := g.do(r.Context(), request.Request, work)
+	if made == nil && errors.Is(err, consumer.ErrKeyReused) && request.former.Declared() {
+		reply, err = g.do(r.Context(), consumer.Request{Key: request.Key, Fingerprint: request.former}, work)
+	}
 	switch {
 	case made == nil:
 		return AnsweredReplay, g.replay(w, reply.Answer, err)
@@ -87,8 +91,16 @@ func (g *Guard) serve(w http.ResponseWriter, r *http.Request, next http.Handler)
 	return "", g.problemOf(err)
 }
 
+// intent is a request's key and fingerprint.
+type intent struct {
+	consumer.Request
+	// former is the fingerprint that earlier releases stored for it, if that differs. They ignored Config.Fields in a
+	// body above dedup.MaxJSONBytes.
+	former dedup.Fingerprint
+}
+
 // read returns the request's key and fingerprint.
-func (g *Guard) read(r *http.Request) (request consumer.Request, refused *problem) {
+func (g *Guard) read(r *http.Request) (request intent, refused *problem) {
 	if request.Key, refused = g.keyOf(r); refused != nil {
 		return request, refused
 	}
@@ -97,8 +109,13 @@ func (g *Guard) read(r *http.Request) (request consumer.Request, refused *proble
 		return request, refused
 	}
 	var err error
-	if request.Fingerprint, err = g.fingerprint(r, body); err != nil {
+	if request.Fingerprint, err = g.fingerprint(r, body, len(body)); err != nil {
 		return request, g.problemOf(err)
+	}
+	if len(body) > dedup.MaxJSONBytes && len(g.config.Fields) > 0 {
+		if former, err := g.fingerprint(r, body, dedup.MaxJSONBytes); err == nil && !former.Equal(request.Fingerprint) {
+			request.former = former
+		}
 	}
 	return request, nil
 }

@@ -17,7 +17,7 @@ func (g *Guard) observe(w http.ResponseWriter, r *http.Request, next http.Handle
 	request, refused := g.read(r)
 	if refused != nil { // the handler may still call consumer.Settle
 		g.wouldRefuse(r, refused.Code)
-		request = consumer.Request{Key: dedup.Key{Scope: dedup.Global, ID: rand.Text()}}
+		request.Request = consumer.Request{Key: dedup.Key{Scope: dedup.Global, ID: rand.Text()}}
 	}
 	// The settlement needs the context after the handler, however long that takes.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(r.Context()))
@@ -25,7 +25,7 @@ func (g *Guard) observe(w http.ResponseWriter, r *http.Request, next http.Handle
 	waiting := time.AfterFunc(storeTimeout, cancel)
 	seen := &observed{ResponseWriter: w}
 	ran := false
-	_, err := g.leased.Do(ctx, request, func(ctx context.Context) (store.Answer, error) {
+	_, err := g.leased.Do(ctx, request.Request, func(ctx context.Context) (store.Answer, error) {
 		if ran = waiting.Stop(); !ran {
 			return store.Answer{}, store.ErrUnavailable
 		}
