@@ -11,8 +11,8 @@ import (
 const maxPeekBytes = 64 << 10
 
 // peek returns the start of the response body, if classification needs it, without consuming it.
-func (t *Transport) peek(answer *http.Response) []byte {
-	if !t.profile.readsBody(answer.StatusCode) {
+func (p Profile) peek(answer *http.Response) []byte {
+	if !p.readsBody(answer.StatusCode) {
 		return nil
 	}
 	return readAhead(answer)

@@ -57,15 +57,25 @@ type Attempt struct {
 //
 // Errors are [ErrNoIntent], those of [Ledger], and validation errors of the profile or configuration.
 func Begin(ctx context.Context, profile Profile, config AttemptConfig) (*Attempt, error) {
-	repeatable, _ := profile.repeatable(config.Operation, nil)
-	attempt, err := begin(ctx, profile, config, repeatable)
+	holds := profile.rulesFor(config.Operation, nil)
+	attempt, err := begin(ctx, holds.Profile, opening{AttemptConfig: config, repeatable: holds.repeatable})
 	if err != nil {
 		return nil, fmt.Errorf("begin call to %s: %w", profile.Name, err)
 	}
 	return attempt, nil
 }
 
-func begin(ctx context.Context, profile Profile, config AttemptConfig, repeatable bool) (*Attempt, error) {
+// opening describes a call to begin.
+type opening struct {
+	AttemptConfig
+	repeatable bool
+	// byPath means that the operation is the result of operationOf.
+	byPath bool
+	// former are the parameters as earlier releases stored them, if they differ.
+	former map[string]dedup.Value
+}
+
+func begin(ctx context.Context, profile Profile, config opening) (*Attempt, error) {
 	found, ok := runFrom(ctx)
 	if !ok {
 		return nil, ErrNoIntent
@@ -90,8 +100,18 @@ func begin(ctx context.Context, profile Profile, config AttemptConfig, repeatabl
 		return nil, err
 	}
 	call := Call{Provider: profile.Name, Step: step, Operation: config.Operation, Key: derived, Parameters: parameters, Reference: reference}
-	call.Window, call.SuccessWindow = profile.windows(repeatable)
+	call.Window, call.SuccessWindow = profile.windows(config.repeatable)
+	if config.byPath {
+		if err := found.checkIDs(ctx, call); err != nil {
+			return nil, err
+		}
+	}
 	key, err := found.intent.Ledger.Open(ctx, call)
+	if errors.Is(err, ErrParametersDiffer) && config.former != nil {
+		if call.Parameters, err = digestParameters(config.former); err == nil {
+			key, err = found.intent.Ledger.Open(ctx, call)
+		}
+	}
 	if errors.Is(err, ErrWindowOver) {
 		err = profile.withFind(err)
 	}
@@ -102,7 +122,7 @@ func begin(ctx context.Context, profile Profile, config AttemptConfig, repeatabl
 	found.tally.open(call)
 	attempt := &Attempt{
 		call: call, key: key, ledger: found.intent.Ledger, tally: found.tally, keepsFailures: profile.KeepsFailures == Yes,
-		once: !repeatable || profile.RemembersErrors != Yes || profile.Replay == NoReplay,
+		once: !config.repeatable || profile.RemembersErrors != Yes || profile.Replay == NoReplay,
 	}
 	if err := profile.checkKey(key); err != nil {
 		return nil, errors.Join(fmt.Errorf("kept key: %w", err), attempt.End(ctx, Rejected))

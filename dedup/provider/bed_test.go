@@ -61,6 +61,18 @@ func (l *ledger) Entry(_ context.Context, call provider.Call) (provider.Entry, e
 	return l.calls[call.String()], nil
 }
 
+func (l *ledger) Entries(_ context.Context, name, step string) (map[string]provider.Entry, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	entries := make(map[string]provider.Entry)
+	for call, made := range l.calls {
+		if operation, is := strings.CutPrefix(call, provider.Call{Provider: name, Step: step}.String()); is && !strings.Contains(operation, ": ") {
+			entries[operation] = made
+		}
+	}
+	return entries, nil
+}
+
 func (l *ledger) last() provider.Outcome {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -38,6 +38,13 @@ type History interface {
 	Entry(ctx context.Context, call Call) (Entry, error)
 }
 
+// Inventory is a [Ledger] that can list its entries. Without it, a [Transport] does not detect that an id without a
+// digit in a request's path differs from that of an earlier run.
+type Inventory interface {
+	// Entries returns the entries of a provider's calls in one step of this generation, by operation.
+	Entries(ctx context.Context, provider, step string) (map[string]Entry, error)
+}
+
 // Call describes a provider call to a ledger. Provider, Step and Operation identify it within a generation, and are
 // the only fields that formatting prints.
 type Call struct {

@@ -63,6 +63,10 @@ func (r Repeat) validate() error {
 
 // Profile describes one API of a provider. Start from a constructor such as [StripeV1], and override what differs for
 // your account.
+//
+// With a profile of Stripe or PayPal, a call to another API of that provider is also bound by that API's profile, and
+// by the shorter of the two windows. A call to a path of PayPal's that no profile describes is never repeated if it
+// may have taken effect, unless Repeatable lists it.
 type Profile struct {
 	// Name identifies the provider in the ledger. After a rename, repeated calls count as new. Required, at most 64
 	// bytes.
@@ -125,6 +129,9 @@ type Profile struct {
 	// Source is where these facts come from. SourceDate is when it was published, or else read: year, month and
 	// optionally day. Required.
 	Source, SourceDate string
+
+	// builtIn is the name that the constructor gave, for providers with several APIs. It outlasts a change of Name.
+	builtIn string
 }
 
 // Validate reports every field that is missing or wrong, each by its name.

@@ -23,9 +23,12 @@ func Profiles() []Profile {
 // StripeV1 returns the profile of Stripe's /v1 API. Keys are shared by all endpoints of an account and mode. A 500 is
 // stored and replayed, and leaves the outcome unknown. A 400 may be stored too; a corrected call then needs a new
 // generation.
+//
+// A payment intent that is answered with 200 is Completed, but paid only if its status is succeeded. With
+// requires_action, processing or requires_capture it is not paid yet, so the handler must read the status.
 func StripeV1() Profile {
 	return Profile{
-		Name: "stripe-v1", Header: "Idempotency-Key", Form: UUIDForm, MaxBytes: 255,
+		Name: "stripe-v1", builtIn: "stripe-v1", Header: "Idempotency-Key", Form: UUIDForm, MaxBytes: 255,
 		Window: day, Margin: time.Hour,
 		Replay: OriginalAnswer, ReplayHeader: "Idempotent-Replayed", KeepsFailures: Yes, RemembersErrors: Yes, ComparesParameters: Yes,
 		Signs: []Sign{
@@ -38,15 +41,16 @@ func StripeV1() Profile {
 			{Header: "Stripe-Should-Retry", Value: "false", Means: Unknown, Final: true},
 			{Header: "Idempotent-Replayed", Value: "true", Means: Unknown, Final: true},
 		},
-		Decline: "402", Find: "GET /v1/events has the key as request.idempotency_key, for 30 days",
-		Source: "https://docs.stripe.com/api/idempotent_requests", SourceDate: "2026-09-30",
+		Decline: "402; a 200 is paid only with status succeeded",
+		Find:    "GET /v1/events has the key as request.idempotency_key, for 30 days",
+		Source:  "https://docs.stripe.com/api/idempotent_requests", SourceDate: "2026-09-30",
 	}
 }
 
 // StripeV2 returns the profile of Stripe's /v2 API. A repeated call finishes what the first left undone.
 func StripeV2() Profile {
 	return Profile{
-		Name: "stripe-v2", Header: "Idempotency-Key", Form: UUIDForm, MaxBytes: 255,
+		Name: "stripe-v2", builtIn: "stripe-v2", Header: "Idempotency-Key", Form: UUIDForm, MaxBytes: 255,
 		Window: 30 * day, Margin: time.Hour,
 		Replay: CurrentState, KeepsFailures: No, RemembersErrors: Yes, ComparesParameters: Yes,
 		Signs: []Sign{

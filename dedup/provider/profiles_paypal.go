@@ -113,7 +113,7 @@ func payPal(name string, window, margin time.Duration) Profile {
 		}
 	}
 	return Profile{
-		Name: name, Header: "PayPal-Request-Id", Form: UUIDForm, MinBytes: 1, MaxBytes: 38,
+		Name: name, builtIn: name, Header: "PayPal-Request-Id", Form: UUIDForm, MinBytes: 1, MaxBytes: 38,
 		Window: window, Margin: margin,
 		Replay: CurrentState, RemembersErrors: Yes, ComparesParameters: Yes,
 		Signs:  signs,

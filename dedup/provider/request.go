@@ -77,9 +77,26 @@ func dropHeaders(header http.Header, names ...string) {
 	}
 }
 
+// headerValues returns the values of the named headers, however their names are written.
+func headerValues(header http.Header, names []string) dedup.Value {
+	all := make([]dedup.Value, len(names))
+	for i, name := range names {
+		var values []dedup.Value
+		for present, texts := range header {
+			for _, text := range texts {
+				if strings.EqualFold(present, name) && text != "" {
+					values = append(values, dedup.Bytes([]byte(text)))
+				}
+			}
+		}
+		all[i] = dedup.Set(values...)
+	}
+	return dedup.List(all...)
+}
+
 // operationOf returns the request's method and path, with * for each segment that has a digit. Such a segment may be
 // an id, or a version that an SDK upgrade changes. The parameters detect a difference between tries; in the operation
-// it would produce a new key.
+// it would produce a new key. For ids without a digit, see [run.checkIDs].
 func operationOf(req *http.Request) string {
 	parts := strings.Split(req.URL.EscapedPath(), "/")
 	for i, part := range parts {

@@ -68,6 +68,19 @@ func (t *tally) all(holds func(Outcome) bool) bool {
 	return true
 }
 
+// entries returns this run's calls of a step, by operation.
+func (t *tally) entries(provider, step string) map[string]Entry {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	found := make(map[string]Entry)
+	for id, made := range t.calls {
+		if id.provider == provider && id.step == step {
+			found[id.operation] = made
+		}
+	}
+	return found
+}
+
 func (t *tally) latest() reply {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -25,11 +25,13 @@ type TransportConfig struct {
 	// Secret makes keys unguessable; at least 16 bytes. Changing it does not affect stored keys. Optional.
 	Secret []byte
 	// Operation names what a request does, the same on every run. Defaults to method and path,
-	// with * for each part of the path that has a digit.
+	// with * for each part of the path that has a digit. With the default, a retry that has another id in its
+	// path fails with [ErrParametersDiffer].
 	Operation func(req *http.Request) string
 	// Parameters returns the values that must be equal on every try. Use body, since req.Body is already consumed.
 	// Defaults to method, path, query and body, ignoring the order of JSON members and form fields. Set it if the SDK
-	// sends times, its own version, or values that could be guessed from a digest.
+	// sends times, its own version, or values that could be guessed from a digest. The account that a request to
+	// Stripe names, by Stripe-Account or Stripe-Context, is always compared.
 	Parameters func(req *http.Request, body []byte) (map[string]dedup.Value, error)
 	// Harmless reports whether a request has no effect despite its method, such as a search by POST. Such requests
 	// pass through unchanged, as GET, HEAD, OPTIONS, TRACE and OAuth token requests always do. Optional.
@@ -66,6 +68,8 @@ type Transport struct {
 	config  TransportConfig
 	// strict means that the whole request is compared, so that each try has the same reference.
 	strict bool
+	// byPath means that operations are named after their paths.
+	byPath bool
 }
 
 var _ http.RoundTripper = (*Transport)(nil)
@@ -83,7 +87,7 @@ func NewTransport(profile Profile, config TransportConfig) (*Transport, error) {
 	if err := errors.Join(wrong...); err != nil {
 		return nil, fmt.Errorf("new transport: %w", err)
 	}
-	return &Transport{profile: profile, config: config.withDefaults(), strict: config.Parameters == nil}, nil
+	return &Transport{profile: profile, config: config.withDefaults(), strict: config.Parameters == nil, byPath: config.Operation == nil}, nil
 }
 
 // Format prints only the provider's name, for every verb, because the configuration holds a secret.
@@ -106,9 +110,9 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 		return t.config.Base.RoundTrip(sent)
 	}
 	own, _ := Reference(req.Context()) // without an intent there is no call
-	repeatable, reference := t.profile.repeatable(req.Method+" "+req.URL.EscapedPath(), body)
-	foreign := reference != "" && reference != own
-	attempt, err := t.begin(req, body, repeatable && (t.strict || !foreign))
+	holds := t.profile.rulesFor(req.Method+" "+req.URL.EscapedPath(), body)
+	foreign := holds.reference != "" && holds.reference != own
+	attempt, err := t.begin(req, body, holds.Profile, holds.repeatable && (t.strict || !foreign))
 	if err != nil {
 		return nil, fmt.Errorf("call %s: %w", t.profile.Name, err)
 	}
@@ -117,7 +121,7 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 	dropHeaders(sent.Header, t.profile.Header)
 	sent.Header.Set(t.profile.Header, attempt.Key())
-	return t.send(req.Context(), sent, attempt, foreign)
+	return t.send(req.Context(), sent, holds.Profile, attempt, foreign)
 }
 
 // keyOf returns the key that the caller has set, or "". Some SDKs don't canonicalize header names.
@@ -130,26 +134,38 @@ func (t *Transport) keyOf(req *http.Request) string {
 	return ""
 }
 
-func (t *Transport) begin(req *http.Request, body []byte, repeatable bool) (*Attempt, error) {
+func (t *Transport) begin(req *http.Request, body []byte, profile Profile, repeatable bool) (*Attempt, error) {
 	parameters, err := t.config.Parameters(req, body)
 	if err != nil {
 		return nil, fmt.Errorf("Parameters: %w", err)
 	}
-	if t.profile.Regional {
-		regional := map[string]dedup.Value{}
-		maps.Copy(regional, parameters)
-		regional["host"] = dedup.String(req.URL.Host)
-		parameters = regional
+	if profile.Regional {
+		parameters = with(parameters, "host", dedup.String(req.URL.Host))
 	}
-	return begin(req.Context(), t.profile, AttemptConfig{
-		Operation: t.config.Operation(req), Parameters: parameters, Secret: t.config.Secret,
-	}, repeatable)
+	call := opening{
+		AttemptConfig: AttemptConfig{Operation: t.config.Operation(req), Parameters: parameters, Secret: t.config.Secret},
+		repeatable:    repeatable, byPath: t.byPath,
+	}
+	// Invariant: the account counts even if no header names one. Otherwise such a call would look like one of a
+	// release that did not compare accounts, and its retry could go to any account.
+	if headers := familyOf(profile.builtIn).accounts; len(headers) > 0 && len(parameters) > 0 {
+		call.former, call.Parameters = parameters, with(parameters, "oncebox account", headerValues(req.Header, headers))
+	}
+	return begin(req.Context(), profile, call)
+}
+
+// with returns a copy of parameters that has one more.
+func with(parameters map[string]dedup.Value, name string, value dedup.Value) map[string]dedup.Value {
+	all := map[string]dedup.Value{}
+	maps.Copy(all, parameters)
+	all[name] = value
+	return all
 }
 
 // send makes the request and records the outcome. If recording fails, the answer is still returned: the ledger keeps
 // the outcome as unknown, for the next run to resolve. foreign means that the provider may know the reference from
 // another intent's call.
-func (t *Transport) send(ctx context.Context, call *http.Request, attempt *Attempt, foreign bool) (*http.Response, error) {
+func (t *Transport) send(ctx context.Context, call *http.Request, profile Profile, attempt *Attempt, foreign bool) (*http.Response, error) {
 	sent, seen := watch(call, t.config.Base)
 	if attempt.once {
 		seen.sendOnce(sent)
@@ -163,13 +179,13 @@ func (t *Transport) send(ctx context.Context, call *http.Request, attempt *Attem
 		_ = attempt.End(ctx, outcome)
 		return answer, err
 	}
-	outcome, final := t.profile.classify(answer.StatusCode, answer.Header, t.peek(answer))
+	outcome, final := profile.classify(answer.StatusCode, answer.Header, profile.peek(answer))
 	outcome = seen.outcome(outcome, attempt.once)
-	if t.profile.Recall != nil && answer.StatusCode == http.StatusConflict && !outcome.Settled() {
+	if profile.Recall != nil && answer.StatusCode == http.StatusConflict && !outcome.Settled() {
 		readAhead(answer) // which frees its connection: there may be no other
 		if first := t.recall(call, attempt.Key()); first != nil {
 			_ = answer.Body.Close()
-			answer, outcome = first, replayed(t.profile.Classify(first.StatusCode, first.Header, t.peek(first)))
+			answer, outcome = first, replayed(profile.Classify(first.StatusCode, first.Header, profile.peek(first)))
 			final = outcome == Unknown
 		}
 	}
@@ -178,7 +194,7 @@ func (t *Transport) send(ctx context.Context, call *http.Request, attempt *Attem
 	}
 	said := reply{outcome: outcome, delay: retryAfter(answer.Header)}
 	if final {
-		said.cause = t.profile.withFind(ErrFinalError)
+		said.cause = profile.withFind(ErrFinalError)
 	}
 	_ = attempt.end(ctx, said)
 	return answer, nil

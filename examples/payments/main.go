@@ -83,8 +83,12 @@ func pay(client sdk) message.NoPublishHandlerFunc {
 		if err != nil {
 			return err
 		}
-		if err := client.charge(ctx, order, reference); err != nil {
+		status, err := client.charge(ctx, order, reference)
+		if err != nil {
 			return provider.Mark(ctx, err) // declined: permanent; in flight: later; …
+		}
+		if status != "succeeded" {
+			return nil // not paid, or not yet: book it when the provider's webhook says that it is
 		}
 		return consumer.Settle(ctx, book(order))
 	}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/examples/internal/shop"
+	"github.com/oncebox/oncebox/internal/fakeprovider"
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
@@ -37,7 +38,7 @@ func play(ctx context.Context) error {
 	told := post{Schema: tables.Schema, URLs: make(map[string]string)}
 	for _, till := range tills {
 		defer till.fake.Close()
-		told.URLs[till.Name] = till.fake.URL
+		told.URLs[till.Name] = till.fake.URL + fakeprovider.Paths(till.Name)[0]
 		if err := makeQueue(ctx, tables.Pool, till.Name); err != nil {
 			return err
 		}

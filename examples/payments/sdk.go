@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 )
 
@@ -18,13 +17,15 @@ type sdk struct {
 	url    string
 }
 
-func (s sdk) charge(ctx context.Context, order, reference string) error {
-	return s.post(ctx, "/v1/payments", map[string]any{"amount": cents, "currency": "EUR", "intent": order, "reference": reference})
+// charge returns the status of the payment. As with real SDKs, no error does not mean that it is paid.
+func (s sdk) charge(ctx context.Context, order, reference string) (status string, err error) {
+	return s.post(ctx, map[string]any{"amount": cents, "currency": "EUR", "intent": order, "reference": reference})
 }
 
-// find returns the ID of the payment with this reference, or "" if there is none.
+// find returns the ID of the payment with this reference, or "" if there is none. The fakes list only payments that
+// have succeeded. Real providers also list others, so read the status there.
 func (s sdk) find(ctx context.Context, reference string) (id string, err error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, s.url+"/v1/payments?reference="+reference, nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, s.url+"?reference="+reference, nil)
 	if err != nil {
 		return "", err
 	}
@@ -46,27 +47,29 @@ func (s sdk) find(ctx context.Context, reference string) (id string, err error) 
 }
 
 func (s sdk) transfer(ctx context.Context, order, endToEndID string) error {
-	return s.post(ctx, "/transfers", map[string]any{"amount": cents, "currency": "EUR", "intent": order, "EndToEndId": endToEndID})
+	_, err := s.post(ctx, map[string]any{"amount": cents, "currency": "EUR", "intent": order, "EndToEndId": endToEndID})
+	return err
 }
 
-func (s sdk) post(ctx context.Context, path string, document map[string]any) error {
+func (s sdk) post(ctx context.Context, document map[string]any) (status string, err error) {
 	body, err := json.Marshal(document)
 	if err != nil {
-		return err
+		return "", err
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, s.url+path, bytes.NewReader(body))
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, s.url, bytes.NewReader(body))
 	if err != nil {
-		return err
+		return "", err
 	}
 	request.Header.Set("Content-Type", "application/json")
 	answer, err := s.client.Do(request)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer answer.Body.Close()
-	_, _ = io.Copy(io.Discard, answer.Body) // so that the connection is used again
+	var payment struct{ Status string }
+	err = json.NewDecoder(answer.Body).Decode(&payment)
 	if answer.StatusCode >= http.StatusMultipleChoices {
-		return fmt.Errorf("%s answers %s", path, answer.Status)
+		return "", fmt.Errorf("payments answers %s", answer.Status)
 	}
-	return nil
+	return payment.Status, err
 }

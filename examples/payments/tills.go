@@ -60,7 +60,7 @@ func openTills(ctx context.Context, victim worker) ([]till, error) {
 			}
 		}
 		var err error
-		if till.fake, err = fakeprovider.Start(till.Profile, fakeprovider.Config{OnCharge: onCharge}); err != nil {
+		if till.fake, err = fakeprovider.Start(till.Profile, fakeprovider.Config{OnCharge: onCharge, Status: "succeeded"}); err != nil {
 			return nil, err
 		}
 		till.fake.Plan(till.nasty, till.faults...)

@@ -19,7 +19,7 @@ const lease = 2 * time.Second
 // post holds a worker process's configuration and connections.
 type post struct {
 	Schema string            // of the tables
-	URLs   map[string]string // of the providers
+	URLs   map[string]string // where the providers take payments
 
 	pool  *pgxpool.Pool
 	queue message.Subscriber

@@ -17,6 +17,16 @@ func Paths(name string) []string {
 		return []string{"/v2.01/shop/payins/card/direct"}
 	case "paypal-payouts":
 		return []string{"/v1/payments/payouts"}
+	case "paypal-payments-v2":
+		return []string{"/v2/payments/authorizations/1/capture"}
+	case "paypal-vault-v3":
+		return []string{"/v3/vault/payment-tokens"}
+	case "paypal-subscriptions":
+		return []string{"/v1/billing/subscriptions"}
+	case "paypal-catalog":
+		return []string{"/v1/catalogs/products"}
+	case "stripe-v2":
+		return []string{"/v2/payments"}
 	}
 	return []string{"/v1/payments"}
 }

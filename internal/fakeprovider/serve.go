@@ -107,7 +107,7 @@ func (s *Server) work(asked request, fault Fault) (answer, Charge) {
 	if fault == ChargeAndBreak {
 		return s.dialect.broken, made
 	}
-	return s.dialect.success(made, "pending"), made
+	return s.dialect.success(made, cmp.Or(s.config.Status, "pending")), made
 }
 
 // repeat answers a request whose key is known.
@@ -122,7 +122,7 @@ func (s *Server) repeat(known memory, asked request) answer {
 	}
 	told := known.first
 	if s.profile.Replay == provider.CurrentState && known.made.ID != "" {
-		told = s.dialect.success(known.made, "completed")
+		told = s.dialect.success(known.made, cmp.Or(s.config.Status, "completed"))
 	}
 	if s.profile.ReplayHeader != "" {
 		told = told.with(s.profile.ReplayHeader, "true")

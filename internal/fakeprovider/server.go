@@ -19,6 +19,8 @@ type Config struct {
 	Address string
 	// OnCharge is called after a charge and before its answer, which is the moment to kill the client. Optional.
 	OnCharge func(Charge)
+	// Status is that of a charge in answers. Defaults to pending, and to completed in a replay of the current state.
+	Status string
 }
 
 // Server is a fake provider. It is safe for concurrent use.

@@ -1,0 +1,62 @@
+package provider
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// An id without a digit stays in the default operation, and so in the key. That can't change, since every release must
+// derive the same key. A call whose path has another such id is therefore detected here, by the calls before it.
+
+// lettersID matches ids that can occur without a digit, and no name of an operation, be it in snake_case or camelCase.
+var lettersID = regexp.MustCompile(`^\*$` + // an id with a digit
+	`|^[a-z_]+_[a-z]*[A-Z]` + // cus_NffrFeUfNVxHib at Stripe
+	`|[A-Z]{2}` + // the references of Adyen, PayPal and GoCardless
+	`|_[a-z]{20}` + // pay_ and Base32 at Checkout.com
+	`|@`) // an email address
+
+// alike reports whether two default operations differ only in ids.
+func alike(one, other string) bool {
+	first, second := strings.Split(one, "/"), strings.Split(other, "/")
+	return one != other && first[0] == second[0] && slices.EqualFunc(first[1:], second[1:], func(a, b string) bool {
+		return a == b || lettersID.MatchString(a) && lettersID.MatchString(b)
+	})
+}
+
+// checkIDs returns [ErrParametersDiffer] if call is new, and may be the retry of a call that had other ids in its path.
+// It is no such retry if this run has made the other call too, and has not lost the answer.
+func (r run) checkIDs(ctx context.Context, call Call) error {
+	ours := r.tally.entries(call.Provider, call.Step)
+	var stored map[string]Entry
+	if inventory, has := r.intent.Ledger.(Inventory); has && !r.intent.Fresh {
+		var err error
+		if stored, err = inventory.Entries(ctx, call.Provider, call.Step); err != nil {
+			r.tally.refuse(call, err)
+			return fmt.Errorf("read earlier calls: %w", err)
+		}
+	}
+	mayHaveEffect := func(made Entry) bool { return made.Fate() != "" && !made.Fate().Harmless() }
+	if mayHaveEffect(stored[call.Operation]) || mayHaveEffect(ours[call.Operation]) {
+		return nil // it has a key already, and the ledger compares its parameters
+	}
+	refuse := func(operation string) error {
+		call.Operation = operation // the call whose outcome stays unknown
+		r.tally.refuse(call, ErrParametersDiffer)
+		return ErrParametersDiffer
+	}
+	for operation, made := range stored {
+		if _, repeated := ours[operation]; !repeated && mayHaveEffect(made) && alike(operation, call.Operation) {
+			return refuse(operation)
+		}
+	}
+	for operation, made := range ours {
+		lost := made.Known != "" && !made.Fate().Settled() || made.Known == Rejected && mayHaveEffect(stored[operation])
+		if lost && alike(operation, call.Operation) {
+			return refuse(operation)
+		}
+	}
+	return nil
+}
