@@ -38,6 +38,18 @@ func (c calls) Entry(ctx context.Context, call provider.Call) (provider.Entry, e
 	return provider.Entry{}, err
 }
 
+// Entries returns the stored entries of a step's calls; see [provider.Inventory].
+func (c calls) Entries(ctx context.Context, name, step string) (map[string]provider.Entry, error) {
+	all, err := c.store.Calls(ctx, c.lease.ClaimID)
+	entries := make(map[string]provider.Entry)
+	for _, one := range callsOf(all, c.lease.Generation) {
+		if one.Provider == name && one.Step == step {
+			entries[one.Operation] = one.Entry
+		}
+	}
+	return entries, err
+}
+
 // evidence is what a failed run knows about effects outside the database.
 type evidence struct {
 	// fresh means that no earlier run of this generation can have had an effect.
