@@ -89,7 +89,7 @@ func TestCompare_AFailureAtAdyenHoldsUnlessALaterTrySucceeds(t *testing.T) {
 		"refunded again":                     {"SentForRefund 13,RefundFailed 14,SentForRefund 15,Refunded 16", ""},
 		"a refund that failed in the end":    {"SentForRefund 13,Refunded 14,RefundFailed 15", "reversed"},
 	} {
-		for _, date := range []string{"2026-01-%s 09:00:00", "%s.01.26 09:00", "%s/01/2026", "1/%s/2026 9:00 PM"} {
+		for _, date := range []string{"2026-01-%s 09:00:00", "%s.01.26 09:00", "%s/01/2026", "1/%s/2026 9:00 PM", "%s-Jan-26 09:00", "January %s 2026", "460%s.375"} {
 			t.Run(fact, func(t *testing.T) {
 				var rows []string
 				for row := range strings.SplitSeq(one.rows, ",") {

@@ -2,8 +2,11 @@ package statement
 
 import (
 	"hash/crc32"
+	"math"
 	"regexp"
 	"strconv"
+	"strings"
+	"time"
 )
 
 // Try describes a row about a capture or refund that the provider may try again after it has failed. Whether such a
@@ -67,8 +70,31 @@ type moment [2]uint32
 
 var dateAndTime = regexp.MustCompile(`^(\d{1,4})([-./])(\d\d?)[-./](\d{1,4})(?:[ Tt,]+(\d\d?):(\d\d)(?::(\d\d))?(?:\.\d+)? ?([AaPp][Mm])?[Zz]?)?$`)
 
+// Dates as spreadsheets also save them: with the English name of the month, or as days since 1899-12-30.
+var (
+	dayAndMonth = regexp.MustCompile(`^(?:(\d\d?)[- ]([A-Za-z]{3})[a-z]*|([A-Za-z]{3})[a-z]* (\d\d?),?)[- ](\d{4}|\d\d)\b(.*)`)
+	serialDate  = regexp.MustCompile(`^\d{5}([.,]\d+)?$`)
+)
+
+// inNumbers rewrites such a date so that dateAndTime matches it. It returns any other text unchanged.
+func inNumbers(date string) string {
+	if serialDate.MatchString(date) {
+		days, _ := strconv.ParseFloat(strings.Replace(date, ",", ".", 1), 64)
+		return time.Date(1899, 12, 30, 0, 0, 0, 0, time.UTC).Add(time.Duration(math.Round(days*86400)) * time.Second).Format(time.DateTime)
+	}
+	if parts := dayAndMonth.FindStringSubmatch(date); parts != nil {
+		if month, err := time.Parse("Jan", parts[2]+parts[3]); err == nil {
+			return parts[1] + parts[4] + month.Format(".1.") + parts[5] + parts[6]
+		}
+	}
+	return date
+}
+
 func momentOf(date string) moment {
 	parts := dateAndTime.FindStringSubmatch(date)
+	if parts == nil {
+		parts = dateAndTime.FindStringSubmatch(inNumbers(date))
+	}
 	if parts == nil {
 		return moment{}
 	}
