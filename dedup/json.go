@@ -26,7 +26,7 @@ const (
 // fingerprint, but not in a key. Errors never quote the document.
 func ParseJSON(document []byte) (Value, error) { return ParseJSONUpTo(document, MaxJSONBytes) }
 
-// ParseJSONUpTo is [ParseJSON] for a document of up to maxBytes instead of [MaxJSONBytes]. The value can take 40 times
+// ParseJSONUpTo is [ParseJSON] for a document of up to maxBytes instead of [MaxJSONBytes]. The value can take 70 times
 // as much memory as the document.
 func ParseJSONUpTo(document []byte, maxBytes int) (Value, error) {
 	if len(document) > maxBytes {

@@ -59,7 +59,7 @@ type Config struct {
 	// Defaults to none.
 	Pepper []byte
 	// MaxBodyBytes limits the request body, which is read into memory. The server's ReadTimeout limits how long
-	// reading takes. Defaults to 1 MiB. Fields apply at any size, and reading them can take 40 times the body's size in
+	// reading takes. Defaults to 1 MiB. Fields apply at any size, and reading them can take 70 times the body's size in
 	// memory. Without them, JSON above 1 MiB is compared byte for byte.
 	MaxBodyBytes int64
 	// KeyReusedStatus is the status for a key that was already used with a different request: 422, as in the IETF
