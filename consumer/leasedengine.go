@@ -272,6 +272,7 @@ func (l *Leased) run(ctx context.Context, e *effort, o *owned, fresh bool) error
 	handlerCtx = context.WithValue(handlerCtx, settlementKey{}, &writes)
 	handlerCtx = provider.WithIntent(handlerCtx, provider.Intent{
 		Consumer: l.config.Name, Key: e.key, Generation: o.lease.Generation, Fresh: fresh, Ledger: calls{l.store, o.lease},
+		Namespace: o.lease.Namespace,
 	})
 	var err error
 	l.whileBeating(handlerCtx, o, cancel, func() { err = l.work(handlerCtx, e) })

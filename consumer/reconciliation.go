@@ -133,7 +133,7 @@ func (r *Reconciliation) resolve(ctx context.Context, one store.Unresolved) (res
 	asking, cancel := context.WithTimeout(ctx, r.leased.config.HandlerTimeout)
 	defer cancel()
 	found, write, err := r.leased.find(asking, r.config.Ask,
-		Pending{ClaimID: one.ClaimID, Key: one.Key, Generation: one.Record.Generation, Calls: one.Calls}, one.Withheld())
+		Pending{ClaimID: one.ClaimID, Key: one.Key, Generation: one.Record.Generation, Calls: one.Calls}, one.Namespace, one.Withheld())
 	if err != nil {
 		return false, err
 	}

@@ -128,7 +128,7 @@ func (l *Leased) askReconciler(ctx context.Context, e *effort, o *owned) (found 
 		return found, nil, err
 	}
 	l.whileBeating(asking, o, cancel, func() {
-		found, write, err = l.find(asking, l.config.Recovery.ask, Pending{ClaimID: e.claim.ID, Key: e.key, Generation: o.lease.Generation, Calls: made}, false)
+		found, write, err = l.find(asking, l.config.Recovery.ask, Pending{ClaimID: e.claim.ID, Key: e.key, Generation: o.lease.Generation, Calls: made}, o.lease.Namespace, false)
 	})
 	if err == nil && found.verb == store.ResolveReopened {
 		err = l.store.DismissCalls(asking, o.lease, reconciler, found.why)
@@ -141,14 +141,14 @@ func (l *Leased) askReconciler(ctx context.Context, e *effort, o *owned) (found 
 
 // find calls a reconciler and collects its writes. The intent has no ledger: references can be derived from
 // it, but calls with an effect are refused. withheld means that pending.Key holds digests.
-func (l *Leased) find(ctx context.Context, ask Reconciler, pending Pending, withheld bool) (found Finding, write func(ctx context.Context) error, err error) {
+func (l *Leased) find(ctx context.Context, ask Reconciler, pending Pending, namespace string, withheld bool) (found Finding, write func(ctx context.Context) error, err error) {
 	var writes settlement
 	ctx = context.WithValue(ctx, settlementKey{}, &writes)
 	if withheld {
 		// Invariant: no reference is derived from digests. It would match no payment, and so allow a second one.
 		ctx = provider.WithReferences(ctx, pending.references())
 	} else {
-		ctx = provider.WithIntent(ctx, provider.Intent{Consumer: l.config.Name, Key: pending.Key, Generation: pending.Generation})
+		ctx = provider.WithIntent(ctx, provider.Intent{Consumer: l.config.Name, Key: pending.Key, Generation: pending.Generation, Namespace: namespace})
 	}
 	found, err = ask.Reconcile(ctx, pending)
 	write = writes.close()

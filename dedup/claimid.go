@@ -70,6 +70,19 @@ func GenerationID(claim ClaimID, generation int) ClaimID {
 	return ClaimID(digest[:16])
 }
 
+// namespaceDomain keeps the ids of namespaces apart from all claims and generations.
+const namespaceDomain = "oncebox namespace 1"
+
+// NamespacedID returns the id from which message ids are derived in a namespace, so that equal claims in two databases
+// send different ones. For the empty namespace it is id itself.
+func NamespacedID(id ClaimID, namespace string) ClaimID {
+	if namespace == "" {
+		return id
+	}
+	digest := digestOf(namespaceDomain, namespace, string(id[:]))
+	return ClaimID(digest[:16])
+}
+
 // IsZero reports whether id is unset.
 func (id ClaimID) IsZero() bool { return id == ClaimID{} }
 

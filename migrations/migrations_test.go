@@ -96,6 +96,7 @@ func TestUp_TheReleasedTablesAreUsableAndKeepTheirRows(t *testing.T) {
 	conn, options, in := connect(t, db), migrations.Options{Schema: db.Schema}, pgx.Identifier{db.Schema}.Sanitize()
 	_, err := conn.Exec(t.Context(), `DROP FUNCTION `+in+`.empty_table; UPDATE `+in+`.schema_version SET version = 5;
 ALTER TABLE `+in+`.provider_key DROP reference, DROP repeat_window, DROP success_window;
+ALTER TABLE `+in+`.consumer DROP namespace;
 INSERT INTO `+in+`.inbox_day_1 (consumer, claim_id) VALUES (1, gen_random_uuid())`)
 	require.NoError(t, err)
 	state, err := migrations.Status(t.Context(), conn, options)

@@ -3,6 +3,7 @@ package saga
 import (
 	"context"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -100,6 +101,7 @@ type rememberer interface {
 
 // beganAt is when the instance began: none of its commands is older.
 func (a address) beganAt() time.Time {
-	micros, _ := strconv.ParseInt(a.began, 36, 64) // an invalid value counts as very old
+	at, _, _ := strings.Cut(a.began, ".")
+	micros, _ := strconv.ParseInt(at, 36, 64) // an invalid value counts as very old
 	return time.UnixMicro(micros)
 }

@@ -2,6 +2,7 @@ package saga
 
 import (
 	"context"
+	"encoding/hex"
 	"errors"
 	"slices"
 	"strconv"
@@ -14,8 +15,16 @@ import (
 // wholeData marks an answer that holds all of the saga's data. Other answers are merged into the data.
 const wholeData = "application/vnd.oncebox.saga+json"
 
-// began distinguishes an instance from an earlier, expired one with the same key.
-func began(found store.Saga) string { return strconv.FormatInt(found.CreatedAt.UnixMicro(), 36) }
+// began distinguishes an instance from others with the same key: by its time from an earlier, expired one, and by
+// what follows the dot from one that began in the same microsecond in another namespace.
+func began(found store.Saga) string {
+	at := strconv.FormatInt(found.CreatedAt.UnixMicro(), 36)
+	if found.Namespace == "" {
+		return at
+	}
+	id := dedup.NamespacedID(found.ID, found.Namespace)
+	return at + "." + hex.EncodeToString(id[:8])
+}
 
 // keyOf is the key of a leased action: its own for each instance, step, direction and generation.
 func (d *definition) keyOf(found store.Saga, undo bool, generation int) dedup.Key {

@@ -13,11 +13,14 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/oncebox/oncebox/internal/namespace"
 )
 
 // Database describes one database. It is printed and logged as its name, since the address may hold a password.
 type Database struct {
 	// Name identifies the database: 1 to 63 letters, digits, "-" and "_". It is safe to use in topics and labels.
+	// It is also the namespace of new consumers; see [Database.Pool].
 	Name string
 	// Address is a URL as in postgres://user@host/database.
 	Address string
@@ -29,6 +32,9 @@ type Database struct {
 const connectTimeout = 5 * time.Second
 
 // Pool opens a pool of at most d.Connections connections. Close it before [Config].Run returns.
+//
+// A store on this pool gives new consumers and sagas d.Name as their namespace, so that equal keys in two databases
+// get different message IDs and provider keys. If you open the pool yourself, set postgres.Config.Namespace to d.Name.
 //
 // The connect timeout is 5 seconds unless the address sets connect_timeout.
 func (d Database) Pool(ctx context.Context) (*pgxpool.Pool, error) {
@@ -43,7 +49,16 @@ func (d Database) Pool(ctx context.Context) (*pgxpool.Pool, error) {
 	if config.ConnConfig.ConnectTimeout == 0 {
 		config.ConnConfig.ConnectTimeout = connectTimeout
 	}
-	return pgxpool.NewWithConfig(ctx, config)
+	pool, err := pgxpool.NewWithConfig(ctx, config)
+	if err != nil {
+		return nil, err
+	}
+	offer := namespace.Offer{Name: d.Name}
+	if all, is := ctx.Value(namespacesKey{}).(*namespaces); is {
+		offer.Tell = func(ctx context.Context, consumer, has string) { all.note(ctx, d.Name, consumer, has) }
+	}
+	namespace.Attach(pool, offer)
+	return pool, nil
 }
 
 // Format prints the name, whatever the verb.

@@ -11,5 +11,8 @@
 // An island that exits is restarted without affecting the others. The list of databases is reloaded every
 // minute, so a new tenant needs no deployment.
 //
+// Each database has its own namespace, so an order 1 in two of them sends two message IDs and two provider keys; see
+// [Database.Pool].
+//
 // Producers publish to the island's topic. If they can't, use [Split].
 package shards

@@ -131,7 +131,7 @@ func (s *Shards) once(ctx context.Context, database Database) (err error) {
 	}()
 	ctx, cancel := context.WithCancel(ctx) // stops what the program leaves running
 	defer cancel()
-	if err := s.config.Run(ctx, database); err != nil {
+	if err := s.config.Run(context.WithValue(ctx, namespacesKey{}, s.namespaces), database); err != nil {
 		return err
 	}
 	return errReturned

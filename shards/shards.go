@@ -42,8 +42,8 @@ type Config struct {
 	// ShutdownGrace is how long to wait for all programs to stop. Defaults to 25 s, below the 30 s after
 	// which Kubernetes kills a process.
 	ShutdownGrace time.Duration
-	// Logger gets a line when a database's program is down, and one when it runs again. Defaults to what
-	// slog.Default is at that moment.
+	// Logger gets a line when a database's program is down, one when it runs again, and one if two databases
+	// share a namespace. Defaults to what slog.Default is at that moment.
 	Logger *slog.Logger
 }
 
@@ -78,9 +78,10 @@ func (c Config) validate() error {
 
 // Shards runs a program for many databases. It is made by [New].
 type Shards struct {
-	config Config
-	panics logs.Tally
-	ends   logs.Tally // of programs that had worked
+	config     Config
+	panics     logs.Tally
+	ends       logs.Tally // of programs that had worked
+	namespaces *namespaces
 }
 
 // New validates config and returns a Shards. Call [Shards.Run] to start it.
@@ -88,7 +89,8 @@ func New(config Config) (*Shards, error) {
 	if err := config.validate(); err != nil {
 		return nil, fmt.Errorf("new shards: %w", err)
 	}
-	return &Shards{config: config.withDefaults()}, nil
+	config = config.withDefaults()
+	return &Shards{config: config, namespaces: newNamespaces(config.Logger)}, nil
 }
 
 // Run runs the program for each database until ctx is done, and returns nil if all stop within ShutdownGrace. It
@@ -158,6 +160,7 @@ func (s *Shards) follow(ctx context.Context, islands map[string]*island, list []
 		case !there.leaving:
 			s.config.Logger.InfoContext(ctx, "database is gone from the list: its program ends", "database", name)
 			there.leave()
+			s.namespaces.forget(name)
 		case there.ended():
 			delete(islands, name)
 		}

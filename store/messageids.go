@@ -7,6 +7,9 @@ type MessageIDs struct {
 	// Claim is the unit's claim.
 	Claim dedup.ClaimID
 
+	// Namespace is that of the claim's consumer; see [dedup.NamespacedID].
+	Namespace string
+
 	// Repeats keeps messages that are appended again, because a rollback to a savepoint may have discarded the first
 	// copy. A duplicate is better than a lost message.
 	Repeats bool
@@ -23,7 +26,7 @@ func (m *MessageIDs) Assign(messages []Message) (added []Message) {
 	}
 	for _, one := range messages {
 		if one.ID == "" {
-			one.ID = dedup.NewMessageID(m.Claim, m.derived)
+			one.ID = dedup.NewMessageID(dedup.NamespacedID(m.Claim, m.Namespace), m.derived)
 			m.derived++
 		}
 		if first, known := m.topics[one.ID]; known && first != one.Topic {

@@ -99,6 +99,8 @@ type RecordLease struct {
 	Age time.Duration
 	// IdleTimeout is copied from the claim.
 	IdleTimeout time.Duration
+	// Namespace is the consumer's, for its message IDs and provider keys; empty if it has none.
+	Namespace string
 }
 
 // Release describes a run that ended without settling its record, and needs a retry or recovery.

@@ -34,6 +34,8 @@ type Unresolved struct {
 	Key dedup.Key
 	// Calls are the calls to providers that were made for it.
 	Calls []MadeCall
+	// Namespace is as in [RecordLease].
+	Namespace string
 }
 
 // Withheld reports whether Key holds digests instead of the intent's scope and id; see [RecordClaim.KeptKey].

@@ -83,6 +83,8 @@ type Saga struct {
 	Reason string
 	// CreatedAt, ChangedAt and EndedAt are times of the store's clock; EndedAt is zero before the end.
 	CreatedAt, ChangedAt, EndedAt time.Time
+	// Namespace is the saga's, for the IDs and keys of its commands; empty if it has none.
+	Namespace string
 }
 
 // SagaSet is a set of instances.

@@ -29,6 +29,9 @@ type Intent struct {
 	// Observed means that the consumer is in observe mode, where Key is random. A [Transport] then keeps the key that a
 	// request already has, since it may be the only protection. Optional.
 	Observed bool
+	// Namespace keeps provider keys and references apart from those of an equal intent in another database. It must
+	// be the same on every run. Optional.
+	Namespace string
 }
 
 // validate checks what keys are made of.

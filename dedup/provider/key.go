@@ -60,7 +60,11 @@ func DeriveKey(form Form, secret []byte, intent Intent, step, operation string) 
 	if err != nil {
 		return "", err
 	}
-	of := dedup.JoinParts(keyDomain, string(form), intent.Consumer, key.Scope, key.ID, step, operation, strconv.Itoa(intent.Generation))
+	parts := []string{keyDomain, string(form), intent.Consumer, key.Scope, key.ID, step, operation, strconv.Itoa(intent.Generation)}
+	if intent.Namespace != "" { // without one, keys are those of earlier releases
+		parts = append(parts, intent.Namespace)
+	}
+	of := dedup.JoinParts(parts...)
 	switch {
 	case form == ReferenceForm:
 		return reference(digest(secret, of)), nil

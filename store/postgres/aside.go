@@ -31,6 +31,8 @@ type use struct {
 
 	// trusted means that the handler has used a transaction, or has already been reported.
 	trusted atomic.Bool
+
+	namespace string // of the consumer; it is here because each unit with a claim has its use
 }
 
 func (u *use) counts() (units, unused int64) { return u.units.Load(), u.unused.Load() }

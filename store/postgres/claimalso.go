@@ -136,12 +136,13 @@ func (l *ledger) recognise(ctx context.Context, on session, consumer store.Consu
 		return nil
 	}
 	var id int16
-	err := on.row(ctx, l.sql.findConsumer, consumerArgs(consumer), &id)
+	var namespace string
+	err := on.row(ctx, l.sql.findConsumer, consumerArgs(consumer), &id, &namespace)
 	if errors.Is(err, errNoRows) {
 		return nil // it gets registered on another connection; only the very first process gets here
 	}
 	if err == nil {
-		l.consumers.put(consumer, id)
+		l.consumers.put(ctx, consumer, id, namespace)
 	}
 	return err
 }

@@ -16,7 +16,7 @@ import (
 // recordStatements are those on the leased path.
 type recordStatements struct {
 	take, find, reclaim, renew, extend, release, settle string
-	shorten                                             string
+	shorten, namespace                                  string
 	lock, readCall, saveCall, saveOpened                string
 	dismissCalls, calls                                 string
 	unresolved, resolve, note, resolutions              string
@@ -26,8 +26,8 @@ func newRecordStatements(in func(string) string) recordStatements {
 	return recordStatements{
 		take: in(takeRecord), find: in(findRecord), reclaim: in(reclaimRecord), renew: in(renewRecord),
 		extend: in(extendLease), release: in(releaseLease), settle: in(settleRecord),
-		shorten: in(shortenLease),
-		lock:    in(lockRecord), readCall: in(readCall), saveCall: in(saveCall), saveOpened: in(saveOpened),
+		shorten: in(shortenLease), namespace: in(recordNamespace),
+		lock: in(lockRecord), readCall: in(readCall), saveCall: in(saveCall), saveOpened: in(saveOpened),
 		dismissCalls: in(dismissCalls), calls: in(madeCalls),
 		unresolved: in(strings.ReplaceAll(unresolvedRecords, "$grace", "$2")),
 		resolve:    in(strings.ReplaceAll(resolveRecord, "$grace", "0")), note: in(noteResolution), resolutions: in(listResolutions),
@@ -93,7 +93,7 @@ func (l *ledger) Take(ctx context.Context, claim store.RecordClaim) (lease store
 	var taken *store.RecordLease
 	// The second statement sees what the first one has waited for; see findRecord.
 	err = l.source.pipeline(ctx,
-		leaseCall(claim, &taken, l.sql.record.take,
+		leaseCall(claim, consumer, &taken, l.sql.record.take,
 			uuidOf(claim.ID), consumer.id, scope, key, claim.Fingerprint.Bytes(), seconds(claim.Lease), claim.NewKeys, holderOf(claim), sagaOf(claim)),
 		l.findCall(claim.ID, "", &held),
 	)
@@ -120,9 +120,9 @@ func holderOf(claim store.RecordClaim) pgtype.UUID {
 }
 
 // leaseCall is a statement that returns a lease if it has taken one.
-func leaseCall(claim store.RecordClaim, into **store.RecordLease, sql string, args ...any) call {
+func leaseCall(claim store.RecordClaim, consumer *registered, into **store.RecordLease, sql string, args ...any) call {
 	return call{sql, args, func(scan func(...any) error) error {
-		lease := store.RecordLease{ClaimID: claim.ID, Consumer: claim.Consumer, IdleTimeout: claim.IdleTimeout}
+		lease := store.RecordLease{ClaimID: claim.ID, Consumer: claim.Consumer, IdleTimeout: claim.IdleTimeout, Namespace: consumer.use.namespace}
 		var age float64
 		err := scan(&lease.LockVersion, &lease.Generation, &lease.Attempts, &age)
 		lease.Age = time.Duration(age * float64(time.Second))
@@ -178,12 +178,13 @@ func (l *ledger) Renew(ctx context.Context, claim store.RecordClaim, seen int64)
 // retake runs a statement that takes the record as it was seen. When it did not, held is
 // what is there instead, and the error is ErrLeaseLost.
 func (l *ledger) retake(ctx context.Context, claim store.RecordClaim, seen int64, sql string, more ...any) (lease store.RecordLease, held *store.HeldRecord, err error) {
-	if _, err := l.recordClaimant(ctx, claim); err != nil {
+	consumer, err := l.recordClaimant(ctx, claim)
+	if err != nil {
 		return lease, nil, err
 	}
 	var taken *store.RecordLease
 	err = l.source.pipeline(ctx,
-		leaseCall(claim, &taken, sql, append([]any{uuidOf(claim.ID), seen, seconds(claim.Lease), holderOf(claim)}, more...)...),
+		leaseCall(claim, consumer, &taken, sql, append([]any{uuidOf(claim.ID), seen, seconds(claim.Lease), holderOf(claim)}, more...)...),
 		l.findCall(claim.ID, "", &held),
 	)
 	switch {

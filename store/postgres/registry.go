@@ -7,14 +7,16 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/store"
 )
 
 // registry remembers the consumers that this process has registered.
 type registry struct {
-	vetted atomic.Bool  // the database has passed; see vet
-	room   atomic.Int32 // see MaxBatch; 0 until it has passed
-	narrow atomic.Bool  // see refusesCharacters
+	vetted atomic.Bool     // the database has passed; see vet
+	room   atomic.Int32    // see MaxBatch; 0 until it has passed
+	narrow atomic.Bool     // see refusesCharacters
+	offer  namespace.Offer // for new consumers
 
 	mu    sync.RWMutex // guards the rest
 	known map[store.Consumer]*registered
@@ -37,11 +39,14 @@ func (r *registry) get(consumer store.Consumer) *registered {
 	return r.known[consumer]
 }
 
-func (r *registry) put(consumer store.Consumer, id int16) *registered {
+func (r *registry) put(ctx context.Context, consumer store.Consumer, id int16, namespace string) *registered {
+	if r.offer.Tell != nil && !consumer.Shadow {
+		r.offer.Tell(ctx, consumer.Name, namespace)
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.known[consumer] == nil {
-		r.known[consumer] = &registered{id: id}
+		r.known[consumer] = &registered{id: id, use: use{namespace: namespace}}
 		r.known[consumer].use.trusted.Store(consumer.Shadow) // an observed handler need not be changed yet
 	}
 	return r.known[consumer]
@@ -49,19 +54,25 @@ func (r *registry) put(consumer store.Consumer, id int16) *registered {
 
 // findConsumer runs first: a conflicting INSERT would use up a smallint ID each time a process starts.
 const findConsumer = `
-SELECT id
+SELECT id, ` + ownNamespace + `
 FROM oncebox.consumer
 WHERE name = $1 AND shadow = $2 AND retention >= make_interval(secs => $3)`
 
+// registerConsumer passes the namespace of a new row by the setting that the column's default reads.
 const registerConsumer = `
 INSERT INTO oncebox.consumer (name, shadow, retention)
-VALUES ($1, $2, make_interval(secs => $3))
+SELECT $1::text, $2::boolean, make_interval(secs => $3)
+FROM set_config('oncebox_new.namespace', $4, true)
 ON CONFLICT ON CONSTRAINT consumer_once
 DO UPDATE SET retention = greatest(consumer.retention, excluded.retention)
-RETURNING id`
+RETURNING id, ` + ownNamespace
 
 func consumerArgs(consumer store.Consumer) []any {
 	return []any{consumer.Name, consumer.Shadow, seconds(consumer.Retention)}
+}
+
+func (r *registry) registerArgs(consumer store.Consumer) []any {
+	return append(consumerArgs(consumer), r.offer.Name)
 }
 
 // register returns the consumer with its number, which it gets when it is new. The registered retention
@@ -77,11 +88,13 @@ func (l *ledger) register(ctx context.Context, consumer store.Consumer) (*regist
 	if consumer.Retention <= 0 {
 		return nil, fmt.Errorf("register consumer: Retention: %v is not positive", consumer.Retention)
 	}
-	args := consumerArgs(consumer)
 	var id int16
-	err := l.source.query(ctx, func(s session) error { return s.row(ctx, l.sql.findConsumer, args, &id) })
+	var namespace string
+	err := l.source.query(ctx, func(s session) error { return s.row(ctx, l.sql.findConsumer, consumerArgs(consumer), &id, &namespace) })
 	if errors.Is(err, errNoRows) {
-		err = l.source.transaction(ctx, func(s session) error { return s.row(ctx, l.sql.registerConsumer, args, &id) })
+		err = l.source.transaction(ctx, func(s session) error {
+			return s.row(ctx, l.sql.registerConsumer, l.consumers.registerArgs(consumer), &id, &namespace)
+		})
 	}
 	if err == nil {
 		err = l.vet(ctx, id)
@@ -89,5 +102,5 @@ func (l *ledger) register(ctx context.Context, consumer store.Consumer) (*regist
 	if err != nil {
 		return nil, unavailable("register consumer", err)
 	}
-	return l.consumers.put(consumer, id), nil
+	return l.consumers.put(ctx, consumer, id, namespace), nil
 }

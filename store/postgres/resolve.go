@@ -18,7 +18,7 @@ const outcomeUnknown = `
        OR record.failure_class = 'indeterminate')`
 
 const unresolvedRecords = `
-SELECT record.claim_id, record.idempotency_key, ` + recordColumns + `
+SELECT record.claim_id, record.idempotency_key, ` + ownNamespace + `, ` + recordColumns + `
 FROM oncebox.idempotency_store AS record
 JOIN oncebox.consumer ON consumer.id = record.consumer AND consumer.name = $1 AND NOT consumer.shadow
 WHERE true` + outcomeUnknown + `
@@ -38,16 +38,16 @@ func (l *ledger) Unresolved(ctx context.Context, consumer string, grace time.Dur
 	err := l.source.query(ctx, func(on session) error {
 		return on.rows(ctx, l.sql.record.unresolved, []any{consumer, seconds(grace), limit, skip}, func(scan func(...any) error) error {
 			var id pgtype.UUID
-			var key string
+			var key, namespace string
 			var row recordRow
-			if err := scan(append([]any{&id, &key}, row.columns()...)...); err != nil {
+			if err := scan(append([]any{&id, &key, &namespace}, row.columns()...)...); err != nil {
 				return err
 			}
 			held, err := row.held()
 			if err != nil {
 				return err
 			}
-			listed = append(listed, store.Unresolved{HeldRecord: *held, ClaimID: id.Bytes, Key: dedup.Key{Scope: held.Scope, ID: key}})
+			listed = append(listed, store.Unresolved{HeldRecord: *held, ClaimID: id.Bytes, Key: dedup.Key{Scope: held.Scope, ID: key}, Namespace: namespace})
 			return nil
 		})
 	})
@@ -114,7 +114,15 @@ func (l *ledger) resolve(ctx context.Context, r store.Resolution, write func(ctx
 	}
 	args := append([]any{uuidOf(r.ClaimID), r.Seen, string(r.Verb), r.Who, r.Why, seconds(r.Retention)},
 		answerArgs(store.Ending{Answer: r.Answer})...)
-	return l.changeWith(ctx, "resolve record", step{l.sql.record.resolve, args}, dedup.GenerationID(r.ClaimID, r.Generation), open, write)
+	messages := dedup.GenerationID(r.ClaimID, r.Generation)
+	if write != nil {
+		namespace, err := l.namespaceOfRecord(ctx, r.ClaimID)
+		if err != nil {
+			return unavailable("resolve record", err)
+		}
+		messages = dedup.NamespacedID(messages, namespace)
+	}
+	return l.changeWith(ctx, "resolve record", step{l.sql.record.resolve, args}, messages, open, write)
 }
 
 // noteResolution writes the audit entry for an owner that has determined its record's outcome.

@@ -49,7 +49,7 @@ func (l *ledger) OpenSaga(ctx context.Context, opening store.SagaOpening) (*stor
 	// is registered through run, since a handler may hold the last connection.
 	var found store.Saga
 	find := l.findSagaCall(opening.ID, &found)
-	register := call{l.sql.registerConsumer, consumerArgs(opening.Saga), skipRow}
+	register := call{l.sql.registerConsumer, l.consumers.registerArgs(opening.Saga), skipRow}
 	for _, calls := range [][]call{{open}, {find}, {register, open}, {find}} {
 		if err := run(ctx, calls...); err != nil {
 			return nil, unavailable("open saga", err)

@@ -16,7 +16,7 @@ const sagaColumns = `
        saga.id, (SELECT name FROM oncebox.consumer WHERE consumer.id = saga.consumer), saga.definition, saga.version,
        saga.status, saga.undoing, saga.step, saga.command, saga.attempts, saga.generation, saga.done::text,
        saga.scope, saga.saga_key, saga.fingerprint, saga.data::text, saga.last_error,
-       saga.created_at, saga.changed_at, saga.ended_at`
+       saga.created_at, saga.changed_at, saga.ended_at,` + sagaNamespace
 
 // scanSaga reads a row that begins with sagaColumns and goes on with more.
 func scanSaga(into *store.Saga, more ...any) func(scan func(...any) error) error {
@@ -30,7 +30,7 @@ func scanSaga(into *store.Saga, more ...any) func(scan func(...any) error) error
 			&id, &one.Name, &one.Definition, &one.Version,
 			(*string)(&one.Status), &one.Undoing, &one.Step, &command, &one.Attempts, &one.Generation, &done,
 			&one.Key.Scope, &one.Key.ID, &fingerprint, &one.Data, &reason,
-			&one.CreatedAt, &one.ChangedAt, &endedAt,
+			&one.CreatedAt, &one.ChangedAt, &endedAt, &one.Namespace,
 		}, more...)...)
 		if err != nil {
 			return err

@@ -23,7 +23,7 @@ type sagaOpener func(ctx context.Context, lock call, found *store.Saga) (sagaWor
 // nameMessages gives the messages of a change their ids. Those of version 1 may be taken by the
 // unit that has opened the instance, if it has the same claim.
 func (o *outgoing) nameMessages(found store.Saga) {
-	o.ids.Claim = dedup.GenerationID(found.ID, int(found.Version)+1)
+	o.ids.Claim = dedup.NamespacedID(dedup.GenerationID(found.ID, int(found.Version)+1), found.Namespace)
 }
 
 // ChangeSaga changes an instance; see [store.Sagas]. It takes two round trips in addition to those of

@@ -51,7 +51,7 @@ func (l *ledger) settle(ctx context.Context, lease store.RecordLease, ending sto
 	if err != nil {
 		return err
 	}
-	first, messages := step{l.sql.record.settle, args}, dedup.GenerationID(lease.ClaimID, lease.Generation)
+	first, messages := step{l.sql.record.settle, args}, dedup.NamespacedID(dedup.GenerationID(lease.ClaimID, lease.Generation), lease.Namespace)
 	if ending.Letter == nil && ending.Who == "" {
 		return l.changeWith(ctx, "settle", first, messages, open, write)
 	}

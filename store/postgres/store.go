@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -42,6 +44,13 @@ type Config struct {
 	// Logger receives a warning when messages are appended while no relay is alive. Defaults to slog.Default at the
 	// time of logging; use slog.New(slog.DiscardHandler) to turn it off.
 	Logger *slog.Logger
+	// Namespace keeps derived message IDs, provider keys and references apart from those of other databases or
+	// schemas that run the same consumers and may have the same keys. At most 128 bytes. Defaults to the database's
+	// name if the pool is from shards.Database.Pool, and otherwise to none.
+	//
+	// It is stored with each consumer and saga when that first runs on schema version 9 or later. One that has run
+	// before keeps the namespace it has, or none, so that no intent gets a second ID or provider key.
+	Namespace string
 }
 
 // maxMessageBytes ensures that pages fit in memory.
@@ -58,6 +67,7 @@ func (c Config) withDefaults() (Config, error) {
 	if strings.ContainsAny(c.Schema, "\x00\"'") {
 		wrong = append(wrong, errors.New("Schema: holds a quote or NUL"))
 	}
+	wrong = append(wrong, checkNamespace(c.Namespace))
 	if c.MaxMessageBytes == 0 {
 		c.MaxMessageBytes = store.DefaultMaxMessageBytes
 	}
@@ -123,13 +133,16 @@ func New(pool *pgxpool.Pool, config Config) (*Store, error) {
 	hooks := pool.Config()
 	old := hooks.BeforeAcquire //lint:ignore SA1019 programs may still use it
 	from := pgxSource{pool, new(timelines)}
-	return &Store{
+	s := &Store{
 		ledger: newLedger(config, from),
 		pool:   pool,
 		from:   from,
 		end:    deadline.New(config.EndTimeout, errEndTimeout),
 		hooked: hooks.PrepareConn != nil || old != nil || hooks.AfterRelease != nil,
-	}, nil
+	}
+	offer := namespace.Of(pool)
+	s.consumers.offer = namespace.Offer{Name: cmp.Or(config.Namespace, offer.Name), Tell: offer.Tell}
+	return s, nil
 }
 
 // Classify returns the failure class of err; see [store.Inbox].

@@ -1,0 +1,37 @@
+// Package namespace lets a pool carry the name of its database from package shards to a store, so that neither
+// imports the other and a program need not pass the name on.
+package namespace
+
+import (
+	"context"
+	"runtime"
+	"sync"
+	"weak"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+)
+
+// Offer is what a pool carries.
+type Offer struct {
+	// Name is the namespace for consumers and sagas that are new in the database.
+	Name string
+	// Tell is called with the namespace that each of them has, which may be an earlier one. It may be nil, and must
+	// not refer to the pool.
+	Tell func(ctx context.Context, consumer, namespace string)
+}
+
+var offers sync.Map // of Offer, by weak.Pointer[pgxpool.Pool]
+
+// Attach makes pool carry offer for as long as the pool exists.
+func Attach(pool *pgxpool.Pool, offer Offer) {
+	key := weak.Make(pool)
+	offers.Store(key, offer)
+	runtime.AddCleanup(pool, offers.Delete, any(key))
+}
+
+// Of returns what pool carries, or the zero Offer.
+func Of(pool *pgxpool.Pool) Offer {
+	found, _ := offers.Load(weak.Make(pool))
+	offer, _ := found.(Offer)
+	return offer
+}
