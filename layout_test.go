@@ -38,7 +38,7 @@ var layout = map[string][]string{
 	"dedup/provider": {module + "/dedup", "github.com/google/uuid"},
 
 	"store/memory":    {module + "/dedup", module + "/dedup/provider", module + "/store", module + "/internal/bell"},
-	"store/postgres":  {module + "/dedup", module + "/dedup/provider", module + "/store", module + "/internal/bell", module + "/internal/deadline", module + "/internal/repeats", pgx},
+	"store/postgres":  {module + "/dedup", module + "/dedup/provider", module + "/store", module + "/internal/bell", module + "/internal/deadline", module + "/internal/repeats", module + "/internal/namespace", pgx},
 	"store/storetest": {module + "/internal/headers", module + "/dedup", module + "/dedup/provider", module + "/store", testify},
 	"migrations":      {pgx, "github.com/jackc/tern/v2/migrate"},
 
@@ -90,7 +90,7 @@ var layout = map[string][]string{
 	"consumer/redis": {module + "/consumer/internal/subscription", watermill},
 
 	// Runs a program for many databases, and looks whether one answers; what runs there is its caller's business.
-	"shards": {module + "/internal/logs", watermill, pgx, "github.com/cenkalti/backoff/v5"},
+	"shards": {module + "/internal/logs", module + "/internal/namespace", watermill, pgx, "github.com/cenkalti/backoff/v5"},
 
 	// Looks at a store and its server; which store is its caller's business.
 	"doctor": {module + "/migrations", module + "/store", pgx},
@@ -117,6 +117,8 @@ var layout = map[string][]string{
 	"internal/bell": {},
 	// Not for tests alone: what is logged is few and useful; the standard library only.
 	"internal/logs": {},
+	// Not for tests alone: a pool carries the name of its database to a store.
+	"internal/namespace": {pgx},
 	// Not for tests alone: where tests kill the process; empty without its build tag.
 	"internal/failpoint": {},
 	// Not for tests alone: serves a handler to one browser of this machine.

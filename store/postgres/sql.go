@@ -59,7 +59,9 @@ func NewSQL(db *sql.DB, config Config) (*SQLStore, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open store: %w", err)
 	}
-	return &SQLStore{ledger: newLedger(config, sqlSource{db}), db: db}, nil
+	s := &SQLStore{ledger: newLedger(config, sqlSource{db}), db: db}
+	s.consumers.offer.Name = config.Namespace
+	return s, nil
 }
 
 type sqlTxKey struct{}
@@ -140,6 +142,7 @@ func (s *SQLStore) Begin(ctx context.Context, claim store.Claim) (store.Unit, *s
 	if err != nil {
 		return nil, nil, err
 	}
+	u.tx.outgoing.ids.Namespace = u.namespace()
 	held, err := s.claimStepwise(ctx, sqlSession{u.tx.Tx}, claim, consumer.id)
 	consumer.met(held, err)
 	switch u.met(err); {

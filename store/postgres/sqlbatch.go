@@ -97,7 +97,7 @@ func (b *sqlBatch) take(ctx context.Context, consumer int16, held []*store.Held)
 		}
 	}
 	for number, one := range b.claims {
-		tx := &handlerTx{Tx: b.tx.Tx, batch: b, roles: b.store.roles, outgoing: outgoing{ids: store.MessageIDs{Claim: one.ID, Repeats: true}}}
+		tx := &handlerTx{Tx: b.tx.Tx, batch: b, roles: b.store.roles, outgoing: outgoing{ids: store.MessageIDs{Claim: one.ID, Namespace: b.namespace(), Repeats: true}}}
 		tx.outgoing.closed = held[number] != nil // no handler runs for this claim
 		b.handlers = append(b.handlers, tx)
 	}

@@ -48,6 +48,7 @@ func (u *unit) begin(inner pgx.Tx, claims ...dedup.ClaimID) {
 	for number, claim := range claims {
 		tx := &u.shared.handlers[number]
 		tx.inner, tx.shared, tx.number, tx.outgoing.ids.Claim = inner, &u.shared, number, claim
+		tx.outgoing.ids.Namespace = u.namespace()
 	}
 	u.tx = &u.shared.handlers[0]
 }
