@@ -18,7 +18,7 @@ type finder func(subject, format string, args ...any)
 func checks() []check {
 	return slices.Concat(
 		schemaChecks(), retentionChecks(), transactionalChecks(), leaseChecks(), connectionChecks(),
-		consumerChecks(), cleanupChecks(), troubleChecks(), outboxChecks(), serverChecks(), transactionChecks(),
+		consumerChecks(), cleanupChecks(), troubleChecks(), outboxChecks(), streamChecks(), serverChecks(), transactionChecks(),
 	)
 }
 

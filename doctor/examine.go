@@ -92,6 +92,7 @@ func examine(ctx context.Context, conn *pgx.Conn, schema string) (Server, error)
 		Unvacuumed:   ask(ctx, q, pgx.RowTo[string], unvacuumedTables, schema),
 		Unkeyed:      ask(ctx, q, pgx.RowTo[string], unkeyedTables, schema),
 	}
+	server.RestoredStreams = restoredStreams(ctx, q)
 	type setting struct{ Name, Value string }
 	for _, one := range ask(ctx, q, pgx.RowToStructByPos[setting], serverSettings, settings) {
 		server.Settings[one.Name] = one.Value

@@ -61,6 +61,8 @@ type Server struct {
 	// Unkeyed lists tables outside the store that receive inserts and have no unique constraint, except on IDs that
 	// the database generates.
 	Unkeyed []string
+	// RestoredStreams lists the tables of watermill-sql streams that hold transaction IDs of another server.
+	RestoredStreams []string
 	// Age is the age, in transactions, of the oldest unfrozen transaction ID. IDs run out at two billion.
 	Age int64
 	// Locks is the number of locks in the shared lock table, and MaxLocks is its capacity.

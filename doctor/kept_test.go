@@ -58,6 +58,21 @@ func TestDoctor_FindsAnOutboxThatWaitsForAReset(t *testing.T) {
 	b.finds("relay-missing", "")
 }
 
+func TestDoctor_FindsAStreamWithTransactionIDsOfAnotherServer(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	messages, offsets := b.table("watermill_orders"), b.table("watermill_offsets_orders")
+	b.exec(`CREATE TABLE ` + messages + ` AS SELECT 1 AS "offset", pg_current_xact_id() AS transaction_id`)
+	b.exec(`CREATE TABLE ` + offsets + ` AS SELECT 1 AS offset_acked, transaction_id AS last_processed_transaction_id FROM ` + messages)
+	require.Empty(t, b.ownFindings())
+	b.exec(`UPDATE ` + messages + ` SET transaction_id = '9000000000'`)
+	b.finds("stream-restored", b.db.Schema+".watermill_orders")
+	b.exec(`DELETE FROM ` + messages)
+	b.exec(`UPDATE ` + offsets + ` SET last_processed_transaction_id = (pg_current_xact_id()::text::bigint + 1)::text::xid8`)
+	b.exec(`SELECT pg_current_xact_id()`) // the server catches up
+	b.finds("stream-restored", b.db.Schema+".watermill_offsets_orders")
+}
+
 func TestDoctor_FindsMessagesThatWereGivenUp(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

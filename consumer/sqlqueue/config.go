@@ -39,6 +39,9 @@ type Config struct {
 	Schema string
 	// Tables returns the unquoted table names of a topic, for programs that set GenerateMessagesTableName. Only
 	// streams use offsets. Defaults to Watermill's names, watermill_<topic> and watermill_offsets_<topic>.
+	//
+	// Postgres cuts names to 63 bytes. Subscribe refuses a topic whose cut name is that of another topic, or whose
+	// group already keeps its position in another stream in the same table of offsets.
 	Tables func(topic string) (messages, offsets string)
 	// DeleteAcked deletes the acked messages of a queue instead of marking them. It has no effect on streams.
 	DeleteAcked bool
@@ -82,12 +85,14 @@ func (c Config) withDefaults() Config {
 		c.Concurrency = 1
 	}
 	if c.Tables == nil {
-		c.Tables = func(topic string) (messages, offsets string) {
-			return "watermill_" + topic, "watermill_offsets_" + topic
-		}
+		c.Tables = watermillTables
 	}
 	c.Logger = subscription.Logger(c.Logger)
 	return c
+}
+
+func watermillTables(topic string) (messages, offsets string) {
+	return "watermill_" + topic, "watermill_offsets_" + topic
 }
 
 // validate expects the defaults to be filled in.

@@ -2,6 +2,7 @@ package sqlqueue
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -203,6 +204,10 @@ func (r *reader) trip(ctx context.Context, room int) (taken []*row, err error) {
 	ctx, cancel := context.WithTimeout(ctx, tripTimeout)
 	defer cancel()
 	err = r.config.Pool.SendBatch(ctx, trip).Close()
+	if errors.Is(err, ErrRestored) {
+		r.log.Fault("restored", "Stream was restored from another cluster; its messages wait for the repair", err, nil)
+		return nil, err
+	}
 	r.log.Broker(err)
 	if err != nil {
 		return nil, err

@@ -10,14 +10,14 @@ import (
 // stream is an ordered table. Each group has a position in it, up to which all messages are acked.
 type stream struct {
 	messages, group, reader string
-	save, taking            string
+	check, save, taking     string
 	lock                    int64
 	saved                   place // where the group is, as this reader knows
 	moved                   place // where it is when the trip is committed
 }
 
 func newStream(named names, group, reader string) *stream {
-	return &stream{named.messages, group, reader, named.in(savePlace), named.in(takeFromStream), named.lock(), place{}, place{}}
+	return &stream{named.messages, group, reader, named.in(findRestored), named.in(savePlace), named.in(takeFromStream), named.lock(), place{}, place{}}
 }
 
 // savePlace advances the group's position unless it has been moved meanwhile, by an operator who rewinds it or by
@@ -31,6 +31,7 @@ WHERE consumer_group = (
 )`
 
 func (s *stream) settle(trip *pgx.Batch, acked []*row, _ []nacked) {
+	trip.Queue(s.check, s.group).QueryRow(s.refuseRestored) // the database may have been replaced since the last trip
 	s.moved = s.saved
 	if len(acked) == 0 {
 		return

@@ -34,6 +34,7 @@ func NewSubscriber(config Config) (*Subscriber, error) {
 // Subscribe starts delivering the messages of topic, as a stream or a queue depending on its table. If the table
 // does not exist, the subscription logs that and waits for it. Two tables are created in its schema if needed:
 // Watermill's table of group offsets, and oncebox_reading, which records each reader's messages in flight.
+// A stream that was copied from another cluster is refused with [ErrRestored].
 //
 // When ctx is done or Close is called, the subscription stops delivering, waits up to CloseTimeout for messages in
 // flight, stores their outcomes and closes the channel. A message's context is canceled with ctx, on Ack or Nack,

@@ -50,9 +50,11 @@ func (n names) in(sql string) string {
 }
 
 // lock returns the key of the advisory lock under which messages are taken.
-func (n names) lock() int64 {
+func (n names) lock() int64 { return numberOf("oncebox reading " + n.messages) }
+
+func numberOf(text string) int64 {
 	sum := fnv.New64a()
-	_, _ = sum.Write([]byte("oncebox reading " + n.messages))
+	_, _ = sum.Write([]byte(text))
 	return int64(sum.Sum64())
 }
 
@@ -91,11 +93,11 @@ func find(ctx context.Context, config Config, topic, reader string) (names, tabl
 	if isBytes {
 		named.payload = "payload"
 	}
+	isQueue := slices.Contains(has, "acked")
 	switch {
-	case slices.Contains(has, "acked") && config.Group != "":
+	case isQueue && config.Group != "":
 		return names{}, nil, fmt.Errorf("%s is a queue, which has no groups, but Group is %q", named.messages, config.Group)
-	case slices.Contains(has, "acked"):
-		return named, newQueue(named, reader, config.DeleteAcked), prepare(ctx, config.Pool, named.reading, makeReading)
+	case isQueue:
 	case !slices.Contains(has, "transaction_id"):
 		return names{}, nil, fmt.Errorf("%s: %w", named.messages, errForeign)
 	case config.Group == "":
@@ -104,19 +106,39 @@ func find(ctx context.Context, config Config, topic, reader string) (names, tabl
 	if err := prepare(ctx, config.Pool, named.reading, makeReading); err != nil {
 		return names{}, nil, err
 	}
-	if err := prepare(ctx, config.Pool, named.offsets, makeOffsets); err != nil {
-		return names{}, nil, err
+	if len(messages) >= uncutBytes {
+		if err := own(ctx, config.Pool, named, messages, "", topic); err != nil {
+			return names{}, nil, err
+		}
 	}
-	_, err = config.Pool.Exec(ctx, `
+	if isQueue {
+		return named, newQueue(named, reader, config.DeleteAcked), nil
+	}
+	if _, usual := watermillTables(topic); offsets != usual || len(offsets) >= uncutBytes {
+		if err := own(ctx, config.Pool, named, offsets, config.Group, relation); err != nil {
+			return names{}, nil, err
+		}
+	}
+	found, err := enter(ctx, config, named, reader)
+	return named, found, err
+}
+
+// enter gives the group a position in a stream, unless it has one.
+func enter(ctx context.Context, config Config, named names, reader string) (table, error) {
+	if err := prepare(ctx, config.Pool, named.offsets, makeOffsets); err != nil {
+		return nil, err
+	}
+	_, err := config.Pool.Exec(ctx, `
 INSERT INTO `+named.offsets+` (consumer_group, offset_acked, last_processed_transaction_id)
 VALUES ($1, 0, '0') ON CONFLICT DO NOTHING`, config.Group)
 	if err != nil {
-		return names{}, nil, fmt.Errorf("enter group: %w", err)
+		return nil, fmt.Errorf("enter group: %w", err)
 	}
-	return named, newStream(named, config.Group, reader), nil
+	found := newStream(named, config.Group, reader)
+	return found, found.refuseRestored(config.Pool.QueryRow(ctx, found.check, config.Group))
 }
 
-// makeReading defines the table of leases. It has a row per reader and per delayed message.
+// makeReading defines the table of leases. It has a row per reader and per delayed message, and those of noteOwner.
 const makeReading = ` (
   messages       text        NOT NULL, -- their table
   consumer_group text        NOT NULL, -- empty for queues
