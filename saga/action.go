@@ -56,6 +56,8 @@ func Leased[T any](by Performer, run func(ctx context.Context, data *T) error) A
 // with [Done] or [Refused], which [Runner.Answer] handles. receive, which may be nil, copies what the saga needs from
 // a Done answer. Both functions run in the instance's transaction.
 //
+// Leave the message's ID empty. An answer's ID is derived from it, so two commands must never have the same one.
+//
 // A compensating command can overtake the command that it undoes; see [Undo].
 func Command[T any](send func(ctx context.Context, data *T) (outbox.Message, error), receive func(ctx context.Context, data *T, answer *message.Message) error) Action[T] {
 	return Action[T]{kind: commanded, send: send, receive: receive}

@@ -5,10 +5,12 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
 )
 
 // This file is for services that handle commands. They do not need the saga's definition.
@@ -20,16 +22,27 @@ func Done(command *message.Message, payload []byte) *message.Message {
 }
 
 // Refused returns the answer that a command is refused permanently and has had no effect. The saga then turns back.
-// reason is shown to operators. If a retry may succeed, return an error from the handler instead.
+// reason is shown to operators, as one line of at most 2,048 bytes: control characters become spaces, and the rest is
+// cut off. If a retry may succeed, return an error from the handler instead.
 func Refused(command *message.Message, reason string) *message.Message {
 	answer := answerTo(command, nil, refused)
-	answer.Metadata.Set(headerReason, reason)
+	answer.Metadata.Set(headerReason, asHeader(reason))
 	return answer
 }
 
+// asHeader makes any text fit into a header. Its limit is that of a stored reason.
+func asHeader(text string) string {
+	text = strings.Map(func(r rune) rune { // which also replaces invalid UTF-8
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, text)
+	return strings.ToValidUTF8(text[:min(len(text), store.MaxReasonBytes)], "")
+}
+
 func answerTo(command *message.Message, payload []byte, what event) *message.Message {
-	// The id is the same each time the command is handled.
-	answer := message.NewMessage(dedup.CopyMessageID(command.UUID, "answer"), payload)
+	answer := message.NewMessage(answerID(command), payload)
 	for _, name := range []string{headerInstance, headerBegan, headerStep, headerDone, headerUndone} {
 		if value := command.Metadata.Get(name); value != "" {
 			answer.Metadata.Set(name, value)
@@ -37,6 +50,17 @@ func answerTo(command *message.Message, payload []byte, what event) *message.Mes
 	}
 	answer.Metadata.Set(headerOutcome, string(what))
 	return answer
+}
+
+// answerID is the same each time the command is handled. If the command has lost its id on the way, its address
+// takes that place, or all such answers would have one id.
+func answerID(command *message.Message) string {
+	id := command.UUID
+	if id == "" {
+		key, _ := CommandKey(command) // without an address the answer is refused anyway
+		id = key.ID
+	}
+	return dedup.CopyMessageID(id, "answer")
 }
 
 // CommandKey is the consumer.KeyFunc for consumers of commands. A command that is sent again has the same key, unless

@@ -3,6 +3,7 @@ package saga_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -171,6 +172,54 @@ func TestCommand_ARefusalTurnsTheSagaBack(t *testing.T) {
 	ended := newBed(t).answered("sold out")
 	require.Equal(t, store.SagaRolledBack, ended.Status)
 	require.Equal(t, []string{"reserve", "release"}, ended.Data.Trail)
+}
+
+func TestCommand_ARefusalArrivesWhateverItsReason(t *testing.T) {
+	t.Parallel()
+	for reason, header := range map[string]string{
+		"a is sold out\nb is unknown": "a is sold out b is unknown",
+		"\x00\x7f\xff":                "  \ufffd",
+		strings.Repeat("€", 30_000):   strings.Repeat("€", 682),
+	} {
+		require.Equal(t, header, saga.Refused(message.NewMessage("1", nil), reason).Metadata.Get("oncebox_saga_reason"))
+		require.Equal(t, store.SagaRolledBack, newBed(t).answered(reason).Status)
+	}
+}
+
+func TestCommand_AnswersToCommandsWithoutAnIDHaveTheirOwn(t *testing.T) {
+	t.Parallel()
+	answer := func(id, step string) string {
+		command := message.NewMessage(id, nil)
+		command.Metadata = message.Metadata{
+			"oncebox_saga": dedup.ClaimID{1}.String(), "oncebox_saga_began": "1", "oncebox_saga_step": step, "oncebox_saga_generation": "1",
+		}
+		return saga.Done(command, nil).UUID
+	}
+	require.NotEqual(t, answer("", "reserve"), answer("", "ship"))
+	require.Equal(t, answer("", "reserve"), answer("", "reserve"))
+	require.Equal(t, dedup.CopyMessageID("1", "answer"), answer("1", "reserve"))
+}
+
+// remembering has swept its claims up to a time.
+type remembering struct{ swept time.Time }
+
+func (remembering) Forestall(context.Context, dedup.Key) (bool, error) { return true, nil }
+
+func (r remembering) MayHaveForgotten(_ context.Context, since time.Time) (bool, error) {
+	return !since.After(r.swept), nil
+}
+
+func TestUndo_ReadsWhenAnInstanceWithANamespaceBegan(t *testing.T) {
+	t.Parallel()
+	command := message.NewMessage("1", nil)
+	command.Metadata = message.Metadata{
+		"oncebox_saga": dedup.ClaimID{1}.String(), "oncebox_saga_began": "hefg8dts00.df329b24b72ca086", // in 2026
+		"oncebox_saga_step": "reserve", "oncebox_saga_generation": "1", "oncebox_saga_undo": "1",
+	}
+	_, err := saga.Undo(remembering{time.Date(2025, 12, 31, 0, 0, 0, 0, time.UTC)}, func(*message.Message) ([]*message.Message, error) {
+		return nil, errors.New("there is nothing to undo")
+	})(command)
+	require.NoError(t, err)
 }
 
 func TestCommand_OneThatIsUndoneBeforeItComesDoesNothing(t *testing.T) {
