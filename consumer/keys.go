@@ -45,12 +45,30 @@ type keyer struct {
 
 func (k keyer) check() error { return k.fault }
 
+func (k keyer) hasTime() bool { return k.timed }
+
 // timed reports whether one of the keys is known to have a stable time.
 func timed(keyers ...Keyer) bool {
 	return slices.ContainsFunc(keyers, func(k Keyer) bool {
-		made, ok := k.(keyer)
-		return ok && made.timed
+		made, ok := k.(interface{ hasTime() bool })
+		return ok && made.hasTime()
 	})
+}
+
+// scopedKeyer is a keyer whose keys may have a scope from [InScope].
+type scopedKeyer struct{ keyer }
+
+func isScoped(k Keyer) bool {
+	_, is := k.(scopedKeyer)
+	return is
+}
+
+// madeOf returns k, marked as scoped if one of its parts is.
+func madeOf(parts []Keyer, k keyer) Keyer {
+	if slices.ContainsFunc(parts, isScoped) {
+		return scopedKeyer{k}
+	}
+	return k
 }
 
 // faultOf returns the error from constructing k, if any.
@@ -100,9 +118,10 @@ func NoMessages() Keyer {
 }
 
 // FirstOf uses the first key that is present. A present but invalid key is an error: falling through to the
-// next would give one intent two keys.
+// next would give one intent two keys. A key does not record which Keyer found it, so an order_id 1 and a
+// refund_id 1 are one intent: list only sources of the same value, or values that are unique everywhere.
 func FirstOf(keyers ...Keyer) Keyer {
-	return keyer{func(msg *message.Message) (dedup.Key, error) {
+	return madeOf(keyers, keyer{func(msg *message.Message) (dedup.Key, error) {
 		for _, one := range keyers {
 			key, err := one.Key(msg)
 			if err == nil || !errors.Is(err, ErrNoKey) {
@@ -110,13 +129,13 @@ func FirstOf(keyers ...Keyer) Keyer {
 			}
 		}
 		return dedup.Key{}, fmt.Errorf("none of %d keys: %w", len(keyers), ErrNoKey)
-	}, faultOfAll(keyers), timed(keyers...)}
+	}, faultOfAll(keyers), timed(keyers...)})
 }
 
 // Join combines several keys, which must all be present and in the same scope. The encoding includes each
 // part's length, so different lists never collide. The stable time is that of the first part that has one.
 func Join(keyers ...Keyer) Keyer {
-	return keyer{func(msg *message.Message) (dedup.Key, error) {
+	return madeOf(keyers, keyer{func(msg *message.Message) (dedup.Key, error) {
 		var joined dedup.Key
 		parts := make([]string, len(keyers))
 		for i, one := range keyers {
@@ -137,12 +156,18 @@ func Join(keyers ...Keyer) Keyer {
 		}
 		joined.ID = dedup.JoinParts(parts...)
 		return joined, nil
-	}, faultOfAll(keyers), timed(keyers...)}
+	}, faultOfAll(keyers), timed(keyers...)})
 }
 
-// InScope places key in the scope given by the ID that scope extracts, such as a tenant or an account.
+// InScope places key in the scope given by the ID that scope extracts, such as a tenant or an account. It replaces the
+// scope that key has, so [New] rejects an InScope inside another. For a scope of two parts, pass a [Join] as scope.
 func InScope(scope, key Keyer) Keyer {
-	return keyer{func(msg *message.Message) (dedup.Key, error) {
+	fault := faultOfAll([]Keyer{scope, key})
+	if isScoped(scope) || isScoped(key) {
+		fault = errors.Join(fault, errors.New("InScope inside InScope: the inner scope is dropped, so keys that differ only in it are one: "+
+			"use InScope(Join(outer, inner), key), which makes new claims, or remove the inner InScope to keep the claims"))
+	}
+	return scopedKeyer{keyer{func(msg *message.Message) (dedup.Key, error) {
 		within, err := scope.Key(msg)
 		if err != nil {
 			return dedup.Key{}, fmt.Errorf("scope: %w", err)
@@ -150,7 +175,7 @@ func InScope(scope, key Keyer) Keyer {
 		found, err := key.Key(msg)
 		found.Scope = within.ID
 		return found, err
-	}, faultOfAll([]Keyer{scope, key}), timed(key)}
+	}, fault, timed(key)}}
 }
 
 // WithTime adds a stable time to key. at must return the same time for every message of an intent, such as an event's
@@ -161,7 +186,7 @@ func WithTime(key Keyer, at func(msg *message.Message) (time.Time, error)) Keyer
 	if at == nil {
 		fault = errors.Join(fault, errors.New("time function is nil"))
 	}
-	return keyer{func(msg *message.Message) (dedup.Key, error) {
+	return madeOf([]Keyer{key}, keyer{func(msg *message.Message) (dedup.Key, error) {
 		found, err := key.Key(msg)
 		if err != nil {
 			return dedup.Key{}, err
@@ -173,7 +198,7 @@ func WithTime(key Keyer, at func(msg *message.Message) (time.Time, error)) Keyer
 			return dedup.Key{}, errors.New("stable time: is missing")
 		}
 		return found, nil
-	}, fault, true}
+	}, fault, true})
 }
 
 func faultOfAll(keyers []Keyer) error {

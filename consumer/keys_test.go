@@ -153,6 +153,24 @@ func TestNew_RefusesKeysThatCantBeRight(t *testing.T) {
 	}
 }
 
+func TestNew_RefusesAScopeThatAnotherWouldReplace(t *testing.T) {
+	t.Parallel()
+	tenant, account, id := consumer.Metadata("tenant"), consumer.Metadata("account"), consumer.Metadata("id")
+	inner := consumer.InScope(account, id)
+	for _, key := range []consumer.Keyer{
+		consumer.InScope(tenant, inner),
+		consumer.InScope(inner, id),
+		consumer.InScope(tenant, consumer.FirstOf(id, inner)),
+		consumer.InScope(tenant, consumer.Join(inner)),
+		consumer.InScope(tenant, consumer.WithTime(inner, func(*message.Message) (time.Time, error) { return time.Now(), nil })),
+	} {
+		_, err := consumer.New(memory.New(), consumer.Config{Name: "billing", Key: key})
+		require.ErrorContains(t, err, "InScope inside InScope")
+	}
+	_, err := consumer.New(memory.New(), consumer.Config{Name: "billing", Key: consumer.FirstOf(inner, consumer.InScope(consumer.Join(tenant, account), id))})
+	require.NoError(t, err)
+}
+
 // limitedStore has eight connections.
 type limitedStore struct{ *memory.Store }
 

@@ -1,6 +1,7 @@
 package subscription
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"strings"
 
@@ -22,6 +23,14 @@ func Coordinates(scope string, names ...string) consumer.Keyer {
 			}
 			values = append(values, value)
 		}
-		return dedup.Key{Scope: values[0], ID: strings.Join(values[1:], "@")}, nil
+		return dedup.Key{Scope: scopeOf(values[0]), ID: strings.Join(values[1:], "@")}, nil
 	})
+}
+
+// scopeOf returns the name of a topic or stream, or its digest if it is too long for a scope. No name has a slash.
+func scopeOf(name string) string {
+	if len(name) <= dedup.MaxScopeBytes {
+		return name
+	}
+	return fmt.Sprintf("sha256/%x", sha256.Sum256([]byte(name)))
 }
