@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"cmp"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"maps"
@@ -77,6 +78,21 @@ func (i *Ingest) entry(event Event) (entry, error) {
 			headers[header] = value
 		}
 	}
+	encodeUnsendable(headers)
 	one := entry{key, store.Message{Topic: i.config.Topic, Key: i.config.OrderingKey(event), Headers: headers, Payload: event.Payload}}
 	return one, one.message.Validate(math.MaxInt) // the store enforces the size limit
+}
+
+// encodeUnsendable moves each value that no header can hold, such as one with a line break, in base64 to its name
+// with the suffix "_base64", as subscribers do. If that name is taken it is left, and the event is refused.
+func encodeUnsendable(headers map[string]string) {
+	for name, value := range headers {
+		if utf8.ValidString(value) && !strings.ContainsFunc(value, func(r rune) bool { return r < ' ' || r == 0x7f }) {
+			continue
+		}
+		if _, taken := headers[name+"_base64"]; !taken {
+			delete(headers, name)
+			headers[name+"_base64"] = base64.StdEncoding.EncodeToString([]byte(value))
+		}
+	}
 }

@@ -37,6 +37,16 @@ func TestIngest_PayloadIsWhatWasSentAndHeadersTellOfIt(t *testing.T) {
 	}, stored.Headers)
 }
 
+func TestIngest_TextThatNoHeaderCanHoldIsEncoded(t *testing.T) {
+	t.Parallel()
+	p := peers()["stripe"]
+	b := setup(t, p.sender, nil)
+	b.status(http.StatusOK, p.with(`{"id": "evt_1", "type": "two\nlines"}`, "", 0))
+	require.Equal(t, map[string]string{
+		webhook.HeaderID: "6:stripe,0:,5:evt_1", webhook.HeaderSender: "stripe", webhook.HeaderType + "_base64": "dHdvCmxpbmVz",
+	}, b.stored()[0].Headers)
+}
+
 func TestIngest_RequestsThatAreNotWebhooksAreRefused(t *testing.T) {
 	t.Parallel()
 	p := peers()["github"]
