@@ -132,6 +132,10 @@ session: ## Break a small shop and repair it by the runbook (ARGS=-write puts th
 order: ## Try to make the outbox lose, double or reorder (ARGS='-broker kafka -messages 1000000')
 	@go run $(TAGS) ./test/order $(ARGS)
 
+.PHONY: differential
+differential: ## Write programs at random, and compare their books with plain pgx (ARGS='-programs 20000')
+	@$(ENV) -postgres -pgbouncer -- go run ./test/differential $(ARGS)
+
 .PHONY: surroundings
 surroundings: ## Inject database and broker faults into a small shop, and count its effects (ARGS='-only failover')
 	@go run ./test/surroundings $(ARGS)

@@ -1,0 +1,191 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/oncebox/oncebox/migrations"
+	"github.com/oncebox/oncebox/store/postgres"
+)
+
+// server is a Postgres with a template for the databases of a run.
+type server struct {
+	config   *pgxpool.Config
+	template string
+	role     string
+	pooler   *pooler
+	undo     []string // statements that remove what the run has made
+}
+
+// openServer returns a server even with an error, unless dsn is wrong. The caller closes it.
+func openServer(ctx context.Context, dsn string) (*server, error) {
+	config, err := pgxpool.ParseConfig(dsn)
+	if err != nil {
+		return nil, err
+	}
+	name := "differential_" + strings.ToLower(rand.Text()[:8])
+	s := &server{config: config, template: name, role: name + "_tenant"}
+	if err := s.create(ctx, "ROLE "+s.role, "", ""); err != nil {
+		return s, err
+	}
+	if err := s.create(ctx, "DATABASE "+name, "", " WITH (FORCE)"); err != nil {
+		return s, err
+	}
+	err = once(ctx, s.configOf(name), func(conn *pgx.Conn) error {
+		if _, err := conn.Exec(ctx, strings.ReplaceAll(tables, "{role}", s.role)); err != nil {
+			return err
+		}
+		return migrations.Up(ctx, conn, migrations.Options{})
+	})
+	if err == nil {
+		s.pooler, err = startPooler(ctx, config.ConnConfig)
+	}
+	return s, err
+}
+
+func (s *server) configOf(database string) *pgxpool.Config {
+	config := s.config.Copy()
+	config.ConnConfig.Database = database
+	return config
+}
+
+func once(ctx context.Context, config *pgxpool.Config, use func(conn *pgx.Conn) error) error {
+	conn, err := pgx.ConnectConfig(ctx, config.ConnConfig)
+	if err != nil {
+		return err
+	}
+	defer conn.Close(context.WithoutCancel(ctx))
+	return use(conn)
+}
+
+func execOnce(ctx context.Context, config *pgxpool.Config, statement string) error {
+	return once(ctx, config, func(conn *pgx.Conn) error {
+		_, err := conn.PgConn().Exec(ctx, statement).ReadAll()
+		return err
+	})
+}
+
+func (s *server) create(ctx context.Context, what, how, howToDrop string) error {
+	s.undo = append(s.undo, "DROP "+strings.Replace(what, " ", " IF EXISTS ", 1)+howToDrop)
+	return execOnce(ctx, s.config, "CREATE "+what+how)
+}
+
+func (s *server) close(ctx context.Context) (err error) {
+	if s == nil {
+		return nil
+	}
+	if s.pooler != nil {
+		s.pooler.stop()
+	}
+	for _, statement := range slices.Backward(s.undo) {
+		err = errors.Join(err, execOnce(context.WithoutCancel(ctx), s.config, statement))
+	}
+	return err
+}
+
+// bed is a database in which one program runs after another.
+type bed struct {
+	server   *server
+	config   *pgxpool.Config
+	pool     *pgxpool.Pool // of the test and the subscribers
+	plain    *pgx.Conn     // of the reference
+	operator *postgres.Store
+}
+
+func (s *server) openBed(ctx context.Context, number int) (b *bed, err error) {
+	name := fmt.Sprint(s.template, "_", number)
+	if err := s.create(ctx, "DATABASE "+name, " TEMPLATE "+s.template, " WITH (FORCE)"); err != nil {
+		return nil, err
+	}
+	b = &bed{server: s, config: s.configOf(name)}
+	own := b.config.Copy()
+	own.MaxConns = 1
+	if b.pool, err = pgxpool.NewWithConfig(ctx, own); err != nil {
+		return nil, err
+	}
+	plain := b.config.ConnConfig.Copy()
+	if b.plain, err = pgx.ConnectConfig(ctx, plain); err != nil {
+		b.pool.Close()
+		return nil, err
+	}
+	b.operator, err = postgres.New(b.pool, postgres.Config{})
+	return b, err
+}
+
+func (b *bed) close(ctx context.Context) {
+	b.pool.Close()
+	_ = b.plain.Close(context.WithoutCancel(ctx))
+}
+
+func (b *bed) exec(ctx context.Context, statement string, args ...any) error {
+	_, err := b.pool.Exec(ctx, statement, args...)
+	return err
+}
+
+func (b *bed) prepare(ctx context.Context, p program) error {
+	for _, one := range p.options {
+		if one.up != "" {
+			if err := b.exec(ctx, one.up); err != nil {
+				return fmt.Errorf("%s: %w", one.name, err)
+			}
+		}
+	}
+	return nil
+}
+
+const (
+	emptyTables = `DELETE FROM line; DELETE FROM seat; DELETE FROM link; DELETE FROM event`
+	emptyRest   = `
+DELETE FROM watermill_orders; DELETE FROM watermill_offsets_orders;
+DELETE FROM oncebox.inbox; DELETE FROM oncebox.inbox_attempt; DELETE FROM oncebox.dead_letter;
+DELETE FROM oncebox.idempotency_store; DELETE FROM oncebox.report;
+UPDATE oncebox.consumer SET forgotten = '-infinity' WHERE forgotten > '-infinity'`
+	// emptyOutbox has a parameter so that pgx prepares it: planning it for all partitions takes longer than running it.
+	emptyOutbox = `DELETE FROM oncebox.outbox WHERE $1`
+)
+
+// tidy removes what a program has left.
+func (b *bed) tidy(ctx context.Context, p program) error {
+	errs := []error{b.exec(ctx, emptyTables+";"+emptyRest), b.exec(ctx, emptyOutbox, true)}
+	for _, one := range slices.Backward(p.options) {
+		if one.down != "" {
+			errs = append(errs, b.exec(ctx, one.down))
+		}
+	}
+	if p.wiring().pooler {
+		errs = append(errs, b.server.pooler.order(ctx, "RECONNECT "+b.config.ConnConfig.Database))
+	}
+	return errors.Join(errs...)
+}
+
+// publishOrders gives all messages the ID of a transaction that is long over, so that subscribers see them at once.
+const publishOrders = `
+INSERT INTO watermill_orders (uuid, payload, metadata, transaction_id)
+SELECT uuid, payload::json, metadata::json, '1' FROM unnest($1::text[], $2::text[], $3::text[]) AS sent (uuid, payload, metadata)`
+
+func (b *bed) publish(ctx context.Context, orders []order) error {
+	var ids, payloads, metadata []string
+	for _, one := range orders {
+		msg := one.message()
+		encoded, err := json.Marshal(msg.Metadata)
+		if err != nil {
+			return err
+		}
+		ids, payloads, metadata = append(ids, msg.UUID), append(payloads, string(msg.Payload)), append(metadata, string(encoded))
+	}
+	return b.exec(ctx, publishOrders, ids, payloads, metadata)
+}
+
+// groupsDone returns how many consumer groups have acked the last message.
+func (b *bed) groupsDone(ctx context.Context) (done int, err error) {
+	err = b.pool.QueryRow(ctx, `SELECT count(*) FROM watermill_offsets_orders WHERE offset_acked = (SELECT max("offset") FROM watermill_orders)`).Scan(&done)
+	return done, err
+}

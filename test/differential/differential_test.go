@@ -1,0 +1,88 @@
+package main
+
+import (
+	"bytes"
+	"go/parser"
+	"go/token"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// fixedSeeds is how many programs the test runs.
+const fixedSeeds = 500
+
+func TestDifferential_NoOptionChangesTheBooks(t *testing.T) {
+	t.Parallel()
+	var out bytes.Buffer
+	total, err := run(t.Context(), settings{programs: fixedSeeds, seed: 1, workers: 8, shrinks: 2}, &out)
+	t.Log("\n" + out.String())
+	require.NoError(t, err)
+	require.Equal(t, fixedSeeds, total.programs)
+	require.Zero(t, total.verdicts[differed], "programs that differed")
+	require.Zero(t, total.verdicts[stalled], "programs that stalled")
+	require.Less(t, total.verdicts[refused], fixedSeeds/5, "programs that were refused")
+	require.Greater(t, total.shared, fixedSeeds/10, "programs in which messages shared a transaction")
+}
+
+func TestDraw_TheFixedSeedsUseEveryEntryOfTheTables(t *testing.T) {
+	t.Parallel()
+	var names []string
+	for _, one := range steps {
+		names = append(names, one.name)
+	}
+	for _, one := range wrappers {
+		names = append(names, one.name)
+	}
+	for _, one := range allOptions {
+		names = append(names, one.name)
+	}
+	require.Len(t, entries(), len(names), "each entry has a name of its own, and its source is found")
+	for seed := range uint64(fixedSeeds) {
+		for _, one := range draw(seed + 1).parts() {
+			names = slices.DeleteFunc(names, func(name string) bool { return name == one.name })
+		}
+	}
+	require.Empty(t, names, "never drawn")
+}
+
+func TestProgram_IsPrintedAsGoAndAsALineThatReplaysIt(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(100) {
+		p := draw(seed)
+		require.Equal(t, p, draw(seed))
+		again, err := parse(p.String())
+		require.NoError(t, err)
+		require.Equal(t, p.source(), again.source())
+		_, err = parser.ParseFile(token.NewFileSet(), "", "package main\n"+p.source(), 0)
+		require.NoError(t, err, p.source())
+	}
+}
+
+func TestShrink_LeavesOnlyWhatTheFaultNeeds(t *testing.T) {
+	t.Parallel()
+	p, err := parse("insert:a ignored(savepoint(set-local)):b publish | chain batch retry tenant-column | o1:a o2:bf o3:k o2:bfr")
+	require.NoError(t, err)
+	fault, err := parse("savepoint(set-local) | batch tenant-column | o1")
+	require.NoError(t, err)
+	smallest := shrink(p, func(p program) bool { return p.contains(fault) && len(p.orders) > 1 })
+	require.Equal(t, "savepoint(set-local) | batch tenant-column | o1 o2", smallest.String())
+}
+
+func TestCompare_TellsOfEachKindOfDifference(t *testing.T) {
+	t.Parallel()
+	want := books{rows: []string{"a", "b"}, events: []string{"x", "y"}, failed: []delivery{{"billing", "o1"}}}
+	require.Empty(t, compare(want, want))
+	for fact, change := range map[string]func(*books){
+		"a row is lost":               func(b *books) { b.rows = []string{"a"} },
+		"a row is doubled":            func(b *books) { b.rows = []string{"a", "b", "b"} },
+		"events have another order":   func(b *books) { b.events = []string{"y", "x"} },
+		"a failed message is dropped": func(b *books) { b.failed = nil },
+		"a healthy message is dead":   func(b *books) { b.failed = []delivery{{"billing", "o1"}, {"billing", "o2"}} },
+	} {
+		got := want
+		change(&got)
+		require.NotEmpty(t, compare(want, got), fact)
+	}
+}

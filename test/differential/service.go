@@ -1,0 +1,243 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill"
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
+
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/sqlqueue"
+	"github.com/oncebox/oncebox/outbox"
+	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres"
+	"github.com/oncebox/oncebox/test/pgproxy"
+)
+
+// Topics of the messages that come in and go out.
+const topic, eventTopic = "orders", "events"
+
+// service is a program from its start to its stop. A restart makes a new one.
+type service struct {
+	*trial
+	store interface {
+		consumer.LeasedStore
+		store.Appender
+	}
+	proxy       *pgproxy.Proxy // nil unless a fault needs it
+	router      *message.Router
+	publisher   *outbox.Publisher
+	subscribers int
+	// switchedRole asks a connection of the pool whether it has another role than its own.
+	switchedRole func(ctx context.Context) (bool, error)
+
+	stop    context.CancelFunc
+	stopped chan struct{}
+	closers []func()
+	wrong   error // of constructors
+}
+
+// start returns a service even with an error. The caller closes it.
+func (t *trial) start(ctx context.Context) (*service, error) {
+	s := &service{trial: t, stopped: make(chan struct{})}
+	if err := s.connect(ctx); err != nil {
+		return s, err
+	}
+	s.publisher = outbox.NewPublisherWith(s.store, s.config("").Outbox)
+	var err error
+	if s.router, err = message.NewRouter(message.RouterConfig{CloseTimeout: patience}, t.watch); err != nil {
+		return s, err
+	}
+	if s.decorate != nil {
+		s.router.AddSubscriberDecorators(message.MessageTransformSubscriberDecorator(s.decorate))
+	}
+	s.router.AddMiddleware(s.outside...)
+	if err := errors.Join(s.add(s), s.wrong); err != nil {
+		return s, err
+	}
+	ctx, s.stop = context.WithCancel(ctx)
+	go func() {
+		defer close(s.stopped)
+		s.wrong = s.router.Run(ctx)
+	}()
+	s.closers = append(s.closers, s.halt)
+	select {
+	case <-s.router.Running():
+		return s, nil
+	case <-s.stopped:
+		return s, s.wrong
+	}
+}
+
+// halt stops the router, and waits for its handlers.
+func (s *service) halt() {
+	s.stop()
+	<-s.stopped
+}
+
+func (s *service) close() {
+	for _, one := range slices.Backward(s.closers) {
+		one()
+	}
+	s.closers = nil
+}
+
+func (s *service) connect(ctx context.Context) (err error) {
+	config := s.bed.config.Copy()
+	if s.pooler {
+		s.bed.server.pooler.route(config)
+	}
+	if s.proxied {
+		if s.proxy, err = pgproxy.Start(config); err != nil {
+			return err
+		}
+		s.closers = append(s.closers, func() { _ = s.proxy.Close() })
+	}
+	config.MaxConns, config.AfterConnect, config.ConnConfig.DefaultQueryExecMode = s.connections, s.onConnect, s.mode
+	if s.onAcquire != nil {
+		config.PrepareConn = func(ctx context.Context, conn *pgx.Conn) (bool, error) {
+			err := s.onAcquire(ctx, conn)
+			return err == nil, err
+		}
+	}
+	const switchedRole = `SELECT current_user <> session_user`
+	if s.sql {
+		var db *sql.DB
+		if s.onConnect == nil {
+			db = stdlib.OpenDB(*config.ConnConfig)
+		} else {
+			db = stdlib.OpenDB(*config.ConnConfig, stdlib.OptionAfterConnect(s.onConnect))
+		}
+		db.SetMaxOpenConns(int(s.connections))
+		s.closers = append(s.closers, func() { _ = db.Close() })
+		s.switchedRole = func(ctx context.Context) (is bool, err error) {
+			err = db.QueryRowContext(ctx, switchedRole).Scan(&is)
+			return is, err
+		}
+		s.store, err = postgres.NewSQL(db, s.wiring.store)
+		return err
+	}
+	pool, err := pgxpool.NewWithConfig(ctx, config)
+	if err != nil {
+		return err
+	}
+	s.closers = append(s.closers, pool.Close)
+	s.switchedRole = func(ctx context.Context) (is bool, err error) {
+		err = pool.QueryRow(ctx, switchedRole).Scan(&is)
+		return is, err
+	}
+	s.store, err = postgres.New(pool, s.wiring.store)
+	return err
+}
+
+func (s *service) config(name string) consumer.Config {
+	config := s.wiring.consumer
+	config.Name, config.Logger = name, slog.New(slog.DiscardHandler)
+	config.Outbox.Key = func(_ string, event *message.Message) string { return event.Metadata.Get("key") }
+	return config
+}
+
+func (s *service) consumer(name string) *consumer.Consumer {
+	made, err := consumer.New(s.store, s.config(name))
+	s.wrong = errors.Join(s.wrong, err)
+	return made
+}
+
+func (s *service) leased(name string) *consumer.Leased {
+	config := s.config(name)
+	config.Wait, s.isLeased[name] = 0, true
+	made, err := consumer.NewLeased(s.store, consumer.LeasedConfig{Config: config, Recovery: consumer.SafeToRepeat(time.Hour), Lease: 5 * time.Second})
+	s.wrong = errors.Join(s.wrong, err)
+	return made
+}
+
+func (s *service) subscriber(group string) message.Subscriber {
+	made, err := sqlqueue.NewSubscriber(sqlqueue.Config{
+		Pool: s.bed.pool, Group: group, Batch: s.batch, NackDelay: time.Millisecond, PollInterval: 25 * time.Millisecond,
+		Lease: patience, CloseTimeout: patience, Logger: watermill.NopLogger{},
+	})
+	if s.wrong = errors.Join(s.wrong, err); err == nil {
+		s.subscribers++
+		s.closers = append(s.closers, func() { _ = made.Close() })
+	}
+	return made
+}
+
+func (s *service) addHandler(name string, handler message.HandlerFunc) *message.Handler {
+	return s.router.AddHandler(name, topic, s.subscriber(name), eventTopic, s.publisher, handler)
+}
+
+// turn begins a run of the handler, in the transaction of ctx if it has one.
+func (s *service) turn(ctx context.Context, book string, msg *message.Message) *turn {
+	if s.watch.runs(book, msg.UUID) == 1 && strings.Contains(msg.Metadata.Get("marks"), strikes) && !s.struck.Swap(true) {
+		for _, strike := range s.strikes {
+			strike(s)
+		}
+	}
+	t := &turn{memory: s.memories[book], book: book, msg: msg, role: s.bed.server.role, slow: s.slow, enqueue: postgres.Queue}
+	t.send = func(ctx context.Context, event *message.Message) error {
+		event.SetContext(ctx)
+		return s.publisher.Publish(eventTopic, event)
+	}
+	if s.sql {
+		t.sql, _ = postgres.SQLTxFrom(ctx)
+	}
+	if t.sql == nil {
+		t.pgx, _ = postgres.TxFrom(ctx) // without a transaction, its calls fail
+	}
+	return t
+}
+
+// handler is the program's handler for one book.
+func (s *service) handler(book string) message.HandlerFunc {
+	return func(msg *message.Message) ([]*message.Message, error) {
+		t := s.turn(msg.Context(), book, msg)
+		if err := t.handle(msg.Context(), s.lines); err != nil {
+			return nil, err
+		}
+		return t.returned, nil
+	}
+}
+
+// handleAndSend is the handler where it can't return messages.
+func (s *service) handleAndSend(ctx context.Context, book string, msg *message.Message) error {
+	t := s.turn(ctx, book, msg)
+	if err := t.handle(ctx, s.lines); err != nil {
+		return err
+	}
+	return t.sendReturned(ctx)
+}
+
+// settling is the handler of a leased consumer, which has a transaction only once it has succeeded.
+func (s *service) settling(book string) message.HandlerFunc {
+	var now, later []line
+	for _, one := range s.lines {
+		if one.step.has&ends != 0 {
+			now = append(now, one)
+		} else {
+			later = append(later, one)
+		}
+	}
+	return func(msg *message.Message) ([]*message.Message, error) {
+		if err := s.turn(msg.Context(), book, msg).handle(msg.Context(), now); err != nil {
+			return nil, err
+		}
+		came := msg.CopyWithContext()
+		return nil, consumer.Settle(msg.Context(), func(ctx context.Context) error {
+			t := s.turn(ctx, book, came.CopyWithContext())
+			if err := t.handle(ctx, later); err != nil {
+				return err
+			}
+			return t.sendReturned(ctx)
+		})
+	}
+}

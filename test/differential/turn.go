@@ -1,0 +1,210 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/jackc/pgx/v5"
+)
+
+// memory is what a handler keeps between its runs. Each book has its own.
+type memory struct {
+	mu       sync.Mutex // guards the rest, and is held while the handler runs
+	buffer   [16]byte
+	args     [4]any
+	stumbled map[string]bool // messages that have had their passing error
+	mended   bool            // its bug was fixed before a redrive
+}
+
+// turn is one run of the handler, in the trial or in the reference. Steps use nothing else.
+type turn struct {
+	*memory
+	book string // tells apart the rows and events of consumers
+	msg  *message.Message
+	role string        // has rights on the handler's tables only
+	slow time.Duration // how long a slow statement takes
+
+	pgx     pgx.Tx  // the transaction or the innermost savepoint; nil on database/sql
+	sql     *sql.Tx // nil on pgx
+	mode    []any   // goes before the arguments of each statement
+	enqueue func(ctx context.Context, sql string, args ...any) error
+	send    func(ctx context.Context, event *message.Message) error
+
+	returned   []*message.Message
+	deferred   []func()
+	savepoints int
+	buffered   bool // it has queued or published something
+	mayFail    bool // see "What may differ" in doc.go
+}
+
+// errReturn makes the handler return nil at once.
+var errReturn = errors.New("return")
+
+// handle runs the lines that apply to the message.
+func (t *turn) handle(ctx context.Context, lines []line) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	defer func() {
+		for _, call := range slices.Backward(t.deferred) {
+			call()
+		}
+	}()
+	for _, one := range lines {
+		if !strings.Contains(t.msg.Metadata.Get("marks"), one.only) {
+			continue
+		}
+		run := func(ctx context.Context) error { return one.step.run(ctx, t) }
+		for _, around := range slices.Backward(one.around) {
+			inner := run
+			run = func(ctx context.Context) error { return around.run(ctx, t, inner) }
+		}
+		if err := run(ctx); errors.Is(err, errReturn) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sendReturned publishes what the handler returns, for wirings that take no messages from it.
+func (t *turn) sendReturned(ctx context.Context) error {
+	for _, event := range t.returned {
+		if err := t.send(ctx, event); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (t *turn) tenant() string { return t.msg.Metadata.Get("tenant") }
+
+func (t *turn) number() int {
+	number, _ := strconv.Atoi(t.msg.Metadata.Get("number")) // 0 shows in the rows
+	return number
+}
+
+// row returns the arguments of insertLine.
+func (t *turn) row(step string, note any) []any {
+	return []any{t.book, t.msg.UUID, step, fmt.Sprint(note)}
+}
+
+// stumbles is true once for each message. Two passing errors could use up attempts that a batch does not count.
+func (t *turn) stumbles() bool {
+	first := !t.stumbled[t.msg.UUID]
+	t.stumbled[t.msg.UUID] = true
+	return first
+}
+
+// reused writes the message's ID into the one buffer of the handler.
+func (t *turn) reused() []byte {
+	return fmt.Appendf(t.buffer[:0], "%-8s", t.msg.UUID)
+}
+
+func (t *turn) event(payload []byte) *message.Message {
+	event := message.NewMessage("", payload)
+	event.Metadata.Set("key", t.book+"/"+t.tenant())
+	event.Metadata.Set("cause", t.msg.UUID)
+	return event
+}
+
+func (t *turn) publish(ctx context.Context, event *message.Message) error {
+	t.buffered = true
+	return t.send(ctx, event)
+}
+
+func (t *turn) queue(ctx context.Context, sql string, args ...any) error {
+	t.buffered = true
+	err := t.enqueue(ctx, sql, args...)
+	t.mayFail = t.mayFail || err != nil
+	return err
+}
+
+func (t *turn) exec(ctx context.Context, sql string, args ...any) (err error) {
+	if t.sql != nil {
+		_, err = t.sql.ExecContext(ctx, sql, args...)
+	} else {
+		_, err = t.pgx.Exec(ctx, sql, slices.Concat(t.mode, args)...)
+	}
+	return err
+}
+
+// value returns the only column of a query's only row.
+func (t *turn) value(ctx context.Context, sql string, args ...any) (value string, err error) {
+	if t.sql != nil {
+		err = t.sql.QueryRowContext(ctx, sql, args...).Scan(&value)
+	} else {
+		err = t.pgx.QueryRow(ctx, sql, slices.Concat(t.mode, args)...).Scan(&value)
+	}
+	return value, err
+}
+
+func (t *turn) query(ctx context.Context, sql string) (interface{ Next() bool }, error) {
+	if t.sql != nil {
+		return t.sql.QueryContext(ctx, sql)
+	}
+	return t.pgx.Query(ctx, sql, t.mode...)
+}
+
+// savepoint is like pgx's: Rollback does nothing after it has ended.
+type savepoint interface {
+	Commit(ctx context.Context) error
+	Rollback(ctx context.Context) error
+}
+
+// inSavepoint runs inner in a new savepoint, and leaves ending it to the caller. The savepoint is nil if there is none.
+func (t *turn) inSavepoint(ctx context.Context, inner func(context.Context) error) (savepoint, error) {
+	if t.sql != nil {
+		return t.inNamedSavepoint(ctx, inner)
+	}
+	sp, err := t.pgx.Begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return sp, t.on(ctx, sp, inner)
+}
+
+// on runs inner with its statements going to tx.
+func (t *turn) on(ctx context.Context, tx pgx.Tx, inner func(context.Context) error) error {
+	outer := t.pgx
+	defer func() { t.pgx = outer }()
+	t.pgx = tx
+	return inner(ctx)
+}
+
+// inNamedSavepoint is inSavepoint by statements, as GORM does it.
+func (t *turn) inNamedSavepoint(ctx context.Context, inner func(context.Context) error) (savepoint, error) {
+	t.savepoints++
+	sp := &namedSavepoint{t: t, name: fmt.Sprint("part", t.savepoints)}
+	if err := t.exec(ctx, "SAVEPOINT "+sp.name); err != nil {
+		return nil, err
+	}
+	return sp, inner(ctx)
+}
+
+type namedSavepoint struct {
+	t     *turn
+	name  string
+	ended bool
+}
+
+func (s *namedSavepoint) Commit(ctx context.Context) error { return s.end(ctx, "RELEASE ") }
+
+func (s *namedSavepoint) Rollback(ctx context.Context) error { return s.end(ctx, "ROLLBACK TO ") }
+
+func (s *namedSavepoint) end(ctx context.Context, how string) error {
+	if s.ended {
+		return nil
+	}
+	err := s.t.exec(ctx, how+s.name)
+	s.ended = err == nil
+	return err
+}

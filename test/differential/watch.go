@@ -1,0 +1,67 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/ThreeDotsLabs/watermill"
+
+	"github.com/oncebox/oncebox/consumer"
+)
+
+const (
+	// mostNacks is twice what a message may need: the attempts of two consumers, and a broken connection after another.
+	mostNacks = 2 * (2*maxAttempts + 4)
+	// mostRuns allows for the batches that the message's neighbours roll back, too.
+	mostRuns = 4 * mostNacks
+)
+
+// watch notices a stall by counting. It is the router's logger, because a middleware would change the wiring.
+type watch struct {
+	watermill.NopLogger
+	stalled chan struct{}
+
+	mu     sync.Mutex // guards the rest
+	counts map[string]int
+	last   error
+	why    string // set when stalled is closed
+}
+
+func newWatch() *watch { return &watch{stalled: make(chan struct{}), counts: map[string]int{}} }
+
+// With keeps the router's handlers logging here.
+func (w *watch) With(watermill.LogFields) watermill.LoggerAdapter { return w }
+
+// Error counts a nack.
+func (w *watch) Error(_ string, err error, fields watermill.LogFields) {
+	id, ofMessage := fields["message_uuid"]
+	if !ofMessage || errors.Is(err, consumer.ErrBusy) { // how often it is busy depends on the machine
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.last = err
+	w.count(fmt.Sprintf("%v was nacked by %v", id, fields["handler_name"]), mostNacks)
+}
+
+// runs counts a run of the handler, and returns how many there have been.
+func (w *watch) runs(book, id string) int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.count(fmt.Sprintf("%s was run by %s", id, book), mostRuns)
+}
+
+func (w *watch) count(what string, most int) int {
+	if w.counts[what]++; w.counts[what] == most && w.why == "" {
+		w.why = fmt.Sprintf("%s %d times; last error: %.300v", what, most, w.last)
+		close(w.stalled)
+	}
+	return w.counts[what]
+}
+
+func (w *watch) lastError() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.last
+}
