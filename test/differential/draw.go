@@ -42,10 +42,10 @@ func draw(seed uint64) program {
 func (p *program) add(change func(p *program)) {
 	next := p.clone()
 	change(&next)
-	for i := 0; i < len(next.parts()); i++ {
-		for name := range strings.FieldsSeq(next.parts()[i].needs) {
-			if !next.uses(name) {
-				next.options = append(next.options, named(allOptions, name))
+	for parts := next.parts(); len(parts) > 0; parts = parts[1:] {
+		for name := range strings.FieldsSeq(parts[0].needs) {
+			if needed := named(allOptions, name); !next.uses(name) {
+				next.options, parts = append(next.options, needed), append(parts, needed.part)
 			}
 		}
 	}

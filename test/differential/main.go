@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -21,12 +22,12 @@ import (
 
 func main() {
 	var s settings
-	flag.IntVar(&s.programs, "programs", 2000, "how many programs to run")
+	flag.IntVar(&s.programs, "programs", 0, "how many programs to run (default 2000, or 1 with -replay)")
 	flag.Uint64Var(&s.seed, "seed", 1, "the seed of the first program; the others follow it")
 	flag.IntVar(&s.workers, "workers", 24, "programs that run at once, each with a database and up to six connections")
 	flag.IntVar(&s.shrinks, "shrink", 20, "how many wrong programs to shrink")
 	flag.StringVar(&s.with, "with", "", "run only programs that have these steps and options, such as 'queue batch'")
-	flag.StringVar(&s.replay, "replay", "", "run this program once, as a report has printed it")
+	flag.StringVar(&s.replay, "replay", "", "run this program, as a report has printed it")
 	flag.BoolVar(&s.brief, "brief", false, "print wrong programs as one line, and not as Go too")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -102,14 +103,14 @@ type seeded struct {
 }
 
 func (s settings) draw() (all []seeded, err error) {
-	if s.replay != "" {
-		p, err := parse(s.replay)
-		return []seeded{{program: p}}, err
-	}
-	if s.programs < 1 || s.workers < 1 {
+	if s.programs < 0 || s.workers < 1 {
 		return nil, errors.New("-programs and -workers must be positive")
 	}
-	for seed := s.seed; len(all) < s.programs; seed++ {
+	if s.replay != "" {
+		p, err := parse(s.replay)
+		return slices.Repeat([]seeded{{program: p}}, max(s.programs, 1)), err
+	}
+	for seed := s.seed; len(all) < cmp.Or(s.programs, 2000); seed++ {
 		p := draw(seed)
 		lacks := func(name string) bool { return named(p.parts(), name).name == "" }
 		if !slices.ContainsFunc(strings.Fields(s.with), lacks) {
@@ -175,7 +176,7 @@ func (r *report) count(one seeded, found result) bool {
 	if found.shared {
 		r.shared++
 	}
-	if r.tally.programs%1000 == 0 && r.tally.programs < r.settings.programs {
+	if r.tally.programs%1000 == 0 {
 		fmt.Fprintf(r.out, "%d programs …\n", r.tally.programs)
 	}
 	switch {

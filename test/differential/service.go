@@ -141,7 +141,7 @@ func (s *service) connect(ctx context.Context) (err error) {
 
 func (s *service) config(name string) consumer.Config {
 	config := s.wiring.consumer
-	config.Name, config.Logger = name, slog.New(slog.DiscardHandler)
+	config.Name, config.Logger, config.OnEvent = name, slog.New(slog.DiscardHandler), s.watch.event
 	config.Outbox.Key = func(_ string, event *message.Message) string { return event.Metadata.Get("key") }
 	return config
 }

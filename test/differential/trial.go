@@ -64,7 +64,7 @@ func (b *bed) judge(ctx context.Context, p program) (_ result, err error) {
 		return result{}, err
 	}
 	if ended != nil {
-		if t.refusal != "" && got.untouched() && regexp.MustCompile(t.refusal).MatchString(fmt.Sprint(t.watch.lastError())) {
+		if t.refusal != "" && got.untouched() && regexp.MustCompile(t.refusal).MatchString(t.watch.lastError()) {
 			return result{verdict: refused}, nil
 		}
 		return result{verdict: stalled, why: []string{ended.Error()}}, nil
@@ -146,7 +146,7 @@ func (s *service) drain(ctx context.Context) (running bool, err error) {
 		case <-s.watch.stalled:
 			return false, fmt.Errorf("%w: %s", errStalled, s.watch.why)
 		case <-limit:
-			return false, fmt.Errorf("%w: not done after %v; last error: %.300v", errStalled, patience, s.watch.lastError())
+			return false, fmt.Errorf("%w: not done after %v; last error: %s", errStalled, patience, s.watch.lastError())
 		case <-tick.C:
 		}
 		if done, err := s.bed.groupsDone(ctx); err != nil || done == s.subscribers {

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 
 	"github.com/ThreeDotsLabs/watermill"
@@ -45,6 +47,15 @@ func (w *watch) Error(_ string, err error, fields watermill.LogFields) {
 	w.count(fmt.Sprintf("%v was nacked by %v", id, fields["handler_name"]), mostNacks)
 }
 
+// event counts a failed delivery, since the router logs none that was cancelled.
+func (w *watch) event(_ context.Context, e consumer.Event) {
+	if e.Kind == consumer.EventFailed {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.count(fmt.Sprintf("claim %v of %s failed as %s", e.ClaimID, e.Consumer, e.Class), 2*mostNacks)
+	}
+}
+
 // runs counts a run of the handler, and returns how many there have been.
 func (w *watch) runs(book, id string) int {
 	w.mu.Lock()
@@ -54,14 +65,20 @@ func (w *watch) runs(book, id string) int {
 
 func (w *watch) count(what string, most int) int {
 	if w.counts[what]++; w.counts[what] == most && w.why == "" {
-		w.why = fmt.Sprintf("%s %d times; last error: %.300v", what, most, w.last)
+		w.why = fmt.Sprintf("%s %d times; last error: %s", what, most, w.lastLine())
 		close(w.stalled)
 	}
 	return w.counts[what]
 }
 
-func (w *watch) lastError() error {
+func (w *watch) lastError() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.last
+	return w.lastLine()
+}
+
+// lastLine leaves out the stack of a panic.
+func (w *watch) lastLine() string {
+	text, _, _ := strings.Cut(fmt.Sprint(w.last), "\ngoroutine ")
+	return strings.ReplaceAll(text, "\n", "; ")
 }
