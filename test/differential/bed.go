@@ -22,6 +22,9 @@ type server struct {
 	template string
 	role     string
 	pooler   *pooler
+	// sessions is a pooler that lends a whole session, and resets it afterwards. It saves a new server process
+	// for each program, which would cost more than the program.
+	sessions *pooler
 	undo     []string // statements that remove what the run has made
 }
 
@@ -46,7 +49,10 @@ func openServer(ctx context.Context, dsn string) (*server, error) {
 		return migrations.Up(ctx, conn, migrations.Options{})
 	})
 	if err == nil {
-		s.pooler, err = startPooler(ctx, config.ConnConfig)
+		s.pooler, err = startPooler(ctx, config.ConnConfig, "transaction", 2)
+	}
+	if err == nil {
+		s.sessions, err = startPooler(ctx, config.ConnConfig, "session", 8)
 	}
 	return s, err
 }
@@ -82,9 +88,8 @@ func (s *server) close(ctx context.Context) (err error) {
 	if s == nil {
 		return nil
 	}
-	if s.pooler != nil {
-		s.pooler.stop()
-	}
+	s.pooler.stop()
+	s.sessions.stop()
 	for _, statement := range slices.Backward(s.undo) {
 		err = errors.Join(err, execOnce(context.WithoutCancel(ctx), s.config, statement))
 	}
@@ -111,8 +116,7 @@ func (s *server) openBed(ctx context.Context, number int) (b *bed, err error) {
 	if b.pool, err = pgxpool.NewWithConfig(ctx, own); err != nil {
 		return nil, err
 	}
-	plain := b.config.ConnConfig.Copy()
-	if b.plain, err = pgx.ConnectConfig(ctx, plain); err != nil {
+	if b.plain, err = pgx.ConnectConfig(ctx, b.config.ConnConfig); err != nil {
 		b.pool.Close()
 		return nil, err
 	}

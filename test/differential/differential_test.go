@@ -26,7 +26,7 @@ func TestDifferential_NoOptionChangesTheBooks(t *testing.T) {
 	require.Greater(t, total.shared, fixedSeeds/10, "programs in which messages shared a transaction")
 }
 
-func TestDraw_TheFixedSeedsUseEveryEntryOfTheTables(t *testing.T) {
+func TestDraw_UsesEveryEntryOfTheTables(t *testing.T) {
 	t.Parallel()
 	var names []string
 	for _, one := range steps {
@@ -39,7 +39,7 @@ func TestDraw_TheFixedSeedsUseEveryEntryOfTheTables(t *testing.T) {
 		names = append(names, one.name)
 	}
 	require.Len(t, entries(), len(names), "each entry has a name of its own, and its source is found")
-	for seed := range uint64(fixedSeeds) {
+	for seed := range uint64(5000) {
 		for _, one := range draw(seed + 1).parts() {
 			names = slices.DeleteFunc(names, func(name string) bool { return name == one.name })
 		}

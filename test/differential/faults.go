@@ -93,10 +93,10 @@ func redrive(ctx context.Context, s *service) (err error) {
 		if i < 0 {
 			continue
 		}
-		_, err := s.bed.operator.Redrive(ctx, store.RedriveOrder{
-			LetterOrder: store.LetterOrder{Letter: letters[i].ID, Who: "operator", Why: "mended"},
-			AsNew:       s.isLeased[first.consumer], // its outcome may be unknown, but it has no effect outside
-		})
+		if err := release(ctx, s.bed.operator, letters[i]); err != nil {
+			return fmt.Errorf("release %s of %s: %w", first.id, first.consumer, err)
+		}
+		_, err := s.bed.operator.Redrive(ctx, store.RedriveOrder{LetterOrder: store.LetterOrder{Letter: letters[i].ID, Who: "operator", Why: "mended"}})
 		if err != nil {
 			return fmt.Errorf("redrive %s of %s: %w", first.id, first.consumer, err)
 		}
@@ -105,4 +105,16 @@ func redrive(ctx context.Context, s *service) (err error) {
 	return s.bed.exec(ctx, `
 INSERT INTO watermill_orders (uuid, payload, metadata, transaction_id)
 SELECT message_id, convert_from(payload, 'UTF8')::json, headers::json, '1' FROM oncebox.outbox WHERE topic = $1 ORDER BY id`, topic)
+}
+
+// release lets a leased consumer run a letter's intent again if its outcome is unknown: it has no effect outside.
+func release(ctx context.Context, records store.Resolver, letter store.StoredLetter) error {
+	unknown, err := records.Unresolved(ctx, letter.Consumer.Name, 0, 0, 1000)
+	i := slices.IndexFunc(unknown, func(one store.Unresolved) bool { return one.ClaimID == letter.ClaimID })
+	if i < 0 {
+		return err
+	}
+	return records.Resolve(ctx, store.Resolution{
+		ClaimID: letter.ClaimID, Seen: unknown[i].Record.LockVersion, Verb: store.ResolveReopened, Who: "operator", Why: "nothing happened",
+	}, nil)
 }

@@ -24,7 +24,7 @@ func main() {
 	var s settings
 	flag.IntVar(&s.programs, "programs", 0, "how many programs to run (default 2000, or 1 with -replay)")
 	flag.Uint64Var(&s.seed, "seed", 1, "the seed of the first program; the others follow it")
-	flag.IntVar(&s.workers, "workers", 24, "programs that run at once, each with a database and up to six connections")
+	flag.IntVar(&s.workers, "workers", 20, "programs that run at once, each with a database and about six connections")
 	flag.IntVar(&s.shrinks, "shrink", 20, "how many wrong programs to shrink")
 	flag.StringVar(&s.with, "with", "", "run only programs that have these steps and options, such as 'queue batch'")
 	flag.StringVar(&s.replay, "replay", "", "run this program, as a report has printed it")

@@ -31,6 +31,7 @@ func (o *option) likelihood() int { return o.percent }
 type wiring struct {
 	form
 	sql, pooler bool
+	direct      bool // it has new connections to the server itself
 	mode        pgx.QueryExecMode
 	connections int32
 	// onConnect and onAcquire are hooks of the pool.
@@ -71,6 +72,7 @@ var options = []*option{
 	// The database.
 	{part: part{name: "database-sql", excludes: needsPgx}, percent: 30, wire: func(w *wiring) { w.sql = true }},
 	{part: part{name: "pgbouncer", excludes: needsSession}, percent: 10, wire: func(w *wiring) { w.pooler, w.mode = true, pgx.QueryExecModeExec }},
+	{part: part{name: "new-sessions"}, percent: 10, wire: func(w *wiring) { w.direct = true }},
 	{part: only(isMode, "exec-mode"), percent: 10, wire: func(w *wiring) { w.mode = pgx.QueryExecModeExec }},
 	{part: only(isMode, "simple-protocol"), percent: 10, wire: func(w *wiring) { w.mode = pgx.QueryExecModeSimpleProtocol }},
 	{part: only(isMode, "cache-describe"), percent: 10, wire: func(w *wiring) { w.mode = pgx.QueryExecModeCacheDescribe }},
@@ -95,7 +97,7 @@ var options = []*option{
 	}},
 
 	// The consumer.
-	{part: only(isBatch, "batch"), percent: 70, wire: func(w *wiring) { w.batch = 100 }},
+	{part: only(isBatch, "batch"), percent: 80, wire: func(w *wiring) { w.batch = 100 }},
 	{part: only(isBatch, "batch-of-two"), percent: 15, wire: func(w *wiring) { w.batch = 2 }},
 	{part: part{name: "fingerprint"}, percent: 40, wire: func(w *wiring) {
 		w.consumer.Fingerprint, _ = consumer.JSONFingerprint(dedup.Schema{Action: "bill", Fields: []dedup.Field{{Name: "amount"}}})
@@ -104,8 +106,8 @@ var options = []*option{
 	{part: part{name: "wait"}, percent: 5, wire: func(w *wiring) { w.consumer.Wait = time.Second }},
 	{part: part{name: "tracer"}, percent: 5, wire: func(w *wiring) { w.consumer.Tracer = noop.NewTracerProvider().Tracer("shop") }},
 	{part: part{name: "lock-keys"}, percent: 10, wire: func(w *wiring) { w.consumer.Outbox.LockKeys = true }},
-	{part: part{name: "passes-through", excludes: readsMessages}, percent: 40, wire: func(w *wiring) { w.promise("OuterCodePassesThrough") }},
-	{part: part{name: "leaves-no-state", excludes: leavesState}, percent: 50, wire: func(w *wiring) { w.promise("HandlerLeavesNoState") }},
+	{part: part{name: "passes-through", excludes: readsMessages}, percent: 50, wire: func(w *wiring) { w.promise("OuterCodePassesThrough") }},
+	{part: part{name: "leaves-no-state", excludes: leavesState}, percent: 60, wire: func(w *wiring) { w.promise("HandlerLeavesNoState") }},
 
 	// Outside the consumer.
 	{part: part{name: "lower-case-decorator", has: readsMessages}, percent: 5, wire: func(w *wiring) {
@@ -126,11 +128,12 @@ var options = []*option{
 	{part: part{name: "retry"}, percent: 10, wire: outside(middleware.Retry{MaxRetries: 1, InitialInterval: time.Millisecond, ResetContextOnRetry: true}.Middleware)},
 	{part: part{name: "recoverer-outside"}, percent: 15, wire: outside(middleware.Recoverer)},
 	{part: part{name: "correlation-outside"}, percent: 8, wire: outside(middleware.CorrelationID)},
-	{part: part{name: "duplicator"}, percent: 3, wire: outside(middleware.Duplicator)},
 	{part: part{name: "timeout-outside"}, percent: 8, wire: outside(middleware.Timeout(time.Hour))},
 	{part: part{name: "deadline-outside"}, percent: 2, wire: func(w *wiring) {
 		w.outside, w.consumer.ShutdownGrace = append(w.outside, withDeadline), 10*time.Millisecond
 	}},
+	// Outside of Timeout, its second call would always get the context that Timeout has cancelled.
+	{part: part{name: "duplicator"}, percent: 3, wire: outside(middleware.Duplicator)},
 	{part: part{name: "filter", has: readsMessages}, percent: 4, wire: func(w *wiring) {
 		w.outside, w.own = append(w.outside, filter), append(w.own, filter)
 	}},

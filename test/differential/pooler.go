@@ -15,7 +15,7 @@ import (
 	"github.com/oncebox/oncebox/test/env/pgbouncerd"
 )
 
-// pooler is a PgBouncer in transaction mode, with two server connections for each database.
+// pooler is a PgBouncer.
 type pooler struct {
 	dir     string
 	port    int
@@ -23,7 +23,8 @@ type pooler struct {
 	process *daemon.Process
 }
 
-func startPooler(ctx context.Context, to *pgx.ConnConfig) (_ *pooler, err error) {
+// startPooler starts one with size server connections for each database.
+func startPooler(ctx context.Context, to *pgx.ConnConfig, mode string, size int) (_ *pooler, err error) {
 	path, err := pgbouncerd.Find()
 	if err != nil {
 		return nil, fmt.Errorf("PgBouncer: %w", err)
@@ -60,7 +61,7 @@ func startPooler(ctx context.Context, to *pgx.ConnConfig) (_ *pooler, err error)
 	lines := []string{
 		"[databases]", target,
 		"[pgbouncer]", "listen_addr = 127.0.0.1", fmt.Sprint("listen_port = ", p.port), "unix_socket_dir =", "auth_type = any",
-		"admin_users = admin", "pool_mode = transaction", "default_pool_size = 2", "max_client_conn = 1000", "server_login_retry = 1",
+		"admin_users = admin", "pool_mode = " + mode, fmt.Sprint("default_pool_size = ", size), "max_client_conn = 1000", "server_login_retry = 1",
 		"log_connections = 0", "log_disconnections = 0", "",
 	}
 	if err := os.WriteFile(settings, []byte(strings.Join(lines, "\n")), 0o644); err != nil {
@@ -87,6 +88,9 @@ func (p *pooler) order(ctx context.Context, command string) error {
 }
 
 func (p *pooler) stop() {
+	if p == nil {
+		return
+	}
 	p.process.Kill()
 	_ = os.RemoveAll(p.dir)
 }

@@ -31,6 +31,21 @@ var schemas = []*option{
 		down: `DROP FUNCTION enter_tenant`,
 	},
 	{
+		part: part{name: "outer-function", has: leavesState, needs: "tenant-function"},
+		up:   `CREATE FUNCTION log_in(name text) RETURNS void LANGUAGE plpgsql AS $$ BEGIN PERFORM public.enter_tenant(name); END $$`,
+		down: `DROP FUNCTION log_in`,
+	},
+	{
+		part: part{name: "tenant-view", has: leavesState},
+		up:   `CREATE VIEW entered AS SELECT set_config('shop.tenant', 'guest', true); GRANT SELECT ON entered TO PUBLIC`,
+		down: `DROP VIEW entered`,
+	},
+	{
+		part: part{name: "scratch-function", has: leavesState},
+		up:   `CREATE FUNCTION begin_import() RETURNS void LANGUAGE plpgsql AS $$ BEGIN CREATE TEMP TABLE imported (n int) ON COMMIT DROP; END $$`,
+		down: `DROP FUNCTION begin_import`,
+	},
+	{
 		part: part{name: "tenant-procedure", has: leavesState},
 		up: `CREATE PROCEDURE become_tenant(name text) LANGUAGE plpgsql AS $$
 			BEGIN EXECUTE format('SET LOCAL shop.tenant = %L', name); END $$`,

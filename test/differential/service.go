@@ -95,6 +95,8 @@ func (s *service) connect(ctx context.Context) (err error) {
 	config := s.bed.config.Copy()
 	if s.pooler {
 		s.bed.server.pooler.route(config)
+	} else if !s.direct {
+		s.bed.server.sessions.route(config)
 	}
 	if s.proxied {
 		if s.proxy, err = pgproxy.Start(config); err != nil {
@@ -154,7 +156,7 @@ func (s *service) consumer(name string) *consumer.Consumer {
 
 func (s *service) leased(name string) *consumer.Leased {
 	config := s.config(name)
-	config.Wait, s.isLeased[name] = 0, true
+	config.Wait = 0
 	made, err := consumer.NewLeased(s.store, consumer.LeasedConfig{Config: config, Recovery: consumer.SafeToRepeat(time.Hour), Lease: 5 * time.Second})
 	s.wrong = errors.Join(s.wrong, err)
 	return made

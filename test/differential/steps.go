@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"time"
 
@@ -57,6 +58,12 @@ var steps = []*step{
 		batch.Queue(insertLine, t.row("send-batch", 2)...)
 		return t.pgx.SendBatch(ctx, &batch).Close()
 	}},
+	{part: part{name: "read-nothing", has: waits}, weight: 2, run: func(ctx context.Context, t *turn) error {
+		if _, err := t.value(ctx, `SELECT note FROM public.line WHERE book = $1`, "none"); !errors.Is(err, sql.ErrNoRows) {
+			return err
+		}
+		return nil
+	}},
 	{part: part{name: "take-seat", has: waits}, weight: 3, run: func(ctx context.Context, t *turn) error {
 		return t.exec(ctx, takeSeat, t.book, t.tenant()) // a unique violation from the tenant's second message on
 	}},
@@ -102,6 +109,13 @@ var steps = []*step{
 	}},
 	{part: part{name: "queue-reused-buffer"}, weight: 1, run: func(ctx context.Context, t *turn) error {
 		return t.queue(ctx, insertBytes, t.book, t.msg.UUID, "queue-reused-buffer", t.reused())
+	}},
+	{part: part{name: "queue-reused-pointer"}, weight: 1, run: func(ctx context.Context, t *turn) error {
+		t.text = t.msg.UUID
+		return t.queue(ctx, insertLine, t.book, t.msg.UUID, "queue-reused-pointer", &t.text)
+	}},
+	{part: part{name: "queue-named-args", has: needsPgx}, weight: 1, run: func(ctx context.Context, t *turn) error {
+		return t.queue(ctx, `INSERT INTO public.line VALUES (@book, @id, 'queue-named-args')`, pgx.NamedArgs{"book": t.book, "id": t.msg.UUID})
 	}},
 
 	// Messages.
@@ -149,6 +163,27 @@ var steps = []*step{
 	{part: setting("set-in-trigger", "tenant-trigger"), weight: 1, run: func(ctx context.Context, t *turn) error {
 		return t.exec(ctx, insertLine, t.row("set-in-trigger", t.tenant())...)
 	}},
+	{part: setting("set-in-view", "tenant-view"), weight: 1, run: func(ctx context.Context, t *turn) error {
+		return t.exec(ctx, `SELECT * FROM public.entered`)
+	}},
+	{part: setting("set-in-inner-function", "outer-function"), weight: 1, run: func(ctx context.Context, t *turn) error {
+		return t.exec(ctx, `SELECT public.log_in($1)`, t.tenant())
+	}},
+	{part: part{name: "set-by-copy", has: leavesState | waits | needsPgx, needs: "tenant-column tenant-trigger"}, weight: 1, run: func(ctx context.Context, t *turn) error {
+		_, err := t.pgx.CopyFrom(ctx, pgx.Identifier{"public", "line"}, lineColumns, pgx.CopyFromRows([][]any{t.row("set-in-trigger", t.tenant())}))
+		return err
+	}},
+	{part: part{name: "set-in-batch", has: leavesState | waits | needsPgx, needs: "tenant-column"}, weight: 1, run: func(ctx context.Context, t *turn) error {
+		var batch pgx.Batch
+		batch.Queue(`SELECT set_config('shop.tenant', $1, true)`, t.tenant())
+		return t.pgx.SendBatch(ctx, &batch).Close()
+	}},
+	{part: part{name: "set-prepared", has: leavesState | waits | needsPgx | needsSession, needs: "tenant-column"}, weight: 1, run: func(ctx context.Context, t *turn) error {
+		if _, err := t.pgx.Prepare(ctx, "log_in", `SELECT set_config('shop.tenant', $1, true)`); err != nil {
+			return err
+		}
+		return t.exec(ctx, "log_in", t.tenant())
+	}},
 	{part: part{name: "queue-set-config", has: leavesState, needs: "tenant-column"}, weight: 2, run: func(ctx context.Context, t *turn) error {
 		return t.queue(ctx, `SELECT set_config('shop.tenant', $1, true)`, t.tenant())
 	}},
@@ -179,6 +214,9 @@ var steps = []*step{
 	}},
 	{part: part{name: "temporary-table", has: leavesState | waits}, weight: 1, run: func(ctx context.Context, t *turn) error {
 		return t.exec(ctx, `CREATE TEMP TABLE scratch (n int) ON COMMIT DROP`)
+	}},
+	{part: part{name: "table-in-function", has: leavesState | waits, needs: "scratch-function"}, weight: 1, run: func(ctx context.Context, t *turn) error {
+		return t.exec(ctx, `SELECT public.begin_import()`)
 	}},
 	{part: part{name: "cursor", has: leavesState | waits}, weight: 1, run: func(ctx context.Context, t *turn) error {
 		return t.exec(ctx, `DECLARE pages CURSOR FOR SELECT 1`)
@@ -221,6 +259,11 @@ var steps = []*step{
 	}},
 	{part: part{name: "own-deadline", has: ends}, weight: 1, rarely: true, run: func(ctx context.Context, _ *turn) error {
 		return expired(ctx).Err()
+	}},
+	{part: part{name: "own-cancel", has: ends}, weight: 1, rarely: true, run: func(ctx context.Context, _ *turn) error {
+		ctx, cancel := context.WithCancel(ctx)
+		cancel() // as an errgroup does when Wait returns
+		return ctx.Err()
 	}},
 	{part: part{name: "hang", has: ends, needs: "deadline-outside"}, weight: 1, rarely: true, run: func(ctx context.Context, t *turn) error {
 		ctx = passDeadline(ctx, t.msg)

@@ -19,7 +19,6 @@ type trial struct {
 	bed      *bed
 	watch    *watch
 	memories map[string]*memory
-	isLeased map[string]bool // by consumer
 	struck   atomic.Bool
 	// failedFirst are the dead letters before a redrive.
 	failedFirst []delivery
@@ -53,7 +52,7 @@ func (b *bed) judge(ctx context.Context, p program) (_ result, err error) {
 	if err := b.prepare(ctx, p); err != nil {
 		return result{}, err
 	}
-	t := &trial{plan: p.plan(), bed: b, watch: newWatch(), isLeased: map[string]bool{}}
+	t := &trial{plan: p.plan(), bed: b, watch: newWatch()}
 	t.memories = t.newMemories()
 	ended := t.run(ctx)
 	if ended != nil && !errors.Is(ended, errStalled) {

@@ -20,6 +20,7 @@ type memory struct {
 	mu       sync.Mutex // guards the rest, and is held while the handler runs
 	buffer   [16]byte
 	args     [4]any
+	text     string
 	stumbled map[string]bool // messages that have had their passing error
 	mended   bool            // its bug was fixed before a redrive
 }
