@@ -147,7 +147,7 @@ func (r *report) try(ctx context.Context, b *bed, one seeded) error {
 			return false
 		}
 		var again result
-		if again, err = b.judge(ctx, p); !again.wrong() {
+		if again, err = b.judge(ctx, p); again.verdict != found.verdict {
 			return false
 		}
 		found = again

@@ -48,7 +48,11 @@ var errStalled = errors.New("stalled")
 
 // judge runs a program both ways. An error is one of the test or its servers.
 func (b *bed) judge(ctx context.Context, p program) (_ result, err error) {
-	defer func() { err = errors.Join(err, b.tidy(ctx, p)) }()
+	defer func() {
+		if err == nil { // else the run is over
+			err = b.tidy(ctx, p)
+		}
+	}()
 	if err := b.prepare(ctx, p); err != nil {
 		return result{}, err
 	}
