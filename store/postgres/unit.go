@@ -185,6 +185,10 @@ func (u *unit) Rollback(ctx context.Context) error {
 	if conn.PgConn().IsBusy() {
 		return conn.Close(ctx) // the server rolls back when the connection ends
 	}
+	if u.useless { // behind a pooler the session outlives this connection, so it is cleaned in the same round trip
+		_, _ = conn.Exec(ctx, `ROLLBACK; RESET ROLE`) // the connection is closed in any case
+		return nil
+	}
 	err := u.inner.Rollback(ctx)
 	if err != nil && !errors.Is(err, pgx.ErrTxClosed) {
 		return fmt.Errorf("roll back: %w: %w", store.ErrUnavailable, err)
