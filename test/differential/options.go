@@ -80,7 +80,7 @@ var options = []*option{
 	{part: only(isPoolSize, "one-connection"), percent: 25, wire: func(w *wiring) { w.connections = 1 }},
 	{part: only(isPoolSize, "two-connections"), percent: 20, wire: func(w *wiring) { w.connections = 2 }},
 	{part: part{name: "short-end-timeout", has: disturbs, excludes: acksEarly}, wire: func(w *wiring) {
-		w.store.EndTimeout, w.slow = 250*time.Millisecond, 300*time.Millisecond
+		w.store.EndTimeout, w.slow = 200*time.Millisecond, 400*time.Millisecond
 	}},
 	{part: part{name: "staging-table", has: leavesState | needsSession}, percent: 2, wire: func(w *wiring) {
 		w.onConnect = func(ctx context.Context, conn *pgx.Conn) error {
