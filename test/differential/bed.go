@@ -175,10 +175,10 @@ const publishOrders = `
 INSERT INTO watermill_orders (uuid, payload, metadata, transaction_id)
 SELECT uuid, payload::json, metadata::json, '1' FROM unnest($1::text[], $2::text[], $3::text[]) AS sent (uuid, payload, metadata)`
 
-func (b *bed) publish(ctx context.Context, orders []order) error {
+func (b *bed) publish(ctx context.Context, p plan, orders []order) error {
 	var ids, payloads, metadata []string
 	for _, one := range orders {
-		msg := one.message()
+		msg := p.message(one)
 		encoded, err := json.Marshal(msg.Metadata)
 		if err != nil {
 			return err

@@ -18,6 +18,8 @@ type form struct {
 	add    func(s *service) error
 	// refusal is a regular expression for the errors by which oncebox may refuse it; empty if it has to work.
 	refusal string
+	// typed means that its producer uses package cqrs, which puts a message's type into the metadata.
+	typed bool
 	// kinds is what it means if two types of message have one key.
 	kinds kinds
 }
@@ -31,7 +33,7 @@ type route struct {
 type kinds int
 
 const (
-	kindsAreAlike   kinds = iota // the second is a duplicate
+	kindsAreApart   kinds = iota // no consumer gets both
 	kindsAreIntents              // both take effect
 	kindsConflict                // the second has reused the key
 )
@@ -118,7 +120,7 @@ var forms = []*option{
 	}}),
 
 	formed("cqrs-events", 3, 0, isInside, form{
-		routes: []route{{"placed", "placed", "name", "placed"}, {"paid", "paid", "name", "paid"}},
+		routes: []route{{"placed", "placed", "name", "placed"}, {"paid", "paid", "name", "paid"}}, typed: true,
 		add: func(s *service) error {
 			consumers := map[string]*consumer.Consumer{"placed": s.consumer("placed"), "paid": s.consumer("paid")}
 			processor, err := s.eventProcessor(func(params cqrs.EventProcessorOnHandleParams) error {
@@ -130,7 +132,7 @@ var forms = []*option{
 			return processor.AddHandlers(cqrs.NewEventHandler("placed", typed[placed](s, "placed")), cqrs.NewEventHandler("paid", typed[paid](s, "paid")))
 		},
 	}),
-	formed("cqrs-group", 3, 0, isInside, form{routes: billing, kinds: kindsAreIntents, add: func(s *service) error {
+	formed("cqrs-group", 3, 0, isInside, form{routes: billing, typed: true, kinds: kindsAreIntents, add: func(s *service) error {
 		processor, err := cqrs.NewEventGroupProcessorWithConfig(s.router, cqrs.EventGroupProcessorConfig{
 			GenerateSubscribeTopic: func(cqrs.EventGroupProcessorGenerateSubscribeTopicParams) (string, error) { return topic, nil },
 			SubscriberConstructor: func(params cqrs.EventGroupProcessorSubscriberConstructorParams) (message.Subscriber, error) {
@@ -145,7 +147,7 @@ var forms = []*option{
 			cqrs.NewGroupEventHandler(typed[placed](s, "billing")), cqrs.NewGroupEventHandler(typed[paid](s, "billing")))
 	}}),
 	formed("cqrs-commands", 3, 0, isInside, form{
-		routes: []route{{"billing", "placed", "name", "placed"}, {"billing", "paid", "name", "paid"}}, kinds: kindsConflict,
+		routes: []route{{"billing", "placed", "name", "placed"}, {"billing", "paid", "name", "paid"}}, typed: true, kinds: kindsConflict,
 		add: func(s *service) error {
 			processor, err := cqrs.NewCommandProcessorWithConfig(s.router, cqrs.CommandProcessorConfig{
 				GenerateSubscribeTopic: func(cqrs.CommandProcessorGenerateSubscribeTopicParams) (string, error) { return topic, nil },
@@ -161,7 +163,7 @@ var forms = []*option{
 		},
 	}),
 	formed("cqrs-middleware", 2, 0, isInside|readsMessages, form{
-		routes: []route{{"paid", "paid", "name", "paid"}}, refusal: "OnHandle|HandleEvent",
+		routes: []route{{"paid", "paid", "name", "paid"}}, typed: true, refusal: "OnHandle|HandleEvent",
 		add: func(s *service) error {
 			processor, err := s.eventProcessor(nil)
 			if err != nil {

@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"os/signal"
 	"slices"
@@ -57,6 +58,7 @@ type tally struct {
 
 // run prints each wrong program, and the tally.
 func run(ctx context.Context, s settings, out io.Writer) (_ tally, err error) {
+	slog.SetDefault(slog.New(slog.DiscardHandler)) // stores warn that no relay runs
 	seeded, err := s.draw()
 	if err != nil {
 		return tally{}, err

@@ -12,8 +12,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// message returns the order as its producer sends it.
-func (o order) message() *message.Message {
+// message returns an order as its producer sends it.
+func (p plan) message(o order) *message.Message {
 	key, kind, amount := "o"+strconv.Itoa(o.number), "placed", o.number
 	if o.has(capital) {
 		key = strings.ToUpper(key)
@@ -26,8 +26,11 @@ func (o order) message() *message.Message {
 	}
 	msg := message.NewMessage(o.id(), fmt.Appendf(nil, `{"amount":%d}`, amount))
 	msg.Metadata = message.Metadata{
-		"order_id": key, "name": kind, "marks": o.marks, "number": strconv.Itoa(o.number),
+		"order_id": key, "marks": o.marks, "number": strconv.Itoa(o.number),
 		"tenant": []string{"zeta", "acme"}[o.number%2], "correlation_id": o.id(),
+	}
+	if p.typed {
+		msg.Metadata.Set("name", kind)
 	}
 	return msg
 }
@@ -74,7 +77,7 @@ func (a arrival) delivery() delivery { return delivery{a.consumer, a.order.id()}
 
 // deliver passes an order through the program's own decorator and middleware.
 func (p plan) deliver(one order, handle func(msg *message.Message)) {
-	msg := one.message()
+	msg := p.message(one)
 	if p.decorate != nil {
 		p.decorate(msg)
 	}

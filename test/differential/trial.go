@@ -85,7 +85,7 @@ func (b *bed) judge(ctx context.Context, p program) (_ result, err error) {
 // run returns when all messages are acked and the service has stopped, or with errStalled.
 func (t *trial) run(ctx context.Context) error {
 	waves := t.waves()
-	if err := t.bed.publish(ctx, waves[0]); err != nil {
+	if err := t.bed.publish(ctx, t.plan, waves[0]); err != nil {
 		return err
 	}
 	s, err := t.start(ctx)
@@ -95,7 +95,7 @@ func (t *trial) run(ctx context.Context) error {
 	}
 	var later []func(ctx context.Context, s *service) error
 	for _, wave := range waves[1:] {
-		later = append(later, func(ctx context.Context, _ *service) error { return t.bed.publish(ctx, wave) })
+		later = append(later, func(ctx context.Context, _ *service) error { return t.bed.publish(ctx, t.plan, wave) })
 	}
 	for later = append(later, t.afterwards...); ; {
 		switch running, err := s.drain(ctx); {
