@@ -42,7 +42,7 @@ ORDER BY ordering_key, id`
 SELECT EXISTS (SELECT FROM watermill_offsets_orders WHERE offset_acked > 0),
   EXISTS (SELECT FROM line GROUP BY transaction HAVING count(DISTINCT message) > 1)`
 	readLetters = `
-SELECT name, message_id, class || ': ' || left(reason, 200)
+SELECT name, message_id, class || ': ' || left(reason, 500)
 FROM oncebox.dead_letter
 JOIN oncebox.consumer ON consumer.id = dead_letter.consumer
 WHERE NOT ($1 AND class = 'expired')`
@@ -75,11 +75,11 @@ func (b *bed) booksOfTrial(ctx context.Context, swept bool) (got books, err erro
 	return got, errors.Join(errs[:]...)
 }
 
-func (b *bed) booksOfReference(ctx context.Context, p plan, failedFirst, failedLast []delivery) (want books, err error) {
+func (b *bed) booksOfReference(ctx context.Context, p plan, failedFirst, failedLast, turnedAway []delivery) (want books, err error) {
 	if err := b.exec(ctx, emptyTables); err != nil {
 		return want, err
 	}
-	r := &reference{plan: p, conn: b.plain, role: b.server.role, memories: p.newMemories()}
+	r := &reference{plan: p, conn: b.plain, role: b.server.role, memories: p.newMemories(), turnedAway: turnedAway}
 	var errs [4]error
 	want.failed, errs[0] = r.run(ctx, failedFirst, failedLast)
 	_, errs[1] = b.plain.Exec(ctx, `RESET ALL; DISCARD TEMP`)

@@ -7,7 +7,8 @@
 //	reference  the same handler on plain pgx, in one transaction for each distinct message
 //
 // Both must leave the same rows in the same order, the same events in the same order for each key, and the same
-// failed messages. A wiring that oncebox refuses by name before it acks anything is counted apart. A message that
+// failed messages. A wiring that oncebox refuses by name before it acks anything is counted apart. So is one that
+// it refuses for single messages, by dead letters that name the way out, if all else is the same. A message that
 // fails again and again without becoming a dead letter has stalled. No verdict depends on how fast the machine is.
 //
 // A program that differs or stalls is shrunk, and printed as Go and as one line, which -replay takes:

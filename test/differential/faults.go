@@ -90,7 +90,7 @@ func redrive(ctx context.Context, s *service) (err error) {
 		i := slices.IndexFunc(letters, func(letter store.StoredLetter) bool {
 			return letter.Consumer.Name == first.consumer && letter.MessageID == first.id
 		})
-		if i < 0 {
+		if i < 0 || s.refusedBy(letters[i].Reason) {
 			continue
 		}
 		if err := release(ctx, s.bed.operator, letters[i]); err != nil {

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"regexp"
 	"slices"
 
 	"github.com/ThreeDotsLabs/watermill/components/cqrs"
@@ -22,6 +23,10 @@ type form struct {
 	typed bool
 	// kinds is what it means if two types of message have one key.
 	kinds kinds
+}
+
+func (f form) refusedBy(reason string) bool {
+	return f.refusal != "" && regexp.MustCompile(f.refusal).MatchString(reason)
 }
 
 // route is a consumer's handler.

@@ -127,6 +127,8 @@ type reference struct {
 	conn     *pgx.Conn
 	role     string
 	memories map[string]*memory
+	// turnedAway are the messages that oncebox has kept as dead letters because it refuses the wiring.
+	turnedAway []delivery
 }
 
 // run handles all messages, and returns those that have failed. The trial's failures, before a redrive and at the
@@ -164,11 +166,14 @@ func (r *reference) run(ctx context.Context, failedFirst, failedLast []delivery)
 			failed = append(failed, one.delivery())
 		}
 	}
-	return failed, nil
+	return append(failed, r.turnedAway...), nil
 }
 
 // fails handles a message, a second time after a passing error. An error means that the connection is lost.
 func (r *reference) fails(ctx context.Context, one *arrival, failedInTrial []delivery) (failed bool, err error) {
+	if slices.Contains(r.turnedAway, one.delivery()) {
+		return true, nil
+	}
 	for again := true; again && err == nil; {
 		r.deliver(one.order, func(msg *message.Message) {
 			stumbled := r.memories[one.book].stumbled

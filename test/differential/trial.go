@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -67,17 +66,21 @@ func (b *bed) judge(ctx context.Context, p program) (_ result, err error) {
 		return result{}, err
 	}
 	if ended != nil {
-		if t.refusal != "" && got.untouched() && regexp.MustCompile(t.refusal).MatchString(t.watch.lastError()) {
+		if got.untouched() && t.refusedBy(t.watch.lastError()) {
 			return result{verdict: refused}, nil
 		}
 		return result{verdict: stalled, why: []string{ended.Error()}}, nil
 	}
-	want, err := b.booksOfReference(ctx, p.plan(), t.failedFirst, got.failed)
+	turnedAway := slices.DeleteFunc(slices.Clone(got.failed), func(one delivery) bool { return !t.refusedBy(got.reasons[one]) })
+	want, err := b.booksOfReference(ctx, p.plan(), t.failedFirst, got.failed, turnedAway)
 	if err != nil {
 		return result{}, fmt.Errorf("reference: %w", err)
 	}
 	if why := append(t.oddities, compare(want, got)...); len(why) > 0 {
 		return result{verdict: differed, why: why, shared: got.shared}, nil
+	}
+	if len(turnedAway) > 0 {
+		return result{verdict: refused}, nil
 	}
 	return result{verdict: same, shared: got.shared}, nil
 }
