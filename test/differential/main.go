@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -31,6 +32,7 @@ func main() {
 	flag.StringVar(&s.replay, "replay", "", "run this program, as a report has printed it")
 	flag.BoolVar(&s.brief, "brief", false, "print wrong programs as one line, and not as Go too")
 	flag.Parse()
+	debug.SetGCPercent(400) // the heap is small, and each program leaves a store behind
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	total, err := run(ctx, s, os.Stdout)
 	stop()
