@@ -25,7 +25,7 @@ func (h typedHandlers) HandleEvent(params cqrs.EventProcessorOnHandleParams) err
 
 // HandleGroupEvent is an OnHandle for cqrs.EventGroupProcessorConfig. The handlers of one group share the consumer.
 // Events of different types are different intents, even if they have the same key, so renaming a type makes its events
-// new. Each new event costs one more round trip than with [Consumer.HandleEvent].
+// new. Each new event costs at least one more round trip than with [Consumer.HandleEvent].
 //
 // If the group has two handlers for one type, the event is nacked with [ErrSeveralHandlers] after the first. Call
 // both from one handler, or give each its own consumer and select it in OnHandle by params.Handler.

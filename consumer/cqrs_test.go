@@ -315,11 +315,39 @@ func TestCQRS_TheLaterTypeStaysADuplicateWhenTheFirstIsSwept(t *testing.T) {
 		table := map[bool]string{false: "inbox", true: "idempotency_store"}[s.leased]
 		swept, err := s.Pool.Exec(t.Context(), `DELETE FROM "`+s.Schema+`".`+table+` WHERE claim_id = $1`, first.String())
 		require.NoError(t, err)
-		require.EqualValues(t, 1, swept.RowsAffected(), "the first type has the claim of the key")
+		require.Equal(t, !s.leased, swept.RowsAffected() == 1, "a transactional consumer takes the claim of the bare key too")
 		s.acks("h", paid{"o1", 100})
 		s.hasRun("placed o1", "paid o1")
 		require.Empty(t, s.letters())
 	})
+}
+
+// The second database stands for the first after a restore, or after its claims were swept.
+func TestCQRS_WhatAGroupDerivesDoesNotDependOnTheOrderOfTypes(t *testing.T) {
+	t.Parallel()
+	for _, leased := range []bool{false, true} {
+		derived := func(events ...any) (ids []string) {
+			s := &typedShop{shop: openShop(t), leased: leased}
+			send := func(ctx context.Context, topic string) error {
+				write := func(ctx context.Context) error { return s.store().Append(ctx, store.Message{Topic: topic}) }
+				if leased {
+					return consumer.Settle(ctx, write)
+				}
+				return write(ctx)
+			}
+			defer s.run(func(router *message.Router) {
+				s.group(router, s.process("shop").HandleGroupEvent,
+					cqrs.NewGroupEventHandler(func(ctx context.Context, _ *placed) error { return send(ctx, "placed") }),
+					cqrs.NewGroupEventHandler(func(ctx context.Context, _ *paid) error { return send(ctx, "paid") }))
+			})()
+			s.acks("h", events...)
+			require.NoError(t, s.Pool.QueryRow(t.Context(), `SELECT array_agg(message_id ORDER BY topic) FROM "`+s.Schema+`".outbox`).Scan(&ids))
+			return ids
+		}
+		ids := derived(placed{"o1", 100}, paid{"o1", 100})
+		require.Len(t, slices.Compact(slices.Clone(ids)), 2)
+		require.Equal(t, ids, derived(paid{"o1", 100}, placed{"o1", 100}), "leased: %t", leased)
+	}
 }
 
 func TestCQRS_TypesOfAGroupFailAndAreRedrivenApart(t *testing.T) {

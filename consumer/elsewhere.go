@@ -96,6 +96,8 @@ func ofPostgres(refusal error, state string) bool {
 		case !routine.IsValid():
 		case routine.String() == "ExecWithCheckOptions": // a policy rejects this row
 			return false
+		case state == "08P01" && routine.String() != "" && fields.FieldByName("Severity").String() != "FATAL": // a NUL, or too few arguments
+			return false
 		case routine.String() == "RevalidateCachedQuery": // a table has changed since the statement was prepared
 			return true
 		}

@@ -24,7 +24,8 @@ import (
 //	// take the reservation back
 //
 // It returns true if there is no effect. Once the transaction commits there will be none: the intent's message is
-// acked as a duplicate. It returns false if the intent has taken effect. While c's handler is running it returns
+// acked as a duplicate. It returns false if the intent has taken effect, or if another message has forestalled it
+// before: the claim looks the same, so give all compensations of one intent the same key. While c's handler is running it returns
 // [ErrBusy]; return that from your handler to get a redelivery without counting an attempt.
 //
 // The result is valid only while c keeps its claims; see [Config].Retention. If the intent may be older,

@@ -15,18 +15,18 @@ const clockSkew = time.Minute
 
 // recall uses the broker's timestamps to detect new claims that may have existed and been swept. Their
 // verdict becomes Expired; observe mode only reports that. For an event of a group it also checks the
-// claim of the event's type.
+// claim of the bare key.
 //
 // Invariant: it runs after the claim. A sweeper records its cutoff before it deletes, so a delivery that
 // takes a deleted claim sees that cutoff.
 func (c *Consumer) recall(ctx context.Context, all []*delivery, tx store.Batch) error {
 	var until *time.Time
 	for _, d := range all {
-		if d.isNew && d.kind.own != nil {
-			if err := c.claimOwnToo(tx.Context(ctx, d.number), d); err != nil {
+		if d.isNew && d.kind.bare != nil {
+			if err := c.claimBareToo(tx.Context(ctx, d.number), d); err != nil {
 				return err
 			}
-			if d.verdict == dedup.Busy {
+			if d.verdict != dedup.Proceed {
 				continue
 			}
 		}

@@ -16,74 +16,69 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// In a group of event handlers, each type is an intent of its own. The first type that comes with a key takes
-// the key's claim, as any message does. A later type finds that claim marked as another's, and steps aside to a
-// claim of its own, whose key includes the type.
+// In a group of event handlers, each type is an intent of its own, whose key includes the type. Its message IDs and
+// provider keys are therefore the same in whatever order the types come.
 //
-// Invariant: no event runs under the key's claim while a claim of its own exists. The key's claim is the older
-// one, so it is swept first, and a redelivery of the later type then finds it free.
+// Earlier releases claimed the bare key, and what they have handled must not run again. So a new event also looks at
+// that claim. A transactional consumer takes it if it is free, so that processes of those releases see duplicates.
 
-// ownClaim is the claim that an event of a group has for its type alone.
-type ownClaim struct {
+// bareClaim is the claim of an event's key without its type.
+type bareClaim struct {
 	id  dedup.ClaimID
 	key dedup.Key
 }
 
-// identifyInGroup derives the event's own claim. A redriven message returns to the claim of its dead letter.
+// identifyInGroup moves the event to the claim of its type. A redriven message returns to the claim of its dead letter.
 func (c *core) identifyInGroup(d *delivery, msg *message.Message) error {
-	key := d.key
+	bare, key := &bareClaim{d.claim.ID, d.key}, d.key
+	if msg.Metadata.Get(store.HeaderRedriven) == bare.id.String() {
+		return nil
+	}
+	if !c.identity.Shadow {
+		d.kind.bare = bare
+	}
 	key.ID = dedup.JoinParts("oncebox type", url.PathEscape(d.kind.name), key.ID)
-	var own delivery
-	if err := c.identify(&own, key); err != nil {
+	return c.identify(d, key)
+}
+
+// mayBeOwn reports whether the bare claim, which has this fingerprint, may have been taken for the delivery's intent.
+func (d *delivery) mayBeOwn(held dedup.Fingerprint) bool {
+	theirs, typed := markOf(held)
+	return !typed || theirs.typ == d.kind.mark.typ
+}
+
+// moveToBare makes the bare claim that of the delivery.
+func (d *delivery) moveToBare() {
+	d.claim.ID, d.key, d.kind.bare = d.kind.bare.id, d.kind.bare.key, nil
+	if d.letter != nil {
+		d.letter.ClaimID = d.claim.ID
+	}
+}
+
+// claimBareToo takes the bare claim for a new event. If it may be the event's own, it decides the verdict. ctx carries
+// the transaction.
+func (c *Consumer) claimBareToo(ctx context.Context, d *delivery) error {
+	bare := d.claim
+	bare.ID = d.kind.bare.id
+	held, err := c.store.ClaimAlso(ctx, bare)
+	if held == nil || !d.mayBeOwn(held.Record.Fingerprint) {
 		return err
 	}
-	d.kind.own = &ownClaim{own.claim.ID, own.key}
-	// A shadow claim is never retried, so it can't step aside later.
-	if c.identity.Shadow || msg.Metadata.Get(store.HeaderRedriven) == own.claim.ID.String() {
-		d.takeOwn()
+	if d.verdict = c.decide(ctx, d, held.Record, held.Now); d.verdict != dedup.Busy {
+		d.moveToBare()
 	}
 	return nil
 }
 
-// takeOwn moves the delivery to the claim of its type.
-func (d *delivery) takeOwn() {
-	d.claim.ID, d.key = d.kind.own.id, d.kind.own.key
-	if d.letter != nil {
-		d.letter.ClaimID = d.claim.ID
-	}
-	d.kind.own, d.kind.clash = nil, false
-}
-
-// stepAside reports whether a busy delivery has moved to the claim of its type, which it can try at once.
-func (d *delivery) stepAside() bool {
-	if !d.kind.clash || d.kind.own == nil {
-		return false
-	}
-	d.takeOwn()
-	return true
-}
-
-// claimOwnToo takes the claim of its type for an event that has taken the key's. If that is held, the event has to
-// step aside. ctx carries the transaction.
-func (c *Consumer) claimOwnToo(ctx context.Context, d *delivery) error {
-	own := d.claim
-	own.ID = d.kind.own.id
-	held, err := c.store.ClaimAlso(ctx, own)
-	if held != nil {
-		d.verdict, d.kind.clash = dedup.Busy, true
-	}
-	return err
-}
-
-// findOwn moves an event of a group to the record of its type if there is one.
-func (l *Leased) findOwn(ctx context.Context, e *effort) error {
-	if e.kind.own == nil {
+// findBare moves an event of a group to the record of its bare key, if that exists and may be its own.
+func (l *Leased) findBare(ctx context.Context, e *effort) error {
+	if e.kind.bare == nil {
 		return nil
 	}
 	return l.ask(ctx, func(ctx context.Context) error {
-		held, err := l.store.Find(ctx, e.kind.own.id, "")
-		if held != nil {
-			e.takeOwn()
+		held, err := l.store.Find(ctx, e.kind.bare.id, "")
+		if held != nil && e.mayBeOwn(held.Record.Fingerprint) {
+			e.moveToBare()
 		}
 		return err
 	})

@@ -14,7 +14,8 @@ import (
 
 // The messages of a cqrs bus have a type, and messages of different types often share a key, such as the ID of
 // their order. Neither may pass for a duplicate of the other, so a claim records its message's type in its
-// fingerprint. The claim's ID does not depend on the type, so it matches the claims that were stored without one.
+// fingerprint. Outside groups the claim's ID does not depend on the type, so it
+// matches the claims that were stored without one.
 
 // typeMetadata is where Watermill's marshalers put the name of a message's type.
 const typeMetadata = "name"
@@ -38,8 +39,8 @@ type kind struct {
 	byHandler bool
 	// clash means that the claim was last found to belong to another type.
 	clash bool
-	// own is the claim of this type alone, while the delivery may still move to it; see group.go.
-	own *ownClaim
+	// bare is the claim of the key alone, while an event of a group has yet to look at it; see group.go.
+	bare *bareClaim
 }
 
 // mark is a fingerprint that has parts. It is stored as markPrefix and the parts, in a fingerprint's 32 bytes.
@@ -108,16 +109,20 @@ const typeAdvice = "for a processor of package cqrs, set OnHandle to HandleEvent
 
 var errOtherType = fmt.Errorf("%w, because a message of another type has the key: %s", ErrKeyReused, typeAdvice)
 
+var errMaybeIgnored = fmt.Errorf("%w; if the handler is a processor of package cqrs, it may ignore this type: set OnHandle instead of adding Middleware", ErrKeyReused)
+
 // reused returns the reason for the verdict KeyReused.
 func (d *delivery) reused() error {
-	if d.kind.clash {
+	switch {
+	case d.kind.clash:
 		return errOtherType
+	case d.kind.name != "" && d.kind.hook == noHook:
+		return errMaybeIgnored
 	}
 	return ErrKeyReused
 }
 
-// decide is [dedup.Decide] for fingerprints that may have a type. An event of a group whose key another type holds
-// is Busy until it has stepped aside.
+// decide is [dedup.Decide] for fingerprints that may have a type.
 func (c *core) decide(ctx context.Context, d *delivery, held dedup.Record, now time.Time) dedup.Verdict {
 	theirs, typed := markOf(held.Fingerprint)
 	k := &d.kind
@@ -131,8 +136,6 @@ func (c *core) decide(ctx context.Context, d *delivery, held dedup.Record, now t
 	otherHandler := both && mine.handler != theirs.handler
 	k.clash = both && mine.typ != theirs.typ
 	switch {
-	case k.clash && k.own != nil:
-		return dedup.Busy
 	case k.clash:
 		c.logFault(ctx, slog.LevelWarn, "messages of different types have the same key: only the first is handled", "next", typeAdvice)
 		return dedup.KeyReused

@@ -110,7 +110,7 @@ func (l *Leased) handle(ctx context.Context, e *effort) error {
 // claim takes the record, or takes it over if permitted. If it gets no lease, held is the existing record
 // and e.verdict the decision on it.
 func (l *Leased) claim(ctx context.Context, e *effort) (o *owned, held *store.HeldRecord, err error) {
-	if err := l.findOwn(ctx, e); err != nil {
+	if err := l.findBare(ctx, e); err != nil {
 		return nil, nil, err
 	}
 	claim := l.recordClaim(e)

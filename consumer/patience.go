@@ -169,9 +169,6 @@ func (b *busyWait) again(ctx context.Context) bool {
 
 // awaitClaim waits before the next poll of a claim that is in flight.
 func (c *core) awaitClaim(ctx context.Context, d *delivery, busy *busyWait) (again bool) {
-	if d.stepAside() {
-		return true
-	}
 	c.enter(ctx, d, waiting)
 	defer c.leave(d, nil)
 	return busy.again(ctx)

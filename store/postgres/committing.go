@@ -115,7 +115,7 @@ func (t *trip) load(u *unit) {
 		t.by = make([]int, t.Len())
 	}
 	t.begun = t.Len()
-	t.take(&u.shared, len(u.shared.queued))
+	t.take(&u.shared)
 	if u.shared.roles.changed {
 		defer func() {
 			call{sql: leaveRole, each: func(scan func(...any) error) error { return scan(&u.shared.roles.taken) }}.queue(&t.Batch)
@@ -132,12 +132,12 @@ func (t *trip) load(u *unit) {
 	}
 }
 
-// take adds the first count statements that handlers have queued.
-func (t *trip) take(from *shared, count int) {
-	for _, one := range from.queued[:count] {
+// take adds what handlers have queued.
+func (t *trip) take(from *shared) {
+	for _, one := range from.queued {
 		t.put(one.by, one.step)
 	}
-	t.queued, from.queued = count, from.queued[count:]
+	t.queued, from.queued = len(from.queued), nil
 }
 
 // mayRedefine reports whether a queued statement is of a kind that can change what the following ones mean.
@@ -203,6 +203,7 @@ func (t *trip) fail(results pgx.BatchResults, from *shared, at int, err error) e
 	_ = results.Close()                                                         // returns the same error
 	if early, unsent := errors.AsType[pgx.ErrPreprocessingBatch](err); unsent { // it comes as the first answer
 		at = slices.IndexFunc(t.QueuedQueries, func(one *pgx.QueuedQuery) bool { return one.SQL == early.SQL() })
+		from.stale = from.stale || sqlState(err) == ""
 	}
 	if t.begun <= at && at < t.begun+t.queued && !lostEarly(err) {
 		err = fmt.Errorf("%w: %w", errQueued, err)

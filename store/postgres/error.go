@@ -22,6 +22,7 @@ var errNoRows = sql.ErrNoRows
 
 // SQLSTATEs that are looked for by name.
 const (
+	protocolViolation     = "08P01"
 	notNullViolation      = "23502"
 	readOnlyTransaction   = "25006"
 	inFailedTransaction   = "25P02"
@@ -102,7 +103,7 @@ func classify(err error) dedup.Class {
 		return dedup.ClassTransient
 	case errors.Is(err, errTogether), errors.Is(err, store.ErrUnavailable), errors.Is(err, store.ErrUnknownOutcome), notConnected(err):
 		return dedup.ClassInfrastructure
-	case faultOf(sqlState(err)).ofHandler != messages && !refusedRow(err), voidPlan(err):
+	case faultOf(sqlState(err)).ofHandler != messages && !refusedRow(err) && !malformed(err), voidPlan(err):
 		return dedup.ClassInfrastructure
 	}
 	return class
@@ -125,6 +126,13 @@ func lostEarly(err error) bool {
 // refusedRow reports whether a row security policy refused a write. That has the SQLSTATE of a missing
 // grant, but is the row's fault.
 func refusedRow(err error) bool { return raisedBy(err, insufficientPrivilege, "ExecWithCheckOptions") }
+
+// malformed reports whether Postgres could not read a statement, as with a NUL in its text or too few arguments. That has
+// the SQLSTATE of PgBouncer's own errors, but those name no routine, and they end the session.
+func malformed(err error) bool {
+	found, is := errors.AsType[*pgconn.PgError](err)
+	return is && found.Code == protocolViolation && found.Routine != "" && found.SeverityUnlocalized == "ERROR"
+}
 
 // voidPlan reports whether a table was changed since the statement was prepared, as by a deployment. The
 // driver prepares it again the next time. The SQLSTATE is that of all that Postgres can't do.

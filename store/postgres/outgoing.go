@@ -106,13 +106,13 @@ func (t *managedTx) sendBut(ctx context.Context, but *managedTx) error {
 	if err := ctx.Err(); err != nil {
 		return err // everything goes on waiting
 	}
-	if t.roles.changed || t.careful() {
+	if t.roles.changed {
 		if err := t.sendQueued(ctx); err != nil {
 			return err
 		}
 	}
 	var now trip
-	now.take(t.shared, len(t.queued))
+	now.take(t.shared)
 	for _, one := range t.takeLetters(but) {
 		now.send(one)
 	}

@@ -70,7 +70,8 @@ func (t *managedTx) queue(ctx context.Context, sql string, args []any) error {
 		}
 		// Text that may hold several statements does not wait: the simple protocol accepts it, and one might be a
 		// ROLLBACK. Nor does a setting: pgx prepares all statements of a round trip before it runs the first.
-		if waits := !t.given && !t.eager && !said.several && !said.leaves && (len(args) == 0 || fitsBatch(args)); waits {
+		waits := !t.given && !t.eager && !said.several && !said.leaves && (len(args) == 0 || fitsBatch(args))
+		if waits && (!t.careful() || ctx.Err() != nil) {
 			if own, copied := detach(args); copied {
 				t.queued = append(t.queued, queued{step{sql, own}, t.number})
 				return nil
@@ -113,21 +114,16 @@ func (g *gist) refuse() error {
 
 // sendQueued sends the statements that wait. Its caller holds the mutex.
 func (t *managedTx) sendQueued(ctx context.Context) error {
-	for len(t.queued) > 0 {
-		if err := ctx.Err(); err != nil {
-			return err // they go on waiting
-		}
-		var now trip
-		if t.careful() {
-			now.take(t.shared, 1)
-		} else {
-			now.take(t.shared, len(t.queued))
-		}
-		if _, err := now.read(t.inner.SendBatch(ctx, &now.Batch), t.shared); err != nil {
-			return t.failed(&now, err)
-		}
+	if len(t.queued) == 0 {
+		return nil
 	}
-	return nil
+	if err := ctx.Err(); err != nil {
+		return err // they go on waiting
+	}
+	var now trip
+	now.take(t.shared)
+	_, err := now.read(t.inner.SendBatch(ctx, &now.Batch), t.shared)
+	return t.failed(&now, err)
 }
 
 // failed returns the handler's error for a trip that has taken work out of the queue.
@@ -135,8 +131,10 @@ func (t *managedTx) failed(now *trip, err error) error {
 	if err == nil {
 		return nil
 	}
-	if now.ofHandlers() > 1 && unsent(t.inner.Conn(), err) {
-		if t.beCareful() {
+	// The context that has ended is that of a later statement, which did not count on the time of queued ones.
+	late := now.queued > 0 && errors.Is(err, context.DeadlineExceeded)
+	if late || now.ofHandlers() > 1 && unsent(t.inner.Conn(), err) {
+		if !t.careful() && t.beCareful() {
 			err = fmt.Errorf("%w: %w", errTogether, err)
 		}
 		t.dropped = notRun(err) // no savepoint may hide it
@@ -154,7 +152,7 @@ func unsent(conn *pgx.Conn, err error) bool {
 
 // goesAlong reports whether a statement can be sent in one round trip with those that wait.
 func (t *managedTx) goesAlong(ctx context.Context, args []any) bool {
-	return t.parent == nil && len(t.queued) > 0 && fitsBatch(args) && ctx.Err() == nil && !t.careful()
+	return t.parent == nil && len(t.queued) > 0 && fitsBatch(args) && ctx.Err() == nil
 }
 
 // exec runs a statement of the handler behind those that wait. Its caller holds the mutex.
@@ -166,7 +164,7 @@ func (t *managedTx) exec(ctx context.Context, sql string, args []any) (pgconn.Co
 		return t.inner.Exec(ctx, sql, args...)
 	}
 	var now trip
-	now.take(t.shared, len(t.queued))
+	now.take(t.shared)
 	now.put(t.number, step{sql, args})
 	tag, err := now.read(t.inner.SendBatch(ctx, &now.Batch), t.shared)
 	return tag, t.failed(&now, err)
@@ -181,7 +179,7 @@ func (t *managedTx) query(ctx context.Context, sql string, args []any) (pgx.Rows
 		return t.inner.Query(ctx, sql, args...)
 	}
 	var now trip
-	now.take(t.shared, len(t.queued))
+	now.take(t.shared)
 	now.put(t.number, step{sql, args})
 	results := t.inner.SendBatch(ctx, &now.Batch)
 	if err := now.readQueued(results, t.shared); err != nil {

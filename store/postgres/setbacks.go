@@ -23,9 +23,9 @@ var errOwnFault = fmt.Errorf("%w, and the connection is closed", store.ErrAborte
 // them has taken its claim first, so the server worked in between.
 const tooManyLosses = 4
 
-// setbacks are the claims whose last run had such a failure. Their next run is careful: each queued statement has
-// its own round trip, and deferred triggers run before COMMIT, with the handler's time.
-// The number of a claim is that of the connections it has lost.
+// setbacks are the claims whose last run had such a failure. Their next run is careful: queued statements run at
+// once, and deferred triggers before COMMIT, with the handler's time. The number of a claim is that of the connections
+// it has lost.
 type setbacks struct{ repeats.Counts[dedup.ClaimID] }
 
 // lost notes that the handler of a claim has lost its connection. It returns an error if that is the message's fault.

@@ -57,6 +57,7 @@ type shared struct {
 	mu       sync.Mutex  // guards the rest, and makes calls take turns
 	cause    error       // the statement that has aborted the transaction or closed its connection
 	dropped  error       // why something that was queued or published has not run; it forbids COMMIT
+	stale    bool        // arguments did not fit; pgx keeps what it knows of the statement, though its table may have changed
 	eager    bool        // nothing may wait in the queue, since a handler can bypass it
 	ended    bool        // a statement of a handler ended the transaction
 	catalog  *catalog    // nil unless a batch was asked for its leftovers
@@ -163,7 +164,8 @@ func misfit(err error) bool {
 func (s *shared) cutShort() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return errors.Is(s.cause, context.DeadlineExceeded) || errors.Is(s.cause, context.Canceled)
+	ended := errors.Is(s.cause, context.DeadlineExceeded) || errors.Is(s.cause, context.Canceled)
+	return ended && !errors.Is(s.cause, errTogether)
 }
 
 // incomplete returns an error if something that was queued or published has not run and never will.

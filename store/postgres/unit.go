@@ -206,7 +206,7 @@ func (u *unit) release() {
 	if u.handedOn {
 		return
 	}
-	if u.useless || u.shared.metReadOnly() {
+	if u.useless || u.shared.stale || u.shared.metReadOnly() {
 		_ = u.conn.Conn().Close(u.end.Within(context.Background()))
 	}
 	u.conn.Release()

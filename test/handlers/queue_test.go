@@ -10,6 +10,7 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
@@ -147,6 +148,36 @@ func TestQueue_IgnoredErrorOfAnotherStatementCostsNothing(t *testing.T) {
 		}, func(c *consumer.Config) { c.MaxAttempts = 1 })
 		require.Equal(t, "o1 o2 o3", b.invoices(), "%v", b)
 	})
+}
+
+func TestQueue_IsNotBoundByTheDeadlineOfTheNextStatement(t *testing.T) {
+	b := newBed(t)
+	b.publish("o1")
+	b.consume(b.store(), 1, func(ctx context.Context, msg *message.Message) error {
+		if err := postgres.Queue(ctx, `INSERT INTO invoice (order_id) SELECT $1 FROM pg_sleep(3)`, id(msg)); err != nil {
+			return err
+		}
+		brief, cancel := context.WithTimeout(ctx, 2*time.Second)
+		defer cancel()
+		return run(brief, `SELECT 1`)
+	}, func(c *consumer.Config) { c.MaxAttempts = 1 })
+	require.Equal(t, "o1", b.invoices(), "%v", b)
+}
+
+func TestQueue_FollowsAColumnThatWasWidened(t *testing.T) {
+	b := newBed(t, `CREATE TABLE amount (cents int)`)
+	st := b.store(func(c *pgxpool.Config) { c.MaxConns = 1 })
+	queue := func(cents int64) func(context.Context, *message.Message) error {
+		return func(ctx context.Context, _ *message.Message) error {
+			return postgres.Queue(ctx, `INSERT INTO amount VALUES ($1)`, cents)
+		}
+	}
+	b.publish("o1")
+	b.consume(st, 1, queue(1))
+	b.exec(`ALTER TABLE amount ALTER cents TYPE bigint`)
+	b.publish("o2")
+	b.consume(st, 1, queue(1<<40))
+	require.Equal(t, "1 1099511627776", b.list(`SELECT cents FROM amount`), "%v", b)
 }
 
 func TestQueue_ThatHasNotRunForbidsCommitOnDatabaseSQL(t *testing.T) {

@@ -189,9 +189,13 @@ func TestHandler_ThatKeepsFailingInAWayThatLooksLikeAnOutageIsCounted(t *testing
 			}
 			return err
 		},
-		"ends its own session": func(ctx context.Context) error { return run(ctx, `SELECT pg_terminate_backend(pg_backend_pid())`) },
-		"cancels itself":       func(context.Context) error { return context.Canceled },
-		"panics":               func(context.Context) error { panic("no customer") },
+		"has a NUL in its statement": func(ctx context.Context) error {
+			return run(ctx, `SELECT $1`, pgx.QueryExecModeSimpleProtocol, "a\x00b")
+		},
+		"has too few arguments": func(ctx context.Context) error { return run(ctx, `SELECT $1, $2`, pgx.QueryExecModeExec, "a") },
+		"ends its own session":  func(ctx context.Context) error { return run(ctx, `SELECT pg_terminate_backend(pg_backend_pid())`) },
+		"cancels itself":        func(context.Context) error { return context.Canceled },
+		"panics":                func(context.Context) error { panic("no customer") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBed(t)
