@@ -15,6 +15,8 @@ import (
 type arrival struct {
 	// of identifies the message, because other messages may inherit its context.
 	of *message.Message
+	// id is its UUID as the subscriber gave it.
+	id string
 	// came is the message before any handler changed it. It is set only in a batch.
 	came *message.Message
 
@@ -48,11 +50,19 @@ func arrivalOf(msg *message.Message) *arrival {
 	return nil
 }
 
+// arrivalOfCopy returns the arrival of the message of which msg is a copy, as a middleware may make one, or nil.
+func arrivalOfCopy(ctx context.Context, msg *message.Message) *arrival {
+	if said, ok := ctx.Value(arrivalKey{}).(*arrival); ok && said.id == msg.UUID {
+		return said
+	}
+	return nil
+}
+
 // arrive is like arrivalOf, but attaches an arrival if there is none.
 func arrive(msg *message.Message) *arrival {
 	said := arrivalOf(msg)
 	if said == nil {
-		said = &arrival{of: msg}
+		said = &arrival{of: msg, id: msg.UUID}
 		msg.SetContext(context.WithValue(msg.Context(), arrivalKey{}, said))
 	}
 	return said
@@ -68,6 +78,9 @@ func WithStamp(msg *message.Message, at time.Time, broker string) {
 
 // stampOf returns the message's timestamp and broker; each is zero if unknown.
 func (c *core) stampOf(msg *message.Message, from *arrival) (at time.Time, broker string) {
+	if from == nil {
+		from = arrivalOfCopy(msg.Context(), msg)
+	}
 	if from != nil {
 		at, broker = from.at, from.broker
 	}

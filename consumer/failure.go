@@ -155,8 +155,8 @@ func (c *core) unlessAcked(ctx context.Context, d *delivery, msg *message.Messag
 
 // copiesAcked reports whether msg is a copy, made on the way from the subscriber, of a message that is acked.
 func copiesAcked(ctx context.Context, msg *message.Message) bool {
-	said, is := ctx.Value(arrivalKey{}).(*arrival)
-	return is && said.of.UUID == msg.UUID && closed(said.of.Acked())
+	said := arrivalOfCopy(ctx, msg)
+	return said != nil && closed(said.of.Acked())
 }
 
 // nack reports the outcome, delays redelivery, and returns the error that nacks the message.

@@ -26,6 +26,20 @@ func TestDifferential_NoOptionChangesTheBooks(t *testing.T) {
 	require.Greater(t, total.shared, fixedSeeds/10, "programs in which messages shared a transaction")
 }
 
+func TestDifferential_WhatItHasFoundStaysMended(t *testing.T) {
+	t.Parallel()
+	for _, line := range []string{
+		"insert | copy-outside sweep | o1",
+		"role-in-function insert | pgbouncer role-function | o1 o2 o3",
+		"queue | cqrs-middleware fingerprint | o1 o1:r",
+	} {
+		var out bytes.Buffer
+		total, err := run(t.Context(), settings{replay: line, workers: 1}, &out)
+		require.NoError(t, err)
+		require.Zero(t, total.verdicts[differed]+total.verdicts[stalled], out.String())
+	}
+}
+
 func TestDraw_UsesEveryEntryOfTheTables(t *testing.T) {
 	t.Parallel()
 	var names []string

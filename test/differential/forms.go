@@ -69,8 +69,7 @@ var forms = []*option{
 		s.addHandler("billing", s.handler("billing")).AddMiddleware(s.inside...)
 		return nil
 	}}),
-	// What one message leaves for the next in the loop of HandleAll is the program's own doing.
-	formed("handle-all", 14, 0, leavesState|isInside, form{routes: billing, add: func(s *service) error {
+	formed("handle-all", 14, 0, isInside, form{routes: billing, add: func(s *service) error {
 		s.router.AddConsumerHandler("billing", topic, s.subscriber("billing"), s.consumer("billing").HandleAll(
 			func(_ context.Context, all []*message.Message) error {
 				for _, msg := range all {
