@@ -47,7 +47,8 @@ func (c *Consumer) wrap(at *place, next message.HandlerFunc) message.HandlerFunc
 //	router.AddConsumerHandler("billing", "orders", sub, billing.HandleAll(handle))
 //
 // After an error the messages are redelivered in smaller batches until the failing one is alone; only then
-// is an attempt counted. A panic, or an Ack or Nack of one message, is such an error. Give each outgoing message the context of the incoming message that caused it.
+// is an attempt counted. A panic, or an Ack or Nack of one message, is such an error. Give each outgoing message the
+// context of the incoming message that caused it.
 func (c *Consumer) HandleAll(handle func(ctx context.Context, messages []*message.Message) error) message.NoPublishHandlerFunc {
 	at := c.newPlace()
 	one := func(msg *message.Message) ([]*message.Message, error) {

@@ -36,8 +36,8 @@ func NewSet(closeTimeout time.Duration) *Set {
 // when patience has ended. ctx is that of Subscribe.
 type Run func(ctx, stopping, patience context.Context)
 
-// Start opens a subscription and lets it run. Subscribe must call it directly. The context of open ends with ctx and at Close. The
-// channel is closed last, so that a router that waits for it also waits for the acks.
+// Start opens a subscription and lets it run. Subscribe must call it directly. The context of open ends with ctx and
+// at Close. The channel is closed last, so that a router that waits for it also waits for the acks.
 func (s *Set) Start(ctx context.Context, open Open) (<-chan *message.Message, error) {
 	if !s.enter() {
 		return nil, fmt.Errorf("subscribe: %w", ErrClosed)
