@@ -135,6 +135,7 @@ func (t *managedTx) before(ctx context.Context, sql string) error {
 			return err
 		}
 	}
+	t.roles.undone = t.roles.undone || said.saves || said.controls == "ROLLBACK"
 	if !t.outgoing.direct && said.saves {
 		return t.sendAll(ctx)
 	}

@@ -16,7 +16,7 @@ import (
 
 // Statements that change the role. CASE makes sure of the order.
 const (
-	noteRole = `SELECT set_config('oncebox_role.own', current_setting('role'), true)`
+	noteRole = `SELECT set_config('oncebox_role.own', ` + notedRole + `, true)`
 	// A savepoint may have rolled back the setting, and the handler's role with it.
 	notedRole = `coalesce(nullif(current_setting('oncebox_role.own', true), ''), current_setting('role'))`
 	ownRole   = `
@@ -35,6 +35,7 @@ END`
 // roleUse is what is known of the handlers of a transaction.
 type roleUse struct {
 	changed bool // a handler may have switched roles, and the original role is saved
+	undone  bool // a rollback to a savepoint may have discarded the saved role since
 	watched bool // see unseen of roles
 	taken   bool // the role was different at COMMIT
 }
@@ -63,10 +64,10 @@ func contains(text, word string) bool {
 
 // noteRole remembers the role of the transaction before a handler may change it. Its caller holds the mutex.
 func (t *managedTx) noteRole(ctx context.Context) error {
-	if t.given || t.roles.changed {
+	if t.given || t.roles.changed && (!t.roles.undone || !t.healthy()) {
 		return nil
 	}
-	t.roles.changed = true
+	t.roles.changed, t.roles.undone = true, false
 	return sendSteps(ctx, t.inner, []step{{sql: noteRole}})
 }
 

@@ -97,6 +97,7 @@ func (t *managedTx) run(ctx context.Context, calls ...call) error {
 	err := t.use(func() error {
 		t.leaves = true // an instance is locked
 		if calls[0].sql == goBack {
+			t.roles.undone = true
 			t.queued = nil // Invariant: statements queued before the savepoint were sent with it
 		}
 		if err := t.sendBut(ctx, t); err != nil {

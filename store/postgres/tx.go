@@ -230,7 +230,7 @@ func (t *managedTx) Rollback(ctx context.Context) error {
 			return err // nothing was undone, so what is queued still has to run
 		}
 		// Invariant: statements queued before the savepoint were sent with it.
-		t.root().queued, t.root().cause = nil, nil
+		t.root().queued, t.root().cause, t.root().roles.undone = nil, nil, true
 		return nil
 	})
 }

@@ -31,6 +31,8 @@ func TestDifferential_WhatItHasFoundStaysMended(t *testing.T) {
 	for _, line := range []string{
 		"insert | copy-outside sweep | o1",
 		"role-in-function insert | pgbouncer role-function | o1 o2 o3",
+		"rolled-back(insert) role-in-function publish | role-function | o1",
+		"rolled-back(set-local-role) set-local-role publish | | o1",
 		"queue | cqrs-middleware fingerprint | o1 o1:r",
 	} {
 		var out bytes.Buffer
