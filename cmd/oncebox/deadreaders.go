@@ -167,7 +167,7 @@ func (o othersView) parts() (parts []any) {
 			rows = append(rows, []any{one.Consumer, one.Topic, one.Done, one.New, one.Unknown})
 		}
 		parts = append(parts, rows, "The table is for consumers of an earlier release, or of another topic named by --to. The others ack these messages without running.",
-			"If the letter's consumer was renamed, nobody runs them: redrive with --to instead.",
+			"If the letter's consumer was renamed, no consumer runs them: redrive with --to instead.",
 			"This assumes the same keys as the consumer that dead-lettered them. A consumer with other keys may handle them as new.")
 	}
 	for _, topic := range o.Alone {
