@@ -34,8 +34,8 @@ END`
 
 // roleUse is what is known of the handlers of a transaction.
 type roleUse struct {
-	changed bool // a handler may have switched roles, and the original role is saved
-	undone  bool // a rollback to a savepoint may have discarded the saved role since
+	changed bool // a handler may have switched roles, and the original role is saved unless undone
+	undone  bool // saving it failed, or a rollback to a savepoint may have discarded it since
 	watched bool // see unseen of roles
 	taken   bool // the role was different at COMMIT
 }
@@ -67,8 +67,9 @@ func (t *managedTx) noteRole(ctx context.Context) error {
 	if t.given || t.roles.changed && (!t.roles.undone || !t.healthy()) {
 		return nil
 	}
-	t.roles.changed, t.roles.undone = true, false
-	return sendSteps(ctx, t.inner, []step{{sql: noteRole}})
+	err := sendSteps(ctx, t.inner, []step{{sql: noteRole}})
+	t.roles.changed, t.roles.undone = true, err != nil // the handler may go on, as after an expired context
+	return err
 }
 
 // asStore runs the store's statements with its own role, if a handler may have changed the role. The switch has a

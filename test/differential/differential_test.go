@@ -33,6 +33,8 @@ func TestDifferential_WhatItHasFoundStaysMended(t *testing.T) {
 		"role-in-function insert | pgbouncer role-function | o1 o2 o3",
 		"rolled-back(insert) role-in-function publish | role-function | o1",
 		"rolled-back(set-local-role) set-local-role publish | | o1",
+		"too-late(role-in-function) role-in-function publish | role-function | o1",
+		"too-late(set-local-role) set-local-role return | | o1",
 		"queue | cqrs-middleware fingerprint | o1 o1:r",
 	} {
 		var out bytes.Buffer
