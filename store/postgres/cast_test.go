@@ -2,6 +2,7 @@ package postgres_test
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"testing"
@@ -181,6 +182,13 @@ func (r *recorder) note(sql string, args []any) {
 	if _, is := r.sent[sql]; !is {
 		r.sent[sql] = slices.Clone(args)
 	}
+}
+
+// all returns a copy, since a store looks for a relay in the background.
+func (r *recorder) all() map[string][]any {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return maps.Clone(r.sent)
 }
 
 func (r *recorder) TraceQueryStart(ctx context.Context, _ *pgx.Conn, data pgx.TraceQueryStartData) context.Context {

@@ -88,7 +88,7 @@ func TestGrants_AreAllThatIsNeededAndNoMore(t *testing.T) {
 		all.sent[store.UseReader].note(sql, nil)
 	}
 	for _, use := range []store.Use{store.UseReader, store.UseService} { // who repairs looks, too, and does what handlers would have done
-		for sql, args := range all.sent[use].sent {
+		for sql, args := range all.sent[use].all() {
 			all.sent[store.UseOperator].note(sql, args)
 		}
 	}
@@ -148,7 +148,7 @@ func (all troupe) needs(t *testing.T, conn *pgx.Conn, db *pgtest.DB, use store.U
 		require.NoError(t, err)
 	}
 	named := regexp.MustCompile(`\b` + strings.TrimSuffix(one.On, "()") + `\b`)
-	for sql, args := range all.sent[use].sent {
+	for sql, args := range all.sent[use].all() {
 		if !named.MatchString(sql) {
 			continue
 		}
