@@ -2,7 +2,7 @@
 # or downloaded by ./test/env.
 
 ENV      := go run ./test/env
-MODULES  := ./... ./internal/brokers/... ./test/... ./test/databases/... ./test/peers/... ./examples/...
+MODULES  := ./... ./cmd/test/... ./test/... ./test/brokers/... ./test/databases/... ./test/peers/... ./examples/...
 LIBRARY  := ./dedup/... ./store/... ./consumer/... ./outbox/... ./saga/... ./jobs/... ./shards/... ./metrics/... ./health/... ./doctor/... \
             ./console/... ./internal/... ./migrations/... ./cmd/...
 # What takes minutes begins first, so that no core is idle at the end.
@@ -183,5 +183,5 @@ fmt: ## Format the code
 
 .PHONY: tidy
 tidy: ## Tidy every module
-	@for module in . internal/brokers test test/databases test/peers examples tools tools/lint; do (cd $$module && echo "tidy $$module" && GOWORK=off go mod tidy) || exit 1; done
+	@for module in . test/brokers test cmd/test test/databases test/peers examples tools tools/lint; do (cd $$module && echo "tidy $$module" && GOWORK=off go mod tidy) || exit 1; done
 	go work sync

@@ -13,12 +13,12 @@ import (
 
 	"github.com/oncebox/oncebox/console"
 	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/internal/badnight"
+	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 )
 
 func TestAccess_EveryChangeIsRefusedToReadersAndForeigners(t *testing.T) {
 	t.Parallel()
-	d := setup(t, badnight.Config{})
+	d := setup(t, brokenshop.Config{})
 	held := make(chan struct{})
 	release := sync.OnceFunc(func() { close(held) })
 	defer release()
@@ -28,7 +28,7 @@ func TestAccess_EveryChangeIsRefusedToReadersAndForeigners(t *testing.T) {
 	require.NoError(t, err)
 
 	before, tried := d.rows(), make(map[string]bool)
-	for address, page := range badnight.Crawl(d.get) {
+	for address, page := range brokenshop.Crawl(d.get) {
 		read := d.ask(http.MethodGet, address, nil, "User", "reader")
 		require.Equal(t, http.StatusOK, read.Code)
 		require.Len(t, formsOf(read.Body.String()), 1, "%s: a reader has only the search", address)
@@ -63,7 +63,7 @@ func TestAccess_EveryChangeIsRefusedToReadersAndForeigners(t *testing.T) {
 
 func TestAccess_BadInputIsRefusedBeforeTheStoreIsAsked(t *testing.T) {
 	t.Parallel()
-	d := &desk{t: t, Shop: &badnight.Shop{}, store: &hooked{}}
+	d := &desk{t: t, Shop: &brokenshop.Shop{}, store: &hooked{}}
 	d.serve()
 	for _, address := range []string{
 		"letter", "story?id=secret", "saga?id=00000000-0000-0000-0000-000000000000", "list?class=secret", "list?before=secret", "list?topic=%00", "list?topic=%ff",

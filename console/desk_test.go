@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/console"
-	"github.com/oncebox/oncebox/internal/badnight"
-	"github.com/oncebox/oncebox/internal/pgtest"
+	"github.com/oncebox/oncebox/internal/testing/brokenshop"
+	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 )
@@ -25,7 +25,7 @@ const patience = 2 * time.Minute
 
 // desk is a console on a shop that has had a bad night. A request's header User names who asks.
 type desk struct {
-	*badnight.Shop
+	*brokenshop.Shop
 	t     *testing.T
 	db    *pgtest.DB
 	store *hooked
@@ -45,12 +45,12 @@ func (h *hooked) Redrive(ctx context.Context, order store.RedriveOrder) (time.Du
 	return h.Store.Redrive(ctx, order)
 }
 
-func setup(t *testing.T, night badnight.Config) *desk {
+func setup(t *testing.T, night brokenshop.Config) *desk {
 	t.Helper()
 	db := pgtest.Migrated(t)
 	st, err := postgres.New(db.Pool, postgres.Config{Schema: db.Schema})
 	require.NoError(t, err)
-	shop, err := badnight.Open(t.Context(), st, night)
+	shop, err := brokenshop.Open(t.Context(), st, night)
 	require.NoError(t, err)
 	t.Cleanup(shop.Close)
 	d := &desk{Shop: shop, t: t, db: db, store: &hooked{st, func() error { return nil }}}

@@ -8,12 +8,12 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/badnight"
+	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 )
 
 func TestOthers_EachConsumerOfTheTopicIsAskedByItsOwnKey(t *testing.T) {
 	t.Parallel()
-	d := setup(t, badnight.Config{})
+	d := setup(t, brokenshop.Config{})
 	says := func(what string) {
 		t.Helper()
 		d.serve()

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/badnight"
+	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -18,14 +18,14 @@ const markup = `<mark title='a"b'>&lt;`
 
 func TestPages_TextStaysTextAndSecretsStayHidden(t *testing.T) {
 	t.Parallel()
-	d := setup(t, badnight.Config{Suffix: markup, Unknown: 2})
+	d := setup(t, brokenshop.Config{Suffix: markup, Unknown: 2})
 	drop := d.form(d.cause("no tariff"), "Drop")
 	drop.Set("why", markup)
 	d.press(drop, markup+": "+markup, "User", markup)
 
-	secrets := []string{badnight.Address, "order-1", "renewal-1", d.Stripe.Books()[0].Key}
+	secrets := []string{brokenshop.Address, "order-1", "renewal-1", d.Stripe.Books()[0].Key}
 	var revealed []string
-	for address, page := range badnight.Crawl(d.get) {
+	for address, page := range brokenshop.Crawl(d.get) {
 		require.NotContains(t, page, "<mark", address)
 		require.NotContains(t, page, "ZgotmplZ", address)
 		require.NotRegexp(t, `(href|src|action)="(/|http)`, page, address)
@@ -40,7 +40,7 @@ func TestPages_TextStaysTextAndSecretsStayHidden(t *testing.T) {
 	}
 	all := strings.Join(revealed, "")
 	require.NotContains(t, all, "<mark")
-	for _, secret := range append(secrets, badnight.Address+markup) {
+	for _, secret := range append(secrets, brokenshop.Address+markup) {
 		require.Contains(t, html.UnescapeString(all), secret)
 	}
 	trail, err := d.store.Trail(t.Context(), store.TrailQuery{Who: "operator"}, 100)
@@ -50,8 +50,8 @@ func TestPages_TextStaysTextAndSecretsStayHidden(t *testing.T) {
 	found := d.ask(http.MethodPost, "find", url.Values{"text": {"order-1"}}).Body.String()
 	require.Contains(t, text(found), "2 results billing"+markup+" · It has failed checkout"+markup+" · Saga, stuck at confirm")
 	require.NotContains(t, found, "order-1")
-	require.Contains(t, d.ask(http.MethodPost, "find", url.Values{"text": {badnight.Address}}).Body.String(), "No results")
-	require.Equal(t, []string{"# not shown: a name has characters that are not safe to paste"}, badnight.Commands(d.get("list?topic=a%0Ab")))
+	require.Contains(t, d.ask(http.MethodPost, "find", url.Values{"text": {brokenshop.Address}}).Body.String(), "No results")
+	require.Equal(t, []string{"# not shown: a name has characters that are not safe to paste"}, brokenshop.Commands(d.get("list?topic=a%0Ab")))
 
 	show := d.form(d.get(link(d.get("list"), "[0-9a-f]{8}")), "Show message")
 	require.Equal(t, show.Get("from"), d.find(show.Get("id")))
@@ -63,7 +63,7 @@ func TestPages_TextStaysTextAndSecretsStayHidden(t *testing.T) {
 
 func TestPages_NextLeadsThroughAllRowsOnce(t *testing.T) {
 	t.Parallel()
-	d := setup(t, badnight.Config{Letters: 51, Sagas: 51, Refunds: 26})
+	d := setup(t, brokenshop.Config{Letters: 51, Sagas: 51, Refunds: 26})
 	count := func(address, row string) int {
 		seen := make(map[string]bool)
 		for address != "" {

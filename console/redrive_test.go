@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/badnight"
+	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 )
 
 // copyLetters adds letters with the same claims and times, for those that a condition behind it selects.
@@ -22,7 +22,7 @@ const newestOfBilling = ` FROM oncebox.dead_letter WHERE reason LIKE 'address%' 
 
 func TestRedrive_ActsOnWhatWasShownOrNotAtAll(t *testing.T) {
 	t.Parallel()
-	d := setup(t, badnight.Config{Letters: 5})
+	d := setup(t, brokenshop.Config{Letters: 5})
 	for _, meanwhile := range []string{
 		`UPDATE oncebox.dead_letter SET last_at = now() WHERE id = (SELECT id` + newestOfBilling,
 		`DELETE FROM oncebox.dead_letter WHERE id = (SELECT id` + newestOfBilling,
@@ -56,7 +56,7 @@ func TestRedrive_ActsOnWhatWasShownOrNotAtAll(t *testing.T) {
 
 func TestRedrive_EndsEarlyAndSaysSo(t *testing.T) {
 	t.Parallel()
-	d := setup(t, badnight.Config{Letters: 5})
+	d := setup(t, brokenshop.Config{Letters: 5})
 	d.store.before = func() error { return errors.New("connection lost") }
 	d.press(d.form(d.cause("address"), "Redrive 5"), "Stopped by an error")
 
@@ -82,7 +82,7 @@ func TestRedrive_EndsEarlyAndSaysSo(t *testing.T) {
 
 func TestRedrive_AsNewNeedsTheNameAndRepeatsAnIntentOnce(t *testing.T) {
 	t.Parallel()
-	d := setup(t, badnight.Config{})
+	d := setup(t, brokenshop.Config{})
 	d.exec(`UPDATE oncebox.inbox SET failed = false;` + copyLetters + `WHERE reason LIKE 'address%'`)
 	again := d.form(d.cause("address"), "Run 6 letters as new")
 	d.send(again, http.StatusBadRequest)

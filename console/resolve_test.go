@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/badnight"
+	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 )
 
 // find is where a search leads that has one result.
@@ -19,7 +19,7 @@ func (d *desk) find(text string) string {
 
 func TestResolve_SettlesRecordAndLetterByOnePress(t *testing.T) {
 	t.Parallel()
-	d := setup(t, badnight.Config{Unknown: 6})
+	d := setup(t, brokenshop.Config{Unknown: 6})
 	for i, one := range [][3]string{
 		{"Record as done", "1 of 1 letter dropped", "It has taken effect"},
 		{"Record as failed", "1 of 1 letter dropped", "It has failed"},
@@ -48,7 +48,7 @@ func TestResolve_SettlesRecordAndLetterByOnePress(t *testing.T) {
 
 func TestSagasAndOutbox_OneThatHasChangedKeepsAllAsTheyAre(t *testing.T) {
 	t.Parallel()
-	d := setup(t, badnight.Config{Sagas: 2, Refunds: 2})
+	d := setup(t, brokenshop.Config{Sagas: 2, Refunds: 2})
 	sagas, outbox := d.get("sagas"), d.get("outbox")
 	require.NotContains(t, outbox, "topic receipts", "what only waits behind another needs no repair")
 	require.NotContains(t, sagas, "turn-back", "they are past their pivot")
@@ -61,5 +61,5 @@ func TestSagasAndOutbox_OneThatHasChangedKeepsAllAsTheyAre(t *testing.T) {
 	d.press(d.form(d.get("sagas"), "Mark the step of 2"), "2 of 2 sagas marked")
 	d.press(d.form(d.get("outbox"), "Drop 1"), "1 of 1 message dropped")
 	require.Zero(t, d.Confirmed.Load()+d.Refunded.Load())
-	badnight.Crawl(d.get) // each link of the trail leads to a page
+	brokenshop.Crawl(d.get) // each link of the trail leads to a page
 }

@@ -47,7 +47,7 @@ require (
 	github.com/nats-io/nkeys v0.4.17 // indirect
 	github.com/nats-io/nuid v1.0.1 // indirect
 	github.com/oklog/ulid v1.3.1 // indirect
-	github.com/oncebox/oncebox/internal/brokers v0.0.0
+	github.com/oncebox/oncebox/test/brokers v0.0.0
 	github.com/pierrec/lz4/v4 v4.1.33 // indirect
 	github.com/pkg/errors v0.9.1 // indirect
 	github.com/rivo/uniseg v0.4.7 // indirect
@@ -71,4 +71,4 @@ require (
 
 replace github.com/oncebox/oncebox => ../
 
-replace github.com/oncebox/oncebox/internal/brokers => ../internal/brokers
+replace github.com/oncebox/oncebox/test/brokers => ../test/brokers

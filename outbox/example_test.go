@@ -13,7 +13,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/pgtest"
+	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/watermill"
 	"github.com/oncebox/oncebox/store/memory"

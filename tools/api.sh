@@ -2,7 +2,7 @@
 # Usage: tools/api.sh APIDIFF RELEASE…
 #
 # Fails if the library has a change that keeps a program for one of the releases from compiling, unless
-# testdata/accepted.txt lists it. A release is a commit. Run it in the root of the repository, as `make api` does.
+# test/repo/testdata/accepted.txt lists it. A release is a commit. Run it in the root of the repository, as `make api` does.
 set -eu
 apidiff=$(realpath "$1")
 shift
@@ -34,12 +34,12 @@ for release in "$@"; do
 	fi
 	"$apidiff" -m -incompatible "$before" "$work/now" >"$work/found" 2>"$work/log" || { cat "$work/log" >&2; exit 1; }
 	sed "s/^- /$release /" "$work/found" | sort >"$work/changes"
-	sed -n "/^$release /p" testdata/accepted.txt | sort >"$work/accepted"
+	sed -n "/^$release /p" test/repo/testdata/accepted.txt | sort >"$work/accepted"
 	if comm -23 "$work/changes" "$work/accepted" | grep .; then
 		echo "api: these changes break programs that were written for $release" >&2
 		status=1
 	elif comm -13 "$work/changes" "$work/accepted" | grep .; then
-		echo "api: these changes are no longer found: remove them from testdata/accepted.txt" >&2
+		echo "api: these changes are no longer found: remove them from test/repo/testdata/accepted.txt" >&2
 		status=1
 	else
 		echo "api: compatible with $release; accepted changes: $(wc -l <"$work/accepted")"

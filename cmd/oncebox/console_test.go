@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/console"
-	"github.com/oncebox/oncebox/internal/badnight"
+	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 )
 
 // served is a running `oncebox console`, and a browser for it.
@@ -93,7 +93,7 @@ func TestConsole_IsForOneBrowserAndReadOnlyUnlessAllowed(t *testing.T) {
 func TestConsole_EachCommandThatAPageShowsRuns(t *testing.T) {
 	const suffix = ` $(echo x) 'a' "b"; *`
 	b := setup(t)
-	shop, err := badnight.Open(t.Context(), b.Store, badnight.Config{Suffix: suffix, Letters: 2, Unknown: 2, Sagas: 2, Refunds: 51})
+	shop, err := brokenshop.Open(t.Context(), b.Store, brokenshop.Config{Suffix: suffix, Letters: 2, Unknown: 2, Sagas: 2, Refunds: 51})
 	require.NoError(t, err)
 	defer shop.Close()
 	_, err = b.db.Pool.Exec(t.Context(), `UPDATE `+b.db.Schema+`.consumer SET since = now() - interval '3 hours'`)
@@ -104,9 +104,9 @@ func TestConsole_EachCommandThatAPageShowsRuns(t *testing.T) {
 	s := b.console()
 	t.Setenv(dsnVariable, b.db.DSN)
 	s.get(s.token)
-	lines := badnight.Commands(s.get("trail?about=letter&who=operator") + s.get("list?class=expired&topic=orders&before=2026-01-02T15:04:05Z"))
-	for _, page := range badnight.Crawl(s.get) {
-		lines = append(lines, badnight.Commands(page)...)
+	lines := brokenshop.Commands(s.get("trail?about=letter&who=operator") + s.get("list?class=expired&topic=orders&before=2026-01-02T15:04:05Z"))
+	for _, page := range brokenshop.Crawl(s.get) {
+		lines = append(lines, brokenshop.Commands(page)...)
 	}
 	slices.Sort(lines)
 	lines = slices.Compact(lines)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/design"
+	"github.com/oncebox/oncebox/cmd/internal/design"
 )
 
 const shopSource = `package main

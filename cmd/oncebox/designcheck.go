@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/oncebox/oncebox/internal/design"
-	"github.com/oncebox/oncebox/internal/document"
+	"github.com/oncebox/oncebox/cmd/internal/design"
+	"github.com/oncebox/oncebox/cmd/internal/document"
 )
 
 // difference is a disagreement between the document, the program, the database and the answers.

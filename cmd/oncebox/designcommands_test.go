@@ -7,10 +7,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/design"
-	"github.com/oncebox/oncebox/internal/design/chapters"
-	"github.com/oncebox/oncebox/internal/design/designtest"
-	"github.com/oncebox/oncebox/internal/document"
+	"github.com/oncebox/oncebox/cmd/internal/design"
+	"github.com/oncebox/oncebox/cmd/internal/design/chapters"
+	"github.com/oncebox/oncebox/cmd/internal/design/designtest"
+	"github.com/oncebox/oncebox/cmd/internal/document"
 )
 
 // What a design document tells people to run can be run.

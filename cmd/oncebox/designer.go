@@ -16,12 +16,12 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/spf13/cobra"
 
-	"github.com/oncebox/oncebox/internal/design"
-	"github.com/oncebox/oncebox/internal/design/answers"
-	"github.com/oncebox/oncebox/internal/design/chapters"
-	"github.com/oncebox/oncebox/internal/design/program"
-	"github.com/oncebox/oncebox/internal/design/running"
-	"github.com/oncebox/oncebox/internal/document"
+	"github.com/oncebox/oncebox/cmd/internal/design"
+	"github.com/oncebox/oncebox/cmd/internal/design/answers"
+	"github.com/oncebox/oncebox/cmd/internal/design/chapters"
+	"github.com/oncebox/oncebox/cmd/internal/design/program"
+	"github.com/oncebox/oncebox/cmd/internal/design/running"
+	"github.com/oncebox/oncebox/cmd/internal/document"
 	"github.com/oncebox/oncebox/store/postgres"
 )
 

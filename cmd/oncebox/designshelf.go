@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/document"
+	"github.com/oncebox/oncebox/cmd/internal/document"
 )
 
 // shelf is where a document is kept: as a file, or as a folder of the same name.

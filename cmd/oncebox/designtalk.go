@@ -6,9 +6,9 @@ import (
 	"encoding/json"
 	"os"
 
-	"github.com/oncebox/oncebox/internal/design"
-	"github.com/oncebox/oncebox/internal/design/answers"
-	"github.com/oncebox/oncebox/internal/document"
+	"github.com/oncebox/oncebox/cmd/internal/design"
+	"github.com/oncebox/oncebox/cmd/internal/design/answers"
+	"github.com/oncebox/oncebox/cmd/internal/document"
 )
 
 // list prints questions for a program, which writes the answers into the file.

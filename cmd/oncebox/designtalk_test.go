@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/design"
-	"github.com/oncebox/oncebox/internal/design/answers"
+	"github.com/oncebox/oncebox/cmd/internal/design"
+	"github.com/oncebox/oncebox/cmd/internal/design/answers"
 )
 
 // emptyFolder is one that the test runs in.

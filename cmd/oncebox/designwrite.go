@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/design"
-	"github.com/oncebox/oncebox/internal/design/files"
-	"github.com/oncebox/oncebox/internal/document"
+	"github.com/oncebox/oncebox/cmd/internal/design"
+	"github.com/oncebox/oncebox/cmd/internal/design/files"
+	"github.com/oncebox/oncebox/cmd/internal/document"
 )
 
 // accept prints the unmet requirements and returns an error, unless --allow-unmet is set.

@@ -12,9 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/oncebox/oncebox/cmd/internal/reconcile"
+	"github.com/oncebox/oncebox/cmd/internal/statement"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/reconcile"
-	"github.com/oncebox/oncebox/internal/statement"
 	"github.com/oncebox/oncebox/store"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/oncebox/oncebox/consumer/consumertest"
-	"github.com/oncebox/oncebox/internal/embedpg"
+	"github.com/oncebox/oncebox/internal/testing/embedpg"
 )
 
 // TestMain sees to it that there is a server: without one the tests on Postgres would be skipped. Programs that

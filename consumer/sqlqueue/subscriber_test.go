@@ -14,7 +14,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/sqlqueue"
-	"github.com/oncebox/oncebox/internal/pgtest"
+	"github.com/oncebox/oncebox/internal/testing/pgtest"
 )
 
 func TestSubscriber_EachMessageGoesToOneOfSeveralProcesses(t *testing.T) {

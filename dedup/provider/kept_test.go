@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/dedup/provider"
-	"github.com/oncebox/oncebox/internal/fakeprovider"
+	"github.com/oncebox/oncebox/internal/testing/fakeprovider"
 )
 
 func TestKept_ACorrectedCallFailsWhereItsRefusalWasKept(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
-	"github.com/oncebox/oncebox/internal/fakeprovider"
+	"github.com/oncebox/oncebox/internal/testing/fakeprovider"
 )
 
 // silent are ways in which a provider charges and does not say so.

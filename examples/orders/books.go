@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/oncebox/oncebox/internal/brokers"
+	"github.com/oncebox/oncebox/test/brokers"
 )
 
 // books holds the results of a column.

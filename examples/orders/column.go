@@ -8,9 +8,9 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/oncebox/oncebox/internal/brokers"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store/postgres"
+	"github.com/oncebox/oncebox/test/brokers"
 )
 
 // patience is the timeout of one column.

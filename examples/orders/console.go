@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/oncebox/oncebox/console"
-	"github.com/oncebox/oncebox/internal/badnight"
 	"github.com/oncebox/oncebox/internal/loopback"
+	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
@@ -37,7 +37,7 @@ func showConsole(ctx context.Context, dsn string, out io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	shop, err := badnight.Open(ctx, st, badnight.Config{Letters: 365})
+	shop, err := brokenshop.Open(ctx, st, brokenshop.Config{Letters: 365})
 	if err != nil {
 		return err
 	}

@@ -6,8 +6,8 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
-	"github.com/oncebox/oncebox/internal/brokers"
 	"github.com/oncebox/oncebox/outbox"
+	"github.com/oncebox/oncebox/test/brokers"
 )
 
 // invoice is the payload of invoices.issued. Each account's invoices are numbered from 1.

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/brokers"
+	"github.com/oncebox/oncebox/test/brokers"
 )
 
 // settings are the same for all columns.

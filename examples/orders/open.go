@@ -2,7 +2,7 @@
 
 package main
 
-import "github.com/oncebox/oncebox/internal/brokers/withkafka"
+import "github.com/oncebox/oncebox/test/brokers/withkafka"
 
 // openBroker connects to a broker by its name.
 var openBroker = withkafka.Open

@@ -2,7 +2,7 @@
 
 package main
 
-import "github.com/oncebox/oncebox/internal/brokers"
+import "github.com/oncebox/oncebox/test/brokers"
 
 // openBroker connects to a broker by its name. `make demo` builds without Kafka's client unless it is asked
 // for: that is a third of the download.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/brokers"
+	"github.com/oncebox/oncebox/test/brokers"
 )
 
 func TestMain(m *testing.M) {

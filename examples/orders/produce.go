@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/brokers"
+	"github.com/oncebox/oncebox/test/brokers"
 )
 
 // What chaos does to orders, besides the kills.

@@ -17,8 +17,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/internal/brokers"
 	"github.com/oncebox/oncebox/store/postgres"
+	"github.com/oncebox/oncebox/test/brokers"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/examples/internal/shop"
-	"github.com/oncebox/oncebox/internal/fakeprovider"
+	"github.com/oncebox/oncebox/internal/testing/fakeprovider"
 	"github.com/oncebox/oncebox/store/postgres"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/oncebox/oncebox/dedup/provider"
-	"github.com/oncebox/oncebox/internal/fakeprovider"
+	"github.com/oncebox/oncebox/internal/testing/fakeprovider"
 )
 
 // till is a local fake provider, with the orders that it is paid for.

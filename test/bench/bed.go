@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/oncebox/oncebox/internal/roundtrips"
+	"github.com/oncebox/oncebox/internal/testing/roundtrips"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store/postgres"
 )

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/internal/badnight"
 	"github.com/oncebox/oncebox/internal/loopback"
+	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 )
 
 func serve(t *testing.T, pattern string, handler http.Handler) string {
@@ -34,7 +34,7 @@ func proxyTo(t *testing.T, address string) http.Handler {
 
 func TestNight_ByMouseOnLoopback(t *testing.T) {
 	t.Parallel()
-	n := setup(t, &badnight.Config{})
+	n := setup(t, &brokenshop.Config{})
 	ctx, stop := context.WithCancel(context.Background()) // it outlives the browser
 	links, ended := make(chan string, 1), make(chan error, 1)
 	go func() {
@@ -51,7 +51,7 @@ func TestNight_ByMouseOnLoopback(t *testing.T) {
 
 func TestNight_ByKeyboardBehindAProxyThatKeepsThePath(t *testing.T) {
 	t.Parallel()
-	n := setup(t, &badnight.Config{})
+	n := setup(t, &brokenshop.Config{})
 	o := sitDown(t, serve(t, "/", proxyTo(t, serve(t, "/admin/oncebox/", n.pages)))+"/admin/oncebox/")
 	o.keyboard = true
 	n.mend(o, true)
@@ -60,7 +60,7 @@ func TestNight_ByKeyboardBehindAProxyThatKeepsThePath(t *testing.T) {
 // On plain HTTP under a name, a browser sends no Sec-Fetch-Site.
 func TestNight_WithoutJavaScriptBehindAProxyThatStripsThePath(t *testing.T) {
 	t.Parallel()
-	n := setup(t, &badnight.Config{})
+	n := setup(t, &brokenshop.Config{})
 	proxy := serve(t, "/tools/", http.StripPrefix("/tools", proxyTo(t, serve(t, "/", n.pages))))
 	o := sitDown(t, strings.Replace(proxy, "127.0.0.1", "ops.test", 1)+"/tools/")
 	_, err := chromedp.Call(o.tab, emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: true})

@@ -17,8 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/console"
-	"github.com/oncebox/oncebox/internal/badnight"
-	"github.com/oncebox/oncebox/internal/pgtest"
+	"github.com/oncebox/oncebox/internal/testing/brokenshop"
+	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/store/postgres"
 	"github.com/oncebox/oncebox/test/browser"
 )
@@ -27,21 +27,21 @@ const patience = 2 * time.Minute
 
 // night is a shop with its console.
 type night struct {
-	*badnight.Shop
+	*brokenshop.Shop
 	db    *pgtest.DB
 	store *postgres.Store
 	pages *console.Console
 }
 
 // setup leaves the database empty without a config.
-func setup(t *testing.T, config *badnight.Config) night {
+func setup(t *testing.T, config *brokenshop.Config) night {
 	t.Helper()
-	n := night{Shop: &badnight.Shop{}, db: pgtest.Migrated(t)}
+	n := night{Shop: &brokenshop.Shop{}, db: pgtest.Migrated(t)}
 	var err error
 	n.store, err = postgres.New(n.db.Pool, postgres.Config{Schema: n.db.Schema})
 	require.NoError(t, err)
 	if config != nil {
-		n.Shop, err = badnight.Open(t.Context(), n.store, *config)
+		n.Shop, err = brokenshop.Open(t.Context(), n.store, *config)
 		require.NoError(t, err)
 		t.Cleanup(n.Close)
 	}

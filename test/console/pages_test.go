@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/badnight"
+	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 	"github.com/oncebox/oncebox/test/browser"
 )
 
@@ -51,7 +51,7 @@ const untold = `[
 
 func TestPages_AreLegibleWithLongNamesAndMarkup(t *testing.T) {
 	t.Parallel()
-	n := setup(t, &badnight.Config{Unknown: 2, Suffix: "<mark>" + strings.Repeat("long", 12)})
+	n := setup(t, &brokenshop.Config{Unknown: 2, Suffix: "<mark>" + strings.Repeat("long", 12)})
 	o := sitDown(t, serve(t, "/", n.pages)+"/")
 	o.tour(func(name string) {
 		// What is scrolled out of a long command would count as overlapping.

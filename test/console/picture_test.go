@@ -12,7 +12,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/badnight"
+	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 )
 
 func (o *operator) draw(file, scheme string, width, height int64) {
@@ -27,14 +27,14 @@ func (o *operator) draw(file, scheme string, width, height int64) {
 }
 
 func TestPicture(t *testing.T) {
-	o := sitDown(t, serve(t, "/", setup(t, &badnight.Config{Letters: 365}).pages)+"/")
+	o := sitDown(t, serve(t, "/", setup(t, &brokenshop.Config{Letters: 365}).pages)+"/")
 	o.open("letters")
 	o.draw("../../docs/console.png", "light", 1180, 800)
 }
 
 // TestGallery draws each page into the folder ONCEBOX_GALLERY, to be looked at.
 func TestGallery(t *testing.T) {
-	for name, config := range map[string]*badnight.Config{
+	for name, config := range map[string]*brokenshop.Config{
 		"empty": nil, "night": {Letters: 365, Unknown: 2, Sagas: 3, Refunds: 3}, "flood": {Letters: 1000, Unknown: 1000, Sagas: 1000, Refunds: 500},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -16,9 +16,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer/sqlqueue"
-	"github.com/oncebox/oncebox/internal/brokers"
 	"github.com/oncebox/oncebox/internal/failpoint"
-	"github.com/oncebox/oncebox/internal/pgtest"
+	"github.com/oncebox/oncebox/internal/testing/pgtest"
+	"github.com/oncebox/oncebox/test/brokers"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/brokers"
 	"github.com/oncebox/oncebox/internal/failpoint"
+	"github.com/oncebox/oncebox/test/brokers"
 )
 
 var points = []string{failpoint.Claimed, failpoint.Written, failpoint.BeforeCommit, failpoint.Committed}

@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/dedup/provider"
-	"github.com/oncebox/oncebox/internal/fakeprovider"
-	"github.com/oncebox/oncebox/internal/pgtest"
+	"github.com/oncebox/oncebox/internal/testing/fakeprovider"
+	"github.com/oncebox/oncebox/internal/testing/pgtest"
 )
 
 // till is a schema and the providers that its workers pay at. Clocks of both are moved, so

@@ -23,7 +23,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/failpoint"
-	"github.com/oncebox/oncebox/internal/fakeprovider"
+	"github.com/oncebox/oncebox/internal/testing/fakeprovider"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 )

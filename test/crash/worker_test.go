@@ -17,10 +17,10 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/brokers"
-	"github.com/oncebox/oncebox/internal/brokers/every"
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/store/postgres"
+	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/brokers/every"
 )
 
 // workerVariable holds a worker's job.

@@ -7,7 +7,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/oncebox/oncebox/internal/brokers"
+	"github.com/oncebox/oncebox/test/brokers"
 	"github.com/oncebox/oncebox/test/hygiene"
 	"github.com/oncebox/oncebox/test/matrix"
 )

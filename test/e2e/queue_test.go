@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/internal/brokers"
-	"github.com/oncebox/oncebox/internal/brokers/every"
+	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/brokers/every"
 )
 
 // reading suits tests: what waits, waits shortly.

@@ -22,11 +22,11 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/nats"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/brokers"
 	"github.com/oncebox/oncebox/outbox"
 	kafkasink "github.com/oncebox/oncebox/outbox/sink/kafka"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
+	"github.com/oncebox/oncebox/test/brokers"
 )
 
 // relayed runs a relay until the test ends.

@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/brokers"
+	"github.com/oncebox/oncebox/test/brokers"
 	"github.com/oncebox/oncebox/test/env/kafkad"
 	"github.com/oncebox/oncebox/test/env/natsd"
 	"github.com/oncebox/oncebox/test/env/rabbitd"

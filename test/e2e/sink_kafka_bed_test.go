@@ -15,10 +15,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/oncebox/oncebox/internal/brokers/withkafka"
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/kafka"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/test/brokers/withkafka"
 )
 
 func kafkaBrokers(t *testing.T) []string {

@@ -9,10 +9,10 @@ import (
 	"github.com/ThreeDotsLabs/watermill"
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/brokers"
-	"github.com/oncebox/oncebox/internal/brokers/every"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/brokers/every"
 )
 
 // What an outbox takes never becomes poison.

@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer/sqlqueue"
-	"github.com/oncebox/oncebox/internal/brokers"
-	"github.com/oncebox/oncebox/internal/embedpg"
+	"github.com/oncebox/oncebox/internal/testing/embedpg"
+	"github.com/oncebox/oncebox/test/brokers"
 )
 
 // watermillSQL reads the broker's topics as a service does that knows only watermill-sql.

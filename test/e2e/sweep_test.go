@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/internal/brokers"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
+	"github.com/oncebox/oncebox/test/brokers"
 )
 
 const shortRetention = time.Second

@@ -7,7 +7,7 @@ import (
 	"os/exec"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/daemon"
+	"github.com/oncebox/oncebox/internal/testing/daemon"
 	"github.com/oncebox/oncebox/test/env/kafkad"
 	"github.com/oncebox/oncebox/test/env/rabbitd"
 	"github.com/oncebox/oncebox/test/env/redisd"

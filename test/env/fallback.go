@@ -10,8 +10,8 @@ import (
 	embeddedpostgres "github.com/fergusstrange/embedded-postgres"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/oncebox/oncebox/internal/daemon"
-	"github.com/oncebox/oncebox/internal/embedpg"
+	"github.com/oncebox/oncebox/internal/testing/daemon"
+	"github.com/oncebox/oncebox/internal/testing/embedpg"
 )
 
 // docker runs Postgres in a container.

@@ -13,7 +13,7 @@ import (
 	natsgo "github.com/nats-io/nats.go"
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/oncebox/oncebox/internal/embedpg"
+	"github.com/oncebox/oncebox/internal/testing/embedpg"
 	"github.com/oncebox/oncebox/test/env/kafkad"
 	"github.com/oncebox/oncebox/test/env/natsd"
 	"github.com/oncebox/oncebox/test/env/rabbitd"

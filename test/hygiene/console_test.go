@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/badnight"
+	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 )
 
 // browse reads each page of the console, and searches for keys.
@@ -39,8 +39,8 @@ func (p *program) browse(t *testing.T) {
 	}
 	browser := &http.Client{Jar: jar}
 	base, _, _ := strings.Cut(link, "?")
-	read(browser.Get(strings.TrimSpace(link)))                                               //nolint:bodyclose // read does
-	badnight.Crawl(func(address string) string { return read(browser.Get(base + address)) }) //nolint:bodyclose // read does
+	read(browser.Get(strings.TrimSpace(link)))                                                 //nolint:bodyclose // read does
+	brokenshop.Crawl(func(address string) string { return read(browser.Get(base + address)) }) //nolint:bodyclose // read does
 	for _, scope := range []string{"", p.billed.Scope} {
 		read(browser.PostForm(base+"find", url.Values{"text": {p.billed.ID}, "scope": {scope}})) //nolint:bodyclose // read does
 	}

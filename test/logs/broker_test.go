@@ -15,8 +15,8 @@ import (
 	"github.com/oncebox/oncebox/consumer/amqp"
 	"github.com/oncebox/oncebox/consumer/kafka"
 	"github.com/oncebox/oncebox/consumer/nats"
-	"github.com/oncebox/oncebox/internal/brokers"
-	"github.com/oncebox/oncebox/internal/brokers/every"
+	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/brokers/every"
 )
 
 func TestLogs_ABrokerThatIsAwayIsTwoLines(t *testing.T) {

@@ -21,11 +21,11 @@ import (
 	"github.com/oncebox/oncebox/consumer/webhook"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/health"
-	"github.com/oncebox/oncebox/internal/brokers"
-	"github.com/oncebox/oncebox/internal/brokers/every"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/brokers/every"
 )
 
 func TestLogs_NothingWhileMessagesAreHandled(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"os/signal"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/brokers"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/test/brokers"
 )
 
 // settings describe a run.

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/brokers"
+	"github.com/oncebox/oncebox/test/brokers"
 	"github.com/oncebox/oncebox/test/trouble"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/brokers"
+	"github.com/oncebox/oncebox/test/brokers"
 )
 
 // TestMain turns the binary into a relay when it was started as one.

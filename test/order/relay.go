@@ -11,11 +11,11 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/brokers"
-	"github.com/oncebox/oncebox/internal/brokers/withkafka"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
+	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/brokers/withkafka"
 	"github.com/oncebox/oncebox/test/trouble"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/oncebox/oncebox/internal/daemon"
+	"github.com/oncebox/oncebox/internal/testing/daemon"
 )
 
 // commandTimeout is long for each command of the page.

@@ -17,7 +17,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/oncebox/oncebox/internal/daemon"
+	"github.com/oncebox/oncebox/internal/testing/daemon"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store/postgres"
 	"github.com/oncebox/oncebox/test/env/natsd"

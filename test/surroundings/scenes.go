@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/brokers"
+	"github.com/oncebox/oncebox/test/brokers"
 	"github.com/oncebox/oncebox/test/trouble"
 )
 

@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/internal/brokers"
-	"github.com/oncebox/oncebox/internal/brokers/withkafka"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store/postgres"
+	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/brokers/withkafka"
 )
 
 var silent = slog.New(slog.DiscardHandler)

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/oncebox/oncebox/internal/brokers"
-	"github.com/oncebox/oncebox/internal/brokers/withkafka"
+	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/brokers/withkafka"
 )
 
 // user is who services log in as at a broker, by password.

@@ -8,7 +8,7 @@ import (
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/oncebox/oncebox/internal/brokers"
+	"github.com/oncebox/oncebox/test/brokers"
 	"github.com/oncebox/oncebox/test/env/natsd"
 )
 

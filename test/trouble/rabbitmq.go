@@ -14,8 +14,8 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/brokers"
 	"github.com/oncebox/oncebox/store/memory"
+	"github.com/oncebox/oncebox/test/brokers"
 	"github.com/oncebox/oncebox/test/env/rabbitd"
 )
 

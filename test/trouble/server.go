@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/oncebox/oncebox/internal/embedpg"
+	"github.com/oncebox/oncebox/internal/testing/embedpg"
 	"github.com/oncebox/oncebox/migrations"
 )
 

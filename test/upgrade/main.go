@@ -19,7 +19,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/brokers"
+	"github.com/oncebox/oncebox/test/brokers"
 )
 
 // released is the oldest release that has to work beside this tree.
@@ -91,7 +91,8 @@ func build(ctx context.Context, commit, dir, into string) error {
 		{tree, "git", "checkout", "--quiet", commit},
 		{"", "cp", tree + "/test/go.mod", tree + "/test/go.sum", service},
 		{service, "go", "mod", "edit", "-module", "service", "-replace", "github.com/oncebox/oncebox=" + tree,
-			"-replace", "github.com/oncebox/oncebox/internal/brokers=" + tree + "/internal/brokers"},
+			// The service needs neither of these, and a commit has only one.
+			"-droprequire", "github.com/oncebox/oncebox/internal/brokers", "-droprequire", "github.com/oncebox/oncebox/test/brokers"},
 		{service, "go", "build", "-mod=mod", "-o", into, "."},
 	}
 	for _, step := range steps {

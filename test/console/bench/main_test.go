@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/pgtest"
+	"github.com/oncebox/oncebox/internal/testing/pgtest"
 )
 
 func TestBench_TheFirstViewOfFiftyConsumersIsSmall(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/console"
-	"github.com/oncebox/oncebox/internal/roundtrips"
+	"github.com/oncebox/oncebox/internal/testing/roundtrips"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 )

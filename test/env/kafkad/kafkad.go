@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/daemon"
+	"github.com/oncebox/oncebox/internal/testing/daemon"
 )
 
 const (

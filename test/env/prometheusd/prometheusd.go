@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/daemon"
+	"github.com/oncebox/oncebox/internal/testing/daemon"
 )
 
 // BinVariable names a folder with the programs prometheus and promtool.

@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/daemon"
+	"github.com/oncebox/oncebox/internal/testing/daemon"
 )
 
 const startTimeout = 3 * time.Minute

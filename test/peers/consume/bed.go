@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/oncebox/oncebox/internal/roundtrips"
+	"github.com/oncebox/oncebox/internal/testing/roundtrips"
 	"github.com/oncebox/oncebox/migrations"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/oncebox/oncebox/internal/roundtrips"
+	"github.com/oncebox/oncebox/internal/testing/roundtrips"
 )
 
 // openPool makes the same pool for every peer.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/oncebox/oncebox/internal/roundtrips"
+	"github.com/oncebox/oncebox/internal/testing/roundtrips"
 )
 
 // peer is what is compared.

@@ -1,0 +1,226 @@
+package chapters
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/oncebox/oncebox/cmd/internal/design"
+	"github.com/oncebox/oncebox/cmd/internal/document"
+)
+
+// longest is the most rows in one table of actions. Beyond it, each kind of cost gets its own table.
+const longest = 20
+
+func actionsSection(plan design.Plan) (document.Section, bool) {
+	section := document.Section{
+		ID: "actions", Title: "Actions",
+		Summary: "The operations that can be repeated, the cost of a duplicate, and recovery after a crash",
+	}
+	if len(plan.Actions) == 0 {
+		section.Blocks = []document.Block{document.Paragraph{Text: document.Textf(
+			"No repeatable operation was found: no message handler, endpoint or job.")}}
+		return section, true
+	}
+	intro := document.Textf("These operations can be triggered twice. The costliest come first.")
+	if !elsewhere(plan) && len(those(plan, protectedHere)) > 0 {
+		intro = append(intro, document.Textf(" The Go library [oncebox]("+home+") records completed operations in PostgreSQL to recognise duplicates.")...)
+	} else if !elsewhere(plan) {
+		intro = append(intro, document.Textf(" [oncebox]("+home+") is a Go library that blocks duplicates by recording completed operations in PostgreSQL.")...)
+	}
+	section.Blocks = append(section.Blocks, document.Paragraph{Text: intro})
+	rows := alike(plan.Actions, func(a design.Action) []document.Text {
+		return []document.Text{stands(a), damage(a), senders(a), keyOf(a), afterCrash(a), does(a)}
+	})
+	if len(rows) <= longest {
+		section.Blocks = append(section.Blocks, actionMap(rows))
+	} else {
+		for _, cost := range costs {
+			var some []group
+			for _, one := range rows {
+				if one.actions[0].Damage.Is.Kind == cost.is {
+					some = append(some, one)
+				}
+			}
+			if len(some) > 0 {
+				id := "actions-" + strings.ReplaceAll(strings.ToLower(cost.title), " ", "-")
+				section.Blocks = append(section.Blocks, document.Heading{ID: id, Title: plain(cost.title)}, actionMap(some))
+			}
+		}
+	}
+	if open := those(plan, bare); len(open) > 0 && len(plan.Build) > 0 {
+		section.Blocks = append(section.Blocks, document.Paragraph{From: sources(open, placed), Text: document.Textf(
+			"The [build order](#build-order) shows which unprotected action to start with.")})
+	}
+	return section, true
+}
+
+func actionMap(rows []group) document.Table {
+	table := document.Table{Columns: []string{"Action", "If it ran twice", "Repeated by", "Key", "After a crash"}}
+	for _, one := range rows {
+		row := document.Row{Cells: append([]document.Text{titles(one)}, one.cells[1:5]...), From: sources(one.actions, func(a design.Action) []document.Source {
+			from := [][]document.Source{a.Places, a.Does.From, a.Damage.From, a.Key.From, a.Recovery.From}
+			for _, sender := range a.Again {
+				from = append(from, sender.From)
+			}
+			return once(from...)
+		})}
+		table.Rows = append(table.Rows, row)
+	}
+	return table
+}
+
+// titles returns a row's first cell: its actions, what they do, and how they are protected.
+func titles(row group) document.Text {
+	return lines(names(row.actions), does(row.actions[0]), row.cells[0])
+}
+
+func does(a design.Action) document.Text {
+	if !a.Route.Known() || a.Route.Is == a.Name {
+		return plain(a.Does.Is)
+	}
+	return lines(mono(a.Route.Is), plain(a.Does.Is))
+}
+
+// stands describes an action's protection, or returns nil if oncebox enforces it.
+func stands(a design.Action) document.Text {
+	switch {
+	case bare(a):
+		return plain("not protected yet").Toned(document.Bad)
+	case a.Observes.Is:
+		return plain("duplicates are counted, but not blocked yet").Toned(document.Risky)
+	case a.Guard.Is != design.Own:
+		return nil
+	case a.Guard.Why != "":
+		return document.Textf("protected by other means than oncebox: %s", a.Guard.Why).Toned(document.Soft)
+	}
+	return plain("protected by other means than oncebox").Toned(document.Soft)
+}
+
+func damage(a design.Action) document.Text {
+	if !a.Damage.Known() {
+		return doubled(a)
+	}
+	for _, cost := range costs {
+		if cost.is != a.Damage.Is.Kind {
+			continue
+		}
+		told := document.Textf("**%s**", cost.title).Toned(cost.tone)
+		if a.Damage.Is.Text != "" {
+			told = append(told, document.Textf(": %s", a.Damage.Is.Text)...)
+		}
+		return told
+	}
+	return plain(a.Damage.Is.Text)
+}
+
+// doubled describes the effect of a second run, for actions whose cost is not specified.
+func doubled(a design.Action) document.Text {
+	var twice []document.Text
+	if len(a.Calls) == 1 && a.Calls[0].Is == "mail" {
+		twice = append(twice, plain("a second mail"))
+	} else if len(a.Calls) > 0 {
+		twice = append(twice, document.Textf(map[bool]string{true: "a second payment at %s", false: "a second call to %s"}[pays(a)], others(a)))
+	}
+	rows := tablesOf(a, func(one design.Write) bool { return !one.Conflict })
+	if len(rows) > 0 {
+		twice = append(twice, document.Textf("a second row in %s", all(rows)))
+	}
+	switch {
+	case len(a.Steps) > 0:
+		return plain("each of its steps is done twice")
+	case a.Kind == design.Webhook && len(twice) == 0:
+		return plain("its event is forwarded twice")
+	case len(twice) == 0:
+		return plain("not specified").Toned(document.Soft)
+	}
+	return join(twice, ", and ")
+}
+
+// pays reports whether an action calls a payment provider.
+func pays(a design.Action) bool {
+	return slices.ContainsFunc(a.Calls, func(one design.Fact[string]) bool {
+		_, known := design.Profile(one.Is)
+		return known
+	})
+}
+
+// senders lists the sources of an action's duplicates.
+func senders(a design.Action) document.Text {
+	var told []document.Text
+	for _, sender := range a.Again {
+		told = append(told, plain(resends(a, sender.Is)))
+	}
+	if len(told) == 0 && a.Kind == design.Call {
+		return plain("its caller, when it got no answer")
+	}
+	if len(told) == 0 {
+		return plain("not specified").Toned(document.Soft)
+	}
+	return join(told, "; ")
+}
+
+func resends(a design.Action, sender design.Sender) string {
+	switch sender {
+	case design.DoubleClick:
+		return "a double click"
+	case design.ClientRetry:
+		return "a client that got no answer"
+	case design.Redelivery:
+		return broker(a) + ", after a crash or a failure"
+	case design.WebhookResend:
+		if a.Horizon.Known() {
+			return "its sender, for up to " + span(a.Horizon.Is)
+		}
+		return "its sender, when it got no answer"
+	case design.CronOverlap:
+		return "its next scheduled run, overlapping the previous one"
+	case design.LoadBalancer:
+		return "a load balancer that got no answer"
+	}
+	return string(sender)
+}
+
+// afterCrash describes an action's recovery path.
+func afterCrash(a design.Action) document.Text {
+	if bare(a) && !a.Recovery.Known() {
+		return append(plain("to be chosen ").Toned(document.Soft), document.Textf("[according to its effects](#partial-failure)")...)
+	}
+	if bare(a) {
+		a.Guard = design.Fact[design.Guard]{}
+		return append(plain("planned: ").Toned(document.Soft), afterCrash(a)...)
+	}
+	switch a.Recovery.Is.Path {
+	case design.RollBack:
+		return document.Textf("nothing was written; %s", comesAgain(a))
+	case design.Repeat:
+		if a.Recovery.Is.Window > 0 {
+			return document.Textf("runs again under the same key, for %s; after that an operator decides", span(a.Recovery.Is.Window))
+		}
+		return plain("runs again under the same key")
+	case design.Ask:
+		return plain("the outcome is looked up at the remote service before any retry")
+	case design.Decide:
+		return plain("an operator decides; there is no automatic retry")
+	case design.Abandon:
+		return plain("it is abandoned, and never run again")
+	case design.Resume:
+		return plain("another process resumes at the same step")
+	}
+	return plain("not decided yet").Toned(document.Bad)
+}
+
+// comesAgain describes how a rolled-back action is retried.
+func comesAgain(a design.Action) string {
+	switch a.Kind {
+	case design.Message:
+		return "the message is redelivered"
+	case design.Request:
+		return "the client tries again"
+	case design.Webhook:
+		return "its sender sends it again"
+	case design.Job:
+		return "the next scheduled run does the work"
+	case design.Saga, design.Call:
+	}
+	return "the caller retries"
+}

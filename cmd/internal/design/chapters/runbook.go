@@ -1,0 +1,135 @@
+package chapters
+
+import (
+	"github.com/oncebox/oncebox/cmd/internal/design"
+	"github.com/oncebox/oncebox/cmd/internal/document"
+)
+
+// entry is what to do when something happens: how to see it, what to do, and when it is over.
+type entry struct {
+	id, title string
+	sign      document.Text
+	// look is what to run: commands, or a query.
+	look     string
+	query    bool
+	do, over document.Text
+}
+
+// runbookSection returns the runbook for the operator on call.
+func runbookSection(plan design.Plan) (document.Section, bool) {
+	actions, _ := protected(plan)
+	if len(actions) == 0 {
+		return document.Section{}, false
+	}
+	section := document.Section{
+		ID: "runbook", Title: "Runbook", Page: testsPage, Unnumbered: true,
+		Summary: "Incidents that need an operator: how to detect them, fix them, and confirm the fix",
+	}
+	entries := append(nightly(plan), seldom(plan)...)
+	if elsewhere(plan) {
+		entries = runbookElsewhere(plan)
+		section.Blocks = append(section.Blocks, document.Paragraph{Text: document.Textf(
+			"The statements are for the [table of this document](#constraints).")})
+	} else {
+		section.Blocks = append(section.Blocks, document.Paragraph{Text: document.Textf(
+			"`oncebox top` shows current activity, and `oncebox stuck` lists what needs an operator. Commands that change data record who ran them and why; " +
+				"`--dry-run` only previews the change. For details, see [operations](" + guide + ").")})
+	}
+	for _, one := range entries {
+		if !happens(plan, one.id) {
+			continue
+		}
+		section.Blocks = append(section.Blocks,
+			document.Heading{ID: one.id, Title: plain(one.title)}, document.Paragraph{Text: one.sign})
+		if one.look != "" {
+			section.Blocks = append(section.Blocks, document.Code{Language: map[bool]string{true: "sql", false: "sh"}[one.query], Text: one.look})
+		}
+		section.Blocks = append(section.Blocks, document.Paragraph{Text: append(one.do, append(document.Textf(" **Resolved when** "), one.over...)...)})
+	}
+	return section, true
+}
+
+// nightly are entries about intents and their effects.
+func nightly(plan design.Plan) []entry {
+	frozen, twice := "oncebox doctor", document.Textf("Check whether any effect was repeated. ")
+	first := document.Textf("First find out whether the effect happened. ")
+	sign := document.Textf("To find the differences, export the provider’s payments with the columns `idempotency_key`, `object` and `took_effect`.")
+	if happens(plan, divergence) {
+		frozen, twice = reconcile(plan, "24h")+"\n"+frozen, document.Textf("Refund the extra payments reported as `repeated`. ")
+		first = document.Textf("Look for these keys at the provider first. ")
+	}
+	if names := exporting(plan); len(names) > 1 {
+		sign = append(sign, document.Textf(" Do this for each provider: %s.", all(monos(names)))...)
+	}
+	return []entry{
+		stuckEntry(plan),
+		{
+			id: unknownEnd, title: "An outcome is unknown",
+			sign: document.Textf("A process died during a call, or the answer was lost, and the remote service may not recognise a retry."),
+			look: "oncebox records list\n" +
+				"oncebox records show \"$CLAIM\" --provider-keys\n" +
+				"oncebox records complete \"$CLAIM\" --expect-version 3 --why \"is on the statement\"",
+			do: append(first, document.Textf("If the effect happened, run `complete` and make the related writes yourself. If it was refused, run `fail`. "+
+				"If nothing happened and no call is in flight, run `release`: the next attempt uses the same keys. Pass the version that `show` printed.")...),
+			over: document.Textf("`oncebox records list` prints `none`."),
+		},
+		{
+			id: divergence, title: "Our records differ from a provider’s",
+			sign: sign,
+			look: reconcile(plan, "72h"),
+			do: document.Textf("`unrecorded` is paid at the provider but not recorded here: add `--apply`, then book the payment. `repeated` is one intent with several payments: " +
+				"if the customer has paid each, refund all but one. `missing` is completed here but not in the export: look for it at the provider, and never charge again only because an export lacks it."),
+			over: document.Textf("the command exits with status 0."),
+		},
+		{
+			id: splitBrain, title: "Two processes handled the same intent",
+			sign: document.Textf("`oncebox_leases_lost_total` grows: a process froze for longer than its lease, another took over, and then the first resumed. " +
+				"Its result was rejected, but a call that it had in flight may have arrived."),
+			look: frozen,
+			do:   append(twice, document.Textf("Then find out why processes freeze: a CPU limit, swapping, a lease of a few seconds.")...),
+			over: document.Textf("the counter stops increasing."),
+		},
+		{
+			id: flooding, title: "A client creates too many keys",
+			sign: document.Textf("Its requests get 429. Other clients are not affected."),
+			look: "oncebox keys flooding",
+			do:   document.Textf("Block the client at the ingress, or contact its owner. If the volume is legitimate, raise `NewKeys`."),
+			over: document.Textf("`oncebox_flooded_total` stops increasing."),
+		},
+	}
+}
+
+// stuckEntry is about leases, or about transactions where there are no leases.
+func stuckEntry(plan design.Plan) entry {
+	one := entry{
+		id: stuck, title: "An intent is stuck",
+		sign: document.Textf("Its record stays PROCESSING, and its lease has expired."),
+		look: "oncebox records list --status processing\noncebox records show \"$CLAIM\" --provider-keys",
+		do:   after("The next attempt takes it over automatically.", plan),
+		over: document.Textf("`oncebox stuck` prints `none`."),
+	}
+	if !happens(plan, unknownEnd) {
+		one.sign = document.Textf("A process holds its transaction open. The database ends it after 1.25 times `HandlerTimeout`. Until then its messages wait.")
+		one.look, one.query = openTransactions, true
+		one.do = document.Textf("You can safely end it with `SELECT pg_terminate_backend(pid)`: its work is rolled back and retried.")
+		one.over = document.Textf("the query finds nothing.")
+	}
+	if actions, _ := protected(plan); happens(plan, unknownEnd) && len(some(actions, goes(design.RollBack))) > 0 {
+		one.do = append(one.do, document.Textf(" If no record is listed, a transaction is held open, which the database ends automatically.")...)
+	}
+	return one
+}
+
+// after appends what to do if no attempt takes over the expired lease.
+func after(text string, plan design.Plan) document.Text {
+	if !happens(plan, unknownEnd) {
+		return document.Textf("%s", text)
+	}
+	return document.Textf("%s If there is no further attempt, continue as described [below](#unknown-end).", text)
+}
+
+// openTransactions is the query of docs/operations.md.
+const openTransactions = `SELECT pid, application_name, state, now() - xact_start AS open
+FROM pg_stat_activity
+WHERE datname = current_database() AND xact_start < now() - interval '1 minute'
+ORDER BY xact_start;`

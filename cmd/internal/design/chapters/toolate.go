@@ -1,0 +1,61 @@
+package chapters
+
+import (
+	"strings"
+
+	"github.com/oncebox/oncebox/cmd/internal/design"
+	"github.com/oncebox/oncebox/cmd/internal/document"
+)
+
+// tooLate says what becomes of a key that is no longer kept.
+func tooLate(plan design.Plan) (text document.Text) {
+	if elsewhere(plan) {
+		return nil
+	}
+	kept := func(kinds ...design.Kind) bool {
+		return len(those(plan, func(a design.Action) bool { return of(kinds...)(a) && a.Retention.Known() })) > 0
+	}
+	if kept(design.Request) {
+		text = append(text, document.Textf("A request whose key has expired does not run again: for another %s it is refused with status 410.", span(refusedFor))...)
+	}
+	if kept(design.Message) {
+		if len(text) > 0 {
+			text = append(text, plain(" ")...)
+		}
+		text = append(text, removed(plan.Actions)...)
+	}
+	return text
+}
+
+// removed says what becomes of messages whose keys may have been removed.
+func removed(actions []design.Action) (text document.Text) {
+	messages := some(actions, of(design.Message))
+	runAgain := some(messages, undated)
+	if len(runAgain) < len(messages) {
+		text = document.Textf("A message whose key may have been removed is dead-lettered without being handled, " +
+			"if its subscriber reports when it was sent, as oncebox’s Kafka and NATS subscribers do.")
+	}
+	if len(runAgain) == 0 {
+		return text
+	}
+	var silent []document.Text
+	for _, one := range alike(runAgain, func(a design.Action) []document.Text { return []document.Text{plain(broker(a))} }) {
+		silent = append(silent, one.cells[0])
+	}
+	if len(text) > 0 {
+		text = append(text, plain(" ")...)
+	}
+	what := document.Textf("one")
+	if len(runAgain) < len(messages) {
+		what = document.Textf("one for %s", either(nameEach(runAgain)))
+	}
+	return append(text, document.Textf(
+		"Subscribers for %s do not report when a message was sent, so %s that arrives after its key was removed runs again.", either(silent), what)...)
+}
+
+// undated reports whether no subscriber for the action's broker calls consumer.WithStamp. The name may be free text,
+// such as "Redis Streams".
+func undated(a design.Action) bool {
+	broker := strings.ToLower(a.Broker.Is)
+	return strings.Contains(broker, "redis") || strings.Contains(broker, "sql")
+}

@@ -1,0 +1,304 @@
+package design
+
+import (
+	"time"
+
+	"github.com/oncebox/oncebox/cmd/internal/document"
+)
+
+// Fact is a value with its sources. The zero Fact is unknown. A Fact with Why but without Is gives a reason for a value
+// that another source supplies.
+type Fact[T any] struct {
+	Is T `json:",omitzero"`
+	// Why is the reason for the value, from the answers or for a default: a sentence without its full stop. Optional.
+	Why  string            `json:",omitzero"`
+	From []document.Source `json:",omitzero"`
+}
+
+// Known reports whether the fact has a source.
+func (f Fact[T]) Known() bool { return len(f.From) > 0 }
+
+// Or returns the value if it is known, and assumed otherwise.
+func (f Fact[T]) Or(assumed T) T {
+	if f.Known() {
+		return f.Is
+	}
+	return assumed
+}
+
+// Facts holds the facts of one source, or of all sources after [Merge].
+type Facts struct {
+	// System is the system's name.
+	System Fact[string] `json:",omitzero"`
+	// Language, Framework and Database are what it is built of: "Go", "Watermill", "PostgreSQL".
+	// Another stack than these gets the reference schema, pseudocode, and what to adapt.
+	Language, Framework, Database Fact[string] `json:",omitzero"`
+	// Broker is the broker of actions that do not name their own.
+	Broker Fact[string] `json:",omitzero"`
+	// Runs says where its processes are.
+	Runs Fact[Runs] `json:",omitzero"`
+	// SecondTry is what a duplicate gets while the first attempt is running.
+	SecondTry Fact[Contended] `json:",omitzero"`
+	// Actions are the operations that can be repeated. Their names are unique.
+	Actions []Action `json:",omitzero"`
+	// Once are columns of the system's own tables that are unique, or are meant to be; see [Unique].
+	Once []Fact[Unique] `json:",omitzero"`
+	// Sweeps is how clean-up runs: "sweeper" in a process, or "command" for oncebox sweep. It is unknown if none was
+	// found.
+	Sweeps Fact[string] `json:",omitzero"`
+	// Relays lists the sinks that the outbox is published to: "kafka", "jetstream", "amqp", "watermill".
+	Relays []Fact[string] `json:",omitzero"`
+	// Imports are the paths of the packages that the program uses from other modules. They select the mistakes that the
+	// document lists.
+	Imports []Fact[string] `json:",omitzero"`
+	// Schema is the version of oncebox's tables in the database; unknown when there are none.
+	Schema Fact[int] `json:",omitzero"`
+	// Noted holds the findings of readers, such as doctor/source.
+	Noted []Finding `json:",omitzero"`
+}
+
+// Runs says where the processes of a system are.
+type Runs string
+
+// Where processes are.
+const (
+	OneServer      Runs = "one server"
+	SeveralServers Runs = "several servers"
+	SeveralRegions Runs = "several regions"
+)
+
+// Contended is how a duplicate is handled while the first attempt is running.
+type Contended string
+
+// What a second try gets.
+const (
+	Refused Contended = "refuse" // immediately; the sender retries
+	Waits   Contended = "wait"
+)
+
+// Unique is a set of columns that must be unique in a table.
+type Unique struct {
+	Table   string
+	Columns []string
+	// Held reports whether the database has the index. Answers only state what is intended.
+	Held bool
+}
+
+// Action is an operation that can be triggered twice.
+type Action struct {
+	// Name is the consumer's name. An unprotected action is named after its handler, route or job.
+	Name string `json:",omitzero"`
+	// Registered is the name in the database, if Name has its program as a prefix to make it unique. Otherwise it is
+	// empty.
+	Registered string `json:",omitzero"`
+	// Program is the folder of the action's program, which distinguishes programs that were read together. It is empty
+	// if several may share the action.
+	Program string `json:",omitzero"`
+	Kind    Kind   `json:",omitzero"`
+	// Guard is the mechanism that protects the action.
+	Guard Fact[Guard] `json:",omitzero"`
+	// Observes reports whether the guard only counts duplicates, without blocking them.
+	Observes Fact[bool] `json:",omitzero"`
+	// Places are where the program sets it up.
+	Places []document.Source `json:",omitzero"`
+
+	// Does says in a few words what it does: "writes an invoice for each order".
+	Does Fact[string] `json:",omitzero"`
+	// Route is the method and path of an HTTP endpoint. Topic and Broker are the source of its messages; Broker is
+	// "kafka", "nats", "amqp", "redis", "sql" or "go channel".
+	Route, Topic, Broker Fact[string] `json:",omitzero"`
+	// Damage is what it costs if it runs twice.
+	Damage Fact[Damage] `json:",omitzero"`
+	// Again lists the sources of duplicates.
+	Again []Fact[Sender] `json:",omitzero"`
+
+	Key   Fact[Key]   `json:",omitzero"`
+	Scope Fact[Scope] `json:",omitzero"`
+	// Fingerprint reports whether content is compared. Compared and Ignored list the fields, each with its reason in
+	// Why.
+	Fingerprint Fact[bool]     `json:",omitzero"`
+	Compared    []Fact[string] `json:",omitzero"`
+	Ignored     []Fact[string] `json:",omitzero"`
+
+	// Recovery is the recovery path after a crash.
+	Recovery Fact[Recovery] `json:",omitzero"`
+	// Lease is how long an unresponsive process keeps an intent, Timeout how long one run may take, Retention how long
+	// claims are kept, and Horizon how late a duplicate can arrive.
+	Lease, Timeout, Retention, Horizon Fact[time.Duration] `json:",omitzero"`
+	// Answers is how much of an answer is stored: "full", "code" or "nothing". Its Why describes the content. Sealed
+	// reports whether answers are encrypted.
+	Answers Fact[string] `json:",omitzero"`
+	Sealed  Fact[bool]   `json:",omitzero"`
+	// ReusedStatus is the HTTP status for a reused key: 422 or 409. Renewed reports whether an expired key may be used
+	// again instead of being refused.
+	ReusedStatus Fact[int]  `json:",omitzero"`
+	Renewed      Fact[bool] `json:",omitzero"`
+
+	// Writes are tables that its handler inserts into; Calls the providers that it calls, by profile as in
+	// "stripe-v1", by name where no profile is known, or as [AnotherService].
+	Writes []Fact[Write] `json:",omitzero"`
+	// Changes are columns that it counts up or down, as in "account.balance": a second run changes them again.
+	Changes []Fact[string] `json:",omitzero"`
+	Calls   []Fact[string] `json:",omitzero"`
+	// Deals are the purposes of its calls, where the program shows them.
+	Deals []Fact[Deal] `json:",omitzero"`
+	// Steps are those of a saga.
+	Steps []Step `json:",omitzero"`
+}
+
+// Kind is how an action is triggered.
+type Kind string
+
+// The kinds.
+const (
+	Message Kind = "message" // by a broker
+	Request Kind = "request" // by a client, over HTTP
+	Webhook Kind = "webhook" // by another company
+	Saga    Kind = "saga"    // by the program, in several steps
+	Job     Kind = "job"     // by a schedule
+	Call    Kind = "call"    // by the program itself
+)
+
+// Guard is the mechanism that makes an action take effect once.
+type Guard string
+
+// The guards.
+const (
+	Nothing     Guard = "nothing"
+	Transaction Guard = "transaction" // claim and effect commit together
+	Lease       Guard = "lease"       // a record with a lease, for effects outside the database
+	Steps       Guard = "steps"       // a saga
+	Own         Guard = "own"         // other means than oncebox, according to the answers
+)
+
+// Damage is what a second run costs.
+type Damage struct {
+	Kind Cost
+	// Text says it for this action: "the customer is charged twice".
+	Text string
+}
+
+// Cost is the kind of a damage.
+type Cost string
+
+// Costs, the worst first.
+const (
+	Money    Cost = "money"
+	Records  Cost = "data"
+	Patience Cost = "patience"
+	None     Cost = "nothing"
+)
+
+// Sender is a source of duplicates.
+type Sender string
+
+// The senders.
+const (
+	DoubleClick   Sender = "double-click"
+	ClientRetry   Sender = "client-retry"
+	Redelivery    Sender = "redelivery"
+	WebhookResend Sender = "webhook-resend"
+	CronOverlap   Sender = "cron-overlap"
+	LoadBalancer  Sender = "load-balancer"
+)
+
+// Key describes the idempotency key of an action.
+type Key struct {
+	// How says what it is made of: "metadata order_id", "header Idempotency-Key", "JSON id", "message id".
+	How string
+	// Example is a sample key.
+	Example string
+	// By is who makes it.
+	By Maker
+	// Bits is the number of random bits in the key, or 0 if it is not random or unknown.
+	Bits int
+}
+
+// Maker is who makes a key.
+type Maker string
+
+// Who makes keys.
+const (
+	Client  Maker = "client"  // the caller
+	Server  Maker = "server"  // the system, when it creates the intent
+	Derived Maker = "derived" // computed from fields on each attempt
+	Other   Maker = "other"   // another company, as with webhooks
+)
+
+// Scope is the namespace of a key.
+type Scope string
+
+// Scopes.
+const (
+	User     Scope = "user"
+	Account  Scope = "account"
+	Tenant   Scope = "tenant"
+	Everyone Scope = "everyone"
+)
+
+// Recovery describes how an intent is recovered after its process has died.
+type Recovery struct {
+	Path Path
+	// Window is how long a repetition is safe, for [Repeat].
+	Window time.Duration
+}
+
+// Path is the kind of a [Recovery]. None is a blind retry.
+type Path string
+
+// The paths.
+const (
+	RollBack Path = "roll back" // nothing was committed, and the message is redelivered
+	Repeat   Path = "repeat"    // the same call with the same key, within a window
+	Ask      Path = "ask"       // the outcome is looked up at the provider
+	Decide   Path = "decide"    // an operator decides
+	Abandon  Path = "abandon"   // it is abandoned, and never run again
+	Resume   Path = "resume"    // a saga goes on with its next step, or undoes those that are done
+)
+
+// Write is a row that a handler inserts.
+type Write struct {
+	Table string
+	// Columns are those of the statement, as far as they can be read.
+	Columns []string
+	// Conflict reports whether the statement tolerates an existing row.
+	Conflict bool
+	// Tx reports whether the row is known to be written in the claim's transaction.
+	Tx bool
+}
+
+// AnotherService names a called service whose address is known only at run time.
+const AnotherService = "another service"
+
+// Deal is what a provider is called for.
+type Deal struct {
+	// With is the provider, as in [Action].Calls.
+	With string
+	// For is the call's purpose. It is empty if the call moves no money, or continues an earlier call.
+	For Purpose
+}
+
+// Purpose says which way money goes.
+type Purpose string
+
+// The purposes.
+const (
+	Payment Purpose = "payment"
+	Refund  Purpose = "refund"
+	Payout  Purpose = "payout"
+)
+
+// Step is a step of a saga, as its runner stores it.
+type Step struct {
+	Name string `json:"name"`
+	// Kind and Undo are "local", "leased" or "commanded"; Undo is empty without a compensation.
+	Kind string `json:"kind"`
+	Undo string `json:"undo,omitempty"`
+	// Pivot marks the step after which the saga cannot be compensated, and Harmless a step that needs no compensation.
+	Pivot    bool `json:"pivot,omitempty"`
+	Harmless bool `json:"harmless,omitempty"`
+	// Attempts is how many runs may fail.
+	Attempts int `json:"attempts"`
+	// By is the consumer that performs it, if it is leased.
+	By string `json:"-"`
+}

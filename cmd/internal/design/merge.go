@@ -1,0 +1,105 @@
+package design
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/oncebox/oncebox/cmd/internal/document"
+)
+
+// Merge combines the facts of several sources. If they disagree, the program wins and the contradiction is noted.
+func Merge(sources ...Facts) Facts {
+	var d differences
+	all := Facts{
+		System:    favourite(each(sources, func(f Facts) Fact[string] { return f.System })),
+		Language:  settle(&d, says("language", "is written", "in %s", alike), each(sources, func(f Facts) Fact[string] { return f.Language })),
+		Framework: settle(&d, says("framework", "is built", "with %s", alike), each(sources, func(f Facts) Fact[string] { return f.Framework })),
+		Database:  settle(&d, says("database", "stores", "in %s", alike), each(sources, func(f Facts) Fact[string] { return f.Database })),
+		Broker:    favourite(each(sources, func(f Facts) Fact[string] { return f.Broker })),
+		Runs:      settle(&d, says("runs", "runs", "on %s", moreThanSeen), each(sources, func(f Facts) Fact[Runs] { return f.Runs })),
+		SecondTry: settle(&d, contended, each(sources, func(f Facts) Fact[Contended] { return f.SecondTry })),
+		Sweeps:    favourite(each(sources, func(f Facts) Fact[string] { return f.Sweeps })),
+		Schema:    favourite(each(sources, func(f Facts) Fact[int] { return f.Schema })),
+		Once:      unique(each(sources, func(f Facts) []Fact[Unique] { return f.Once })),
+		Relays:    union(each(sources, func(f Facts) []Fact[string] { return f.Relays })...),
+		Imports:   union(each(sources, func(f Facts) []Fact[string] { return f.Imports })...),
+		Noted:     slices.Concat(each(sources, func(f Facts) []Finding { return f.Noted })...),
+	}
+	groups := gather(slices.Concat(each(sources, func(f Facts) []Action { return f.Actions })...), &d)
+	for _, group := range groups {
+		all.Actions = append(all.Actions, joined(group, &d))
+	}
+	all.Actions = d.strangers(all.Actions)
+	if !all.System.Known() {
+		all.System = folder(all.Actions)
+	}
+	for i, one := range all.Actions {
+		if one.Kind == Message && !one.Broker.Known() {
+			all.Actions[i].Broker = all.Broker
+		}
+	}
+	all.Noted = append(all.Noted, d.found...)
+	return all
+}
+
+// each applies of to every source and returns the results.
+func each[S, T any](sources []S, of func(S) T) []T {
+	said := make([]T, 0, len(sources))
+	for _, one := range sources {
+		said = append(said, of(one))
+	}
+	return said
+}
+
+// unique joins columns that are meant to be unique with the indexes that hold them.
+func unique(sources [][]Fact[Unique]) (all []Fact[Unique]) {
+	for _, one := range slices.Concat(sources...) {
+		at := slices.IndexFunc(all, func(held Fact[Unique]) bool {
+			return strings.EqualFold(held.Is.Table, one.Is.Table) && sameColumns(held.Is.Columns, one.Is.Columns)
+		})
+		if at < 0 {
+			all = append(all, one)
+			continue
+		}
+		all[at].Is.Held = all[at].Is.Held || one.Is.Held
+		all[at].Why = cmp.Or(all[at].Why, one.Why)
+		all[at].From = sourcesOf(all[at].From, one.From)
+	}
+	return all
+}
+
+func sameColumns(a, b []string) bool {
+	return len(a) == len(b) && within(a, b)
+}
+
+// within reports whether all columns are among others, in any order.
+func within(columns, others []string) bool {
+	return !slices.ContainsFunc(columns, func(one string) bool {
+		return !slices.ContainsFunc(others, func(other string) bool { return strings.EqualFold(one, other) })
+	})
+}
+
+// union returns the facts of all sources, without duplicates.
+func union[T comparable](sources ...[]Fact[T]) (all []Fact[T]) {
+	for _, one := range slices.Concat(sources...) {
+		at := slices.IndexFunc(all, func(held Fact[T]) bool { return held.Is == one.Is })
+		if at < 0 {
+			all = append(all, one)
+			continue
+		}
+		all[at].Why = cmp.Or(all[at].Why, one.Why)
+		all[at].From = sourcesOf(all[at].From, one.From)
+	}
+	return all
+}
+
+// sourcesOf are places, each once.
+func sourcesOf(places ...[]document.Source) (all []document.Source) {
+	for _, one := range slices.Concat(places...) {
+		if !slices.Contains(all, one) {
+			all = append(all, one)
+		}
+	}
+	return all
+}

@@ -1,0 +1,114 @@
+package program
+
+import (
+	"go/ast"
+	"time"
+
+	"github.com/oncebox/oncebox/cmd/internal/design"
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/syntax"
+)
+
+// Why the defaults are what they are, as package consumer has it.
+const (
+	whyRetention = "a bug shipped on Friday can be fixed, and its messages redriven, the week after"
+	whyTimeout   = "it is shorter than most brokers wait for an acknowledgement"
+)
+
+// transactional reads a consumer whose claim and effect commit together.
+func (r *reader) transactional(g *guard, config syntax.Value) {
+	g.Kind, g.Guard = design.Message, fact(design.Transaction, r.at(g.made))
+	g.Recovery = known(design.Recovery{Path: design.RollBack}, "claim and effect are committed together, or neither is")
+	r.common(g, config)
+}
+
+func (r *reader) common(g *guard, config syntax.Value) {
+	g.Retention = r.length(config, "Retention", known(consumer.DefaultRetention, whyRetention))
+	g.Timeout = r.length(config, "HandlerTimeout", known(consumer.DefaultHandlerTimeout, whyTimeout))
+	g.Horizon = r.length(config, "Horizon", design.Fact[time.Duration]{})
+	r.observes(g, config)
+	if key, set := r.set(config, "Key"); set {
+		r.key(g, key)
+	}
+	r.fingerprint(g, config)
+}
+
+func (r *reader) observes(g *guard, config syntax.Value) {
+	switch mode, at := r.option(config, "Mode"); mode {
+	case "":
+		g.Observes = known(false, "")
+	case "Observe":
+		g.Observes = fact(true, at)
+	case "Enforce":
+		g.Observes = fact(false, at)
+	}
+}
+
+// leased reads a consumer for effects outside of the database.
+func (r *reader) leased(g *guard, config syntax.Value) {
+	g.Kind, g.Guard = design.Message, fact(design.Lease, r.at(g.made))
+	r.common(g, config)
+	r.leasing(g, config)
+}
+
+func (r *reader) leasing(g *guard, config syntax.Value) {
+	g.Lease = r.length(config, "Lease", known(consumer.DefaultLease, ""))
+	if path, set := r.set(config, "Recovery"); set {
+		r.recovery(g, path)
+	}
+	r.answers(g, config)
+	if policy, at := r.option(config, "Expired"); policy == "NewGeneration" {
+		g.Renewed = fact(true, at)
+	}
+}
+
+// recovery reads the path of a consumer.Recovery.
+func (r *reader) recovery(g *guard, of syntax.Value) {
+	paths := map[string]design.Path{
+		"SafeToRepeat": design.Repeat, "Reconcile": design.Ask, "Manual": design.Decide, "Abandon": design.Abandon,
+	}
+	one, _ := r.made(of)
+	call, is := one.Expr.(*ast.CallExpr)
+	if !is {
+		return // only the running program knows it
+	}
+	from, name := r.Outside(call.Fun)
+	if from != inConsumer || paths[name] == "" {
+		return
+	}
+	found := design.Recovery{Path: paths[name]}
+	if found.Path == design.Repeat && len(call.Args) == 1 {
+		window, _ := r.number(syntax.Value{Expr: call.Args[0], In: one.In}) // 0: only the running program knows it
+		found.Window = time.Duration(window)
+	}
+	if found.Path == design.Ask && len(call.Args) == 1 {
+		r.effects([]work{{syntax.Value{Expr: call.Args[0], In: one.In}, call}}) // it asks, and changes nothing
+	}
+	g.Recovery = fact(found, r.at(call))
+}
+
+// answers reads what is kept of answers.
+func (r *reader) answers(g *guard, config syntax.Value) {
+	value, set, sure := r.setting(config, "Answers")
+	switch {
+	case !sure:
+		return
+	case !set:
+		g.Answers, g.Sealed = known(string(consumer.KeepAnswer), ""), known(false, "")
+		return
+	}
+	policies := map[string]consumer.AnswerPolicy{
+		"KeepAnswer": consumer.KeepAnswer, "KeepCode": consumer.KeepCode, "KeepNothing": consumer.KeepNothing,
+	}
+	switch policy, at := r.option(value, "Policy"); {
+	case policy == "":
+		g.Answers = known(string(consumer.KeepAnswer), "")
+	case policies[policy] != "":
+		g.Answers = fact(string(policies[policy]), at)
+	}
+	if sealed, set := r.set(value, "Encryption"); set {
+		g.Sealed = fact(true, r.at(sealed.Expr))
+	} else if r.unset(value, "Encryption") {
+		g.Sealed = known(false, "")
+	}
+}

@@ -1,0 +1,158 @@
+package program
+
+import (
+	"go/ast"
+	"go/types"
+	"path"
+	"strings"
+
+	"github.com/oncebox/oncebox/cmd/internal/design"
+	"github.com/oncebox/oncebox/internal/syntax"
+)
+
+// services are companies whose calls cost something, by the modules of their clients and by their hosts.
+// Those with a profile have its name.
+var services = []struct {
+	name    string
+	modules []string
+	hosts   []string
+}{
+	{"stripe-v1", []string{"github.com/stripe/stripe-go"}, []string{"api.stripe.com"}},
+	{"adyen", []string{"github.com/adyen/adyen-go-api-library"}, []string{"checkout-test.adyen.com", "pal-test.adyen.com", "pal-live.adyen.com", ".adyenpayments.com"}},
+	{"paypal-orders-v2", []string{"github.com/plutov/paypal", "github.com/paypal/PayPal-Go-Server-SDK", "github.com/paypal/paypal-go-sdk"}, []string{"api-m.paypal.com", "api-m.sandbox.paypal.com"}},
+	{"braintree", []string{"github.com/braintree-go/braintree-go", "github.com/lionelbarrow/braintree-go"}, []string{".braintree-api.com"}},
+	{"checkout.com", []string{"github.com/checkout/checkout-sdk-go"}, []string{"api.checkout.com", "api.sandbox.checkout.com"}},
+	{"square", []string{"github.com/square/square-go-sdk"}, []string{"connect.squareup.com"}},
+	{"gocardless", []string{"github.com/gocardless/gocardless-pro-go"}, []string{"api.gocardless.com"}},
+	{"mollie", []string{"github.com/VictorAvelar/mollie-api-go", "github.com/mollie"}, []string{"api.mollie.com"}},
+	{"razorpay", []string{"github.com/razorpay/razorpay-go"}, []string{"api.razorpay.com"}},
+	{"twilio", []string{"github.com/twilio/twilio-go"}, []string{"api.twilio.com"}},
+	{"sendgrid", []string{"github.com/sendgrid/sendgrid-go"}, []string{"api.sendgrid.com"}},
+	{"mailgun", []string{"github.com/mailgun/mailgun-go"}, []string{"api.mailgun.net"}},
+	{"mail", []string{"net/smtp", "github.com/wneessen/go-mail", "gopkg.in/gomail.v2"}, nil},
+}
+
+// provider finds calls of payment providers and their like: through a client that oncebox watches, by
+// provider.Begin, or by the provider's own client.
+func (w *walk) provider(call *ast.CallExpr, in *syntax.Frame) {
+	from, name := w.Outside(call.Fun)
+	if from == inProvider && name == "Begin" && len(call.Args) > 1 {
+		for _, one := range w.profiles(syntax.Value{Expr: call.Args[1], In: in}) {
+			w.call(fact(one, w.at(call)), design.Payment)
+		}
+		return
+	}
+	selector, is := call.Fun.(*ast.SelectorExpr)
+	if !is {
+		return
+	}
+	if from != "" {
+		w.events = w.events || readsEvents[[2]string{path.Base(from), name}]
+		// paymentintent.New(params) makes a payment, and client.New(key, nil) a client
+		if service := serviceOf(from); service != "" && (name == "New" && !strings.HasSuffix(from, "/client") && strings.Count(from, "/") > 2 || takesEffect.MatchString(name) && !makesOnly.MatchString(name)) {
+			w.call(fact(service, w.at(call)), purposeOf(path.Base(from)+"."+name))
+		}
+		return
+	}
+	effect := takesEffect.MatchString(selector.Sel.Name)
+	watched, known := w.pays()
+	if !effect && selector.Sel.Name != "Do" && selector.Sel.Name != "Get" || !watched && !known {
+		return
+	}
+	if w.Type(selector.X) != nil && len(w.Functions(syntax.Value{Expr: call.Fun, In: in})) > 0 {
+		return // the program's own
+	}
+	if watched {
+		for _, one := range w.transports(syntax.Value{Expr: selector.X, In: in}, 4) {
+			w.call(fact(one, w.at(call)), purposeOf(selector.Sel.Name))
+		}
+	}
+	if !effect || !known {
+		return
+	}
+	base := selector.X
+	for {
+		next, is := base.(*ast.SelectorExpr)
+		if !is || w.Type(next) != nil && len(w.madeBy(syntax.Value{Expr: base, In: in})) > 0 {
+			break
+		}
+		base = next.X
+	}
+	for _, from := range append(w.madeBy(syntax.Value{Expr: selector.X, In: in}), w.madeBy(syntax.Value{Expr: base, In: in})...) {
+		if service := serviceOf(from); service != "" {
+			w.call(fact(service, w.at(call)), purposeOf(types.ExprString(selector)))
+		}
+	}
+}
+
+// pays reports whether the program has clients that oncebox watches, and whether it uses those of a
+// service. It is quick, so that most programs are not searched in vain.
+func (r *reader) pays() (watched, known bool) {
+	if r.paying == nil {
+		r.paying = &[2]bool{}
+		for _, in := range r.Packages {
+			for _, f := range in.Files {
+				for _, from := range f.Imports {
+					r.paying[0] = r.paying[0] || from == inProvider
+					r.paying[1] = r.paying[1] || serviceOf(from) != ""
+				}
+			}
+		}
+	}
+	return r.paying[0], r.paying[1]
+}
+
+func serviceOf(from string) string {
+	for _, one := range services {
+		for _, module := range one.modules {
+			if syntax.Within(from, module) {
+				return one.name
+			}
+		}
+	}
+	return ""
+}
+
+// host finds addresses of providers.
+func (w *walk) host(text string, at ast.Expr) {
+	if !strings.HasPrefix(text, "https://") {
+		return
+	}
+	host, rest, _ := strings.Cut(strings.TrimPrefix(text, "https://"), "/")
+	for _, one := range services {
+		for _, known := range one.hosts {
+			if host == known || known[0] == '.' && strings.HasSuffix(host, known) {
+				w.call(fact(one.name, w.at(at)), purposeOf(rest))
+			}
+		}
+	}
+}
+
+// transports are the profiles of those by which a client, or what was made with one, sends its requests.
+func (r *reader) transports(of syntax.Value, deep int) (names []string) {
+	if deep == 0 {
+		return nil
+	}
+	for _, one := range r.Origins(of) {
+		var within []ast.Expr
+		switch made := one.Expr.(type) {
+		case *ast.CallExpr:
+			if from, name := r.Outside(made.Fun); from == inProvider {
+				if name == "NewTransport" && len(made.Args) > 0 {
+					names = append(names, r.profiles(syntax.Value{Expr: made.Args[0], In: one.In})...)
+				}
+				continue
+			}
+			within = made.Args
+		case *ast.CompositeLit:
+			within = made.Elts
+		}
+		for _, inner := range within {
+			if pair, is := inner.(*ast.KeyValueExpr); is {
+				inner = pair.Value
+			}
+			names = append(names, r.transports(syntax.Value{Expr: inner, In: one.In}, deep-1)...)
+		}
+	}
+	return names
+}

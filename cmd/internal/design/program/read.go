@@ -1,0 +1,103 @@
+package program
+
+import (
+	"go/ast"
+	"sync"
+
+	"github.com/oncebox/oncebox/cmd/internal/design"
+	"github.com/oncebox/oncebox/cmd/internal/document"
+	"github.com/oncebox/oncebox/doctor"
+	"github.com/oncebox/oncebox/doctor/source"
+	"github.com/oncebox/oncebox/internal/syntax"
+)
+
+// Read extracts design facts from the Go files in folders, which are given as for [source.Scan]. If a file cannot be
+// parsed, it returns an error along with the facts of the other files.
+//
+// If several programs have an action of the same name, each gets its folder as a prefix, as in "shop/payments".
+func Read(folders ...string) (design.Facts, error) {
+	var findings []doctor.Finding
+	var failed error
+	var scanning sync.WaitGroup
+	scanning.Go(func() { findings, failed = source.Scan(folders...) })
+	defer scanning.Wait()
+	read, err := syntax.Load(folders...)
+	if len(read.Packages) == 0 {
+		return design.Facts{}, err
+	}
+	r := &reader{
+		Program: read, programs: make(map[*syntax.Package]string), idle: make(map[*syntax.Package]bool), guards: make(map[guardID]*guard), visited: make(map[ast.Node]bool), done: make(map[*ast.CallExpr]ast.Node),
+		processors: make(map[string][]*ast.CallExpr), added: make(map[ast.Node]*ast.CallExpr),
+	}
+	r.findPrograms()
+	r.findGuards()
+	r.findCovers()
+	r.findWays()
+	r.join()
+	r.findSurroundings()
+	r.facts.System = system(folders)
+	scanning.Wait()
+	if err == nil {
+		err = failed // else it names the same files
+	}
+	for _, one := range findings {
+		r.note(one)
+	}
+	return r.facts, err
+}
+
+// reader is what was found in a program so far.
+type reader struct {
+	*syntax.Program
+	facts design.Facts
+	// programs are the folders of the programs that packages belong to; none where several use one.
+	programs map[*syntax.Package]string
+	// idle are packages that no program here uses, though there are some.
+	idle   map[*syntax.Package]bool
+	guards map[guardID]*guard
+	order  []*guard
+	covers []cover
+	ways   []way
+	// processors are the calls of package cqrs by function, and added those by which a handler is given to one.
+	processors map[string][]*ast.CallExpr
+	added      map[ast.Node]*ast.CallExpr
+	// done are the calls by which guards run something, with what they run.
+	done map[*ast.CallExpr]ast.Node
+	// steps are what leased consumers do for sagas.
+	steps []performedStep
+	// visited are the functions that something found here runs.
+	visited map[ast.Node]bool
+	paying  *[2]bool // see pays
+}
+
+type performedStep struct {
+	by guardID
+	work
+}
+
+// each visits every node in the folders that were asked for.
+func (r *reader) each(visit func(in *syntax.Package, node ast.Node)) {
+	for _, one := range r.Packages {
+		if !one.Asked {
+			continue
+		}
+		for _, f := range one.Files {
+			syntax.Each(f.File, func(node ast.Node) { visit(one, node) })
+		}
+	}
+}
+
+// at is where a node is.
+func (r *reader) at(node ast.Node) document.Source {
+	file, line := r.Place(node)
+	return document.Source{By: document.Program, File: file, Line: line}
+}
+
+func fact[T any](is T, from ...document.Source) design.Fact[T] {
+	return design.Fact[T]{Is: is, From: from}
+}
+
+// known is a fact that holds unless the program says something else.
+func known[T any](is T, why string) design.Fact[T] {
+	return design.Fact[T]{Is: is, Why: why, From: []document.Source{{By: document.Known}}}
+}

@@ -1,0 +1,97 @@
+package program
+
+import (
+	"go/ast"
+	"strings"
+
+	"github.com/oncebox/oncebox/cmd/internal/design"
+	"github.com/oncebox/oncebox/internal/syntax"
+	"github.com/oncebox/oncebox/saga"
+)
+
+// attempts is how many runs of a step may fail where saga.Retry says nothing.
+const attempts = 10
+
+// saga reads the definition of a saga.
+func (r *reader) saga(g *guard, config syntax.Value) {
+	g.Kind, g.Guard = design.Saga, fact(design.Steps, r.at(g.made))
+	g.Recovery = known(design.Recovery{Path: design.Resume}, "the result of each step is stored with the saga")
+	g.Retention = r.length(config, "Retention", known(saga.DefaultRetention, "until then, a second start joins the first saga"))
+	g.Observes = known(false, "")
+	r.fingerprint(g, config)
+	var names []string
+	if steps, set := r.set(config, "Steps"); set {
+		for _, one := range r.Elements(steps) {
+			step := r.step(g, one)
+			g.Steps = append(g.Steps, step)
+			names = append(names, step.Name)
+		}
+	}
+	if last := len(names) - 1; last > 0 {
+		g.Does = fact("runs "+strings.Join(names[:last], ", ")+" and "+names[last]+", or compensates them", r.at(g.made))
+	}
+}
+
+func (r *reader) step(g *guard, of syntax.Value) design.Step {
+	step := design.Step{Attempts: attempts}
+	for _, one := range r.Field(of, "Name") {
+		step.Name = r.nameOr(one, "…")
+	}
+	for _, one := range r.Field(of, "Do") {
+		step.Kind, step.By = r.performed(g, one)
+	}
+	for _, one := range r.Field(of, "Compensate") {
+		step.Undo, _ = r.performed(g, one)
+	}
+	pivot, _ := r.option(of, "Pivot")
+	step.Pivot = pivot == "true"
+	step.Harmless = len(r.Field(of, "NoCompensation")) > 0
+	for _, one := range r.Field(of, "Retry") {
+		for _, most := range r.Field(one, "MaxAttempts") {
+			if number, is := r.number(most); is {
+				step.Attempts = int(number)
+			}
+		}
+	}
+	return step
+}
+
+// performed reads an action of a step: its kind, and the consumer that performs it. What it does is the
+// saga's, or that consumer's.
+func (r *reader) performed(g *guard, action syntax.Value) (kind, by string) {
+	for _, one := range r.Origins(action) {
+		call, is := one.Expr.(*ast.CallExpr)
+		if !is || len(call.Args) == 0 {
+			continue
+		}
+		from, name := r.Outside(call.Fun)
+		if from != inSaga {
+			continue
+		}
+		switch name {
+		case "Local":
+			g.does = append(g.does, work{syntax.Value{Expr: call.Args[0], In: one.In}, call})
+			return "local", ""
+		case "Command":
+			return "commanded", ""
+		case "Leased":
+			return "leased", r.performer(call, one.In)
+		}
+	}
+	return "", ""
+}
+
+// performer is the name of the consumer that performs a leased step, which gets what the step does.
+func (r *reader) performer(call *ast.CallExpr, in *syntax.Frame) string {
+	performs := syntax.Value{Expr: call.Args[0], In: in}
+	for _, one := range r.Origins(performs) {
+		if made, read := r.makes(one.Expr); read != nil {
+			name := r.nameOf(made, one.In)
+			if len(call.Args) > 1 {
+				r.steps = append(r.steps, performedStep{guardID{made, name}, work{syntax.Value{Expr: call.Args[1], In: in}, call}})
+			}
+			return name
+		}
+	}
+	return ""
+}

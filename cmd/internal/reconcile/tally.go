@@ -1,0 +1,84 @@
+package reconcile
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/oncebox/oncebox/cmd/internal/statement"
+)
+
+// tally is the effects of a call in all of its generations.
+type tally struct {
+	effects []effect
+	// paid counts those that hold money, given those that were refunded or cancelled.
+	paid, given int
+	// returns counts reversals that do not name their payment, as at banks: each may take one from paid.
+	returns int
+	// done says that the latest generation has had the effect that it was for.
+	done bool
+}
+
+// tally gathers the evidence on the generations of one of a record's calls.
+func (c *Comparison) tally(generations, all []call) (sum tally) {
+	counted := make(map[string]bool)
+	for i := range generations {
+		one := &generations[i]
+		c.Export.gather(one, all)
+		if i < len(generations)-1 { // of a former generation only money counts
+			one.effects = slices.DeleteFunc(one.effects, func(its effect) bool { return its.kind == statement.Other })
+		}
+		var paid []effect
+		for _, its := range one.effects {
+			if its.object == "" && its.kind == statement.Any {
+				c.Indistinct += len(its.rows) - 1
+			}
+			if counted[its.object] || its.kind == statement.Other {
+				continue
+			}
+			switch its.state {
+			case statement.Unsaid, statement.Authorized, statement.Done:
+				paid, counted[its.object] = append(paid, its), its.object != ""
+			case statement.Refunded, statement.Cancelled:
+				sum.given, counted[its.object] = sum.given+1, its.object != ""
+			case statement.Reversed:
+				if its.kind == statement.Any {
+					sum.returns++
+				}
+			}
+		}
+		if c.Export.Bank { // a bank's ids are free text, and do not name kinds
+			sum.paid += len(paid)
+		} else {
+			sum.paid += count(paid)
+		}
+		sum.effects = append(sum.effects, one.effects...)
+	}
+	latest := &generations[len(generations)-1]
+	// Beside a second payment nothing is excused: the refund may be of a part only.
+	excused := sum.given == 1 && sum.paid == 0 && latest.undoneOnPurpose(all)
+	for i := len(sum.effects) - len(latest.effects); i < len(sum.effects); i++ {
+		one := &sum.effects[i]
+		if excused && (one.state == statement.Refunded || one.state == statement.Cancelled) {
+			one.state = statement.Done
+		}
+		sum.done = sum.done || one.state == statement.Done
+	}
+	return sum
+}
+
+// has reports whether an effect is in any of the states.
+func (t tally) has(states ...statement.State) bool {
+	return slices.ContainsFunc(t.effects, func(one effect) bool { return slices.Contains(states, one.state) })
+}
+
+// objects returns the ids, without those of declined tries if there are others.
+func (t tally) objects() []string {
+	others := slices.ContainsFunc(t.effects, func(one effect) bool { return one.state != statement.Declined })
+	ids := []string{}
+	for _, one := range t.effects {
+		if len(ids) < MaxObjects && (!others || one.state != statement.Declined) && !slices.Contains(ids, one.object) {
+			ids = append(ids, cmp.Or(one.object, "?"))
+		}
+	}
+	return ids
+}
