@@ -204,7 +204,7 @@
 //     [SweepOrder.Outage].
 //   - If the store has its own clock, data must have expired by the sweeper's clock too. A server whose clock was
 //     temporarily wrong therefore loses no claim.
-//   - The cutoff returned by [Sweeping.Forgotten] advances before claims are deleted. A caller that retakes a deleted
+//   - The cutoff returned by [Forgetting.Forgotten] advances before claims are deleted. A caller that retakes a deleted
 //     claim and then asks sees the new cutoff.
 //   - The claim of a dead letter is kept as long as the letter.
 //   - A record is kept while it is PROCESSING (unless released for a retry), while its outcome is unknown, and while

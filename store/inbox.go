@@ -2,14 +2,18 @@ package store
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
 )
 
 // Inbox is the role of a store on the transactional path. All methods are safe for
-// concurrent use. Errors of the database are classified by [Inbox.Classify].
+// concurrent use. Errors of the database are classified by [Base.Classify].
 type Inbox interface {
+	Base
+
 	// Begin opens a unit of work and takes the claim in it. If it gets the claim, held is nil. Otherwise held
 	// describes the existing claim, unit is nil, and nothing is open. A shadow claim blocks nothing: its unit is
 	// always returned, with held set if the claim was not taken.
@@ -26,17 +30,34 @@ type Inbox interface {
 	// is final or the attempt is the last one allowed, the claim is recorded as FAILED and
 	// the letter stored in that same transaction.
 	Fail(ctx context.Context, failure Failure) (Settlement, error)
+}
 
-	// Quarantine stores a dead letter that has no claim of its own, or whose claim belongs
-	// to another intent. Storing the same letter again only counts it.
-	Quarantine(ctx context.Context, letter DeadLetter) error
+// NoTransactions completes the [Inbox] of a backend that has no transactions: embed it beside the methods of [Base].
+// Such a backend runs leased consumers, the HTTP guard and jobs. Whatever needs a transaction refuses it.
+type NoTransactions struct{}
 
-	// Classify returns the class of err. It recognises the errors of the store's driver anywhere in the chain, and
-	// falls back to [dedup.ClassOf].
-	Classify(err error) dedup.Class
+var errNoTransactions = fmt.Errorf("this store has no transactions (it embeds store.NoTransactions): %w", errors.ErrUnsupported)
 
-	// Now returns the time by the store's clock.
-	Now(ctx context.Context) (time.Time, error)
+// Begin returns an error that wraps [errors.ErrUnsupported].
+func (NoTransactions) Begin(context.Context, Claim) (Unit, *Held, error) {
+	return nil, nil, errNoTransactions
+}
+
+// ClaimAlso returns an error that wraps [errors.ErrUnsupported].
+func (NoTransactions) ClaimAlso(context.Context, Claim) (*Held, error) { return nil, errNoTransactions }
+
+// Fail returns an error that wraps [errors.ErrUnsupported].
+func (NoTransactions) Fail(context.Context, Failure) (Settlement, error) {
+	return Settlement{}, errNoTransactions
+}
+
+func (NoTransactions) noTransactions() {}
+
+// HasTransactions reports whether st can open a unit of work, that is, whether it does not embed [NoTransactions]. A
+// wrapper that holds the store as an interface hides the answer; then Begin tells.
+func HasTransactions(st Inbox) bool {
+	_, lacks := st.(interface{ noTransactions() })
+	return !lacks
 }
 
 // Limited is the role of a store with limits. Consumers check their configuration against them at startup.

@@ -1,9 +1,26 @@
 package store
 
 import (
+	"context"
 	"errors"
 	"time"
+
+	"github.com/oncebox/oncebox/dedup"
 )
+
+// Base is the role that every backend has. All methods are safe for concurrent use.
+type Base interface {
+	// Quarantine stores a dead letter that has no claim of its own, or whose claim belongs
+	// to another intent. Storing the same letter again only counts it.
+	Quarantine(ctx context.Context, letter DeadLetter) error
+
+	// Classify returns the class of err. It recognises the errors of the store's driver anywhere in the chain, and
+	// falls back to [dedup.ClassOf].
+	Classify(err error) dedup.Class
+
+	// Now returns the time by the store's clock.
+	Now(ctx context.Context) (time.Time, error)
+}
 
 // Consumer is a registered logical handler as a store knows it.
 type Consumer struct {

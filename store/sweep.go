@@ -8,10 +8,16 @@ import (
 
 // Sweeping is the role of a store that deletes data past its retention. All methods are safe for concurrent use.
 type Sweeping interface {
+	Forgetting
+
 	// Sweep sweeps the next chunk of a part in short transactions, and saves its position for the next sweeper. The
 	// package documentation specifies what is deleted and what must be kept.
 	Sweep(ctx context.Context, order SweepOrder) (Swept, error)
+}
 
+// Forgetting is the role of a store that says which claims it has deleted. A store that expires claims in any way must
+// have it: without it, a message whose claim was deleted runs again.
+type Forgetting interface {
 	// Forgotten returns the time up to which the consumer's claims have been deleted; zero if none has. Whether an
 	// older message was handled is unknown. In the context of a [Unit] it reads the latest committed value.
 	Forgotten(ctx context.Context, consumer Consumer) (time.Time, error)
