@@ -25,7 +25,7 @@ func runInventory(ctx context.Context, s *service) error {
 	}
 	for topic, handler := range map[string]message.HandlerFunc{
 		reserve: reserving.Middleware(reserveStock),
-		release: releasing.Middleware(saga.Undo(reserving, releaseStock)), // it may overtake the reservation
+		release: releasing.Middleware(saga.Undo(reserving, releaseStock)), // a release may arrive before its reservation
 	} {
 		sub, err := s.subscribe(topic)
 		if err != nil {

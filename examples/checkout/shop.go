@@ -37,7 +37,7 @@ func newCheckout(s *service) (*saga.Saga[order], error) {
 	return saga.New(s.store, saga.Definition[order]{
 		Name: "checkout",
 		Steps: []saga.Step[order]{{
-			Name:       "reserve", // the inventory does it, and answers
+			Name:       "reserve", // a command to the inventory service
 			Do:         saga.Command(inventory.reserve, nil),
 			Compensate: saga.Command(inventory.release, nil),
 			Timeout:    answerWithin,

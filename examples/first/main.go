@@ -31,7 +31,7 @@ func main() {
 	billing := must(consumer.New(st, consumer.Config{
 		Name:        "billing",                                 // stored with each key: don't rename it
 		Key:         consumer.Metadata("order_id"),             // the same whenever the order is redelivered
-		Fingerprint: must(consumer.JSONFingerprint(sameOrder)), // tells it from another one with its id
+		Fingerprint: must(consumer.JSONFingerprint(sameOrder)), // detects a different order with the same ID
 	}))
 
 	broker := gochannel.NewGoChannel(gochannel.Config{BlockPublishUntilSubscriberAck: true}, nil)

@@ -140,7 +140,7 @@ func bill(msg *message.Message) ([]*message.Message, error) {
 	if _, err := tx.Exec(msg.Context(), `INSERT INTO example_invoice VALUES ($1)`, order); err != nil {
 		return nil, err
 	}
-	event := message.NewMessage("", msg.Payload)  // its id is made of the order's, and so the same on each run
+	event := message.NewMessage("", msg.Payload)  // the outbox derives an ID that is the same on each run
 	event.Metadata.Set(outbox.MetadataKey, order) // events of one key stay in order
 	return []*message.Message{event}, nil
 }

@@ -52,8 +52,8 @@ func run(ctx context.Context, stop func()) error {
 		return err
 	}
 	conn, err := natsgo.Connect(os.Getenv("ONCEBOX_NATS_URL"),
-		natsgo.ReconnectBufSize(-1),                             // an event must not leave later
-		natsgo.MaxReconnects(-1), natsgo.IgnoreAuthErrorAbort()) // an outage must not end it
+		natsgo.ReconnectBufSize(-1),                             // a buffered event could be sent twice
+		natsgo.MaxReconnects(-1), natsgo.IgnoreAuthErrorAbort()) // keep reconnecting through any outage
 	if err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func bill(msg *message.Message) ([]*message.Message, error) {
 	if _, err := tx.Exec(msg.Context(), `INSERT INTO example_invoice VALUES ($1)`, order); err != nil {
 		return nil, err
 	}
-	event := message.NewMessage("", msg.Payload)  // its id is made of the order's, and so the same on each run
+	event := message.NewMessage("", msg.Payload)  // the outbox derives an ID that is the same on each run
 	event.Metadata.Set(outbox.MetadataKey, order) // events of one key stay in order
 	return []*message.Message{event}, nil
 }

@@ -85,7 +85,7 @@ func run(ctx context.Context, stop func()) error {
 	}
 	logger := watermill.NewSlogLogger(nil)
 	sub, err := redisstream.NewSubscriber(redisstream.SubscriberConfig{
-		Client:       redis.NewClient(options), // one of its own, since it closes it
+		Client:       redis.NewClient(options), // not shared, because the subscriber closes it
 		Unmarshaller: entries.Unmarshaler{}, ConsumerGroup: "billing",
 		MaxIdleTime: 2 * time.Minute, DisableIndefiniteInitialBlock: true,
 	}, logger)
@@ -152,7 +152,7 @@ func bill(msg *message.Message) ([]*message.Message, error) {
 	if _, err := tx.Exec(msg.Context(), `INSERT INTO example_invoice VALUES ($1)`, order); err != nil {
 		return nil, err
 	}
-	event := message.NewMessage("", msg.Payload)  // its id is made of the order's, and so the same on each run
+	event := message.NewMessage("", msg.Payload)  // the outbox derives an ID that is the same on each run
 	event.Metadata.Set(outbox.MetadataKey, order) // events of one key stay in order
 	return []*message.Message{event}, nil
 }

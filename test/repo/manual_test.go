@@ -55,13 +55,15 @@ var compared = map[string]string{"jobs/claim.go": "at work", "cmd/oncebox/outage
 
 func TestManual_HasTheWordsOfTheGlossaryAndSoHasTheCode(t *testing.T) {
 	t.Parallel()
-	const glossary = "docs/glossary.md"
+	const rules = "CONTRIBUTING.md"
 	texts := textsOf(t, ".md", ".go", ".html", ".yaml")
-	_, table, _ := strings.Cut(texts[glossary], "## Words to avoid")
-	avoided := found("`([^`]+)`", table)
+	_, list, _ := strings.Cut(texts[rules], "A test rejects these words")
+	list, _, _ = strings.Cut(list, "\n* ")
+	avoided := found("`([^`]+)`", list)
 	require.NotEmpty(t, avoided)
+	texts[rules] = strings.Replace(texts[rules], list, "", 1)
 	for file, text := range texts {
-		if file == glossary || isTest(file) && path.Ext(file) != ".md" {
+		if isTest(file) && path.Ext(file) != ".md" {
 			continue
 		}
 		text = strings.ToLower(exempt.ReplaceAllString(text, ""))
@@ -71,10 +73,23 @@ func TestManual_HasTheWordsOfTheGlossaryAndSoHasTheCode(t *testing.T) {
 				continue
 			}
 			for _, place := range found(`(.{0,30}\b`+words+`\b.{0,30})`, text) {
-				t.Errorf("%s: %q: see %s", file, place, glossary)
+				t.Errorf("%s: %q: see %s", file, place, rules)
 			}
 		}
 	}
+}
+
+func TestManual_EachPromiseHasARowOfTests(t *testing.T) {
+	t.Parallel()
+	texts := textsOf(t, ".md")
+	promises := func(page, end string) []string {
+		tables, _, _ := strings.Cut(texts[page], end)
+		tables = regexp.MustCompile(`\[([^\]]+)\]\([^)]+\)`).ReplaceAllString(tables, "$1") // links differ by folder
+		return found(`(?m)^\| ([^|]+) \|`, tables)
+	}
+	made := promises("docs/guarantees.md", "\n## Crashes and outages")
+	require.NotEmpty(t, made)
+	require.Equal(t, made, promises("test/README.md", "\n## Other behaviour"))
 }
 
 func TestManual_EachConstructorHasAnExample(t *testing.T) {
