@@ -36,6 +36,7 @@ func TestDifferential_WhatItHasFoundStaysMended(t *testing.T) {
 		"too-late(role-in-function) role-in-function publish | role-function | o1",
 		"too-late(set-local-role) set-local-role return | | o1",
 		"queue | cqrs-middleware fingerprint | o1 o1:r",
+		"hang | instant-ack deadline-outside | o1",
 	} {
 		var out bytes.Buffer
 		total, err := run(t.Context(), settings{replay: line, workers: 1}, &out)

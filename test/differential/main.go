@@ -191,6 +191,7 @@ func (r *report) count(one seeded, found result) bool {
 		return false
 	}
 	r.begun++
+	fmt.Fprintf(r.out, "seed %d %s, shrinking: %v\n", one.seed, found.verdict, one.program)
 	return true
 }
 

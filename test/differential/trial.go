@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// patience is for what hangs without a redelivery to count. No healthy program comes near it.
+// patience is how long a program may go without a handler's run or a nack. No healthy program comes near it.
 const patience = 2 * time.Minute
 
 // trial runs a program on oncebox.
@@ -141,8 +141,10 @@ func (p plan) waves() [][]order {
 
 // drain waits until each subscriber has acked all messages, or the service has stopped.
 func (s *service) drain(ctx context.Context) (running bool, err error) {
-	tick, limit := time.NewTicker(20*time.Millisecond), time.After(patience)
+	tick, limit := time.NewTicker(20*time.Millisecond), time.NewTicker(patience)
 	defer tick.Stop()
+	defer limit.Stop()
+	counted := s.watch.counted.Load()
 	for {
 		select {
 		case <-ctx.Done():
@@ -151,8 +153,11 @@ func (s *service) drain(ctx context.Context) (running bool, err error) {
 			return false, s.wrong
 		case <-s.watch.stalled:
 			return false, fmt.Errorf("%w: %s", errStalled, s.watch.why)
-		case <-limit:
-			return false, fmt.Errorf("%w: not done after %v; last error: %s", errStalled, patience, s.watch.lastError())
+		case <-limit.C:
+			before := counted
+			if counted = s.watch.counted.Load(); counted == before {
+				return false, fmt.Errorf("%w: nothing has happened for %v; last error: %s", errStalled, patience, s.watch.lastError())
+			}
 		case <-tick.C:
 		}
 		if done, err := s.bed.groupsDone(ctx); err != nil || done == s.subscribers {

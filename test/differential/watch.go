@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ThreeDotsLabs/watermill"
 
@@ -23,6 +24,7 @@ const (
 type watch struct {
 	watermill.NopLogger
 	stalled chan struct{}
+	counted atomic.Int64 // runs and nacks of all messages
 
 	mu     sync.Mutex // guards the rest
 	counts map[string]int
@@ -64,6 +66,7 @@ func (w *watch) runs(book, id string) int {
 }
 
 func (w *watch) count(what string, most int) int {
+	w.counted.Add(1)
 	if w.counts[what]++; w.counts[what] == most && w.why == "" {
 		w.why = fmt.Sprintf("%s %d times; last error: %s", what, most, w.lastLine())
 		close(w.stalled)
