@@ -3,23 +3,17 @@
 
 ENV      := go run ./test/env
 MODULES  := ./... ./cmd/test/... ./test/... ./test/brokers/... ./test/databases/... ./test/peers/... ./examples/...
-LIBRARY  := ./dedup/... ./store/... ./consumer/... ./outbox/... ./saga/... ./jobs/... ./shards/... ./metrics/... ./health/... ./doctor/... \
-            ./console/... ./internal/... ./migrations/... ./cmd/...
-# What takes minutes begins first, so that no core is idle at the end.
-SLOW     := ./test/e2e ./test/crash ./store/postgres ./test/order ./examples/orders ./test/monitoring
+# What runs the library's goroutines is tested under the race detector. Here and in SLOW, what takes minutes comes first, so
+# that no core is idle at the end.
+RACED    := ./test/e2e ./store/postgres/... ./cmd/oncebox ./consumer/... ./outbox/... ./shards ./console ./jobs ./saga ./store/... \
+            ./metrics ./health ./internal/...
+SLOW     := ./test/crash ./test/order ./examples/orders ./test/monitoring ./test/differential
 TAGS     := -tags failpoint
 FUZZTIME ?= 10s
 ARGS     ?=
 BROKER   ?= nats
-# The commits that are released.
+# The commits that are released, oldest first.
 RELEASES := 1bfadef 1f313ed
-# With FLAKY=file a test that failed runs again, alone, at most twice; the file tells which. More than
-# five failures, a panic or a data race fail at once.
-RERUN     = .bin/gotestsum --format standard-verbose --hide-summary skipped,output --rerun-fails=2 \
-            --rerun-fails-max-failures=5 --rerun-fails-abort-on-data-race --rerun-fails-report=$(FLAKY)
-# go test of the packages $(1) with the flags $(2). It leaves vetting to `make vet`: here that would look at all
-# dependencies once more. Its timeout is for what hangs, on a busy machine too.
-GOTEST    = $(if $(FLAKY),$(RERUN) --packages='$(1)' -- -vet=off -timeout 40m $(2),go test -vet=off -timeout 40m $(2) $(1))
 # BUILD compiles the commands $(1) into .bin, in one go so that no core is idle, and says that it goes on.
 BUILD = echo "make: building $(2); the first time this takes a minute or two"; \
 	(seconds=0; while sleep 5; do seconds=$$((seconds + 5)); echo "make: still building, $$seconds s"; done) & telling=$$!; \
@@ -47,17 +41,15 @@ example: ## Run a small program: BROKER=kafka, nats, rabbitmq, redis or sql, or 
 	@.bin/env $(if $(filter-out checkout,$(FOR)),-postgres,$(SERVERS)) -- .bin/$(EXAMPLE) $(if $(filter checkout,$(FOR)),--broker $(BROKER)) $(ARGS)
 
 .PHONY: test
-test: $(if $(FLAKY),.bin/gotestsum) ## Run every test against real servers
+test: $(if $(FLAKY),.bin/gotestsum) ## Run every test once, against real servers
 	@rm -rf .matrix && mkdir .matrix
-	@echo "make: this takes about ten minutes on two cores; what takes longest comes first, so the first result is late"
-	ONCEBOX_MATRIX=$(CURDIR)/.matrix $(ENV) -- $(call GOTEST,$(SLOW) $(MODULES),$(TAGS) -parallel 6)
+	@echo "make: what takes longest comes first, so the first result is late"
+	FLAKY=$(FLAKY) ONCEBOX_MATRIX=$(CURDIR)/.matrix $(ENV) -- tools/test.sh '$(RACED)' '$(SLOW) $(MODULES)'
 	@cat .matrix/*
 
 .PHONY: race
-race: $(if $(FLAKY),.bin/gotestsum) ## Run the tests of the library under the race detector
-	@# Without test/crash: its workers run what the tests of consumer, outbox and saga run, too.
-	@command -v gcc >/dev/null || command -v clang >/dev/null || { echo "make race: the race detector needs a C compiler (Debian: apt-get install gcc libc6-dev)"; exit 1; }
-	GORACE=atexit_sleep_ms=0 $(ENV) -- $(call GOTEST,./test/e2e $(LIBRARY),$(TAGS) -race -short -parallel 4)
+race: ## Run only the tests that make test runs under the race detector
+	$(ENV) -- tools/test.sh '$(RACED)' '$(RACED)'
 
 .PHONY: crash
 crash: ## Kill workers at each failpoint
@@ -65,7 +57,7 @@ crash: ## Kill workers at each failpoint
 
 .PHONY: fuzz
 fuzz: ## Run each fuzz test for FUZZTIME (10s)
-	@for package in $$(go list $(LIBRARY)); do \
+	@for package in $$(go list ./...); do \
 		for target in $$(go test -list '^Fuzz' $$package | grep '^Fuzz'); do \
 			echo "$$package $$target"; \
 			go test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 5x $$package || exit 1; \
@@ -145,7 +137,7 @@ upgrade: ## Replace the processes of a release by those of this tree, under load
 	@$(ENV) -postgres -nats -- go run ./test/upgrade $(ARGS)
 
 .PHONY: check
-check: format vet static api test race ## Everything that must pass before a change lands
+check: format vet lint api test ## Everything that must pass before a change lands
 
 .PHONY: format
 format:
@@ -155,9 +147,9 @@ format:
 vet:
 	go vet $(TAGS) $(MODULES)
 
-.PHONY: static
-static: .bin/staticcheck
-	.bin/staticcheck $(TAGS) $(MODULES)
+.PHONY: lint
+lint: ## Run golangci-lint on the code that is new since the last release
+	@tools/lint.sh $(lastword $(RELEASES)) --build-tags failpoint $(MODULES)
 
 .PHONY: api
 api: .bin/apidiff ## Check that programs for each release still compile
@@ -166,16 +158,8 @@ api: .bin/apidiff ## Check that programs for each release still compile
 .bin/apidiff: tools/go.mod
 	cd tools && GOWORK=off go build -o ../.bin/apidiff golang.org/x/exp/cmd/apidiff
 
-.bin/staticcheck: tools/go.mod
-	cd tools && GOWORK=off go build -o ../.bin/staticcheck honnef.co/go/tools/cmd/staticcheck
-
 .bin/gotestsum: tools/go.mod
 	cd tools && GOWORK=off go build -o ../.bin/gotestsum gotest.tools/gotestsum
-
-.PHONY: lint
-lint: ## Run golangci-lint (it takes a quarter of an hour to build the first time)
-	cd tools/lint && GOWORK=off go build -o ../../.bin/golangci-lint github.com/golangci/golangci-lint/v2/cmd/golangci-lint
-	.bin/golangci-lint run --build-tags failpoint $(MODULES)
 
 .PHONY: fmt
 fmt: ## Format the code
@@ -183,5 +167,5 @@ fmt: ## Format the code
 
 .PHONY: tidy
 tidy: ## Tidy every module
-	@for module in . test/brokers test cmd/test test/databases test/peers examples tools tools/lint; do (cd $$module && echo "tidy $$module" && GOWORK=off go mod tidy) || exit 1; done
+	@for module in . test/brokers test cmd/test test/databases test/peers examples tools; do (cd $$module && echo "tidy $$module" && GOWORK=off go mod tidy) || exit 1; done
 	go work sync

@@ -22,11 +22,13 @@ for release in "$@"; do
 done
 
 "$apidiff" -m -w "$work/now" "$module"
+# A release never changes, so its API is read once for each version of Go and of apidiff.
+kept=${XDG_CACHE_HOME:-$HOME/.cache}/oncebox/api-$({ go env GOVERSION; cat tools/go.mod; } | cksum | cut -d ' ' -f 1)
+mkdir -p "$kept"
 status=0
 for release in "$@"; do
-	# A release never changes, so its API is read once.
-	before=$apidiff.$release
-	if [ ! -s "$before" ] || [ "$apidiff" -nt "$before" ]; then
+	before=$kept/$release
+	if [ ! -s "$before" ]; then
 		mkdir "$work/$release"
 		git archive "$release" | tar -x -C "$work/$release"
 		(cd "$work/$release" && "$apidiff" -m -w "$work/before" "$module")

@@ -87,6 +87,11 @@ node.id=2
 listeners=PLAINTEXT://127.0.0.1:%[1]d
 `
 
+// quickStart are Java's options for a short life. The libraries' checksums are known, so their classes need no verifying.
+var quickStart = []string{
+	"-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote",
+}
+
 // clusterID is any: each cluster is alone.
 const clusterID = "b25jZWJveC10ZXN0cy0wMA"
 
@@ -156,19 +161,19 @@ func start(ctx context.Context, java, jars string, config Config) (_ *Server, er
 	}
 	classes := filepath.Join(jars, "*")
 	if _, err := os.Stat(data); err != nil {
-		said, err := exec.CommandContext(ctx, java, "-XX:TieredStopAtLevel=1", "-cp", classes, "kafka.tools.StorageTool",
-			"format", "-t", clusterID, "-c", settings).CombinedOutput()
+		said, err := exec.CommandContext(ctx, java, slices.Concat(quickStart,
+			[]string{"-cp", classes, "kafka.tools.StorageTool", "format", "-t", clusterID, "-c", settings})...).CombinedOutput()
 		if err != nil {
 			return nil, fmt.Errorf("format data: %w\n%s", err, daemon.Tail(said))
 		}
 	}
 	process, err := daemon.Start(ctx, daemon.Config{
 		Path: java, Dir: config.Dir, Ready: ready(config.Port),
-		Args: []string{
-			"-Xms256m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
+		Args: slices.Concat(quickStart, []string{
+			"-Xms256m", "-Xmx512m",
 			"-Djava.io.tmpdir=" + config.Dir, // native libraries are unpacked there
 			"-cp", classes, "kafka.Kafka", settings,
-		},
+		}),
 	})
 	if err != nil {
 		return nil, err

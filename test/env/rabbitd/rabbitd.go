@@ -92,6 +92,8 @@ func Start(ctx context.Context, config Config) (_ *Server, err error) {
 		},
 		Env: []string{
 			"HOME=" + config.Dir, "ERL_EPMD_PORT=" + mapperPort, "ERL_EPMD_ADDRESS=127.0.0.1",
+			// Several nodes share a small machine: no scheduler is bound to a core, and Erlang's tables are small.
+			"RABBITMQ_SCHEDULER_BIND_TYPE=u", "RABBITMQ_MAX_NUMBER_OF_PROCESSES=65536", "RABBITMQ_MAX_NUMBER_OF_ATOMS=1048576",
 			"RUNNING_UNDER_SYSTEMD=true", // become the node, and not its parent
 			"RABBITMQ_NODENAME=oncebox-" + strconv.Itoa(config.Port) + "@localhost",
 			"RABBITMQ_NODE_IP_ADDRESS=127.0.0.1", "RABBITMQ_NODE_PORT=" + strconv.Itoa(config.Port),

@@ -1,0 +1,40 @@
+#!/usr/bin/env bash
+# Usage: tools/test.sh 'RACED…' 'ALL…'
+#
+# Runs each test of the packages ALL once: those in RACED under the race detector, the others without it. In both
+# groups, packages start in the order given. Run it in the root of the repository with servers, as `make test` does.
+#
+# With FLAKY=file a test that failed runs again, alone, at most twice, and is listed in the file. More than five failures
+# in a group, a panic or a data race fail at once.
+set -euo pipefail
+
+# Programs that tests build get the same flags, so they reuse what is compiled; without debug data they link faster.
+export GOFLAGS="${GOFLAGS:-} -tags=failpoint -ldflags=-w" GORACE=atexit_sleep_ms=0
+
+# group PACKAGES FLAG… leaves vetting to `make vet`. The timeout is for what hangs, on a busy machine too.
+group() {
+	local packages=$1 status=0
+	shift
+	local flags=(-vet=off -count=1 -timeout 40m "$@")
+	if [ -z "${FLAKY:-}" ]; then
+		go test "${flags[@]}" $packages
+		return
+	fi
+	.bin/gotestsum --format standard-verbose --hide-summary skipped,output --rerun-fails=2 --rerun-fails-max-failures=5 \
+		--rerun-fails-abort-on-data-race --rerun-fails-report="$FLAKY.part" --packages="$packages" -- "${flags[@]}" || status=$?
+	[ ! -e "$FLAKY.part" ] || { cat "$FLAKY.part" >>"$FLAKY" && rm "$FLAKY.part"; }
+	return $status
+}
+
+race=(-race)
+if ! command -v gcc >/dev/null && ! command -v clang >/dev/null; then
+	echo "test: running without the race detector, which needs a C compiler (Debian: apt-get install gcc libc6-dev)"
+	race=()
+fi
+
+raced=$(go list $1)
+others=$(go list $2 | grep -vxF "$raced" || true)
+status=0
+group "$(echo $raced)" "${race[@]}" -p 3 -parallel 6 || status=$?
+[ -z "$others" ] || group "$(echo $others)" -p 3 -parallel 6 || status=$?
+exit $status
