@@ -22,18 +22,18 @@ func (s *Store) AllInUse() int {
 
 // AllInUse returns the connection limit of db if it is reached, and otherwise 0; see [store.Advising].
 func (s *SQLStore) AllInUse() int {
-	if now := s.db.Stats(); now.InUse >= now.MaxOpenConnections {
+	if now := s.pool.Stats(); now.InUse >= now.MaxOpenConnections {
 		return now.MaxOpenConnections // 0 is no limit
 	}
 	return 0
 }
 
 // Command returns a oncebox command line, with --schema if needed; see [store.Advising].
-func (l *ledger) Command(arguments ...string) string { return commandFor(l.schema, arguments...) }
+func (l *ledger) Command(arguments ...string) string { return commandFor(l.db.schema, arguments...) }
 
 func commandFor(schema string, arguments ...string) string {
 	words := append([]string{"oncebox"}, arguments...)
-	if schema != DefaultSchema {
+	if schema != defaultSchema {
 		words = append(words, "--schema", schema)
 	}
 	for i, word := range words {

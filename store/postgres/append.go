@@ -68,7 +68,7 @@ func (l *ledger) lockSteps(messages []store.Message) (steps []step) {
 	var locks []int64
 	for _, one := range messages {
 		if one.LockKey {
-			locks = append(locks, orderingLock(l.schema, one.Key))
+			locks = append(locks, orderingLock(l.db.schema, one.Key))
 		}
 	}
 	slices.Sort(locks) // a common lock order prevents deadlocks
@@ -139,7 +139,7 @@ func orderingLock(schema, key string) int64 {
 // checkMessages names the first message that can't be sent. Every append passes it.
 func (l *ledger) checkMessages(messages []store.Message) error {
 	for i, one := range messages {
-		if err := one.Validate(l.largest); err != nil {
+		if err := one.Validate(l.db.largest); err != nil {
 			return fmt.Errorf("append message %d of %d: %w", i+1, len(messages), err)
 		}
 	}
@@ -180,7 +180,7 @@ func (a txAppender) Append(ctx context.Context, messages ...store.Message) error
 		return handlers.append(ctx, a.ledger, messages)
 	}
 	if err := sendSteps(ctx, a.tx, a.ledger.appendSteps(withIDs(messages))); err != nil {
-		return fmt.Errorf("append to outbox: %w", a.ledger.explain(err))
+		return fmt.Errorf("append to outbox: %w", a.ledger.db.explain(err))
 	}
 	return nil
 }
@@ -236,10 +236,20 @@ func (a sqlTxAppender) Append(ctx context.Context, messages ...store.Message) er
 func (s *SQLStore) appendNow(ctx context.Context, tx *sql.Tx, messages []store.Message) error {
 	for _, one := range s.appendSteps(messages) {
 		if _, err := tx.ExecContext(ctx, one.sql, one.args...); err != nil {
-			return fmt.Errorf("append to outbox: %w", s.explain(err))
+			return fmt.Errorf("append to outbox: %w", s.db.explain(err))
 		}
 	}
 	return nil
 }
 
 func seconds(d time.Duration) float64 { return d.Round(time.Microsecond).Seconds() }
+
+// appendOn stores a message in a transaction of the store's own.
+func (l *ledger) appendOn(ctx context.Context, on session, message store.Message) error {
+	for _, one := range l.appendSteps(withIDs([]store.Message{message})) {
+		if _, err := on.exec(ctx, one.sql, one.args); err != nil {
+			return fmt.Errorf("append to outbox: %w", err)
+		}
+	}
+	return nil
+}

@@ -82,7 +82,7 @@ func (s *Store) beginBatch(ctx context.Context, claims []store.Claim, held []*st
 	switch u.met(err); {
 	case err != nil:
 		if _, one := errors.AsType[*store.ClaimError](err); !one {
-			err = unavailable("claim", s.explain(err))
+			err = unavailable("claim", s.db.explain(err))
 		}
 		return nil, errors.Join(err, u.Rollback(ctx))
 	case free == 0:

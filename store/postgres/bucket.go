@@ -116,29 +116,29 @@ LEFT JOIN oncebox.outbox_position AS position ON position.bucket = bucket.bucket
 ORDER BY bucket.bucket`
 
 // Lease renews the relay's leases and acquires its share of the buckets; see [store.Outbox].
-func (l *ledger) Lease(ctx context.Context, request store.LeaseRequest) (lease store.Lease, err error) {
+func (s *relayStore) Lease(ctx context.Context, request store.LeaseRequest) (lease store.Lease, err error) {
 	if request.For < time.Second {
 		return lease, fmt.Errorf("lease buckets: For: %v is less than a second", request.For)
 	}
 	relay, length := uuidOf(request.Relay), seconds(request.For)
 	ours, incarnation := false, ""
 	calls := []call{
-		{sql: l.sql.bucket.origin, each: func(scan func(...any) error) error { return scan(&lease.Origin, &ours) }},
-		{sql: lockBuckets, args: []any{l.bucketsLock()}, each: skipRow},
-		{sql: l.sql.bucket.renew, args: []any{relay, length}},
-		{sql: l.sql.bucket.forget},
+		{sql: s.sql.bucket.origin, each: func(scan func(...any) error) error { return scan(&lease.Origin, &ours) }},
+		{sql: lockBuckets, args: []any{s.bucketsLock()}, each: skipRow},
+		{sql: s.sql.bucket.renew, args: []any{relay, length}},
+		{sql: s.sql.bucket.forget},
 	}
 	if request.Fresh {
-		calls = append(calls, call{sql: l.sql.bucket.rejoin, args: []any{relay}})
+		calls = append(calls, call{sql: s.sql.bucket.rejoin, args: []any{relay}})
 	}
-	calls = append(calls, call{sql: l.sql.bucket.take, args: []any{relay}}, call{sql: l.sql.bucket.inherit, args: []any{relay}})
+	calls = append(calls, call{sql: s.sql.bucket.take, args: []any{relay}}, call{sql: s.sql.bucket.inherit, args: []any{relay}})
 	for _, cursor := range request.Idle {
-		calls = append(calls, l.save(cursor))
+		calls = append(calls, s.save(cursor))
 	}
-	calls = append(calls, call{sql: l.sql.bucket.leased, args: []any{relay}, each: func(scan func(...any) error) error {
+	calls = append(calls, call{sql: s.sql.bucket.leased, args: []any{relay}, each: func(scan func(...any) error) error {
 		return scanLeased(scan, request.Relay, &lease, &incarnation)
 	}})
-	if err := l.source.pipeline(ctx, calls...); err != nil {
+	if err := s.db.pipeline(ctx, calls...); err != nil {
 		return store.Lease{}, unavailable("lease buckets", err)
 	}
 	if lease.Origin == "" {
@@ -194,13 +194,13 @@ WHERE EXISTS (SELECT FROM oncebox.outbox_bucket WHERE bucket = $1 AND owner = $2
   AND $10 IN ('',` + thisServer + `)
 RETURNING bucket`
 
-func (l *ledger) save(c store.Cursor) call {
+func (s *relayStore) save(c store.Cursor) call {
 	var current any
 	if c.Cur != "" {
 		current = c.Cur
 	}
 	return call{
-		sql:  l.sql.bucket.save,
+		sql:  s.sql.bucket.save,
 		args: []any{c.Bucket, uuidOf(c.Relay), c.Epoch, c.Prev, current, c.Last, c.High, c.Mark, c.Ahead, c.Incarnation},
 		each: skipRow,
 	}
@@ -215,9 +215,9 @@ func fence(write call, held *bool) call {
 func skipRow(func(...any) error) error { return nil }
 
 // Save stores a cursor; see [store.Outbox].
-func (l *ledger) Save(ctx context.Context, cursor store.Cursor) error {
+func (s *relayStore) Save(ctx context.Context, cursor store.Cursor) error {
 	held := false
-	if err := l.source.pipeline(ctx, fence(l.save(cursor), &held)); err != nil {
+	if err := s.db.pipeline(ctx, fence(s.save(cursor), &held)); err != nil {
 		return unavailable("save cursor", err)
 	}
 	if !held {
@@ -232,10 +232,10 @@ SET owner = NULL
 WHERE bucket = $1 AND owner = $2 AND epoch = $3`
 
 // Release saves a cursor and releases its bucket; see [store.Outbox].
-func (l *ledger) Release(ctx context.Context, cursor store.Cursor) error {
+func (s *relayStore) Release(ctx context.Context, cursor store.Cursor) error {
 	held := false
-	release := call{sql: l.sql.bucket.release, args: []any{cursor.Bucket, uuidOf(cursor.Relay), cursor.Epoch}}
-	if err := l.source.pipeline(ctx, fence(l.save(cursor), &held), release); err != nil {
+	release := call{sql: s.sql.bucket.release, args: []any{cursor.Bucket, uuidOf(cursor.Relay), cursor.Epoch}}
+	if err := s.db.pipeline(ctx, fence(s.save(cursor), &held), release); err != nil {
 		return unavailable("release bucket", err)
 	}
 	if !held {
@@ -252,13 +252,13 @@ WHERE owner = $1`
 const forgetRelay = `DELETE FROM oncebox.outbox_relay WHERE relay = $1`
 
 // Leave releases all of a relay's buckets and unregisters it; see [store.Outbox].
-func (l *ledger) Leave(ctx context.Context, relay store.RelayID) error {
+func (s *relayStore) Leave(ctx context.Context, relay store.RelayID) error {
 	args := []any{uuidOf(relay)}
-	return unavailable("leave", l.source.pipeline(ctx,
-		call{sql: l.sql.bucket.leave, args: args}, call{sql: l.sql.bucket.gone, args: args}))
+	return unavailable("leave", s.db.pipeline(ctx,
+		call{sql: s.sql.bucket.leave, args: args}, call{sql: s.sql.bucket.gone, args: args}))
 }
 
-func (l *ledger) bucketsLock() int64 {
-	sum := sha256.Sum256([]byte("oncebox buckets 1\x00" + l.schema))
+func (s *relayStore) bucketsLock() int64 {
+	sum := sha256.Sum256([]byte("oncebox buckets 1\x00" + s.db.schema))
 	return int64(binary.BigEndian.Uint64(sum[:]))
 }

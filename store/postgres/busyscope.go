@@ -16,13 +16,13 @@ ORDER BY busy.keys DESC, consumer.name, busy.scope
 LIMIT $1`
 
 // BusiestScopes returns the scopes that use the most new keys; see [store.Watched].
-func (l *ledger) BusiestScopes(ctx context.Context, limit int) ([]store.BusyScope, error) {
+func (s *recordStore) BusiestScopes(ctx context.Context, limit int) ([]store.BusyScope, error) {
 	if limit < 1 || limit > maxListed {
 		return nil, fmt.Errorf("list scopes: limit: %d is not from 1 to %d", limit, maxListed)
 	}
 	var busy []store.BusyScope
-	err := l.source.query(ctx, func(on session) error {
-		return on.rows(ctx, l.sql.watch.scopes, []any{limit}, func(scan func(...any) error) error {
+	err := s.db.query(ctx, func(on session) error {
+		return on.rows(ctx, s.sql.scopes, []any{limit}, func(scan func(...any) error) error {
 			var one store.BusyScope
 			err := scan(&one.Consumer, &one.Scope, &one.Keys)
 			busy = append(busy, one)

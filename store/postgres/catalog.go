@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -99,9 +100,12 @@ type catalog struct {
 	judged map[string]string
 }
 
-// catalogAt returns the catalog of an edition, and reads it if necessary.
-func (s *Store) catalogAt(ctx context.Context, edition string, on session) (*catalog, error) {
-	if known := s.catalog.Load(); known != nil && known.edition == edition && time.Now().Before(known.until) {
+// catalogs keeps the catalog that was read last. The zero value has none.
+type catalogs struct{ last atomic.Pointer[catalog] }
+
+// at returns the catalog of an edition, and reads it if necessary.
+func (c *catalogs) at(ctx context.Context, edition string, on session) (*catalog, error) {
+	if known := c.last.Load(); known != nil && known.edition == edition && time.Now().Before(known.until) {
 		return known, nil
 	}
 	began := time.Now()
@@ -111,7 +115,7 @@ func (s *Store) catalogAt(ctx context.Context, edition string, on session) (*cat
 	}
 	// A huge catalog gets a hundredth of the time.
 	known := &catalog{edition: edition, until: time.Now().Add(max(catalogAge, 100*time.Since(began))), leaves: leaves}
-	s.catalog.Store(known)
+	c.last.Store(known)
 	return known, nil
 }
 

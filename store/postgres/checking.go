@@ -43,15 +43,15 @@ ORDER BY role.rolname`
 const ownRights = true
 
 // eachLacking calls see for each role that lacks any of the rights.
-func (l *ledger) eachLacking(ctx context.Context, rights []right, own bool, see func(role string, lacks lacking, gone string)) error {
+func (s *adminStore) eachLacking(ctx context.Context, rights []right, own bool, see func(role string, lacks lacking, gone string)) error {
 	names := []string{"USAGE "}
 	for _, one := range rights {
 		for _, part := range parts(one.on) {
 			names = append(names, one.privilege+" "+part)
 		}
 	}
-	return l.source.query(ctx, func(on session) error {
-		return on.rows(ctx, rightsLacked, []any{l.schema, strings.Join(names, ","), own}, func(scan func(...any) error) error {
+	return s.db.query(ctx, func(on session) error {
+		return on.rows(ctx, rightsLacked, []any{s.db.schema, strings.Join(names, ","), own}, func(scan func(...any) error) error {
 			var role, all string
 			if err := scan(&role, &all); err != nil {
 				return err
@@ -81,19 +81,19 @@ func (e *noRights) Error() string {
 func (e *noRights) Unwrap() error { return store.ErrNoRights }
 
 // Check verifies that the store's database role has the privileges for use; see [store.Checking].
-func (l *ledger) Check(ctx context.Context, use store.Use) (err error) {
-	asked := l.eachLacking(ctx, rightsOf(use), ownRights, func(role string, lacks lacking, gone string) {
+func (s *adminStore) Check(ctx context.Context, use store.Use) (err error) {
+	asked := s.eachLacking(ctx, rightsOf(use), ownRights, func(role string, lacks lacking, gone string) {
 		if names := lacks.of(use); gone != "" {
-			err = &noTables{l.schema, errors.New(gone + " is not there")}
+			err = &noTables{s.db.schema, errors.New(gone + " is not there")}
 		} else if names != "" {
-			err = &noRights{role, names, l.grantsFor(role, use)}
+			err = &noRights{role, names, s.grantsFor(role, use)}
 		}
 	})
 	if asked == nil && err == nil {
-		asked = l.source.query(ctx, func(on session) error { return refuseForms(ctx, on) })
+		asked = s.db.query(ctx, func(on session) error { return refuseForms(ctx, on) })
 	}
 	switch {
-	case errors.Is(asked, ErrUnsafeDatabase):
+	case errors.Is(asked, errUnsafeDatabase):
 		return asked
 	case asked != nil:
 		return unavailable("check store", asked)
@@ -102,21 +102,21 @@ func (l *ledger) Check(ctx context.Context, use store.Use) (err error) {
 }
 
 // grantsFor is the command that prints what a role needs.
-func (l *ledger) grantsFor(role string, uses ...store.Use) string {
+func (s *adminStore) grantsFor(role string, uses ...store.Use) string {
 	names := make([]string, len(uses))
 	for i, one := range uses {
 		names[i] = string(one)
 	}
-	return l.Command("migrate", "grants", "--role", role, "--for", strings.Join(names, ","))
+	return commandFor(s.db.schema, "migrate", "grants", "--role", role, "--for", strings.Join(names, ","))
 }
 
 // Ungranted returns the roles that lack privileges they need; see [store.Checking].
-func (l *ledger) Ungranted(ctx context.Context) (found []store.Ungranted, err error) {
+func (s *adminStore) Ungranted(ctx context.Context) (found []store.Ungranted, err error) {
 	uses := []store.Use{store.UseService, store.UseRelay, store.UseSweeper, store.UseReader}
-	err = l.eachLacking(ctx, rightsOf(uses...), !ownRights, func(role string, lacks lacking, _ string) {
+	err = s.eachLacking(ctx, rightsOf(uses...), !ownRights, func(role string, lacks lacking, _ string) {
 		seems := lacks.uses()
 		if names := lacks.of(seems...); names != "" {
-			found = append(found, store.Ungranted{Role: role, Uses: seems, Lacks: names, Remedy: l.grantsFor(role, seems...)})
+			found = append(found, store.Ungranted{Role: role, Uses: seems, Lacks: names, Remedy: s.grantsFor(role, seems...)})
 		}
 	})
 	return found, unavailable("look for missing rights", err)

@@ -61,7 +61,7 @@ type steps struct{ before, inserts, after []step }
 
 // claimSteps are the steps for any claim, whatever its age.
 func (l *ledger) claimSteps(claim store.Claim, consumer int16, failed bool) (s steps) {
-	lock, id, fingerprint := claim.ID.LockKey(l.schema), uuidOf(claim.ID), claim.Fingerprint.Bytes()
+	lock, id, fingerprint := claim.ID.LockKey(l.db.schema), uuidOf(claim.ID), claim.Fingerprint.Bytes()
 	waits, stable := claim.Wait > 0, !claim.At.IsZero()
 	switch {
 	case waits:
@@ -88,7 +88,7 @@ func (l *ledger) claimSteps(claim store.Claim, consumer int16, failed bool) (s s
 // oneStep returns the single statement of a claim that does not wait, for a session with these
 // defaults. An intent with a stable time must be younger than youngAge, as nearly all are.
 func (l *ledger) oneStep(claim store.Claim, consumer int16, session defaults) steps {
-	lock, id, fingerprint := claim.ID.LockKey(l.schema), uuidOf(claim.ID), claim.Fingerprint.Bytes()
+	lock, id, fingerprint := claim.ID.LockKey(l.db.schema), uuidOf(claim.ID), claim.Fingerprint.Bytes()
 	insert, args := l.sql.claimNow, []any{lock, consumer, id, fingerprint, false}
 	if !claim.At.IsZero() {
 		insert, args = l.sql.ring[ringDay(claim.At)].claimYoung, []any{lock, claim.At, consumer, id, fingerprint, false}

@@ -96,7 +96,7 @@ func (l *ledger) claimAlso(ctx context.Context, on session, own dedup.ClaimID, c
 		return nil, store.ErrOwnClaim
 	}
 	claim.Wait, claim.IdleTimeout = 0, 0 // the transaction has its limits
-	if err := l.recognise(ctx, on, claim.Consumer); err != nil {
+	if err := l.db.recognise(ctx, on, claim.Consumer); err != nil {
 		return nil, unavailable("claim", err)
 	}
 	consumer, err := l.claimant(ctx, claim)
@@ -106,7 +106,7 @@ func (l *ledger) claimAlso(ctx context.Context, on session, own dedup.ClaimID, c
 	held, err := l.claimStepwise(ctx, on, claim, consumer.id)
 	if err == nil && held != nil && held.Record.Status == dedup.Failed {
 		var alone bool
-		if err = on.row(ctx, keepFailure, []any{claim.ID.LockKey(l.schema)}, &alone); err == nil && !alone {
+		if err = on.row(ctx, keepFailure, []any{claim.ID.LockKey(l.db.schema)}, &alone); err == nil && !alone {
 			return inFlight(), nil
 		}
 		if err == nil {
@@ -123,26 +123,8 @@ func (l *ledger) claimAlso(ctx context.Context, on session, own dedup.ClaimID, c
 		if err = on.row(ctx, isAlso, []any{claim.ID.String()}, &ours); ours {
 			held = nil
 		} else if err == nil && held.Record.Status == dedup.Failed {
-			_, err = on.exec(ctx, l.sql.repair.rely, []any{uuidOf(claim.ID), consumer.id})
+			_, err = on.exec(ctx, l.sql.relyOnFailure, []any{uuidOf(claim.ID), consumer.id})
 		}
 	}
 	return held, unavailable("claim", err)
-}
-
-// recognise looks up a consumer that is new to this process. It uses the handler's connection, since
-// all others in the pool may be held by handlers that would be waiting here too.
-func (l *ledger) recognise(ctx context.Context, on session, consumer store.Consumer) error {
-	if l.consumers.get(consumer) != nil {
-		return nil
-	}
-	var id int16
-	var namespace string
-	err := on.row(ctx, l.sql.findConsumer, consumerArgs(consumer), &id, &namespace)
-	if errors.Is(err, errNoRows) {
-		return nil // it gets registered on another connection; only the very first process gets here
-	}
-	if err == nil {
-		l.consumers.put(ctx, consumer, id, namespace)
-	}
-	return err
 }

@@ -48,8 +48,6 @@ func forAllNew(sql string) string {
 	return strings.TrimSuffix(sql, "ON CONFLICT DO NOTHING\nRETURNING claim_id")
 }
 
-const uniqueViolation = "23505"
-
 // errNotAllNew means that a forAllNew statement skipped a claim; which one is unknown.
 var errNotAllNew = errors.New("a claim is in flight, or old")
 
@@ -61,7 +59,7 @@ const readRoom = `SELECT current_setting('max_locks_per_transaction')::integer`
 // MaxBatch returns the maximum number of claims in a unit of work. Each claim holds a lock, so this is
 // the server's max_locks_per_transaction (64 by default), which all connections can hold at once. It
 // returns 1 until the first consumer is registered; see [store.Batches].
-func (l *ledger) MaxBatch() int { return max(1, int(l.consumers.room.Load())) }
+func (l *ledger) MaxBatch() int { return max(1, int(l.vetting.room.Load())) }
 
 // Old intents cost a batch a few more round trips in total. They are first locked in a separate statement
 // (see tryLock); those that were locked then get the inserts of claimInRing and claimBesideRing.
@@ -156,7 +154,7 @@ func (l *ledger) claimantOfAll(ctx context.Context, claims []store.Claim) (*regi
 			return nil, &store.ClaimError{Claim: number, Err: err}
 		}
 	}
-	return l.register(ctx, claims[0].Consumer)
+	return l.db.register(ctx, claims[0].Consumer)
 }
 
 // takeMany takes those claims that are free and not taken yet, and notes them in taken.
@@ -274,7 +272,7 @@ func (l *ledger) lookUpMany(ctx context.Context, claims []store.Claim, consumer 
 	if !consumer.duplicates.prevail() {
 		return held
 	}
-	err := l.source.query(ctx, func(on session) error {
+	err := l.db.query(ctx, func(on session) error {
 		for _, one := range l.readMany(claims, make([]bool, len(claims)), held) {
 			if err := on.rows(ctx, one.sql, one.args, one.each); err != nil {
 				return err
@@ -381,7 +379,7 @@ func (l *ledger) manyArgs(claims []store.Claim, table oneTable, consumer int16) 
 	for _, number := range table.numbers {
 		one := &claims[number]
 		ids.add(hex.AppendEncode(room[:0], one.ID[:]))
-		locks.add(strconv.AppendInt(room[:0], one.ID.LockKey(l.schema), 10))
+		locks.add(strconv.AppendInt(room[:0], one.ID.LockKey(l.db.schema), 10))
 		if one.Fingerprint.Declared() {
 			fingerprints.add(append(hex.AppendEncode(append(room[:0], `"\\x`...), one.Fingerprint.Bytes()), '"'))
 		} else if declared {

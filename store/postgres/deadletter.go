@@ -24,17 +24,17 @@ func (l *ledger) Quarantine(ctx context.Context, letter store.DeadLetter) error 
 	if !letter.Class.Final() {
 		return fmt.Errorf("quarantine: Class: %q does not end a message's way", letter.Class)
 	}
-	consumer, err := l.register(ctx, letter.Consumer)
+	consumer, err := l.db.register(ctx, letter.Consumer)
 	if err != nil {
 		return err
 	}
-	err = l.source.transaction(ctx, func(s session) error { return l.storeLetterIn(ctx, s, letter, consumer.id) })
+	err = l.db.transaction(ctx, func(s session) error { return l.storeLetterIn(ctx, s, letter, consumer.id) })
 	return unavailable("quarantine", err)
 }
 
 func (l *ledger) storeLetterIn(ctx context.Context, s session, letter store.DeadLetter, consumer int16) error {
 	encode := encodeText
-	if l.consumers.narrow.Load() {
+	if l.vetting.narrow.Load() {
 		encode = encodeASCII
 	}
 	payload := letter.Payload
@@ -75,13 +75,13 @@ ORDER BY letter.last_at DESC, letter.id
 LIMIT $2`
 
 // Letters returns dead letters, newest first; see [store.DeadLetters].
-func (l *ledger) Letters(ctx context.Context, consumer string, limit int) ([]store.StoredLetter, error) {
+func (s *adminStore) Letters(ctx context.Context, consumer string, limit int) ([]store.StoredLetter, error) {
 	if limit < 1 || limit > maxLetters {
 		return nil, fmt.Errorf("list dead letters: limit: %d is not from 1 to %d", limit, maxLetters)
 	}
 	var letters []store.StoredLetter
-	err := l.source.query(ctx, func(s session) error {
-		return s.rows(ctx, l.sql.listLetters, []any{consumer, limit}, func(scan func(...any) error) error {
+	err := s.db.query(ctx, func(on session) error {
+		return on.rows(ctx, s.sql.listLetters, []any{consumer, limit}, func(scan func(...any) error) error {
 			letter, err := scanLetter(scan)
 			letters = append(letters, letter)
 			return err

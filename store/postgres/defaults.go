@@ -42,7 +42,13 @@ func knownDefaults(conn *pgx.Conn) (defaults, bool) {
 	return found, known && time.Since(found.readAt) < defaultsAge
 }
 
-// defaultsOf also refuses a connection to an old primary; see timelines.
+// lastDefaults returns the cached defaults, however old they are.
+func lastDefaults(conn *pgx.Conn) defaults {
+	found, _ := conn.PgConn().CustomData()[defaultsKey].(defaults)
+	return found
+}
+
+// defaultsOf returns the defaults of a connection, and reads them if necessary. It also refuses a connection to an old primary; see timelines.
 func (s pgxSource) defaultsOf(ctx context.Context, conn *pgx.Conn) (defaults, error) {
 	if found, known := knownDefaults(conn); known {
 		return found, nil

@@ -25,14 +25,14 @@ FROM distrusted
 RETURNING id`
 
 // Distrust records that a consumer's claims may be missing; see [store.Repairs].
-func (l *ledger) Distrust(ctx context.Context, order store.DistrustOrder) error {
+func (s *adminStore) Distrust(ctx context.Context, order store.DistrustOrder) error {
 	if err := (store.Order{Who: order.Who, Why: order.Why}).Validate(); err != nil {
 		return fmt.Errorf("distrust claims: %w", err)
 	}
 	until := pgtype.Timestamptz{Time: order.Until, Valid: !order.Until.IsZero()}
-	err := l.source.transaction(ctx, func(on session) error {
+	err := s.db.transaction(ctx, func(on session) error {
 		var entry int64
-		return on.row(ctx, l.sql.repair.distrust, []any{order.Consumer, until, order.Who, order.Why}, &entry)
+		return on.row(ctx, s.sql.repair.distrust, []any{order.Consumer, until, order.Who, order.Why}, &entry)
 	})
 	if errors.Is(err, errNoRows) {
 		return fmt.Errorf("distrust claims: %w", store.ErrNoConsumer)

@@ -11,7 +11,10 @@ SELECT CASE WHEN NOT has_table_privilege($1::text, 'TRUNCATE') AND has_table_pri
 END`
 
 // emptying returns the statement by which this role empties a table of a ring, or that of the cursors.
-func (l *ledger) emptying(ctx context.Context, on session, table string) (sql string, err error) {
-	err = on.row(ctx, emptyingStatement, []any{l.sql.schema + table, l.sql.schema + "empty_table"}, &sql)
+func (d *database) emptying(ctx context.Context, on session, table string) (sql string, err error) {
+	err = on.row(ctx, emptyingStatement, []any{d.prefix + table, d.prefix + "empty_table"}, &sql)
 	return sql, err
 }
+
+// lockTimeout keeps the wait for a table's lock short: all who use the table queue up behind it.
+const lockTimeout = `SELECT set_config('lock_timeout', '50ms', true)`

@@ -24,6 +24,7 @@ var errNoRows = sql.ErrNoRows
 const (
 	protocolViolation     = "08P01"
 	notNullViolation      = "23502"
+	uniqueViolation       = "23505"
 	readOnlyTransaction   = "25006"
 	inFailedTransaction   = "25P02"
 	deadlockDetected      = "40P01"

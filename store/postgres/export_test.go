@@ -1,10 +1,6 @@
 package postgres
 
-import (
-	"strings"
-
-	"github.com/oncebox/oncebox/store"
-)
+import "github.com/oncebox/oncebox/store"
 
 // Statements whose plans tests look at.
 const (
@@ -18,22 +14,31 @@ const (
 )
 
 // TakeSagas is the statement for those that are not suspect.
-var TakeSagas = strings.ReplaceAll(takeSagas, "$suspect", unsuspected)
+var TakeSagas = takeUnsuspected()
 
 // LookAtAllTimers makes each look for due instances see all of them: a clock that is moved by hours
 // leaves timers behind that a transaction of seconds does not.
-func (l *ledger) LookAtAllTimers() { l.floors.every = 0 }
+func (l *ledger) LookAtAllTimers() { l.sagaPart = newSagaStore(l.db, 0) }
+
+func textsOfSweep(schema string, part store.SweepPart) (begin, deletes string) {
+	return sweepTexts(&newSQLStore(nil, Config{Schema: schema}).sweepPart, part)
+}
 
 // LockPart is how a sweeper begins.
-func LockPart(schema string) string { return newStatements(schema).sweep.lockPart }
+func LockPart(schema string) string {
+	begin, _ := textsOfSweep(schema, store.SweepClaims)
+	return begin
+}
 
 // DeleteClaims and DeleteRecords are statements of a sweeper.
 func DeleteClaims(schema string) string {
-	return newStatements(schema).sweep.parts[store.SweepClaims][0].delete
+	_, deletes := textsOfSweep(schema, store.SweepClaims)
+	return deletes
 }
 
 func DeleteRecords(schema string) string {
-	return newStatements(schema).sweep.parts[store.SweepRecords][0].delete
+	_, deletes := textsOfSweep(schema, store.SweepRecords)
+	return deletes
 }
 
 // ListenTo makes stores of one process of which one commits and the other listens.

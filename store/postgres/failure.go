@@ -29,7 +29,7 @@ func (l *ledger) Fail(ctx context.Context, failure store.Failure) (store.Settlem
 		return store.Settlement{}, err
 	}
 	var settled store.Settlement
-	err = l.source.transaction(ctx, func(s session) error {
+	err = l.db.transaction(ctx, func(s session) error {
 		settled = store.Settlement{}
 		return l.fail(ctx, s, failure, consumer.id, &settled)
 	})

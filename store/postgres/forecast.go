@@ -37,17 +37,17 @@ CROSS JOIN LATERAL (
 ) AS claim`
 
 // Forecast predicts what redriving each letter would do; see [store.Forecasting]. On pgx it takes one round trip.
-func (l *ledger) Forecast(ctx context.Context, letters []store.StoredLetter) ([]store.Forecast, error) {
+func (s *adminStore) Forecast(ctx context.Context, letters []store.StoredLetter) ([]store.Forecast, error) {
 	ids, claims := make([]dedup.ClaimID, len(letters)), make([]dedup.ClaimID, len(letters))
 	for i, one := range letters {
 		ids[i], claims[i] = one.ID, one.ClaimID
 	}
 	found := make(map[[16]byte]agedLetter, len(letters))
 	var zeros []byte // stand for each payload
-	standings, err := l.standings(ctx, "forecast", claims, call{l.sql.repair.forecast, []any{uuidArray(ids)}, func(scan func(...any) error) error {
+	standings, err := s.standings(ctx, "forecast", claims, call{s.sql.repair.forecast, []any{uuidArray(ids)}, func(scan func(...any) error) error {
 		var size int
 		one, err := scanAged(func(into ...any) error { return scan(append(into, &size)...) })
-		size = min(size, l.largest+1)
+		size = min(size, s.db.largest+1)
 		zeros = slices.Grow(zeros, size)
 		one.Payload = zeros[:size]
 		found[one.ID] = one
@@ -64,15 +64,15 @@ func (l *ledger) Forecast(ctx context.Context, letters []store.StoredLetter) ([]
 		case letter.ClaimID != asked.ClaimID:
 			return nil, fmt.Errorf("forecast: ClaimID: is not that of letter %s", ids[i])
 		default:
-			forecasts[i] = l.forecast(letter, standings[i])
+			forecasts[i] = s.forecast(letter, standings[i])
 		}
 	}
 	return forecasts, nil
 }
 
-func (l *ledger) forecast(letter agedLetter, known store.Standing) store.Forecast {
+func (s *adminStore) forecast(letter agedLetter, known store.Standing) store.Forecast {
 	known.Forgotten = letter.forgotten
-	message, err := l.resent(store.RedriveOrder{}, letter)
+	message, err := s.resent(store.RedriveOrder{}, letter)
 	forecast := store.Forecast{Letter: letter.StoredLetter, Topic: message.Topic, Kept: message.Delay}
 	forecast.Letter.Metadata, forecast.Letter.Payload = nil, nil
 	if forecast.Prospect, forecast.Until = known.Prospect(letter.StoredLetter); err != nil && forecast.Prospect.Sent() {
@@ -82,12 +82,12 @@ func (l *ledger) forecast(letter agedLetter, known store.Standing) store.Forecas
 }
 
 // Standings returns the current state of intents; see [store.Forecasting]. On pgx it takes one round trip.
-func (l *ledger) Standings(ctx context.Context, claims []dedup.ClaimID) ([]store.Standing, error) {
-	return l.standings(ctx, "look at intents", claims)
+func (s *adminStore) Standings(ctx context.Context, claims []dedup.ClaimID) ([]store.Standing, error) {
+	return s.standings(ctx, "look at intents", claims)
 }
 
 // standings also runs the calls in more, in the same snapshot.
-func (l *ledger) standings(ctx context.Context, doing string, ids []dedup.ClaimID, more ...call) ([]store.Standing, error) {
+func (s *adminStore) standings(ctx context.Context, doing string, ids []dedup.ClaimID, more ...call) ([]store.Standing, error) {
 	if len(ids) > maxListed {
 		return nil, fmt.Errorf("%s: %d are more than %d", doing, len(ids), maxListed)
 	}
@@ -95,31 +95,28 @@ func (l *ledger) standings(ctx context.Context, doing string, ids []dedup.ClaimI
 	for _, id := range ids {
 		days.add(fmt.Append(nil, dayOf(id)))
 	}
-	claims, records, calls := make(map[dedup.ClaimID]*store.FoundClaim), make(map[dedup.ClaimID]*store.HeldRecord), make(map[dedup.ClaimID][]store.MadeCall)
+	claims, held, calls := make(map[dedup.ClaimID]*store.FoundClaim), make(map[dedup.ClaimID]*store.HeldRecord), make(map[dedup.ClaimID][]store.MadeCall)
 	asked := uuidArray(ids)
-	err := l.source.pipeline(ctx, append([]call{
+	readHeld, readCalls := standingCalls(s.records, asked, held, calls)
+	err := s.db.pipeline(ctx, append([]call{
 		{sql: oneInstant},
 		{sql: watchSettings, each: skipRow},
-		{l.sql.repair.claims, []any{asked, days.end()}, func(scan func(...any) error) error {
+		{s.sql.repair.claims, []any{asked, days.end()}, func(scan func(...any) error) error {
 			var id pgtype.UUID
 			var one store.FoundClaim
 			err := scan(&id, &one.Consumer, &one.At, &one.Failed, &one.Timed, &one.Undone)
 			one.ClaimID, claims[id.Bytes] = id.Bytes, &one
 			return err
 		}},
-		{l.sql.repair.records, []any{asked}, func(scan func(...any) error) error {
-			one, err := scanRecordState(scan)
-			records[one.ClaimID] = &store.HeldRecord{Held: store.Held{Record: one.Record, Now: one.Now}, Attempts: one.Attempts, Reason: one.Reason}
-			return err
-		}},
-		{l.sql.record.calls, []any{asked}, collectCalls(calls)},
+		readHeld,
+		readCalls,
 	}, more...)...)
 	if err != nil {
 		return nil, unanswered(doing, err)
 	}
 	standings := make([]store.Standing, len(ids))
 	for i, id := range ids {
-		standings[i] = store.Standing{Claim: claims[id], Record: records[id], Calls: calls[id]}
+		standings[i] = store.Standing{Claim: claims[id], Record: held[id], Calls: calls[id]}
 	}
 	return standings, nil
 }

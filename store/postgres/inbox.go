@@ -40,7 +40,7 @@ func (s *Store) begin(ctx context.Context, claim store.Claim, consumer *register
 	case err != nil && sqlState(err) == lockNotAvailable && claim.Wait > 0 && !claim.Consumer.Shadow:
 		return nil, inFlight(), false, u.Rollback(ctx)
 	case err != nil:
-		return nil, nil, false, errors.Join(unavailable("claim", s.explain(err)), u.Rollback(ctx))
+		return nil, nil, false, errors.Join(unavailable("claim", s.db.explain(err)), u.Rollback(ctx))
 	case taken:
 		return u, nil, false, nil
 	case claim.Consumer.Shadow:
@@ -139,18 +139,15 @@ func (l *ledger) claimant(ctx context.Context, claim store.Claim) (*registered, 
 	if err := checkClaim(claim); err != nil {
 		return nil, err
 	}
-	return l.register(ctx, claim.Consumer)
+	return l.db.register(ctx, claim.Consumer)
 }
 
 func checkClaim(claim store.Claim) error {
 	if claim.Consumer.Shadow && !claim.At.IsZero() {
 		return errors.New("claim: At: a shadow claim has no stable time")
 	}
-	if claim.ID.IsZero() {
-		return errors.New("claim: ID: missing")
-	}
-	if claim.Wait < 0 {
-		return fmt.Errorf("claim: Wait: %v is negative", claim.Wait)
+	if err := checkAnyClaim(claim); err != nil {
+		return err
 	}
 	if !claim.At.IsZero() && claim.Consumer.Retention > RingRetention {
 		return fmt.Errorf("claim: Consumer.Retention: %v is longer than %v, the limit for keys with a stable time",

@@ -23,7 +23,7 @@ func (b *batch) Leftover(ctx context.Context) (string, error) {
 	b.shared.mu.Lock()
 	defer b.shared.mu.Unlock()
 	if b.shared.catalog == nil && b.shared.leftover == "" {
-		known, err := b.store.catalogAt(ctx, b.edition, pgxSession{b.inner})
+		known, err := b.store.catalogs.at(ctx, b.edition, pgxSession{b.inner})
 		if err != nil {
 			return "", unavailable("read catalog", err)
 		}

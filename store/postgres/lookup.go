@@ -47,7 +47,7 @@ func (l *ledger) lookUp(ctx context.Context, claim store.Claim, consumer *regist
 
 func (l *ledger) readClaims(ctx context.Context, sql string, ids []dedup.ClaimID) map[dedup.ClaimID]store.Held {
 	found := make(map[dedup.ClaimID]store.Held, len(ids))
-	err := l.source.query(ctx, func(s session) error {
+	err := l.db.query(ctx, func(s session) error {
 		return s.rows(ctx, sql, []any{uuidArray(ids)}, func(scan func(...any) error) error {
 			id, held, err := scanHeld(scan)
 			if err == nil {

@@ -24,40 +24,32 @@ func (e *noTables) Unwrap() []error { return []error{store.ErrNoTables, e.cause}
 // explain adds the remedy to an error about missing tables or privileges.
 //
 // Invariant: it is applied only to the store's own statements, never to errors about a handler's tables.
-func (l *ledger) explain(err error) error { return explained{schema: l.schema}.explain(err) }
-
-// explained is a source whose errors name the remedy when tables or rights are missing.
-type explained struct {
-	source
-	schema string
-}
-
-func (s explained) explain(err error) error {
+func (d *database) explain(err error) error {
 	switch sqlState(err) {
 	case "42P01", "3F000", "42703": // a table, a schema or a column is not there
-		return &noTables{s.schema, err}
+		return &noTables{d.schema, err}
 	case "42883": // a function is missing, possibly a built-in one that this server lacks
-		if strings.Contains(err.Error(), s.schema+".") { // names are not translated
-			return &noTables{s.schema, err}
+		if strings.Contains(err.Error(), d.schema+".") { // names are not translated
+			return &noTables{d.schema, err}
 		}
 	case insufficientPrivilege: // only Check can name the missing privilege
-		return fmt.Errorf("%w: %w: `%s` prints the grants that the program needs", store.ErrNoRights, err, commandFor(s.schema, "migrate", "grants", "--role", "ROLE"))
+		return fmt.Errorf("%w: %w: `%s` prints the grants that the program needs", store.ErrNoRights, err, commandFor(d.schema, "migrate", "grants", "--role", "ROLE"))
 	}
 	return err
 }
 
-func (s explained) query(ctx context.Context, run func(session) error) error {
-	return s.explain(s.source.query(ctx, run))
+func (d *database) query(ctx context.Context, run func(session) error) error {
+	return d.explain(d.source.query(ctx, run))
 }
 
-func (s explained) transaction(ctx context.Context, run func(session) error) error {
-	return s.explain(s.source.transaction(ctx, run))
+func (d *database) transaction(ctx context.Context, run func(session) error) error {
+	return d.explain(d.source.transaction(ctx, run))
 }
 
-func (s explained) pipeline(ctx context.Context, calls ...call) error {
-	return s.explain(s.source.pipeline(ctx, calls...))
+func (d *database) pipeline(ctx context.Context, calls ...call) error {
+	return d.explain(d.source.pipeline(ctx, calls...))
 }
 
-func (s explained) linked(ctx context.Context, run func(on session, link store.Link, process uint32) error) error {
-	return s.explain(s.source.linked(ctx, run))
+func (d *database) linked(ctx context.Context, run func(on session, link store.Link, process uint32) error) error {
+	return d.explain(d.source.linked(ctx, run))
 }

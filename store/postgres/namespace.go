@@ -27,9 +27,9 @@ JOIN oncebox.consumer ON consumer.id = record.consumer
 WHERE record.claim_id = $1`
 
 // namespaceOfRecord returns the namespace of a record's consumer. It is empty if there is no such record.
-func (l *ledger) namespaceOfRecord(ctx context.Context, id dedup.ClaimID) (namespace string, err error) {
-	err = l.source.query(ctx, func(on session) error {
-		return on.row(ctx, l.sql.record.namespace, []any{uuidOf(id)}, &namespace)
+func namespaceOfRecord(ctx context.Context, s *recordStore, id dedup.ClaimID) (namespace string, err error) {
+	err = s.db.query(ctx, func(on session) error {
+		return on.row(ctx, s.sql.namespace, []any{uuidOf(id)}, &namespace)
 	})
 	if errors.Is(err, errNoRows) {
 		return "", nil

@@ -29,7 +29,7 @@ func (u *unit) CommitAndBegin(ctx context.Context, claim store.Claim) (store.Uni
 		_ = next.Rollback(ctx) // the next Begin finds the cause
 		return nil, nil
 	}
-	u.store.consumers.get(claim.Consumer).met(nil, nil)
+	u.store.db.known(claim.Consumer).met(nil, nil)
 	return next, nil
 }
 
@@ -37,7 +37,7 @@ func (u *unit) CommitAndBegin(ctx context.Context, claim store.Claim) (store.Uni
 // duplicate, or if other callers or the pool's hooks may need the connection back.
 func (u *unit) goOn(claim store.Claim) *onward {
 	s, conn := u.store, u.conn.Conn()
-	consumer := s.consumers.get(claim.Consumer)
+	consumer := s.db.known(claim.Consumer)
 	session, known := knownDefaults(conn)
 	_, isLate := u.inner.(*lateTx)
 	if s.hooked || consumer == nil || !known || isLate || claim.Wait > 0 || claim.Consumer.Shadow || consumer.duplicates.prevail() || s.crowded() {

@@ -26,13 +26,13 @@ ORDER BY id
 LIMIT $3`
 
 // ListParked returns parked messages; see [store.Operator].
-func (l *ledger) ListParked(ctx context.Context, after int64, limit int, dead bool) ([]store.ParkedMessage, error) {
+func (s *relayStore) ListParked(ctx context.Context, after int64, limit int, dead bool) ([]store.ParkedMessage, error) {
 	if limit < 1 || limit > maxListed {
 		return nil, fmt.Errorf("list parked messages: limit: %d is not from 1 to %d", limit, maxListed)
 	}
 	var listed []store.ParkedMessage
-	err := l.source.query(ctx, func(on session) error {
-		return on.rows(ctx, l.sql.parked.list, []any{after, dead, limit}, func(scan func(...any) error) error {
+	err := s.db.query(ctx, func(on session) error {
+		return on.rows(ctx, s.sql.parked.list, []any{after, dead, limit}, func(scan func(...any) error) error {
 			var one store.ParkedMessage
 			var left float64
 			var err, textErr error
@@ -77,42 +77,42 @@ VALUES ($1, $2, $3, $4, $5, $6, $7)`
 )
 
 // RetryParked makes a message due; see [store.Operator].
-func (l *ledger) RetryParked(ctx context.Context, order store.Order) error {
-	return l.order(ctx, "retry", order, "", l.sql.parked.retry)
+func (s *relayStore) RetryParked(ctx context.Context, order store.Order) error {
+	return s.order(ctx, "retry", order, "", s.sql.parked.retry)
 }
 
 // SkipParked unblocks the ordering key of a dead message; see [store.Operator].
-func (l *ledger) SkipParked(ctx context.Context, order store.Order) error {
-	return l.order(ctx, "skip", order, "", l.sql.parked.skip)
+func (s *relayStore) SkipParked(ctx context.Context, order store.Order) error {
+	return s.order(ctx, "skip", order, "", s.sql.parked.skip)
 }
 
 // DropParked removes a message; see [store.Operator].
-func (l *ledger) DropParked(ctx context.Context, order store.Order) error {
-	return l.order(ctx, "drop", order, "", l.sql.parked.drop)
+func (s *relayStore) DropParked(ctx context.Context, order store.Order) error {
+	return s.order(ctx, "drop", order, "", s.sql.parked.drop)
 }
 
 // EditHeaders changes a parked message's headers; see [store.Operator]. The audit entry records their
 // names, but not their values.
-func (l *ledger) EditHeaders(ctx context.Context, order store.Order, set map[string]string, unset []string) error {
+func (s *relayStore) EditHeaders(ctx context.Context, order store.Order, set map[string]string, unset []string) error {
 	changed := slices.Concat(slices.Sorted(maps.Keys(set)), unset)
-	if err := (store.Message{Topic: "any", Headers: set}).Validate(l.largest); err != nil {
+	if err := (store.Message{Topic: "any", Headers: set}).Validate(s.db.largest); err != nil {
 		return fmt.Errorf("edit headers: %w", err)
 	}
 	if len(changed) == 0 || slices.ContainsFunc(unset, func(name string) bool { return name == "" || strings.Contains(name, ",") }) {
 		return errors.New("edit headers: nothing to change, or a name to remove is empty or holds a comma")
 	}
-	return l.order(ctx, "edit headers", order, strings.Join(changed, ", "),
-		l.sql.parked.edit, encodeHeaders(set), strings.Join(unset, ","))
+	return s.order(ctx, "edit headers", order, strings.Join(changed, ", "),
+		s.sql.parked.edit, encodeHeaders(set), strings.Join(unset, ","))
 }
 
 // order runs a verb on one parked message and records it in the same transaction.
-func (l *ledger) order(ctx context.Context, verb string, order store.Order, detail, sql string, args ...any) error {
+func (s *relayStore) order(ctx context.Context, verb string, order store.Order, detail, sql string, args ...any) error {
 	if err := order.Validate(); err != nil {
 		return fmt.Errorf("%s: %w", verb, err)
 	}
-	err := l.source.transaction(ctx, func(on session) error {
+	err := s.db.transaction(ctx, func(on session) error {
 		var id, topic string
-		err := l.holdParked(ctx, on, order)
+		err := s.holdParked(ctx, on, order)
 		if err == nil {
 			err = on.row(ctx, sql, append([]any{order.Number}, args...), &id, &topic)
 		}
@@ -122,7 +122,7 @@ func (l *ledger) order(ctx context.Context, verb string, order store.Order, deta
 		if err != nil {
 			return err
 		}
-		_, err = on.exec(ctx, l.sql.parked.audit, []any{verb, order.Who, order.Why, order.Number, id, topic, detail})
+		_, err = on.exec(ctx, s.sql.parked.audit, []any{verb, order.Who, order.Why, order.Number, id, topic, detail})
 		return err
 	})
 	if errors.Is(err, store.ErrNotParked) {
@@ -134,12 +134,12 @@ func (l *ledger) order(ctx context.Context, verb string, order store.Order, deta
 const lockParked = `SELECT dead_at IS NOT NULL, released FROM oncebox.outbox_parked WHERE id = $1 FOR UPDATE`
 
 // holdParked locks a message and checks that it is in the state that the order expects, if any.
-func (l *ledger) holdParked(ctx context.Context, on session, order store.Order) error {
+func (s *relayStore) holdParked(ctx context.Context, on session, order store.Order) error {
 	if order.Expect == "" {
 		return nil
 	}
 	var found store.Parked
-	err := on.row(ctx, l.sql.parked.lock, []any{order.Number}, &found.Dead, &found.Released)
+	err := on.row(ctx, s.sql.parked.lock, []any{order.Number}, &found.Dead, &found.Released)
 	if err == nil && found.State() != order.Expect {
 		return store.ErrNotParked
 	}
@@ -153,13 +153,13 @@ ORDER BY id DESC
 LIMIT $1`
 
 // Audit returns operators' latest changes to the outbox; see [store.Operator].
-func (l *ledger) Audit(ctx context.Context, limit int) ([]store.AuditEntry, error) {
+func (s *relayStore) Audit(ctx context.Context, limit int) ([]store.AuditEntry, error) {
 	if limit < 1 || limit > maxListed {
 		return nil, fmt.Errorf("list changes: limit: %d is not from 1 to %d", limit, maxListed)
 	}
 	var entries []store.AuditEntry
-	err := l.source.query(ctx, func(on session) error {
-		return on.rows(ctx, l.sql.parked.log, []any{limit}, func(scan func(...any) error) error {
+	err := s.db.query(ctx, func(on session) error {
+		return on.rows(ctx, s.sql.parked.log, []any{limit}, func(scan func(...any) error) error {
 			var e store.AuditEntry
 			err := scan(&e.At, &e.Verb, &e.Who, &e.Why, &e.Number, &e.MessageID, &e.Topic, &e.Detail)
 			entries = append(entries, e)

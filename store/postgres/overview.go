@@ -8,13 +8,12 @@ import (
 )
 
 // watchStatements are about the store as a whole.
-type watchStatements struct{ report, reports, server, tables, sweeps, consumers, scopes string }
+type watchStatements struct{ report, reports, server, tables, sweeps, consumers string }
 
 func newWatchStatements(in func(string) string) watchStatements {
 	return watchStatements{
 		report: in(saveReport), reports: in(listReports),
 		server: in(serverState), tables: in(tableStates), sweeps: in(sweepStates), consumers: in(consumerStates),
-		scopes: in(busiestScopes),
 	}
 }
 
@@ -122,22 +121,22 @@ SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan'
 
 // Overview returns the state of the whole store, in one round trip on pgx; see [store.Watched].
 // OldestTransaction covers only the store's own role, unless that role is a member of pg_read_all_stats.
-func (l *ledger) Overview(ctx context.Context) (view store.Overview, err error) {
+func (s *adminStore) Overview(ctx context.Context) (view store.Overview, err error) {
 	sweeps := make(map[store.SweepPart]store.SweepState)
-	err = l.source.pipeline(ctx,
-		call{l.sql.watch.server, nil, func(scan func(...any) error) error {
+	err = s.db.pipeline(ctx,
+		call{s.sql.watch.server, nil, func(scan func(...any) error) error {
 			var oldest float64
 			err := scan(&view.Now, &oldest, &view.Connections, &view.MaxConnections)
 			view.OldestTransaction = duration(oldest)
 			return err
 		}},
-		call{l.sql.watch.tables, nil, func(scan func(...any) error) error {
+		call{s.sql.watch.tables, nil, func(scan func(...any) error) error {
 			var one store.TableState
 			err := scan(&one.Name, &one.Rows, &one.DeadRows, &one.Bytes, &one.Inserted)
 			view.Tables = append(view.Tables, one)
 			return err
 		}},
-		call{l.sql.watch.sweeps, nil, func(scan func(...any) error) error {
+		call{s.sql.watch.sweeps, nil, func(scan func(...any) error) error {
 			var one store.SweepState
 			var done *time.Time
 			err := scan((*string)(&one.Part), &done, &one.Removed)
@@ -146,7 +145,7 @@ func (l *ledger) Overview(ctx context.Context) (view store.Overview, err error) 
 			return err
 		}},
 		call{sql: watchSettings, each: skipRow},
-		call{l.sql.watch.consumers, []any{store.MaxCount}, func(scan func(...any) error) error {
+		call{s.sql.watch.consumers, []any{store.MaxCount}, func(scan func(...any) error) error {
 			one, err := scanConsumerState(scan)
 			view.Consumers = append(view.Consumers, one)
 			return err

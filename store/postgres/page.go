@@ -20,8 +20,7 @@ func newSlotStatements(in func(string) string) slotStatements {
 // readPage reads the next page of a window in index order. Any other plan would read the whole window
 // first, so pageSettings rules them out. The age uses date_part(), a float8: the numeric of extract()
 // takes a third of the time per row.
-const (
-	readPage = `
+const readPage = `
 SELECT id, message_id, topic, coalesce(ordering_key, ''), headers::text, payload, at,
        date_part('epoch', oncebox.clock() - at)
 FROM oncebox.outbox_slot
@@ -31,30 +30,30 @@ WHERE bucket = $1 AND id > $2 AND id <= $3
 ORDER BY bucket, id
 LIMIT $6`
 
-	pageSettings = `
+// pageSettings leaves the planner no choice but to read an index in its order, until the transaction ends.
+const pageSettings = `
 SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
        set_config('enable_sort', 'off', true)`
-)
 
 // Read returns the next messages of each window; see [store.Outbox]. A page never spans two slots (outbox tables).
-func (l *ledger) Read(ctx context.Context, cursors []store.Cursor, limit store.Limit) ([]store.Page, error) {
+func (s *relayStore) Read(ctx context.Context, cursors []store.Cursor, limit store.Limit) ([]store.Page, error) {
 	pages := make([]store.Page, len(cursors))
 	calls := []call{{sql: pageSettings, each: skipRow}}
 	for i, cursor := range cursors {
-		calls = append(calls, l.page(cursor, limit, &pages[i]))
+		calls = append(calls, s.page(cursor, limit, &pages[i]))
 	}
-	if err := l.source.pipeline(ctx, calls...); err != nil {
+	if err := s.db.pipeline(ctx, calls...); err != nil {
 		return nil, unavailable("read outbox", err)
 	}
 	return pages, nil
 }
 
 // SaveAndRead stores a cursor and returns the next page; see [store.Outbox].
-func (l *ledger) SaveAndRead(ctx context.Context, cursor store.Cursor, limit store.Limit) (store.Page, error) {
+func (s *relayStore) SaveAndRead(ctx context.Context, cursor store.Cursor, limit store.Limit) (store.Page, error) {
 	var page store.Page
 	held := false
-	err := l.source.pipeline(ctx,
-		fence(l.save(cursor), &held), call{sql: pageSettings, each: skipRow}, l.page(cursor, limit, &page))
+	err := s.db.pipeline(ctx,
+		fence(s.save(cursor), &held), call{sql: pageSettings, each: skipRow}, s.page(cursor, limit, &page))
 	if err != nil {
 		return store.Page{}, unavailable("read outbox", err)
 	}
@@ -65,14 +64,14 @@ func (l *ledger) SaveAndRead(ctx context.Context, cursor store.Cursor, limit sto
 }
 
 // page reads from the slot in which the cursor is.
-func (l *ledger) page(c store.Cursor, limit store.Limit, into *store.Page) call {
+func (s *relayStore) page(c store.Cursor, limit store.Limit, into *store.Page) call {
 	block := (c.Last + 1) / slotIDs
 	end := min(c.High, (block+1)*slotIDs-1)
 	into.Through = end
 	bytes := 0
 	row := newOutgoingRow()
 	return call{
-		sql:  l.sql.slot[block%slots].page,
+		sql:  s.sql.slot[block%slots].page,
 		args: []any{c.Bucket, c.Last, end, c.Cur, c.Prev, limit.Messages},
 		each: func(scan func(...any) error) error {
 			one, err := row.scan(scan)

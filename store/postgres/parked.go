@@ -45,19 +45,19 @@ WHERE` + holding + `
 ON CONFLICT DO NOTHING`
 
 // Park stores messages that can't be published now; see [store.Outbox].
-func (l *ledger) Park(ctx context.Context, cursor store.Cursor, parked []store.Parked) error {
+func (s *relayStore) Park(ctx context.Context, cursor store.Cursor, parked []store.Parked) error {
 	held := false
-	calls := []call{fence(call{sql: l.sql.parked.hold, args: leaseArgs(cursor)}, &held), l.save(cursor)}
+	calls := []call{fence(call{sql: s.sql.parked.hold, args: leaseArgs(cursor)}, &held), s.save(cursor)}
 	for _, one := range parked {
 		var key any
 		if one.Key != "" {
 			key = one.Key
 		}
-		calls = append(calls, call{sql: l.sql.parked.insert, args: append(leaseArgs(cursor),
+		calls = append(calls, call{sql: s.sql.parked.insert, args: append(leaseArgs(cursor),
 			one.Number, one.At, seconds(one.Wait), one.Dead, one.Released, one.Attempts, one.ID, one.Topic, key,
 			encodeText(cut(one.Error, store.MaxReasonBytes)), encodeHeaders(one.Headers), payloadOf(one.Message))})
 	}
-	if err := l.source.pipeline(ctx, calls...); err != nil {
+	if err := s.db.pipeline(ctx, calls...); err != nil {
 		return unavailable("park messages", err)
 	}
 	if !held {
@@ -153,10 +153,10 @@ WHERE bytes_before < $3
 ORDER BY turn_at, turn_id, id`
 
 // ReadHoldup returns a bucket's blocked keys and due parked messages, several per key; see [store.HoldupReader].
-func (l *ledger) ReadHoldup(ctx context.Context, bucket int, limit store.Limit, except []string) (held store.Holdup, err error) {
+func (s *relayStore) ReadHoldup(ctx context.Context, bucket int, limit store.Limit, except []string) (held store.Holdup, err error) {
 	stopped := make(map[string]bool)
-	err = l.source.pipeline(ctx, l.heldKeys(bucket, &held), call{
-		sql: l.sql.parked.runs, args: []any{bucket, limit.Messages, limit.Bytes, strings.Join(except, "\n")},
+	err = s.db.pipeline(ctx, s.heldKeys(bucket, &held), call{
+		sql: s.sql.parked.runs, args: []any{bucket, limit.Messages, limit.Bytes, strings.Join(except, "\n")},
 		each: func(scan func(...any) error) error {
 			var one store.Parked
 			var left float64
@@ -181,8 +181,8 @@ func (l *ledger) ReadHoldup(ctx context.Context, bucket int, limit store.Limit, 
 	return held, unavailable("read parked messages", err)
 }
 
-func (l *ledger) heldKeys(bucket int, held *store.Holdup) call {
-	return call{sql: l.sql.parked.keys, args: []any{bucket}, each: func(scan func(...any) error) error {
+func (s *relayStore) heldKeys(bucket int, held *store.Holdup) call {
+	return call{sql: s.sql.parked.keys, args: []any{bucket}, each: func(scan func(...any) error) error {
 		var key string
 		err := scan(&key)
 		held.Keys = append(held.Keys, key)
@@ -191,10 +191,10 @@ func (l *ledger) heldKeys(bucket int, held *store.Holdup) call {
 }
 
 // Parked returns a bucket's blocked keys and due parked messages, one per key; see [store.Outbox].
-func (l *ledger) Parked(ctx context.Context, bucket, limit int) (held store.Holdup, err error) {
-	err = l.source.pipeline(ctx,
-		l.heldKeys(bucket, &held),
-		call{sql: l.sql.parked.due, args: []any{bucket, limit}, each: func(scan func(...any) error) error {
+func (s *relayStore) Parked(ctx context.Context, bucket, limit int) (held store.Holdup, err error) {
+	err = s.db.pipeline(ctx,
+		s.heldKeys(bucket, &held),
+		call{sql: s.sql.parked.due, args: []any{bucket, limit}, each: func(scan func(...any) error) error {
 			var one store.Parked
 			var left float64
 			var err error
@@ -225,23 +225,23 @@ SET attempts = $5, next_at = oncebox.clock() + make_interval(secs => $6), last_e
 WHERE bucket = $1 AND id = $4 AND` + holding
 
 // Settle records the outcomes of retrying parked messages; see [store.Outbox].
-func (l *ledger) Settle(ctx context.Context, cursor store.Cursor, outcomes []store.Outcome) error {
+func (s *relayStore) Settle(ctx context.Context, cursor store.Cursor, outcomes []store.Outcome) error {
 	held := false
-	calls := []call{fence(call{sql: l.sql.parked.hold, args: leaseArgs(cursor)}, &held)}
+	calls := []call{fence(call{sql: s.sql.parked.hold, args: leaseArgs(cursor)}, &held)}
 	var published []string
 	for _, one := range outcomes {
 		if one.Published {
 			published = append(published, strconv.FormatInt(one.Number, 10))
 			continue
 		}
-		calls = append(calls, call{sql: l.sql.parked.postpone, args: append(leaseArgs(cursor), one.Number,
+		calls = append(calls, call{sql: s.sql.parked.postpone, args: append(leaseArgs(cursor), one.Number,
 			one.Attempts, seconds(one.Wait), encodeText(cut(one.Error, store.MaxReasonBytes)), one.Dead, one.Released)})
 	}
 	if len(published) > 0 {
-		calls = append(calls, call{sql: l.sql.parked.remove, args: append(leaseArgs(cursor), strings.Join(published, ","))})
+		calls = append(calls, call{sql: s.sql.parked.remove, args: append(leaseArgs(cursor), strings.Join(published, ","))})
 	}
-	calls = append(calls, l.save(cursor))
-	if err := l.source.pipeline(ctx, calls...); err != nil {
+	calls = append(calls, s.save(cursor))
+	if err := s.db.pipeline(ctx, calls...); err != nil {
 		return unavailable("settle parked messages", err)
 	}
 	if !held {

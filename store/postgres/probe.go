@@ -23,7 +23,7 @@ func (s *Store) Probe(ctx context.Context) error {
 	if sqlState(err) == tooManyConnections && s.pool.Stat().AcquiredConns() > 0 { // the open connections still work
 		return nil
 	}
-	return unanswered("probe", s.explain(err))
+	return unanswered("probe", s.db.explain(err))
 }
 
 func (s *Store) probe(ctx context.Context) error {
@@ -31,7 +31,7 @@ func (s *Store) probe(ctx context.Context) error {
 		if _, err := s.from.defaultsOf(ctx, conn); err != nil { // detects an old primary
 			return err
 		}
-		return pgxSession{on}.rows(ctx, s.sql.watch.reports, []any{1}, skipRow)
+		return probeOn(ctx, &s.adminPart, pgxSession{on})
 	}
 	waiting, cancel := context.WithTimeout(ctx, probeWait)
 	pooled, err := s.pool.Acquire(waiting)

@@ -54,11 +54,11 @@ DO UPDATE SET parameters = excluded.parameters, first_at = excluded.first_at, pe
               times = made.times + CASE WHEN excluded.pending > made.pending THEN 1 ELSE 0 END`
 
 // OpenCall records a provider call before it is made; see [store.ProviderCalls].
-func (l *ledger) OpenCall(ctx context.Context, lease store.RecordLease, made provider.Call) (key string, err error) {
+func (s *recordStore) OpenCall(ctx context.Context, lease store.RecordLease, made provider.Call) (key string, err error) {
 	if err := made.Validate(); err != nil {
 		return "", fmt.Errorf("note call: %w", err)
 	}
-	err = l.changeCall(ctx, lease, made, func(entry provider.Entry, owned, live bool, now time.Time) (provider.Entry, error) {
+	err = s.changeCall(ctx, lease, made, func(entry provider.Entry, owned, live bool, now time.Time) (provider.Entry, error) {
 		if !owned || !live {
 			return entry, dedup.ErrLeaseLost
 		}
@@ -70,8 +70,8 @@ func (l *ledger) OpenCall(ctx context.Context, lease store.RecordLease, made pro
 }
 
 // CloseCall records the outcome of a provider call; see [store.ProviderCalls].
-func (l *ledger) CloseCall(ctx context.Context, lease store.RecordLease, made provider.Call, outcome provider.Outcome) error {
-	return l.changeCall(ctx, lease, made, func(entry provider.Entry, owned, _ bool, _ time.Time) (provider.Entry, error) {
+func (s *recordStore) CloseCall(ctx context.Context, lease store.RecordLease, made provider.Call, outcome provider.Outcome) error {
+	return s.changeCall(ctx, lease, made, func(entry provider.Entry, owned, _ bool, _ time.Time) (provider.Entry, error) {
 		if outcome == provider.Rejected && !owned {
 			return entry, nil
 		}
@@ -80,18 +80,18 @@ func (l *ledger) CloseCall(ctx context.Context, lease store.RecordLease, made pr
 }
 
 // changeCall lets change decide what becomes of a call's entry.
-func (l *ledger) changeCall(ctx context.Context, lease store.RecordLease, made provider.Call, change func(entry provider.Entry, owned, live bool, now time.Time) (provider.Entry, error)) error {
+func (s *recordStore) changeCall(ctx context.Context, lease store.RecordLease, made provider.Call, change func(entry provider.Entry, owned, live bool, now time.Time) (provider.Entry, error)) error {
 	name := []any{uuidOf(lease.ClaimID), lease.Generation, made.Provider, made.Step, made.Operation}
 	var refused error
-	err := l.source.transaction(ctx, func(on session) error {
+	err := s.db.transaction(ctx, func(on session) error {
 		var owned, live, keepsWindows bool
 		var now time.Time
 		var entry provider.Entry
 		var parameters []byte
 		var known string
-		err := on.row(ctx, l.sql.record.lock, lockArgs(lease), &owned, new(string))
+		err := on.row(ctx, s.sql.lock, lockArgs(lease), &owned, new(string))
 		if err == nil {
-			err = on.row(ctx, l.sql.record.readCall, name, &live, &now, &entry.Key, &parameters, &entry.FirstAt, &entry.Pending, &known, &keepsWindows)
+			err = on.row(ctx, s.sql.readCall, name, &live, &now, &entry.Key, &parameters, &entry.FirstAt, &entry.Pending, &known, &keepsWindows)
 		}
 		if err != nil && !errors.Is(err, errNoRows) {
 			return err
@@ -103,9 +103,9 @@ func (l *ledger) changeCall(ctx context.Context, lease store.RecordLease, made p
 		if refused != nil || entry.Key == "" {
 			return refused
 		}
-		save, args := l.sql.record.saveCall, slices.Concat(name, []any{entry.Key, entry.Parameters[:], entry.FirstAt, entry.Pending, string(entry.Known)})
+		save, args := s.sql.saveCall, slices.Concat(name, []any{entry.Key, entry.Parameters[:], entry.FirstAt, entry.Pending, string(entry.Known)})
 		if opened := entry.Pending > pending; opened && keepsWindows {
-			save, args = l.sql.record.saveOpened, append(args, made.Reference, made.Window.Microseconds(), made.SuccessWindow.Microseconds())
+			save, args = s.sql.saveOpened, append(args, made.Reference, made.Window.Microseconds(), made.SuccessWindow.Microseconds())
 		}
 		_, err = on.exec(ctx, save, args)
 		return err
@@ -136,15 +136,15 @@ WHERE record.claim_id = $1 AND record.lock_version = $2 AND record.status = 'PRO
   AND made.claim_id = record.claim_id AND made.generation = record.generation`
 
 // DismissCalls records that none of the provider calls had an effect; see [store.ProviderCalls].
-func (l *ledger) DismissCalls(ctx context.Context, lease store.RecordLease, who, why string) error {
+func (s *recordStore) DismissCalls(ctx context.Context, lease store.RecordLease, who, why string) error {
 	if err := (store.Order{Who: who, Why: why}).Validate(); err != nil {
 		return fmt.Errorf("dismiss calls: %w", err)
 	}
 	owned := false
-	err := l.source.pipeline(ctx,
-		call{l.sql.record.lock, lockArgs(lease), func(scan func(...any) error) error { return scan(&owned, new(string)) }},
-		call{l.sql.record.dismissCalls, []any{uuidOf(lease.ClaimID), lease.LockVersion}, nil},
-		call{l.sql.record.note, noteArgs(lease, store.ResolveReopened, who, why), nil},
+	err := s.db.pipeline(ctx,
+		call{s.sql.lock, lockArgs(lease), func(scan func(...any) error) error { return scan(&owned, new(string)) }},
+		call{s.sql.dismissCalls, []any{uuidOf(lease.ClaimID), lease.LockVersion}, nil},
+		noteCall(s, lease, store.ResolveReopened, who, why),
 	)
 	if err == nil && !owned {
 		return fmt.Errorf("dismiss calls: %w", dedup.ErrLeaseLost)
@@ -177,18 +177,18 @@ LEFT JOIN LATERAL (
 ORDER BY first_at, provider, step, operation`
 
 // Calls returns the calls of a claim; see [store.ProviderCalls].
-func (l *ledger) Calls(ctx context.Context, id dedup.ClaimID) (made []store.MadeCall, err error) {
-	err = l.source.query(ctx, func(on session) error {
-		calls, err := l.callsOf(ctx, on, id)
+func (s *recordStore) Calls(ctx context.Context, id dedup.ClaimID) (made []store.MadeCall, err error) {
+	err = s.db.query(ctx, func(on session) error {
+		calls, err := s.callsOf(ctx, on, id)
 		made = calls[id]
 		return err
 	})
 	return made, unavailable("list calls", err)
 }
 
-func (l *ledger) callsOf(ctx context.Context, on session, ids ...dedup.ClaimID) (map[dedup.ClaimID][]store.MadeCall, error) {
+func (s *recordStore) callsOf(ctx context.Context, on session, ids ...dedup.ClaimID) (map[dedup.ClaimID][]store.MadeCall, error) {
 	made := make(map[dedup.ClaimID][]store.MadeCall)
-	return made, on.rows(ctx, l.sql.record.calls, []any{uuidArray(ids)}, collectCalls(made))
+	return made, on.rows(ctx, s.sql.calls, []any{uuidArray(ids)}, collectCalls(made))
 }
 
 // collectCalls returns the row callback for madeCalls.

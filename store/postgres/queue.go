@@ -39,7 +39,7 @@ func Queue(ctx context.Context, sql string, args ...any) error {
 	case tx.isClosed():
 		return store.ErrTxClosed
 	}
-	if err := readGist(sql).refuse(); err != nil {
+	if err := refuseControl(readGist(sql)); err != nil {
 		return err
 	}
 	tx.used.Store(true)
@@ -57,7 +57,7 @@ type queued struct {
 
 func (t *managedTx) queue(ctx context.Context, sql string, args []any) error {
 	said := t.gists.of(sql)
-	if err := said.refuse(); err != nil {
+	if err := refuseControl(said); err != nil {
 		return err
 	}
 	return t.must(func() error {
@@ -103,9 +103,9 @@ func notRun(cause error) error {
 	return fmt.Errorf("%w: what was queued or published has not run: %w", store.ErrAborted, cause)
 }
 
-// refuse rejects transaction and session control statements: after an unnoticed ROLLBACK, later
+// refuseControl rejects transaction and session control statements: after an unnoticed ROLLBACK, later
 // statements would commit without the claim.
-func (g *gist) refuse() error {
+func refuseControl(g *gist) error {
 	if g.controls == "" {
 		return nil
 	}

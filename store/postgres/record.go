@@ -20,6 +20,9 @@ type recordStatements struct {
 	lock, readCall, saveCall, saveOpened                string
 	dismissCalls, calls                                 string
 	unresolved, resolve, note, resolutions              string
+	hold, reissue, states, called, scopes               string
+
+	choices map[store.RecordChoice]string
 }
 
 func newRecordStatements(in func(string) string) recordStatements {
@@ -31,6 +34,12 @@ func newRecordStatements(in func(string) string) recordStatements {
 		dismissCalls: in(dismissCalls), calls: in(madeCalls),
 		unresolved: in(strings.ReplaceAll(unresolvedRecords, "$grace", "$2")),
 		resolve:    in(strings.ReplaceAll(resolveRecord, "$grace", "0")), note: in(noteResolution), resolutions: in(listResolutions),
+		hold: in(lockRecordOf), reissue: in(reissueRecord), states: in(recordStates), called: in(calledRecords), scopes: in(busiestScopes),
+		choices: map[store.RecordChoice]string{
+			store.ChooseUnresolved: in(strings.ReplaceAll(chooseUnresolved, "$grace", "0")), store.ChooseProcessing: in(chooseProcessing),
+			store.ChooseCompleted: in(strings.ReplaceAll(chooseEnded, "$status", "'COMPLETED'")),
+			store.ChooseFailed:    in(strings.ReplaceAll(chooseEnded, "$status", "'FAILED'")),
+		},
 	}
 }
 
@@ -84,21 +93,21 @@ WHERE claim_id = $1 AND status = 'PROCESSING' AND (ended OR began_at > oncebox.c
 
 // Take records a claim as PROCESSING; see [store.Records]. On pgx it takes one round trip, unless it
 // finds a lease much longer than the one requested.
-func (l *ledger) Take(ctx context.Context, claim store.RecordClaim) (lease store.RecordLease, held *store.HeldRecord, err error) {
-	consumer, err := l.recordClaimant(ctx, claim)
+func (s *recordStore) Take(ctx context.Context, claim store.RecordClaim) (lease store.RecordLease, held *store.HeldRecord, err error) {
+	consumer, err := s.recordClaimant(ctx, claim)
 	if err != nil {
 		return lease, nil, err
 	}
 	scope, key := claim.KeptKey()
 	var taken *store.RecordLease
 	// The second statement sees what the first one has waited for; see findRecord.
-	err = l.source.pipeline(ctx,
-		leaseCall(claim, consumer, &taken, l.sql.record.take,
+	err = s.db.pipeline(ctx,
+		leaseCall(claim, consumer, &taken, s.sql.take,
 			uuidOf(claim.ID), consumer.id, scope, key, claim.Fingerprint.Bytes(), seconds(claim.Lease), claim.NewKeys, holderOf(claim), sagaOf(claim)),
-		l.findCall(claim.ID, "", &held),
+		s.findCall(claim.ID, "", &held),
 	)
 	if err == nil && taken == nil && held != nil && held.Record.LockedUntil.Sub(held.Now) > claim.Lease+time.Minute {
-		err = l.source.pipeline(ctx, call{sql: l.sql.record.shorten, args: []any{uuidOf(claim.ID), seconds(claim.Lease)}}, l.findCall(claim.ID, "", &held))
+		err = s.db.pipeline(ctx, call{sql: s.sql.shorten, args: []any{uuidOf(claim.ID), seconds(claim.Lease)}}, s.findCall(claim.ID, "", &held))
 	}
 	switch {
 	case err != nil:
@@ -131,12 +140,14 @@ func leaseCall(claim store.RecordClaim, consumer *registered, into **store.Recor
 	}}
 }
 
-func (l *ledger) recordClaimant(ctx context.Context, claim store.RecordClaim) (*registered, error) {
+func (s *recordStore) recordClaimant(ctx context.Context, claim store.RecordClaim) (*registered, error) {
 	if err := claim.Validate(); err != nil {
 		return nil, fmt.Errorf("claim: %w", err)
 	}
-	claim.At = time.Time{} // there is no ring here
-	return l.claimant(ctx, claim.Claim)
+	if err := checkAnyClaim(claim.Claim); err != nil {
+		return nil, err
+	}
+	return s.db.register(ctx, claim.Consumer)
 }
 
 // reclaimRecord takes over an expired lease. Invariant: status, version and time are in one WHERE,
@@ -161,8 +172,8 @@ SET locked_until = oncebox.clock() + make_interval(secs => $3), holder = $4, fin
 WHERE claim_id = $1 AND lock_version = $2 AND status <> 'PROCESSING' AND failure_class IS DISTINCT FROM 'indeterminate'` + leaseTaken
 
 // Reclaim takes over a lease that has run out; see [store.Records].
-func (l *ledger) Reclaim(ctx context.Context, claim store.RecordClaim, seen int64) (store.RecordLease, error) {
-	lease, held, err := l.retake(ctx, claim, seen, l.sql.record.reclaim)
+func (s *recordStore) Reclaim(ctx context.Context, claim store.RecordClaim, seen int64) (store.RecordLease, error) {
+	lease, held, err := s.retake(ctx, claim, seen, s.sql.reclaim)
 	if held != nil && held.Record.Status == dedup.Processing && held.Record.LockVersion == seen {
 		return lease, dedup.ErrLeaseLive
 	}
@@ -170,22 +181,22 @@ func (l *ledger) Reclaim(ctx context.Context, claim store.RecordClaim, seen int6
 }
 
 // Renew opens the next generation; see [store.Records].
-func (l *ledger) Renew(ctx context.Context, claim store.RecordClaim, seen int64) (store.RecordLease, error) {
-	lease, _, err := l.retake(ctx, claim, seen, l.sql.record.renew, claim.Fingerprint.Bytes())
+func (s *recordStore) Renew(ctx context.Context, claim store.RecordClaim, seen int64) (store.RecordLease, error) {
+	lease, _, err := s.retake(ctx, claim, seen, s.sql.renew, claim.Fingerprint.Bytes())
 	return lease, err
 }
 
 // retake runs a statement that takes the record as it was seen. When it did not, held is
 // what is there instead, and the error is ErrLeaseLost.
-func (l *ledger) retake(ctx context.Context, claim store.RecordClaim, seen int64, sql string, more ...any) (lease store.RecordLease, held *store.HeldRecord, err error) {
-	consumer, err := l.recordClaimant(ctx, claim)
+func (s *recordStore) retake(ctx context.Context, claim store.RecordClaim, seen int64, sql string, more ...any) (lease store.RecordLease, held *store.HeldRecord, err error) {
+	consumer, err := s.recordClaimant(ctx, claim)
 	if err != nil {
 		return lease, nil, err
 	}
 	var taken *store.RecordLease
-	err = l.source.pipeline(ctx,
+	err = s.db.pipeline(ctx,
 		leaseCall(claim, consumer, &taken, sql, append([]any{uuidOf(claim.ID), seen, seconds(claim.Lease), holderOf(claim)}, more...)...),
-		l.findCall(claim.ID, "", &held),
+		s.findCall(claim.ID, "", &held),
 	)
 	switch {
 	case err != nil:
@@ -203,11 +214,11 @@ WHERE claim_id = $1 AND lock_version = $2 AND status = 'PROCESSING'
 RETURNING lock_version`
 
 // Extend makes the lease expire after length from now; see [store.Records].
-func (l *ledger) Extend(ctx context.Context, lease store.RecordLease, length time.Duration) error {
+func (s *recordStore) Extend(ctx context.Context, lease store.RecordLease, length time.Duration) error {
 	if length <= 0 {
 		return fmt.Errorf("extend lease: length: %v is not positive", length)
 	}
-	return l.ownerWrite(ctx, "extend lease", l.sql.record.extend, uuidOf(lease.ClaimID), lease.LockVersion, seconds(length))
+	return ownerWrite(ctx, s, "extend lease", s.sql.extend, uuidOf(lease.ClaimID), lease.LockVersion, seconds(length))
 }
 
 // releaseLease also increments the version, so that a late heartbeat can't revive the lease.
@@ -219,15 +230,15 @@ WHERE claim_id = $1 AND lock_version = $2 AND status = 'PROCESSING'
 RETURNING lock_version`
 
 // ReleaseRecord releases the lease; see [store.Records].
-func (l *ledger) ReleaseRecord(ctx context.Context, lease store.RecordLease, ended store.Release) error {
-	return l.ownerWrite(ctx, "release lease", l.sql.record.release,
+func (s *recordStore) ReleaseRecord(ctx context.Context, lease store.RecordLease, ended store.Release) error {
+	return ownerWrite(ctx, s, "release lease", s.sql.release,
 		uuidOf(lease.ClaimID), lease.LockVersion, ended.Repeatable, ended.Counted, reasonText(ended.Reason))
 }
 
 // ownerWrite runs a statement that returns a row if the writer still owns the record.
-func (l *ledger) ownerWrite(ctx context.Context, doing, sql string, args ...any) error {
+func ownerWrite(ctx context.Context, s *recordStore, doing, sql string, args ...any) error {
 	owned := false
-	err := l.source.pipeline(ctx, call{sql, args, noteRow(&owned)})
+	err := s.db.pipeline(ctx, call{sql, args, noteRow(&owned)})
 	if err != nil {
 		return unavailable(doing, err)
 	}
@@ -240,10 +251,10 @@ func (l *ledger) ownerWrite(ctx context.Context, doing, sql string, args ...any)
 func reasonText(reason string) string { return encodeText(cut(reason, store.MaxReasonBytes)) }
 
 // Find returns a record; see [store.Records].
-func (l *ledger) Find(ctx context.Context, id dedup.ClaimID, scope string) (held *store.HeldRecord, err error) {
+func (s *recordStore) Find(ctx context.Context, id dedup.ClaimID, scope string) (held *store.HeldRecord, err error) {
 	if id.IsZero() {
 		return nil, errors.New("find record: ID: missing")
 	}
-	err = l.source.pipeline(ctx, l.findCall(id, scope, &held))
+	err = s.db.pipeline(ctx, s.findCall(id, scope, &held))
 	return held, unavailable("find record", err)
 }

@@ -26,8 +26,8 @@ WHERE record.claim_id = $1 AND ($2 = '' OR record.scope = $2)
   AND CASE WHEN record.status = 'PROCESSING' OR current_setting('synchronous_standby_names') = '' THEN true
       ELSE pg_logical_emit_message(true, 'oncebox', '') IS NOT NULL END`
 
-func (l *ledger) findCall(id dedup.ClaimID, scope string, into **store.HeldRecord) call {
-	return call{l.sql.record.find, []any{uuidOf(id), scope}, func(scan func(...any) error) error {
+func (s *recordStore) findCall(id dedup.ClaimID, scope string, into **store.HeldRecord) call {
+	return call{s.sql.find, []any{uuidOf(id), scope}, func(scan func(...any) error) error {
 		var row recordRow
 		if err := scan(row.columns()...); err != nil {
 			return err

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 
 	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/store"
@@ -13,10 +12,9 @@ import (
 
 // registry remembers the consumers that this process has registered.
 type registry struct {
-	vetted atomic.Bool     // the database has passed; see vet
-	room   atomic.Int32    // see MaxBatch; 0 until it has passed
-	narrow atomic.Bool     // see refusesCharacters
-	offer  namespace.Offer // for new consumers
+	find, insert string // statements
+	vet          func(ctx context.Context, consumer int16) error
+	offer        namespace.Offer // for new consumers
 
 	mu    sync.RWMutex // guards the rest
 	known map[store.Consumer]*registered
@@ -30,13 +28,11 @@ type registered struct {
 	use        use
 }
 
-func newRegistry() *registry { return &registry{known: make(map[store.Consumer]*registered)} }
-
-// get returns nil for a consumer that is not registered.
-func (r *registry) get(consumer store.Consumer) *registered {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	return r.known[consumer]
+// known returns nil for a consumer that this process has not registered.
+func (d *database) known(consumer store.Consumer) *registered {
+	d.consumers.mu.RLock()
+	defer d.consumers.mu.RUnlock()
+	return d.consumers.known[consumer]
 }
 
 func (r *registry) put(ctx context.Context, consumer store.Consumer, id int16, namespace string) *registered {
@@ -71,16 +67,17 @@ func consumerArgs(consumer store.Consumer) []any {
 	return []any{consumer.Name, consumer.Shadow, seconds(consumer.Retention)}
 }
 
-func (r *registry) registerArgs(consumer store.Consumer) []any {
-	return append(consumerArgs(consumer), r.offer.Name)
+// registerCall registers a consumer in a transaction of the caller's. The process does not remember that.
+func (d *database) registerCall(consumer store.Consumer) call {
+	return call{d.consumers.insert, append(consumerArgs(consumer), d.consumers.offer.Name), skipRow}
 }
 
 // register returns the consumer with its number, which it gets when it is new. The registered retention
 // is the longest that any process has asked for. It costs a few round trips the first time, in
-// transactions of its own, and the first consumer a few more; see vet.
-func (l *ledger) register(ctx context.Context, consumer store.Consumer) (*registered, error) {
-	if found := l.consumers.get(consumer); found != nil {
-		return found, unavailable("register consumer", l.vet(ctx, found.id))
+// transactions of its own, and the first consumer a few more, in which the database is vetted.
+func (d *database) register(ctx context.Context, consumer store.Consumer) (*registered, error) {
+	if found := d.known(consumer); found != nil {
+		return found, unavailable("register consumer", d.consumers.vet(ctx, found.id))
 	}
 	if consumer.Name == "" || len(consumer.Name) > 128 {
 		return nil, fmt.Errorf("register consumer: Name: %d bytes, want 1 to 128", len(consumer.Name))
@@ -90,17 +87,47 @@ func (l *ledger) register(ctx context.Context, consumer store.Consumer) (*regist
 	}
 	var id int16
 	var namespace string
-	err := l.source.query(ctx, func(s session) error { return s.row(ctx, l.sql.findConsumer, consumerArgs(consumer), &id, &namespace) })
+	err := d.query(ctx, func(s session) error { return s.row(ctx, d.consumers.find, consumerArgs(consumer), &id, &namespace) })
 	if errors.Is(err, errNoRows) {
-		err = l.source.transaction(ctx, func(s session) error {
-			return s.row(ctx, l.sql.registerConsumer, l.consumers.registerArgs(consumer), &id, &namespace)
+		err = d.transaction(ctx, func(s session) error {
+			insert := d.registerCall(consumer)
+			return s.row(ctx, insert.sql, insert.args, &id, &namespace)
 		})
 	}
 	if err == nil {
-		err = l.vet(ctx, id)
+		err = d.consumers.vet(ctx, id)
 	}
 	if err != nil {
 		return nil, unavailable("register consumer", err)
 	}
-	return l.consumers.put(ctx, consumer, id, namespace), nil
+	return d.consumers.put(ctx, consumer, id, namespace), nil
+}
+
+// recognise looks up a consumer that is new to this process. It uses the handler's connection, since
+// all others in the pool may be held by handlers that would be waiting here too.
+func (d *database) recognise(ctx context.Context, on session, consumer store.Consumer) error {
+	if d.known(consumer) != nil {
+		return nil
+	}
+	var id int16
+	var namespace string
+	err := on.row(ctx, d.consumers.find, consumerArgs(consumer), &id, &namespace)
+	if errors.Is(err, errNoRows) {
+		return nil // it gets registered on another connection; only the very first process gets here
+	}
+	if err == nil {
+		d.consumers.put(ctx, consumer, id, namespace)
+	}
+	return err
+}
+
+// checkAnyClaim checks what transactional and leased claims have in common.
+func checkAnyClaim(claim store.Claim) error {
+	if claim.ID.IsZero() {
+		return errors.New("claim: ID: missing")
+	}
+	if claim.Wait < 0 {
+		return fmt.Errorf("claim: Wait: %v is negative", claim.Wait)
+	}
+	return nil
 }

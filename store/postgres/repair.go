@@ -30,9 +30,9 @@ FROM (
 JOIN oncebox.consumer ON consumer.id = claim.consumer`
 
 // FindClaim returns a claim of the transactional path; see [store.Repairs].
-func (l *ledger) FindClaim(ctx context.Context, id dedup.ClaimID) (found store.FoundClaim, err error) {
-	err = l.source.query(ctx, func(on session) error {
-		claim, err := l.findClaim(ctx, on, id)
+func (s *adminStore) FindClaim(ctx context.Context, id dedup.ClaimID) (found store.FoundClaim, err error) {
+	err = s.db.query(ctx, func(on session) error {
+		claim, err := s.findClaim(ctx, on, id)
 		if err == nil && claim == nil {
 			return store.ErrNoClaim
 		}
@@ -45,9 +45,9 @@ func (l *ledger) FindClaim(ctx context.Context, id dedup.ClaimID) (found store.F
 }
 
 // findClaim returns nil when there is none.
-func (l *ledger) findClaim(ctx context.Context, on session, id dedup.ClaimID) (*store.FoundClaim, error) {
+func (s *adminStore) findClaim(ctx context.Context, on session, id dedup.ClaimID) (*store.FoundClaim, error) {
 	found := store.FoundClaim{ClaimID: id}
-	err := on.row(ctx, l.sql.repair.day[dayOf(id)].find, []any{uuidOf(id)}, &found.Consumer, &found.At, &found.Failed, &found.Timed, &found.Undone)
+	err := on.row(ctx, s.sql.repair.day[dayOf(id)].find, []any{uuidOf(id)}, &found.Consumer, &found.At, &found.Failed, &found.Timed, &found.Undone)
 	if errors.Is(err, errNoRows) {
 		return nil, nil
 	}
@@ -82,22 +82,22 @@ INSERT INTO oncebox.claim_audit (at, claim_id, consumer, verb, who, why)
 VALUES (oncebox.clock(), $1, $2, $3, $4, $5)`
 
 // ForgetClaim removes a claim; see [store.Repairs].
-func (l *ledger) ForgetClaim(ctx context.Context, order store.ClaimOrder) error {
+func (s *adminStore) ForgetClaim(ctx context.Context, order store.ClaimOrder) error {
 	if err := (store.Order{Who: order.Who, Why: order.Why}).Validate(); err != nil {
 		return fmt.Errorf("forget claim: %w", err)
 	}
-	return repairError("forget claim", l.source.transaction(ctx, func(on session) error {
-		if err := l.holdClaim(ctx, on, order.ClaimID); err != nil {
+	return repairError("forget claim", s.db.transaction(ctx, func(on session) error {
+		if err := s.holdClaim(ctx, on, order.ClaimID); err != nil {
 			return err
 		}
 		var stands bool
-		if err := on.row(ctx, l.sql.repair.standing, []any{uuidOf(order.ClaimID)}, &stands); err != nil {
+		if err := on.row(ctx, s.sql.repair.standing, []any{uuidOf(order.ClaimID)}, &stands); err != nil {
 			return err
 		}
 		if stands {
 			return fmt.Errorf("%w: a dead letter stands for it; redrive or drop that", store.ErrClaimTaken)
 		}
-		found, err := l.findClaim(ctx, on, order.ClaimID)
+		found, err := s.findClaim(ctx, on, order.ClaimID)
 		if err == nil && found != nil {
 			err = found.Forgettable()
 		}
@@ -105,25 +105,27 @@ func (l *ledger) ForgetClaim(ctx context.Context, order store.ClaimOrder) error 
 			return err
 		}
 		var consumer int16
-		err = on.row(ctx, l.sql.repair.day[dayOf(order.ClaimID)].free, []any{uuidOf(order.ClaimID)}, &consumer)
+		err = on.row(ctx, s.sql.repair.day[dayOf(order.ClaimID)].free, []any{uuidOf(order.ClaimID)}, &consumer)
 		if errors.Is(err, errNoRows) {
 			return store.ErrNoClaim
 		}
 		if err != nil {
 			return err
 		}
-		_, err = on.exec(ctx, l.sql.repair.noteForget, []any{uuidOf(order.ClaimID), consumer, store.VerbForget, order.Who, order.Why})
+		_, err = on.exec(ctx, s.sql.repair.noteForget, []any{uuidOf(order.ClaimID), consumer, store.VerbForget, order.Who, order.Why})
 		return err
 	}))
 }
 
+const lockClaim = `SELECT pg_advisory_xact_lock($1)`
+
 // holdClaim locks an intent until the transaction ends. Deliveries find it in flight, and don't wait.
 //
 // Invariant: this lock is taken before all others, as it is when claiming.
-func (l *ledger) holdClaim(ctx context.Context, on session, id dedup.ClaimID) error {
-	_, err := on.exec(ctx, l.sql.repair.patience, nil)
+func (s *adminStore) holdClaim(ctx context.Context, on session, id dedup.ClaimID) error {
+	_, err := on.exec(ctx, s.sql.repair.patience, nil)
 	if err == nil && !id.IsZero() {
-		_, err = on.exec(ctx, lockOrderingKey, []any{id.LockKey(l.schema)})
+		_, err = on.exec(ctx, lockClaim, []any{id.LockKey(s.db.schema)})
 	}
 	return err
 }
@@ -149,13 +151,13 @@ ORDER BY audit.id DESC
 LIMIT $1`
 
 // Repaired returns operators' latest changes to claims and dead letters; see [store.Repairs].
-func (l *ledger) Repaired(ctx context.Context, limit int) ([]store.RepairEntry, error) {
+func (s *adminStore) Repaired(ctx context.Context, limit int) ([]store.RepairEntry, error) {
 	if limit < 1 || limit > maxListed {
 		return nil, fmt.Errorf("list repairs: limit: %d is not from 1 to %d", limit, maxListed)
 	}
 	var entries []store.RepairEntry
-	err := l.source.query(ctx, func(on session) error {
-		return on.rows(ctx, l.sql.repair.log, []any{limit}, func(scan func(...any) error) error {
+	err := s.db.query(ctx, func(on session) error {
+		return on.rows(ctx, s.sql.repair.log, []any{limit}, func(scan func(...any) error) error {
 			var e store.RepairEntry
 			var claim, letter pgtype.UUID
 			err := scan(&e.At, &e.Consumer, &claim, &letter, &e.Verb, &e.Who, &e.Why)

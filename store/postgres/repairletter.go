@@ -30,7 +30,7 @@ JOIN oncebox.consumer ON consumer.id = letter.consumer
 ORDER BY letter.last_at DESC, letter.id`
 
 // ListLetters returns dead letters without their metadata and payload; see [store.Repairs].
-func (l *ledger) ListLetters(ctx context.Context, which store.LetterQuery, limit int) ([]store.StoredLetter, error) {
+func (s *adminStore) ListLetters(ctx context.Context, which store.LetterQuery, limit int) ([]store.StoredLetter, error) {
 	if limit < 1 || limit > maxLetters {
 		return nil, fmt.Errorf("list dead letters: limit: %d is not from 1 to %d", limit, maxLetters)
 	}
@@ -40,7 +40,7 @@ func (l *ledger) ListLetters(ctx context.Context, which store.LetterQuery, limit
 	only.and(!which.ClaimID.IsZero(), `claim_id = ?`, uuidOf(which.ClaimID))
 	only.and(!which.Before.IsZero(), `last_at <= ? AND (last_at < ? OR id > ?)`, which.Before, which.Before, uuidOf(which.BeforeID))
 	var letters []store.StoredLetter
-	err := l.source.pipeline(ctx, call{sql: watchSettings, each: skipRow}, call{only.into(l.sql.repair.letters), only.args, func(scan func(...any) error) error {
+	err := s.db.pipeline(ctx, call{sql: watchSettings, each: skipRow}, call{only.into(s.sql.repair.letters), only.args, func(scan func(...any) error) error {
 		letter, err := scanLetter(scan)
 		letter.Metadata, letter.Payload = nil, nil
 		letters = append(letters, letter)
@@ -76,16 +76,16 @@ const lockingLetter = `
 FOR UPDATE OF letter`
 
 // FindLetter returns a dead letter; see [store.Repairs].
-func (l *ledger) FindLetter(ctx context.Context, id [16]byte) (store.StoredLetter, error) {
+func (s *adminStore) FindLetter(ctx context.Context, id [16]byte) (store.StoredLetter, error) {
 	var letter agedLetter
-	err := l.source.query(ctx, func(on session) (err error) {
-		letter, err = l.findLetter(ctx, on, l.sql.repair.letter, id)
+	err := s.db.query(ctx, func(on session) (err error) {
+		letter, err = s.findLetter(ctx, on, s.sql.repair.letter, id)
 		return err
 	})
 	return letter.StoredLetter, repairError("find dead letter", err)
 }
 
-func (l *ledger) findLetter(ctx context.Context, on session, sql string, id [16]byte) (letter agedLetter, err error) {
+func (s *adminStore) findLetter(ctx context.Context, on session, sql string, id [16]byte) (letter agedLetter, err error) {
 	err = store.ErrNoLetter
 	readErr := on.rows(ctx, sql, []any{uuidOf(id)}, func(scan func(...any) error) error {
 		letter, err = scanAged(scan)
@@ -104,13 +104,13 @@ SELECT oncebox.clock(), claim_id, id, consumer, $2, $3, $4
 FROM dropped`
 
 // DropLetter removes a letter; see [store.Repairs].
-func (l *ledger) DropLetter(ctx context.Context, order store.LetterOrder) error {
+func (s *adminStore) DropLetter(ctx context.Context, order store.LetterOrder) error {
 	if err := (store.Order{Who: order.Who, Why: order.Why}).Validate(); err != nil {
 		return fmt.Errorf("drop dead letter: %w", err)
 	}
-	return repairError("drop dead letter", l.source.transaction(ctx, func(on session) error {
+	return repairError("drop dead letter", s.db.transaction(ctx, func(on session) error {
 		if order.Expect != "" || !order.Until.IsZero() {
-			letter, known, err := l.holdLetter(ctx, on, order.Letter)
+			letter, known, err := s.holdLetter(ctx, on, order.Letter)
 			if err == nil {
 				prospect, _ := known.Prospect(letter.StoredLetter)
 				err = order.Holds(letter.StoredLetter, prospect)
@@ -119,12 +119,12 @@ func (l *ledger) DropLetter(ctx context.Context, order store.LetterOrder) error 
 				return err
 			}
 		}
-		return l.dropLetter(ctx, on, order, store.VerbDrop)
+		return s.dropLetter(ctx, on, order, store.VerbDrop)
 	}))
 }
 
-func (l *ledger) dropLetter(ctx context.Context, on session, order store.LetterOrder, verb string) error {
-	dropped, err := on.exec(ctx, l.sql.repair.drop, []any{uuidOf(order.Letter), verb, order.Who, order.Why})
+func (s *adminStore) dropLetter(ctx context.Context, on session, order store.LetterOrder, verb string) error {
+	dropped, err := on.exec(ctx, s.sql.repair.drop, []any{uuidOf(order.Letter), verb, order.Who, order.Why})
 	if err == nil && dropped == 0 {
 		return store.ErrNoLetter
 	}
@@ -134,113 +134,93 @@ func (l *ledger) dropLetter(ctx context.Context, on session, order store.LetterO
 const claimOfLetter = `SELECT claim_id FROM oncebox.dead_letter WHERE id = $1`
 
 // Redrive sends a letter's message again; see [store.Repairs].
-func (l *ledger) Redrive(ctx context.Context, order store.RedriveOrder) (kept time.Duration, err error) {
+func (s *adminStore) Redrive(ctx context.Context, order store.RedriveOrder) (kept time.Duration, err error) {
 	if err := order.Validate(); err != nil {
 		return 0, fmt.Errorf("redrive: %w", err)
 	}
-	err = l.source.transaction(ctx, func(on session) error {
-		kept, err = l.redrive(ctx, on, order)
+	err = s.db.transaction(ctx, func(on session) error {
+		kept, err = s.redrive(ctx, on, order)
 		return err
 	})
 	if err != nil {
 		return 0, repairError("redrive", err)
 	}
 	if !order.Dry {
-		l.bell.Ring()
+		s.outbox.wake()
 	}
 	return kept, nil
 }
 
 // holdLetter locks the claim, the record and then the letter, in the same order as dead-lettering does;
 // another order could deadlock. A letter's claim never changes.
-func (l *ledger) holdLetter(ctx context.Context, on session, id [16]byte) (letter agedLetter, known store.Standing, err error) {
+func (s *adminStore) holdLetter(ctx context.Context, on session, id [16]byte) (letter agedLetter, known store.Standing, err error) {
 	var claim pgtype.UUID
-	err = on.row(ctx, l.sql.repair.letterOf, []any{uuidOf(id)}, &claim)
+	err = on.row(ctx, s.sql.repair.letterOf, []any{uuidOf(id)}, &claim)
 	if errors.Is(err, errNoRows) {
 		err = store.ErrNoLetter
 	}
 	if err == nil {
-		known, err = l.standing(ctx, on, claim.Bytes)
+		known, err = s.standing(ctx, on, claim.Bytes)
 	}
 	if err == nil {
-		letter, err = l.findLetter(ctx, on, l.sql.repair.letter+lockingLetter, id)
+		letter, err = s.findLetter(ctx, on, s.sql.repair.letter+lockingLetter, id)
 	}
 	known.Forgotten = letter.forgotten
 	return letter, known, err
 }
 
 // resent is the letter's message as the outbox takes it, or [store.ErrMessage].
-func (l *ledger) resent(order store.RedriveOrder, letter agedLetter) (store.Message, error) {
+func (s *adminStore) resent(order store.RedriveOrder, letter agedLetter) (store.Message, error) {
 	message, err := order.Message(letter.StoredLetter, letter.age)
 	if err == nil {
-		err = message.Validate(l.largest)
+		err = message.Validate(s.db.largest)
 	}
 	return message, err
 }
 
-func (l *ledger) redrive(ctx context.Context, on session, order store.RedriveOrder) (time.Duration, error) {
-	letter, known, err := l.holdLetter(ctx, on, order.Letter)
+func (s *adminStore) redrive(ctx context.Context, on session, order store.RedriveOrder) (time.Duration, error) {
+	letter, known, err := s.holdLetter(ctx, on, order.Letter)
 	if err != nil {
 		return 0, err
 	}
 	if err := order.Allows(letter.StoredLetter, known); err != nil {
 		return 0, err
 	}
-	message, err := l.resent(order, letter)
+	message, err := s.resent(order, letter)
 	if err != nil || order.Dry {
 		return message.Delay, err
 	}
-	if err := l.free(ctx, on, letter.ClaimID, known); err != nil {
+	if err := s.free(ctx, on, letter.ClaimID, known); err != nil {
 		return 0, err
 	}
-	for _, one := range l.appendSteps(withIDs([]store.Message{message})) {
-		if _, err := on.exec(ctx, one.sql, one.args); err != nil {
-			return 0, fmt.Errorf("append to outbox: %w", err)
-		}
+	if err := s.outbox.append(ctx, on, message); err != nil {
+		return 0, err
 	}
-	return message.Delay, l.dropLetter(ctx, on, order.LetterOrder, order.Verb())
+	return message.Delay, s.dropLetter(ctx, on, order.LetterOrder, order.Verb())
 }
 
-// lockRecordOf runs separately before the reads, whose snapshots must be taken after the lock.
-const lockRecordOf = `SELECT FROM oncebox.idempotency_store WHERE claim_id = $1 FOR UPDATE`
-
 // standing locks an intent and returns its state.
-func (l *ledger) standing(ctx context.Context, on session, claim dedup.ClaimID) (known store.Standing, err error) {
-	if err := l.holdClaim(ctx, on, claim); err != nil || claim.IsZero() {
+func (s *adminStore) standing(ctx context.Context, on session, claim dedup.ClaimID) (known store.Standing, err error) {
+	if err := s.holdClaim(ctx, on, claim); err != nil || claim.IsZero() {
 		return known, err
 	}
-	if known.Claim, err = l.findClaim(ctx, on, claim); err != nil {
+	if known.Claim, err = s.findClaim(ctx, on, claim); err != nil {
 		return known, err
 	}
-	if _, err := on.exec(ctx, l.sql.repair.lockRecord, []any{uuidOf(claim)}); err != nil {
-		return known, err
-	}
-	find := l.findCall(claim, "", &known.Record)
-	if err := on.rows(ctx, find.sql, find.args, find.each); err != nil || known.Record == nil {
-		return known, err
-	}
-	calls, err := l.callsOf(ctx, on, claim)
-	known.Calls = calls[claim]
+	known.Record, known.Calls, err = holdRecord(ctx, s.records, on, claim)
 	return known, err
 }
 
-// reissueRecord opens the next generation for the next delivery.
-const reissueRecord = `
-UPDATE oncebox.idempotency_store
-SET locked_until = oncebox.clock(), holder = NULL, ended = true, released = true,` + nextGeneration + `
-WHERE claim_id = $1 AND status <> 'PROCESSING'`
-
 // free lets an intent run again.
-func (l *ledger) free(ctx context.Context, on session, claim dedup.ClaimID, known store.Standing) error {
+func (s *adminStore) free(ctx context.Context, on session, claim dedup.ClaimID, known store.Standing) error {
 	if claim.IsZero() {
 		return nil
 	}
-	if _, err := on.exec(ctx, l.sql.repair.day[dayOf(claim)].free, []any{uuidOf(claim)}); err != nil {
+	if _, err := on.exec(ctx, s.sql.repair.day[dayOf(claim)].free, []any{uuidOf(claim)}); err != nil {
 		return fmt.Errorf("free claim: %w", err)
 	}
 	if known.Record == nil {
 		return nil
 	}
-	_, err := on.exec(ctx, l.sql.repair.reissue, []any{uuidOf(claim)})
-	return err
+	return reissue(ctx, s.records, on, claim)
 }

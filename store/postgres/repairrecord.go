@@ -22,10 +22,10 @@ JOIN oncebox.consumer ON consumer.id = record.consumer
 WHERE record.claim_id = ANY ($1::uuid[])`
 
 // FindRecord returns an operator's view of a record; see [store.RecordLister].
-func (l *ledger) FindRecord(ctx context.Context, id dedup.ClaimID) (store.RecordState, error) {
+func (s *recordStore) FindRecord(ctx context.Context, id dedup.ClaimID) (store.RecordState, error) {
 	var found []store.RecordState
-	err := l.source.query(ctx, func(on session) (err error) {
-		found, err = l.recordStates(ctx, on, []dedup.ClaimID{id})
+	err := s.db.query(ctx, func(on session) (err error) {
+		found, err = s.recordStates(ctx, on, []dedup.ClaimID{id})
 		return err
 	})
 	if err == nil && len(found) == 0 {
@@ -71,11 +71,11 @@ LIMIT $2`
 )
 
 // ListRecords returns records; see [store.RecordLister].
-func (l *ledger) ListRecords(ctx context.Context, which store.RecordQuery, limit int) ([]store.RecordState, error) {
+func (s *recordStore) ListRecords(ctx context.Context, which store.RecordQuery, limit int) ([]store.RecordState, error) {
 	if err := which.Validate(); err != nil {
 		return nil, fmt.Errorf("list records: %w", err)
 	}
-	return l.chosenRecords(ctx, limit, l.sql.repair.choices[which.Which], which.Consumer, limit)
+	return s.chosenRecords(ctx, limit, s.sql.choices[which.Which], which.Consumer, limit)
 }
 
 const calledRecords = `
@@ -86,17 +86,17 @@ ORDER BY claim_id
 LIMIT $4`
 
 // ListCalled returns records for which a provider was called; see [store.RecordLister].
-func (l *ledger) ListCalled(ctx context.Context, which store.CallQuery, limit int) ([]store.RecordState, error) {
+func (s *recordStore) ListCalled(ctx context.Context, which store.CallQuery, limit int) ([]store.RecordState, error) {
 	since := pgtype.Timestamptz{Time: which.Since, Valid: !which.Since.IsZero()}
-	return l.chosenRecords(ctx, limit, l.sql.repair.called, uuidOf(which.After), which.Provider, since, limit)
+	return s.chosenRecords(ctx, limit, s.sql.called, uuidOf(which.After), which.Provider, since, limit)
 }
 
 // chosenRecords reads the records whose claims a statement returns, in its order.
-func (l *ledger) chosenRecords(ctx context.Context, limit int, choice string, args ...any) (listed []store.RecordState, err error) {
+func (s *recordStore) chosenRecords(ctx context.Context, limit int, choice string, args ...any) (listed []store.RecordState, err error) {
 	if limit < 1 || limit > maxListed {
 		return nil, fmt.Errorf("list records: limit: %d is not from 1 to %d", limit, maxListed)
 	}
-	err = l.source.query(ctx, func(on session) error {
+	err = s.db.query(ctx, func(on session) error {
 		var ids []dedup.ClaimID
 		err := on.rows(ctx, choice, args, func(scan func(...any) error) error {
 			var id pgtype.UUID
@@ -107,7 +107,7 @@ func (l *ledger) chosenRecords(ctx context.Context, limit int, choice string, ar
 		if err != nil || len(ids) == 0 {
 			return err
 		}
-		listed, err = l.recordStates(ctx, on, ids)
+		listed, err = s.recordStates(ctx, on, ids)
 		return err
 	})
 	return listed, unavailable("list records", err)
@@ -115,9 +115,9 @@ func (l *ledger) chosenRecords(ctx context.Context, limit int, choice string, ar
 
 // recordStates returns the records of claims, with their calls, in the order of the claims. Those
 // that are gone are left out.
-func (l *ledger) recordStates(ctx context.Context, on session, ids []dedup.ClaimID) ([]store.RecordState, error) {
+func (s *recordStore) recordStates(ctx context.Context, on session, ids []dedup.ClaimID) ([]store.RecordState, error) {
 	found := make(map[dedup.ClaimID]store.RecordState, len(ids))
-	err := on.rows(ctx, l.sql.repair.records, []any{uuidArray(ids)}, func(scan func(...any) error) error {
+	err := on.rows(ctx, s.sql.states, []any{uuidArray(ids)}, func(scan func(...any) error) error {
 		one, err := scanRecordState(scan)
 		found[one.ClaimID] = one
 		return err
@@ -125,7 +125,7 @@ func (l *ledger) recordStates(ctx context.Context, on session, ids []dedup.Claim
 	if err != nil {
 		return nil, err
 	}
-	calls, err := l.callsOf(ctx, on, ids...)
+	calls, err := s.callsOf(ctx, on, ids...)
 	listed := make([]store.RecordState, 0, len(found))
 	for _, id := range ids {
 		if one, there := found[id]; there {
@@ -155,4 +155,42 @@ func scanRecordState(scan func(...any) error) (one store.RecordState, err error)
 	}
 	one.Reason, err = decodeText(reason)
 	return one, err
+}
+
+// lockRecordOf runs separately before the reads, whose snapshots must be taken after the lock.
+const lockRecordOf = `SELECT FROM oncebox.idempotency_store WHERE claim_id = $1 FOR UPDATE`
+
+// holdRecord locks a record until the transaction ends, and returns it with its calls; nil if there is none.
+func holdRecord(ctx context.Context, s *recordStore, on session, claim dedup.ClaimID) (held *store.HeldRecord, made []store.MadeCall, err error) {
+	if _, err := on.exec(ctx, s.sql.hold, []any{uuidOf(claim)}); err != nil {
+		return nil, nil, err
+	}
+	find := s.findCall(claim, "", &held)
+	if err := on.rows(ctx, find.sql, find.args, find.each); err != nil || held == nil {
+		return held, nil, err
+	}
+	calls, err := s.callsOf(ctx, on, claim)
+	return held, calls[claim], err
+}
+
+// reissueRecord opens the next generation for the next delivery.
+const reissueRecord = `
+UPDATE oncebox.idempotency_store
+SET locked_until = oncebox.clock(), holder = NULL, ended = true, released = true,` + nextGeneration + `
+WHERE claim_id = $1 AND status <> 'PROCESSING'`
+
+// reissue lets the intent of a terminal record run again.
+func reissue(ctx context.Context, s *recordStore, on session, claim dedup.ClaimID) error {
+	_, err := on.exec(ctx, s.sql.reissue, []any{uuidOf(claim)})
+	return err
+}
+
+// standingCalls read the records of many claims into held, and their provider calls into made. asked is from [uuidArray].
+func standingCalls(s *recordStore, asked string, held map[dedup.ClaimID]*store.HeldRecord, made map[dedup.ClaimID][]store.MadeCall) (states, calls call) {
+	states = call{s.sql.states, []any{asked}, func(scan func(...any) error) error {
+		one, err := scanRecordState(scan)
+		held[one.ClaimID] = &store.HeldRecord{Held: store.Held{Record: one.Record, Now: one.Now}, Attempts: one.Attempts, Reason: one.Reason}
+		return err
+	}}
+	return states, call{s.sql.calls, []any{asked}, collectCalls(made)}
 }

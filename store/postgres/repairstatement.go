@@ -3,36 +3,24 @@ package postgres
 import (
 	"strconv"
 	"strings"
-
-	"github.com/oncebox/oncebox/store"
 )
 
 // repairStatements are those with which operators manage dead letters and claims.
 type repairStatements struct {
-	patience, standing, noteForget, rely string
+	patience, standing, noteForget       string
 	distrust                             string
 	letters, letter, letterOf, drop, log string
-	lockRecord, reissue                  string
 	forecast, claims                     string
 	trail, ofConsumer, reveal            string
-	records, called                      string
 
-	choices map[store.RecordChoice]string
-	day     [ringDays]struct{ find, free string }
+	day [ringDays]struct{ find, free string }
 }
 
 func newRepairStatements(in func(string) string) repairStatements {
 	ready := repairStatements{
-		distrust: in(distrustClaims), rely: in(relyOnFailure), patience: repairPatience, standing: in(letterStands), noteForget: in(noteForget),
+		distrust: in(distrustClaims), patience: repairPatience, standing: in(letterStands), noteForget: in(noteForget),
 		letters: in(findLetters), letter: in(findLetter), letterOf: in(claimOfLetter), drop: in(dropLetter), log: in(listRepairs),
-		lockRecord: in(lockRecordOf), reissue: in(reissueRecord),
 		forecast: in(forecastLetters), claims: in(findClaims), trail: in(listTrail()), ofConsumer: in(ofConsumer), reveal: in(noteReveal),
-		records: in(recordStates), called: in(calledRecords),
-		choices: map[store.RecordChoice]string{
-			store.ChooseUnresolved: in(strings.ReplaceAll(chooseUnresolved, "$grace", "0")), store.ChooseProcessing: in(chooseProcessing),
-			store.ChooseCompleted: in(strings.ReplaceAll(chooseEnded, "$status", "'COMPLETED'")),
-			store.ChooseFailed:    in(strings.ReplaceAll(chooseEnded, "$status", "'FAILED'")),
-		},
 	}
 	for day := range ready.day {
 		of := func(text string) string {

@@ -38,11 +38,11 @@ DO UPDATE SET at = excluded.at, progress = excluded.progress, stamp = excluded.s
               slowest = excluded.slowest, settings = excluded.settings, link = excluded.link`
 
 // ReportConsumer stores a process's report on a consumer; see [store.Watched].
-func (l *ledger) ReportConsumer(ctx context.Context, report store.Report) error {
+func (s *adminStore) ReportConsumer(ctx context.Context, report store.Report) error {
 	if report.Process == ([16]byte{}) {
 		return errors.New("report consumer: Process: missing")
 	}
-	consumer, err := l.register(ctx, report.Consumer)
+	consumer, err := s.db.register(ctx, report.Consumer)
 	if err != nil {
 		return err
 	}
@@ -54,13 +54,13 @@ func (l *ledger) ReportConsumer(ctx context.Context, report store.Report) error 
 	if !report.Stamp.IsZero() {
 		stamp = report.Stamp
 	}
-	err = l.source.linked(ctx, func(on session, link store.Link, process uint32) error {
+	err = s.db.linked(ctx, func(on session, link store.Link, process uint32) error {
 		link.Units, link.Unused = consumer.use.counts()
 		linked, err := json.Marshal(link)
 		if err != nil {
 			return err
 		}
-		_, err = on.exec(ctx, l.sql.watch.report, []any{
+		_, err = on.exec(ctx, s.sql.watch.report, []any{
 			consumer.id, uuidOf(report.Process), stamp, report.Clock, seconds(report.Slowest),
 			string(settings), string(linked), int64(process),
 		})
@@ -85,13 +85,13 @@ ORDER BY report.at DESC, report.process
 LIMIT $1`
 
 // Reports returns the latest reports; see [store.Watched].
-func (l *ledger) Reports(ctx context.Context, limit int) ([]store.Reported, error) {
+func (s *adminStore) Reports(ctx context.Context, limit int) ([]store.Reported, error) {
 	if limit < 1 || limit > maxListed {
 		return nil, fmt.Errorf("list reports: limit: %d is not from 1 to %d", limit, maxListed)
 	}
 	var listed []store.Reported
-	err := l.source.query(ctx, func(on session) error {
-		return on.rows(ctx, l.sql.watch.reports, []any{limit}, func(scan func(...any) error) error {
+	err := s.db.query(ctx, func(on session) error {
+		return on.rows(ctx, s.sql.watch.reports, []any{limit}, func(scan func(...any) error) error {
 			one, err := scanReported(scan)
 			listed = append(listed, one)
 			return err
@@ -118,4 +118,9 @@ func scanReported(scan func(...any) error) (one store.Reported, err error) {
 // duration is the inverse of seconds.
 func duration(seconds float64) time.Duration {
 	return time.Duration(seconds * float64(time.Second)).Round(time.Microsecond)
+}
+
+// probeOn reads a little of the store's tables, to find out whether a session can.
+func probeOn(ctx context.Context, s *adminStore, on session) error {
+	return on.rows(ctx, s.sql.watch.reports, []any{1}, skipRow)
 }

@@ -117,27 +117,21 @@ WHERE known.next - ((known.next - message.xmin::text::bigint) & 4294967295) <= k
 	newOrigin        = `UPDATE oncebox.outbox_origin SET id = gen_random_uuid()`
 )
 
-// ErrPromotion means that the server's promotion time is unknown: it was never promoted, or has restarted since.
-var ErrPromotion = errors.New("this server does not know when it was promoted: only a promoted copy is split off, and one that was started since then has to be told the time")
+// errPromotion means that the server's promotion time is unknown.
+var errPromotion = errors.New("this server does not know when it was promoted: only a promoted copy is split off, and one that was started since then has to be told the time")
 
-// ErrRelaysRun means that an outbox can't be reset while relays publish it.
-var ErrRelaysRun = errors.New("relays hold leases: stop them all and wait for their leases to end")
+// errRelaysRun means that an outbox can't be reset while relays publish it.
+var errRelaysRun = errors.New("relays hold leases: stop them all and wait for their leases to end")
 
 // ResetOutbox makes a restored outbox usable; see [store.Operator]. It rewrites the messages
 // that are not published, in one transaction.
-func (l *ledger) ResetOutbox(ctx context.Context, order store.Order) error {
-	return l.resetOutbox(ctx, order, "reset", nil)
+func (s *relayStore) ResetOutbox(ctx context.Context, order store.Order) error {
+	return s.resetOutbox(ctx, order, "reset", nil)
 }
 
-// SplitOutbox gives the outbox of a promoted copy its own identity, for when the old primary stays in service. With a
-// shared identity, their relays would fence each other. Messages pending at the promotion are dropped, since the old
-// primary publishes them; messages written to the copy since then are published. Stop all relays of the copy first.
-//
-// If promoted is zero, SplitOutbox asks the server, which remembers its promotion until it restarts,
-// and returns [ErrPromotion] if the time is unknown. In that case, pass a time between the last write
-// replicated from the old primary and the first write to the copy.
-func (l *ledger) SplitOutbox(ctx context.Context, order store.Order, promoted time.Time) error {
-	return l.resetOutbox(ctx, order, "split", func(on session, in func(string) string) error {
+// splitOutbox gives the outbox of a promoted copy its own identity. If promoted is zero, it asks the server.
+func splitOutbox(ctx context.Context, s *relayStore, order store.Order, promoted time.Time) error {
+	return s.resetOutbox(ctx, order, "split", func(on session, in func(string) string) error {
 		at := &promoted
 		if promoted.IsZero() {
 			if err := on.row(ctx, promotedAt, nil, &at); err != nil {
@@ -145,7 +139,7 @@ func (l *ledger) SplitOutbox(ctx context.Context, order store.Order, promoted ti
 			}
 		}
 		if at == nil {
-			return ErrPromotion
+			return errPromotion
 		}
 		for _, sql := range []string{dropSharedDelayed, dropShared, dropSharedParked} {
 			if _, err := on.exec(ctx, in(sql), []any{*at}); err != nil {
@@ -158,12 +152,12 @@ func (l *ledger) SplitOutbox(ctx context.Context, order store.Order, promoted ti
 }
 
 // resetOutbox resets the cursors and rewrites the unpublished messages, after calling first if it is not nil.
-func (l *ledger) resetOutbox(ctx context.Context, order store.Order, verb string, first func(on session, in func(string) string) error) error {
+func (s *relayStore) resetOutbox(ctx context.Context, order store.Order, verb string, first func(on session, in func(string) string) error) error {
 	if err := order.Validate(); err != nil {
 		return fmt.Errorf("%s outbox: %w", verb, err)
 	}
-	err := l.source.transaction(ctx, func(on session) error {
-		in := func(text string) string { return strings.ReplaceAll(text, "oncebox.", l.sql.schema) }
+	err := s.db.transaction(ctx, func(on session) error {
+		in := s.db.in
 		if _, err := on.exec(ctx, in(lockOutbox), nil); err != nil {
 			return err
 		}
@@ -172,7 +166,7 @@ func (l *ledger) resetOutbox(ctx context.Context, order store.Order, verb string
 			return err
 		}
 		if running {
-			return ErrRelaysRun
+			return errRelaysRun
 		}
 		if _, err := on.exec(ctx, in(keepSnapshot), nil); err != nil {
 			return err
@@ -197,10 +191,10 @@ func (l *ledger) resetOutbox(ctx context.Context, order store.Order, verb string
 				return err
 			}
 		}
-		_, err := on.exec(ctx, l.sql.parked.audit, []any{verb, order.Who, order.Why, nil, "", "", ""})
+		_, err := on.exec(ctx, s.sql.parked.audit, []any{verb, order.Who, order.Why, nil, "", "", ""})
 		return err
 	})
-	if errors.Is(err, ErrRelaysRun) || errors.Is(err, ErrPromotion) {
+	if errors.Is(err, errRelaysRun) || errors.Is(err, errPromotion) {
 		return fmt.Errorf("%s outbox: %w", verb, err)
 	}
 	return unavailable(verb+" outbox", err)

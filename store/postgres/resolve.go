@@ -27,7 +27,7 @@ LIMIT $3
 OFFSET $4`
 
 // Unresolved returns records whose outcome is unknown; see [store.Resolver].
-func (l *ledger) Unresolved(ctx context.Context, consumer string, grace time.Duration, skip, limit int) ([]store.Unresolved, error) {
+func (s *recordStore) Unresolved(ctx context.Context, consumer string, grace time.Duration, skip, limit int) ([]store.Unresolved, error) {
 	if limit < 1 || limit > maxListed {
 		return nil, fmt.Errorf("list unresolved records: limit: %d is not from 1 to %d", limit, maxListed)
 	}
@@ -35,8 +35,8 @@ func (l *ledger) Unresolved(ctx context.Context, consumer string, grace time.Dur
 		return nil, fmt.Errorf("list unresolved records: grace, skip: %v, %d: one is negative", grace, skip)
 	}
 	var listed []store.Unresolved
-	err := l.source.query(ctx, func(on session) error {
-		return on.rows(ctx, l.sql.record.unresolved, []any{consumer, seconds(grace), limit, skip}, func(scan func(...any) error) error {
+	err := s.db.query(ctx, func(on session) error {
+		return on.rows(ctx, s.sql.unresolved, []any{consumer, seconds(grace), limit, skip}, func(scan func(...any) error) error {
 			var id pgtype.UUID
 			var key, namespace string
 			var row recordRow
@@ -55,7 +55,7 @@ func (l *ledger) Unresolved(ctx context.Context, consumer string, grace time.Dur
 		return nil, unavailable("list unresolved records", err)
 	}
 	for i := range listed {
-		if listed[i].Calls, err = l.Calls(ctx, listed[i].ClaimID); err != nil {
+		if listed[i].Calls, err = s.Calls(ctx, listed[i].ClaimID); err != nil {
 			return nil, err
 		}
 	}
@@ -93,6 +93,13 @@ SELECT oncebox.clock(), claim_id, $3, $4, $5
 FROM resolved
 RETURNING id`
 
+// resolveCall changes a record whose outcome was unknown. It returns a row if the record was still as it was seen.
+func resolveCall(s *recordStore, r store.Resolution) call {
+	args := append([]any{uuidOf(r.ClaimID), r.Seen, string(r.Verb), r.Who, r.Why, seconds(r.Retention)},
+		answerArgs(store.Ending{Answer: r.Answer})...)
+	return call{sql: s.sql.resolve, args: args}
+}
+
 // Resolve changes a record whose outcome was unknown; see [store.Resolver].
 func (s *Store) Resolve(ctx context.Context, r store.Resolution, write func(ctx context.Context) error) error {
 	return s.resolve(ctx, r, write, s.openChange)
@@ -112,17 +119,15 @@ func (l *ledger) resolve(ctx context.Context, r store.Resolution, write func(ctx
 			return fmt.Errorf("resolve record: %w", err)
 		}
 	}
-	args := append([]any{uuidOf(r.ClaimID), r.Seen, string(r.Verb), r.Who, r.Why, seconds(r.Retention)},
-		answerArgs(store.Ending{Answer: r.Answer})...)
 	messages := dedup.GenerationID(r.ClaimID, r.Generation)
 	if write != nil {
-		namespace, err := l.namespaceOfRecord(ctx, r.ClaimID)
+		namespace, err := namespaceOfRecord(ctx, &l.recordPart, r.ClaimID)
 		if err != nil {
 			return unavailable("resolve record", err)
 		}
 		messages = dedup.NamespacedID(messages, namespace)
 	}
-	return l.changeWith(ctx, "resolve record", step{l.sql.record.resolve, args}, messages, open, write)
+	return l.changeWith(ctx, "resolve record", resolveCall(&l.recordPart, r), messages, open, write)
 }
 
 // noteResolution writes the audit entry for an owner that has determined its record's outcome.
@@ -132,8 +137,9 @@ SELECT oncebox.clock(), claim_id, $3, $4, $5
 FROM oncebox.idempotency_store
 WHERE claim_id = $1 AND lock_version = $2`
 
-func noteArgs(lease store.RecordLease, verb store.Verb, who, why string) []any {
-	return []any{uuidOf(lease.ClaimID), lease.LockVersion, string(verb), who, why}
+// noteCall writes the audit entry for an owner that has determined its record's outcome.
+func noteCall(s *recordStore, lease store.RecordLease, verb store.Verb, who, why string) call {
+	return call{sql: s.sql.note, args: []any{uuidOf(lease.ClaimID), lease.LockVersion, string(verb), who, why}}
 }
 
 const listResolutions = `
@@ -143,13 +149,13 @@ ORDER BY id DESC
 LIMIT $1`
 
 // Resolutions returns the latest resolutions of unknown outcomes; see [store.Resolver].
-func (l *ledger) Resolutions(ctx context.Context, limit int) ([]store.ResolvedEntry, error) {
+func (s *recordStore) Resolutions(ctx context.Context, limit int) ([]store.ResolvedEntry, error) {
 	if limit < 1 || limit > maxListed {
 		return nil, fmt.Errorf("list resolutions: limit: %d is not from 1 to %d", limit, maxListed)
 	}
 	var entries []store.ResolvedEntry
-	err := l.source.query(ctx, func(on session) error {
-		return on.rows(ctx, l.sql.record.resolutions, []any{limit}, func(scan func(...any) error) error {
+	err := s.db.query(ctx, func(on session) error {
+		return on.rows(ctx, s.sql.resolutions, []any{limit}, func(scan func(...any) error) error {
 			var e store.ResolvedEntry
 			var id pgtype.UUID
 			err := scan(&e.At, &id, &e.Verb, &e.Who, &e.Why)

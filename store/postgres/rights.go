@@ -99,16 +99,8 @@ func parts(on string) []string {
 	return all
 }
 
-// Grants returns the GRANT statements that give role exactly the privileges needed for uses. Each is one line, to
-// be run by the owner of the tables or an administrator. Names are quoted, so role may have any name. schema is as
-// in [Config]. Without uses, it covers a program that is service, relay and sweeper in one.
-//
-// Tables added by a later release need their own grants, so generate the statements again after upgrading.
-func Grants(schema, role string, uses ...store.Use) ([]string, error) {
-	config, err := Config{Schema: schema}.withDefaults()
-	if err != nil {
-		return nil, fmt.Errorf("print grants: %w", err)
-	}
+// grantStatements returns the GRANT statements that give role exactly the privileges needed for uses.
+func grantStatements(schema, role string, uses ...store.Use) ([]string, error) {
 	if role == "" || len(role) > 63 || strings.Contains(role, "\x00") {
 		return nil, errors.New("print grants: role: is not a name of 1 to 63 bytes")
 	}
@@ -120,7 +112,7 @@ func Grants(schema, role string, uses ...store.Use) ([]string, error) {
 			return nil, fmt.Errorf("print grants: %q is no use of a store: want service, relay, sweeper, reader, operator or migrator", use)
 		}
 	}
-	of, to := pgx.Identifier{config.Schema}.Sanitize(), " TO "+pgx.Identifier{role}.Sanitize()+";"
+	of, to := pgx.Identifier{schema}.Sanitize(), " TO "+pgx.Identifier{role}.Sanitize()+";"
 	onSchema := "USAGE"
 	if slices.Contains(uses, store.UseMigrator) {
 		onSchema = "USAGE, CREATE"

@@ -5,7 +5,6 @@ import "time"
 // The ring keeps claims whose intent has a stable time, in a table a day. With these
 // numbers a table is emptied before its day comes round again, with two days to spare.
 const (
-	ringDays = 64
 	// RingMaxAge is the maximum age at which an intent with a stable time is claimed in the ring of
 	// daily tables. Older intents are claimed in the main inbox table.
 	RingMaxAge = 31 * day
@@ -18,9 +17,12 @@ const (
 // The build fails when a table would hold two days at once.
 const _ = uint((ringDays*day - RingMaxAge - RingRetention - 2*day) / day)
 
+// ringDays is the number of tables in the ring of claims, which has one a day.
+const ringDays = 64
+
 // ringDay is the number of the table for a stable time, from 0 to 63.
 func ringDay(at time.Time) int {
-	return int(at.UTC().Unix() / int64(day/time.Second) % ringDays)
+	return int(at.UTC().Unix() / int64(24*time.Hour/time.Second) % ringDays)
 }
 
 // claimYoung inserts into the ring in one statement, for an intent at least an hour short of RingMaxAge

@@ -21,7 +21,7 @@ type sagaStatements struct {
 func newSagaStatements(in func(string) string) sagaStatements {
 	ready := sagaStatements{
 		open: in(openSaga), find: in(findSaga), parked: in(parkedSagas), live: in(liveSagas), log: in(sagaLog),
-		take: in(strings.ReplaceAll(takeSagas, "$suspect", unsuspected)), takeSuspect: in(strings.ReplaceAll(takeSagas, "$suspect", suspected)),
+		take: in(takeUnsuspected()), takeSuspect: in(strings.ReplaceAll(takeSagas, "$suspect", suspected)),
 		postpone: in(postponeSaga), lock: in(lockSaga), rules: in(sagaRules), saveRules: in(saveSagaRules), save: make(map[timerWrite]string),
 	}
 	for _, timer := range []timerWrite{keepTimer, setTimer, moveTimer, removeTimer} {
@@ -36,9 +36,9 @@ FROM oncebox.saga
 WHERE saga.id = $1`
 
 // FindSaga returns an instance; see [store.Sagas].
-func (l *ledger) FindSaga(ctx context.Context, id dedup.ClaimID) (store.Saga, error) {
+func (s *sagaStore) FindSaga(ctx context.Context, id dedup.ClaimID) (store.Saga, error) {
 	var found store.Saga
-	err := l.source.pipeline(ctx, l.findSagaCall(id, &found))
+	err := s.db.pipeline(ctx, s.findSagaCall(id, &found))
 	if err == nil && found.Version == 0 {
 		return found, fmt.Errorf("find saga: %w", store.ErrNoSaga)
 	}
@@ -46,8 +46,8 @@ func (l *ledger) FindSaga(ctx context.Context, id dedup.ClaimID) (store.Saga, er
 }
 
 // findSagaCall leaves into as it is when there is none.
-func (l *ledger) findSagaCall(id dedup.ClaimID, into *store.Saga) call {
-	return call{l.sql.saga.find, []any{uuidOf(id)}, scanSaga(into)}
+func (s *sagaStore) findSagaCall(id dedup.ClaimID, into *store.Saga) call {
+	return call{s.sql.find, []any{uuidOf(id)}, scanSaga(into)}
 }
 
 const parkedSagas = `
@@ -69,8 +69,8 @@ LIMIT $2
 OFFSET $3`
 
 // ListSagas returns instances, in the order of their set; see [store.Sagas].
-func (l *ledger) ListSagas(ctx context.Context, name string, which store.SagaSet, skip, limit int) ([]store.Saga, error) {
-	sql := map[store.SagaSet]string{store.SagasParked: l.sql.saga.parked, store.SagasLive: l.sql.saga.live}[which]
+func (s *sagaStore) ListSagas(ctx context.Context, name string, which store.SagaSet, skip, limit int) ([]store.Saga, error) {
+	sql := map[store.SagaSet]string{store.SagasParked: s.sql.parked, store.SagasLive: s.sql.live}[which]
 	switch {
 	case sql == "":
 		return nil, fmt.Errorf("list sagas: which: unknown set of %d bytes", len(which))
@@ -80,7 +80,7 @@ func (l *ledger) ListSagas(ctx context.Context, name string, which store.SagaSet
 		return nil, fmt.Errorf("list sagas: limit: %d is not from 1 to %d", limit, maxListed)
 	}
 	var listed []store.Saga
-	err := l.source.query(ctx, func(on session) error {
+	err := s.db.query(ctx, func(on session) error {
 		return on.rows(ctx, sql, []any{name, limit, skip}, func(scan func(...any) error) error {
 			var one store.Saga
 			err := scanSaga(&one)(scan)
@@ -99,13 +99,13 @@ ORDER BY version DESC
 LIMIT $2`
 
 // SagaLog returns the history of an instance; see [store.Sagas].
-func (l *ledger) SagaLog(ctx context.Context, id dedup.ClaimID, limit int) ([]store.SagaEntry, error) {
+func (s *sagaStore) SagaLog(ctx context.Context, id dedup.ClaimID, limit int) ([]store.SagaEntry, error) {
 	if limit < 1 || limit > maxListed {
 		return nil, fmt.Errorf("list log of saga: limit: %d is not from 1 to %d", limit, maxListed)
 	}
 	var entries []store.SagaEntry
-	err := l.source.query(ctx, func(on session) error {
-		return on.rows(ctx, l.sql.saga.log, []any{uuidOf(id), limit}, func(scan func(...any) error) error {
+	err := s.db.query(ctx, func(on session) error {
+		return on.rows(ctx, s.sql.log, []any{uuidOf(id), limit}, func(scan func(...any) error) error {
 			var e store.SagaEntry
 			var reason string
 			err := scan(&e.Version, &e.At, &e.Event, &e.Step, &e.Undoing, &e.Attempts, (*string)(&e.Status), &reason, &e.Who, &e.Why)

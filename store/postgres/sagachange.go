@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -19,6 +20,11 @@ SELECT ` + sagaColumns + `,
 FROM oncebox.saga
 WHERE saga.id = $1
 FOR NO KEY UPDATE`
+
+// lockSagaCall locks an instance and reads it. idle is from [limit]. It leaves into as it is when there is none.
+func lockSagaCall(s *sagaStore, id dedup.ClaimID, idle any, into *store.Saga) call {
+	return call{s.sql.lock, []any{uuidOf(id), idle}, scanSaga(into, new(string))}
+}
 
 // saveSaga writes an instance, its timer and its log. It is sent with COMMIT, so it must fail if the instance
 // has changed: the log entry then has no instance, which violates a constraint. Unchanged data is not sent.
@@ -67,13 +73,13 @@ const (
 func (l *ledger) changeSaga(ctx context.Context, lock store.SagaLock, change func(ctx context.Context, found store.Saga) (store.SagaChange, error), open sagaOpener) (store.Saga, error) {
 	var none, found store.Saga
 	idle := limit(lock.IdleTimeout)
-	if under := l.source.carried(ctx); under != nil {
+	if under := l.carried(ctx); under != nil {
 		open, idle = partOf(under), nil // the unit has a limit of its own
 	}
 	if lock.Seen != nil {
 		found = *lock.Seen
 	}
-	work, err := open(ctx, call{l.sql.saga.lock, []any{uuidOf(lock.ID), idle}, scanSaga(&found, new(string))}, &found)
+	work, err := open(ctx, lockSagaCall(&l.sagaPart, lock.ID, idle, &found), &found)
 	if work != nil {
 		defer func() { _ = work.Rollback(ctx) }() // also when change panics; when it is saved it does nothing
 	}
@@ -95,7 +101,7 @@ func (l *ledger) changeSaga(ctx context.Context, lock store.SagaLock, change fun
 		return none, fmt.Errorf("change saga: %w", err)
 	}
 	changed := become(found, becomes)
-	save := l.saveSagaCall(found, changed, becomes, &changed.ChangedAt)
+	save := saveSagaCall(&l.sagaPart, found, changed, becomes, &changed.ChangedAt)
 	switch err := work.save(ctx, save, becomes.Timer.Set && becomes.Timer.After == 0); {
 	case sqlState(err) == notNullViolation && !errors.Is(err, store.ErrAborted) && changed.ChangedAt.Equal(found.ChangedAt): // it has returned nothing
 		if lock.Seen != nil {
@@ -119,7 +125,8 @@ func become(found store.Saga, change store.SagaChange) store.Saga {
 	return found
 }
 
-func (l *ledger) saveSagaCall(found, next store.Saga, change store.SagaChange, at *time.Time) call {
+// saveSagaCall writes a change, and reads its time into at. It violates NOT NULL if the instance is no longer as it was found.
+func saveSagaCall(s *sagaStore, found, next store.Saga, change store.SagaChange, at *time.Time) call {
 	var data any
 	if !bytes.Equal(found.Data, next.Data) {
 		data = string(next.Data)
@@ -139,5 +146,5 @@ func (l *ledger) saveSagaCall(found, next store.Saga, change store.SagaChange, a
 	case next.Definition != found.Definition:
 		timer = moveTimer
 	}
-	return call{l.sql.saga.save[timer], args, func(scan func(...any) error) error { return scan(at) }}
+	return call{s.sql.save[timer], args, func(scan func(...any) error) error { return scan(at) }}
 }

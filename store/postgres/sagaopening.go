@@ -34,32 +34,24 @@ WITH opened AS (
 SELECT version
 FROM opened`
 
-// OpenSaga stores a new instance, in one round trip on pgx; see [store.Sagas].
-func (l *ledger) OpenSaga(ctx context.Context, opening store.SagaOpening) (*store.Saga, error) {
+// openInstance stores a new instance and returns nil, or returns the one that is there.
+func openInstance(ctx context.Context, s *sagaStore, run runner, opening store.SagaOpening) (*store.Saga, error) {
 	if err := opening.Validate(); err != nil {
 		return nil, fmt.Errorf("open saga: %w", err)
 	}
-	run, under := l.source.pipeline, l.source.carried(ctx)
-	if under != nil {
-		run = under.run
-	}
 	opened := false
-	open := call{l.sql.saga.open, openingArgs(opening), func(func(...any) error) error { opened = true; return nil }}
+	open := call{s.sql.open, openingArgs(opening), func(func(...any) error) error { opened = true; return nil }}
 	// find sees an instance that open waited for. If there is none, the saga is not registered yet. It
 	// is registered through run, since a handler may hold the last connection.
 	var found store.Saga
-	find := l.findSagaCall(opening.ID, &found)
-	register := call{l.sql.registerConsumer, l.consumers.registerArgs(opening.Saga), skipRow}
+	find := s.findSagaCall(opening.ID, &found)
+	register := s.db.registerCall(opening.Saga)
 	for _, calls := range [][]call{{open}, {find}, {register, open}, {find}} {
 		if err := run(ctx, calls...); err != nil {
 			return nil, unavailable("open saga", err)
 		}
 		switch {
-		case opened && under != nil:
-			under.sagaDue(true)
-			return nil, nil
 		case opened:
-			l.sagaBell.Ring()
 			return nil, nil
 		case found.Version > 0:
 			return &found, nil

@@ -15,12 +15,12 @@ DO UPDATE SET rules = excluded.rules
 WHERE kept.rules <> excluded.rules`
 
 // SaveSagaRules keeps the rules of a definition; see [store.Sagas].
-func (l *ledger) SaveSagaRules(ctx context.Context, saga store.Consumer, definition int, rules []byte) error {
-	registered, err := l.register(ctx, saga)
+func (s *sagaStore) SaveSagaRules(ctx context.Context, saga store.Consumer, definition int, rules []byte) error {
+	registered, err := s.db.register(ctx, saga)
 	if err != nil {
 		return fmt.Errorf("save rules of saga: %w", err)
 	}
-	err = l.source.pipeline(ctx, call{sql: l.sql.saga.saveRules, args: []any{registered.id, definition, string(rules)}})
+	err = s.db.pipeline(ctx, call{sql: s.sql.saveRules, args: []any{registered.id, definition, string(rules)}})
 	return unavailable("save rules of saga", err)
 }
 
@@ -30,14 +30,10 @@ FROM oncebox.saga_definition
 WHERE consumer = (SELECT id FROM oncebox.consumer WHERE name = $1 AND NOT shadow)
   AND definition = $2`
 
-// SagaRules returns the rules of a definition; see [store.Sagas].
-func (l *ledger) SagaRules(ctx context.Context, name string, definition int) ([]byte, error) {
-	run := l.source.pipeline
-	if under := l.source.carried(ctx); under != nil {
-		run = under.run
-	}
+// readRules returns the rules of a definition; see [store.Sagas].
+func readRules(ctx context.Context, s *sagaStore, run runner, name string, definition int) ([]byte, error) {
 	var rules []byte
-	err := run(ctx, call{l.sql.saga.rules, []any{name, definition}, func(scan func(...any) error) error { return scan(&rules) }})
+	err := run(ctx, call{s.sql.rules, []any{name, definition}, func(scan func(...any) error) error { return scan(&rules) }})
 	if err == nil && rules == nil {
 		return nil, fmt.Errorf("find rules of saga: %w", store.ErrNoSagaRules)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/store"
@@ -45,15 +46,18 @@ const (
 	unsuspected = `NOT (` + suspected + `)`
 )
 
+// takeUnsuspected is the statement that takes the instances which are not suspect, without the schema.
+func takeUnsuspected() string { return strings.ReplaceAll(takeSagas, "$suspect", unsuspected) }
+
 // TakeSagas leases and returns due instances, in one round trip on pgx; see [store.Sagas].
-func (l *ledger) TakeSagas(ctx context.Context, wanted store.SagaWanted) ([]store.TakenSaga, error) {
+func (s *sagaStore) TakeSagas(ctx context.Context, wanted store.SagaWanted) ([]store.TakenSaga, error) {
 	if err := wanted.Validate(); err != nil {
 		return nil, fmt.Errorf("take sagas: %w", err)
 	}
 	kind := wantedSagas{wanted.Name, wanted.Definition}
-	sql, from := l.sql.saga.takeSuspect, (*time.Time)(nil)
+	sql, from := s.sql.takeSuspect, (*time.Time)(nil)
 	if !wanted.Suspect {
-		sql, from = l.sql.saga.take, l.floors.look(kind)
+		sql, from = s.sql.take, s.floors.look(kind)
 	}
 	type inTurn struct {
 		store.TakenSaga
@@ -66,13 +70,13 @@ func (l *ledger) TakeSagas(ctx context.Context, wanted store.SagaWanted) ([]stor
 		due = append(due, one)
 		return err
 	}}
-	err := l.source.pipeline(ctx, call{sql: pageSettings, each: skipRow}, take)
+	err := s.db.pipeline(ctx, call{sql: pageSettings, each: skipRow}, take)
 	if err != nil {
 		return nil, unavailable("take sagas", err)
 	}
 	slices.SortFunc(due, func(a, b inTurn) int { return a.dueAt.Compare(b.dueAt) })
 	if len(due) > 0 && !wanted.Suspect {
-		l.floors.taken(kind, due[0].dueAt)
+		s.floors.taken(kind, due[0].dueAt)
 	}
 	taken := make([]store.TakenSaga, len(due))
 	for i, one := range due {
@@ -87,10 +91,10 @@ SET due_at = oncebox.clock() + make_interval(secs => $4), takes = greatest(takes
 WHERE saga_id = $1 AND generation = $2 AND takes = $3`
 
 // PostponeSaga makes an instance due after the given delay; see [store.Sagas].
-func (l *ledger) PostponeSaga(ctx context.Context, taken store.TakenSaga, after time.Duration) error {
+func (s *sagaStore) PostponeSaga(ctx context.Context, taken store.TakenSaga, after time.Duration) error {
 	if after < 0 {
 		return fmt.Errorf("postpone saga: after: %v is negative", after)
 	}
-	err := l.source.pipeline(ctx, call{sql: l.sql.saga.postpone, args: []any{uuidOf(taken.ID), taken.TimerVersion, taken.Takes, seconds(after)}})
+	err := s.db.pipeline(ctx, call{sql: s.sql.postpone, args: []any{uuidOf(taken.ID), taken.TimerVersion, taken.Takes, seconds(after)}})
 	return unavailable("postpone saga", err)
 }

@@ -79,3 +79,29 @@ func (u *sqlUnit) save(ctx context.Context, last call, due bool) error {
 	u.tx.sagaDue(due)
 	return u.Commit(ctx)
 }
+
+// OpenSaga stores a new instance, in one round trip on pgx; see [store.Sagas].
+func (l *ledger) OpenSaga(ctx context.Context, opening store.SagaOpening) (*store.Saga, error) {
+	run, under := l.db.pipeline, l.carried(ctx)
+	if under != nil {
+		run = under.run
+	}
+	found, err := openInstance(ctx, &l.sagaPart, run, opening)
+	switch {
+	case err != nil || found != nil:
+	case under != nil:
+		under.sagaDue(true)
+	default:
+		l.sagaBell.Ring()
+	}
+	return found, err
+}
+
+// SagaRules returns the rules of a definition; see [store.Sagas].
+func (l *ledger) SagaRules(ctx context.Context, name string, definition int) ([]byte, error) {
+	run := l.db.pipeline
+	if under := l.carried(ctx); under != nil {
+		run = under.run
+	}
+	return readRules(ctx, &l.sagaPart, run, name, definition)
+}

@@ -76,7 +76,8 @@ func (p *part) Rollback(ctx context.Context) error {
 	return err
 }
 
-func (s pgxSource) carried(ctx context.Context) carried {
+// carriedOnPgx returns the transaction of the unit of work that ctx is in; nil outside.
+func carriedOnPgx(ctx context.Context) carried {
 	if tx, ok := ctx.Value(txKey{}).(*managedTx); ok {
 		return tx.root()
 	}
@@ -152,7 +153,8 @@ func (t *managedTx) spoil(ctx context.Context) {
 	_ = t.use(func() error { return t.inner.Conn().Close(ctx) })
 }
 
-func (s sqlSource) carried(ctx context.Context) carried {
+// carriedOnSQL is carriedOnPgx for database/sql.
+func carriedOnSQL(ctx context.Context) carried {
 	if tx, ok := ctx.Value(sqlTxKey{}).(*handlerTx); ok {
 		return tx
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -29,8 +28,6 @@ type source interface {
 	// linked runs queries on one connection. It passes the connection's properties, and the backend
 	// process ID that the driver reports, or 0.
 	linked(ctx context.Context, run func(on session, link store.Link, process uint32) error) error
-	// carried is the transaction of the unit of work that ctx is in; nil outside.
-	carried(ctx context.Context) carried
 }
 
 // call is one statement of a pipeline.
@@ -55,37 +52,13 @@ func noteRow(there *bool) func(func(...any) error) error {
 // errEnough ends the rows of a call; the rest of them is dropped.
 var errEnough = errors.New("enough rows")
 
-// ledger is what [Store] and [SQLStore] share: everything but the unit of work.
-type ledger struct {
-	schema    string
-	sql       statements
-	source    source
-	gists     *gists
-	consumers *registry
-	lookups   *[1 + ringDays]lookup // by table: beside the ring, then its days
-	bell      *bell.Bell            // of the outbox
-	sagaBell  *bell.Bell
-	unrelayed *unrelayed
-	floors    *floors
-	roles     *roles
-	setbacks  *setbacks
-	largest   int // bytes of a message
-
-	nothingDistributed bool
-}
-
-func newLedger(config Config, from source) ledger {
-	return ledger{
-		schema: config.Schema, sql: newStatements(config.Schema), source: explained{from, config.Schema},
-		gists: new(gists), roles: new(roles), setbacks: new(setbacks), consumers: newRegistry(), lookups: newLookups(), bell: bell.New(), sagaBell: bell.New(), floors: &floors{every: wholeEvery, known: make(map[wantedSagas]floor)}, largest: config.MaxMessageBytes,
-		nothingDistributed: config.NothingDistributed, unrelayed: newUnrelayed(config.Logger),
-	}
-}
-
 type pgxSource struct {
 	pool *pgxpool.Pool
 	seen *timelines
 }
+
+// newPgxSource returns a source that has seen no server yet.
+func newPgxSource(pool *pgxpool.Pool) pgxSource { return pgxSource{pool, new(timelines)} }
 
 // acquire returns a connection, unless its server is known to be an old primary.
 func (s pgxSource) acquire(ctx context.Context) (*pgxpool.Conn, error) {

@@ -9,15 +9,15 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Some failures don't show whose fault they are: a COMMIT that took too long, statements that failed when they were
-// prepared together, a connection that was lost under the handler. They are not counted, but the store remembers the
-// claim, so that the next runs find out.
-
 // errTogether means that statements may have failed only because they shared a round trip.
 var errTogether = errors.New("statements that were sent together will be sent one by one")
 
 // errOwnFault means that the handler has cost its transaction the connection. That counts as an attempt.
 var errOwnFault = fmt.Errorf("%w, and the connection is closed", store.ErrAborted)
+
+// Some failures don't show whose fault they are: a COMMIT that took too long, statements that failed when they were
+// prepared together, a connection that was lost under the handler. They are not counted, but the store remembers the
+// claim, so that the next runs find out.
 
 // tooManyLosses is the number of runs in a row that must lose their connection before the message is blamed. Each of
 // them has taken its claim first, so the server worked in between.

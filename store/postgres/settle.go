@@ -22,12 +22,13 @@ SET status = CASE WHEN $3 = '' THEN 'COMPLETED' ELSE 'FAILED' END, failure_class
 WHERE claim_id = $1 AND lock_version = $2 AND status = 'PROCESSING'
 RETURNING set_config('idle_in_transaction_session_timeout', coalesce($13, current_setting('idle_in_transaction_session_timeout')), true)`
 
-func (l *ledger) settleArgs(lease store.RecordLease, ending store.Ending) ([]any, error) {
+// settleCall makes a record terminal. It returns a row if the lease was still held.
+func settleCall(s *recordStore, lease store.RecordLease, ending store.Ending) (call, error) {
 	if err := ending.Validate(lease.Consumer); err != nil {
-		return nil, fmt.Errorf("settle: %w", err)
+		return call{}, fmt.Errorf("settle: %w", err)
 	}
-	return append(append([]any{uuidOf(lease.ClaimID), lease.LockVersion, string(ending.Class), reasonText(ending.Reason), seconds(lease.Consumer.Retention)},
-		answerArgs(ending)...), limit(lease.IdleTimeout)), nil
+	args := []any{uuidOf(lease.ClaimID), lease.LockVersion, string(ending.Class), reasonText(ending.Reason), seconds(lease.Consumer.Retention)}
+	return call{sql: s.sql.settle, args: append(append(args, answerArgs(ending)...), limit(lease.IdleTimeout))}, nil
 }
 
 // answerArgs are an answer as columns, with how long it is kept.
@@ -47,15 +48,15 @@ func answerArgs(ending store.Ending) []any {
 
 // settle ends an intent.
 func (l *ledger) settle(ctx context.Context, lease store.RecordLease, ending store.Ending, write func(ctx context.Context) error, open opener) error {
-	args, err := l.settleArgs(lease, ending)
+	first, err := settleCall(&l.recordPart, lease, ending)
 	if err != nil {
 		return err
 	}
-	first, messages := step{l.sql.record.settle, args}, dedup.NamespacedID(dedup.GenerationID(lease.ClaimID, lease.Generation), lease.Namespace)
+	messages := dedup.NamespacedID(dedup.GenerationID(lease.ClaimID, lease.Generation), lease.Namespace)
 	if ending.Letter == nil && ending.Who == "" {
 		return l.changeWith(ctx, "settle", first, messages, open, write)
 	}
-	consumer, err := l.register(ctx, lease.Consumer)
+	consumer, err := l.db.register(ctx, lease.Consumer)
 	if err != nil {
 		return err
 	}
@@ -64,7 +65,8 @@ func (l *ledger) settle(ctx context.Context, lease store.RecordLease, ending sto
 			err = l.storeLetterIn(ctx, on, *ending.Letter, consumer.id)
 		}
 		if err == nil && ending.Who != "" {
-			_, err = on.exec(ctx, l.sql.record.note, noteArgs(lease, ending.Verb(), ending.Who, ending.Why))
+			note := noteCall(&l.recordPart, lease, ending.Verb(), ending.Who, ending.Why)
+			_, err = on.exec(ctx, note.sql, note.args)
 		}
 		if err != nil || write == nil {
 			return unavailable("settle", err)
@@ -75,7 +77,7 @@ func (l *ledger) settle(ctx context.Context, lease store.RecordLease, ending sto
 
 // opener begins a unit of work with a statement that changes a record, unless its writer has
 // lost it.
-type opener func(ctx context.Context, first step, messages dedup.ClaimID) (changed, error)
+type opener func(ctx context.Context, first call, messages dedup.ClaimID) (changed, error)
 
 type changed struct {
 	store.Unit
@@ -84,14 +86,14 @@ type changed struct {
 }
 
 // changeWith changes a record, and commits what write does with it.
-func (l *ledger) changeWith(ctx context.Context, doing string, first step, messages dedup.ClaimID, open opener, write func(ctx context.Context) error) error {
+func (l *ledger) changeWith(ctx context.Context, doing string, first call, messages dedup.ClaimID, open opener, write func(ctx context.Context) error) error {
 	if write == nil {
-		return l.ownerWrite(ctx, doing, first.sql, first.args...)
+		return ownerWrite(ctx, &l.recordPart, doing, first.sql, first.args...)
 	}
 	return l.changeIn(ctx, doing, first, messages, open, func(ctx context.Context, _ session) error { return write(ctx) })
 }
 
-func (l *ledger) changeIn(ctx context.Context, doing string, first step, messages dedup.ClaimID, open opener, write func(ctx context.Context, on session) error) error {
+func (l *ledger) changeIn(ctx context.Context, doing string, first call, messages dedup.ClaimID, open opener, write func(ctx context.Context, on session) error) error {
 	unit, err := open(ctx, first, messages)
 	if unit.Unit != nil {
 		defer func() { _ = unit.Rollback(ctx) }() // also when write panics; after a commit it does nothing
@@ -121,7 +123,7 @@ func (s *Store) SettleRecord(ctx context.Context, lease store.RecordLease, endin
 }
 
 // openChange sends BEGIN and the statement in one round trip.
-func (s *Store) openChange(ctx context.Context, first step, messages dedup.ClaimID) (changed, error) {
+func (s *Store) openChange(ctx context.Context, first call, messages dedup.ClaimID) (changed, error) {
 	owned := false
 	u, err := s.openUnit(ctx, messages, func(batch *pgx.Batch) {
 		call{first.sql, first.args, noteRow(&owned)}.queue(batch)
@@ -156,7 +158,7 @@ func (s *SQLStore) SettleRecord(ctx context.Context, lease store.RecordLease, en
 	return s.settle(ctx, lease, ending, write, s.openChange)
 }
 
-func (s *SQLStore) openChange(ctx context.Context, first step, messages dedup.ClaimID) (changed, error) {
+func (s *SQLStore) openChange(ctx context.Context, first call, messages dedup.ClaimID) (changed, error) {
 	tx, err := s.beginTx(ctx)
 	if err != nil {
 		return changed{}, err

@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -26,11 +27,11 @@ import (
 // one for each appended message.
 type SQLStore struct {
 	ledger
-	db *sql.DB
+	pool *sql.DB
 }
 
 // MaxUnits returns the connection limit of db; see [store.Limited].
-func (s *SQLStore) MaxUnits() int { return s.db.Stats().MaxOpenConnections }
+func (s *SQLStore) MaxUnits() int { return s.pool.Stats().MaxOpenConnections }
 
 var (
 	_ store.Inbox       = (*SQLStore)(nil)
@@ -59,9 +60,13 @@ func NewSQL(db *sql.DB, config Config) (*SQLStore, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open store: %w", err)
 	}
-	s := &SQLStore{ledger: newLedger(config, sqlSource{db}), db: db}
-	s.consumers.offer.Name = config.Namespace
-	return s, nil
+	return newSQLStore(db, config), nil
+}
+
+func newSQLStore(pool *sql.DB, config Config) *SQLStore {
+	s := &SQLStore{pool: pool}
+	s.open(config, sqlSource{pool}, carriedOnSQL, namespace.Offer{Name: config.Namespace})
+	return s
 }
 
 type sqlTxKey struct{}
@@ -151,7 +156,7 @@ func (s *SQLStore) Begin(ctx context.Context, claim store.Claim) (store.Unit, *s
 	case errors.Is(err, store.ErrFutureTime):
 		return nil, nil, errors.Join(fmt.Errorf("claim: %w", err), u.Rollback(ctx))
 	case err != nil:
-		return nil, nil, errors.Join(unavailable("claim", s.explain(err)), u.Rollback(ctx))
+		return nil, nil, errors.Join(unavailable("claim", s.db.explain(err)), u.Rollback(ctx))
 	case held == nil || claim.Consumer.Shadow:
 		return u, held, nil
 	}
@@ -165,8 +170,8 @@ func (s *SQLStore) Begin(ctx context.Context, claim store.Claim) (store.Unit, *s
 // beginUnit opens a consumer's unit on a connection that it can inspect and close. Like db.BeginTx, it passes over
 // idle connections that turn out to be broken.
 func (s *SQLStore) beginUnit(ctx context.Context, claim dedup.ClaimID, consumer *registered) (*sqlUnit, error) {
-	for left := s.db.Stats().Idle; ; left-- {
-		conn, err := s.db.Conn(ctx)
+	for left := s.pool.Stats().Idle; ; left-- {
+		conn, err := s.pool.Conn(ctx)
 		if err != nil {
 			return nil, unavailable("acquire connection", err)
 		}
@@ -185,7 +190,7 @@ func (s *SQLStore) beginUnit(ctx context.Context, claim dedup.ClaimID, consumer 
 
 // beginTx waits for a connection and BEGIN until ctx ends, then detaches the transaction from ctx.
 // Otherwise database/sql would roll back when ctx ends, possibly while the handler is running.
-func (s *SQLStore) beginTx(ctx context.Context) (*sql.Tx, error) { return beginOn(ctx, s.db) }
+func (s *SQLStore) beginTx(ctx context.Context) (*sql.Tx, error) { return beginOn(ctx, s.pool) }
 
 func beginOn(ctx context.Context, on interface {
 	BeginTx(ctx context.Context, options *sql.TxOptions) (*sql.Tx, error)
@@ -348,7 +353,7 @@ func (u *sqlUnit) Rollback(ctx context.Context) error {
 	err := u.tx.Rollback()
 	u.release()
 	if u.useless && u.conn == nil {
-		sqlSource{u.store.db}.closeReadOnly(ctx)
+		sqlSource{u.store.pool}.closeReadOnly(ctx)
 	}
 	if err == nil || errors.Is(err, sql.ErrTxDone) {
 		return nil

@@ -58,7 +58,7 @@ func (s *SQLStore) BeginBatch(ctx context.Context, claims []store.Claim) (store.
 	err = b.take(ctx, consumer.id, held)
 	if b.met(err); err != nil {
 		if _, one := errors.AsType[*store.ClaimError](err); !one {
-			err = unavailable("claim", s.explain(err))
+			err = unavailable("claim", s.db.explain(err))
 		}
 		return nil, nil, errors.Join(err, b.Rollback(ctx))
 	}

@@ -26,9 +26,9 @@ SELECT NOT (` + numberedHere + `)
   AND EXISTS (SELECT FROM pg_inherits WHERE inhparent = 'oncebox.outbox'::regclass AND pg_relation_size(inhrelid) > 0)
 FROM oncebox.outbox_origin AS origin`
 
-// Restored reports whether the outbox has messages and relays refuse it with [store.ErrRestored].
-func (l *ledger) Restored(ctx context.Context) (restored bool, err error) {
-	err = l.source.query(ctx, func(on session) error { return on.row(ctx, l.sql.bucket.refuses, nil, &restored) })
+// isRestored reports whether the outbox has messages and relays refuse it with [store.ErrRestored].
+func isRestored(ctx context.Context, s *relayStore) (restored bool, err error) {
+	err = s.db.query(ctx, func(on session) error { return on.row(ctx, s.sql.bucket.refuses, nil, &restored) })
 	return restored, unanswered("look at the outbox's origin", err)
 }
 
@@ -36,15 +36,15 @@ func (l *ledger) Restored(ctx context.Context) (restored bool, err error) {
 const maxLooks = 2 * slots
 
 // State returns the state of the outbox and its buckets; see [store.Operator].
-func (l *ledger) State(ctx context.Context) (state store.OutboxState, err error) {
+func (s *relayStore) State(ctx context.Context) (state store.OutboxState, err error) {
 	var cursors []store.Cursor
 	var beginnings []string
-	err = l.source.query(ctx, func(on session) error {
-		err := on.row(ctx, l.sql.parked.state, nil, &state.Parked, &state.Dead, &state.Delayed, &state.Relays, &state.Bytes)
+	err = s.db.query(ctx, func(on session) error {
+		err := on.row(ctx, s.sql.parked.state, nil, &state.Parked, &state.Dead, &state.Delayed, &state.Relays, &state.Bytes)
 		if err != nil {
 			return err
 		}
-		return on.rows(ctx, l.sql.bucket.states, nil, func(scan func(...any) error) error {
+		return on.rows(ctx, s.sql.bucket.states, nil, func(scan func(...any) error) error {
 			var one store.BucketState
 			var cursor store.Cursor
 			var ago float64
@@ -61,20 +61,20 @@ func (l *ledger) State(ctx context.Context) (state store.OutboxState, err error)
 	if err != nil {
 		return state, unanswered("look at outbox", err)
 	}
-	opening, err := l.Open(ctx, beginnings)
+	opening, err := s.Open(ctx, beginnings)
 	if err != nil {
 		return state, err
 	}
 	for i, cursor := range cursors {
 		oldest := time.Duration(0)
 		if !cursor.Between() { // what is left of the window that is being published
-			if oldest, err = l.oldest(ctx, cursor); err != nil {
+			if oldest, err = s.oldest(ctx, cursor); err != nil {
 				return state, err
 			}
 			cursor = cursor.Finish()
 		}
 		cursor.Last, cursor.Cur, cursor.High = opening.Starts[cursor.Prev], opening.Cur, opening.High
-		later, err := l.oldest(ctx, cursor)
+		later, err := s.oldest(ctx, cursor)
 		if err != nil {
 			return state, err
 		}
@@ -84,12 +84,12 @@ func (l *ledger) State(ctx context.Context) (state store.OutboxState, err error)
 }
 
 // oldest is the age of the first message after the cursor.
-func (l *ledger) oldest(ctx context.Context, cursor store.Cursor) (time.Duration, error) {
+func (s *relayStore) oldest(ctx context.Context, cursor store.Cursor) (time.Duration, error) {
 	for range maxLooks {
 		if cursor.Last >= cursor.High {
 			break
 		}
-		pages, err := l.Read(ctx, []store.Cursor{cursor}, store.Limit{Messages: 1, Bytes: 1})
+		pages, err := s.Read(ctx, []store.Cursor{cursor}, store.Limit{Messages: 1, Bytes: 1})
 		if err != nil {
 			return 0, err
 		}
@@ -99,4 +99,10 @@ func (l *ledger) oldest(ctx context.Context, cursor store.Cursor) (time.Duration
 		cursor.Last = pages[0].Through
 	}
 	return 0, nil
+}
+
+// anyAlive reports whether a relay holds a lease.
+func anyAlive(ctx context.Context, s *relayStore) (found bool, err error) {
+	err = s.db.query(ctx, func(on session) error { return on.row(ctx, s.sql.anyRelay, nil, &found) })
+	return found, err
 }

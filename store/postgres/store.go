@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -18,8 +17,8 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// DefaultSchema is where the tables live unless another schema is named.
-const DefaultSchema = "oncebox"
+// DefaultSchema, "oncebox", is where the tables live unless another schema is named.
+const DefaultSchema = defaultSchema
 
 // defaultEndTimeout is long enough for a COMMIT, and short enough for a shutdown.
 const defaultEndTimeout = 10 * time.Second
@@ -95,7 +94,7 @@ type Store struct {
 	// of work must then acquire its own connection.
 	hooked bool
 
-	catalog atomic.Pointer[catalog] // nil until a batch has asked for it
+	catalogs catalogs // empty until a batch has asked
 }
 
 // MaxUnits returns the size of the pool; see [store.Limited].
@@ -132,16 +131,14 @@ func New(pool *pgxpool.Pool, config Config) (*Store, error) {
 	}
 	hooks := pool.Config()
 	old := hooks.BeforeAcquire //lint:ignore SA1019 programs may still use it
-	from := pgxSource{pool, new(timelines)}
 	s := &Store{
-		ledger: newLedger(config, from),
 		pool:   pool,
-		from:   from,
+		from:   newPgxSource(pool),
 		end:    deadline.New(config.EndTimeout, errEndTimeout),
 		hooked: hooks.PrepareConn != nil || old != nil || hooks.AfterRelease != nil,
 	}
 	offer := namespace.Of(pool)
-	s.consumers.offer = namespace.Offer{Name: cmp.Or(config.Namespace, offer.Name), Tell: offer.Tell}
+	s.open(config, s.from, carriedOnPgx, namespace.Offer{Name: cmp.Or(config.Namespace, offer.Name), Tell: offer.Tell})
 	return s, nil
 }
 
@@ -150,6 +147,6 @@ func (l *ledger) Classify(err error) dedup.Class { return classify(err) }
 
 // Now returns the database's current time.
 func (l *ledger) Now(ctx context.Context) (now time.Time, err error) {
-	err = l.source.query(ctx, func(s session) error { return s.row(ctx, l.sql.now, nil, &now) })
+	err = l.db.query(ctx, func(s session) error { return s.row(ctx, l.sql.now, nil, &now) })
 	return now, unavailable("read clock", err)
 }

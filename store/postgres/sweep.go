@@ -77,18 +77,18 @@ WHERE part = $1`
 )
 
 // Sweep deletes the next chunk of expired rows in order.Part; see [store.Sweeping].
-func (l *ledger) Sweep(ctx context.Context, order store.SweepOrder) (done store.Swept, err error) {
+func (s *sweepStore) Sweep(ctx context.Context, order store.SweepOrder) (done store.Swept, err error) {
 	if err := order.Validate(); err != nil {
 		return done, fmt.Errorf("sweep: %w", err)
 	}
 	if order.Dry {
-		done.Removed, err = l.countDoomed(ctx, order)
+		done.Removed, err = s.countDoomed(ctx, order)
 		done.Done = true
 		return done, unavailable("sweep", err)
 	}
-	err = l.source.pipeline(ctx, setClock(order), call{sql: l.sql.sweep.repair}, call{sql: l.sql.sweep.raise, args: []any{seconds(order.Outage)}})
+	err = s.db.pipeline(ctx, setClock(order), call{sql: s.sql.repair}, call{sql: s.sql.raise, args: []any{seconds(order.Outage)}})
 	if err == nil {
-		err = l.source.transaction(ctx, func(on session) error { return l.sweepPiece(ctx, on, order, &done) })
+		err = s.db.transaction(ctx, func(on session) error { return s.sweepPiece(ctx, on, order, &done) })
 	}
 	switch sqlState(err) {
 	case lockNotAvailable, deadlockDetected:
@@ -97,14 +97,14 @@ func (l *ledger) Sweep(ctx context.Context, order store.SweepOrder) (done store.
 	return done, unavailable("sweep", err)
 }
 
-func (l *ledger) sweepPiece(ctx context.Context, on session, order store.SweepOrder, done *store.Swept) error {
+func (s *sweepStore) sweepPiece(ctx context.Context, on session, order store.SweepOrder, done *store.Swept) error {
 	var position int64
 	var set string
 	clock := setClock(order)
 	if err := on.row(ctx, clock.sql, clock.args, &set); err != nil {
 		return err
 	}
-	err := on.row(ctx, l.sql.sweep.lockPart, []any{string(order.Part)}, &position, &set, &set, &set)
+	err := on.row(ctx, s.sql.lockPart, []any{string(order.Part)}, &position, &set, &set, &set)
 	if errors.Is(err, errNoRows) {
 		done.Busy = true
 		return nil
@@ -114,34 +114,34 @@ func (l *ledger) sweepPiece(ctx context.Context, on session, order store.SweepOr
 	}
 	if order.Part == store.SweepDays {
 		due := false
-		if err := on.row(ctx, l.sql.sweep.daysDue, nil, &due); err != nil || !due {
+		if err := on.row(ctx, s.sql.daysDue, nil, &due); err != nil || !due {
 			done.Done = err == nil // done_at is unchanged
 			return err
 		}
 	}
-	next, err := l.sweepFrom(ctx, on, order, position, done)
+	next, err := s.sweepFrom(ctx, on, order, position, done)
 	if err != nil {
 		return err
 	}
 	done.Done = next == 0
-	_, err = on.exec(ctx, l.sql.sweep.savePart, []any{string(order.Part), next, done.Removed, done.Done})
+	_, err = on.exec(ctx, s.sql.savePart, []any{string(order.Part), next, done.Removed, done.Done})
 	return err
 }
 
 // sweepFrom sweeps one chunk, and returns the next position, or 0 when the part is finished.
-func (l *ledger) sweepFrom(ctx context.Context, on session, order store.SweepOrder, position int64, done *store.Swept) (next int64, err error) {
+func (s *sweepStore) sweepFrom(ctx context.Context, on session, order store.SweepOrder, position int64, done *store.Swept) (next int64, err error) {
 	switch order.Part {
 	case store.SweepDays:
-		return l.sweepDay(ctx, on, position, done)
+		return s.sweepDay(ctx, on, position, done)
 	case store.SweepRecords, store.SweepRemains:
-		return l.sweepUpTo(ctx, on, order, done)
+		return s.sweepUpTo(ctx, on, order, done)
 	}
-	return l.sweepBlocks(ctx, on, order, position, done)
+	return s.sweepBlocks(ctx, on, order, position, done)
 }
 
 // sweepUpTo deletes up to order.Rows rows from each table. The part is finished when all had fewer.
-func (l *ledger) sweepUpTo(ctx context.Context, on session, order store.SweepOrder, done *store.Swept) (next int64, err error) {
-	for _, one := range l.sql.sweep.parts[order.Part] {
+func (s *sweepStore) sweepUpTo(ctx context.Context, on session, order store.SweepOrder, done *store.Swept) (next int64, err error) {
+	for _, one := range s.sql.parts[order.Part] {
 		var removed int64
 		if err := on.row(ctx, one.delete, []any{order.Rows, seconds(order.Tombstones)}, &removed); err != nil {
 			return 0, err
@@ -177,7 +177,7 @@ func (s *SQLStore) Forgotten(ctx context.Context, consumer store.Consumer) (time
 func (s *Store) cutoffs(ctx context.Context, consumer store.Consumer) (until cutoffs, err error) {
 	tx, ok := ctx.Value(txKey{}).(*managedTx)
 	if !ok {
-		err = s.source.query(ctx, func(on session) error {
+		err = s.db.query(ctx, func(on session) error {
 			until, err = s.forgotten(ctx, on, consumer)
 			return err
 		})
@@ -195,12 +195,12 @@ func (s *SQLStore) cutoffs(ctx context.Context, consumer store.Consumer) (cutoff
 	if tx, ok := ctx.Value(sqlTxKey{}).(*handlerTx); ok {
 		return s.forgotten(ctx, sqlSession{tx.Tx}, consumer)
 	}
-	return s.forgotten(ctx, sqlSession{s.db}, consumer)
+	return s.forgotten(ctx, sqlSession{s.pool}, consumer)
 }
 
 func (l *ledger) forgotten(ctx context.Context, on session, consumer store.Consumer) (cutoffs, error) {
 	var forgotten, distrusted *time.Time
-	err := on.row(ctx, l.sql.sweep.forgotten, []any{consumer.Name, consumer.Shadow}, &forgotten, &distrusted)
+	err := on.row(ctx, l.sql.forgotten, []any{consumer.Name, consumer.Shadow}, &forgotten, &distrusted)
 	if errors.Is(err, errNoRows) {
 		return cutoffs{}, nil
 	}

@@ -18,13 +18,13 @@ const tableBlocks = `SELECT pg_relation_size('oncebox.swept_table') / current_se
 
 // sweepBlocks goes through the next blocks of a table. What is written to blocks that it has passed is
 // too young to be forgotten, or waits for the next time.
-func (l *ledger) sweepBlocks(ctx context.Context, on session, order store.SweepOrder, position int64, done *store.Swept) (next int64, err error) {
+func (s *sweepStore) sweepBlocks(ctx context.Context, on session, order store.SweepOrder, position int64, done *store.Swept) (next int64, err error) {
 	var blocks int64
-	if err := on.row(ctx, l.sql.sweep.blocks[order.Part], nil, &blocks); err != nil {
+	if err := on.row(ctx, s.sql.blocks[order.Part], nil, &blocks); err != nil {
 		return 0, err
 	}
 	next = position + max(1, int64(order.Rows/rowsOfBlock[order.Part]))
-	err = on.row(ctx, l.sql.sweep.parts[order.Part][0].delete, []any{fmt.Sprintf("(%d,0)", position), fmt.Sprintf("(%d,0)", next)}, &done.Removed)
+	err = on.row(ctx, s.sql.parts[order.Part][0].delete, []any{fmt.Sprintf("(%d,0)", position), fmt.Sprintf("(%d,0)", next)}, &done.Removed)
 	if next >= blocks {
 		next = 0
 	}

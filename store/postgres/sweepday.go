@@ -58,15 +58,15 @@ WHERE part = 'days'`
 //
 // Invariant: expiry is checked while writers are locked out. The table's day may come round again at
 // that moment, and a claim committed after the check would be lost.
-func (l *ledger) sweepDay(ctx context.Context, on session, position int64, done *store.Swept) (next int64, err error) {
+func (s *sweepStore) sweepDay(ctx context.Context, on session, position int64, done *store.Swept) (next int64, err error) {
 	for day := position; day < ringDays; day++ {
-		sql := &l.sql.sweep.day[day]
+		sql := &s.sql.day[day]
 		begun, err := sql.hasBegun(ctx, on, sql.now)
 		if err != nil {
 			return 0, err
 		}
 		if begun {
-			empty, err := l.emptying(ctx, on, "inbox_day_"+strconv.FormatInt(day, 10))
+			empty, err := s.db.emptying(ctx, on, "inbox_day_"+strconv.FormatInt(day, 10))
 			if err == nil {
 				done.Removed, err = sql.sweep(ctx, on, empty)
 			}

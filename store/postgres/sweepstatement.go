@@ -10,7 +10,7 @@ import (
 
 // sweepStatements are those of a sweeper.
 type sweepStatements struct {
-	repair, raise, lockPart, savePart, forgotten, daysDue string
+	repair, raise, lockPart, savePart, daysDue string
 
 	blocks map[store.SweepPart]string
 	parts  map[store.SweepPart][]sweeping
@@ -40,7 +40,7 @@ func newSweepStatements(in func(string) string) sweepStatements {
 	}
 	blocks := func(table string) string { return in(strings.ReplaceAll(tableBlocks, "swept_table", table)) }
 	ready := sweepStatements{
-		repair: in(mendForgotten), raise: in(outage(raiseForgotten)), lockPart: in(lockPart), savePart: in(savePart), forgotten: in(readForgotten), daysDue: in(daysDue),
+		repair: in(mendForgotten), raise: in(outage(raiseForgotten)), lockPart: in(lockPart), savePart: in(savePart), daysDue: in(daysDue),
 		blocks: map[store.SweepPart]string{
 			store.SweepClaims: blocks("inbox"), store.SweepAnswers: blocks("idempotency_store"), store.SweepSagas: blocks("saga"),
 		},
@@ -72,14 +72,14 @@ func newSweepStatements(in func(string) string) sweepStatements {
 }
 
 // countDoomed counts what a sweeper would forget of a part, if it came now.
-func (l *ledger) countDoomed(ctx context.Context, order store.SweepOrder) (doomed int64, err error) {
-	err = l.source.transaction(ctx, func(on session) error {
+func (s *sweepStore) countDoomed(ctx context.Context, order store.SweepOrder) (doomed int64, err error) {
+	err = s.db.transaction(ctx, func(on session) error {
 		var set string
 		clock := setClock(order)
 		if err := on.row(ctx, clock.sql, clock.args, &set); err != nil {
 			return err
 		}
-		for _, one := range l.sql.sweep.parts[order.Part] {
+		for _, one := range s.sql.parts[order.Part] {
 			var found int64
 			if err := on.row(ctx, one.count, []any{seconds(order.Outage), seconds(order.Tombstones)}, &found); err != nil {
 				return err
@@ -89,8 +89,8 @@ func (l *ledger) countDoomed(ctx context.Context, order store.SweepOrder) (doome
 		if order.Part != store.SweepDays {
 			return nil
 		}
-		for day := range l.sql.sweep.day {
-			sql := &l.sql.sweep.day[day]
+		for day := range s.sql.day {
+			sql := &s.sql.day[day]
 			over, rows, _, err := sql.isOver(ctx, on, sql.then, seconds(order.Outage))
 			if err != nil {
 				return err
@@ -102,4 +102,10 @@ func (l *ledger) countDoomed(ctx context.Context, order store.SweepOrder) (doome
 		return nil
 	})
 	return doomed, err
+}
+
+// sweepTexts returns the statement with which a sweeper begins, and the first that deletes of a part, for tests that look at
+// their plans and locks.
+func sweepTexts(s *sweepStore, part store.SweepPart) (begin, deletes string) {
+	return s.sql.lockPart, s.sql.parts[part][0].delete
 }

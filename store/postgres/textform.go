@@ -88,6 +88,9 @@ func unescapeBytea(text string) ([]byte, error) {
 	return plain, nil
 }
 
+// errUnsafeDatabase means that the store refuses to use a database.
+var errUnsafeDatabase = errors.New("database is refused")
+
 // sampleRow is of all types whose form depends on settings.
 const (
 	sampleRow   = `SELECT clock_timestamp(), '\x5c00ff'::bytea`
@@ -107,5 +110,5 @@ func refuseForms(ctx context.Context, on session) error {
 		return err
 	}
 	return fmt.Errorf("%w: the driver can't read its answers in text, with DateStyle = '%s' and bytea_output = '%s': "+
-		"use ALTER ROLE … SET DateStyle = 'ISO' and … SET bytea_output = 'hex'", ErrUnsafeDatabase, dates, bytes)
+		"use ALTER ROLE … SET DateStyle = 'ISO' and … SET bytea_output = 'hex'", errUnsafeDatabase, dates, bytes)
 }

@@ -23,7 +23,6 @@ FROM oncebox.outbox_id`
 
 // Statements that compact the cursor table. They hold or wait for a lock only for milliseconds.
 const (
-	lockTimeout    = `SELECT set_config('lock_timeout', '50ms', true)`
 	lockCursors    = `LOCK TABLE oncebox.outbox_cursor IN ACCESS EXCLUSIVE MODE`
 	keepCursors    = `SELECT set_config('oncebox_cursor.kept', jsonb_agg(to_jsonb(position))::text, true) FROM oncebox.outbox_position AS position`
 	restoreCursors = `
@@ -32,17 +31,17 @@ SELECT kept.* FROM jsonb_populate_recordset(NULL::oncebox.outbox_cursor, current
 )
 
 // forgetCursors empties the table of cursors but for the last ones.
-func (l *ledger) forgetCursors(ctx context.Context) error {
-	sql := l.sql.window
+func (s *relayStore) forgetCursors(ctx context.Context) error {
+	sql := s.sql.window
 	var empty string
-	err := l.source.query(ctx, func(on session) (err error) {
-		empty, err = l.emptying(ctx, on, "outbox_cursor")
+	err := s.db.query(ctx, func(on session) (err error) {
+		empty, err = s.db.emptying(ctx, on, "outbox_cursor")
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	err = l.source.pipeline(ctx,
+	err = s.db.pipeline(ctx,
 		call{sql: lockTimeout, each: skipRow}, call{sql: sql.lockCursors}, call{sql: sql.keep, each: skipRow},
 		call{sql: empty}, call{sql: sql.restore})
 	if sqlState(err) == lockNotAvailable {
@@ -69,20 +68,20 @@ SELECT NOT EXISTS (
 
 // Tidy records the position of the message sequence, deletes old cursors and empties fully published
 // slots (outbox tables); see [store.Outbox].
-func (l *ledger) Tidy(ctx context.Context) (done store.Tidied, err error) {
-	err = l.source.pipeline(ctx,
-		call{sql: l.sql.window.ticked, each: skipRow}, call{sql: l.sql.window.tick}, call{sql: l.sql.window.forgetTicks})
+func (s *relayStore) Tidy(ctx context.Context) (done store.Tidied, err error) {
+	err = s.db.pipeline(ctx,
+		call{sql: s.sql.window.ticked, each: skipRow}, call{sql: s.sql.window.tick}, call{sql: s.sql.window.forgetTicks})
 	if err != nil {
 		return done, unavailable("note a tick", err)
 	}
 	var used []int
 	var current int
 	var many bool
-	err = l.source.query(ctx, func(on session) error {
-		if err := on.row(ctx, l.sql.window.current, nil, &current, &many); err != nil {
+	err = s.db.query(ctx, func(on session) error {
+		if err := on.row(ctx, s.sql.window.current, nil, &current, &many); err != nil {
 			return err
 		}
-		return on.rows(ctx, l.sql.window.used, nil, func(scan func(...any) error) error {
+		return on.rows(ctx, s.sql.window.used, nil, func(scan func(...any) error) error {
 			var name string
 			if err := scan(&name); err != nil {
 				return err
@@ -96,7 +95,7 @@ func (l *ledger) Tidy(ctx context.Context) (done store.Tidied, err error) {
 		return done, unavailable("look for full slots", err)
 	}
 	if many {
-		if err := l.forgetCursors(ctx); err != nil {
+		if err := s.forgetCursors(ctx); err != nil {
 			return done, unavailable("forget old cursors", err)
 		}
 	}
@@ -105,7 +104,7 @@ func (l *ledger) Tidy(ctx context.Context) (done store.Tidied, err error) {
 			continue
 		}
 		done.Full++
-		emptied, err := l.empty(ctx, slot)
+		emptied, err := s.empty(ctx, slot)
 		if err != nil {
 			return done, unavailable("empty slot", err)
 		}
@@ -120,15 +119,15 @@ func (l *ledger) Tidy(ctx context.Context) (done store.Tidied, err error) {
 //
 // Invariant: the check is repeated under the lock. A running transaction's writes are invisible to the first
 // check, but prevent the lock until it ends. Writes after the lock are kept, and found like any other message.
-func (l *ledger) empty(ctx context.Context, slot int) (emptied bool, err error) {
-	sql := l.sql.slot[slot]
-	err = l.source.query(ctx, func(on session) error { return on.row(ctx, sql.passed, nil, &emptied) })
+func (s *relayStore) empty(ctx context.Context, slot int) (emptied bool, err error) {
+	sql := s.sql.slot[slot]
+	err = s.db.query(ctx, func(on session) error { return on.row(ctx, sql.passed, nil, &emptied) })
 	if err != nil || !emptied {
 		return false, err
 	}
 	emptied = false
-	err = l.source.transaction(ctx, func(on session) error {
-		empty, err := l.emptying(ctx, on, "outbox_slot_"+strconv.Itoa(slot))
+	err = s.db.transaction(ctx, func(on session) error {
+		empty, err := s.db.emptying(ctx, on, "outbox_slot_"+strconv.Itoa(slot))
 		if err != nil {
 			return err
 		}

@@ -50,17 +50,17 @@ FROM (` + strings.Join(parts, "\nUNION ALL\n") + `) AS entry` + page
 const ofConsumer = `consumer IN (SELECT id FROM oncebox.consumer WHERE name = ?)`
 
 // Trail returns entries of the audit trail, newest first; see [store.Auditing].
-func (l *ledger) Trail(ctx context.Context, which store.TrailQuery, limit int) (entries []store.TrailEntry, err error) {
+func (s *adminStore) Trail(ctx context.Context, which store.TrailQuery, limit int) (entries []store.TrailEntry, err error) {
 	if limit < 1 || limit > maxListed {
 		return nil, fmt.Errorf("list trail: limit: %d is not from 1 to %d", limit, maxListed)
 	}
 	only := filter{args: []any{limit}}
 	only.and(which.About != "", `about = ?`, string(which.About))
 	only.and(!which.ClaimID.IsZero(), `claim = ?`, uuidOf(which.ClaimID))
-	only.and(which.Consumer != "", l.sql.repair.ofConsumer, which.Consumer)
+	only.and(which.Consumer != "", s.sql.repair.ofConsumer, which.Consumer)
 	only.and(which.Who != "", `who = ?`, which.Who)
 	only.and(!which.Before.IsZero(), `at <= ? AND (at < ? OR id COLLATE "C" < ?)`, which.Before, which.Before, which.BeforeID)
-	err = l.source.pipeline(ctx, call{sql: watchSettings, each: skipRow}, call{only.into(l.sql.repair.trail), only.args, func(scan func(...any) error) error {
+	err = s.db.pipeline(ctx, call{sql: watchSettings, each: skipRow}, call{only.into(s.sql.repair.trail), only.args, func(scan func(...any) error) error {
 		var e store.TrailEntry
 		var claim, letter pgtype.UUID
 		err := scan(&e.At, &e.ID, (*string)(&e.About), &e.Consumer, &claim, &letter, &e.Number, &e.Verb, &e.Who, &e.Why, &e.Detail)
@@ -80,14 +80,14 @@ ORDER BY shadow
 LIMIT 1`
 
 // NoteReveal records in the audit trail that data was shown to an operator; see [store.Auditing].
-func (l *ledger) NoteReveal(ctx context.Context, reveal store.Reveal) error {
+func (s *adminStore) NoteReveal(ctx context.Context, reveal store.Reveal) error {
 	if err := (store.Order{Who: reveal.Who, Why: reveal.Why}).Validate(); err != nil {
 		return fmt.Errorf("note reveal: %w", err)
 	}
 	orNull := func(id [16]byte) pgtype.UUID { return pgtype.UUID{Bytes: id, Valid: id != [16]byte{}} }
 	var noted int64
-	err := l.source.transaction(ctx, func(on session) (err error) {
-		noted, err = on.exec(ctx, l.sql.repair.reveal, []any{reveal.Consumer, orNull(reveal.ClaimID), orNull(reveal.Letter), store.VerbReveal, reveal.Who, reveal.Why})
+	err := s.db.transaction(ctx, func(on session) (err error) {
+		noted, err = on.exec(ctx, s.sql.repair.reveal, []any{reveal.Consumer, orNull(reveal.ClaimID), orNull(reveal.Letter), store.VerbReveal, reveal.Who, reveal.Why})
 		return err
 	})
 	if err == nil && noted == 0 {

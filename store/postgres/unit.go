@@ -41,7 +41,7 @@ func (u *unit) met(err error) { u.useless = u.useless || useless(err) }
 
 // begin gives each claim the transaction.
 func (u *unit) begin(inner pgx.Tx, claims ...dedup.ClaimID) {
-	session, _ := u.conn.Conn().PgConn().CustomData()[defaultsKey].(defaults)
+	session := lastDefaults(u.conn.Conn())
 	u.inner, u.shared.gists, u.shared.roles.watched = inner, u.store.gists, session.roleFunctions || u.store.roles.unseen.Load() > 0
 	u.shared.setbacks = u.store.setbacks
 	u.shared.handlers = make([]managedTx, len(claims))

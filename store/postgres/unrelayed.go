@@ -49,11 +49,14 @@ func (l *ledger) lookForRelay() {
 	ctx, cancel := context.WithTimeout(context.Background(), lookForRelayTimeout)
 	defer cancel()
 	u, found := l.unrelayed, l.bell.Heard() // a relay of this process logs its own troubles
-	if !found && l.source.query(ctx, func(on session) error { return on.row(ctx, l.sql.anyRelay, nil, &found) }) != nil {
-		return // those who use the database report its failures
+	if !found {
+		var err error
+		if found, err = anyAlive(ctx, &l.relayPart); err != nil {
+			return // those who use the database report its failures
+		}
 	}
 	if before := u.warned.Swap(!found); !found && !before {
 		cmp.Or(u.logger, slog.Default()).WarnContext(ctx, "outbox: messages are appended, but no relay is alive to publish them",
-			"schema", l.schema, "next", "run outbox.NewRelay in one of your processes; the messages wait until then")
+			"schema", l.db.schema, "next", "run outbox.NewRelay in one of your processes; the messages wait until then")
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
@@ -12,7 +13,7 @@ import (
 
 // ErrUnsafeDatabase means that the store refuses to use a database, because it can't reliably detect duplicates or its
 // results can't be parsed. The error text gives the reason. Until it is fixed, no message is handled or dead-lettered.
-var ErrUnsafeDatabase = errors.New("database is refused")
+var ErrUnsafeDatabase = errUnsafeDatabase
 
 var (
 	errTakenTwice  = errors.New("it lets the same claim be taken twice; is the primary key of inbox missing?")
@@ -29,13 +30,20 @@ SELECT EXISTS (SELECT FROM pg_catalog.pg_dist_local_group WHERE groupid = 0)
    AND EXISTS (SELECT FROM pg_catalog.pg_dist_node WHERE groupid <> 0)`
 )
 
+// vetting is what vet has found out.
+type vetting struct {
+	passed atomic.Bool
+	room   atomic.Int32 // see MaxBatch; 0 until the database has passed
+	narrow atomic.Bool  // see refusesCharacters
+}
+
 // errVetted rolls back the transaction of a successful check.
 var errVetted = errors.New("database is well")
 
 // vet refuses a database that can't recognise a duplicate. It takes one claim twice, in a transaction that
 // is rolled back, and does so until the database has passed once.
 func (l *ledger) vet(ctx context.Context, consumer int16) error {
-	if l.consumers.vetted.Load() {
+	if l.vetting.passed.Load() {
 		return nil
 	}
 	var claim dedup.ClaimID
@@ -43,7 +51,7 @@ func (l *ledger) vet(ctx context.Context, consumer int16) error {
 	var role string
 	var narrow bool
 	_, _ = rand.Read(claim[:]) // it never fails
-	err := l.source.transaction(ctx, func(on session) error {
+	err := l.db.transaction(ctx, func(on session) error {
 		if err := l.refuseWorkers(ctx, on); err != nil {
 			return err
 		}
@@ -72,10 +80,10 @@ func (l *ledger) vet(ctx context.Context, consumer int16) error {
 	})
 	switch {
 	case errors.Is(err, errVetted):
-		l.consumers.room.Store(room)
-		l.consumers.narrow.Store(narrow)
+		l.vetting.room.Store(room)
+		l.vetting.narrow.Store(narrow)
 		l.roles.own.Store(&role)
-		l.consumers.vetted.Store(true)
+		l.vetting.passed.Store(true)
 		return nil
 	case sqlState(err) == insufficientPrivilege:
 		return nil // a role that may take no claims is stopped by its first one

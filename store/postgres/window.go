@@ -51,10 +51,10 @@ LEFT JOIN LATERAL (
 ) AS asked ON true`
 
 // Open takes the snapshot that ends the next window; see [store.Outbox].
-func (l *ledger) Open(ctx context.Context, beginnings []string) (store.Opening, error) {
+func (s *relayStore) Open(ctx context.Context, beginnings []string) (store.Opening, error) {
 	opening := store.Opening{Starts: make(map[string]int64, len(beginnings))}
-	err := l.source.query(ctx, func(on session) error {
-		return on.rows(ctx, l.sql.window.open, []any{strings.Join(beginnings, " ")}, func(scan func(...any) error) error {
+	err := s.db.query(ctx, func(on session) error {
+		return on.rows(ctx, s.sql.window.open, []any{strings.Join(beginnings, " ")}, func(scan func(...any) error) error {
 			var beginning string
 			var start int64
 			err := scan(&opening.Cur, &opening.High, &opening.Incarnation, &opening.Due, &beginning, &start)
@@ -122,12 +122,12 @@ RETURNING 1`
 
 // MoveDue moves due delayed messages into the outbox; see [store.Outbox]. Deleting them assigns the
 // transaction ID before their message numbers are drawn.
-func (l *ledger) MoveDue(ctx context.Context, limit int) (moved int, err error) {
+func (s *relayStore) MoveDue(ctx context.Context, limit int) (moved int, err error) {
 	if limit < 1 {
 		return 0, fmt.Errorf("move delayed messages: limit: %d is less than 1", limit)
 	}
-	err = l.source.pipeline(ctx, call{
-		sql: l.sql.window.moveDue, args: []any{orderingLock(l.schema, "delayed messages"), limit},
+	err = s.db.pipeline(ctx, call{
+		sql: s.sql.window.moveDue, args: []any{orderingLock(s.db.schema, "delayed messages"), limit},
 		each: func(func(...any) error) error { moved++; return nil },
 	})
 	return moved, unavailable("move delayed messages", err)

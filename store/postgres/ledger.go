@@ -1,0 +1,59 @@
+package postgres
+
+import (
+	"context"
+
+	"github.com/oncebox/oncebox/internal/bell"
+	"github.com/oncebox/oncebox/internal/namespace"
+)
+
+// The parts are embedded under these names, so that their methods are promoted and their fields are not exported.
+//
+// Invariant: an exported method of a part is a method of [Store] and [SQLStore], for ever. Whatever else this package
+// needs of a part is a function.
+type (
+	relayPart  = relayStore
+	recordPart = recordStore
+	sagaPart   = sagaStore
+	sweepPart  = sweepStore
+	adminPart  = adminStore
+)
+
+// ledger is what [Store] and [SQLStore] share: everything but the unit of work.
+type ledger struct {
+	relayPart
+	recordPart
+	sagaPart
+	sweepPart
+	adminPart
+
+	db  *database
+	sql statements
+	// carried returns the transaction of the unit of work that ctx is in; nil outside.
+	carried func(ctx context.Context) carried
+
+	gists     *gists
+	lookups   *[1 + ringDays]lookup // by table: beside the ring, then its days
+	bell      *bell.Bell            // of the outbox
+	sagaBell  *bell.Bell
+	unrelayed *unrelayed
+	roles     *roles
+	setbacks  *setbacks
+	vetting   vetting
+
+	nothingDistributed bool
+}
+
+// open fills the ledger in place, since the database and the parts call back.
+func (l *ledger) open(config Config, from source, carried func(context.Context) carried, offer namespace.Offer) {
+	l.db = newDatabase(from, config.Schema, config.MaxMessageBytes, offer, l.vet)
+	l.sql, l.carried, l.nothingDistributed = newStatements(l.db.in), carried, config.NothingDistributed
+	l.gists, l.lookups, l.roles, l.setbacks = new(gists), newLookups(), new(roles), new(setbacks)
+	l.bell, l.sagaBell, l.unrelayed = bell.New(), bell.New(), newUnrelayed(config.Logger)
+
+	l.relayPart = newRelayStore(l.db)
+	l.recordPart = newRecordStore(l.db)
+	l.sagaPart = newSagaStore(l.db, wholeEvery)
+	l.sweepPart = newSweepStore(l.db)
+	l.adminPart = newAdminStore(l.db, &l.recordPart, redriveOutbox{append: l.appendOn, wake: l.Wake})
+}

@@ -1,0 +1,44 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/oncebox/oncebox/store"
+)
+
+// ErrPromotion means that the server's promotion time is unknown: it was never promoted, or has restarted since.
+var ErrPromotion = errPromotion
+
+// ErrRelaysRun means that an outbox can't be reset while relays publish it.
+var ErrRelaysRun = errRelaysRun
+
+// SplitOutbox gives the outbox of a promoted copy its own identity, for when the old primary stays in service. With a
+// shared identity, their relays would fence each other. Messages pending at the promotion are dropped, since the old
+// primary publishes them; messages written to the copy since then are published. Stop all relays of the copy first.
+//
+// If promoted is zero, SplitOutbox asks the server, which remembers its promotion until it restarts,
+// and returns [ErrPromotion] if the time is unknown. In that case, pass a time between the last write
+// replicated from the old primary and the first write to the copy.
+func (l *ledger) SplitOutbox(ctx context.Context, order store.Order, promoted time.Time) error {
+	return splitOutbox(ctx, &l.relayPart, order, promoted)
+}
+
+// Restored reports whether the outbox has messages and relays refuse it with [store.ErrRestored].
+func (l *ledger) Restored(ctx context.Context) (restored bool, err error) {
+	return isRestored(ctx, &l.relayPart)
+}
+
+// Grants returns the GRANT statements that give role exactly the privileges needed for uses. Each is one line, to
+// be run by the owner of the tables or an administrator. Names are quoted, so role may have any name. schema is as
+// in [Config]. Without uses, it covers a program that is service, relay and sweeper in one.
+//
+// Tables added by a later release need their own grants, so generate the statements again after upgrading.
+func Grants(schema, role string, uses ...store.Use) ([]string, error) {
+	config, err := Config{Schema: schema}.withDefaults()
+	if err != nil {
+		return nil, fmt.Errorf("print grants: %w", err)
+	}
+	return grantStatements(config.Schema, role, uses...)
+}

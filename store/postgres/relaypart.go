@@ -1,0 +1,34 @@
+package postgres
+
+import (
+	"strconv"
+	"strings"
+)
+
+// relayStore is the outbox as relays and operators see it. Its exported methods are public: package postgres embeds it.
+type relayStore struct {
+	db  *database
+	sql relayStatements
+}
+
+// relayStatements have the schema put in. Each text is a constant above the method that runs it.
+type relayStatements struct {
+	bucket   bucketStatements
+	window   windowStatements
+	slot     [slots]slotStatements
+	parked   parkedStatements
+	anyRelay string
+}
+
+// newRelayStore returns the outbox of a database.
+func newRelayStore(on *database) relayStore {
+	ready := relayStatements{
+		bucket: newBucketStatements(on.in), window: newWindowStatements(on.in), parked: newParkedStatements(on.in), anyRelay: on.in(anyRelay),
+	}
+	for slot := range ready.slot {
+		ready.slot[slot] = newSlotStatements(func(text string) string {
+			return on.in(strings.ReplaceAll(text, "outbox_slot", "outbox_slot_"+strconv.Itoa(slot)))
+		})
+	}
+	return relayStore{db: on, sql: ready}
+}
