@@ -4,11 +4,12 @@ import (
 	"context"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // adminStore is what operators see and repair. Its exported methods are public: package postgres embeds it.
 type adminStore struct {
-	db      *database
+	db      *db.DB
 	sql     adminStatements
 	records *recordStore
 	outbox  redriveOutbox
@@ -24,13 +25,13 @@ type adminStatements struct {
 // redriveOutbox is how a redrive sends a message.
 type redriveOutbox struct {
 	// append stores a message in the transaction of on.
-	append func(ctx context.Context, on session, message store.Message) error
+	append func(ctx context.Context, on db.Session, message store.Message) error
 	// wake is called after its COMMIT.
 	wake func()
 }
 
 // newAdminStore returns the administration of a database.
-func newAdminStore(on *database, leased *recordStore, outbox redriveOutbox) adminStore {
-	ready := adminStatements{watch: newWatchStatements(on.in), repair: newRepairStatements(on.in), listLetters: on.in(listLetters)}
+func newAdminStore(on *db.DB, leased *recordStore, outbox redriveOutbox) adminStore {
+	ready := adminStatements{watch: newWatchStatements(on.In), repair: newRepairStatements(on.In), listLetters: on.In(listLetters)}
 	return adminStore{db: on, sql: ready, records: leased, outbox: outbox}
 }

@@ -1,10 +1,8 @@
 package postgres
 
 import (
-	"regexp"
-	"strings"
-
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 var (
@@ -29,25 +27,4 @@ func (s *SQLStore) AllInUse() int {
 }
 
 // Command returns a oncebox command line, with --schema if needed; see [store.Advising].
-func (l *ledger) Command(arguments ...string) string { return commandFor(l.db.schema, arguments...) }
-
-func commandFor(schema string, arguments ...string) string {
-	words := append([]string{"oncebox"}, arguments...)
-	if schema != defaultSchema {
-		words = append(words, "--schema", schema)
-	}
-	for i, word := range words {
-		words[i] = quoted(word)
-	}
-	return strings.Join(words, " ")
-}
-
-var plainWord = regexp.MustCompile(`^[\w.,:/-]+$`)
-
-// quoted quotes word for a shell, if necessary.
-func quoted(word string) string {
-	if plainWord.MatchString(word) {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-}
+func (l *ledger) Command(arguments ...string) string { return db.Command(l.db.Schema, arguments...) }

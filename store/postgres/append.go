@@ -3,17 +3,15 @@ package postgres
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"database/sql"
-	"encoding/binary"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // appendMessage stores a message in the slot of its ID.
@@ -68,7 +66,7 @@ func (l *ledger) lockSteps(messages []store.Message) (steps []step) {
 	var locks []int64
 	for _, one := range messages {
 		if one.LockKey {
-			locks = append(locks, orderingLock(l.db.schema, one.Key))
+			locks = append(locks, db.OrderingLock(l.db.Schema, one.Key))
 		}
 	}
 	slices.Sort(locks) // a common lock order prevents deadlocks
@@ -81,7 +79,7 @@ func (l *ledger) lockSteps(messages []store.Message) (steps []step) {
 func (l *ledger) appendStep(one store.Message) step {
 	args := messageArgs(one)
 	if one.Delay > 0 {
-		return step{l.sql.appendDelayed, append(args, seconds(one.Delay))}
+		return step{l.sql.appendDelayed, append(args, db.Seconds(one.Delay))}
 	}
 	return step{l.sql.appendMessage, args}
 }
@@ -109,7 +107,7 @@ func (l *ledger) appendTogether(messages []store.Message) step {
 	var payloads [][]byte
 	for _, one := range messages {
 		buckets, ids, topics = append(buckets, int16(one.Bucket())), append(ids, one.ID), append(topics, one.Topic)
-		keys, headers, payloads = append(keys, one.Key), append(headers, encodeHeaders(one.Headers)), append(payloads, payloadOf(one))
+		keys, headers, payloads = append(keys, one.Key), append(headers, db.EncodeHeaders(one.Headers)), append(payloads, db.PayloadOf(one))
 	}
 	return step{l.sql.appendMany, []any{buckets, ids, topics, keys, headers, payloads}}
 }
@@ -121,25 +119,13 @@ func messageArgs(one store.Message) []any {
 	if one.Key != "" {
 		key = one.Key
 	}
-	return []any{int16(one.Bucket()), one.ID, one.Topic, key, encodeHeaders(one.Headers), payloadOf(one)}
-}
-
-func encodeHeaders(headers map[string]string) string {
-	if len(headers) == 0 {
-		return "{}"
-	}
-	return encodeObject(headers)
-}
-
-func orderingLock(schema, key string) int64 {
-	sum := sha256.Sum256([]byte("oncebox ordering key 1\x00" + schema + "\x00" + key))
-	return int64(binary.BigEndian.Uint64(sum[:]))
+	return []any{int16(one.Bucket()), one.ID, one.Topic, key, db.EncodeHeaders(one.Headers), db.PayloadOf(one)}
 }
 
 // checkMessages names the first message that can't be sent. Every append passes it.
 func (l *ledger) checkMessages(messages []store.Message) error {
 	for i, one := range messages {
-		if err := one.Validate(l.db.largest); err != nil {
+		if err := one.Validate(l.db.Largest); err != nil {
 			return fmt.Errorf("append message %d of %d: %w", i+1, len(messages), err)
 		}
 	}
@@ -180,7 +166,7 @@ func (a txAppender) Append(ctx context.Context, messages ...store.Message) error
 		return handlers.append(ctx, a.ledger, messages)
 	}
 	if err := sendSteps(ctx, a.tx, a.ledger.appendSteps(withIDs(messages))); err != nil {
-		return fmt.Errorf("append to outbox: %w", a.ledger.db.explain(err))
+		return fmt.Errorf("append to outbox: %w", a.ledger.db.Explain(err))
 	}
 	return nil
 }
@@ -236,18 +222,16 @@ func (a sqlTxAppender) Append(ctx context.Context, messages ...store.Message) er
 func (s *SQLStore) appendNow(ctx context.Context, tx *sql.Tx, messages []store.Message) error {
 	for _, one := range s.appendSteps(messages) {
 		if _, err := tx.ExecContext(ctx, one.sql, one.args...); err != nil {
-			return fmt.Errorf("append to outbox: %w", s.db.explain(err))
+			return fmt.Errorf("append to outbox: %w", s.db.Explain(err))
 		}
 	}
 	return nil
 }
 
-func seconds(d time.Duration) float64 { return d.Round(time.Microsecond).Seconds() }
-
 // appendOn stores a message in a transaction of the store's own.
-func (l *ledger) appendOn(ctx context.Context, on session, message store.Message) error {
+func (l *ledger) appendOn(ctx context.Context, on db.Session, message store.Message) error {
 	for _, one := range l.appendSteps(withIDs([]store.Message{message})) {
-		if _, err := on.exec(ctx, one.sql, one.args); err != nil {
+		if _, err := on.Exec(ctx, one.sql, one.args); err != nil {
 			return fmt.Errorf("append to outbox: %w", err)
 		}
 	}

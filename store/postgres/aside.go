@@ -2,9 +2,9 @@ package postgres
 
 import (
 	"fmt"
-	"sync/atomic"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 var (
@@ -24,22 +24,9 @@ const (
 	remedy = "; in tests postgres.GuardPool finds where a pool is used instead; for effects outside of the database use consumer.NewLeased"
 )
 
-// use counts the units of work that a consumer has committed, and those whose handler did not use the
-// transaction: its writes are not protected then.
-type use struct {
-	units, unused atomic.Int64
-
-	// trusted means that the handler has used a transaction, or has already been reported.
-	trusted atomic.Bool
-
-	namespace string // of the consumer; it is here because each unit with a claim has its use
-}
-
-func (u *use) counts() (units, unused int64) { return u.units.Load(), u.unused.Load() }
-
 // aside detects a handler that does not use its unit of work.
 type aside struct {
-	use       *use // of the consumer; nil when the unit has no claim
+	use       *db.TxUse // of the consumer; nil when the unit has no claim
 	unused    bool
 	meanwhile bool // see writtenMeanwhile
 }
@@ -56,11 +43,11 @@ SELECT pg_snapshot_xmax(pg_current_snapshot()) > pg_current_xact_id()
    )`
 
 // look returns the call to send with COMMIT: last, or writtenMeanwhile if the handler is suspect.
-func (a *aside) look(used bool, last *call) *call {
-	if last != nil || used || a.use == nil || a.use.trusted.Load() || a.use.unused.Load() >= enoughRuns {
+func (a *aside) look(used bool, last *db.Call) *db.Call {
+	if last != nil || used || a.use == nil || a.use.Trusted.Load() || a.use.Unused.Load() >= enoughRuns {
 		return last
 	}
-	return &call{sql: writtenMeanwhile, each: func(scan func(...any) error) error { return scan(&a.meanwhile) }}
+	return &db.Call{SQL: writtenMeanwhile, Each: func(scan func(...any) error) error { return scan(&a.meanwhile) }}
 }
 
 // count is called after COMMIT.
@@ -68,27 +55,27 @@ func (a *aside) count(used bool) {
 	if a.use == nil {
 		return
 	}
-	a.use.units.Add(1)
+	a.use.Units.Add(1)
 	if a.unused = !used; a.unused {
-		a.use.unused.Add(1)
+		a.use.Unused.Add(1)
 	} else {
-		a.use.trusted.Store(true)
+		a.use.Trusted.Store(true)
 	}
 }
 
 // against returns the evidence against the handler and the remedy, once per consumer.
 func (a *aside) against(remedy string) (seen, next string) {
-	if !a.unused || a.use.trusted.Load() {
+	if !a.unused || a.use.Trusted.Load() {
 		return "", ""
 	}
 	seen = "the handler has not asked for its claim's transaction, and something was written to the database while it ran"
 	if !a.meanwhile {
-		if a.use.unused.Load() < enoughRuns {
+		if a.use.Unused.Load() < enoughRuns {
 			return "", ""
 		}
 		seen = fmt.Sprintf("the handler has run %d times, and never asked for its claim's transaction", enoughRuns)
 	}
-	if a.use.trusted.Swap(true) {
+	if a.use.Trusted.Swap(true) {
 		return "", ""
 	}
 	return seen, remedy

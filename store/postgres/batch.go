@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 var _ store.Batches = (*Store)(nil)
@@ -36,16 +37,16 @@ func (s *Store) BeginBatch(ctx context.Context, claims []store.Claim) (store.Bat
 		return nil, nil, err
 	}
 	held := s.lookUpMany(ctx, claims, consumer)
-	allNew := consumer.streak.long()
+	allNew := consumer.Streak.Long()
 	b, err := s.beginBatch(ctx, claims, held, consumer, allNew)
-	if allNew && (sqlState(err) == uniqueViolation || errors.Is(err, errNotAllNew)) {
-		consumer.streak.note(true)
+	if allNew && (db.SQLState(err) == db.UniqueViolation || errors.Is(err, errNotAllNew)) {
+		consumer.Streak.Note(true)
 		b, err = s.beginBatch(ctx, claims, held, consumer, false)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	consumer.metAll(held)
+	consumer.MetAll(held)
 	if b == nil {
 		return nil, held, nil
 	}
@@ -54,7 +55,7 @@ func (s *Store) BeginBatch(ctx context.Context, claims []store.Claim) (store.Bat
 
 // beginBatch takes those claims that are not known to be held, and notes in held what the others are. The batch
 // is nil when none was free.
-func (s *Store) beginBatch(ctx context.Context, claims []store.Claim, held []*store.Held, consumer *registered, allNew bool) (*batch, error) {
+func (s *Store) beginBatch(ctx context.Context, claims []store.Claim, held []*store.Held, consumer *db.Registered, allNew bool) (*batch, error) {
 	known := make([]bool, len(claims))
 	asked := 0
 	for number := range claims {
@@ -65,24 +66,24 @@ func (s *Store) beginBatch(ctx context.Context, claims []store.Claim, held []*st
 	if asked == 0 {
 		return nil, nil
 	}
-	conn, err := s.from.acquire(ctx)
+	conn, err := s.from.Acquire(ctx)
 	if err != nil {
-		return nil, unavailable("acquire connection", err)
+		return nil, db.Unavailable("acquire connection", err)
 	}
-	u := &unit{conn: conn, end: s.end, store: s, aside: aside{use: &consumer.use}}
+	u := &unit{conn: conn, end: s.end, store: s, aside: aside{use: &consumer.Use}}
 	b := &batch{unit: u, claims: claims, taken: known}
-	free, err := b.take(ctx, consumer.id, allNew)
+	free, err := b.take(ctx, consumer.ID, allNew)
 	switch {
 	case err != nil || free == asked:
 	case allNew:
 		return nil, cmp.Or(u.Rollback(ctx), errNotAllNew)
 	default:
-		free, err = b.read(ctx, held, free, consumer.id)
+		free, err = b.read(ctx, held, free, consumer.ID)
 	}
 	switch u.met(err); {
 	case err != nil:
 		if _, one := errors.AsType[*store.ClaimError](err); !one {
-			err = unavailable("claim", s.db.explain(err))
+			err = db.Unavailable("claim", s.db.Explain(err))
 		}
 		return nil, errors.Join(err, u.Rollback(ctx))
 	case free == 0:
@@ -107,26 +108,26 @@ func (b *batch) take(ctx context.Context, consumer int16, allNew bool) (free int
 	}
 	limited := store.Claim{IdleTimeout: idle}
 	b.patience = idle
-	session, err := b.store.from.defaultsOf(ctx, conn)
+	session, err := b.store.from.DefaultsOf(ctx, conn)
 	if err != nil {
 		return 0, err
 	}
 	var trip pgx.Batch
-	trip.BeginTx(session.begin(limited))
-	if idle > 0 && !session.suits(limited) {
-		trip.Queue(limitIdle, limit(idle))
+	trip.BeginTx(session.Begin(limited))
+	if idle > 0 && !session.Suits(limited) {
+		trip.Queue(limitIdle, db.Limit(idle))
 	}
 	for _, one := range b.store.takeMany(b.claims, consumer, b.taken) {
 		if allNew {
-			trip.Queue(forAllNew(one.sql), one.args...).Exec(func(done pgconn.CommandTag) error {
+			trip.Queue(forAllNew(one.SQL), one.Args...).Exec(func(done pgconn.CommandTag) error {
 				free += int(done.RowsAffected())
 				return nil
 			})
 			continue
 		}
-		each := one.each
-		one.each = func(scan func(...any) error) error { free++; return each(scan) }
-		one.queue(&trip)
+		each := one.Each
+		one.Each = func(scan func(...any) error) error { free++; return each(scan) }
+		one.Queue(&trip)
 	}
 	trip.Queue(refuseCommit)
 	temporary := false
@@ -145,14 +146,14 @@ func (b *batch) take(ctx context.Context, consumer int16, allNew bool) (free int
 //
 // Invariant: it does so by COMMIT, which waits for replicas; see awaitReplica.
 func (b *batch) read(ctx context.Context, held []*store.Held, free int, consumer int16) (int, error) {
-	run := func(calls ...call) error {
+	run := func(calls ...db.Call) error {
 		var trip pgx.Batch
 		for _, one := range calls {
-			one.queue(&trip)
+			one.Queue(&trip)
 		}
 		return b.conn.Conn().SendBatch(ctx, &trip).Close()
 	}
-	calls, end := b.store.readMany(b.claims, b.taken, held), []call{{sql: allowCommit}, {sql: `COMMIT`}}
+	calls, end := b.store.readMany(b.claims, b.taken, held), []db.Call{{SQL: allowCommit}, {SQL: `COMMIT`}}
 	timed := slices.ContainsFunc(b.claims, func(one store.Claim) bool { return !one.At.IsZero() })
 	if free == 0 && !timed {
 		return 0, run(append(calls, end...)...)

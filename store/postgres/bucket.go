@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // bucketStatements manage the owners and cursors of buckets.
@@ -120,26 +121,26 @@ func (s *relayStore) Lease(ctx context.Context, request store.LeaseRequest) (lea
 	if request.For < time.Second {
 		return lease, fmt.Errorf("lease buckets: For: %v is less than a second", request.For)
 	}
-	relay, length := uuidOf(request.Relay), seconds(request.For)
+	relay, length := db.UUIDOf(request.Relay), db.Seconds(request.For)
 	ours, incarnation := false, ""
-	calls := []call{
-		{sql: s.sql.bucket.origin, each: func(scan func(...any) error) error { return scan(&lease.Origin, &ours) }},
-		{sql: lockBuckets, args: []any{s.bucketsLock()}, each: skipRow},
-		{sql: s.sql.bucket.renew, args: []any{relay, length}},
-		{sql: s.sql.bucket.forget},
+	calls := []db.Call{
+		{SQL: s.sql.bucket.origin, Each: func(scan func(...any) error) error { return scan(&lease.Origin, &ours) }},
+		{SQL: lockBuckets, Args: []any{s.bucketsLock()}, Each: db.SkipRow},
+		{SQL: s.sql.bucket.renew, Args: []any{relay, length}},
+		{SQL: s.sql.bucket.forget},
 	}
 	if request.Fresh {
-		calls = append(calls, call{sql: s.sql.bucket.rejoin, args: []any{relay}})
+		calls = append(calls, db.Call{SQL: s.sql.bucket.rejoin, Args: []any{relay}})
 	}
-	calls = append(calls, call{sql: s.sql.bucket.take, args: []any{relay}}, call{sql: s.sql.bucket.inherit, args: []any{relay}})
+	calls = append(calls, db.Call{SQL: s.sql.bucket.take, Args: []any{relay}}, db.Call{SQL: s.sql.bucket.inherit, Args: []any{relay}})
 	for _, cursor := range request.Idle {
 		calls = append(calls, s.save(cursor))
 	}
-	calls = append(calls, call{sql: s.sql.bucket.leased, args: []any{relay}, each: func(scan func(...any) error) error {
+	calls = append(calls, db.Call{SQL: s.sql.bucket.leased, Args: []any{relay}, Each: func(scan func(...any) error) error {
 		return scanLeased(scan, request.Relay, &lease, &incarnation)
 	}})
-	if err := s.db.pipeline(ctx, calls...); err != nil {
-		return store.Lease{}, unavailable("lease buckets", err)
+	if err := s.db.Pipeline(ctx, calls...); err != nil {
+		return store.Lease{}, db.Unavailable("lease buckets", err)
 	}
 	if lease.Origin == "" {
 		return store.Lease{}, errors.New("lease buckets: outbox_origin is empty")
@@ -194,31 +195,29 @@ WHERE EXISTS (SELECT FROM oncebox.outbox_bucket WHERE bucket = $1 AND owner = $2
   AND $10 IN ('',` + thisServer + `)
 RETURNING bucket`
 
-func (s *relayStore) save(c store.Cursor) call {
+func (s *relayStore) save(c store.Cursor) db.Call {
 	var current any
 	if c.Cur != "" {
 		current = c.Cur
 	}
-	return call{
-		sql:  s.sql.bucket.save,
-		args: []any{c.Bucket, uuidOf(c.Relay), c.Epoch, c.Prev, current, c.Last, c.High, c.Mark, c.Ahead, c.Incarnation},
-		each: skipRow,
+	return db.Call{
+		SQL:  s.sql.bucket.save,
+		Args: []any{c.Bucket, db.UUIDOf(c.Relay), c.Epoch, c.Prev, current, c.Last, c.High, c.Mark, c.Ahead, c.Incarnation},
+		Each: db.SkipRow,
 	}
 }
 
 // fence returns a call that sets held if its statement returns a row.
-func fence(write call, held *bool) call {
-	write.each = func(func(...any) error) error { *held = true; return nil }
+func fence(write db.Call, held *bool) db.Call {
+	write.Each = func(func(...any) error) error { *held = true; return nil }
 	return write
 }
-
-func skipRow(func(...any) error) error { return nil }
 
 // Save stores a cursor; see [store.Outbox].
 func (s *relayStore) Save(ctx context.Context, cursor store.Cursor) error {
 	held := false
-	if err := s.db.pipeline(ctx, fence(s.save(cursor), &held)); err != nil {
-		return unavailable("save cursor", err)
+	if err := s.db.Pipeline(ctx, fence(s.save(cursor), &held)); err != nil {
+		return db.Unavailable("save cursor", err)
 	}
 	if !held {
 		return fmt.Errorf("save cursor: %w", store.ErrLeaseLost)
@@ -234,9 +233,9 @@ WHERE bucket = $1 AND owner = $2 AND epoch = $3`
 // Release saves a cursor and releases its bucket; see [store.Outbox].
 func (s *relayStore) Release(ctx context.Context, cursor store.Cursor) error {
 	held := false
-	release := call{sql: s.sql.bucket.release, args: []any{cursor.Bucket, uuidOf(cursor.Relay), cursor.Epoch}}
-	if err := s.db.pipeline(ctx, fence(s.save(cursor), &held), release); err != nil {
-		return unavailable("release bucket", err)
+	release := db.Call{SQL: s.sql.bucket.release, Args: []any{cursor.Bucket, db.UUIDOf(cursor.Relay), cursor.Epoch}}
+	if err := s.db.Pipeline(ctx, fence(s.save(cursor), &held), release); err != nil {
+		return db.Unavailable("release bucket", err)
 	}
 	if !held {
 		return fmt.Errorf("release bucket: %w", store.ErrLeaseLost)
@@ -253,12 +252,12 @@ const forgetRelay = `DELETE FROM oncebox.outbox_relay WHERE relay = $1`
 
 // Leave releases all of a relay's buckets and unregisters it; see [store.Outbox].
 func (s *relayStore) Leave(ctx context.Context, relay store.RelayID) error {
-	args := []any{uuidOf(relay)}
-	return unavailable("leave", s.db.pipeline(ctx,
-		call{sql: s.sql.bucket.leave, args: args}, call{sql: s.sql.bucket.gone, args: args}))
+	args := []any{db.UUIDOf(relay)}
+	return db.Unavailable("leave", s.db.Pipeline(ctx,
+		db.Call{SQL: s.sql.bucket.leave, Args: args}, db.Call{SQL: s.sql.bucket.gone, Args: args}))
 }
 
 func (s *relayStore) bucketsLock() int64 {
-	sum := sha256.Sum256([]byte("oncebox buckets 1\x00" + s.db.schema))
+	sum := sha256.Sum256([]byte("oncebox buckets 1\x00" + s.db.Schema))
 	return int64(binary.BigEndian.Uint64(sum[:]))
 }

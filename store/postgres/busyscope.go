@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 const busiestScopes = `
@@ -17,17 +18,17 @@ LIMIT $1`
 
 // BusiestScopes returns the scopes that use the most new keys; see [store.Watched].
 func (s *recordStore) BusiestScopes(ctx context.Context, limit int) ([]store.BusyScope, error) {
-	if limit < 1 || limit > maxListed {
-		return nil, fmt.Errorf("list scopes: limit: %d is not from 1 to %d", limit, maxListed)
+	if limit < 1 || limit > db.MaxListed {
+		return nil, fmt.Errorf("list scopes: limit: %d is not from 1 to %d", limit, db.MaxListed)
 	}
 	var busy []store.BusyScope
-	err := s.db.query(ctx, func(on session) error {
-		return on.rows(ctx, s.sql.scopes, []any{limit}, func(scan func(...any) error) error {
+	err := s.db.Query(ctx, func(on db.Session) error {
+		return on.Rows(ctx, s.sql.scopes, []any{limit}, func(scan func(...any) error) error {
 			var one store.BusyScope
 			err := scan(&one.Consumer, &one.Scope, &one.Keys)
 			busy = append(busy, one)
 			return err
 		})
 	})
-	return busy, unavailable("list scopes", err)
+	return busy, db.Unavailable("list scopes", err)
 }

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // readEdition goes with the claims of each batch. Its first column changes when a function is created or replaced, or
@@ -104,7 +106,7 @@ type catalog struct {
 type catalogs struct{ last atomic.Pointer[catalog] }
 
 // at returns the catalog of an edition, and reads it if necessary.
-func (c *catalogs) at(ctx context.Context, edition string, on session) (*catalog, error) {
+func (c *catalogs) at(ctx context.Context, edition string, on db.Session) (*catalog, error) {
 	if known := c.last.Load(); known != nil && known.edition == edition && time.Now().Before(known.until) {
 		return known, nil
 	}
@@ -125,7 +127,7 @@ type object struct{ schema, name string }
 func (o object) String() string { return o.schema + "." + o.name }
 
 // readCatalog finds what leaves something by itself, and then all that uses it.
-func readCatalog(ctx context.Context, on session) (leaves map[string]string, err error) {
+func readCatalog(ctx context.Context, on db.Session) (leaves map[string]string, err error) {
 	leaves = make(map[string]string)
 	users := make(map[string][]object)
 	var fresh []string
@@ -136,7 +138,7 @@ func readCatalog(ctx context.Context, on session) (leaves map[string]string, err
 			}
 		}
 	}
-	err = on.rows(ctx, readFunctions, nil, func(scan func(...any) error) error {
+	err = on.Rows(ctx, readFunctions, nil, func(scan func(...any) error) error {
 		var function object
 		var readable bool
 		var body string
@@ -158,7 +160,7 @@ func readCatalog(ctx context.Context, on session) (leaves map[string]string, err
 	if err != nil {
 		return nil, err
 	}
-	err = on.rows(ctx, readLinks, []any{defersTrigger, changesSetting}, func(scan func(...any) error) error {
+	err = on.Rows(ctx, readLinks, []any{defersTrigger, changesSetting}, func(scan func(...any) error) error {
 		var one object
 		var used, fact string
 		err := scan(&one.schema, &one.name, &used, &fact)

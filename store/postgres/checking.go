@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 var (
@@ -50,8 +51,8 @@ func (s *adminStore) eachLacking(ctx context.Context, rights []right, own bool, 
 			names = append(names, one.privilege+" "+part)
 		}
 	}
-	return s.db.query(ctx, func(on session) error {
-		return on.rows(ctx, rightsLacked, []any{s.db.schema, strings.Join(names, ","), own}, func(scan func(...any) error) error {
+	return s.db.Query(ctx, func(on db.Session) error {
+		return on.Rows(ctx, rightsLacked, []any{s.db.Schema, strings.Join(names, ","), own}, func(scan func(...any) error) error {
 			var role, all string
 			if err := scan(&role, &all); err != nil {
 				return err
@@ -84,19 +85,19 @@ func (e *noRights) Unwrap() error { return store.ErrNoRights }
 func (s *adminStore) Check(ctx context.Context, use store.Use) (err error) {
 	asked := s.eachLacking(ctx, rightsOf(use), ownRights, func(role string, lacks lacking, gone string) {
 		if names := lacks.of(use); gone != "" {
-			err = &noTables{s.db.schema, errors.New(gone + " is not there")}
+			err = &db.NoTables{Schema: s.db.Schema, Cause: errors.New(gone + " is not there")}
 		} else if names != "" {
 			err = &noRights{role, names, s.grantsFor(role, use)}
 		}
 	})
 	if asked == nil && err == nil {
-		asked = s.db.query(ctx, func(on session) error { return refuseForms(ctx, on) })
+		asked = s.db.Query(ctx, func(on db.Session) error { return db.RefuseForms(ctx, on) })
 	}
 	switch {
-	case errors.Is(asked, errUnsafeDatabase):
+	case errors.Is(asked, db.ErrUnsafeDatabase):
 		return asked
 	case asked != nil:
-		return unavailable("check store", asked)
+		return db.Unavailable("check store", asked)
 	}
 	return err
 }
@@ -107,7 +108,7 @@ func (s *adminStore) grantsFor(role string, uses ...store.Use) string {
 	for i, one := range uses {
 		names[i] = string(one)
 	}
-	return commandFor(s.db.schema, "migrate", "grants", "--role", role, "--for", strings.Join(names, ","))
+	return db.Command(s.db.Schema, "migrate", "grants", "--role", role, "--for", strings.Join(names, ","))
 }
 
 // Ungranted returns the roles that lack privileges they need; see [store.Checking].
@@ -119,5 +120,5 @@ func (s *adminStore) Ungranted(ctx context.Context) (found []store.Ungranted, er
 			found = append(found, store.Ungranted{Role: role, Uses: seems, Lacks: names, Remedy: s.grantsFor(role, seems...)})
 		}
 	})
-	return found, unavailable("look for missing rights", err)
+	return found, db.Unavailable("look for missing rights", err)
 }

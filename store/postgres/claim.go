@@ -5,10 +5,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgtype"
-
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // claimEnd ends every claim statement. The claim is taken if a row is returned.
@@ -61,18 +60,18 @@ type steps struct{ before, inserts, after []step }
 
 // claimSteps are the steps for any claim, whatever its age.
 func (l *ledger) claimSteps(claim store.Claim, consumer int16, failed bool) (s steps) {
-	lock, id, fingerprint := claim.ID.LockKey(l.db.schema), uuidOf(claim.ID), claim.Fingerprint.Bytes()
+	lock, id, fingerprint := claim.ID.LockKey(l.db.Schema), db.UUIDOf(claim.ID), claim.Fingerprint.Bytes()
 	waits, stable := claim.Wait > 0, !claim.At.IsZero()
 	switch {
 	case waits:
-		s.before = []step{{keepTimeout, nil}, {setTimeout, []any{limit(claim.Wait)}}, {waitForLock, []any{lock}}}
+		s.before = []step{{keepTimeout, nil}, {setTimeout, []any{db.Limit(claim.Wait)}}, {waitForLock, []any{lock}}}
 		s.after = []step{{resetTimeout, nil}}
 	case stable:
 		s.before = []step{{tryLock, []any{lock}}}
 	}
 	switch {
 	case stable:
-		sql := l.sql.ring[ringDay(claim.At)]
+		sql := l.sql.ring[db.RingDay(claim.At)]
 		s.inserts = []step{
 			sql.claimInRing.step(claim, claim.At, consumer, id, fingerprint, failed),
 			sql.claimBesideRing.step(claim, claim.At, consumer, id, fingerprint, failed),
@@ -87,13 +86,13 @@ func (l *ledger) claimSteps(claim store.Claim, consumer int16, failed bool) (s s
 
 // oneStep returns the single statement of a claim that does not wait, for a session with these
 // defaults. An intent with a stable time must be younger than youngAge, as nearly all are.
-func (l *ledger) oneStep(claim store.Claim, consumer int16, session defaults) steps {
-	lock, id, fingerprint := claim.ID.LockKey(l.db.schema), uuidOf(claim.ID), claim.Fingerprint.Bytes()
+func (l *ledger) oneStep(claim store.Claim, consumer int16, session db.Defaults) steps {
+	lock, id, fingerprint := claim.ID.LockKey(l.db.Schema), db.UUIDOf(claim.ID), claim.Fingerprint.Bytes()
 	insert, args := l.sql.claimNow, []any{lock, consumer, id, fingerprint, false}
 	if !claim.At.IsZero() {
-		insert, args = l.sql.ring[ringDay(claim.At)].claimYoung, []any{lock, claim.At, consumer, id, fingerprint, false}
+		insert, args = l.sql.ring[db.RingDay(claim.At)].claimYoung, []any{lock, claim.At, consumer, id, fingerprint, false}
 	}
-	if session.suits(claim) {
+	if session.Suits(claim) {
 		return steps{inserts: []step{{insert.asIs, args}}}
 	}
 	return steps{inserts: []step{insert.step(claim, args...)}}
@@ -110,7 +109,7 @@ func newInsertion(text string, parameters int) insertion {
 }
 
 func (i insertion) step(claim store.Claim, args ...any) step {
-	return step{i.explicit, append(args, limit(claim.IdleTimeout))}
+	return step{i.explicit, append(args, db.Limit(claim.IdleTimeout))}
 }
 
 // awaitReplica makes its transaction's COMMIT wait until synchronous replicas have all earlier commits.
@@ -140,9 +139,9 @@ FROM (
 func (l *ledger) heldStep(claim store.Claim) step {
 	read := l.sql.held
 	if !claim.At.IsZero() {
-		read = l.sql.ring[ringDay(claim.At)].held
+		read = l.sql.ring[db.RingDay(claim.At)].held
 	}
-	return step{read.one, []any{uuidOf(claim.ID)}}
+	return step{read.one, []any{db.UUIDOf(claim.ID)}}
 }
 
 // heldRow is what heldClaim returns.
@@ -172,13 +171,3 @@ func (r *heldRow) held() (*store.Held, error) {
 }
 
 func inFlight() *store.Held { return &store.Held{Record: dedup.InFlight()} }
-
-func uuidOf(id [16]byte) pgtype.UUID { return pgtype.UUID{Bytes: id, Valid: true} }
-
-// limit formats a timeout setting in milliseconds, rounded up because 0 disables it. It returns nil for none.
-func limit(d time.Duration) any {
-	if d <= 0 {
-		return nil
-	}
-	return strconv.FormatInt(int64((d+time.Millisecond-1)/time.Millisecond), 10)
-}

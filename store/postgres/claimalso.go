@@ -6,6 +6,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // A transaction's own additional claims look like any other rows, so it lists them in a setting, which
@@ -46,7 +47,7 @@ func (s *Store) ClaimAlso(ctx context.Context, claim store.Claim) (held *store.H
 		}
 		root.leaves = true
 		return root.asStore(ctx, func() error {
-			held, err = s.claimAlso(ctx, pgxSession{root.inner}, root.outgoing.ids.Claim, claim)
+			held, err = s.claimAlso(ctx, db.PgxSession{On: root.inner}, root.outgoing.ids.Claim, claim)
 			return err
 		})
 	})
@@ -71,7 +72,7 @@ func (s *SQLStore) ClaimAlso(ctx context.Context, claim store.Claim) (held *stor
 		return nil, store.ErrTxClosed
 	}
 	err = tx.roles.asStore(ctx, tx, func() error {
-		held, err = s.claimAlso(ctx, sqlSession{tx.Tx}, tx.outgoing.ids.Claim, claim)
+		held, err = s.claimAlso(ctx, db.SQLSession{On: tx.Tx}, tx.outgoing.ids.Claim, claim)
 		return err
 	})
 	return held, err
@@ -91,40 +92,40 @@ func (t *managedTx) comesLater(claim dedup.ClaimID) bool {
 	return false
 }
 
-func (l *ledger) claimAlso(ctx context.Context, on session, own dedup.ClaimID, claim store.Claim) (*store.Held, error) {
+func (l *ledger) claimAlso(ctx context.Context, on db.Session, own dedup.ClaimID, claim store.Claim) (*store.Held, error) {
 	if claim.ID == own {
 		return nil, store.ErrOwnClaim
 	}
 	claim.Wait, claim.IdleTimeout = 0, 0 // the transaction has its limits
-	if err := l.db.recognise(ctx, on, claim.Consumer); err != nil {
-		return nil, unavailable("claim", err)
+	if err := l.db.Recognise(ctx, on, claim.Consumer); err != nil {
+		return nil, db.Unavailable("claim", err)
 	}
 	consumer, err := l.claimant(ctx, claim)
 	if err != nil {
 		return nil, err
 	}
-	held, err := l.claimStepwise(ctx, on, claim, consumer.id)
+	held, err := l.claimStepwise(ctx, on, claim, consumer.ID)
 	if err == nil && held != nil && held.Record.Status == dedup.Failed {
 		var alone bool
-		if err = on.row(ctx, keepFailure, []any{claim.ID.LockKey(l.db.schema)}, &alone); err == nil && !alone {
+		if err = on.Row(ctx, keepFailure, []any{claim.ID.LockKey(l.db.Schema)}, &alone); err == nil && !alone {
 			return inFlight(), nil
 		}
 		if err == nil {
-			held, err = l.claimStepwise(ctx, on, claim, consumer.id)
+			held, err = l.claimStepwise(ctx, on, claim, consumer.ID)
 		}
 	}
 	switch {
 	case errors.Is(err, store.ErrFutureTime):
 		return nil, err
 	case err == nil && held == nil:
-		_, err = on.exec(ctx, noteAlso, []any{claim.ID.String()})
+		_, err = on.Exec(ctx, noteAlso, []any{claim.ID.String()})
 	case err == nil && held.Record.Status.Terminal():
 		var ours bool
-		if err = on.row(ctx, isAlso, []any{claim.ID.String()}, &ours); ours {
+		if err = on.Row(ctx, isAlso, []any{claim.ID.String()}, &ours); ours {
 			held = nil
 		} else if err == nil && held.Record.Status == dedup.Failed {
-			_, err = on.exec(ctx, l.sql.relyOnFailure, []any{uuidOf(claim.ID), consumer.id})
+			_, err = on.Exec(ctx, l.sql.relyOnFailure, []any{db.UUIDOf(claim.ID), consumer.ID})
 		}
 	}
-	return held, unavailable("claim", err)
+	return held, db.Unavailable("claim", err)
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // claimMany takes the free claims among many. Like claimNow it never waits, so batches with the same
@@ -43,7 +44,7 @@ RETURNING claim_id`
 
 // forAllNew adapts such a statement to claims that are probably all new, which saves two fifths of a
 // claim's cost: ON CONFLICT searches the index twice and adds a WAL write, and the rows need only be
-// counted. An existing claim makes it fail with uniqueViolation.
+// counted. An existing claim makes it fail with db.UniqueViolation.
 func forAllNew(sql string) string {
 	return strings.TrimSuffix(sql, "ON CONFLICT DO NOTHING\nRETURNING claim_id")
 }
@@ -103,7 +104,7 @@ func tableOf(claim store.Claim) int {
 	if claim.At.IsZero() {
 		return besideRing
 	}
-	return ringDay(claim.At)
+	return db.RingDay(claim.At)
 }
 
 // oneTable holds the indexes of the claims that belong in one table.
@@ -139,7 +140,7 @@ func byTable(claims []store.Claim, want func(number int) bool) (tables []oneTabl
 }
 
 // claimantOfAll checks many claims, which are of one consumer, and returns it.
-func (l *ledger) claimantOfAll(ctx context.Context, claims []store.Claim) (*registered, error) {
+func (l *ledger) claimantOfAll(ctx context.Context, claims []store.Claim) (*db.Registered, error) {
 	for number, one := range claims {
 		var err error
 		switch {
@@ -154,11 +155,11 @@ func (l *ledger) claimantOfAll(ctx context.Context, claims []store.Claim) (*regi
 			return nil, &store.ClaimError{Claim: number, Err: err}
 		}
 	}
-	return l.db.register(ctx, claims[0].Consumer)
+	return l.db.Register(ctx, claims[0].Consumer)
 }
 
 // takeMany takes those claims that are free and not taken yet, and notes them in taken.
-func (l *ledger) takeMany(claims []store.Claim, consumer int16, taken []bool) (calls []call) {
+func (l *ledger) takeMany(claims []store.Claim, consumer int16, taken []bool) (calls []db.Call) {
 	for _, table := range byTable(claims, func(number int) bool { return !taken[number] }) {
 		// In the order of the index they cost a tenth less.
 		slices.SortFunc(table.numbers, func(a, b int) int { return cmp.Or(bytes.Compare(claims[a].ID[:], claims[b].ID[:]), a-b) })
@@ -166,7 +167,7 @@ func (l *ledger) takeMany(claims []store.Claim, consumer int16, taken []bool) (c
 		if table.day != besideRing {
 			sql = l.sql.ring[table.day].claimMany
 		}
-		calls = append(calls, call{sql, l.manyArgs(claims, table, consumer), noteNumbers(claims, table, taken)})
+		calls = append(calls, db.Call{SQL: sql, Args: l.manyArgs(claims, table, consumer), Each: noteNumbers(claims, table, taken)})
 	}
 	return calls
 }
@@ -193,16 +194,16 @@ const youngAge = RingMaxAge - time.Hour
 
 // takeOld takes the claims that readMany reported as in flight only because they are old, and returns
 // how many. run executes calls, in one round trip if it can.
-func (l *ledger) takeOld(claims []store.Claim, consumer int16, taken []bool, held []*store.Held, run func(calls ...call) error) (more int, err error) {
+func (l *ledger) takeOld(claims []store.Claim, consumer int16, taken []bool, held []*store.Held, run func(calls ...db.Call) error) (more int, err error) {
 	old := func(number int) bool {
 		found, at := held[number], claims[number].At
 		return found != nil && found.Record.Status == dedup.Processing && !at.IsZero() && found.Now.Sub(at) >= youngAge
 	}
-	var locks, inserts []call
+	var locks, inserts []db.Call
 	locked := make([]bool, len(claims))
 	for _, table := range byTable(claims, old) {
 		args := l.manyArgs(claims, table, consumer)
-		locks = append(locks, call{lockMany, args[1:3], noteNumbers(claims, table, locked)})
+		locks = append(locks, db.Call{SQL: lockMany, Args: args[1:3], Each: noteNumbers(claims, table, locked)})
 	}
 	if len(locks) == 0 {
 		return 0, nil
@@ -213,8 +214,8 @@ func (l *ledger) takeOld(claims []store.Claim, consumer int16, taken []bool, hel
 	for _, table := range byTable(claims, func(number int) bool { return locked[number] }) {
 		sql, args := l.sql.ring[table.day], l.manyArgs(claims, table, consumer)
 		inserts = append(inserts,
-			call{sql.claimManyInRing, args, noteNumbers(claims, table, taken)},
-			call{sql.claimManyBesideRing, args, noteNumbers(claims, table, taken)})
+			db.Call{SQL: sql.claimManyInRing, Args: args, Each: noteNumbers(claims, table, taken)},
+			db.Call{SQL: sql.claimManyBesideRing, Args: args, Each: noteNumbers(claims, table, taken)})
 	}
 	if len(inserts) > 0 {
 		err = run(inserts...)
@@ -230,7 +231,7 @@ func (l *ledger) takeOld(claims []store.Claim, consumer int16, taken []bool, hel
 
 // readMany reads those claims that were not taken, and notes in held what they are. An error of a call that
 // is one claim's fault is a [*store.ClaimError].
-func (l *ledger) readMany(claims []store.Claim, taken []bool, held []*store.Held) (calls []call) {
+func (l *ledger) readMany(claims []store.Claim, taken []bool, held []*store.Held) (calls []db.Call) {
 	timed := false
 	for _, table := range byTable(claims, func(number int) bool { return !taken[number] }) {
 		sql := l.sql.held.many
@@ -241,7 +242,7 @@ func (l *ledger) readMany(claims []store.Claim, taken []bool, held []*store.Held
 			held[number] = inFlight()
 		}
 		find := finder{claims: claims, among: table.numbers}
-		calls = append(calls, call{sql, []any{uuidArray(table.ids(claims))}, func(scan func(...any) error) error {
+		calls = append(calls, db.Call{SQL: sql, Args: []any{db.UUIDArray(table.ids(claims))}, Each: func(scan func(...any) error) error {
 			id, found, err := scanHeld(scan)
 			if err != nil {
 				return err
@@ -254,7 +255,7 @@ func (l *ledger) readMany(claims []store.Claim, taken []bool, held []*store.Held
 		}})
 	}
 	if timed {
-		calls = append(calls, call{l.sql.now, nil, func(scan func(...any) error) error {
+		calls = append(calls, db.Call{SQL: l.sql.now, Args: nil, Each: func(scan func(...any) error) error {
 			var now time.Time
 			if err := scan(&now); err != nil {
 				return err
@@ -267,14 +268,14 @@ func (l *ledger) readMany(claims []store.Claim, taken []bool, held []*store.Held
 
 // lookUpMany is lookUp for a batch: while most messages are duplicates, it reads the claims before a
 // transaction begins. A nil entry must be claimed.
-func (l *ledger) lookUpMany(ctx context.Context, claims []store.Claim, consumer *registered) []*store.Held {
+func (l *ledger) lookUpMany(ctx context.Context, claims []store.Claim, consumer *db.Registered) []*store.Held {
 	held := make([]*store.Held, len(claims))
-	if !consumer.duplicates.prevail() {
+	if !consumer.Duplicates.Prevail() {
 		return held
 	}
-	err := l.db.query(ctx, func(on session) error {
+	err := l.db.Query(ctx, func(on db.Session) error {
 		for _, one := range l.readMany(claims, make([]bool, len(claims)), held) {
-			if err := on.rows(ctx, one.sql, one.args, one.each); err != nil {
+			if err := on.Rows(ctx, one.SQL, one.Args, one.Each); err != nil {
 				return err
 			}
 		}
@@ -286,13 +287,6 @@ func (l *ledger) lookUpMany(ctx context.Context, claims []store.Claim, consumer 
 		}
 	}
 	return held
-}
-
-// metAll is met for many claims.
-func (r *registered) metAll(held []*store.Held) {
-	for _, one := range held {
-		r.met(one, nil)
-	}
 }
 
 // lookAtTimes returns an error for the first claim that was skipped because its time is too far ahead.
@@ -317,7 +311,7 @@ func (l *ledger) giveBack(claims []store.Claim, dropped []int) (steps []step) {
 		wanted[number] = true
 	}
 	for _, table := range byTable(claims, func(number int) bool { return wanted[number] }) {
-		ids := []any{uuidArray(table.ids(claims))}
+		ids := []any{db.UUIDArray(table.ids(claims))}
 		if table.day != besideRing {
 			steps = append(steps, step{l.sql.ring[table.day].giveBack, ids})
 		}
@@ -370,7 +364,7 @@ func (r *rowID) Scan(from any) (err error) {
 
 // manyArgs are the arguments of claimMany and of those like it.
 func (l *ledger) manyArgs(claims []store.Claim, table oneTable, consumer int16) []any {
-	var ids, locks, fingerprints, times textArray
+	var ids, locks, fingerprints, times db.TextArray
 	ids.Grow(2 + 33*len(table.numbers))
 	locks.Grow(2 + 21*len(table.numbers))
 	var room [80]byte
@@ -378,20 +372,20 @@ func (l *ledger) manyArgs(claims []store.Claim, table oneTable, consumer int16) 
 	declared := slices.ContainsFunc(table.numbers, func(number int) bool { return claims[number].Fingerprint.Declared() })
 	for _, number := range table.numbers {
 		one := &claims[number]
-		ids.add(hex.AppendEncode(room[:0], one.ID[:]))
-		locks.add(strconv.AppendInt(room[:0], one.ID.LockKey(l.db.schema), 10))
+		ids.Add(hex.AppendEncode(room[:0], one.ID[:]))
+		locks.Add(strconv.AppendInt(room[:0], one.ID.LockKey(l.db.Schema), 10))
 		if one.Fingerprint.Declared() {
-			fingerprints.add(append(hex.AppendEncode(append(room[:0], `"\\x`...), one.Fingerprint.Bytes()), '"'))
+			fingerprints.Add(append(hex.AppendEncode(append(room[:0], `"\\x`...), one.Fingerprint.Bytes()), '"'))
 		} else if declared {
-			fingerprints.add([]byte(`NULL`))
+			fingerprints.Add([]byte(`NULL`))
 		}
 		if table.day != besideRing {
-			times.add(one.At.UTC().AppendFormat(room[:0], `"2006-01-02 15:04:05.999999Z07:00"`))
+			times.Add(one.At.UTC().AppendFormat(room[:0], `"2006-01-02 15:04:05.999999Z07:00"`))
 		}
 	}
-	args := []any{consumer, ids.end(), locks.end(), fingerprints.end()}
+	args := []any{consumer, ids.End(), locks.End(), fingerprints.End()}
 	if table.day != besideRing {
-		args = append(args, times.end())
+		args = append(args, times.End())
 	}
 	return args
 }

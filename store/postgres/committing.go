@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // errNotSent means that a statement before COMMIT failed.
@@ -75,8 +76,8 @@ func (u *unit) commit(ctx context.Context) error {
 	tag, err := last.read(results, &u.shared)
 	_, early := errors.AsType[pgx.ErrPreprocessingBatch](err)
 	switch {
-	case early && last.queued > 1 && sqlState(err) != "" && u.shared.beCareful() && last.mayRedefine():
-		return fmt.Errorf("%w: %w: %w", errNotSent, errTogether, err)
+	case early && last.queued > 1 && db.SQLState(err) != "" && u.shared.beCareful() && last.mayRedefine():
+		return fmt.Errorf("%w: %w: %w", errNotSent, db.ErrTogether, err)
 	case err != nil && (early || !conn.IsClosed() && conn.PgConn().TxStatus() != 'I'):
 		return fmt.Errorf("%w: %w", errNotSent, err) // COMMIT was not reached
 	case err != nil:
@@ -118,13 +119,13 @@ func (t *trip) load(u *unit) {
 	t.take(&u.shared)
 	if u.shared.roles.changed {
 		defer func() {
-			call{sql: leaveRole, each: func(scan func(...any) error) error { return scan(&u.shared.roles.taken) }}.queue(&t.Batch)
+			db.Call{SQL: leaveRole, Each: func(scan func(...any) error) error { return scan(&u.shared.roles.taken) }}.Queue(&t.Batch)
 			t.by = append(t.by, ofStore)
 		}()
 	}
 	t.put(ofStore, u.before...)
 	if u.last != nil {
-		u.last.queue(&t.Batch)
+		u.last.Queue(&t.Batch)
 		t.by = append(t.by, ofStore)
 	}
 	for _, one := range u.shared.takeLetters(nil) {
@@ -203,9 +204,9 @@ func (t *trip) fail(results pgx.BatchResults, from *shared, at int, err error) e
 	_ = results.Close()                                                         // returns the same error
 	if early, unsent := errors.AsType[pgx.ErrPreprocessingBatch](err); unsent { // it comes as the first answer
 		at = slices.IndexFunc(t.QueuedQueries, func(one *pgx.QueuedQuery) bool { return one.SQL == early.SQL() })
-		from.stale = from.stale || sqlState(err) == ""
+		from.stale = from.stale || db.SQLState(err) == ""
 	}
-	if t.begun <= at && at < t.begun+t.queued && !lostEarly(err) {
+	if t.begun <= at && at < t.begun+t.queued && !db.LostEarly(err) {
 		err = fmt.Errorf("%w: %w", errQueued, err)
 	}
 	return from.blame(t.whose(at, err), err)
@@ -217,9 +218,9 @@ func (t *trip) whose(at int, err error) int {
 	switch {
 	case errors.Is(err, store.ErrManagedTx):
 		return t.by[at]
-	case classify(err) == dedup.ClassInfrastructure, lostEarly(err): // a deadlock, a server that stops
+	case db.Classify(err) == dedup.ClassInfrastructure, db.LostEarly(err): // a deadlock, a server that stops
 		return ofStore
-	case sqlState(err) != "" && !unsent:
+	case db.SQLState(err) != "" && !unsent:
 		return t.by[at]
 	case !unsent: // not a server error
 		return ofStore
@@ -231,7 +232,7 @@ func (t *trip) whose(at int, err error) int {
 		case one.SQL != early.SQL():
 		case whose == ofStore:
 			whose = t.by[at]
-		case whose != t.by[at] && sqlState(err) == "":
+		case whose != t.by[at] && db.SQLState(err) == "":
 			return ofStore // one has arguments that don't fit
 		}
 	}

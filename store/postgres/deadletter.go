@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // storeLetter stores a letter once and counts it after that.
@@ -24,28 +25,28 @@ func (l *ledger) Quarantine(ctx context.Context, letter store.DeadLetter) error 
 	if !letter.Class.Final() {
 		return fmt.Errorf("quarantine: Class: %q does not end a message's way", letter.Class)
 	}
-	consumer, err := l.db.register(ctx, letter.Consumer)
+	consumer, err := l.db.Register(ctx, letter.Consumer)
 	if err != nil {
 		return err
 	}
-	err = l.db.transaction(ctx, func(s session) error { return l.storeLetterIn(ctx, s, letter, consumer.id) })
-	return unavailable("quarantine", err)
+	err = l.db.Transaction(ctx, func(s db.Session) error { return l.storeLetterIn(ctx, s, letter, consumer.ID) })
+	return db.Unavailable("quarantine", err)
 }
 
-func (l *ledger) storeLetterIn(ctx context.Context, s session, letter store.DeadLetter, consumer int16) error {
-	encode := encodeText
+func (l *ledger) storeLetterIn(ctx context.Context, s db.Session, letter store.DeadLetter, consumer int16) error {
+	encode := db.EncodeText
 	if l.vetting.narrow.Load() {
-		encode = encodeASCII
+		encode = db.EncodeASCII
 	}
 	payload := letter.Payload
 	if payload == nil {
 		payload = []byte{}
 	}
-	_, err := s.exec(ctx, l.sql.storeLetter, []any{
-		uuidOf(letter.ID()),
+	_, err := s.Exec(ctx, l.sql.storeLetter, []any{
+		db.UUIDOf(letter.ID()),
 		pgtype.UUID{Bytes: letter.ClaimID, Valid: !letter.ClaimID.IsZero()},
-		consumer, string(letter.Class), encode(cut(letter.Reason, store.MaxReasonBytes)), letter.Attempts,
-		encode(letter.Topic), encode(letter.MessageID), encodeMetadata(letter.Metadata, encode), payload,
+		consumer, string(letter.Class), encode(db.Cut(letter.Reason, store.MaxReasonBytes)), letter.Attempts,
+		encode(letter.Topic), encode(letter.MessageID), db.EncodeMetadata(letter.Metadata, encode), payload,
 	})
 	if err != nil {
 		return fmt.Errorf("store dead letter: %w", err)
@@ -80,14 +81,14 @@ func (s *adminStore) Letters(ctx context.Context, consumer string, limit int) ([
 		return nil, fmt.Errorf("list dead letters: limit: %d is not from 1 to %d", limit, maxLetters)
 	}
 	var letters []store.StoredLetter
-	err := s.db.query(ctx, func(on session) error {
-		return on.rows(ctx, s.sql.listLetters, []any{consumer, limit}, func(scan func(...any) error) error {
+	err := s.db.Query(ctx, func(on db.Session) error {
+		return on.Rows(ctx, s.sql.listLetters, []any{consumer, limit}, func(scan func(...any) error) error {
 			letter, err := scanLetter(scan)
 			letters = append(letters, letter)
 			return err
 		})
 	})
-	return letters, unavailable("list dead letters", err)
+	return letters, db.Unavailable("list dead letters", err)
 }
 
 func scanLetter(scan func(...any) error) (letter store.StoredLetter, err error) {
@@ -101,9 +102,9 @@ func scanLetter(scan func(...any) error) (letter store.StoredLetter, err error) 
 	}
 	letter.ID, letter.ClaimID, letter.Class = id.Bytes, claimID.Bytes, dedup.Class(class)
 	var texts [3]error
-	letter.Reason, texts[0] = decodeText(letter.Reason)
-	letter.Topic, texts[1] = decodeText(letter.Topic)
-	letter.MessageID, texts[2] = decodeText(letter.MessageID)
-	letter.Metadata, err = decodeMetadata([]byte(metadata))
+	letter.Reason, texts[0] = db.DecodeText(letter.Reason)
+	letter.Topic, texts[1] = db.DecodeText(letter.Topic)
+	letter.MessageID, texts[2] = db.DecodeText(letter.MessageID)
+	letter.Metadata, err = db.DecodeMetadata([]byte(metadata))
 	return letter, errors.Join(append(texts[:], err)...)
 }

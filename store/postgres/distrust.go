@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // distrustClaims leaves forgotten alone: a sweeper deletes what is older than that.
@@ -30,14 +31,14 @@ func (s *adminStore) Distrust(ctx context.Context, order store.DistrustOrder) er
 		return fmt.Errorf("distrust claims: %w", err)
 	}
 	until := pgtype.Timestamptz{Time: order.Until, Valid: !order.Until.IsZero()}
-	err := s.db.transaction(ctx, func(on session) error {
+	err := s.db.Transaction(ctx, func(on db.Session) error {
 		var entry int64
-		return on.row(ctx, s.sql.repair.distrust, []any{order.Consumer, until, order.Who, order.Why}, &entry)
+		return on.Row(ctx, s.sql.repair.distrust, []any{order.Consumer, until, order.Who, order.Why}, &entry)
 	})
-	if errors.Is(err, errNoRows) {
+	if errors.Is(err, db.ErrNoRows) {
 		return fmt.Errorf("distrust claims: %w", store.ErrNoConsumer)
 	}
-	return unavailable("distrust claims", err)
+	return db.Unavailable("distrust claims", err)
 }
 
 var (

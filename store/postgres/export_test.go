@@ -1,10 +1,13 @@
 package postgres
 
-import "github.com/oncebox/oncebox/store"
+import (
+	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
+)
 
 // Statements whose plans tests look at.
 const (
-	PageSettings = pageSettings
+	PageSettings = db.PageSettings
 	ReadPage     = readPage
 
 	RepairPatience = repairPatience

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // countFailure counts a failed run of a claim. It preserves the mark of relyOnFailure.
@@ -29,15 +30,15 @@ func (l *ledger) Fail(ctx context.Context, failure store.Failure) (store.Settlem
 		return store.Settlement{}, err
 	}
 	var settled store.Settlement
-	err = l.db.transaction(ctx, func(s session) error {
+	err = l.db.Transaction(ctx, func(s db.Session) error {
 		settled = store.Settlement{}
-		return l.fail(ctx, s, failure, consumer.id, &settled)
+		return l.fail(ctx, s, failure, consumer.ID, &settled)
 	})
-	return settled, unavailable("record failure", err)
+	return settled, db.Unavailable("record failure", err)
 }
 
-func (l *ledger) fail(ctx context.Context, s session, failure store.Failure, consumer int16, settled *store.Settlement) error {
-	err := s.row(ctx, l.sql.countFailure, []any{uuidOf(failure.Claim.ID), consumer, string(failure.Class)}, &settled.Attempts)
+func (l *ledger) fail(ctx context.Context, s db.Session, failure store.Failure, consumer int16, settled *store.Settlement) error {
+	err := s.Row(ctx, l.sql.countFailure, []any{db.UUIDOf(failure.Claim.ID), consumer, string(failure.Class)}, &settled.Attempts)
 	if err != nil {
 		return fmt.Errorf("count: %w", err)
 	}
@@ -63,19 +64,19 @@ func (l *ledger) fail(ctx context.Context, s session, failure store.Failure, con
 }
 
 // runSteps takes a claim statement by statement.
-func runSteps(ctx context.Context, on session, s steps) (taken bool, err error) {
+func runSteps(ctx context.Context, on db.Session, s steps) (taken bool, err error) {
 	for _, one := range s.before {
-		if _, err := on.exec(ctx, one.sql, one.args); err != nil {
+		if _, err := on.Exec(ctx, one.sql, one.args); err != nil {
 			return false, fmt.Errorf("claim: %w", err)
 		}
 	}
 	for _, one := range s.inserts {
-		if err := on.rows(ctx, one.sql, one.args, noteRow(&taken)); err != nil {
+		if err := on.Rows(ctx, one.sql, one.args, db.NoteRow(&taken)); err != nil {
 			return false, fmt.Errorf("claim: %w", err)
 		}
 	}
 	for _, one := range s.after {
-		if _, err := on.exec(ctx, one.sql, one.args); err != nil {
+		if _, err := on.Exec(ctx, one.sql, one.args); err != nil {
 			return false, fmt.Errorf("claim: %w", err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 var (
@@ -44,10 +45,10 @@ func (s *adminStore) Forecast(ctx context.Context, letters []store.StoredLetter)
 	}
 	found := make(map[[16]byte]agedLetter, len(letters))
 	var zeros []byte // stand for each payload
-	standings, err := s.standings(ctx, "forecast", claims, call{s.sql.repair.forecast, []any{uuidArray(ids)}, func(scan func(...any) error) error {
+	standings, err := s.standings(ctx, "forecast", claims, db.Call{SQL: s.sql.repair.forecast, Args: []any{db.UUIDArray(ids)}, Each: func(scan func(...any) error) error {
 		var size int
 		one, err := scanAged(func(into ...any) error { return scan(append(into, &size)...) })
-		size = min(size, s.db.largest+1)
+		size = min(size, s.db.Largest+1)
 		zeros = slices.Grow(zeros, size)
 		one.Payload = zeros[:size]
 		found[one.ID] = one
@@ -87,21 +88,21 @@ func (s *adminStore) Standings(ctx context.Context, claims []dedup.ClaimID) ([]s
 }
 
 // standings also runs the calls in more, in the same snapshot.
-func (s *adminStore) standings(ctx context.Context, doing string, ids []dedup.ClaimID, more ...call) ([]store.Standing, error) {
-	if len(ids) > maxListed {
-		return nil, fmt.Errorf("%s: %d are more than %d", doing, len(ids), maxListed)
+func (s *adminStore) standings(ctx context.Context, doing string, ids []dedup.ClaimID, more ...db.Call) ([]store.Standing, error) {
+	if len(ids) > db.MaxListed {
+		return nil, fmt.Errorf("%s: %d are more than %d", doing, len(ids), db.MaxListed)
 	}
-	var days textArray
+	var days db.TextArray
 	for _, id := range ids {
-		days.add(fmt.Append(nil, dayOf(id)))
+		days.Add(fmt.Append(nil, dayOf(id)))
 	}
 	claims, held, calls := make(map[dedup.ClaimID]*store.FoundClaim), make(map[dedup.ClaimID]*store.HeldRecord), make(map[dedup.ClaimID][]store.MadeCall)
-	asked := uuidArray(ids)
+	asked := db.UUIDArray(ids)
 	readHeld, readCalls := standingCalls(s.records, asked, held, calls)
-	err := s.db.pipeline(ctx, append([]call{
-		{sql: oneInstant},
-		{sql: watchSettings, each: skipRow},
-		{s.sql.repair.claims, []any{asked, days.end()}, func(scan func(...any) error) error {
+	err := s.db.Pipeline(ctx, append([]db.Call{
+		{SQL: oneInstant},
+		{SQL: watchSettings, Each: db.SkipRow},
+		{SQL: s.sql.repair.claims, Args: []any{asked, days.End()}, Each: func(scan func(...any) error) error {
 			var id pgtype.UUID
 			var one store.FoundClaim
 			err := scan(&id, &one.Consumer, &one.At, &one.Failed, &one.Timed, &one.Undone)
@@ -112,7 +113,7 @@ func (s *adminStore) standings(ctx context.Context, doing string, ids []dedup.Cl
 		readCalls,
 	}, more...)...)
 	if err != nil {
-		return nil, unanswered(doing, err)
+		return nil, db.Unanswered(doing, err)
 	}
 	standings := make([]store.Standing, len(ids))
 	for i, id := range ids {

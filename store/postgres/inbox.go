@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // Begin opens a unit of work and takes the claim in it, in one round trip; see [store.Inbox].
@@ -23,30 +24,30 @@ func (s *Store) Begin(ctx context.Context, claim store.Claim) (store.Unit, *stor
 	if tooOld {
 		unit, held, _, err = s.begin(ctx, claim, consumer, false)
 	}
-	consumer.met(held, err)
+	consumer.Met(held, err)
 	return unit, held, err
 }
 
 // begin opens a unit and takes the claim, with oneStep or claimSteps. tooOld means that no claim was
 // found and the intent is too old for oneStep.
-func (s *Store) begin(ctx context.Context, claim store.Claim, consumer *registered, inOneStep bool) (_ store.Unit, held *store.Held, tooOld bool, err error) {
-	conn, err := s.from.acquire(ctx)
+func (s *Store) begin(ctx context.Context, claim store.Claim, consumer *db.Registered, inOneStep bool) (_ store.Unit, held *store.Held, tooOld bool, err error) {
+	conn, err := s.from.Acquire(ctx)
 	if err != nil {
-		return nil, nil, false, unavailable("acquire connection", err)
+		return nil, nil, false, db.Unavailable("acquire connection", err)
 	}
-	u := &unit{conn: conn, end: s.end, store: s, aside: aside{use: &consumer.use}, patience: claim.IdleTimeout}
-	taken, err := s.claim(ctx, u, claim, consumer.id, inOneStep)
+	u := &unit{conn: conn, end: s.end, store: s, aside: aside{use: &consumer.Use}, patience: claim.IdleTimeout}
+	taken, err := s.claim(ctx, u, claim, consumer.ID, inOneStep)
 	switch u.met(err); {
-	case err != nil && sqlState(err) == lockNotAvailable && claim.Wait > 0 && !claim.Consumer.Shadow:
+	case err != nil && db.SQLState(err) == db.LockNotAvailable && claim.Wait > 0 && !claim.Consumer.Shadow:
 		return nil, inFlight(), false, u.Rollback(ctx)
 	case err != nil:
-		return nil, nil, false, errors.Join(unavailable("claim", s.db.explain(err)), u.Rollback(ctx))
+		return nil, nil, false, errors.Join(db.Unavailable("claim", s.db.Explain(err)), u.Rollback(ctx))
 	case taken:
 		return u, nil, false, nil
 	case claim.Consumer.Shadow:
-		held, err := s.readHeldClaim(ctx, pgxSession{u.inner}, claim)
+		held, err := s.readHeldClaim(ctx, db.PgxSession{On: u.inner}, claim)
 		if err != nil {
-			return nil, nil, false, errors.Join(unavailable("read held claim", err), u.Rollback(ctx))
+			return nil, nil, false, errors.Join(db.Unavailable("read held claim", err), u.Rollback(ctx))
 		}
 		return u, held, false, nil
 	}
@@ -57,14 +58,14 @@ func (s *Store) begin(ctx context.Context, claim store.Claim, consumer *register
 // claim sends BEGIN and the claim's statements in one batch.
 func (s *Store) claim(ctx context.Context, u *unit, claim store.Claim, consumer int16, inOneStep bool) (taken bool, err error) {
 	conn := u.conn.Conn()
-	var session defaults
+	var session db.Defaults
 	if inOneStep {
-		if session, err = s.from.defaultsOf(ctx, conn); err != nil {
+		if session, err = s.from.DefaultsOf(ctx, conn); err != nil {
 			return false, err
 		}
 	}
 	var batch pgx.Batch
-	batch.BeginTx(session.begin(claim))
+	batch.BeginTx(session.Begin(claim))
 	var steps steps
 	if inOneStep {
 		steps = s.oneStep(claim, consumer, session)
@@ -75,7 +76,7 @@ func (s *Store) claim(ctx context.Context, u *unit, claim store.Claim, consumer 
 		batch.Queue(one.sql, one.args...)
 	}
 	for _, one := range steps.inserts {
-		call{one.sql, one.args, noteRow(&taken)}.queue(&batch)
+		db.Call{SQL: one.sql, Args: one.args, Each: db.NoteRow(&taken)}.Queue(&batch)
 	}
 	for _, one := range steps.after {
 		batch.Queue(one.sql, one.args...)
@@ -96,7 +97,7 @@ func (s *Store) heldInstead(ctx context.Context, u *unit, claim store.Claim) (he
 	var future bool
 	read := s.heldStep(claim)
 	batch.Queue(read.sql, read.args...).Query(func(found pgx.Rows) error {
-		err := onlyRow(found, row.columns())
+		err := db.OnlyRow(found, row.columns())
 		if errors.Is(err, pgx.ErrNoRows) {
 			return nil
 		}
@@ -112,7 +113,7 @@ func (s *Store) heldInstead(ctx context.Context, u *unit, claim store.Claim) (he
 	err = u.conn.Conn().SendBatch(ctx, &batch).Close()
 	switch {
 	case err != nil:
-		return nil, false, unavailable("read held claim", err)
+		return nil, false, db.Unavailable("read held claim", err)
 	case future:
 		return nil, false, fmt.Errorf("claim: %w", store.ErrFutureTime)
 	case held != nil:
@@ -121,11 +122,11 @@ func (s *Store) heldInstead(ctx context.Context, u *unit, claim store.Claim) (he
 	return inFlight(), tooOld, nil
 }
 
-func (l *ledger) readHeldClaim(ctx context.Context, on session, claim store.Claim) (*store.Held, error) {
+func (l *ledger) readHeldClaim(ctx context.Context, on db.Session, claim store.Claim) (*store.Held, error) {
 	var row heldRow
 	read := l.heldStep(claim)
-	err := on.row(ctx, read.sql, read.args, row.columns()...)
-	if errors.Is(err, errNoRows) {
+	err := on.Row(ctx, read.sql, read.args, row.columns()...)
+	if errors.Is(err, db.ErrNoRows) {
 		return inFlight(), nil
 	}
 	if err != nil {
@@ -135,18 +136,18 @@ func (l *ledger) readHeldClaim(ctx context.Context, on session, claim store.Clai
 }
 
 // claimant checks the claim and returns its consumer.
-func (l *ledger) claimant(ctx context.Context, claim store.Claim) (*registered, error) {
+func (l *ledger) claimant(ctx context.Context, claim store.Claim) (*db.Registered, error) {
 	if err := checkClaim(claim); err != nil {
 		return nil, err
 	}
-	return l.db.register(ctx, claim.Consumer)
+	return l.db.Register(ctx, claim.Consumer)
 }
 
 func checkClaim(claim store.Claim) error {
 	if claim.Consumer.Shadow && !claim.At.IsZero() {
 		return errors.New("claim: At: a shadow claim has no stable time")
 	}
-	if err := checkAnyClaim(claim); err != nil {
+	if err := db.CheckClaim(claim); err != nil {
 		return err
 	}
 	if !claim.At.IsZero() && claim.Consumer.Retention > RingRetention {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // lateTx is a transaction whose BEGIN goes along with its first statement.
@@ -16,20 +17,20 @@ type lateTx struct {
 	pgx.Tx // nil until then
 	conn   *pgx.Conn
 	asked  store.Claim // its limit
-	found  defaults    // the session's
+	found  db.Defaults // the session's
 	failed error       // why it can't begin any more
 }
 
 // openLate opens a unit with the given idle timeout, without a round trip.
 func (s *Store) openLate(ctx context.Context, messages dedup.ClaimID, idle time.Duration) (*unit, error) {
-	conn, err := s.from.acquire(ctx)
+	conn, err := s.from.Acquire(ctx)
 	if err != nil {
 		return nil, err
 	}
 	u := &unit{conn: conn, end: s.end, store: s, patience: idle}
 	late := &lateTx{conn: conn.Conn(), asked: store.Claim{IdleTimeout: idle}}
 	u.begin(late, messages)
-	late.found, err = s.from.defaultsOf(ctx, late.conn)
+	late.found, err = s.from.DefaultsOf(ctx, late.conn)
 	return u, err
 }
 
@@ -40,9 +41,9 @@ func (t *lateTx) queue(batch *pgx.Batch) {
 	if t.Tx != nil {
 		return
 	}
-	batch.BeginTx(t.found.begin(t.asked))
-	if t.asked.IdleTimeout > 0 && !t.found.suits(t.asked) {
-		batch.Queue(limitIdle, limit(t.asked.IdleTimeout))
+	batch.BeginTx(t.found.Begin(t.asked))
+	if t.asked.IdleTimeout > 0 && !t.found.Suits(t.asked) {
+		batch.Queue(limitIdle, db.Limit(t.asked.IdleTimeout))
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/namespace"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // The parts are embedded under these names, so that their methods are promoted and their fields are not exported.
@@ -27,14 +28,14 @@ type ledger struct {
 	sweepPart
 	adminPart
 
-	db  *database
+	db  *db.DB
 	sql statements
 	// carried returns the transaction of the unit of work that ctx is in; nil outside.
 	carried func(ctx context.Context) carried
 
 	gists     *gists
-	lookups   *[1 + ringDays]lookup // by table: beside the ring, then its days
-	bell      *bell.Bell            // of the outbox
+	lookups   *[1 + db.RingDays]lookup // by table: beside the ring, then its days
+	bell      *bell.Bell               // of the outbox
 	sagaBell  *bell.Bell
 	unrelayed *unrelayed
 	roles     *roles
@@ -45,9 +46,9 @@ type ledger struct {
 }
 
 // open fills the ledger in place, since the database and the parts call back.
-func (l *ledger) open(config Config, from source, carried func(context.Context) carried, offer namespace.Offer) {
-	l.db = newDatabase(from, config.Schema, config.MaxMessageBytes, offer, l.vet)
-	l.sql, l.carried, l.nothingDistributed = newStatements(l.db.in), carried, config.NothingDistributed
+func (l *ledger) open(config Config, from db.Source, carried func(context.Context) carried, offer namespace.Offer) {
+	l.db = db.New(from, config.Schema, config.MaxMessageBytes, offer, l.vet)
+	l.sql, l.carried, l.nothingDistributed = newStatements(l.db.In), carried, config.NothingDistributed
 	l.gists, l.lookups, l.roles, l.setbacks = new(gists), newLookups(), new(roles), new(setbacks)
 	l.bell, l.sagaBell, l.unrelayed = bell.New(), bell.New(), newUnrelayed(config.Logger)
 

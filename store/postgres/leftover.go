@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // Three things outlive a statement and end with its transaction: settings, temporary rows, and triggers that wait for
@@ -23,9 +24,9 @@ func (b *batch) Leftover(ctx context.Context) (string, error) {
 	b.shared.mu.Lock()
 	defer b.shared.mu.Unlock()
 	if b.shared.catalog == nil && b.shared.leftover == "" {
-		known, err := b.store.catalogs.at(ctx, b.edition, pgxSession{b.inner})
+		known, err := b.store.catalogs.at(ctx, b.edition, db.PgxSession{On: b.inner})
 		if err != nil {
-			return "", unavailable("read catalog", err)
+			return "", db.Unavailable("read catalog", err)
 		}
 		b.shared.catalog = known
 	}

@@ -2,12 +2,11 @@ package postgres
 
 import (
 	"context"
-	"encoding/hex"
-	"strings"
 	"sync"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // A run of duplicates, as after an offset reset, needs no transactions: committed claims can be read,
@@ -27,28 +26,28 @@ const maxLookup = 500
 
 // lookUp returns the claim's record if a lookup is worthwhile and finds it committed. nil means that it
 // must be claimed. Errors also return nil: the claim will report them.
-func (l *ledger) lookUp(ctx context.Context, claim store.Claim, consumer *registered) *store.Held {
-	if claim.Consumer.Shadow || !consumer.duplicates.prevail() {
+func (l *ledger) lookUp(ctx context.Context, claim store.Claim, consumer *db.Registered) *store.Held {
+	if claim.Consumer.Shadow || !consumer.Duplicates.Prevail() {
 		return nil
 	}
 	table, sql := 0, l.sql.held.many
 	if !claim.At.IsZero() {
-		day := ringDay(claim.At)
+		day := db.RingDay(claim.At)
 		table, sql = 1+day, l.sql.ring[day].held.many
 	}
 	held := l.lookups[table].find(ctx, claim.ID, func(ids []dedup.ClaimID) map[dedup.ClaimID]store.Held {
 		return l.readClaims(ctx, sql, ids)
 	})
 	if held != nil {
-		consumer.duplicates.note(true)
+		consumer.Duplicates.Note(true)
 	}
 	return held
 }
 
 func (l *ledger) readClaims(ctx context.Context, sql string, ids []dedup.ClaimID) map[dedup.ClaimID]store.Held {
 	found := make(map[dedup.ClaimID]store.Held, len(ids))
-	err := l.db.query(ctx, func(s session) error {
-		return s.rows(ctx, sql, []any{uuidArray(ids)}, func(scan func(...any) error) error {
+	err := l.db.Query(ctx, func(s db.Session) error {
+		return s.Rows(ctx, sql, []any{db.UUIDArray(ids)}, func(scan func(...any) error) error {
 			id, held, err := scanHeld(scan)
 			if err == nil {
 				found[id] = *held
@@ -73,36 +72,6 @@ func scanHeld(scan func(...any) error) (dedup.ClaimID, *store.Held, error) {
 	return dedup.ClaimID(id), held, err
 }
 
-func uuidArray(ids []dedup.ClaimID) string {
-	var array textArray
-	array.Grow(2 + 33*len(ids))
-	var room [32]byte
-	for _, id := range ids {
-		array.add(hex.AppendEncode(room[:0], id[:]))
-	}
-	return array.end()
-}
-
-// textArray is an array in Postgres' text form, which every driver can send.
-type textArray struct{ strings.Builder }
-
-func (a *textArray) add(element []byte) {
-	between := byte(',')
-	if a.Len() == 0 {
-		between = '{'
-	}
-	a.WriteByte(between)
-	a.Write(element)
-}
-
-func (a *textArray) end() string {
-	if a.Len() == 0 {
-		a.WriteByte('{')
-	}
-	a.WriteByte('}')
-	return a.String()
-}
-
 // lookupsAtOnce is how many statements may be in flight for one table. Fewer make larger groups, which
 // spares a busy server; more make shorter waits, which counts when the network is slow. Two did best
 // where it matters most, when the processor is busy.
@@ -123,8 +92,8 @@ type lookupGroup struct {
 	found map[dedup.ClaimID]store.Held
 }
 
-func newLookups() *[1 + ringDays]lookup {
-	lookups := new([1 + ringDays]lookup)
+func newLookups() *[1 + db.RingDays]lookup {
+	lookups := new([1 + db.RingDays]lookup)
 	for table := range lookups {
 		lookups[table].turn = make(chan struct{}, lookupsAtOnce)
 	}

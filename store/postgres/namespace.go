@@ -8,12 +8,10 @@ import (
 	"unicode/utf8"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
-// ownNamespace is the namespace of the row called consumer. It is empty before migration 9.
-const ownNamespace = `coalesce(to_jsonb(consumer.*) ->> 'namespace', '')`
-
-// sagaNamespace is the namespace of the row called saga. It is cheaper than ownNamespace.
+// sagaNamespace is the namespace of the row called saga. It is cheaper than db.OwnNamespace.
 //
 // Invariant: the inner column is unqualified. If the table lacks it, it resolves to that of unmigrated.
 const sagaNamespace = `
@@ -21,17 +19,17 @@ const sagaNamespace = `
         FROM (SELECT ''::text) AS unmigrated (namespace))`
 
 const recordNamespace = `
-SELECT ` + ownNamespace + `
+SELECT ` + db.OwnNamespace + `
 FROM oncebox.idempotency_store AS record
 JOIN oncebox.consumer ON consumer.id = record.consumer
 WHERE record.claim_id = $1`
 
 // namespaceOfRecord returns the namespace of a record's consumer. It is empty if there is no such record.
 func namespaceOfRecord(ctx context.Context, s *recordStore, id dedup.ClaimID) (namespace string, err error) {
-	err = s.db.query(ctx, func(on session) error {
-		return on.row(ctx, s.sql.namespace, []any{uuidOf(id)}, &namespace)
+	err = s.db.Query(ctx, func(on db.Session) error {
+		return on.Row(ctx, s.sql.namespace, []any{db.UUIDOf(id)}, &namespace)
 	})
-	if errors.Is(err, errNoRows) {
+	if errors.Is(err, db.ErrNoRows) {
 		return "", nil
 	}
 	return namespace, err
@@ -43,7 +41,7 @@ func (a *aside) namespace() string {
 	if a.use == nil {
 		return ""
 	}
-	return a.use.namespace
+	return a.use.Namespace
 }
 
 // maxNamespaceBytes is also the limit of a consumer's name.

@@ -6,6 +6,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 var _ store.Onward = (*unit)(nil)
@@ -29,7 +30,7 @@ func (u *unit) CommitAndBegin(ctx context.Context, claim store.Claim) (store.Uni
 		_ = next.Rollback(ctx) // the next Begin finds the cause
 		return nil, nil
 	}
-	u.store.db.known(claim.Consumer).met(nil, nil)
+	u.store.db.Known(claim.Consumer).Met(nil, nil)
 	return next, nil
 }
 
@@ -37,16 +38,16 @@ func (u *unit) CommitAndBegin(ctx context.Context, claim store.Claim) (store.Uni
 // duplicate, or if other callers or the pool's hooks may need the connection back.
 func (u *unit) goOn(claim store.Claim) *onward {
 	s, conn := u.store, u.conn.Conn()
-	consumer := s.db.known(claim.Consumer)
-	session, known := knownDefaults(conn)
+	consumer := s.db.Known(claim.Consumer)
+	session, known := db.KnownDefaults(conn)
 	_, isLate := u.inner.(*lateTx)
-	if s.hooked || consumer == nil || !known || isLate || claim.Wait > 0 || claim.Consumer.Shadow || consumer.duplicates.prevail() || s.crowded() {
+	if s.hooked || consumer == nil || !known || isLate || claim.Wait > 0 || claim.Consumer.Shadow || consumer.Duplicates.Prevail() || s.crowded() {
 		return nil
 	}
 	// Invariant: the transaction handle only wraps the connection. COMMIT bypasses it, so it stays usable.
-	next := &unit{conn: u.conn, end: u.end, store: s, aside: aside{use: &consumer.use}, patience: claim.IdleTimeout}
+	next := &unit{conn: u.conn, end: u.end, store: s, aside: aside{use: &consumer.Use}, patience: claim.IdleTimeout}
 	next.begin(u.inner, claim.ID)
-	return &onward{unit: next, claim: s.oneStep(claim, consumer.id, session).inserts[0]}
+	return &onward{unit: next, claim: s.oneStep(claim, consumer.ID, session).inserts[0]}
 }
 
 // crowded reports whether all connections are in use, so that another caller may be waiting for one.
@@ -63,7 +64,7 @@ func (o *onward) end(last *trip) {
 		return
 	}
 	last.put(ofStore, step{sql: `COMMIT AND CHAIN`})
-	call{o.claim.sql, o.claim.args, noteRow(&o.taken)}.queue(&last.Batch)
+	db.Call{SQL: o.claim.sql, Args: o.claim.args, Each: db.NoteRow(&o.taken)}.Queue(&last.Batch)
 	last.by = append(last.by, ofStore)
 	last.after = 1
 }

@@ -10,10 +10,8 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
-
-// maxListed bounds what one call of an operator reads: it may hold whole messages.
-const maxListed = 1000
 
 const listParked = `
 SELECT id, message_id, topic, coalesce(ordering_key, ''), headers::text, payload, at,
@@ -27,23 +25,23 @@ LIMIT $3`
 
 // ListParked returns parked messages; see [store.Operator].
 func (s *relayStore) ListParked(ctx context.Context, after int64, limit int, dead bool) ([]store.ParkedMessage, error) {
-	if limit < 1 || limit > maxListed {
-		return nil, fmt.Errorf("list parked messages: limit: %d is not from 1 to %d", limit, maxListed)
+	if limit < 1 || limit > db.MaxListed {
+		return nil, fmt.Errorf("list parked messages: limit: %d is not from 1 to %d", limit, db.MaxListed)
 	}
 	var listed []store.ParkedMessage
-	err := s.db.query(ctx, func(on session) error {
-		return on.rows(ctx, s.sql.parked.list, []any{after, dead, limit}, func(scan func(...any) error) error {
+	err := s.db.Query(ctx, func(on db.Session) error {
+		return on.Rows(ctx, s.sql.parked.list, []any{after, dead, limit}, func(scan func(...any) error) error {
 			var one store.ParkedMessage
 			var left float64
 			var err, textErr error
 			one.Outgoing, err = scanOutgoing(scan, &one.Bucket, &one.Attempts, &one.Error, &one.Dead, &one.Released, &one.ParkedAt, &left)
-			one.Error, textErr = decodeText(one.Error)
+			one.Error, textErr = db.DecodeText(one.Error)
 			one.Wait = max(0, time.Duration(left*float64(time.Second)))
 			listed = append(listed, one)
 			return errors.Join(err, textErr)
 		})
 	})
-	return listed, unavailable("list parked messages", err)
+	return listed, db.Unavailable("list parked messages", err)
 }
 
 // The operator's actions. Each returns the message's fields for the audit entry.
@@ -95,14 +93,14 @@ func (s *relayStore) DropParked(ctx context.Context, order store.Order) error {
 // names, but not their values.
 func (s *relayStore) EditHeaders(ctx context.Context, order store.Order, set map[string]string, unset []string) error {
 	changed := slices.Concat(slices.Sorted(maps.Keys(set)), unset)
-	if err := (store.Message{Topic: "any", Headers: set}).Validate(s.db.largest); err != nil {
+	if err := (store.Message{Topic: "any", Headers: set}).Validate(s.db.Largest); err != nil {
 		return fmt.Errorf("edit headers: %w", err)
 	}
 	if len(changed) == 0 || slices.ContainsFunc(unset, func(name string) bool { return name == "" || strings.Contains(name, ",") }) {
 		return errors.New("edit headers: nothing to change, or a name to remove is empty or holds a comma")
 	}
 	return s.order(ctx, "edit headers", order, strings.Join(changed, ", "),
-		s.sql.parked.edit, encodeHeaders(set), strings.Join(unset, ","))
+		s.sql.parked.edit, db.EncodeHeaders(set), strings.Join(unset, ","))
 }
 
 // order runs a verb on one parked message and records it in the same transaction.
@@ -110,36 +108,36 @@ func (s *relayStore) order(ctx context.Context, verb string, order store.Order, 
 	if err := order.Validate(); err != nil {
 		return fmt.Errorf("%s: %w", verb, err)
 	}
-	err := s.db.transaction(ctx, func(on session) error {
+	err := s.db.Transaction(ctx, func(on db.Session) error {
 		var id, topic string
 		err := s.holdParked(ctx, on, order)
 		if err == nil {
-			err = on.row(ctx, sql, append([]any{order.Number}, args...), &id, &topic)
+			err = on.Row(ctx, sql, append([]any{order.Number}, args...), &id, &topic)
 		}
-		if errors.Is(err, errNoRows) {
+		if errors.Is(err, db.ErrNoRows) {
 			return store.ErrNotParked
 		}
 		if err != nil {
 			return err
 		}
-		_, err = on.exec(ctx, s.sql.parked.audit, []any{verb, order.Who, order.Why, order.Number, id, topic, detail})
+		_, err = on.Exec(ctx, s.sql.parked.audit, []any{verb, order.Who, order.Why, order.Number, id, topic, detail})
 		return err
 	})
 	if errors.Is(err, store.ErrNotParked) {
 		return fmt.Errorf("%s: %w", verb, err)
 	}
-	return unavailable(verb, err)
+	return db.Unavailable(verb, err)
 }
 
 const lockParked = `SELECT dead_at IS NOT NULL, released FROM oncebox.outbox_parked WHERE id = $1 FOR UPDATE`
 
 // holdParked locks a message and checks that it is in the state that the order expects, if any.
-func (s *relayStore) holdParked(ctx context.Context, on session, order store.Order) error {
+func (s *relayStore) holdParked(ctx context.Context, on db.Session, order store.Order) error {
 	if order.Expect == "" {
 		return nil
 	}
 	var found store.Parked
-	err := on.row(ctx, s.sql.parked.lock, []any{order.Number}, &found.Dead, &found.Released)
+	err := on.Row(ctx, s.sql.parked.lock, []any{order.Number}, &found.Dead, &found.Released)
 	if err == nil && found.State() != order.Expect {
 		return store.ErrNotParked
 	}
@@ -154,17 +152,17 @@ LIMIT $1`
 
 // Audit returns operators' latest changes to the outbox; see [store.Operator].
 func (s *relayStore) Audit(ctx context.Context, limit int) ([]store.AuditEntry, error) {
-	if limit < 1 || limit > maxListed {
-		return nil, fmt.Errorf("list changes: limit: %d is not from 1 to %d", limit, maxListed)
+	if limit < 1 || limit > db.MaxListed {
+		return nil, fmt.Errorf("list changes: limit: %d is not from 1 to %d", limit, db.MaxListed)
 	}
 	var entries []store.AuditEntry
-	err := s.db.query(ctx, func(on session) error {
-		return on.rows(ctx, s.sql.parked.log, []any{limit}, func(scan func(...any) error) error {
+	err := s.db.Query(ctx, func(on db.Session) error {
+		return on.Rows(ctx, s.sql.parked.log, []any{limit}, func(scan func(...any) error) error {
 			var e store.AuditEntry
 			err := scan(&e.At, &e.Verb, &e.Who, &e.Why, &e.Number, &e.MessageID, &e.Topic, &e.Detail)
 			entries = append(entries, e)
 			return err
 		})
 	})
-	return entries, unavailable("list changes", err)
+	return entries, db.Unavailable("list changes", err)
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // watchStatements are about the store as a whole.
@@ -123,29 +124,29 @@ SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan'
 // OldestTransaction covers only the store's own role, unless that role is a member of pg_read_all_stats.
 func (s *adminStore) Overview(ctx context.Context) (view store.Overview, err error) {
 	sweeps := make(map[store.SweepPart]store.SweepState)
-	err = s.db.pipeline(ctx,
-		call{s.sql.watch.server, nil, func(scan func(...any) error) error {
+	err = s.db.Pipeline(ctx,
+		db.Call{SQL: s.sql.watch.server, Args: nil, Each: func(scan func(...any) error) error {
 			var oldest float64
 			err := scan(&view.Now, &oldest, &view.Connections, &view.MaxConnections)
-			view.OldestTransaction = duration(oldest)
+			view.OldestTransaction = db.Duration(oldest)
 			return err
 		}},
-		call{s.sql.watch.tables, nil, func(scan func(...any) error) error {
+		db.Call{SQL: s.sql.watch.tables, Args: nil, Each: func(scan func(...any) error) error {
 			var one store.TableState
 			err := scan(&one.Name, &one.Rows, &one.DeadRows, &one.Bytes, &one.Inserted)
 			view.Tables = append(view.Tables, one)
 			return err
 		}},
-		call{s.sql.watch.sweeps, nil, func(scan func(...any) error) error {
+		db.Call{SQL: s.sql.watch.sweeps, Args: nil, Each: func(scan func(...any) error) error {
 			var one store.SweepState
 			var done *time.Time
 			err := scan((*string)(&one.Part), &done, &one.Removed)
-			one.DoneAt = orZero(done)
+			one.DoneAt = db.OrZero(done)
 			sweeps[one.Part] = one
 			return err
 		}},
-		call{sql: watchSettings, each: skipRow},
-		call{s.sql.watch.consumers, []any{store.MaxCount}, func(scan func(...any) error) error {
+		db.Call{SQL: watchSettings, Each: db.SkipRow},
+		db.Call{SQL: s.sql.watch.consumers, Args: []any{store.MaxCount}, Each: func(scan func(...any) error) error {
 			one, err := scanConsumerState(scan)
 			view.Consumers = append(view.Consumers, one)
 			return err
@@ -156,7 +157,7 @@ func (s *adminStore) Overview(ctx context.Context) (view store.Overview, err err
 			view.Sweeps = append(view.Sweeps, found)
 		}
 	}
-	return view, unanswered("look at store", err)
+	return view, db.Unanswered("look at store", err)
 }
 
 func scanConsumerState(scan func(...any) error) (one store.ConsumerState, err error) {
@@ -164,9 +165,9 @@ func scanConsumerState(scan func(...any) error) (one store.ConsumerState, err er
 	var since, forgotten, seen, progress, letter, parked, due *time.Time
 	err = scan(&one.Name, &one.Shadow, &retention, &since, &forgotten, &seen, &behind, &progress,
 		&one.Processing, &one.Stuck, &one.Unresolved, &one.Letters, &letter, &one.Sagas, &one.Parked, &parked, &one.Due, &due)
-	one.Retention, one.Behind = duration(retention), duration(behind)
-	one.Since, one.Forgotten, one.SeenAt = orZero(since), orZero(forgotten), orZero(seen)
-	one.Progress, one.LetterAt, one.ParkedAt = orZero(progress), orZero(letter), orZero(parked)
-	one.DueAt = orZero(due)
+	one.Retention, one.Behind = db.Duration(retention), db.Duration(behind)
+	one.Since, one.Forgotten, one.SeenAt = db.OrZero(since), db.OrZero(forgotten), db.OrZero(seen)
+	one.Progress, one.LetterAt, one.ParkedAt = db.OrZero(progress), db.OrZero(letter), db.OrZero(parked)
+	one.DueAt = db.OrZero(due)
 	return one, err
 }

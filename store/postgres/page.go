@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // slotStatements work on one table of the ring; "outbox_slot" in them stands for its name.
@@ -18,7 +19,7 @@ func newSlotStatements(in func(string) string) slotStatements {
 }
 
 // readPage reads the next page of a window in index order. Any other plan would read the whole window
-// first, so pageSettings rules them out. The age uses date_part(), a float8: the numeric of extract()
+// first, so db.PageSettings rules them out. The age uses date_part(), a float8: the numeric of extract()
 // takes a third of the time per row.
 const readPage = `
 SELECT id, message_id, topic, coalesce(ordering_key, ''), headers::text, payload, at,
@@ -30,20 +31,15 @@ WHERE bucket = $1 AND id > $2 AND id <= $3
 ORDER BY bucket, id
 LIMIT $6`
 
-// pageSettings leaves the planner no choice but to read an index in its order, until the transaction ends.
-const pageSettings = `
-SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
-       set_config('enable_sort', 'off', true)`
-
 // Read returns the next messages of each window; see [store.Outbox]. A page never spans two slots (outbox tables).
 func (s *relayStore) Read(ctx context.Context, cursors []store.Cursor, limit store.Limit) ([]store.Page, error) {
 	pages := make([]store.Page, len(cursors))
-	calls := []call{{sql: pageSettings, each: skipRow}}
+	calls := []db.Call{{SQL: db.PageSettings, Each: db.SkipRow}}
 	for i, cursor := range cursors {
 		calls = append(calls, s.page(cursor, limit, &pages[i]))
 	}
-	if err := s.db.pipeline(ctx, calls...); err != nil {
-		return nil, unavailable("read outbox", err)
+	if err := s.db.Pipeline(ctx, calls...); err != nil {
+		return nil, db.Unavailable("read outbox", err)
 	}
 	return pages, nil
 }
@@ -52,10 +48,10 @@ func (s *relayStore) Read(ctx context.Context, cursors []store.Cursor, limit sto
 func (s *relayStore) SaveAndRead(ctx context.Context, cursor store.Cursor, limit store.Limit) (store.Page, error) {
 	var page store.Page
 	held := false
-	err := s.db.pipeline(ctx,
-		fence(s.save(cursor), &held), call{sql: pageSettings, each: skipRow}, s.page(cursor, limit, &page))
+	err := s.db.Pipeline(ctx,
+		fence(s.save(cursor), &held), db.Call{SQL: db.PageSettings, Each: db.SkipRow}, s.page(cursor, limit, &page))
 	if err != nil {
-		return store.Page{}, unavailable("read outbox", err)
+		return store.Page{}, db.Unavailable("read outbox", err)
 	}
 	if !held {
 		return store.Page{}, fmt.Errorf("save cursor: %w", store.ErrLeaseLost)
@@ -64,16 +60,16 @@ func (s *relayStore) SaveAndRead(ctx context.Context, cursor store.Cursor, limit
 }
 
 // page reads from the slot in which the cursor is.
-func (s *relayStore) page(c store.Cursor, limit store.Limit, into *store.Page) call {
+func (s *relayStore) page(c store.Cursor, limit store.Limit, into *store.Page) db.Call {
 	block := (c.Last + 1) / slotIDs
 	end := min(c.High, (block+1)*slotIDs-1)
 	into.Through = end
 	bytes := 0
 	row := newOutgoingRow()
-	return call{
-		sql:  s.sql.slot[block%slots].page,
-		args: []any{c.Bucket, c.Last, end, c.Cur, c.Prev, limit.Messages},
-		each: func(scan func(...any) error) error {
+	return db.Call{
+		SQL:  s.sql.slot[block%slots].page,
+		Args: []any{c.Bucket, c.Last, end, c.Cur, c.Prev, limit.Messages},
+		Each: func(scan func(...any) error) error {
 			one, err := row.scan(scan)
 			if err != nil {
 				return err
@@ -85,7 +81,7 @@ func (s *relayStore) page(c store.Cursor, limit store.Limit, into *store.Page) c
 			bytes += len(one.Payload)
 			if len(into.Messages) == limit.Messages || bytes >= limit.Bytes {
 				into.Through = one.Number
-				return errEnough
+				return db.ErrEnough
 			}
 			return nil
 		},

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // parkedStatements are about messages that could not be published.
@@ -47,18 +48,18 @@ ON CONFLICT DO NOTHING`
 // Park stores messages that can't be published now; see [store.Outbox].
 func (s *relayStore) Park(ctx context.Context, cursor store.Cursor, parked []store.Parked) error {
 	held := false
-	calls := []call{fence(call{sql: s.sql.parked.hold, args: leaseArgs(cursor)}, &held), s.save(cursor)}
+	calls := []db.Call{fence(db.Call{SQL: s.sql.parked.hold, Args: leaseArgs(cursor)}, &held), s.save(cursor)}
 	for _, one := range parked {
 		var key any
 		if one.Key != "" {
 			key = one.Key
 		}
-		calls = append(calls, call{sql: s.sql.parked.insert, args: append(leaseArgs(cursor),
-			one.Number, one.At, seconds(one.Wait), one.Dead, one.Released, one.Attempts, one.ID, one.Topic, key,
-			encodeText(cut(one.Error, store.MaxReasonBytes)), encodeHeaders(one.Headers), payloadOf(one.Message))})
+		calls = append(calls, db.Call{SQL: s.sql.parked.insert, Args: append(leaseArgs(cursor),
+			one.Number, one.At, db.Seconds(one.Wait), one.Dead, one.Released, one.Attempts, one.ID, one.Topic, key,
+			db.EncodeText(db.Cut(one.Error, store.MaxReasonBytes)), db.EncodeHeaders(one.Headers), db.PayloadOf(one.Message))})
 	}
-	if err := s.db.pipeline(ctx, calls...); err != nil {
-		return unavailable("park messages", err)
+	if err := s.db.Pipeline(ctx, calls...); err != nil {
+		return db.Unavailable("park messages", err)
 	}
 	if !held {
 		return fmt.Errorf("park messages: %w", store.ErrLeaseLost)
@@ -66,7 +67,7 @@ func (s *relayStore) Park(ctx context.Context, cursor store.Cursor, parked []sto
 	return nil
 }
 
-func leaseArgs(c store.Cursor) []any { return []any{c.Bucket, uuidOf(c.Relay), c.Epoch} }
+func leaseArgs(c store.Cursor) []any { return []any{c.Bucket, db.UUIDOf(c.Relay), c.Epoch} }
 
 // headsOfKeys skips along the index to the first blocking message of each key, however many wait behind it.
 const headsOfKeys = `
@@ -155,9 +156,9 @@ ORDER BY turn_at, turn_id, id`
 // ReadHoldup returns a bucket's blocked keys and due parked messages, several per key; see [store.HoldupReader].
 func (s *relayStore) ReadHoldup(ctx context.Context, bucket int, limit store.Limit, except []string) (held store.Holdup, err error) {
 	stopped := make(map[string]bool)
-	err = s.db.pipeline(ctx, s.heldKeys(bucket, &held), call{
-		sql: s.sql.parked.runs, args: []any{bucket, limit.Messages, limit.Bytes, strings.Join(except, "\n")},
-		each: func(scan func(...any) error) error {
+	err = s.db.Pipeline(ctx, s.heldKeys(bucket, &held), db.Call{
+		SQL: s.sql.parked.runs, Args: []any{bucket, limit.Messages, limit.Bytes, strings.Join(except, "\n")},
+		Each: func(scan func(...any) error) error {
 			var one store.Parked
 			var left float64
 			var ready bool
@@ -178,11 +179,11 @@ func (s *relayStore) ReadHoldup(ctx context.Context, bucket int, limit store.Lim
 			return nil
 		},
 	})
-	return held, unavailable("read parked messages", err)
+	return held, db.Unavailable("read parked messages", err)
 }
 
-func (s *relayStore) heldKeys(bucket int, held *store.Holdup) call {
-	return call{sql: s.sql.parked.keys, args: []any{bucket}, each: func(scan func(...any) error) error {
+func (s *relayStore) heldKeys(bucket int, held *store.Holdup) db.Call {
+	return db.Call{SQL: s.sql.parked.keys, Args: []any{bucket}, Each: func(scan func(...any) error) error {
 		var key string
 		err := scan(&key)
 		held.Keys = append(held.Keys, key)
@@ -192,9 +193,9 @@ func (s *relayStore) heldKeys(bucket int, held *store.Holdup) call {
 
 // Parked returns a bucket's blocked keys and due parked messages, one per key; see [store.Outbox].
 func (s *relayStore) Parked(ctx context.Context, bucket, limit int) (held store.Holdup, err error) {
-	err = s.db.pipeline(ctx,
+	err = s.db.Pipeline(ctx,
 		s.heldKeys(bucket, &held),
-		call{sql: s.sql.parked.due, args: []any{bucket, limit}, each: func(scan func(...any) error) error {
+		db.Call{SQL: s.sql.parked.due, Args: []any{bucket, limit}, Each: func(scan func(...any) error) error {
 			var one store.Parked
 			var left float64
 			var err error
@@ -211,7 +212,7 @@ func (s *relayStore) Parked(ctx context.Context, bucket, limit int) (held store.
 			return nil
 		}},
 	)
-	return held, unavailable("read parked messages", err)
+	return held, db.Unavailable("read parked messages", err)
 }
 
 const removeParked = `
@@ -227,32 +228,25 @@ WHERE bucket = $1 AND id = $4 AND` + holding
 // Settle records the outcomes of retrying parked messages; see [store.Outbox].
 func (s *relayStore) Settle(ctx context.Context, cursor store.Cursor, outcomes []store.Outcome) error {
 	held := false
-	calls := []call{fence(call{sql: s.sql.parked.hold, args: leaseArgs(cursor)}, &held)}
+	calls := []db.Call{fence(db.Call{SQL: s.sql.parked.hold, Args: leaseArgs(cursor)}, &held)}
 	var published []string
 	for _, one := range outcomes {
 		if one.Published {
 			published = append(published, strconv.FormatInt(one.Number, 10))
 			continue
 		}
-		calls = append(calls, call{sql: s.sql.parked.postpone, args: append(leaseArgs(cursor), one.Number,
-			one.Attempts, seconds(one.Wait), encodeText(cut(one.Error, store.MaxReasonBytes)), one.Dead, one.Released)})
+		calls = append(calls, db.Call{SQL: s.sql.parked.postpone, Args: append(leaseArgs(cursor), one.Number,
+			one.Attempts, db.Seconds(one.Wait), db.EncodeText(db.Cut(one.Error, store.MaxReasonBytes)), one.Dead, one.Released)})
 	}
 	if len(published) > 0 {
-		calls = append(calls, call{sql: s.sql.parked.remove, args: append(leaseArgs(cursor), strings.Join(published, ","))})
+		calls = append(calls, db.Call{SQL: s.sql.parked.remove, Args: append(leaseArgs(cursor), strings.Join(published, ","))})
 	}
 	calls = append(calls, s.save(cursor))
-	if err := s.db.pipeline(ctx, calls...); err != nil {
-		return unavailable("settle parked messages", err)
+	if err := s.db.Pipeline(ctx, calls...); err != nil {
+		return db.Unavailable("settle parked messages", err)
 	}
 	if !held {
 		return fmt.Errorf("settle parked messages: %w", store.ErrLeaseLost)
 	}
 	return nil
-}
-
-func payloadOf(m store.Message) []byte {
-	if m.Payload == nil {
-		return []byte{}
-	}
-	return m.Payload
 }

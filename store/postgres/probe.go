@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 var _ store.Probing = (*Store)(nil)
@@ -20,18 +21,18 @@ const probeWait = 100 * time.Millisecond
 // opens a temporary one.
 func (s *Store) Probe(ctx context.Context) error {
 	err := s.probe(ctx)
-	if sqlState(err) == tooManyConnections && s.pool.Stat().AcquiredConns() > 0 { // the open connections still work
+	if db.SQLState(err) == tooManyConnections && s.pool.Stat().AcquiredConns() > 0 { // the open connections still work
 		return nil
 	}
-	return unanswered("probe", s.db.explain(err))
+	return db.Unanswered("probe", s.db.Explain(err))
 }
 
 func (s *Store) probe(ctx context.Context) error {
-	ask := func(on pgxQuerier, conn *pgx.Conn) error {
-		if _, err := s.from.defaultsOf(ctx, conn); err != nil { // detects an old primary
+	ask := func(on db.PgxQuerier, conn *pgx.Conn) error {
+		if _, err := s.from.DefaultsOf(ctx, conn); err != nil { // detects an old primary
 			return err
 		}
-		return probeOn(ctx, &s.adminPart, pgxSession{on})
+		return probeOn(ctx, &s.adminPart, db.PgxSession{On: on})
 	}
 	waiting, cancel := context.WithTimeout(ctx, probeWait)
 	pooled, err := s.pool.Acquire(waiting)

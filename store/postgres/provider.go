@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // lockRecord serializes changes to a record's calls, and reports whether the caller owns the record. It
@@ -81,19 +82,19 @@ func (s *recordStore) CloseCall(ctx context.Context, lease store.RecordLease, ma
 
 // changeCall lets change decide what becomes of a call's entry.
 func (s *recordStore) changeCall(ctx context.Context, lease store.RecordLease, made provider.Call, change func(entry provider.Entry, owned, live bool, now time.Time) (provider.Entry, error)) error {
-	name := []any{uuidOf(lease.ClaimID), lease.Generation, made.Provider, made.Step, made.Operation}
+	name := []any{db.UUIDOf(lease.ClaimID), lease.Generation, made.Provider, made.Step, made.Operation}
 	var refused error
-	err := s.db.transaction(ctx, func(on session) error {
+	err := s.db.Transaction(ctx, func(on db.Session) error {
 		var owned, live, keepsWindows bool
 		var now time.Time
 		var entry provider.Entry
 		var parameters []byte
 		var known string
-		err := on.row(ctx, s.sql.lock, lockArgs(lease), &owned, new(string))
+		err := on.Row(ctx, s.sql.lock, lockArgs(lease), &owned, new(string))
 		if err == nil {
-			err = on.row(ctx, s.sql.readCall, name, &live, &now, &entry.Key, &parameters, &entry.FirstAt, &entry.Pending, &known, &keepsWindows)
+			err = on.Row(ctx, s.sql.readCall, name, &live, &now, &entry.Key, &parameters, &entry.FirstAt, &entry.Pending, &known, &keepsWindows)
 		}
-		if err != nil && !errors.Is(err, errNoRows) {
+		if err != nil && !errors.Is(err, db.ErrNoRows) {
 			return err
 		}
 		copy(entry.Parameters[:], parameters)
@@ -107,13 +108,13 @@ func (s *recordStore) changeCall(ctx context.Context, lease store.RecordLease, m
 		if opened := entry.Pending > pending; opened && keepsWindows {
 			save, args = s.sql.saveOpened, append(args, made.Reference, made.Window.Microseconds(), made.SuccessWindow.Microseconds())
 		}
-		_, err = on.exec(ctx, save, args)
+		_, err = on.Exec(ctx, save, args)
 		return err
 	})
 	if refused != nil {
 		return fmt.Errorf("note call: %w", refused)
 	}
-	return unavailable("note call", err)
+	return db.Unavailable("note call", err)
 }
 
 // callIdleTimeout is ample for a transaction that only updates one entry.
@@ -124,7 +125,7 @@ func lockArgs(lease store.RecordLease) []any {
 	if lease.IdleTimeout > 0 {
 		idle = min(idle, lease.IdleTimeout)
 	}
-	return []any{uuidOf(lease.ClaimID), lease.LockVersion, limit(idle)}
+	return []any{db.UUIDOf(lease.ClaimID), lease.LockVersion, db.Limit(idle)}
 }
 
 // dismissCalls runs when the record is locked, or it could hit the calls of the next owner.
@@ -141,15 +142,15 @@ func (s *recordStore) DismissCalls(ctx context.Context, lease store.RecordLease,
 		return fmt.Errorf("dismiss calls: %w", err)
 	}
 	owned := false
-	err := s.db.pipeline(ctx,
-		call{s.sql.lock, lockArgs(lease), func(scan func(...any) error) error { return scan(&owned, new(string)) }},
-		call{s.sql.dismissCalls, []any{uuidOf(lease.ClaimID), lease.LockVersion}, nil},
+	err := s.db.Pipeline(ctx,
+		db.Call{SQL: s.sql.lock, Args: lockArgs(lease), Each: func(scan func(...any) error) error { return scan(&owned, new(string)) }},
+		db.Call{SQL: s.sql.dismissCalls, Args: []any{db.UUIDOf(lease.ClaimID), lease.LockVersion}, Each: nil},
 		noteCall(s, lease, store.ResolveReopened, who, why),
 	)
 	if err == nil && !owned {
 		return fmt.Errorf("dismiss calls: %w", dedup.ErrLeaseLost)
 	}
-	return unavailable("dismiss calls", err)
+	return db.Unavailable("dismiss calls", err)
 }
 
 // madeCalls reads calls and, for those without a reference, the fields to derive it from.
@@ -178,17 +179,17 @@ ORDER BY first_at, provider, step, operation`
 
 // Calls returns the calls of a claim; see [store.ProviderCalls].
 func (s *recordStore) Calls(ctx context.Context, id dedup.ClaimID) (made []store.MadeCall, err error) {
-	err = s.db.query(ctx, func(on session) error {
+	err = s.db.Query(ctx, func(on db.Session) error {
 		calls, err := s.callsOf(ctx, on, id)
 		made = calls[id]
 		return err
 	})
-	return made, unavailable("list calls", err)
+	return made, db.Unavailable("list calls", err)
 }
 
-func (s *recordStore) callsOf(ctx context.Context, on session, ids ...dedup.ClaimID) (map[dedup.ClaimID][]store.MadeCall, error) {
+func (s *recordStore) callsOf(ctx context.Context, on db.Session, ids ...dedup.ClaimID) (map[dedup.ClaimID][]store.MadeCall, error) {
 	made := make(map[dedup.ClaimID][]store.MadeCall)
-	return made, on.rows(ctx, s.sql.calls, []any{uuidArray(ids)}, collectCalls(made))
+	return made, on.Rows(ctx, s.sql.calls, []any{db.UUIDArray(ids)}, collectCalls(made))
 }
 
 // collectCalls returns the row callback for madeCalls.

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // Queue adds a statement to the handler's transaction without waiting for its result. The statement is
@@ -135,7 +136,7 @@ func (t *managedTx) failed(now *trip, err error) error {
 	late := now.queued > 0 && errors.Is(err, context.DeadlineExceeded)
 	if late || now.ofHandlers() > 1 && unsent(t.inner.Conn(), err) {
 		if !t.careful() && t.beCareful() {
-			err = fmt.Errorf("%w: %w", errTogether, err)
+			err = fmt.Errorf("%w: %w", db.ErrTogether, err)
 		}
 		t.dropped = notRun(err) // no savepoint may hide it
 	}
@@ -145,9 +146,9 @@ func (t *managedTx) failed(now *trip, err error) error {
 // unsent reports whether a trip has failed while it was prepared, before any of its statements ran.
 func unsent(conn *pgx.Conn, err error) bool {
 	if _, early := errors.AsType[pgx.ErrPreprocessingBatch](err); early {
-		return !lostEarly(err)
+		return !db.LostEarly(err)
 	}
-	return sqlState(err) == "" && !conn.IsClosed() && !errors.Is(err, store.ErrManagedTx)
+	return db.SQLState(err) == "" && !conn.IsClosed() && !errors.Is(err, store.ErrManagedTx)
 }
 
 // goesAlong reports whether a statement can be sent in one round trip with those that wait.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // recordStatements are those on the leased path.
@@ -101,17 +102,17 @@ func (s *recordStore) Take(ctx context.Context, claim store.RecordClaim) (lease 
 	scope, key := claim.KeptKey()
 	var taken *store.RecordLease
 	// The second statement sees what the first one has waited for; see findRecord.
-	err = s.db.pipeline(ctx,
+	err = s.db.Pipeline(ctx,
 		leaseCall(claim, consumer, &taken, s.sql.take,
-			uuidOf(claim.ID), consumer.id, scope, key, claim.Fingerprint.Bytes(), seconds(claim.Lease), claim.NewKeys, holderOf(claim), sagaOf(claim)),
+			db.UUIDOf(claim.ID), consumer.ID, scope, key, claim.Fingerprint.Bytes(), db.Seconds(claim.Lease), claim.NewKeys, holderOf(claim), sagaOf(claim)),
 		s.findCall(claim.ID, "", &held),
 	)
 	if err == nil && taken == nil && held != nil && held.Record.LockedUntil.Sub(held.Now) > claim.Lease+time.Minute {
-		err = s.db.pipeline(ctx, call{sql: s.sql.shorten, args: []any{uuidOf(claim.ID), seconds(claim.Lease)}}, s.findCall(claim.ID, "", &held))
+		err = s.db.Pipeline(ctx, db.Call{SQL: s.sql.shorten, Args: []any{db.UUIDOf(claim.ID), db.Seconds(claim.Lease)}}, s.findCall(claim.ID, "", &held))
 	}
 	switch {
 	case err != nil:
-		return lease, nil, unavailable("take record", err)
+		return lease, nil, db.Unavailable("take record", err)
 	case taken != nil:
 		return *taken, nil, nil
 	case held == nil:
@@ -129,9 +130,9 @@ func holderOf(claim store.RecordClaim) pgtype.UUID {
 }
 
 // leaseCall is a statement that returns a lease if it has taken one.
-func leaseCall(claim store.RecordClaim, consumer *registered, into **store.RecordLease, sql string, args ...any) call {
-	return call{sql, args, func(scan func(...any) error) error {
-		lease := store.RecordLease{ClaimID: claim.ID, Consumer: claim.Consumer, IdleTimeout: claim.IdleTimeout, Namespace: consumer.use.namespace}
+func leaseCall(claim store.RecordClaim, consumer *db.Registered, into **store.RecordLease, sql string, args ...any) db.Call {
+	return db.Call{SQL: sql, Args: args, Each: func(scan func(...any) error) error {
+		lease := store.RecordLease{ClaimID: claim.ID, Consumer: claim.Consumer, IdleTimeout: claim.IdleTimeout, Namespace: consumer.Use.Namespace}
 		var age float64
 		err := scan(&lease.LockVersion, &lease.Generation, &lease.Attempts, &age)
 		lease.Age = time.Duration(age * float64(time.Second))
@@ -140,14 +141,14 @@ func leaseCall(claim store.RecordClaim, consumer *registered, into **store.Recor
 	}}
 }
 
-func (s *recordStore) recordClaimant(ctx context.Context, claim store.RecordClaim) (*registered, error) {
+func (s *recordStore) recordClaimant(ctx context.Context, claim store.RecordClaim) (*db.Registered, error) {
 	if err := claim.Validate(); err != nil {
 		return nil, fmt.Errorf("claim: %w", err)
 	}
-	if err := checkAnyClaim(claim.Claim); err != nil {
+	if err := db.CheckClaim(claim.Claim); err != nil {
 		return nil, err
 	}
-	return s.db.register(ctx, claim.Consumer)
+	return s.db.Register(ctx, claim.Consumer)
 }
 
 // reclaimRecord takes over an expired lease. Invariant: status, version and time are in one WHERE,
@@ -194,13 +195,13 @@ func (s *recordStore) retake(ctx context.Context, claim store.RecordClaim, seen 
 		return lease, nil, err
 	}
 	var taken *store.RecordLease
-	err = s.db.pipeline(ctx,
-		leaseCall(claim, consumer, &taken, sql, append([]any{uuidOf(claim.ID), seen, seconds(claim.Lease), holderOf(claim)}, more...)...),
+	err = s.db.Pipeline(ctx,
+		leaseCall(claim, consumer, &taken, sql, append([]any{db.UUIDOf(claim.ID), seen, db.Seconds(claim.Lease), holderOf(claim)}, more...)...),
 		s.findCall(claim.ID, "", &held),
 	)
 	switch {
 	case err != nil:
-		return lease, nil, unavailable("take record over", err)
+		return lease, nil, db.Unavailable("take record over", err)
 	case taken == nil:
 		return lease, held, dedup.ErrLeaseLost
 	}
@@ -218,7 +219,7 @@ func (s *recordStore) Extend(ctx context.Context, lease store.RecordLease, lengt
 	if length <= 0 {
 		return fmt.Errorf("extend lease: length: %v is not positive", length)
 	}
-	return ownerWrite(ctx, s, "extend lease", s.sql.extend, uuidOf(lease.ClaimID), lease.LockVersion, seconds(length))
+	return ownerWrite(ctx, s, "extend lease", s.sql.extend, db.UUIDOf(lease.ClaimID), lease.LockVersion, db.Seconds(length))
 }
 
 // releaseLease also increments the version, so that a late heartbeat can't revive the lease.
@@ -232,15 +233,15 @@ RETURNING lock_version`
 // ReleaseRecord releases the lease; see [store.Records].
 func (s *recordStore) ReleaseRecord(ctx context.Context, lease store.RecordLease, ended store.Release) error {
 	return ownerWrite(ctx, s, "release lease", s.sql.release,
-		uuidOf(lease.ClaimID), lease.LockVersion, ended.Repeatable, ended.Counted, reasonText(ended.Reason))
+		db.UUIDOf(lease.ClaimID), lease.LockVersion, ended.Repeatable, ended.Counted, reasonText(ended.Reason))
 }
 
 // ownerWrite runs a statement that returns a row if the writer still owns the record.
 func ownerWrite(ctx context.Context, s *recordStore, doing, sql string, args ...any) error {
 	owned := false
-	err := s.db.pipeline(ctx, call{sql, args, noteRow(&owned)})
+	err := s.db.Pipeline(ctx, db.Call{SQL: sql, Args: args, Each: db.NoteRow(&owned)})
 	if err != nil {
-		return unavailable(doing, err)
+		return db.Unavailable(doing, err)
 	}
 	if !owned {
 		return fmt.Errorf("%s: %w", doing, dedup.ErrLeaseLost)
@@ -248,13 +249,13 @@ func ownerWrite(ctx context.Context, s *recordStore, doing, sql string, args ...
 	return nil
 }
 
-func reasonText(reason string) string { return encodeText(cut(reason, store.MaxReasonBytes)) }
+func reasonText(reason string) string { return db.EncodeText(db.Cut(reason, store.MaxReasonBytes)) }
 
 // Find returns a record; see [store.Records].
 func (s *recordStore) Find(ctx context.Context, id dedup.ClaimID, scope string) (held *store.HeldRecord, err error) {
 	if id.IsZero() {
 		return nil, errors.New("find record: ID: missing")
 	}
-	err = s.db.pipeline(ctx, s.findCall(id, scope, &held))
-	return held, unavailable("find record", err)
+	err = s.db.Pipeline(ctx, s.findCall(id, scope, &held))
+	return held, db.Unavailable("find record", err)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // recordColumns are what recordRow scans.
@@ -26,8 +27,8 @@ WHERE record.claim_id = $1 AND ($2 = '' OR record.scope = $2)
   AND CASE WHEN record.status = 'PROCESSING' OR current_setting('synchronous_standby_names') = '' THEN true
       ELSE pg_logical_emit_message(true, 'oncebox', '') IS NOT NULL END`
 
-func (s *recordStore) findCall(id dedup.ClaimID, scope string, into **store.HeldRecord) call {
-	return call{s.sql.find, []any{uuidOf(id), scope}, func(scan func(...any) error) error {
+func (s *recordStore) findCall(id dedup.ClaimID, scope string, into **store.HeldRecord) db.Call {
+	return db.Call{SQL: s.sql.find, Args: []any{db.UUIDOf(id), scope}, Each: func(scan func(...any) error) error {
 		var row recordRow
 		if err := scan(row.columns()...); err != nil {
 			return err
@@ -65,7 +66,7 @@ func (r *recordRow) held() (*store.HeldRecord, error) {
 	if err != nil {
 		return nil, err
 	}
-	reason, err := decodeText(r.reason)
+	reason, err := db.DecodeText(r.reason)
 	if err != nil {
 		return nil, err
 	}
@@ -76,8 +77,8 @@ func (r *recordRow) held() (*store.HeldRecord, error) {
 	return &store.HeldRecord{
 		Held: store.Held{Now: r.now, Record: dedup.Record{
 			Status: dedup.Status(r.status), Fingerprint: fingerprint, Generation: r.generation, LockVersion: r.version,
-			LockedUntil: orZero(r.lockedUntil), Released: r.released, Failure: dedup.Class(r.class),
-			CompletedAt: orZero(r.completedAt), ExpiresAt: orZero(r.expiresAt),
+			LockedUntil: db.OrZero(r.lockedUntil), Released: r.released, Failure: dedup.Class(r.class),
+			CompletedAt: db.OrZero(r.completedAt), ExpiresAt: db.OrZero(r.expiresAt),
 		}},
 		Scope: r.scope, Attempts: r.attempts, Reason: reason, Answer: answer,
 	}, nil
@@ -100,13 +101,6 @@ func (r *recordRow) answer() (store.Answer, error) {
 	return answer, err
 }
 
-func orZero(at *time.Time) time.Time {
-	if at == nil {
-		return time.Time{}
-	}
-	return *at
-}
-
 // encodeHeader writes a JSON object of lists; nil for an empty header.
 func encodeHeader(header map[string][]string) any {
 	if len(header) == 0 {
@@ -116,11 +110,11 @@ func encodeHeader(header map[string][]string) any {
 	for name, values := range header {
 		texts := make([]string, len(values))
 		for i, value := range values {
-			texts[i] = encodeText(value)
+			texts[i] = db.EncodeText(value)
 		}
-		safe[encodeText(name)] = texts
+		safe[db.EncodeText(name)] = texts
 	}
-	return encodeObject(safe)
+	return db.EncodeObject(safe)
 }
 
 func decodeHeader(encoded string) (map[string][]string, error) {
@@ -130,12 +124,12 @@ func decodeHeader(encoded string) (map[string][]string, error) {
 	}
 	header := make(map[string][]string, len(safe))
 	for name, values := range safe {
-		name, err := decodeText(name)
+		name, err := db.DecodeText(name)
 		if err != nil {
 			return nil, err
 		}
 		for i := range values {
-			if values[i], err = decodeText(values[i]); err != nil {
+			if values[i], err = db.DecodeText(values[i]); err != nil {
 				return nil, err
 			}
 		}

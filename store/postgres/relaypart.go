@@ -3,11 +3,13 @@ package postgres
 import (
 	"strconv"
 	"strings"
+
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // relayStore is the outbox as relays and operators see it. Its exported methods are public: package postgres embeds it.
 type relayStore struct {
-	db  *database
+	db  *db.DB
 	sql relayStatements
 }
 
@@ -21,13 +23,13 @@ type relayStatements struct {
 }
 
 // newRelayStore returns the outbox of a database.
-func newRelayStore(on *database) relayStore {
+func newRelayStore(on *db.DB) relayStore {
 	ready := relayStatements{
-		bucket: newBucketStatements(on.in), window: newWindowStatements(on.in), parked: newParkedStatements(on.in), anyRelay: on.in(anyRelay),
+		bucket: newBucketStatements(on.In), window: newWindowStatements(on.In), parked: newParkedStatements(on.In), anyRelay: on.In(anyRelay),
 	}
 	for slot := range ready.slot {
 		ready.slot[slot] = newSlotStatements(func(text string) string {
-			return on.in(strings.ReplaceAll(text, "outbox_slot", "outbox_slot_"+strconv.Itoa(slot)))
+			return on.In(strings.ReplaceAll(text, "outbox_slot", "outbox_slot_"+strconv.Itoa(slot)))
 		})
 	}
 	return relayStore{db: on, sql: ready}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // repairPatience limits how long an operator waits for a running handler, and how long deliveries find
@@ -31,7 +32,7 @@ JOIN oncebox.consumer ON consumer.id = claim.consumer`
 
 // FindClaim returns a claim of the transactional path; see [store.Repairs].
 func (s *adminStore) FindClaim(ctx context.Context, id dedup.ClaimID) (found store.FoundClaim, err error) {
-	err = s.db.query(ctx, func(on session) error {
+	err = s.db.Query(ctx, func(on db.Session) error {
 		claim, err := s.findClaim(ctx, on, id)
 		if err == nil && claim == nil {
 			return store.ErrNoClaim
@@ -41,14 +42,14 @@ func (s *adminStore) FindClaim(ctx context.Context, id dedup.ClaimID) (found sto
 		}
 		return err
 	})
-	return found, repairError("find claim", err)
+	return found, db.RepairError("find claim", err)
 }
 
 // findClaim returns nil when there is none.
-func (s *adminStore) findClaim(ctx context.Context, on session, id dedup.ClaimID) (*store.FoundClaim, error) {
+func (s *adminStore) findClaim(ctx context.Context, on db.Session, id dedup.ClaimID) (*store.FoundClaim, error) {
 	found := store.FoundClaim{ClaimID: id}
-	err := on.row(ctx, s.sql.repair.day[dayOf(id)].find, []any{uuidOf(id)}, &found.Consumer, &found.At, &found.Failed, &found.Timed, &found.Undone)
-	if errors.Is(err, errNoRows) {
+	err := on.Row(ctx, s.sql.repair.day[dayOf(id)].find, []any{db.UUIDOf(id)}, &found.Consumer, &found.At, &found.Failed, &found.Timed, &found.Undone)
+	if errors.Is(err, db.ErrNoRows) {
 		return nil, nil
 	}
 	return &found, err
@@ -58,7 +59,7 @@ func (s *adminStore) findClaim(ctx context.Context, on session, id dedup.ClaimID
 func dayOf(id dedup.ClaimID) int {
 	var ms [8]byte
 	copy(ms[2:], id[:6])
-	return ringDay(time.UnixMilli(int64(binary.BigEndian.Uint64(ms[:]))))
+	return db.RingDay(time.UnixMilli(int64(binary.BigEndian.Uint64(ms[:]))))
 }
 
 // freeClaim removes a claim, with the count of its failed runs.
@@ -86,12 +87,12 @@ func (s *adminStore) ForgetClaim(ctx context.Context, order store.ClaimOrder) er
 	if err := (store.Order{Who: order.Who, Why: order.Why}).Validate(); err != nil {
 		return fmt.Errorf("forget claim: %w", err)
 	}
-	return repairError("forget claim", s.db.transaction(ctx, func(on session) error {
+	return db.RepairError("forget claim", s.db.Transaction(ctx, func(on db.Session) error {
 		if err := s.holdClaim(ctx, on, order.ClaimID); err != nil {
 			return err
 		}
 		var stands bool
-		if err := on.row(ctx, s.sql.repair.standing, []any{uuidOf(order.ClaimID)}, &stands); err != nil {
+		if err := on.Row(ctx, s.sql.repair.standing, []any{db.UUIDOf(order.ClaimID)}, &stands); err != nil {
 			return err
 		}
 		if stands {
@@ -105,14 +106,14 @@ func (s *adminStore) ForgetClaim(ctx context.Context, order store.ClaimOrder) er
 			return err
 		}
 		var consumer int16
-		err = on.row(ctx, s.sql.repair.day[dayOf(order.ClaimID)].free, []any{uuidOf(order.ClaimID)}, &consumer)
-		if errors.Is(err, errNoRows) {
+		err = on.Row(ctx, s.sql.repair.day[dayOf(order.ClaimID)].free, []any{db.UUIDOf(order.ClaimID)}, &consumer)
+		if errors.Is(err, db.ErrNoRows) {
 			return store.ErrNoClaim
 		}
 		if err != nil {
 			return err
 		}
-		_, err = on.exec(ctx, s.sql.repair.noteForget, []any{uuidOf(order.ClaimID), consumer, store.VerbForget, order.Who, order.Why})
+		_, err = on.Exec(ctx, s.sql.repair.noteForget, []any{db.UUIDOf(order.ClaimID), consumer, store.VerbForget, order.Who, order.Why})
 		return err
 	}))
 }
@@ -122,25 +123,12 @@ const lockClaim = `SELECT pg_advisory_xact_lock($1)`
 // holdClaim locks an intent until the transaction ends. Deliveries find it in flight, and don't wait.
 //
 // Invariant: this lock is taken before all others, as it is when claiming.
-func (s *adminStore) holdClaim(ctx context.Context, on session, id dedup.ClaimID) error {
-	_, err := on.exec(ctx, s.sql.repair.patience, nil)
+func (s *adminStore) holdClaim(ctx context.Context, on db.Session, id dedup.ClaimID) error {
+	_, err := on.Exec(ctx, s.sql.repair.patience, nil)
 	if err == nil && !id.IsZero() {
-		_, err = on.exec(ctx, lockClaim, []any{id.LockKey(s.db.schema)})
+		_, err = on.Exec(ctx, lockClaim, []any{id.LockKey(s.db.Schema)})
 	}
 	return err
-}
-
-// repairError distinguishes a refused repair from an unavailable database.
-func repairError(doing string, err error) error {
-	if sqlState(err) == lockNotAvailable {
-		return fmt.Errorf("%s: %w: it is in progress", doing, store.ErrClaimTaken)
-	}
-	for _, refusal := range []error{store.ErrNoLetter, store.ErrNoClaim, store.ErrClaimTaken, store.ErrKeyTaken, store.ErrMessage, store.ErrChanged} {
-		if errors.Is(err, refusal) {
-			return fmt.Errorf("%s: %w", doing, err)
-		}
-	}
-	return unavailable(doing, err)
 }
 
 const listRepairs = `
@@ -152,12 +140,12 @@ LIMIT $1`
 
 // Repaired returns operators' latest changes to claims and dead letters; see [store.Repairs].
 func (s *adminStore) Repaired(ctx context.Context, limit int) ([]store.RepairEntry, error) {
-	if limit < 1 || limit > maxListed {
-		return nil, fmt.Errorf("list repairs: limit: %d is not from 1 to %d", limit, maxListed)
+	if limit < 1 || limit > db.MaxListed {
+		return nil, fmt.Errorf("list repairs: limit: %d is not from 1 to %d", limit, db.MaxListed)
 	}
 	var entries []store.RepairEntry
-	err := s.db.query(ctx, func(on session) error {
-		return on.rows(ctx, s.sql.repair.log, []any{limit}, func(scan func(...any) error) error {
+	err := s.db.Query(ctx, func(on db.Session) error {
+		return on.Rows(ctx, s.sql.repair.log, []any{limit}, func(scan func(...any) error) error {
 			var e store.RepairEntry
 			var claim, letter pgtype.UUID
 			err := scan(&e.At, &e.Consumer, &claim, &letter, &e.Verb, &e.Who, &e.Why)
@@ -166,5 +154,5 @@ func (s *adminStore) Repaired(ctx context.Context, limit int) ([]store.RepairEnt
 			return err
 		})
 	})
-	return entries, unavailable("list repairs", err)
+	return entries, db.Unavailable("list repairs", err)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // findLetters takes a page of each consumer from an index, and reads the newest of these.
@@ -34,19 +35,19 @@ func (s *adminStore) ListLetters(ctx context.Context, which store.LetterQuery, l
 	if limit < 1 || limit > maxLetters {
 		return nil, fmt.Errorf("list dead letters: limit: %d is not from 1 to %d", limit, maxLetters)
 	}
-	only, topic := filter{args: []any{which.Consumer, limit}}, encodeText(which.Topic)
+	only, topic := filter{args: []any{which.Consumer, limit}}, db.EncodeText(which.Topic)
 	only.and(which.Class != "", `class = ?`, string(which.Class))
 	only.and(which.Topic != "", `left(topic, 255) = left(?, 255) AND topic = ?`, topic, topic)
-	only.and(!which.ClaimID.IsZero(), `claim_id = ?`, uuidOf(which.ClaimID))
-	only.and(!which.Before.IsZero(), `last_at <= ? AND (last_at < ? OR id > ?)`, which.Before, which.Before, uuidOf(which.BeforeID))
+	only.and(!which.ClaimID.IsZero(), `claim_id = ?`, db.UUIDOf(which.ClaimID))
+	only.and(!which.Before.IsZero(), `last_at <= ? AND (last_at < ? OR id > ?)`, which.Before, which.Before, db.UUIDOf(which.BeforeID))
 	var letters []store.StoredLetter
-	err := s.db.pipeline(ctx, call{sql: watchSettings, each: skipRow}, call{only.into(s.sql.repair.letters), only.args, func(scan func(...any) error) error {
+	err := s.db.Pipeline(ctx, db.Call{SQL: watchSettings, Each: db.SkipRow}, db.Call{SQL: only.into(s.sql.repair.letters), Args: only.args, Each: func(scan func(...any) error) error {
 		letter, err := scanLetter(scan)
 		letter.Metadata, letter.Payload = nil, nil
 		letters = append(letters, letter)
 		return err
 	}})
-	return letters, unavailable("list dead letters", err)
+	return letters, db.Unavailable("list dead letters", err)
 }
 
 // agedLetter is a letter with the time since it was stored last, and up to when its consumer has forgotten claims.
@@ -63,7 +64,7 @@ func scanAged(scan func(...any) error) (agedLetter, error) {
 	var age float64
 	var forgotten *time.Time
 	letter, err := scanLetter(func(into ...any) error { return scan(append(into, &age, &forgotten)...) })
-	return agedLetter{letter, duration(age), orZero(forgotten)}, err
+	return agedLetter{letter, db.Duration(age), db.OrZero(forgotten)}, err
 }
 
 // findLetter is followed by lockingLetter if the letter is to be changed.
@@ -78,16 +79,16 @@ FOR UPDATE OF letter`
 // FindLetter returns a dead letter; see [store.Repairs].
 func (s *adminStore) FindLetter(ctx context.Context, id [16]byte) (store.StoredLetter, error) {
 	var letter agedLetter
-	err := s.db.query(ctx, func(on session) (err error) {
+	err := s.db.Query(ctx, func(on db.Session) (err error) {
 		letter, err = s.findLetter(ctx, on, s.sql.repair.letter, id)
 		return err
 	})
-	return letter.StoredLetter, repairError("find dead letter", err)
+	return letter.StoredLetter, db.RepairError("find dead letter", err)
 }
 
-func (s *adminStore) findLetter(ctx context.Context, on session, sql string, id [16]byte) (letter agedLetter, err error) {
+func (s *adminStore) findLetter(ctx context.Context, on db.Session, sql string, id [16]byte) (letter agedLetter, err error) {
 	err = store.ErrNoLetter
-	readErr := on.rows(ctx, sql, []any{uuidOf(id)}, func(scan func(...any) error) error {
+	readErr := on.Rows(ctx, sql, []any{db.UUIDOf(id)}, func(scan func(...any) error) error {
 		letter, err = scanAged(scan)
 		return err
 	})
@@ -108,7 +109,7 @@ func (s *adminStore) DropLetter(ctx context.Context, order store.LetterOrder) er
 	if err := (store.Order{Who: order.Who, Why: order.Why}).Validate(); err != nil {
 		return fmt.Errorf("drop dead letter: %w", err)
 	}
-	return repairError("drop dead letter", s.db.transaction(ctx, func(on session) error {
+	return db.RepairError("drop dead letter", s.db.Transaction(ctx, func(on db.Session) error {
 		if order.Expect != "" || !order.Until.IsZero() {
 			letter, known, err := s.holdLetter(ctx, on, order.Letter)
 			if err == nil {
@@ -123,8 +124,8 @@ func (s *adminStore) DropLetter(ctx context.Context, order store.LetterOrder) er
 	}))
 }
 
-func (s *adminStore) dropLetter(ctx context.Context, on session, order store.LetterOrder, verb string) error {
-	dropped, err := on.exec(ctx, s.sql.repair.drop, []any{uuidOf(order.Letter), verb, order.Who, order.Why})
+func (s *adminStore) dropLetter(ctx context.Context, on db.Session, order store.LetterOrder, verb string) error {
+	dropped, err := on.Exec(ctx, s.sql.repair.drop, []any{db.UUIDOf(order.Letter), verb, order.Who, order.Why})
 	if err == nil && dropped == 0 {
 		return store.ErrNoLetter
 	}
@@ -138,12 +139,12 @@ func (s *adminStore) Redrive(ctx context.Context, order store.RedriveOrder) (kep
 	if err := order.Validate(); err != nil {
 		return 0, fmt.Errorf("redrive: %w", err)
 	}
-	err = s.db.transaction(ctx, func(on session) error {
+	err = s.db.Transaction(ctx, func(on db.Session) error {
 		kept, err = s.redrive(ctx, on, order)
 		return err
 	})
 	if err != nil {
-		return 0, repairError("redrive", err)
+		return 0, db.RepairError("redrive", err)
 	}
 	if !order.Dry {
 		s.outbox.wake()
@@ -153,10 +154,10 @@ func (s *adminStore) Redrive(ctx context.Context, order store.RedriveOrder) (kep
 
 // holdLetter locks the claim, the record and then the letter, in the same order as dead-lettering does;
 // another order could deadlock. A letter's claim never changes.
-func (s *adminStore) holdLetter(ctx context.Context, on session, id [16]byte) (letter agedLetter, known store.Standing, err error) {
+func (s *adminStore) holdLetter(ctx context.Context, on db.Session, id [16]byte) (letter agedLetter, known store.Standing, err error) {
 	var claim pgtype.UUID
-	err = on.row(ctx, s.sql.repair.letterOf, []any{uuidOf(id)}, &claim)
-	if errors.Is(err, errNoRows) {
+	err = on.Row(ctx, s.sql.repair.letterOf, []any{db.UUIDOf(id)}, &claim)
+	if errors.Is(err, db.ErrNoRows) {
 		err = store.ErrNoLetter
 	}
 	if err == nil {
@@ -173,12 +174,12 @@ func (s *adminStore) holdLetter(ctx context.Context, on session, id [16]byte) (l
 func (s *adminStore) resent(order store.RedriveOrder, letter agedLetter) (store.Message, error) {
 	message, err := order.Message(letter.StoredLetter, letter.age)
 	if err == nil {
-		err = message.Validate(s.db.largest)
+		err = message.Validate(s.db.Largest)
 	}
 	return message, err
 }
 
-func (s *adminStore) redrive(ctx context.Context, on session, order store.RedriveOrder) (time.Duration, error) {
+func (s *adminStore) redrive(ctx context.Context, on db.Session, order store.RedriveOrder) (time.Duration, error) {
 	letter, known, err := s.holdLetter(ctx, on, order.Letter)
 	if err != nil {
 		return 0, err
@@ -200,7 +201,7 @@ func (s *adminStore) redrive(ctx context.Context, on session, order store.Redriv
 }
 
 // standing locks an intent and returns its state.
-func (s *adminStore) standing(ctx context.Context, on session, claim dedup.ClaimID) (known store.Standing, err error) {
+func (s *adminStore) standing(ctx context.Context, on db.Session, claim dedup.ClaimID) (known store.Standing, err error) {
 	if err := s.holdClaim(ctx, on, claim); err != nil || claim.IsZero() {
 		return known, err
 	}
@@ -212,11 +213,11 @@ func (s *adminStore) standing(ctx context.Context, on session, claim dedup.Claim
 }
 
 // free lets an intent run again.
-func (s *adminStore) free(ctx context.Context, on session, claim dedup.ClaimID, known store.Standing) error {
+func (s *adminStore) free(ctx context.Context, on db.Session, claim dedup.ClaimID, known store.Standing) error {
 	if claim.IsZero() {
 		return nil
 	}
-	if _, err := on.exec(ctx, s.sql.repair.day[dayOf(claim)].free, []any{uuidOf(claim)}); err != nil {
+	if _, err := on.Exec(ctx, s.sql.repair.day[dayOf(claim)].free, []any{db.UUIDOf(claim)}); err != nil {
 		return fmt.Errorf("free claim: %w", err)
 	}
 	if known.Record == nil {

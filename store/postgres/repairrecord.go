@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // recordStates reads the record fields that operators may see, unordered.
@@ -24,7 +25,7 @@ WHERE record.claim_id = ANY ($1::uuid[])`
 // FindRecord returns an operator's view of a record; see [store.RecordLister].
 func (s *recordStore) FindRecord(ctx context.Context, id dedup.ClaimID) (store.RecordState, error) {
 	var found []store.RecordState
-	err := s.db.query(ctx, func(on session) (err error) {
+	err := s.db.Query(ctx, func(on db.Session) (err error) {
 		found, err = s.recordStates(ctx, on, []dedup.ClaimID{id})
 		return err
 	})
@@ -32,7 +33,7 @@ func (s *recordStore) FindRecord(ctx context.Context, id dedup.ClaimID) (store.R
 		err = store.ErrNoClaim
 	}
 	if err != nil {
-		return store.RecordState{}, repairError("find record", err)
+		return store.RecordState{}, db.RepairError("find record", err)
 	}
 	return found[0], nil
 }
@@ -88,17 +89,17 @@ LIMIT $4`
 // ListCalled returns records for which a provider was called; see [store.RecordLister].
 func (s *recordStore) ListCalled(ctx context.Context, which store.CallQuery, limit int) ([]store.RecordState, error) {
 	since := pgtype.Timestamptz{Time: which.Since, Valid: !which.Since.IsZero()}
-	return s.chosenRecords(ctx, limit, s.sql.called, uuidOf(which.After), which.Provider, since, limit)
+	return s.chosenRecords(ctx, limit, s.sql.called, db.UUIDOf(which.After), which.Provider, since, limit)
 }
 
 // chosenRecords reads the records whose claims a statement returns, in its order.
 func (s *recordStore) chosenRecords(ctx context.Context, limit int, choice string, args ...any) (listed []store.RecordState, err error) {
-	if limit < 1 || limit > maxListed {
-		return nil, fmt.Errorf("list records: limit: %d is not from 1 to %d", limit, maxListed)
+	if limit < 1 || limit > db.MaxListed {
+		return nil, fmt.Errorf("list records: limit: %d is not from 1 to %d", limit, db.MaxListed)
 	}
-	err = s.db.query(ctx, func(on session) error {
+	err = s.db.Query(ctx, func(on db.Session) error {
 		var ids []dedup.ClaimID
-		err := on.rows(ctx, choice, args, func(scan func(...any) error) error {
+		err := on.Rows(ctx, choice, args, func(scan func(...any) error) error {
 			var id pgtype.UUID
 			err := scan(&id)
 			ids = append(ids, id.Bytes)
@@ -110,14 +111,14 @@ func (s *recordStore) chosenRecords(ctx context.Context, limit int, choice strin
 		listed, err = s.recordStates(ctx, on, ids)
 		return err
 	})
-	return listed, unavailable("list records", err)
+	return listed, db.Unavailable("list records", err)
 }
 
 // recordStates returns the records of claims, with their calls, in the order of the claims. Those
 // that are gone are left out.
-func (s *recordStore) recordStates(ctx context.Context, on session, ids []dedup.ClaimID) ([]store.RecordState, error) {
+func (s *recordStore) recordStates(ctx context.Context, on db.Session, ids []dedup.ClaimID) ([]store.RecordState, error) {
 	found := make(map[dedup.ClaimID]store.RecordState, len(ids))
-	err := on.rows(ctx, s.sql.states, []any{uuidArray(ids)}, func(scan func(...any) error) error {
+	err := on.Rows(ctx, s.sql.states, []any{db.UUIDArray(ids)}, func(scan func(...any) error) error {
 		one, err := scanRecordState(scan)
 		found[one.ClaimID] = one
 		return err
@@ -150,10 +151,10 @@ func scanRecordState(scan func(...any) error) (one store.RecordState, err error)
 	one.ClaimID, one.Saga, one.Consumer.Retention = id.Bytes, saga.Bytes, time.Duration(retention*float64(time.Second))
 	one.Record = dedup.Record{
 		Status: dedup.Status(row.status), Generation: row.generation, LockVersion: row.version,
-		LockedUntil: orZero(row.lockedUntil), Released: row.released, Failure: dedup.Class(row.class),
-		CompletedAt: orZero(row.completedAt), ExpiresAt: orZero(row.expiresAt),
+		LockedUntil: db.OrZero(row.lockedUntil), Released: row.released, Failure: dedup.Class(row.class),
+		CompletedAt: db.OrZero(row.completedAt), ExpiresAt: db.OrZero(row.expiresAt),
 	}
-	one.Reason, err = decodeText(reason)
+	one.Reason, err = db.DecodeText(reason)
 	return one, err
 }
 
@@ -161,12 +162,12 @@ func scanRecordState(scan func(...any) error) (one store.RecordState, err error)
 const lockRecordOf = `SELECT FROM oncebox.idempotency_store WHERE claim_id = $1 FOR UPDATE`
 
 // holdRecord locks a record until the transaction ends, and returns it with its calls; nil if there is none.
-func holdRecord(ctx context.Context, s *recordStore, on session, claim dedup.ClaimID) (held *store.HeldRecord, made []store.MadeCall, err error) {
-	if _, err := on.exec(ctx, s.sql.hold, []any{uuidOf(claim)}); err != nil {
+func holdRecord(ctx context.Context, s *recordStore, on db.Session, claim dedup.ClaimID) (held *store.HeldRecord, made []store.MadeCall, err error) {
+	if _, err := on.Exec(ctx, s.sql.hold, []any{db.UUIDOf(claim)}); err != nil {
 		return nil, nil, err
 	}
 	find := s.findCall(claim, "", &held)
-	if err := on.rows(ctx, find.sql, find.args, find.each); err != nil || held == nil {
+	if err := on.Rows(ctx, find.SQL, find.Args, find.Each); err != nil || held == nil {
 		return held, nil, err
 	}
 	calls, err := s.callsOf(ctx, on, claim)
@@ -180,17 +181,17 @@ SET locked_until = oncebox.clock(), holder = NULL, ended = true, released = true
 WHERE claim_id = $1 AND status <> 'PROCESSING'`
 
 // reissue lets the intent of a terminal record run again.
-func reissue(ctx context.Context, s *recordStore, on session, claim dedup.ClaimID) error {
-	_, err := on.exec(ctx, s.sql.reissue, []any{uuidOf(claim)})
+func reissue(ctx context.Context, s *recordStore, on db.Session, claim dedup.ClaimID) error {
+	_, err := on.Exec(ctx, s.sql.reissue, []any{db.UUIDOf(claim)})
 	return err
 }
 
-// standingCalls read the records of many claims into held, and their provider calls into made. asked is from [uuidArray].
-func standingCalls(s *recordStore, asked string, held map[dedup.ClaimID]*store.HeldRecord, made map[dedup.ClaimID][]store.MadeCall) (states, calls call) {
-	states = call{s.sql.states, []any{asked}, func(scan func(...any) error) error {
+// standingCalls read the records of many claims into held, and their provider calls into made. asked is from [db.UUIDArray].
+func standingCalls(s *recordStore, asked string, held map[dedup.ClaimID]*store.HeldRecord, made map[dedup.ClaimID][]store.MadeCall) (states, calls db.Call) {
+	states = db.Call{SQL: s.sql.states, Args: []any{asked}, Each: func(scan func(...any) error) error {
 		one, err := scanRecordState(scan)
 		held[one.ClaimID] = &store.HeldRecord{Held: store.Held{Record: one.Record, Now: one.Now}, Attempts: one.Attempts, Reason: one.Reason}
 		return err
 	}}
-	return states, call{s.sql.calls, []any{asked}, collectCalls(made)}
+	return states, db.Call{SQL: s.sql.calls, Args: []any{asked}, Each: collectCalls(made)}
 }

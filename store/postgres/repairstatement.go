@@ -3,6 +3,8 @@ package postgres
 import (
 	"strconv"
 	"strings"
+
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // repairStatements are those with which operators manage dead letters and claims.
@@ -13,7 +15,7 @@ type repairStatements struct {
 	forecast, claims                     string
 	trail, ofConsumer, reveal            string
 
-	day [ringDays]struct{ find, free string }
+	day [db.RingDays]struct{ find, free string }
 }
 
 func newRepairStatements(in func(string) string) repairStatements {

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // saveReport replaces a process's last report on a consumer.
@@ -42,7 +43,7 @@ func (s *adminStore) ReportConsumer(ctx context.Context, report store.Report) er
 	if report.Process == ([16]byte{}) {
 		return errors.New("report consumer: Process: missing")
 	}
-	consumer, err := s.db.register(ctx, report.Consumer)
+	consumer, err := s.db.Register(ctx, report.Consumer)
 	if err != nil {
 		return err
 	}
@@ -54,19 +55,19 @@ func (s *adminStore) ReportConsumer(ctx context.Context, report store.Report) er
 	if !report.Stamp.IsZero() {
 		stamp = report.Stamp
 	}
-	err = s.db.linked(ctx, func(on session, link store.Link, process uint32) error {
-		link.Units, link.Unused = consumer.use.counts()
+	err = s.db.Linked(ctx, func(on db.Session, link store.Link, process uint32) error {
+		link.Units, link.Unused = consumer.Use.Counts()
 		linked, err := json.Marshal(link)
 		if err != nil {
 			return err
 		}
-		_, err = on.exec(ctx, s.sql.watch.report, []any{
-			consumer.id, uuidOf(report.Process), stamp, report.Clock, seconds(report.Slowest),
+		_, err = on.Exec(ctx, s.sql.watch.report, []any{
+			consumer.ID, db.UUIDOf(report.Process), stamp, report.Clock, db.Seconds(report.Slowest),
 			string(settings), string(linked), int64(process),
 		})
 		return err
 	})
-	return unavailable("report consumer", err)
+	return db.Unavailable("report consumer", err)
 }
 
 // listReports leaves out those of processes that have been silent for a day, except for the last one of each consumer.
@@ -86,18 +87,18 @@ LIMIT $1`
 
 // Reports returns the latest reports; see [store.Watched].
 func (s *adminStore) Reports(ctx context.Context, limit int) ([]store.Reported, error) {
-	if limit < 1 || limit > maxListed {
-		return nil, fmt.Errorf("list reports: limit: %d is not from 1 to %d", limit, maxListed)
+	if limit < 1 || limit > db.MaxListed {
+		return nil, fmt.Errorf("list reports: limit: %d is not from 1 to %d", limit, db.MaxListed)
 	}
 	var listed []store.Reported
-	err := s.db.query(ctx, func(on session) error {
-		return on.rows(ctx, s.sql.watch.reports, []any{limit}, func(scan func(...any) error) error {
+	err := s.db.Query(ctx, func(on db.Session) error {
+		return on.Rows(ctx, s.sql.watch.reports, []any{limit}, func(scan func(...any) error) error {
 			one, err := scanReported(scan)
 			listed = append(listed, one)
 			return err
 		})
 	})
-	return listed, unanswered("list reports", err)
+	return listed, db.Unanswered("list reports", err)
 }
 
 func scanReported(scan func(...any) error) (one store.Reported, err error) {
@@ -110,17 +111,12 @@ func scanReported(scan func(...any) error) (one store.Reported, err error) {
 	if err != nil {
 		return one, err
 	}
-	one.Process, one.Stamp = process.Bytes, orZero(stamp)
-	one.Consumer.Retention, one.Slowest, one.Skew = duration(retention), duration(slowest), duration(skew)
+	one.Process, one.Stamp = process.Bytes, db.OrZero(stamp)
+	one.Consumer.Retention, one.Slowest, one.Skew = db.Duration(retention), db.Duration(slowest), db.Duration(skew)
 	return one, errors.Join(json.Unmarshal([]byte(settings), &one.Settings), json.Unmarshal([]byte(link), &one.Link))
 }
 
-// duration is the inverse of seconds.
-func duration(seconds float64) time.Duration {
-	return time.Duration(seconds * float64(time.Second)).Round(time.Microsecond)
-}
-
 // probeOn reads a little of the store's tables, to find out whether a session can.
-func probeOn(ctx context.Context, s *adminStore, on session) error {
-	return on.rows(ctx, s.sql.watch.reports, []any{1}, skipRow)
+func probeOn(ctx context.Context, s *adminStore, on db.Session) error {
+	return on.Rows(ctx, s.sql.watch.reports, []any{1}, db.SkipRow)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // published is true if a bucket's cursor has passed a message. It compares transaction IDs of the
@@ -131,10 +132,10 @@ func (s *relayStore) ResetOutbox(ctx context.Context, order store.Order) error {
 
 // splitOutbox gives the outbox of a promoted copy its own identity. If promoted is zero, it asks the server.
 func splitOutbox(ctx context.Context, s *relayStore, order store.Order, promoted time.Time) error {
-	return s.resetOutbox(ctx, order, "split", func(on session, in func(string) string) error {
+	return s.resetOutbox(ctx, order, "split", func(on db.Session, in func(string) string) error {
 		at := &promoted
 		if promoted.IsZero() {
-			if err := on.row(ctx, promotedAt, nil, &at); err != nil {
+			if err := on.Row(ctx, promotedAt, nil, &at); err != nil {
 				return err
 			}
 		}
@@ -142,36 +143,36 @@ func splitOutbox(ctx context.Context, s *relayStore, order store.Order, promoted
 			return errPromotion
 		}
 		for _, sql := range []string{dropSharedDelayed, dropShared, dropSharedParked} {
-			if _, err := on.exec(ctx, in(sql), []any{*at}); err != nil {
+			if _, err := on.Exec(ctx, in(sql), []any{*at}); err != nil {
 				return err
 			}
 		}
-		_, err := on.exec(ctx, in(newOrigin), nil)
+		_, err := on.Exec(ctx, in(newOrigin), nil)
 		return err
 	})
 }
 
 // resetOutbox resets the cursors and rewrites the unpublished messages, after calling first if it is not nil.
-func (s *relayStore) resetOutbox(ctx context.Context, order store.Order, verb string, first func(on session, in func(string) string) error) error {
+func (s *relayStore) resetOutbox(ctx context.Context, order store.Order, verb string, first func(on db.Session, in func(string) string) error) error {
 	if err := order.Validate(); err != nil {
 		return fmt.Errorf("%s outbox: %w", verb, err)
 	}
-	err := s.db.transaction(ctx, func(on session) error {
-		in := s.db.in
-		if _, err := on.exec(ctx, in(lockOutbox), nil); err != nil {
+	err := s.db.Transaction(ctx, func(on db.Session) error {
+		in := s.db.In
+		if _, err := on.Exec(ctx, in(lockOutbox), nil); err != nil {
 			return err
 		}
 		running := false
-		if err := on.row(ctx, in(anyRelay), nil, &running); err != nil {
+		if err := on.Row(ctx, in(anyRelay), nil, &running); err != nil {
 			return err
 		}
 		if running {
 			return errRelaysRun
 		}
-		if _, err := on.exec(ctx, in(keepSnapshot), nil); err != nil {
+		if _, err := on.Exec(ctx, in(keepSnapshot), nil); err != nil {
 			return err
 		}
-		if _, err := on.exec(ctx, in(keepUnpublished), nil); sqlState(err) == insufficientPrivilege {
+		if _, err := on.Exec(ctx, in(keepUnpublished), nil); db.SQLState(err) == db.InsufficientPrivilege {
 			return fmt.Errorf("the role needs TEMPORARY on the database, which every role has unless an administrator has revoked it: %w", err)
 		} else if err != nil {
 			return err
@@ -182,20 +183,20 @@ func (s *relayStore) resetOutbox(ctx context.Context, order store.Order, verb st
 			}
 		}
 		for _, sql := range []string{passIDs, emptyOutbox, resendUnpublished, resetBuckets, resetCursors, resetTicks, firstTick, resetOrigin} {
-			if _, err := on.exec(ctx, in(sql), nil); err != nil {
+			if _, err := on.Exec(ctx, in(sql), nil); err != nil {
 				return err
 			}
 		}
 		for _, table := range numberedTables {
-			if _, err := on.exec(ctx, in(strings.ReplaceAll(passRows, "numbered", table)), nil); err != nil {
+			if _, err := on.Exec(ctx, in(strings.ReplaceAll(passRows, "numbered", table)), nil); err != nil {
 				return err
 			}
 		}
-		_, err := on.exec(ctx, s.sql.parked.audit, []any{verb, order.Who, order.Why, nil, "", "", ""})
+		_, err := on.Exec(ctx, s.sql.parked.audit, []any{verb, order.Who, order.Why, nil, "", "", ""})
 		return err
 	})
 	if errors.Is(err, errRelaysRun) || errors.Is(err, errPromotion) {
 		return fmt.Errorf("%s outbox: %w", verb, err)
 	}
-	return unavailable(verb+" outbox", err)
+	return db.Unavailable(verb+" outbox", err)
 }

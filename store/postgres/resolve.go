@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // outcomeUnknown selects the records that operators and reconcilers may change: those whose lease
@@ -18,7 +19,7 @@ const outcomeUnknown = `
        OR record.failure_class = 'indeterminate')`
 
 const unresolvedRecords = `
-SELECT record.claim_id, record.idempotency_key, ` + ownNamespace + `, ` + recordColumns + `
+SELECT record.claim_id, record.idempotency_key, ` + db.OwnNamespace + `, ` + recordColumns + `
 FROM oncebox.idempotency_store AS record
 JOIN oncebox.consumer ON consumer.id = record.consumer AND consumer.name = $1 AND NOT consumer.shadow
 WHERE true` + outcomeUnknown + `
@@ -28,15 +29,15 @@ OFFSET $4`
 
 // Unresolved returns records whose outcome is unknown; see [store.Resolver].
 func (s *recordStore) Unresolved(ctx context.Context, consumer string, grace time.Duration, skip, limit int) ([]store.Unresolved, error) {
-	if limit < 1 || limit > maxListed {
-		return nil, fmt.Errorf("list unresolved records: limit: %d is not from 1 to %d", limit, maxListed)
+	if limit < 1 || limit > db.MaxListed {
+		return nil, fmt.Errorf("list unresolved records: limit: %d is not from 1 to %d", limit, db.MaxListed)
 	}
 	if grace < 0 || skip < 0 {
 		return nil, fmt.Errorf("list unresolved records: grace, skip: %v, %d: one is negative", grace, skip)
 	}
 	var listed []store.Unresolved
-	err := s.db.query(ctx, func(on session) error {
-		return on.rows(ctx, s.sql.unresolved, []any{consumer, seconds(grace), limit, skip}, func(scan func(...any) error) error {
+	err := s.db.Query(ctx, func(on db.Session) error {
+		return on.Rows(ctx, s.sql.unresolved, []any{consumer, db.Seconds(grace), limit, skip}, func(scan func(...any) error) error {
 			var id pgtype.UUID
 			var key, namespace string
 			var row recordRow
@@ -52,7 +53,7 @@ func (s *recordStore) Unresolved(ctx context.Context, consumer string, grace tim
 		})
 	})
 	if err != nil {
-		return nil, unavailable("list unresolved records", err)
+		return nil, db.Unavailable("list unresolved records", err)
 	}
 	for i := range listed {
 		if listed[i].Calls, err = s.Calls(ctx, listed[i].ClaimID); err != nil {
@@ -94,10 +95,10 @@ FROM resolved
 RETURNING id`
 
 // resolveCall changes a record whose outcome was unknown. It returns a row if the record was still as it was seen.
-func resolveCall(s *recordStore, r store.Resolution) call {
-	args := append([]any{uuidOf(r.ClaimID), r.Seen, string(r.Verb), r.Who, r.Why, seconds(r.Retention)},
+func resolveCall(s *recordStore, r store.Resolution) db.Call {
+	args := append([]any{db.UUIDOf(r.ClaimID), r.Seen, string(r.Verb), r.Who, r.Why, db.Seconds(r.Retention)},
 		answerArgs(store.Ending{Answer: r.Answer})...)
-	return call{sql: s.sql.resolve, args: args}
+	return db.Call{SQL: s.sql.resolve, Args: args}
 }
 
 // Resolve changes a record whose outcome was unknown; see [store.Resolver].
@@ -123,7 +124,7 @@ func (l *ledger) resolve(ctx context.Context, r store.Resolution, write func(ctx
 	if write != nil {
 		namespace, err := namespaceOfRecord(ctx, &l.recordPart, r.ClaimID)
 		if err != nil {
-			return unavailable("resolve record", err)
+			return db.Unavailable("resolve record", err)
 		}
 		messages = dedup.NamespacedID(messages, namespace)
 	}
@@ -138,8 +139,8 @@ FROM oncebox.idempotency_store
 WHERE claim_id = $1 AND lock_version = $2`
 
 // noteCall writes the audit entry for an owner that has determined its record's outcome.
-func noteCall(s *recordStore, lease store.RecordLease, verb store.Verb, who, why string) call {
-	return call{sql: s.sql.note, args: []any{uuidOf(lease.ClaimID), lease.LockVersion, string(verb), who, why}}
+func noteCall(s *recordStore, lease store.RecordLease, verb store.Verb, who, why string) db.Call {
+	return db.Call{SQL: s.sql.note, Args: []any{db.UUIDOf(lease.ClaimID), lease.LockVersion, string(verb), who, why}}
 }
 
 const listResolutions = `
@@ -150,12 +151,12 @@ LIMIT $1`
 
 // Resolutions returns the latest resolutions of unknown outcomes; see [store.Resolver].
 func (s *recordStore) Resolutions(ctx context.Context, limit int) ([]store.ResolvedEntry, error) {
-	if limit < 1 || limit > maxListed {
-		return nil, fmt.Errorf("list resolutions: limit: %d is not from 1 to %d", limit, maxListed)
+	if limit < 1 || limit > db.MaxListed {
+		return nil, fmt.Errorf("list resolutions: limit: %d is not from 1 to %d", limit, db.MaxListed)
 	}
 	var entries []store.ResolvedEntry
-	err := s.db.query(ctx, func(on session) error {
-		return on.rows(ctx, s.sql.resolutions, []any{limit}, func(scan func(...any) error) error {
+	err := s.db.Query(ctx, func(on db.Session) error {
+		return on.Rows(ctx, s.sql.resolutions, []any{limit}, func(scan func(...any) error) error {
 			var e store.ResolvedEntry
 			var id pgtype.UUID
 			err := scan(&e.At, &id, &e.Verb, &e.Who, &e.Why)
@@ -164,5 +165,5 @@ func (s *recordStore) Resolutions(ctx context.Context, limit int) ([]store.Resol
 			return err
 		})
 	})
-	return entries, unavailable("list resolutions", err)
+	return entries, db.Unavailable("list resolutions", err)
 }

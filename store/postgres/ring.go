@@ -1,6 +1,10 @@
 package postgres
 
-import "time"
+import (
+	"time"
+
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
+)
 
 // The ring keeps claims whose intent has a stable time, in a table a day. With these
 // numbers a table is emptied before its day comes round again, with two days to spare.
@@ -15,15 +19,7 @@ const (
 )
 
 // The build fails when a table would hold two days at once.
-const _ = uint((ringDays*day - RingMaxAge - RingRetention - 2*day) / day)
-
-// ringDays is the number of tables in the ring of claims, which has one a day.
-const ringDays = 64
-
-// ringDay is the number of the table for a stable time, from 0 to 63.
-func ringDay(at time.Time) int {
-	return int(at.UTC().Unix() / int64(24*time.Hour/time.Second) % ringDays)
-}
+const _ = uint((db.RingDays*day - RingMaxAge - RingRetention - 2*day) / day)
 
 // claimYoung inserts into the ring in one statement, for an intent at least an hour short of RingMaxAge
 // (744 hours). No other transaction can be inserting it into inbox, so that needs no check.

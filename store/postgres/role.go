@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"sync/atomic"
+
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // A handler may switch to a role without privileges on the store's tables, for example for row security. The
@@ -83,7 +85,7 @@ func (t *managedTx) asStore(ctx context.Context, run func() error) error {
 	if err != nil {
 		return err
 	}
-	if err = run(); sqlState(err) == "" { // the transaction lives, and the handler may go on
+	if err = run(); db.SQLState(err) == "" { // the transaction lives, and the handler may go on
 		err = errors.Join(err, t.mustHaveRun(sendSteps(ctx, t.inner, []step{{sql: takenRole}})))
 	}
 	return err
@@ -102,7 +104,7 @@ type roles struct {
 // met updates unseen from the outcome of a pgx unit, to catch role changes that no statement revealed.
 func (r *roles) met(err error, in *shared) {
 	switch left := r.unseen.Load(); {
-	case sqlState(err) == insufficientPrivilege, err == nil && in.roles.watched && in.roles.taken:
+	case db.SQLState(err) == db.InsufficientPrivilege, err == nil && in.roles.watched && in.roles.taken:
 		r.unseen.Store(enoughAlike)
 	case err == nil && in.roles.watched && left > 0:
 		r.unseen.Store(left - 1)
@@ -126,14 +128,14 @@ SELECT CASE WHEN set_config('role', $1, false) IS NOT NULL THEN set_config('role
 func (r *roles) trusted() bool { return r.alike.Load() >= enoughAlike }
 
 // asStore runs what writes to the store's tables in a handler's transaction.
-func (r *roles) asStore(ctx context.Context, on sqlQuerier, run func() error) error {
+func (r *roles) asStore(ctx context.Context, on db.SQLQuerier, run func() error) error {
 	if r == nil {
 		return run()
 	}
 	own, changed := r.own.Load(), false
 	if own == nil || r.trusted() {
 		err := run()
-		if sqlState(err) == insufficientPrivilege {
+		if db.SQLState(err) == db.InsufficientPrivilege {
 			r.alike.Store(0) // the message is redelivered
 		}
 		return err
@@ -143,7 +145,7 @@ func (r *roles) asStore(ctx context.Context, on sqlQuerier, run func() error) er
 	}
 	err := run()
 	switch {
-	case changed && sqlState(err) == "": // as above
+	case changed && db.SQLState(err) == "": // as above
 		r.alike.Store(0)
 		_, back := on.ExecContext(ctx, takenRole)
 		err = errors.Join(err, back)
@@ -154,7 +156,7 @@ func (r *roles) asStore(ctx context.Context, on sqlQuerier, run func() error) er
 }
 
 // leave gives the session its own role back when the transaction ends. It fails in an aborted transaction.
-func (r *roles) leave(ctx context.Context, on sqlQuerier) error {
+func (r *roles) leave(ctx context.Context, on db.SQLQuerier) error {
 	var role string
 	if err := on.QueryRowContext(ctx, readRole).Scan(&role); err != nil {
 		return err

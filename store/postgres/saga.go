@@ -8,6 +8,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // sagaStatements are about instances of sagas.
@@ -38,16 +39,16 @@ WHERE saga.id = $1`
 // FindSaga returns an instance; see [store.Sagas].
 func (s *sagaStore) FindSaga(ctx context.Context, id dedup.ClaimID) (store.Saga, error) {
 	var found store.Saga
-	err := s.db.pipeline(ctx, s.findSagaCall(id, &found))
+	err := s.db.Pipeline(ctx, s.findSagaCall(id, &found))
 	if err == nil && found.Version == 0 {
 		return found, fmt.Errorf("find saga: %w", store.ErrNoSaga)
 	}
-	return found, unavailable("find saga", err)
+	return found, db.Unavailable("find saga", err)
 }
 
 // findSagaCall leaves into as it is when there is none.
-func (s *sagaStore) findSagaCall(id dedup.ClaimID, into *store.Saga) call {
-	return call{s.sql.find, []any{uuidOf(id)}, scanSaga(into)}
+func (s *sagaStore) findSagaCall(id dedup.ClaimID, into *store.Saga) db.Call {
+	return db.Call{SQL: s.sql.find, Args: []any{db.UUIDOf(id)}, Each: scanSaga(into)}
 }
 
 const parkedSagas = `
@@ -76,19 +77,19 @@ func (s *sagaStore) ListSagas(ctx context.Context, name string, which store.Saga
 		return nil, fmt.Errorf("list sagas: which: unknown set of %d bytes", len(which))
 	case skip < 0:
 		return nil, fmt.Errorf("list sagas: skip: %d is negative", skip)
-	case limit < 1 || limit > maxListed:
-		return nil, fmt.Errorf("list sagas: limit: %d is not from 1 to %d", limit, maxListed)
+	case limit < 1 || limit > db.MaxListed:
+		return nil, fmt.Errorf("list sagas: limit: %d is not from 1 to %d", limit, db.MaxListed)
 	}
 	var listed []store.Saga
-	err := s.db.query(ctx, func(on session) error {
-		return on.rows(ctx, sql, []any{name, limit, skip}, func(scan func(...any) error) error {
+	err := s.db.Query(ctx, func(on db.Session) error {
+		return on.Rows(ctx, sql, []any{name, limit, skip}, func(scan func(...any) error) error {
 			var one store.Saga
 			err := scanSaga(&one)(scan)
 			listed = append(listed, one)
 			return err
 		})
 	})
-	return listed, unavailable("list sagas", err)
+	return listed, db.Unavailable("list sagas", err)
 }
 
 const sagaLog = `
@@ -100,22 +101,22 @@ LIMIT $2`
 
 // SagaLog returns the history of an instance; see [store.Sagas].
 func (s *sagaStore) SagaLog(ctx context.Context, id dedup.ClaimID, limit int) ([]store.SagaEntry, error) {
-	if limit < 1 || limit > maxListed {
-		return nil, fmt.Errorf("list log of saga: limit: %d is not from 1 to %d", limit, maxListed)
+	if limit < 1 || limit > db.MaxListed {
+		return nil, fmt.Errorf("list log of saga: limit: %d is not from 1 to %d", limit, db.MaxListed)
 	}
 	var entries []store.SagaEntry
-	err := s.db.query(ctx, func(on session) error {
-		return on.rows(ctx, s.sql.log, []any{uuidOf(id), limit}, func(scan func(...any) error) error {
+	err := s.db.Query(ctx, func(on db.Session) error {
+		return on.Rows(ctx, s.sql.log, []any{db.UUIDOf(id), limit}, func(scan func(...any) error) error {
 			var e store.SagaEntry
 			var reason string
 			err := scan(&e.Version, &e.At, &e.Event, &e.Step, &e.Undoing, &e.Attempts, (*string)(&e.Status), &reason, &e.Who, &e.Why)
 			if err == nil {
-				e.Reason, err = decodeText(reason)
+				e.Reason, err = db.DecodeText(reason)
 			}
 			entries = append(entries, e)
 			return err
 		})
 	})
 	slices.Reverse(entries)
-	return entries, unavailable("list log of saga", err)
+	return entries, db.Unavailable("list log of saga", err)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // lockSaga makes changes of an instance take turns, and limits how long its transaction may be
@@ -21,9 +22,9 @@ FROM oncebox.saga
 WHERE saga.id = $1
 FOR NO KEY UPDATE`
 
-// lockSagaCall locks an instance and reads it. idle is from [limit]. It leaves into as it is when there is none.
-func lockSagaCall(s *sagaStore, id dedup.ClaimID, idle any, into *store.Saga) call {
-	return call{s.sql.lock, []any{uuidOf(id), idle}, scanSaga(into, new(string))}
+// lockSagaCall locks an instance and reads it. idle is from [db.Limit]. It leaves into as it is when there is none.
+func lockSagaCall(s *sagaStore, id dedup.ClaimID, idle any, into *store.Saga) db.Call {
+	return db.Call{SQL: s.sql.lock, Args: []any{db.UUIDOf(id), idle}, Each: scanSaga(into, new(string))}
 }
 
 // saveSaga writes an instance, its timer and its log. It is sent with COMMIT, so it must fail if the instance
@@ -72,7 +73,7 @@ const (
 
 func (l *ledger) changeSaga(ctx context.Context, lock store.SagaLock, change func(ctx context.Context, found store.Saga) (store.SagaChange, error), open sagaOpener) (store.Saga, error) {
 	var none, found store.Saga
-	idle := limit(lock.IdleTimeout)
+	idle := db.Limit(lock.IdleTimeout)
 	if under := l.carried(ctx); under != nil {
 		open, idle = partOf(under), nil // the unit has a limit of its own
 	}
@@ -85,7 +86,7 @@ func (l *ledger) changeSaga(ctx context.Context, lock store.SagaLock, change fun
 	}
 	switch {
 	case err != nil:
-		return none, unavailable("change saga", err)
+		return none, db.Unavailable("change saga", err)
 	case found.Version == 0:
 		return none, fmt.Errorf("change saga: %w", store.ErrNoSaga)
 	case lock.Seen != nil && lock.Seen.Version != found.Version:
@@ -103,7 +104,7 @@ func (l *ledger) changeSaga(ctx context.Context, lock store.SagaLock, change fun
 	changed := become(found, becomes)
 	save := saveSagaCall(&l.sagaPart, found, changed, becomes, &changed.ChangedAt)
 	switch err := work.save(ctx, save, becomes.Timer.Set && becomes.Timer.After == 0); {
-	case sqlState(err) == notNullViolation && !errors.Is(err, store.ErrAborted) && changed.ChangedAt.Equal(found.ChangedAt): // it has returned nothing
+	case db.SQLState(err) == db.NotNullViolation && !errors.Is(err, store.ErrAborted) && changed.ChangedAt.Equal(found.ChangedAt): // it has returned nothing
 		if lock.Seen != nil {
 			return none, fmt.Errorf("change saga: %w", store.ErrSagaMoved)
 		}
@@ -121,20 +122,20 @@ func (l *ledger) changeSaga(ctx context.Context, lock store.SagaLock, change fun
 func become(found store.Saga, change store.SagaChange) store.Saga {
 	found.SagaState, found.Definition, found.Version = change.State, change.Definition, found.Version+1
 	found.Done, found.Data = slices.Clone(change.State.Done), bytes.Clone(change.Data)
-	found.Reason, found.EndedAt = cut(change.Reason, store.MaxReasonBytes), time.Time{}
+	found.Reason, found.EndedAt = db.Cut(change.Reason, store.MaxReasonBytes), time.Time{}
 	return found
 }
 
 // saveSagaCall writes a change, and reads its time into at. It violates NOT NULL if the instance is no longer as it was found.
-func saveSagaCall(s *sagaStore, found, next store.Saga, change store.SagaChange, at *time.Time) call {
+func saveSagaCall(s *sagaStore, found, next store.Saga, change store.SagaChange, at *time.Time) db.Call {
 	var data any
 	if !bytes.Equal(found.Data, next.Data) {
 		data = string(next.Data)
 	}
 	args := []any{
-		uuidOf(found.ID), found.Version, next.Status.Parked(), next.Status.Ended(),
+		db.UUIDOf(found.ID), found.Version, next.Status.Parked(), next.Status.Ended(),
 		next.Definition, string(next.Status), next.Undoing, next.Step, commandOf(next.SagaState), next.Attempts, next.Generation,
-		encodeDone(next.Done), encodeText(next.Reason), data,
+		encodeDone(next.Done), db.EncodeText(next.Reason), data,
 		change.Event, found.Step, found.Undoing, found.Attempts, change.Who, change.Why,
 	}
 	timer := keepTimer
@@ -142,9 +143,9 @@ func saveSagaCall(s *sagaStore, found, next store.Saga, change store.SagaChange,
 	case next.Status.Ended() || change.Timer.Remove:
 		timer = removeTimer
 	case change.Timer.Set:
-		timer, args = setTimer, append(args, seconds(change.Timer.After))
+		timer, args = setTimer, append(args, db.Seconds(change.Timer.After))
 	case next.Definition != found.Definition:
 		timer = moveTimer
 	}
-	return call{s.sql.save[timer], args, func(scan func(...any) error) error { return scan(at) }}
+	return db.Call{SQL: s.sql.save[timer], Args: args, Each: func(scan func(...any) error) error { return scan(at) }}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // openSaga stores an instance with its timer, unless it exists or its saga is not registered.
@@ -40,15 +41,15 @@ func openInstance(ctx context.Context, s *sagaStore, run runner, opening store.S
 		return nil, fmt.Errorf("open saga: %w", err)
 	}
 	opened := false
-	open := call{s.sql.open, openingArgs(opening), func(func(...any) error) error { opened = true; return nil }}
+	open := db.Call{SQL: s.sql.open, Args: openingArgs(opening), Each: func(func(...any) error) error { opened = true; return nil }}
 	// find sees an instance that open waited for. If there is none, the saga is not registered yet. It
 	// is registered through run, since a handler may hold the last connection.
 	var found store.Saga
 	find := s.findSagaCall(opening.ID, &found)
-	register := s.db.registerCall(opening.Saga)
-	for _, calls := range [][]call{{open}, {find}, {register, open}, {find}} {
+	register := s.db.RegisterCall(opening.Saga)
+	for _, calls := range [][]db.Call{{open}, {find}, {register, open}, {find}} {
 		if err := run(ctx, calls...); err != nil {
-			return nil, unavailable("open saga", err)
+			return nil, db.Unavailable("open saga", err)
 		}
 		switch {
 		case opened:
@@ -63,8 +64,8 @@ func openInstance(ctx context.Context, s *sagaStore, run runner, opening store.S
 func openingArgs(o store.SagaOpening) []any {
 	key, _ := o.Key.Canonical() // it was validated
 	state := o.State
-	return append(consumerArgs(o.Saga),
-		uuidOf(o.ID), state.Status.Parked(), state.Status.Ended(), o.Definition, state.Generation, state.Attempts,
+	return append(db.ConsumerArgs(o.Saga),
+		db.UUIDOf(o.ID), state.Status.Parked(), state.Status.Ended(), o.Definition, state.Generation, state.Attempts,
 		state.Undoing, commandOf(state), string(state.Status), state.Step, encodeDone(state.Done),
 		key.Scope, key.ID, o.Fingerprint.Bytes(), string(o.Data))
 }

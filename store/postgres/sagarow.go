@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // sagaColumns are what scanSaga scans.
@@ -35,7 +36,7 @@ func scanSaga(into *store.Saga, more ...any) func(scan func(...any) error) error
 		if err != nil {
 			return err
 		}
-		one.ID, one.EndedAt = id.Bytes, orZero(endedAt)
+		one.ID, one.EndedAt = id.Bytes, db.OrZero(endedAt)
 		one.Sent, one.Awaiting = command != "", command == awaited
 		if one.Done, err = decodeDone(done); err != nil {
 			return err
@@ -43,7 +44,7 @@ func scanSaga(into *store.Saga, more ...any) func(scan func(...any) error) error
 		if one.Fingerprint, err = dedup.FingerprintFrom(fingerprint); err != nil {
 			return err
 		}
-		one.Reason, err = decodeText(reason)
+		one.Reason, err = db.DecodeText(reason)
 		*into = one
 		return err
 	}

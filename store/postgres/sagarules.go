@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 const saveSagaRules = `
@@ -16,12 +17,12 @@ WHERE kept.rules <> excluded.rules`
 
 // SaveSagaRules keeps the rules of a definition; see [store.Sagas].
 func (s *sagaStore) SaveSagaRules(ctx context.Context, saga store.Consumer, definition int, rules []byte) error {
-	registered, err := s.db.register(ctx, saga)
+	registered, err := s.db.Register(ctx, saga)
 	if err != nil {
 		return fmt.Errorf("save rules of saga: %w", err)
 	}
-	err = s.db.pipeline(ctx, call{sql: s.sql.saveRules, args: []any{registered.id, definition, string(rules)}})
-	return unavailable("save rules of saga", err)
+	err = s.db.Pipeline(ctx, db.Call{SQL: s.sql.saveRules, Args: []any{registered.ID, definition, string(rules)}})
+	return db.Unavailable("save rules of saga", err)
 }
 
 const sagaRules = `
@@ -33,9 +34,9 @@ WHERE consumer = (SELECT id FROM oncebox.consumer WHERE name = $1 AND NOT shadow
 // readRules returns the rules of a definition; see [store.Sagas].
 func readRules(ctx context.Context, s *sagaStore, run runner, name string, definition int) ([]byte, error) {
 	var rules []byte
-	err := run(ctx, call{s.sql.rules, []any{name, definition}, func(scan func(...any) error) error { return scan(&rules) }})
+	err := run(ctx, db.Call{SQL: s.sql.rules, Args: []any{name, definition}, Each: func(scan func(...any) error) error { return scan(&rules) }})
 	if err == nil && rules == nil {
 		return nil, fmt.Errorf("find rules of saga: %w", store.ErrNoSagaRules)
 	}
-	return rules, unavailable("find rules of saga", err)
+	return rules, db.Unavailable("find rules of saga", err)
 }

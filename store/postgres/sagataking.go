@@ -8,10 +8,11 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // takeSagas postpones due timers by the lease and returns their instances, skipping locked ones. Timers are found by
-// index and updated by ctid. pageSettings rules out the full scans that the planner may choose for small tables.
+// index and updated by ctid. db.PageSettings rules out the full scans that the planner may choose for small tables.
 //
 // Invariant: instances are locked after their timers, so each is read as of its latest change, not as
 // of the start of the statement.
@@ -64,15 +65,15 @@ func (s *sagaStore) TakeSagas(ctx context.Context, wanted store.SagaWanted) ([]s
 		dueAt time.Time
 	}
 	var due []inTurn
-	take := call{sql, []any{wanted.Name, wanted.Definition, wanted.Limit, seconds(wanted.Lease), from}, func(scan func(...any) error) error {
+	take := db.Call{SQL: sql, Args: []any{wanted.Name, wanted.Definition, wanted.Limit, db.Seconds(wanted.Lease), from}, Each: func(scan func(...any) error) error {
 		var one inTurn
 		err := scanSaga(&one.Saga, &one.TimerVersion, &one.Takes, &one.Vain, &one.dueAt)(scan)
 		due = append(due, one)
 		return err
 	}}
-	err := s.db.pipeline(ctx, call{sql: pageSettings, each: skipRow}, take)
+	err := s.db.Pipeline(ctx, db.Call{SQL: db.PageSettings, Each: db.SkipRow}, take)
 	if err != nil {
-		return nil, unavailable("take sagas", err)
+		return nil, db.Unavailable("take sagas", err)
 	}
 	slices.SortFunc(due, func(a, b inTurn) int { return a.dueAt.Compare(b.dueAt) })
 	if len(due) > 0 && !wanted.Suspect {
@@ -95,6 +96,6 @@ func (s *sagaStore) PostponeSaga(ctx context.Context, taken store.TakenSaga, aft
 	if after < 0 {
 		return fmt.Errorf("postpone saga: after: %v is negative", after)
 	}
-	err := s.db.pipeline(ctx, call{sql: s.sql.postpone, args: []any{uuidOf(taken.ID), taken.TimerVersion, taken.Takes, seconds(after)}})
-	return unavailable("postpone saga", err)
+	err := s.db.Pipeline(ctx, db.Call{SQL: s.sql.postpone, Args: []any{db.UUIDOf(taken.ID), taken.TimerVersion, taken.Takes, db.Seconds(after)}})
+	return db.Unavailable("postpone saga", err)
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // sagaWork is a transaction in which an instance is changed.
@@ -12,13 +13,13 @@ type sagaWork interface {
 	// Context returns parent with the transaction in it.
 	Context(parent context.Context) context.Context
 	// save commits after last. due says that an instance is due then.
-	save(ctx context.Context, last call, due bool) error
+	save(ctx context.Context, last db.Call, due bool) error
 	// Rollback undoes everything, unless it was saved.
 	Rollback(ctx context.Context) error
 }
 
 // sagaOpener begins it with a statement that reads the instance.
-type sagaOpener func(ctx context.Context, lock call, found *store.Saga) (sagaWork, error)
+type sagaOpener func(ctx context.Context, lock db.Call, found *store.Saga) (sagaWork, error)
 
 // nameMessages gives the messages of a change their ids. Those of version 1 may be taken by the
 // unit that has opened the instance, if it has the same claim.
@@ -32,7 +33,7 @@ func (s *Store) ChangeSaga(ctx context.Context, lock store.SagaLock, change func
 	if lock.Seen == nil {
 		return s.changeSaga(ctx, lock, change, s.openSaga)
 	}
-	return s.changeSaga(ctx, lock, change, func(ctx context.Context, _ call, found *store.Saga) (sagaWork, error) {
+	return s.changeSaga(ctx, lock, change, func(ctx context.Context, _ db.Call, found *store.Saga) (sagaWork, error) {
 		u, err := s.openLate(ctx, dedup.ClaimID{}, lock.IdleTimeout)
 		if u == nil {
 			return nil, err
@@ -42,8 +43,8 @@ func (s *Store) ChangeSaga(ctx context.Context, lock store.SagaLock, change func
 	})
 }
 
-func (s *Store) openSaga(ctx context.Context, lock call, found *store.Saga) (sagaWork, error) {
-	u, err := s.openUnit(ctx, dedup.ClaimID{}, lock.queue)
+func (s *Store) openSaga(ctx context.Context, lock db.Call, found *store.Saga) (sagaWork, error) {
+	u, err := s.openUnit(ctx, dedup.ClaimID{}, lock.Queue)
 	if u == nil {
 		return nil, err
 	}
@@ -51,7 +52,7 @@ func (s *Store) openSaga(ctx context.Context, lock call, found *store.Saga) (sag
 	return u, err
 }
 
-func (u *unit) save(ctx context.Context, last call, due bool) error {
+func (u *unit) save(ctx context.Context, last db.Call, due bool) error {
 	u.last = &last
 	u.tx.sagaDue(due)
 	return u.Commit(ctx)
@@ -62,19 +63,19 @@ func (s *SQLStore) ChangeSaga(ctx context.Context, lock store.SagaLock, change f
 	return s.changeSaga(ctx, lock, change, s.openSaga)
 }
 
-func (s *SQLStore) openSaga(ctx context.Context, lock call, found *store.Saga) (sagaWork, error) {
+func (s *SQLStore) openSaga(ctx context.Context, lock db.Call, found *store.Saga) (sagaWork, error) {
 	tx, err := s.beginTx(ctx)
 	if err != nil {
 		return nil, err
 	}
 	u := s.newUnit(tx, dedup.ClaimID{})
-	err = sqlSession{tx}.run(ctx, lock)
+	err = db.SQLSession{On: tx}.Run(ctx, lock)
 	u.met(err)
 	u.tx.outgoing.nameMessages(*found)
 	return u, err
 }
 
-func (u *sqlUnit) save(ctx context.Context, last call, due bool) error {
+func (u *sqlUnit) save(ctx context.Context, last db.Call, due bool) error {
 	u.last = &last
 	u.tx.sagaDue(due)
 	return u.Commit(ctx)
@@ -82,7 +83,7 @@ func (u *sqlUnit) save(ctx context.Context, last call, due bool) error {
 
 // OpenSaga stores a new instance, in one round trip on pgx; see [store.Sagas].
 func (l *ledger) OpenSaga(ctx context.Context, opening store.SagaOpening) (*store.Saga, error) {
-	run, under := l.db.pipeline, l.carried(ctx)
+	run, under := l.db.Pipeline, l.carried(ctx)
 	if under != nil {
 		run = under.run
 	}
@@ -99,7 +100,7 @@ func (l *ledger) OpenSaga(ctx context.Context, opening store.SagaOpening) (*stor
 
 // SagaRules returns the rules of a definition; see [store.Sagas].
 func (l *ledger) SagaRules(ctx context.Context, name string, definition int) ([]byte, error) {
-	run := l.db.pipeline
+	run := l.db.Pipeline
 	if under := l.carried(ctx); under != nil {
 		run = under.run
 	}

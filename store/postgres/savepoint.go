@@ -6,12 +6,13 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // carried is the transaction of a unit of work that is in flight.
 type carried interface {
 	// run runs the calls, in one round trip if the driver can.
-	run(ctx context.Context, calls ...call) error
+	run(ctx context.Context, calls ...db.Call) error
 	// sagaDue wakes saga runners after COMMIT, if due is true.
 	sagaDue(due bool)
 	// waiting returns the messages buffered for COMMIT. restore resets the buffer to them after a
@@ -37,9 +38,9 @@ type part struct {
 
 // partOf opens parts of a unit.
 func partOf(in carried) sagaOpener {
-	return func(ctx context.Context, lock call, _ *store.Saga) (sagaWork, error) {
+	return func(ctx context.Context, lock db.Call, _ *store.Saga) (sagaWork, error) {
 		before := in.waiting()
-		if err := in.run(ctx, call{sql: saveHere}, lock); err != nil {
+		if err := in.run(ctx, db.Call{SQL: saveHere}, lock); err != nil {
 			return nil, err // the unit can't commit any more
 		}
 		return &part{carried: in, before: before}, nil
@@ -49,9 +50,9 @@ func partOf(in carried) sagaOpener {
 // Context returns parent, which has the transaction in it.
 func (p *part) Context(parent context.Context) context.Context { return parent }
 
-func (p *part) save(ctx context.Context, last call, due bool) error {
-	if err := p.run(ctx, last, call{sql: goOn}); err != nil {
-		return unavailable("save", err)
+func (p *part) save(ctx context.Context, last db.Call, due bool) error {
+	if err := p.run(ctx, last, db.Call{SQL: goOn}); err != nil {
+		return db.Unavailable("save", err)
 	}
 	p.ended = true
 	p.sagaDue(due)
@@ -64,9 +65,9 @@ func (p *part) Rollback(ctx context.Context) error {
 		return nil
 	}
 	p.ended = true
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), defaultEndTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), db.DefaultEndTimeout)
 	defer cancel()
-	err := p.run(ctx, call{sql: goBack}) // the savepoint stays, and ends with the unit
+	err := p.run(ctx, db.Call{SQL: goBack}) // the savepoint stays, and ends with the unit
 	if err == nil {
 		err = p.restore(ctx, p.before)
 	}
@@ -87,27 +88,27 @@ func carriedOnPgx(ctx context.Context) carried {
 // asHandler splits a leading SAVEPOINT or ROLLBACK TO from calls.
 //
 // Invariant: the savepoint is created under the handler's role, since the rollback restores that role.
-func asHandler(calls []call) (first, rest []call) {
-	if calls[0].sql == saveHere || calls[0].sql == goBack {
+func asHandler(calls []db.Call) (first, rest []db.Call) {
+	if calls[0].SQL == saveHere || calls[0].SQL == goBack {
 		return calls[:1], calls[1:]
 	}
 	return nil, calls
 }
 
-func (t *managedTx) run(ctx context.Context, calls ...call) error {
+func (t *managedTx) run(ctx context.Context, calls ...db.Call) error {
 	err := t.use(func() error {
 		t.leaves = true // an instance is locked
-		if calls[0].sql == goBack {
+		if calls[0].SQL == goBack {
 			t.roles.undone = true
 			t.queued = nil // Invariant: statements queued before the savepoint were sent with it
 		}
 		if err := t.sendBut(ctx, t); err != nil {
 			return err
 		}
-		send := func(calls []call) error {
+		send := func(calls []db.Call) error {
 			var batch pgx.Batch
 			for _, one := range calls {
-				one.queue(&batch)
+				one.Queue(&batch)
 			}
 			return t.inner.SendBatch(ctx, &batch).Close()
 		}
@@ -120,7 +121,7 @@ func (t *managedTx) run(ctx context.Context, calls ...call) error {
 		}
 		return t.asStore(ctx, func() error { return send(rest) })
 	})
-	if sqlState(err) == inFailedTransaction {
+	if db.SQLState(err) == db.InFailedTransaction {
 		return t.abortedBy()
 	}
 	return err
@@ -161,7 +162,7 @@ func carriedOnSQL(ctx context.Context) carried {
 	return nil
 }
 
-func (t *handlerTx) run(ctx context.Context, calls ...call) error {
+func (t *handlerTx) run(ctx context.Context, calls ...db.Call) error {
 	t.used.Store(true)
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -169,11 +170,11 @@ func (t *handlerTx) run(ctx context.Context, calls ...call) error {
 		return store.ErrTxClosed
 	}
 	first, rest := asHandler(calls)
-	err := sqlSession{t}.run(ctx, first...)
+	err := db.SQLSession{On: t}.Run(ctx, first...)
 	if err == nil && len(rest) > 0 {
-		err = t.roles.asStore(ctx, t, func() error { return sqlSession{t}.run(ctx, rest...) })
+		err = t.roles.asStore(ctx, t, func() error { return db.SQLSession{On: t}.Run(ctx, rest...) })
 	}
-	if sqlState(err) == inFailedTransaction {
+	if db.SQLState(err) == db.InFailedTransaction {
 		return store.ErrAborted
 	}
 	return err

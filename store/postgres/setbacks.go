@@ -1,19 +1,12 @@
 package postgres
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repeats"
-	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
-
-// errTogether means that statements may have failed only because they shared a round trip.
-var errTogether = errors.New("statements that were sent together will be sent one by one")
-
-// errOwnFault means that the handler has cost its transaction the connection. That counts as an attempt.
-var errOwnFault = fmt.Errorf("%w, and the connection is closed", store.ErrAborted)
 
 // Some failures don't show whose fault they are: a COMMIT that took too long, statements that failed when they were
 // prepared together, a connection that was lost under the handler. They are not counted, but the store remembers the
@@ -31,7 +24,7 @@ type setbacks struct{ repeats.Counts[dedup.ClaimID] }
 // lost notes that the handler of a claim has lost its connection. It returns an error if that is the message's fault.
 func (s *setbacks) lost(claim dedup.ClaimID) error {
 	if losses := s.Add(claim, 1); losses >= tooManyLosses {
-		return fmt.Errorf("%w: this message has lost it %d times in a row; look for an ignored timeout or rows left open", errOwnFault, losses)
+		return fmt.Errorf("%w: this message has lost it %d times in a row; look for an ignored timeout or rows left open", db.ErrOwnFault, losses)
 	}
 	return nil
 }

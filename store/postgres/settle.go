@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // settleRecord ends an intent, and limits how long its transaction may be left idle.
@@ -23,12 +24,12 @@ WHERE claim_id = $1 AND lock_version = $2 AND status = 'PROCESSING'
 RETURNING set_config('idle_in_transaction_session_timeout', coalesce($13, current_setting('idle_in_transaction_session_timeout')), true)`
 
 // settleCall makes a record terminal. It returns a row if the lease was still held.
-func settleCall(s *recordStore, lease store.RecordLease, ending store.Ending) (call, error) {
+func settleCall(s *recordStore, lease store.RecordLease, ending store.Ending) (db.Call, error) {
 	if err := ending.Validate(lease.Consumer); err != nil {
-		return call{}, fmt.Errorf("settle: %w", err)
+		return db.Call{}, fmt.Errorf("settle: %w", err)
 	}
-	args := []any{uuidOf(lease.ClaimID), lease.LockVersion, string(ending.Class), reasonText(ending.Reason), seconds(lease.Consumer.Retention)}
-	return call{sql: s.sql.settle, args: append(append(args, answerArgs(ending)...), limit(lease.IdleTimeout))}, nil
+	args := []any{db.UUIDOf(lease.ClaimID), lease.LockVersion, string(ending.Class), reasonText(ending.Reason), db.Seconds(lease.Consumer.Retention)}
+	return db.Call{SQL: s.sql.settle, Args: append(append(args, answerArgs(ending)...), db.Limit(lease.IdleTimeout))}, nil
 }
 
 // answerArgs are an answer as columns, with how long it is kept.
@@ -36,7 +37,7 @@ func answerArgs(ending store.Ending) []any {
 	answer := ending.Answer
 	var kept any
 	if ending.AnswerKept > 0 {
-		kept = seconds(ending.AnswerKept)
+		kept = db.Seconds(ending.AnswerKept)
 	}
 	if answer.Omitted != "" {
 		answer.Header, answer.Body, answer.Sealed = nil, nil, false
@@ -56,20 +57,20 @@ func (l *ledger) settle(ctx context.Context, lease store.RecordLease, ending sto
 	if ending.Letter == nil && ending.Who == "" {
 		return l.changeWith(ctx, "settle", first, messages, open, write)
 	}
-	consumer, err := l.db.register(ctx, lease.Consumer)
+	consumer, err := l.db.Register(ctx, lease.Consumer)
 	if err != nil {
 		return err
 	}
-	return l.changeIn(ctx, "settle", first, messages, open, func(ctx context.Context, on session) (err error) {
+	return l.changeIn(ctx, "settle", first, messages, open, func(ctx context.Context, on db.Session) (err error) {
 		if ending.Letter != nil {
-			err = l.storeLetterIn(ctx, on, *ending.Letter, consumer.id)
+			err = l.storeLetterIn(ctx, on, *ending.Letter, consumer.ID)
 		}
 		if err == nil && ending.Who != "" {
 			note := noteCall(&l.recordPart, lease, ending.Verb(), ending.Who, ending.Why)
-			_, err = on.exec(ctx, note.sql, note.args)
+			_, err = on.Exec(ctx, note.SQL, note.Args)
 		}
 		if err != nil || write == nil {
-			return unavailable("settle", err)
+			return db.Unavailable("settle", err)
 		}
 		return write(ctx)
 	})
@@ -77,30 +78,30 @@ func (l *ledger) settle(ctx context.Context, lease store.RecordLease, ending sto
 
 // opener begins a unit of work with a statement that changes a record, unless its writer has
 // lost it.
-type opener func(ctx context.Context, first call, messages dedup.ClaimID) (changed, error)
+type opener func(ctx context.Context, first db.Call, messages dedup.ClaimID) (changed, error)
 
 type changed struct {
 	store.Unit
-	on    session
+	on    db.Session
 	owned bool
 }
 
 // changeWith changes a record, and commits what write does with it.
-func (l *ledger) changeWith(ctx context.Context, doing string, first call, messages dedup.ClaimID, open opener, write func(ctx context.Context) error) error {
+func (l *ledger) changeWith(ctx context.Context, doing string, first db.Call, messages dedup.ClaimID, open opener, write func(ctx context.Context) error) error {
 	if write == nil {
-		return ownerWrite(ctx, &l.recordPart, doing, first.sql, first.args...)
+		return ownerWrite(ctx, &l.recordPart, doing, first.SQL, first.Args...)
 	}
-	return l.changeIn(ctx, doing, first, messages, open, func(ctx context.Context, _ session) error { return write(ctx) })
+	return l.changeIn(ctx, doing, first, messages, open, func(ctx context.Context, _ db.Session) error { return write(ctx) })
 }
 
-func (l *ledger) changeIn(ctx context.Context, doing string, first call, messages dedup.ClaimID, open opener, write func(ctx context.Context, on session) error) error {
+func (l *ledger) changeIn(ctx context.Context, doing string, first db.Call, messages dedup.ClaimID, open opener, write func(ctx context.Context, on db.Session) error) error {
 	unit, err := open(ctx, first, messages)
 	if unit.Unit != nil {
 		defer func() { _ = unit.Rollback(ctx) }() // also when write panics; after a commit it does nothing
 	}
 	switch {
 	case err != nil:
-		return unavailable(doing, err)
+		return db.Unavailable(doing, err)
 	case !unit.owned:
 		return fmt.Errorf("%s: %w", doing, dedup.ErrLeaseLost)
 	}
@@ -109,7 +110,7 @@ func (l *ledger) changeIn(ctx context.Context, doing string, first call, message
 		if own == nil && errors.Is(err, driver.ErrBadConn) { // as when rows are open
 			own = l.setbacks.lost(messages)
 		}
-		if errors.Is(own, errOwnFault) {
+		if errors.Is(own, db.ErrOwnFault) {
 			return fmt.Errorf("%w: %s", own, err.Error()) // not wrapped, since it looks like an outage
 		}
 		return err
@@ -123,22 +124,22 @@ func (s *Store) SettleRecord(ctx context.Context, lease store.RecordLease, endin
 }
 
 // openChange sends BEGIN and the statement in one round trip.
-func (s *Store) openChange(ctx context.Context, first call, messages dedup.ClaimID) (changed, error) {
+func (s *Store) openChange(ctx context.Context, first db.Call, messages dedup.ClaimID) (changed, error) {
 	owned := false
 	u, err := s.openUnit(ctx, messages, func(batch *pgx.Batch) {
-		call{first.sql, first.args, noteRow(&owned)}.queue(batch)
+		db.Call{SQL: first.SQL, Args: first.Args, Each: db.NoteRow(&owned)}.Queue(batch)
 	})
 	if u == nil {
 		return changed{}, err
 	}
 	u.settles = true
-	return changed{u, pgxSession{u.inner}, owned}, err
+	return changed{u, db.PgxSession{On: u.inner}, owned}, err
 }
 
 // openUnit sends BEGIN and what first queues in one round trip. The unit is nil when there is no
 // connection; after any other error it is there to be rolled back.
 func (s *Store) openUnit(ctx context.Context, messages dedup.ClaimID, first func(batch *pgx.Batch)) (*unit, error) {
-	conn, err := s.from.acquire(ctx)
+	conn, err := s.from.Acquire(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -158,13 +159,13 @@ func (s *SQLStore) SettleRecord(ctx context.Context, lease store.RecordLease, en
 	return s.settle(ctx, lease, ending, write, s.openChange)
 }
 
-func (s *SQLStore) openChange(ctx context.Context, first call, messages dedup.ClaimID) (changed, error) {
+func (s *SQLStore) openChange(ctx context.Context, first db.Call, messages dedup.ClaimID) (changed, error) {
 	tx, err := s.beginTx(ctx)
 	if err != nil {
 		return changed{}, err
 	}
-	u, on, owned := s.newUnit(tx, messages), sqlSession{tx}, false
-	err = on.rows(ctx, first.sql, first.args, noteRow(&owned))
+	u, on, owned := s.newUnit(tx, messages), db.SQLSession{On: tx}, false
+	err = on.Rows(ctx, first.SQL, first.Args, db.NoteRow(&owned))
 	u.met(err)
 	u.settles = true
 	return changed{u, on, owned}, err

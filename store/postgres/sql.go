@@ -16,6 +16,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // SQLStore stores claims and an outbox in Postgres through database/sql. It works with any Postgres
@@ -65,7 +66,7 @@ func NewSQL(db *sql.DB, config Config) (*SQLStore, error) {
 
 func newSQLStore(pool *sql.DB, config Config) *SQLStore {
 	s := &SQLStore{pool: pool}
-	s.open(config, sqlSource{pool}, carriedOnSQL, namespace.Offer{Name: config.Namespace})
+	s.open(config, db.SQLSource{DB: pool}, carriedOnSQL, namespace.Offer{Name: config.Namespace})
 	return s
 }
 
@@ -87,7 +88,7 @@ type handlerTx struct {
 // mustHaveRun forbids COMMIT after an error that is not the server's, since such an error may leave the transaction
 // healthy. Its caller holds the mutex.
 func (t *handlerTx) mustHaveRun(err error) error {
-	if err != nil && t.dropped == nil && sqlState(err) == "" {
+	if err != nil && t.dropped == nil && db.SQLState(err) == "" {
 		t.dropped = notRun(err)
 	}
 	return err
@@ -148,42 +149,42 @@ func (s *SQLStore) Begin(ctx context.Context, claim store.Claim) (store.Unit, *s
 		return nil, nil, err
 	}
 	u.tx.outgoing.ids.Namespace = u.namespace()
-	held, err := s.claimStepwise(ctx, sqlSession{u.tx.Tx}, claim, consumer.id)
-	consumer.met(held, err)
+	held, err := s.claimStepwise(ctx, db.SQLSession{On: u.tx.Tx}, claim, consumer.ID)
+	consumer.Met(held, err)
 	switch u.met(err); {
-	case err != nil && sqlState(err) == lockNotAvailable && claim.Wait > 0 && !claim.Consumer.Shadow:
+	case err != nil && db.SQLState(err) == db.LockNotAvailable && claim.Wait > 0 && !claim.Consumer.Shadow:
 		return nil, inFlight(), u.Rollback(ctx)
 	case errors.Is(err, store.ErrFutureTime):
 		return nil, nil, errors.Join(fmt.Errorf("claim: %w", err), u.Rollback(ctx))
 	case err != nil:
-		return nil, nil, errors.Join(unavailable("claim", s.db.explain(err)), u.Rollback(ctx))
+		return nil, nil, errors.Join(db.Unavailable("claim", s.db.Explain(err)), u.Rollback(ctx))
 	case held == nil || claim.Consumer.Shadow:
 		return u, held, nil
 	}
 	defer u.release()
 	if err := u.tx.Commit(); err != nil { // waits for replicas; see awaitReplica
-		return nil, nil, unavailable("read held claim", err)
+		return nil, nil, db.Unavailable("read held claim", err)
 	}
 	return nil, held, nil
 }
 
 // beginUnit opens a consumer's unit on a connection that it can inspect and close. Like db.BeginTx, it passes over
 // idle connections that turn out to be broken.
-func (s *SQLStore) beginUnit(ctx context.Context, claim dedup.ClaimID, consumer *registered) (*sqlUnit, error) {
+func (s *SQLStore) beginUnit(ctx context.Context, claim dedup.ClaimID, consumer *db.Registered) (*sqlUnit, error) {
 	for left := s.pool.Stats().Idle; ; left-- {
 		conn, err := s.pool.Conn(ctx)
 		if err != nil {
-			return nil, unavailable("acquire connection", err)
+			return nil, db.Unavailable("acquire connection", err)
 		}
 		tx, err := beginOn(ctx, conn)
 		if err == nil {
 			u := s.newUnit(tx, claim)
-			u.conn, u.use = conn, &consumer.use
+			u.conn, u.use = conn, &consumer.Use
 			return u, nil
 		}
 		_ = conn.Close() // BeginTx has closed a broken one
 		if left <= 0 || !errors.Is(err, driver.ErrBadConn) {
-			return nil, unavailable("begin", err)
+			return nil, db.Unavailable("begin", err)
 		}
 	}
 }
@@ -214,14 +215,14 @@ func (s *SQLStore) newUnit(tx *sql.Tx, claim dedup.ClaimID) *sqlUnit {
 
 // claimStepwise runs the claim's statements one by one and reads what is there when the claim
 // is not taken.
-func (l *ledger) claimStepwise(ctx context.Context, on session, claim store.Claim, consumer int16) (*store.Held, error) {
+func (l *ledger) claimStepwise(ctx context.Context, on db.Session, claim store.Claim, consumer int16) (*store.Held, error) {
 	taken, err := runSteps(ctx, on, l.claimSteps(claim, consumer, false))
 	if err != nil || taken {
 		return nil, err
 	}
 	if !claim.At.IsZero() {
 		var future, tooOld bool
-		if err := on.row(ctx, l.sql.ageOf, []any{claim.At}, &future, &tooOld); err != nil {
+		if err := on.Row(ctx, l.sql.ageOf, []any{claim.At}, &future, &tooOld); err != nil {
 			return nil, err
 		}
 		if future {
@@ -235,7 +236,7 @@ func (l *ledger) claimStepwise(ctx context.Context, on session, claim store.Clai
 type sqlUnit struct {
 	tx    *handlerTx
 	store *SQLStore
-	last  *call // goes before COMMIT
+	last  *db.Call // goes before COMMIT
 	ended bool
 	aside
 
@@ -243,21 +244,21 @@ type sqlUnit struct {
 	settles bool // it records the end of a leased intent
 
 	conn   *sql.Conn // of a consumer's unit; nil: the transaction has one of the pool
-	before []call    // go before COMMIT in a batch
+	before []db.Call // go before COMMIT in a batch
 }
 
-// release gives the connection of a consumer's unit back, or closes it if it is [useless].
+// release gives the connection of a consumer's unit back, or closes it if it is [db.Useless].
 func (u *sqlUnit) release() {
 	if u.conn != nil && u.useless {
-		discard(context.Background(), u.conn)
+		db.Discard(context.Background(), u.conn)
 	}
 	if u.conn != nil {
 		_ = u.conn.Close()
 	}
 }
 
-// met records whether the error of one of the store's statements shows the connection to be [useless].
-func (u *sqlUnit) met(err error) { u.useless = u.useless || useless(err) }
+// met records whether the error of one of the store's statements shows the connection to be [db.Useless].
+func (u *sqlUnit) met(err error) { u.useless = u.useless || db.Useless(err) }
 
 // onPgx calls look with the unit's connection, if the driver is pgx and the connection is open.
 func (u *sqlUnit) onPgx(look func(conn *pgconn.PgConn)) {
@@ -287,7 +288,7 @@ func (u *sqlUnit) Done(int) (last bool, err error) {
 // broke is given an error of the transaction. It returns another if the handler keeps breaking its connection.
 func (u *sqlUnit) broke(err error) error {
 	claim := u.tx.outgoing.ids.Claim
-	if !errors.Is(err, store.ErrUnavailable) || refused(err) || u.use == nil && !u.settles || claim.IsZero() || !u.tx.used.Load() {
+	if !errors.Is(err, store.ErrUnavailable) || db.Refused(err) || u.use == nil && !u.settles || claim.IsZero() || !u.tx.used.Load() {
 		return err
 	}
 	return cmp.Or(u.store.setbacks.lost(claim), err)
@@ -317,7 +318,7 @@ func (u *sqlUnit) Commit(ctx context.Context) error {
 		return errors.Join(fmt.Errorf("commit: %w", dropped), u.tx.Rollback())
 	}
 	if err := u.tx.Commit(); err != nil {
-		if refused(err) {
+		if db.Refused(err) {
 			return fmt.Errorf("commit: %w", err)
 		}
 		return fmt.Errorf("commit: %w: %w", store.ErrUnknownOutcome, err)
@@ -335,7 +336,7 @@ func (u *sqlUnit) beforeCommit(ctx context.Context) error {
 		u.before = append(u.before, *u.last)
 	}
 	if len(u.before) > 0 {
-		err := u.tx.roles.asStore(ctx, u.tx, func() error { return sqlSession{u.tx}.run(ctx, u.before...) })
+		err := u.tx.roles.asStore(ctx, u.tx, func() error { return db.SQLSession{On: u.tx}.Run(ctx, u.before...) })
 		if err != nil {
 			return err
 		}
@@ -353,10 +354,10 @@ func (u *sqlUnit) Rollback(ctx context.Context) error {
 	err := u.tx.Rollback()
 	u.release()
 	if u.useless && u.conn == nil {
-		sqlSource{u.store.pool}.closeReadOnly(ctx)
+		db.SQLSource{DB: u.store.pool}.CloseReadOnly(ctx)
 	}
 	if err == nil || errors.Is(err, sql.ErrTxDone) {
 		return nil
 	}
-	return u.broke(unavailable("roll back", err))
+	return u.broke(db.Unavailable("roll back", err))
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 var _ store.Batches = (*SQLStore)(nil)
@@ -47,7 +48,7 @@ func (s *SQLStore) BeginBatch(ctx context.Context, claims []store.Claim) (store.
 	}
 	held := s.lookUpMany(ctx, claims, consumer)
 	if !slices.Contains(held, nil) {
-		consumer.metAll(held)
+		consumer.MetAll(held)
 		return nil, held, nil
 	}
 	u, err := s.beginUnit(ctx, dedup.ClaimID{}, consumer)
@@ -55,35 +56,35 @@ func (s *SQLStore) BeginBatch(ctx context.Context, claims []store.Claim) (store.
 		return nil, nil, err
 	}
 	b := &sqlBatch{sqlUnit: u, claims: claims}
-	err = b.take(ctx, consumer.id, held)
+	err = b.take(ctx, consumer.ID, held)
 	if b.met(err); err != nil {
 		if _, one := errors.AsType[*store.ClaimError](err); !one {
-			err = unavailable("claim", s.db.explain(err))
+			err = db.Unavailable("claim", s.db.Explain(err))
 		}
 		return nil, nil, errors.Join(err, b.Rollback(ctx))
 	}
-	consumer.metAll(held)
+	consumer.MetAll(held)
 	if slices.Contains(held, nil) {
 		return b, held, nil
 	}
 	defer b.release()
 	b.ended = true
 	if err := b.tx.Commit(); err != nil { // waits for replicas; see awaitReplica
-		return nil, nil, unavailable("read held claims", err)
+		return nil, nil, db.Unavailable("read held claims", err)
 	}
 	return nil, held, nil
 }
 
 // take takes the claims that are not known to be held, and notes in held what the others are.
 func (b *sqlBatch) take(ctx context.Context, consumer int16, held []*store.Held) error {
-	run := func(calls ...call) error { return sqlSession{b.tx}.run(ctx, calls...) }
+	run := func(calls ...db.Call) error { return db.SQLSession{On: b.tx}.Run(ctx, calls...) }
 	idle, taken := time.Duration(0), make([]bool, len(held))
 	for number, one := range b.claims {
 		idle, taken[number] = max(idle, one.IdleTimeout), held[number] != nil
 	}
 	calls := b.store.takeMany(b.claims, consumer, taken)
 	if idle > 0 {
-		calls = slices.Insert(calls, 0, call{sql: limitIdle, args: []any{limit(idle)}})
+		calls = slices.Insert(calls, 0, db.Call{SQL: limitIdle, Args: []any{db.Limit(idle)}})
 	}
 	if err := run(calls...); err != nil {
 		return err
@@ -104,7 +105,7 @@ func (b *sqlBatch) take(ctx context.Context, consumer int16, held []*store.Held)
 	if !slices.Contains(held, nil) {
 		return nil
 	}
-	return run(call{sql: refuseCommit})
+	return run(db.Call{SQL: refuseCommit})
 }
 
 // Context returns parent with the transaction in it; see [store.Batch].
@@ -141,9 +142,9 @@ func (b *sqlBatch) committable() (err error) {
 	if known {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), defaultEndTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), db.DefaultEndTimeout)
 	defer cancel()
-	return uncommittable(sqlSession{b.tx}.run(ctx, call{sql: isOpen}))
+	return uncommittable(db.SQLSession{On: b.tx}.Run(ctx, db.Call{SQL: isOpen}))
 }
 
 // uncommittable translates the error of a statement that would succeed in a healthy open transaction.
@@ -151,12 +152,12 @@ func uncommittable(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, sql.ErrTxDone), sqlState(err) == invalidCursorName:
+	case errors.Is(err, sql.ErrTxDone), db.SQLState(err) == db.InvalidCursorName:
 		return fmt.Errorf("commit: the handler ended it: %w", store.ErrManagedTx)
-	case sqlState(err) == inFailedTransaction:
+	case db.SQLState(err) == db.InFailedTransaction:
 		return fmt.Errorf("commit: %w", store.ErrAborted)
 	}
-	return unavailable("commit", err)
+	return db.Unavailable("commit", err)
 }
 
 // Drop gives a claim back; see [store.Batch].
@@ -166,9 +167,9 @@ func (b *sqlBatch) Drop(claim int) { b.dropped = append(b.dropped, claim) }
 func (b *sqlBatch) Commit(ctx context.Context) error {
 	b.close()
 	for _, one := range b.store.giveBack(b.claims, b.dropped) {
-		b.before = append(b.before, call{sql: one.sql, args: one.args})
+		b.before = append(b.before, db.Call{SQL: one.sql, Args: one.args})
 	}
-	b.before = append(b.before, call{sql: allowCommit})
+	b.before = append(b.before, db.Call{SQL: allowCommit})
 	return b.sqlUnit.Commit(ctx)
 }
 

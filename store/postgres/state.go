@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // outboxState counts what is small and estimates what may be large.
@@ -28,8 +29,8 @@ FROM oncebox.outbox_origin AS origin`
 
 // isRestored reports whether the outbox has messages and relays refuse it with [store.ErrRestored].
 func isRestored(ctx context.Context, s *relayStore) (restored bool, err error) {
-	err = s.db.query(ctx, func(on session) error { return on.row(ctx, s.sql.bucket.refuses, nil, &restored) })
-	return restored, unanswered("look at the outbox's origin", err)
+	err = s.db.Query(ctx, func(on db.Session) error { return on.Row(ctx, s.sql.bucket.refuses, nil, &restored) })
+	return restored, db.Unanswered("look at the outbox's origin", err)
 }
 
 // maxLooks bounds how many slots are looked into for a bucket's oldest message.
@@ -39,12 +40,12 @@ const maxLooks = 2 * slots
 func (s *relayStore) State(ctx context.Context) (state store.OutboxState, err error) {
 	var cursors []store.Cursor
 	var beginnings []string
-	err = s.db.query(ctx, func(on session) error {
-		err := on.row(ctx, s.sql.parked.state, nil, &state.Parked, &state.Dead, &state.Delayed, &state.Relays, &state.Bytes)
+	err = s.db.Query(ctx, func(on db.Session) error {
+		err := on.Row(ctx, s.sql.parked.state, nil, &state.Parked, &state.Dead, &state.Delayed, &state.Relays, &state.Bytes)
 		if err != nil {
 			return err
 		}
-		return on.rows(ctx, s.sql.bucket.states, nil, func(scan func(...any) error) error {
+		return on.Rows(ctx, s.sql.bucket.states, nil, func(scan func(...any) error) error {
 			var one store.BucketState
 			var cursor store.Cursor
 			var ago float64
@@ -59,7 +60,7 @@ func (s *relayStore) State(ctx context.Context) (state store.OutboxState, err er
 		})
 	})
 	if err != nil {
-		return state, unanswered("look at outbox", err)
+		return state, db.Unanswered("look at outbox", err)
 	}
 	opening, err := s.Open(ctx, beginnings)
 	if err != nil {
@@ -103,6 +104,6 @@ func (s *relayStore) oldest(ctx context.Context, cursor store.Cursor) (time.Dura
 
 // anyAlive reports whether a relay holds a lease.
 func anyAlive(ctx context.Context, s *relayStore) (found bool, err error) {
-	err = s.db.query(ctx, func(on session) error { return on.row(ctx, s.sql.anyRelay, nil, &found) })
+	err = s.db.Query(ctx, func(on db.Session) error { return on.Row(ctx, s.sql.anyRelay, nil, &found) })
 	return found, err
 }

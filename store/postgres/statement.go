@@ -3,6 +3,8 @@ package postgres
 import (
 	"strconv"
 	"strings"
+
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // statements are the SQL texts of a message's transaction with the schema put in, once, when a store is opened. Each
@@ -12,7 +14,7 @@ type statements struct {
 	claimNow, claimAfterLock                 insertion
 	claimMany, giveBack                      string
 	held                                     heldStatements
-	ring                                     [ringDays]ringStatements
+	ring                                     [db.RingDays]ringStatements
 	ageOf, relyOnFailure                     string
 	countFailure, storeLetter                string
 	appendMessage, appendMany, appendDelayed string

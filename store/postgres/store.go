@@ -15,13 +15,11 @@ import (
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // DefaultSchema, "oncebox", is where the tables live unless another schema is named.
-const DefaultSchema = defaultSchema
-
-// defaultEndTimeout is long enough for a COMMIT, and short enough for a shutdown.
-const defaultEndTimeout = 10 * time.Second
+const DefaultSchema = db.DefaultSchema
 
 var errEndTimeout = errors.New("time for the end of the transaction is over")
 
@@ -74,7 +72,7 @@ func (c Config) withDefaults() (Config, error) {
 		wrong = append(wrong, fmt.Errorf("MaxMessageBytes: %d is not from 1 to %d", c.MaxMessageBytes, maxMessageBytes))
 	}
 	if c.EndTimeout == 0 {
-		c.EndTimeout = defaultEndTimeout
+		c.EndTimeout = db.DefaultEndTimeout
 	}
 	if c.EndTimeout < 0 {
 		wrong = append(wrong, fmt.Errorf("EndTimeout: %v is negative", c.EndTimeout))
@@ -88,7 +86,7 @@ func (c Config) withDefaults() (Config, error) {
 type Store struct {
 	ledger
 	pool *pgxpool.Pool
-	from pgxSource
+	from db.PgxSource
 	end  *deadline.Shared
 	// hooked means that the pool has acquire or release hooks, for example for row security. Each unit
 	// of work must then acquire its own connection.
@@ -133,7 +131,7 @@ func New(pool *pgxpool.Pool, config Config) (*Store, error) {
 	old := hooks.BeforeAcquire //lint:ignore SA1019 programs may still use it
 	s := &Store{
 		pool:   pool,
-		from:   newPgxSource(pool),
+		from:   db.NewPgxSource(pool),
 		end:    deadline.New(config.EndTimeout, errEndTimeout),
 		hooked: hooks.PrepareConn != nil || old != nil || hooks.AfterRelease != nil,
 	}
@@ -143,10 +141,10 @@ func New(pool *pgxpool.Pool, config Config) (*Store, error) {
 }
 
 // Classify returns the failure class of err; see [store.Inbox].
-func (l *ledger) Classify(err error) dedup.Class { return classify(err) }
+func (l *ledger) Classify(err error) dedup.Class { return db.Classify(err) }
 
 // Now returns the database's current time.
 func (l *ledger) Now(ctx context.Context) (now time.Time, err error) {
-	err = l.db.query(ctx, func(s session) error { return s.row(ctx, l.sql.now, nil, &now) })
-	return now, unavailable("read clock", err)
+	err = l.db.Query(ctx, func(s db.Session) error { return s.Row(ctx, l.sql.now, nil, &now) })
+	return now, db.Unavailable("read clock", err)
 }

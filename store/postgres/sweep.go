@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // sweepClock is the sweeper's clock, or NULL if it was not given. soberNow is the earlier of it and the database's
@@ -18,12 +19,12 @@ const (
 	latestNow     = `(SELECT greatest(oncebox.clock(), ` + sweepClock + `))`
 )
 
-func setClock(order store.SweepOrder) call {
+func setClock(order store.SweepOrder) db.Call {
 	clock := ""
 	if !order.Clock.IsZero() {
 		clock = order.Clock.UTC().Format(time.RFC3339Nano)
 	}
-	return call{sql: setSweepClock, args: []any{clock}, each: skipRow}
+	return db.Call{SQL: setSweepClock, Args: []any{clock}, Each: db.SkipRow}
 }
 
 // dueClaims returns the time up to which each consumer's claims may be deleted. Retention is measured
@@ -84,28 +85,28 @@ func (s *sweepStore) Sweep(ctx context.Context, order store.SweepOrder) (done st
 	if order.Dry {
 		done.Removed, err = s.countDoomed(ctx, order)
 		done.Done = true
-		return done, unavailable("sweep", err)
+		return done, db.Unavailable("sweep", err)
 	}
-	err = s.db.pipeline(ctx, setClock(order), call{sql: s.sql.repair}, call{sql: s.sql.raise, args: []any{seconds(order.Outage)}})
+	err = s.db.Pipeline(ctx, setClock(order), db.Call{SQL: s.sql.repair}, db.Call{SQL: s.sql.raise, Args: []any{db.Seconds(order.Outage)}})
 	if err == nil {
-		err = s.db.transaction(ctx, func(on session) error { return s.sweepPiece(ctx, on, order, &done) })
+		err = s.db.Transaction(ctx, func(on db.Session) error { return s.sweepPiece(ctx, on, order, &done) })
 	}
-	switch sqlState(err) {
-	case lockNotAvailable, deadlockDetected:
+	switch db.SQLState(err) {
+	case db.LockNotAvailable, db.DeadlockDetected:
 		return store.Swept{Busy: true}, nil // claims go first
 	}
-	return done, unavailable("sweep", err)
+	return done, db.Unavailable("sweep", err)
 }
 
-func (s *sweepStore) sweepPiece(ctx context.Context, on session, order store.SweepOrder, done *store.Swept) error {
+func (s *sweepStore) sweepPiece(ctx context.Context, on db.Session, order store.SweepOrder, done *store.Swept) error {
 	var position int64
 	var set string
 	clock := setClock(order)
-	if err := on.row(ctx, clock.sql, clock.args, &set); err != nil {
+	if err := on.Row(ctx, clock.SQL, clock.Args, &set); err != nil {
 		return err
 	}
-	err := on.row(ctx, s.sql.lockPart, []any{string(order.Part)}, &position, &set, &set, &set)
-	if errors.Is(err, errNoRows) {
+	err := on.Row(ctx, s.sql.lockPart, []any{string(order.Part)}, &position, &set, &set, &set)
+	if errors.Is(err, db.ErrNoRows) {
 		done.Busy = true
 		return nil
 	}
@@ -114,7 +115,7 @@ func (s *sweepStore) sweepPiece(ctx context.Context, on session, order store.Swe
 	}
 	if order.Part == store.SweepDays {
 		due := false
-		if err := on.row(ctx, s.sql.daysDue, nil, &due); err != nil || !due {
+		if err := on.Row(ctx, s.sql.daysDue, nil, &due); err != nil || !due {
 			done.Done = err == nil // done_at is unchanged
 			return err
 		}
@@ -124,12 +125,12 @@ func (s *sweepStore) sweepPiece(ctx context.Context, on session, order store.Swe
 		return err
 	}
 	done.Done = next == 0
-	_, err = on.exec(ctx, s.sql.savePart, []any{string(order.Part), next, done.Removed, done.Done})
+	_, err = on.Exec(ctx, s.sql.savePart, []any{string(order.Part), next, done.Removed, done.Done})
 	return err
 }
 
 // sweepFrom sweeps one chunk, and returns the next position, or 0 when the part is finished.
-func (s *sweepStore) sweepFrom(ctx context.Context, on session, order store.SweepOrder, position int64, done *store.Swept) (next int64, err error) {
+func (s *sweepStore) sweepFrom(ctx context.Context, on db.Session, order store.SweepOrder, position int64, done *store.Swept) (next int64, err error) {
 	switch order.Part {
 	case store.SweepDays:
 		return s.sweepDay(ctx, on, position, done)
@@ -140,10 +141,10 @@ func (s *sweepStore) sweepFrom(ctx context.Context, on session, order store.Swee
 }
 
 // sweepUpTo deletes up to order.Rows rows from each table. The part is finished when all had fewer.
-func (s *sweepStore) sweepUpTo(ctx context.Context, on session, order store.SweepOrder, done *store.Swept) (next int64, err error) {
+func (s *sweepStore) sweepUpTo(ctx context.Context, on db.Session, order store.SweepOrder, done *store.Swept) (next int64, err error) {
 	for _, one := range s.sql.parts[order.Part] {
 		var removed int64
-		if err := on.row(ctx, one.delete, []any{order.Rows, seconds(order.Tombstones)}, &removed); err != nil {
+		if err := on.Row(ctx, one.delete, []any{order.Rows, db.Seconds(order.Tombstones)}, &removed); err != nil {
 			return 0, err
 		}
 		done.Removed += removed
@@ -177,7 +178,7 @@ func (s *SQLStore) Forgotten(ctx context.Context, consumer store.Consumer) (time
 func (s *Store) cutoffs(ctx context.Context, consumer store.Consumer) (until cutoffs, err error) {
 	tx, ok := ctx.Value(txKey{}).(*managedTx)
 	if !ok {
-		err = s.db.query(ctx, func(on session) error {
+		err = s.db.Query(ctx, func(on db.Session) error {
 			until, err = s.forgotten(ctx, on, consumer)
 			return err
 		})
@@ -185,7 +186,7 @@ func (s *Store) cutoffs(ctx context.Context, consumer store.Consumer) (until cut
 	}
 	root := tx.root()
 	err = root.ask(func() (err error) {
-		until, err = s.forgotten(ctx, pgxSession{root.inner}, consumer)
+		until, err = s.forgotten(ctx, db.PgxSession{On: root.inner}, consumer)
 		return err
 	})
 	return until, err
@@ -193,16 +194,16 @@ func (s *Store) cutoffs(ctx context.Context, consumer store.Consumer) (until cut
 
 func (s *SQLStore) cutoffs(ctx context.Context, consumer store.Consumer) (cutoffs, error) {
 	if tx, ok := ctx.Value(sqlTxKey{}).(*handlerTx); ok {
-		return s.forgotten(ctx, sqlSession{tx.Tx}, consumer)
+		return s.forgotten(ctx, db.SQLSession{On: tx.Tx}, consumer)
 	}
-	return s.forgotten(ctx, sqlSession{s.pool}, consumer)
+	return s.forgotten(ctx, db.SQLSession{On: s.pool}, consumer)
 }
 
-func (l *ledger) forgotten(ctx context.Context, on session, consumer store.Consumer) (cutoffs, error) {
+func (l *ledger) forgotten(ctx context.Context, on db.Session, consumer store.Consumer) (cutoffs, error) {
 	var forgotten, distrusted *time.Time
-	err := on.row(ctx, l.sql.forgotten, []any{consumer.Name, consumer.Shadow}, &forgotten, &distrusted)
-	if errors.Is(err, errNoRows) {
+	err := on.Row(ctx, l.sql.forgotten, []any{consumer.Name, consumer.Shadow}, &forgotten, &distrusted)
+	if errors.Is(err, db.ErrNoRows) {
 		return cutoffs{}, nil
 	}
-	return cutoffs{orZero(forgotten), orZero(distrusted)}, unavailable("read what was forgotten", err)
+	return cutoffs{db.OrZero(forgotten), db.OrZero(distrusted)}, db.Unavailable("read what was forgotten", err)
 }

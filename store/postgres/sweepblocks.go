@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // Tables without an index on time are swept by ranges of their blocks, as they lie on disk: that
@@ -18,13 +19,13 @@ const tableBlocks = `SELECT pg_relation_size('oncebox.swept_table') / current_se
 
 // sweepBlocks goes through the next blocks of a table. What is written to blocks that it has passed is
 // too young to be forgotten, or waits for the next time.
-func (s *sweepStore) sweepBlocks(ctx context.Context, on session, order store.SweepOrder, position int64, done *store.Swept) (next int64, err error) {
+func (s *sweepStore) sweepBlocks(ctx context.Context, on db.Session, order store.SweepOrder, position int64, done *store.Swept) (next int64, err error) {
 	var blocks int64
-	if err := on.row(ctx, s.sql.blocks[order.Part], nil, &blocks); err != nil {
+	if err := on.Row(ctx, s.sql.blocks[order.Part], nil, &blocks); err != nil {
 		return 0, err
 	}
 	next = position + max(1, int64(order.Rows/rowsOfBlock[order.Part]))
-	err = on.row(ctx, s.sql.parts[order.Part][0].delete, []any{fmt.Sprintf("(%d,0)", position), fmt.Sprintf("(%d,0)", next)}, &done.Removed)
+	err = on.Row(ctx, s.sql.parts[order.Part][0].delete, []any{fmt.Sprintf("(%d,0)", position), fmt.Sprintf("(%d,0)", next)}, &done.Removed)
 	if next >= blocks {
 		next = 0
 	}

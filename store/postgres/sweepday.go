@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // A ring table is emptied as a whole. It has expired when its newest intent is too old for the ring, so
@@ -58,27 +59,27 @@ WHERE part = 'days'`
 //
 // Invariant: expiry is checked while writers are locked out. The table's day may come round again at
 // that moment, and a claim committed after the check would be lost.
-func (s *sweepStore) sweepDay(ctx context.Context, on session, position int64, done *store.Swept) (next int64, err error) {
-	for day := position; day < ringDays; day++ {
+func (s *sweepStore) sweepDay(ctx context.Context, on db.Session, position int64, done *store.Swept) (next int64, err error) {
+	for day := position; day < db.RingDays; day++ {
 		sql := &s.sql.day[day]
 		begun, err := sql.hasBegun(ctx, on, sql.now)
 		if err != nil {
 			return 0, err
 		}
 		if begun {
-			empty, err := s.db.emptying(ctx, on, "inbox_day_"+strconv.FormatInt(day, 10))
+			empty, err := s.db.Emptying(ctx, on, "inbox_day_"+strconv.FormatInt(day, 10))
 			if err == nil {
 				done.Removed, err = sql.sweep(ctx, on, empty)
 			}
-			return (day + 1) % ringDays, err // which ends the locks
+			return (day + 1) % db.RingDays, err // which ends the locks
 		}
 	}
 	return 0, nil
 }
 
 // sweep empties the table by a statement, if it is over.
-func (s *dayStatements) sweep(ctx context.Context, on session, empty string) (removed int64, err error) {
-	if err := execAll(ctx, on, lockTimeout, s.away); err != nil {
+func (s *dayStatements) sweep(ctx context.Context, on db.Session, empty string) (removed int64, err error) {
+	if err := db.ExecAll(ctx, on, db.LockTimeout, s.away); err != nil {
 		return 0, err
 	}
 	over, rows, failed, err := s.isOver(ctx, on, s.now)
@@ -87,37 +88,28 @@ func (s *dayStatements) sweep(ctx context.Context, on session, empty string) (re
 	}
 	var kept int64
 	if failed > 0 {
-		if kept, err = on.exec(ctx, s.keep, nil); err != nil {
+		if kept, err = on.Exec(ctx, s.keep, nil); err != nil {
 			return 0, err
 		}
 	}
-	return rows - kept, execAll(ctx, on, s.lock, empty)
-}
-
-func execAll(ctx context.Context, on session, statements ...string) error {
-	for _, one := range statements {
-		if _, err := on.exec(ctx, one, nil); err != nil {
-			return err
-		}
-	}
-	return nil
+	return rows - kept, db.ExecAll(ctx, on, s.lock, empty)
 }
 
 // hasBegun is a cheap check of whether the table may have expired.
-func (s *dayStatements) hasBegun(ctx context.Context, on session, steps daySteps, args ...any) (begun bool, err error) {
+func (s *dayStatements) hasBegun(ctx context.Context, on db.Session, steps daySteps, args ...any) (begun bool, err error) {
 	var closed *bool
-	if err := on.row(ctx, s.closed, nil, &closed); err != nil || closed == nil || !*closed {
+	if err := on.Row(ctx, s.closed, nil, &closed); err != nil || closed == nil || !*closed {
 		return false, err
 	}
-	err = on.row(ctx, steps.begun, args, &begun)
+	err = on.Row(ctx, steps.begun, args, &begun)
 	return begun, err
 }
 
 // isOver also counts the day's claims, and those of messages that were dead-lettered.
-func (s *dayStatements) isOver(ctx context.Context, on session, steps daySteps, args ...any) (over bool, rows, failed int64, err error) {
+func (s *dayStatements) isOver(ctx context.Context, on db.Session, steps daySteps, args ...any) (over bool, rows, failed int64, err error) {
 	if begun, err := s.hasBegun(ctx, on, steps, args...); err != nil || !begun {
 		return false, 0, 0, err
 	}
-	err = on.row(ctx, steps.over, args, &over, &rows, &failed)
+	err = on.Row(ctx, steps.over, args, &over, &rows, &failed)
 	return over, rows, failed, err
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // sweepStatements are those of a sweeper.
@@ -14,7 +15,7 @@ type sweepStatements struct {
 
 	blocks map[store.SweepPart]string
 	parts  map[store.SweepPart][]sweeping
-	day    [ringDays]dayStatements
+	day    [db.RingDays]dayStatements
 }
 
 // sweeping holds the statements that delete and count expired rows.
@@ -73,15 +74,15 @@ func newSweepStatements(in func(string) string) sweepStatements {
 
 // countDoomed counts what a sweeper would forget of a part, if it came now.
 func (s *sweepStore) countDoomed(ctx context.Context, order store.SweepOrder) (doomed int64, err error) {
-	err = s.db.transaction(ctx, func(on session) error {
+	err = s.db.Transaction(ctx, func(on db.Session) error {
 		var set string
 		clock := setClock(order)
-		if err := on.row(ctx, clock.sql, clock.args, &set); err != nil {
+		if err := on.Row(ctx, clock.SQL, clock.Args, &set); err != nil {
 			return err
 		}
 		for _, one := range s.sql.parts[order.Part] {
 			var found int64
-			if err := on.row(ctx, one.count, []any{seconds(order.Outage), seconds(order.Tombstones)}, &found); err != nil {
+			if err := on.Row(ctx, one.count, []any{db.Seconds(order.Outage), db.Seconds(order.Tombstones)}, &found); err != nil {
 				return err
 			}
 			doomed += found
@@ -91,7 +92,7 @@ func (s *sweepStore) countDoomed(ctx context.Context, order store.SweepOrder) (d
 		}
 		for day := range s.sql.day {
 			sql := &s.sql.day[day]
-			over, rows, _, err := sql.isOver(ctx, on, sql.then, seconds(order.Outage))
+			over, rows, _, err := sql.isOver(ctx, on, sql.then, db.Seconds(order.Outage))
 			if err != nil {
 				return err
 			}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // usedSlots names the tables of the ring that are not empty.
@@ -34,17 +35,17 @@ SELECT kept.* FROM jsonb_populate_recordset(NULL::oncebox.outbox_cursor, current
 func (s *relayStore) forgetCursors(ctx context.Context) error {
 	sql := s.sql.window
 	var empty string
-	err := s.db.query(ctx, func(on session) (err error) {
-		empty, err = s.db.emptying(ctx, on, "outbox_cursor")
+	err := s.db.Query(ctx, func(on db.Session) (err error) {
+		empty, err = s.db.Emptying(ctx, on, "outbox_cursor")
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	err = s.db.pipeline(ctx,
-		call{sql: lockTimeout, each: skipRow}, call{sql: sql.lockCursors}, call{sql: sql.keep, each: skipRow},
-		call{sql: empty}, call{sql: sql.restore})
-	if sqlState(err) == lockNotAvailable {
+	err = s.db.Pipeline(ctx,
+		db.Call{SQL: db.LockTimeout, Each: db.SkipRow}, db.Call{SQL: sql.lockCursors}, db.Call{SQL: sql.keep, Each: db.SkipRow},
+		db.Call{SQL: empty}, db.Call{SQL: sql.restore})
+	if db.SQLState(err) == db.LockNotAvailable {
 		return nil // another time
 	}
 	return err
@@ -69,19 +70,19 @@ SELECT NOT EXISTS (
 // Tidy records the position of the message sequence, deletes old cursors and empties fully published
 // slots (outbox tables); see [store.Outbox].
 func (s *relayStore) Tidy(ctx context.Context) (done store.Tidied, err error) {
-	err = s.db.pipeline(ctx,
-		call{sql: s.sql.window.ticked, each: skipRow}, call{sql: s.sql.window.tick}, call{sql: s.sql.window.forgetTicks})
+	err = s.db.Pipeline(ctx,
+		db.Call{SQL: s.sql.window.ticked, Each: db.SkipRow}, db.Call{SQL: s.sql.window.tick}, db.Call{SQL: s.sql.window.forgetTicks})
 	if err != nil {
-		return done, unavailable("note a tick", err)
+		return done, db.Unavailable("note a tick", err)
 	}
 	var used []int
 	var current int
 	var many bool
-	err = s.db.query(ctx, func(on session) error {
-		if err := on.row(ctx, s.sql.window.current, nil, &current, &many); err != nil {
+	err = s.db.Query(ctx, func(on db.Session) error {
+		if err := on.Row(ctx, s.sql.window.current, nil, &current, &many); err != nil {
 			return err
 		}
-		return on.rows(ctx, s.sql.window.used, nil, func(scan func(...any) error) error {
+		return on.Rows(ctx, s.sql.window.used, nil, func(scan func(...any) error) error {
 			var name string
 			if err := scan(&name); err != nil {
 				return err
@@ -92,11 +93,11 @@ func (s *relayStore) Tidy(ctx context.Context) (done store.Tidied, err error) {
 		})
 	})
 	if err != nil {
-		return done, unavailable("look for full slots", err)
+		return done, db.Unavailable("look for full slots", err)
 	}
 	if many {
 		if err := s.forgetCursors(ctx); err != nil {
-			return done, unavailable("forget old cursors", err)
+			return done, db.Unavailable("forget old cursors", err)
 		}
 	}
 	for _, slot := range used {
@@ -106,7 +107,7 @@ func (s *relayStore) Tidy(ctx context.Context) (done store.Tidied, err error) {
 		done.Full++
 		emptied, err := s.empty(ctx, slot)
 		if err != nil {
-			return done, unavailable("empty slot", err)
+			return done, db.Unavailable("empty slot", err)
 		}
 		if emptied {
 			done.Emptied, done.Full = done.Emptied+1, done.Full-1
@@ -121,28 +122,28 @@ func (s *relayStore) Tidy(ctx context.Context) (done store.Tidied, err error) {
 // check, but prevent the lock until it ends. Writes after the lock are kept, and found like any other message.
 func (s *relayStore) empty(ctx context.Context, slot int) (emptied bool, err error) {
 	sql := s.sql.slot[slot]
-	err = s.db.query(ctx, func(on session) error { return on.row(ctx, sql.passed, nil, &emptied) })
+	err = s.db.Query(ctx, func(on db.Session) error { return on.Row(ctx, sql.passed, nil, &emptied) })
 	if err != nil || !emptied {
 		return false, err
 	}
 	emptied = false
-	err = s.db.transaction(ctx, func(on session) error {
-		empty, err := s.db.emptying(ctx, on, "outbox_slot_"+strconv.Itoa(slot))
+	err = s.db.Transaction(ctx, func(on db.Session) error {
+		empty, err := s.db.Emptying(ctx, on, "outbox_slot_"+strconv.Itoa(slot))
 		if err != nil {
 			return err
 		}
-		if err := execAll(ctx, on, giveUpLock, sql.lock); err != nil {
+		if err := db.ExecAll(ctx, on, giveUpLock, sql.lock); err != nil {
 			return err
 		}
 		passed := false
-		if err := on.row(ctx, sql.passed, nil, &passed); err != nil || !passed {
+		if err := on.Row(ctx, sql.passed, nil, &passed); err != nil || !passed {
 			return err
 		}
-		_, err = on.exec(ctx, empty, nil)
+		_, err = on.Exec(ctx, empty, nil)
 		emptied = err == nil
 		return err
 	})
-	if sqlState(err) == lockNotAvailable {
+	if db.SQLState(err) == db.LockNotAvailable {
 		return false, nil
 	}
 	return emptied && err == nil, err

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 var (
@@ -51,16 +52,16 @@ const ofConsumer = `consumer IN (SELECT id FROM oncebox.consumer WHERE name = ?)
 
 // Trail returns entries of the audit trail, newest first; see [store.Auditing].
 func (s *adminStore) Trail(ctx context.Context, which store.TrailQuery, limit int) (entries []store.TrailEntry, err error) {
-	if limit < 1 || limit > maxListed {
-		return nil, fmt.Errorf("list trail: limit: %d is not from 1 to %d", limit, maxListed)
+	if limit < 1 || limit > db.MaxListed {
+		return nil, fmt.Errorf("list trail: limit: %d is not from 1 to %d", limit, db.MaxListed)
 	}
 	only := filter{args: []any{limit}}
 	only.and(which.About != "", `about = ?`, string(which.About))
-	only.and(!which.ClaimID.IsZero(), `claim = ?`, uuidOf(which.ClaimID))
+	only.and(!which.ClaimID.IsZero(), `claim = ?`, db.UUIDOf(which.ClaimID))
 	only.and(which.Consumer != "", s.sql.repair.ofConsumer, which.Consumer)
 	only.and(which.Who != "", `who = ?`, which.Who)
 	only.and(!which.Before.IsZero(), `at <= ? AND (at < ? OR id COLLATE "C" < ?)`, which.Before, which.Before, which.BeforeID)
-	err = s.db.pipeline(ctx, call{sql: watchSettings, each: skipRow}, call{only.into(s.sql.repair.trail), only.args, func(scan func(...any) error) error {
+	err = s.db.Pipeline(ctx, db.Call{SQL: watchSettings, Each: db.SkipRow}, db.Call{SQL: only.into(s.sql.repair.trail), Args: only.args, Each: func(scan func(...any) error) error {
 		var e store.TrailEntry
 		var claim, letter pgtype.UUID
 		err := scan(&e.At, &e.ID, (*string)(&e.About), &e.Consumer, &claim, &letter, &e.Number, &e.Verb, &e.Who, &e.Why, &e.Detail)
@@ -68,7 +69,7 @@ func (s *adminStore) Trail(ctx context.Context, which store.TrailQuery, limit in
 		entries = append(entries, e)
 		return err
 	}})
-	return entries, unanswered("list trail", err)
+	return entries, db.Unanswered("list trail", err)
 }
 
 const noteReveal = `
@@ -86,12 +87,12 @@ func (s *adminStore) NoteReveal(ctx context.Context, reveal store.Reveal) error 
 	}
 	orNull := func(id [16]byte) pgtype.UUID { return pgtype.UUID{Bytes: id, Valid: id != [16]byte{}} }
 	var noted int64
-	err := s.db.transaction(ctx, func(on session) (err error) {
-		noted, err = on.exec(ctx, s.sql.repair.reveal, []any{reveal.Consumer, orNull(reveal.ClaimID), orNull(reveal.Letter), store.VerbReveal, reveal.Who, reveal.Why})
+	err := s.db.Transaction(ctx, func(on db.Session) (err error) {
+		noted, err = on.Exec(ctx, s.sql.repair.reveal, []any{reveal.Consumer, orNull(reveal.ClaimID), orNull(reveal.Letter), store.VerbReveal, reveal.Who, reveal.Why})
 		return err
 	})
 	if err == nil && noted == 0 {
 		return fmt.Errorf("note reveal: %w", store.ErrNoConsumer)
 	}
-	return unavailable("note reveal", err)
+	return db.Unavailable("note reveal", err)
 }

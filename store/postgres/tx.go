@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 type txKey struct{}
@@ -143,7 +144,7 @@ func (s *shared) endedByHandler() bool {
 func (s *shared) metReadOnly() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.cause != nil && sqlState(s.cause) == readOnlyTransaction
+	return s.cause != nil && db.SQLState(s.cause) == db.ReadOnlyTransaction
 }
 
 // unfit reports whether the driver has closed the connection since an argument does not fit its parameter.
@@ -157,7 +158,7 @@ func (s *shared) unfit() bool {
 // misfit reports whether a statement or its arguments were refused while the driver prepared a round trip.
 func misfit(err error) bool {
 	_, early := errors.AsType[pgx.ErrPreprocessingBatch](err)
-	return early && !lostEarly(err)
+	return early && !db.LostEarly(err)
 }
 
 // cutShort reports whether the driver has closed the connection since the context of a statement ended.
@@ -165,7 +166,7 @@ func (s *shared) cutShort() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	ended := errors.Is(s.cause, context.DeadlineExceeded) || errors.Is(s.cause, context.Canceled)
-	return ended && !errors.Is(s.cause, errTogether)
+	return ended && !errors.Is(s.cause, db.ErrTogether)
 }
 
 // incomplete returns an error if something that was queued or published has not run and never will.
@@ -254,7 +255,7 @@ func (t *managedTx) Exec(ctx context.Context, sql string, args ...any) (tag pgco
 			t.root().ended = true
 		}
 		if !t.root().given {
-			forgetDefaults(t.inner.Conn(), tag)
+			db.ForgetDefaults(t.inner.Conn(), tag)
 		}
 		return err
 	})

@@ -12,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // unit is a unit of work on pgx: one connection of the pool with an open transaction.
@@ -21,9 +22,9 @@ type unit struct {
 	tx     *managedTx       // of the first claim; mostly there is one
 	end    *deadline.Shared // bounds COMMIT and ROLLBACK
 	store  *Store
-	before []step  // go with COMMIT
-	last   *call   // also goes with COMMIT
-	next   *onward // follows it; nil for none
+	before []step   // go with COMMIT
+	last   *db.Call // also goes with COMMIT
+	next   *onward  // follows it; nil for none
 	ended  bool
 	aside
 
@@ -36,13 +37,13 @@ type unit struct {
 	shared   shared
 }
 
-// met records whether the error of one of the store's statements shows the connection to be [useless].
-func (u *unit) met(err error) { u.useless = u.useless || useless(err) }
+// met records whether the error of one of the store's statements shows the connection to be [db.Useless].
+func (u *unit) met(err error) { u.useless = u.useless || db.Useless(err) }
 
 // begin gives each claim the transaction.
 func (u *unit) begin(inner pgx.Tx, claims ...dedup.ClaimID) {
-	session := lastDefaults(u.conn.Conn())
-	u.inner, u.shared.gists, u.shared.roles.watched = inner, u.store.gists, session.roleFunctions || u.store.roles.unseen.Load() > 0
+	session := db.LastDefaults(u.conn.Conn())
+	u.inner, u.shared.gists, u.shared.roles.watched = inner, u.store.gists, session.RoleFunctions || u.store.roles.unseen.Load() > 0
 	u.shared.setbacks = u.store.setbacks
 	u.shared.handlers = make([]managedTx, len(claims))
 	for number, claim := range claims {
@@ -101,14 +102,14 @@ func (u *unit) Commit(ctx context.Context) error {
 		return nil
 	case errors.Is(err, errNotSent):
 		if !errors.Is(err, errQueued) {
-			err = unavailable("commit", err)
+			err = db.Unavailable("commit", err)
 		}
 		return errors.Join(err, u.undo(ctx))
 	case errors.Is(err, store.ErrManagedTx):
 		return fmt.Errorf("commit: %w", err)
 	case errors.Is(err, pgx.ErrTxCommitRollback):
 		return fmt.Errorf("commit: %w", store.ErrAborted)
-	case refused(err):
+	case db.Refused(err):
 		// The server has refused: a deferred constraint, a conflict, a full disk.
 		return fmt.Errorf("commit: %w", err)
 	}
@@ -154,7 +155,7 @@ func (u *unit) lost() error {
 		return u.loss
 	case u.use == nil && !u.settles:
 	case u.shared.cutShort() && !u.settles: // a settlement's time may have run out in an outage
-		u.loss = fmt.Errorf("%w: %w", errOwnFault, u.shared.cause)
+		u.loss = fmt.Errorf("%w: %w", db.ErrOwnFault, u.shared.cause)
 	case len(u.shared.handlers) == 1 && u.tx.used.Load():
 		u.loss = u.store.setbacks.lost(u.tx.outgoing.ids.Claim)
 	}
@@ -197,7 +198,7 @@ func (u *unit) Rollback(ctx context.Context) error {
 }
 
 // release returns the connection to the pool, which closes it if it is broken, busy or in a transaction. A
-// [useless] one is closed here.
+// [db.Useless] one is closed here.
 func (u *unit) release() {
 	if u.ended {
 		return

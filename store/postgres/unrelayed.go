@@ -57,6 +57,6 @@ func (l *ledger) lookForRelay() {
 	}
 	if before := u.warned.Swap(!found); !found && !before {
 		cmp.Or(u.logger, slog.Default()).WarnContext(ctx, "outbox: messages are appended, but no relay is alive to publish them",
-			"schema", l.db.schema, "next", "run outbox.NewRelay in one of your processes; the messages wait until then")
+			"schema", l.db.Schema, "next", "run outbox.NewRelay in one of your processes; the messages wait until then")
 	}
 }

@@ -9,11 +9,12 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // ErrUnsafeDatabase means that the store refuses to use a database, because it can't reliably detect duplicates or its
 // results can't be parsed. The error text gives the reason. Until it is fixed, no message is handled or dead-lettered.
-var ErrUnsafeDatabase = errUnsafeDatabase
+var ErrUnsafeDatabase = db.ErrUnsafeDatabase
 
 var (
 	errTakenTwice  = errors.New("it lets the same claim be taken twice; is the primary key of inbox missing?")
@@ -51,11 +52,11 @@ func (l *ledger) vet(ctx context.Context, consumer int16) error {
 	var role string
 	var narrow bool
 	_, _ = rand.Read(claim[:]) // it never fails
-	err := l.db.transaction(ctx, func(on session) error {
+	err := l.db.Transaction(ctx, func(on db.Session) error {
 		if err := l.refuseWorkers(ctx, on); err != nil {
 			return err
 		}
-		if err := refuseForms(ctx, on); err != nil {
+		if err := db.RefuseForms(ctx, on); err != nil {
 			return err
 		}
 		for _, wrong := range []error{errNotTaken, errTakenTwice} {
@@ -67,13 +68,13 @@ func (l *ledger) vet(ctx context.Context, consumer int16) error {
 				return fmt.Errorf("%w: %w", ErrUnsafeDatabase, wrong)
 			}
 		}
-		if err := on.row(ctx, readRoom, nil, &room); err != nil {
+		if err := on.Row(ctx, readRoom, nil, &room); err != nil {
 			return err
 		}
-		if err := on.row(ctx, readRole, nil, &role); err != nil {
+		if err := on.Row(ctx, readRole, nil, &role); err != nil {
 			return err
 		}
-		if err := on.row(ctx, refusesCharacters, nil, &narrow); err != nil {
+		if err := on.Row(ctx, refusesCharacters, nil, &narrow); err != nil {
 			return err
 		}
 		return errVetted
@@ -85,21 +86,21 @@ func (l *ledger) vet(ctx context.Context, consumer int16) error {
 		l.roles.own.Store(&role)
 		l.vetting.passed.Store(true)
 		return nil
-	case sqlState(err) == insufficientPrivilege:
+	case db.SQLState(err) == db.InsufficientPrivilege:
 		return nil // a role that may take no claims is stopped by its first one
 	}
 	return err
 }
 
-func (l *ledger) refuseWorkers(ctx context.Context, on session) error {
+func (l *ledger) refuseWorkers(ctx context.Context, on db.Session) error {
 	if l.nothingDistributed {
 		return nil
 	}
 	found := false
-	if err := on.row(ctx, knowsCitus, nil, &found); err != nil || !found {
+	if err := on.Row(ctx, knowsCitus, nil, &found); err != nil || !found {
 		return err
 	}
-	if err := on.row(ctx, hasWorkers, nil, &found); err != nil || !found {
+	if err := on.Row(ctx, hasWorkers, nil, &found); err != nil || !found {
 		return err
 	}
 	return fmt.Errorf("%w: %w", ErrUnsafeDatabase, errDistributed)

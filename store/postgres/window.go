@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // slots is the size of the ring that holds messages; slotIDs is how many ids a slot holds.
@@ -53,8 +54,8 @@ LEFT JOIN LATERAL (
 // Open takes the snapshot that ends the next window; see [store.Outbox].
 func (s *relayStore) Open(ctx context.Context, beginnings []string) (store.Opening, error) {
 	opening := store.Opening{Starts: make(map[string]int64, len(beginnings))}
-	err := s.db.query(ctx, func(on session) error {
-		return on.rows(ctx, s.sql.window.open, []any{strings.Join(beginnings, " ")}, func(scan func(...any) error) error {
+	err := s.db.Query(ctx, func(on db.Session) error {
+		return on.Rows(ctx, s.sql.window.open, []any{strings.Join(beginnings, " ")}, func(scan func(...any) error) error {
 			var beginning string
 			var start int64
 			err := scan(&opening.Cur, &opening.High, &opening.Incarnation, &opening.Due, &beginning, &start)
@@ -62,7 +63,7 @@ func (s *relayStore) Open(ctx context.Context, beginnings []string) (store.Openi
 			return err
 		})
 	})
-	return opening, unavailable("open window", err)
+	return opening, db.Unavailable("open window", err)
 }
 
 // Statements of a tick. The number is taken after the sequence was read, in a transaction
@@ -126,9 +127,9 @@ func (s *relayStore) MoveDue(ctx context.Context, limit int) (moved int, err err
 	if limit < 1 {
 		return 0, fmt.Errorf("move delayed messages: limit: %d is less than 1", limit)
 	}
-	err = s.db.pipeline(ctx, call{
-		sql: s.sql.window.moveDue, args: []any{orderingLock(s.db.schema, "delayed messages"), limit},
-		each: func(func(...any) error) error { moved++; return nil },
+	err = s.db.Pipeline(ctx, db.Call{
+		SQL: s.sql.window.moveDue, Args: []any{db.OrderingLock(s.db.Schema, "delayed messages"), limit},
+		Each: func(func(...any) error) error { moved++; return nil },
 	})
-	return moved, unavailable("move delayed messages", err)
+	return moved, db.Unavailable("move delayed messages", err)
 }

@@ -1,4 +1,4 @@
-package postgres
+package db
 
 import (
 	"context"
@@ -16,22 +16,22 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// errNoRows is in the chain of the error of a query without rows, on pgx as on
+// ErrNoRows is in the chain of the error of a query without rows, on pgx as on
 // database/sql.
-var errNoRows = sql.ErrNoRows
+var ErrNoRows = sql.ErrNoRows
 
 // SQLSTATEs that are looked for by name.
 const (
 	protocolViolation     = "08P01"
-	notNullViolation      = "23502"
-	uniqueViolation       = "23505"
-	readOnlyTransaction   = "25006"
-	inFailedTransaction   = "25P02"
-	deadlockDetected      = "40P01"
+	NotNullViolation      = "23502"
+	UniqueViolation       = "23505"
+	ReadOnlyTransaction   = "25006"
+	InFailedTransaction   = "25P02"
+	DeadlockDetected      = "40P01"
 	featureNotSupported   = "0A000"
-	invalidCursorName     = "34000"
-	insufficientPrivilege = "42501"
-	lockNotAvailable      = "55P03"
+	InvalidCursorName     = "34000"
+	InsufficientPrivilege = "42501"
+	LockNotAvailable      = "55P03"
 )
 
 // fault is the party responsible for a database error.
@@ -82,9 +82,9 @@ func faultOf(state string) struct{ ofHandler, ofStore fault } {
 	return faults[""]
 }
 
-// sqlState returns the SQLSTATE in err's chain, empty when there is none. pgx and lib/pq
+// SQLState returns the SQLSTATE in err's chain, empty when there is none. pgx and lib/pq
 // both offer it this way.
-func sqlState(err error) string {
+func SQLState(err error) string {
 	if state, ok := errors.AsType[interface {
 		error
 		SQLState() string
@@ -94,17 +94,17 @@ func sqlState(err error) string {
 	return ""
 }
 
-// classify distinguishes database failures from handler failures. It ignores error texts, which servers translate.
-func classify(err error) dedup.Class {
+// Classify distinguishes database failures from handler failures. It ignores error texts, which servers translate.
+func Classify(err error) dedup.Class {
 	class := dedup.ClassOf(err)
 	switch {
 	case class == dedup.ClassPermanent: // the handler's own classification wins
 		return class
-	case errors.Is(err, errOwnFault) && class != dedup.ClassCanceled:
+	case errors.Is(err, ErrOwnFault) && class != dedup.ClassCanceled:
 		return dedup.ClassTransient
-	case errors.Is(err, errTogether), errors.Is(err, store.ErrUnavailable), errors.Is(err, store.ErrUnknownOutcome), notConnected(err):
+	case errors.Is(err, ErrTogether), errors.Is(err, store.ErrUnavailable), errors.Is(err, store.ErrUnknownOutcome), notConnected(err):
 		return dedup.ClassInfrastructure
-	case faultOf(sqlState(err)).ofHandler != messages && !refusedRow(err) && !malformed(err), voidPlan(err):
+	case faultOf(SQLState(err)).ofHandler != messages && !refusedRow(err) && !malformed(err), voidPlan(err):
 		return dedup.ClassInfrastructure
 	}
 	return class
@@ -116,9 +116,9 @@ func notConnected(err error) bool {
 	return is
 }
 
-// lostEarly reports whether the connection was lost while the driver prepared a batch. The driver uses
+// LostEarly reports whether the connection was lost while the driver prepared a batch. The driver uses
 // the same error type for invalid statements.
-func lostEarly(err error) bool {
+func LostEarly(err error) bool {
 	_, early := errors.AsType[pgx.ErrPreprocessingBatch](err)
 	_, network := errors.AsType[net.Error](err)
 	return early && (network || pgconn.Timeout(err) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed))
@@ -126,7 +126,7 @@ func lostEarly(err error) bool {
 
 // refusedRow reports whether a row security policy refused a write. That has the SQLSTATE of a missing
 // grant, but is the row's fault.
-func refusedRow(err error) bool { return raisedBy(err, insufficientPrivilege, "ExecWithCheckOptions") }
+func refusedRow(err error) bool { return raisedBy(err, InsufficientPrivilege, "ExecWithCheckOptions") }
 
 // malformed reports whether Postgres could not read a statement, as with a NUL in its text or too few arguments. That has
 // the SQLSTATE of PgBouncer's own errors, but those name no routine, and they end the session.
@@ -145,29 +145,48 @@ func raisedBy(err error, state, routine string) bool {
 	return is && found.Code == state && found.Routine == routine
 }
 
-// refused reports whether the server answered with an error and lives, so that a COMMIT has
+// Refused reports whether the server answered with an error and lives, so that a COMMIT has
 // committed nothing. A server that goes down may have committed before it said so.
-func refused(err error) bool {
-	state := sqlState(err)
+func Refused(err error) bool {
+	state := SQLState(err)
 	return state != "" && !strings.HasPrefix(state, "08") && !strings.HasPrefix(state, "57P")
 }
 
-// unavailable wraps the error of one of the store's own statements. It adds [store.ErrUnavailable] if
+// Unavailable wraps the error of one of the store's own statements. It adds [store.ErrUnavailable] if
 // the server is at fault or unreachable, but not if the caller caused the error.
-func unavailable(doing string, err error) error {
+func Unavailable(doing string, err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case faultOf(sqlState(err)).ofStore == servers && !errors.Is(err, context.Canceled) && !errors.Is(err, store.ErrTxClosed) && !errors.Is(err, store.ErrAborted):
+	case faultOf(SQLState(err)).ofStore == servers && !errors.Is(err, context.Canceled) && !errors.Is(err, store.ErrTxClosed) && !errors.Is(err, store.ErrAborted):
 		return fmt.Errorf("%s: %w: %w", doing, store.ErrUnavailable, err)
 	}
 	return fmt.Errorf("%s: %w", doing, err)
 }
 
-// unanswered is like unavailable, for monitoring reads: a server that answers with an error counts as available.
-func unanswered(doing string, err error) error {
-	if refused(err) {
+// Unanswered is like unavailable, for monitoring reads: a server that answers with an error counts as available.
+func Unanswered(doing string, err error) error {
+	if Refused(err) {
 		return fmt.Errorf("%s: %w", doing, err)
 	}
-	return unavailable(doing, err)
+	return Unavailable(doing, err)
+}
+
+// ErrTogether means that statements may have failed only because they shared a round trip.
+var ErrTogether = errors.New("statements that were sent together will be sent one by one")
+
+// ErrOwnFault means that the handler has cost its transaction the connection. That counts as an attempt.
+var ErrOwnFault = fmt.Errorf("%w, and the connection is closed", store.ErrAborted)
+
+// RepairError distinguishes a refused repair from an unavailable database.
+func RepairError(doing string, err error) error {
+	if SQLState(err) == LockNotAvailable {
+		return fmt.Errorf("%s: %w: it is in progress", doing, store.ErrClaimTaken)
+	}
+	for _, refusal := range []error{store.ErrNoLetter, store.ErrNoClaim, store.ErrClaimTaken, store.ErrKeyTaken, store.ErrMessage, store.ErrChanged} {
+		if errors.Is(err, refusal) {
+			return fmt.Errorf("%s: %w", doing, err)
+		}
+	}
+	return Unavailable(doing, err)
 }

@@ -1,4 +1,4 @@
-package postgres
+package db
 
 import (
 	"context"
@@ -26,8 +26,8 @@ func scanRow(rows pgx.Rows, into []any) error {
 	return rows.Scan(into...)
 }
 
-// onlyRow reads the first row, or fails with [errNoRows].
-func onlyRow(rows pgx.Rows, into []any) error {
+// OnlyRow reads the first row, or fails with [ErrNoRows].
+func OnlyRow(rows pgx.Rows, into []any) error {
 	defer rows.Close()
 	if !rows.Next() {
 		if err := rows.Err(); err != nil {
@@ -88,8 +88,8 @@ func unescapeBytea(text string) ([]byte, error) {
 	return plain, nil
 }
 
-// errUnsafeDatabase means that the store refuses to use a database.
-var errUnsafeDatabase = errors.New("database is refused")
+// ErrUnsafeDatabase means that the store refuses to use a database.
+var ErrUnsafeDatabase = errors.New("database is refused")
 
 // sampleRow is of all types whose form depends on settings.
 const (
@@ -97,18 +97,18 @@ const (
 	formsOfText = `SELECT current_setting('DateStyle'), current_setting('bytea_output')`
 )
 
-// refuseForms refuses a session whose answers the driver can't read.
-func refuseForms(ctx context.Context, on session) error {
+// RefuseForms refuses a session whose answers the driver can't read.
+func RefuseForms(ctx context.Context, on Session) error {
 	var at pgtype.Timestamptz
 	var sample []byte
-	err := on.row(ctx, sampleRow, nil, &at, &sample)
-	if err == nil && string(sample) == "\x5c\x00\xff" || ctx.Err() != nil || sqlState(err) != "" {
+	err := on.Row(ctx, sampleRow, nil, &at, &sample)
+	if err == nil && string(sample) == "\x5c\x00\xff" || ctx.Err() != nil || SQLState(err) != "" {
 		return err
 	}
 	var dates, bytes string
-	if err := on.row(ctx, formsOfText, nil, &dates, &bytes); err != nil {
+	if err := on.Row(ctx, formsOfText, nil, &dates, &bytes); err != nil {
 		return err
 	}
 	return fmt.Errorf("%w: the driver can't read its answers in text, with DateStyle = '%s' and bytea_output = '%s': "+
-		"use ALTER ROLE … SET DateStyle = 'ISO' and … SET bytea_output = 'hex'", errUnsafeDatabase, dates, bytes)
+		"use ALTER ROLE … SET DateStyle = 'ISO' and … SET bytea_output = 'hex'", ErrUnsafeDatabase, dates, bytes)
 }

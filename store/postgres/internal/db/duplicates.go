@@ -1,4 +1,4 @@
-package postgres
+package db
 
 import (
 	"sync/atomic"
@@ -7,11 +7,11 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// met records whether a claim was a duplicate. A claim in flight predicts nothing, and is ignored.
-func (r *registered) met(held *store.Held, err error) {
+// Met records whether a claim was a duplicate. A claim in flight predicts nothing, and is ignored.
+func (r *Registered) Met(held *store.Held, err error) {
 	if err == nil && (held == nil || held.Record.Status != dedup.Processing) {
-		r.duplicates.note(held != nil)
-		r.streak.note(held != nil)
+		r.Duplicates.Note(held != nil)
+		r.Streak.Note(held != nil)
 	}
 }
 
@@ -25,15 +25,17 @@ const (
 	brokenStreak = 1_000_000
 )
 
-func (s *streak) note(duplicate bool) {
+// Note counts a message.
+func (s *streak) Note(duplicate bool) {
 	if duplicate {
 		s.length.Store(-brokenStreak)
-	} else if !s.long() {
+	} else if !s.Long() {
 		s.length.Add(1)
 	}
 }
 
-func (s *streak) long() bool { return s.length.Load() >= longStreak }
+// Long reports whether no duplicate is expected.
+func (s *streak) Long() bool { return s.length.Load() >= longStreak }
 
 // share is a moving average of the fraction of duplicates. Concurrent updates may be lost, which is harmless.
 type share struct{ parts atomic.Int32 }
@@ -43,7 +45,8 @@ const (
 	shareSpan  = 32 // messages; lookups begin after about 45 duplicates and end after 10 new ones
 )
 
-func (s *share) note(duplicate bool) {
+// Note counts a message.
+func (s *share) Note(duplicate bool) {
 	parts, towards := s.parts.Load(), int32(0)
 	if duplicate {
 		towards = wholeShare
@@ -51,5 +54,12 @@ func (s *share) note(duplicate bool) {
 	s.parts.Store(parts + (towards-parts)/shareSpan)
 }
 
-// prevail reports whether over three quarters are duplicates: a failed lookup costs a new message a round trip.
-func (s *share) prevail() bool { return s.parts.Load() > wholeShare/4*3 }
+// Prevail reports whether over three quarters are duplicates: a failed lookup costs a new message a round trip.
+func (s *share) Prevail() bool { return s.parts.Load() > wholeShare/4*3 }
+
+// MetAll is met for many claims.
+func (r *Registered) MetAll(held []*store.Held) {
+	for _, one := range held {
+		r.Met(one, nil)
+	}
+}

@@ -1,0 +1,65 @@
+package db
+
+import (
+	"context"
+	"errors"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/oncebox/oncebox/store"
+)
+
+// Session runs statements on a pool or in one transaction, for the code that pgx and database/sql share.
+type Session interface {
+	Exec(ctx context.Context, sql string, args []any) (affected int64, err error)
+	Row(ctx context.Context, sql string, args []any, into ...any) error
+	Rows(ctx context.Context, sql string, args []any, each func(scan func(into ...any) error) error) error
+}
+
+// Source hands out sessions: one for a single query, or one that is a transaction.
+type Source interface {
+	Query(ctx context.Context, run func(Session) error) error
+	Transaction(ctx context.Context, run func(Session) error) error
+	// Pipeline runs the calls in one transaction, and in one round trip if the driver can. All are sent
+	// before the first answer is read, so only the server can stop what comes after.
+	Pipeline(ctx context.Context, calls ...Call) error
+	// Linked runs queries on one connection. It passes the connection's properties, and the backend
+	// process ID that the driver reports, or 0.
+	Linked(ctx context.Context, run func(on Session, link store.Link, process uint32) error) error
+}
+
+// Call is one statement of a pipeline.
+type Call struct {
+	SQL  string
+	Args []any
+	Each func(scan func(into ...any) error) error // called for each row; nil if there are none
+}
+
+// Queue adds the call to a batch of pgx.
+func (c Call) Queue(batch *pgx.Batch) {
+	queued := batch.Queue(c.SQL, c.Args...)
+	if c.Each != nil {
+		queued.Query(func(rows pgx.Rows) error { return eachRow(rows, c.Each) })
+	}
+}
+
+// NoteRow returns a row callback that sets there.
+func NoteRow(there *bool) func(func(...any) error) error {
+	return func(func(...any) error) error { *there = true; return nil }
+}
+
+// ErrEnough ends the rows of a call; the rest of them is dropped.
+var ErrEnough = errors.New("enough rows")
+
+// SkipRow is the row callback of a call whose rows are not needed.
+func SkipRow(func(...any) error) error { return nil }
+
+// ExecAll runs statements without arguments, up to the first that fails.
+func ExecAll(ctx context.Context, on Session, statements ...string) error {
+	for _, one := range statements {
+		if _, err := on.Exec(ctx, one, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
