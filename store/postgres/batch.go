@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/catalog"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
@@ -131,7 +132,7 @@ func (b *batch) take(ctx context.Context, consumer int16, allNew bool) (free int
 	}
 	trip.Queue(refuseCommit)
 	temporary := false
-	trip.Queue(readEdition).QueryRow(func(row pgx.Row) error { return row.Scan(&b.edition, &temporary) })
+	trip.Queue(catalog.ReadEdition).QueryRow(func(row pgx.Row) error { return row.Scan(&b.edition, &temporary) })
 	results := conn.SendBatch(ctx, &trip)
 	b.begin(results.Tx(), ids...)
 	err = results.Close() // which counts them

@@ -12,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/sqltext"
 )
 
 // errNotSent means that a statement before COMMIT failed.
@@ -144,7 +145,7 @@ func (t *trip) take(from *shared) {
 // mayRedefine reports whether a queued statement is of a kind that can change what the following ones mean.
 func (t *trip) mayRedefine() bool {
 	return slices.ContainsFunc(t.QueuedQueries[t.begun:t.begun+t.queued-1], func(one *pgx.QueuedQuery) bool {
-		return slices.Contains([]string{"SELECT", "CALL", "DO", "WITH", "CREATE", "ALTER"}, firstWord(one.SQL))
+		return slices.Contains([]string{"SELECT", "CALL", "DO", "WITH", "CREATE", "ALTER"}, sqltext.FirstWord(one.SQL))
 	})
 }
 

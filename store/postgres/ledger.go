@@ -6,6 +6,7 @@ import (
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/sqltext"
 )
 
 // The parts are embedded under these names, so that their methods are promoted and their fields are not exported.
@@ -33,7 +34,7 @@ type ledger struct {
 	// carried returns the transaction of the unit of work that ctx is in; nil outside.
 	carried func(ctx context.Context) carried
 
-	gists     *gists
+	gists     *sqltext.Gists
 	lookups   *[1 + db.RingDays]lookup // by table: beside the ring, then its days
 	bell      *bell.Bell               // of the outbox
 	sagaBell  *bell.Bell
@@ -49,7 +50,7 @@ type ledger struct {
 func (l *ledger) open(config Config, from db.Source, carried func(context.Context) carried, offer namespace.Offer) {
 	l.db = db.New(from, config.Schema, config.MaxMessageBytes, offer, l.vet)
 	l.sql, l.carried, l.nothingDistributed = newStatements(l.db.In), carried, config.NothingDistributed
-	l.gists, l.lookups, l.roles, l.setbacks = new(gists), newLookups(), new(roles), new(setbacks)
+	l.gists, l.lookups, l.roles, l.setbacks = new(sqltext.Gists), newLookups(), new(roles), new(setbacks)
 	l.bell, l.sagaBell, l.unrelayed = bell.New(), bell.New(), newUnrelayed(config.Logger)
 
 	l.relayPart = newRelayStore(l.db)

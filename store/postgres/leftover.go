@@ -1,10 +1,7 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
-	"slices"
-	"strings"
 
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
@@ -24,7 +21,7 @@ func (b *batch) Leftover(ctx context.Context) (string, error) {
 	b.shared.mu.Lock()
 	defer b.shared.mu.Unlock()
 	if b.shared.catalog == nil && b.shared.leftover == "" {
-		known, err := b.store.catalogs.at(ctx, b.edition, db.PgxSession{On: b.inner})
+		known, err := b.store.catalogs.At(ctx, b.edition, db.PgxSession{On: b.inner})
 		if err != nil {
 			return "", db.Unavailable("read catalog", err)
 		}
@@ -41,150 +38,6 @@ func (b *sqlBatch) Leftover(context.Context) (string, error) {
 // runs notes a statement of a handler. Its caller holds the mutex.
 func (s *shared) runs(sql string) {
 	if s.catalog != nil && s.leftover == "" {
-		s.leftover = s.catalog.judge(sql)
+		s.leftover = s.catalog.Judge(sql)
 	}
-}
-
-// ordinary are the first words of statements that leave nothing by themselves, except locks and savepoints.
-var ordinary = []string{
-	"select", "insert", "update", "delete", "merge", "with", "values", "table", "call", "copy", "truncate", "notify", "show",
-	"lock", "savepoint", "release", "rollback",
-}
-
-// What a statement or a function may do.
-const (
-	changesSetting = "changes a setting"
-	usesTemporary  = "uses a temporary table"
-	isUnknown      = "runs a statement that may leave a setting or a temporary table"
-	defersTrigger  = "has a deferred constraint or trigger"
-)
-
-// readStatements returns what a handler's statements leave by themselves, or "", and the names in them.
-func readStatements(sql string) (does string, names []string) {
-	words := wordsOf(sql)
-	if len(words) < 2 || words[1] == "-" { // the name of a prepared statement
-		return isUnknown, nil
-	}
-	first := true
-	for _, word := range words {
-		switch {
-		case word == ";":
-			first = true
-		case !first, word == "(":
-		case word == "set", word == "reset":
-			return changesSetting, nil
-		case !slices.Contains(ordinary, word):
-			return isUnknown, nil
-		default:
-			first = false
-		}
-	}
-	return readWords(words)
-}
-
-// readFunction is readStatements for the body of a function in SQL or PL/pgSQL.
-func readFunction(body string) (does string, names []string) {
-	words, before := wordsOf(body), ";"
-	for _, word := range words {
-		begins := slices.Contains([]string{";", "begin", "then", "else", "loop"}, before)
-		switch before = word; {
-		case begins && (word == "set" || word == "reset"):
-			return changesSetting, nil
-		case word == "execute", begins && (word == "do" || word == "create"):
-			return isUnknown, nil
-		}
-	}
-	return readWords(words)
-}
-
-// readWords looks at the rest of the text. A qualified name is returned with its qualifier, as in "shop.invoice".
-func readWords(words []string) (does string, names []string) {
-	at := func(i int) string {
-		if i < 0 || i >= len(words) {
-			return ""
-		}
-		return words[i]
-	}
-	for i, word := range words {
-		word = strings.TrimPrefix(word, `"`)
-		switch {
-		case word == "set_config", word == "pg_settings":
-			does = cmp.Or(does, changesSetting)
-		case word == "pg_temp", at(i-1) == "into" && slices.Contains([]string{"temp", "temporary", "local", "global"}, word):
-			does = cmp.Or(does, usesTemporary)
-		case word == "u" && at(i+1) == "&": // a name in Unicode escapes
-			does = cmp.Or(does, isUnknown)
-		case at(i-1) == ".":
-			names = append(names, strings.TrimPrefix(at(i-2), `"`)+"."+word)
-		case at(i+1) != ".":
-			names = append(names, word)
-		}
-	}
-	return does, names
-}
-
-// longestName is the length to which Postgres cuts names.
-const longestName = 63
-
-// wordsOf splits SQL into names and single signs, without comments and constants. Names are in lower case, unless they
-// were quoted; then they keep their opening quote. See https://www.postgresql.org/docs/current/sql-syntax-lexical.html
-func wordsOf(sql string) (words []string) {
-	name := func(text string) string { return strings.ToValidUTF8(text[:min(len(text), longestName)], "") }
-	for sql != "" {
-		switch c := sql[0]; {
-		case c <= ' ':
-			sql = sql[1:]
-		case strings.HasPrefix(sql, "--"):
-			sql = strings.TrimLeftFunc(sql, func(r rune) bool { return r != '\n' && r != '\r' })
-		case strings.HasPrefix(sql, "/*"):
-			sql = afterComment(sql)
-		case c == '\'':
-			_, sql = cutQuoted(sql, false)
-		case c|0x20 == 'e' && strings.HasPrefix(sql[1:], "'"):
-			_, sql = cutQuoted(sql[1:], true)
-		case c == '"':
-			var quoted string
-			quoted, sql = cutQuoted(sql, false)
-			words = append(words, `"`+name(strings.ReplaceAll(quoted, `""`, `"`)))
-		case c == '$' && dollarQuote(sql) != "":
-			_, sql, _ = strings.Cut(sql[len(dollarQuote(sql)):], dollarQuote(sql))
-		case isLetter(c) || c >= 0x80:
-			rest := strings.TrimLeftFunc(sql, func(r rune) bool { return inName(r) || r == '$' })
-			words, sql = append(words, name(strings.Map(lowerASCII, sql[:len(sql)-len(rest)]))), rest
-		default:
-			words, sql = append(words, sql[:1]), sql[1:]
-		}
-	}
-	return words
-}
-
-func inName(r rune) bool { return r >= 0x80 || isLetter(byte(r)) || '0' <= r && r <= '9' }
-
-func lowerASCII(r rune) rune {
-	if 'A' <= r && r <= 'Z' {
-		return r | 0x20
-	}
-	return r
-}
-
-// cutQuoted returns what is between the quote that begins sql and its end, and what follows.
-func cutQuoted(sql string, backslashes bool) (inside, rest string) {
-	for at := 1; at < len(sql); at++ {
-		switch {
-		case backslashes && sql[at] == '\\', sql[at] == sql[0] && strings.HasPrefix(sql[at+1:], sql[:1]):
-			at++
-		case sql[at] == sql[0]:
-			return sql[1:at], sql[at+1:]
-		}
-	}
-	return sql[1:], ""
-}
-
-// dollarQuote returns the $tag$ that begins sql, or "" if its dollar sign is that of a parameter.
-func dollarQuote(sql string) string {
-	rest := strings.TrimLeftFunc(sql[1:], inName)
-	if !strings.HasPrefix(rest, "$") || '0' <= sql[1] && sql[1] <= '9' {
-		return ""
-	}
-	return sql[:len(sql)-len(rest)+1]
 }

@@ -127,16 +127,16 @@ func (t *managedTx) sendBut(ctx context.Context, but *managedTx) error {
 
 // before inspects a handler's statement, and sends whatever must precede it. Its caller holds the mutex.
 func (t *managedTx) before(ctx context.Context, sql string) error {
-	said := t.gists.of(sql)
-	t.leaves = t.leaves || said.leaves
+	said := t.gists.Of(sql)
+	t.leaves = t.leaves || said.Leaves
 	t.runs(sql)
-	if said.role || t.roles.watched {
+	if said.Role || t.roles.watched {
 		if err := t.noteRole(ctx); err != nil {
 			return err
 		}
 	}
-	t.roles.undone = t.roles.undone || said.saves || said.controls == "ROLLBACK"
-	if !t.outgoing.direct && said.saves {
+	t.roles.undone = t.roles.undone || said.Saves || said.Controls == "ROLLBACK"
+	if !t.outgoing.direct && said.Saves {
 		return t.sendAll(ctx)
 	}
 	return nil

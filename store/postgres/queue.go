@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/sqltext"
 )
 
 // Queue adds a statement to the handler's transaction without waiting for its result. The statement is
@@ -40,7 +41,7 @@ func Queue(ctx context.Context, sql string, args ...any) error {
 	case tx.isClosed():
 		return store.ErrTxClosed
 	}
-	if err := refuseControl(readGist(sql)); err != nil {
+	if err := refuseControl(sqltext.ReadGist(sql)); err != nil {
 		return err
 	}
 	tx.used.Store(true)
@@ -57,21 +58,21 @@ type queued struct {
 }
 
 func (t *managedTx) queue(ctx context.Context, sql string, args []any) error {
-	said := t.gists.of(sql)
+	said := t.gists.Of(sql)
 	if err := refuseControl(said); err != nil {
 		return err
 	}
 	return t.must(func() error {
-		t.leaves = t.leaves || said.leaves
+		t.leaves = t.leaves || said.Leaves
 		t.runs(sql)
-		if said.role || t.roles.watched {
+		if said.Role || t.roles.watched {
 			if err := t.noteRole(ctx); err != nil {
 				return err
 			}
 		}
 		// Text that may hold several statements does not wait: the simple protocol accepts it, and one might be a
 		// ROLLBACK. Nor does a setting: pgx prepares all statements of a round trip before it runs the first.
-		waits := !t.given && !t.eager && !said.several && !said.leaves && (len(args) == 0 || fitsBatch(args))
+		waits := !t.given && !t.eager && !said.Several && !said.Leaves && (len(args) == 0 || fitsBatch(args))
 		if waits && (!t.careful() || ctx.Err() != nil) {
 			if own, copied := detach(args); copied {
 				t.queued = append(t.queued, queued{step{sql, own}, t.number})
@@ -106,11 +107,11 @@ func notRun(cause error) error {
 
 // refuseControl rejects transaction and session control statements: after an unnoticed ROLLBACK, later
 // statements would commit without the claim.
-func refuseControl(g *gist) error {
-	if g.controls == "" {
+func refuseControl(g *sqltext.Gist) error {
+	if g.Controls == "" {
 		return nil
 	}
-	return fmt.Errorf("queue %s: %w", g.controls, store.ErrManagedTx)
+	return fmt.Errorf("queue %s: %w", g.Controls, store.ErrManagedTx)
 }
 
 // sendQueued sends the statements that wait. Its caller holds the mutex.

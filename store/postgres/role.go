@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync/atomic"
 
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
@@ -40,28 +39,6 @@ type roleUse struct {
 	undone  bool // saving it failed, or a rollback to a savepoint may have discarded it since
 	watched bool // see unseen of roles
 	taken   bool // the role was different at COMMIT
-}
-
-// changesRole reports whether a statement may change the role.
-func changesRole(word, sql string, several bool) bool {
-	switch word {
-	case "SET", "RESET", "DO":
-	default:
-		if !several && !contains(sql, "set_config") {
-			return false
-		}
-	}
-	return contains(sql, "role")
-}
-
-// contains reports whether text contains word, ignoring case.
-func contains(text, word string) bool {
-	for at := 0; at+len(word) <= len(text); at++ {
-		if strings.EqualFold(text[at:at+len(word)], word) {
-			return true
-		}
-	}
-	return false
 }
 
 // noteRole remembers the role of the transaction before a handler may change it. Its caller holds the mutex.

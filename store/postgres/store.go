@@ -15,6 +15,7 @@ import (
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/catalog"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
@@ -92,7 +93,7 @@ type Store struct {
 	// of work must then acquire its own connection.
 	hooked bool
 
-	catalogs catalogs // empty until a batch has asked
+	catalogs catalog.Cache // empty until a batch has asked
 }
 
 // MaxUnits returns the size of the pool; see [store.Limited].

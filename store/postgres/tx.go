@@ -12,7 +12,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/catalog"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/sqltext"
 )
 
 type txKey struct{}
@@ -52,21 +54,21 @@ type managedTx struct {
 
 // shared is what the handlers of a batch share, which use a transaction one after another.
 type shared struct {
-	gists    *gists // nil for one of WithTx
+	gists    *sqltext.Gists // nil for one of WithTx
 	setbacks *setbacks
 
-	mu       sync.Mutex  // guards the rest, and makes calls take turns
-	cause    error       // the statement that has aborted the transaction or closed its connection
-	dropped  error       // why something that was queued or published has not run; it forbids COMMIT
-	stale    bool        // arguments did not fit; pgx keeps what it knows of the statement, though its table may have changed
-	eager    bool        // nothing may wait in the queue, since a handler can bypass it
-	ended    bool        // a statement of a handler ended the transaction
-	catalog  *catalog    // nil unless a batch was asked for its leftovers
-	leftover string      // see [store.Leftovers]
-	roles    roleUse     // by handlers
-	handlers []managedTx // of all claims, in their order; nil for one of WithTx
-	queued   []queued    // waits for the next round trip
-	turns    []turn      // in which messages were appended, where there are several handlers
+	mu       sync.Mutex       // guards the rest, and makes calls take turns
+	cause    error            // the statement that has aborted the transaction or closed its connection
+	dropped  error            // why something that was queued or published has not run; it forbids COMMIT
+	stale    bool             // arguments did not fit; pgx keeps what it knows of the statement, though its table may have changed
+	eager    bool             // nothing may wait in the queue, since a handler can bypass it
+	ended    bool             // a statement of a handler ended the transaction
+	catalog  *catalog.Catalog // nil unless a batch was asked for its leftovers
+	leftover string           // see [store.Leftovers]
+	roles    roleUse          // by handlers
+	handlers []managedTx      // of all claims, in their order; nil for one of WithTx
+	queued   []queued         // waits for the next round trip
+	turns    []turn           // in which messages were appended, where there are several handlers
 }
 
 // root is the transaction that a savepoint is in; its mutex serves all of them.

@@ -1,4 +1,8 @@
-package postgres
+// Package catalog finds out whether a handler's statement may leave a setting, a temporary row or a deferred trigger
+// for the next handler of a batch, through the tables, views and functions that it names.
+//
+// Start with [Catalog.Judge]. [Cache.At] reads the database's catalog again when it has changed.
+package catalog
 
 import (
 	"cmp"
@@ -8,12 +12,13 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/sqltext"
 )
 
-// readEdition goes with the claims of each batch. Its first column changes when a function is created or replaced, or
+// ReadEdition goes with the claims of each batch. Its first column changes when a function is created or replaced, or
 // a trigger, view or policy is created. The second says whether the connection has a temporary table. What came with
 // the server has an OID below 16384; see https://www.postgresql.org/docs/current/system-catalog-initial-data.html
-const readEdition = `
+const ReadEdition = `
 SELECT concat_ws(' ',
          (SELECT sum(xmin::text::bigint) FROM pg_proc WHERE oid >= 16384),
          (SELECT max(oid) FROM pg_trigger), (SELECT max(oid) FROM pg_rewrite), (SELECT max(oid) FROM pg_policy)),
@@ -85,14 +90,14 @@ LEFT JOIN named AS used ON used.class = usedclass AND used.id = usedid
 WHERE used.id IS NOT NULL OR fact <> ''`
 
 const (
-	// catalogAge is how long a change may go unnoticed that readEdition does not show, such as a new default.
+	// catalogAge is how long a change may go unnoticed that ReadEdition does not show, such as a new default.
 	catalogAge = 10 * time.Second
 	// mostJudged bounds the statements whose verdict is kept.
 	mostJudged = 1024
 )
 
-// catalog knows the tables, views and functions whose use may leave something in a transaction.
-type catalog struct {
+// Catalog knows the tables, views and functions whose use may leave something in a transaction.
+type Catalog struct {
 	edition string
 	until   time.Time
 	// leaves has the reason for each such name, with and without its schema. The empty name is in every statement.
@@ -102,11 +107,11 @@ type catalog struct {
 	judged map[string]string
 }
 
-// catalogs keeps the catalog that was read last. The zero value has none.
-type catalogs struct{ last atomic.Pointer[catalog] }
+// Cache keeps the catalog that was read last. The zero value has none.
+type Cache struct{ last atomic.Pointer[Catalog] }
 
-// at returns the catalog of an edition, and reads it if necessary.
-func (c *catalogs) at(ctx context.Context, edition string, on db.Session) (*catalog, error) {
+// At returns the catalog of an edition, and reads it if necessary.
+func (c *Cache) At(ctx context.Context, edition string, on db.Session) (*Catalog, error) {
 	if known := c.last.Load(); known != nil && known.edition == edition && time.Now().Before(known.until) {
 		return known, nil
 	}
@@ -116,7 +121,7 @@ func (c *catalogs) at(ctx context.Context, edition string, on db.Session) (*cata
 		return nil, err
 	}
 	// A huge catalog gets a hundredth of the time.
-	known := &catalog{edition: edition, until: time.Now().Add(max(catalogAge, 100*time.Since(began))), leaves: leaves}
+	known := &Catalog{edition: edition, until: time.Now().Add(max(catalogAge, 100*time.Since(began))), leaves: leaves}
 	c.last.Store(known)
 	return known, nil
 }
@@ -145,7 +150,7 @@ func readCatalog(ctx context.Context, on db.Session) (leaves map[string]string, 
 		if err := scan(&function.schema, &function.name, &readable, &body); err != nil {
 			return err
 		}
-		does, names := readFunction(body)
+		does, names := sqltext.ReadFunction(body)
 		if !readable {
 			does = "is in a language that oncebox can't read"
 		}
@@ -160,7 +165,7 @@ func readCatalog(ctx context.Context, on db.Session) (leaves map[string]string, 
 	if err != nil {
 		return nil, err
 	}
-	err = on.Rows(ctx, readLinks, []any{defersTrigger, changesSetting}, func(scan func(...any) error) error {
+	err = on.Rows(ctx, readLinks, []any{sqltext.DefersTrigger, sqltext.ChangesSetting}, func(scan func(...any) error) error {
 		var one object
 		var used, fact string
 		err := scan(&one.schema, &one.name, &used, &fact)
@@ -179,15 +184,15 @@ func readCatalog(ctx context.Context, on db.Session) (leaves map[string]string, 
 	return leaves, err
 }
 
-// judge returns what a handler's statement may leave in the transaction, or "".
-func (c *catalog) judge(sql string) string {
+// Judge returns what a handler's statement may leave in the transaction, or "".
+func (c *Catalog) Judge(sql string) string {
 	c.mu.RLock()
 	why, known := c.judged[sql]
 	c.mu.RUnlock()
 	if known {
 		return why
 	}
-	does, names := readStatements(sql)
+	does, names := sqltext.ReadStatements(sql)
 	reached := c.leaves[""]
 	for _, name := range names {
 		reached = cmp.Or(reached, c.leaves[name])
@@ -198,7 +203,7 @@ func (c *catalog) judge(sql string) string {
 	case reached != "":
 		why = "the handler may use " + reached
 	}
-	if len(sql) <= longestGist {
+	if len(sql) <= sqltext.LongestGist {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if c.judged == nil || len(c.judged) >= mostJudged {

@@ -1,4 +1,4 @@
-package postgres
+package sqltext
 
 import (
 	"strings"
@@ -14,12 +14,12 @@ func TestReadStatements_KnowsOnlyOrdinaryOnesToLeaveNothing(t *testing.T) {
 		`INSERT INTO temp VALUES ($1) ON CONFLICT DO UPDATE SET id = 1`: usesTemporary, // a table of that name looks alike
 		`(SELECT 1) UNION (SELECT 2);`:                                  "",
 		`SELECT E'\'; SET a = 1', $$; SET a = 1$$, "; SET" -- ; SET`:    "",
-		`SELECT '\'; SET a.b = 1`:                                       changesSetting,
-		"SELECT 1 -- x\r; reset all":                                    changesSetting,
-		`SELECT $1, $2; /* /* */ */ set local a.b = 1`:                  changesSetting,
-		`SELECT a$b$ FROM c; SET d.e = $b$f$b$`:                         changesSetting,
-		`SELECT pg_catalog."set_config"('a.b', 'c', true)`:              changesSetting,
-		`UPDATE pg_settings SET setting = '1'`:                          changesSetting,
+		`SELECT '\'; SET a.b = 1`:                                       ChangesSetting,
+		"SELECT 1 -- x\r; reset all":                                    ChangesSetting,
+		`SELECT $1, $2; /* /* */ */ set local a.b = 1`:                  ChangesSetting,
+		`SELECT a$b$ FROM c; SET d.e = $b$f$b$`:                         ChangesSetting,
+		`SELECT pg_catalog."set_config"('a.b', 'c', true)`:              ChangesSetting,
+		`UPDATE pg_settings SET setting = '1'`:                          ChangesSetting,
 		`SELECT 1 INTO TEMP staged`:                                     usesTemporary,
 		`CREATE TEMP TABLE staged ()`:                                   isUnknown,
 		`EXECUTE enter('acme')`:                                         isUnknown,
@@ -27,7 +27,7 @@ func TestReadStatements_KnowsOnlyOrdinaryOnesToLeaveNothing(t *testing.T) {
 		`insert`:                                                        isUnknown,
 		`insert-invoice`:                                                isUnknown,
 	} {
-		found, _ := readStatements(sql)
+		found, _ := ReadStatements(sql)
 		require.Equal(t, does, found, sql)
 	}
 }
@@ -35,15 +35,15 @@ func TestReadStatements_KnowsOnlyOrdinaryOnesToLeaveNothing(t *testing.T) {
 func TestReadStatements_SpellsNamesAsTheCatalogDoes(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("ä", 40)
-	_, names := readStatements(`SELECT Shop."A""b"(), ÄB_1 FROM db . shop . ` + long)
+	_, names := ReadStatements(`SELECT Shop."A""b"(), ÄB_1 FROM db . shop . ` + long)
 	require.Subset(t, names, []string{`shop.A"b`, "Äb_1", "shop." + long[:62]})
 }
 
 func FuzzReadStatements(f *testing.F) {
 	f.Add(`SELECT $a$ $a$, E'\'', "a""b" /* /* */ FROM $1 . $`)
 	f.Fuzz(func(t *testing.T, sql string) {
-		readFunction(sql)
-		if does, _ := readStatements("SET a.b = 1;" + sql); does != changesSetting {
+		ReadFunction(sql)
+		if does, _ := ReadStatements("SET a.b = 1;" + sql); does != ChangesSetting {
 			t.Errorf("what follows has hidden a SET: %q", does)
 		}
 	})
