@@ -3,12 +3,13 @@ package postgres
 import (
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/relay"
 )
 
 // Statements whose plans tests look at.
 const (
 	PageSettings = db.PageSettings
-	ReadPage     = readPage
+	ReadPage     = relay.ReadPage
 
 	RepairPatience = repairPatience
 

@@ -6,6 +6,7 @@ import (
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/relay"
 	"github.com/oncebox/oncebox/store/postgres/internal/sqltext"
 )
 
@@ -14,7 +15,7 @@ import (
 // Invariant: an exported method of a part is a method of [Store] and [SQLStore], for ever. Whatever else this package
 // needs of a part is a function.
 type (
-	relayPart  = relayStore
+	relayPart  = relay.Store
 	recordPart = recordStore
 	sagaPart   = sagaStore
 	sweepPart  = sweepStore
@@ -53,7 +54,7 @@ func (l *ledger) open(config Config, from db.Source, carried func(context.Contex
 	l.gists, l.lookups, l.roles, l.setbacks = new(sqltext.Gists), newLookups(), new(roles), new(setbacks)
 	l.bell, l.sagaBell, l.unrelayed = bell.New(), bell.New(), newUnrelayed(config.Logger)
 
-	l.relayPart = newRelayStore(l.db)
+	l.relayPart = relay.New(l.db)
 	l.recordPart = newRecordStore(l.db)
 	l.sagaPart = newSagaStore(l.db, wholeEvery)
 	l.sweepPart = newSweepStore(l.db)

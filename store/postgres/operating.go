@@ -6,13 +6,14 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/relay"
 )
 
 // ErrPromotion means that the server's promotion time is unknown: it was never promoted, or has restarted since.
-var ErrPromotion = errPromotion
+var ErrPromotion = relay.ErrPromotion
 
 // ErrRelaysRun means that an outbox can't be reset while relays publish it.
-var ErrRelaysRun = errRelaysRun
+var ErrRelaysRun = relay.ErrRelaysRun
 
 // SplitOutbox gives the outbox of a promoted copy its own identity, for when the old primary stays in service. With a
 // shared identity, their relays would fence each other. Messages pending at the promotion are dropped, since the old
@@ -22,12 +23,12 @@ var ErrRelaysRun = errRelaysRun
 // and returns [ErrPromotion] if the time is unknown. In that case, pass a time between the last write
 // replicated from the old primary and the first write to the copy.
 func (l *ledger) SplitOutbox(ctx context.Context, order store.Order, promoted time.Time) error {
-	return splitOutbox(ctx, &l.relayPart, order, promoted)
+	return relay.Split(ctx, &l.relayPart, order, promoted)
 }
 
 // Restored reports whether the outbox has messages and relays refuse it with [store.ErrRestored].
 func (l *ledger) Restored(ctx context.Context) (restored bool, err error) {
-	return isRestored(ctx, &l.relayPart)
+	return relay.Restored(ctx, &l.relayPart)
 }
 
 // Grants returns the GRANT statements that give role exactly the privileges needed for uses. Each is one line, to

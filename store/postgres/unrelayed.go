@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"time"
+
+	"github.com/oncebox/oncebox/store/postgres/internal/relay"
 )
 
 const (
@@ -51,7 +53,7 @@ func (l *ledger) lookForRelay() {
 	u, found := l.unrelayed, l.bell.Heard() // a relay of this process logs its own troubles
 	if !found {
 		var err error
-		if found, err = anyAlive(ctx, &l.relayPart); err != nil {
+		if found, err = relay.AnyAlive(ctx, &l.relayPart); err != nil {
 			return // those who use the database report its failures
 		}
 	}

@@ -1,4 +1,4 @@
-package postgres
+package relay
 
 import (
 	"context"
@@ -15,13 +15,13 @@ import (
 type slotStatements struct{ page, passed, lock string }
 
 func newSlotStatements(in func(string) string) slotStatements {
-	return slotStatements{page: in(readPage), passed: in(slotPassed), lock: in(lockSlot)}
+	return slotStatements{page: in(ReadPage), passed: in(slotPassed), lock: in(lockSlot)}
 }
 
-// readPage reads the next page of a window in index order. Any other plan would read the whole window
+// ReadPage reads the next page of a window in index order. Any other plan would read the whole window
 // first, so db.PageSettings rules them out. The age uses date_part(), a float8: the numeric of extract()
 // takes a third of the time per row.
-const readPage = `
+const ReadPage = `
 SELECT id, message_id, topic, coalesce(ordering_key, ''), headers::text, payload, at,
        date_part('epoch', oncebox.clock() - at)
 FROM oncebox.outbox_slot
@@ -32,7 +32,7 @@ ORDER BY bucket, id
 LIMIT $6`
 
 // Read returns the next messages of each window; see [store.Outbox]. A page never spans two slots (outbox tables).
-func (s *relayStore) Read(ctx context.Context, cursors []store.Cursor, limit store.Limit) ([]store.Page, error) {
+func (s *Store) Read(ctx context.Context, cursors []store.Cursor, limit store.Limit) ([]store.Page, error) {
 	pages := make([]store.Page, len(cursors))
 	calls := []db.Call{{SQL: db.PageSettings, Each: db.SkipRow}}
 	for i, cursor := range cursors {
@@ -45,7 +45,7 @@ func (s *relayStore) Read(ctx context.Context, cursors []store.Cursor, limit sto
 }
 
 // SaveAndRead stores a cursor and returns the next page; see [store.Outbox].
-func (s *relayStore) SaveAndRead(ctx context.Context, cursor store.Cursor, limit store.Limit) (store.Page, error) {
+func (s *Store) SaveAndRead(ctx context.Context, cursor store.Cursor, limit store.Limit) (store.Page, error) {
 	var page store.Page
 	held := false
 	err := s.db.Pipeline(ctx,
@@ -60,7 +60,7 @@ func (s *relayStore) SaveAndRead(ctx context.Context, cursor store.Cursor, limit
 }
 
 // page reads from the slot in which the cursor is.
-func (s *relayStore) page(c store.Cursor, limit store.Limit, into *store.Page) db.Call {
+func (s *Store) page(c store.Cursor, limit store.Limit, into *store.Page) db.Call {
 	block := (c.Last + 1) / slotIDs
 	end := min(c.High, (block+1)*slotIDs-1)
 	into.Through = end

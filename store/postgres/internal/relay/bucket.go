@@ -1,4 +1,4 @@
-package postgres
+package relay
 
 import (
 	"context"
@@ -117,7 +117,7 @@ LEFT JOIN oncebox.outbox_position AS position ON position.bucket = bucket.bucket
 ORDER BY bucket.bucket`
 
 // Lease renews the relay's leases and acquires its share of the buckets; see [store.Outbox].
-func (s *relayStore) Lease(ctx context.Context, request store.LeaseRequest) (lease store.Lease, err error) {
+func (s *Store) Lease(ctx context.Context, request store.LeaseRequest) (lease store.Lease, err error) {
 	if request.For < time.Second {
 		return lease, fmt.Errorf("lease buckets: For: %v is less than a second", request.For)
 	}
@@ -195,7 +195,7 @@ WHERE EXISTS (SELECT FROM oncebox.outbox_bucket WHERE bucket = $1 AND owner = $2
   AND $10 IN ('',` + thisServer + `)
 RETURNING bucket`
 
-func (s *relayStore) save(c store.Cursor) db.Call {
+func (s *Store) save(c store.Cursor) db.Call {
 	var current any
 	if c.Cur != "" {
 		current = c.Cur
@@ -214,7 +214,7 @@ func fence(write db.Call, held *bool) db.Call {
 }
 
 // Save stores a cursor; see [store.Outbox].
-func (s *relayStore) Save(ctx context.Context, cursor store.Cursor) error {
+func (s *Store) Save(ctx context.Context, cursor store.Cursor) error {
 	held := false
 	if err := s.db.Pipeline(ctx, fence(s.save(cursor), &held)); err != nil {
 		return db.Unavailable("save cursor", err)
@@ -231,7 +231,7 @@ SET owner = NULL
 WHERE bucket = $1 AND owner = $2 AND epoch = $3`
 
 // Release saves a cursor and releases its bucket; see [store.Outbox].
-func (s *relayStore) Release(ctx context.Context, cursor store.Cursor) error {
+func (s *Store) Release(ctx context.Context, cursor store.Cursor) error {
 	held := false
 	release := db.Call{SQL: s.sql.bucket.release, Args: []any{cursor.Bucket, db.UUIDOf(cursor.Relay), cursor.Epoch}}
 	if err := s.db.Pipeline(ctx, fence(s.save(cursor), &held), release); err != nil {
@@ -251,13 +251,13 @@ WHERE owner = $1`
 const forgetRelay = `DELETE FROM oncebox.outbox_relay WHERE relay = $1`
 
 // Leave releases all of a relay's buckets and unregisters it; see [store.Outbox].
-func (s *relayStore) Leave(ctx context.Context, relay store.RelayID) error {
+func (s *Store) Leave(ctx context.Context, relay store.RelayID) error {
 	args := []any{db.UUIDOf(relay)}
 	return db.Unavailable("leave", s.db.Pipeline(ctx,
 		db.Call{SQL: s.sql.bucket.leave, Args: args}, db.Call{SQL: s.sql.bucket.gone, Args: args}))
 }
 
-func (s *relayStore) bucketsLock() int64 {
+func (s *Store) bucketsLock() int64 {
 	sum := sha256.Sum256([]byte("oncebox buckets 1\x00" + s.db.Schema))
 	return int64(binary.BigEndian.Uint64(sum[:]))
 }

@@ -1,4 +1,4 @@
-package postgres
+package relay
 
 import (
 	"context"
@@ -118,20 +118,20 @@ WHERE known.next - ((known.next - message.xmin::text::bigint) & 4294967295) <= k
 	newOrigin        = `UPDATE oncebox.outbox_origin SET id = gen_random_uuid()`
 )
 
-// errPromotion means that the server's promotion time is unknown.
-var errPromotion = errors.New("this server does not know when it was promoted: only a promoted copy is split off, and one that was started since then has to be told the time")
+// ErrPromotion means that the server's promotion time is unknown.
+var ErrPromotion = errors.New("this server does not know when it was promoted: only a promoted copy is split off, and one that was started since then has to be told the time")
 
-// errRelaysRun means that an outbox can't be reset while relays publish it.
-var errRelaysRun = errors.New("relays hold leases: stop them all and wait for their leases to end")
+// ErrRelaysRun means that an outbox can't be reset while relays publish it.
+var ErrRelaysRun = errors.New("relays hold leases: stop them all and wait for their leases to end")
 
 // ResetOutbox makes a restored outbox usable; see [store.Operator]. It rewrites the messages
 // that are not published, in one transaction.
-func (s *relayStore) ResetOutbox(ctx context.Context, order store.Order) error {
+func (s *Store) ResetOutbox(ctx context.Context, order store.Order) error {
 	return s.resetOutbox(ctx, order, "reset", nil)
 }
 
-// splitOutbox gives the outbox of a promoted copy its own identity. If promoted is zero, it asks the server.
-func splitOutbox(ctx context.Context, s *relayStore, order store.Order, promoted time.Time) error {
+// Split gives the outbox of a promoted copy its own identity. If promoted is zero, it asks the server.
+func Split(ctx context.Context, s *Store, order store.Order, promoted time.Time) error {
 	return s.resetOutbox(ctx, order, "split", func(on db.Session, in func(string) string) error {
 		at := &promoted
 		if promoted.IsZero() {
@@ -140,7 +140,7 @@ func splitOutbox(ctx context.Context, s *relayStore, order store.Order, promoted
 			}
 		}
 		if at == nil {
-			return errPromotion
+			return ErrPromotion
 		}
 		for _, sql := range []string{dropSharedDelayed, dropShared, dropSharedParked} {
 			if _, err := on.Exec(ctx, in(sql), []any{*at}); err != nil {
@@ -153,7 +153,7 @@ func splitOutbox(ctx context.Context, s *relayStore, order store.Order, promoted
 }
 
 // resetOutbox resets the cursors and rewrites the unpublished messages, after calling first if it is not nil.
-func (s *relayStore) resetOutbox(ctx context.Context, order store.Order, verb string, first func(on db.Session, in func(string) string) error) error {
+func (s *Store) resetOutbox(ctx context.Context, order store.Order, verb string, first func(on db.Session, in func(string) string) error) error {
 	if err := order.Validate(); err != nil {
 		return fmt.Errorf("%s outbox: %w", verb, err)
 	}
@@ -167,7 +167,7 @@ func (s *relayStore) resetOutbox(ctx context.Context, order store.Order, verb st
 			return err
 		}
 		if running {
-			return errRelaysRun
+			return ErrRelaysRun
 		}
 		if _, err := on.Exec(ctx, in(keepSnapshot), nil); err != nil {
 			return err
@@ -195,7 +195,7 @@ func (s *relayStore) resetOutbox(ctx context.Context, order store.Order, verb st
 		_, err := on.Exec(ctx, s.sql.parked.audit, []any{verb, order.Who, order.Why, nil, "", "", ""})
 		return err
 	})
-	if errors.Is(err, errRelaysRun) || errors.Is(err, errPromotion) {
+	if errors.Is(err, ErrRelaysRun) || errors.Is(err, ErrPromotion) {
 		return fmt.Errorf("%s outbox: %w", verb, err)
 	}
 	return db.Unavailable(verb+" outbox", err)

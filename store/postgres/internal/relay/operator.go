@@ -1,4 +1,4 @@
-package postgres
+package relay
 
 import (
 	"context"
@@ -24,7 +24,7 @@ ORDER BY id
 LIMIT $3`
 
 // ListParked returns parked messages; see [store.Operator].
-func (s *relayStore) ListParked(ctx context.Context, after int64, limit int, dead bool) ([]store.ParkedMessage, error) {
+func (s *Store) ListParked(ctx context.Context, after int64, limit int, dead bool) ([]store.ParkedMessage, error) {
 	if limit < 1 || limit > db.MaxListed {
 		return nil, fmt.Errorf("list parked messages: limit: %d is not from 1 to %d", limit, db.MaxListed)
 	}
@@ -75,23 +75,23 @@ VALUES ($1, $2, $3, $4, $5, $6, $7)`
 )
 
 // RetryParked makes a message due; see [store.Operator].
-func (s *relayStore) RetryParked(ctx context.Context, order store.Order) error {
+func (s *Store) RetryParked(ctx context.Context, order store.Order) error {
 	return s.order(ctx, "retry", order, "", s.sql.parked.retry)
 }
 
 // SkipParked unblocks the ordering key of a dead message; see [store.Operator].
-func (s *relayStore) SkipParked(ctx context.Context, order store.Order) error {
+func (s *Store) SkipParked(ctx context.Context, order store.Order) error {
 	return s.order(ctx, "skip", order, "", s.sql.parked.skip)
 }
 
 // DropParked removes a message; see [store.Operator].
-func (s *relayStore) DropParked(ctx context.Context, order store.Order) error {
+func (s *Store) DropParked(ctx context.Context, order store.Order) error {
 	return s.order(ctx, "drop", order, "", s.sql.parked.drop)
 }
 
 // EditHeaders changes a parked message's headers; see [store.Operator]. The audit entry records their
 // names, but not their values.
-func (s *relayStore) EditHeaders(ctx context.Context, order store.Order, set map[string]string, unset []string) error {
+func (s *Store) EditHeaders(ctx context.Context, order store.Order, set map[string]string, unset []string) error {
 	changed := slices.Concat(slices.Sorted(maps.Keys(set)), unset)
 	if err := (store.Message{Topic: "any", Headers: set}).Validate(s.db.Largest); err != nil {
 		return fmt.Errorf("edit headers: %w", err)
@@ -104,7 +104,7 @@ func (s *relayStore) EditHeaders(ctx context.Context, order store.Order, set map
 }
 
 // order runs a verb on one parked message and records it in the same transaction.
-func (s *relayStore) order(ctx context.Context, verb string, order store.Order, detail, sql string, args ...any) error {
+func (s *Store) order(ctx context.Context, verb string, order store.Order, detail, sql string, args ...any) error {
 	if err := order.Validate(); err != nil {
 		return fmt.Errorf("%s: %w", verb, err)
 	}
@@ -132,7 +132,7 @@ func (s *relayStore) order(ctx context.Context, verb string, order store.Order, 
 const lockParked = `SELECT dead_at IS NOT NULL, released FROM oncebox.outbox_parked WHERE id = $1 FOR UPDATE`
 
 // holdParked locks a message and checks that it is in the state that the order expects, if any.
-func (s *relayStore) holdParked(ctx context.Context, on db.Session, order store.Order) error {
+func (s *Store) holdParked(ctx context.Context, on db.Session, order store.Order) error {
 	if order.Expect == "" {
 		return nil
 	}
@@ -151,7 +151,7 @@ ORDER BY id DESC
 LIMIT $1`
 
 // Audit returns operators' latest changes to the outbox; see [store.Operator].
-func (s *relayStore) Audit(ctx context.Context, limit int) ([]store.AuditEntry, error) {
+func (s *Store) Audit(ctx context.Context, limit int) ([]store.AuditEntry, error) {
 	if limit < 1 || limit > db.MaxListed {
 		return nil, fmt.Errorf("list changes: limit: %d is not from 1 to %d", limit, db.MaxListed)
 	}
@@ -165,4 +165,104 @@ func (s *relayStore) Audit(ctx context.Context, limit int) ([]store.AuditEntry, 
 		})
 	})
 	return entries, db.Unavailable("list changes", err)
+}
+
+// outboxState counts what is small and estimates what may be large.
+const outboxState = `
+SELECT (SELECT count(*) FROM oncebox.outbox_parked WHERE dead_at IS NULL),
+       (SELECT count(*) FROM oncebox.outbox_parked WHERE dead_at IS NOT NULL),
+       (SELECT count(*) FROM (SELECT FROM oncebox.outbox_delayed LIMIT 100000) AS waiting),
+       (SELECT count(*) FROM oncebox.outbox_relay WHERE` + alive + `)::int,
+       (SELECT sum(pg_total_relation_size(inhrelid)) FROM pg_inherits WHERE inhparent = 'oncebox.outbox'::regclass)::bigint`
+
+const bucketStates = `
+SELECT bucket, EXISTS (SELECT FROM oncebox.outbox_relay WHERE relay = owner AND` + alive + `), epoch,
+       extract(epoch FROM oncebox.clock() - known_at)::float8, prev::text, coalesce(cur::text, ''), last_id, high_id
+FROM oncebox.outbox_position
+ORDER BY bucket`
+
+const refusesRelays = `
+SELECT NOT (` + numberedHere + `)
+  AND EXISTS (SELECT FROM pg_inherits WHERE inhparent = 'oncebox.outbox'::regclass AND pg_relation_size(inhrelid) > 0)
+FROM oncebox.outbox_origin AS origin`
+
+// Restored reports whether the outbox has messages and relays refuse it with [store.ErrRestored].
+func Restored(ctx context.Context, s *Store) (restored bool, err error) {
+	err = s.db.Query(ctx, func(on db.Session) error { return on.Row(ctx, s.sql.bucket.refuses, nil, &restored) })
+	return restored, db.Unanswered("look at the outbox's origin", err)
+}
+
+// maxLooks bounds how many slots are looked into for a bucket's oldest message.
+const maxLooks = 2 * slots
+
+// State returns the state of the outbox and its buckets; see [store.Operator].
+func (s *Store) State(ctx context.Context) (state store.OutboxState, err error) {
+	var cursors []store.Cursor
+	var beginnings []string
+	err = s.db.Query(ctx, func(on db.Session) error {
+		err := on.Row(ctx, s.sql.parked.state, nil, &state.Parked, &state.Dead, &state.Delayed, &state.Relays, &state.Bytes)
+		if err != nil {
+			return err
+		}
+		return on.Rows(ctx, s.sql.bucket.states, nil, func(scan func(...any) error) error {
+			var one store.BucketState
+			var cursor store.Cursor
+			var ago float64
+			err := scan(&one.Bucket, &one.Owned, &one.Epoch, &ago, &cursor.Prev, &cursor.Cur, &cursor.Last, &cursor.High)
+			one.SavedAgo, cursor.Bucket = time.Duration(ago*float64(time.Second)), one.Bucket
+			state.Buckets = append(state.Buckets, one)
+			cursors, beginnings = append(cursors, cursor), append(beginnings, cursor.Prev)
+			if !cursor.Between() {
+				beginnings = append(beginnings, cursor.Cur)
+			}
+			return err
+		})
+	})
+	if err != nil {
+		return state, db.Unanswered("look at outbox", err)
+	}
+	opening, err := s.Open(ctx, beginnings)
+	if err != nil {
+		return state, err
+	}
+	for i, cursor := range cursors {
+		oldest := time.Duration(0)
+		if !cursor.Between() { // what is left of the window that is being published
+			if oldest, err = s.oldest(ctx, cursor); err != nil {
+				return state, err
+			}
+			cursor = cursor.Finish()
+		}
+		cursor.Last, cursor.Cur, cursor.High = opening.Starts[cursor.Prev], opening.Cur, opening.High
+		later, err := s.oldest(ctx, cursor)
+		if err != nil {
+			return state, err
+		}
+		state.Buckets[i].Oldest = max(oldest, later)
+	}
+	return state, nil
+}
+
+// oldest is the age of the first message after the cursor.
+func (s *Store) oldest(ctx context.Context, cursor store.Cursor) (time.Duration, error) {
+	for range maxLooks {
+		if cursor.Last >= cursor.High {
+			break
+		}
+		pages, err := s.Read(ctx, []store.Cursor{cursor}, store.Limit{Messages: 1, Bytes: 1})
+		if err != nil {
+			return 0, err
+		}
+		if found := pages[0].Messages; len(found) > 0 {
+			return found[0].Age, nil
+		}
+		cursor.Last = pages[0].Through
+	}
+	return 0, nil
+}
+
+// AnyAlive reports whether a relay holds a lease.
+func AnyAlive(ctx context.Context, s *Store) (found bool, err error) {
+	err = s.db.Query(ctx, func(on db.Session) error { return on.Row(ctx, s.sql.anyRelay, nil, &found) })
+	return found, err
 }

@@ -1,4 +1,4 @@
-package postgres
+package relay
 
 import (
 	"encoding/json"

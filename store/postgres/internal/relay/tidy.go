@@ -1,4 +1,4 @@
-package postgres
+package relay
 
 import (
 	"context"
@@ -32,7 +32,7 @@ SELECT kept.* FROM jsonb_populate_recordset(NULL::oncebox.outbox_cursor, current
 )
 
 // forgetCursors empties the table of cursors but for the last ones.
-func (s *relayStore) forgetCursors(ctx context.Context) error {
+func (s *Store) forgetCursors(ctx context.Context) error {
 	sql := s.sql.window
 	var empty string
 	err := s.db.Query(ctx, func(on db.Session) (err error) {
@@ -69,7 +69,7 @@ SELECT NOT EXISTS (
 
 // Tidy records the position of the message sequence, deletes old cursors and empties fully published
 // slots (outbox tables); see [store.Outbox].
-func (s *relayStore) Tidy(ctx context.Context) (done store.Tidied, err error) {
+func (s *Store) Tidy(ctx context.Context) (done store.Tidied, err error) {
 	err = s.db.Pipeline(ctx,
 		db.Call{SQL: s.sql.window.ticked, Each: db.SkipRow}, db.Call{SQL: s.sql.window.tick}, db.Call{SQL: s.sql.window.forgetTicks})
 	if err != nil {
@@ -120,7 +120,7 @@ func (s *relayStore) Tidy(ctx context.Context) (done store.Tidied, err error) {
 //
 // Invariant: the check is repeated under the lock. A running transaction's writes are invisible to the first
 // check, but prevent the lock until it ends. Writes after the lock are kept, and found like any other message.
-func (s *relayStore) empty(ctx context.Context, slot int) (emptied bool, err error) {
+func (s *Store) empty(ctx context.Context, slot int) (emptied bool, err error) {
 	sql := s.sql.slot[slot]
 	err = s.db.Query(ctx, func(on db.Session) error { return on.Row(ctx, sql.passed, nil, &emptied) })
 	if err != nil || !emptied {

@@ -1,4 +1,4 @@
-package postgres
+package relay
 
 import (
 	"context"
@@ -52,7 +52,7 @@ LEFT JOIN LATERAL (
 ) AS asked ON true`
 
 // Open takes the snapshot that ends the next window; see [store.Outbox].
-func (s *relayStore) Open(ctx context.Context, beginnings []string) (store.Opening, error) {
+func (s *Store) Open(ctx context.Context, beginnings []string) (store.Opening, error) {
 	opening := store.Opening{Starts: make(map[string]int64, len(beginnings))}
 	err := s.db.Query(ctx, func(on db.Session) error {
 		return on.Rows(ctx, s.sql.window.open, []any{strings.Join(beginnings, " ")}, func(scan func(...any) error) error {
@@ -123,7 +123,7 @@ RETURNING 1`
 
 // MoveDue moves due delayed messages into the outbox; see [store.Outbox]. Deleting them assigns the
 // transaction ID before their message numbers are drawn.
-func (s *relayStore) MoveDue(ctx context.Context, limit int) (moved int, err error) {
+func (s *Store) MoveDue(ctx context.Context, limit int) (moved int, err error) {
 	if limit < 1 {
 		return 0, fmt.Errorf("move delayed messages: limit: %d is less than 1", limit)
 	}

@@ -1,4 +1,4 @@
-package postgres
+package relay
 
 import (
 	"context"
@@ -46,7 +46,7 @@ WHERE` + holding + `
 ON CONFLICT DO NOTHING`
 
 // Park stores messages that can't be published now; see [store.Outbox].
-func (s *relayStore) Park(ctx context.Context, cursor store.Cursor, parked []store.Parked) error {
+func (s *Store) Park(ctx context.Context, cursor store.Cursor, parked []store.Parked) error {
 	held := false
 	calls := []db.Call{fence(db.Call{SQL: s.sql.parked.hold, Args: leaseArgs(cursor)}, &held), s.save(cursor)}
 	for _, one := range parked {
@@ -154,7 +154,7 @@ WHERE bytes_before < $3
 ORDER BY turn_at, turn_id, id`
 
 // ReadHoldup returns a bucket's blocked keys and due parked messages, several per key; see [store.HoldupReader].
-func (s *relayStore) ReadHoldup(ctx context.Context, bucket int, limit store.Limit, except []string) (held store.Holdup, err error) {
+func (s *Store) ReadHoldup(ctx context.Context, bucket int, limit store.Limit, except []string) (held store.Holdup, err error) {
 	stopped := make(map[string]bool)
 	err = s.db.Pipeline(ctx, s.heldKeys(bucket, &held), db.Call{
 		SQL: s.sql.parked.runs, Args: []any{bucket, limit.Messages, limit.Bytes, strings.Join(except, "\n")},
@@ -182,7 +182,7 @@ func (s *relayStore) ReadHoldup(ctx context.Context, bucket int, limit store.Lim
 	return held, db.Unavailable("read parked messages", err)
 }
 
-func (s *relayStore) heldKeys(bucket int, held *store.Holdup) db.Call {
+func (s *Store) heldKeys(bucket int, held *store.Holdup) db.Call {
 	return db.Call{SQL: s.sql.parked.keys, Args: []any{bucket}, Each: func(scan func(...any) error) error {
 		var key string
 		err := scan(&key)
@@ -192,7 +192,7 @@ func (s *relayStore) heldKeys(bucket int, held *store.Holdup) db.Call {
 }
 
 // Parked returns a bucket's blocked keys and due parked messages, one per key; see [store.Outbox].
-func (s *relayStore) Parked(ctx context.Context, bucket, limit int) (held store.Holdup, err error) {
+func (s *Store) Parked(ctx context.Context, bucket, limit int) (held store.Holdup, err error) {
 	err = s.db.Pipeline(ctx,
 		s.heldKeys(bucket, &held),
 		db.Call{SQL: s.sql.parked.due, Args: []any{bucket, limit}, Each: func(scan func(...any) error) error {
@@ -226,7 +226,7 @@ SET attempts = $5, next_at = oncebox.clock() + make_interval(secs => $6), last_e
 WHERE bucket = $1 AND id = $4 AND` + holding
 
 // Settle records the outcomes of retrying parked messages; see [store.Outbox].
-func (s *relayStore) Settle(ctx context.Context, cursor store.Cursor, outcomes []store.Outcome) error {
+func (s *Store) Settle(ctx context.Context, cursor store.Cursor, outcomes []store.Outcome) error {
 	held := false
 	calls := []db.Call{fence(db.Call{SQL: s.sql.parked.hold, Args: leaseArgs(cursor)}, &held)}
 	var published []string
