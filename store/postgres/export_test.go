@@ -4,6 +4,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/relay"
+	"github.com/oncebox/oncebox/store/postgres/internal/sweep"
 )
 
 // Statements whose plans tests look at.
@@ -25,7 +26,7 @@ var TakeSagas = takeUnsuspected()
 func (l *ledger) LookAtAllTimers() { l.sagaPart = newSagaStore(l.db, 0) }
 
 func textsOfSweep(schema string, part store.SweepPart) (begin, deletes string) {
-	return sweepTexts(&newSQLStore(nil, Config{Schema: schema}).sweepPart, part)
+	return sweep.Texts(&newSQLStore(nil, Config{Schema: schema}).sweepPart, part)
 }
 
 // LockPart is how a sweeper begins.

@@ -8,6 +8,7 @@ import (
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/relay"
 	"github.com/oncebox/oncebox/store/postgres/internal/sqltext"
+	"github.com/oncebox/oncebox/store/postgres/internal/sweep"
 )
 
 // The parts are embedded under these names, so that their methods are promoted and their fields are not exported.
@@ -18,7 +19,7 @@ type (
 	relayPart  = relay.Store
 	recordPart = recordStore
 	sagaPart   = sagaStore
-	sweepPart  = sweepStore
+	sweepPart  = sweep.Store
 	adminPart  = adminStore
 )
 
@@ -57,6 +58,6 @@ func (l *ledger) open(config Config, from db.Source, carried func(context.Contex
 	l.relayPart = relay.New(l.db)
 	l.recordPart = newRecordStore(l.db)
 	l.sagaPart = newSagaStore(l.db, wholeEvery)
-	l.sweepPart = newSweepStore(l.db)
+	l.sweepPart = sweep.New(l.db)
 	l.adminPart = newAdminStore(l.db, &l.recordPart, redriveOutbox{append: l.appendOn, wake: l.Wake})
 }

@@ -1,4 +1,4 @@
-package postgres
+package sweep
 
 import (
 	"context"
@@ -19,7 +19,7 @@ const tableBlocks = `SELECT pg_relation_size('oncebox.swept_table') / current_se
 
 // sweepBlocks goes through the next blocks of a table. What is written to blocks that it has passed is
 // too young to be forgotten, or waits for the next time.
-func (s *sweepStore) sweepBlocks(ctx context.Context, on db.Session, order store.SweepOrder, position int64, done *store.Swept) (next int64, err error) {
+func (s *Store) sweepBlocks(ctx context.Context, on db.Session, order store.SweepOrder, position int64, done *store.Swept) (next int64, err error) {
 	var blocks int64
 	if err := on.Row(ctx, s.sql.blocks[order.Part], nil, &blocks); err != nil {
 		return 0, err

@@ -1,4 +1,4 @@
-package postgres
+package sweep
 
 import (
 	"context"
@@ -9,8 +9,8 @@ import (
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
-// sweepStatements are those of a sweeper.
-type sweepStatements struct {
+// statements are those of a sweeper.
+type statements struct {
 	repair, raise, lockPart, savePart, daysDue string
 
 	blocks map[store.SweepPart]string
@@ -31,7 +31,7 @@ const (
   JOIN oncebox.consumer USING (id))`
 )
 
-func newSweepStatements(in func(string) string) sweepStatements {
+func newStatements(in func(string) string) statements {
 	outage := func(text string) string { return strings.ReplaceAll(text, "$outage", "$1") }
 	fill := func(text, until, doomed string) string {
 		return in(outage(strings.ReplaceAll(strings.ReplaceAll(text, "$doomed", doomed), "$due", until)))
@@ -40,7 +40,7 @@ func newSweepStatements(in func(string) string) sweepStatements {
 		return sweeping{fill(deletes, forgottenNow, doomed), fill(counts, forgottenThen, doomed)}
 	}
 	blocks := func(table string) string { return in(strings.ReplaceAll(tableBlocks, "swept_table", table)) }
-	ready := sweepStatements{
+	ready := statements{
 		repair: in(mendForgotten), raise: in(outage(raiseForgotten)), lockPart: in(lockPart), savePart: in(savePart), daysDue: in(daysDue),
 		blocks: map[store.SweepPart]string{
 			store.SweepClaims: blocks("inbox"), store.SweepAnswers: blocks("idempotency_store"), store.SweepSagas: blocks("saga"),
@@ -73,7 +73,7 @@ func newSweepStatements(in func(string) string) sweepStatements {
 }
 
 // countDoomed counts what a sweeper would forget of a part, if it came now.
-func (s *sweepStore) countDoomed(ctx context.Context, order store.SweepOrder) (doomed int64, err error) {
+func (s *Store) countDoomed(ctx context.Context, order store.SweepOrder) (doomed int64, err error) {
 	err = s.db.Transaction(ctx, func(on db.Session) error {
 		var set string
 		clock := setClock(order)
@@ -105,8 +105,8 @@ func (s *sweepStore) countDoomed(ctx context.Context, order store.SweepOrder) (d
 	return doomed, err
 }
 
-// sweepTexts returns the statement with which a sweeper begins, and the first that deletes of a part, for tests that look at
+// Texts returns the statement with which a sweeper begins, and the first that deletes of a part, for tests that look at
 // their plans and locks.
-func sweepTexts(s *sweepStore, part store.SweepPart) (begin, deletes string) {
+func Texts(s *Store, part store.SweepPart) (begin, deletes string) {
 	return s.sql.lockPart, s.sql.parts[part][0].delete
 }

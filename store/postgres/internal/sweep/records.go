@@ -1,4 +1,4 @@
-package postgres
+package sweep
 
 import "github.com/oncebox/oncebox/store"
 

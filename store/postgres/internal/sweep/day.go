@@ -1,4 +1,4 @@
-package postgres
+package sweep
 
 import (
 	"context"
@@ -59,7 +59,7 @@ WHERE part = 'days'`
 //
 // Invariant: expiry is checked while writers are locked out. The table's day may come round again at
 // that moment, and a claim committed after the check would be lost.
-func (s *sweepStore) sweepDay(ctx context.Context, on db.Session, position int64, done *store.Swept) (next int64, err error) {
+func (s *Store) sweepDay(ctx context.Context, on db.Session, position int64, done *store.Swept) (next int64, err error) {
 	for day := position; day < db.RingDays; day++ {
 		sql := &s.sql.day[day]
 		begun, err := sql.hasBegun(ctx, on, sql.now)
