@@ -5,13 +5,14 @@ import (
 
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/records"
 )
 
 // adminStore is what operators see and repair. Its exported methods are public: package postgres embeds it.
 type adminStore struct {
 	db      *db.DB
 	sql     adminStatements
-	records *recordStore
+	records *records.Store
 	outbox  redriveOutbox
 }
 
@@ -31,7 +32,7 @@ type redriveOutbox struct {
 }
 
 // newAdminStore returns the administration of a database.
-func newAdminStore(on *db.DB, leased *recordStore, outbox redriveOutbox) adminStore {
+func newAdminStore(on *db.DB, leased *records.Store, outbox redriveOutbox) adminStore {
 	ready := adminStatements{watch: newWatchStatements(on.In), repair: newRepairStatements(on.In), listLetters: on.In(listLetters)}
 	return adminStore{db: on, sql: ready, records: leased, outbox: outbox}
 }

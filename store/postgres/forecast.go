@@ -11,6 +11,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/records"
 )
 
 var (
@@ -98,7 +99,7 @@ func (s *adminStore) standings(ctx context.Context, doing string, ids []dedup.Cl
 	}
 	claims, held, calls := make(map[dedup.ClaimID]*store.FoundClaim), make(map[dedup.ClaimID]*store.HeldRecord), make(map[dedup.ClaimID][]store.MadeCall)
 	asked := db.UUIDArray(ids)
-	readHeld, readCalls := standingCalls(s.records, asked, held, calls)
+	readHeld, readCalls := records.StandingCalls(s.records, asked, held, calls)
 	err := s.db.Pipeline(ctx, append([]db.Call{
 		{SQL: oneInstant},
 		{SQL: watchSettings, Each: db.SkipRow},

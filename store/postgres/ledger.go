@@ -6,6 +6,7 @@ import (
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/records"
 	"github.com/oncebox/oncebox/store/postgres/internal/relay"
 	"github.com/oncebox/oncebox/store/postgres/internal/sqltext"
 	"github.com/oncebox/oncebox/store/postgres/internal/sweep"
@@ -17,7 +18,7 @@ import (
 // needs of a part is a function.
 type (
 	relayPart  = relay.Store
-	recordPart = recordStore
+	recordPart = records.Store
 	sagaPart   = sagaStore
 	sweepPart  = sweep.Store
 	adminPart  = adminStore
@@ -56,7 +57,7 @@ func (l *ledger) open(config Config, from db.Source, carried func(context.Contex
 	l.bell, l.sagaBell, l.unrelayed = bell.New(), bell.New(), newUnrelayed(config.Logger)
 
 	l.relayPart = relay.New(l.db)
-	l.recordPart = newRecordStore(l.db)
+	l.recordPart = records.New(l.db)
 	l.sagaPart = newSagaStore(l.db, wholeEvery)
 	l.sweepPart = sweep.New(l.db)
 	l.adminPart = newAdminStore(l.db, &l.recordPart, redriveOutbox{append: l.appendOn, wake: l.Wake})

@@ -12,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/records"
 )
 
 // findLetters takes a page of each consumer from an index, and reads the newest of these.
@@ -208,7 +209,7 @@ func (s *adminStore) standing(ctx context.Context, on db.Session, claim dedup.Cl
 	if known.Claim, err = s.findClaim(ctx, on, claim); err != nil {
 		return known, err
 	}
-	known.Record, known.Calls, err = holdRecord(ctx, s.records, on, claim)
+	known.Record, known.Calls, err = records.Hold(ctx, s.records, on, claim)
 	return known, err
 }
 
@@ -223,5 +224,5 @@ func (s *adminStore) free(ctx context.Context, on db.Session, claim dedup.ClaimI
 	if known.Record == nil {
 		return nil
 	}
-	return reissue(ctx, s.records, on, claim)
+	return records.Reissue(ctx, s.records, on, claim)
 }

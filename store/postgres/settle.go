@@ -11,45 +11,12 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/records"
 )
-
-// settleRecord ends an intent, and limits how long its transaction may be left idle.
-const settleRecord = `
-UPDATE oncebox.idempotency_store
-SET status = CASE WHEN $3 = '' THEN 'COMPLETED' ELSE 'FAILED' END, failure_class = nullif($3, ''), last_error = $4,
-    locked_until = NULL, released = false, completed_at = oncebox.clock(), expires_at = oncebox.clock() + make_interval(secs => $5),
-    response_code = nullif($6::integer, 0), response_header = $7::jsonb, response_body = $8, response_sealed = $9,
-    response_omitted = $10, response_digest = $11, response_expires_at = oncebox.clock() + make_interval(secs => $12)
-WHERE claim_id = $1 AND lock_version = $2 AND status = 'PROCESSING'
-RETURNING set_config('idle_in_transaction_session_timeout', coalesce($13, current_setting('idle_in_transaction_session_timeout')), true)`
-
-// settleCall makes a record terminal. It returns a row if the lease was still held.
-func settleCall(s *recordStore, lease store.RecordLease, ending store.Ending) (db.Call, error) {
-	if err := ending.Validate(lease.Consumer); err != nil {
-		return db.Call{}, fmt.Errorf("settle: %w", err)
-	}
-	args := []any{db.UUIDOf(lease.ClaimID), lease.LockVersion, string(ending.Class), reasonText(ending.Reason), db.Seconds(lease.Consumer.Retention)}
-	return db.Call{SQL: s.sql.settle, Args: append(append(args, answerArgs(ending)...), db.Limit(lease.IdleTimeout))}, nil
-}
-
-// answerArgs are an answer as columns, with how long it is kept.
-func answerArgs(ending store.Ending) []any {
-	answer := ending.Answer
-	var kept any
-	if ending.AnswerKept > 0 {
-		kept = db.Seconds(ending.AnswerKept)
-	}
-	if answer.Omitted != "" {
-		answer.Header, answer.Body, answer.Sealed = nil, nil, false
-	}
-	return []any{
-		answer.Code, encodeHeader(answer.Header), answer.Body, answer.Sealed, string(answer.Omitted), answer.Digest, kept,
-	}
-}
 
 // settle ends an intent.
 func (l *ledger) settle(ctx context.Context, lease store.RecordLease, ending store.Ending, write func(ctx context.Context) error, open opener) error {
-	first, err := settleCall(&l.recordPart, lease, ending)
+	first, err := records.SettleCall(&l.recordPart, lease, ending)
 	if err != nil {
 		return err
 	}
@@ -66,7 +33,7 @@ func (l *ledger) settle(ctx context.Context, lease store.RecordLease, ending sto
 			err = l.storeLetterIn(ctx, on, *ending.Letter, consumer.ID)
 		}
 		if err == nil && ending.Who != "" {
-			note := noteCall(&l.recordPart, lease, ending.Verb(), ending.Who, ending.Why)
+			note := records.NoteCall(&l.recordPart, lease, ending.Verb(), ending.Who, ending.Why)
 			_, err = on.Exec(ctx, note.SQL, note.Args)
 		}
 		if err != nil || write == nil {
@@ -89,7 +56,7 @@ type changed struct {
 // changeWith changes a record, and commits what write does with it.
 func (l *ledger) changeWith(ctx context.Context, doing string, first db.Call, messages dedup.ClaimID, open opener, write func(ctx context.Context) error) error {
 	if write == nil {
-		return ownerWrite(ctx, &l.recordPart, doing, first.SQL, first.Args...)
+		return records.OwnerWrite(ctx, &l.recordPart, doing, first.SQL, first.Args...)
 	}
 	return l.changeIn(ctx, doing, first, messages, open, func(ctx context.Context, _ db.Session) error { return write(ctx) })
 }

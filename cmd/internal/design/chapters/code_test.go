@@ -68,7 +68,7 @@ func TestFingerprints_AReusedKeyGetsTheConfiguredStatus(t *testing.T) {
 
 func TestRequests_ATakeoverIsWhatTheStoreDoes(t *testing.T) {
 	t.Parallel()
-	source, err := os.ReadFile("../../../../store/postgres/record.go")
+	source, err := os.ReadFile("../../../../store/postgres/internal/records/records.go")
 	require.NoError(t, err)
 	inOneLine := strings.Join(strings.Fields(string(source)), " ")
 	for _, part := range strings.Split(code(section(t, shop(nil), "requests"), "sql")[0], "…") {

@@ -1,4 +1,4 @@
-package postgres
+package records
 
 import (
 	"context"
@@ -23,7 +23,7 @@ JOIN oncebox.consumer ON consumer.id = record.consumer
 WHERE record.claim_id = ANY ($1::uuid[])`
 
 // FindRecord returns an operator's view of a record; see [store.RecordLister].
-func (s *recordStore) FindRecord(ctx context.Context, id dedup.ClaimID) (store.RecordState, error) {
+func (s *Store) FindRecord(ctx context.Context, id dedup.ClaimID) (store.RecordState, error) {
 	var found []store.RecordState
 	err := s.db.Query(ctx, func(on db.Session) (err error) {
 		found, err = s.recordStates(ctx, on, []dedup.ClaimID{id})
@@ -72,7 +72,7 @@ LIMIT $2`
 )
 
 // ListRecords returns records; see [store.RecordLister].
-func (s *recordStore) ListRecords(ctx context.Context, which store.RecordQuery, limit int) ([]store.RecordState, error) {
+func (s *Store) ListRecords(ctx context.Context, which store.RecordQuery, limit int) ([]store.RecordState, error) {
 	if err := which.Validate(); err != nil {
 		return nil, fmt.Errorf("list records: %w", err)
 	}
@@ -87,13 +87,13 @@ ORDER BY claim_id
 LIMIT $4`
 
 // ListCalled returns records for which a provider was called; see [store.RecordLister].
-func (s *recordStore) ListCalled(ctx context.Context, which store.CallQuery, limit int) ([]store.RecordState, error) {
+func (s *Store) ListCalled(ctx context.Context, which store.CallQuery, limit int) ([]store.RecordState, error) {
 	since := pgtype.Timestamptz{Time: which.Since, Valid: !which.Since.IsZero()}
 	return s.chosenRecords(ctx, limit, s.sql.called, db.UUIDOf(which.After), which.Provider, since, limit)
 }
 
 // chosenRecords reads the records whose claims a statement returns, in its order.
-func (s *recordStore) chosenRecords(ctx context.Context, limit int, choice string, args ...any) (listed []store.RecordState, err error) {
+func (s *Store) chosenRecords(ctx context.Context, limit int, choice string, args ...any) (listed []store.RecordState, err error) {
 	if limit < 1 || limit > db.MaxListed {
 		return nil, fmt.Errorf("list records: limit: %d is not from 1 to %d", limit, db.MaxListed)
 	}
@@ -116,7 +116,7 @@ func (s *recordStore) chosenRecords(ctx context.Context, limit int, choice strin
 
 // recordStates returns the records of claims, with their calls, in the order of the claims. Those
 // that are gone are left out.
-func (s *recordStore) recordStates(ctx context.Context, on db.Session, ids []dedup.ClaimID) ([]store.RecordState, error) {
+func (s *Store) recordStates(ctx context.Context, on db.Session, ids []dedup.ClaimID) ([]store.RecordState, error) {
 	found := make(map[dedup.ClaimID]store.RecordState, len(ids))
 	err := on.Rows(ctx, s.sql.states, []any{db.UUIDArray(ids)}, func(scan func(...any) error) error {
 		one, err := scanRecordState(scan)
@@ -161,8 +161,8 @@ func scanRecordState(scan func(...any) error) (one store.RecordState, err error)
 // lockRecordOf runs separately before the reads, whose snapshots must be taken after the lock.
 const lockRecordOf = `SELECT FROM oncebox.idempotency_store WHERE claim_id = $1 FOR UPDATE`
 
-// holdRecord locks a record until the transaction ends, and returns it with its calls; nil if there is none.
-func holdRecord(ctx context.Context, s *recordStore, on db.Session, claim dedup.ClaimID) (held *store.HeldRecord, made []store.MadeCall, err error) {
+// Hold locks a record until the transaction ends, and returns it with its calls; nil if there is none.
+func Hold(ctx context.Context, s *Store, on db.Session, claim dedup.ClaimID) (held *store.HeldRecord, made []store.MadeCall, err error) {
 	if _, err := on.Exec(ctx, s.sql.hold, []any{db.UUIDOf(claim)}); err != nil {
 		return nil, nil, err
 	}
@@ -180,18 +180,43 @@ UPDATE oncebox.idempotency_store
 SET locked_until = oncebox.clock(), holder = NULL, ended = true, released = true,` + nextGeneration + `
 WHERE claim_id = $1 AND status <> 'PROCESSING'`
 
-// reissue lets the intent of a terminal record run again.
-func reissue(ctx context.Context, s *recordStore, on db.Session, claim dedup.ClaimID) error {
+// Reissue lets the intent of a terminal record run again.
+func Reissue(ctx context.Context, s *Store, on db.Session, claim dedup.ClaimID) error {
 	_, err := on.Exec(ctx, s.sql.reissue, []any{db.UUIDOf(claim)})
 	return err
 }
 
-// standingCalls read the records of many claims into held, and their provider calls into made. asked is from [db.UUIDArray].
-func standingCalls(s *recordStore, asked string, held map[dedup.ClaimID]*store.HeldRecord, made map[dedup.ClaimID][]store.MadeCall) (states, calls db.Call) {
+// StandingCalls read the records of many claims into held, and their provider calls into made. asked is from [db.UUIDArray].
+func StandingCalls(s *Store, asked string, held map[dedup.ClaimID]*store.HeldRecord, made map[dedup.ClaimID][]store.MadeCall) (states, calls db.Call) {
 	states = db.Call{SQL: s.sql.states, Args: []any{asked}, Each: func(scan func(...any) error) error {
 		one, err := scanRecordState(scan)
 		held[one.ClaimID] = &store.HeldRecord{Held: store.Held{Record: one.Record, Now: one.Now}, Attempts: one.Attempts, Reason: one.Reason}
 		return err
 	}}
 	return states, db.Call{SQL: s.sql.calls, Args: []any{asked}, Each: collectCalls(made)}
+}
+
+const busiestScopes = `
+SELECT consumer.name, busy.scope, busy.keys
+FROM oncebox.idempotency_scope AS busy
+JOIN oncebox.consumer ON consumer.id = busy.consumer AND NOT consumer.shadow
+WHERE busy.minute > oncebox.clock() - interval '1 hour'
+ORDER BY busy.keys DESC, consumer.name, busy.scope
+LIMIT $1`
+
+// BusiestScopes returns the scopes that use the most new keys; see [store.Watched].
+func (s *Store) BusiestScopes(ctx context.Context, limit int) ([]store.BusyScope, error) {
+	if limit < 1 || limit > db.MaxListed {
+		return nil, fmt.Errorf("list scopes: limit: %d is not from 1 to %d", limit, db.MaxListed)
+	}
+	var busy []store.BusyScope
+	err := s.db.Query(ctx, func(on db.Session) error {
+		return on.Rows(ctx, s.sql.scopes, []any{limit}, func(scan func(...any) error) error {
+			var one store.BusyScope
+			err := scan(&one.Consumer, &one.Scope, &one.Keys)
+			busy = append(busy, one)
+			return err
+		})
+	})
+	return busy, db.Unavailable("list scopes", err)
 }

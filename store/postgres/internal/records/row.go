@@ -1,4 +1,4 @@
-package postgres
+package records
 
 import (
 	"encoding/json"
@@ -27,7 +27,7 @@ WHERE record.claim_id = $1 AND ($2 = '' OR record.scope = $2)
   AND CASE WHEN record.status = 'PROCESSING' OR current_setting('synchronous_standby_names') = '' THEN true
       ELSE pg_logical_emit_message(true, 'oncebox', '') IS NOT NULL END`
 
-func (s *recordStore) findCall(id dedup.ClaimID, scope string, into **store.HeldRecord) db.Call {
+func (s *Store) findCall(id dedup.ClaimID, scope string, into **store.HeldRecord) db.Call {
 	return db.Call{SQL: s.sql.find, Args: []any{db.UUIDOf(id), scope}, Each: func(scan func(...any) error) error {
 		var row recordRow
 		if err := scan(row.columns()...); err != nil {

@@ -1,4 +1,4 @@
-package postgres
+package records
 
 import (
 	"context"
@@ -55,7 +55,7 @@ DO UPDATE SET parameters = excluded.parameters, first_at = excluded.first_at, pe
               times = made.times + CASE WHEN excluded.pending > made.pending THEN 1 ELSE 0 END`
 
 // OpenCall records a provider call before it is made; see [store.ProviderCalls].
-func (s *recordStore) OpenCall(ctx context.Context, lease store.RecordLease, made provider.Call) (key string, err error) {
+func (s *Store) OpenCall(ctx context.Context, lease store.RecordLease, made provider.Call) (key string, err error) {
 	if err := made.Validate(); err != nil {
 		return "", fmt.Errorf("note call: %w", err)
 	}
@@ -71,7 +71,7 @@ func (s *recordStore) OpenCall(ctx context.Context, lease store.RecordLease, mad
 }
 
 // CloseCall records the outcome of a provider call; see [store.ProviderCalls].
-func (s *recordStore) CloseCall(ctx context.Context, lease store.RecordLease, made provider.Call, outcome provider.Outcome) error {
+func (s *Store) CloseCall(ctx context.Context, lease store.RecordLease, made provider.Call, outcome provider.Outcome) error {
 	return s.changeCall(ctx, lease, made, func(entry provider.Entry, owned, _ bool, _ time.Time) (provider.Entry, error) {
 		if outcome == provider.Rejected && !owned {
 			return entry, nil
@@ -81,7 +81,7 @@ func (s *recordStore) CloseCall(ctx context.Context, lease store.RecordLease, ma
 }
 
 // changeCall lets change decide what becomes of a call's entry.
-func (s *recordStore) changeCall(ctx context.Context, lease store.RecordLease, made provider.Call, change func(entry provider.Entry, owned, live bool, now time.Time) (provider.Entry, error)) error {
+func (s *Store) changeCall(ctx context.Context, lease store.RecordLease, made provider.Call, change func(entry provider.Entry, owned, live bool, now time.Time) (provider.Entry, error)) error {
 	name := []any{db.UUIDOf(lease.ClaimID), lease.Generation, made.Provider, made.Step, made.Operation}
 	var refused error
 	err := s.db.Transaction(ctx, func(on db.Session) error {
@@ -137,7 +137,7 @@ WHERE record.claim_id = $1 AND record.lock_version = $2 AND record.status = 'PRO
   AND made.claim_id = record.claim_id AND made.generation = record.generation`
 
 // DismissCalls records that none of the provider calls had an effect; see [store.ProviderCalls].
-func (s *recordStore) DismissCalls(ctx context.Context, lease store.RecordLease, who, why string) error {
+func (s *Store) DismissCalls(ctx context.Context, lease store.RecordLease, who, why string) error {
 	if err := (store.Order{Who: who, Why: why}).Validate(); err != nil {
 		return fmt.Errorf("dismiss calls: %w", err)
 	}
@@ -145,7 +145,7 @@ func (s *recordStore) DismissCalls(ctx context.Context, lease store.RecordLease,
 	err := s.db.Pipeline(ctx,
 		db.Call{SQL: s.sql.lock, Args: lockArgs(lease), Each: func(scan func(...any) error) error { return scan(&owned, new(string)) }},
 		db.Call{SQL: s.sql.dismissCalls, Args: []any{db.UUIDOf(lease.ClaimID), lease.LockVersion}, Each: nil},
-		noteCall(s, lease, store.ResolveReopened, who, why),
+		NoteCall(s, lease, store.ResolveReopened, who, why),
 	)
 	if err == nil && !owned {
 		return fmt.Errorf("dismiss calls: %w", dedup.ErrLeaseLost)
@@ -178,7 +178,7 @@ LEFT JOIN LATERAL (
 ORDER BY first_at, provider, step, operation`
 
 // Calls returns the calls of a claim; see [store.ProviderCalls].
-func (s *recordStore) Calls(ctx context.Context, id dedup.ClaimID) (made []store.MadeCall, err error) {
+func (s *Store) Calls(ctx context.Context, id dedup.ClaimID) (made []store.MadeCall, err error) {
 	err = s.db.Query(ctx, func(on db.Session) error {
 		calls, err := s.callsOf(ctx, on, id)
 		made = calls[id]
@@ -187,7 +187,7 @@ func (s *recordStore) Calls(ctx context.Context, id dedup.ClaimID) (made []store
 	return made, db.Unavailable("list calls", err)
 }
 
-func (s *recordStore) callsOf(ctx context.Context, on db.Session, ids ...dedup.ClaimID) (map[dedup.ClaimID][]store.MadeCall, error) {
+func (s *Store) callsOf(ctx context.Context, on db.Session, ids ...dedup.ClaimID) (map[dedup.ClaimID][]store.MadeCall, error) {
 	made := make(map[dedup.ClaimID][]store.MadeCall)
 	return made, on.Rows(ctx, s.sql.calls, []any{db.UUIDArray(ids)}, collectCalls(made))
 }

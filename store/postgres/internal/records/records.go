@@ -1,4 +1,9 @@
-package postgres
+// Package records keeps the records of leased intents and their provider calls; see [store.Records].
+//
+// Start with Take in records.go, where a lease is taken, extended and released. settle.go has the statements that end an
+// intent, which package postgres runs in the handler's transaction. provider.go has the calls, and operator.go what
+// people see and repair.
+package records
 
 import (
 	"context"
@@ -14,8 +19,19 @@ import (
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
-// recordStatements are those on the leased path.
-type recordStatements struct {
+// Store keeps the records of leased intents. Its exported methods are public: package postgres embeds it.
+type Store struct {
+	db  *db.DB
+	sql statements
+}
+
+// New returns the records of a database.
+func New(on *db.DB) Store {
+	return Store{db: on, sql: newStatements(on.In)}
+}
+
+// statements are those on the leased path.
+type statements struct {
 	take, find, reclaim, renew, extend, release, settle string
 	shorten, namespace                                  string
 	lock, readCall, saveCall, saveOpened                string
@@ -26,8 +42,8 @@ type recordStatements struct {
 	choices map[store.RecordChoice]string
 }
 
-func newRecordStatements(in func(string) string) recordStatements {
-	return recordStatements{
+func newStatements(in func(string) string) statements {
+	return statements{
 		take: in(takeRecord), find: in(findRecord), reclaim: in(reclaimRecord), renew: in(renewRecord),
 		extend: in(extendLease), release: in(releaseLease), settle: in(settleRecord),
 		shorten: in(shortenLease), namespace: in(recordNamespace),
@@ -94,7 +110,7 @@ WHERE claim_id = $1 AND status = 'PROCESSING' AND (ended OR began_at > oncebox.c
 
 // Take records a claim as PROCESSING; see [store.Records]. On pgx it takes one round trip, unless it
 // finds a lease much longer than the one requested.
-func (s *recordStore) Take(ctx context.Context, claim store.RecordClaim) (lease store.RecordLease, held *store.HeldRecord, err error) {
+func (s *Store) Take(ctx context.Context, claim store.RecordClaim) (lease store.RecordLease, held *store.HeldRecord, err error) {
 	consumer, err := s.recordClaimant(ctx, claim)
 	if err != nil {
 		return lease, nil, err
@@ -141,7 +157,7 @@ func leaseCall(claim store.RecordClaim, consumer *db.Registered, into **store.Re
 	}}
 }
 
-func (s *recordStore) recordClaimant(ctx context.Context, claim store.RecordClaim) (*db.Registered, error) {
+func (s *Store) recordClaimant(ctx context.Context, claim store.RecordClaim) (*db.Registered, error) {
 	if err := claim.Validate(); err != nil {
 		return nil, fmt.Errorf("claim: %w", err)
 	}
@@ -173,7 +189,7 @@ SET locked_until = oncebox.clock() + make_interval(secs => $3), holder = $4, fin
 WHERE claim_id = $1 AND lock_version = $2 AND status <> 'PROCESSING' AND failure_class IS DISTINCT FROM 'indeterminate'` + leaseTaken
 
 // Reclaim takes over a lease that has run out; see [store.Records].
-func (s *recordStore) Reclaim(ctx context.Context, claim store.RecordClaim, seen int64) (store.RecordLease, error) {
+func (s *Store) Reclaim(ctx context.Context, claim store.RecordClaim, seen int64) (store.RecordLease, error) {
 	lease, held, err := s.retake(ctx, claim, seen, s.sql.reclaim)
 	if held != nil && held.Record.Status == dedup.Processing && held.Record.LockVersion == seen {
 		return lease, dedup.ErrLeaseLive
@@ -182,14 +198,14 @@ func (s *recordStore) Reclaim(ctx context.Context, claim store.RecordClaim, seen
 }
 
 // Renew opens the next generation; see [store.Records].
-func (s *recordStore) Renew(ctx context.Context, claim store.RecordClaim, seen int64) (store.RecordLease, error) {
+func (s *Store) Renew(ctx context.Context, claim store.RecordClaim, seen int64) (store.RecordLease, error) {
 	lease, _, err := s.retake(ctx, claim, seen, s.sql.renew, claim.Fingerprint.Bytes())
 	return lease, err
 }
 
 // retake runs a statement that takes the record as it was seen. When it did not, held is
 // what is there instead, and the error is ErrLeaseLost.
-func (s *recordStore) retake(ctx context.Context, claim store.RecordClaim, seen int64, sql string, more ...any) (lease store.RecordLease, held *store.HeldRecord, err error) {
+func (s *Store) retake(ctx context.Context, claim store.RecordClaim, seen int64, sql string, more ...any) (lease store.RecordLease, held *store.HeldRecord, err error) {
 	consumer, err := s.recordClaimant(ctx, claim)
 	if err != nil {
 		return lease, nil, err
@@ -215,11 +231,11 @@ WHERE claim_id = $1 AND lock_version = $2 AND status = 'PROCESSING'
 RETURNING lock_version`
 
 // Extend makes the lease expire after length from now; see [store.Records].
-func (s *recordStore) Extend(ctx context.Context, lease store.RecordLease, length time.Duration) error {
+func (s *Store) Extend(ctx context.Context, lease store.RecordLease, length time.Duration) error {
 	if length <= 0 {
 		return fmt.Errorf("extend lease: length: %v is not positive", length)
 	}
-	return ownerWrite(ctx, s, "extend lease", s.sql.extend, db.UUIDOf(lease.ClaimID), lease.LockVersion, db.Seconds(length))
+	return OwnerWrite(ctx, s, "extend lease", s.sql.extend, db.UUIDOf(lease.ClaimID), lease.LockVersion, db.Seconds(length))
 }
 
 // releaseLease also increments the version, so that a late heartbeat can't revive the lease.
@@ -231,13 +247,13 @@ WHERE claim_id = $1 AND lock_version = $2 AND status = 'PROCESSING'
 RETURNING lock_version`
 
 // ReleaseRecord releases the lease; see [store.Records].
-func (s *recordStore) ReleaseRecord(ctx context.Context, lease store.RecordLease, ended store.Release) error {
-	return ownerWrite(ctx, s, "release lease", s.sql.release,
+func (s *Store) ReleaseRecord(ctx context.Context, lease store.RecordLease, ended store.Release) error {
+	return OwnerWrite(ctx, s, "release lease", s.sql.release,
 		db.UUIDOf(lease.ClaimID), lease.LockVersion, ended.Repeatable, ended.Counted, reasonText(ended.Reason))
 }
 
-// ownerWrite runs a statement that returns a row if the writer still owns the record.
-func ownerWrite(ctx context.Context, s *recordStore, doing, sql string, args ...any) error {
+// OwnerWrite runs a statement that returns a row if the writer still owns the record.
+func OwnerWrite(ctx context.Context, s *Store, doing, sql string, args ...any) error {
 	owned := false
 	err := s.db.Pipeline(ctx, db.Call{SQL: sql, Args: args, Each: db.NoteRow(&owned)})
 	if err != nil {
@@ -252,7 +268,7 @@ func ownerWrite(ctx context.Context, s *recordStore, doing, sql string, args ...
 func reasonText(reason string) string { return db.EncodeText(db.Cut(reason, store.MaxReasonBytes)) }
 
 // Find returns a record; see [store.Records].
-func (s *recordStore) Find(ctx context.Context, id dedup.ClaimID, scope string) (held *store.HeldRecord, err error) {
+func (s *Store) Find(ctx context.Context, id dedup.ClaimID, scope string) (held *store.HeldRecord, err error) {
 	if id.IsZero() {
 		return nil, errors.New("find record: ID: missing")
 	}
