@@ -4,6 +4,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/relay"
+	"github.com/oncebox/oncebox/store/postgres/internal/sagas"
 	"github.com/oncebox/oncebox/store/postgres/internal/sweep"
 )
 
@@ -19,11 +20,11 @@ const (
 )
 
 // TakeSagas is the statement for those that are not suspect.
-var TakeSagas = takeUnsuspected()
+var TakeSagas = sagas.TakeUnsuspected()
 
 // LookAtAllTimers makes each look for due instances see all of them: a clock that is moved by hours
 // leaves timers behind that a transaction of seconds does not.
-func (l *ledger) LookAtAllTimers() { l.sagaPart = newSagaStore(l.db, 0) }
+func (l *ledger) LookAtAllTimers() { l.sagaPart = sagas.New(l.db, 0) }
 
 func textsOfSweep(schema string, part store.SweepPart) (begin, deletes string) {
 	return sweep.Texts(&newSQLStore(nil, Config{Schema: schema}).sweepPart, part)

@@ -8,6 +8,7 @@ import (
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/records"
 	"github.com/oncebox/oncebox/store/postgres/internal/relay"
+	"github.com/oncebox/oncebox/store/postgres/internal/sagas"
 	"github.com/oncebox/oncebox/store/postgres/internal/sqltext"
 	"github.com/oncebox/oncebox/store/postgres/internal/sweep"
 )
@@ -19,7 +20,7 @@ import (
 type (
 	relayPart  = relay.Store
 	recordPart = records.Store
-	sagaPart   = sagaStore
+	sagaPart   = sagas.Store
 	sweepPart  = sweep.Store
 	adminPart  = adminStore
 )
@@ -58,7 +59,7 @@ func (l *ledger) open(config Config, from db.Source, carried func(context.Contex
 
 	l.relayPart = relay.New(l.db)
 	l.recordPart = records.New(l.db)
-	l.sagaPart = newSagaStore(l.db, wholeEvery)
+	l.sagaPart = sagas.New(l.db, sagas.ScanEvery)
 	l.sweepPart = sweep.New(l.db)
 	l.adminPart = newAdminStore(l.db, &l.recordPart, redriveOutbox{append: l.appendOn, wake: l.Wake})
 }

@@ -6,13 +6,6 @@ import (
 	"unicode/utf8"
 )
 
-// sagaNamespace is the namespace of the row called saga. It is cheaper than db.OwnNamespace.
-//
-// Invariant: the inner column is unqualified. If the table lacks it, it resolves to that of unmigrated.
-const sagaNamespace = `
-       (SELECT (SELECT namespace FROM oncebox.consumer WHERE consumer.id = saga.consumer)
-        FROM (SELECT ''::text) AS unmigrated (namespace))`
-
 // namespace returns that of the unit's consumer. A unit without a claim has none: its opener puts the namespace into
 // the id from which its messages get theirs.
 func (a *aside) namespace() string {

@@ -6,6 +6,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/sagas"
 )
 
 // sagaWork is a transaction in which an instance is changed.
@@ -87,7 +88,7 @@ func (l *ledger) OpenSaga(ctx context.Context, opening store.SagaOpening) (*stor
 	if under != nil {
 		run = under.run
 	}
-	found, err := openInstance(ctx, &l.sagaPart, run, opening)
+	found, err := sagas.Open(ctx, &l.sagaPart, run, opening)
 	switch {
 	case err != nil || found != nil:
 	case under != nil:
@@ -104,5 +105,5 @@ func (l *ledger) SagaRules(ctx context.Context, name string, definition int) ([]
 	if under := l.carried(ctx); under != nil {
 		run = under.run
 	}
-	return readRules(ctx, &l.sagaPart, run, name, definition)
+	return sagas.Rules(ctx, &l.sagaPart, run, name, definition)
 }

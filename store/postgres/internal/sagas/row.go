@@ -1,4 +1,4 @@
-package postgres
+package sagas
 
 import (
 	"encoding/json"
@@ -85,3 +85,10 @@ func decodeDone(encoded string) (done []store.DoneStep, err error) {
 	}
 	return done, nil
 }
+
+// sagaNamespace is the namespace of the row called saga. It is cheaper than db.OwnNamespace.
+//
+// Invariant: the inner column is unqualified. If the table lacks it, it resolves to that of unmigrated.
+const sagaNamespace = `
+       (SELECT (SELECT namespace FROM oncebox.consumer WHERE consumer.id = saga.consumer)
+        FROM (SELECT ''::text) AS unmigrated (namespace))`

@@ -1,10 +1,11 @@
-package postgres
+package sagas
 
 import (
 	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/oncebox/oncebox/store"
@@ -47,11 +48,11 @@ const (
 	unsuspected = `NOT (` + suspected + `)`
 )
 
-// takeUnsuspected is the statement that takes the instances which are not suspect, without the schema.
-func takeUnsuspected() string { return strings.ReplaceAll(takeSagas, "$suspect", unsuspected) }
+// TakeUnsuspected is the statement that takes the instances which are not suspect, without the schema.
+func TakeUnsuspected() string { return strings.ReplaceAll(takeSagas, "$suspect", unsuspected) }
 
 // TakeSagas leases and returns due instances, in one round trip on pgx; see [store.Sagas].
-func (s *sagaStore) TakeSagas(ctx context.Context, wanted store.SagaWanted) ([]store.TakenSaga, error) {
+func (s *Store) TakeSagas(ctx context.Context, wanted store.SagaWanted) ([]store.TakenSaga, error) {
 	if err := wanted.Validate(); err != nil {
 		return nil, fmt.Errorf("take sagas: %w", err)
 	}
@@ -92,10 +93,62 @@ SET due_at = oncebox.clock() + make_interval(secs => $4), takes = greatest(takes
 WHERE saga_id = $1 AND generation = $2 AND takes = $3`
 
 // PostponeSaga makes an instance due after the given delay; see [store.Sagas].
-func (s *sagaStore) PostponeSaga(ctx context.Context, taken store.TakenSaga, after time.Duration) error {
+func (s *Store) PostponeSaga(ctx context.Context, taken store.TakenSaga, after time.Duration) error {
 	if after < 0 {
 		return fmt.Errorf("postpone saga: after: %v is negative", after)
 	}
 	err := s.db.Pipeline(ctx, db.Call{SQL: s.sql.postpone, Args: []any{db.UUIDOf(taken.ID), taken.TimerVersion, taken.Takes, db.Seconds(after)}})
 	return db.Unavailable("postpone saga", err)
+}
+
+// floors remembers up to when each saga's timers were taken. Deleted timers stay in the index while an
+// older transaction is open, and there may be millions, so polls must skip them.
+//
+// Invariant: a floor is only an optimization. All timers are scanned periodically, since a long
+// transaction may have set one below it.
+type floors struct {
+	every time.Duration // interval between full scans
+	mu    sync.Mutex
+	known map[wantedSagas]floor
+}
+
+// wantedSagas are those that one kind of runner takes: others may leave later definitions behind.
+type wantedSagas struct {
+	name       string
+	definition int
+}
+
+type floor struct {
+	at    time.Time // of the database
+	whole time.Time // of the process: time of the last full scan
+}
+
+const (
+	// floorSlack is longer than most transactions that set a timer.
+	floorSlack = 5 * time.Second
+	// ScanEvery is the maximum delay of a timer set by a longer transaction.
+	ScanEvery = 10 * time.Second
+)
+
+// look returns from where to look for due timers; nil for all of them.
+func (f *floors) look(saga wantedSagas) *time.Time {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	known := f.known[saga]
+	if time.Since(known.whole) >= f.every || known.at.IsZero() {
+		known.whole = time.Now()
+		f.known[saga] = known
+		return nil
+	}
+	from := known.at.Add(-floorSlack)
+	return &from
+}
+
+// taken notes the oldest of the timers that were taken.
+func (f *floors) taken(saga wantedSagas, oldest time.Time) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	known := f.known[saga]
+	known.at = oldest
+	f.known[saga] = known
 }

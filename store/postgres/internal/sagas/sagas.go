@@ -1,28 +1,48 @@
-package postgres
+// Package sagas keeps the instances of sagas, with their timers and logs; see [store.Sagas].
+//
+// Start with change.go, where an instance is opened, locked and saved; package postgres runs those statements in the
+// handler's transaction. take.go leases the instances that are due, and sagas.go finds and lists them.
+package sagas
 
 import (
 	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
-// sagaStatements are about instances of sagas.
-type sagaStatements struct {
+// Store keeps the instances of sagas. Its exported methods are public: package postgres embeds it.
+type Store struct {
+	db     *db.DB
+	sql    statements
+	floors *floors
+}
+
+// New returns the sagas of a database. All timers are scanned once in scanEvery; see floors.
+func New(on *db.DB, scanEvery time.Duration) Store {
+	return Store{db: on, sql: newStatements(on.In), floors: &floors{every: scanEvery, known: make(map[wantedSagas]floor)}}
+}
+
+// runner runs calls in one transaction: a handler's, or one of their own.
+type runner func(ctx context.Context, calls ...db.Call) error
+
+// statements are about instances of sagas.
+type statements struct {
 	open, find, parked, live, log string
 	take, takeSuspect, postpone   string
 	lock, rules, saveRules        string
 	save                          map[timerWrite]string
 }
 
-func newSagaStatements(in func(string) string) sagaStatements {
-	ready := sagaStatements{
+func newStatements(in func(string) string) statements {
+	ready := statements{
 		open: in(openSaga), find: in(findSaga), parked: in(parkedSagas), live: in(liveSagas), log: in(sagaLog),
-		take: in(takeUnsuspected()), takeSuspect: in(strings.ReplaceAll(takeSagas, "$suspect", suspected)),
+		take: in(TakeUnsuspected()), takeSuspect: in(strings.ReplaceAll(takeSagas, "$suspect", suspected)),
 		postpone: in(postponeSaga), lock: in(lockSaga), rules: in(sagaRules), saveRules: in(saveSagaRules), save: make(map[timerWrite]string),
 	}
 	for _, timer := range []timerWrite{keepTimer, setTimer, moveTimer, removeTimer} {
@@ -37,7 +57,7 @@ FROM oncebox.saga
 WHERE saga.id = $1`
 
 // FindSaga returns an instance; see [store.Sagas].
-func (s *sagaStore) FindSaga(ctx context.Context, id dedup.ClaimID) (store.Saga, error) {
+func (s *Store) FindSaga(ctx context.Context, id dedup.ClaimID) (store.Saga, error) {
 	var found store.Saga
 	err := s.db.Pipeline(ctx, s.findSagaCall(id, &found))
 	if err == nil && found.Version == 0 {
@@ -47,7 +67,7 @@ func (s *sagaStore) FindSaga(ctx context.Context, id dedup.ClaimID) (store.Saga,
 }
 
 // findSagaCall leaves into as it is when there is none.
-func (s *sagaStore) findSagaCall(id dedup.ClaimID, into *store.Saga) db.Call {
+func (s *Store) findSagaCall(id dedup.ClaimID, into *store.Saga) db.Call {
 	return db.Call{SQL: s.sql.find, Args: []any{db.UUIDOf(id)}, Each: scanSaga(into)}
 }
 
@@ -70,7 +90,7 @@ LIMIT $2
 OFFSET $3`
 
 // ListSagas returns instances, in the order of their set; see [store.Sagas].
-func (s *sagaStore) ListSagas(ctx context.Context, name string, which store.SagaSet, skip, limit int) ([]store.Saga, error) {
+func (s *Store) ListSagas(ctx context.Context, name string, which store.SagaSet, skip, limit int) ([]store.Saga, error) {
 	sql := map[store.SagaSet]string{store.SagasParked: s.sql.parked, store.SagasLive: s.sql.live}[which]
 	switch {
 	case sql == "":
@@ -100,7 +120,7 @@ ORDER BY version DESC
 LIMIT $2`
 
 // SagaLog returns the history of an instance; see [store.Sagas].
-func (s *sagaStore) SagaLog(ctx context.Context, id dedup.ClaimID, limit int) ([]store.SagaEntry, error) {
+func (s *Store) SagaLog(ctx context.Context, id dedup.ClaimID, limit int) ([]store.SagaEntry, error) {
 	if limit < 1 || limit > db.MaxListed {
 		return nil, fmt.Errorf("list log of saga: limit: %d is not from 1 to %d", limit, db.MaxListed)
 	}
@@ -119,4 +139,37 @@ func (s *sagaStore) SagaLog(ctx context.Context, id dedup.ClaimID, limit int) ([
 	})
 	slices.Reverse(entries)
 	return entries, db.Unavailable("list log of saga", err)
+}
+
+const saveSagaRules = `
+INSERT INTO oncebox.saga_definition AS kept (consumer, definition, rules)
+VALUES ($1, $2, $3::jsonb)
+ON CONFLICT ON CONSTRAINT saga_definition_once
+DO UPDATE SET rules = excluded.rules
+WHERE kept.rules <> excluded.rules`
+
+// SaveSagaRules keeps the rules of a definition; see [store.Sagas].
+func (s *Store) SaveSagaRules(ctx context.Context, saga store.Consumer, definition int, rules []byte) error {
+	registered, err := s.db.Register(ctx, saga)
+	if err != nil {
+		return fmt.Errorf("save rules of saga: %w", err)
+	}
+	err = s.db.Pipeline(ctx, db.Call{SQL: s.sql.saveRules, Args: []any{registered.ID, definition, string(rules)}})
+	return db.Unavailable("save rules of saga", err)
+}
+
+const sagaRules = `
+SELECT rules::text
+FROM oncebox.saga_definition
+WHERE consumer = (SELECT id FROM oncebox.consumer WHERE name = $1 AND NOT shadow)
+  AND definition = $2`
+
+// Rules returns the rules of a definition; see [store.Sagas].
+func Rules(ctx context.Context, s *Store, run runner, name string, definition int) ([]byte, error) {
+	var rules []byte
+	err := run(ctx, db.Call{SQL: s.sql.rules, Args: []any{name, definition}, Each: func(scan func(...any) error) error { return scan(&rules) }})
+	if err == nil && rules == nil {
+		return nil, fmt.Errorf("find rules of saga: %w", store.ErrNoSagaRules)
+	}
+	return rules, db.Unavailable("find rules of saga", err)
 }
