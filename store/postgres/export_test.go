@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/admin"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/relay"
 	"github.com/oncebox/oncebox/store/postgres/internal/sagas"
@@ -13,10 +14,10 @@ const (
 	PageSettings = db.PageSettings
 	ReadPage     = relay.ReadPage
 
-	RepairPatience = repairPatience
+	RepairPatience = admin.RepairPatience
 
-	WatchSettings  = watchSettings
-	ConsumerStates = consumerStates
+	WatchSettings  = admin.WatchSettings
+	ConsumerStates = admin.ConsumerStates
 )
 
 // TakeSagas is the statement for those that are not suspect.

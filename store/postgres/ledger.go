@@ -5,6 +5,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/namespace"
+	"github.com/oncebox/oncebox/store/postgres/internal/admin"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/records"
 	"github.com/oncebox/oncebox/store/postgres/internal/relay"
@@ -22,7 +23,7 @@ type (
 	recordPart = records.Store
 	sagaPart   = sagas.Store
 	sweepPart  = sweep.Store
-	adminPart  = adminStore
+	adminPart  = admin.Store
 )
 
 // ledger is what [Store] and [SQLStore] share: everything but the unit of work.
@@ -61,5 +62,5 @@ func (l *ledger) open(config Config, from db.Source, carried func(context.Contex
 	l.recordPart = records.New(l.db)
 	l.sagaPart = sagas.New(l.db, sagas.ScanEvery)
 	l.sweepPart = sweep.New(l.db)
-	l.adminPart = newAdminStore(l.db, &l.recordPart, redriveOutbox{append: l.appendOn, wake: l.Wake})
+	l.adminPart = admin.New(l.db, &l.recordPart, admin.Outbox{Append: l.appendOn, Wake: l.Wake})
 }

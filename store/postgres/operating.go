@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/admin"
 	"github.com/oncebox/oncebox/store/postgres/internal/relay"
 )
 
@@ -41,5 +42,5 @@ func Grants(schema, role string, uses ...store.Use) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("print grants: %w", err)
 	}
-	return grantStatements(config.Schema, role, uses...)
+	return admin.Grants(config.Schema, role, uses...)
 }

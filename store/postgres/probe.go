@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/admin"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
@@ -32,7 +33,7 @@ func (s *Store) probe(ctx context.Context) error {
 		if _, err := s.from.DefaultsOf(ctx, conn); err != nil { // detects an old primary
 			return err
 		}
-		return probeOn(ctx, &s.adminPart, db.PgxSession{On: on})
+		return admin.Probe(ctx, &s.adminPart, db.PgxSession{On: on})
 	}
 	waiting, cancel := context.WithTimeout(ctx, probeWait)
 	pooled, err := s.pool.Acquire(waiting)

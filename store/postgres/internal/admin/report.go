@@ -1,4 +1,4 @@
-package postgres
+package admin
 
 import (
 	"context"
@@ -39,7 +39,7 @@ DO UPDATE SET at = excluded.at, progress = excluded.progress, stamp = excluded.s
               slowest = excluded.slowest, settings = excluded.settings, link = excluded.link`
 
 // ReportConsumer stores a process's report on a consumer; see [store.Watched].
-func (s *adminStore) ReportConsumer(ctx context.Context, report store.Report) error {
+func (s *Store) ReportConsumer(ctx context.Context, report store.Report) error {
 	if report.Process == ([16]byte{}) {
 		return errors.New("report consumer: Process: missing")
 	}
@@ -86,7 +86,7 @@ ORDER BY report.at DESC, report.process
 LIMIT $1`
 
 // Reports returns the latest reports; see [store.Watched].
-func (s *adminStore) Reports(ctx context.Context, limit int) ([]store.Reported, error) {
+func (s *Store) Reports(ctx context.Context, limit int) ([]store.Reported, error) {
 	if limit < 1 || limit > db.MaxListed {
 		return nil, fmt.Errorf("list reports: limit: %d is not from 1 to %d", limit, db.MaxListed)
 	}
@@ -116,7 +116,7 @@ func scanReported(scan func(...any) error) (one store.Reported, err error) {
 	return one, errors.Join(json.Unmarshal([]byte(settings), &one.Settings), json.Unmarshal([]byte(link), &one.Link))
 }
 
-// probeOn reads a little of the store's tables, to find out whether a session can.
-func probeOn(ctx context.Context, s *adminStore, on db.Session) error {
+// Probe reads a little of the store's tables, to find out whether a session can.
+func Probe(ctx context.Context, s *Store, on db.Session) error {
 	return on.Rows(ctx, s.sql.watch.reports, []any{1}, db.SkipRow)
 }

@@ -1,11 +1,48 @@
-package postgres
+// Package admin is what operators see and repair. No message passes through it.
+//
+// Start with deadletter.go, where letters are listed, dropped and redriven; forecast.go says beforehand what a redrive
+// would do. claims.go finds and forgets claims, and trail.go lists who has changed what. overview.go and report.go are
+// for monitoring, and rights.go says which privileges each role needs.
+package admin
 
 import (
+	"context"
 	"strconv"
 	"strings"
 
+	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/records"
 )
+
+// Store is what operators see and repair. Its exported methods are public: package postgres embeds it.
+type Store struct {
+	db      *db.DB
+	sql     statements
+	records *records.Store
+	outbox  Outbox
+}
+
+// statements have the schema put in. Each text is a constant above the method that runs it.
+type statements struct {
+	watch       watchStatements
+	repair      repairStatements
+	listLetters string
+}
+
+// Outbox is how a redrive sends a message.
+type Outbox struct {
+	// Append stores a message in the transaction of on.
+	Append func(ctx context.Context, on db.Session, message store.Message) error
+	// Wake is called after its COMMIT.
+	Wake func()
+}
+
+// New returns the administration of a database.
+func New(on *db.DB, leased *records.Store, outbox Outbox) Store {
+	ready := statements{watch: newWatchStatements(on.In), repair: newRepairStatements(on.In), listLetters: on.In(listLetters)}
+	return Store{db: on, sql: ready, records: leased, outbox: outbox}
+}
 
 // repairStatements are those with which operators manage dead letters and claims.
 type repairStatements struct {
@@ -20,7 +57,7 @@ type repairStatements struct {
 
 func newRepairStatements(in func(string) string) repairStatements {
 	ready := repairStatements{
-		distrust: in(distrustClaims), patience: repairPatience, standing: in(letterStands), noteForget: in(noteForget),
+		distrust: in(distrustClaims), patience: RepairPatience, standing: in(letterStands), noteForget: in(noteForget),
 		letters: in(findLetters), letter: in(findLetter), letterOf: in(claimOfLetter), drop: in(dropLetter), log: in(listRepairs),
 		forecast: in(forecastLetters), claims: in(findClaims), trail: in(listTrail()), ofConsumer: in(ofConsumer), reveal: in(noteReveal),
 	}

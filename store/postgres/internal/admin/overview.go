@@ -1,4 +1,4 @@
-package postgres
+package admin
 
 import (
 	"context"
@@ -14,7 +14,7 @@ type watchStatements struct{ report, reports, server, tables, sweeps, consumers 
 func newWatchStatements(in func(string) string) watchStatements {
 	return watchStatements{
 		report: in(saveReport), reports: in(listReports),
-		server: in(serverState), tables: in(tableStates), sweeps: in(sweepStates), consumers: in(consumerStates),
+		server: in(serverState), tables: in(tableStates), sweeps: in(sweepStates), consumers: in(ConsumerStates),
 	}
 }
 
@@ -56,12 +56,12 @@ ORDER BY named.name COLLATE "C"`
 
 const sweepStates = `SELECT part, done_at, removed FROM oncebox.sweep`
 
-// consumerStates reads at most $1 entries of each index. Like the sweeper, it uses the process of a
+// ConsumerStates reads at most $1 entries of each index. Like the sweeper, it uses the process of a
 // consumer that is furthest behind.
 //
-// Invariant: watchSettings prevents table scans. The planner does not know that a consumer may have no
+// Invariant: WatchSettings prevents table scans. The planner does not know that a consumer may have no
 // rows, so it would expect a scan to find $1 of them quickly.
-const consumerStates = `
+const ConsumerStates = `
 SELECT consumer.name, consumer.shadow, extract(epoch FROM consumer.retention)::float8,
        nullif(consumer.since, '-infinity'), nullif(greatest(consumer.forgotten, consumer.distrusted), '-infinity'),
        seen.at, coalesce(greatest(extract(epoch FROM seen.behind), 0), 0)::float8, seen.progress,
@@ -117,12 +117,13 @@ CROSS JOIN LATERAL (
 ) AS due
 ORDER BY consumer.name COLLATE "C", consumer.shadow`
 
-const watchSettings = `
+// WatchSettings keeps the planner from scanning tables, until the transaction ends.
+const WatchSettings = `
 SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true)`
 
 // Overview returns the state of the whole store, in one round trip on pgx; see [store.Watched].
 // OldestTransaction covers only the store's own role, unless that role is a member of pg_read_all_stats.
-func (s *adminStore) Overview(ctx context.Context) (view store.Overview, err error) {
+func (s *Store) Overview(ctx context.Context) (view store.Overview, err error) {
 	sweeps := make(map[store.SweepPart]store.SweepState)
 	err = s.db.Pipeline(ctx,
 		db.Call{SQL: s.sql.watch.server, Args: nil, Each: func(scan func(...any) error) error {
@@ -145,7 +146,7 @@ func (s *adminStore) Overview(ctx context.Context) (view store.Overview, err err
 			sweeps[one.Part] = one
 			return err
 		}},
-		db.Call{SQL: watchSettings, Each: db.SkipRow},
+		db.Call{SQL: WatchSettings, Each: db.SkipRow},
 		db.Call{SQL: s.sql.watch.consumers, Args: []any{store.MaxCount}, Each: func(scan func(...any) error) error {
 			one, err := scanConsumerState(scan)
 			view.Consumers = append(view.Consumers, one)

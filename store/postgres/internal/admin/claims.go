@@ -1,4 +1,4 @@
-package postgres
+package admin
 
 import (
 	"context"
@@ -14,9 +14,9 @@ import (
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
-// repairPatience limits how long an operator waits for a running handler, and how long deliveries find
+// RepairPatience limits how long an operator waits for a running handler, and how long deliveries find
 // the intent in flight if the operator's program freezes.
-const repairPatience = `
+const RepairPatience = `
 SELECT set_config('lock_timeout', '1s', true), set_config('idle_in_transaction_session_timeout', '10s', true)`
 
 // findClaim looks beside the ring, and where a claim with a stable time would be in it.
@@ -31,7 +31,7 @@ FROM (
 JOIN oncebox.consumer ON consumer.id = claim.consumer`
 
 // FindClaim returns a claim of the transactional path; see [store.Repairs].
-func (s *adminStore) FindClaim(ctx context.Context, id dedup.ClaimID) (found store.FoundClaim, err error) {
+func (s *Store) FindClaim(ctx context.Context, id dedup.ClaimID) (found store.FoundClaim, err error) {
 	err = s.db.Query(ctx, func(on db.Session) error {
 		claim, err := s.findClaim(ctx, on, id)
 		if err == nil && claim == nil {
@@ -46,7 +46,7 @@ func (s *adminStore) FindClaim(ctx context.Context, id dedup.ClaimID) (found sto
 }
 
 // findClaim returns nil when there is none.
-func (s *adminStore) findClaim(ctx context.Context, on db.Session, id dedup.ClaimID) (*store.FoundClaim, error) {
+func (s *Store) findClaim(ctx context.Context, on db.Session, id dedup.ClaimID) (*store.FoundClaim, error) {
 	found := store.FoundClaim{ClaimID: id}
 	err := on.Row(ctx, s.sql.repair.day[dayOf(id)].find, []any{db.UUIDOf(id)}, &found.Consumer, &found.At, &found.Failed, &found.Timed, &found.Undone)
 	if errors.Is(err, db.ErrNoRows) {
@@ -83,7 +83,7 @@ INSERT INTO oncebox.claim_audit (at, claim_id, consumer, verb, who, why)
 VALUES (oncebox.clock(), $1, $2, $3, $4, $5)`
 
 // ForgetClaim removes a claim; see [store.Repairs].
-func (s *adminStore) ForgetClaim(ctx context.Context, order store.ClaimOrder) error {
+func (s *Store) ForgetClaim(ctx context.Context, order store.ClaimOrder) error {
 	if err := (store.Order{Who: order.Who, Why: order.Why}).Validate(); err != nil {
 		return fmt.Errorf("forget claim: %w", err)
 	}
@@ -123,7 +123,7 @@ const lockClaim = `SELECT pg_advisory_xact_lock($1)`
 // holdClaim locks an intent until the transaction ends. Deliveries find it in flight, and don't wait.
 //
 // Invariant: this lock is taken before all others, as it is when claiming.
-func (s *adminStore) holdClaim(ctx context.Context, on db.Session, id dedup.ClaimID) error {
+func (s *Store) holdClaim(ctx context.Context, on db.Session, id dedup.ClaimID) error {
 	_, err := on.Exec(ctx, s.sql.repair.patience, nil)
 	if err == nil && !id.IsZero() {
 		_, err = on.Exec(ctx, lockClaim, []any{id.LockKey(s.db.Schema)})
@@ -139,7 +139,7 @@ ORDER BY audit.id DESC
 LIMIT $1`
 
 // Repaired returns operators' latest changes to claims and dead letters; see [store.Repairs].
-func (s *adminStore) Repaired(ctx context.Context, limit int) ([]store.RepairEntry, error) {
+func (s *Store) Repaired(ctx context.Context, limit int) ([]store.RepairEntry, error) {
 	if limit < 1 || limit > db.MaxListed {
 		return nil, fmt.Errorf("list repairs: limit: %d is not from 1 to %d", limit, db.MaxListed)
 	}
@@ -155,4 +155,33 @@ func (s *adminStore) Repaired(ctx context.Context, limit int) ([]store.RepairEnt
 		})
 	})
 	return entries, db.Unavailable("list repairs", err)
+}
+
+// distrustClaims leaves forgotten alone: a sweeper deletes what is older than that.
+const distrustClaims = `
+WITH distrusted AS (
+  UPDATE oncebox.consumer
+  SET distrusted = greatest(distrusted, least(coalesce($2::timestamptz, oncebox.clock()), oncebox.clock()))
+  WHERE name = $1 AND NOT shadow
+  RETURNING id
+)
+INSERT INTO oncebox.claim_audit (at, consumer, verb, who, why)
+SELECT oncebox.clock(), id, 'distrust', $3, $4
+FROM distrusted
+RETURNING id`
+
+// Distrust records that a consumer's claims may be missing; see [store.Repairs].
+func (s *Store) Distrust(ctx context.Context, order store.DistrustOrder) error {
+	if err := (store.Order{Who: order.Who, Why: order.Why}).Validate(); err != nil {
+		return fmt.Errorf("distrust claims: %w", err)
+	}
+	until := pgtype.Timestamptz{Time: order.Until, Valid: !order.Until.IsZero()}
+	err := s.db.Transaction(ctx, func(on db.Session) error {
+		var entry int64
+		return on.Row(ctx, s.sql.repair.distrust, []any{order.Consumer, until, order.Who, order.Why}, &entry)
+	})
+	if errors.Is(err, db.ErrNoRows) {
+		return fmt.Errorf("distrust claims: %w", store.ErrNoConsumer)
+	}
+	return db.Unavailable("distrust claims", err)
 }

@@ -1,4 +1,4 @@
-package postgres
+package admin
 
 import (
 	"cmp"
@@ -14,6 +14,61 @@ import (
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/records"
 )
+
+// maxLetters bounds what one call reads: letters hold whole messages.
+const maxLetters = 1000
+
+// wholeLetter is what scanLetter scans; briefLetter leaves out what may be large.
+const (
+	wholeLetter = letterHead + `letter.metadata::text, letter.payload` + letterTail
+	briefLetter = letterHead + `'{}', ''::bytea` + letterTail
+
+	letterHead = `
+SELECT letter.id, letter.claim_id, letter.class, letter.reason, letter.attempts, letter.topic, letter.message_id,
+       `
+	letterTail = `, letter.seen, letter.first_at, letter.last_at, consumer.name, consumer.shadow`
+)
+
+const listLetters = wholeLetter + `
+FROM oncebox.dead_letter AS letter
+JOIN oncebox.consumer ON consumer.id = letter.consumer
+WHERE consumer.name = $1
+ORDER BY letter.last_at DESC, letter.id
+LIMIT $2`
+
+// Letters returns dead letters, newest first; see [store.DeadLetters].
+func (s *Store) Letters(ctx context.Context, consumer string, limit int) ([]store.StoredLetter, error) {
+	if limit < 1 || limit > maxLetters {
+		return nil, fmt.Errorf("list dead letters: limit: %d is not from 1 to %d", limit, maxLetters)
+	}
+	var letters []store.StoredLetter
+	err := s.db.Query(ctx, func(on db.Session) error {
+		return on.Rows(ctx, s.sql.listLetters, []any{consumer, limit}, func(scan func(...any) error) error {
+			letter, err := scanLetter(scan)
+			letters = append(letters, letter)
+			return err
+		})
+	})
+	return letters, db.Unavailable("list dead letters", err)
+}
+
+func scanLetter(scan func(...any) error) (letter store.StoredLetter, err error) {
+	var id, claimID pgtype.UUID
+	var class, metadata string
+	err = scan(&id, &claimID, &class, &letter.Reason, &letter.Attempts, &letter.Topic, &letter.MessageID,
+		&metadata, &letter.Payload, &letter.Seen, &letter.FirstAt, &letter.LastAt,
+		&letter.Consumer.Name, &letter.Consumer.Shadow)
+	if err != nil {
+		return letter, err
+	}
+	letter.ID, letter.ClaimID, letter.Class = id.Bytes, claimID.Bytes, dedup.Class(class)
+	var texts [3]error
+	letter.Reason, texts[0] = db.DecodeText(letter.Reason)
+	letter.Topic, texts[1] = db.DecodeText(letter.Topic)
+	letter.MessageID, texts[2] = db.DecodeText(letter.MessageID)
+	letter.Metadata, err = db.DecodeMetadata([]byte(metadata))
+	return letter, errors.Join(append(texts[:], err)...)
+}
 
 // findLetters takes a page of each consumer from an index, and reads the newest of these.
 const findLetters = briefLetter + `
@@ -32,7 +87,7 @@ JOIN oncebox.consumer ON consumer.id = letter.consumer
 ORDER BY letter.last_at DESC, letter.id`
 
 // ListLetters returns dead letters without their metadata and payload; see [store.Repairs].
-func (s *adminStore) ListLetters(ctx context.Context, which store.LetterQuery, limit int) ([]store.StoredLetter, error) {
+func (s *Store) ListLetters(ctx context.Context, which store.LetterQuery, limit int) ([]store.StoredLetter, error) {
 	if limit < 1 || limit > maxLetters {
 		return nil, fmt.Errorf("list dead letters: limit: %d is not from 1 to %d", limit, maxLetters)
 	}
@@ -42,7 +97,7 @@ func (s *adminStore) ListLetters(ctx context.Context, which store.LetterQuery, l
 	only.and(!which.ClaimID.IsZero(), `claim_id = ?`, db.UUIDOf(which.ClaimID))
 	only.and(!which.Before.IsZero(), `last_at <= ? AND (last_at < ? OR id > ?)`, which.Before, which.Before, db.UUIDOf(which.BeforeID))
 	var letters []store.StoredLetter
-	err := s.db.Pipeline(ctx, db.Call{SQL: watchSettings, Each: db.SkipRow}, db.Call{SQL: only.into(s.sql.repair.letters), Args: only.args, Each: func(scan func(...any) error) error {
+	err := s.db.Pipeline(ctx, db.Call{SQL: WatchSettings, Each: db.SkipRow}, db.Call{SQL: only.into(s.sql.repair.letters), Args: only.args, Each: func(scan func(...any) error) error {
 		letter, err := scanLetter(scan)
 		letter.Metadata, letter.Payload = nil, nil
 		letters = append(letters, letter)
@@ -78,7 +133,7 @@ const lockingLetter = `
 FOR UPDATE OF letter`
 
 // FindLetter returns a dead letter; see [store.Repairs].
-func (s *adminStore) FindLetter(ctx context.Context, id [16]byte) (store.StoredLetter, error) {
+func (s *Store) FindLetter(ctx context.Context, id [16]byte) (store.StoredLetter, error) {
 	var letter agedLetter
 	err := s.db.Query(ctx, func(on db.Session) (err error) {
 		letter, err = s.findLetter(ctx, on, s.sql.repair.letter, id)
@@ -87,7 +142,7 @@ func (s *adminStore) FindLetter(ctx context.Context, id [16]byte) (store.StoredL
 	return letter.StoredLetter, db.RepairError("find dead letter", err)
 }
 
-func (s *adminStore) findLetter(ctx context.Context, on db.Session, sql string, id [16]byte) (letter agedLetter, err error) {
+func (s *Store) findLetter(ctx context.Context, on db.Session, sql string, id [16]byte) (letter agedLetter, err error) {
 	err = store.ErrNoLetter
 	readErr := on.Rows(ctx, sql, []any{db.UUIDOf(id)}, func(scan func(...any) error) error {
 		letter, err = scanAged(scan)
@@ -106,7 +161,7 @@ SELECT oncebox.clock(), claim_id, id, consumer, $2, $3, $4
 FROM dropped`
 
 // DropLetter removes a letter; see [store.Repairs].
-func (s *adminStore) DropLetter(ctx context.Context, order store.LetterOrder) error {
+func (s *Store) DropLetter(ctx context.Context, order store.LetterOrder) error {
 	if err := (store.Order{Who: order.Who, Why: order.Why}).Validate(); err != nil {
 		return fmt.Errorf("drop dead letter: %w", err)
 	}
@@ -125,7 +180,7 @@ func (s *adminStore) DropLetter(ctx context.Context, order store.LetterOrder) er
 	}))
 }
 
-func (s *adminStore) dropLetter(ctx context.Context, on db.Session, order store.LetterOrder, verb string) error {
+func (s *Store) dropLetter(ctx context.Context, on db.Session, order store.LetterOrder, verb string) error {
 	dropped, err := on.Exec(ctx, s.sql.repair.drop, []any{db.UUIDOf(order.Letter), verb, order.Who, order.Why})
 	if err == nil && dropped == 0 {
 		return store.ErrNoLetter
@@ -136,7 +191,7 @@ func (s *adminStore) dropLetter(ctx context.Context, on db.Session, order store.
 const claimOfLetter = `SELECT claim_id FROM oncebox.dead_letter WHERE id = $1`
 
 // Redrive sends a letter's message again; see [store.Repairs].
-func (s *adminStore) Redrive(ctx context.Context, order store.RedriveOrder) (kept time.Duration, err error) {
+func (s *Store) Redrive(ctx context.Context, order store.RedriveOrder) (kept time.Duration, err error) {
 	if err := order.Validate(); err != nil {
 		return 0, fmt.Errorf("redrive: %w", err)
 	}
@@ -148,14 +203,14 @@ func (s *adminStore) Redrive(ctx context.Context, order store.RedriveOrder) (kep
 		return 0, db.RepairError("redrive", err)
 	}
 	if !order.Dry {
-		s.outbox.wake()
+		s.outbox.Wake()
 	}
 	return kept, nil
 }
 
 // holdLetter locks the claim, the record and then the letter, in the same order as dead-lettering does;
 // another order could deadlock. A letter's claim never changes.
-func (s *adminStore) holdLetter(ctx context.Context, on db.Session, id [16]byte) (letter agedLetter, known store.Standing, err error) {
+func (s *Store) holdLetter(ctx context.Context, on db.Session, id [16]byte) (letter agedLetter, known store.Standing, err error) {
 	var claim pgtype.UUID
 	err = on.Row(ctx, s.sql.repair.letterOf, []any{db.UUIDOf(id)}, &claim)
 	if errors.Is(err, db.ErrNoRows) {
@@ -172,7 +227,7 @@ func (s *adminStore) holdLetter(ctx context.Context, on db.Session, id [16]byte)
 }
 
 // resent is the letter's message as the outbox takes it, or [store.ErrMessage].
-func (s *adminStore) resent(order store.RedriveOrder, letter agedLetter) (store.Message, error) {
+func (s *Store) resent(order store.RedriveOrder, letter agedLetter) (store.Message, error) {
 	message, err := order.Message(letter.StoredLetter, letter.age)
 	if err == nil {
 		err = message.Validate(s.db.Largest)
@@ -180,7 +235,7 @@ func (s *adminStore) resent(order store.RedriveOrder, letter agedLetter) (store.
 	return message, err
 }
 
-func (s *adminStore) redrive(ctx context.Context, on db.Session, order store.RedriveOrder) (time.Duration, error) {
+func (s *Store) redrive(ctx context.Context, on db.Session, order store.RedriveOrder) (time.Duration, error) {
 	letter, known, err := s.holdLetter(ctx, on, order.Letter)
 	if err != nil {
 		return 0, err
@@ -195,14 +250,14 @@ func (s *adminStore) redrive(ctx context.Context, on db.Session, order store.Red
 	if err := s.free(ctx, on, letter.ClaimID, known); err != nil {
 		return 0, err
 	}
-	if err := s.outbox.append(ctx, on, message); err != nil {
+	if err := s.outbox.Append(ctx, on, message); err != nil {
 		return 0, err
 	}
 	return message.Delay, s.dropLetter(ctx, on, order.LetterOrder, order.Verb())
 }
 
 // standing locks an intent and returns its state.
-func (s *adminStore) standing(ctx context.Context, on db.Session, claim dedup.ClaimID) (known store.Standing, err error) {
+func (s *Store) standing(ctx context.Context, on db.Session, claim dedup.ClaimID) (known store.Standing, err error) {
 	if err := s.holdClaim(ctx, on, claim); err != nil || claim.IsZero() {
 		return known, err
 	}
@@ -214,7 +269,7 @@ func (s *adminStore) standing(ctx context.Context, on db.Session, claim dedup.Cl
 }
 
 // free lets an intent run again.
-func (s *adminStore) free(ctx context.Context, on db.Session, claim dedup.ClaimID, known store.Standing) error {
+func (s *Store) free(ctx context.Context, on db.Session, claim dedup.ClaimID, known store.Standing) error {
 	if claim.IsZero() {
 		return nil
 	}
