@@ -201,3 +201,33 @@ func (b *batch) Commit(ctx context.Context) error {
 	b.before = append(b.store.giveBack(b.claims, b.dropped), step{sql: allowCommit})
 	return b.unit.Commit(ctx)
 }
+
+// Three things outlive a statement and end with its transaction: settings, temporary rows, and triggers that wait for
+// COMMIT. A statement is known to leave none of them if it is an ordinary one, and names nothing that the database's
+// catalog connects with them; see catalog.
+
+var (
+	_ store.Leftovers = (*batch)(nil)
+	_ store.Leftovers = (*sqlBatch)(nil)
+)
+
+// Leftover says what the handlers may have left in the transaction; see [store.Leftovers].
+func (b *batch) Leftover(ctx context.Context) (string, error) {
+	b.shared.mu.Lock()
+	defer b.shared.mu.Unlock()
+	if b.shared.catalog == nil && b.shared.leftover == "" {
+		known, err := b.store.catalogs.At(ctx, b.edition, db.PgxSession{On: b.inner})
+		if err != nil {
+			return "", db.Unavailable("read catalog", err)
+		}
+		b.shared.catalog = known
+	}
+	return b.shared.leftover, nil
+}
+
+// runs notes a statement of a handler. Its caller holds the mutex.
+func (s *shared) runs(sql string) {
+	if s.catalog != nil && s.leftover == "" {
+		s.leftover = s.catalog.Judge(sql)
+	}
+}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/jackc/pgx/v5/pgtype"
+
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
@@ -63,26 +65,6 @@ func (l *ledger) fail(ctx context.Context, s db.Session, failure store.Failure, 
 	return nil
 }
 
-// runSteps takes a claim statement by statement.
-func runSteps(ctx context.Context, on db.Session, s steps) (taken bool, err error) {
-	for _, one := range s.before {
-		if _, err := on.Exec(ctx, one.sql, one.args); err != nil {
-			return false, fmt.Errorf("claim: %w", err)
-		}
-	}
-	for _, one := range s.inserts {
-		if err := on.Rows(ctx, one.sql, one.args, db.NoteRow(&taken)); err != nil {
-			return false, fmt.Errorf("claim: %w", err)
-		}
-	}
-	for _, one := range s.after {
-		if _, err := on.Exec(ctx, one.sql, one.args); err != nil {
-			return false, fmt.Errorf("claim: %w", err)
-		}
-	}
-	return taken, nil
-}
-
 func checkFailure(failure store.Failure) error {
 	switch {
 	case !failure.Class.Counted() && !failure.Class.Final():
@@ -91,6 +73,48 @@ func checkFailure(failure store.Failure) error {
 		return fmt.Errorf("MaxAttempts: %d is less than 1", failure.MaxAttempts)
 	case failure.Claim.Consumer.Shadow:
 		return errors.New("Claim.Consumer: a shadow consumer records no failures")
+	}
+	return nil
+}
+
+// storeLetter stores a letter once and counts it after that.
+const storeLetter = `
+INSERT INTO oncebox.dead_letter AS letter
+  (id, claim_id, consumer, class, reason, attempts, topic, message_id, metadata, payload)
+VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)
+ON CONFLICT ON CONSTRAINT dead_letter_once
+DO UPDATE SET seen = letter.seen + 1, last_at = clock_timestamp()`
+
+// Quarantine stores a dead letter without a claim; see [store.Inbox].
+func (l *ledger) Quarantine(ctx context.Context, letter store.DeadLetter) error {
+	if !letter.Class.Final() {
+		return fmt.Errorf("quarantine: Class: %q does not end a message's way", letter.Class)
+	}
+	consumer, err := l.db.Register(ctx, letter.Consumer)
+	if err != nil {
+		return err
+	}
+	err = l.db.Transaction(ctx, func(s db.Session) error { return l.storeLetterIn(ctx, s, letter, consumer.ID) })
+	return db.Unavailable("quarantine", err)
+}
+
+func (l *ledger) storeLetterIn(ctx context.Context, s db.Session, letter store.DeadLetter, consumer int16) error {
+	encode := db.EncodeText
+	if l.vetting.narrow.Load() {
+		encode = db.EncodeASCII
+	}
+	payload := letter.Payload
+	if payload == nil {
+		payload = []byte{}
+	}
+	_, err := s.Exec(ctx, l.sql.storeLetter, []any{
+		db.UUIDOf(letter.ID()),
+		pgtype.UUID{Bytes: letter.ClaimID, Valid: !letter.ClaimID.IsZero()},
+		consumer, string(letter.Class), encode(db.Cut(letter.Reason, store.MaxReasonBytes)), letter.Attempts,
+		encode(letter.Topic), encode(letter.MessageID), db.EncodeMetadata(letter.Metadata, encode), payload,
+	})
+	if err != nil {
+		return fmt.Errorf("store dead letter: %w", err)
 	}
 	return nil
 }

@@ -213,25 +213,6 @@ func (s *SQLStore) newUnit(tx *sql.Tx, claim dedup.ClaimID) *sqlUnit {
 	return &sqlUnit{tx: &handlerTx{Tx: tx, roles: s.roles, outgoing: outgoing{ids: store.MessageIDs{Claim: claim, Repeats: true}}}, store: s}
 }
 
-// claimStepwise runs the claim's statements one by one and reads what is there when the claim
-// is not taken.
-func (l *ledger) claimStepwise(ctx context.Context, on db.Session, claim store.Claim, consumer int16) (*store.Held, error) {
-	taken, err := runSteps(ctx, on, l.claimSteps(claim, consumer, false))
-	if err != nil || taken {
-		return nil, err
-	}
-	if !claim.At.IsZero() {
-		var future, tooOld bool
-		if err := on.Row(ctx, l.sql.ageOf, []any{claim.At}, &future, &tooOld); err != nil {
-			return nil, err
-		}
-		if future {
-			return nil, store.ErrFutureTime
-		}
-	}
-	return l.readHeldClaim(ctx, on, claim)
-}
-
 // sqlUnit is a unit of work on database/sql.
 type sqlUnit struct {
 	tx    *handlerTx
@@ -360,4 +341,12 @@ func (u *sqlUnit) Rollback(ctx context.Context) error {
 		return nil
 	}
 	return u.broke(db.Unavailable("roll back", err))
+}
+
+// AllInUse returns the connection limit of db if it is reached, and otherwise 0; see [store.Advising].
+func (s *SQLStore) AllInUse() int {
+	if now := s.pool.Stats(); now.InUse >= now.MaxOpenConnections {
+		return now.MaxOpenConnections // 0 is no limit
+	}
+	return 0
 }

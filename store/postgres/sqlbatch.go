@@ -191,3 +191,8 @@ func (b *sqlBatch) close() {
 		b.tx.outgoing.due = b.tx.outgoing.due || one.outgoing.due
 	}
 }
+
+// Leftover never knows; see [store.Leftovers].
+func (b *sqlBatch) Leftover(context.Context) (string, error) {
+	return "database/sql does not show whether a handler changes a setting or a role, or relies on a deferred check", nil
+}

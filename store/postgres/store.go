@@ -2,16 +2,15 @@ package postgres
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/store"
@@ -99,9 +98,6 @@ type Store struct {
 // MaxUnits returns the size of the pool; see [store.Limited].
 func (s *Store) MaxUnits() int { return int(s.pool.Config().MaxConns) }
 
-// MaxTimedRetention returns [RingRetention]; see [store.Limited].
-func (l *ledger) MaxTimedRetention() time.Duration { return RingRetention }
-
 var (
 	_ store.Inbox       = (*Store)(nil)
 	_ store.Limited     = (*Store)(nil)
@@ -141,11 +137,47 @@ func New(pool *pgxpool.Pool, config Config) (*Store, error) {
 	return s, nil
 }
 
-// Classify returns the failure class of err; see [store.Inbox].
-func (l *ledger) Classify(err error) dedup.Class { return db.Classify(err) }
+var (
+	_ store.Advising = (*Store)(nil)
+	_ store.Advising = (*SQLStore)(nil)
+)
 
-// Now returns the database's current time.
-func (l *ledger) Now(ctx context.Context) (now time.Time, err error) {
-	err = l.db.Query(ctx, func(s db.Session) error { return s.Row(ctx, l.sql.now, nil, &now) })
-	return now, db.Unavailable("read clock", err)
+var (
+	_ store.Checking = (*Store)(nil)
+	_ store.Checking = (*SQLStore)(nil)
+)
+
+var (
+	_ store.Distrusting = (*Store)(nil)
+	_ store.Distrusting = (*SQLStore)(nil)
+)
+
+var (
+	_ store.Forecasting = (*Store)(nil)
+	_ store.Forecasting = (*SQLStore)(nil)
+)
+
+var _ store.Probing = (*Store)(nil)
+
+var (
+	_ store.Auditing = (*Store)(nil)
+	_ store.Auditing = (*SQLStore)(nil)
+)
+
+// maxNamespaceBytes is also the limit of a consumer's name.
+const maxNamespaceBytes = 128
+
+func checkNamespace(name string) error {
+	if len(name) > maxNamespaceBytes || !utf8.ValidString(name) || strings.ContainsRune(name, 0) {
+		return fmt.Errorf("Namespace: %d bytes, want up to %d of UTF-8 without NUL", len(name), maxNamespaceBytes)
+	}
+	return nil
+}
+
+// AllInUse returns the pool's size if all its connections are in use, and otherwise 0; see [store.Advising].
+func (s *Store) AllInUse() int {
+	if now := s.pool.Stat(); now.AcquiredConns() >= now.MaxConns() {
+		return int(now.MaxConns())
+	}
+	return 0
 }

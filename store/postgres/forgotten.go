@@ -29,6 +29,18 @@ func (s *SQLStore) Forgotten(ctx context.Context, consumer store.Consumer) (time
 	return until.forgotten, err
 }
 
+// Distrusted returns the time up to which the consumer's claims are distrusted; see [store.Distrusting].
+func (s *Store) Distrusted(ctx context.Context, consumer store.Consumer) (time.Time, error) {
+	until, err := s.cutoffs(ctx, consumer)
+	return until.distrusted, err
+}
+
+// Distrusted returns the time up to which the consumer's claims are distrusted; see [store.Distrusting].
+func (s *SQLStore) Distrusted(ctx context.Context, consumer store.Consumer) (time.Time, error) {
+	until, err := s.cutoffs(ctx, consumer)
+	return until.distrusted, err
+}
+
 func (s *Store) cutoffs(ctx context.Context, consumer store.Consumer) (until cutoffs, err error) {
 	tx, ok := ctx.Value(txKey{}).(*managedTx)
 	if !ok {
