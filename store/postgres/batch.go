@@ -71,7 +71,7 @@ func (s *Store) beginBatch(ctx context.Context, claims []store.Claim, held []*st
 	if err != nil {
 		return nil, db.Unavailable("acquire connection", err)
 	}
-	u := &unit{conn: conn, end: s.end, store: s, aside: aside{use: &consumer.Use}}
+	u := &unit{conn: conn, end: s.end, store: s, strayWrites: strayWrites{use: &consumer.Use}}
 	b := &batch{unit: u, claims: claims, taken: known}
 	free, err := b.take(ctx, consumer.ID, allNew)
 	switch {

@@ -39,7 +39,7 @@ func (s *Store) begin(ctx context.Context, claim store.Claim, consumer *db.Regis
 	if err != nil {
 		return nil, nil, false, db.Unavailable("acquire connection", err)
 	}
-	u := &unit{conn: conn, end: s.end, store: s, aside: aside{use: &consumer.Use}, patience: claim.IdleTimeout}
+	u := &unit{conn: conn, end: s.end, store: s, strayWrites: strayWrites{use: &consumer.Use}, patience: claim.IdleTimeout}
 	taken, err := s.claim(ctx, u, claim, consumer.ID, inOneStep)
 	switch u.met(err); {
 	case err != nil && db.SQLState(err) == db.LockNotAvailable && claim.Wait > 0 && !claim.Consumer.Shadow:

@@ -11,9 +11,9 @@ import (
 
 var _ store.Onward = (*unit)(nil)
 
-// onward is the unit that begins along with the COMMIT of the one before, on its connection. A round
+// claimAhead is the unit that begins along with the COMMIT of the one before, on its connection. A round
 // trip costs both sides several times as much as a claim does.
-type onward struct {
+type claimAhead struct {
 	unit  *unit
 	claim step
 	taken bool
@@ -36,7 +36,7 @@ func (u *unit) CommitAndBegin(ctx context.Context, claim store.Claim) (store.Uni
 
 // goOn returns the next unit. It returns nil if the claim needs several statements or is likely a
 // duplicate, or if other callers or the pool's hooks may need the connection back.
-func (u *unit) goOn(claim store.Claim) *onward {
+func (u *unit) goOn(claim store.Claim) *claimAhead {
 	s, conn := u.store, u.conn.Conn()
 	consumer := s.db.Known(claim.Consumer)
 	session, known := db.KnownDefaults(conn)
@@ -45,9 +45,9 @@ func (u *unit) goOn(claim store.Claim) *onward {
 		return nil
 	}
 	// Invariant: the transaction handle only wraps the connection. COMMIT bypasses it, so it stays usable.
-	next := &unit{conn: u.conn, end: u.end, store: s, aside: aside{use: &consumer.Use}, patience: claim.IdleTimeout}
+	next := &unit{conn: u.conn, end: u.end, store: s, strayWrites: strayWrites{use: &consumer.Use}, patience: claim.IdleTimeout}
 	next.begin(u.inner, claim.ID)
-	return &onward{unit: next, claim: s.oneStep(claim, consumer.ID, session).inserts[0]}
+	return &claimAhead{unit: next, claim: s.oneStep(claim, consumer.ID, session).inserts[0]}
 }
 
 // crowded reports whether all connections are in use, so that another caller may be waiting for one.
@@ -58,13 +58,13 @@ func (s *Store) crowded() bool {
 
 // end puts COMMIT at the end of a round trip, with the claim that follows. AND CHAIN begins a transaction like the
 // one before, which has a claim's isolation level; see https://www.postgresql.org/docs/current/sql-commit.html
-func (o *onward) end(last *trip) {
-	if o == nil {
+func (a *claimAhead) end(last *trip) {
+	if a == nil {
 		last.put(ofStore, step{sql: `COMMIT`})
 		return
 	}
 	last.put(ofStore, step{sql: `COMMIT AND CHAIN`})
-	db.Call{SQL: o.claim.sql, Args: o.claim.args, Each: db.NoteRow(&o.taken)}.Queue(&last.Batch)
+	db.Call{SQL: a.claim.sql, Args: a.claim.args, Each: db.NoteRow(&a.taken)}.Queue(&last.Batch)
 	last.by = append(last.by, ofStore)
 	last.after = 1
 }

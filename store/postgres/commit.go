@@ -129,7 +129,7 @@ func (t *trip) load(u *unit) {
 		u.last.Queue(&t.Batch)
 		t.by = append(t.by, ofStore)
 	}
-	for _, one := range u.shared.takeLetters(nil) {
+	for _, one := range u.shared.takeMessages(nil) {
 		t.send(one)
 	}
 }
@@ -153,7 +153,7 @@ func (t *trip) mayRedefine() bool {
 func (t *trip) ofHandlers() int { return t.Len() - t.begun - t.stores }
 
 // send adds messages, whose locks come first.
-func (t *trip) send(all letters) {
+func (t *trip) send(all outboxMessages) {
 	defer func(before int) { t.stores += t.Len() - before }(t.Len())
 	t.put(ofStore, all.ledger.lockSteps(all.messages)...)
 	for len(all.messages) > 0 {

@@ -52,22 +52,22 @@ func (t *managedTx) append(ctx context.Context, l *ledger, messages []store.Mess
 // turn records one append, since a handler may append on behalf of any claim in a batch.
 type turn struct{ by, messages int }
 
-// letters holds messages for one ledger, with the claim index of each.
-type letters struct {
+// outboxMessages holds messages for one ledger, with the claim index of each.
+type outboxMessages struct {
 	ledger   *ledger
 	messages []store.Message
 	by       []int
 }
 
-// takeLetters removes and returns the buffered messages in append order, except those of handler but.
-func (s *shared) takeLetters(but *managedTx) (all []letters) {
+// takeMessages removes and returns the buffered messages in append order, except those of handler but.
+func (s *shared) takeMessages(but *managedTx) (all []outboxMessages) {
 	take := func(by, most int) {
 		from := &s.handlers[by].outgoing
 		if most = min(most, len(from.waiting)); most == 0 || &s.handlers[by] == but {
 			return
 		}
 		if len(all) == 0 || all[len(all)-1].ledger != from.ledger {
-			all = append(all, letters{ledger: from.ledger})
+			all = append(all, outboxMessages{ledger: from.ledger})
 		}
 		into := &all[len(all)-1]
 		for _, one := range from.waiting[:most] {
@@ -113,7 +113,7 @@ func (t *managedTx) sendBut(ctx context.Context, but *managedTx) error {
 	}
 	var now trip
 	now.take(t.shared)
-	for _, one := range t.takeLetters(but) {
+	for _, one := range t.takeMessages(but) {
 		now.send(one)
 	}
 	if now.Len() == 0 {

@@ -219,7 +219,7 @@ type sqlUnit struct {
 	store *SQLStore
 	last  *db.Call // goes before COMMIT
 	ended bool
-	aside
+	strayWrites
 
 	useless bool // its connection is
 	settles bool // it records the end of a leased intent

@@ -29,8 +29,8 @@ const (
 	remedy = "; in tests postgres.GuardPool finds where a pool is used instead; for effects outside of the database use consumer.NewLeased"
 )
 
-// aside detects a handler that does not use its unit of work.
-type aside struct {
+// strayWrites detects a handler that does not use its unit of work.
+type strayWrites struct {
 	use       *db.TxUse // of the consumer; nil when the unit has no claim
 	unused    bool
 	meanwhile bool // see writtenMeanwhile
@@ -48,39 +48,39 @@ SELECT pg_snapshot_xmax(pg_current_snapshot()) > pg_current_xact_id()
    )`
 
 // look returns the call to send with COMMIT: last, or writtenMeanwhile if the handler is suspect.
-func (a *aside) look(used bool, last *db.Call) *db.Call {
-	if last != nil || used || a.use == nil || a.use.Trusted.Load() || a.use.Unused.Load() >= enoughRuns {
+func (w *strayWrites) look(used bool, last *db.Call) *db.Call {
+	if last != nil || used || w.use == nil || w.use.Trusted.Load() || w.use.Unused.Load() >= enoughRuns {
 		return last
 	}
-	return &db.Call{SQL: writtenMeanwhile, Each: func(scan func(...any) error) error { return scan(&a.meanwhile) }}
+	return &db.Call{SQL: writtenMeanwhile, Each: func(scan func(...any) error) error { return scan(&w.meanwhile) }}
 }
 
 // count is called after COMMIT.
-func (a *aside) count(used bool) {
-	if a.use == nil {
+func (w *strayWrites) count(used bool) {
+	if w.use == nil {
 		return
 	}
-	a.use.Units.Add(1)
-	if a.unused = !used; a.unused {
-		a.use.Unused.Add(1)
+	w.use.Units.Add(1)
+	if w.unused = !used; w.unused {
+		w.use.Unused.Add(1)
 	} else {
-		a.use.Trusted.Store(true)
+		w.use.Trusted.Store(true)
 	}
 }
 
 // against returns the evidence against the handler and the remedy, once per consumer.
-func (a *aside) against(remedy string) (seen, next string) {
-	if !a.unused || a.use.Trusted.Load() {
+func (w *strayWrites) against(remedy string) (seen, next string) {
+	if !w.unused || w.use.Trusted.Load() {
 		return "", ""
 	}
 	seen = "the handler has not asked for its claim's transaction, and something was written to the database while it ran"
-	if !a.meanwhile {
-		if a.use.Unused.Load() < enoughRuns {
+	if !w.meanwhile {
+		if w.use.Unused.Load() < enoughRuns {
 			return "", ""
 		}
 		seen = fmt.Sprintf("the handler has run %d times, and never asked for its claim's transaction", enoughRuns)
 	}
-	if a.use.Trusted.Swap(true) {
+	if w.use.Trusted.Swap(true) {
 		return "", ""
 	}
 	return seen, remedy
@@ -94,11 +94,11 @@ func (u *sqlUnit) Aside() (seen, remedy string) { return u.against(remedyOnSQL) 
 
 // namespace returns that of the unit's consumer. A unit without a claim has none: its opener puts the namespace into
 // the id from which its messages get theirs.
-func (a *aside) namespace() string {
-	if a.use == nil {
+func (w *strayWrites) namespace() string {
+	if w.use == nil {
 		return ""
 	}
-	return a.use.Namespace
+	return w.use.Namespace
 }
 
 // ErrPoolInHandler means that a handler tried to acquire a connection from the pool instead of using its transaction.

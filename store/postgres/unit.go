@@ -23,11 +23,11 @@ type unit struct {
 	tx     *managedTx       // of the first claim; mostly there is one
 	end    *deadline.Shared // bounds COMMIT and ROLLBACK
 	store  *Store
-	before []step   // go with COMMIT
-	last   *db.Call // also goes with COMMIT
-	next   *onward  // follows it; nil for none
+	before []step      // go with COMMIT
+	last   *db.Call    // also goes with COMMIT
+	next   *claimAhead // follows it; nil for none
 	ended  bool
-	aside
+	strayWrites
 
 	patience time.Duration // how long queued statements may take; 0: as long as COMMIT
 	settles  bool          // it records the end of a leased intent
