@@ -16,8 +16,6 @@ import (
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
-var _ store.Batches = (*Store)(nil)
-
 // batch is a unit of work with several claims.
 type batch struct {
 	*unit

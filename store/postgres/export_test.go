@@ -56,3 +56,6 @@ func (l *ledger) LookForRelay() { l.lookForRelay() }
 
 // ExpectRelayAtOnce removes the delay between an append and the look for a relay.
 func (l *ledger) ExpectRelayAtOnce() { l.unrelayed.delay = 0 }
+
+// Ports are the roles of both stores.
+type Ports = ports

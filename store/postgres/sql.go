@@ -20,9 +20,8 @@ import (
 )
 
 // SQLStore stores claims and an outbox in Postgres through database/sql. It works with any Postgres
-// driver whose errors have a SQLState method, such as pgx and lib/pq. It implements [store.Inbox],
-// [store.DeadLetters], [store.Outbox], [store.Operator], [store.Records], [store.ProviderCalls],
-// [store.Resolver], [store.Sagas], [store.Repairs] and [store.Batches], and is safe for concurrent use.
+// driver whose errors have a SQLState method, such as pgx and lib/pq. It is safe for concurrent use.
+// It implements the roles of [Store] except [store.Probing]; most of its methods are described with those.
 //
 // It can't pipeline statements, so a message costs at least one more round trip than with [Store], plus
 // one for each appended message.
@@ -33,22 +32,6 @@ type SQLStore struct {
 
 // MaxUnits returns the connection limit of db; see [store.Limited].
 func (s *SQLStore) MaxUnits() int { return s.pool.Stats().MaxOpenConnections }
-
-var (
-	_ store.Inbox       = (*SQLStore)(nil)
-	_ store.Limited     = (*SQLStore)(nil)
-	_ store.DeadLetters = (*SQLStore)(nil)
-	_ store.Outbox      = (*SQLStore)(nil)
-	_ store.Operator    = (*SQLStore)(nil)
-
-	_ store.Records       = (*SQLStore)(nil)
-	_ store.ProviderCalls = (*SQLStore)(nil)
-	_ store.Resolver      = (*SQLStore)(nil)
-	_ store.Sagas         = (*SQLStore)(nil)
-	_ store.Repairs       = (*SQLStore)(nil)
-	_ store.Sweeping      = (*SQLStore)(nil)
-	_ store.Watched       = (*SQLStore)(nil)
-)
 
 // NewSQL returns a store that uses db. It does not connect; create the tables with package migrations.
 // EndTimeout does not apply, because database/sql can't bound a COMMIT. Each running handler holds a

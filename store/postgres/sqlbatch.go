@@ -16,8 +16,6 @@ import (
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
-var _ store.Batches = (*SQLStore)(nil)
-
 // A handler's COMMIT statement in a batch would commit the claims of unhandled messages. To prevent
 // that, the batch keeps a WITH HOLD cursor open whose query fails. The server runs the query at COMMIT,
 // and so commits nothing; see https://www.postgresql.org/docs/current/sql-declare.html

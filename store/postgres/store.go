@@ -18,7 +18,7 @@ import (
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
-// DefaultSchema, "oncebox", is where the tables live unless another schema is named.
+// DefaultSchema is where the tables live unless another schema is named: "oncebox".
 const DefaultSchema = db.DefaultSchema
 
 var errEndTimeout = errors.New("time for the end of the transaction is over")
@@ -80,9 +80,29 @@ func (c Config) withDefaults() (Config, error) {
 	return c, errors.Join(wrong...)
 }
 
-// Store keeps claims and an outbox in Postgres through pgx. It implements [store.Inbox],
-// [store.Batches], [store.DeadLetters], [store.Outbox], [store.Operator], [store.Records],
-// [store.ProviderCalls], [store.Resolver], [store.Sagas] and [store.Repairs], and is safe for concurrent use.
+// Store keeps claims, an outbox, leased records and sagas in Postgres through pgx. It is safe for concurrent use.
+//
+// Most of its methods are not listed here, but with the roles that it implements:
+//
+//   - consumers: [store.Inbox], [store.Appender], [store.Batches], [store.Limited], [store.Advising], [store.Distrusting]
+//   - relays: [store.Outbox], [store.HoldupReader]
+//   - leased consumers: [store.Records], [store.ProviderCalls], [store.Resolver]
+//   - sagas and sweepers: [store.Sagas], [store.Sweeping]
+//   - operators: [store.Operator], [store.DeadLetters], [store.Repairs], [store.RecordLister], [store.Forecasting],
+//     [store.Auditing]
+//   - monitoring: [store.Watched], [store.Checking], [store.Probing]
+//
+// What Postgres adds to their descriptions:
+//
+//   - TakeSagas, Forecast, Standings and Overview take one round trip. So does Take, unless it finds a lease much
+//     longer than the one requested.
+//   - A page of Read never spans two slots (outbox tables). Tidy records the position of the message sequence, deletes
+//     old cursors and empties the slots that are fully published.
+//   - ResetOutbox rewrites the messages that are not published, in one transaction. It returns [ErrRelaysRun] while
+//     relays hold leases.
+//   - The audit entry of EditHeaders records the names of the headers, but not their values.
+//   - OldestTransaction of Overview covers only the store's own database role, unless that is a member of
+//     pg_read_all_stats.
 type Store struct {
 	ledger
 	pool *pgxpool.Pool
@@ -98,20 +118,39 @@ type Store struct {
 // MaxUnits returns the size of the pool; see [store.Limited].
 func (s *Store) MaxUnits() int { return int(s.pool.Config().MaxConns) }
 
-var (
-	_ store.Inbox       = (*Store)(nil)
-	_ store.Limited     = (*Store)(nil)
-	_ store.DeadLetters = (*Store)(nil)
-	_ store.Outbox      = (*Store)(nil)
-	_ store.Operator    = (*Store)(nil)
+// ports are the roles that both stores play.
+type ports interface {
+	store.Inbox
+	store.Appender
+	store.Batches
+	store.Limited
+	store.Advising
+	store.Distrusting
 
-	_ store.Records       = (*Store)(nil)
-	_ store.ProviderCalls = (*Store)(nil)
-	_ store.Resolver      = (*Store)(nil)
-	_ store.Sagas         = (*Store)(nil)
-	_ store.Sweeping      = (*Store)(nil)
-	_ store.Repairs       = (*Store)(nil)
-	_ store.Watched       = (*Store)(nil)
+	store.Outbox
+	store.HoldupReader
+	store.Operator
+
+	store.Records
+	store.ProviderCalls
+	store.Resolver
+	store.RecordLister
+
+	store.Sagas
+	store.Sweeping
+
+	store.DeadLetters
+	store.Repairs
+	store.Forecasting
+	store.Auditing
+	store.Watched
+	store.Checking
+}
+
+var (
+	_ ports         = (*Store)(nil)
+	_ ports         = (*SQLStore)(nil)
+	_ store.Probing = (*Store)(nil)
 )
 
 // New returns a store that uses pool. It does not connect; create the tables with package migrations. Each
@@ -136,33 +175,6 @@ func New(pool *pgxpool.Pool, config Config) (*Store, error) {
 	s.open(config, s.from, carriedOnPgx, namespace.Offer{Name: cmp.Or(config.Namespace, offer.Name), Tell: offer.Tell})
 	return s, nil
 }
-
-var (
-	_ store.Advising = (*Store)(nil)
-	_ store.Advising = (*SQLStore)(nil)
-)
-
-var (
-	_ store.Checking = (*Store)(nil)
-	_ store.Checking = (*SQLStore)(nil)
-)
-
-var (
-	_ store.Distrusting = (*Store)(nil)
-	_ store.Distrusting = (*SQLStore)(nil)
-)
-
-var (
-	_ store.Forecasting = (*Store)(nil)
-	_ store.Forecasting = (*SQLStore)(nil)
-)
-
-var _ store.Probing = (*Store)(nil)
-
-var (
-	_ store.Auditing = (*Store)(nil)
-	_ store.Auditing = (*SQLStore)(nil)
-)
 
 // maxNamespaceBytes is also the limit of a consumer's name.
 const maxNamespaceBytes = 128

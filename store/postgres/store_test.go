@@ -1,0 +1,64 @@
+package postgres_test
+
+import (
+	"context"
+	"database/sql"
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres"
+)
+
+// ofBothStores is all that both stores offer.
+type ofBothStores interface {
+	postgres.Ports
+
+	Wake()
+	Restored(ctx context.Context) (bool, error)
+	SplitOutbox(ctx context.Context, order store.Order, promoted time.Time) error
+
+	// These are of export_test.go.
+	LookAtAllTimers()
+	LookForRelay()
+	ExpectRelayAtOnce()
+}
+
+type ofStore interface {
+	ofBothStores
+	store.Probing
+	Tx(tx pgx.Tx) store.Appender
+
+	ListenTo(other *postgres.Store) // of export_test.go
+}
+
+type ofSQLStore interface {
+	ofBothStores
+	Tx(tx *sql.Tx) store.Appender
+}
+
+func methodsOf(typ reflect.Type) (names []string) {
+	for method := range typ.Methods() {
+		names = append(names, method.Name)
+	}
+	return names
+}
+
+// The stores embed their parts, so whatever a part exports on its type would be public for ever.
+func TestStores_ExportTheirRolesAndNothingOfTheirParts(t *testing.T) {
+	t.Parallel()
+	for typ, offered := range map[reflect.Type]reflect.Type{
+		reflect.TypeFor[postgres.Store]():    reflect.TypeFor[ofStore](),
+		reflect.TypeFor[postgres.SQLStore](): reflect.TypeFor[ofSQLStore](),
+	} {
+		require.ElementsMatch(t, methodsOf(offered), methodsOf(reflect.PointerTo(typ)), "methods of *%s", typ)
+		require.Empty(t, methodsOf(typ), "methods of %s, as when a part is embedded by a pointer", typ)
+		for _, field := range reflect.VisibleFields(typ) {
+			require.False(t, field.IsExported(), "field %s of %s", field.Name, typ)
+		}
+	}
+}
