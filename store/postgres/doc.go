@@ -1,6 +1,28 @@
 // Package postgres stores claims in Postgres, in the same transaction as the handler's writes. It is
 // the store that oncebox is designed for.
 //
+// # Where to start
+//
+// [New] returns a [Store] on pgx, and [NewSQL] one on database/sql. In the source, this package is the transaction of
+// a message:
+//
+//	claim.go     a claim is taken: Begin, and its INSERT (for a batch: batch.go, claimmany.go)
+//	tx.go        the handler writes: TxFrom; queue.go and append.go hold back what can wait for COMMIT
+//	unit.go      Commit or Rollback; commit.go is the last round trip
+//	failure.go   a failed run is counted, or the message is dead-lettered
+//	sql.go       the same on database/sql
+//
+// All else is in parts below internal, each with its own SQL:
+//
+//	relay     the outbox after COMMIT; a parked message is retried in parked.go, and by an operator in operator.go
+//	records   leased intents and their provider calls
+//	sagas     instances, timers and logs
+//	sweep     deleting what has expired
+//	admin     dead letters, repairs, monitoring and privileges
+//
+// They reach the database through internal/db. internal/sqltext and internal/catalog find out what a handler's
+// statement may do to its transaction.
+//
 // # Round trips per message
 //
 //	trip 1   BEGIN · settings · claim          Begin
@@ -41,15 +63,9 @@
 //
 // # Batches
 //
-// A batch holds one lock per claim, and all sessions of a server share one lock table. A batch is
-// therefore limited to max_locks_per_transaction messages (64 by default), which leaves room for every
-// connection to do the same. Larger batches pay off when a few statements handle all their messages.
-// For batches of 1000, set it to 1024 and restart the server.
-//
-// A batch ends early when a handler leaves state that the next one could see: a SET, a temporary table, an advisory
-// lock, a SAVEPOINT statement, a saga that it starts or answers, or an action that it forestalls. The store also reads
-// from the catalog which tables, views and functions may change a setting or defer a trigger, and reports a handler
-// that names one; see [store.Leftovers]. All handlers of a batch see the same now().
+// Messages can share a transaction, up to the server's max_locks_per_transaction (64 by default), since each claim
+// holds a lock. A batch ends early when a handler leaves state that the next one could see; "Batches" in
+// docs/consumers.md lists the causes and what else differs.
 //
 // # PgBouncer
 //

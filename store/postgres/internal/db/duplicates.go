@@ -15,7 +15,8 @@ func (r *Registered) Met(held *store.Held, err error) {
 	}
 }
 
-// streak counts consecutive new messages. After a long streak a batch expects no duplicate; see forAllNew.
+// streak counts consecutive new messages. After a long streak a batch expects no duplicate, and takes its
+// claims by a cheaper statement.
 type streak struct{ length atomic.Int64 }
 
 const (
@@ -57,7 +58,7 @@ func (s *share) Note(duplicate bool) {
 // Prevail reports whether over three quarters are duplicates: a failed lookup costs a new message a round trip.
 func (s *share) Prevail() bool { return s.parts.Load() > wholeShare/4*3 }
 
-// MetAll is met for many claims.
+// MetAll is Met for many claims.
 func (r *Registered) MetAll(held []*store.Held) {
 	for _, one := range held {
 		r.Met(one, nil)

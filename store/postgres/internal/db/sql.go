@@ -40,8 +40,8 @@ func (s SQLSource) Transaction(ctx context.Context, run func(Session) error) (er
 	return tx.Commit()
 }
 
-// CloseReadOnly closes the connection that was given back last if nothing can be written on it, as release
-// of a [unit] does: database/sql can keep it for ever.
+// CloseReadOnly closes the connection that was given back last if nothing can be written on it:
+// database/sql can keep it for ever.
 func (s SQLSource) CloseReadOnly(ctx context.Context) {
 	conn, err := s.DB.Conn(ctx)
 	if err != nil {

@@ -19,7 +19,8 @@ const recordColumns = `
        record.response_omitted, record.response_digest, record.response_expires_at, oncebox.clock()`
 
 // findRecord runs separately after an insert, whose snapshot would miss a record that it waited for.
-// Like a claim, a terminal record is reported only once synchronous replicas have it; see awaitReplica.
+// Like a claim, a terminal record is reported only once synchronous replicas have it; see awaitReplica
+// in package postgres.
 const findRecord = `
 SELECT ` + recordColumns + `
 FROM oncebox.idempotency_store AS record
