@@ -342,10 +342,10 @@ func copyOf(v reflect.Value, depth int) (reflect.Value, bool) {
 
 // flat reports whether values of a type refer to no memory that can change.
 func flat(t reflect.Type) bool {
-	switch kind := t.Kind(); {
-	case kind == reflect.Array:
+	switch kind := t.Kind(); kind {
+	case reflect.Array:
 		return flat(t.Elem())
-	case kind == reflect.Struct:
+	case reflect.Struct:
 		return t == reflect.TypeFor[time.Time]()
 	default:
 		return kind <= reflect.Complex128 || kind == reflect.String

@@ -64,7 +64,7 @@ func (s PgxSource) DefaultsOf(ctx context.Context, conn *pgx.Conn) (Defaults, er
 	if !s.seen.unanswered.Load() {
 		err = conn.QueryRow(ctx, readServer).Scan(&read.readCommitted, &read.idleMillis, &read.RoleFunctions, &at.cluster, &at.number)
 	}
-	if err == errNotAsked || Refused(err) {
+	if errors.Is(err, errNotAsked) || Refused(err) {
 		asked := err
 		if err = conn.QueryRow(ctx, readDefaults).Scan(&read.readCommitted, &read.idleMillis, &read.RoleFunctions); err == nil {
 			s.seen.notAnswered(asked)

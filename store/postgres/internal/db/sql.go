@@ -114,7 +114,7 @@ func (s SQLSession) Row(ctx context.Context, query string, args []any, into ...a
 
 // Rows calls each for every row, or until it returns [ErrEnough].
 func (s SQLSession) Rows(ctx context.Context, query string, args []any, each func(func(...any) error) error) error {
-	rows, err := s.On.QueryContext(ctx, query, args...)
+	rows, err := s.On.QueryContext(ctx, query, args...) //nolint:sqlclosecheck // it misses the defer, since scan captures rows
 	if err != nil {
 		return err
 	}
