@@ -19,9 +19,9 @@ func (b bench) answered(key string, ending store.Ending) store.RecordClaim {
 	return claim
 }
 
-func answers(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"an answer comes back byte for byte", func(t *testing.T, b bench) {
+func answers() []fact {
+	return []fact{
+		{"an answer comes back byte for byte", withRecords, func(t *testing.T, b bench) {
 			large := bytes.Repeat([]byte("\x00\xff{}\u20ac"), 1<<17)
 			for name, answer := range map[string]store.Answer{
 				"nothing":      {},
@@ -41,13 +41,13 @@ func answers(t *testing.T, open func(t *testing.T) Backend) {
 				}
 			}
 		}},
-		{"an answer is kept as it was, whatever becomes of the bytes that it was made of", func(t *testing.T, b bench) {
+		{"an answer is kept as it was, whatever becomes of the bytes that it was made of", withRecords, func(t *testing.T, b bench) {
 			answer := store.Answer{Header: map[string][]string{"A": {"1"}}, Body: []byte("made")}
 			claim := b.answered("1", store.Ending{Answer: answer})
 			answer.Body[0], answer.Header["A"][0] = 'f', "2"
 			require.Equal(t, store.Answer{Header: map[string][]string{"A": {"1"}}, Body: []byte("made")}, b.find(claim).Answer)
 		}},
-		{"an answer that was omitted says why", func(t *testing.T, b bench) {
+		{"an answer that was omitted says why", withRecords, func(t *testing.T, b bench) {
 			digest := bytes.Repeat([]byte{7}, 32)
 			for reason, wanted := range map[store.Omission]store.Answer{
 				store.OmittedByPolicy: {Code: 201, Omitted: store.OmittedByPolicy},
@@ -59,7 +59,7 @@ func answers(t *testing.T, open func(t *testing.T) Backend) {
 				require.Equal(t, wanted, b.find(claim).Answer, "it does not get another reason with age")
 			}
 		}},
-		{"an answer that is kept for a shorter time than its record is omitted after it", func(t *testing.T, b bench) {
+		{"an answer that is kept for a shorter time than its record is omitted after it", withRecords, func(t *testing.T, b bench) {
 			answer := store.Answer{Code: 201, Header: map[string][]string{"A": {"1"}}, Body: []byte("made")}
 			claim := b.answered("1", store.Ending{Answer: answer, AnswerKept: time.Hour})
 			b.advance(59 * time.Minute)
@@ -68,5 +68,5 @@ func answers(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, store.Answer{Code: 201, Omitted: store.OmittedAge}, b.find(claim).Answer)
 			require.Equal(t, dedup.Replay, b.verdict(claim), "the record stays")
 		}},
-	})
+	}
 }

@@ -31,9 +31,9 @@ func (b bench) commit(key string, messages ...store.Message) {
 	require.NoError(b.t, unit.Commit(b.t.Context()))
 }
 
-func appending(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"messages of a unit come out when it commits, and not before", func(t *testing.T, b bench) {
+func appending() []fact {
+	return []fact{
+		{"messages of a unit come out when it commits, and not before", withUnits | withOutbox, func(t *testing.T, b bench) {
 			reader := b.reader()
 			unit := b.take(claimOf(t, "1"))
 			b.send(unit, note("a", "1"), note("a", "2"))
@@ -42,14 +42,14 @@ func appending(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, []string{"1", "2"}, reader.payloads())
 			require.Empty(t, reader.payloads(), "they come out once")
 		}},
-		{"a rolled back unit leaves no message", func(t *testing.T, b bench) {
+		{"a rolled back unit leaves no message", withUnits | withOutbox, func(t *testing.T, b bench) {
 			reader := b.reader()
 			unit := b.take(claimOf(t, "1"))
 			b.send(unit, note("a", "1"))
 			require.NoError(t, unit.Rollback(t.Context()))
 			require.Empty(t, reader.payloads())
 		}},
-		{"an aborted unit leaves no message", func(t *testing.T, b bench) {
+		{"an aborted unit leaves no message", withUnits | withOutbox, func(t *testing.T, b bench) {
 			reader := b.reader()
 			unit := b.take(claimOf(t, "1"))
 			b.send(unit, note("a", "1"))
@@ -57,14 +57,14 @@ func appending(t *testing.T, open func(t *testing.T) Backend) {
 			require.ErrorIs(t, unit.Commit(t.Context()), store.ErrAborted)
 			require.Empty(t, reader.payloads())
 		}},
-		{"outside a unit, and after it, nothing can be appended", func(t *testing.T, b bench) {
+		{"outside a unit, and after it, nothing can be appended", withUnits | withOutbox, func(t *testing.T, b bench) {
 			require.ErrorIs(t, b.Outbox.Append(t.Context(), note("a", "1")), store.ErrNoTx)
 			unit := b.take(claimOf(t, "1"))
 			ctx := unit.Context(t.Context())
 			require.NoError(t, unit.Commit(t.Context()))
 			require.ErrorIs(t, b.Outbox.Append(ctx, note("a", "1")), store.ErrTxClosed)
 		}},
-		{"ids are the same on every run of an intent", func(t *testing.T, b bench) {
+		{"ids are the same on every run of an intent", withUnits | withOutbox, func(t *testing.T, b bench) {
 			reader := b.reader()
 			unit := b.take(claimOf(t, "1"))
 			b.send(unit, note("a", "1"))
@@ -75,7 +75,7 @@ func appending(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, dedup.NewMessageID(claim, 0), read[0].ID)
 			require.Equal(t, dedup.NewMessageID(claim, 1), read[1].ID)
 		}},
-		{"one id and topic is stored once in a unit, with another topic it gets an id of its own", func(t *testing.T, b bench) {
+		{"one id and topic is stored once in a unit, with another topic it gets an id of its own", withUnits | withOutbox, func(t *testing.T, b bench) {
 			reader := b.reader()
 			one := store.Message{ID: "mine", Topic: "first", Key: "a"}
 			other := one
@@ -91,7 +91,7 @@ func appending(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, "mine", read[0].ID)
 			require.Equal(t, dedup.CopyMessageID("mine", "second"), read[1].ID)
 		}},
-		{"a message comes out as it was, byte for byte", func(t *testing.T, b bench) {
+		{"a message comes out as it was, byte for byte", withUnits | withOutbox, func(t *testing.T, b bench) {
 			reader := b.reader()
 			sent := store.Message{
 				ID: "id", Topic: "topic", Key: "key \u00e4", Payload: []byte("\x00\xff{}"),
@@ -104,7 +104,7 @@ func appending(t *testing.T, open func(t *testing.T) Backend) {
 			require.Empty(t, byTopic["bare"].Payload)
 			require.Empty(t, byTopic["bare"].Headers)
 		}},
-		{"a message that can't be sent is refused with its fields, and none is stored", func(t *testing.T, b bench) {
+		{"a message that can't be sent is refused with its fields, and none is stored", withUnits | withOutbox, func(t *testing.T, b bench) {
 			reader := b.reader()
 			unit := b.take(claimOf(t, "1"))
 			ctx := unit.Context(t.Context())
@@ -125,7 +125,7 @@ func appending(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, unit.Commit(t.Context()))
 			require.Empty(t, reader.payloads())
 		}},
-		{"a delayed message comes out when its time has come", func(t *testing.T, b bench) {
+		{"a delayed message comes out when its time has come", withUnits | withOutbox, func(t *testing.T, b bench) {
 			reader := b.reader()
 			late := note("a", "late")
 			late.Delay = time.Hour
@@ -143,8 +143,8 @@ func appending(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, 1, moved)
 			require.Equal(t, []string{"late"}, reader.payloads())
 		}},
-		{"units that lock a key commit one after another", lockKeys},
-		{"a commit with messages rings, one without does not", func(t *testing.T, b bench) {
+		{"units that lock a key commit one after another", withUnits | withOutbox, lockKeys},
+		{"a commit with messages rings, one without does not", withUnits | withOutbox, func(t *testing.T, b bench) {
 			rung, stop := b.Outbox.Appended()
 			defer stop()
 			b.commit("1")
@@ -160,7 +160,7 @@ func appending(t *testing.T, open func(t *testing.T) Backend) {
 				t.Fatal("not rung")
 			}
 		}},
-	})
+	}
 }
 
 // lockKeys appends under one key in many units at once, which must not deadlock or fail.

@@ -63,9 +63,9 @@ func statuses(held []*store.Held) []dedup.Status {
 	return all
 }
 
-func batching(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"a batch has the claims that are free, and the others come with record and fingerprint", func(t *testing.T, b bench) {
+func batching() []fact {
+	return []fact{
+		{"a batch has the claims that are free, and the others come with record and fingerprint", withBatches, func(t *testing.T, b bench) {
 			fingerprint, err := dedup.FingerprintFrom(append([]byte{1}, make([]byte, 32)...))
 			require.NoError(t, err)
 			held := claimOf(t, "held")
@@ -86,7 +86,7 @@ func batching(t *testing.T, open func(t *testing.T) Backend) {
 			b.written("before", "one", "two")
 			require.True(t, b.meet(claimOf(t, "2")).Record.Fingerprint.Equal(fingerprint))
 		}},
-		{"a claim that another has at this moment is in flight at once, in a batch and beside one", func(t *testing.T, b bench) {
+		{"a claim that another has at this moment is in flight at once, in a batch and beside one", withBatches, func(t *testing.T, b bench) {
 			unit := b.take(claimOf(t, "2"))
 			claims := asked(t, "1", "2", "3")
 			for i := range claims {
@@ -101,8 +101,8 @@ func batching(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, second.Commit(t.Context()))
 			require.NoError(t, unit.Commit(t.Context()))
 		}},
-		{"batches that cross don't wait for one another, and each claim has one effect", crossing},
-		{"when none is free nothing is open", func(t *testing.T, b bench) {
+		{"batches that cross don't wait for one another, and each claim has one effect", withBatches, crossing},
+		{"when none is free nothing is open", withBatches, func(t *testing.T, b bench) {
 			b.finish(claimOf(t, "1"), "one")
 			unit := b.take(claimOf(t, "2"))
 			batch, held := b.ask(asked(t, "1", "2")...)
@@ -110,7 +110,7 @@ func batching(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, []dedup.Status{dedup.Completed, dedup.Processing}, statuses(held))
 			require.NoError(t, unit.Commit(t.Context()))
 		}},
-		{"a claim that is refused is named, and nothing is open", func(t *testing.T, b bench) {
+		{"a claim that is refused is named, and nothing is open", withBatches, func(t *testing.T, b bench) {
 			now, err := b.Inbox.Now(t.Context())
 			require.NoError(t, err)
 			shadow := billing
@@ -131,7 +131,7 @@ func batching(t *testing.T, open func(t *testing.T) Backend) {
 			}
 			require.NoError(t, b.takeAll(asked(t, "1", "2")...).Rollback(t.Context()))
 		}},
-		{"an intent with a stable time is claimed once, whatever its age, in a batch or alone", func(t *testing.T, b bench) {
+		{"an intent with a stable time is claimed once, whatever its age, in a batch or alone", withBatches, func(t *testing.T, b bench) {
 			now, err := b.Inbox.Now(t.Context())
 			require.NoError(t, err)
 			claims := asked(t, "timeless")
@@ -157,12 +157,12 @@ func batching(t *testing.T, open func(t *testing.T) Backend) {
 				require.Equal(t, dedup.Completed, one.Record.Status, "from %v", claims[i].At)
 			}
 		}},
-		{"it takes several claims once it has been used", func(t *testing.T, b bench) {
+		{"it takes several claims once it has been used", withBatches, func(t *testing.T, b bench) {
 			b.finish(claimOf(t, "1"), "one")
 			require.Greater(t, b.Inbox.(store.Batches).MaxBatch(), 1)
 		}},
 
-		{"its claims and all that was written are seen together, and not before", func(t *testing.T, b bench) {
+		{"its claims and all that was written are seen together, and not before", withBatches, func(t *testing.T, b bench) {
 			batch := b.takeAll(asked(t, "1", "2")...)
 			b.writeFor(batch, 0, "one")
 			b.writeFor(batch, 1, "two")
@@ -174,7 +174,7 @@ func batching(t *testing.T, open func(t *testing.T) Backend) {
 				require.Equal(t, dedup.Completed, b.meet(one).Record.Status)
 			}
 		}},
-		{"a batch that is rolled back leaves neither claims nor writes", func(t *testing.T, b bench) {
+		{"a batch that is rolled back leaves neither claims nor writes", withBatches, func(t *testing.T, b bench) {
 			batch := b.takeAll(asked(t, "1", "2")...)
 			b.writeFor(batch, 0, "one")
 			require.NoError(t, b.Write(batch.Context(t.Context(), 1), "two"))
@@ -184,7 +184,7 @@ func batching(t *testing.T, open func(t *testing.T) Backend) {
 			b.finish(claimOf(t, "2"), "and again")
 			b.written("again", "and again")
 		}},
-		{"a claim that was dropped is free when its batch has ended", func(t *testing.T, b bench) {
+		{"a claim that was dropped is free when its batch has ended", withBatches, func(t *testing.T, b bench) {
 			now, err := b.Inbox.Now(t.Context())
 			require.NoError(t, err)
 			claims := append(asked(t, "1", "2", "3"), claimFor(t, billing, dedup.Key{Scope: dedup.Global, ID: "4", At: now}),
@@ -204,7 +204,7 @@ func batching(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, dedup.Completed, b.meet(claims[0]).Record.Status)
 			require.NoError(t, b.takeAll(claims[1:]...).Commit(t.Context()))
 		}},
-		{"a handler that aborts the transaction is named, and nothing is left", func(t *testing.T, b bench) {
+		{"a handler that aborts the transaction is named, and nothing is left", withBatches, func(t *testing.T, b bench) {
 			batch := b.takeAll(asked(t, "1", "2", "3")...)
 			b.writeFor(batch, 0, "one")
 			require.NoError(t, b.Abort(batch.Context(t.Context(), 1)))
@@ -221,7 +221,7 @@ func batching(t *testing.T, open func(t *testing.T) Backend) {
 			b.written()
 			require.NoError(t, b.takeAll(asked(t, "1", "2", "3")...).Rollback(t.Context()))
 		}},
-		{"one handler may do for all, and an aborted transaction is never a success", func(t *testing.T, b bench) {
+		{"one handler may do for all, and an aborted transaction is never a success", withBatches, func(t *testing.T, b bench) {
 			batch := b.takeAll(asked(t, "1", "2")...)
 			for claim, value := range []string{"one", "two"} {
 				require.NoError(t, b.Write(batch.Context(t.Context(), claim), value))
@@ -237,7 +237,7 @@ func batching(t *testing.T, open func(t *testing.T) Backend) {
 			b.written("one", "two", "both")
 			require.NoError(t, b.takeAll(asked(t, "3", "4")...).Rollback(t.Context()))
 		}},
-		{"the transaction is closed to a handler that is done, and not to the next", func(t *testing.T, b bench) {
+		{"the transaction is closed to a handler that is done, and not to the next", withBatches, func(t *testing.T, b bench) {
 			batch := b.takeAll(asked(t, "1", "2")...)
 			first, second := batch.Context(t.Context(), 0), batch.Context(t.Context(), 1)
 			b.writeFor(batch, 0, "one")
@@ -249,7 +249,7 @@ func batching(t *testing.T, open func(t *testing.T) Backend) {
 			require.Error(t, b.Write(second, "late"))
 			b.written("one", "two")
 		}},
-		{"it ends once, also when the caller's context is cancelled", func(t *testing.T, b bench) {
+		{"it ends once, also when the caller's context is cancelled", withBatches, func(t *testing.T, b bench) {
 			ctx, cancel := context.WithCancel(t.Context())
 			cancel()
 			batch := b.takeAll(asked(t, "1", "2")...)
@@ -262,7 +262,7 @@ func batching(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, batch.Rollback(t.Context()), "a rollback after it does nothing")
 			b.written("one")
 		}},
-		{"a handler finds the claims of its batch completed when they are done, and in flight before", func(t *testing.T, b bench) {
+		{"a handler finds the claims of its batch completed when they are done, and in flight before", withBatches, func(t *testing.T, b bench) {
 			batch := b.takeAll(asked(t, "1", "2", "3")...)
 			b.writeFor(batch, 0, "one")
 			second := batch.Context(t.Context(), 1)
@@ -282,7 +282,7 @@ func batching(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, dedup.Completed, b.meet(claimOf(t, "never")).Record.Status)
 			b.finish(claimOf(t, "3"), "three")
 		}},
-	})
+	}
 }
 
 // crossing runs batches that request the same claims in different orders, until each has taken effect.
@@ -330,9 +330,9 @@ func crossing(t *testing.T, b bench) {
 	b.written(written...)
 }
 
-func batchingMessages(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"messages have the ids that they have singly, and come out in their order", func(t *testing.T, b bench) {
+func batchingMessages() []fact {
+	return []fact{
+		{"messages have the ids that they have singly, and come out in their order", withBatches | withOutbox, func(t *testing.T, b bench) {
 			reader := b.reader()
 			batch := b.takeAll(asked(t, "1", "2", "3")...)
 			send := func(claim int, payloads ...string) {
@@ -361,7 +361,7 @@ func batchingMessages(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, []string{"1", "2", "3", "4", "5"}, payloads)
 			require.Equal(t, wanted, ids)
 		}},
-		{"one handler may send for all, and each message has an id of its own claim", func(t *testing.T, b bench) {
+		{"one handler may send for all, and each message has an id of its own claim", withBatches | withOutbox, func(t *testing.T, b bench) {
 			reader := b.reader()
 			batch := b.takeAll(asked(t, "1", "2")...)
 			for _, claim := range []int{1, 0, 1} {
@@ -375,7 +375,7 @@ func batchingMessages(t *testing.T, open func(t *testing.T) Backend) {
 			first, second := claimOf(t, "1").ID, claimOf(t, "2").ID
 			require.Equal(t, []string{dedup.NewMessageID(second, 0), dedup.NewMessageID(first, 0), dedup.NewMessageID(second, 1)}, ids)
 		}},
-		{"a batch that does not commit leaves no message", func(t *testing.T, b bench) {
+		{"a batch that does not commit leaves no message", withBatches | withOutbox, func(t *testing.T, b bench) {
 			reader := b.reader()
 			batch := b.takeAll(asked(t, "1", "2")...)
 			require.NoError(t, b.Outbox.Append(batch.Context(t.Context(), 0), note("a", "x")))
@@ -387,5 +387,5 @@ func batchingMessages(t *testing.T, open func(t *testing.T) Backend) {
 			require.ErrorIs(t, batch.Commit(t.Context()), store.ErrAborted)
 			require.Empty(t, reader.payloads())
 		}},
-	})
+	}
 }

@@ -10,16 +10,16 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-func claimingAlso(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"a further claim is committed with its unit", func(t *testing.T, b bench) {
+func claimingAlso() []fact {
+	return []fact{
+		{"a further claim is committed with its unit", withUnits, func(t *testing.T, b bench) {
 			unit := b.take(claimOf(t, "undo"))
 			require.Nil(t, b.also(unit, claimOf(t, "do")))
 			require.Equal(t, dedup.Processing, b.meet(claimOf(t, "do")).Record.Status)
 			require.NoError(t, unit.Commit(t.Context()))
 			require.Equal(t, dedup.Completed, b.meet(claimOf(t, "do")).Record.Status)
 		}},
-		{"a further claim is undone with its unit", func(t *testing.T, b bench) {
+		{"a further claim is undone with its unit", withUnits, func(t *testing.T, b bench) {
 			unit := b.take(claimOf(t, "undo"))
 			require.Nil(t, b.also(unit, claimOf(t, "do")))
 			require.NoError(t, unit.Rollback(t.Context()))
@@ -30,7 +30,7 @@ func claimingAlso(t *testing.T, open func(t *testing.T) Backend) {
 			b.finish(claimOf(t, "do"), "done")
 			b.written("done")
 		}},
-		{"a further claim that is held is said to be, and the unit goes on", func(t *testing.T, b bench) {
+		{"a further claim that is held is said to be, and the unit goes on", withUnits, func(t *testing.T, b bench) {
 			b.finish(claimOf(t, "do"), "done")
 			unit := b.take(claimOf(t, "undo"))
 			require.Equal(t, dedup.Completed, b.also(unit, claimOf(t, "do")).Record.Status)
@@ -38,7 +38,7 @@ func claimingAlso(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, unit.Commit(t.Context()))
 			b.written("done", "undone")
 		}},
-		{"a further claim in flight is said to be at once, and the unit goes on", func(t *testing.T, b bench) {
+		{"a further claim in flight is said to be at once, and the unit goes on", withUnits, func(t *testing.T, b bench) {
 			action, first, second := b.take(claimOf(t, "do")), b.take(claimOf(t, "undo")), b.take(claimOf(t, "undo again"))
 			require.Equal(t, dedup.Processing, b.also(first, claimOf(t, "do")).Record.Status)
 			require.NoError(t, action.Rollback(t.Context()))
@@ -51,7 +51,7 @@ func claimingAlso(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, second.Commit(t.Context()))
 			b.written("first", "second")
 		}},
-		{"a unit that has a further claim gets it again, but not its own", func(t *testing.T, b bench) {
+		{"a unit that has a further claim gets it again, but not its own", withUnits, func(t *testing.T, b bench) {
 			unit := b.take(claimOf(t, "undo"))
 			for range 2 {
 				require.Nil(t, b.also(unit, claimOf(t, "do")))
@@ -62,7 +62,7 @@ func claimingAlso(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, unit.Commit(t.Context()))
 			require.Equal(t, dedup.Completed, b.meet(claimOf(t, "do")).Record.Status)
 		}},
-		{"a further claim may have a stable time", func(t *testing.T, b bench) {
+		{"a further claim may have a stable time", withUnits, func(t *testing.T, b bench) {
 			now, err := b.Inbox.Now(t.Context())
 			require.NoError(t, err)
 			for _, age := range []time.Duration{0, 40 * day} {
@@ -79,7 +79,7 @@ func claimingAlso(t *testing.T, open func(t *testing.T) Backend) {
 			require.ErrorIs(t, err, store.ErrFutureTime)
 			require.NoError(t, unit.Commit(t.Context()))
 		}},
-		{"a further claim needs an open unit", func(t *testing.T, b bench) {
+		{"a further claim needs an open unit", withUnits, func(t *testing.T, b bench) {
 			_, err := b.Inbox.ClaimAlso(t.Context(), claimOf(t, "do"))
 			require.ErrorIs(t, err, store.ErrNoTx)
 			unit := b.take(claimOf(t, "undo"))
@@ -88,7 +88,7 @@ func claimingAlso(t *testing.T, open func(t *testing.T) Backend) {
 			_, err = b.Inbox.ClaimAlso(ctx, claimOf(t, "do"))
 			require.ErrorIs(t, err, store.ErrTxClosed)
 		}},
-	})
+	}
 }
 
 // also takes a further claim in an open unit.

@@ -24,9 +24,9 @@ func failure(claim store.Claim, class dedup.Class) store.Failure {
 	return store.Failure{Claim: claim, Class: class, MaxAttempts: 3, Letter: letterOf(claim)}
 }
 
-func failing(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"transient failures are counted and the last one buries", func(t *testing.T, b bench) {
+func failing() []fact {
+	return []fact{
+		{"transient failures are counted and the last one buries", withUnits | withLetters, func(t *testing.T, b bench) {
 			for attempt := 1; attempt <= 3; attempt++ {
 				settled, err := b.Inbox.Fail(t.Context(), failure(claimOf(t, "1"), dedup.ClassTransient))
 				require.NoError(t, err)
@@ -38,14 +38,14 @@ func failing(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, 3, letters[0].Attempts)
 			require.Equal(t, dedup.Failed, b.meet(claimOf(t, "1")).Record.Status)
 		}},
-		{"a permanent failure buries at once", func(t *testing.T, b bench) {
+		{"a permanent failure buries at once", withUnits, func(t *testing.T, b bench) {
 			settled, err := b.Inbox.Fail(t.Context(), failure(claimOf(t, "1"), dedup.ClassPermanent))
 			require.NoError(t, err)
 			require.Equal(t, store.Settlement{Attempts: 1, Buried: true}, settled)
 			held := b.meet(claimOf(t, "1"))
 			require.Equal(t, dedup.FailedBefore, dedup.Decide(held.Record, dedup.Fingerprint{}, held.Now))
 		}},
-		{"a failed message with a stable time is buried too", func(t *testing.T, b bench) {
+		{"a failed message with a stable time is buried too", withUnits, func(t *testing.T, b bench) {
 			now, err := b.Inbox.Now(t.Context())
 			require.NoError(t, err)
 			claim := claimFor(t, billing, dedup.Key{Scope: dedup.Global, ID: "1", At: now.Add(-time.Hour)})
@@ -54,7 +54,7 @@ func failing(t *testing.T, open func(t *testing.T) Backend) {
 			require.True(t, settled.Buried)
 			require.Equal(t, dedup.Failed, b.meet(claim).Record.Status)
 		}},
-		{"a claim that was completed meanwhile is left alone", func(t *testing.T, b bench) {
+		{"a claim that was completed meanwhile is left alone", withUnits | withLetters, func(t *testing.T, b bench) {
 			b.finish(claimOf(t, "1"), "one")
 			settled, err := b.Inbox.Fail(t.Context(), failure(claimOf(t, "1"), dedup.ClassPermanent))
 			require.NoError(t, err)
@@ -62,7 +62,7 @@ func failing(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, dedup.Completed, settled.Held.Record.Status)
 			require.Empty(t, b.letters())
 		}},
-		{"a claim that is in flight meanwhile is left alone", func(t *testing.T, b bench) {
+		{"a claim that is in flight meanwhile is left alone", withUnits | withLetters, func(t *testing.T, b bench) {
 			unit := b.take(claimOf(t, "1"))
 			settled, err := b.Inbox.Fail(t.Context(), failure(claimOf(t, "1"), dedup.ClassPermanent))
 			require.NoError(t, err)
@@ -71,24 +71,24 @@ func failing(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, unit.Commit(t.Context()))
 			require.Empty(t, b.letters())
 		}},
-		{"what is not the message's fault is not recorded", func(t *testing.T, b bench) {
+		{"what is not the message's fault is not recorded", withUnits, func(t *testing.T, b bench) {
 			for _, class := range []dedup.Class{dedup.ClassInfrastructure, dedup.ClassCanceled} {
 				_, err := b.Inbox.Fail(t.Context(), failure(claimOf(t, "1"), class))
 				require.ErrorContains(t, err, "Class")
 			}
 		}},
-		{"errors that handlers mark keep their class", func(t *testing.T, b bench) {
+		{"errors that handlers mark keep their class", withBase, func(t *testing.T, b bench) {
 			require.Equal(t, dedup.ClassPermanent, b.Inbox.Classify(dedup.Permanent(errors.New("no"))))
 			require.Equal(t, dedup.ClassTransient, b.Inbox.Classify(errors.New("no")))
 			require.Equal(t, dedup.ClassInfrastructure, b.Inbox.Classify(store.ErrUnavailable))
 			require.Equal(t, dedup.ClassInfrastructure, b.Inbox.Classify(store.ErrUnknownOutcome))
 		}},
-	})
+	}
 }
 
-func deadLetters(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"a letter comes back byte for byte", func(t *testing.T, b bench) {
+func deadLetters() []fact {
+	return []fact{
+		{"a letter comes back byte for byte", withBase | withLetters, func(t *testing.T, b bench) {
 			letter := letterOf(claimOf(t, "1"))
 			letter.Class = dedup.ClassKeyReused
 			letter.Topic, letter.MessageID, letter.Reason = "a\x00b", "\xff", "base64:not"
@@ -103,7 +103,7 @@ func deadLetters(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, letter, got.DeadLetter)
 			require.False(t, got.FirstAt.IsZero())
 		}},
-		{"storing a letter again only counts it", func(t *testing.T, b bench) {
+		{"storing a letter again only counts it", withBase | withLetters, func(t *testing.T, b bench) {
 			letter := letterOf(claimOf(t, "1"))
 			letter.Class = dedup.ClassInvalidKey
 			letter.ClaimID = dedup.ClaimID{}
@@ -121,17 +121,17 @@ func deadLetters(t *testing.T, open func(t *testing.T) Backend) {
 			}
 			require.Equal(t, map[string]int{"m-1": 3, "m-2": 1}, seen)
 		}},
-		{"quarantine takes no claim", func(t *testing.T, b bench) {
+		{"quarantine takes no claim", withUnits, func(t *testing.T, b bench) {
 			letter := letterOf(claimOf(t, "1"))
 			letter.Class = dedup.ClassKeyReused
 			require.NoError(t, b.Inbox.Quarantine(t.Context(), letter))
 			b.finish(claimOf(t, "1"), "one")
 		}},
-		{"a letter without payload and metadata is kept", func(t *testing.T, b bench) {
+		{"a letter without payload and metadata is kept", withBase | withLetters, func(t *testing.T, b bench) {
 			require.NoError(t, b.Inbox.Quarantine(t.Context(), store.DeadLetter{Consumer: billing, Class: dedup.ClassInvalidKey}))
 			require.Len(t, b.letters(), 1)
 		}},
-		{"a long reason is cut at a character", func(t *testing.T, b bench) {
+		{"a long reason is cut at a character", withBase | withLetters, func(t *testing.T, b bench) {
 			letter := letterOf(claimOf(t, "1"))
 			letter.Class = dedup.ClassPermanent
 			letter.Reason = "x" + strings.Repeat("€", store.MaxReasonBytes)
@@ -140,16 +140,16 @@ func deadLetters(t *testing.T, open func(t *testing.T) Backend) {
 			require.LessOrEqual(t, len(reason), store.MaxReasonBytes)
 			require.True(t, strings.HasSuffix(reason, "€"))
 		}},
-		{"the limit of a list is checked", func(t *testing.T, b bench) {
+		{"the limit of a list is checked", withLetters, func(t *testing.T, b bench) {
 			for _, limit := range []int{-1, 0, 1001} {
 				_, err := b.Letters.Letters(t.Context(), billing.Name, limit)
 				require.ErrorContains(t, err, "limit")
 			}
 		}},
-		{"a class that does not end a message's way is refused", func(t *testing.T, b bench) {
+		{"a class that does not end a message's way is refused", withBase, func(t *testing.T, b bench) {
 			letter := letterOf(claimOf(t, "1"))
 			letter.Class = dedup.ClassTransient
 			require.ErrorContains(t, b.Inbox.Quarantine(t.Context(), letter), "Class")
 		}},
-	})
+	}
 }

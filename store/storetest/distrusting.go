@@ -9,14 +9,11 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-func distrusting(t *testing.T, open func(t *testing.T) Backend) {
+func distrusting() []fact {
 	order := store.DistrustOrder{Consumer: billing.Name, Who: "ann", Why: "restored a backup"}
-	runFacts(t, open, []fact{
-		{"a store that tells distrusted claims from swept ones does so inside a unit too", func(t *testing.T, b bench) {
-			role, has := b.Inbox.(store.Distrusting)
-			if !has {
-				return
-			}
+	return []fact{
+		{"a store that tells distrusted claims from swept ones does so inside a unit too", withUnits | withRepairs | withDistrusting, func(t *testing.T, b bench) {
+			role := b.Inbox.(store.Distrusting)
 			b.finish(claimOf(t, "1"), "1")
 			unit, _, err := b.Inbox.Begin(t.Context(), claimOf(t, "2"))
 			require.NoError(t, err)
@@ -29,7 +26,7 @@ func distrusting(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, err)
 			require.WithinDuration(t, b.now(), until, time.Minute)
 		}},
-		{"what a consumer has done before an instant can be distrusted, and the claims that are there stay", func(t *testing.T, b bench) {
+		{"what a consumer has done before an instant can be distrusted, and the claims that are there stay", withUnits | withSweeping | withRepairs, func(t *testing.T, b bench) {
 			b.finish(claimOf(t, "1"), "1")
 			now := b.now()
 			early := order
@@ -47,9 +44,9 @@ func distrusting(t *testing.T, open func(t *testing.T) Backend) {
 				At: entries[0].At, Consumer: billing.Name, Verb: store.VerbDistrust, Who: "ann", Why: "restored a backup",
 			}, entries[0])
 		}},
-		{"a consumer that is unknown is said to be none", func(t *testing.T, b bench) {
+		{"a consumer that is unknown is said to be none", withRepairs, func(t *testing.T, b bench) {
 			require.ErrorIs(t, b.Repairs.Distrust(t.Context(), order), store.ErrNoConsumer)
 			require.ErrorContains(t, b.Repairs.Distrust(t.Context(), store.DistrustOrder{Consumer: billing.Name}), "Who")
 		}},
-	})
+	}
 }

@@ -71,9 +71,9 @@ var lossesToPeople = map[string]func(b bench, claim store.RecordClaim, lease sto
 }
 
 // lost are the facts about owners that have lost their record.
-func lost(losses map[string]func(b bench, claim store.RecordClaim, lease store.RecordLease) error) (facts []fact) {
+func lost(losses map[string]func(b bench, claim store.RecordClaim, lease store.RecordLease) error, needs roles) (facts []fact) {
 	for loss, lose := range losses {
-		facts = append(facts, fact{"who owned a record that was " + loss + " writes nothing to it", func(t *testing.T, b bench) {
+		facts = append(facts, fact{"who owned a record that was " + loss + " writes nothing to it", needs, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			lease := b.own(claim)
 			require.NoError(t, lose(b, claim, lease))
@@ -82,19 +82,18 @@ func lost(losses map[string]func(b bench, claim store.RecordClaim, lease store.R
 			after := b.find(claim)
 			after.Now = before.Now
 			require.Equal(t, before, after)
-			b.written()
-			require.Empty(t, b.letters())
-			made, err := b.Calls.Calls(t.Context(), claim.ID)
-			require.NoError(t, err)
-			require.Empty(t, made)
+			b.leftNothing()
+			if b.Calls != nil {
+				require.Empty(t, b.called(claim))
+			}
 		}})
 	}
 	return facts
 }
 
-func fencing(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, append(lost(losses),
-		fact{"where there is no record nothing is written", func(t *testing.T, b bench) {
+func fencing() []fact {
+	return append(lost(losses, withRecords),
+		fact{"where there is no record nothing is written", withRecords, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			b.writesNothing(store.RecordLease{ClaimID: claim.ID, Consumer: billing, LockVersion: 1, Generation: 1})
 			_, err := b.Records.Reclaim(t.Context(), claim, 1)
@@ -105,7 +104,7 @@ func fencing(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, err)
 			require.Nil(t, held)
 		}},
-		fact{"a record is taken over only as it was seen", func(t *testing.T, b bench) {
+		fact{"a record is taken over only as it was seen", withRecords, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			b.own(claim)
 			b.advance(2 * leaseLength)
@@ -118,7 +117,7 @@ func fencing(t *testing.T, open func(t *testing.T) Backend) {
 			_, err := b.Records.Renew(t.Context(), claim, lease.LockVersion)
 			require.ErrorIs(t, err, dedup.ErrLeaseLost, "it has not ended")
 		}},
-	))
+	)
 }
 
 // writesNothing tries every write of an owner with a lease that is lost.
@@ -138,8 +137,21 @@ func (b bench) writesNothing(lease store.RecordLease) {
 		})
 		require.ErrorIs(b.t, err, dedup.ErrLeaseLost)
 	}
-	_, err := b.Calls.OpenCall(ctx, lease, charge)
-	require.ErrorIs(b.t, err, dedup.ErrLeaseLost)
+	if b.Calls != nil {
+		_, err := b.Calls.OpenCall(ctx, lease, charge)
+		require.ErrorIs(b.t, err, dedup.ErrLeaseLost)
+	}
+}
+
+// leftNothing expects no business write and no dead letter, as far as the backend can show them.
+func (b bench) leftNothing() {
+	b.t.Helper()
+	if b.Read != nil {
+		b.written()
+	}
+	if b.Letters != nil {
+		require.Empty(b.t, b.letters())
+	}
 }
 
 // wrong returns invalid claims, keyed by the field that their error names.

@@ -21,22 +21,25 @@ const SeedVariable = "ONCEBOX_SEED"
 
 // Histories runs random histories on the backend that open makes and compares them with
 // the model. A failure prints the seed; set ONCEBOX_SEED to repeat it.
-func Histories(t *testing.T, open func(t *testing.T) Backend) {
-	seed := seedOf(t)
-	t.Run("one after another agrees with the model", func(t *testing.T) {
-		t.Parallel()
-		for round := range uint64(5) {
-			h := newHistory(t, open(t), seed+round)
-			for range 300 {
-				h.step()
+func Histories(t *testing.T, open func(t *testing.T) Backend) { runAlone(t, open, histories()) }
+
+func histories() []fact {
+	return []fact{
+		{"one after another agrees with the model", withUnits | withLetters, func(t *testing.T, b bench) {
+			seed := seedOf(t)
+			for round := range uint64(5) {
+				if round > 0 {
+					b.Backend = b.another(t)
+				}
+				h := newHistory(t, b.Backend, seed+round)
+				for range 300 {
+					h.step()
+				}
+				h.compare()
 			}
-			h.compare()
-		}
-	})
-	t.Run("many at once have one effect each", func(t *testing.T) {
-		t.Parallel()
-		manyAtOnce(t, bench{Backend: open(t), t: t}, seed)
-	})
+		}},
+		{"many at once have one effect each", withUnits | withLetters, func(t *testing.T, b bench) { manyAtOnce(t, b, seedOf(t)) }},
+	}
 }
 
 // seedOf is the seed of random histories, which a failure prints.

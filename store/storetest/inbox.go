@@ -13,9 +13,9 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-func claiming(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"a claim and its write are seen together after commit", func(t *testing.T, b bench) {
+func claiming() []fact {
+	return []fact{
+		{"a claim and its write are seen together after commit", withUnits, func(t *testing.T, b bench) {
 			unit := b.take(claimOf(t, "1"))
 			b.write(unit, "one")
 			b.written()
@@ -23,7 +23,7 @@ func claiming(t *testing.T, open func(t *testing.T) Backend) {
 			b.written("one")
 			require.Equal(t, dedup.Completed, b.meet(claimOf(t, "1")).Record.Status)
 		}},
-		{"a rolled back unit leaves neither claim nor write", func(t *testing.T, b bench) {
+		{"a rolled back unit leaves neither claim nor write", withUnits, func(t *testing.T, b bench) {
 			unit := b.take(claimOf(t, "1"))
 			b.write(unit, "one")
 			require.NoError(t, unit.Rollback(t.Context()))
@@ -31,14 +31,14 @@ func claiming(t *testing.T, open func(t *testing.T) Backend) {
 			b.finish(claimOf(t, "1"), "two")
 			b.written("two")
 		}},
-		{"of many concurrent claims exactly one is taken", oneOfMany},
-		{"a claim in an open unit is in flight at once", func(t *testing.T, b bench) {
+		{"of many concurrent claims exactly one is taken", withUnits, oneOfMany},
+		{"a claim in an open unit is in flight at once", withUnits, func(t *testing.T, b bench) {
 			unit := b.take(claimOf(t, "1"))
 			held := b.meet(claimOf(t, "1"))
 			require.Equal(t, dedup.Busy, dedup.Decide(held.Record, dedup.Fingerprint{}, held.Now))
 			require.NoError(t, unit.Commit(t.Context()))
 		}},
-		{"a claim that waits gets it when the owner rolls back", func(t *testing.T, b bench) {
+		{"a claim that waits gets it when the owner rolls back", withUnits, func(t *testing.T, b bench) {
 			unit := b.take(claimOf(t, "1"))
 			waiting := claimOf(t, "1")
 			waiting.Wait = time.Minute
@@ -55,7 +55,7 @@ func claiming(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, unit.Rollback(t.Context()))
 			waited.Wait()
 		}},
-		{"a claim that waits finds the record when the owner commits", func(t *testing.T, b bench) {
+		{"a claim that waits finds the record when the owner commits", withUnits, func(t *testing.T, b bench) {
 			unit := b.take(claimOf(t, "1"))
 			waiting := claimOf(t, "1")
 			waiting.Wait = time.Minute
@@ -69,7 +69,7 @@ func claiming(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, unit.Commit(t.Context()))
 			waited.Wait()
 		}},
-		{"a claim that waited in vain is in flight", func(t *testing.T, b bench) {
+		{"a claim that waited in vain is in flight", withUnits, func(t *testing.T, b bench) {
 			unit := b.take(claimOf(t, "1"))
 			waiting := claimOf(t, "1")
 			waiting.Wait = 10 * time.Millisecond
@@ -77,14 +77,14 @@ func claiming(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, dedup.Processing, b.meet(claimOf(t, "1")).Record.Status)
 			require.NoError(t, unit.Commit(t.Context()))
 		}},
-		{"a claim that does not wait answers at once beside one that waited for it", func(t *testing.T, b bench) {
+		{"a claim that does not wait answers at once beside one that waited for it", withUnits, func(t *testing.T, b bench) {
 			owner := claimOf(t, "1")
 			owner.Wait = time.Minute
 			unit := b.take(owner)
 			require.Equal(t, dedup.Processing, b.meet(claimOf(t, "1")).Record.Status)
 			require.NoError(t, unit.Commit(t.Context()))
 		}},
-		{"a held claim comes with its fingerprint and the store's time", func(t *testing.T, b bench) {
+		{"a held claim comes with its fingerprint and the store's time", withUnits, func(t *testing.T, b bench) {
 			claim := claimOf(t, "1")
 			fingerprint, err := dedup.FingerprintFrom(append([]byte{1}, make([]byte, 32)...))
 			require.NoError(t, err)
@@ -95,13 +95,13 @@ func claiming(t *testing.T, open func(t *testing.T) Backend) {
 			require.False(t, held.Now.IsZero())
 			require.False(t, held.Record.CompletedAt.After(held.Now))
 		}},
-		{"claims of other consumers are apart", func(t *testing.T, b bench) {
+		{"claims of other consumers are apart", withUnits, func(t *testing.T, b bench) {
 			b.finish(claimOf(t, "1"), "billing")
 			other := store.Consumer{Name: "shipping", Retention: time.Hour}
 			b.finish(claimFor(t, other, dedup.Key{Scope: dedup.Global, ID: "1"}), "shipping")
 			b.written("billing", "shipping")
 		}},
-		{"a shadow claim blocks nothing and is no real claim", func(t *testing.T, b bench) {
+		{"a shadow claim blocks nothing and is no real claim", withUnits, func(t *testing.T, b bench) {
 			shadow := claimFor(t, store.Consumer{Name: "billing", Retention: time.Hour, Shadow: true}, dedup.Key{Scope: dedup.Global, ID: "1"})
 			b.finish(shadow, "first")
 			unit, held, err := b.Inbox.Begin(t.Context(), shadow)
@@ -112,7 +112,7 @@ func claiming(t *testing.T, open func(t *testing.T) Backend) {
 			b.finish(claimOf(t, "1"), "real")
 			b.written("first", "second", "real")
 		}},
-		{"a shadow claim in flight blocks nothing", func(t *testing.T, b bench) {
+		{"a shadow claim in flight blocks nothing", withUnits, func(t *testing.T, b bench) {
 			shadow := claimFor(t, store.Consumer{Name: "billing", Retention: time.Hour, Shadow: true}, dedup.Key{Scope: dedup.Global, ID: "1"})
 			first := b.take(shadow)
 			unit, held, err := b.Inbox.Begin(t.Context(), shadow)
@@ -123,7 +123,7 @@ func claiming(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, first.Commit(t.Context()))
 			b.written("second")
 		}},
-		{"a claim without an id or a consumer is refused", func(t *testing.T, b bench) {
+		{"a claim without an id or a consumer is refused", withUnits, func(t *testing.T, b bench) {
 			_, _, err := b.Inbox.Begin(t.Context(), store.Claim{Consumer: billing})
 			require.ErrorContains(t, err, "ID")
 			nameless := claimOf(t, "1")
@@ -131,7 +131,7 @@ func claiming(t *testing.T, open func(t *testing.T) Backend) {
 			_, _, err = b.Inbox.Begin(t.Context(), nameless)
 			require.ErrorContains(t, err, "Name")
 		}},
-	})
+	}
 }
 
 func oneOfMany(t *testing.T, b bench) {

@@ -12,7 +12,7 @@ import (
 
 // keeping tests claims and letters that must be kept because something still relies on them.
 var keeping = []fact{
-	{"of a consumer that was never reported claims stay for the longest outage", func(t *testing.T, b bench) {
+	{"of a consumer that was never reported claims stay for the longest outage", withUnits | withSweeping, func(t *testing.T, b bench) {
 		claim := claimOf(t, "1")
 		b.finish(claim, "1")
 		b.advance(outage)
@@ -21,7 +21,7 @@ var keeping = []fact{
 		b.advance(25 * time.Hour)
 		require.EqualValues(t, 1, b.sweep(store.SweepClaims))
 	}},
-	{"what is left of distrusted claims is kept as long as ever", func(t *testing.T, b bench) {
+	{"what is left of distrusted claims is kept as long as ever", withUnits | withRecords | withSweeping | withWatched | withRepairs, func(t *testing.T, b bench) {
 		b.finish(claimOf(t, "1"), "1")
 		b.settled(recordOf(t, "2"), store.Ending{})
 		b.advance(time.Hour)
@@ -34,7 +34,7 @@ var keeping = []fact{
 		require.NoError(t, err)
 		require.WithinDuration(t, now, b.forgotten(), time.Minute)
 	}},
-	{"what was undone since never runs, however old its letter gets", func(t *testing.T, b bench) {
+	{"what was undone since never runs, however old its letter gets", withUnits | withOutbox | withSweeping | withWatched | withRepairs, func(t *testing.T, b bench) {
 		letter := b.undone(claimOf(t, "do"))
 		b.advance(25 * time.Hour)
 		b.report(1, 0)
@@ -43,13 +43,13 @@ var keeping = []fact{
 		b.refused(redrive(letter), store.ErrClaimTaken, "undone")
 		b.refused(asNew(letter), store.ErrClaimTaken, "undone")
 	}},
-	{"a failure that is told late does not hide that the intent was undone", func(t *testing.T, b bench) {
+	{"a failure that is told late does not hide that the intent was undone", withUnits | withOutbox | withRepairs, func(t *testing.T, b bench) {
 		letter := b.undone(claimOf(t, "do"))
 		_, err := b.Inbox.Fail(t.Context(), failure(claimOf(t, "do"), dedup.ClassTransient))
 		require.NoError(t, err)
 		b.refused(redrive(letter), store.ErrClaimTaken, "undone")
 	}},
-	{"a letter is left alone while a compensation relies on its failure", func(t *testing.T, b bench) {
+	{"a letter is left alone while a compensation relies on its failure", withUnits | withOutbox | withRepairs, func(t *testing.T, b bench) {
 		letter := b.bury(claimOf(t, "do"))
 		unit := b.take(claimOf(t, "undo"))
 		require.Equal(t, dedup.Failed, b.also(unit, claimOf(t, "do")).Record.Status)
@@ -61,7 +61,7 @@ var keeping = []fact{
 
 // keepingForSagas is about records that a live saga may ask for.
 var keepingForSagas = []fact{
-	{"an answer is kept as long as its saga lives", func(t *testing.T, b bench) {
+	{"an answer is kept as long as its saga lives", withRecords | withSagas | withSweeping, func(t *testing.T, b bench) {
 		claim := recordOf(t, "1")
 		claim.Saga = b.start("1")
 		b.settled(claim, store.Ending{Answer: store.Answer{Code: 200, Body: []byte("answer")}})
@@ -70,7 +70,7 @@ var keepingForSagas = []fact{
 		b.end(claim.Saga)
 		require.EqualValues(t, 1, b.sweep(store.SweepAnswers))
 	}},
-	{"a redriven record still belongs to its saga", func(t *testing.T, b bench) {
+	{"a redriven record still belongs to its saga", withBase | withRecords | withOutbox | withSagas | withSweeping | withWatched | withRepairs, func(t *testing.T, b bench) {
 		claim := recordOf(t, "1")
 		claim.Saga = b.start("1")
 		b.redriven(redrive(b.buryRecord(b.own(claim), dedup.ClassPermanent)))

@@ -11,10 +11,10 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-func keys(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"only new keys flood a scope, and only for a minute", flooding},
-		{"shadow claims and those of other consumers are apart", func(t *testing.T, b bench) {
+func keys() []fact {
+	return []fact{
+		{"only new keys flood a scope, and only for a minute", withBase | withRecords, flooding},
+		{"shadow claims and those of other consumers are apart", withRecords, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			b.own(claim)
 			for _, consumer := range []store.Consumer{
@@ -25,7 +25,7 @@ func keys(t *testing.T, open func(t *testing.T) Backend) {
 				require.Equal(t, consumer, b.own(other).Consumer)
 			}
 		}},
-		{"a claim's own times take no part", func(t *testing.T, b bench) {
+		{"a claim's own times take no part", withBase | withRecords, func(t *testing.T, b bench) {
 			now, err := b.Inbox.Now(t.Context())
 			require.NoError(t, err)
 			for i, off := range []time.Duration{-day, -time.Hour, time.Hour, 10 * day} {
@@ -37,7 +37,7 @@ func keys(t *testing.T, open func(t *testing.T) Backend) {
 				require.WithinDuration(t, held.Now.Add(leaseLength), held.Record.LockedUntil, time.Minute)
 			}
 		}},
-		{"a claim that is wrong is refused with its field", func(t *testing.T, b bench) {
+		{"a claim that is wrong is refused with its field", withRecords, func(t *testing.T, b bench) {
 			for field, claim := range wrong(t) {
 				_, held, err := b.Records.Take(t.Context(), claim)
 				require.ErrorContains(t, err, field)
@@ -54,7 +54,7 @@ func keys(t *testing.T, open func(t *testing.T) Backend) {
 			_, err := b.Records.Find(t.Context(), dedup.ClaimID{}, "")
 			require.ErrorContains(t, err, "ID")
 		}},
-	})
+	}
 }
 
 func flooding(t *testing.T, b bench) {

@@ -9,10 +9,10 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-func leases(t *testing.T, open func(t *testing.T) Backend) {
+func leases() []fact {
 	one, two, three := store.RelayID{1}, store.RelayID{2}, store.RelayID{3}
-	runFacts(t, open, []fact{
-		{"a relay alone gets all buckets, each under its next epoch", func(t *testing.T, b bench) {
+	return []fact{
+		{"a relay alone gets all buckets, each under its next epoch", withOutbox, func(t *testing.T, b bench) {
 			lease := b.lease(one, time.Minute)
 			require.Len(t, lease.Buckets, store.Buckets)
 			require.Equal(t, store.Buckets, lease.Share)
@@ -24,7 +24,7 @@ func leases(t *testing.T, open func(t *testing.T) Backend) {
 				require.Equal(t, leased.Cursor.Epoch, again.Buckets[i].Cursor.Epoch, "renewing is no take-over")
 			}
 		}},
-		{"relays share evenly, as buckets are given back", func(t *testing.T, b bench) {
+		{"relays share evenly, as buckets are given back", withOutbox, func(t *testing.T, b bench) {
 			held := b.lease(one, time.Minute).Buckets
 			require.Empty(t, b.lease(two, time.Minute).Buckets, "nothing is free")
 			b.lease(three, time.Minute)
@@ -37,7 +37,7 @@ func leases(t *testing.T, open func(t *testing.T) Backend) {
 			require.Len(t, b.lease(three, time.Minute).Buckets, 5)
 			require.Len(t, b.lease(one, time.Minute).Buckets, 6)
 		}},
-		{"a lease that ran out is taken over, and its owner is fenced off", func(t *testing.T, b bench) {
+		{"a lease that ran out is taken over, and its owner is fenced off", withOutbox, func(t *testing.T, b bench) {
 			old := b.lease(one, time.Second).Buckets[0].Cursor
 			require.Eventually(t, func() bool {
 				return len(b.lease(two, time.Minute).Buckets) == store.Buckets
@@ -52,7 +52,7 @@ func leases(t *testing.T, open func(t *testing.T) Backend) {
 			_, err := b.Outbox.SaveAndRead(t.Context(), old, store.Limit{Messages: 1, Bytes: 1})
 			require.ErrorIs(t, err, store.ErrLeaseLost)
 		}},
-		{"a cursor comes back as it was saved", func(t *testing.T, b bench) {
+		{"a cursor comes back as it was saved", withOutbox, func(t *testing.T, b bench) {
 			cursor := b.lease(one, time.Minute).Buckets[3].Cursor
 			cursor.Cur, cursor.Last, cursor.High, cursor.Mark, cursor.Ahead = cursor.Prev, 7, 9, "mark", 500
 			require.NoError(t, b.Outbox.Save(t.Context(), cursor))
@@ -62,7 +62,7 @@ func leases(t *testing.T, open func(t *testing.T) Backend) {
 			cursor.Relay, cursor.Epoch = two, found.Epoch
 			require.Equal(t, cursor, found)
 		}},
-		{"the age of a cursor counts from when what is ahead of it was known last", func(t *testing.T, b bench) {
+		{"the age of a cursor counts from when what is ahead of it was known last", withOutbox, func(t *testing.T, b bench) {
 			cursor := b.lease(one, time.Minute).Buckets[0].Cursor
 			time.Sleep(300 * time.Millisecond)
 			cursor.Ahead = store.UnknownAhead
@@ -72,22 +72,22 @@ func leases(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, b.Outbox.Save(t.Context(), cursor))
 			require.Less(t, b.lease(one, time.Minute).Buckets[0].SavedAgo, 200*time.Millisecond)
 		}},
-		{"a fresh relay fences its former life off", func(t *testing.T, b bench) {
+		{"a fresh relay fences its former life off", withOutbox, func(t *testing.T, b bench) {
 			old := b.lease(one, time.Minute).Buckets[0].Cursor
 			_, err := b.Outbox.Lease(t.Context(), store.LeaseRequest{Relay: one, For: time.Minute, Fresh: true})
 			require.NoError(t, err)
 			require.ErrorIs(t, b.Outbox.Save(t.Context(), old), store.ErrLeaseLost)
 		}},
-		{"idle cursors are saved with the lease", func(t *testing.T, b bench) {
+		{"idle cursors are saved with the lease", withOutbox, func(t *testing.T, b bench) {
 			cursor := b.lease(one, time.Minute).Buckets[0].Cursor
 			cursor.Mark = "idle"
 			lease, err := b.Outbox.Lease(t.Context(), store.LeaseRequest{Relay: one, For: time.Minute, Idle: []store.Cursor{cursor}})
 			require.NoError(t, err)
 			require.Equal(t, "idle", lease.Buckets[0].Cursor.Mark)
 		}},
-		{"a lease shorter than a second is refused", func(t *testing.T, b bench) {
+		{"a lease shorter than a second is refused", withOutbox, func(t *testing.T, b bench) {
 			_, err := b.Outbox.Lease(t.Context(), store.LeaseRequest{Relay: one, For: time.Millisecond})
 			require.ErrorContains(t, err, "For: ")
 		}},
-	})
+	}
 }

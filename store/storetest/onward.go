@@ -10,14 +10,9 @@ import (
 )
 
 // goingOn is for stores whose units can begin the next one along with their COMMIT.
-func goingOn(t *testing.T, open func(t *testing.T) Backend) {
-	probe := bench{Backend: open(t), t: t}.take(claimOf(t, "1"))
-	require.NoError(t, probe.Rollback(t.Context()))
-	if _, can := probe.(store.Onward); !can {
-		return
-	}
-	runFacts(t, open, []fact{
-		{"the next unit is open when the one before is committed", func(t *testing.T, b bench) {
+func goingOn() []fact {
+	return []fact{
+		{"the next unit is open when the one before is committed", withOnward, func(t *testing.T, b bench) {
 			first := b.onward(b.take(claimOf(t, "1")))
 			b.write(first, "one")
 			next, err := first.CommitAndBegin(t.Context(), claimOf(t, "2"))
@@ -31,7 +26,7 @@ func goingOn(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, next.Commit(t.Context()))
 			b.written("one", "two")
 		}},
-		{"the next unit is undone alone", func(t *testing.T, b bench) {
+		{"the next unit is undone alone", withOnward, func(t *testing.T, b bench) {
 			first := b.onward(b.take(claimOf(t, "1")))
 			b.write(first, "one")
 			next, err := first.CommitAndBegin(t.Context(), claimOf(t, "2"))
@@ -42,7 +37,7 @@ func goingOn(t *testing.T, open func(t *testing.T) Backend) {
 			b.finish(claimOf(t, "2"), "three")
 			b.written("one", "three")
 		}},
-		{"a claim that is held begins nothing, and keeps no COMMIT back", func(t *testing.T, b bench) {
+		{"a claim that is held begins nothing, and keeps no COMMIT back", withOnward, func(t *testing.T, b bench) {
 			b.finish(claimOf(t, "done"), "done")
 			busy := b.take(claimOf(t, "busy"))
 			for _, id := range []string{"done", "busy"} {
@@ -55,7 +50,7 @@ func goingOn(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, busy.Rollback(t.Context()))
 			b.written("done", "done one", "busy one")
 		}},
-		{"nothing begins after a COMMIT that has failed", func(t *testing.T, b bench) {
+		{"nothing begins after a COMMIT that has failed", withOnward, func(t *testing.T, b bench) {
 			first := b.onward(b.take(claimOf(t, "1")))
 			require.NoError(t, b.Abort(first.Context(t.Context())))
 			next, err := first.CommitAndBegin(t.Context(), claimOf(t, "2"))
@@ -64,7 +59,7 @@ func goingOn(t *testing.T, open func(t *testing.T) Backend) {
 			b.finish(claimOf(t, "2"), "two")
 			b.finish(claimOf(t, "1"), "one")
 		}},
-	})
+	}
 }
 
 // onward is a unit and both of its roles.

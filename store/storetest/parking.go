@@ -39,9 +39,9 @@ func due(held store.Holdup) (payloads []string) {
 	return payloads
 }
 
-func parking(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"of each key the first message is due, and then the next", func(t *testing.T, b bench) {
+func parking() []fact {
+	return []fact{
+		{"of each key the first message is due, and then the next", withOutbox, func(t *testing.T, b bench) {
 			cursor := b.park(failed(1, "a", "a1"), failed(2, "a", "a2"))
 			held := b.heldUp(cursor.Bucket)
 			require.Equal(t, []string{"a"}, held.Keys)
@@ -52,11 +52,8 @@ func parking(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, b.Outbox.Settle(t.Context(), cursor, []store.Outcome{{Number: 2, Published: true}}))
 			require.Empty(t, b.heldUp(cursor.Bucket).Keys)
 		}},
-		{"long queues are read in order, up to what is not ready", func(t *testing.T, b bench) {
-			reader, is := b.Outbox.(store.HoldupReader)
-			if !is {
-				return // relays do without it
-			}
+		{"long queues are read in order, up to what is not ready", withOutbox | withHoldups, func(t *testing.T, b bench) {
+			reader := b.Outbox.(store.HoldupReader)
 			var all []store.Parked
 			for i, payload := range []string{"a1", "a2", "a3", "a4"} {
 				all = append(all, failed(int64(i+1), "a", payload))
@@ -82,12 +79,12 @@ func parking(t *testing.T, open func(t *testing.T) Backend) {
 			require.Empty(t, held.Due)
 			require.Greater(t, held.Next, 59*time.Minute)
 		}},
-		{"messages without a key are due each for itself", func(t *testing.T, b bench) {
+		{"messages without a key are due each for itself", withOutbox, func(t *testing.T, b bench) {
 			one := failed(1, "", "same bucket")
 			two := failed(2, "", "same bucket")
 			require.ElementsMatch(t, []string{"same bucket", "same bucket"}, due(b.heldUp(b.park(one, two).Bucket)))
 		}},
-		{"a message that failed again waits", func(t *testing.T, b bench) {
+		{"a message that failed again waits", withOutbox, func(t *testing.T, b bench) {
 			cursor := b.park(failed(1, "a", "a1"))
 			again := store.Outcome{Number: 1, Attempts: 2, Wait: time.Hour, Error: "again"}
 			require.NoError(t, b.Outbox.Settle(t.Context(), cursor, []store.Outcome{again}))
@@ -97,7 +94,7 @@ func parking(t *testing.T, open func(t *testing.T) Backend) {
 			b.advance(time.Hour)
 			require.Equal(t, 2, b.heldUp(cursor.Bucket).Due[0].Attempts)
 		}},
-		{"a dead message holds its key up until it is released", func(t *testing.T, b bench) {
+		{"a dead message holds its key up until it is released", withOutbox, func(t *testing.T, b bench) {
 			cursor := b.park(failed(1, "a", "a1"), failed(2, "a", "a2"))
 			dead := store.Outcome{Number: 1, Attempts: 2, Dead: true}
 			require.NoError(t, b.Outbox.Settle(t.Context(), cursor, []store.Outcome{dead}))
@@ -108,23 +105,23 @@ func parking(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, b.Outbox.Settle(t.Context(), cursor, []store.Outcome{dead}))
 			require.Equal(t, []string{"a2"}, due(b.heldUp(cursor.Bucket)))
 		}},
-		{"parking again changes nothing", func(t *testing.T, b bench) {
+		{"parking again changes nothing", withOutbox, func(t *testing.T, b bench) {
 			b.park(failed(1, "a", "a1"))
 			cursor := b.park(failed(1, "a", "other"))
 			require.Equal(t, []string{"a1"}, due(b.heldUp(cursor.Bucket)))
 		}},
-	})
+	}
 }
 
-func operators(t *testing.T, open func(t *testing.T) Backend) {
+func operators() []fact {
 	order := store.Order{Number: 1, Who: "ann", Why: "ticket 7"}
 	kill := func(b bench) store.Cursor {
 		cursor := b.park(failed(1, "a", "a1"), failed(2, "a", "a2"))
 		require.NoError(b.t, b.Outbox.Settle(b.t.Context(), cursor, []store.Outcome{{Number: 1, Attempts: 5, Dead: true}}))
 		return cursor
 	}
-	runFacts(t, open, []fact{
-		{"a parked message is listed with what it failed with last", func(t *testing.T, b bench) {
+	return []fact{
+		{"a parked message is listed with what it failed with last", withOutbox | withOperator, func(t *testing.T, b bench) {
 			again := store.Outcome{Number: 1, Attempts: 2, Wait: time.Hour, Error: "again"}
 			require.NoError(t, b.Outbox.Settle(t.Context(), b.park(failed(1, "a", "a1")), []store.Outcome{again}))
 			listed, err := b.Operator.ListParked(t.Context(), 0, 10, false)
@@ -132,14 +129,14 @@ func operators(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, 2, listed[0].Attempts)
 			require.Equal(t, "again", listed[0].Error)
 		}},
-		{"a dead message that is retried is due with its attempts forgotten", func(t *testing.T, b bench) {
+		{"a dead message that is retried is due with its attempts forgotten", withOutbox | withOperator, func(t *testing.T, b bench) {
 			cursor := kill(b)
 			require.NoError(t, b.Operator.RetryParked(t.Context(), order))
 			held := b.heldUp(cursor.Bucket)
 			require.Equal(t, []string{"a1"}, due(held))
 			require.Zero(t, held.Due[0].Attempts)
 		}},
-		{"a dead message that is skipped stays, and its key goes on", func(t *testing.T, b bench) {
+		{"a dead message that is skipped stays, and its key goes on", withOutbox | withOperator, func(t *testing.T, b bench) {
 			cursor := kill(b)
 			require.NoError(t, b.Operator.SkipParked(t.Context(), order))
 			require.Equal(t, []string{"a2"}, due(b.heldUp(cursor.Bucket)))
@@ -149,16 +146,13 @@ func operators(t *testing.T, open func(t *testing.T) Backend) {
 			require.True(t, listed[0].Released)
 			require.ErrorIs(t, b.Operator.SkipParked(t.Context(), order), store.ErrNotParked, "it is skipped already")
 		}},
-		{"a message that is dropped is gone, and its key goes on", func(t *testing.T, b bench) {
+		{"a message that is dropped is gone, and its key goes on", withOutbox | withOperator, func(t *testing.T, b bench) {
 			cursor := kill(b)
 			require.NoError(t, b.Operator.DropParked(t.Context(), order))
 			require.Equal(t, []string{"a2"}, due(b.heldUp(cursor.Bucket)))
 			require.ErrorIs(t, b.Operator.DropParked(t.Context(), order), store.ErrNotParked)
 		}},
-		{"a message is changed only in the state that is expected", func(t *testing.T, b bench) {
-			if !b.Expects {
-				return
-			}
+		{"a message is changed only in the state that is expected", withOutbox | withOperator | withExpects, func(t *testing.T, b bench) {
 			kill(b)
 			seen := order
 			seen.Expect = store.ParkedDead
@@ -169,14 +163,14 @@ func operators(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, b.Operator.DropParked(t.Context(), seen))
 			require.ErrorIs(t, b.Operator.DropParked(t.Context(), seen), store.ErrNotParked)
 		}},
-		{"headers are set and removed", func(t *testing.T, b bench) {
+		{"headers are set and removed", withOutbox | withOperator, func(t *testing.T, b bench) {
 			one := failed(1, "a", "a1")
 			one.Headers = map[string]string{"keep": "1", "change": "1", "remove": "1"}
 			cursor := b.park(one)
 			require.NoError(t, b.Operator.EditHeaders(t.Context(), order, map[string]string{"change": "2", "add": "2"}, []string{"remove"}))
 			require.Equal(t, map[string]string{"keep": "1", "change": "2", "add": "2"}, b.heldUp(cursor.Bucket).Due[0].Headers)
 		}},
-		{"every change is recorded with who and why, and refused without", func(t *testing.T, b bench) {
+		{"every change is recorded with who and why, and refused without", withOutbox | withOperator, func(t *testing.T, b bench) {
 			kill(b)
 			for _, bad := range []store.Order{{Number: 1, Why: "x"}, {Number: 1, Who: "x"}} {
 				require.Error(t, b.Operator.RetryParked(t.Context(), bad))
@@ -195,7 +189,7 @@ func operators(t *testing.T, open func(t *testing.T) Backend) {
 			}
 			require.Equal(t, "h", entries[1].Detail)
 		}},
-		{"the state tells buckets, messages and relays", func(t *testing.T, b bench) {
+		{"the state tells buckets, messages and relays", withUnits | withOutbox | withOperator, func(t *testing.T, b bench) {
 			kill(b)
 			b.commit("1", note("a", "waits"))
 			state, err := b.Operator.State(t.Context())
@@ -209,5 +203,5 @@ func operators(t *testing.T, open func(t *testing.T) Backend) {
 				require.Equal(t, one.Bucket == note("a", "").Bucket(), one.Oldest > 0, "bucket %d", one.Bucket)
 			}
 		}},
-	})
+	}
 }

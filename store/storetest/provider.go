@@ -32,9 +32,9 @@ func (b bench) called(claim store.RecordClaim) []store.MadeCall {
 	return made
 }
 
-func calls(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"a call keeps the key that it was first made with", func(t *testing.T, b bench) {
+func calls() []fact {
+	return []fact{
+		{"a call keeps the key that it was first made with", withRecords | withCalls, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			lease := b.own(claim)
 			require.Equal(t, "key-1", b.call(lease, charge))
@@ -52,7 +52,7 @@ func calls(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, []int{3, 1}, []int{made[0].Times, made[1].Times})
 			require.Equal(t, refund.Operation, made[1].Operation)
 		}},
-		{"a call with other parameters is refused", func(t *testing.T, b bench) {
+		{"a call with other parameters is refused", withRecords | withCalls, func(t *testing.T, b bench) {
 			lease := b.own(recordOf(t, "1"))
 			b.call(lease, charge)
 			other := charge
@@ -60,7 +60,7 @@ func calls(t *testing.T, open func(t *testing.T) Backend) {
 			_, err := b.Calls.OpenCall(t.Context(), lease, other)
 			require.ErrorIs(t, err, provider.ErrParametersDiffer)
 		}},
-		{"when its window is over a call that may have taken effect is not made again", func(t *testing.T, b bench) {
+		{"when its window is over a call that may have taken effect is not made again", withRecords | withCalls, func(t *testing.T, b bench) {
 			for outcome, closed := range map[provider.Outcome]bool{"": false, provider.Completed: true} {
 				claim := recordOf(t, "1"+string(outcome))
 				lease := b.own(claim)
@@ -77,7 +77,7 @@ func calls(t *testing.T, open func(t *testing.T) Backend) {
 				require.Equal(t, outcome, b.called(claim)[0].Known)
 			}
 		}},
-		{"without a window a call that may have taken effect is not made again", func(t *testing.T, b bench) {
+		{"without a window a call that may have taken effect is not made again", withRecords | withCalls, func(t *testing.T, b bench) {
 			lease := b.own(recordOf(t, "1"))
 			once := charge
 			once.Window = 0
@@ -87,7 +87,7 @@ func calls(t *testing.T, open func(t *testing.T) Backend) {
 			b.close(lease, provider.Rejected)
 			b.call(lease, once)
 		}},
-		{"a call that did nothing begins no window", func(t *testing.T, b bench) {
+		{"a call that did nothing begins no window", withRecords | withCalls, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			lease := b.own(claim)
 			b.call(lease, charge)
@@ -104,7 +104,7 @@ func calls(t *testing.T, open func(t *testing.T) Backend) {
 			_, err := b.Calls.OpenCall(t.Context(), lease, charge)
 			require.ErrorIs(t, err, provider.ErrWindowOver, "the call before it may have done something")
 		}},
-		{"calls that were dismissed are as if they had not been made, but for their key", func(t *testing.T, b bench) {
+		{"calls that were dismissed are as if they had not been made, but for their key", withRecords | withCalls, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			lease := b.own(claim)
 			b.call(lease, charge)
@@ -116,7 +116,7 @@ func calls(t *testing.T, open func(t *testing.T) Backend) {
 			other.Key, other.Parameters[0] = "key-2", 1
 			require.Equal(t, "key-1", b.call(lease, other))
 		}},
-		{"the next generation makes its calls afresh", func(t *testing.T, b bench) {
+		{"the next generation makes its calls afresh", withRecords | withCalls, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			lease := b.own(claim)
 			b.call(lease, charge)
@@ -130,7 +130,7 @@ func calls(t *testing.T, open func(t *testing.T) Backend) {
 			made := b.called(claim)
 			require.Equal(t, []int{1, 2}, []int{made[0].Generation, made[1].Generation})
 		}},
-		{"a call is noted only while the lease lives, what it came to always", func(t *testing.T, b bench) {
+		{"a call is noted only while the lease lives, what it came to always", withRecords | withCalls, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			lease := b.own(claim)
 			b.call(lease, charge)
@@ -141,7 +141,7 @@ func calls(t *testing.T, open func(t *testing.T) Backend) {
 			b.close(lease, provider.Completed)
 			require.Equal(t, provider.Completed, b.called(claim)[0].Known)
 		}},
-		{"a call that is wrong is refused with its field", func(t *testing.T, b bench) {
+		{"a call that is wrong is refused with its field", withRecords | withCalls, func(t *testing.T, b bench) {
 			lease := b.own(recordOf(t, "1"))
 			for field, spoil := range map[string]func(*provider.Call){
 				"Provider":  func(call *provider.Call) { call.Provider = "" },
@@ -156,7 +156,7 @@ func calls(t *testing.T, open func(t *testing.T) Backend) {
 				require.ErrorContains(t, err, field)
 			}
 		}},
-	})
+	}
 }
 
 // reown ends the present lease and takes the record over.
@@ -166,9 +166,9 @@ func (b bench) reown(claim store.RecordClaim) store.RecordLease {
 	return b.reclaim(claim)
 }
 
-func references(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"a call keeps its first reference, and the windows that it was opened with last", func(t *testing.T, b bench) {
+func references() []fact {
+	return []fact{
+		{"a call keeps its first reference, and the windows that it was opened with last", withRecords | withCalls | withReferences, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			lease, call := b.own(claim), charge
 			call.Reference = "first"
@@ -180,7 +180,7 @@ func references(t *testing.T, open func(t *testing.T) Backend) {
 			made := b.called(claim)[0]
 			require.Equal(t, []any{"first", &call.Window, &call.SuccessWindow}, []any{made.Reference, made.Window, made.SuccessWindow})
 		}},
-		{"a call without a reference is listed with that of its intent and step", func(t *testing.T, b bench) {
+		{"a call without a reference is listed with that of its intent and step", withRecords | withCalls | withReferences, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			b.call(b.own(claim), charge)
 			ctx := provider.WithIntent(t.Context(), provider.Intent{Consumer: claim.Consumer.Name, Key: claim.Key, Generation: 1})
@@ -192,5 +192,5 @@ func references(t *testing.T, open func(t *testing.T) Backend) {
 			b.call(b.own(claim), charge)
 			require.Empty(t, b.called(claim)[0].Reference, "unless the key is withheld")
 		}},
-	})
+	}
 }

@@ -61,10 +61,10 @@ func (b bench) advance(d time.Duration) {
 	require.NoError(b.t, b.Advance(b.t.Context(), d))
 }
 
-func owning(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"of many concurrent claims exactly one owns the record", oneOwner},
-		{"a held record comes with its fingerprint, its scope and the store's time", func(t *testing.T, b bench) {
+func owning() []fact {
+	return []fact{
+		{"of many concurrent claims exactly one owns the record", withRecords, oneOwner},
+		{"a held record comes with its fingerprint, its scope and the store's time", withRecords, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			fingerprint, err := dedup.FingerprintFrom(append([]byte{1}, make([]byte, 32)...))
 			require.NoError(t, err)
@@ -78,8 +78,8 @@ func owning(t *testing.T, open func(t *testing.T) Backend) {
 			require.WithinDuration(t, held.Now.Add(leaseLength), held.Record.LockedUntil, time.Minute)
 			require.Equal(t, dedup.Busy, b.verdict(claim))
 		}},
-		{"who owns a record without knowing it gets it again, with a new lease", unknowingly},
-		{"a record of another scope is not found", func(t *testing.T, b bench) {
+		{"who owns a record without knowing it gets it again, with a new lease", withRecords, unknowingly},
+		{"a record of another scope is not found", withRecords, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			b.own(claim)
 			for scope, found := range map[string]bool{"": true, "tenant": true, "other": false} {
@@ -88,7 +88,7 @@ func owning(t *testing.T, open func(t *testing.T) Backend) {
 				require.Equal(t, found, held != nil)
 			}
 		}},
-		{"a lease that lives can't be reclaimed", func(t *testing.T, b bench) {
+		{"a lease that lives can't be reclaimed", withRecords, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			lease := b.own(claim)
 			_, err := b.Records.Reclaim(t.Context(), claim, lease.LockVersion)
@@ -102,9 +102,9 @@ func owning(t *testing.T, open func(t *testing.T) Backend) {
 			b.advance(time.Second)
 			b.reclaim(claim)
 		}},
-		{"of many who reclaim a lease that has run out exactly one owns it", oneReclaims},
-		{"a lease that was extended just before is not stolen", extendedInTime},
-		{"an owner whose lease has run out owns the record until another has taken it", func(t *testing.T, b bench) {
+		{"of many who reclaim a lease that has run out exactly one owns it", withRecords, oneReclaims},
+		{"a lease that was extended just before is not stolen", withRecords, extendedInTime},
+		{"an owner whose lease has run out owns the record until another has taken it", withRecords, func(t *testing.T, b bench) {
 			late, settled := recordOf(t, "late"), recordOf(t, "settled")
 			lateLease, settledLease := b.own(late), b.own(settled)
 			b.advance(2 * leaseLength)
@@ -114,7 +114,7 @@ func owning(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, b.Records.SettleRecord(t.Context(), settledLease, store.Ending{}, nil))
 			require.Equal(t, dedup.Replay, b.verdict(settled))
 		}},
-		{"a released record can be taken over at once, and says how the run ended", func(t *testing.T, b bench) {
+		{"a released record can be taken over at once, and says how the run ended", withRecords, func(t *testing.T, b bench) {
 			for verdict, repeatable := range map[dedup.Verdict]bool{dedup.Retry: true, dedup.Recover: false} {
 				claim := recordOf(t, string(verdict))
 				ended := store.Release{Repeatable: repeatable, Reason: "no \x00 answer"}
@@ -125,7 +125,7 @@ func owning(t *testing.T, open func(t *testing.T) Backend) {
 				require.Equal(t, dedup.Busy, b.verdict(claim))
 			}
 		}},
-		{"a run whose owner died counts as an attempt, one that was released if its owner says so", func(t *testing.T, b bench) {
+		{"a run whose owner died counts as an attempt, one that was released if its owner says so", withRecords, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			lease := b.own(claim)
 			require.Zero(t, lease.Attempts)
@@ -139,7 +139,7 @@ func owning(t *testing.T, open func(t *testing.T) Backend) {
 				require.Equal(t, lease.Attempts, b.find(claim).Attempts)
 			}
 		}},
-		{"a lease knows how long ago its generation began", func(t *testing.T, b bench) {
+		{"a lease knows how long ago its generation began", withRecords, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			require.Zero(t, b.own(claim).Age)
 			b.advance(2 * leaseLength)
@@ -150,7 +150,7 @@ func owning(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, err)
 			require.Less(t, renewed.Age, time.Minute)
 		}},
-	})
+	}
 }
 
 func oneOwner(t *testing.T, b bench) {

@@ -18,22 +18,21 @@ import (
 // RecordHistories is [Histories] for the leased path. It advances the store's clock at random, starting an hour
 // behind, equal to, and an hour ahead of the process's clock. The offset must not affect the results.
 func RecordHistories(t *testing.T, open func(t *testing.T) Backend) {
-	seed := seedOf(t)
+	runAlone(t, open, recordHistories())
+}
+
+func recordHistories() (facts []fact) {
 	for name, skew := range map[string]time.Duration{"agrees": 0, "is an hour ahead": -time.Hour, "is an hour behind": time.Hour} {
-		t.Run("one after another agrees with the model when the process's clock "+name, func(t *testing.T) {
-			t.Parallel()
-			h := newRecordHistory(t, open(t), seed)
+		facts = append(facts, fact{"one after another agrees with the model when the process's clock " + name, withWrites | withRecords | withCalls | withResolver, func(t *testing.T, b bench) {
+			h := newRecordHistory(t, b.Backend, seedOf(t))
 			h.advance(skew)
 			for range 600 {
 				h.step()
 			}
 			h.written(h.model.written...)
-		})
+		}})
 	}
-	t.Run("many at once have one effect each", func(t *testing.T) {
-		t.Parallel()
-		manyOwners(t, bench{Backend: open(t), t: t}, seed)
-	})
+	return append(facts, fact{"many at once have one effect each", withWrites | withRecords | withResolver, func(t *testing.T, b bench) { manyOwners(t, b, seedOf(t)) }})
 }
 
 // recordHistory is one random run. Durations end on the half hour and the clock steps by whole hours, so the test's

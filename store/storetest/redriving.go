@@ -62,9 +62,9 @@ func (b bench) quarantined(letter store.DeadLetter, class dedup.Class) store.Sto
 	return b.letter(letter.ID())
 }
 
-func redriving(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"a letter's message is sent again, and its next delivery runs", func(t *testing.T, b bench) {
+func redriving() []fact {
+	return []fact{
+		{"a letter's message is sent again, and its next delivery runs", withUnits | withLetters | withOutbox | withRepairs, func(t *testing.T, b bench) {
 			now, err := b.Inbox.Now(t.Context())
 			require.NoError(t, err)
 			reader := b.reader()
@@ -90,10 +90,7 @@ func redriving(t *testing.T, open func(t *testing.T) Backend) {
 			require.Empty(t, b.letters())
 			require.Equal(t, []string{store.VerbRedrive, store.VerbRedrive, store.VerbRedrive}, b.repaired())
 		}},
-		{"a letter is redriven or dropped only as it was seen", func(t *testing.T, b bench) {
-			if !b.Expects {
-				return
-			}
+		{"a letter is redriven or dropped only as it was seen", withUnits | withOutbox | withRepairs | withExpects, func(t *testing.T, b bench) {
 			letter := b.bury(claimOf(t, "1"))
 			seen := redrive(letter)
 			seen.Expect, seen.Until = store.Runs, letter.LastAt
@@ -105,7 +102,7 @@ func redriving(t *testing.T, open func(t *testing.T) Backend) {
 			}
 			b.redriven(seen)
 		}},
-		{"failed runs are counted afresh, and a letter that is stored again is new", func(t *testing.T, b bench) {
+		{"failed runs are counted afresh, and a letter that is stored again is new", withUnits | withLetters | withOutbox | withRepairs, func(t *testing.T, b bench) {
 			for range 2 {
 				for attempt := 1; attempt <= 3; attempt++ {
 					settled, err := b.Inbox.Fail(t.Context(), failure(claimOf(t, "1"), dedup.ClassTransient))
@@ -116,7 +113,7 @@ func redriving(t *testing.T, open func(t *testing.T) Backend) {
 				b.redriven(redrive(b.letters()[0]))
 			}
 		}},
-		{"of many who redrive a letter one does", func(t *testing.T, b bench) {
+		{"of many who redrive a letter one does", withUnits | withOutbox | withRepairs, func(t *testing.T, b bench) {
 			reader, letter := b.reader(), b.bury(claimOf(t, "1"))
 			outcomes := make([]error, 8)
 			var team sync.WaitGroup
@@ -136,7 +133,7 @@ func redriving(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, 1, done)
 			require.Len(t, reader.read(), 1)
 		}},
-		{"an intent that has taken effect by another message runs again only as new", func(t *testing.T, b bench) {
+		{"an intent that has taken effect by another message runs again only as new", withUnits | withOutbox | withRepairs, func(t *testing.T, b bench) {
 			first := b.bury(claimOf(t, "1"))
 			twin := letterOf(claimOf(t, "1"))
 			twin.MessageID = "m-2"
@@ -148,14 +145,14 @@ func redriving(t *testing.T, open func(t *testing.T) Backend) {
 			b.finish(claimOf(t, "1"), "two")
 			require.Equal(t, []string{store.VerbRedriveAsNew, store.VerbRedrive}, b.repaired())
 		}},
-		{"an intent in progress is left alone", func(t *testing.T, b bench) {
+		{"an intent in progress is left alone", withUnits | withOutbox | withRepairs, func(t *testing.T, b bench) {
 			letter := b.quarantined(letterOf(claimOf(t, "1")), dedup.ClassPermanent)
 			unit := b.take(claimOf(t, "1"))
 			b.refused(asNew(letter), store.ErrClaimTaken, inProgress)
 			require.NoError(t, unit.Rollback(t.Context()))
 			b.redriven(redrive(letter))
 		}},
-		{"what was undone since never runs, if its undoing was committed", func(t *testing.T, b bench) {
+		{"what was undone since never runs, if its undoing was committed", withUnits | withOutbox | withRepairs, func(t *testing.T, b bench) {
 			letter := b.bury(claimOf(t, "do"))
 			for _, committed := range []bool{false, true} {
 				unit := b.take(claimOf(t, "undo"))
@@ -175,7 +172,7 @@ func redriving(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, b.Repairs.DropLetter(t.Context(), asNew(letter).LetterOrder))
 			require.ErrorIs(t, b.Repairs.ForgetClaim(t.Context(), forget(claimOf(t, "do"))), store.ErrClaimTaken)
 		}},
-		{"a key that belongs to another intent is not taken from it", func(t *testing.T, b bench) {
+		{"a key that belongs to another intent is not taken from it", withUnits | withOutbox | withRepairs, func(t *testing.T, b bench) {
 			b.finish(claimOf(t, "1"), "one")
 			letter := b.quarantined(letterOf(claimOf(t, "1")), dedup.ClassKeyReused)
 			b.refused(redrive(letter), store.ErrClaimTaken, "another intent")
@@ -184,17 +181,17 @@ func redriving(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, b.Repairs.ForgetClaim(t.Context(), forget(claimOf(t, "1"))))
 			b.redriven(redrive(letter))
 		}},
-		{"a message without a usable key is just sent again", func(t *testing.T, b bench) {
+		{"a message without a usable key is just sent again", withBase | withOutbox | withRepairs, func(t *testing.T, b bench) {
 			letter := letterOf(claimOf(t, "1"))
 			letter.ClaimID = dedup.ClaimID{}
 			b.redriven(redrive(b.quarantined(letter, dedup.ClassInvalidKey)))
 		}},
-		{"a message that is older than what was forgotten is sent again only as new", func(t *testing.T, b bench) {
+		{"a message that is older than what was forgotten is sent again only as new", withBase | withOutbox | withRepairs, func(t *testing.T, b bench) {
 			letter := b.quarantined(letterOf(claimOf(t, "1")), dedup.ClassExpired)
 			b.refused(redrive(letter), store.ErrClaimTaken, "forgotten")
 			b.redriven(asNew(letter))
 		}},
-		{"a letter that names no topic needs one", func(t *testing.T, b bench) {
+		{"a letter that names no topic needs one", withBase | withOutbox | withRepairs, func(t *testing.T, b bench) {
 			reader, letter := b.reader(), letterOf(claimOf(t, "1"))
 			letter.Topic = ""
 			stored := b.quarantined(letter, dedup.ClassInvalidKey)
@@ -204,12 +201,12 @@ func redriving(t *testing.T, open func(t *testing.T) Backend) {
 			b.redriven(order)
 			require.Equal(t, "elsewhere", reader.read()[0].Topic)
 		}},
-		{"a message that can't be sent is refused, and nothing is changed", func(t *testing.T, b bench) {
+		{"a message that can't be sent is refused, and nothing is changed", withBase | withOutbox | withRepairs, func(t *testing.T, b bench) {
 			letter := letterOf(claimOf(t, "1"))
 			letter.Metadata = map[string]string{"note": strings.Repeat("x", store.MaxHeaderBytes)}
 			b.refused(redrive(b.quarantined(letter, dedup.ClassInvalidKey)), store.ErrMessage, "Headers")
 		}},
-		{"a message that its broker still knows is kept back", func(t *testing.T, b bench) {
+		{"a message that its broker still knows is kept back", withBase | withOutbox | withRepairs, func(t *testing.T, b bench) {
 			reader, letter := b.reader(), letterOf(claimOf(t, "1"))
 			letter.Metadata = map[string]string{"nats_stream": "ORDERS", "nats_subject": "orders.eu", "order_id": "1"}
 			kept, err := b.Repairs.Redrive(t.Context(), redrive(b.quarantined(letter, dedup.ClassInvalidKey)))
@@ -225,5 +222,5 @@ func redriving(t *testing.T, open func(t *testing.T) Backend) {
 			b.advance(store.Resending + time.Minute)
 			b.redriven(redrive(stored))
 		}},
-	})
+	}
 }

@@ -20,9 +20,9 @@ func (b bench) buryRecord(lease store.RecordLease, class dedup.Class) store.Stor
 	return b.letter(letter.ID())
 }
 
-func redrivingRecords(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"a record that has failed permanently begins its next generation with its next delivery", func(t *testing.T, b bench) {
+func redrivingRecords() []fact {
+	return []fact{
+		{"a record that has failed permanently begins its next generation with its next delivery", withRecords | withCalls | withOutbox | withRepairs, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			lease := b.own(claim)
 			b.call(lease, charge)
@@ -41,7 +41,7 @@ func redrivingRecords(t *testing.T, open func(t *testing.T) Backend) {
 			again.Key = "key-2"
 			require.Equal(t, "key-2", b.call(next, again), "it has new keys for providers")
 		}},
-		{"a call that may have had an effect is made again only as new", func(t *testing.T, b bench) {
+		{"a call that may have had an effect is made again only as new", withRecords | withCalls | withOutbox | withRepairs, func(t *testing.T, b bench) {
 			for _, outcome := range []provider.Outcome{provider.Completed, provider.Unknown} {
 				claim := recordOf(t, string(outcome))
 				lease := b.own(claim)
@@ -53,7 +53,7 @@ func redrivingRecords(t *testing.T, open func(t *testing.T) Backend) {
 				require.Equal(t, dedup.Retry, b.verdict(claim))
 			}
 		}},
-		{"an outcome that is unknown has to be resolved first", func(t *testing.T, b bench) {
+		{"an outcome that is unknown has to be resolved first", withRecords | withOutbox | withResolver | withRepairs, func(t *testing.T, b bench) {
 			resolved := make(map[store.Verb]store.StoredLetter)
 			for _, verb := range []store.Verb{store.ResolveReopened, store.ResolveFailed, store.ResolveCompleted} {
 				claim := recordOf(t, string(verb))
@@ -71,7 +71,7 @@ func redrivingRecords(t *testing.T, open func(t *testing.T) Backend) {
 			b.redriven(asNew(resolved[store.ResolveCompleted]))
 			require.Equal(t, dedup.Retry, b.verdict(recordOf(t, string(store.ResolveCompleted))))
 		}},
-		{"a record that is in progress is left alone", func(t *testing.T, b bench) {
+		{"a record that is in progress is left alone", withBase | withRecords | withOutbox | withRepairs, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			letter := b.buryRecord(b.own(claim), dedup.ClassPermanent)
 			twin := letterOf(claim.Claim)
@@ -83,7 +83,7 @@ func redrivingRecords(t *testing.T, open func(t *testing.T) Backend) {
 			b.advance(2 * leaseLength)
 			b.refused(asNew(second), store.ErrClaimTaken, "resolved first")
 		}},
-		{"what was undone before it ran never runs", func(t *testing.T, b bench) {
+		{"what was undone before it ran never runs", withRecords | withOutbox | withResolver | withRepairs, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			letter := b.buryRecord(b.own(claim), dedup.ClassIndeterminate)
 			b.resolve(claim, store.ResolveReopened)
@@ -91,17 +91,17 @@ func redrivingRecords(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, b.Records.SettleRecord(t.Context(), b.reclaim(claim), ending, nil))
 			b.refused(asNew(letter), store.ErrClaimTaken, "undone")
 		}},
-		{"a letter whose record is gone says nothing of an outcome that was unknown", func(t *testing.T, b bench) {
+		{"a letter whose record is gone says nothing of an outcome that was unknown", withBase | withOutbox | withRepairs, func(t *testing.T, b bench) {
 			letter := b.quarantined(letterOf(recordOf(t, "1").Claim), dedup.ClassIndeterminate)
 			b.refused(redrive(letter), store.ErrClaimTaken, "gone")
 			b.redriven(asNew(letter))
 		}},
-	})
+	}
 }
 
-func listingRecords(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"records are listed by how they stand", func(t *testing.T, b bench) {
+func listingRecords() []fact {
+	return []fact{
+		{"records are listed by how they stand", withRecords | withRepairs, func(t *testing.T, b bench) {
 			records := make(map[string]store.RecordClaim)
 			for _, name := range []string{"dead", "completed", "failed", "indeterminate", "released", "busy"} {
 				claim := recordOf(t, name)
@@ -149,7 +149,7 @@ func listingRecords(t *testing.T, open func(t *testing.T) Backend) {
 			_, err = b.Repairs.FindRecord(t.Context(), recordOf(t, "unused").ID)
 			require.ErrorIs(t, err, store.ErrNoClaim)
 		}},
-		{"records are found by the provider that was called, page by page", func(t *testing.T, b bench) {
+		{"records are found by the provider that was called, page by page", withBase | withRecords | withCalls | withRepairs, func(t *testing.T, b bench) {
 			for _, name := range []string{"1", "2", "3", "4", "5"} {
 				b.call(b.own(recordOf(t, name)), charge)
 			}
@@ -176,5 +176,5 @@ func listingRecords(t *testing.T, open func(t *testing.T) Backend) {
 				require.Empty(t, page)
 			}
 		}},
-	})
+	}
 }

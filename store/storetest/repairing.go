@@ -43,9 +43,9 @@ func forget(claim store.Claim) store.ClaimOrder {
 	return store.ClaimOrder{ClaimID: claim.ID, Who: "ann", Why: "bug is fixed"}
 }
 
-func repairing(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"a claim is found as it is, at whatever age its key's time has", func(t *testing.T, b bench) {
+func repairing() []fact {
+	return []fact{
+		{"a claim is found as it is, at whatever age its key's time has", withUnits | withRepairs, func(t *testing.T, b bench) {
 			now, err := b.Inbox.Now(t.Context())
 			require.NoError(t, err)
 			for _, at := range []time.Time{{}, now, now.Add(-20 * day), now.Add(-40 * day)} {
@@ -62,7 +62,7 @@ func repairing(t *testing.T, open func(t *testing.T) Backend) {
 				require.Equal(t, store.FoundClaim{ClaimID: claim.ID, Consumer: billing.Name, At: found.At, Timed: found.Timed}, found)
 			}
 		}},
-		{"a claim that is forgotten may be taken again", func(t *testing.T, b bench) {
+		{"a claim that is forgotten may be taken again", withUnits | withRepairs, func(t *testing.T, b bench) {
 			now, err := b.Inbox.Now(t.Context())
 			require.NoError(t, err)
 			for _, claim := range []store.Claim{claimOf(t, "1"), claimFor(t, billing, dedup.Key{Scope: dedup.Global, ID: "2", At: now})} {
@@ -73,7 +73,7 @@ func repairing(t *testing.T, open func(t *testing.T) Backend) {
 			}
 			require.Equal(t, []string{store.VerbForget, store.VerbForget}, b.repaired())
 		}},
-		{"a claim is kept while a dead letter stands for it", func(t *testing.T, b bench) {
+		{"a claim is kept while a dead letter stands for it", withUnits | withRepairs, func(t *testing.T, b bench) {
 			b.bury(claimOf(t, "1"))
 			require.ErrorIs(t, b.Repairs.ForgetClaim(t.Context(), forget(claimOf(t, "1"))), store.ErrClaimTaken)
 			require.Equal(t, dedup.Failed, b.meet(claimOf(t, "1")).Record.Status)
@@ -81,7 +81,7 @@ func repairing(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, err)
 			require.True(t, found.Failed)
 		}},
-		{"letters are listed by what they are, page by page, without what may be large", func(t *testing.T, b bench) {
+		{"letters are listed by what they are, page by page, without what may be large", withUnits | withLetters | withRepairs, func(t *testing.T, b bench) {
 			for _, id := range []string{"1", "2", "3", "4", "5"} {
 				letter := b.bury(claimOf(t, id))
 				require.NotEmpty(t, letter.Payload)
@@ -120,7 +120,7 @@ func repairing(t *testing.T, open func(t *testing.T) Backend) {
 				}
 			}
 		}},
-		{"a dropped letter is gone, and its claim stays", func(t *testing.T, b bench) {
+		{"a dropped letter is gone, and its claim stays", withUnits | withRepairs, func(t *testing.T, b bench) {
 			letter := b.bury(claimOf(t, "1"))
 			order := store.LetterOrder{Letter: letter.ID, Who: "ann", Why: "bug is fixed"}
 			require.NoError(t, b.Repairs.DropLetter(t.Context(), order))
@@ -134,7 +134,7 @@ func repairing(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, letter.ID, entries[0].Letter)
 			require.Equal(t, letter.ClaimID, entries[0].ClaimID)
 		}},
-		{"who and why are needed, and limits are checked", func(t *testing.T, b bench) {
+		{"who and why are needed, and limits are checked", withUnits | withLetters | withRepairs, func(t *testing.T, b bench) {
 			letter := b.bury(claimOf(t, "1"))
 			b.finish(claimOf(t, "2"), "one")
 			for _, who := range []string{"", strings.Repeat("x", 256)} {
@@ -154,5 +154,5 @@ func repairing(t *testing.T, open func(t *testing.T) Backend) {
 			}
 			require.Len(t, b.letters(), 1)
 		}},
-	})
+	}
 }

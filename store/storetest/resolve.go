@@ -37,11 +37,10 @@ func claimsOf(listed []store.Unresolved) (ids []dedup.ClaimID) {
 	return ids
 }
 
-func resolving(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, lost(lossesToPeople))
-	runFacts(t, open, []fact{
-		{"records whose outcome is unknown are listed, the oldest first, and no others", listing},
-		{"an unresolved record comes with its key and its calls", func(t *testing.T, b bench) {
+func resolving() []fact {
+	return append(lost(lossesToPeople, withRecords|withResolver), []fact{
+		{"records whose outcome is unknown are listed, the oldest first, and no others", withRecords | withResolver, listing},
+		{"an unresolved record comes with its key and its calls", withRecords | withCalls | withResolver, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			b.call(b.own(claim), charge)
 			b.advance(2 * leaseLength)
@@ -52,7 +51,7 @@ func resolving(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, "key-1", listed[0].Calls[0].Key)
 			require.Equal(t, b.find(claim).Record, listed[0].Record)
 		}},
-		{"a record is resolved as completed, failed or to be run", func(t *testing.T, b bench) {
+		{"a record is resolved as completed, failed or to be run", withRecords | withResolver, func(t *testing.T, b bench) {
 			for verb, verdict := range map[store.Verb]dedup.Verdict{
 				store.ResolveCompleted: dedup.Replay, store.ResolveFailed: dedup.FailedBefore, store.ResolveReopened: dedup.Retry,
 			} {
@@ -68,7 +67,7 @@ func resolving(t *testing.T, open func(t *testing.T) Backend) {
 			}
 			require.Empty(t, b.unresolved(0))
 		}},
-		{"duplicates of a resolved record get the answer that was given", func(t *testing.T, b bench) {
+		{"duplicates of a resolved record get the answer that was given", withRecords | withResolver, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			b.own(claim)
 			b.advance(2 * leaseLength)
@@ -79,7 +78,7 @@ func resolving(t *testing.T, open func(t *testing.T) Backend) {
 			b.advance(asked.Retention)
 			require.Equal(t, dedup.Expired, b.verdict(claim))
 		}},
-		{"a record that was reopened is run as if it never had been, with the same keys", func(t *testing.T, b bench) {
+		{"a record that was reopened is run as if it never had been, with the same keys", withRecords | withCalls | withResolver, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			b.call(b.own(claim), charge)
 			b.advance(2 * charge.Window)
@@ -93,7 +92,7 @@ func resolving(t *testing.T, open func(t *testing.T) Backend) {
 			again.Key = "key-2"
 			require.Equal(t, "key-1", b.call(lease, again))
 		}},
-		{"reopening leaves what is known of an earlier generation", func(t *testing.T, b bench) {
+		{"reopening leaves what is known of an earlier generation", withRecords | withCalls | withResolver, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			lease := b.own(claim)
 			b.call(lease, charge)
@@ -107,7 +106,7 @@ func resolving(t *testing.T, open func(t *testing.T) Backend) {
 			made := b.called(claim)
 			require.Equal(t, []provider.Outcome{provider.Completed, provider.Rejected}, []provider.Outcome{made[0].Known, made[1].Known})
 		}},
-		{"what is written with a resolution is committed with it or not at all", func(t *testing.T, b bench) {
+		{"what is written with a resolution is committed with it or not at all", withWrites | withRecords | withResolver, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			b.own(claim)
 			b.advance(2 * leaseLength)
@@ -124,8 +123,8 @@ func resolving(t *testing.T, open func(t *testing.T) Backend) {
 			require.ErrorIs(t, b.Resolver.Resolve(t.Context(), asked, write("three", nil)), dedup.ErrLeaseLost)
 			b.written("two")
 		}},
-		{"a record is resolved only while its outcome is unknown, and as it was seen", onlyUnknown},
-		{"each change is recorded with who and why", func(t *testing.T, b bench) {
+		{"a record is resolved only while its outcome is unknown, and as it was seen", withRecords | withResolver, onlyUnknown},
+		{"each change is recorded with who and why", withRecords | withResolver, func(t *testing.T, b bench) {
 			b.advance(30 * day)
 			first, second := recordOf(t, "1"), recordOf(t, "2")
 			b.own(first)
@@ -148,7 +147,7 @@ func resolving(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, err)
 			require.Equal(t, entries[:1], latest)
 		}},
-		{"what an owner has found out is recorded too", func(t *testing.T, b bench) {
+		{"what an owner has found out is recorded too", withRecords | withCalls | withResolver, func(t *testing.T, b bench) {
 			found, asked := recordOf(t, "1"), recordOf(t, "2")
 			ending := store.Ending{Class: dedup.ClassPermanent, Who: "reconciler", Why: "declined"}
 			require.NoError(t, b.Records.SettleRecord(t.Context(), b.own(found), ending, nil))
@@ -159,7 +158,7 @@ func resolving(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, []store.Verb{store.ResolveReopened, store.ResolveFailed}, []store.Verb{entries[0].Verb, entries[1].Verb})
 			require.Equal(t, []string{"reconciler", "declined"}, []string{entries[1].Who, entries[1].Why})
 		}},
-		{"a resolution that is wrong is refused with its field", func(t *testing.T, b bench) {
+		{"a resolution that is wrong is refused with its field", withRecords | withResolver, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			b.own(claim)
 			b.advance(2 * leaseLength)
@@ -183,7 +182,7 @@ func resolving(t *testing.T, open func(t *testing.T) Backend) {
 				require.ErrorContains(t, err, "limit")
 			}
 		}},
-		{"a key that is withheld is shown as a digest", func(t *testing.T, b bench) {
+		{"a key that is withheld is shown as a digest", withRecords | withResolver, func(t *testing.T, b bench) {
 			secret := dedup.Key{Scope: "ann@example.org", ID: "iban DE02"}
 			claim := store.RecordClaim{Claim: claimFor(t, billing, secret), Key: secret, WithholdKey: true, Lease: leaseLength}
 			b.own(claim)
@@ -203,7 +202,7 @@ func resolving(t *testing.T, open func(t *testing.T) Backend) {
 			b.own(again)
 			require.Equal(t, scope, b.find(again).Scope, "one scope has one digest")
 		}},
-		{"a former owner's call that did nothing leaves the window of its successor's call", func(t *testing.T, b bench) {
+		{"a former owner's call that did nothing leaves the window of its successor's call", withRecords | withCalls | withResolver, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			former := b.own(claim)
 			b.call(former, charge)
@@ -215,7 +214,7 @@ func resolving(t *testing.T, open func(t *testing.T) Backend) {
 			_, err := b.Calls.OpenCall(t.Context(), b.reclaim(claim), charge)
 			require.ErrorIs(t, err, provider.ErrWindowOver)
 		}},
-	})
+	}...)
 }
 
 func listing(t *testing.T, b bench) {

@@ -49,10 +49,10 @@ func (b bench) noSaga(id dedup.ClaimID) {
 	require.ErrorIs(b.t, err, store.ErrNoSaga)
 }
 
-func openingSagas(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"of many concurrent openings of one id exactly one stores an instance, and the others find it", oneOpens},
-		{"an instance comes back as it was opened, byte for byte", func(t *testing.T, b bench) {
+func openingSagas() []fact {
+	return []fact{
+		{"of many concurrent openings of one id exactly one stores an instance, and the others find it", withSagas, oneOpens},
+		{"an instance comes back as it was opened, byte for byte", withBase | withSagas, func(t *testing.T, b bench) {
 			opening := sagaOf(t, "1")
 			fingerprint, err := dedup.FingerprintFrom(append([]byte{1}, make([]byte, 32)...))
 			require.NoError(t, err)
@@ -77,7 +77,7 @@ func openingSagas(t *testing.T, open func(t *testing.T) Backend) {
 				}, found)
 			}
 		}},
-		{"inside a unit of work it is there when that commits, and not before", func(t *testing.T, b bench) {
+		{"inside a unit of work it is there when that commits, and not before", withUnits | withSagas, func(t *testing.T, b bench) {
 			opening := sagaOf(t, "1")
 			unit := b.take(claimOf(t, "1"))
 			found, err := b.Sagas.OpenSaga(unit.Context(t.Context()), opening)
@@ -91,7 +91,7 @@ func openingSagas(t *testing.T, open func(t *testing.T) Backend) {
 			require.Len(t, b.takeSagas(anySaga), 1)
 			b.written("one")
 		}},
-		{"of a unit that is rolled back or aborted there is nothing, and it can be opened again", func(t *testing.T, b bench) {
+		{"of a unit that is rolled back or aborted there is nothing, and it can be opened again", withUnits | withSagas, func(t *testing.T, b bench) {
 			opening := sagaOf(t, "1")
 			for _, end := range []func(unit store.Unit){
 				func(unit store.Unit) { require.NoError(t, unit.Rollback(t.Context())) },
@@ -108,7 +108,7 @@ func openingSagas(t *testing.T, open func(t *testing.T) Backend) {
 			}
 			b.start("1")
 		}},
-		{"who opens what an open unit has opened waits for that, and finds out", func(t *testing.T, b bench) {
+		{"who opens what an open unit has opened waits for that, and finds out", withUnits | withSagas, func(t *testing.T, b bench) {
 			opening := sagaOf(t, "1")
 			unit := b.take(claimOf(t, "1"))
 			_, err := b.Sagas.OpenSaga(unit.Context(t.Context()), opening)
@@ -122,7 +122,7 @@ func openingSagas(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, err)
 			require.NotNil(t, found)
 		}},
-		{"an opening that is wrong is refused with its field", func(t *testing.T, b bench) {
+		{"an opening that is wrong is refused with its field", withSagas, func(t *testing.T, b bench) {
 			for field, spoil := range map[string]func(o *store.SagaOpening){
 				"ID":         func(o *store.SagaOpening) { o.ID = dedup.ClaimID{} },
 				"Key":        func(o *store.SagaOpening) { o.Key.ID = "" },
@@ -139,7 +139,7 @@ func openingSagas(t *testing.T, open func(t *testing.T) Backend) {
 			}
 			b.noSaga(sagaOf(t, "1").ID)
 		}},
-	})
+	}
 }
 
 func oneOpens(t *testing.T, b bench) {

@@ -52,9 +52,9 @@ func (b bench) log(id dedup.ClaimID) []store.SagaEntry {
 	return log
 }
 
-func changingSagas(t *testing.T, open func(t *testing.T) Backend) {
+func changingSagas() []fact {
 	facts := []fact{
-		{"the instance, its log, what is written and messages are seen together", func(t *testing.T, b bench) {
+		{"the instance, its log, what is written and messages are seen together", withWrites | withOutbox | withSagas, func(t *testing.T, b bench) {
 			reader := b.reader()
 			id := b.start("1")
 			state := store.SagaState{
@@ -78,8 +78,8 @@ func changingSagas(t *testing.T, open func(t *testing.T) Backend) {
 			b.written("one")
 			require.Equal(t, []string{"1"}, reader.payloads())
 		}},
-		{"changes of one instance take turns, and each sees what the one before has left", takingTurns},
-		{"one as it was seen is changed by one alone, and of the others nothing stays", func(t *testing.T, b bench) {
+		{"changes of one instance take turns, and each sees what the one before has left", withSagas, takingTurns},
+		{"one as it was seen is changed by one alone, and of the others nothing stays", withWrites | withOutbox | withSagas, func(t *testing.T, b bench) {
 			reader, id := b.reader(), b.start("1")
 			var written []string
 			for round := range 3 {
@@ -116,7 +116,7 @@ func changingSagas(t *testing.T, open func(t *testing.T) Backend) {
 			require.Len(t, b.log(id), 3)
 			require.Equal(t, []string{"0", "1", "2"}, reader.payloads())
 		}},
-		{"inside a unit of work a change commits with that, and others wait until then", func(t *testing.T, b bench) {
+		{"inside a unit of work a change commits with that, and others wait until then", withUnits | withSagas, func(t *testing.T, b bench) {
 			id := b.start("1")
 			before := b.saga(id)
 			for _, commits := range []bool{false, true} {
@@ -140,7 +140,7 @@ func changingSagas(t *testing.T, open func(t *testing.T) Backend) {
 			require.EqualValues(t, 4, b.change(id, nil).Version)
 			b.written("one")
 		}},
-		{"what there is not can't be changed", func(t *testing.T, b bench) {
+		{"what there is not can't be changed", withSagas, func(t *testing.T, b bench) {
 			for range 2 {
 				_, err := b.Sagas.ChangeSaga(t.Context(), store.SagaLock{ID: sagaOf(t, "1").ID}, func(context.Context, store.Saga) (store.SagaChange, error) {
 					panic("called")
@@ -149,7 +149,7 @@ func changingSagas(t *testing.T, open func(t *testing.T) Backend) {
 			}
 			b.start("1")
 		}},
-		{"a change runs to its end when the caller's context is cancelled, and closes its transaction", func(t *testing.T, b bench) {
+		{"a change runs to its end when the caller's context is cancelled, and closes its transaction", withWrites | withSagas, func(t *testing.T, b bench) {
 			id := b.start("1")
 			ctx, cancel := context.WithCancel(t.Context())
 			var kept context.Context
@@ -164,8 +164,8 @@ func changingSagas(t *testing.T, open func(t *testing.T) Backend) {
 			require.Error(t, b.Write(kept, "late"))
 			b.written("one")
 		}},
-		{"messages have the ids of the version that sends them", messageIDsOfSagas},
-		{"the end has its time, and the instance is kept for its retention", func(t *testing.T, b bench) {
+		{"messages have the ids of the version that sends them", withUnits | withOutbox | withSagas, messageIDsOfSagas},
+		{"the end has its time, and the instance is kept for its retention", withSagas, func(t *testing.T, b bench) {
 			id := b.start("1")
 			b.advance(2 * day)
 			ended := b.change(id, func(c *store.SagaChange) {
@@ -183,11 +183,11 @@ func changingSagas(t *testing.T, open func(t *testing.T) Backend) {
 		"panics":                 func(bench, context.Context, *store.SagaChange) error { panic(errWrite) },
 		"returns what is wrong":  func(_ bench, _ context.Context, c *store.SagaChange) error { c.Event = ""; return nil },
 	} {
-		facts = append(facts, fact{"the instance is as before when a change " + name, func(t *testing.T, b bench) {
+		facts = append(facts, fact{"the instance is as before when a change " + name, withWrites | withOutbox | withSagas, func(t *testing.T, b bench) {
 			nothingChanged(t, b, fail)
 		}})
 	}
-	runFacts(t, open, facts)
+	return facts
 }
 
 // nothingChanged fails to change an instance, in the last moment, and then changes it.

@@ -16,19 +16,21 @@ import (
 
 // SagaHistories is [Histories] for instances of sagas: one operation after another, on a clock that
 // is moved at random.
-func SagaHistories(t *testing.T, open func(t *testing.T) Backend) {
-	seed := seedOf(t)
-	t.Run("one after another agrees with the model", func(t *testing.T) {
-		t.Parallel()
-		h := &sagaHistory{
-			bench: bench{Backend: open(t), t: t}, random: rand.New(rand.NewPCG(seed, 3)),
-			now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), sagas: make(map[dedup.ClaimID]modelSaga),
-		}
-		for range 600 {
-			h.step()
-		}
-		h.written(h.writes...)
-	})
+func SagaHistories(t *testing.T, open func(t *testing.T) Backend) { runAlone(t, open, sagaHistories()) }
+
+func sagaHistories() []fact {
+	return []fact{
+		{"one after another agrees with the model", withUnits | withSagas, func(t *testing.T, b bench) {
+			h := &sagaHistory{
+				bench: b, random: rand.New(rand.NewPCG(seedOf(t), 3)),
+				now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), sagas: make(map[dedup.ClaimID]modelSaga),
+			}
+			for range 600 {
+				h.step()
+			}
+			h.written(h.writes...)
+		}},
+	}
 }
 
 // modelSaga is a minimal model of an instance. Durations end on the half hour and the clock steps by whole hours.

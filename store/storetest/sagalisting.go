@@ -29,9 +29,9 @@ func park(c *store.SagaChange) {
 	c.State.Status, c.Timer.Remove, c.Event, c.Reason = store.SagaStuck, true, "parked", "no compensation"
 }
 
-func listingSagas(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"those are listed first that are due first", func(t *testing.T, b bench) {
+func listingSagas() []fact {
+	return []fact{
+		{"those are listed first that are due first", withSagas, func(t *testing.T, b bench) {
 			var ids []dedup.ClaimID
 			for i := range 4 {
 				ids = append(ids, b.start(fmt.Sprint(i)))
@@ -48,7 +48,7 @@ func listingSagas(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, ids[1:3], b.listed(store.SagasLive, 1, 2))
 			require.Empty(t, b.listed(store.SagasLive, 4, 2))
 		}},
-		{"what is parked needs an operator, what lives has a timer, and what has ended neither", func(t *testing.T, b bench) {
+		{"what is parked needs an operator, what lives has a timer, and what has ended neither", withSagas, func(t *testing.T, b bench) {
 			parked, ended, unknown := b.start("parked"), b.start("ended"), b.start("unknown")
 			b.change(parked, park)
 			b.change(ended, func(c *store.SagaChange) {
@@ -60,7 +60,7 @@ func listingSagas(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, []dedup.ClaimID{parked, unknown}, b.listed(store.SagasParked, 0, 10))
 			require.Equal(t, []dedup.ClaimID{unknown}, b.listed(store.SagasLive, 0, 10))
 		}},
-		{"the log says what has happened, oldest first, and who has done it and why", func(t *testing.T, b bench) {
+		{"the log says what has happened, oldest first, and who has done it and why", withSagas, func(t *testing.T, b bench) {
 			id := b.start("1")
 			b.change(id, func(c *store.SagaChange) {
 				c.State.Attempts, c.Event, c.Reason = 1, "failed", "x"+strings.Repeat("€", store.MaxReasonBytes)
@@ -87,7 +87,7 @@ func listingSagas(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, b.log(id)[2:], latest)
 			require.True(t, latest[1].Undoing, "it was compensating")
 		}},
-		{"the rules of each definition are kept for those who have none, and replaced by others", func(t *testing.T, b bench) {
+		{"the rules of each definition are kept for those who have none, and replaced by others", withSagas, func(t *testing.T, b bench) {
 			_, err := b.Sagas.SagaRules(t.Context(), shipping.Name, 1)
 			require.ErrorIs(t, err, store.ErrNoSagaRules)
 			id := b.start("1")
@@ -108,7 +108,7 @@ func listingSagas(t *testing.T, open func(t *testing.T) Backend) {
 			_, err = b.Sagas.SagaRules(t.Context(), billing.Name, 1)
 			require.ErrorIs(t, err, store.ErrNoSagaRules)
 		}},
-		{"limits and sets that are wrong are refused", func(t *testing.T, b bench) {
+		{"limits and sets that are wrong are refused", withSagas, func(t *testing.T, b bench) {
 			for _, limit := range []int{0, 1001} {
 				_, err := b.Sagas.ListSagas(t.Context(), shipping.Name, store.SagasLive, 0, limit)
 				require.ErrorContains(t, err, "limit")
@@ -120,5 +120,5 @@ func listingSagas(t *testing.T, open func(t *testing.T) Backend) {
 			_, err = b.Sagas.ListSagas(t.Context(), shipping.Name, "all", 0, 1)
 			require.ErrorContains(t, err, "set")
 		}},
-	})
+	}
 }

@@ -40,10 +40,10 @@ func setTimer(after time.Duration) func(c *store.SagaChange) {
 	return func(c *store.SagaChange) { c.Timer = store.SagaTimer{Set: true, After: after} }
 }
 
-func takingSagas(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"of many who take at once each instance goes to one", manyTakers},
-		{"a new instance is taken at once, those due first, as many as are wanted", func(t *testing.T, b bench) {
+func takingSagas() []fact {
+	return []fact{
+		{"of many who take at once each instance goes to one", withSagas, manyTakers},
+		{"a new instance is taken at once, those due first, as many as are wanted", withSagas, func(t *testing.T, b bench) {
 			first, second, third := b.start("1"), b.start("2"), b.start("3")
 			b.change(first, setTimer(0))
 			wanted := anySaga
@@ -56,7 +56,7 @@ func takingSagas(t *testing.T, open func(t *testing.T) Backend) {
 			}
 			require.Equal(t, []dedup.ClaimID{second, third, first}, order)
 		}},
-		{"an instance of another saga or of a later definition is left", func(t *testing.T, b bench) {
+		{"an instance of another saga or of a later definition is left", withSagas, func(t *testing.T, b bench) {
 			opening := sagaOf(t, "1")
 			opening.Definition = 2
 			_, err := b.Sagas.OpenSaga(t.Context(), opening)
@@ -72,7 +72,7 @@ func takingSagas(t *testing.T, open func(t *testing.T) Backend) {
 				b.advance(time.Second)
 			}
 		}},
-		{"an instance is taken again when the lease is over, and shows that its runner has died", func(t *testing.T, b bench) {
+		{"an instance is taken again when the lease is over, and shows that its runner has died", withSagas, func(t *testing.T, b bench) {
 			id := b.start("1")
 			b.takeSaga()
 			b.advance(leaseLength / 2)
@@ -83,7 +83,7 @@ func takingSagas(t *testing.T, open func(t *testing.T) Backend) {
 			again := b.takeSaga()
 			require.Equal(t, []int64{2, 1, 2}, []int64{again.Version, again.TimerVersion, int64(again.Takes)})
 		}},
-		{"a timer fires when its time has come, and not before", func(t *testing.T, b bench) {
+		{"a timer fires when its time has come, and not before", withSagas, func(t *testing.T, b bench) {
 			id := b.start("1")
 			b.takeSaga()
 			b.change(id, setTimer(2*leaseLength))
@@ -93,7 +93,7 @@ func takingSagas(t *testing.T, open func(t *testing.T) Backend) {
 			taken := b.takeSaga()
 			require.Equal(t, []int64{2, 2, 1}, []int64{taken.Version, taken.TimerVersion, int64(taken.Takes)})
 		}},
-		{"a timer that was set again or removed does not fire as it was", func(t *testing.T, b bench) {
+		{"a timer that was set again or removed does not fire as it was", withSagas, func(t *testing.T, b bench) {
 			later, never := b.start("1"), b.start("2")
 			b.change(later, setTimer(day))
 			b.change(never, func(c *store.SagaChange) { c.Timer.Remove = true })
@@ -105,7 +105,7 @@ func takingSagas(t *testing.T, open func(t *testing.T) Backend) {
 			b.change(never, setTimer(0))
 			require.Equal(t, never, b.takeSaga().ID)
 		}},
-		{"those that were taken twice without any change are kept apart", func(t *testing.T, b bench) {
+		{"those that were taken twice without any change are kept apart", withSagas, func(t *testing.T, b bench) {
 			b.start("1")
 			b.start("2")
 			suspects := anySaga
@@ -124,7 +124,7 @@ func takingSagas(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, taken[0].ID, b.takeSaga().ID, "it has gone on")
 			require.NotEqual(t, taken[0].ID, b.takeSagas(suspects)[0].ID)
 		}},
-		{"who gives an instance back says when it is due, and has not taken it", func(t *testing.T, b bench) {
+		{"who gives an instance back says when it is due, and has not taken it", withSagas, func(t *testing.T, b bench) {
 			id := b.start("1")
 			for range 4 {
 				taken := b.takeSaga()
@@ -139,7 +139,7 @@ func takingSagas(t *testing.T, open func(t *testing.T) Backend) {
 			b.postpone(taken, 0)
 			require.Equal(t, id, b.takeSaga().ID, "also after a change that has left the timer")
 		}},
-		{"who was overtaken can't give an instance back", func(t *testing.T, b bench) {
+		{"who was overtaken can't give an instance back", withSagas, func(t *testing.T, b bench) {
 			id := b.start("1")
 			late := b.takeSaga()
 			b.advance(2 * leaseLength)
@@ -155,7 +155,7 @@ func takingSagas(t *testing.T, open func(t *testing.T) Backend) {
 			late.ID = dedup.ClaimID{1}
 			b.postpone(late, 0)
 		}},
-		{"taking does not wait for an instance that is being changed", func(t *testing.T, b bench) {
+		{"taking does not wait for an instance that is being changed", withSagas, func(t *testing.T, b bench) {
 			id, other := b.start("1"), b.start("2")
 			_, err := b.Sagas.ChangeSaga(t.Context(), store.SagaLock{ID: id}, func(ctx context.Context, found store.Saga) (store.SagaChange, error) {
 				require.Equal(t, other, b.takeSaga().ID)
@@ -164,14 +164,14 @@ func takingSagas(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, err)
 			require.Equal(t, id, b.takeSaga().ID)
 		}},
-		{"what is wanted wrongly is refused with its field", func(t *testing.T, b bench) {
+		{"what is wanted wrongly is refused with its field", withSagas, func(t *testing.T, b bench) {
 			_, err := b.Sagas.TakeSagas(t.Context(), store.SagaWanted{Name: "shipping", Definition: 1, Lease: leaseLength})
 			require.ErrorContains(t, err, "Limit")
 			_, err = b.Sagas.TakeSagas(t.Context(), store.SagaWanted{Name: "shipping", Definition: 1, Limit: 1})
 			require.ErrorContains(t, err, "Lease")
 		}},
-		{"commits that make an instance due ring, others do not", rings},
-	})
+		{"commits that make an instance due ring, others do not", withUnits | withSagas, rings},
+	}
 }
 
 // manyTakers take a few of many instances each time, until there are none.

@@ -19,17 +19,20 @@ func buried(claim store.RecordClaim) store.Ending {
 	return store.Ending{Class: dedup.ClassPermanent, Reason: "declined", Letter: &letter}
 }
 
-func settling(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"a record may be settled alone, or with a letter alone", func(t *testing.T, b bench) {
+func settling() []fact {
+	return []fact{
+		{"a record may be settled alone, or with a letter alone", withRecords, func(t *testing.T, b bench) {
 			alone, letter := recordOf(t, "1"), recordOf(t, "2")
 			require.NoError(t, b.Records.SettleRecord(t.Context(), b.own(alone), store.Ending{}, nil))
 			require.Equal(t, dedup.Replay, b.verdict(alone))
 			require.NoError(t, b.Records.SettleRecord(t.Context(), b.own(letter), buried(letter), nil))
 			require.Equal(t, dedup.FailedBefore, b.verdict(letter))
-			require.Len(t, b.letters(), 1)
+			if b.Letters != nil {
+				require.Len(t, b.letters(), 1)
+			}
 		}},
-		{"settling runs to its end when the caller's context is cancelled", func(t *testing.T, b bench) {
+		{"a new generation has no attempts, answer or failure", withRecords, renewing},
+		{"settling runs to its end when the caller's context is cancelled", withWrites | withRecords, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			ctx, cancel := context.WithCancel(t.Context())
 			err := b.Records.SettleRecord(ctx, b.own(claim), store.Ending{}, func(ctx context.Context) error {
@@ -40,7 +43,7 @@ func settling(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, dedup.Replay, b.verdict(claim))
 			b.written("one")
 		}},
-		{"a record is not taken over while it is being settled", func(t *testing.T, b bench) {
+		{"a record is not taken over while it is being settled", withWrites | withRecords, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			lease := b.own(claim)
 			b.advance(2 * leaseLength)
@@ -55,7 +58,7 @@ func settling(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, dedup.Replay, b.verdict(claim))
 			b.written("one")
 		}},
-		{"a duplicate does not wait for a record that is being settled", func(t *testing.T, b bench) {
+		{"a duplicate does not wait for a record that is being settled", withWrites | withRecords, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			err := b.Records.SettleRecord(t.Context(), b.own(claim), store.Ending{}, func(context.Context) error {
 				asking, stop := context.WithTimeout(t.Context(), 10*time.Second)
@@ -67,7 +70,7 @@ func settling(t *testing.T, open func(t *testing.T) Backend) {
 			})
 			require.NoError(t, err)
 		}},
-		{"a record expires when its retention is over, counted from its end", func(t *testing.T, b bench) {
+		{"a record expires when its retention is over, counted from its end", withRecords, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			lease := b.own(claim)
 			b.advance(2 * day)
@@ -77,7 +80,22 @@ func settling(t *testing.T, open func(t *testing.T) Backend) {
 			b.advance(2 * time.Hour)
 			require.Equal(t, dedup.Expired, b.verdict(claim))
 		}},
-		{"a long reason is cut at a character", func(t *testing.T, b bench) {
+		{"a record that is gone without a sweep is one that the store says it has forgotten", withRecords, func(t *testing.T, b bench) {
+			claim := b.answered("1", store.Ending{})
+			ended := b.find(claim).Record.CompletedAt
+			b.advance(400 * day)
+			held, err := b.Records.Find(t.Context(), claim.ID, "")
+			require.NoError(t, err)
+			if held != nil {
+				return
+			}
+			role, has := b.Records.(store.Forgetting)
+			require.True(t, has, "a store that expires records must implement store.Forgetting")
+			until, err := role.Forgotten(t.Context(), billing)
+			require.NoError(t, err)
+			require.False(t, until.Before(ended), "Forgotten says %v, but a record of %v is gone", until, ended)
+		}},
+		{"a long reason is cut at a character", withRecords, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			ending := store.Ending{Class: dedup.ClassPermanent, Reason: "x" + strings.Repeat("€", store.MaxReasonBytes)}
 			require.NoError(t, b.Records.SettleRecord(t.Context(), b.own(claim), ending, nil))
@@ -85,7 +103,7 @@ func settling(t *testing.T, open func(t *testing.T) Backend) {
 			require.LessOrEqual(t, len(reason), store.MaxReasonBytes)
 			require.True(t, strings.HasSuffix(reason, "€"))
 		}},
-		{"an ending that is wrong is refused with its field, and changes nothing", func(t *testing.T, b bench) {
+		{"an ending that is wrong is refused with its field, and changes nothing", withRecords, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			lease := b.own(claim)
 			for field, ending := range map[string]store.Ending{
@@ -100,12 +118,12 @@ func settling(t *testing.T, open func(t *testing.T) Backend) {
 			require.ErrorContains(t, b.Records.SettleRecord(t.Context(), forgetful, store.Ending{}, nil), "Retention")
 			require.Equal(t, dedup.Busy, b.verdict(claim))
 		}},
-	})
+	}
 }
 
-func settlingMessages(t *testing.T, open func(t *testing.T) Backend) {
+func settlingMessages() []fact {
 	facts := []fact{
-		{"the record, what is written with it, messages and a letter are seen together", func(t *testing.T, b bench) {
+		{"the record, what is written with it, messages and a letter are seen together", withWrites | withLetters | withRecords | withOutbox, func(t *testing.T, b bench) {
 			reader := b.reader()
 			claim := recordOf(t, "1")
 			err := b.Records.SettleRecord(t.Context(), b.own(claim), buried(claim), func(ctx context.Context) error {
@@ -123,7 +141,7 @@ func settlingMessages(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, []string{"refused"}, reader.payloads())
 			require.Len(t, b.letters(), 1)
 		}},
-		{"the transaction is closed when the record is settled", func(t *testing.T, b bench) {
+		{"the transaction is closed when the record is settled", withWrites | withRecords | withOutbox, func(t *testing.T, b bench) {
 			var kept context.Context
 			err := b.Records.SettleRecord(t.Context(), b.own(recordOf(t, "1")), store.Ending{}, func(ctx context.Context) error {
 				kept = ctx
@@ -134,18 +152,18 @@ func settlingMessages(t *testing.T, open func(t *testing.T) Backend) {
 			require.ErrorIs(t, b.Outbox.Append(kept, note("a", "late")), store.ErrTxClosed)
 			b.written()
 		}},
-		{"a new generation begins on an ended record, afresh", renewing},
+		{"a new generation begins on an ended record, afresh", withWrites | withRecords | withOutbox, renewingWithMessages},
 	}
 	for name, fail := range map[string]func(b bench, ctx context.Context) error{
 		"fails":                  func(bench, context.Context) error { return errWrite },
 		"aborts the transaction": func(b bench, ctx context.Context) error { return b.Abort(ctx) },
 		"panics":                 func(bench, context.Context) error { panic(errWrite) },
 	} {
-		facts = append(facts, fact{"nothing happens when what is written with the record " + name, func(t *testing.T, b bench) {
+		facts = append(facts, fact{"nothing happens when what is written with the record " + name, withWrites | withLetters | withRecords | withOutbox, func(t *testing.T, b bench) {
 			nothingSettled(t, b, fail)
 		}})
 	}
-	runFacts(t, open, facts)
+	return facts
 }
 
 // nothingSettled fails to settle a record, in the last moment, and then settles it.
@@ -182,14 +200,24 @@ func nothingSettled(t *testing.T, b bench, fail func(b bench, ctx context.Contex
 	b.written("one")
 }
 
-func renewing(t *testing.T, b bench) {
+func renewing(t *testing.T, b bench) { renew(t, b, nil) }
+
+func renewingWithMessages(t *testing.T, b bench) {
 	reader := b.reader()
+	claim := renew(t, b, func(ctx context.Context) error { return b.Outbox.Append(ctx, note("a", "said")) })
+	said := reader.read()
+	require.Len(t, said, 2, "they are two messages")
+	require.ElementsMatch(t, []string{dedup.NewMessageID(claim.ID, 0), dedup.NewMessageID(dedup.GenerationID(claim.ID, 2), 0)},
+		[]string{said[0].ID, said[1].ID})
+}
+
+// renew takes a record through two generations, settles each with say, and returns its claim.
+func renew(t *testing.T, b bench, say func(ctx context.Context) error) store.RecordClaim {
 	claim := recordOf(t, "1")
 	lease := b.own(claim)
 	require.NoError(t, b.Records.ReleaseRecord(t.Context(), lease, store.Release{Counted: true}))
 	lease = b.reclaim(claim)
 	ending := store.Ending{Class: dedup.ClassPermanent, Reason: "declined", Answer: store.Answer{Code: 402, Body: []byte("no")}}
-	say := func(ctx context.Context) error { return b.Outbox.Append(ctx, note("a", "said")) }
 	require.NoError(t, b.Records.SettleRecord(t.Context(), lease, ending, say))
 
 	fingerprint, err := dedup.FingerprintFrom(append([]byte{1}, make([]byte, 32)...))
@@ -209,14 +237,11 @@ func renewing(t *testing.T, b bench) {
 	require.Equal(t, store.Answer{}, held.Answer)
 
 	require.NoError(t, b.Records.SettleRecord(t.Context(), renewed, store.Ending{}, say))
-	said := reader.read()
-	require.Len(t, said, 2, "they are two messages")
-	require.ElementsMatch(t, []string{dedup.NewMessageID(claim.ID, 0), dedup.NewMessageID(dedup.GenerationID(claim.ID, 2), 0)},
-		[]string{said[0].ID, said[1].ID})
 
 	unknown := recordOf(t, "2")
 	lease = b.own(unknown)
 	require.NoError(t, b.Records.SettleRecord(t.Context(), lease, store.Ending{Class: dedup.ClassIndeterminate}, nil))
 	_, err = b.Records.Renew(t.Context(), unknown, lease.LockVersion)
 	require.ErrorIs(t, err, dedup.ErrLeaseLost, "it is unknown whether it has taken effect")
+	return claim
 }

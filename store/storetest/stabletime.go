@@ -12,9 +12,9 @@ import (
 
 const day = 24 * time.Hour
 
-func stableTime(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"an intent is claimed once whatever its age", func(t *testing.T, b bench) {
+func stableTime() []fact {
+	return []fact{
+		{"an intent is claimed once whatever its age", withUnits, func(t *testing.T, b bench) {
 			now, err := b.Inbox.Now(t.Context())
 			require.NoError(t, err)
 			for _, age := range []time.Duration{
@@ -26,14 +26,14 @@ func stableTime(t *testing.T, open func(t *testing.T) Backend) {
 				require.Equal(t, dedup.Completed, b.meet(claim).Record.Status, "age %v", age)
 			}
 		}},
-		{"intents with the same key and another time are two", func(t *testing.T, b bench) {
+		{"intents with the same key and another time are two", withUnits, func(t *testing.T, b bench) {
 			now, err := b.Inbox.Now(t.Context())
 			require.NoError(t, err)
 			b.finish(claimFor(t, billing, dedup.Key{Scope: dedup.Global, ID: "1", At: now}), "one")
 			b.finish(claimFor(t, billing, dedup.Key{Scope: dedup.Global, ID: "1", At: now.Add(-time.Second)}), "two")
 			b.written("one", "two")
 		}},
-		{"a time of more than a day ahead is refused", func(t *testing.T, b bench) {
+		{"a time of more than a day ahead is refused", withUnits, func(t *testing.T, b bench) {
 			now, err := b.Inbox.Now(t.Context())
 			require.NoError(t, err)
 			claim := claimFor(t, billing, dedup.Key{Scope: dedup.Global, ID: "1", At: now.Add(25 * time.Hour)})
@@ -43,7 +43,7 @@ func stableTime(t *testing.T, open func(t *testing.T) Backend) {
 			require.Nil(t, unit)
 			require.Nil(t, held)
 		}},
-		{"a claim with a stable time is in flight like any other", func(t *testing.T, b bench) {
+		{"a claim with a stable time is in flight like any other", withUnits, func(t *testing.T, b bench) {
 			now, err := b.Inbox.Now(t.Context())
 			require.NoError(t, err)
 			for _, wait := range []time.Duration{0, 10 * time.Millisecond} {
@@ -56,5 +56,5 @@ func stableTime(t *testing.T, open func(t *testing.T) Backend) {
 				require.Equal(t, dedup.Completed, b.meet(second).Record.Status)
 			}
 		}},
-	})
+	}
 }

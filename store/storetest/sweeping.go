@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -58,9 +59,9 @@ func (b bench) known(claim store.Claim, is bool) {
 	}
 }
 
-func sweeping(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"a claim is forgotten when its retention is over, and not before", func(t *testing.T, b bench) {
+func sweeping() []fact {
+	return slices.Concat([]fact{
+		{"a claim is forgotten when its retention is over, and not before", withUnits | withSweeping | withWatched, func(t *testing.T, b bench) {
 			claim := claimOf(t, "1")
 			b.finish(claim, "1")
 			b.advance(23 * time.Hour)
@@ -76,7 +77,7 @@ func sweeping(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, err)
 			require.WithinDuration(t, now.Add(-billing.Retention), b.forgotten(), 2*time.Minute)
 		}},
-		{"of a consumer that is behind the claims stay that its backlog needs", func(t *testing.T, b bench) {
+		{"of a consumer that is behind the claims stay that its backlog needs", withUnits | withSweeping | withWatched, func(t *testing.T, b bench) {
 			claim := claimOf(t, "1")
 			b.finish(claim, "1")
 			b.advance(5 * 24 * time.Hour)
@@ -87,7 +88,7 @@ func sweeping(t *testing.T, open func(t *testing.T) Backend) {
 			b.report(2, 0)
 			require.EqualValues(t, 1, b.sweep(store.SweepClaims))
 		}},
-		{"of a consumer that is silent they stay for the longest outage", func(t *testing.T, b bench) {
+		{"of a consumer that is silent they stay for the longest outage", withUnits | withSweeping | withWatched, func(t *testing.T, b bench) {
 			claim := claimOf(t, "1")
 			b.finish(claim, "1")
 			b.report(1, 0)
@@ -97,7 +98,7 @@ func sweeping(t *testing.T, open func(t *testing.T) Backend) {
 			require.EqualValues(t, 1, b.sweep(store.SweepClaims))
 			require.False(t, b.forgotten().IsZero())
 		}},
-		{"a claim is kept as long as its dead letter", func(t *testing.T, b bench) {
+		{"a claim is kept as long as its dead letter", withUnits | withSweeping | withWatched, func(t *testing.T, b bench) {
 			_, err := b.Inbox.Fail(t.Context(), store.Failure{
 				Claim: claimOf(t, "1"), Class: dedup.ClassPermanent, MaxAttempts: 1,
 				Letter: store.DeadLetter{Consumer: billing, ClaimID: claimOf(t, "1").ID, Topic: "orders", Payload: []byte("1")},
@@ -108,7 +109,7 @@ func sweeping(t *testing.T, open func(t *testing.T) Backend) {
 			require.Zero(t, b.sweep(store.SweepClaims))
 			b.known(claimOf(t, "1"), true)
 		}},
-		{"claims with a stable time are forgotten by the day", func(t *testing.T, b bench) {
+		{"claims with a stable time are forgotten by the day", withUnits | withSweeping | withWatched, func(t *testing.T, b bench) {
 			now, err := b.Inbox.Now(t.Context())
 			require.NoError(t, err)
 			claim := claimFor(t, billing, dedup.Key{Scope: dedup.Global, ID: "1", At: now.Truncate(time.Millisecond)})
@@ -120,7 +121,7 @@ func sweeping(t *testing.T, open func(t *testing.T) Backend) {
 			require.EqualValues(t, 1, b.sweep(store.SweepDays))
 			b.known(claim, false)
 		}},
-		{"a dry order counts what would be forgotten and leaves it", func(t *testing.T, b bench) {
+		{"a dry order counts what would be forgotten and leaves it", withUnits | withSweeping | withWatched, func(t *testing.T, b bench) {
 			b.finish(claimOf(t, "1"), "1")
 			b.advance(25 * time.Hour)
 			b.report(1, 0)
@@ -130,17 +131,14 @@ func sweeping(t *testing.T, open func(t *testing.T) Backend) {
 			require.Zero(t, b.forgotten())
 			b.known(claimOf(t, "1"), true)
 		}},
-		{"many sweepers forget each claim once", manySweep},
-		{"an order that is wrong is refused", func(t *testing.T, b bench) {
+		{"many sweepers forget each claim once", withUnits | withSweeping | withWatched, manySweep},
+		{"an order that is wrong is refused", withSweeping, func(t *testing.T, b bench) {
 			for _, wrong := range []store.SweepOrder{{Rows: 1}, {Part: "all", Rows: 1}, {Part: store.SweepClaims}, {Part: store.SweepClaims, Rows: 1, Outage: -1}} {
 				_, err := b.Sweeping.Sweep(t.Context(), wrong)
 				require.Error(t, err)
 			}
 		}},
-	})
-	runFacts(t, open, sweepingRecords)
-	runFacts(t, open, keeping)
-	runFacts(t, open, keepingForSagas)
+	}, sweepingRecords, keeping, keepingForSagas)
 }
 
 func manySweep(t *testing.T, b bench) {

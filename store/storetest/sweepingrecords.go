@@ -25,7 +25,7 @@ func (b bench) recorded(claim store.RecordClaim, is bool) {
 }
 
 var sweepingRecords = []fact{
-	{"a record that has expired is refused as expired for a while, without its answer, and then forgotten", func(t *testing.T, b bench) {
+	{"a record that has expired is refused as expired for a while, without its answer, and then forgotten", withBase | withRecords | withSweeping | withWatched, func(t *testing.T, b bench) {
 		claim := recordOf(t, "1")
 		b.settled(claim, store.Ending{Answer: store.Answer{Code: 200, Body: []byte("answer")}})
 		b.advance(25 * time.Hour)
@@ -39,7 +39,7 @@ var sweepingRecords = []fact{
 		require.EqualValues(t, 1, b.sweep(store.SweepRecords))
 		b.recorded(claim, false)
 	}},
-	{"an answer that is kept for a shorter time goes first", func(t *testing.T, b bench) {
+	{"an answer that is kept for a shorter time goes first", withRecords | withSweeping, func(t *testing.T, b bench) {
 		claim := recordOf(t, "1")
 		b.settled(claim, store.Ending{Answer: store.Answer{Code: 200, Body: []byte("answer")}, AnswerKept: time.Hour})
 		require.Zero(t, b.sweep(store.SweepAnswers))
@@ -47,7 +47,7 @@ var sweepingRecords = []fact{
 		require.EqualValues(t, 1, b.sweep(store.SweepAnswers))
 		require.Equal(t, dedup.Replay, b.verdict(claim))
 	}},
-	{"an unknown outcome is never forgotten", func(t *testing.T, b bench) {
+	{"an unknown outcome is never forgotten", withBase | withRecords | withSweeping | withWatched, func(t *testing.T, b bench) {
 		unknown, silent, owned := recordOf(t, "unknown"), recordOf(t, "silent"), recordOf(t, "owned")
 		b.settled(unknown, store.Ending{Class: dedup.ClassIndeterminate})
 		b.own(silent)
@@ -59,7 +59,7 @@ var sweepingRecords = []fact{
 			b.recorded(claim, true)
 		}
 	}},
-	{"a released record whose message has not come back is forgotten", func(t *testing.T, b bench) {
+	{"a released record whose message has not come back is forgotten", withBase | withRecords | withSweeping | withWatched, func(t *testing.T, b bench) {
 		claim := recordOf(t, "1")
 		require.NoError(t, b.Records.ReleaseRecord(t.Context(), b.own(claim), store.Release{Repeatable: true}))
 		b.advance(25 * time.Hour)
@@ -67,7 +67,7 @@ var sweepingRecords = []fact{
 		require.EqualValues(t, 1, b.sweep(store.SweepRecords))
 		b.recorded(claim, false)
 	}},
-	{"a record is kept as long as its saga lives", func(t *testing.T, b bench) {
+	{"a record is kept as long as its saga lives", withBase | withRecords | withSagas | withSweeping | withWatched, func(t *testing.T, b bench) {
 		claim := recordOf(t, "1")
 		claim.Saga = b.start("1")
 		b.settled(claim, store.Ending{})
@@ -77,7 +77,7 @@ var sweepingRecords = []fact{
 		b.end(claim.Saga)
 		require.EqualValues(t, 1, b.sweep(store.SweepRecords))
 	}},
-	{"a saga is forgotten with its log when its retention is over since its end", func(t *testing.T, b bench) {
+	{"a saga is forgotten with its log when its retention is over since its end", withSagas | withSweeping, func(t *testing.T, b bench) {
 		live, ended := b.start("live"), b.start("ended")
 		b.end(ended)
 		b.advance(23 * time.Hour)
@@ -90,7 +90,7 @@ var sweepingRecords = []fact{
 		require.NoError(t, err)
 		require.Empty(t, entries)
 	}},
-	{"counts of failed runs are forgotten with their claims", func(t *testing.T, b bench) {
+	{"counts of failed runs are forgotten with their claims", withUnits | withSweeping | withWatched, func(t *testing.T, b bench) {
 		fail := func() int {
 			settled, err := b.Inbox.Fail(t.Context(), store.Failure{Claim: claimOf(t, "1"), Class: dedup.ClassTransient, MaxAttempts: 9})
 			require.NoError(t, err)

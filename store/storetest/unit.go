@@ -9,9 +9,9 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-func committing(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"an aborted transaction is never a success", func(t *testing.T, b bench) {
+func committing() []fact {
+	return []fact{
+		{"an aborted transaction is never a success", withUnits, func(t *testing.T, b bench) {
 			unit := b.take(claimOf(t, "1"))
 			b.write(unit, "one")
 			require.NoError(t, b.Abort(unit.Context(t.Context())))
@@ -20,7 +20,7 @@ func committing(t *testing.T, open func(t *testing.T) Backend) {
 			b.finish(claimOf(t, "1"), "again")
 			b.written("again")
 		}},
-		{"the transaction is closed after commit", func(t *testing.T, b bench) {
+		{"the transaction is closed after commit", withUnits, func(t *testing.T, b bench) {
 			unit := b.take(claimOf(t, "1"))
 			ctx := unit.Context(t.Context())
 			require.NoError(t, unit.Commit(t.Context()))
@@ -29,7 +29,7 @@ func committing(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, unit.Rollback(t.Context()), "a rollback after it does nothing")
 			b.written()
 		}},
-		{"the transaction is closed after rollback", func(t *testing.T, b bench) {
+		{"the transaction is closed after rollback", withUnits, func(t *testing.T, b bench) {
 			unit := b.take(claimOf(t, "1"))
 			ctx := unit.Context(t.Context())
 			require.NoError(t, unit.Rollback(t.Context()))
@@ -37,7 +37,7 @@ func committing(t *testing.T, open func(t *testing.T) Backend) {
 			require.Error(t, unit.Commit(t.Context()))
 			b.written()
 		}},
-		{"commit runs to its end when the caller's context is cancelled", func(t *testing.T, b bench) {
+		{"commit runs to its end when the caller's context is cancelled", withUnits, func(t *testing.T, b bench) {
 			unit := b.take(claimOf(t, "1"))
 			b.write(unit, "one")
 			ctx, cancel := context.WithCancel(t.Context())
@@ -45,7 +45,7 @@ func committing(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, unit.Commit(ctx))
 			b.written("one")
 		}},
-		{"rollback runs to its end when the caller's context is cancelled", func(t *testing.T, b bench) {
+		{"rollback runs to its end when the caller's context is cancelled", withUnits, func(t *testing.T, b bench) {
 			unit := b.take(claimOf(t, "1"))
 			b.write(unit, "one")
 			ctx, cancel := context.WithCancel(t.Context())
@@ -54,8 +54,8 @@ func committing(t *testing.T, open func(t *testing.T) Backend) {
 			b.finish(claimOf(t, "1"), "two")
 			b.written("two")
 		}},
-		{"a write outside a unit is refused", func(t *testing.T, b bench) {
+		{"a write outside a unit is refused", withWrites, func(t *testing.T, b bench) {
 			require.ErrorIs(t, b.Write(t.Context(), "stray"), store.ErrNoTx)
 		}},
-	})
+	}
 }

@@ -53,9 +53,9 @@ func (b bench) seen(consumer store.Consumer) store.ConsumerState {
 	return store.ConsumerState{}
 }
 
-func reporting(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"a report comes back as it was, with the store's time and how far the clocks are apart", func(t *testing.T, b bench) {
+func reporting() []fact {
+	return []fact{
+		{"a report comes back as it was, with the store's time and how far the clocks are apart", withBase | withWatched, func(t *testing.T, b bench) {
 			now, noon := b.now().Truncate(time.Millisecond), time.Date(2030, 1, 1, 12, 0, 0, 0, time.UTC)
 			told := store.Report{
 				Process: [16]byte{1}, Consumer: billing, Stamp: now.Add(-time.Minute), Clock: now.Add(time.Hour), Slowest: 1500 * time.Millisecond,
@@ -76,7 +76,7 @@ func reporting(t *testing.T, open func(t *testing.T) Backend) {
 			got.Stamp, got.Clock = told.Stamp, told.Clock
 			require.Equal(t, told, got.Report)
 		}},
-		{"a later report of the same process and consumer replaces the earlier one", func(t *testing.T, b bench) {
+		{"a later report of the same process and consumer replaces the earlier one", withBase | withWatched, func(t *testing.T, b bench) {
 			b.tell(1, time.Time{})
 			b.tell(2, b.now())
 			b.advance(time.Minute)
@@ -87,7 +87,7 @@ func reporting(t *testing.T, open func(t *testing.T) Backend) {
 			require.False(t, listed[0].Stamp.IsZero())
 			require.Equal(t, listed[:1], b.reports(1))
 		}},
-		{"of processes that are silent for a day only the last report of a consumer is listed", func(t *testing.T, b bench) {
+		{"of processes that are silent for a day only the last report of a consumer is listed", withBase | withWatched, func(t *testing.T, b bench) {
 			b.tell(1, b.now())
 			b.advance(time.Second)
 			b.tell(2, b.now())
@@ -96,7 +96,7 @@ func reporting(t *testing.T, open func(t *testing.T) Backend) {
 			require.Len(t, listed, 1)
 			require.EqualValues(t, 2, listed[0].Process[0])
 		}},
-		{"a report that is wrong is refused with its field, as is a limit", func(t *testing.T, b bench) {
+		{"a report that is wrong is refused with its field, as is a limit", withBase | withWatched, func(t *testing.T, b bench) {
 			right := store.Report{Process: [16]byte{1}, Consumer: billing, Clock: b.now()}
 			for field, spoil := range map[string]func(*store.Report){
 				"Process":   func(told *store.Report) { told.Process = [16]byte{} },
@@ -113,7 +113,7 @@ func reporting(t *testing.T, open func(t *testing.T) Backend) {
 			}
 			require.Empty(t, b.reports(10))
 		}},
-		{"a consumer is as far behind as the process that is furthest", func(t *testing.T, b bench) {
+		{"a consumer is as far behind as the process that is furthest", withBase | withWatched, func(t *testing.T, b bench) {
 			b.tell(1, b.now().Add(-time.Hour))
 			b.advance(time.Minute)
 			b.tell(2, b.now())
@@ -123,7 +123,7 @@ func reporting(t *testing.T, open func(t *testing.T) Backend) {
 			require.Less(t, b.seen(billing).Behind, 10*time.Second, "the other is silent")
 			require.WithinDuration(t, b.now(), b.seen(billing).SeenAt, time.Minute)
 		}},
-		{"without time stamps a consumer catches up after an outage in the time that it has lasted", func(t *testing.T, b bench) {
+		{"without time stamps a consumer catches up after an outage in the time that it has lasted", withBase | withWatched, func(t *testing.T, b bench) {
 			lags := func() time.Duration { return b.now().Sub(b.seen(billing).Progress) }
 			b.tell(1, time.Time{})
 			require.Less(t, lags(), 10*time.Second, "it is new")
@@ -137,12 +137,12 @@ func reporting(t *testing.T, open func(t *testing.T) Backend) {
 			}
 			require.Less(t, lags(), 10*time.Second)
 		}},
-	})
+	}
 }
 
-func overviews(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"the scopes that use most new keys can be found", func(t *testing.T, b bench) {
+func overviews() []fact {
+	return []fact{
+		{"the scopes that use most new keys can be found", withRecords | withWatched, func(t *testing.T, b bench) {
 			for i, scope := range []string{"ann", "ben", "ben"} {
 				key := dedup.Key{Scope: scope, ID: fmt.Sprint(i)}
 				b.own(store.RecordClaim{Claim: claimFor(t, billing, key), Key: key, Lease: leaseLength, NewKeys: 100})
@@ -158,7 +158,7 @@ func overviews(t *testing.T, open func(t *testing.T) Backend) {
 			_, err = b.Watched.BusiestScopes(t.Context(), 0)
 			require.ErrorContains(t, err, "limit")
 		}},
-		{"every consumer that was ever registered is there, by name", func(t *testing.T, b bench) {
+		{"every consumer that was ever registered is there, by name", withUnits | withSagas | withWatched, func(t *testing.T, b bench) {
 			require.Empty(t, b.overview().Consumers)
 			shadow := billing
 			shadow.Shadow = true
@@ -177,7 +177,7 @@ func overviews(t *testing.T, open func(t *testing.T) Backend) {
 			}
 			require.Equal(t, []store.Consumer{longer, shadow, shipping}, found, "with the longest retention")
 		}},
-		{"records are counted that are owned, whose owner is silent, and whose outcome is unknown", func(t *testing.T, b bench) {
+		{"records are counted that are owned, whose owner is silent, and whose outcome is unknown", withRecords | withWatched, func(t *testing.T, b bench) {
 			for _, dead := range []string{"1", "2"} {
 				b.own(recordOf(t, dead))
 			}
@@ -189,7 +189,7 @@ func overviews(t *testing.T, open func(t *testing.T) Backend) {
 			state := b.seen(billing)
 			require.Equal(t, []int64{3, 2, 1}, []int64{state.Processing, state.Stuck, state.Unresolved})
 		}},
-		{"dead letters are counted, with the time of the latest", func(t *testing.T, b bench) {
+		{"dead letters are counted, with the time of the latest", withUnits | withLetters | withWatched, func(t *testing.T, b bench) {
 			b.finish(claimOf(t, "1"), "one")
 			require.Zero(t, b.seen(billing).LetterAt)
 			for _, id := range []string{"m-1", "m-2"} {
@@ -202,7 +202,7 @@ func overviews(t *testing.T, open func(t *testing.T) Backend) {
 			require.EqualValues(t, 2, state.Letters)
 			require.Equal(t, b.letters()[0].LastAt, state.LetterAt)
 		}},
-		{"instances are counted that live, and those that need an operator", func(t *testing.T, b bench) {
+		{"instances are counted that live, and those that need an operator", withSagas | withWatched, func(t *testing.T, b bench) {
 			for _, id := range []string{"1", "2", "3", "4"} {
 				b.start(id)
 			}
@@ -213,7 +213,7 @@ func overviews(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, []int64{1, 2}, []int64{state.Sagas, state.Parked})
 			require.Equal(t, first.ChangedAt, state.ParkedAt)
 		}},
-		{"it is told since when an instance is due that no runner takes", func(t *testing.T, b bench) {
+		{"it is told since when an instance is due that no runner takes", withBase | withSagas | withWatched, func(t *testing.T, b bench) {
 			b.start("1")
 			first := b.seen(shipping)
 			require.EqualValues(t, 1, first.Due)
@@ -229,7 +229,7 @@ func overviews(t *testing.T, open func(t *testing.T) Backend) {
 			require.Zero(t, b.seen(shipping).Due, "a runner works on them")
 			require.Zero(t, b.seen(shipping).DueAt)
 		}},
-		{"the tables that grow are there, and the parts that are swept", func(t *testing.T, b bench) {
+		{"the tables that grow are there, and the parts that are swept", withUnits | withRecords | withCalls | withOutbox | withSagas | withSweeping | withWatched, func(t *testing.T, b bench) {
 			view := b.overview()
 			require.WithinDuration(t, b.now(), view.Now, time.Minute)
 			var names []string
@@ -242,7 +242,7 @@ func overviews(t *testing.T, open func(t *testing.T) Backend) {
 				require.Equal(t, store.SweepState{Part: part}, view.Sweeps[i])
 			}
 		}},
-		{"a part says when it was gone through last, and how much was forgotten", func(t *testing.T, b bench) {
+		{"a part says when it was gone through last, and how much was forgotten", withUnits | withSweeping | withWatched, func(t *testing.T, b bench) {
 			b.finish(claimOf(t, "1"), "one")
 			b.advance(2 * day)
 			b.tell(1, b.now())
@@ -252,5 +252,5 @@ func overviews(t *testing.T, open func(t *testing.T) Backend) {
 			require.WithinDuration(t, b.now(), swept.DoneAt, time.Minute)
 			require.False(t, b.seen(billing).Forgotten.IsZero())
 		}},
-	})
+	}
 }

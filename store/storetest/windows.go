@@ -77,9 +77,9 @@ func (r *reader) payloads() (all []string) {
 	return all
 }
 
-func windows(t *testing.T, open func(t *testing.T) Backend) {
-	runFacts(t, open, []fact{
-		{"a unit that commits late is in a later window, although its messages are older", func(t *testing.T, b bench) {
+func windows() []fact {
+	return []fact{
+		{"a unit that commits late is in a later window, although its messages are older", withUnits | withOutbox, func(t *testing.T, b bench) {
 			reader := b.reader()
 			late := b.take(claimOf(t, "late"))
 			b.send(late, note("a", "late"))
@@ -90,7 +90,7 @@ func windows(t *testing.T, open func(t *testing.T) Backend) {
 			require.NoError(t, late.Commit(t.Context()))
 			require.Equal(t, []string{"late"}, reader.payloads())
 		}},
-		{"an open unit does not delay the messages of other units", func(t *testing.T, b bench) {
+		{"an open unit does not delay the messages of other units", withUnits | withOutbox, func(t *testing.T, b bench) {
 			reader := b.reader()
 			unit := b.take(claimOf(t, "open"))
 			b.write(unit, "something")
@@ -98,14 +98,14 @@ func windows(t *testing.T, open func(t *testing.T) Backend) {
 			require.Equal(t, []string{"1"}, reader.payloads())
 			require.NoError(t, unit.Rollback(t.Context()))
 		}},
-		{"a page is full at its bytes, and one message always fits", func(t *testing.T, b bench) {
+		{"a page is full at its bytes, and one message always fits", withUnits | withOutbox, func(t *testing.T, b bench) {
 			reader := b.reader()
 			reader.limit = store.Limit{Messages: 100, Bytes: 1}
 			b.commit("1", note("a", "long"), note("a", "longer"))
 			require.Equal(t, []string{"long", "longer"}, reader.payloads())
 		}},
-		{"each message is in exactly one window, whatever happens meanwhile", interleaved},
-		{"what is passed is tidied away, and nothing else", func(t *testing.T, b bench) {
+		{"each message is in exactly one window, whatever happens meanwhile", withUnits | withOutbox, interleaved},
+		{"what is passed is tidied away, and nothing else", withUnits | withOutbox, func(t *testing.T, b bench) {
 			reader := b.reader()
 			b.commit("1", note("a", "1"))
 			_, err := b.Outbox.Tidy(t.Context())
@@ -116,7 +116,7 @@ func windows(t *testing.T, open func(t *testing.T) Backend) {
 			b.commit("2", note("a", "2"))
 			require.Equal(t, []string{"2"}, reader.payloads())
 		}},
-	})
+	}
 }
 
 // interleaved opens units, appends to them, ends them and reads, in a random order.
