@@ -177,3 +177,192 @@ func oneOfMany(t *testing.T, b bench) {
 	}
 	b.written(written...)
 }
+
+func claimingAlso() []fact {
+	return []fact{
+		{"a further claim is committed with its unit", withUnits, func(t *testing.T, b bench) {
+			unit := b.take(claimOf(t, "undo"))
+			require.Nil(t, b.also(unit, claimOf(t, "do")))
+			require.Equal(t, dedup.Processing, b.meet(claimOf(t, "do")).Record.Status)
+			require.NoError(t, unit.Commit(t.Context()))
+			require.Equal(t, dedup.Completed, b.meet(claimOf(t, "do")).Record.Status)
+		}},
+		{"a further claim is undone with its unit", withUnits, func(t *testing.T, b bench) {
+			unit := b.take(claimOf(t, "undo"))
+			require.Nil(t, b.also(unit, claimOf(t, "do")))
+			require.NoError(t, unit.Rollback(t.Context()))
+			aborted := b.take(claimOf(t, "undo"))
+			require.Nil(t, b.also(aborted, claimOf(t, "do")))
+			require.NoError(t, b.Abort(aborted.Context(t.Context())))
+			require.ErrorIs(t, aborted.Commit(t.Context()), store.ErrAborted)
+			b.finish(claimOf(t, "do"), "done")
+			b.written("done")
+		}},
+		{"a further claim that is held is said to be, and the unit goes on", withUnits, func(t *testing.T, b bench) {
+			b.finish(claimOf(t, "do"), "done")
+			unit := b.take(claimOf(t, "undo"))
+			require.Equal(t, dedup.Completed, b.also(unit, claimOf(t, "do")).Record.Status)
+			b.write(unit, "undone")
+			require.NoError(t, unit.Commit(t.Context()))
+			b.written("done", "undone")
+		}},
+		{"a further claim in flight is said to be at once, and the unit goes on", withUnits, func(t *testing.T, b bench) {
+			action, first, second := b.take(claimOf(t, "do")), b.take(claimOf(t, "undo")), b.take(claimOf(t, "undo again"))
+			require.Equal(t, dedup.Processing, b.also(first, claimOf(t, "do")).Record.Status)
+			require.NoError(t, action.Rollback(t.Context()))
+			require.Nil(t, b.also(first, claimOf(t, "do")))
+			require.Equal(t, dedup.Processing, b.also(second, claimOf(t, "do")).Record.Status)
+			b.write(first, "first")
+			b.write(second, "second")
+			require.NoError(t, first.Commit(t.Context()))
+			require.Equal(t, dedup.Completed, b.also(second, claimOf(t, "do")).Record.Status)
+			require.NoError(t, second.Commit(t.Context()))
+			b.written("first", "second")
+		}},
+		{"a unit that has a further claim gets it again, but not its own", withUnits, func(t *testing.T, b bench) {
+			unit := b.take(claimOf(t, "undo"))
+			for range 2 {
+				require.Nil(t, b.also(unit, claimOf(t, "do")))
+				require.Nil(t, b.also(unit, claimOf(t, "do more")))
+			}
+			_, err := b.Inbox.ClaimAlso(unit.Context(t.Context()), claimOf(t, "undo"))
+			require.ErrorIs(t, err, store.ErrOwnClaim)
+			require.NoError(t, unit.Commit(t.Context()))
+			require.Equal(t, dedup.Completed, b.meet(claimOf(t, "do")).Record.Status)
+		}},
+		{"a further claim may have a stable time", withUnits, func(t *testing.T, b bench) {
+			now, err := b.Inbox.Now(t.Context())
+			require.NoError(t, err)
+			for _, age := range []time.Duration{0, 40 * day} {
+				do := claimFor(t, billing, dedup.Key{Scope: dedup.Global, ID: "do", At: now.Add(-age)})
+				unit := b.take(claimOf(t, "undo "+age.String()))
+				require.Nil(t, b.also(unit, do))
+				require.Equal(t, dedup.Processing, b.meet(do).Record.Status)
+				require.NoError(t, unit.Commit(t.Context()))
+				require.Equal(t, dedup.Completed, b.meet(do).Record.Status)
+			}
+			future := claimFor(t, billing, dedup.Key{Scope: dedup.Global, ID: "do", At: now.Add(2 * day)})
+			unit := b.take(claimOf(t, "undo"))
+			_, err = b.Inbox.ClaimAlso(unit.Context(t.Context()), future)
+			require.ErrorIs(t, err, store.ErrFutureTime)
+			require.NoError(t, unit.Commit(t.Context()))
+		}},
+		{"a further claim needs an open unit", withUnits, func(t *testing.T, b bench) {
+			_, err := b.Inbox.ClaimAlso(t.Context(), claimOf(t, "do"))
+			require.ErrorIs(t, err, store.ErrNoTx)
+			unit := b.take(claimOf(t, "undo"))
+			ctx := unit.Context(t.Context())
+			require.NoError(t, unit.Commit(t.Context()))
+			_, err = b.Inbox.ClaimAlso(ctx, claimOf(t, "do"))
+			require.ErrorIs(t, err, store.ErrTxClosed)
+		}},
+	}
+}
+
+// also takes a further claim in an open unit.
+func (b bench) also(unit store.Unit, claim store.Claim) *store.Held {
+	b.t.Helper()
+	held, err := b.Inbox.ClaimAlso(unit.Context(b.t.Context()), claim)
+	require.NoError(b.t, err)
+	return held
+}
+
+const day = 24 * time.Hour
+
+func stableTime() []fact {
+	return []fact{
+		{"an intent is claimed once whatever its age", withUnits, func(t *testing.T, b bench) {
+			now, err := b.Inbox.Now(t.Context())
+			require.NoError(t, err)
+			for _, age := range []time.Duration{
+				-23 * time.Hour, -time.Second, 0, time.Hour, day, 30 * day, 31*day - time.Minute, 31*day + time.Minute,
+				62*day - time.Minute, 62*day + time.Minute, 64 * day, 65 * day, 20 * 365 * day,
+			} {
+				claim := claimFor(t, billing, dedup.Key{Scope: dedup.Global, ID: "1", At: now.Add(-age)})
+				b.finish(claim, age.String())
+				require.Equal(t, dedup.Completed, b.meet(claim).Record.Status, "age %v", age)
+			}
+		}},
+		{"intents with the same key and another time are two", withUnits, func(t *testing.T, b bench) {
+			now, err := b.Inbox.Now(t.Context())
+			require.NoError(t, err)
+			b.finish(claimFor(t, billing, dedup.Key{Scope: dedup.Global, ID: "1", At: now}), "one")
+			b.finish(claimFor(t, billing, dedup.Key{Scope: dedup.Global, ID: "1", At: now.Add(-time.Second)}), "two")
+			b.written("one", "two")
+		}},
+		{"a time of more than a day ahead is refused", withUnits, func(t *testing.T, b bench) {
+			now, err := b.Inbox.Now(t.Context())
+			require.NoError(t, err)
+			claim := claimFor(t, billing, dedup.Key{Scope: dedup.Global, ID: "1", At: now.Add(25 * time.Hour)})
+			unit, held, err := b.Inbox.Begin(t.Context(), claim)
+			require.ErrorIs(t, err, store.ErrFutureTime)
+			require.NotErrorIs(t, err, store.ErrUnavailable, "it is the sender's fault")
+			require.Nil(t, unit)
+			require.Nil(t, held)
+		}},
+		{"a claim with a stable time is in flight like any other", withUnits, func(t *testing.T, b bench) {
+			now, err := b.Inbox.Now(t.Context())
+			require.NoError(t, err)
+			for _, wait := range []time.Duration{0, 10 * time.Millisecond} {
+				claim := claimFor(t, billing, dedup.Key{Scope: dedup.Global, ID: wait.String(), At: now})
+				unit := b.take(claim)
+				second := claim
+				second.Wait = wait
+				require.Equal(t, dedup.Processing, b.meet(second).Record.Status)
+				require.NoError(t, unit.Commit(t.Context()))
+				require.Equal(t, dedup.Completed, b.meet(second).Record.Status)
+			}
+		}},
+	}
+}
+
+func committing() []fact {
+	return []fact{
+		{"an aborted transaction is never a success", withUnits, func(t *testing.T, b bench) {
+			unit := b.take(claimOf(t, "1"))
+			b.write(unit, "one")
+			require.NoError(t, b.Abort(unit.Context(t.Context())))
+			require.ErrorIs(t, unit.Commit(t.Context()), store.ErrAborted)
+			b.written()
+			b.finish(claimOf(t, "1"), "again")
+			b.written("again")
+		}},
+		{"the transaction is closed after commit", withUnits, func(t *testing.T, b bench) {
+			unit := b.take(claimOf(t, "1"))
+			ctx := unit.Context(t.Context())
+			require.NoError(t, unit.Commit(t.Context()))
+			require.Error(t, b.Write(ctx, "late"))
+			require.Error(t, unit.Commit(t.Context()), "a second commit is an error")
+			require.NoError(t, unit.Rollback(t.Context()), "a rollback after it does nothing")
+			b.written()
+		}},
+		{"the transaction is closed after rollback", withUnits, func(t *testing.T, b bench) {
+			unit := b.take(claimOf(t, "1"))
+			ctx := unit.Context(t.Context())
+			require.NoError(t, unit.Rollback(t.Context()))
+			require.Error(t, b.Write(ctx, "late"))
+			require.Error(t, unit.Commit(t.Context()))
+			b.written()
+		}},
+		{"commit runs to its end when the caller's context is cancelled", withUnits, func(t *testing.T, b bench) {
+			unit := b.take(claimOf(t, "1"))
+			b.write(unit, "one")
+			ctx, cancel := context.WithCancel(t.Context())
+			cancel()
+			require.NoError(t, unit.Commit(ctx))
+			b.written("one")
+		}},
+		{"rollback runs to its end when the caller's context is cancelled", withUnits, func(t *testing.T, b bench) {
+			unit := b.take(claimOf(t, "1"))
+			b.write(unit, "one")
+			ctx, cancel := context.WithCancel(t.Context())
+			cancel()
+			require.NoError(t, unit.Rollback(ctx))
+			b.finish(claimOf(t, "1"), "two")
+			b.written("two")
+		}},
+		{"a write outside a unit is refused", withWrites, func(t *testing.T, b bench) {
+			require.ErrorIs(t, b.Write(t.Context(), "stray"), store.ErrNoTx)
+		}},
+	}
+}

@@ -2,9 +2,11 @@ package storetest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -222,4 +224,295 @@ func (h *recordHistory) compare(id dedup.ClaimID) {
 	for _, claim := range h.claims {
 		require.Equal(h.t, h.model.records[claim.ID].Unresolved(h.model.now, grace), slices.Contains(listed, claim.ID))
 	}
+}
+
+// recordModel is the leased path in a few lines, to compare with: the pure transitions of
+// package dedup on a clock that only steps.
+type recordModel struct {
+	now     time.Time
+	records map[dedup.ClaimID]modelRecord
+	calls   map[modelCall]provider.Entry
+	written []string
+}
+
+type modelRecord struct {
+	dedup.Record
+	attempts int
+	ended    bool // the owner has said how its run ended
+}
+
+// modelCall is charge in one generation.
+type modelCall struct {
+	claim      dedup.ClaimID
+	generation int
+}
+
+func newRecordModel() *recordModel {
+	return &recordModel{
+		now:     time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC),
+		records: make(map[dedup.ClaimID]modelRecord), calls: make(map[modelCall]provider.Entry),
+	}
+}
+
+// change applies a transition to a record.
+func (m *recordModel) change(id dedup.ClaimID, run func(r modelRecord) (modelRecord, error)) error {
+	found, known := m.records[id]
+	if !known {
+		return dedup.ErrLeaseLost
+	}
+	next, err := run(found)
+	if err == nil {
+		m.records[id] = next
+	}
+	return err
+}
+
+func (m *recordModel) take(id dedup.ClaimID, lease time.Duration) (taken bool) {
+	if _, held := m.records[id]; held {
+		return false
+	}
+	begun, err := dedup.Begin(dedup.Fingerprint{}, m.now, lease)
+	m.records[id] = modelRecord{Record: begun}
+	return err == nil
+}
+
+func (m *recordModel) reclaim(id dedup.ClaimID, seen int64, lease time.Duration) error {
+	return m.change(id, func(r modelRecord) (_ modelRecord, err error) {
+		if !r.ended {
+			r.attempts++
+		}
+		r.ended = false
+		r.Record, err = r.Reclaim(seen, m.now, lease)
+		return r, err
+	})
+}
+
+func (m *recordModel) renew(id dedup.ClaimID, seen int64, lease time.Duration) error {
+	return m.change(id, func(r modelRecord) (modelRecord, error) {
+		next, err := r.Renew(dedup.Fingerprint{}, m.now, lease)
+		if err != nil || r.LockVersion != seen {
+			return r, dedup.ErrLeaseLost
+		}
+		return modelRecord{Record: next}, nil
+	})
+}
+
+func (m *recordModel) extend(lease store.RecordLease, length time.Duration) error {
+	return m.change(lease.ClaimID, func(r modelRecord) (_ modelRecord, err error) {
+		r.Record, err = r.Extend(lease.LockVersion, m.now, length)
+		return r, err
+	})
+}
+
+func (m *recordModel) release(lease store.RecordLease, ended store.Release) error {
+	return m.change(lease.ClaimID, func(r modelRecord) (_ modelRecord, err error) {
+		r.ended = true
+		if ended.Counted {
+			r.attempts++
+		}
+		r.Record, err = r.Release(lease.LockVersion, m.now, ended.Repeatable)
+		return r, err
+	})
+}
+
+// settle ends a record, with a write that may fail.
+func (m *recordModel) settle(lease store.RecordLease, class dedup.Class, value string, failure error) error {
+	return m.change(lease.ClaimID, func(r modelRecord) (_ modelRecord, err error) {
+		if class == "" {
+			r.Record, err = r.Complete(lease.LockVersion, m.now, lease.Consumer.Retention)
+		} else {
+			r.Record, err = r.Fail(lease.LockVersion, class, m.now, lease.Consumer.Retention)
+		}
+		if err == nil && failure == nil {
+			m.written = append(m.written, value)
+			return r, nil
+		}
+		if err == nil {
+			err = failure
+		}
+		return r, err
+	})
+}
+
+func (m *recordModel) resolve(asked store.Resolution) error {
+	return m.change(asked.ClaimID, func(r modelRecord) (_ modelRecord, err error) {
+		r.ended = true
+		switch asked.Verb {
+		case store.ResolveCompleted:
+			r.Record, err = r.Resolve(asked.Seen, "", m.now, asked.Retention)
+		case store.ResolveFailed:
+			r.Record, err = r.Resolve(asked.Seen, dedup.ClassPermanent, m.now, asked.Retention)
+		case store.ResolveReopened:
+			if r.Record, err = r.Reopen(asked.Seen, m.now); err == nil {
+				name := modelCall{asked.ClaimID, r.Generation}
+				m.calls[name], r.attempts = m.calls[name].Dismiss(), 0
+			}
+		}
+		return r, err
+	})
+}
+
+// open models OpenCall for charge.
+func (m *recordModel) open(lease store.RecordLease) error {
+	held, name := m.records[lease.ClaimID], modelCall{lease.ClaimID, lease.Generation}
+	if held.Status != dedup.Processing || held.LockVersion != lease.LockVersion || !held.LockedUntil.After(m.now) {
+		return dedup.ErrLeaseLost
+	}
+	made, err := m.calls[name].Open(charge, m.now)
+	if err == nil {
+		m.calls[name] = made
+	}
+	return err
+}
+
+// close notes that a call did nothing.
+func (m *recordModel) close(lease store.RecordLease) {
+	name := modelCall{lease.ClaimID, lease.Generation}
+	held, made := m.records[lease.ClaimID], m.calls[name]
+	if made.Key != "" && held.Status == dedup.Processing && held.LockVersion == lease.LockVersion {
+		m.calls[name] = made.Close(provider.Rejected)
+	}
+}
+
+// generations bounds the generations of an intent that keeps failing.
+const generations = 3
+
+// team are workers that handle the same few records. They die, and wake up late; their leases
+// run out at any time.
+type team struct {
+	bench
+	clock sync.Mutex // Advance is not called twice at once
+}
+
+// worker is one of them, with the leases that it has let go of.
+type worker struct {
+	*team
+	random *rand.Rand
+	lost   []store.RecordLease
+}
+
+// manyOwners lets a team work until every record has ended, and then counts effects.
+func manyOwners(t *testing.T, b bench, seed uint64) {
+	claims := make([]store.RecordClaim, 8)
+	for i := range claims {
+		claims[i] = recordOf(t, fmt.Sprint(i))
+		claims[i].Consumer.Retention = 100 * 365 * day // none expires, however often the clock is moved
+	}
+	all := &team{bench: b}
+	ctx := context.WithoutCancel(t.Context())
+	var working sync.WaitGroup
+	for number := range 12 {
+		working.Go(func() {
+			w := &worker{team: all, random: rand.New(rand.NewPCG(seed, uint64(number)))}
+			for _, i := range w.random.Perm(len(claims)) {
+				if err := w.handle(ctx, claims[i]); err != nil {
+					t.Errorf("%v", err)
+					return
+				}
+			}
+			for _, lease := range w.lost {
+				if err := w.settle(ctx, lease, nil); !errors.Is(err, dedup.ErrLeaseLost) {
+					t.Errorf("settle a record that has ended: %v", err)
+				}
+			}
+		})
+	}
+	working.Wait()
+	var wanted []string
+	for _, claim := range claims {
+		record := b.find(claim).Record
+		if record.Status == dedup.Completed {
+			wanted = append(wanted, effectOf(claim.ID, record.Generation))
+			continue
+		}
+		require.Equal(t, dedup.ClassPermanent, record.Failure)
+		require.Equal(t, generations, record.Generation)
+	}
+	b.written(wanted...)
+	require.Empty(t, b.unresolved(0))
+}
+
+func effectOf(id dedup.ClaimID, generation int) string { return fmt.Sprint(id, " ", generation) }
+
+// handle delivers a claim until its record has ended.
+func (w *worker) handle(ctx context.Context, claim store.RecordClaim) error {
+	for {
+		lease, held, err := w.Records.Take(ctx, claim)
+		if err != nil {
+			return fmt.Errorf("take: %w", err)
+		}
+		if held != nil {
+			switch dedup.Decide(held.Record, claim.Fingerprint, held.Now) {
+			case dedup.Replay:
+				return nil
+			case dedup.FailedBefore:
+				if held.Record.Generation == generations {
+					return nil
+				}
+				lease, err = w.Records.Renew(ctx, claim, held.Record.LockVersion)
+			case dedup.Retry, dedup.Recover:
+				lease, err = w.Records.Reclaim(ctx, claim, held.Record.LockVersion)
+			default:
+				if err := w.wait(ctx); err != nil {
+					return err
+				}
+				continue
+			}
+		}
+		if errors.Is(err, dedup.ErrLeaseLost) || errors.Is(err, dedup.ErrLeaseLive) {
+			continue // another was faster
+		}
+		if err == nil {
+			err = w.run(ctx, lease)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// wait lets all leases run out, now and then.
+func (w *worker) wait(ctx context.Context) error {
+	if w.random.IntN(10) > 0 {
+		return nil
+	}
+	w.clock.Lock()
+	defer w.clock.Unlock()
+	return w.Advance(ctx, leaseLength+1)
+}
+
+// run is one run of a handler, which may have lost its lease meanwhile.
+func (w *worker) run(ctx context.Context, lease store.RecordLease) (err error) {
+	switch w.random.IntN(6) {
+	case 0: // it dies
+		w.lost = append(w.lost, lease)
+	case 1: // one that died before wakes up, and writes first
+		if len(w.lost) > 0 {
+			err = w.settle(ctx, w.lost[w.random.IntN(len(w.lost))], nil)
+		}
+		w.lost = append(w.lost, lease)
+	case 2:
+		err = w.Records.ReleaseRecord(ctx, lease, store.Release{Repeatable: true, Counted: true})
+	case 3:
+		err = w.Records.SettleRecord(ctx, lease, store.Ending{Class: dedup.ClassPermanent}, nil)
+	case 4:
+		err = w.settle(ctx, lease, errWrite)
+		w.lost = append(w.lost, lease)
+	default:
+		err = w.settle(ctx, lease, nil)
+	}
+	if errors.Is(err, dedup.ErrLeaseLost) || errors.Is(err, errWrite) {
+		return nil
+	}
+	return err
+}
+
+// settle completes a record with its effect, unless failure comes after that.
+func (w *worker) settle(ctx context.Context, lease store.RecordLease, failure error) error {
+	return w.Records.SettleRecord(ctx, lease, store.Ending{}, func(ctx context.Context) error {
+		if err := w.Write(ctx, effectOf(lease.ClaimID, lease.Generation)); err != nil {
+			return err
+		}
+		return failure
+	})
 }
