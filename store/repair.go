@@ -1,11 +1,20 @@
 package store
 
 import (
+	"cmp"
 	"context"
+	"encoding/base64"
 	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/headers"
 )
 
 // Errors of [Repairs].
@@ -153,4 +162,276 @@ func (o RedriveOrder) Verb() string {
 		return VerbRedriveAsNew
 	}
 	return VerbRedrive
+}
+
+// Forestalled is the failure reason of a record whose compensation arrived before it ran. Its intent must never run.
+const Forestalled = "forestalled: its undoing came first"
+
+var errUndone = fmt.Errorf("%w: it was undone since, and would not be undone a second time", ErrClaimTaken)
+
+// Forgettable returns nil if the intent may run again once its claim is gone, else [ErrClaimTaken].
+func (c FoundClaim) Forgettable() error {
+	if c.Undone {
+		return errUndone
+	}
+	return nil
+}
+
+// Standing is what a store knows of a dead letter's intent.
+type Standing struct {
+	// Claim is its claim on the transactional path; nil for none.
+	Claim *FoundClaim
+	// Record is its record on the leased path; nil for none. Calls are those that were made for it.
+	Record *HeldRecord
+	Calls  []MadeCall
+	// Forgotten is the result of [Sweeping].Forgotten for the consumer.
+	Forgotten time.Time
+}
+
+// Holds returns [ErrChanged] unless the letter and its prospect match the order's Until and Expect.
+func (o LetterOrder) Holds(letter StoredLetter, prospect Prospect) error {
+	switch {
+	case !o.Until.IsZero() && letter.LastAt.After(o.Until):
+		return fmt.Errorf("%w: its message has failed again", ErrChanged)
+	case o.Expect == "", o.Expect == prospect, o.Expect == Unsendable && prospect.Sent():
+		return nil
+	}
+	return fmt.Errorf("%w: its forecast is %s now", ErrChanged, prospect)
+}
+
+// Allows returns nil if the letter's intent may run again, and otherwise [ErrClaimTaken], [ErrKeyTaken] or
+// [ErrChanged]. After nil, the store must remove the claim, and open and release the next generation of a terminal
+// record, so that the next delivery runs it.
+func (o RedriveOrder) Allows(letter StoredLetter, known Standing) error {
+	prospect, _ := known.Prospect(letter)
+	if err := o.Holds(letter, prospect); err != nil {
+		return err
+	}
+	switch {
+	case prospect.Sent(), o.AsNew && prospect.OnlyAsNew():
+		return nil
+	case prospect == KeyTaken && o.AsNew:
+		return ErrKeyTaken
+	case prospect == Undone:
+		return errUndone
+	default:
+		return fmt.Errorf("%w: %s", ErrClaimTaken, refusals[prospect])
+	}
+}
+
+var refusals = map[Prospect]string{
+	AlreadyDone:    "another message of this intent was handled, or its record is completed",
+	PartlyDone:     "a call to a provider may have had an effect",
+	TooOld:         "it is older than what was forgotten, or its record is gone",
+	InProgress:     "it is in progress",
+	OutcomeUnknown: "its record is to be resolved first",
+	KeyTaken:       "its key belongs to another intent",
+}
+
+// Resending is how long after its last delivery a broker may drop a message as a duplicate. JetStream does so within
+// its duplicate window, 2 minutes by default. If a stream's window exceeds Resending, redrive only letters older than
+// that window.
+const Resending = 5 * time.Minute
+
+// HeaderRedriven marks a redriven message and holds its claim id. The redrive has already checked that the intent may
+// run, so the consumer looks only for claims that were swept since then.
+const HeaderRedriven = "oncebox_redriven"
+
+// Metadata in which brokers and sinks put the ordering key of a message.
+var orderingKeys = []string{"kafka_key", "Oncebox-Ordering-Key", "oncebox_ordering_key"}
+
+// Message returns the message that redrives letter, which was last stored age ago. A relay publishes it with the
+// letter's id, ordering key and headers. Those that the outbox can't store as text are encoded in a header; the
+// returned message then has a digest as its id or key.
+//
+// The message is for the letter's consumer, and other consumers ack it. If the order names a topic that the letter
+// did not come from, it is for every reader of that topic.
+func (o RedriveOrder) Message(letter StoredLetter, age time.Duration) (Message, error) {
+	from := letter.Metadata
+	message := Message{Topic: cmp.Or(o.Topic, topicOf(letter)), Headers: make(map[string]string), Payload: letter.Payload}
+	if message.Topic == "" {
+		return message, fmt.Errorf("%w: Topic: the letter names none, so give one", ErrMessage)
+	}
+	var exact headers.Exact
+	wire := wireOf(from)
+	message.ID, exact.ID = storable(letter.MessageID)
+	message.Key, exact.Key = storable(orderingKeyOf(from))
+	for _, name := range slices.Sorted(maps.Keys(from)) {
+		stem, binary, isBinary := binaryIn(from, name)
+		isBinary = isBinary && !wire.Replaces(name)
+		switch value := from[name]; {
+		case headers.IsOfDelivery(name):
+		case !isHeaderName(name) || !plain(value):
+			if isBinary {
+				name, value = stem, binary
+			}
+			exact.Headers = append(exact.Headers, headers.Field{Name: []byte(name), Value: []byte(value)})
+		default:
+			message.Headers[name] = value
+			if isBinary {
+				exact.Binary = append(exact.Binary, stem)
+			}
+		}
+	}
+	for name, value := range map[string]string{
+		headers.Redrive: o.copyOf(letter, message.Topic, age).String(),
+		headers.Restore: headers.Encode(exact),
+		headers.OnWire:  headers.Encode(wire),
+	} {
+		if value != "" {
+			message.Headers[name] = value
+		}
+	}
+	if !letter.ClaimID.IsZero() {
+		message.Headers[HeaderRedriven] = letter.ClaimID.String()
+	}
+	if from["nats_stream"] != "" {
+		message.Delay = max(0, Resending-age)
+	}
+	return message, nil
+}
+
+// copyOf says whom a redriven message is for.
+func (o RedriveOrder) copyOf(letter StoredLetter, topic string, age time.Duration) headers.Copy {
+	sent := headers.Copy{Topic: topic}
+	if !letter.LastAt.IsZero() {
+		sent.At = letter.LastAt.Add(age)
+	}
+	if letter.MessageID != "" {
+		sent.ID = headers.Digest(letter.MessageID)
+	}
+	own := []string{topicOf(letter), letter.Metadata["amqp_routing_key"], letter.Metadata["amqp_exchange"]}
+	if own[0] == "" || slices.Contains(own, topic) {
+		sent.Consumer = letter.Consumer.Name
+	}
+	return sent
+}
+
+// storable returns an id or a key that the outbox takes. If that is a stand-in, it also returns the original.
+func storable(text string) (stored string, exact []byte) {
+	if checkText("", text) == nil {
+		return text, nil
+	}
+	return headers.Digest(text), []byte(text)
+}
+
+func orderingKeyOf(from map[string]string) string {
+	for _, name := range orderingKeys {
+		if _, binary, is := binaryIn(from, name+headers.Base64); is {
+			return binary
+		}
+		if from[name] != "" {
+			return from[name]
+		}
+	}
+	return ""
+}
+
+// binaryIn undoes what the subscribers of Kafka and AMQP do to a value that is not text.
+func binaryIn(from map[string]string, name string) (stem, value string, is bool) {
+	stem, is = strings.CutSuffix(name, headers.Base64)
+	if _, taken := from[stem]; !is || taken || from["kafka_offset"]+from["amqp_redelivered"] == "" {
+		return "", "", false
+	}
+	decoded, err := base64.StdEncoding.DecodeString(from[name])
+	return stem, string(decoded), err == nil && (!utf8.Valid(decoded) || slices.Contains(decoded, 0))
+}
+
+// wireOf returns what only a sink for the letter's broker can restore.
+func wireOf(from map[string]string) headers.Wire {
+	wire := headers.Decode[headers.Wire](from[headers.OnWire])
+	partition, err := strconv.Atoi(from["kafka_partition"])
+	if err != nil || partition < 0 || cmp.Or(wire.Broker, headers.Kafka) != headers.Kafka {
+		return wire
+	}
+	key, text := from["kafka_key"]
+	_, binary := from["kafka_key"+headers.Base64]
+	wire.Broker = headers.Kafka
+	wire.Record = &headers.Record{Topic: from["kafka_topic"], Partition: partition, NullKey: !text && !binary, EmptyKey: text && key == ""}
+	return wire
+}
+
+// topicOf returns the topic that the letter's message came from. It prefers the NATS subject, because a subscription
+// names a stream or a pattern, which cannot be published to.
+func topicOf(letter StoredLetter) string {
+	if subject := letter.Metadata["nats_subject"]; subject != "" && letter.Metadata["kafka_topic"] == "" {
+		return subject
+	}
+	return cmp.Or(letter.Topic, letter.Metadata["kafka_topic"])
+}
+
+// Auditing is the role of a store that has one audit trail of what operators and reconcilers did. All methods are
+// safe for concurrent use.
+type Auditing interface {
+	// Trail returns up to limit (1 to 1000) entries, newest first. A saga's entries are deleted with its instance.
+	Trail(ctx context.Context, which TrailQuery, limit int) ([]TrailEntry, error)
+
+	// NoteReveal records that an operator viewed hidden data. Errors: [ErrNoConsumer].
+	NoteReveal(ctx context.Context, reveal Reveal) error
+}
+
+// Subject is the kind of thing that an entry of the trail is about.
+type Subject string
+
+// The subjects.
+const (
+	// AboutLetter: a dead letter was redriven, dropped or shown.
+	AboutLetter Subject = "letter"
+	// AboutClaim: claims were forgotten or distrusted, or something of an intent was shown.
+	AboutClaim Subject = "claim"
+	// AboutRecord: an unknown outcome was resolved.
+	AboutRecord Subject = "record"
+	// AboutSaga: an operator has decided about an instance.
+	AboutSaga Subject = "saga"
+	// AboutOutbox: a parked message was changed, or the outbox as a whole.
+	AboutOutbox Subject = "outbox"
+)
+
+// Subjects returns all subjects.
+func Subjects() []Subject {
+	return []Subject{AboutLetter, AboutClaim, AboutRecord, AboutSaga, AboutOutbox}
+}
+
+// TrailQuery selects entries. Empty fields select all.
+type TrailQuery struct {
+	// About, ClaimID, Consumer and Who match the entry's fields. The last two scan the trail until enough match.
+	About         Subject
+	ClaimID       dedup.ClaimID
+	Consumer, Who string
+	// Before and BeforeID are the At and ID of the previous page's last entry.
+	Before   time.Time
+	BeforeID string
+}
+
+// TrailEntry is an action of an operator or a reconciler.
+type TrailEntry struct {
+	// At is the time of the action. ID distinguishes entries with the same time.
+	At time.Time
+	ID string
+	// About is the kind of thing.
+	About Subject
+	// Consumer is the consumer or the saga; empty for the outbox, and for a record that is forgotten.
+	Consumer string
+	// ClaimID is the claim or the saga's instance, Letter the letter, Number the parked message; zero for none.
+	ClaimID dedup.ClaimID
+	Letter  [16]byte
+	Number  int64
+	// Verb, Who and Why are the action, its author and the reason.
+	Verb, Who, Why string
+	// Detail is the step of a saga, or the topic of a parked message.
+	Detail string
+}
+
+// VerbReveal is what a [Reveal] is recorded as.
+const VerbReveal = "reveal"
+
+// Reveal describes an operator's access to hidden data.
+type Reveal struct {
+	// Consumer is the name of the consumer or the saga. Required.
+	Consumer string
+	// ClaimID is the claim or the saga's instance, Letter the letter; zero for none.
+	ClaimID dedup.ClaimID
+	Letter  [16]byte
+	// Who is the operator, and Why the reason or what was viewed, each 1 to 255 bytes. Required.
+	Who, Why string
 }

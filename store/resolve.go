@@ -2,10 +2,13 @@ package store
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/dedup/provider"
 )
 
 // Resolver is the role of a store that lets operators and reconcilers resolve unknown outcomes. Every change is
@@ -99,4 +102,129 @@ type ResolvedEntry struct {
 	// Verb, Who and Why are the action, its author and the reason.
 	Verb     Verb
 	Who, Why string
+}
+
+// Repeated is the reason of a record released by [ResolveRepeated]. Unlike other released records it may have had an
+// effect, so it is neither forestalled nor swept.
+const Repeated = "repeated: the outcome of an earlier run is unknown"
+
+// ErrNotRepeatable means that no provider key would deduplicate a second run; see [ResolveRepeated].
+var ErrNotRepeatable = errors.New("no provider would recognise a second run")
+
+// Repeatable returns the deadline for running the intent again with the same keys, or [ErrNotRepeatable]. The time is
+// zero if no call can have had an effect, or if the windows were not stored; they are still enforced when the call is
+// made.
+func (r RecordState) Repeatable() (until time.Time, err error) {
+	if !slices.ContainsFunc(r.Calls, func(one MadeCall) bool { return one.Generation == r.Record.Generation }) {
+		return until, fmt.Errorf("%w: no call with a key was noted", ErrNotRepeatable)
+	}
+	if until, _ = remembered(r.Calls, r.Record.Generation); !until.IsZero() && !r.Now.Before(until) {
+		return until, fmt.Errorf("%w: a call may be forgotten by now", ErrNotRepeatable)
+	}
+	return until, nil
+}
+
+// CheckRepeat is the check that a [Resolver] runs before [ResolveRepeated]. It needs no lock: only an owner opens
+// calls, and a new owner changes the lock version. Errors: [ErrNotRepeatable], [dedup.ErrLeaseLost], or the store's.
+func CheckRepeat(ctx context.Context, records RecordLister, asked Resolution) error {
+	found, err := records.FindRecord(ctx, asked.ClaimID)
+	if errors.Is(err, ErrNoClaim) || err == nil && found.Record.LockVersion != asked.Seen {
+		return dedup.ErrLeaseLost
+	}
+	if err == nil {
+		_, err = found.Repeatable()
+	}
+	return err
+}
+
+// remembered reports whether a call of the generation may have had an effect, and when the earliest window of such
+// calls ends; zero if unknown.
+func remembered(calls []MadeCall, generation int) (until time.Time, effect bool) {
+	for _, one := range calls {
+		fate := one.Fate()
+		if one.Generation != generation || fate.Harmless() {
+			continue
+		}
+		effect = true
+		if one.Window == nil || one.SuccessWindow == nil {
+			continue
+		}
+		end := one.FirstAt.Add(provider.Call{Window: *one.Window, SuccessWindow: *one.SuccessWindow}.WindowAfter(fate))
+		if until.IsZero() || end.Before(until) {
+			until = end
+		}
+	}
+	return until, effect
+}
+
+// RecordLister is the role of a store that lets operators inspect records of the leased path.
+type RecordLister interface {
+	// FindRecord returns the record of a claim, or [ErrNoClaim].
+	FindRecord(ctx context.Context, id dedup.ClaimID) (RecordState, error)
+
+	// ListRecords returns up to limit (1 to 1000) records.
+	ListRecords(ctx context.Context, which RecordQuery, limit int) ([]RecordState, error)
+
+	// ListCalled returns up to limit (1 to 1000) records that have provider calls, ordered by claim id.
+	ListCalled(ctx context.Context, which CallQuery, limit int) ([]RecordState, error)
+}
+
+// RecordState is a record as shown to operators, without its key and answer.
+type RecordState struct {
+	// ClaimID is its claim, Consumer its consumer.
+	ClaimID  dedup.ClaimID
+	Consumer Consumer
+	// CreatedAt is when it was claimed first, Now the store's clock.
+	CreatedAt, Now time.Time
+	// Record is its state, without the fingerprint.
+	Record dedup.Record
+	// Attempts is how many runs of this generation have failed, Reason the text of the last failure.
+	Attempts int
+	Reason   string
+	// Saga is the instance of a saga on whose behalf it was taken; zero for none.
+	Saga dedup.ClaimID
+	// Calls are its provider calls, oldest first.
+	Calls []MadeCall
+}
+
+// RecordQuery selects records.
+type RecordQuery struct {
+	// Consumer is the consumer's name; empty for all.
+	Consumer string
+	// Which is what to list. Required.
+	Which RecordChoice
+}
+
+// RecordChoice is which records are listed.
+type RecordChoice string
+
+// The choices.
+const (
+	// ChooseUnresolved: records with an unknown outcome, as from [Resolver].Unresolved with zero grace; oldest first.
+	ChooseUnresolved RecordChoice = "unresolved"
+	// ChooseProcessing: records that have not ended, earliest lease expiry first.
+	ChooseProcessing RecordChoice = "processing"
+	// ChooseCompleted and ChooseFailed: those that have taken effect, or failed, among the latest
+	// 100,000 that have ended; the latest first.
+	ChooseCompleted RecordChoice = "completed"
+	ChooseFailed    RecordChoice = "failed"
+)
+
+// Validate checks that Which is a known choice.
+func (q RecordQuery) Validate() error {
+	switch q.Which {
+	case ChooseUnresolved, ChooseProcessing, ChooseCompleted, ChooseFailed:
+		return nil
+	}
+	return fmt.Errorf("Which: unknown value of %d bytes", len(q.Which))
+}
+
+// CallQuery selects records by their calls.
+type CallQuery struct {
+	// Provider is the provider's name, as in [MadeCall]. Required.
+	Provider string
+	// Since excludes calls first made before this time; zero excludes none.
+	Since time.Time
+	// After is the last claim id of the previous page.
+	After dedup.ClaimID
 }

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 )
@@ -13,14 +14,6 @@ type Sweeping interface {
 	// Sweep sweeps the next chunk of a part in short transactions, and saves its position for the next sweeper. The
 	// package documentation specifies what is deleted and what must be kept.
 	Sweep(ctx context.Context, order SweepOrder) (Swept, error)
-}
-
-// Forgetting is the role of a store that says which claims it has deleted. A store that expires claims in any way must
-// have it: without it, a message whose claim was deleted runs again.
-type Forgetting interface {
-	// Forgotten returns the time up to which the consumer's claims have been deleted; zero if none has. Whether an
-	// older message was handled is unknown. In the context of a [Unit] it reads the latest committed value.
-	Forgotten(ctx context.Context, consumer Consumer) (time.Time, error)
 }
 
 // SweepPart is a part of a store that is swept separately.
@@ -93,4 +86,25 @@ type Swept struct {
 	Done bool
 	// Busy means that nothing was done, because another sweeper has the part or the sweep yielded to a lock.
 	Busy bool
+}
+
+// ErrNoConsumer means that no consumer of that name has ever run on a store.
+var ErrNoConsumer = errors.New("no such consumer")
+
+// Distrusting is the role of a store that can tell distrusted claims from swept ones. A consumer whose policy
+// runs messages after a sweep needs it to obey [Repairs].Distrust.
+type Distrusting interface {
+	// Distrusted returns the time up to which the consumer's claims are distrusted; zero if none are. In the context
+	// of a [Unit] it reads the latest committed value.
+	Distrusted(ctx context.Context, consumer Consumer) (time.Time, error)
+}
+
+// DistrustOrder declares that a consumer's claims from before a given time may be missing.
+type DistrustOrder struct {
+	// Consumer is its name. Required.
+	Consumer string
+	// Until is that time; zero means now.
+	Until time.Time
+	// Who and Why are the author and the reason, each 1 to 255 bytes. Required.
+	Who, Why string
 }

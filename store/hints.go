@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"errors"
+	"time"
 )
 
 // Use is a way of using a store. It determines the privileges needed.
@@ -47,4 +48,35 @@ type Ungranted struct {
 	Uses []Use
 	// Lacks names the missing privileges. Remedy is a shell command that prints the grants.
 	Lacks, Remedy string
+}
+
+// Advising is an optional role of a store that adds diagnostic hints to error reports.
+type Advising interface {
+	// AllInUse returns the connection limit if all connections are in use, and 0 otherwise.
+	AllInUse() int
+	// Command returns the shell command that runs oncebox with these arguments against this store.
+	Command(arguments ...string) string
+}
+
+// Probing is the role of a store that can check its health even while all its connections are in use.
+type Probing interface {
+	// Probe returns nil if the store answers and has its tables. Its errors are those of [Watched].Reports.
+	Probe(ctx context.Context) error
+}
+
+// Watchful is the role of a [Unit] that detects a handler which seems to write outside its transaction. Consumers
+// warn about such handlers.
+type Watchful interface {
+	// Aside is called after Commit. It returns a human-readable observation and remedy. Both are empty if the handler
+	// used the unit's transaction, nothing suspicious was seen, or the consumer was already reported.
+	Aside() (seen, remedy string)
+}
+
+// Limited is the role of a store with limits. Consumers check their configuration against them at startup.
+type Limited interface {
+	// MaxUnits is how many units can be open at once; 0 for no limit.
+	MaxUnits() int
+	// MaxTimedRetention is the longest retention of a consumer whose keys have a stable
+	// time; 0 for no limit.
+	MaxTimedRetention() time.Duration
 }
