@@ -9,9 +9,16 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// goingOn is for stores whose units can begin the next one along with their COMMIT.
+// goingOn is about the unit after a COMMIT, which [store.Onward] begins along with it.
 func goingOn() []fact {
 	return []fact{
+		{"a unit that is begun apart, after a COMMIT, is undone alone", withUnits, func(t *testing.T, b bench) {
+			b.finish(claimOf(t, "1"), "one")
+			next := b.take(claimOf(t, "2"))
+			b.write(next, "two")
+			require.NoError(t, next.Rollback(t.Context()))
+			b.written("one")
+		}},
 		{"the next unit is open when the one before is committed", withOnward, func(t *testing.T, b bench) {
 			first := b.onward(b.take(claimOf(t, "1")))
 			b.write(first, "one")
