@@ -1,18 +1,49 @@
 // Package store defines what a backend must implement for oncebox, as small interfaces called roles. The backends are
 // store/postgres and store/memory. Every backend runs store/storetest, which tests the contract below.
 //
-// # Where to begin
+// # The tiers
 //
-// Implement a backend one role at a time. storetest checks the roles that exist, and needs [DeadLetters] to inspect
-// dead letters:
+// A backend implements the tiers that it can offer, and no more. Each needs the base. In brackets is the number of
+// methods.
 //
-//	consumer.New         9 methods  Inbox, and the Unit that it opens
-//	consumer.NewLeased  11 more     Records, ProviderCalls
-//	outbox.NewRelay     14 more     Outbox
+// Base (3): [Base], which every backend has.
 //
-// The other roles are optional. [Batches] speeds up consumers, [Sagas] stores sagas, and [Sweeping] deletes expired
-// data. [Operator], [Resolver], [Repairs] and [Watched] let operators inspect and repair the store. The console also
-// needs [Forecasting] and [Auditing].
+// Leased (11): [Records] and [ProviderCalls], for consumer.NewLeased and the HTTP guard. A backend without
+// transactions embeds [NoTransactions], and stops here. One that deletes or expires anything needs [Forgetting] too.
+//
+// Transactional (7): the rest of [Inbox] and the [Unit] that it opens, for consumer.New; [Appender], for handlers that
+// send messages, and for webhooks.
+//
+// Relay (13): the rest of [Outbox], for outbox.NewRelay. Its windows are snapshots of Postgres: a store without
+// transaction numbers has to imitate them.
+//
+// Sagas (10): [Sagas], for package saga, which needs Appender too.
+//
+// Operating (34), each role by itself: [Forgetting] and [Sweeping], for the sweeper; [Watched], for metrics, health and
+// jobs; [RecordLister], for jobs; [Resolver], for reconciliation; [DeadLetters], [Repairs], [Distrusting], [Operator],
+// [Forecasting] and [Auditing], for the commands and the console.
+//
+// Speed and hints (18): [Batches] with its [Batch], [Onward] and [HoldupReader] save round trips. [Limited],
+// [Checking], [Watchful] and [Advising] find mistakes early, or say what to do about them. [Leftovers] and [Probing]
+// are explained below.
+//
+// storetest tests all that a backend's roles allow, and logs what it has left out.
+//
+// # Roles that carry a promise
+//
+// No constructor demands these, but something is lost without them:
+//
+//   - Without Forgetting, a message whose claim was deleted runs again.
+//   - Without Distrusting, a consumer with the policy dedup.NewGeneration runs a message although an operator has
+//     distrusted its claim.
+//   - Without Watched, the sweeper takes a consumer for down, and keeps its claims longer by [SweepOrder.Outage]. A
+//     saga runner does not log instances whose version no runner has.
+//   - Without Operator, a relay's RunAround does not wait for the last messages.
+//   - Without Probing or Advising, a process whose connections are all in use is not ready.
+//   - Without Leftovers, a setting that one message of a batch has made can reach the next.
+//
+// A wrapper that embeds a store as an interface hides all its other roles, so it must pass them on; embedding the
+// store's own type does that. Whatever misses such a role logs a warning when it starts.
 //
 // # The contract of an Inbox
 //

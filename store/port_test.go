@@ -1,7 +1,12 @@
 package store_test
 
 import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
 	"reflect"
+	"regexp"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -18,7 +23,42 @@ func TestPort_IsAsSmallAsItsPageSays(t *testing.T) {
 		}
 		return count
 	}
-	require.Equal(t, 9, methods(reflect.TypeFor[store.Inbox](), reflect.TypeFor[store.Unit]()))
-	require.Equal(t, 11, methods(reflect.TypeFor[store.Records](), reflect.TypeFor[store.ProviderCalls]()))
-	require.Equal(t, 14, methods(reflect.TypeFor[store.Outbox]()))
+	page, err := os.ReadFile("doc.go")
+	require.NoError(t, err)
+	base, appender := methods(reflect.TypeFor[store.Base]()), methods(reflect.TypeFor[store.Appender]())
+	for tier, count := range map[string]int{
+		"Base":          base,
+		"Leased":        methods(reflect.TypeFor[store.Records](), reflect.TypeFor[store.ProviderCalls]()),
+		"Transactional": methods(reflect.TypeFor[store.Inbox](), reflect.TypeFor[store.Unit]()) - base + appender,
+		"Relay":         methods(reflect.TypeFor[store.Outbox]()) - appender,
+		"Sagas":         methods(reflect.TypeFor[store.Sagas]()),
+		"Operating": methods( // Sweeping embeds Forgetting, and Repairs embeds RecordLister
+			reflect.TypeFor[store.Sweeping](), reflect.TypeFor[store.Watched](), reflect.TypeFor[store.Resolver](),
+			reflect.TypeFor[store.DeadLetters](), reflect.TypeFor[store.Repairs](), reflect.TypeFor[store.Distrusting](),
+			reflect.TypeFor[store.Operator](), reflect.TypeFor[store.Forecasting](), reflect.TypeFor[store.Auditing]()),
+		"Speed and hints": methods(
+			reflect.TypeFor[store.Batches](), reflect.TypeFor[store.Batch](), reflect.TypeFor[store.Onward](),
+			reflect.TypeFor[store.HoldupReader](), reflect.TypeFor[store.Limited](), reflect.TypeFor[store.Checking](),
+			reflect.TypeFor[store.Watchful](), reflect.TypeFor[store.Advising](), reflect.TypeFor[store.Leftovers](),
+			reflect.TypeFor[store.Probing]()),
+	} {
+		says := fmt.Sprintf("// %s (%d)", tier, count)
+		require.True(t, bytes.Contains(page, []byte(says)), "doc.go does not say %q", says)
+	}
+}
+
+func TestPort_PageNamesEveryRole(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("doc.go")
+	require.NoError(t, err)
+	tiers, _, _ := bytes.Cut(page, []byte("# Roles that carry a promise"))
+	files, err := filepath.Glob("*.go")
+	require.NoError(t, err)
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		require.NoError(t, err)
+		for _, role := range regexp.MustCompile(`(?m)^type ([A-Z]\w*) interface`).FindAllSubmatch(source, -1) {
+			require.True(t, bytes.Contains(tiers, fmt.Appendf(nil, "[%s]", role[1])), "%s is in no tier", role[1])
+		}
+	}
 }
