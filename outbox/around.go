@@ -5,8 +5,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-
-	"github.com/oncebox/oncebox/store"
 )
 
 // drainEvery is how often a relay that is about to stop looks for unpublished messages.
@@ -19,9 +17,12 @@ const drainEvery = 50 * time.Millisecond
 //
 // work must return when its context ends, which it does with ctx or when the relay fails. The relay then goes on
 // until the messages that were committed by then are published or parked, for at most RelayConfig.ShutdownGrace.
-// Any others, and delayed ones, wait for the next relay. It does not wait on a store that is no [store.Operator].
-// The error is the first of work and [Relay.Run].
+// Any others, and delayed ones, wait for the next relay. It does not wait on a store that is no [store.Operator], as
+// behind a wrapper that hides the role, and logs a warning then. The error is the first of work and [Relay.Run].
 func (r *Relay) RunAround(ctx context.Context, work func(context.Context) error) error {
+	if r.roles.operator == nil {
+		r.warnOfNoDrain(ctx)
+	}
 	relaying, stop := context.WithCancel(context.WithoutCancel(ctx)) // the relay outlives ctx
 	defer stop()
 	both, working := errgroup.WithContext(ctx)
@@ -39,8 +40,7 @@ func (r *Relay) RunAround(ctx context.Context, work func(context.Context) error)
 
 // drain waits until no message from before its call is unpublished. Later ones are those of other processes.
 func (r *Relay) drain(ctx context.Context) {
-	operator, is := r.store.(store.Operator)
-	if !is {
+	if r.roles.operator == nil {
 		return
 	}
 	began := time.Now()
@@ -48,7 +48,7 @@ func (r *Relay) drain(ctx context.Context) {
 	defer cancel()
 	for {
 		since := time.Since(began)
-		if state, err := operator.State(ctx); err == nil && state.Oldest() <= since {
+		if state, err := r.roles.operator.State(ctx); err == nil && state.Oldest() <= since {
 			return
 		}
 		if hold(ctx, drainEvery) != nil {

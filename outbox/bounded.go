@@ -2,7 +2,6 @@ package outbox
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/store"
@@ -12,7 +11,8 @@ import (
 // takes longer ends the relay's session, which drops an unresponsive connection.
 type bounded struct {
 	store.Outbox
-	limit time.Duration
+	holdups store.HoldupReader
+	limit   time.Duration
 }
 
 func (b bounded) Lease(ctx context.Context, request store.LeaseRequest) (store.Lease, error) {
@@ -57,21 +57,10 @@ func (b bounded) Park(ctx context.Context, cursor store.Cursor, parked []store.P
 	return b.Outbox.Park(ctx, cursor, parked)
 }
 
-// ReadHoldup calls the store's ReadHoldup, or falls back to Parked, which returns one message per key.
 func (b bounded) ReadHoldup(ctx context.Context, bucket int, limit store.Limit, except []string) (store.Holdup, error) {
 	ctx, cancel := context.WithTimeout(ctx, b.limit)
 	defer cancel()
-	if reader, is := b.Outbox.(store.HoldupReader); is {
-		return reader.ReadHoldup(ctx, bucket, limit, except)
-	}
-	for atOnce := parkedAtOnce; ; atOnce *= 4 {
-		held, err := b.Outbox.Parked(ctx, bucket, atOnce)
-		all := len(held.Due) < atOnce
-		held.Due = slices.DeleteFunc(held.Due, func(one store.Parked) bool { return slices.Contains(except, one.Topic) })
-		if all || len(held.Due) > 0 || err != nil {
-			return held, err
-		}
-	}
+	return b.holdups.ReadHoldup(ctx, bucket, limit, except)
 }
 
 func (b bounded) Settle(ctx context.Context, cursor store.Cursor, outcomes []store.Outcome) error {

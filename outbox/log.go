@@ -60,13 +60,10 @@ func (s *session) logRing(ctx context.Context, err error) {
 // logDead reports each message that was marked dead, with the command that shows it. The reason is not
 // logged: it may hold data.
 func (s *session) logDead(ctx context.Context, dead []store.Parked) {
-	advising, can := s.Relay.store.(store.Advising)
 	for _, one := range dead {
 		facts := []any{"topic", one.Topic, "message", one.Number, "attempts", one.Attempts}
-		if can {
-			before := strconv.FormatInt(one.Number-1, 10)
-			facts = append(facts, "next", advising.Command("outbox", "parked", "--dead", "--after", before, "--limit", "1"))
-		}
+		before := strconv.FormatInt(one.Number-1, 10)
+		facts = append(facts, s.roles.next("outbox", "parked", "--dead", "--after", before, "--limit", "1")...)
 		s.config.Logger.WarnContext(ctx, "outbox: message is dead, and stays parked", facts...)
 	}
 }

@@ -113,6 +113,7 @@ func (c RelayConfig) validate() error {
 // Relay publishes an outbox's messages through a sink.
 type Relay struct {
 	store  store.Outbox
+	roles  roles
 	sink   Sink
 	config RelayConfig
 	panics logs.Tally // of its hook
@@ -130,7 +131,7 @@ func NewRelay(st store.Outbox, sink Sink, config RelayConfig) (*Relay, error) {
 	if err := config.validate(); err != nil {
 		return nil, fmt.Errorf("new relay: %w", err)
 	}
-	return &Relay{store: st, sink: sink, config: config}, nil
+	return &Relay{store: st, roles: rolesOf(st), sink: sink, config: config}, nil
 }
 
 // Backoff between sessions after a database failure. A recovery is noticed within two seconds.
@@ -176,13 +177,9 @@ const checkTimeout = 5 * time.Second
 
 // checkStore logs setup problems early, such as privileges that are needed only after a million messages.
 func (r *Relay) checkStore(ctx context.Context) {
-	checking, can := r.store.(store.Checking)
-	if !can {
-		return
-	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	if err := checking.Check(ctx, store.UseRelay); err != nil && !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrNoTables) {
+	if err := r.roles.check(ctx, store.UseRelay); err != nil && !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrNoTables) {
 		r.config.Logger.ErrorContext(ctx, "outbox: the store is not set up for all that a relay does; when it is, no restart is needed", "error", err)
 	}
 }

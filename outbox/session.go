@@ -60,7 +60,7 @@ type session struct {
 // runSession holds leases and publishes until ctx ends or something fails.
 func (r *Relay) runSession(ctx context.Context, id store.RelayID, rung <-chan struct{}, to *broker) (err error) {
 	s := &session{
-		Relay: r, broker: to, began: time.Now(), id: id, store: bounded{r.store, r.config.LeaseFor}, rung: rung,
+		Relay: r, broker: to, began: time.Now(), id: id, store: bounded{r.store, r.roles.holdups, r.config.LeaseFor}, rung: rung,
 		failed: make(chan error, 1), asked: make(chan struct{}, 1), due: make(chan struct{}, 1),
 		buckets: make(map[int]*worker), idle: make(map[int]store.Cursor), opening: make(map[int]bool),
 	}
