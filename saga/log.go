@@ -65,9 +65,7 @@ func (r *Runner) logParked(ctx context.Context, was, now store.Saga) {
 		return
 	}
 	facts := []any{"saga", now.Name, "instance", now.ID.String(), "status", now.Status, "step", now.Step}
-	if advising, can := r.store.(store.Advising); can {
-		facts = append(facts, "next", advising.Command("saga", "show", now.ID.String()))
-	}
+	facts = append(facts, r.roles.next("saga", "show", now.ID.String())...)
 	r.config.Logger.WarnContext(ctx, "saga is parked: an operator has to decide", facts...)
 }
 
@@ -78,10 +76,15 @@ func (r *Runner) logLeft(ctx context.Context, first store.Saga, all store.Consum
 	}
 	facts := []any{"saga", first.Name, "version", first.Definition, "known", r.known[first.Name].newest().version,
 		"waiting", all.Due, "since", all.DueAt}
-	if advising, can := r.store.(store.Advising); can {
-		facts = append(facts, "next", advising.Command("saga", "list", "--live", first.Name))
-	}
+	facts = append(facts, r.roles.next("saga", "list", "--live", first.Name)...)
 	r.config.Logger.WarnContext(ctx, "sagas wait: no runner takes them, and this one does not know their version; start a process that has it", facts...)
+}
+
+// logUnwatched logs that the store lacks the role that logLeft depends on.
+func (r *Runner) logUnwatched(ctx context.Context) {
+	r.config.Logger.WarnContext(ctx, "sagas: store lacks a role, and what it promises is off", "missing", "store.Watched",
+		"risk", "instances whose version no runner has wait without a warning",
+		"next", "a wrapper must pass this role on: embed the store's own type, such as *postgres.Store, instead of an interface")
 }
 
 func (r *Runner) logTakenUp(ctx context.Context, name string) {

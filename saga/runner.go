@@ -16,6 +16,7 @@ type Runner struct {
 	// Operator uses the runner's definitions, and needs no stored rules.
 	Operator
 	store  Store
+	roles  roles
 	known  versions
 	config RunnerConfig
 	voice  voice
@@ -36,14 +37,15 @@ func NewRunner(st Store, config RunnerConfig, sagas ...Runnable) (*Runner, error
 	if err != nil {
 		return nil, fmt.Errorf("new saga runner: %w", err)
 	}
-	if limited, is := st.(store.Limited); is && config.Concurrency == 0 && limited.MaxUnits() > 0 {
-		config.Concurrency = min(defaultConcurrency, limited.MaxUnits())
+	can := rolesOf(st)
+	if config.Concurrency == 0 && can.maxUnits > 0 {
+		config.Concurrency = min(defaultConcurrency, can.maxUnits)
 	}
 	config = config.withDefaults()
 	if err := config.validate(known); err != nil {
 		return nil, fmt.Errorf("new saga runner: %w", err)
 	}
-	r := &Runner{store: st, known: known, config: config}
+	r := &Runner{store: st, roles: can, known: known, config: config}
 	r.Operator = Operator{sagas: st, told: r.tell, by: func(_ context.Context, current store.Saga) (*definition, error) {
 		return known.of(current)
 	}}
@@ -64,7 +66,8 @@ type atHand struct {
 }
 
 // Run executes instances until ctx ends. It then finishes the steps in progress, releases the remaining instances and
-// returns nil. Store failures are logged and retried.
+// returns nil. Store failures are logged and retried. It logs a warning if the store is no [store.Watched], as behind
+// a wrapper that hides the role: instances whose version no runner has are not logged then.
 func (r *Runner) Run(ctx context.Context) error {
 	taken := make(chan atHand, r.config.Concurrency*takenAhead)
 	var takers, workers errgroup.Group

@@ -94,11 +94,14 @@ const longDue = time.Minute
 // lookForNewer logs instances whose version is newer than this runner's and that no other runner takes, as after a
 // deployment was rolled back.
 func (r *Runner) lookForNewer(ctx context.Context) error {
-	watched, can := r.store.(store.Watched)
-	for can && ctx.Err() == nil {
+	if r.roles.watched == nil {
+		r.logUnwatched(ctx)
+		return nil
+	}
+	for ctx.Err() == nil {
 		for name, all := range r.known {
 			first, err := r.store.ListSagas(ctx, name, store.SagasLive, 0, 1)
-			if err != nil || len(first) > 0 && first[0].Definition > all.newest().version && !r.lookAfter(ctx, watched, first[0]) {
+			if err != nil || len(first) > 0 && first[0].Definition > all.newest().version && !r.lookAfter(ctx, first[0]) {
 				continue
 			}
 			r.logTakenUp(ctx, name)
@@ -109,8 +112,8 @@ func (r *Runner) lookForNewer(ctx context.Context) error {
 }
 
 // lookAfter reports whether another runner appears to be taking instances of a newer version. first is the next due.
-func (r *Runner) lookAfter(ctx context.Context, in store.Watched, first store.Saga) bool {
-	view, err := in.Overview(ctx)
+func (r *Runner) lookAfter(ctx context.Context, first store.Saga) bool {
+	view, err := r.roles.watched.Overview(ctx)
 	for _, one := range view.Consumers {
 		if err == nil && one.Name == first.Name && one.Due > 0 && view.Now.Sub(one.DueAt) > longDue {
 			r.logLeft(ctx, first, one)
