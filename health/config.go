@@ -51,6 +51,7 @@ type Store interface {
 // Health serves health probes for a store. It is safe for concurrent use and does not need to be closed.
 type Health struct {
 	store  Store
+	roles  roles
 	config Config
 
 	answers *recent[Kind]
@@ -61,6 +62,9 @@ type Health struct {
 }
 
 // New returns the health probes of a process that uses st. The error names every invalid field of config.
+//
+// It logs a warning if st could be busy and is neither [store.Probing] nor [store.Advising], as behind a wrapper that
+// hides these roles: a busy store then counts as unavailable.
 func New(st Store, config Config) (*Health, error) {
 	if st == nil {
 		return nil, errors.New("new health: store: missing")
@@ -90,7 +94,8 @@ func New(st Store, config Config) (*Health, error) {
 		return nil, fmt.Errorf("new health: %w", err)
 	}
 	config.Logger = logs.Or(config.Logger)
-	h := &Health{store: st, config: config}
+	h := &Health{store: st, roles: rolesOf(st), config: config}
+	h.roles.warnOfMissing(config.Logger)
 	h.answers = newRecent(config, h.ask)
 	h.details = newRecent(config, h.look)
 	return h, nil

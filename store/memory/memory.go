@@ -15,8 +15,8 @@ import (
 
 // Store keeps claims in memory. It implements [store.Inbox], [store.DeadLetters], [store.Outbox], [store.Operator],
 // [store.Records], [store.ProviderCalls], [store.Resolver], [store.Sagas], [store.Repairs], [store.Watched],
-// [store.Sweeping] and [store.Batches]. It uses the process's clock, offset by [Store.Advance], and is safe for
-// concurrent use.
+// [store.Sweeping], [store.Batches] and [store.Limited]. It uses the process's clock, offset by [Store.Advance], and is
+// safe for concurrent use.
 type Store struct {
 	clock   *clock
 	watched *watched
@@ -54,7 +54,14 @@ var (
 	_ store.Repairs       = (*Store)(nil)
 	_ store.Watched       = (*Store)(nil)
 	_ store.Sweeping      = (*Store)(nil)
+	_ store.Limited       = (*Store)(nil)
 )
+
+// MaxUnits returns 0: any number of units can be open; see [store.Limited].
+func (*Store) MaxUnits() int { return 0 }
+
+// MaxTimedRetention returns 0: there is no limit; see [store.Limited].
+func (*Store) MaxTimedRetention() time.Duration { return 0 }
 
 // claim is a claim that is held, or in flight as long as done is open.
 type claim struct {
