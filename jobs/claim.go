@@ -209,8 +209,8 @@ func (r *run) call(ctx context.Context) (err error) {
 // say logs a line about the run. Warnings include the command that shows its record.
 func (r *run) say(ctx context.Context, level slog.Level, text string, about ...any) {
 	facts := append([]any{"job", r.config.Name, "for", r.at, "claim", r.claim.String()}, about...)
-	if advising, can := r.store.(store.Advising); can && level >= slog.LevelWarn {
-		facts = append(facts, "next", advising.Command("records", "show", r.claim.String()))
+	if level >= slog.LevelWarn {
+		facts = append(facts, r.next("records", "show", r.claim.String())...)
 	}
 	r.config.Logger.Log(ctx, level, text, facts...)
 }

@@ -25,6 +25,8 @@ type Job struct {
 	schedule schedule
 	runs     *consumer.Leased
 	pace     pace
+	// next returns the log attribute with the command that an operator runs next, if the store knows it.
+	next func(arguments ...string) []any
 	// wall is this machine's clock. It is used only in reports.
 	wall func() time.Time
 }
@@ -55,9 +57,18 @@ func New(st Store, config Config) (*Job, error) {
 		return nil, fmt.Errorf("new job: %w", err)
 	}
 	return &Job{
-		store: st, config: config, schedule: times, runs: runs,
+		store: st, config: config, schedule: times, runs: runs, next: adviceOf(st),
 		pace: pace{clock: 10 * time.Second, report: time.Minute}, wall: time.Now,
 	}, nil
+}
+
+// adviceOf resolves the only optional role that a job uses. It is a hint: [Store] demands all that carry a promise.
+func adviceOf(st Store) func(arguments ...string) []any {
+	advising, is := st.(store.Advising)
+	if !is {
+		return func(...string) []any { return nil }
+	}
+	return func(arguments ...string) []any { return []any{"next", advising.Command(arguments...)} }
 }
 
 // Run runs the job on its schedule until ctx is done, and retries while the database is unavailable. It
