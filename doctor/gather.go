@@ -14,7 +14,8 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Store is the part of a store that [Gather] reads.
+// Store is the part of a store that [Gather] reads. It also asks for [store.Checking] and for the method Restored of
+// the Postgres stores: behind a wrapper that hides them, missing grants and a restored outbox are not found.
 type Store interface {
 	store.Watched
 	// State is as in [store.Operator].
