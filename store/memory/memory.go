@@ -3,9 +3,11 @@
 package memory
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
@@ -118,3 +120,15 @@ func (s *Store) Keys() []string {
 	defer s.mu.Unlock()
 	return slices.Sorted(maps.Keys(s.values))
 }
+
+// clock is the process's clock, offset by Advance. The store measures all ages with it.
+type clock struct{ ahead atomic.Int64 }
+
+func (c *clock) now() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) }
+
+// Now returns the process's time, offset by [Store.Advance].
+func (s *Store) Now(context.Context) (time.Time, error) { return s.clock.now(), nil }
+
+// Advance moves the store's clock by d, so that tests need not wait for a lease to run out. A
+// negative d moves it back.
+func (s *Store) Advance(d time.Duration) { s.clock.ahead.Add(int64(d)) }

@@ -1,9 +1,13 @@
 package memory
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
@@ -172,4 +176,175 @@ func (s *Store) checkRecord(claim store.RecordClaim) error {
 		return fmt.Errorf("claim: %w", err)
 	}
 	return nil
+}
+
+// held returns the record as other callers see it at now.
+func (r *record) held(now time.Time) *store.HeldRecord {
+	answer := copyAnswer(r.answer)
+	if !r.answerEnd.IsZero() && !r.answerEnd.After(now) && answer.Omitted == "" {
+		answer = store.Answer{Code: answer.Code, Omitted: store.OmittedAge}
+	}
+	return &store.HeldRecord{
+		Held:  store.Held{Record: r.Record, Now: now},
+		Scope: r.key.Scope, Attempts: r.attempts, Reason: r.reason, Answer: answer,
+	}
+}
+
+// copyAnswer returns a deep copy without the omitted parts.
+func copyAnswer(answer store.Answer) store.Answer {
+	answer.Digest = bytes.Clone(answer.Digest)
+	if answer.Omitted != "" {
+		answer.Header, answer.Body, answer.Sealed = nil, nil, false
+		return answer
+	}
+	answer.Body = bytes.Clone(answer.Body)
+	answer.Header = maps.Clone(answer.Header)
+	for name, values := range answer.Header {
+		answer.Header[name] = slices.Clone(values)
+	}
+	return answer
+}
+
+// flood counts the new keys of a scope in the latest minute that had any.
+type flood struct {
+	minute time.Time
+	keys   int
+}
+
+type scopeName struct {
+	consumer string
+	shadow   bool
+	scope    string
+}
+
+// mayTake counts a new key, unless its scope is flooded.
+func (s *Store) mayTake(scope scopeName, newKeys int, now time.Time) bool {
+	if newKeys == 0 {
+		return true
+	}
+	count := s.floods[scope]
+	if minute := now.Truncate(time.Minute); !count.minute.Equal(minute) {
+		count = flood{minute: minute}
+	}
+	if count.keys >= newKeys {
+		return false
+	}
+	count.keys++
+	s.floods[scope] = count
+	return true
+}
+
+// BusiestScopes returns the scopes with the most new keys; see [store.Watched].
+func (s *Store) BusiestScopes(_ context.Context, limit int) ([]store.BusyScope, error) {
+	if limit < 1 || limit > 1000 {
+		return nil, fmt.Errorf("list scopes: limit: %d is not from 1 to 1000", limit)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var busy []store.BusyScope
+	for scope, count := range s.floods {
+		if !scope.shadow && count.minute.After(s.clock.now().Add(-time.Hour)) {
+			busy = append(busy, store.BusyScope{Consumer: scope.consumer, Scope: scope.scope, Keys: count.keys})
+		}
+	}
+	slices.SortFunc(busy, func(a, b store.BusyScope) int {
+		return cmp.Or(cmp.Compare(b.Keys, a.Keys), cmp.Compare(a.Consumer, b.Consumer), cmp.Compare(a.Scope, b.Scope))
+	})
+	return busy[:min(limit, len(busy))], nil
+}
+
+// SettleRecord makes a record terminal, together with what write does; see [store.Records].
+func (s *Store) SettleRecord(ctx context.Context, lease store.RecordLease, ending store.Ending, write func(ctx context.Context) error) error {
+	if err := ending.Validate(lease.Consumer); err != nil {
+		return fmt.Errorf("settle: %w", err)
+	}
+	err := s.changeWith(ctx, lease.ClaimID, lease.Generation, write, func(r *record, now time.Time) (err error) {
+		if ending.Class == "" {
+			r.Record, err = r.Complete(lease.LockVersion, now, lease.Consumer.Retention)
+		} else {
+			r.Record, err = r.Fail(lease.LockVersion, ending.Class, now, lease.Consumer.Retention)
+		}
+		r.reason, r.answer, r.answerEnd = cut(ending.Reason), copyAnswer(ending.Answer), time.Time{}
+		if ending.AnswerKept > 0 {
+			r.answerEnd = now.Add(ending.AnswerKept)
+		}
+		return err
+	}, func() {
+		if ending.Letter != nil {
+			s.keep(*ending.Letter)
+		}
+		if ending.Who != "" {
+			s.note(s.clock.now(), lease.ClaimID, ending.Verb(), ending.Who, ending.Why)
+		}
+	})
+	if errors.Is(err, dedup.ErrLeaseLost) {
+		return fmt.Errorf("settle: %w", err)
+	}
+	return err
+}
+
+// changeWith changes a record in one transaction with what write does. committed runs inside
+// it, at the end.
+func (s *Store) changeWith(ctx context.Context, id dedup.ClaimID, generation int, write func(ctx context.Context) error, change func(r *record, now time.Time) error, committed func()) error {
+	next, err := s.beginSettling(ctx, id, change)
+	if err != nil {
+		return err
+	}
+	defer s.endSettling(id) // also when write panics
+
+	tx := s.newTx(dedup.GenerationID(id, generation))
+	defer tx.rollback()
+	if write != nil {
+		if err := write(context.WithValue(ctx, txKey{}, tx)); err != nil {
+			return err
+		}
+	}
+	return tx.commit(func() {
+		s.records[id] = next
+		committed()
+	})
+}
+
+// beginSettling returns the changed record and blocks other changes until endSettling, like a row lock.
+func (s *Store) beginSettling(ctx context.Context, id dedup.ClaimID, change func(r *record, now time.Time) error) (*record, error) {
+	if err := s.lockRecord(ctx, id); err != nil {
+		return nil, err
+	}
+	defer s.mu.Unlock()
+	found := s.records[id]
+	if found == nil {
+		return nil, dedup.ErrLeaseLost
+	}
+	next := *found
+	if err := change(&next, s.clock.now()); err != nil {
+		return nil, err
+	}
+	s.settling[id] = make(chan struct{})
+	return &next, nil
+}
+
+func (s *Store) endSettling(id dedup.ClaimID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	close(s.settling[id])
+	delete(s.settling, id)
+}
+
+// lockRecord waits until the record is not being settled, and locks the store.
+func (s *Store) lockRecord(ctx context.Context, id dedup.ClaimID) error {
+	for {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		s.mu.Lock()
+		settling := s.settling[id]
+		if settling == nil {
+			return nil
+		}
+		s.mu.Unlock()
+		select {
+		case <-settling:
+		case <-ctx.Done():
+		}
+	}
 }

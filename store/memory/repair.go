@@ -1,9 +1,12 @@
 package memory
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
@@ -82,4 +85,223 @@ func (s *Store) Repaired(_ context.Context, limit int) ([]store.RepairEntry, err
 	entries := slices.Clone(s.repairs)
 	slices.Reverse(entries)
 	return entries[:min(limit, len(entries))], nil
+}
+
+// ListLetters returns dead letters without metadata and payload; see [store.Repairs].
+func (s *Store) ListLetters(_ context.Context, which store.LetterQuery, limit int) ([]store.StoredLetter, error) {
+	if limit < 1 || limit > 1000 {
+		return nil, fmt.Errorf("list dead letters: limit: %d is not from 1 to 1000", limit)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	newest := func(a, b store.StoredLetter) int {
+		return cmp.Or(b.LastAt.Compare(a.LastAt), bytes.Compare(a.ID[:], b.ID[:]))
+	}
+	before := store.StoredLetter{ID: which.BeforeID, LastAt: which.Before}
+	var found []store.StoredLetter
+	for _, letter := range s.letters {
+		if which.Consumer != "" && letter.Consumer.Name != which.Consumer || which.Class != "" && letter.Class != which.Class ||
+			which.Topic != "" && letter.Topic != which.Topic || !which.ClaimID.IsZero() && letter.ClaimID != which.ClaimID ||
+			!which.Before.IsZero() && newest(*letter, before) <= 0 {
+			continue
+		}
+		brief := *letter
+		brief.Metadata, brief.Payload = nil, nil
+		found = append(found, brief)
+	}
+	slices.SortFunc(found, newest)
+	return found[:min(limit, len(found))], nil
+}
+
+// FindLetter returns a dead letter; see [store.Repairs].
+func (s *Store) FindLetter(_ context.Context, id [16]byte) (store.StoredLetter, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	letter := s.letters[id]
+	if letter == nil {
+		return store.StoredLetter{}, fmt.Errorf("find dead letter: %w", store.ErrNoLetter)
+	}
+	return *letter, nil
+}
+
+// DropLetter removes a letter; see [store.Repairs].
+func (s *Store) DropLetter(ctx context.Context, order store.LetterOrder) error {
+	if err := (store.Order{Who: order.Who, Why: order.Why}).Validate(); err != nil {
+		return fmt.Errorf("drop dead letter: %w", err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	letter := s.letters[order.Letter]
+	if letter == nil {
+		return fmt.Errorf("drop dead letter: %w", store.ErrNoLetter)
+	}
+	prospect, _ := s.standing(ctx, letter).Prospect(*letter)
+	if err := order.Holds(*letter, prospect); err != nil {
+		return fmt.Errorf("drop dead letter: %w", err)
+	}
+	s.dropLetter(letter, order, store.VerbDrop)
+	return nil
+}
+
+// dropLetter removes a letter and records the change. The store is locked.
+func (s *Store) dropLetter(letter *store.StoredLetter, order store.LetterOrder, verb string) {
+	delete(s.letters, letter.ID)
+	s.noteRepair(store.RepairEntry{
+		Consumer: letter.Consumer.Name, ClaimID: letter.ClaimID, Letter: letter.ID, Verb: verb, Who: order.Who, Why: order.Why,
+	})
+}
+
+// Redrive sends a letter's message again; see [store.Repairs].
+func (s *Store) Redrive(ctx context.Context, order store.RedriveOrder) (time.Duration, error) {
+	if err := order.Validate(); err != nil {
+		return 0, fmt.Errorf("redrive: %w", err)
+	}
+	letter, err := s.FindLetter(ctx, order.Letter)
+	if err != nil {
+		return 0, fmt.Errorf("redrive: %w", err)
+	}
+	if err := s.lockRecord(ctx, letter.ClaimID); err != nil {
+		return 0, fmt.Errorf("redrive: %w", err)
+	}
+	defer s.mu.Unlock()
+	kept, err := s.redrive(ctx, order)
+	if err != nil {
+		return 0, fmt.Errorf("redrive: %w", err)
+	}
+	return kept, nil
+}
+
+// redrive implements Redrive. The store is locked, and the letter's record is not being settled.
+func (s *Store) redrive(ctx context.Context, order store.RedriveOrder) (time.Duration, error) {
+	letter := s.letters[order.Letter]
+	if letter == nil {
+		return 0, store.ErrNoLetter
+	}
+	now := s.clock.now()
+	known := s.standing(ctx, letter)
+	if held := s.claims[letter.ClaimID]; held != nil && (known.Claim == nil || held.relying > 0) {
+		return 0, errAtWork
+	}
+	if err := order.Allows(*letter, known); err != nil {
+		return 0, err
+	}
+	message, err := order.Message(*letter, now.Sub(letter.LastAt))
+	if err == nil {
+		err = message.Validate(store.DefaultMaxMessageBytes)
+	}
+	if err != nil || order.Dry {
+		return message.Delay, err
+	}
+	if err := s.reissue(letter.ClaimID, now); err != nil {
+		return 0, err
+	}
+	s.freeClaim(letter.ClaimID)
+	message.ID = cmp.Or(message.ID, dedup.RandomMessageID())
+	s.outbox.commit([]store.Message{message})
+	s.dropLetter(letter, order.LetterOrder, order.Verb())
+	return message.Delay, nil
+}
+
+// standing returns the state of a letter's intent. The store is locked.
+func (s *Store) standing(ctx context.Context, letter *store.StoredLetter) store.Standing {
+	known := store.Standing{Claim: s.foundClaim(letter.ClaimID), Calls: s.callsOf(letter.ClaimID)}
+	known.Forgotten, _ = s.Forgotten(ctx, letter.Consumer) // never fails
+	if record := s.records[letter.ClaimID]; record != nil {
+		known.Record = record.held(s.clock.now())
+	}
+	return known
+}
+
+// reissue opens the next generation of a terminal record and releases it for the next delivery.
+func (s *Store) reissue(id dedup.ClaimID, now time.Time) error {
+	held := s.records[id]
+	if held == nil || !held.Status.Terminal() {
+		return nil
+	}
+	next, err := held.Renew(held.Fingerprint, now, time.Second)
+	if err == nil {
+		next, err = next.Release(next.LockVersion, now, true)
+	}
+	if err != nil {
+		return err
+	}
+	s.records[id] = &record{Record: next, id: id, consumer: held.consumer, key: held.key, saga: held.saga, createdAt: held.createdAt, beganAt: now, ended: true}
+	return nil
+}
+
+// FindRecord returns a record without its key and answer; see [store.RecordLister].
+func (s *Store) FindRecord(_ context.Context, id dedup.ClaimID) (store.RecordState, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	found := s.records[id]
+	if found == nil {
+		return store.RecordState{}, fmt.Errorf("find record: %w", store.ErrNoClaim)
+	}
+	return s.stateOf(found), nil
+}
+
+// stateOf returns the operator's view of a record. The store is locked.
+func (s *Store) stateOf(one *record) store.RecordState {
+	state := store.RecordState{
+		ClaimID: one.id, Consumer: one.consumer, CreatedAt: one.createdAt, Now: s.clock.now(),
+		Record: one.Record, Attempts: one.attempts, Reason: one.reason, Saga: one.saga, Calls: s.callsOf(one.id),
+	}
+	state.Record.Fingerprint = dedup.Fingerprint{}
+	return state
+}
+
+// ListRecords returns records; see [store.RecordLister].
+func (s *Store) ListRecords(_ context.Context, which store.RecordQuery, limit int) ([]store.RecordState, error) {
+	if err := which.Validate(); err != nil {
+		return nil, fmt.Errorf("list records: %w", err)
+	}
+	at := map[store.RecordChoice]func(a, b *record) int{
+		store.ChooseUnresolved: func(a, b *record) int { return a.createdAt.Compare(b.createdAt) },
+		store.ChooseProcessing: func(a, b *record) int { return a.LockedUntil.Compare(b.LockedUntil) },
+		store.ChooseCompleted:  func(a, b *record) int { return b.CompletedAt.Compare(a.CompletedAt) },
+		store.ChooseFailed:     func(a, b *record) int { return b.CompletedAt.Compare(a.CompletedAt) },
+	}
+	return s.listRecords(limit, at[which.Which], func(one *record, now time.Time) bool {
+		if which.Consumer != "" && one.consumer.Name != which.Consumer {
+			return false
+		}
+		switch which.Which {
+		case store.ChooseUnresolved:
+			return !one.consumer.Shadow && one.Unresolved(now, 0)
+		case store.ChooseProcessing:
+			return one.Status == dedup.Processing
+		case store.ChooseCompleted:
+			return one.Status == dedup.Completed
+		}
+		return one.Status == dedup.Failed
+	})
+}
+
+// ListCalled returns records for which a provider was called; see [store.RecordLister].
+func (s *Store) ListCalled(_ context.Context, which store.CallQuery, limit int) ([]store.RecordState, error) {
+	return s.listRecords(limit, func(_, _ *record) int { return 0 }, func(one *record, _ time.Time) bool {
+		return bytes.Compare(one.id[:], which.After[:]) > 0 && slices.ContainsFunc(s.callsOf(one.id), func(made store.MadeCall) bool {
+			return made.Provider == which.Provider && !made.FirstAt.Before(which.Since)
+		})
+	})
+}
+
+func (s *Store) listRecords(limit int, order func(a, b *record) int, chosen func(one *record, now time.Time) bool) ([]store.RecordState, error) {
+	if limit < 1 || limit > 1000 {
+		return nil, fmt.Errorf("list records: limit: %d is not from 1 to 1000", limit)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var found []*record
+	for _, one := range s.records {
+		if chosen(one, s.clock.now()) {
+			found = append(found, one)
+		}
+	}
+	slices.SortFunc(found, func(a, b *record) int { return cmp.Or(order(a, b), bytes.Compare(a.id[:], b.id[:])) })
+	listed := make([]store.RecordState, min(limit, len(found)))
+	for i := range listed {
+		listed[i] = s.stateOf(found[i])
+	}
+	return listed, nil
 }

@@ -123,3 +123,230 @@ func (s *Store) SagaLog(_ context.Context, id dedup.ClaimID, limit int) ([]store
 	}
 	return slices.Clone(found.log[max(0, len(found.log)-limit):]), nil
 }
+
+// ChangeSaga changes an instance, together with what change writes; see [store.Sagas].
+func (s *Store) ChangeSaga(ctx context.Context, asked store.SagaLock, change func(ctx context.Context, found store.Saga) (store.SagaChange, error)) (changed store.Saga, err error) {
+	err = s.inTx(ctx, func(ctx context.Context, tx *Tx) error {
+		lock, err := s.lockSaga(ctx, asked.ID, tx)
+		if err != nil {
+			return err
+		}
+		found := lock.next
+		s.mu.Unlock()
+		if found == nil {
+			return fmt.Errorf("change saga: %w", store.ErrNoSaga)
+		}
+		if asked.Seen != nil && asked.Seen.Version != found.Version {
+			return fmt.Errorf("change saga: %w", store.ErrSagaMoved)
+		}
+		// Version 1 is skipped: the unit that opened the instance may have used its message ids.
+		tx.nameMessages(dedup.GenerationID(asked.ID, int(found.Version)+1))
+		becomes, err := change(ctx, *found.copy())
+		if err != nil {
+			return err
+		}
+		if err := becomes.Validate(); err != nil {
+			return fmt.Errorf("change saga: %w", err)
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if lock.next != found {
+			return fmt.Errorf("change saga: %w", store.ErrSagaChangedInside)
+		}
+		lock.next = found.become(becomes, s.clock.now())
+		changed = *lock.next.copy()
+		return nil
+	})
+	if err != nil {
+		return store.Saga{}, err
+	}
+	return changed, nil
+}
+
+// become is the instance after a change.
+func (i *saga) become(change store.SagaChange, now time.Time) *saga {
+	next := *i
+	next.SagaState, next.Definition = change.State, change.Definition
+	next.Done, next.Data = slices.Clone(change.State.Done), bytes.Clone(change.Data)
+	next.Reason, next.ChangedAt, next.EndedAt = cut(change.Reason), now, time.Time{}
+	next.Version++
+	next.vain = 0
+	switch {
+	case next.Status.Ended():
+		next.EndedAt, next.dueAt = now, time.Time{}
+	case change.Timer.Remove:
+		next.dueAt = time.Time{}
+	case change.Timer.Set:
+		next.dueAt, next.timer, next.takes = now.Add(change.Timer.After), next.Version, 0
+	}
+	next.log = append(slices.Clip(i.log), store.SagaEntry{
+		Version: next.Version, At: now, Event: change.Event, Step: i.Step, Undoing: i.Undoing, Attempts: i.Attempts,
+		Status: next.Status, Reason: next.Reason, Who: change.Who, Why: change.Why,
+	})
+	return &next
+}
+
+// sagaLock keeps an instance, or the id of one to be opened, from others until a transaction ends.
+type sagaLock struct {
+	in   *work
+	next *saga         // as the transaction leaves it
+	done chan struct{} // closed at its end
+}
+
+// inTx runs run in the transaction that ctx carries, or else in one that is committed after it.
+func (s *Store) inTx(ctx context.Context, run func(ctx context.Context, tx *Tx) error) error {
+	if tx, err := TxFrom(ctx); err == nil {
+		return run(ctx, tx)
+	}
+	tx := s.newTx(dedup.ClaimID{})
+	defer tx.rollback() // also when run panics; after a commit it does nothing
+	if err := run(context.WithValue(ctx, txKey{}, tx), tx); err != nil {
+		return err
+	}
+	return tx.commit(func() {})
+}
+
+// lockSaga locks the store, and the instance for the transaction.
+func (s *Store) lockSaga(ctx context.Context, id dedup.ClaimID, tx *Tx) (*sagaLock, error) {
+	for {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		s.mu.Lock()
+		if tx.isClosed() {
+			s.mu.Unlock()
+			return nil, store.ErrTxClosed
+		}
+		lock := s.sagaLocks[id]
+		if lock == nil {
+			lock = &sagaLock{in: tx.work, next: s.sagas[id], done: make(chan struct{})}
+			s.sagaLocks[id] = lock
+		}
+		if lock.in == tx.work {
+			return lock, nil
+		}
+		s.mu.Unlock()
+		select {
+		case <-lock.done:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// seenSaga is the instance as the transaction sees it, or nil.
+func (s *Store) seenSaga(id dedup.ClaimID, tx *Tx) *store.Saga {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	seen := s.sagas[id]
+	if lock := s.sagaLocks[id]; lock != nil && lock.in == tx.work {
+		seen = lock.next
+	}
+	if seen == nil {
+		return nil
+	}
+	return seen.copy()
+}
+
+// unlockSagas ends the locks of a transaction that is closed. The store is locked.
+func (s *Store) unlockSagas(w *work, committed bool) {
+	for id, lock := range s.sagaLocks {
+		if lock.in != w {
+			continue
+		}
+		if committed && lock.next != s.sagas[id] {
+			s.sagas[id] = lock.next
+			if lock.next.due(s.clock.now()) {
+				s.sagasDue.Ring()
+			}
+		}
+		delete(s.sagaLocks, id)
+		close(lock.done)
+	}
+}
+
+func (i *saga) due(now time.Time) bool { return !i.dueAt.IsZero() && !i.dueAt.After(now) }
+
+// TakeSagas leases and returns due instances; see [store.Sagas].
+func (s *Store) TakeSagas(ctx context.Context, wanted store.SagaWanted) ([]store.TakenSaga, error) {
+	if err := wanted.Validate(); err != nil {
+		return nil, fmt.Errorf("take sagas: %w", err)
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := s.clock.now()
+	var due []*saga
+	for id, one := range s.sagas {
+		if one.Name == wanted.Name && one.Definition <= wanted.Definition && one.due(now) &&
+			(one.vain >= 2) == wanted.Suspect && s.sagaLocks[id] == nil {
+			due = append(due, one)
+		}
+	}
+	slices.SortFunc(due, func(a, b *saga) int {
+		return cmp.Or(a.dueAt.Compare(b.dueAt), bytes.Compare(a.ID[:], b.ID[:]))
+	})
+	taken := make([]store.TakenSaga, min(wanted.Limit, len(due)))
+	for i := range taken {
+		next := *due[i]
+		next.dueAt = now.Add(wanted.Lease)
+		next.takes++
+		next.vain++
+		s.sagas[next.ID] = &next
+		taken[i] = store.TakenSaga{Saga: *next.copy(), TimerVersion: next.timer, Takes: next.takes, Vain: next.vain}
+	}
+	return taken, nil
+}
+
+// PostponeSaga makes an instance due after a delay; see [store.Sagas].
+func (s *Store) PostponeSaga(ctx context.Context, taken store.TakenSaga, after time.Duration) error {
+	if after < 0 {
+		return fmt.Errorf("postpone saga: after: %v is negative", after)
+	}
+	return s.inTx(context.WithValue(ctx, txKey{}, nil), func(ctx context.Context, tx *Tx) error {
+		lock, err := s.lockSaga(ctx, taken.ID, tx)
+		if err != nil {
+			return err
+		}
+		defer s.mu.Unlock()
+		found := lock.next
+		if found == nil || found.dueAt.IsZero() || found.timer != taken.TimerVersion || found.takes != taken.Takes {
+			return nil
+		}
+		next := *found
+		next.dueAt = s.clock.now().Add(after)
+		next.takes, next.vain = max(0, next.takes-1), max(0, next.vain-1)
+		lock.next = &next
+		return nil
+	})
+}
+
+// SagasDue returns a channel that is signalled when a commit makes an instance due; see [store.Sagas].
+func (s *Store) SagasDue() (rung <-chan struct{}, stop func()) { return s.sagasDue.Listen() }
+
+// sagaVersion is a definition of a saga.
+type sagaVersion struct {
+	name       string
+	definition int
+}
+
+// SaveSagaRules keeps the rules of a definition; see [store.Sagas].
+func (s *Store) SaveSagaRules(_ context.Context, saga store.Consumer, definition int, rules []byte) error {
+	s.watched.meet(saga, s.clock.now())
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.sagaRules[sagaVersion{saga.Name, definition}] = bytes.Clone(rules)
+	return nil
+}
+
+// SagaRules returns the rules of a definition; see [store.Sagas].
+func (s *Store) SagaRules(_ context.Context, name string, definition int) ([]byte, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	rules := s.sagaRules[sagaVersion{name, definition}]
+	if rules == nil {
+		return nil, fmt.Errorf("find rules of saga: %w", store.ErrNoSagaRules)
+	}
+	return bytes.Clone(rules), nil
+}
