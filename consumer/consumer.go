@@ -13,6 +13,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/oncebox/oncebox/consumer/internal/routercheck"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/logs"
@@ -166,7 +167,7 @@ type core struct {
 
 	voice   voice
 	reports *reports
-	places  places
+	places  routercheck.Places
 	started sync.Once // by a router
 
 	served          served

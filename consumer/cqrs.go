@@ -5,11 +5,13 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/components/cqrs"
 	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/consumer/internal/routercheck"
 )
 
 // typedHandlers provides the hooks that package cqrs calls instead of a middleware.
 type typedHandlers struct {
-	protect func(at *place, next message.HandlerFunc) message.HandlerFunc
+	protect func(at *routercheck.Place, next message.HandlerFunc) message.HandlerFunc
 	of      *core
 }
 
@@ -18,7 +20,7 @@ type typedHandlers struct {
 // case give each handler its own consumer, and select it in OnHandle by params.Handler.HandlerName().
 // An event whose key was used by an event of another type is dead-lettered.
 func (h typedHandlers) HandleEvent(params cqrs.EventProcessorOnHandleParams) error {
-	return h.handle(&h.of.places.late, dispatch{eventHook, params.EventName, params.Message}, func(ctx context.Context) error {
+	return h.handle(h.of.places.Late(), dispatch{eventHook, params.EventName, params.Message}, func(ctx context.Context) error {
 		return params.Handler.Handle(ctx, params.Event)
 	})
 }
@@ -34,7 +36,7 @@ func (h typedHandlers) HandleGroupEvent(params cqrs.EventGroupProcessorOnHandleP
 	if !c.identity.Shadow && c.served.other(msg, params.Handler) {
 		return c.refuseSecond(msg, params.GroupName)
 	}
-	err := h.handle(&c.places.late, dispatch{groupHook, params.EventName, msg}, func(ctx context.Context) error {
+	err := h.handle(c.places.Late(), dispatch{groupHook, params.EventName, msg}, func(ctx context.Context) error {
 		return params.Handler.Handle(ctx, params.Event)
 	})
 	if err == nil {
@@ -63,7 +65,7 @@ type dispatch struct {
 	of   *message.Message // others may inherit its context
 }
 
-func (h typedHandlers) handle(at *place, told dispatch, handle func(context.Context) error) error {
+func (h typedHandlers) handle(at *routercheck.Place, told dispatch, handle func(context.Context) error) error {
 	msg := told.of
 	defer msg.SetContext(msg.Context())
 	msg.SetContext(context.WithValue(msg.Context(), dispatchKey{}, told))

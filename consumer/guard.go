@@ -8,6 +8,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
 
+	"github.com/oncebox/oncebox/consumer/internal/routercheck"
 	"github.com/oncebox/oncebox/dedup"
 )
 
@@ -100,5 +101,52 @@ func closed(done <-chan struct{}) bool {
 		return true
 	default:
 		return false
+	}
+}
+
+// ErrSeveralHandlers means that a [Consumer] is on several handlers of a router, as after
+// router.AddMiddleware. Nothing is acked, and no handler is run.
+var ErrSeveralHandlers = errors.New("each would take the other's messages for duplicates: make a consumer for each, with a Name of its own, " +
+	"and add it by handler.AddMiddleware instead of router.AddMiddleware; one function for several topics is wrapped by Middleware once, and then added for each")
+
+var errTwice = errors.New("the consumer is around this handler twice: add its Middleware once, and not at all to a handler that HandleAll has made")
+
+// refuseDoubleWrap returns an error if the consumer is handling msg already: it would wait for its own claim.
+func (c *core) refuseDoubleWrap(msg *message.Message) error {
+	if seen, ok := msg.Context().Value(witnessKey{}).(*witness); ok && seen.by == c && seen.of == msg {
+		return dedup.NotNow(errTwice)
+	}
+	return nil
+}
+
+// refuseSeveralHandlers refuses a message, without counting an attempt, if several handlers use the consumer. outcome is
+// then the handler's result. Observe mode skips the check.
+func (c *core) refuseSeveralHandlers(msg *message.Message, at *routercheck.Place) (refused bool, outcome error) {
+	if at == nil || c.identity.Shadow {
+		return false, nil
+	}
+	ctx := stillThere(msg.Context(), msg)
+	several, err := c.places.Several(ctx, at)
+	if several == "" && err == nil {
+		return false, nil
+	}
+	d := c.newDelivery(nil)
+	d.letter, d.from = c.letterOf(msg), arrivalOf(msg)
+	event := d.event(EventFailed)
+	event.Class = dedup.ClassCanceled
+	if err == nil {
+		event.Class, err = dedup.ClassInfrastructure, fmt.Errorf("is %s: %w", several, ErrSeveralHandlers)
+	}
+	return true, c.unlessAcked(ctx, d, msg, c.nack(ctx, d, event, err))
+}
+
+// tellHandlersApart keeps a message from passing for a duplicate of one that another handler has had.
+func (l *Leased) tellHandlersApart(msg *message.Message, at *routercheck.Place) {
+	if at == nil {
+		return
+	}
+	// After an error the message's context has ended, so its handler does not run.
+	if several, _ := l.places.Several(stillThere(msg.Context(), msg), at); several != "" {
+		tellApart(msg, "handler", message.HandlerNameFromCtx(msg.Context()))
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
+	"github.com/oncebox/oncebox/consumer/internal/routercheck"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
@@ -39,7 +40,7 @@ func NewLeased(st LeasedStore, config LeasedConfig) (*Leased, error) {
 		return nil, fmt.Errorf("new leased consumer: %w", err)
 	}
 	l := &Leased{store: st, config: config, core: newCore(st, config.Config)}
-	l.ownerBound = config.OwnerBound
+	l.ownerBound, l.places.Allowed = config.OwnerBound, true
 	l.reports.lease(config)
 	l.typedHandlers = typedHandlers{l.wrap, l.core}
 	return l, nil
@@ -64,7 +65,7 @@ func (l *Leased) Middleware(next message.HandlerFunc) message.HandlerFunc {
 }
 
 // wrap is Middleware with a given place.
-func (l *Leased) wrap(at *place, next message.HandlerFunc) message.HandlerFunc {
+func (l *Leased) wrap(at *routercheck.Place, next message.HandlerFunc) message.HandlerFunc {
 	return func(msg *message.Message) (produced []*message.Message, err error) {
 		ctx := msg.Context()
 		defer msg.SetContext(ctx) // an outer retry must not see an ended lease
@@ -72,9 +73,7 @@ func (l *Leased) wrap(at *place, next message.HandlerFunc) message.HandlerFunc {
 		if err := l.reaches(msg, from, false); err != nil {
 			return nil, fmt.Errorf("consumer %s: %w", l.config.Name, err)
 		}
-		if at != nil && errors.Is(l.places.check(stillThere(ctx, msg), at), ErrSeveralHandlers) {
-			tellApart(msg, "handler", message.HandlerNameFromCtx(ctx))
-		}
+		l.tellHandlersApart(msg, at)
 
 		came, through := original(msg), false
 		defer func() {

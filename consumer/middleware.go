@@ -9,6 +9,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/oncebox/oncebox/consumer/internal/routercheck"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
@@ -22,8 +23,8 @@ var (
 	ErrNoTopic = errors.New("handler returned messages, and has no topic to publish them to: add it by AddHandler, or publish through outbox.Publisher")
 )
 
-// Middleware makes next take effect once per intent. It must be the innermost middleware, except for those
-// that [Chain] puts inside it.
+// Middleware makes next take effect once per intent. Retry and PoisonQueue must be outside it; see [Chain].
+// Middleware that reads the message goes inside.
 //
 // Add a consumer to one handler only: handler.AddMiddleware(billing.Middleware). On several handlers, as after
 // router.AddMiddleware, each would treat the others' messages as duplicates, so all messages are nacked with
@@ -34,7 +35,7 @@ func (c *Consumer) Middleware(next message.HandlerFunc) message.HandlerFunc {
 }
 
 // wrap is Middleware with a given place.
-func (c *Consumer) wrap(at *place, next message.HandlerFunc) message.HandlerFunc {
+func (c *Consumer) wrap(at *routercheck.Place, next message.HandlerFunc) message.HandlerFunc {
 	return func(msg *message.Message) ([]*message.Message, error) {
 		return c.receive(msg, at, next, nil)
 	}
@@ -62,17 +63,20 @@ func (c *Consumer) HandleAll(handle func(ctx context.Context, messages []*messag
 
 // receive handles a message or a batch. It returns messages only in observe mode, which behaves as if
 // oncebox were absent.
-func (c *Consumer) receive(msg *message.Message, at *place, handler message.HandlerFunc, all func(context.Context, []*message.Message) error) ([]*message.Message, error) {
+func (c *Consumer) receive(msg *message.Message, at *routercheck.Place, handler message.HandlerFunc, all func(context.Context, []*message.Message) error) ([]*message.Message, error) {
 	ctx := msg.Context()
 	defer msg.SetContext(ctx) // an outer retry must not see a closed transaction
 	from := arrivalOf(msg)
-	if from != nil && at != nil && at != &c.places.late { // code that wraps each message can't take batches
+	if from != nil && at != nil && at != c.places.Late() { // code that wraps each message can't take batches
 		defer c.offer(ctx, from, c.between(ctx, from))
 	}
 	if err := c.reaches(msg, from, true); err != nil {
 		return nil, fmt.Errorf("consumer %s: %w", c.config.Name, err)
 	}
-	if refused, err := c.misplaced(msg, at); refused {
+	if err := c.refuseDoubleWrap(msg); err != nil {
+		return nil, err
+	}
+	if refused, err := c.refuseSeveralHandlers(msg, at); refused {
 		return nil, err
 	}
 	if from == nil || from.batch == nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"testing"
 
 	"github.com/ThreeDotsLabs/watermill/components/cqrs"
@@ -202,6 +203,41 @@ func TestMiddleware_OnOneHandlerWorksInManyProcessesAndAfterItsRename(t *testing
 	require.NoError(t, err)
 	times, texts := s.told(refused)
 	require.Zero(t, times, texts)
+}
+
+// It runs alone, since the count is that of the process.
+func TestMiddleware_ForcesNoGarbageCollection(t *testing.T) {
+	forced := func() uint32 {
+		var stats runtime.MemStats
+		runtime.ReadMemStats(&stats)
+		return stats.NumForcedGC
+	}
+	s, before := openShop(t), forced()
+
+	billing := s.consumer(nil)
+	for round, topic := range topics { // each router replaces the one before
+		stop := s.run(func(router *message.Router) {
+			router.AddConsumerHandler("on "+topic, topic, s.subscribe(), s.write).AddMiddleware(billing.Middleware)
+		})
+		s.publish(topic, fmt.Sprint(round))
+		s.await("handled", func() bool { return s.handled()[topic] == 1 })
+		stop()
+	}
+	times, texts := s.told(refused)
+	require.Zero(t, times, texts)
+
+	paying, err := consumer.NewLeased(s.store(), consumer.LeasedConfig{
+		Config: consumer.Config{Name: "paying", Key: consumer.Metadata("order_id")}, Recovery: consumer.Manual(),
+	})
+	require.NoError(t, err)
+	stop := s.run(func(router *message.Router) {
+		for _, topic := range topics {
+			router.AddConsumerHandler("by "+topic, topic, s.subscribe(), func(*message.Message) error { return nil }).AddMiddleware(paying.Middleware)
+		}
+	})
+	s.await("all are acked", func() bool { times, _ := s.told(acked); return times == 2*len(topics) })
+	stop()
+	require.Equal(t, before, forced())
 }
 
 type stockChanged struct{ ID string }

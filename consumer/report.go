@@ -77,7 +77,7 @@ func (c *core) report(ctx context.Context, d *delivery) {
 		front = "messages"
 	}
 	report.Settings.Front, report.Settings.Broker = cmp.Or(report.Settings.Front, front), d.source
-	report.Settings.Topics = c.places.topics()
+	report.Settings.Topics = c.places.Topics()
 	report.Settings.Fingerprint = report.Settings.Fingerprint || d.comparesContent()
 
 	bounded, cancel := context.WithTimeout(ctx, reportTimeout)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/oncebox/oncebox/consumer/internal/routercheck"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -19,9 +20,9 @@ const (
 )
 
 // newPlace returns the place of a handler that is being wrapped. A router's first call starts the setup check.
-func (c *core) newPlace() *place {
-	at := c.places.enter()
-	if watched, is := c.store.(store.Watched); is && at != &c.places.late && at.known {
+func (c *core) newPlace() *routercheck.Place {
+	at := c.places.Enter()
+	if watched, is := c.store.(store.Watched); is && at.OfRouter() {
 		c.started.Do(func() { go c.lookForTables(watched) })
 	}
 	return at

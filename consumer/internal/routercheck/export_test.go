@@ -1,0 +1,4 @@
+package routercheck
+
+// NoteAgain is for the external tests.
+const NoteAgain = noteAgain
