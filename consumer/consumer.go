@@ -136,23 +136,30 @@ type Consumer struct {
 	onward  onward
 }
 
-// New returns a consumer that stores its claims in st. The error lists every invalid field of config.
+// New returns a consumer that stores its claims in st, which must have transactions. The error lists every invalid
+// field of config.
+//
+// It logs a warning if st lacks a role that carries a promise, such as [store.Forgetting] or [store.Watched]. A
+// wrapper that embeds the store as a [store.Inbox] hides them all.
 func New(st store.Inbox, config Config) (*Consumer, error) {
 	if st == nil {
 		return nil, errors.New("new consumer: store: missing")
 	}
 	config = config.withDefaults()
-	if err := errors.Join(config.validate(nil), config.fits(st)); err != nil {
+	can := rolesOf(st, config)
+	if err := errors.Join(needTransactions(st, adviseLeased), config.validate(nil), config.fits(can.limited)); err != nil {
 		return nil, fmt.Errorf("new consumer: %w", err)
 	}
-	c := &Consumer{core: newCore(st, config), onward: onward{wait: deadline.New(longestWait, nil)}}
+	c := &Consumer{core: newCore(st, can, config), onward: onward{wait: deadline.New(longestWait, nil)}}
 	c.typedHandlers = typedHandlers{c.wrap, c.core}
+	c.warnOfMissingRoles(false)
 	return c, nil
 }
 
 // core is what transactional and leased consumers share: identity, backoff and reporting.
 type core struct {
 	store    store.Inbox
+	roles    roles
 	config   Config
 	identity store.Consumer
 	// ownerBound leaves the scope out of a claim's identity; see [LeasedConfig.OwnerBound].
@@ -177,13 +184,14 @@ type core struct {
 }
 
 // newCore expects a validated configuration with its defaults filled in.
-func newCore(st store.Inbox, config Config) *core {
+func newCore(st store.Inbox, can roles, config Config) *core {
 	return &core{
 		store:    st,
+		roles:    can,
 		config:   config,
 		identity: store.Consumer{Name: config.Name, Retention: config.Retention, Shadow: config.Mode == dedup.Observe},
 		pause:    newPause(),
-		reports:  newReports(st, config),
+		reports:  newReports(config),
 
 		beginDeadline:   deadline.New(config.HandlerTimeout+config.Wait, errBeginTimeout),
 		handlerDeadline: deadline.New(config.HandlerTimeout, errHandlerTimeout),
@@ -227,10 +235,9 @@ func (c Config) validate(leased *dedup.LeasePolicy) error {
 	return errors.Join(wrong...)
 }
 
-// fits compares the configuration with what the store can do.
-func (c Config) fits(st store.Inbox) error {
-	limited, ok := st.(store.Limited)
-	if !ok {
+// fits compares the configuration with the limits of the store, if it has any.
+func (c Config) fits(limited store.Limited) error {
+	if limited == nil {
 		return nil
 	}
 	var wrong []error

@@ -140,7 +140,7 @@ func (c *Consumer) take(ctx context.Context, all []*delivery) (tx store.Batch, e
 	if tx = c.waiting(all); tx == nil {
 		err = c.ask(asking, func(ctx context.Context) (err error) {
 			tx, held, err = c.begin(ctx, all)
-			return err
+			return c.explainUnsupported(ctx, err, adviseLeased)
 		})
 	}
 	for _, d := range all {
@@ -176,6 +176,9 @@ func (c *Consumer) begin(ctx context.Context, all []*delivery) (store.Batch, []*
 		}
 		return batchOfOne{unit, c, d}, []*store.Held{held}, err
 	}
+	if c.roles.batches == nil {
+		return nil, nil, errNoBatches
+	}
 	claims := make([]store.Claim, 0, len(all))
 	for _, d := range all {
 		if d.twin != nil {
@@ -185,7 +188,7 @@ func (c *Consumer) begin(ctx context.Context, all []*delivery) (store.Batch, []*
 		d.number = len(claims)
 		claims = append(claims, d.claim)
 	}
-	return c.store.(store.Batches).BeginBatch(ctx, claims)
+	return c.roles.batches.BeginBatch(ctx, claims)
 }
 
 // batchOfOne is a unit of work with one claim.

@@ -3,7 +3,6 @@ package consumer
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"fmt"
@@ -252,8 +251,7 @@ func (c *core) blame(handlerCtx context.Context, d *delivery, err, undone error)
 // blocksOwnConnection reports whether a message keeps meeting a "bad connection" on a database/sql transaction that
 // then rolls back well. That is all that pgx's driver says about a statement while rows are open.
 func (c *core) blocksOwnConnection(d *delivery, err error) bool {
-	_, onSQL := c.store.(interface{ Tx(*sql.Tx) store.Appender })
-	return onSQL && errors.Is(err, driver.ErrBadConn) && c.doubtful.Add(d.claim.ID, 1) > spareRuns
+	return c.roles.onSQL && errors.Is(err, driver.ErrBadConn) && c.doubtful.Add(d.claim.ID, 1) > spareRuns
 }
 
 // classedError carries a class that can't be derived from the error alone.

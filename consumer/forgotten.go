@@ -58,27 +58,12 @@ func (l *Leased) forgotten(ctx context.Context, d *delivery) (bool, error) {
 	if !l.hasCutoff(d) {
 		return false, nil
 	}
-	until, err := l.cutoff(ctx)
+	until, err := l.roles.cutoff(ctx, l.identity)
 	return err == nil && l.before(d.stamp, until), err
 }
 
 // hasCutoff reports whether the store has a cutoff with which the delivery can be compared.
-func (c *core) hasCutoff(d *delivery) bool {
-	_, has := c.store.(store.Sweeping)
-	if c.config.Expired == dedup.NewGeneration {
-		_, has = c.store.(store.Distrusting)
-	}
-	return has && !d.stamp.IsZero()
-}
-
-// cutoff returns the time up to which a missing claim proves nothing; see hasCutoff. The policy NewGeneration
-// accepts that of swept claims, but not of distrusted ones.
-func (c *core) cutoff(ctx context.Context) (time.Time, error) {
-	if c.config.Expired == dedup.NewGeneration {
-		return c.store.(store.Distrusting).Distrusted(ctx, c.identity)
-	}
-	return c.store.(store.Sweeping).Forgotten(ctx, c.identity)
-}
+func (c *core) hasCutoff(d *delivery) bool { return c.roles.cutoff != nil && !d.stamp.IsZero() }
 
 // reading is the cutoff as a transactional consumer has last read it.
 type reading struct {
@@ -117,7 +102,7 @@ func (c *core) maybeForgotten(d *delivery) bool {
 // readCutoff queries the cutoff for a delivery, and keeps the reading.
 func (c *core) readCutoff(ctx context.Context, d *delivery) (time.Time, error) {
 	asked := time.Now()
-	until, err := c.cutoff(ctx)
+	until, err := c.roles.cutoff(ctx, c.identity)
 	if err == nil {
 		c.horizon.Store(&reading{until, asked, d.stamp})
 	}
@@ -127,11 +112,10 @@ func (c *core) readCutoff(ctx context.Context, d *delivery) (time.Time, error) {
 // MayHaveForgotten reports whether a claim that c took at or after since may have been swept. Call it after
 // [Consumer.Forestall] if the original action may be older than the retention.
 func (c *core) MayHaveForgotten(ctx context.Context, since time.Time) (bool, error) {
-	sweeping, ok := c.store.(store.Sweeping)
-	if !ok {
+	if c.roles.forgetting == nil {
 		return false, nil
 	}
-	until, err := sweeping.Forgotten(ctx, c.identity)
+	until, err := c.roles.forgetting.Forgotten(ctx, c.identity)
 	if err != nil {
 		return false, fmt.Errorf("consumer %s: %w", c.config.Name, err)
 	}

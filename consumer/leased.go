@@ -30,19 +30,25 @@ type Leased struct {
 	config LeasedConfig
 }
 
-// NewLeased returns a leased consumer on st. The error lists every invalid field of config.
+// NewLeased returns a leased consumer on st. The error lists every invalid field of config. Only observe mode
+// needs a store with transactions. Missing roles are logged as by [New].
 func NewLeased(st LeasedStore, config LeasedConfig) (*Leased, error) {
 	if st == nil {
 		return nil, errors.New("new leased consumer: store: missing")
 	}
 	config = config.withDefaults()
-	if err := config.validate(); err != nil {
-		return nil, fmt.Errorf("new leased consumer: %w", err)
+	wrong := config.validate()
+	if config.Mode == dedup.Observe {
+		wrong = errors.Join(needTransactions(st, adviseEnforce), wrong)
 	}
-	l := &Leased{store: st, config: config, core: newCore(st, config.Config)}
+	if wrong != nil {
+		return nil, fmt.Errorf("new leased consumer: %w", wrong)
+	}
+	l := &Leased{store: st, config: config, core: newCore(st, rolesOf(st, config.Config), config.Config)}
 	l.ownerBound, l.places.Allowed = config.OwnerBound, true
 	l.reports.lease(config)
 	l.typedHandlers = typedHandlers{l.wrap, l.core}
+	l.warnOfMissingRoles(true)
 	return l, nil
 }
 

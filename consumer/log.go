@@ -69,9 +69,7 @@ func (c *core) logEnd(ctx context.Context, d *delivery, text string, event Event
 		facts = append(facts, "claim", d.claim.ID.String())
 	}
 	facts = append(facts, about...)
-	if advising, can := c.store.(store.Advising); can {
-		facts = append(facts, "next", advising.Command(next...))
-	}
+	facts = append(facts, c.roles.next(next...)...)
 	c.config.Logger.WarnContext(ctx, text, facts...)
 }
 
@@ -93,13 +91,12 @@ func (c *core) noteStore(ctx context.Context, err error) {
 // named replaces a permission error with one that names the missing privilege. The store has just
 // responded, so it can be queried.
 func (c *core) named(ctx context.Context, err error) error {
-	checking, can := c.store.(store.Checking)
-	if !can || !errors.Is(err, store.ErrNoRights) {
+	if !errors.Is(err, store.ErrNoRights) {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookTimeout)
 	defer cancel()
-	if named := checking.Check(ctx, store.UseService); errors.Is(named, store.ErrNoRights) {
+	if named := c.roles.checker.Check(ctx, store.UseService); errors.Is(named, store.ErrNoRights) {
 		return named
 	}
 	return err
@@ -108,7 +105,7 @@ func (c *core) named(ctx context.Context, err error) error {
 // handlersFailed logs the start of an outage of a handler's dependency; handlersWorked logs its end. Only
 // the network error is logged, because the rest may hold data.
 func (c *core) handlersFailed(ctx context.Context, err error) {
-	if errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknownOutcome) || !c.voice.needs.Failed() {
+	if errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknownOutcome) || errors.Is(err, errNoTransactions) || !c.voice.needs.Failed() {
 		return
 	}
 	facts := []any{"consumer", c.config.Name}
@@ -137,13 +134,11 @@ func (c *core) advise(ctx context.Context, err error) error {
 	if err == nil || !errors.Is(cause, errHandlerTimeout) && !errors.Is(cause, errBeginTimeout) {
 		return err
 	}
-	if advising, can := c.store.(store.Advising); can {
-		switch all := advising.AllInUse(); {
-		case all == 1:
-			return fmt.Errorf("%w: the only connection is in use: does the handler use the pool instead of its claim's transaction?", err)
-		case all > 1:
-			return fmt.Errorf("%w: all %d connections are in use: does the handler use the pool instead of its claim's transaction?", err, all)
-		}
+	switch all := c.roles.advising.AllInUse(); {
+	case all == 1:
+		return fmt.Errorf("%w: the only connection is in use: does the handler use the pool instead of its claim's transaction?", err)
+	case all > 1:
+		return fmt.Errorf("%w: all %d connections are in use: does the handler use the pool instead of its claim's transaction?", err, all)
 	}
 	return err
 }

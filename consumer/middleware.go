@@ -255,8 +255,7 @@ func (c *core) send(ctx context.Context, produced []*message.Message) error {
 	if len(produced) == 0 {
 		return nil
 	}
-	to, ok := c.store.(store.Appender)
-	if !ok {
+	if c.roles.appender == nil {
 		return ErrNoOutbox
 	}
 	topic := message.PublishTopicFromCtx(ctx)
@@ -267,7 +266,7 @@ func (c *core) send(ctx context.Context, produced []*message.Message) error {
 	if err != nil {
 		return fmt.Errorf("send: %w", err)
 	}
-	return to.Append(ctx, encoded...)
+	return c.roles.appender.Append(ctx, encoded...)
 }
 
 // passesOn reports whether the handler's messages go to the router as if oncebox were not

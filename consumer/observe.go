@@ -63,7 +63,7 @@ func (l *Leased) writeUnclaimed(ctx context.Context, write func(ctx context.Cont
 	_, _ = rand.Read(claim.ID[:]) // never fails
 	unit, _, err := l.store.Begin(ctx, claim)
 	if err != nil {
-		return err
+		return l.explainUnsupported(ctx, err, adviseEnforce)
 	}
 	defer func() { _ = unit.Rollback(ctx) }() // after a commit it does nothing
 	if err := write(unit.Context(ctx)); err != nil {

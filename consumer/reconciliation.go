@@ -53,10 +53,9 @@ func NewReconciliation(l *Leased, config ReconciliationConfig) (*Reconciliation,
 	if l == nil {
 		return nil, errors.New("new reconciliation: leased consumer: missing")
 	}
-	resolver, ok := l.store.(store.Resolver)
 	var wrong []error
-	if !ok {
-		wrong = append(wrong, errors.New("store: can't resolve records"))
+	if l.roles.resolver == nil {
+		wrong = append(wrong, errors.New("store: can't resolve records: it lacks store.Resolver, which a wrapper must pass on"))
 	}
 	if config.Ask == nil {
 		wrong = append(wrong, errors.New("Ask: missing"))
@@ -77,7 +76,7 @@ func NewReconciliation(l *Leased, config ReconciliationConfig) (*Reconciliation,
 	config.Every = cmp.Or(config.Every, DefaultReconcileEvery)
 	config.Grace = cmp.Or(config.Grace, DefaultReconcileGrace)
 	config.Page = cmp.Or(config.Page, DefaultReconcilePage)
-	return &Reconciliation{l, resolver, config}, nil
+	return &Reconciliation{l, l.roles.resolver, config}, nil
 }
 
 // Run polls for unresolved records until ctx is done, then returns nil. Failures are logged and retried in

@@ -26,7 +26,6 @@ var process = sync.OnceValue(func() (id [16]byte) {
 
 // reports periodically sends a consumer's settings and progress to the store; see [store.Watched].
 type reports struct {
-	to       store.Watched  // nil when the store takes none
 	settings store.Settings // without the fields that come from deliveries
 	since    time.Time
 
@@ -35,9 +34,8 @@ type reports struct {
 	oldest  atomic.Int64 // least stamp − (arrival − since) since the last report, in Unix microseconds; 0 for none
 }
 
-func newReports(st store.Inbox, config Config) *reports {
-	to, _ := st.(store.Watched)
-	return &reports{to: to, since: time.Now(), settings: store.Settings{
+func newReports(config Config) *reports {
+	return &reports{since: time.Now(), settings: store.Settings{
 		Path: "transactional", Front: config.Front, Retention: config.Retention, Horizon: config.Horizon,
 		HandlerTimeout: config.HandlerTimeout, Concurrency: config.Concurrency,
 		StableTime: timed(config.Key), Fingerprint: config.Fingerprint != nil,
@@ -55,7 +53,7 @@ func (r *reports) lease(config LeasedConfig) {
 // failed report is retried when the next is due.
 func (c *core) report(ctx context.Context, d *delivery) {
 	r := c.reports
-	if r.to == nil {
+	if c.roles.watched == nil {
 		return
 	}
 	now, due := d.began.Sub(r.since).Truncate(time.Microsecond), r.next.Load()
@@ -82,7 +80,7 @@ func (c *core) report(ctx context.Context, d *delivery) {
 
 	bounded, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	if err := r.to.ReportConsumer(bounded, report); err != nil {
+	if err := c.roles.watched.ReportConsumer(bounded, report); err != nil {
 		lower(&r.oldest, oldest)
 		raise(&r.slowest, slowest)
 		c.config.Logger.DebugContext(ctx, "store takes no report", "consumer", c.config.Name, "error", err)

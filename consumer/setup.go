@@ -22,8 +22,8 @@ const (
 // newPlace returns the place of a handler that is being wrapped. A router's first call starts the setup check.
 func (c *core) newPlace() *routercheck.Place {
 	at := c.places.Enter()
-	if watched, is := c.store.(store.Watched); is && at.OfRouter() {
-		c.started.Do(func() { go c.lookForTables(watched) })
+	if c.roles.watched != nil && at.OfRouter() {
+		c.started.Do(func() { go c.lookForTables() })
 	}
 	return at
 }
@@ -31,17 +31,10 @@ func (c *core) newPlace() *routercheck.Place {
 // lookForTables logs missing tables, because an idle program would otherwise look healthy. It returns by
 // itself, immediately if the tables exist, and does not repeat what a message has already logged. Outages
 // are logged when a message runs into them.
-func (c *core) lookForTables(in store.Watched) {
+func (c *core) lookForTables() {
 	ctx, cancel := context.WithTimeout(context.Background(), lookTimeout)
 	defer cancel()
-	look := func() error {
-		if checking, can := c.store.(store.Checking); can {
-			return checking.Check(ctx, store.UseService)
-		}
-		_, err := in.Reports(ctx, 1) // a table of the latest migration
-		return err
-	}
-	switch err := look(); {
+	switch err := c.roles.checkSetup(ctx); {
 	case err == nil, errors.Is(err, store.ErrUnavailable):
 		return
 	case !errors.Is(err, store.ErrNoTables):
@@ -53,18 +46,14 @@ func (c *core) lookForTables(in store.Watched) {
 	if hold(ctx, tablesMayCome) != nil {
 		return
 	}
-	if err := look(); errors.Is(err, store.ErrNoTables) && c.voice.store.Failed() {
+	if err := c.roles.checkSetup(ctx); errors.Is(err, store.ErrNoTables) && c.voice.store.Failed() {
 		c.config.Logger.ErrorContext(ctx, "messages wait until the tables are there", "consumer", c.config.Name, "error", err)
 	}
 }
 
 // warnOfWritesBeside runs after each COMMIT and logs if the store suspects a write outside the transaction.
 func (c *core) warnOfWritesBeside(ctx context.Context, tx store.Batch) {
-	var unit any = tx
-	if one, is := tx.(batchOfOne); is {
-		unit = one.Unit
-	}
-	watchful, is := unit.(store.Watchful)
+	watchful, is := unitRole[store.Watchful](tx)
 	if !is {
 		return
 	}

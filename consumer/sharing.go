@@ -19,9 +19,10 @@ import (
 
 // sharing decides how many messages of a consumer share a transaction.
 type sharing struct {
-	size    atOnce
-	resting atomic.Int64 // there are no batches until then, in Unix nanoseconds
-	said    sync.Map     // the advice that was logged
+	size      atOnce
+	resting   atomic.Int64 // there are no batches until then, in Unix nanoseconds
+	said      sync.Map     // the advice that was logged
+	inspected atomic.Bool  // see warnOfHiddenLeftovers
 }
 
 // batchRest is how long a consumer makes no batches after it has found that none can succeed.
@@ -107,14 +108,13 @@ func (c *core) reaches(msg *message.Message, from *arrival, takesBatches bool) e
 
 // room returns the size limit of the next batch, or 0 if batches are unsupported.
 func (c *Consumer) room() int {
-	batches, can := c.store.(store.Batches)
 	switch {
-	case !can || c.identity.Shadow:
+	case c.roles.batches == nil:
 		return 0
 	case time.Now().UnixNano() < c.sharing.resting.Load():
 		return 1
 	}
-	return c.sharing.size.limit(batches.MaxBatch())
+	return c.sharing.size.limit(c.roles.batches.MaxBatch())
 }
 
 // rest suspends batches.
@@ -122,8 +122,12 @@ func (s *sharing) rest() { s.resting.Store(time.Now().Add(batchRest).UnixNano())
 
 // mayShare reports whether a further message may use the transaction, after what its handlers have done so far.
 func (c *Consumer) mayShare(ctx context.Context, tx store.Batch) (bool, error) {
+	if c.config.HandlerLeavesNoState {
+		return true, nil
+	}
 	watched, can := tx.(store.Leftovers)
-	if !can || c.config.HandlerLeavesNoState {
+	if !can {
+		c.warnOfHiddenLeftovers(ctx, tx)
 		return true, nil
 	}
 	left, err := watched.Leftover(ctx)
@@ -132,6 +136,9 @@ func (c *Consumer) mayShare(ctx context.Context, tx store.Batch) (bool, error) {
 	}
 	return left == "" && err == nil, err
 }
+
+// errNoBatches fails a batch for which the consumer has offered no room.
+var errNoBatches = errors.New("consumer takes no batches")
 
 // errNotShared rolls back a call of a batch handler whose messages may have affected each other.
 var errNotShared = errors.New("messages may have affected each other")

@@ -68,6 +68,7 @@ type SweepEvent struct {
 // consuming programs or elsewhere: only one at a time sweeps each part. A sweeper keeps running after errors.
 type Sweeper struct {
 	store    store.Sweeping
+	checker  checker
 	config   SweeperConfig
 	clock    steadyClock
 	rows     int // of the next piece
@@ -98,7 +99,7 @@ func NewSweeper(st store.Sweeping, config SweeperConfig) (*Sweeper, error) {
 		config.OnEvent = func(context.Context, SweepEvent) {}
 	}
 	config.Logger = logs.Or(config.Logger)
-	return &Sweeper{store: st, config: config, clock: steadyClock{since: time.Now()}, rows: firstPiece}, nil
+	return &Sweeper{store: st, checker: roleOr[checker](st, noHints{}), config: config, clock: steadyClock{since: time.Now()}, rows: firstPiece}, nil
 }
 
 // Run sweeps until ctx is done, then returns nil. Failures are logged, passed to OnEvent and retried.
@@ -126,13 +127,9 @@ func (s *Sweeper) Run(ctx context.Context) error {
 
 // checkStore logs setup problems, such as missing privileges that are needed only once a day.
 func (s *Sweeper) checkStore(ctx context.Context) {
-	checking, can := s.store.(store.Checking)
-	if !can {
-		return
-	}
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
-	if err := checking.Check(ctx, store.UseSweeper); err != nil && !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrNoTables) {
+	if err := s.checker.Check(ctx, store.UseSweeper); err != nil && !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrNoTables) {
 		s.config.Logger.ErrorContext(ctx, "sweeping fails in part until the store is set up for it; no restart is needed then", "error", err)
 	}
 }

@@ -83,6 +83,10 @@ func New(st Store, config Config) (*Ingest, error) {
 	if st == nil {
 		return nil, errors.New("new webhook: store: missing")
 	}
+	if !store.HasTransactions(st) {
+		return nil, fmt.Errorf("new webhook: store: has no transactions (store.NoTransactions): %w; "+
+			"an event commits with its claim, so use a store with transactions", errors.ErrUnsupported)
+	}
 	var warnings []string
 	if review := config.Sender.review; review != nil {
 		warnings = review(&config)

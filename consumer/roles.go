@@ -1,0 +1,206 @@
+package consumer
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log/slog"
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
+)
+
+// roles is what a store can do beyond what a constructor demands. It is found out once.
+type roles struct {
+	// These carry a promise, and are nil if they are missing; see warnOfMissingRoles.
+	forgetting store.Forgetting
+	watched    store.Watched
+	limited    store.Limited
+	appender   store.Appender
+	resolver   store.Resolver
+	// cutoff returns the time up to which a missing claim proves nothing. The policy NewGeneration accepts that of
+	// swept claims, but not of distrusted ones.
+	cutoff func(ctx context.Context, consumer store.Consumer) (time.Time, error)
+
+	// batches is nil if messages go one by one.
+	batches store.Batches
+
+	// These give hints, and are never nil.
+	advising store.Advising
+	checker  checker
+	// onSQL means that handlers get a transaction of database/sql.
+	onSQL bool
+}
+
+// checker is the part of [store.Checking] that consumers and sweepers use.
+type checker interface {
+	Check(ctx context.Context, use store.Use) error
+}
+
+// noHints stands in for the hints that a store lacks.
+type noHints struct{}
+
+func (noHints) Check(context.Context, store.Use) error { return nil }
+func (noHints) AllInUse() int                          { return 0 }
+func (noHints) Command(...string) string               { return "" }
+
+// roleOr returns of as a Role, or the stand-in if it is none.
+func roleOr[Role any](of any, standIn Role) Role {
+	if role, is := of.(Role); is {
+		return role
+	}
+	return standIn
+}
+
+// rolesOf expects the defaults of config to be filled in.
+func rolesOf(st store.Inbox, config Config) roles {
+	r := roles{
+		forgetting: roleOr[store.Forgetting](st, nil),
+		watched:    roleOr[store.Watched](st, nil),
+		limited:    roleOr[store.Limited](st, nil),
+		appender:   roleOr[store.Appender](st, nil),
+		resolver:   roleOr[store.Resolver](st, nil),
+		advising:   roleOr[store.Advising](st, noHints{}),
+		checker:    roleOr[checker](st, noHints{}),
+	}
+	_, r.onSQL = st.(interface{ Tx(*sql.Tx) store.Appender })
+	if config.Mode != dedup.Observe { // a batch takes no shadow claims
+		r.batches = roleOr[store.Batches](st, nil)
+	}
+	switch distrusting, can := st.(store.Distrusting); {
+	case config.Expired == dedup.NewGeneration && can:
+		r.cutoff = distrusting.Distrusted
+	case config.Expired != dedup.NewGeneration && r.forgetting != nil:
+		r.cutoff = r.forgetting.Forgotten
+	}
+	return r
+}
+
+// next returns the log attribute with the command that an operator runs next, if the store knows it.
+func (r *roles) next(arguments ...string) []any {
+	if command := r.advising.Command(arguments...); command != "" {
+		return []any{"next", command}
+	}
+	return nil
+}
+
+// checkSetup returns what the store lacks for a service. It needs the role watched.
+func (r *roles) checkSetup(ctx context.Context) error {
+	if _, lacks := r.checker.(noHints); !lacks {
+		return r.checker.Check(ctx, store.UseService)
+	}
+	_, err := r.watched.Reports(ctx, 1) // a table of the latest migration
+	return err
+}
+
+// passOnAdvice is the way out for a role that a wrapper hides.
+const passOnAdvice = "a wrapper must pass these roles on: embed the store's own type, such as *postgres.Store, instead of an interface"
+
+// warnOfMissingRoles logs which promises the store can't keep. leased says which path the consumer is on.
+func (c *core) warnOfMissingRoles(leased bool) {
+	var missing, off []string
+	lacks := func(role, effect string) { missing, off = append(missing, role), append(off, effect) }
+	r := &c.roles
+	if r.forgetting == nil {
+		lacks("store.Forgetting", "a message whose claim was swept runs again")
+	}
+	if r.cutoff == nil && c.config.Expired == dedup.NewGeneration {
+		lacks("store.Distrusting", "a message runs although an operator has distrusted its claim")
+	}
+	if r.watched == nil {
+		lacks("store.Watched", "the sweeper takes the consumer for down, and keeps its claims longer")
+	}
+	if len(missing) == 0 || hidesRolesOnPurpose(c.store) {
+		return
+	}
+	// The rest is no reason to warn: a store may have no limits, and the use of the other two ends in an error.
+	if r.limited == nil && !leased && (c.config.Concurrency > 0 || timed(c.config.Key)) {
+		lacks("store.Limited", "Concurrency and Retention are not checked against the store's limits")
+	}
+	if r.appender == nil {
+		lacks("store.Appender", "a handler that returns messages fails")
+	}
+	if r.resolver == nil && leased {
+		lacks("store.Resolver", "NewReconciliation fails")
+	}
+	c.config.Logger.Warn("store lacks roles, and what they promise is off", "consumer", c.config.Name,
+		"missing", strings.Join(missing, ", "), "risk", strings.Join(off, "; "), "next", passOnAdvice)
+}
+
+// hidesRolesOnPurpose reports whether st is a wrapper of oncebox's own. A job gets no messages and sends its own
+// reports, and the consumers of a test harness last for one delivery.
+func hidesRolesOnPurpose(st store.Inbox) bool {
+	of, own := reflect.TypeOf(st).PkgPath(), reflect.TypeFor[Config]().PkgPath()
+	return of == own+"/consumertest" || of == strings.TrimSuffix(own, "consumer")+"jobs"
+}
+
+// errNoTransactions refuses a store that embeds [store.NoTransactions].
+var errNoTransactions = fmt.Errorf("store: has no transactions (store.NoTransactions): %w", errors.ErrUnsupported)
+
+// What to do with such a store.
+const (
+	adviseLeased  = "use NewLeased, or a store with transactions"
+	adviseEnforce = "observe mode needs one for a handler's writes: use dedup.Enforce, or a store with transactions"
+)
+
+// needTransactions returns an error with the advice if st is known to have no transactions.
+func needTransactions(st store.Inbox, advice string) error {
+	if store.HasTransactions(st) {
+		return nil
+	}
+	return fmt.Errorf("%w; %s", errNoTransactions, advice)
+}
+
+// explainUnsupported is given the result of opening a transaction. If a wrapper has hidden that the store has none,
+// it logs that, and returns an error that is not counted against the message, however the store would classify it.
+func (c *core) explainUnsupported(ctx context.Context, err error, advice string) error {
+	if !errors.Is(err, errors.ErrUnsupported) || errors.Is(err, store.ErrUnavailable) { // the latter may come from a system call
+		return err
+	}
+	c.logFault(ctx, slog.LevelError, "store has no transactions (store.NoTransactions): messages come back, and no attempt is counted", "next", advice)
+	return &classedError{dedup.ClassInfrastructure, fmt.Errorf("%w; %s", errNoTransactions, advice)}
+}
+
+// The roles of a transaction can be known only when it is open. Without store.Onward, store.Watchful or Done, a round
+// trip or a hint is lost. Only store.Leftovers carries a promise, and a store whose handlers can leave nothing behind
+// does not have it.
+
+// unitRole returns the role of a transaction, if it has that.
+func unitRole[Role any](tx store.Batch) (role Role, has bool) {
+	if one, is := tx.(batchOfOne); is {
+		role, has = one.Unit.(Role)
+		return role, has
+	}
+	role, has = tx.(Role)
+	return role, has
+}
+
+// warnOfHiddenLeftovers is given batches without [store.Leftovers]. It warns if the first wraps one that has the role.
+func (c *Consumer) warnOfHiddenLeftovers(ctx context.Context, tx store.Batch) {
+	if !c.sharing.inspected.Swap(true) && wrapsLeftovers(reflect.ValueOf(tx), deepestWrapper) {
+		c.config.Logger.WarnContext(ctx, "store's batches lack a role, and what it promises is off", "consumer", c.config.Name,
+			"missing", "store.Leftovers", "risk", "a setting or a temporary table of one message reaches the next in its batch",
+			"next", "a wrapper of a store.Batch must pass its method Leftover on")
+	}
+}
+
+// deepestWrapper bounds the search through wrappers, which may refer to each other.
+const deepestWrapper = 4
+
+// wrapsLeftovers reports whether a batch has a field of the type [store.Batch] with the role, or with such a wrapper.
+func wrapsLeftovers(batch reflect.Value, depth int) bool {
+	if batch = reflect.Indirect(batch); depth == 0 || batch.Kind() != reflect.Struct {
+		return false
+	}
+	for i := range batch.NumField() {
+		if field := batch.Field(i); field.Type() == reflect.TypeFor[store.Batch]() && !field.IsNil() &&
+			(field.Elem().Type().Implements(reflect.TypeFor[store.Leftovers]()) || wrapsLeftovers(field.Elem(), depth-1)) {
+			return true
+		}
+	}
+	return false
+}
