@@ -6,10 +6,14 @@ import (
 	"crypto/rsa"
 	"crypto/x509"
 	"encoding/base64"
+	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"io"
+	"math/big"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -133,4 +137,136 @@ func (k *keyring) parse(content []byte, now time.Time) (signer, error) {
 		}
 	}
 	return signer{key: key, validFrom: own.NotBefore, validTo: own.NotAfter, fetchedAt: now}, nil
+}
+
+const (
+	keySetFresh = time.Hour        // how long a withdrawn key is still trusted
+	keySetPause = 10 * time.Second // minimum time between fetches, even for unknown key IDs
+)
+
+// keySet has the RSA keys that a sender publishes at one address, in the form of RFC 7517.
+type keySet struct {
+	from    *fetcher
+	address string
+
+	fetching sync.Mutex // held during a fetch; guards the next two
+	triedAt  time.Time
+	fault    error
+
+	mu        sync.Mutex // guards the rest
+	keys      map[string]*rsa.PublicKey
+	fetchedAt time.Time
+}
+
+// key returns the key with this id, or [ErrSignature] if the sender does not publish one. If a refresh fails, the
+// cached keys stay in use.
+func (s *keySet) key(ctx context.Context, id string, now time.Time) (*rsa.PublicKey, error) {
+	switch key, fresh := s.known(id, now); {
+	case key == nil:
+		s.fetching.Lock()
+	case fresh || !s.fetching.TryLock():
+		return key, nil
+	}
+	defer s.fetching.Unlock()
+	if now.Sub(s.triedAt).Abs() >= keySetPause {
+		// Other requests wait for the result, so only fetchTimeout cancels the fetch.
+		s.triedAt, s.fault = now, s.refresh(context.WithoutCancel(ctx), now)
+	}
+	if key, _ := s.known(id, now); key != nil {
+		return key, nil
+	}
+	if s.fault != nil {
+		return nil, fmt.Errorf("public keys: %w", s.fault)
+	}
+	return nil, ErrSignature
+}
+
+func (s *keySet) known(id string, now time.Time) (key *rsa.PublicKey, fresh bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.keys[id], now.Sub(s.fetchedAt) < keySetFresh
+}
+
+func (s *keySet) refresh(ctx context.Context, now time.Time) error {
+	content, err := s.from.fetch(ctx, s.address, "")
+	if err != nil {
+		return err
+	}
+	var published struct {
+		Keys []struct{ Kty, Kid, N, E string }
+	}
+	_ = json.Unmarshal(content, &published) // malformed content yields no keys
+	keys := make(map[string]*rsa.PublicKey)
+	for _, one := range published.Keys {
+		n, badN := base64.RawURLEncoding.DecodeString(one.N)
+		e, badE := base64.RawURLEncoding.DecodeString(one.E)
+		if one.Kty == "RSA" && badN == nil && badE == nil {
+			keys[one.Kid] = &rsa.PublicKey{N: new(big.Int).SetBytes(n), E: int(new(big.Int).SetBytes(e).Int64())}
+		}
+	}
+	if len(keys) == 0 {
+		return errors.New("response has no RSA key")
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.keys, s.fetchedAt = keys, now
+	return nil
+}
+
+const (
+	fetchTimeout  = 3 * time.Second // leaves time to store the event
+	fetchBytes    = DefaultMaxBodyBytes
+	fetchesAtOnce = 4 // forged requests must not make us flood the sender
+)
+
+// fetcher sends GET requests to a sender's own host, and follows no redirects.
+type fetcher struct {
+	client http.Client
+	slots  chan struct{}
+}
+
+func newFetcher(client *http.Client) *fetcher {
+	made := &fetcher{slots: make(chan struct{}, fetchesAtOnce)}
+	if client != nil {
+		made.client = *client
+	}
+	made.client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	return made
+}
+
+// statusError is an answer other than 200.
+type statusError int
+
+func (s statusError) Error() string { return fmt.Sprintf("fetch: status %d", int(s)) }
+
+// fetch returns the body at address, sending the bearer token if there is one. Errors omit the address, which may
+// hold a token or an ID.
+func (f *fetcher) fetch(ctx context.Context, address, bearer string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	select {
+	case f.slots <- struct{}{}:
+		defer func() { <-f.slots }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
+	if err != nil {
+		return nil, errors.New("address is not valid")
+	}
+	if bearer != "" {
+		request.Header.Set("Authorization", "Bearer "+bearer)
+	}
+	response, err := f.client.Do(request)
+	if wrapped, ok := errors.AsType[*url.Error](err); ok {
+		err = wrapped.Err
+	}
+	if err != nil {
+		return nil, fmt.Errorf("fetch: %w", err)
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return nil, statusError(response.StatusCode)
+	}
+	return io.ReadAll(io.LimitReader(response.Body, fetchBytes))
 }

@@ -1,11 +1,15 @@
 package webhook
 
 import (
+	"bytes"
 	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
+	"strings"
 
 	"github.com/oncebox/oncebox/dedup"
 )
@@ -95,4 +99,72 @@ func (p Place) find(r *Request) (string, error) {
 		return query.Get(p.Query), nil
 	}
 	return "", nil
+}
+
+// List is a [Reader] for requests that carry their events in a JSON array. Each event has its own claim, so the
+// sender may regroup events when it retries.
+type List struct {
+	// Field is the dotted path of the list: "events". Defaults to the body itself.
+	Field string
+	// Each reads an element as if it were the request body: a [OneEvent], or a List for nested arrays. Required.
+	Each Reader
+}
+
+func (l List) check() error { return checkPart("Each", l.Each) }
+
+// Read returns the events of all readable elements, and the first error among the others.
+func (l List) Read(r *Request) (events []Event, fault error) {
+	elements, err := r.list(l.Field)
+	if err != nil {
+		return nil, err
+	}
+	for n, element := range elements {
+		found, err := l.Each.Read(r.part(element))
+		events = append(events, found...)
+		if err != nil && fault == nil {
+			fault = fmt.Errorf("element %d of %d: %w", n+1, len(elements), err)
+		}
+	}
+	return events, fault
+}
+
+// list returns the elements at a dotted path, or those of the body, as they were received.
+func (r *Request) list(path string) (elements []json.RawMessage, err error) {
+	raw := r.Body
+	if path != "" {
+		if raw, err = r.raw(path); err != nil {
+			return nil, fmt.Errorf("list %s: %w", path, err)
+		}
+	}
+	if json.Unmarshal(raw, &elements) != nil || elements == nil {
+		return nil, errNotList // the decoder's own error may quote the body
+	}
+	return elements, nil
+}
+
+// contentID returns a digest of event, without the fields at the given dotted paths. For JSON it ignores
+// whitespace, escapes and member order; other content is hashed byte for byte.
+//
+// Invariant: claims store the result. If it changes, stored events count as new again.
+func contentID(event []byte, without ...string) string {
+	var document any
+	decoder := json.NewDecoder(bytes.NewReader(event))
+	decoder.UseNumber()
+	if json.Valid(event) && decoder.Decode(&document) == nil {
+		for _, path := range without {
+			remove(document, path)
+		}
+		event, _ = json.Marshal(document) // it was JSON
+	}
+	sum := sha256.Sum256(event)
+	return hex.EncodeToString(sum[:])
+}
+
+func remove(document any, path string) {
+	object, _ := document.(map[string]any)
+	if name, rest, nested := strings.Cut(path, "."); nested {
+		remove(object[name], rest)
+	} else {
+		delete(object, name)
+	}
 }
