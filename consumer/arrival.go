@@ -1,10 +1,8 @@
 package consumer
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
@@ -66,6 +64,11 @@ func arrive(msg *message.Message) *arrival {
 		msg.SetContext(context.WithValue(msg.Context(), arrivalKey{}, said))
 	}
 	return said
+}
+
+// inside returns ctx with the arrival of msg.
+func inside(ctx context.Context, msg *message.Message) context.Context {
+	return context.WithValue(ctx, arrivalKey{}, arrive(msg))
 }
 
 // WithStamp records the broker's timestamp and name, such as "kafka", in the context of msg. Subscribers
@@ -196,43 +199,12 @@ func (d *NackDelay) Or(fallback time.Duration) time.Duration {
 	return fallback
 }
 
-// pace is a redelivery delay.
-type pace struct {
-	// first is the delay after the first failure; zero leaves it to the subscriber, negative is none.
-	first time.Duration
-	// doublings is how often it has doubled since.
-	doublings int
-	// spared is the jitter: the fraction subtracted to spread out messages that failed together.
-	spared float64
-}
+// Answers is the former name of [Feedback]. It is unrelated to stored answers.
+//
+// Deprecated: use Feedback.
+type Answers = Feedback
 
-// maxSpared spreads out a burst but keeps each delay longer than the previous one.
-const maxSpared = 0.25
-
-// growing returns the delay after the given number of failures.
-func growing(first time.Duration, failures int) pace {
-	if failures <= 1 {
-		return pace{first: first}
-	}
-	return pace{first, failures - 1, rand.Float64() * maxSpared}
-}
-
-// delay doubles up to MaxNackHold, or what the first delay is if that is longer.
-func (p pace) delay(fallback time.Duration) time.Duration {
-	delay := max(cmp.Or(p.first, fallback), 0)
-	most := max(delay, MaxNackHold)
-	for doubled := 0; doubled < p.doublings && delay > 0 && delay < most; doubled++ {
-		delay = min(2*delay, most)
-	}
-	return delay - time.Duration(p.spared*float64(delay))
-}
-
-// stayAway delays redelivery: in the broker if possible, otherwise by blocking for at most [MaxNackHold] or
-// until ctx is done. When it blocks, the delay defaults to [DefaultNackDelay].
-func stayAway(ctx context.Context, from *arrival, asked pace) {
-	if from != nil && from.delays {
-		from.delay.asked.Store(&asked)
-		return
-	}
-	_ = hold(ctx, min(asked.delay(DefaultNackDelay), MaxNackHold)) // a shutdown nacks at once
-}
+// AnswersTo is the former name of [FeedbackFor].
+//
+// Deprecated: use FeedbackFor.
+func AnswersTo(msg *message.Message) Feedback { return FeedbackFor(msg) }

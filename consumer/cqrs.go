@@ -2,11 +2,19 @@ package consumer
 
 import (
 	"context"
+	"fmt"
+	"net/url"
+	"reflect"
+	"runtime"
+	"sync"
+	"weak"
 
 	"github.com/ThreeDotsLabs/watermill/components/cqrs"
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer/internal/routercheck"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
 )
 
 // typedHandlers provides the hooks that package cqrs calls instead of a middleware.
@@ -89,4 +97,112 @@ func (c *core) warnOfProcessor(given context.Context, msg *message.Message) {
 	c.config.Logger.WarnContext(given, "Middleware is around a processor of package cqrs", "consumer", c.config.Name,
 		"risk", "a message that the processor ignores takes its key, and a later one with that key is not handled",
 		"next", "set the processor's OnHandle to HandleEvent, HandleGroupEvent or HandleCommand instead")
+}
+
+// In a group of event handlers, each type is an intent of its own, whose key includes the type. Its message IDs and
+// provider keys are therefore the same in whatever order the types come.
+//
+// Earlier releases claimed the bare key, and what they have handled must not run again. So a new event also looks at
+// that claim. A transactional consumer takes it if it is free, so that processes of those releases see duplicates.
+
+// bareClaim is the claim of an event's key without its type.
+type bareClaim struct {
+	id  dedup.ClaimID
+	key dedup.Key
+}
+
+// identifyInGroup moves the event to the claim of its type. A redriven message returns to the claim of its dead letter.
+func (c *core) identifyInGroup(d *delivery, msg *message.Message) error {
+	bare, key := &bareClaim{d.claim.ID, d.key}, d.key
+	if msg.Metadata.Get(store.HeaderRedriven) == bare.id.String() {
+		return nil
+	}
+	if !c.identity.Shadow {
+		d.kind.bare = bare
+	}
+	key.ID = dedup.JoinParts("oncebox type", url.PathEscape(d.kind.name), key.ID)
+	return c.identify(d, key)
+}
+
+// mayBeOwn reports whether the bare claim, which has this fingerprint, may have been taken for the delivery's intent.
+func (d *delivery) mayBeOwn(held dedup.Fingerprint) bool {
+	theirs, typed := markOf(held)
+	return !typed || theirs.typ == d.kind.mark.typ
+}
+
+// moveToBare makes the bare claim that of the delivery.
+func (d *delivery) moveToBare() {
+	d.claim.ID, d.key, d.kind.bare = d.kind.bare.id, d.kind.bare.key, nil
+	if d.letter != nil {
+		d.letter.ClaimID = d.claim.ID
+	}
+}
+
+// claimBareToo takes the bare claim for a new event. If it may be the event's own, it decides the verdict. ctx carries
+// the transaction.
+func (c *Consumer) claimBareToo(ctx context.Context, d *delivery) error {
+	bare := d.claim
+	bare.ID = d.kind.bare.id
+	held, err := c.store.ClaimAlso(ctx, bare)
+	if held == nil || !d.mayBeOwn(held.Record.Fingerprint) {
+		return err
+	}
+	if d.verdict = c.decide(ctx, d, held.Record, held.Now); d.verdict != dedup.Busy {
+		d.moveToBare()
+	}
+	return nil
+}
+
+// findBare moves an event of a group to the record of its bare key, if that exists and may be its own.
+func (l *Leased) findBare(ctx context.Context, e *effort) error {
+	if e.kind.bare == nil {
+		return nil
+	}
+	return l.ask(ctx, func(ctx context.Context) error {
+		held, err := l.store.Find(ctx, e.kind.bare.id, "")
+		if held != nil && e.mayBeOwn(held.Record.Fingerprint) {
+			e.moveToBare()
+		}
+		return err
+	})
+}
+
+// secondHandlerError refuses the second handler that a group has for one event. Handlers of a group have no names,
+// and their positions may change with any deployment, so nothing could tell their claims apart.
+type secondHandlerError struct{ group string }
+
+func (e secondHandlerError) Error() string {
+	return fmt.Sprintf("two handlers of group %q take the same event, and the second would take it for a duplicate: call both from one handler, "+
+		"or give each a consumer with a Name of its own, and select it in OnHandle by params.Handler", e.group)
+}
+
+func (secondHandlerError) Unwrap() error { return ErrSeveralHandlers }
+
+// served remembers which handler of a group has had a message, for as long as the message exists. The message's
+// context can't hold that, since OnHandle may replace it.
+type served struct {
+	by sync.Map // weak.Pointer[message.Message] → reflect.Value
+}
+
+// other reports whether a handler other than this one has had msg.
+func (s *served) other(msg *message.Message, handler cqrs.GroupEventHandler) bool {
+	first, found := s.by.Load(weak.Make(msg))
+	// Values of package reflect are identical for copies of one interface value, even if its type is not comparable.
+	return found && first != any(reflect.ValueOf(handler))
+}
+
+func (s *served) note(msg *message.Message, handler cqrs.GroupEventHandler) {
+	key := weak.Make(msg)
+	if _, found := s.by.LoadOrStore(key, reflect.ValueOf(handler)); !found {
+		runtime.AddCleanup(msg, func(key weak.Pointer[message.Message]) { s.by.Delete(key) }, key)
+	}
+}
+
+// refuseSecond nacks a message without counting an attempt.
+func (c *core) refuseSecond(msg *message.Message, group string) error {
+	d := c.newDelivery(nil)
+	d.letter, d.from = c.letterOf(msg), arrivalOf(msg)
+	event := d.event(EventFailed)
+	event.Class = dedup.ClassInfrastructure
+	return c.nack(msg.Context(), d, event, secondHandlerError{group})
 }

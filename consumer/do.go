@@ -2,11 +2,13 @@ package consumer
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
 )
 
 // Do runs fn once for key, for code that does not use Watermill. The context of fn carries the claim's
@@ -55,4 +57,111 @@ func (c *Consumer) RunOnce(ctx context.Context, job string, window time.Duration
 		number++
 	}
 	return c.Do(ctx, dedup.Key{Scope: dedup.Global, ID: dedup.JoinParts(job, window.String(), fmt.Sprint(number))}, fn)
+}
+
+// Request is an intent that is passed to [Leased.Do] instead of arriving as a message.
+type Request struct {
+	// Key identifies the intent; its scope identifies the client. Required.
+	Key dedup.Key
+	// Fingerprint digests the fields that must be equal under one key. The zero value declares none.
+	Fingerprint dedup.Fingerprint
+}
+
+// Reply is the result of a [Request].
+type Reply struct {
+	// Verdict is Proceed if fn ran; a nil error then means that its success is recorded. It is Replay if
+	// the intent had already taken effect. Any other verdict is returned with an error.
+	Verdict dedup.Verdict
+	// Answer is the answer of this or an earlier run of fn, or of a reconciler. It is also set with ErrFailedBefore.
+	Answer store.Answer
+	// Recorded reports whether this call ended the intent and recorded this answer.
+	Recorded bool
+}
+
+// Do runs fn once for the request's key, under a lease. It stores the answer for duplicates if fn succeeds
+// or returns an error marked by [dedup.Permanent].
+//
+// Errors: [ErrBusy], with the time to wait in [dedup.DelayOf]; [ErrKeyReused]; [ErrFailedBefore];
+// [ErrExpired]; [ErrUnresolved]; [ErrForeignKey]; [store.ErrFlooded]; [dedup.ErrLeaseLost], if another
+// owner took over and the result of fn was discarded; store errors; and the error of fn.
+func (l *Leased) Do(ctx context.Context, request Request, fn func(ctx context.Context) (store.Answer, error)) (Reply, error) {
+	e := l.newEffort(fn)
+	if err := l.identify(e.delivery, request.Key); err != nil {
+		return Reply{}, fmt.Errorf("consumer %s: key: %w", l.config.Name, err)
+	}
+	e.claim.Fingerprint = request.Fingerprint
+	err := l.handle(l.traceCall(ctx, e.delivery), e)
+	return Reply{Verdict: e.verdict, Answer: e.answer, Recorded: e.recorded}, err
+}
+
+// Lookup returns the stored result for key without running anything. It returns [ErrUnknownKey] if the key
+// is unused or, with OwnerBound, belongs to another scope. It returns [ErrBusy] if the intent has not
+// ended, with a delay in [dedup.DelayOf] while it is in progress. Other results are as for [Leased.Do].
+func (l *Leased) Lookup(ctx context.Context, key dedup.Key) (Reply, error) {
+	e := l.newEffort(nil)
+	if err := l.identify(e.delivery, key); err != nil {
+		return Reply{}, fmt.Errorf("consumer %s: key: %w", l.config.Name, err)
+	}
+	scope, _ := l.recordClaim(e).KeptKey()
+	held, err := l.store.Find(ctx, e.claim.ID, scope)
+	if err != nil {
+		return Reply{}, err
+	}
+	if held == nil {
+		return Reply{}, ErrUnknownKey
+	}
+	e.verdict = dedup.Decide(held.Record, e.claim.Fingerprint, held.Now)
+	switch e.verdict {
+	case dedup.Busy, dedup.Recover, dedup.Retry:
+		e.verdict = dedup.Busy
+		return Reply{Verdict: e.verdict}, dedup.RetryAfter(ErrBusy, held.Record.LockedUntil.Sub(held.Now))
+	}
+	err = l.replay(ctx, e, held)
+	return Reply{Verdict: e.verdict, Answer: e.answer}, err
+}
+
+// ErrUnknownKey means that nothing is stored for a key.
+var ErrUnknownKey = errors.New("nothing is stored for this key")
+
+// Perform is like [Leased.Do], for callers that act on the outcome, such as those that compensate only what
+// has taken effect. It returns a class, so that they need not inspect this package's errors:
+//
+//	""              run has taken effect, now or earlier; the answer is the stored one
+//	permanent       run failed permanently, now or earlier, without effect; its answer is returned
+//	indeterminate   the outcome is unknown; call again after an operator or a reconciler resolves it
+//	transient       run failed, perhaps after its effect; call again to continue
+//	infrastructure  run was not called, or the store can't confirm the result; call again after
+//	                [dedup.DelayOf] the error. The intent may be in flight, the scope over its limit
+//	                of new keys, or the database unavailable
+//	canceled        run was interrupted, perhaps after its effect; treat it as transient
+//	key_reused      the key belongs to another scope; see [LeasedConfig].OwnerBound
+//	invalid_key     the key can't be used
+//
+// An outcome is final: [LeasedConfig].Expired and AfterFailure are ignored, so a rerun needs a new key. In
+// observe mode run is called every time, and the class is that of its own error.
+func (l *Leased) Perform(ctx context.Context, key dedup.Key, run func(ctx context.Context) (store.Answer, error)) (store.Answer, dedup.Class, error) {
+	e := l.newEffort(run)
+	e.relied = true
+	if err := l.identify(e.delivery, key); err != nil {
+		return store.Answer{}, dedup.ClassInvalidKey, fmt.Errorf("consumer %s: key: %w", l.config.Name, err)
+	}
+	if err := l.handle(l.traceCall(ctx, e.delivery), e); err != nil {
+		return e.answer, e.class(), err
+	}
+	return e.answer, "", nil
+}
+
+// class returns the class of an effort that ended in an error.
+//
+// Invariant: it uses the reported event, not the error, which may come from another consumer that the handler called.
+func (e *effort) class() dedup.Class {
+	switch e.failed.Kind {
+	case EventBusy, EventFlooded, EventLeaseLost, EventUnavailable:
+		return dedup.ClassInfrastructure
+	}
+	class := e.failed.Class
+	if e.verdict == dedup.Recover && !e.recorded && class != dedup.ClassCanceled {
+		return dedup.ClassIndeterminate // regardless of why the reconciler failed
+	}
+	return class
 }

@@ -3,8 +3,7 @@ package consumer
 import (
 	"context"
 	"errors"
-	"log/slog"
-	"slices"
+	"fmt"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
@@ -64,6 +63,56 @@ type batch struct {
 	suspect *delivery
 }
 
+// handle takes one delivery to its outcome: nil acks it, an error nacks it.
+func (c *Consumer) handle(ctx context.Context, d *delivery) (outcome error) {
+	c.report(ctx, d)
+	busy := busyWait{hold: c.config.BusyHold}
+	retries := retries{left: c.config.StoreRetries}
+	attempting := false
+	defer func() {
+		switch {
+		case !attempting:
+		case d.letter == nil || c.identity.Shadow: // panicking
+			c.tell(ctx, d, d.event(EventFailed))
+		default:
+			// The panic is counted, and goes on to the router unless the message is a dead letter now.
+			if fault := recover(); fault != nil {
+				if outcome = c.settleFailure(ctx, d, dedup.ClassTransient, panicked(fault)); outcome != nil {
+					panic(fault)
+				}
+			}
+		}
+	}()
+	for {
+		if c.sharesWorkers(ctx, d) && c.pause.left() > 0 {
+			return c.settleFailure(ctx, d, dedup.ClassInfrastructure, store.ErrUnavailable)
+		}
+		if err := c.pause.wait(ctx); err != nil {
+			return c.interrupted(ctx, d, err)
+		}
+		attempting = true
+		_, err := c.attempt(ctx, &batch{all: []*delivery{d}})
+		attempting = false
+		switch {
+		case err != nil:
+			class := c.classOf(err)
+			if class == dedup.ClassInfrastructure && !errors.Is(err, errHandlerTimeout) && !errors.Is(err, errDeadline) && retries.again(ctx) {
+				continue
+			}
+			return c.settleFailure(ctx, d, class, err)
+		case d.verdict == dedup.Proceed:
+			c.sharing.size.worked(1)
+			c.tell(ctx, d, d.event(EventClaimed))
+			return nil
+		case d.verdict != dedup.Busy:
+			c.sharing.size.worked(1)
+			return c.settleHeld(ctx, d)
+		case !c.awaitClaim(ctx, d, &busy):
+			return c.nack(ctx, d, d.event(EventBusy), ErrBusy)
+		}
+	}
+}
+
 // attempt takes a batch through one transaction:
 //
 //	take     BEGIN and all claims, in one trip     → which are new, and which are held
@@ -99,23 +148,6 @@ func (c *Consumer) attempt(ctx context.Context, b *batch) (done int, err error) 
 	failpoint.Hit(failpoint.Committed)
 	c.warnOfWritesBeside(ctx, tx)
 	return done, nil
-}
-
-// shareAmong returns how many of b.all[:through] may share the transaction, judging before any handler has run.
-func (c *Consumer) shareAmong(ctx context.Context, b *batch, through int, tx store.Batch) (int, error) {
-	if len(b.all) == 1 {
-		return through, nil
-	}
-	may := false
-	err := c.ask(ctx, func(ctx context.Context) (err error) {
-		may, err = c.mayShare(ctx, tx)
-		return err
-	})
-	if may || err != nil {
-		return through, err
-	}
-	c.sharing.rest()
-	return min(through, 1+slices.IndexFunc(b.all, func(d *delivery) bool { return d.isNew })), nil
 }
 
 // through returns the number of leading deliveries whose verdict is Proceed or Replay.
@@ -212,10 +244,6 @@ func (b batchOfOne) Commit(ctx context.Context) error {
 	return b.by.commitAndGoOn(ctx, b.of, b.Unit)
 }
 
-// LongestBatch is the time after which a batch starts no further handler. It limits how long other
-// transactions wait for the batch's locks. A running handler may still finish.
-const LongestBatch = time.Second
-
 // handleNew runs the handlers of the new deliveries in b.all[:through] and returns how many deliveries are
 // done. It rolls back if a handler fails or panics.
 func (c *Consumer) handleNew(ctx context.Context, b *batch, through int, tx store.Batch) (done int, err error) {
@@ -272,44 +300,12 @@ func (c *Consumer) handleNew(ctx context.Context, b *batch, through int, tx stor
 	return done, err
 }
 
-// endsBatch reports whether the handler that has just returned must be the last. last is what the store has said.
-func (c *Consumer) endsBatch(ctx context.Context, tx store.Batch, last bool) bool {
-	may, _ := c.mayShare(ctx, tx) // only the first call can fail
-	if may && last {
-		c.explain(ctx, "the handler leaves a lock, a named savepoint, a setting or a saga in its transaction", adviseEnds)
-	}
-	return last || !may
-}
-
 // contextFor returns the context for the handlers of b. A message's own deadline ends it at once.
 func (c *Consumer) contextFor(ctx context.Context, b *batch) (context.Context, context.CancelCauseFunc) {
 	if d := b.all[0]; d.letter == nil && d.from == nil { // a call of Do
 		return c.handlerContext(ctx)
 	}
 	return c.outlive(ctx, 0)
-}
-
-// handleAtOnce calls handleAll with the new deliveries, and records the same duration for each.
-func (c *Consumer) handleAtOnce(ctx context.Context, b *batch, through []*delivery, tx store.Batch) error {
-	fresh := slices.DeleteFunc(slices.Clone(through), func(d *delivery) bool { return d.verdict != dedup.Proceed })
-	if len(fresh) == 0 {
-		return nil
-	}
-	handling, end := c.contextFor(ctx, b)
-	defer end(nil)
-	err := c.within(ctx, handling, fresh[0], tx, func(ctx context.Context) error { return b.handleAll(ctx, tx, fresh) })
-	for _, d := range fresh[1:] {
-		d.spent[running] = fresh[0].spent[running]
-	}
-	if err != nil || len(fresh) == 1 {
-		return err
-	}
-	if may, _ := c.mayShare(ctx, tx); !may { // only the first call can fail
-		c.sharing.rest()
-		_ = tx.Rollback(ctx)
-		return errNotShared
-	}
-	return nil
 }
 
 // within runs a delivery's handler in the transaction, which it rolls back when that fails.
@@ -344,118 +340,29 @@ func (c *Consumer) commit(ctx context.Context, all []*delivery, done int, tx sto
 	return err
 }
 
-// handle takes one delivery to its outcome: nil acks it, an error nacks it.
-func (c *Consumer) handle(ctx context.Context, d *delivery) (outcome error) {
-	c.report(ctx, d)
-	busy := busyWait{hold: c.config.BusyHold}
-	retries := retries{left: c.config.StoreRetries}
-	attempting := false
-	defer func() {
-		switch {
-		case !attempting:
-		case d.letter == nil || c.identity.Shadow: // panicking
-			c.tell(ctx, d, d.event(EventFailed))
-		default:
-			// The panic is counted, and goes on to the router unless the message is a dead letter now.
-			if fault := recover(); fault != nil {
-				if outcome = c.settleFailure(ctx, d, dedup.ClassTransient, panicked(fault)); outcome != nil {
-					panic(fault)
-				}
-			}
-		}
-	}()
-	for {
-		if c.sharesWorkers(ctx, d) && c.pause.left() > 0 {
-			return c.settleFailure(ctx, d, dedup.ClassInfrastructure, store.ErrUnavailable)
-		}
-		if err := c.pause.wait(ctx); err != nil {
-			return c.interrupted(ctx, d, err)
-		}
-		attempting = true
-		_, err := c.attempt(ctx, &batch{all: []*delivery{d}})
-		attempting = false
-		switch {
-		case err != nil:
-			class := c.classOf(err)
-			if class == dedup.ClassInfrastructure && !errors.Is(err, errHandlerTimeout) && !errors.Is(err, errDeadline) && retries.again(ctx) {
-				continue
-			}
-			return c.settleFailure(ctx, d, class, err)
-		case d.verdict == dedup.Proceed:
-			c.sharing.size.worked(1)
-			c.tell(ctx, d, d.event(EventClaimed))
-			return nil
-		case d.verdict != dedup.Busy:
-			c.sharing.size.worked(1)
-			return c.settleHeld(ctx, d)
-		case !c.awaitClaim(ctx, d, &busy):
-			return c.nack(ctx, d, d.event(EventBusy), ErrBusy)
-		}
-	}
-}
+// Errors that [Consumer.Do] returns when the claim already exists. A message is dead-lettered instead.
+var (
+	// ErrKeyReused means that the key is held by an intent with another fingerprint. It is [dedup.ErrKeyReused].
+	ErrKeyReused = dedup.ErrKeyReused
+	// ErrFailedBefore means that the intent failed permanently earlier.
+	ErrFailedBefore = errors.New("intent has already failed permanently")
+	// ErrExpired means that the claim is past its retention, or may have been swept.
+	ErrExpired = errors.New("claim is past its retention: it is unknown whether this is new")
+)
 
-// handleBatch runs several deliveries in one transaction and returns how many leading ones have an outcome.
-// The rest are redelivered; the one that stopped the batch, if any, is redelivered alone.
-func (c *Consumer) handleBatch(ctx context.Context, b *batch) (done int) {
-	defer func() {
-		if fault := recover(); fault != nil { // reported when the message panics again, alone
-			c.failedBatch(ctx, b, panicked(fault))
-		}
-		for _, d := range b.all[done:] {
-			d.comesAgain()
-		}
-	}()
-	switch {
-	case len(b.all) == 0, closed(b.ending), ctx.Err() != nil:
-		return 0
-	case c.pause.pending(): // one is enough to find out when the database is back
-		c.sharing.size.failed(1)
-		return 0
-	}
-	c.report(ctx, b.all[0])
-	through, err := c.attempt(ctx, b)
-	if errors.Is(err, store.ErrUnknownOutcome) { // the claims show whether it committed
-		through, err = c.attempt(ctx, b)
-	}
-	switch {
-	case err != nil:
-		c.failedBatch(ctx, b, err)
-		return 0
-	case through == len(b.all):
-		c.sharing.size.worked(through)
-	case b.all[through].verdict != dedup.Proceed && b.all[through].verdict != dedup.Replay:
-		b.suspect = b.all[through]
-	default: // the batch ended early
-		c.sharing.size.failed(2 * through)
-	}
-	for _, d := range b.all[:through] {
-		kind := EventClaimed
-		if d.verdict == dedup.Replay {
-			kind = EventDuplicate
-		}
-		c.tell(ctx, d, d.event(kind))
-	}
-	return through
-}
-
-// failedBatch identifies the delivery that failed a batch. Its error is reported when it is redelivered
-// alone. The rollback is logged so that operators can see why batching is ineffective.
-func (c *Consumer) failedBatch(ctx context.Context, b *batch, err error) {
-	if ctx.Err() != nil || errors.Is(err, errNotShared) { // neither is a message's fault
-		return
-	}
-	if fault, ok := errors.AsType[*store.ClaimError](err); ok {
-		b.suspect = b.claimed(fault.Claim)
-	}
-	c.sharing.size.failed(len(b.all))
-	c.logFault(ctx, slog.LevelInfo, "batch is rolled back: its messages are redelivered, in smaller ones or alone", "messages", len(b.all), "class", c.classOf(err))
-}
-
-// claimed returns the delivery with the given claim number.
-func (b *batch) claimed(number int) *delivery {
-	i := slices.IndexFunc(b.all, func(d *delivery) bool { return d.number == number })
-	if i < 0 {
+// settleHeld ends a delivery whose claim is held and not in flight.
+func (c *Consumer) settleHeld(ctx context.Context, d *delivery) error {
+	switch d.verdict {
+	case dedup.Replay:
+		c.tell(ctx, d, d.event(EventDuplicate))
 		return nil
+	case dedup.KeyReused:
+		return c.quarantine(ctx, d, dedup.ClassKeyReused, d.reused())
+	case dedup.FailedBefore:
+		return c.quarantine(ctx, d, dedup.ClassPermanent, ErrFailedBefore)
+	case dedup.Expired:
+		return c.quarantine(ctx, d, dedup.ClassExpired, ErrExpired)
 	}
-	return b.all[i]
+	// A claim whose lease ran out belongs to a leased consumer of the same name.
+	return c.nack(ctx, d, d.event(EventBusy), fmt.Errorf("%w: verdict %s", ErrBusy, d.verdict))
 }

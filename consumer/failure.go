@@ -1,70 +1,21 @@
 package consumer
 
 import (
-	"cmp"
 	"context"
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"time"
-
-	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/store"
 )
 
-// Causes for which a handler's context ends.
-var (
-	errHandlerTimeout = errors.New("handler timeout is over")
-	errBeginTimeout   = errors.New("time for the claim is over")
-	errShutdown       = errors.New("shutdown grace is over")
-	errDeadline       = errors.New("deadline of the message is over")
-)
-
 // settleTimeout bounds the writes that record a run's result. They outlive the message's context, or a
 // shutdown would lose them.
 const settleTimeout = 10 * time.Second
-
-// Errors that [Consumer.Do] returns when the claim already exists. A message is dead-lettered instead.
-var (
-	// ErrKeyReused means that the key is held by an intent with another fingerprint. It is [dedup.ErrKeyReused].
-	ErrKeyReused = dedup.ErrKeyReused
-	// ErrFailedBefore means that the intent failed permanently earlier.
-	ErrFailedBefore = errors.New("intent has already failed permanently")
-	// ErrExpired means that the claim is past its retention, or may have been swept.
-	ErrExpired = errors.New("claim is past its retention: it is unknown whether this is new")
-)
-
-// settleHeld ends a delivery whose claim is held and not in flight.
-func (c *Consumer) settleHeld(ctx context.Context, d *delivery) error {
-	switch d.verdict {
-	case dedup.Replay:
-		c.tell(ctx, d, d.event(EventDuplicate))
-		return nil
-	case dedup.KeyReused:
-		return c.quarantine(ctx, d, dedup.ClassKeyReused, d.reused())
-	case dedup.FailedBefore:
-		return c.quarantine(ctx, d, dedup.ClassPermanent, ErrFailedBefore)
-	case dedup.Expired:
-		return c.quarantine(ctx, d, dedup.ClassExpired, ErrExpired)
-	}
-	// A claim whose lease ran out belongs to a leased consumer of the same name.
-	return c.nack(ctx, d, d.event(EventBusy), fmt.Errorf("%w: verdict %s", ErrBusy, d.verdict))
-}
-
-// spareRuns is how often a message may fail uncounted with an error that could be its own or not. One is
-// context.Canceled while the message's context lives: the program may be stopping in a way of its own.
-const spareRuns = 5
-
-// unlessSelfCancelled returns the class of a failure, which is a counted one if the handler keeps cancelling itself.
-func (c *core) unlessSelfCancelled(ctx context.Context, d *delivery, class dedup.Class) dedup.Class {
-	if class == dedup.ClassCanceled && d.letter != nil && ctx.Err() == nil && c.doubtful.Add(d.claim.ID, 1) > spareRuns {
-		return dedup.ClassTransient
-	}
-	return class
-}
 
 // settleFailure ends a delivery that failed.
 func (c *Consumer) settleFailure(ctx context.Context, d *delivery, class dedup.Class, err error) error {
@@ -84,6 +35,18 @@ func (c *Consumer) settleFailure(ctx context.Context, d *delivery, class dedup.C
 		return c.nack(ctx, d, event, err)
 	}
 	return c.recordFailure(ctx, d, event, err)
+}
+
+// spareRuns is how often a message may fail uncounted with an error that could be its own or not. One is
+// context.Canceled while the message's context lives: the program may be stopping in a way of its own.
+const spareRuns = 5
+
+// unlessSelfCancelled returns the class of a failure, which is a counted one if the handler keeps cancelling itself.
+func (c *core) unlessSelfCancelled(ctx context.Context, d *delivery, class dedup.Class) dedup.Class {
+	if class == dedup.ClassCanceled && d.letter != nil && ctx.Err() == nil && c.doubtful.Add(d.claim.ID, 1) > spareRuns {
+		return dedup.ClassTransient
+	}
+	return class
 }
 
 // recordFailure counts the failure, and dead-letters the message after its last attempt.
@@ -142,22 +105,6 @@ func (c *core) quarantine(ctx context.Context, d *delivery, class dedup.Class, r
 	return nil
 }
 
-// unlessAcked returns the error that nacks a message. If something has acked the message already, it will not be
-// redelivered, so it is stored as a dead letter instead.
-func (c *core) unlessAcked(ctx context.Context, d *delivery, msg *message.Message, err error) error {
-	acked := closed(msg.Acked()) || copiesAcked(ctx, msg) && ctx.Err() != nil
-	if err == nil || !acked || c.identity.Shadow || d.from != nil && d.from.batch != nil { // a batch's own messages are not acked
-		return err
-	}
-	return c.quarantine(ctx, d, dedup.ClassPermanent, fmt.Errorf("%w: %w", ErrAckedEarly, err))
-}
-
-// copiesAcked reports whether msg is a copy, made on the way from the subscriber, of a message that is acked.
-func copiesAcked(ctx context.Context, msg *message.Message) bool {
-	said := arrivalOfCopy(ctx, msg)
-	return said != nil && closed(said.of.Acked())
-}
-
 // nack reports the outcome, delays redelivery, and returns the error that nacks the message.
 func (c *core) nack(ctx context.Context, d *delivery, event Event, err error) error {
 	d.failed = event
@@ -174,24 +121,20 @@ func (c *core) nack(ctx context.Context, d *delivery, event Event, err error) er
 	return fmt.Errorf("consumer %s: claim %s: %w", c.config.Name, d.claim.ID, err)
 }
 
-// paceOf returns the redelivery delay for an outcome.
-func (c *core) paceOf(event Event, err error) pace {
-	if asked := dedup.DelayOf(err); asked > 0 {
-		return pace{first: asked}
-	}
-	failures := event.Attempts
-	if event.Class == dedup.ClassInfrastructure && !errors.Is(err, store.ErrUnavailable) { // pause covers the store
-		failures = c.outage.failures(cmp.Or(c.config.NackDelay, DefaultNackDelay))
-	}
-	return growing(c.config.NackDelay, failures)
-}
-
 // interrupted ends a delivery whose context ended while it waited.
 func (c *core) interrupted(ctx context.Context, d *delivery, err error) error {
 	event := d.event(EventFailed)
 	event.Class = dedup.ClassCanceled
 	return c.nack(ctx, d, event, err)
 }
+
+// Causes for which a handler's context ends.
+var (
+	errHandlerTimeout = errors.New("handler timeout is over")
+	errBeginTimeout   = errors.New("time for the claim is over")
+	errShutdown       = errors.New("shutdown grace is over")
+	errDeadline       = errors.New("deadline of the message is over")
+)
 
 // handlerContext outlives the delivery's context by the shutdown grace, and ends after the
 // handler timeout. The handler's database work is thus not torn down in the moment in
@@ -268,4 +211,17 @@ func (c *core) classOf(err error) dedup.Class {
 		return classed.class
 	}
 	return c.store.Classify(err)
+}
+
+// panicked converts a panic to an error with a stack trace. For a value that is neither an error nor a
+// string it includes only the type.
+func panicked(fault any) error {
+	text := fmt.Sprintf("%T", fault)
+	switch fault := fault.(type) {
+	case error:
+		text = fault.Error()
+	case string:
+		text = fault
+	}
+	return errors.New("panic: " + text + "\n" + string(debug.Stack()))
 }

@@ -1,9 +1,12 @@
 package consumer
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
@@ -11,6 +14,91 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/routercheck"
 	"github.com/oncebox/oncebox/dedup"
 )
+
+// ErrSeveralHandlers means that a [Consumer] is on several handlers of a router, as after
+// router.AddMiddleware. Nothing is acked, and no handler is run.
+var ErrSeveralHandlers = errors.New("each would take the other's messages for duplicates: make a consumer for each, with a Name of its own, " +
+	"and add it by handler.AddMiddleware instead of router.AddMiddleware; one function for several topics is wrapped by Middleware once, and then added for each")
+
+var errTwice = errors.New("the consumer is around this handler twice: add its Middleware once, and not at all to a handler that HandleAll has made")
+
+// refuseDoubleWrap returns an error if the consumer is handling msg already: it would wait for its own claim.
+func (c *core) refuseDoubleWrap(msg *message.Message) error {
+	if seen, ok := msg.Context().Value(witnessKey{}).(*witness); ok && seen.by == c && seen.of == msg {
+		return dedup.NotNow(errTwice)
+	}
+	return nil
+}
+
+// refuseSeveralHandlers refuses a message, without counting an attempt, if several handlers use the consumer. outcome is
+// then the handler's result. Observe mode skips the check.
+func (c *core) refuseSeveralHandlers(msg *message.Message, at *routercheck.Place) (refused bool, outcome error) {
+	if at == nil || c.identity.Shadow {
+		return false, nil
+	}
+	ctx := stillThere(msg.Context(), msg)
+	several, err := c.places.Several(ctx, at)
+	if several == "" && err == nil {
+		return false, nil
+	}
+	d := c.newDelivery(nil)
+	d.letter, d.from = c.letterOf(msg), arrivalOf(msg)
+	event := d.event(EventFailed)
+	event.Class = dedup.ClassCanceled
+	if err == nil {
+		event.Class, err = dedup.ClassInfrastructure, fmt.Errorf("is %s: %w", several, ErrSeveralHandlers)
+	}
+	return true, c.unlessAcked(ctx, d, msg, c.nack(ctx, d, event, err))
+}
+
+// tellHandlersApart keeps a message from passing for a duplicate of one that another handler has had.
+func (l *Leased) tellHandlersApart(msg *message.Message, at *routercheck.Place) {
+	if at == nil {
+		return
+	}
+	// After an error the message's context has ended, so its handler does not run.
+	if several, _ := l.places.Several(stillThere(msg.Context(), msg), at); several != "" {
+		tellApart(msg, "handler", message.HandlerNameFromCtx(msg.Context()))
+	}
+}
+
+// Handlers modify messages, for example by decrypting the payload in place or adding metadata. The
+// subscriber (for redelivery), the dead letter and the next run share those bytes, so each run gets a copy.
+
+// original returns msg as it is now. Its payload and its metadata are never changed if each run of a handler has
+// been given a copy.
+func original(msg *message.Message) *message.Message {
+	return &message.Message{UUID: msg.UUID, Payload: msg.Payload, Metadata: msg.Metadata}
+}
+
+// copyOnto resets msg to a copy of came.
+func copyOnto(msg, came *message.Message) {
+	msg.UUID, msg.Payload, msg.Metadata = came.UUID, bytes.Clone(came.Payload), maps.Clone(came.Metadata)
+}
+
+// stillThere returns the context in which to handle msg. Subscribers end it with the ack, but a message that was acked
+// too early must still become a dead letter.
+func stillThere(ctx context.Context, msg *message.Message) context.Context {
+	if closed(msg.Acked()) {
+		return context.WithoutCancel(ctx)
+	}
+	return ctx
+}
+
+// identifyPatiently is identifyMessage for a key or fingerprint function that may panic. Without a claim the store can't
+// count such runs, so this process does: after MaxAttempts the panic becomes the error.
+func (c *core) identifyPatiently(d *delivery, msg *message.Message) (err error) {
+	defer func() {
+		if fault := recover(); fault != nil {
+			if c.keyPanics.Add(msg.UUID, 1) < c.config.MaxAttempts && !closed(msg.Acked()) {
+				panic(fault)
+			}
+			c.keyPanics.Forget(msg.UUID)
+			err = panicked(fault)
+		}
+	}()
+	return c.identifyMessage(d, msg)
+}
 
 // Errors of the checks before COMMIT. Each means that the handler or the middleware order is wrong, and
 // that nothing was committed.
@@ -104,49 +192,108 @@ func closed(done <-chan struct{}) bool {
 	}
 }
 
-// ErrSeveralHandlers means that a [Consumer] is on several handlers of a router, as after
-// router.AddMiddleware. Nothing is acked, and no handler is run.
-var ErrSeveralHandlers = errors.New("each would take the other's messages for duplicates: make a consumer for each, with a Name of its own, " +
-	"and add it by handler.AddMiddleware instead of router.AddMiddleware; one function for several topics is wrapped by Middleware once, and then added for each")
-
-var errTwice = errors.New("the consumer is around this handler twice: add its Middleware once, and not at all to a handler that HandleAll has made")
-
-// refuseDoubleWrap returns an error if the consumer is handling msg already: it would wait for its own claim.
-func (c *core) refuseDoubleWrap(msg *message.Message) error {
-	if seen, ok := msg.Context().Value(witnessKey{}).(*witness); ok && seen.by == c && seen.of == msg {
-		return dedup.NotNow(errTwice)
+// unlessAcked returns the error that nacks a message. If something has acked the message already, it will not be
+// redelivered, so it is stored as a dead letter instead.
+func (c *core) unlessAcked(ctx context.Context, d *delivery, msg *message.Message, err error) error {
+	acked := closed(msg.Acked()) || copiesAcked(ctx, msg) && ctx.Err() != nil
+	if err == nil || !acked || c.identity.Shadow || d.from != nil && d.from.batch != nil { // a batch's own messages are not acked
+		return err
 	}
-	return nil
+	return c.quarantine(ctx, d, dedup.ClassPermanent, fmt.Errorf("%w: %w", ErrAckedEarly, err))
 }
 
-// refuseSeveralHandlers refuses a message, without counting an attempt, if several handlers use the consumer. outcome is
-// then the handler's result. Observe mode skips the check.
-func (c *core) refuseSeveralHandlers(msg *message.Message, at *routercheck.Place) (refused bool, outcome error) {
-	if at == nil || c.identity.Shadow {
-		return false, nil
-	}
-	ctx := stillThere(msg.Context(), msg)
-	several, err := c.places.Several(ctx, at)
-	if several == "" && err == nil {
-		return false, nil
-	}
-	d := c.newDelivery(nil)
-	d.letter, d.from = c.letterOf(msg), arrivalOf(msg)
-	event := d.event(EventFailed)
-	event.Class = dedup.ClassCanceled
-	if err == nil {
-		event.Class, err = dedup.ClassInfrastructure, fmt.Errorf("is %s: %w", several, ErrSeveralHandlers)
-	}
-	return true, c.unlessAcked(ctx, d, msg, c.nack(ctx, d, event, err))
+// copiesAcked reports whether msg is a copy, made on the way from the subscriber, of a message that is acked.
+func copiesAcked(ctx context.Context, msg *message.Message) bool {
+	said := arrivalOfCopy(ctx, msg)
+	return said != nil && closed(said.of.Acked())
 }
 
-// tellHandlersApart keeps a message from passing for a duplicate of one that another handler has had.
-func (l *Leased) tellHandlersApart(msg *message.Message, at *routercheck.Place) {
-	if at == nil {
-		return
+// ChainConfig selects the middleware that [Chain] combines with oncebox. All fields are optional.
+type ChainConfig struct {
+	// Outer is the outermost middleware, such as metrics. It must not retry or hide errors.
+	Outer []message.HandlerMiddleware
+	// PoisonQueue is Watermill's middleware that publishes failed messages. It is rarely needed, because
+	// they are stored as dead letters. Give it a filter that excludes context.Canceled, or a shutdown sends
+	// healthy messages to the poison queue.
+	PoisonQueue message.HandlerMiddleware
+	// Retry retries a failed message in the process, with ResetContextOnRetry enabled. Each run has its own
+	// transaction and counts as an attempt. An error marked with dedup.RetryAfter is not retried here: the
+	// message returns to the broker.
+	Retry *middleware.Retry
+	// CorrelationID carries the correlation id to produced messages.
+	CorrelationID bool
+	// Timeout bounds the handler's context, below the consumer's HandlerTimeout.
+	Timeout time.Duration
+}
+
+// Protector is a [Consumer] or a [Leased] consumer.
+type Protector interface {
+	// Middleware makes a handler take effect once for each intent.
+	Middleware(next message.HandlerFunc) message.HandlerFunc
+	// handlerTimeout returns 0 for a nil receiver.
+	handlerTimeout() time.Duration
+}
+
+func (c *Consumer) handlerTimeout() time.Duration {
+	if c == nil {
+		return 0
 	}
-	// After an error the message's context has ended, so its handler does not run.
-	if several, _ := l.places.Several(stillThere(msg.Context(), msg), at); several != "" {
-		tellApart(msg, "handler", message.HandlerNameFromCtx(msg.Context()))
+	return c.config.HandlerTimeout
+}
+
+func (l *Leased) handlerTimeout() time.Duration {
+	if l == nil {
+		return 0
+	}
+	return l.config.HandlerTimeout
+}
+
+// Chain returns the middleware of a handler in the only order that is safe, outermost
+// first:
+//
+//	outer → poison queue → retry → oncebox → correlation id → timeout → recoverer → handler
+//
+// Add it to the handler, not to the router: handler.AddMiddleware(chain...). A wrong order is rejected
+// before COMMIT. With Chain, so is a retry inside the transaction.
+func Chain(c Protector, config ChainConfig) ([]message.HandlerMiddleware, error) {
+	if c == nil || c.handlerTimeout() == 0 {
+		return nil, errors.New("chain: consumer: missing")
+	}
+	if config.Timeout < 0 || config.Timeout > c.handlerTimeout() {
+		return nil, fmt.Errorf("chain: Timeout: %v is not between 0 and HandlerTimeout %v", config.Timeout, c.handlerTimeout())
+	}
+	chain := append([]message.HandlerMiddleware(nil), config.Outer...)
+	if config.PoisonQueue != nil {
+		chain = append(chain, config.PoisonQueue)
+	}
+	if config.Retry != nil {
+		retry := *config.Retry
+		retry.ResetContextOnRetry = true
+		asked := retry.ShouldRetry
+		retry.ShouldRetry = func(params middleware.RetryParams) bool {
+			return dedup.DelayOf(params.Err) == 0 && (asked == nil || asked(params))
+		}
+		chain = append(chain, retry.Middleware)
+	}
+	chain = append(chain, c.Middleware)
+	if config.CorrelationID {
+		chain = append(chain, middleware.CorrelationID)
+	}
+	if config.Timeout > 0 {
+		chain = append(chain, middleware.Timeout(config.Timeout))
+	}
+	return append(chain, recoverer, watch), nil
+}
+
+// recoverer converts a handler's panic to an error. Watermill's Recoverer prints the whole value, which may
+// reveal a message, or a key in the details of a database error.
+func recoverer(next message.HandlerFunc) message.HandlerFunc {
+	return func(msg *message.Message) (produced []*message.Message, err error) {
+		defer func() {
+			if fault := recover(); fault != nil {
+				produced, err = nil, panicked(fault)
+			}
+		}()
+		return next(msg)
 	}
 }

@@ -1,9 +1,14 @@
 package consumer
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"crypto/subtle"
 	"fmt"
+	"log/slog"
+	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
@@ -107,4 +112,149 @@ type use struct {
 // another handler or command is not dropped as a duplicate.
 func tellApart(msg *message.Message, what, name string) {
 	msg.SetContext(context.WithValue(msg.Context(), useKey{}, use{what, name, msg}))
+}
+
+// The messages of a cqrs bus have a type, and messages of different types often share a key, such as the ID of
+// their order. Neither may pass for a duplicate of the other, so a claim records its message's type in its
+// fingerprint. Outside groups the claim's ID does not depend on the type, so it
+// matches the claims that were stored without one.
+
+// typeMetadata is where Watermill's marshalers put the name of a message's type.
+const typeMetadata = "name"
+
+// hook says how a message has reached the consumer.
+type hook int
+
+const (
+	noHook hook = iota // by a middleware
+	eventHook
+	groupHook
+	commandHook
+)
+
+// kind is what a delivery knows about the type of its message. It is zero for a message without a type.
+type kind struct {
+	name string
+	hook hook
+	mark mark
+	// byHandler means that the handler's name is the fingerprint; see [Leased.Middleware].
+	byHandler bool
+	// clash means that the claim was last found to belong to another type.
+	clash bool
+	// bare is the claim of the key alone, while an event of a group has yet to look at it; see cqrs.go.
+	bare *bareClaim
+}
+
+// mark is a fingerprint that has parts. It is stored as markPrefix and the parts, in a fingerprint's 32 bytes.
+//
+// Invariant: the layout and the digests are stored, and never change.
+type mark struct {
+	typ     [6]byte  // digest of the type's name
+	handler [4]byte  // digest of the name of the router's handler
+	content [16]byte // the start of the message's own fingerprint; zero if it has none
+}
+
+// markPrefix is the version of a fingerprint and six bytes, with which one digest in 2^48 begins by chance.
+const markPrefix = "\x01\xfftyped"
+
+// newMark salts the digests with the key, since metadata of that name may as well hold a person's name.
+func newMark(key dedup.Key, typ, handler string, content dedup.Fingerprint) mark {
+	digest := func(name string) []byte {
+		sum := sha256.Sum256([]byte(dedup.JoinParts("oncebox mark 1", key.ID, name)))
+		return sum[:]
+	}
+	return mark{[6]byte(digest(typ)), [4]byte(digest(handler)), contentOf(content)}
+}
+
+func contentOf(fingerprint dedup.Fingerprint) (content [16]byte) {
+	if fingerprint.Declared() {
+		copy(content[:], fingerprint.Bytes()[1:])
+	}
+	return content
+}
+
+// markOf splits a fingerprint. One that has no type is all content.
+func markOf(fingerprint dedup.Fingerprint) (m mark, typed bool) {
+	parts, typed := bytes.CutPrefix(fingerprint.Bytes(), []byte(markPrefix))
+	if !typed {
+		return mark{content: contentOf(fingerprint)}, false
+	}
+	return mark{[6]byte(parts), [4]byte(parts[6:]), [16]byte(parts[10:])}, true
+}
+
+func (m mark) fingerprint() (dedup.Fingerprint, error) {
+	return dedup.FingerprintFrom(bytes.Join([][]byte{[]byte(markPrefix), m.typ[:], m.handler[:], m.content[:]}, nil))
+}
+
+func (m mark) hasContent() bool { return m.content != [16]byte{} }
+
+// contradicts reports whether both have contents, and they differ.
+func (m mark) contradicts(other mark) bool {
+	return m.hasContent() && other.hasContent() && subtle.ConstantTimeCompare(m.content[:], other.content[:]) == 0
+}
+
+// comparesContent reports whether the delivery has a fingerprint apart from its type.
+func (d *delivery) comparesContent() bool {
+	m, _ := markOf(d.claim.Fingerprint)
+	return m.hasContent()
+}
+
+// isOfCommand reports whether a fingerprint is the default one of the named command.
+func isOfCommand(fingerprint dedup.Fingerprint, name string) bool {
+	byName, err := nameFingerprint("command", name)
+	return err == nil && fingerprint.Equal(byName)
+}
+
+// typeAdvice is the way out for a message whose key another type holds.
+const typeAdvice = "for a processor of package cqrs, set OnHandle to HandleEvent (a consumer for each handler), HandleGroupEvent or HandleCommand " +
+	`instead of adding Middleware; for commands and plain handlers, put the type into Config.Key, as with Join(Metadata("name"), key)`
+
+var errOtherType = fmt.Errorf("%w, because a message of another type has the key: %s", ErrKeyReused, typeAdvice)
+
+var errMaybeIgnored = fmt.Errorf("%w; if the handler is a processor of package cqrs, it may ignore this type: set OnHandle instead of adding Middleware", ErrKeyReused)
+
+// reused returns the reason for the verdict KeyReused.
+func (d *delivery) reused() error {
+	switch {
+	case d.kind.clash:
+		return errOtherType
+	case d.kind.name != "" && d.kind.hook == noHook:
+		return errMaybeIgnored
+	}
+	return ErrKeyReused
+}
+
+// decide is [dedup.Decide] for fingerprints that may have a type.
+func (c *core) decide(ctx context.Context, d *delivery, held dedup.Record, now time.Time) dedup.Verdict {
+	theirs, typed := markOf(held.Fingerprint)
+	k := &d.kind
+	if !typed && k.name == "" {
+		return dedup.Decide(held, d.claim.Fingerprint, now)
+	}
+	mine, both := k.mark, typed && k.name != ""
+	if k.name == "" {
+		mine, _ = markOf(d.claim.Fingerprint)
+	}
+	otherHandler := both && mine.handler != theirs.handler
+	k.clash = both && mine.typ != theirs.typ
+	switch {
+	case k.clash:
+		c.logFault(ctx, slog.LevelWarn, "messages of different types have the same key: only the first is handled", "next", typeAdvice)
+		return dedup.KeyReused
+	case k.hook == commandHook && isOfCommand(held.Fingerprint, k.name):
+		return dedup.Decide(held, dedup.Fingerprint{}, now) // it was stored without Config.Fingerprint
+	case mine.contradicts(theirs), otherHandler && k.byHandler:
+		return dedup.KeyReused
+	}
+	verdict := dedup.Decide(held, dedup.Fingerprint{}, now)
+	switch {
+	case verdict != dedup.Replay:
+	case otherHandler && k.hook != noHook:
+		c.logFault(ctx, slog.LevelWarn, "message is acked as a duplicate of one that another handler has handled", "claim", d.claim.ID.String(),
+			"next", "nothing, if the handler was renamed or shares its intents on purpose; otherwise give each handler a consumer with its own Name")
+	case !typed && (k.hook == groupHook || k.hook == commandHook || c.aroundProcessor.Load()):
+		c.logFault(ctx, slog.LevelWarn, "message is acked as a duplicate, but its claim does not say which type it was for", "claim", d.claim.ID.String(),
+			"next", "such claims are from an earlier release or from Forestall; if several types share a key, check that this message was handled")
+	}
+	return verdict
 }

@@ -1,9 +1,16 @@
 package consumer
 
 import (
+	"crypto/sha256"
+	"encoding"
+	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
+	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -210,4 +217,311 @@ func faultOfAll(keyers []Keyer) error {
 		faults[i] = faultOf(one)
 	}
 	return errors.Join(faults...)
+}
+
+// attributePrefixes is how the bindings of CloudEvents 1.0 name attributes in metadata:
+// HTTP and NATS, Kafka, and the two of AMQP.
+var attributePrefixes = []string{"ce-", "ce_", "cloudEvents:", "cloudEvents_"}
+
+// CloudEvent uses the source and id of a CloudEvents 1.0 message, which together identify an event. It
+// reads them from metadata (binary mode) or a JSON payload (structured mode). It ignores the event's time,
+// which may change when the event is resent.
+func CloudEvent() Keyer {
+	return keyer{KeyFunc: func(msg *message.Message) (dedup.Key, error) {
+		source, id := eventAttribute(msg, "source"), eventAttribute(msg, "id")
+		if source == "" && id == "" && len(msg.Payload) > 0 && isStructured(msg) {
+			document, err := dedup.ParseJSON(msg.Payload)
+			if err != nil {
+				return dedup.Key{}, fmt.Errorf("CloudEvent: %w", err)
+			}
+			source, _ = document.Lookup("source").KeyText() // an unusable value counts as missing
+			id, _ = document.Lookup("id").KeyText()
+		}
+		switch {
+		case source == "" && id == "":
+			return dedup.Key{}, fmt.Errorf("CloudEvent: %w", ErrNoKey)
+		case source == "":
+			return dedup.Key{}, fmt.Errorf("CloudEvent: source is missing: an id is unique only within it")
+		case id == "":
+			return dedup.Key{}, fmt.Errorf("CloudEvent: id is missing")
+		}
+		return dedup.Key{Scope: dedup.Global, ID: dedup.JoinParts(source, id)}, nil
+	}}
+}
+
+func eventAttribute(msg *message.Message, name string) string {
+	for _, prefix := range attributePrefixes {
+		if value := msg.Metadata.Get(prefix + name); value != "" {
+			return value
+		}
+	}
+	return ""
+}
+
+// isStructured checks the content type, under the names that adapters give it.
+func isStructured(msg *message.Message) bool {
+	for name, value := range msg.Metadata {
+		switch strings.ToLower(name) {
+		case "content-type", "content_type", "contenttype":
+			return strings.HasPrefix(strings.ToLower(value), "application/cloudevents+json")
+		}
+	}
+	return false
+}
+
+// errNoPayload reports an empty message, such as a Kafka tombstone. [FirstOf] then tries its next Keyer.
+var errNoPayload = fmt.Errorf("payload is empty: %w", ErrNoKey)
+
+// JSONFields takes the key from fields of a JSON payload, given as dotted paths, in the global scope. Each
+// must hold a string or an integer. A missing, null or empty field is an error, as is an empty or non-JSON
+// payload. [New] rejects paths that suggest a value that changes between retries.
+func JSONFields(paths ...string) Keyer {
+	var faults []error
+	for _, path := range paths {
+		faults = append(faults, dedup.VetName(path))
+		if path == "" {
+			faults = append(faults, errors.New("a JSON path is empty"))
+		}
+	}
+	if len(paths) == 0 {
+		faults = append(faults, errors.New("no JSON paths are given"))
+	}
+	return keyer{func(msg *message.Message) (dedup.Key, error) {
+		if len(msg.Payload) == 0 {
+			return dedup.Key{}, errNoPayload
+		}
+		document, err := dedup.ParseJSON(msg.Payload)
+		if err != nil {
+			return dedup.Key{}, err
+		}
+		parts := make([]string, len(paths))
+		for i, path := range paths {
+			value := document.Lookup(path)
+			if value.Kind() == dedup.Absent {
+				return dedup.Key{}, fmt.Errorf("JSON field %q: %w", path, ErrNoKey)
+			}
+			if parts[i], err = value.KeyText(); err != nil {
+				return dedup.Key{}, fmt.Errorf("JSON field %q: %w", path, err)
+			}
+			if parts[i] == "" {
+				return dedup.Key{}, fmt.Errorf("JSON field %q: is empty", path)
+			}
+		}
+		return dedup.Key{Scope: dedup.Global, ID: onePart(parts)}, nil
+	}, errors.Join(faults...), false}
+}
+
+// onePart leaves a single part as it is and joins several.
+func onePart(parts []string) string {
+	if len(parts) == 1 {
+		return parts[0]
+	}
+	return dedup.JoinParts(parts...)
+}
+
+// JSONFingerprint returns a Config.Fingerprint that digests the schema's fields of a JSON payload. In an
+// empty payload all fields count as absent. It returns an error if schema is invalid.
+func JSONFingerprint(schema dedup.Schema) (FingerprintFunc, error) {
+	if err := schema.Validate(); err != nil {
+		return nil, err
+	}
+	return func(msg *message.Message) (dedup.Fingerprint, error) {
+		if len(msg.Payload) == 0 {
+			return schema.Fingerprint(nil)
+		}
+		return schema.FromJSON(msg.Payload)
+	}, nil
+}
+
+// PayloadDigest uses a digest of the whole payload as the key, as a last resort. It can't distinguish a
+// retry from an intended repeat ("add one more"), so it needs a scope and a time window: equal payloads in
+// different windows are different intents. instant selects the window and must be the same on every retry,
+// like the broker's timestamp of the stored message. Two tries on either side of a window boundary are two
+// intents. An empty payload has no key, or deletions of different entities would be one intent.
+func PayloadDigest(scope string, window time.Duration, instant func(msg *message.Message) (time.Time, error)) Keyer {
+	var faults []error
+	if scope == "" {
+		faults = append(faults, errors.New("payload digest: scope is empty"))
+	}
+	if window < time.Second {
+		faults = append(faults, fmt.Errorf("payload digest: window %v is shorter than a second", window))
+	}
+	if instant == nil {
+		faults = append(faults, errors.New("payload digest: instant function is nil"))
+	}
+	return keyer{func(msg *message.Message) (dedup.Key, error) {
+		if len(msg.Payload) == 0 {
+			return dedup.Key{}, errNoPayload
+		}
+		at, err := instant(msg)
+		if err != nil {
+			return dedup.Key{}, fmt.Errorf("payload digest: instant: %w", err)
+		}
+		if at.IsZero() {
+			return dedup.Key{}, errors.New("payload digest: instant is missing")
+		}
+		sum := sha256.Sum256(msg.Payload)
+		number := at.UnixNano() / int64(window)
+		return dedup.Key{Scope: scope, ID: dedup.JoinParts(hex.EncodeToString(sum[:]), fmt.Sprint(number))}, nil
+	}, errors.Join(faults...), false}
+}
+
+// BusinessKey decodes a JSON payload into T and uses the result of pick as the key. K may be a string, an
+// integer, a UUID, or a struct of these, whose fields are joined. Types that vary with time or have no
+// exact text form are rejected; see dedup.VetType.
+//
+// A zero key is an error, because a missing field decodes to zero. So is a struct key with a missing or null part, or
+// a key that depends on an integer that T holds as an inexact float64. To detect these, pick may be called again with
+// synthetic values, so it should have no side effects. Return a struct instead of joining strings yourself: a missing
+// part can't be detected in a joined string, a map or a type that decodes itself.
+func BusinessKey[T any, K comparable](pick func(T) K) Keyer {
+	fault := dedup.VetType(reflect.TypeFor[K]())
+	if pick == nil {
+		fault = errors.Join(fault, errors.New("business key: pick function is nil"))
+	}
+	return keyer{func(msg *message.Message) (dedup.Key, error) {
+		if len(msg.Payload) == 0 {
+			return dedup.Key{}, errNoPayload
+		}
+		var body T
+		if err := json.Unmarshal(msg.Payload, &body); err != nil {
+			// The decoder's own error may quote the payload.
+			return dedup.Key{}, fmt.Errorf("business key: payload does not fit %T", body)
+		}
+		picked := pick(body)
+		var zero K
+		if picked == zero {
+			return dedup.Key{}, fmt.Errorf("business key: %T is zero: %w", picked, ErrNoKey)
+		}
+		if err := sure(msg.Payload, body, pick, picked); err != nil {
+			return dedup.Key{}, err
+		}
+		return dedup.Key{Scope: dedup.Global, ID: onePart(dedup.KeyParts(picked))}, nil
+	}, fault, false}
+}
+
+// Decoding into the user's type can make two intents look equal: a missing field becomes zero, and a number
+// may lose its last digits. Only pick knows which fields it reads, so BusinessKey calls it again with other
+// values in the suspect fields. If the key changes, it depends on them.
+
+// sure returns an error if the picked key may collide with that of another intent.
+func sure[T any, K comparable](payload []byte, body T, pick func(T) K, picked K) (err error) {
+	defer func() {
+		if recover() != nil { // pick did not panic on the real values
+			err = errors.New("business key: depends on a field that is missing, or on a number that float64 can't hold")
+		}
+	}()
+	if key := reflect.ValueOf(picked); key.Kind() == reflect.Struct && zeroPart(key, reflect.Value{}) != "" {
+		var filled T
+		_ = json.Unmarshal(payload, &filled) // allocates the pointers and slices that the next decode reuses
+		each(reflect.ValueOf(&filled).Elem(), false, fill)
+		if err := json.Unmarshal(payload, &filled); err != nil {
+			return fmt.Errorf("business key: payload does not fit %T", body)
+		}
+		if part := zeroPart(key, reflect.ValueOf(pick(filled))); part != "" {
+			return fmt.Errorf("business key: %s of %T is missing or null; if that has a meaning, make the field of %T a pointer and give it one", part, picked, body)
+		}
+	}
+	if hasLongNumber(payload) && each(reflect.ValueOf(&body).Elem(), false, nextFloat) && pick(body) != picked {
+		return fmt.Errorf("business key: depends on a number that has more digits than a float64: let its field of %T be an int64, or a json.Number", body)
+	}
+	return nil
+}
+
+// zeroPart names the first field that is zero in key and, if other is valid, nonzero in other.
+func zeroPart(key, other reflect.Value) string {
+	for i := range key.NumField() {
+		part, there := key.Field(i), reflect.Value{}
+		if other.IsValid() {
+			there = other.Field(i)
+		}
+		if part.Kind() == reflect.Struct {
+			if name := zeroPart(part, there); name != "" {
+				return key.Type().Field(i).Name + "." + name
+			}
+		} else if part.IsZero() && (!there.IsValid() || !there.IsZero()) {
+			return key.Type().Field(i).Name
+		}
+	}
+	return ""
+}
+
+// each applies alter to all scalars of a decoded value, and reports whether any changed. inner is true
+// inside a type that decodes itself, whose references may be shared and are not followed.
+func each(v reflect.Value, inner bool, alter func(scalar reflect.Value) bool) (altered bool) {
+	methods := reflect.PointerTo(v.Type())
+	inner = inner || methods.Implements(reflect.TypeFor[json.Unmarshaler]()) || methods.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
+	if inner && slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Slice, reflect.Map, reflect.Interface}, v.Kind()) {
+		return false
+	}
+	switch v.Kind() {
+	case reflect.Struct:
+		for i := range v.NumField() {
+			embedded := v.Type().Field(i).Anonymous && v.Field(i).Kind() == reflect.Struct // its fields may be exported if it is not
+			altered = (v.Field(i).CanSet() || embedded) && each(v.Field(i), inner, alter) || altered
+		}
+	case reflect.Slice, reflect.Array:
+		for i := range v.Len() {
+			altered = each(v.Index(i), inner, alter) || altered
+		}
+	case reflect.Pointer:
+		return !v.IsNil() && each(v.Elem(), inner, alter)
+	case reflect.Interface:
+		if !v.IsNil() {
+			held := reflect.New(v.Elem().Type()).Elem()
+			held.Set(v.Elem())
+			altered = each(held, inner, alter)
+			v.Set(held)
+		}
+	case reflect.Map:
+		for _, name := range v.MapKeys() {
+			held := reflect.New(v.Type().Elem()).Elem()
+			held.Set(v.MapIndex(name))
+			altered = each(held, inner, alter) || altered
+			v.SetMapIndex(name, held)
+		}
+	default:
+		return alter(v)
+	}
+	return altered
+}
+
+// fill sets a scalar to a nonzero value.
+func fill(scalar reflect.Value) bool {
+	switch {
+	case scalar.Kind() == reflect.String:
+		scalar.SetString("1")
+	case scalar.Kind() == reflect.Bool:
+		scalar.SetBool(true)
+	case scalar.CanInt():
+		scalar.SetInt(1)
+	case scalar.CanUint():
+		scalar.SetUint(1)
+	case scalar.CanFloat():
+		scalar.SetFloat(1)
+	}
+	return true
+}
+
+// nextFloat changes a number that several integers are decoded to.
+func nextFloat(scalar reflect.Value) bool {
+	if scalar.Kind() != reflect.Float64 || math.Abs(scalar.Float()) < 1<<53 {
+		return false
+	}
+	scalar.SetFloat(math.Nextafter(scalar.Float(), 0))
+	return true
+}
+
+// hasLongNumber reports whether payload has a run of digits that a float64 may not hold exactly.
+func hasLongNumber(payload []byte) bool {
+	digits := 0
+	for _, c := range payload {
+		if digits++; c < '0' || c > '9' {
+			digits = 0
+		}
+		if digits == len("9007199254740993") {
+			return true
+		}
+	}
+	return false
 }

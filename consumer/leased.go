@@ -1,9 +1,11 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
@@ -12,6 +14,81 @@ import (
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
+
+// Defaults of [LeasedConfig].
+const (
+	// DefaultLease is how long a message waits after its process has died.
+	DefaultLease = 30 * time.Second
+	// DefaultNewKeys is more new keys per minute than people and ordinary clients need.
+	DefaultNewKeys = 100
+)
+
+// LeasedConfig is the configuration of a leased consumer.
+type LeasedConfig struct {
+	// Config holds the settings common to all consumers. Wait must be zero, because there is no transaction
+	// to wait for. Concurrency is not checked, because a running handler holds no connection. StoreRetries
+	// applies before the handler runs; recording the end of an intent, or that a run had no effect, is
+	// retried for up to 10 s while the database is unavailable.
+	Config
+	// Recovery decides what happens after an unknown outcome. Required.
+	Recovery Recovery
+	// Lease is how long a process owns an intent without a heartbeat, and so how long its messages wait
+	// after a crash. At least a second. Defaults to 30 s.
+	Lease time.Duration
+	// NoHeartbeat disables lease extension while the handler runs; Lease must then exceed HandlerTimeout.
+	// By default the lease is extended every third of its length, and a handler that ignores the end of its
+	// context keeps the lease for one more length.
+	NoHeartbeat bool
+	// AfterFailure is the policy for duplicates of a permanently failed intent. Defaults to ReplayFailure.
+	AfterFailure FailurePolicy
+	// Answers configures how answers are stored. The zero value stores up to 1 MiB each, unencrypted.
+	Answers AnswerConfig
+	// NewKeys limits the new keys per scope and minute. Further keys are refused, and their messages are redelivered
+	// later. The scope dedup.Global is exempt. Defaults to 100 for [Leased.Do], and to no limit for messages,
+	// [Leased.Perform] and [Leased.Forestall], whose keys come from your own systems. Negative: no limit.
+	NewKeys int
+	// WithholdKeys stores only digests of scopes and keys.
+	WithholdKeys bool
+	// OwnerBound binds a key to the first scope that uses it; other scopes get ErrForeignKey. By default
+	// each scope has its own keys.
+	OwnerBound bool
+}
+
+// FailurePolicy selects what happens to a duplicate of a permanently failed intent.
+type FailurePolicy string
+
+// The policies for intents that have failed. The zero FailurePolicy means ReplayFailure.
+const (
+	// ReplayFailure returns the stored failure; a message is dead-lettered.
+	ReplayFailure FailurePolicy = "replay"
+	// RetryFailure reruns the handler as a new generation with new provider keys, because a provider may replay the
+	// failure for the old ones. If a provider call may have had an effect, it acts like ReplayFailure.
+	RetryFailure FailurePolicy = "retry"
+)
+
+func (c LeasedConfig) withDefaults() LeasedConfig {
+	c.Config = c.Config.withDefaults()
+	c.Lease = cmp.Or(c.Lease, DefaultLease)
+	c.AfterFailure = cmp.Or(c.AfterFailure, ReplayFailure)
+	c.Answers = c.Answers.withDefaults()
+	return c
+}
+
+// validate expects the defaults to be filled in.
+func (c LeasedConfig) validate() error {
+	wrong := []error{c.Config.validate(&dedup.LeasePolicy{Length: c.Lease, Heartbeat: !c.NoHeartbeat, Recovery: c.Recovery.path})}
+	wrong = append(wrong, c.Recovery.check(c.HandlerTimeout), c.Answers.validate(c.Retention))
+	if c.Wait != 0 {
+		wrong = append(wrong, errors.New("Wait: a leased claim has no transaction to wait for; use BusyHold"))
+	}
+	if c.Lease > 0 && c.Lease < time.Second {
+		wrong = append(wrong, fmt.Errorf("Lease: %v is shorter than a second: a pause of the process would lose it", c.Lease))
+	}
+	if c.AfterFailure != ReplayFailure && c.AfterFailure != RetryFailure {
+		wrong = append(wrong, fmt.Errorf("AfterFailure: unknown value of %d bytes; use ReplayFailure or RetryFailure", len(c.AfterFailure)))
+	}
+	return errors.Join(wrong...)
+}
 
 // LeasedStore is what a leased consumer needs of a store.
 type LeasedStore interface {
@@ -124,67 +201,3 @@ func (l *Leased) wrap(at *routercheck.Place, next message.HandlerFunc) message.H
 		return produced, nil
 	}
 }
-
-// Request is an intent that is passed to [Leased.Do] instead of arriving as a message.
-type Request struct {
-	// Key identifies the intent; its scope identifies the client. Required.
-	Key dedup.Key
-	// Fingerprint digests the fields that must be equal under one key. The zero value declares none.
-	Fingerprint dedup.Fingerprint
-}
-
-// Reply is the result of a [Request].
-type Reply struct {
-	// Verdict is Proceed if fn ran; a nil error then means that its success is recorded. It is Replay if
-	// the intent had already taken effect. Any other verdict is returned with an error.
-	Verdict dedup.Verdict
-	// Answer is the answer of this or an earlier run of fn, or of a reconciler. It is also set with ErrFailedBefore.
-	Answer store.Answer
-	// Recorded reports whether this call ended the intent and recorded this answer.
-	Recorded bool
-}
-
-// Do runs fn once for the request's key, under a lease. It stores the answer for duplicates if fn succeeds
-// or returns an error marked by [dedup.Permanent].
-//
-// Errors: [ErrBusy], with the time to wait in [dedup.DelayOf]; [ErrKeyReused]; [ErrFailedBefore];
-// [ErrExpired]; [ErrUnresolved]; [ErrForeignKey]; [store.ErrFlooded]; [dedup.ErrLeaseLost], if another
-// owner took over and the result of fn was discarded; store errors; and the error of fn.
-func (l *Leased) Do(ctx context.Context, request Request, fn func(ctx context.Context) (store.Answer, error)) (Reply, error) {
-	e := l.newEffort(fn)
-	if err := l.identify(e.delivery, request.Key); err != nil {
-		return Reply{}, fmt.Errorf("consumer %s: key: %w", l.config.Name, err)
-	}
-	e.claim.Fingerprint = request.Fingerprint
-	err := l.handle(l.traceCall(ctx, e.delivery), e)
-	return Reply{Verdict: e.verdict, Answer: e.answer, Recorded: e.recorded}, err
-}
-
-// Lookup returns the stored result for key without running anything. It returns [ErrUnknownKey] if the key
-// is unused or, with OwnerBound, belongs to another scope. It returns [ErrBusy] if the intent has not
-// ended, with a delay in [dedup.DelayOf] while it is in progress. Other results are as for [Leased.Do].
-func (l *Leased) Lookup(ctx context.Context, key dedup.Key) (Reply, error) {
-	e := l.newEffort(nil)
-	if err := l.identify(e.delivery, key); err != nil {
-		return Reply{}, fmt.Errorf("consumer %s: key: %w", l.config.Name, err)
-	}
-	scope, _ := l.recordClaim(e).KeptKey()
-	held, err := l.store.Find(ctx, e.claim.ID, scope)
-	if err != nil {
-		return Reply{}, err
-	}
-	if held == nil {
-		return Reply{}, ErrUnknownKey
-	}
-	e.verdict = dedup.Decide(held.Record, e.claim.Fingerprint, held.Now)
-	switch e.verdict {
-	case dedup.Busy, dedup.Recover, dedup.Retry:
-		e.verdict = dedup.Busy
-		return Reply{Verdict: e.verdict}, dedup.RetryAfter(ErrBusy, held.Record.LockedUntil.Sub(held.Now))
-	}
-	err = l.replay(ctx, e, held)
-	return Reply{Verdict: e.verdict, Answer: e.answer}, err
-}
-
-// ErrUnknownKey means that nothing is stored for a key.
-var ErrUnknownKey = errors.New("nothing is stored for this key")

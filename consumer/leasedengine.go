@@ -45,20 +45,6 @@ func (l *Leased) newEffort(work func(ctx context.Context) (store.Answer, error))
 	return e
 }
 
-// recordClaim builds the store's claim for e.
-func (l *Leased) recordClaim(e *effort) store.RecordClaim {
-	claim := store.RecordClaim{Claim: e.claim, Key: e.key, Holder: e.holder, WithholdKey: l.config.WithholdKeys, Lease: l.config.Lease}
-	claim.At = time.Time{} // it orders claims of the transactional path
-	switch {
-	case e.key.Scope == dedup.Global:
-	case l.config.NewKeys == 0 && e.letter == nil && !e.relied:
-		claim.NewKeys = DefaultNewKeys
-	default:
-		claim.NewKeys = max(l.config.NewKeys, 0)
-	}
-	return claim
-}
-
 // owned is a lease that this process holds.
 type owned struct {
 	lease store.RecordLease
@@ -158,6 +144,20 @@ func (l *Leased) claim(ctx context.Context, e *effort) (o *owned, held *store.He
 	return o, held, nil
 }
 
+// recordClaim builds the store's claim for e.
+func (l *Leased) recordClaim(e *effort) store.RecordClaim {
+	claim := store.RecordClaim{Claim: e.claim, Key: e.key, Holder: e.holder, WithholdKey: l.config.WithholdKeys, Lease: l.config.Lease}
+	claim.At = time.Time{} // it orders claims of the transactional path
+	switch {
+	case e.key.Scope == dedup.Global:
+	case l.config.NewKeys == 0 && e.letter == nil && !e.relied:
+		claim.NewKeys = DefaultNewKeys
+	default:
+		claim.NewKeys = max(l.config.NewKeys, 0)
+	}
+	return claim
+}
+
 // claimGrace is ample time for an in-flight claim to finish.
 const claimGrace = time.Second
 
@@ -173,10 +173,13 @@ func (l *Leased) askStore(ctx context.Context, claim func(ctx context.Context) e
 	return l.ask(asking, claim)
 }
 
-// giveBack ends an effort whose context ended before its handler began.
-func (l *Leased) giveBack(ctx context.Context, e *effort, o *owned) error {
-	released := l.release(ctx, o, store.Release{Repeatable: e.verdict != dedup.Recover && !e.repeats, Reason: "interrupted before the handler began"})
-	return l.interrupted(ctx, e.delivery, errors.Join(ctx.Err(), released))
+// foreign reports whether the key belongs to a scope other than the caller's.
+func (l *Leased) foreign(e *effort, held *store.HeldRecord) bool {
+	if !l.config.OwnerBound {
+		return false
+	}
+	scope, _ := l.recordClaim(e).KeptKey()
+	return subtle.ConstantTimeCompare([]byte(scope), []byte(held.Scope)) == 0
 }
 
 // taking takes over a held record if its lock version still equals seen.
@@ -208,31 +211,10 @@ func (l *Leased) howToTake(ctx context.Context, e *effort, held *store.HeldRecor
 	return l.store.Renew, nil
 }
 
-// foreign reports whether the key belongs to a scope other than the caller's.
-func (l *Leased) foreign(e *effort, held *store.HeldRecord) bool {
-	if !l.config.OwnerBound {
-		return false
-	}
-	scope, _ := l.recordClaim(e).KeptKey()
-	return subtle.ConstantTimeCompare([]byte(scope), []byte(held.Scope)) == 0
-}
-
-// busyError returns ErrBusy. For direct callers it adds the remaining lease time, at least a second.
-func (l *Leased) busyError(e *effort, held *store.HeldRecord) error {
-	if e.letter != nil {
-		return ErrBusy
-	}
-	return dedup.RetryAfter(ErrBusy, max(time.Second, held.Record.LockedUntil.Sub(held.Now)))
-}
-
-// unavailable ends an effort after a store error.
-func (l *Leased) unavailable(ctx context.Context, e *effort, class dedup.Class, err error) error {
-	event := e.event(EventUnavailable)
-	event.Class = class
-	if class != dedup.ClassInfrastructure {
-		event.Kind = EventFailed
-	}
-	return l.nack(ctx, e.delivery, event, err)
+// giveBack ends an effort whose context ended before its handler began.
+func (l *Leased) giveBack(ctx context.Context, e *effort, o *owned) error {
+	released := l.release(ctx, o, store.Release{Repeatable: e.verdict != dedup.Recover && !e.repeats, Reason: "interrupted before the handler began"})
+	return l.interrupted(ctx, e.delivery, errors.Join(ctx.Err(), released))
 }
 
 // own continues an effort once this process holds the lease.
@@ -422,4 +404,22 @@ func (l *Leased) replay(ctx context.Context, e *effort, held *store.HeldRecord) 
 		return ErrUnresolved
 	}
 	return ErrFailedBefore
+}
+
+// busyError returns ErrBusy. For direct callers it adds the remaining lease time, at least a second.
+func (l *Leased) busyError(e *effort, held *store.HeldRecord) error {
+	if e.letter != nil {
+		return ErrBusy
+	}
+	return dedup.RetryAfter(ErrBusy, max(time.Second, held.Record.LockedUntil.Sub(held.Now)))
+}
+
+// unavailable ends an effort after a store error.
+func (l *Leased) unavailable(ctx context.Context, e *effort, class dedup.Class, err error) error {
+	event := e.event(EventUnavailable)
+	event.Class = class
+	if class != dedup.ClassInfrastructure {
+		event.Kind = EventFailed
+	}
+	return l.nack(ctx, e.delivery, event, err)
 }

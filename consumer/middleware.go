@@ -7,20 +7,11 @@ import (
 	"fmt"
 
 	"github.com/ThreeDotsLabs/watermill/message"
-	"go.opentelemetry.io/otel/trace"
 
 	"github.com/oncebox/oncebox/consumer/internal/routercheck"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
-)
-
-// Errors for messages that a handler returns. Such messages are never published outside the transaction.
-var (
-	// ErrNoOutbox means that the store has no outbox.
-	ErrNoOutbox = errors.New("handler returned messages, and the store has no outbox for them")
-	// ErrNoTopic means that the handler was added without a topic to publish to.
-	ErrNoTopic = errors.New("handler returned messages, and has no topic to publish them to: add it by AddHandler, or publish through outbox.Publisher")
 )
 
 // Middleware makes next take effect once per intent. Retry and PoisonQueue must be outside it; see [Chain].
@@ -120,107 +111,19 @@ func (c *Consumer) receiveOne(ctx context.Context, msg *message.Message, from *a
 	return produced, nil
 }
 
-// receiveBatch acks those messages of a batch that have an outcome. The others are redelivered.
-func (c *Consumer) receiveBatch(ctx context.Context, from *arrival, handler message.HandlerFunc, all func(context.Context, []*message.Message) error) {
-	b := &batch{all: make([]*delivery, 0, len(from.batch)), ending: from.ending}
-	if all != nil {
-		b.handleAll = func(ctx context.Context, tx store.Batch, fresh []*delivery) error {
-			messages := make([]*message.Message, len(fresh))
-			for i, d := range fresh {
-				messages[i] = d.from.of
-				copyOnto(d.from.of, d.from.came)
-				own := ctx
-				if i > 0 && d.span != nil { // ctx is in the first one's trace
-					own = trace.ContextWithSpan(ctx, d.span)
-				}
-				messages[i].SetContext(outbox.WithIncoming(tx.Context(own, d.number), messages[i]))
-			}
-			err := all(ctx, messages)
-			for _, d := range fresh {
-				if early := settledEarly(d.from.of); early != nil {
-					b.suspect = d
-					return early
-				}
-			}
-			return err
-		}
-	}
-	ctx = c.apart(ctx)
-	first := make(map[dedup.ClaimID]*delivery, len(from.batch))
-	for _, msg := range from.batch {
-		came := original(msg)
-		arrive(msg).came = came
-		d := c.newDelivery(func(ctx context.Context) error {
-			copyOnto(msg, came)
-			_, err := c.runMessage(ctx, msg, handler)
-			return err
-		})
-		if err := c.enlist(ctx, d, msg); err != nil {
-			b.suspect = d // it is dead-lettered when redelivered alone
-			break
-		}
-		if d.twin = first[d.claim.ID]; d.twin == nil {
-			first[d.claim.ID] = d
-		}
-		b.all = append(b.all, d)
-	}
-	done := c.handleBatch(ctx, b)
-	for _, d := range b.all[:done] {
-		d.from.of.Ack()
-	}
-	if done < len(b.all) && closed(b.all[done].from.of.Acked()) { // by its handler: nothing of it is committed
-		b.suspect = b.all[done]
-	}
-	if b.suspect != nil {
-		from.alone.Store(b.suspect.from.of)
+// letterOf captures the whole message in case it is dead-lettered.
+func (c *core) letterOf(msg *message.Message) *store.DeadLetter {
+	return &store.DeadLetter{
+		Consumer: c.identity, Topic: message.SubscribeTopicFromCtx(msg.Context()), MessageID: msg.UUID,
+		Metadata: keptMetadata(msg), Payload: msg.Payload, // handlers change copies of them
 	}
 }
 
-// enlist derives the claim of a batched message. After an error or a panic it must be redelivered alone.
-func (c *core) enlist(ctx context.Context, d *delivery, msg *message.Message) (err error) {
-	defer func() {
-		if fault := recover(); fault != nil {
-			err = panicked(fault)
-		}
-		if err != nil {
-			d.comesAgain()
-		}
-	}()
-	msg.SetContext(inside(ctx, msg)) // the key may depend on the router's context values
-	c.arrived(ctx, d, msg, arrive(msg))
-	if isRedriven(msg) {
-		return errRedriven
-	}
-	return c.identifyMessage(d, msg)
-}
-
-// identifyPatiently is identifyMessage for a key or fingerprint function that may panic. Without a claim the store can't
-// count such runs, so this process does: after MaxAttempts the panic becomes the error.
-func (c *core) identifyPatiently(d *delivery, msg *message.Message) (err error) {
-	defer func() {
-		if fault := recover(); fault != nil {
-			if c.keyPanics.Add(msg.UUID, 1) < c.config.MaxAttempts && !closed(msg.Acked()) {
-				panic(fault)
-			}
-			c.keyPanics.Forget(msg.UUID)
-			err = panicked(fault)
-		}
-	}()
-	return c.identifyMessage(d, msg)
-}
-
-// stillThere returns the context in which to handle msg. Subscribers end it with the ack, but a message that was acked
-// too early must still become a dead letter.
-func stillThere(ctx context.Context, msg *message.Message) context.Context {
-	if closed(msg.Acked()) {
-		return context.WithoutCancel(ctx)
-	}
-	return ctx
-}
-
-// inside returns ctx with the arrival of msg.
-func inside(ctx context.Context, msg *message.Message) context.Context {
-	return context.WithValue(ctx, arrivalKey{}, arrive(msg))
+// arrived records a message's origin and returns a context with its span.
+func (c *core) arrived(ctx context.Context, d *delivery, msg *message.Message, from *arrival) context.Context {
+	d.from = from
+	d.stamp, d.source = c.stampOf(msg, from)
+	return c.traceMessage(ctx, d, msg)
 }
 
 // runMessage runs the handler of a message in the transaction that ctx carries, in which it stores what the
@@ -234,20 +137,13 @@ func (c *core) runMessage(ctx context.Context, msg *message.Message, handler mes
 	return nil, c.send(ctx, produced)
 }
 
-// arrived records a message's origin and returns a context with its span.
-func (c *core) arrived(ctx context.Context, d *delivery, msg *message.Message, from *arrival) context.Context {
-	d.from = from
-	d.stamp, d.source = c.stampOf(msg, from)
-	return c.traceMessage(ctx, d, msg)
-}
-
-// letterOf captures the whole message in case it is dead-lettered.
-func (c *core) letterOf(msg *message.Message) *store.DeadLetter {
-	return &store.DeadLetter{
-		Consumer: c.identity, Topic: message.SubscribeTopicFromCtx(msg.Context()), MessageID: msg.UUID,
-		Metadata: keptMetadata(msg), Payload: msg.Payload, // handlers change copies of them
-	}
-}
+// Errors for messages that a handler returns. Such messages are never published outside the transaction.
+var (
+	// ErrNoOutbox means that the store has no outbox.
+	ErrNoOutbox = errors.New("handler returned messages, and the store has no outbox for them")
+	// ErrNoTopic means that the handler was added without a topic to publish to.
+	ErrNoTopic = errors.New("handler returned messages, and has no topic to publish them to: add it by AddHandler, or publish through outbox.Publisher")
+)
 
 // send stores what the handler returned in its transaction, which ctx carries. The message's
 // own context may have ended with the handler.
@@ -267,11 +163,4 @@ func (c *core) send(ctx context.Context, produced []*message.Message) error {
 		return fmt.Errorf("send: %w", err)
 	}
 	return c.roles.appender.Append(ctx, encoded...)
-}
-
-// passesOn reports whether the handler's messages go to the router as if oncebox were not
-// there: in observe mode, unless its publisher is an outbox, which takes them only inside the
-// transaction.
-func (c *core) passesOn(ctx context.Context) bool {
-	return c.identity.Shadow && message.PublisherNameFromCtx(ctx) != fmt.Sprintf("%T", outbox.Publisher{})
 }

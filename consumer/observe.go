@@ -3,9 +3,13 @@ package consumer
 import (
 	"context"
 	"crypto/rand"
+	"fmt"
+
+	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -87,3 +91,10 @@ type forgetful struct{}
 func (forgetful) Open(_ context.Context, call provider.Call) (string, error) { return call.Key, nil }
 
 func (forgetful) Close(context.Context, provider.Call, provider.Outcome) error { return nil }
+
+// passesOn reports whether the handler's messages go to the router as if oncebox were not
+// there: in observe mode, unless its publisher is an outbox, which takes them only inside the
+// transaction.
+func (c *core) passesOn(ctx context.Context) bool {
+	return c.identity.Shadow && message.PublisherNameFromCtx(ctx) != fmt.Sprintf("%T", outbox.Publisher{})
+}

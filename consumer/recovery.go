@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,8 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/failpoint"
+	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -244,3 +247,235 @@ func finding(verb store.Verb, answer store.Answer, why string) Finding {
 
 // errStillUnknown is the error for a zero Finding.
 var errStillUnknown = errors.New("reconciler does not know yet what happened")
+
+// FailedForGood is the former name of [FailedPermanently].
+//
+// Deprecated: use FailedPermanently.
+func FailedForGood(answer store.Answer, why string) Finding { return FailedPermanently(answer, why) }
+
+// calls records a leased handler's provider calls in the store.
+type calls struct {
+	store store.ProviderCalls
+	lease store.RecordLease
+}
+
+// Open records a call before it is made; see [provider.Ledger].
+func (c calls) Open(ctx context.Context, call provider.Call) (key string, err error) {
+	key, err = c.store.OpenCall(ctx, c.lease, call)
+	failpoint.Hit(failpoint.ProviderKeyKept)
+	return key, err
+}
+
+// Close records the outcome of a call; see [provider.Ledger].
+func (c calls) Close(ctx context.Context, call provider.Call, outcome provider.Outcome) error {
+	failpoint.Hit(failpoint.ProviderAnswered)
+	return c.store.CloseCall(ctx, c.lease, call, outcome)
+}
+
+// Entry returns the stored entry of a call; see [provider.History].
+func (c calls) Entry(ctx context.Context, call provider.Call) (provider.Entry, error) {
+	all, err := c.store.Calls(ctx, c.lease.ClaimID)
+	for _, one := range callsOf(all, c.lease.Generation) {
+		if one.Provider == call.Provider && one.Step == call.Step && one.Operation == call.Operation {
+			return one.Entry, err
+		}
+	}
+	return provider.Entry{}, err
+}
+
+// Entries returns the stored entries of a step's calls; see [provider.Inventory].
+func (c calls) Entries(ctx context.Context, name, step string) (map[string]provider.Entry, error) {
+	all, err := c.store.Calls(ctx, c.lease.ClaimID)
+	entries := make(map[string]provider.Entry)
+	for _, one := range callsOf(all, c.lease.Generation) {
+		if one.Provider == name && one.Step == step {
+			entries[one.Operation] = one.Entry
+		}
+	}
+	return entries, err
+}
+
+// evidence is what a failed run knows about effects outside the database.
+type evidence struct {
+	// fresh means that no earlier run of this generation can have had an effect.
+	fresh bool
+	// unsettled means that the run may have had one itself, although its error denies it.
+	unsettled bool
+	// asked reports whether the run repeated a call, and so knows its outcome.
+	asked func(made store.MadeCall) bool
+}
+
+// evidenceOf returns the evidence of the run that received ctx.
+func evidenceOf(ctx context.Context, fresh bool) evidence {
+	return evidence{fresh: fresh, unsettled: provider.Unsettled(ctx), asked: func(made store.MadeCall) bool {
+		return provider.Called(ctx, made.Provider, made.Step, made.Operation)
+	}}
+}
+
+// knowsAll reports whether the outcome of every effect in all runs of this generation is known.
+//
+// Invariant: a run resolves an earlier run's call only by repeating it. It may have failed before that call.
+func (l *Leased) knowsAll(ctx context.Context, o *owned, seen evidence) bool {
+	if seen.unsettled {
+		return false
+	}
+	asking, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
+	defer cancel()
+	all, err := l.store.Calls(asking, o.lease.ClaimID)
+	if err != nil {
+		return false
+	}
+	made := callsOf(all, o.lease.Generation)
+	for _, one := range made {
+		fate := one.Fate()
+		if !fate.Settled() || !seen.fresh && !fate.Harmless() && !seen.asked(one) {
+			return false
+		}
+	}
+	return seen.fresh || len(made) > 0
+}
+
+// callsOf are the calls of one generation.
+func callsOf(made []store.MadeCall, generation int) (of []store.MadeCall) {
+	for _, one := range made {
+		if one.Generation == generation {
+			of = append(of, one)
+		}
+	}
+	return of
+}
+
+// Defaults of [ReconciliationConfig].
+const (
+	// DefaultReconcileEvery finds an outcome before most people ask for it.
+	DefaultReconcileEvery = time.Minute
+	// DefaultReconcileGrace gives callers time to retry by themselves first.
+	DefaultReconcileGrace = 5 * time.Minute
+	// DefaultReconcilePage lets a page of records and their answers fit in memory.
+	DefaultReconcilePage = 100
+)
+
+// maxReconcilePage is the largest page that stores return.
+const maxReconcilePage = 1000
+
+// ReconciliationConfig is the configuration of a [Reconciliation].
+type ReconciliationConfig struct {
+	// Ask determines the outcome of an intent. Required.
+	Ask Reconciler
+	// Who is recorded as the author of each change, 1 to 255 bytes. Defaults to "reconciliation".
+	Who string
+	// Every is the pause between two passes. Defaults to a minute.
+	Every time.Duration
+	// Grace is how long after its lease expires a record is left alone. Defaults to 5 min.
+	Grace time.Duration
+	// Page is how many records are read at a time, from 1 to 1000. Defaults to 100.
+	Page int
+}
+
+// Reconciliation resolves a leased consumer's unknown outcomes that are never retried, because the client
+// is gone or the message was parked. Several may run concurrently; the first finding for a record wins.
+type Reconciliation struct {
+	leased *Leased
+	store  store.Resolver
+	config ReconciliationConfig
+}
+
+// NewReconciliation returns a reconciliation of l's records. The store of l must implement
+// [store.Resolver], as all oncebox stores do.
+func NewReconciliation(l *Leased, config ReconciliationConfig) (*Reconciliation, error) {
+	if l == nil {
+		return nil, errors.New("new reconciliation: leased consumer: missing")
+	}
+	var wrong []error
+	if l.roles.resolver == nil {
+		wrong = append(wrong, errors.New("store: can't resolve records: it lacks store.Resolver, which a wrapper must pass on"))
+	}
+	if config.Ask == nil {
+		wrong = append(wrong, errors.New("Ask: missing"))
+	}
+	if config.Every < 0 || config.Grace < 0 {
+		wrong = append(wrong, fmt.Errorf("Every, Grace: %v, %v: one is negative", config.Every, config.Grace))
+	}
+	if config.Page < 0 || config.Page > maxReconcilePage {
+		wrong = append(wrong, fmt.Errorf("Page: %d is not from 1 to %d", config.Page, maxReconcilePage))
+	}
+	if len(config.Who) > store.MaxMessageTextBytes {
+		wrong = append(wrong, fmt.Errorf("Who: %d bytes, want 1 to %d", len(config.Who), store.MaxMessageTextBytes))
+	}
+	if err := errors.Join(wrong...); err != nil {
+		return nil, fmt.Errorf("new reconciliation: %w", err)
+	}
+	config.Who = cmp.Or(config.Who, "reconciliation")
+	config.Every = cmp.Or(config.Every, DefaultReconcileEvery)
+	config.Grace = cmp.Or(config.Grace, DefaultReconcileGrace)
+	config.Page = cmp.Or(config.Page, DefaultReconcilePage)
+	return &Reconciliation{l, l.roles.resolver, config}, nil
+}
+
+// Run polls for unresolved records until ctx is done, then returns nil. Failures are logged and retried in
+// the next pass.
+func (r *Reconciliation) Run(ctx context.Context) error {
+	var outage logs.Outage
+	logger := r.leased.config.Logger.With("consumer", r.leased.config.Name)
+	for ctx.Err() == nil {
+		_, err := r.Once(ctx)
+		if ctx.Err() != nil {
+			break
+		}
+		outage.Log(ctx, logger, err, "reconciliation fails, and goes on", "reconciliation works again")
+		_ = hold(ctx, r.config.Every)
+	}
+	return nil
+}
+
+// Once makes one pass over the unresolved records and returns how many it resolved. An error for one record
+// does not stop the pass.
+func (r *Reconciliation) Once(ctx context.Context) (resolved int, err error) {
+	var failed []error
+	for skip := 0; ; {
+		pending, err := r.store.Unresolved(ctx, r.leased.config.Name, r.config.Grace, skip, r.config.Page)
+		if err != nil {
+			return resolved, errors.Join(append(failed, err)...)
+		}
+		for _, one := range pending {
+			done, err := r.resolve(ctx, one)
+			if err != nil && !errors.Is(err, errStillUnknown) {
+				failed = append(failed, fmt.Errorf("claim %s: %w", one.ClaimID, err))
+			}
+			if done {
+				resolved++
+			} else {
+				skip++ // it stays in the list
+			}
+		}
+		if len(pending) < r.config.Page {
+			return resolved, errors.Join(failed...)
+		}
+	}
+}
+
+// resolve returns false if the outcome is still unknown or another process resolved it first. It converts a
+// panic to an error, or one record could crash the process on every start.
+func (r *Reconciliation) resolve(ctx context.Context, one store.Unresolved) (resolved bool, err error) {
+	defer func() {
+		if fault := recover(); fault != nil {
+			resolved, err = false, panicked(fault)
+		}
+	}()
+	asking, cancel := context.WithTimeout(ctx, r.leased.config.HandlerTimeout)
+	defer cancel()
+	found, write, err := r.leased.find(asking, r.config.Ask,
+		Pending{ClaimID: one.ClaimID, Key: one.Key, Generation: one.Record.Generation, Calls: one.Calls}, one.Namespace, one.Withheld())
+	if err != nil {
+		return false, err
+	}
+	err = r.store.Resolve(ctx, store.Resolution{
+		ClaimID: one.ClaimID, Seen: one.Record.LockVersion, Generation: one.Record.Generation,
+		Verb: found.verb, Answer: r.leased.kept(ctx, found.answer, one.ClaimID),
+		Retention: r.leased.config.Retention, Who: r.config.Who, Why: found.why,
+	}, write)
+	if errors.Is(err, dedup.ErrLeaseLost) {
+		return false, nil
+	}
+	return err == nil, err
+}

@@ -1,14 +1,16 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"math/rand/v2"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
 
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -98,33 +100,6 @@ func (p *pause) left() time.Duration {
 	return time.Until(p.until)
 }
 
-// outage records since when handlers have had only infrastructure failures. It lets redeliveries back off
-// although no attempt is counted.
-type outage struct{ since atomic.Pointer[time.Time] }
-
-// failures is how many a message would have had since the outage began, with delays that double.
-func (o *outage) failures(first time.Duration) int {
-	now := time.Now()
-	if o.since.CompareAndSwap(nil, &now) {
-		return 1
-	}
-	began, failures := o.since.Load(), 1
-	if began == nil {
-		return 1
-	}
-	for delay := first; delay > 0 && delay < MaxNackHold && now.Sub(*began) >= delay; delay *= 2 {
-		failures++
-	}
-	return failures
-}
-
-// over is called when a handler has succeeded.
-func (o *outage) over() {
-	if o.since.Load() != nil {
-		o.since.Store(nil)
-	}
-}
-
 // ask calls claim with a timeout, and updates the pause from the result.
 func (c *core) ask(ctx context.Context, claim func(ctx context.Context) error) error {
 	bounded, cancel := context.WithCancel(c.beginDeadline.Within(ctx))
@@ -206,4 +181,57 @@ func hold(ctx context.Context, d time.Duration) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// paceOf returns the redelivery delay for an outcome.
+func (c *core) paceOf(event Event, err error) pace {
+	if asked := dedup.DelayOf(err); asked > 0 {
+		return pace{first: asked}
+	}
+	failures := event.Attempts
+	if event.Class == dedup.ClassInfrastructure && !errors.Is(err, store.ErrUnavailable) { // pause covers the store
+		failures = c.outage.failures(cmp.Or(c.config.NackDelay, DefaultNackDelay))
+	}
+	return growing(c.config.NackDelay, failures)
+}
+
+// pace is a redelivery delay.
+type pace struct {
+	// first is the delay after the first failure; zero leaves it to the subscriber, negative is none.
+	first time.Duration
+	// doublings is how often it has doubled since.
+	doublings int
+	// spared is the jitter: the fraction subtracted to spread out messages that failed together.
+	spared float64
+}
+
+// maxSpared spreads out a burst but keeps each delay longer than the previous one.
+const maxSpared = 0.25
+
+// growing returns the delay after the given number of failures.
+func growing(first time.Duration, failures int) pace {
+	if failures <= 1 {
+		return pace{first: first}
+	}
+	return pace{first, failures - 1, rand.Float64() * maxSpared}
+}
+
+// delay doubles up to MaxNackHold, or what the first delay is if that is longer.
+func (p pace) delay(fallback time.Duration) time.Duration {
+	delay := max(cmp.Or(p.first, fallback), 0)
+	most := max(delay, MaxNackHold)
+	for doubled := 0; doubled < p.doublings && delay > 0 && delay < most; doubled++ {
+		delay = min(2*delay, most)
+	}
+	return delay - time.Duration(p.spared*float64(delay))
+}
+
+// stayAway delays redelivery: in the broker if possible, otherwise by blocking for at most [MaxNackHold] or
+// until ctx is done. When it blocks, the delay defaults to [DefaultNackDelay].
+func stayAway(ctx context.Context, from *arrival, asked pace) {
+	if from != nil && from.delays {
+		from.delay.asked.Store(&asked)
+		return
+	}
+	_ = hold(ctx, min(asked.delay(DefaultNackDelay), MaxNackHold)) // a shutdown nacks at once
 }

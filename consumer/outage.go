@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
+	"time"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
@@ -163,4 +165,31 @@ func (c *core) notLetIn(err error) bool {
 	}
 	own := errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknownOutcome)
 	return !own && c.store.Classify(err) == dedup.ClassInfrastructure
+}
+
+// outage records since when handlers have had only infrastructure failures. It lets redeliveries back off
+// although no attempt is counted.
+type outage struct{ since atomic.Pointer[time.Time] }
+
+// failures is how many a message would have had since the outage began, with delays that double.
+func (o *outage) failures(first time.Duration) int {
+	now := time.Now()
+	if o.since.CompareAndSwap(nil, &now) {
+		return 1
+	}
+	began, failures := o.since.Load(), 1
+	if began == nil {
+		return 1
+	}
+	for delay := first; delay > 0 && delay < MaxNackHold && now.Sub(*began) >= delay; delay *= 2 {
+		failures++
+	}
+	return failures
+}
+
+// over is called when a handler has succeeded.
+func (o *outage) over() {
+	if o.since.Load() != nil {
+		o.since.Store(nil)
+	}
 }
