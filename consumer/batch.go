@@ -47,7 +47,7 @@ func (c *Consumer) receiveBatch(ctx context.Context, from *arrival, handler mess
 			}
 			err := all(ctx, messages)
 			for _, d := range fresh {
-				if early := settledEarly(d.from.of); early != nil {
+				if early := ackedOrNackedEarly(d.from.of); early != nil {
 					b.suspect = d
 					return early
 				}
@@ -93,7 +93,7 @@ func (c *core) enlist(ctx context.Context, d *delivery, msg *message.Message) (e
 			err = panicked(fault)
 		}
 		if err != nil {
-			d.comesAgain()
+			d.endForRedelivery()
 		}
 	}()
 	msg.SetContext(inside(ctx, msg)) // the key may depend on the router's context values
@@ -112,7 +112,7 @@ func (c *Consumer) handleBatch(ctx context.Context, b *batch) (done int) {
 			c.failedBatch(ctx, b, panicked(fault))
 		}
 		for _, d := range b.all[done:] {
-			d.comesAgain()
+			d.endForRedelivery()
 		}
 	}()
 	switch {
@@ -148,8 +148,8 @@ func (c *Consumer) handleBatch(ctx context.Context, b *batch) (done int) {
 	return through
 }
 
-// shareAmong returns how many of b.all[:through] may share the transaction, judging before any handler has run.
-func (c *Consumer) shareAmong(ctx context.Context, b *batch, through int, tx store.Batch) (int, error) {
+// limitSharing returns how many of b.all[:through] may share the transaction, judging before any handler has run.
+func (c *Consumer) limitSharing(ctx context.Context, b *batch, through int, tx store.Batch) (int, error) {
 	if len(b.all) == 1 {
 		return through, nil
 	}
@@ -285,9 +285,9 @@ func (c *Consumer) offer(ctx context.Context, from *arrival, between string) {
 // errBatchShared reports a batch that has reached a leased consumer, or a second one.
 var errBatchShared = errors.New("a message that stands for several has reached a leased consumer or a second one; they are redelivered one by one")
 
-// reaches records that a message has reached c. If it stands for a batch that c must not take, all its messages are
-// redelivered, even those that another consumer has acked.
-func (c *core) reaches(msg *message.Message, from *arrival, takesBatches bool) error {
+// refuseForeignBatch records that a message has reached c. If it stands for a batch that c must not take, all
+// its messages are redelivered, even those that another consumer has acked.
+func (c *core) refuseForeignBatch(msg *message.Message, from *arrival, takesBatches bool) error {
 	switch {
 	case from == nil && copiesBatch(msg):
 		return errBatchCopied

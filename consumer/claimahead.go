@@ -26,7 +26,7 @@ type begun struct {
 // end rolls the transaction back. That wastes a round trip, so none is opened in advance for a while.
 func (b *begun) end() {
 	b.keep()
-	b.by.onward.resting.Store(time.Now().Add(onwardRest).UnixNano())
+	b.by.claimAhead.resting.Store(time.Now().Add(claimAheadRest).UnixNano())
 	_ = b.unit.Rollback(context.Background()) // else it ends with its connection
 }
 
@@ -35,26 +35,26 @@ func (b *begun) end() {
 // unknown. The subscriber must deliver the returned message next, or call [Feedback.GiveBack] for it.
 func WithNext(msg *message.Message, next func() *message.Message) { arrive(msg).next = next }
 
-// onward limits how long a transaction waits for the next message. If a middleware delays or drops
+// claimAhead limits how long a transaction waits for the next message. If a middleware delays or drops
 // messages, as a throttle does, each message opens its own transaction.
-type onward struct {
+type claimAhead struct {
 	resting atomic.Int64 // until then, in Unix nanoseconds
 	wait    *deadline.Shared
 }
 
 const (
-	longestWait = 50 * time.Millisecond
-	onwardRest  = 10 * time.Second
+	longestWait    = 50 * time.Millisecond
+	claimAheadRest = 10 * time.Second
 	// quickHandler is the longest handler run for which saving a round trip matters. Slower handlers would keep the
 	// connection from other workers, as when a pooler has fewer connections than there are workers.
 	quickHandler = 20 * time.Millisecond
 )
 
-// commitAndGoOn commits a delivery's unit of work, and begins that of the next one if it is known.
-func (c *Consumer) commitAndGoOn(ctx context.Context, d *delivery, unit store.Unit) error {
+// commitAndClaimAhead commits a delivery's unit of work, and begins that of the next one if it is known.
+func (c *Consumer) commitAndClaimAhead(ctx context.Context, d *delivery, unit store.Unit) error {
 	can, is := unit.(store.Onward)
 	if !is || d.from == nil || d.from.next == nil || c.identity.Shadow || d.spent[running] > quickHandler ||
-		time.Now().UnixNano() < c.onward.resting.Load() {
+		time.Now().UnixNano() < c.claimAhead.resting.Load() {
 		return unit.Commit(ctx)
 	}
 	msg := d.from.next()
@@ -89,7 +89,7 @@ func (c *core) lookAt(ctx context.Context, d *delivery, msg *message.Message) (e
 
 // keep lets a transaction wait for its message.
 func (c *Consumer) keep(ctx context.Context, of Feedback, waiting *begun) {
-	wait := c.onward.wait.Within(ctx)
+	wait := c.claimAhead.wait.Within(ctx)
 	waiting.keep = context.AfterFunc(wait, of.GiveBack)
 	of.said.begun.Store(waiting)
 	if wait.Err() != nil { // already expired
@@ -97,8 +97,8 @@ func (c *Consumer) keep(ctx context.Context, of Feedback, waiting *begun) {
 	}
 }
 
-// waiting returns the transaction opened in advance for a delivery, or nil.
-func (c *Consumer) waiting(all []*delivery) store.Batch {
+// claimedAhead returns the transaction opened in advance for a delivery, or nil.
+func (c *Consumer) claimedAhead(all []*delivery) store.Batch {
 	d := all[0]
 	if len(all) > 1 || d.from == nil {
 		return nil

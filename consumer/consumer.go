@@ -132,8 +132,8 @@ const MaxNackHold = 30 * time.Second
 type Consumer struct {
 	typedHandlers
 	*core
-	sharing sharing
-	onward  onward
+	sharing    sharing
+	claimAhead claimAhead
 }
 
 // New returns a consumer that stores its claims in st, which must have transactions. The error lists every invalid
@@ -150,7 +150,7 @@ func New(st store.Inbox, config Config) (*Consumer, error) {
 	if err := errors.Join(needTransactions(st, adviseLeased), config.validate(nil), config.fits(can.limited)); err != nil {
 		return nil, fmt.Errorf("new consumer: %w", err)
 	}
-	c := &Consumer{core: newCore(st, can, config), onward: onward{wait: deadline.New(longestWait, nil)}}
+	c := &Consumer{core: newCore(st, can, config), claimAhead: claimAhead{wait: deadline.New(longestWait, nil)}}
 	c.typedHandlers = typedHandlers{c.wrap, c.core}
 	c.warnOfMissingRoles(false)
 	return c, nil

@@ -11,7 +11,7 @@
 //
 // # What happens to a message
 //
-//	           take            handle            commit           settle
+//	           take            handle             commit    ack
 //	message ─► BEGIN, claim ─► handler, guards ─► COMMIT ─► ack
 //	            │     │           │                 │
 //	         no key   │         error            unknown ─► nack, not counted
@@ -23,23 +23,9 @@
 //
 // # Batches
 //
-// The transaction is the main cost of a message. Sharing one between messages is several times faster and
-// equally safe. There are three optional steps:
-//
-//  1. Set Batch on the subscriber, as in package consumer/kafka. Handlers need no change and run in sequence.
-//  2. Use postgres.Queue for statements whose result is not needed. They are sent with the COMMIT.
-//  3. Use [Consumer.HandleAll] to receive all new messages in one call, for a single statement or a COPY.
-//
-// A batch holds the messages that arrived during the previous batch; it never waits for more. If one message fails,
-// the whole batch is rolled back. That message is redelivered alone, and only that delivery counts as an attempt. The
-// others are redelivered together, so their effects outside the database are repeated too.
-//
-// A batch commits early after one second, when its subscriber stops, or after a handler that may have left state for
-// the next, such as a setting. Locks are held until the batch ends, and now() is constant within it.
-//
-// Messages go one by one wherever a batch could change their effects, and one log line says why. Two fields of [Config]
-// let a program promise what oncebox can't know: OuterCodePassesThrough and HandlerLeavesNoState. Middleware inside
-// [Consumer.Middleware] sees each message, and needs no promise.
+// Messages can share a transaction, which is several times faster: set Batch on the subscriber, and perhaps use
+// [Consumer.HandleAll]. They go one by one wherever a batch could change their effects, and one log line says why.
+// "Batches" in docs/consumers.md has the steps, and what differs in a batch.
 //
 // # Guarantees
 //

@@ -63,29 +63,17 @@ type batch struct {
 	suspect *delivery
 }
 
-// handle takes one delivery to its outcome: nil acks it, an error nacks it.
+// handle takes one delivery to its outcome, and so to the last step: nil acks it, an error nacks it. It repeats the
+// attempt while the database fails or the claim is in flight, each for a limited time.
 func (c *Consumer) handle(ctx context.Context, d *delivery) (outcome error) {
 	c.report(ctx, d)
 	busy := busyWait{hold: c.config.BusyHold}
 	retries := retries{left: c.config.StoreRetries}
 	attempting := false
-	defer func() {
-		switch {
-		case !attempting:
-		case d.letter == nil || c.identity.Shadow: // panicking
-			c.tell(ctx, d, d.event(EventFailed))
-		default:
-			// The panic is counted, and goes on to the router unless the message is a dead letter now.
-			if fault := recover(); fault != nil {
-				if outcome = c.settleFailure(ctx, d, dedup.ClassTransient, panicked(fault)); outcome != nil {
-					panic(fault)
-				}
-			}
-		}
-	}()
+	defer c.countPanic(ctx, d, &attempting, &outcome)
 	for {
-		if c.sharesWorkers(ctx, d) && c.pause.left() > 0 {
-			return c.settleFailure(ctx, d, dedup.ClassInfrastructure, store.ErrUnavailable)
+		if c.wouldBlockOthers(ctx, d) {
+			return c.ackOrNack(ctx, d, dedup.ClassInfrastructure, store.ErrUnavailable)
 		}
 		if err := c.pause.wait(ctx); err != nil {
 			return c.interrupted(ctx, d, err)
@@ -96,17 +84,17 @@ func (c *Consumer) handle(ctx context.Context, d *delivery) (outcome error) {
 		switch {
 		case err != nil:
 			class := c.classOf(err)
-			if class == dedup.ClassInfrastructure && !errors.Is(err, errHandlerTimeout) && !errors.Is(err, errDeadline) && retries.again(ctx) {
+			if worthRetrying(class, err) && retries.again(ctx) {
 				continue
 			}
-			return c.settleFailure(ctx, d, class, err)
+			return c.ackOrNack(ctx, d, class, err)
 		case d.verdict == dedup.Proceed:
 			c.sharing.size.worked(1)
 			c.tell(ctx, d, d.event(EventClaimed))
 			return nil
 		case d.verdict != dedup.Busy:
 			c.sharing.size.worked(1)
-			return c.settleHeld(ctx, d)
+			return c.ackHeld(ctx, d)
 		case !c.awaitClaim(ctx, d, &busy):
 			return c.nack(ctx, d, d.event(EventBusy), ErrBusy)
 		}
@@ -127,14 +115,14 @@ func (c *Consumer) attempt(ctx context.Context, b *batch) (done int, err error) 
 		return b.through(), err
 	}
 	failpoint.Hit(failpoint.Claimed)
-	if err := c.recall(ctx, b.all, tx); err != nil {
+	if err := c.preventRerun(ctx, b.all, tx); err != nil {
 		_ = tx.Rollback(ctx)
 		return 0, err
 	}
 	if done = b.through(); done == 0 {
 		return 0, tx.Rollback(ctx)
 	}
-	if done, err = c.shareAmong(ctx, b, done, tx); err != nil {
+	if done, err = c.limitSharing(ctx, b, done, tx); err != nil {
 		_ = tx.Rollback(ctx)
 		return 0, err
 	}
@@ -146,7 +134,7 @@ func (c *Consumer) attempt(ctx context.Context, b *batch) (done int, err error) 
 		return 0, err
 	}
 	failpoint.Hit(failpoint.Committed)
-	c.warnOfWritesBeside(ctx, tx)
+	c.warnOfStrayWrites(ctx, tx)
 	return done, nil
 }
 
@@ -169,7 +157,7 @@ func (c *Consumer) take(ctx context.Context, all []*delivery) (tx store.Batch, e
 		asking = c.enter(ctx, d, claiming)
 	}
 	held := []*store.Held{nil}
-	if tx = c.waiting(all); tx == nil {
+	if tx = c.claimedAhead(all); tx == nil {
 		err = c.ask(asking, func(ctx context.Context) (err error) {
 			tx, held, err = c.begin(ctx, all)
 			return c.explainUnsupported(ctx, err, adviseLeased)
@@ -190,9 +178,8 @@ func (c *Consumer) take(ctx context.Context, all []*delivery) (tx store.Batch, e
 		default:
 			d.verdict = c.decide(ctx, d, found.Record, found.Now)
 		}
-		if c.identity.Shadow && !d.isNew {
-			c.tell(ctx, d, d.event(EventObserved))
-			d.verdict = dedup.Proceed
+		if !d.isNew {
+			c.overruleVerdict(ctx, d)
 		}
 	}
 	return tx, nil
@@ -241,7 +228,7 @@ func (b batchOfOne) Done(claim int) (last bool, err error) {
 }
 func (b batchOfOne) Drop(int) {}
 func (b batchOfOne) Commit(ctx context.Context) error {
-	return b.by.commitAndGoOn(ctx, b.of, b.Unit)
+	return b.by.commitAndClaimAhead(ctx, b.of, b.Unit)
 }
 
 // handleNew runs the handlers of the new deliveries in b.all[:through] and returns how many deliveries are
@@ -350,8 +337,8 @@ var (
 	ErrExpired = errors.New("claim is past its retention: it is unknown whether this is new")
 )
 
-// settleHeld ends a delivery whose claim is held and not in flight.
-func (c *Consumer) settleHeld(ctx context.Context, d *delivery) error {
+// ackHeld ends a delivery whose claim is held and not in flight, as a duplicate or a dead letter.
+func (c *Consumer) ackHeld(ctx context.Context, d *delivery) error {
 	switch d.verdict {
 	case dedup.Replay:
 		c.tell(ctx, d, d.event(EventDuplicate))

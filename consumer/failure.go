@@ -17,8 +17,8 @@ import (
 // shutdown would lose them.
 const settleTimeout = 10 * time.Second
 
-// settleFailure ends a delivery that failed.
-func (c *Consumer) settleFailure(ctx context.Context, d *delivery, class dedup.Class, err error) error {
+// ackOrNack ends a delivery that failed. It is acked only as a dead letter, or if its intent has taken effect meanwhile.
+func (c *Consumer) ackOrNack(ctx context.Context, d *delivery, class dedup.Class, err error) error {
 	class = c.unlessSelfCancelled(ctx, d, class)
 	event := d.event(EventFailed)
 	event.Class = class
@@ -26,15 +26,31 @@ func (c *Consumer) settleFailure(ctx context.Context, d *delivery, class dedup.C
 	case errors.Is(err, store.ErrFutureTime) && time.Until(d.claim.At) < 23*time.Hour: // it is the store's clock that is wrong
 		event.Kind, event.Class = EventUnavailable, dedup.ClassInfrastructure
 		return c.nack(ctx, d, event, err)
-	case errors.Is(err, store.ErrFutureTime) && d.letter != nil && !c.identity.Shadow:
+	case errors.Is(err, store.ErrFutureTime) && c.mayBury(d):
 		return c.quarantine(ctx, d, dedup.ClassInvalidKey, err)
 	case class == dedup.ClassInfrastructure:
 		event.Kind = EventUnavailable
 		return c.nack(ctx, d, event, err)
-	case class == dedup.ClassCanceled, d.letter == nil, c.identity.Shadow:
+	case class == dedup.ClassCanceled, !c.mayBury(d):
 		return c.nack(ctx, d, event, err)
 	}
 	return c.recordFailure(ctx, d, event, err)
+}
+
+// countPanic is deferred by handle. It counts a panic during an attempt, which then goes on to the router unless the
+// message has become a dead letter.
+func (c *Consumer) countPanic(ctx context.Context, d *delivery, attempting *bool, outcome *error) {
+	switch {
+	case !*attempting:
+	case !c.mayBury(d):
+		c.tell(ctx, d, d.event(EventFailed))
+	default:
+		if fault := recover(); fault != nil {
+			if *outcome = c.ackOrNack(ctx, d, dedup.ClassTransient, panicked(fault)); *outcome != nil {
+				panic(fault)
+			}
+		}
+	}
 }
 
 // spareRuns is how often a message may fail uncounted with an error that could be its own or not. One is
@@ -67,13 +83,13 @@ func (c *Consumer) recordFailure(ctx context.Context, d *delivery, event Event, 
 	if settled.Buried {
 		d.created = true
 		event.Kind, event.Class = EventDead, event.Class.After(settled.Attempts, c.config.MaxAttempts)
-		c.logGivenUp(ctx, d, event)
+		c.logDeadLetter(ctx, d, event)
 		c.tell(ctx, d, event)
 		return nil
 	}
 	if settled.Held != nil {
 		if d.verdict = c.decide(ctx, d, settled.Held.Record, settled.Held.Now); d.verdict != dedup.Busy {
-			return c.settleHeld(ctx, d)
+			return c.ackHeld(ctx, d)
 		}
 	}
 	return c.nack(ctx, d, event, err)
@@ -100,7 +116,7 @@ func (c *core) quarantine(ctx context.Context, d *delivery, class dedup.Class, r
 		event.Kind, event.Class = EventUnavailable, c.classOf(err)
 		return c.nack(ctx, d, event, errors.Join(reason, err))
 	}
-	c.logGivenUp(ctx, d, event)
+	c.logDeadLetter(ctx, d, event)
 	c.tell(ctx, d, event)
 	return nil
 }
@@ -113,7 +129,7 @@ func (c *core) nack(ctx context.Context, d *delivery, event Event, err error) er
 		if event.Kind == EventUnavailable {
 			c.handlersFailed(ctx, err)
 		}
-		stayAway(ctx, d.from, c.paceOf(event, err))
+		delayRedelivery(ctx, d.from, c.paceOf(event, err))
 	}
 	if d.claim.ID.IsZero() {
 		return fmt.Errorf("consumer %s: %w", c.config.Name, err)
@@ -185,7 +201,7 @@ func (c *core) blame(handlerCtx context.Context, d *delivery, err, undone error)
 		return &classedError{dedup.ClassInfrastructure, errors.Join(err, undone)}
 	case isMessage && undone == nil && c.blocksOwnConnection(d, err):
 		return &classedError{dedup.ClassTransient, fmt.Errorf("%w; close rows before the next statement", err)}
-	case isMessage && elsewhere(err) && !errors.Is(err, context.Canceled):
+	case isMessage && isOutage(err) && !errors.Is(err, context.Canceled):
 		return &classedError{dedup.ClassInfrastructure, err}
 	}
 	return err

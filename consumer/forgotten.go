@@ -13,13 +13,13 @@ import (
 // clockSkew is how far a broker's clock may be ahead of the database's.
 const clockSkew = time.Minute
 
-// recall uses the broker's timestamps to detect new claims that may have existed and been swept. Their
+// preventRerun uses the broker's timestamps to detect new claims that may have existed and been swept. Their
 // verdict becomes Expired; observe mode only reports that. For an event of a group it also checks the
 // claim of the bare key.
 //
 // Invariant: it runs after the claim. A sweeper records its cutoff before it deletes, so a delivery that
 // takes a deleted claim sees that cutoff.
-func (c *Consumer) recall(ctx context.Context, all []*delivery, tx store.Batch) error {
+func (c *Consumer) preventRerun(ctx context.Context, all []*delivery, tx store.Batch) error {
 	var until *time.Time
 	for _, d := range all {
 		if d.isNew && d.kind.bare != nil {
@@ -44,10 +44,7 @@ func (c *Consumer) recall(ctx context.Context, all []*delivery, tx store.Batch) 
 			continue
 		}
 		d.verdict = dedup.Expired
-		if c.identity.Shadow {
-			c.tell(ctx, d, d.event(EventObserved))
-			d.verdict = dedup.Proceed
-		}
+		c.overruleVerdict(ctx, d)
 	}
 	return nil
 }

@@ -36,7 +36,7 @@ func (c *core) refuseSeveralHandlers(msg *message.Message, at *routercheck.Place
 	if at == nil || c.identity.Shadow {
 		return false, nil
 	}
-	ctx := stillThere(msg.Context(), msg)
+	ctx := despiteEarlyAck(msg.Context(), msg)
 	several, err := c.places.Several(ctx, at)
 	if several == "" && err == nil {
 		return false, nil
@@ -48,7 +48,7 @@ func (c *core) refuseSeveralHandlers(msg *message.Message, at *routercheck.Place
 	if err == nil {
 		event.Class, err = dedup.ClassInfrastructure, fmt.Errorf("is %s: %w", several, ErrSeveralHandlers)
 	}
-	return true, c.unlessAcked(ctx, d, msg, c.nack(ctx, d, event, err))
+	return true, c.buryIfAckedEarly(ctx, d, msg, c.nack(ctx, d, event, err))
 }
 
 // tellHandlersApart keeps a message from passing for a duplicate of one that another handler has had.
@@ -57,7 +57,7 @@ func (l *Leased) tellHandlersApart(msg *message.Message, at *routercheck.Place) 
 		return
 	}
 	// After an error the message's context has ended, so its handler does not run.
-	if several, _ := l.places.Several(stillThere(msg.Context(), msg), at); several != "" {
+	if several, _ := l.places.Several(despiteEarlyAck(msg.Context(), msg), at); several != "" {
 		tellApart(msg, "handler", message.HandlerNameFromCtx(msg.Context()))
 	}
 }
@@ -76,18 +76,18 @@ func copyOnto(msg, came *message.Message) {
 	msg.UUID, msg.Payload, msg.Metadata = came.UUID, bytes.Clone(came.Payload), maps.Clone(came.Metadata)
 }
 
-// stillThere returns the context in which to handle msg. Subscribers end it with the ack, but a message that was acked
+// despiteEarlyAck returns the context in which to handle msg. Subscribers end it with the ack, but a message that was acked
 // too early must still become a dead letter.
-func stillThere(ctx context.Context, msg *message.Message) context.Context {
+func despiteEarlyAck(ctx context.Context, msg *message.Message) context.Context {
 	if closed(msg.Acked()) {
 		return context.WithoutCancel(ctx)
 	}
 	return ctx
 }
 
-// identifyPatiently is identifyMessage for a key or fingerprint function that may panic. Without a claim the store can't
-// count such runs, so this process does: after MaxAttempts the panic becomes the error.
-func (c *core) identifyPatiently(d *delivery, msg *message.Message) (err error) {
+// identifyCountingPanics is identifyMessage for a key or fingerprint function that may panic. Without a claim the
+// store can't count such runs, so this process does: after MaxAttempts the panic becomes the error.
+func (c *core) identifyCountingPanics(d *delivery, msg *message.Message) (err error) {
 	defer func() {
 		if fault := recover(); fault != nil {
 			if c.keyPanics.Add(msg.UUID, 1) < c.config.MaxAttempts && !closed(msg.Acked()) {
@@ -162,8 +162,8 @@ func (c *core) runGuarded(ctx context.Context, msg *message.Message, handler mes
 		return produced, err
 	case c.identity.Shadow:
 		return produced, nil
-	case settledEarly(msg) != nil:
-		return nil, settledEarly(msg)
+	case ackedOrNackedEarly(msg) != nil:
+		return nil, ackedOrNackedEarly(msg)
 	case seen.runs > 1:
 		return nil, ErrRanTwice
 	case seen.err != nil, msg.Metadata.Get(middleware.ReasonForPoisonedKey) != poisoned:
@@ -172,8 +172,8 @@ func (c *core) runGuarded(ctx context.Context, msg *message.Message, handler mes
 	return produced, nil
 }
 
-// settledEarly returns an error if msg was acked or nacked before COMMIT.
-func settledEarly(msg *message.Message) error {
+// ackedOrNackedEarly returns an error if msg was acked or nacked before COMMIT.
+func ackedOrNackedEarly(msg *message.Message) error {
 	switch {
 	case closed(msg.Acked()):
 		return dedup.Permanent(ErrAckedEarly)
@@ -192,9 +192,9 @@ func closed(done <-chan struct{}) bool {
 	}
 }
 
-// unlessAcked returns the error that nacks a message. If something has acked the message already, it will not be
+// buryIfAckedEarly returns the error that nacks a message. If something has acked the message already, it will not be
 // redelivered, so it is stored as a dead letter instead.
-func (c *core) unlessAcked(ctx context.Context, d *delivery, msg *message.Message, err error) error {
+func (c *core) buryIfAckedEarly(ctx context.Context, d *delivery, msg *message.Message, err error) error {
 	acked := closed(msg.Acked()) || copiesAcked(ctx, msg) && ctx.Err() != nil
 	if err == nil || !acked || c.identity.Shadow || d.from != nil && d.from.batch != nil { // a batch's own messages are not acked
 		return err

@@ -140,7 +140,7 @@ func (s *settlement) close() func(ctx context.Context) error {
 	return func(ctx context.Context) error {
 		for _, write := range s.writes {
 			if err := write(ctx); err != nil {
-				if elsewhere(err) { // the effect has happened, so the write is worth retrying
+				if isOutage(err) { // the effect has happened, so the write is worth retrying
 					err = &classedError{dedup.ClassInfrastructure, err}
 				}
 				return err

@@ -153,7 +153,7 @@ func (l *Leased) wrap(at *routercheck.Place, next message.HandlerFunc) message.H
 		ctx := msg.Context()
 		defer msg.SetContext(ctx) // an outer retry must not see an ended lease
 		from := arrivalOf(msg)
-		if err := l.reaches(msg, from, false); err != nil {
+		if err := l.refuseForeignBatch(msg, from, false); err != nil {
 			return nil, fmt.Errorf("consumer %s: %w", l.config.Name, err)
 		}
 		l.tellHandlersApart(msg, at)
@@ -179,15 +179,16 @@ func (l *Leased) wrap(at *routercheck.Place, next message.HandlerFunc) message.H
 			})
 		})
 		e.letter = l.letterOf(msg)
-		ctx, admitted := l.admitRedriven(l.arrived(stillThere(ctx, msg), e.delivery, msg, from), e.delivery, msg)
-		if !admitted {
+		ctx = l.arrived(despiteEarlyAck(ctx, msg), e.delivery, msg, from)
+		ctx, skipped := l.skipForeignRedrive(ctx, e.delivery, msg)
+		if skipped {
 			return nil, nil
 		}
-		err = l.identifyPatiently(e.delivery, msg)
+		err = l.identifyCountingPanics(e.delivery, msg)
 		switch {
 		case err == nil:
 			if err = l.handle(ctx, e); err != nil {
-				return nil, l.unlessAcked(ctx, e.delivery, msg, err)
+				return nil, l.buryIfAckedEarly(ctx, e.delivery, msg, err)
 			}
 		case l.identity.Shadow:
 			err = l.observe(ctx, e, &classedError{dedup.ClassInvalidKey, err})

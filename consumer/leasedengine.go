@@ -86,7 +86,7 @@ func (l *Leased) handle(ctx context.Context, e *effort) error {
 			failpoint.Hit(failpoint.LeaseTaken)
 			return l.own(ctx, e, o)
 		case e.verdict != dedup.Busy:
-			return l.settleHeld(ctx, e, held)
+			return l.ackHeld(ctx, e, held)
 		case !l.awaitClaim(ctx, e.delivery, &busy):
 			return l.nack(ctx, e.delivery, e.event(EventBusy), l.busyError(e, held))
 		}
@@ -359,13 +359,13 @@ func (l *Leased) bury(ctx context.Context, e *effort, o *owned, event Event, cla
 		return err
 	}
 	event.Kind = EventDead
-	l.logGivenUp(ctx, e.delivery, event)
+	l.logDeadLetter(ctx, e.delivery, event)
 	l.tell(ctx, e.delivery, event)
 	return nil
 }
 
-// settleHeld ends an effort whose intent has ended before.
-func (l *Leased) settleHeld(ctx context.Context, e *effort, held *store.HeldRecord) error {
+// ackHeld ends an effort whose intent has ended before.
+func (l *Leased) ackHeld(ctx context.Context, e *effort, held *store.HeldRecord) error {
 	err := l.replay(ctx, e, held)
 	switch {
 	case err == nil, e.letter != nil && e.verdict == dedup.FailedBefore && forestalled(held):

@@ -2,7 +2,6 @@ package consumer
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 
@@ -61,7 +60,7 @@ func (c *Consumer) receive(msg *message.Message, at *routercheck.Place, handler 
 	if from != nil && at != nil && at != c.places.Late() { // code that wraps each message can't take batches
 		defer c.offer(ctx, from, c.between(ctx, from))
 	}
-	if err := c.reaches(msg, from, true); err != nil {
+	if err := c.refuseForeignBatch(msg, from, true); err != nil {
 		return nil, fmt.Errorf("consumer %s: %w", c.config.Name, err)
 	}
 	if err := c.refuseDoubleWrap(msg); err != nil {
@@ -77,6 +76,7 @@ func (c *Consumer) receive(msg *message.Message, at *routercheck.Place, handler 
 	return nil, nil
 }
 
+// receiveOne derives the claim of a single message, and hands it to the engine. A nil error acks it.
 func (c *Consumer) receiveOne(ctx context.Context, msg *message.Message, from *arrival, handler message.HandlerFunc) (produced []*message.Message, err error) {
 	came, through := original(msg), false
 	d := c.newDelivery(func(ctx context.Context) (err error) {
@@ -90,22 +90,16 @@ func (c *Consumer) receiveOne(ctx context.Context, msg *message.Message, from *a
 		}
 	}()
 	d.letter = c.letterOf(msg)
-	ctx, admitted := c.admitRedriven(c.arrived(stillThere(ctx, msg), d, msg, from), d, msg)
-	if !admitted {
+	ctx = c.arrived(despiteEarlyAck(ctx, msg), d, msg, from)
+	ctx, skipped := c.skipForeignRedrive(ctx, d, msg)
+	if skipped {
 		return nil, nil
 	}
-	if err := c.identifyPatiently(d, msg); err != nil {
-		if !c.identity.Shadow {
-			return nil, c.quarantine(ctx, d, dedup.ClassInvalidKey, err)
-		}
-		event := d.event(EventObserved)
-		event.Class = dedup.ClassInvalidKey
-		c.tell(ctx, d, event)
-		// Something has to be claimed for the handler to have its transaction.
-		_, _ = rand.Read(d.claim.ID[:]) // never fails
+	if err := c.identifyCountingPanics(d, msg); err != nil && !c.overruleInvalidKey(ctx, d) {
+		return nil, c.quarantine(ctx, d, dedup.ClassInvalidKey, err)
 	}
 	if err := c.handle(ctx, d); err != nil {
-		return nil, c.unlessAcked(ctx, d, msg, err)
+		return nil, c.buryIfAckedEarly(ctx, d, msg, err)
 	}
 	through = true
 	return produced, nil

@@ -13,6 +13,34 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
+// Observe mode reaches the verdicts of Enforce on shadow claims, reports them, and then runs the handler all the same.
+
+// overruleVerdict is called for each verdict on a claim that is not new. In observe mode it reports the verdict, and
+// lets the handler run.
+func (c *core) overruleVerdict(ctx context.Context, d *delivery) {
+	if c.identity.Shadow {
+		c.tell(ctx, d, d.event(EventObserved))
+		d.verdict = dedup.Proceed
+	}
+}
+
+// overruleInvalidKey reports whether a message without a usable key is to be handled, as it is in observe mode.
+func (c *core) overruleInvalidKey(ctx context.Context, d *delivery) bool {
+	if !c.identity.Shadow {
+		return false
+	}
+	event := d.event(EventObserved)
+	event.Class = dedup.ClassInvalidKey
+	c.tell(ctx, d, event)
+	// Something has to be claimed for the handler to have its transaction.
+	_, _ = rand.Read(d.claim.ID[:]) // never fails
+	return true
+}
+
+// mayBury reports whether the failures of a delivery are counted, and can make it a dead letter. Those of a call, and
+// those in observe mode, are only returned.
+func (c *core) mayBury(d *delivery) bool { return d.letter != nil && !c.identity.Shadow }
+
 // observe runs the handler regardless of the record or store errors, and reports what Enforce would have done.
 // refused is why the delivery has no claim, or nil. Derived provider keys differ on each run, so they block nothing.
 func (l *Leased) observe(ctx context.Context, e *effort, refused error) error {

@@ -18,10 +18,10 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// elsewhere reports whether a handler failed because any server that it uses is unavailable or refuses all
+// isOutage reports whether a handler failed because any server that it uses is unavailable or refuses all
 // requests. (The store classifies its own errors.) It recognizes clients by their errors' methods and
 // texts, without importing them. An error about the message's data is the message's fault.
-func elsewhere(err error) bool {
+func isOutage(err error) bool {
 	if dedup.ClassOf(err) == dedup.ClassPermanent { // the handler's own classification wins
 		return false
 	}

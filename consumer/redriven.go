@@ -20,32 +20,32 @@ import (
 // errRedriven takes a redriven copy out of its batch.
 var errRedriven = errors.New("a redriven message is handled alone")
 
-// isRedriven reports whether a message must be delivered alone, where admitRedriven sees it.
+// isRedriven reports whether a message must be delivered alone, where skipForeignRedrive sees it.
 func isRedriven(msg *message.Message) bool { return msg.Metadata[headers.Redrive] != "" }
 
 // admittedKey marks the context of a copy that has reached its consumer. Its value is the copy's header.
 type admittedKey struct{}
 
-// admitRedriven reports whether the consumer is to handle a message. If not, the message is a copy for another
-// consumer; it is reported as a duplicate, and is to be acked.
+// skipForeignRedrive reports whether a message is a copy for another consumer, which this one must not handle. It is
+// then reported as a duplicate, and is to be acked.
 //
 // Invariant: it declines only what is certain to be the copy itself. A handler may have passed the header on to its
 // own events, which have no other way to their consumers.
-func (c *core) admitRedriven(ctx context.Context, d *delivery, msg *message.Message) (_ context.Context, admitted bool) {
+func (c *core) skipForeignRedrive(ctx context.Context, d *delivery, msg *message.Message) (_ context.Context, skipped bool) {
 	said := msg.Metadata[headers.Redrive]
 	if said == "" || c.identity.Shadow || ctx.Value(admittedKey{}) == said { // a consumer within the addressee's handler runs
-		return ctx, true
+		return ctx, false
 	}
 	sent := headers.ParseCopy(said)
 	if sent.Consumer == c.config.Name {
-		return context.WithValue(ctx, admittedKey{}, said), true
+		return context.WithValue(ctx, admittedKey{}, said), false
 	}
 	if sent.Consumer == "" || sent.ID != "" && sent.ID != headers.Digest(msg.UUID) || !cameThrough(ctx, d, msg, sent.Topic) {
-		return ctx, true
+		return ctx, false
 	}
 	d.verdict = dedup.Replay
 	c.tell(ctx, d, d.event(EventDuplicate))
-	return ctx, false
+	return ctx, true
 }
 
 // cameThrough reports whether a message was published to a topic. A subscription may name a stream, a pattern or a

@@ -149,6 +149,17 @@ func (c *core) awaitClaim(ctx context.Context, d *delivery, busy *busyWait) (aga
 	return busy.again(ctx)
 }
 
+// wouldBlockOthers reports whether waiting for the database would hold up workers that other consumers need.
+func (c *core) wouldBlockOthers(ctx context.Context, d *delivery) bool {
+	return c.sharesWorkers(ctx, d) && c.pause.left() > 0
+}
+
+// worthRetrying reports whether a failed attempt may be repeated in the same delivery. One that has used up its time
+// may not.
+func worthRetrying(class dedup.Class, err error) bool {
+	return class == dedup.ClassInfrastructure && !errors.Is(err, errHandlerTimeout) && !errors.Is(err, errDeadline)
+}
+
 // retries paces fresh runs after a failure of the database.
 type retries struct {
 	left   int
@@ -226,9 +237,9 @@ func (p pace) delay(fallback time.Duration) time.Duration {
 	return delay - time.Duration(p.spared*float64(delay))
 }
 
-// stayAway delays redelivery: in the broker if possible, otherwise by blocking for at most [MaxNackHold] or
+// delayRedelivery delays redelivery: in the broker if possible, otherwise by blocking for at most [MaxNackHold] or
 // until ctx is done. When it blocks, the delay defaults to [DefaultNackDelay].
-func stayAway(ctx context.Context, from *arrival, asked pace) {
+func delayRedelivery(ctx context.Context, from *arrival, asked pace) {
 	if from != nil && from.delays {
 		from.delay.asked.Store(&asked)
 		return

@@ -278,8 +278,8 @@ func (d *delivery) trace(event Event) {
 	d.span.End()
 }
 
-// comesAgain ends the span of a batched delivery that will be redelivered.
-func (d *delivery) comesAgain() {
+// endForRedelivery ends the span of a batched delivery that will be redelivered.
+func (d *delivery) endForRedelivery() {
 	if d.span != nil {
 		d.span.AddEvent("comes again")
 		d.span.End()
@@ -314,9 +314,9 @@ func (v *voice) tells(letter [16]byte, verdict dedup.Verdict) bool {
 	return true
 }
 
-// logGivenUp reports a message that was dead-lettered, with the command that shows it. The reason is not
+// logDeadLetter reports a message that was dead-lettered, with the command that shows it. The reason is not
 // logged: it may hold data.
-func (c *core) logGivenUp(ctx context.Context, d *delivery, event Event) {
+func (c *core) logDeadLetter(ctx context.Context, d *delivery, event Event) {
 	id := d.letter.ID()
 	if !c.voice.tells(id, event.Verdict) {
 		return
@@ -553,8 +553,8 @@ func (c *core) lookForTables() {
 	}
 }
 
-// warnOfWritesBeside runs after each COMMIT and logs if the store suspects a write outside the transaction.
-func (c *core) warnOfWritesBeside(ctx context.Context, tx store.Batch) {
+// warnOfStrayWrites runs after each COMMIT and logs if the store suspects a write outside the transaction.
+func (c *core) warnOfStrayWrites(ctx context.Context, tx store.Batch) {
 	watchful, is := unitRole[store.Watchful](tx)
 	if !is {
 		return
