@@ -425,7 +425,7 @@ func (r *Reconciliation) Run(ctx context.Context) error {
 		outage.Log(ctx, logger, err, "reconciliation fails, and goes on", "reconciliation works again")
 		_ = hold(ctx, r.config.Every)
 	}
-	return nil
+	return nil //nolint:nilerr // the end of ctx is how it stops
 }
 
 // Once makes one pass over the unresolved records and returns how many it resolved. An error for one record
