@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
@@ -23,7 +24,7 @@ type bed struct {
 func setup(t *testing.T) *bed {
 	t.Helper()
 	db := pgtest.Migrated(t)
-	t.Setenv(dsnVariable, db.DSN)
+	t.Setenv(cli.DSNVariable, db.DSN)
 	st, err := postgres.New(db.Pool, postgres.Config{Schema: db.Schema})
 	require.NoError(t, err)
 	return &bed{st, t, db}
@@ -73,7 +74,7 @@ func (b *bed) bury(key string) string {
 	}
 	_, err := b.Fail(b.t.Context(), store.Failure{Claim: claim, Class: dedup.ClassPermanent, MaxAttempts: 1, Letter: letter})
 	require.NoError(b.t, err)
-	return letterID(letter.ID())
+	return idText(letter.ID())
 }
 
 // own takes the record of a key, for so long.
@@ -102,3 +103,6 @@ func (b *bed) settle(lease store.RecordLease, class dedup.Class) {
 	b.t.Helper()
 	require.NoError(b.t, b.SettleRecord(b.t.Context(), lease, store.Ending{Class: class, Reason: "no answer"}, nil))
 }
+
+// idText is the id of a letter as commands take it.
+func idText(id [16]byte) string { return dedup.ClaimID(id).String() }

@@ -6,6 +6,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 )
 
 func TestBench_EachIntentTakesEffectOnceAndNothingIsLeft(t *testing.T) {
@@ -33,12 +35,15 @@ func TestBench_EachIntentTakesEffectOnceAndNothingIsLeft(t *testing.T) {
 
 func TestBench_TwoAtOnceAndTooMuchAreRefused(t *testing.T) {
 	b := setup(t)
-	b.do(statusWrongUse, "bench", "--connections", "0")
-	b.do(statusWrongUse, "bench", "--intents", "5000000", "--deliveries", "2")
-	b.do(statusWrongUse, "bench", "--for", "2h")
+	b.do(cli.StatusWrongUse, "bench", "--connections", "0")
+	b.do(cli.StatusWrongUse, "bench", "--intents", "5000000", "--deliveries", "2")
+	b.do(cli.StatusWrongUse, "bench", "--for", "2h")
 	_, err := b.db.Pool.Exec(t.Context(), `CREATE TABLE `+pgx.Identifier{b.db.Schema, "bench_effect"}.Sanitize()+` ()`)
 	require.NoError(t, err)
-	_, errOut := b.do(statusFailed, "bench")
+	_, errOut := b.do(cli.StatusFailed, "bench")
 	require.Contains(t, errOut, "another bench is running")
 	require.Contains(t, errOut, "DROP TABLE")
 }
+
+// UnmarshalJSON lets tests read what is printed.
+func (s *seconds) UnmarshalJSON(text []byte) error { return (*cli.Age)(s).UnmarshalJSON(text) }

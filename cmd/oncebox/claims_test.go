@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 )
 
 func TestClaims_OneIsFoundByItsKeyAndForgotten(t *testing.T) {
@@ -18,7 +20,7 @@ func TestClaims_OneIsFoundByItsKeyAndForgotten(t *testing.T) {
 	require.Contains(t, out, "would be forgotten")
 	out, _ = b.given("secret-1", 0, "claims", "forget", "--consumer", "billing", "--why", "the shop was restored")
 	require.Contains(t, out, "forgotten")
-	_, errOut := b.do(statusFailed, "claims", "show", id)
+	_, errOut := b.do(cli.StatusFailed, "claims", "show", id)
 	require.Contains(t, errOut, "it was never handled")
 	b.finish("secret-1")
 }
@@ -29,13 +31,13 @@ func TestClaims_AKeyIsNoArgumentAndIsNotRepeated(t *testing.T) {
 		{"claims", "show", "secret-1"}, {"claims", "forget", "secret-1", "--why", "x"}, {"claims", "show", "secret-1", "secret-2"},
 		{"records", "show", "secret-1"}, {"records", "fail", "secret-1", "--expect-version", "1", "--why", "x"},
 	} {
-		b.do(statusWrongUse, args...)
+		b.do(cli.StatusWrongUse, args...)
 	}
 }
 
 func TestClaims_ADeadLetterKeepsItsClaim(t *testing.T) {
 	b := setup(t)
 	b.bury("1")
-	_, errOut := b.do(statusFailed, "claims", "forget", claimOn(t, "1").ID.String(), "--why", "x")
+	_, errOut := b.do(cli.StatusFailed, "claims", "forget", claimOn(t, "1").ID.String(), "--why", "x")
 	require.Contains(t, errOut, "redrive or drop that")
 }

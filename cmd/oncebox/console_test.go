@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/console"
 	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 )
@@ -102,7 +103,7 @@ func TestConsole_EachCommandThatAPageShowsRuns(t *testing.T) {
 	grant(t, b.db, "--role", reader, "--for", "reader")
 	as(t, b.db, reader)
 	s := b.console()
-	t.Setenv(dsnVariable, b.db.DSN)
+	t.Setenv(cli.DSNVariable, b.db.DSN)
 	s.get(s.token)
 	lines := brokenshop.Commands(s.get("trail?about=letter&who=operator") + s.get("list?class=expired&topic=orders&before=2026-01-02T15:04:05Z"))
 	for _, page := range brokenshop.Crawl(s.get) {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/store/postgres"
 )
@@ -21,7 +22,7 @@ func several(t *testing.T) (eu, us *bed) {
 	list := ""
 	for _, name := range []string{"eu", "us"} {
 		dsn := pgtest.Empty(t)
-		t.Setenv(databasesVariable, "it="+dsn)
+		t.Setenv(cli.DatabasesVariable, "it="+dsn)
 		status, _, errOut := execute(t, "", "migrate", "up")
 		require.Zero(t, status, errOut)
 		pool, err := pgxpool.New(t.Context(), dsn)
@@ -36,8 +37,8 @@ func several(t *testing.T) (eu, us *bed) {
 	closed, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	require.NoError(t, closed.Close())
-	t.Setenv(dsnVariable, "")
-	t.Setenv(databasesVariable, list+"down=postgres://ann:secret@"+closed.Addr().String()+"/shop")
+	t.Setenv(cli.DSNVariable, "")
+	t.Setenv(cli.DatabasesVariable, list+"down=postgres://ann:secret@"+closed.Addr().String()+"/shop")
 	return beds[0], beds[1]
 }
 
@@ -47,7 +48,7 @@ func TestDatabases_AllAreAskedAndOneThatIsDownIsARow(t *testing.T) {
 	us.bury("2")
 	us.bury("3")
 	status, out, errOut := execute(t, "", "dead", "list")
-	require.Equal(t, statusFailed, status)
+	require.Equal(t, cli.StatusFailed, status)
 	lines := strings.Split(strings.TrimSpace(out), "\n")
 	require.Len(t, lines, 5, out)
 	require.Regexp(t, `^DATABASE +LETTER +`, lines[0])
@@ -60,7 +61,7 @@ func TestDatabases_AllAreAskedAndOneThatIsDownIsARow(t *testing.T) {
 	require.NotContains(t, out+errOut, "127.0.0.1")
 
 	status, out, _ = execute(t, "", "dead", "list", "--json")
-	require.Equal(t, statusFailed, status)
+	require.Equal(t, cli.StatusFailed, status)
 	var all []struct{ Database, Letter, Error string }
 	require.NoError(t, json.Unmarshal([]byte(out), &all))
 	require.Len(t, all, 4)
@@ -71,9 +72,9 @@ func TestDatabases_AllAreAskedAndOneThatIsDownIsARow(t *testing.T) {
 
 	// The worst counts: that something was found is less than that one is down.
 	status, _, errOut = execute(t, "", "stuck")
-	require.Equal(t, statusFailed, status, errOut)
+	require.Equal(t, cli.StatusFailed, status, errOut)
 	status, out, _ = execute(t, "", "stuck", "--database", "us")
-	require.Equal(t, statusFound, status)
+	require.Equal(t, cli.StatusFound, status)
 	require.NotContains(t, out, "DATABASE", "one is asked as if it were the only one")
 	require.Contains(t, out, "oncebox dead list --consumer billing --database us")
 }
@@ -82,7 +83,7 @@ func TestDatabases_WhatOneHasIsFoundWithoutNamingIt(t *testing.T) {
 	_, us := several(t)
 	us.finish("order-1")
 	status, out, errOut := execute(t, "order-1\n", "claims", "show", "--consumer", "billing")
-	require.Equal(t, statusFailed, status, "one is down, and may have it too")
+	require.Equal(t, cli.StatusFailed, status, "one is down, and may have it too")
 	require.Regexp(t, `(?m)^us +[0-9a-f-]{36} +billing +completed`, out)
 	require.NotContains(t, out+errOut, "no such claim")
 }
@@ -91,7 +92,7 @@ func TestDatabases_AChangeIsForOne(t *testing.T) {
 	eu, us := several(t)
 	euLetter, usLetter := eu.bury("1"), us.bury("2")
 	status, _, errOut := execute(t, "", "dead", "drop", usLetter, "--why", "test")
-	require.Equal(t, statusWrongUse, status)
+	require.Equal(t, cli.StatusWrongUse, status)
 	require.Contains(t, errOut, "--database is missing: this command runs on one database; there are: eu, us, down")
 	status, _, errOut = execute(t, "", "dead", "drop", usLetter, "--why", "test", "--database", "us")
 	require.Zero(t, status, errOut)
@@ -99,21 +100,21 @@ func TestDatabases_AChangeIsForOne(t *testing.T) {
 	require.Contains(t, out, euLetter)
 	require.NotContains(t, out, usLetter)
 	status, _, errOut = execute(t, "", "dead", "list", "--database", "asia")
-	require.Equal(t, statusWrongUse, status)
+	require.Equal(t, cli.StatusWrongUse, status)
 	require.Contains(t, errOut, "there are: eu, us, down")
-	t.Setenv(databasesVariable, "")
+	t.Setenv(cli.DatabasesVariable, "")
 	status, _, errOut = execute(t, "", "dead", "list", "--database", "us")
-	require.Equal(t, statusWrongUse, status)
-	require.Contains(t, errOut, "--database needs $"+databasesVariable)
+	require.Equal(t, cli.StatusWrongUse, status)
+	require.Contains(t, errOut, "--database needs $"+cli.DatabasesVariable)
 }
 
 func TestDatabases_AChangeIsNotForOneThatWasMeantOtherwise(t *testing.T) {
 	b := setup(t) // sets the variable for one
-	t.Setenv(databasesVariable, "old="+b.db.DSN)
-	_, errOut := b.do(statusWrongUse, "outbox", "reset", "--split", "--dry-run")
-	require.Contains(t, errOut, "$"+databasesVariable+" and $"+dsnVariable+" are both set")
+	t.Setenv(cli.DatabasesVariable, "old="+b.db.DSN)
+	_, errOut := b.do(cli.StatusWrongUse, "outbox", "reset", "--split", "--dry-run")
+	require.Contains(t, errOut, "$"+cli.DatabasesVariable+" and $"+cli.DSNVariable+" are both set")
 	b.do(0, "outbox", "reset", "--split", "--dry-run", "--database", "old")
-	t.Setenv(dsnVariable, "")
+	t.Setenv(cli.DSNVariable, "")
 	b.do(0, "outbox", "reset", "--split", "--dry-run")
 }
 
@@ -134,11 +135,11 @@ func TestDatabases_EachCommandThatReadsNamesThem(t *testing.T) {
 			args = append(args, "--once", "--every", "100ms")
 		}
 		status, out, errOut := execute(t, "", args...)
-		if status == statusWrongUse || out == "" {
+		if status == cli.StatusWrongUse || out == "" {
 			require.Contains(t, command.Use, " ", "%s takes no arguments, and fails: %s", path, errOut)
 			return
 		}
-		require.Equal(t, statusFailed, status, path)
+		require.Equal(t, cli.StatusFailed, status, path)
 		var all []struct{ Database, Error string }
 		require.NoError(t, json.Unmarshal([]byte(out), &all), "%s: %s", path, out)
 		require.Equal(t, "down", all[len(all)-1].Database, path)
@@ -150,12 +151,12 @@ func TestDatabases_EachCommandThatReadsNamesThem(t *testing.T) {
 
 func TestOutboxReset_AHalfThatDoesNotKnowItsPromotionIsTold(t *testing.T) {
 	b := setup(t)
-	_, errOut := b.do(statusFailed, "outbox", "reset", "--split", "--why", "test")
+	_, errOut := b.do(cli.StatusFailed, "outbox", "reset", "--split", "--why", "test")
 	require.Contains(t, errOut, "has to be told the time, by --promoted")
 	out, _ := b.do(0, "outbox", "reset", "--split", "--dry-run")
 	require.Contains(t, out, "left to the old primary")
-	b.do(statusWrongUse, "outbox", "reset", "--promoted", "2026-01-02T15:04:05Z", "--why", "test")
-	b.do(statusWrongUse, "outbox", "reset", "--split", "--promoted", "noon", "--why", "test")
+	b.do(cli.StatusWrongUse, "outbox", "reset", "--promoted", "2026-01-02T15:04:05Z", "--why", "test")
+	b.do(cli.StatusWrongUse, "outbox", "reset", "--split", "--promoted", "noon", "--why", "test")
 	b.do(0, "outbox", "reset", "--split", "--promoted", "2026-01-02T15:04:05Z", "--why", "test")
 	out, _ = b.do(0, "outbox", "audit")
 	require.Contains(t, out, "split")

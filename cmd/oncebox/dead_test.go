@@ -13,6 +13,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/outbox"
@@ -53,7 +54,7 @@ func TestDead_WhatIsRedrivenTakesEffectOnce(t *testing.T) {
 	}
 
 	mended.Store(true)
-	_, errOut := b.do(statusFailed, "dead", "redrive", "--consumer", "billing", "--to", "orders", "--why", "bug is fixed")
+	_, errOut := b.do(cli.StatusFailed, "dead", "redrive", "--consumer", "billing", "--to", "orders", "--why", "bug is fixed")
 	require.Contains(t, errOut, "no relay is alive")
 	relay, err := outbox.NewRelay(b.Store, loop(handle), outbox.RelayConfig{})
 	require.NoError(t, err)
@@ -116,7 +117,7 @@ func TestDead_ALetterSaysWhatToDoByACommandThatWorks(t *testing.T) {
 			letter.ClaimID = b.finish("taken")
 		}
 		require.NoError(t, b.Quarantine(t.Context(), letter))
-		out, _ := b.do(0, "dead", "show", letterID(letter.ID()))
+		out, _ := b.do(0, "dead", "show", idText(letter.ID()))
 		_, next, found := strings.Cut(out, "oncebox ")
 		require.True(t, found, out)
 		command, _, found := strings.Cut(next, ` --why "`)
@@ -137,7 +138,7 @@ func TestDead_AClaimLeadsToItsLetters(t *testing.T) {
 	out, errOut := b.do(0, "dead", "show", claim.ID.String())
 	require.Regexp(t, `message id +another`, out)
 	require.Contains(t, errOut, "for 1 more see `oncebox dead list --consumer billing --schema "+b.db.Schema+"`")
-	_, errOut = b.do(statusFailed, "dead", "show", claimOn(t, "2").ID.String())
+	_, errOut = b.do(cli.StatusFailed, "dead", "show", claimOn(t, "2").ID.String())
 	require.Contains(t, errOut, "no such dead letter")
 }
 
@@ -148,7 +149,7 @@ func TestDead_WhatCanNotBeRedrivenStaysWithTheReason(t *testing.T) {
 	b.do(0, "dead", "redrive", letter, "--anyway", "--why", "x")
 	b.finish("1")
 	for _, args := range [][]string{{"--dry-run"}, {"--anyway", "--why", "x"}} {
-		out, errOut := b.do(statusFound, append([]string{"dead", "redrive", twin}, args...)...)
+		out, errOut := b.do(cli.StatusFound, append([]string{"dead", "redrive", twin}, args...)...)
 		require.Contains(t, out, "another message of this intent was handled")
 		require.Contains(t, errOut, "1 letters are refused")
 	}
@@ -159,13 +160,13 @@ func TestDead_WhatCanNotBeRedrivenStaysWithTheReason(t *testing.T) {
 // letterAgain stores the message of a letter under another id.
 func (b *bed) letterAgain(id string) string {
 	b.t.Helper()
-	of, err := letterNamed(id)
+	of, err := dedup.ParseClaimID(id)
 	require.NoError(b.t, err)
 	letter, err := b.FindLetter(b.t.Context(), of)
 	require.NoError(b.t, err)
 	letter.MessageID, letter.Consumer = "again", billing
 	require.NoError(b.t, b.Quarantine(b.t.Context(), letter.DeadLetter))
-	return letterID(letter.DeadLetter.ID())
+	return idText(letter.DeadLetter.ID())
 }
 
 func TestDead_DroppedLettersAreGone(t *testing.T) {
@@ -191,7 +192,7 @@ func TestDead_WrongUseIsExplained(t *testing.T) {
 		"--limit":                 {"list", "--limit", "0"},
 		"--why":                   {"drop", letter},
 	} {
-		_, errOut := b.do(statusWrongUse, append([]string{"dead"}, args...)...)
+		_, errOut := b.do(cli.StatusWrongUse, append([]string{"dead"}, args...)...)
 		require.Contains(t, errOut, says, strings.Join(args, " "))
 	}
 }

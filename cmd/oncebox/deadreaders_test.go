@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/cmd/internal/repair"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 )
@@ -43,10 +44,10 @@ func TestRedrive_SaysWhatOthersOfTheTopicWillDo(t *testing.T) {
 	b.handled("shipping", dedup.Key{Scope: dedup.Global, ID: "1"})
 
 	type view struct {
-		Others othersView `json:"others_of_topic"`
+		Others repair.OthersView `json:"others_of_topic"`
 	}
-	want := othersView{
-		Readers: []readerView{{Topic: "orders", Consumer: "mails", New: 2}, {Topic: "orders", Consumer: "shipping", Done: 1, New: 1}},
+	want := repair.OthersView{
+		Readers: []repair.ReaderView{{Topic: "orders", Consumer: "mails", New: 2}, {Topic: "orders", Consumer: "shipping", Done: 1, New: 1}},
 		Silent:  []string{}, Alone: []string{},
 	}
 	for _, args := range [][]string{
@@ -71,30 +72,7 @@ func TestRedrive_SaysWhatCanNotBeKnown(t *testing.T) {
 	require.NoError(t, err)
 	letter := store.DeadLetter{Consumer: billing, ClaimID: composite, Class: dedup.ClassExhausted, Reason: noGrant, Topic: "orders", MessageID: "m"}
 	require.NoError(t, b.Quarantine(t.Context(), letter))
-	out, _ = b.do(0, "dead", "redrive", letterID(letter.ID()), "--dry-run")
+	out, _ = b.do(0, "dead", "redrive", idText(letter.ID()), "--dry-run")
 	require.Regexp(t, `shipping +orders +0 +0 +1\n`, out)
 	require.Contains(t, out, "not known which topics they read: older")
-}
-
-func TestKeyOfLetter_FindsWhatTheClaimWasMadeOf(t *testing.T) {
-	t.Parallel()
-	stamp := time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
-	for name, key := range map[string]dedup.Key{
-		"metadata":         {Scope: dedup.Global, ID: "o1"},
-		"message id":       {Scope: dedup.Global, ID: "m1"},
-		"field":            {Scope: dedup.Global, ID: "616581622363398142"},
-		"with stable time": {Scope: dedup.Global, ID: "o1", At: stamp},
-		"event":            {Scope: dedup.Global, ID: dedup.JoinParts("/shop", "7")},
-		"event in JSON":    {Scope: dedup.Global, ID: dedup.JoinParts("/till", "8")},
-	} {
-		id, err := dedup.NewClaimID("billing", key)
-		require.NoError(t, err)
-		found, is := keyOfLetter(store.StoredLetter{DeadLetter: store.DeadLetter{
-			Consumer: billing, ClaimID: id, MessageID: "m1", Metadata: map[string]string{"order": "o1", "ce-source": "/shop", "ce-id": "7"},
-			Payload: []byte(`{"order": {"id": 616581622363398142}, "source": "/till", "id": 8}`),
-		}})
-		require.True(t, is, name)
-		require.Equal(t, key.ID, found.ID)
-		require.True(t, key.At.Equal(found.At))
-	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/cmd/internal/design"
 )
 
@@ -66,7 +67,7 @@ actions:
 func shopFolder(t *testing.T) {
 	t.Helper()
 	t.Chdir(t.TempDir())
-	t.Setenv(dsnVariable, "")
+	t.Setenv(cli.DSNVariable, "")
 	t.Setenv("SOURCE_DATE_EPOCH", "")
 	change(t, "main.go", "", shopSource)
 	change(t, "oncebox.yaml", "", shopAnswers)
@@ -218,7 +219,7 @@ func TestDesign_CodeLeavesWhatSomebodyHasChanged(t *testing.T) {
 
 // What docs/example-design says is what the programs in examples do.
 func TestDesign_ExamplesAreWrittenAnew(t *testing.T) {
-	t.Setenv(dsnVariable, "")
+	t.Setenv(cli.DSNVariable, "")
 	t.Setenv("SOURCE_DATE_EPOCH", "")
 	t.Chdir("../..")
 	for _, example := range []string{"checkout", "payments"} {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/cmd/internal/design"
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/cmd/internal/design/answers"
 )
 
@@ -16,36 +16,8 @@ import (
 func emptyFolder(t *testing.T) {
 	t.Helper()
 	t.Chdir(t.TempDir())
-	t.Setenv(dsnVariable, "")
+	t.Setenv(cli.DSNVariable, "")
 	t.Setenv("SOURCE_DATE_EPOCH", "")
-}
-
-func TestDesign_WhoNamesActionsIsAskedForThem(t *testing.T) {
-	emptyFolder(t)
-	var screen strings.Builder
-	command := designCommand()
-	command.SetIn(strings.NewReader("charge-card\nShop\nJava\nSpring\nMySQL\nthe customer pays twice\nmoney\n"))
-	command.SetOut(&screen)
-	command.SetErr(&screen)
-	d := newDesigner(command, designFlags{format: "md"}, nil)
-	require.NoError(t, d.gather(t.Context()))
-	plan, err := d.plan(d.said)
-	require.NoError(t, err)
-	plan, err = d.talk(t.Context(), plan)
-	require.NoError(t, err)
-	require.Len(t, plan.Actions, 1, screen.String())
-	require.Equal(t, design.Damage{Kind: design.Money, Text: "the customer pays twice"}, plan.Actions[0].Damage.Is)
-	require.Equal(t, "MySQL", plan.Database.Is)
-	require.FileExists(t, answers.File)
-}
-
-func TestDesign_NobodyIsAskedWhereNobodyIs(t *testing.T) {
-	t.Parallel()
-	nowhere, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = nowhere.Close() })
-	require.False(t, isTerminal(nowhere))
-	require.False(t, isTerminal(new(strings.Builder)))
 }
 
 func TestDesign_OfNothingThereIsNoDocument(t *testing.T) {

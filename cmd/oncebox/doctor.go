@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/spf13/cobra"
 
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/doctor"
 	"github.com/oncebox/oncebox/doctor/source"
 	"github.com/oncebox/oncebox/store/postgres"
@@ -23,16 +24,16 @@ func doctorCommand() *cobra.Command {
 			"is set:\n" +
 			"  oncebox doctor --source ./...\n\n" +
 			"Exit status 3 if a finding has the severity wrong. Risky findings and advice do not affect it.",
-		Args: noArguments,
+		Args: cli.NoArguments,
 		RunE: func(command *cobra.Command, _ []string) error {
-			if len(folders) > 0 && chosen(command).Name != "" && !command.Flags().Changed("database") {
-				return wrongUse("--source looks into programs: name one --database with it, or unset $%s", databasesVariable)
+			if len(folders) > 0 && cli.Chosen(command).Name != "" && !command.Flags().Changed("database") {
+				return cli.WrongUse("--source looks into programs: name one --database with it, or unset $%s", cli.DatabasesVariable)
 			}
 			findings, err := source.Scan(folders...)
 			if err != nil {
 				return err
 			}
-			if len(folders) == 0 || os.Getenv(dsnVariable) != "" || chosen(command).Name != "" {
+			if len(folders) == 0 || os.Getenv(cli.DSNVariable) != "" || cli.Chosen(command).Name != "" {
 				ofStore, err := examineStore(command)
 				if err != nil {
 					return err
@@ -40,17 +41,17 @@ func doctorCommand() *cobra.Command {
 				findings = append(ofStore, findings...)
 				doctor.Sort(findings)
 			}
-			return tellFindings(pageOf(command), findings)
+			return tellFindings(cli.PageOf(command), findings)
 		},
 	}
-	sessionFlags(command)
+	cli.SessionFlags(command)
 	command.Flags().StringSliceVar(&folders, "source", nil, "folders of Go code to check, as in ./...")
-	return asksAll(command)
+	return cli.AsksAll(command)
 }
 
 // examineStore does not refuse tables that are missing: that is a finding.
 func examineStore(command *cobra.Command) (findings []doctor.Finding, err error) {
-	options := schemaOf(command)
+	options := cli.SchemaOf(command)
 	err = connected(command, connections, func(pool *pgxpool.Pool) error {
 		st, err := postgres.New(pool, postgres.Config{Schema: options.Schema})
 		if err != nil {
@@ -64,7 +65,7 @@ func examineStore(command *cobra.Command) (findings []doctor.Finding, err error)
 }
 
 // tellFindings prints the findings of a rule together, the worst first.
-func tellFindings(p page, findings []doctor.Finding) error {
+func tellFindings(p cli.Page, findings []doctor.Finding) error {
 	counts := make(map[doctor.Severity]int)
 	var lines []any
 	for i, one := range findings {
@@ -85,11 +86,11 @@ func tellFindings(p page, findings []doctor.Finding) error {
 	if len(findings) == 0 {
 		findings, summary = []doctor.Finding{}, "nothing found"
 	}
-	if err := p.print(findings, append(lines, summary)...); err != nil {
+	if err := p.Print(findings, append(lines, summary)...); err != nil {
 		return err
 	}
 	if wrong := counts[doctor.Wrong]; wrong > 0 {
-		return found("something is wrong: %d findings", wrong)
+		return cli.Found("something is wrong: %d findings", wrong)
 	}
 	return nil
 }

@@ -8,24 +8,25 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/doctor"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 )
 
 func TestDoctor_SaysWhatToDo(t *testing.T) {
 	db := pgtest.Migrated(t)
-	t.Setenv(dsnVariable, db.DSN)
+	t.Setenv(cli.DSNVariable, db.DSN)
 	_, err := db.Pool.Exec(t.Context(), `ALTER TABLE `+db.Schema+`.inbox SET (autovacuum_enabled = off)`)
 	require.NoError(t, err)
 
 	status, out, errOut := execute(t, "", "doctor", "--schema", db.Schema)
-	require.Equal(t, statusFound, status)
+	require.Equal(t, cli.StatusFound, status)
 	require.Contains(t, out, "WRONG: autovacuum-off\n  inbox: autovacuum_enabled is off\n  Why it hurts: ")
 	require.Contains(t, out, "\n  What to do: ")
 	require.Contains(t, errOut, "something is wrong")
 
 	status, out, _ = execute(t, "", "doctor", "--json", "--schema", db.Schema)
-	require.Equal(t, statusFound, status)
+	require.Equal(t, cli.StatusFound, status)
 	var findings []doctor.Finding
 	require.NoError(t, json.Unmarshal([]byte(out), &findings))
 	require.NotEmpty(t, findings)
@@ -34,14 +35,14 @@ func TestDoctor_SaysWhatToDo(t *testing.T) {
 
 func TestDoctor_MissingTablesAreAFinding(t *testing.T) {
 	db := pgtest.Open(t)
-	t.Setenv(dsnVariable, db.DSN)
+	t.Setenv(cli.DSNVariable, db.DSN)
 	status, out, _ := execute(t, "", "doctor", "--schema", db.Schema)
-	require.Equal(t, statusFound, status)
+	require.Equal(t, cli.StatusFound, status)
 	require.Contains(t, out, "WRONG: migrations-pending")
 }
 
 func TestDoctor_SourceNeedsNoDatabase(t *testing.T) {
-	t.Setenv(dsnVariable, "")
+	t.Setenv(cli.DSNVariable, "")
 	dir := t.TempDir()
 	status, out, errOut := execute(t, "", "doctor", "--source", dir+"/...")
 	require.Zero(t, status, errOut)
@@ -53,10 +54,10 @@ func TestDoctor_SourceNeedsNoDatabase(t *testing.T) {
 	program := "package run\n\nimport \"github.com/ThreeDotsLabs/watermill/message/router/middleware\"\n\nvar once = middleware.Deduplicator{}\n"
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "run.go"), []byte(program), 0o600))
 	status, out, _ = execute(t, "", "doctor", "--source", dir)
-	require.Equal(t, statusFound, status)
+	require.Equal(t, cli.StatusFound, status)
 	require.Contains(t, out, "run.go:5: middleware.Deduplicator")
 
 	status, _, errOut = execute(t, "", "doctor")
-	require.Equal(t, statusFailed, status)
-	require.Contains(t, errOut, dsnVariable+" is not set")
+	require.Equal(t, cli.StatusFailed, status)
+	require.Contains(t, errOut, cli.DSNVariable+" is not set")
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/migrations"
 )
 
@@ -72,7 +73,7 @@ func TestCommands_EachOneThatReadsPrintsJSON(t *testing.T) {
 			args = append(args, "--once", "--every", "100ms")
 		}
 		status, out, errOut := execute(t, "", args...)
-		if status == statusWrongUse || out == "" && status == statusFailed {
+		if status == cli.StatusWrongUse || out == "" && status == cli.StatusFailed {
 			require.Contains(t, command.Use, " ", "%s takes no arguments, and fails: %s", path, errOut)
 			return
 		}
@@ -81,17 +82,17 @@ func TestCommands_EachOneThatReadsPrintsJSON(t *testing.T) {
 }
 
 func TestCommands_AChangeWithoutAReasonIsWrongUse(t *testing.T) {
-	t.Setenv(dsnVariable, "") // it is refused before it connects
+	t.Setenv(cli.DSNVariable, "") // it is refused before it connects
 	leaves(rootCommand(), func(path string, command *cobra.Command) {
 		if command.Flag("why") == nil {
 			return
 		}
 		args := strings.Fields(path)
 		status, _, errOut := execute(t, "", append(args, "1")...)
-		if status != statusWrongUse { // without an argument then
+		if status != cli.StatusWrongUse { // without an argument then
 			status, _, errOut = execute(t, "", args...)
 		}
-		require.Equal(t, statusWrongUse, status, "%s: %s", path, errOut)
+		require.Equal(t, cli.StatusWrongUse, status, "%s: %s", path, errOut)
 	})
 }
 
@@ -103,10 +104,10 @@ func TestSession_TablesMustBeUpToDate(t *testing.T) {
 	b.do(0, "stuck") // who runs the SQL by other means has no such table
 	_, err = b.db.Pool.Exec(t.Context(), `CREATE TABLE `+version+` AS SELECT 4 AS version`)
 	require.NoError(t, err)
-	_, errOut := b.do(statusFailed, "stuck")
+	_, errOut := b.do(cli.StatusFailed, "stuck")
 	require.Contains(t, errOut, "at migration 4 of 9; run `oncebox migrate up --schema "+b.db.Schema+"`")
 	status, _, errOut := execute(t, "", "stuck", "--schema", "no_such")
-	require.Equal(t, statusFailed, status)
+	require.Equal(t, cli.StatusFailed, status)
 	require.Contains(t, errOut, "name that of your services with --schema")
 }
 
@@ -119,11 +120,11 @@ func TestSession_NoAddressIsShown(t *testing.T) {
 		"nobody answers": "postgres://ann:secret@" + silent.Addr().String() + "/db?connect_timeout=1",
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Setenv(dsnVariable, dsn)
+			t.Setenv(cli.DSNVariable, dsn)
 			for _, args := range [][]string{{"migrate", "status"}, {"stuck"}} {
 				status, out, errOut := execute(t, "", args...)
-				require.Equal(t, statusFailed, status)
-				require.Contains(t, errOut, dsnVariable)
+				require.Equal(t, cli.StatusFailed, status)
+				require.Contains(t, errOut, cli.DSNVariable)
 				require.NotContains(t, out+errOut, "secret")
 				require.NotContains(t, out+errOut, "postgres://ann")
 			}
@@ -142,7 +143,7 @@ func TestHelp_MentionsCompletionAndExitStatuses(t *testing.T) {
 	require.Zero(t, status)
 	require.Contains(t, out, "oncebox")
 	status, _, errOut := execute(t, "", "no-such")
-	require.Equal(t, statusWrongUse, status, errOut)
+	require.Equal(t, cli.StatusWrongUse, status, errOut)
 	status, out, _ = execute(t, "", "outbox")
 	require.Zero(t, status)
 	require.Contains(t, out, "Available Commands")

@@ -5,12 +5,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 )
 
 func TestKeys_ThoseThatOthersCouldGuessAreNamedByTheirLine(t *testing.T) {
 	t.Parallel()
 	status, out, errOut := execute(t, "8e03978e-40d5-43e8-bc93-6894a57f9324\r\norder-1\n", "keys", "assess")
-	require.Equal(t, statusFound, status)
+	require.Equal(t, cli.StatusFound, status)
 	require.Regexp(t, `(?m)^2 +invalid key: ID: is too short`, out)
 	require.Contains(t, errOut, "1 of 2 are refused")
 	require.NotContains(t, out+errOut, "order-1")
@@ -22,7 +24,7 @@ func TestKeys_ThoseThatOthersCouldGuessAreNamedByTheirLine(t *testing.T) {
 func TestKeys_FieldsThatVaryAreRefused(t *testing.T) {
 	t.Parallel()
 	status, out, _ := execute(t, "order_id\nsent.timestamp\n", "keys", "vet", "--json")
-	require.Equal(t, statusFound, status)
+	require.Equal(t, cli.StatusFound, status)
 	require.Contains(t, out, `"line":2`)
 	require.Contains(t, out, `is a time`)
 }
@@ -30,9 +32,9 @@ func TestKeys_FieldsThatVaryAreRefused(t *testing.T) {
 func TestKeys_InputThatIsNoneIsExplained(t *testing.T) {
 	t.Parallel()
 	status, _, errOut := execute(t, "", "keys", "assess")
-	require.Equal(t, statusFailed, status)
+	require.Equal(t, cli.StatusFailed, status)
 	require.Contains(t, errOut, "nothing on standard input")
 	status, _, errOut = execute(t, strings.Repeat("x", 1<<17), "keys", "vet")
-	require.Equal(t, statusFailed, status)
+	require.Equal(t, cli.StatusFailed, status)
 	require.Contains(t, errOut, "line 1 is longer")
 }

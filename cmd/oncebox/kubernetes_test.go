@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/consumer"
 )
 
@@ -66,7 +67,7 @@ func TestKubernetes_ManifestsFitTheProgram(t *testing.T) {
 		}
 		require.Len(t, pod.Containers, 1, file)
 		container := pod.Containers[0]
-		require.Equal(t, dsnVariable, container.Env[0].Name, file)
+		require.Equal(t, cli.DSNVariable, container.Env[0].Name, file)
 		for _, variable := range container.Env {
 			require.NotEmpty(t, variable.ValueFrom.SecretKeyRef.Name, "%s: %s is a secret", file, variable.Name)
 		}

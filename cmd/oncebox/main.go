@@ -18,6 +18,14 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+
+	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/cmd/internal/design/designer"
+	"github.com/oncebox/oncebox/cmd/internal/keys"
+	"github.com/oncebox/oncebox/cmd/internal/reconcile"
+	"github.com/oncebox/oncebox/cmd/internal/relay"
+	"github.com/oncebox/oncebox/cmd/internal/repair"
+	"github.com/oncebox/oncebox/cmd/internal/top"
 )
 
 func main() {
@@ -35,14 +43,7 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	root.SetIn(in)
 	root.SetOut(out)
 	root.SetErr(errOut)
-	began := false
-	watchUse(root, func() { began = true })
-	err := root.ExecuteContext(ctx)
-	if err == nil {
-		return 0
-	}
-	pageOf(root).note("oncebox: %v", err)
-	return statusOf(err, began)
+	return cli.Run(ctx, root, openPostgres)
 }
 
 // version returns the module version from the build information.
@@ -56,7 +57,7 @@ func version() string {
 func rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use: "oncebox", Short: "Message consumers that take effect once",
-		Long: "Inspect, clean up and repair oncebox's tables. Set " + dsnVariable + " to your database.\n\n" +
+		Long: "Inspect, clean up and repair oncebox's tables. Set " + cli.DSNVariable + " to your database.\n\n" +
 			"Exit status: 0 success, 1 failure, 2 usage error, 3 something is pending or needs attention.\n" +
 			"For shell completion, see `oncebox completion --help`.",
 		SilenceUsage: true, SilenceErrors: true, Version: version(),
@@ -64,25 +65,25 @@ func rootCommand() *cobra.Command {
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.AddCommand(
 		benchCommand(),
-		claimsCommand(),
-		consoleCommand(),
-		deadCommand(),
-		designCommand(),
+		repair.ClaimsCommand(),
+		repair.ConsoleCommand(),
+		repair.DeadCommand(),
+		designer.Command(factsOfDatabase),
 		doctorCommand(),
-		keysCommand(),
-		keysetCommand(),
+		keys.Command(),
+		keys.KeysetCommand(),
 		migrateCommand(),
-		outboxCommand(),
-		reconcileCommand(),
-		recordsCommand(),
-		relayCommand(),
-		resendCommand(),
-		sagaCommand(),
-		storyCommand(),
-		stuckCommand(),
-		sweepCommand(),
-		topCommand(),
-		trailCommand(),
+		repair.OutboxCommand(),
+		reconcile.Command(),
+		repair.RecordsCommand(),
+		relay.Command(),
+		repair.ResendCommand(),
+		repair.SagaCommand(),
+		repair.StoryCommand(),
+		top.StuckCommand(),
+		repair.SweepCommand(),
+		top.Command(),
+		repair.TrailCommand(),
 	)
 	return root
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 )
@@ -24,7 +25,7 @@ func execute(t *testing.T, in string, args ...string) (status int, out, errOut s
 
 func TestMigrate_StatusTellsWhatUpDoes(t *testing.T) {
 	db := pgtest.Open(t)
-	t.Setenv(dsnVariable, db.DSN)
+	t.Setenv(cli.DSNVariable, db.DSN)
 	status, out, errOut := execute(t, "", "migrate", "status", "--schema", db.Schema)
 	require.Equal(t, 3, status)
 	require.Contains(t, out, "at 0 of 9")
@@ -40,14 +41,14 @@ func TestMigrate_StatusTellsWhatUpDoes(t *testing.T) {
 }
 
 func TestMigrate_SaysWhichVariableIsMissing(t *testing.T) {
-	t.Setenv(dsnVariable, "")
+	t.Setenv(cli.DSNVariable, "")
 	status, _, errOut := execute(t, "", "migrate", "up")
 	require.Equal(t, 1, status)
-	require.Contains(t, errOut, dsnVariable+" is not set")
+	require.Contains(t, errOut, cli.DSNVariable+" is not set")
 }
 
 func TestMigrate_PrintNeedsNoDatabase(t *testing.T) {
-	t.Setenv(dsnVariable, "")
+	t.Setenv(cli.DSNVariable, "")
 	status, out, _ := execute(t, "", "migrate", "print", "--schema", "mine")
 	require.Zero(t, status)
 	require.Contains(t, out, `CREATE TABLE "mine".inbox`)

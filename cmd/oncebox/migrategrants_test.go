@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/migrations"
 )
@@ -37,7 +38,7 @@ func as(t *testing.T, db *pgtest.DB, role string) {
 	query := address.Query()
 	query.Set("role", role)
 	address.RawQuery = strings.ReplaceAll(query.Encode(), "+", "%20") // a plus is one in a database's address
-	t.Setenv(dsnVariable, address.String())
+	t.Setenv(cli.DSNVariable, address.String())
 }
 
 // grant runs what the command prints.
@@ -50,7 +51,7 @@ func grant(t *testing.T, db *pgtest.DB, args ...string) {
 }
 
 func TestMigrateGrants_NamesStayWhatTheyAre(t *testing.T) {
-	t.Setenv(dsnVariable, "") // it needs no database
+	t.Setenv(cli.DSNVariable, "") // it needs no database
 	status, out, errOut := execute(t, "", "migrate", "grants", "--schema", "My Shop", "--role", `Bill"; DROP TABLE x; --`, "--for", "reader")
 	require.Zero(t, status, errOut)
 	for line := range strings.Lines(out) {
@@ -90,8 +91,8 @@ func TestMigrateGrants_AReaderMayRunEachCommandThatReads(t *testing.T) {
 		}
 		status, out, errOut := execute(t, "", append(append(strings.Fields(path), given[path]...), "--schema", b.db.Schema)...)
 		require.NotContains(t, out+errOut, "42501", path)
-		require.NotContains(t, errOut, dsnVariable, "%s did not connect", path)
-		require.NotEqual(t, statusWrongUse, status, "%s: %s", path, errOut)
+		require.NotContains(t, errOut, cli.DSNVariable, "%s did not connect", path)
+		require.NotEqual(t, cli.StatusWrongUse, status, "%s: %s", path, errOut)
 		ran++
 	})
 	require.Greater(t, ran, 10)
@@ -113,7 +114,7 @@ func migrateTo(t *testing.T, db *pgtest.DB, version int32) {
 func TestMigrateUp_RolesHaveTheirRightsOnNewTables(t *testing.T) {
 	db := pgtest.Open(t)
 	migrateTo(t, db, 4)
-	t.Setenv(dsnVariable, db.DSN)
+	t.Setenv(cli.DSNVariable, db.DSN)
 	service, reader, other := role(t, db, `Bill "the" Service`), role(t, db, "reader"), role(t, db, "other")
 	_, err := db.Pool.Exec(t.Context(), `GRANT USAGE ON SCHEMA `+pgx.Identifier{db.Schema}.Sanitize()+` TO `+pgx.Identifier{other}.Sanitize())
 	require.NoError(t, err)
@@ -163,7 +164,7 @@ func TestMigrateGrants_AMigratorMakesTheTablesWithEachOfItsRightsAndNotWithout(t
 		_, err := db.Pool.Exec(t.Context(), `REVOKE `+right+` ON SCHEMA `+schema+` FROM `+to)
 		require.NoError(t, err)
 		status, errOut := up()
-		require.Equal(t, statusFailed, status, right)
+		require.Equal(t, cli.StatusFailed, status, right)
 		require.Contains(t, errOut, "42501")
 	}
 	grant(t, db, "--role", migrator, "--for", "migrator")

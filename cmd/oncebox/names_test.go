@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 )
 
 func TestNames_ASlipOfThePenIsNotTakenForNothingLeft(t *testing.T) {
@@ -20,10 +22,10 @@ func TestNames_ASlipOfThePenIsNotTakenForNothingLeft(t *testing.T) {
 		{"records", "list", "--consumer", "biling"},
 		{"saga", "list", "biling"},
 	} {
-		_, errOut := b.do(statusWrongUse, args...)
+		_, errOut := b.do(cli.StatusWrongUse, args...)
 		require.Contains(t, errOut, "there are: billing\n", args)
 	}
-	_, errOut := b.do(statusWrongUse, "dead", "list", "--class", "exhausting")
+	_, errOut := b.do(cli.StatusWrongUse, "dead", "list", "--class", "exhausting")
 	require.Contains(t, errOut, "permanent, exhausted")
 }
 
@@ -31,9 +33,9 @@ func TestNames_NobodyHasHandledItIsNotSaidOfAConsumerThatThereIsNot(t *testing.T
 	b := setup(t)
 	b.finish("1")
 	for _, args := range [][]string{{"claims", "show"}, {"claims", "forget", "--why", "bill it again"}, {"records", "show"}} {
-		_, errOut := b.given("1", statusWrongUse, append(args, "--consumer", "biling")...)
+		_, errOut := b.given("1", cli.StatusWrongUse, append(args, "--consumer", "biling")...)
 		require.Contains(t, errOut, "there are: billing\n")
-		_, errOut = b.given("2", statusFailed, append(args, "--consumer", "billing")...)
+		_, errOut = b.given("2", cli.StatusFailed, append(args, "--consumer", "billing")...)
 		require.Contains(t, errOut, "it was never handled")
 		require.Contains(t, errOut, "--at")
 	}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/cmd/internal/repair"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -32,7 +34,7 @@ func (b *bed) park(numbers ...int64) store.RelayID {
 	return relay
 }
 
-func (b *bed) parked() (views []parkedView) {
+func (b *bed) parked() (views []repair.ParkedView) {
 	b.t.Helper()
 	out, _ := b.do(0, "outbox", "parked", "--json")
 	require.NoError(b.t, json.Unmarshal([]byte(out), &views))
@@ -88,7 +90,7 @@ func TestOutbox_OrdersAreAuditedAndADryRunChangesNothing(t *testing.T) {
 	require.Len(t, b.parked(), 2)
 
 	out, _ = b.do(0, "outbox", "audit", "--json")
-	var changed []changeView
+	var changed []repair.ChangeView
 	require.NoError(t, json.Unmarshal([]byte(out), &changed))
 	require.Len(t, changed, 5)
 	require.Equal(t, "drop", changed[0].Verb)
@@ -100,29 +102,29 @@ func TestOutbox_OrdersAreAuditedAndADryRunChangesNothing(t *testing.T) {
 func TestOutbox_WhatCanNotBeDoneIsSaid(t *testing.T) {
 	b := setup(t)
 	b.park(5, 6)
-	out, errOut := b.do(statusFailed, "outbox", "skip", "5", "6", "99", "--why", "test")
+	out, errOut := b.do(cli.StatusFailed, "outbox", "skip", "5", "6", "99", "--why", "test")
 	require.Contains(t, out, "1 skipped")
 	require.Contains(t, errOut, "not skipped: 99 6: no such parked message")
-	_, errOut = b.do(statusFailed, "outbox", "reset", "--why", "test")
+	_, errOut = b.do(cli.StatusFailed, "outbox", "reset", "--why", "test")
 	require.Contains(t, errOut, "relays hold leases")
 	for _, wrong := range [][]string{
 		{"retry"}, {"retry", "5", "--dead"}, {"retry", "secret"}, {"edit-header", "5"}, {"parked", "--limit", "0"}, {"audit", "--limit", "1001"},
 		{"retry", "5", "--why", ""}, {"no-such"},
 	} {
-		b.do(statusWrongUse, append([]string{"outbox"}, wrong...)...)
+		b.do(cli.StatusWrongUse, append([]string{"outbox"}, wrong...)...)
 	}
 }
 
 func TestOutbox_StatusTellsWhoPublishesIt(t *testing.T) {
 	b := setup(t)
-	var view outboxView
+	var view cli.OutboxView
 	out, _ := b.do(0, "outbox", "status", "--json")
 	require.NoError(t, json.Unmarshal([]byte(out), &view))
 	require.Equal(t, store.Buckets, view.Unowned)
 	require.Len(t, view.Buckets, store.Buckets)
 	b.park(5, 6)
 	out, _ = b.do(0, "outbox", "status", "--json")
-	view = outboxView{}
+	view = cli.OutboxView{}
 	require.NoError(t, json.Unmarshal([]byte(out), &view))
 	require.Zero(t, view.Unowned)
 	require.Equal(t, 1, view.Relays)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
 )
@@ -67,17 +68,17 @@ func TestReconcile_FindsWhatDiffersAndCompletesWhatIsProven(t *testing.T) {
 	until := []string{"--until", time.Now().Format(time.RFC3339Nano)}
 	differ := map[string]string{"missing": "missing ", "repeated": "repeated ch_2 ch_3", "proven": "unrecorded ch_4", "failed": "unrecorded ch_6"}
 	for _, text := range []string{rows, lines.String()} {
-		seen := reconcile(statusFound, text, until...)
+		seen := reconcile(cli.StatusFound, text, until...)
 		require.Equal(t, differ, seen.by)
 		require.Equal(t, []any{false, 7, 1}, []any{seen.Applied, seen.Compared, seen.Unknown})
 	}
 
-	_, errOut := b.do(statusWrongUse, "reconcile", "--provider", "stripe", "--export", exportFile(t, rows), "--apply")
+	_, errOut := b.do(cli.StatusWrongUse, "reconcile", "--provider", "stripe", "--export", exportFile(t, rows), "--apply")
 	require.Contains(t, errOut, "--why")
-	seen := reconcile(statusFound, rows, append(until, "--apply", "--why", "month's end")...)
+	seen := reconcile(cli.StatusFound, rows, append(until, "--apply", "--why", "month's end")...)
 	require.Equal(t, differ, seen.by)
 	delete(differ, "proven")
-	require.Equal(t, differ, reconcile(statusFound, rows, until...).by)
+	require.Equal(t, differ, reconcile(cli.StatusFound, rows, until...).by)
 	entries, err := b.Resolutions(t.Context(), 10)
 	require.NoError(t, err)
 	require.Len(t, entries, 1)
@@ -104,14 +105,14 @@ func TestReconcile_WhatIsNewerThanTheDataIsNotMissing(t *testing.T) {
 	b.pay("new", "secret-new", provider.Completed)
 	args := []string{"reconcile", "--provider", "stripe", "--export", exportFile(t, "idempotency_key,took_effect\nsecret-old,true\n")}
 	b.do(0, append(args, "--until", between)...)
-	out, errOut := b.do(statusFound, args...)
+	out, errOut := b.do(cli.StatusFound, args...)
 	require.Contains(t, out, "absent")
 	require.NotContains(t, out, "missing", "nobody knows how far the data reach")
 	require.Contains(t, errOut, "use --until to say")
-	out, _ = b.do(statusFound, append(args, "--until", time.Now().Format(time.RFC3339Nano))...)
+	out, _ = b.do(cli.StatusFound, append(args, "--until", time.Now().Format(time.RFC3339Nano))...)
 	require.Contains(t, out, "missing")
 	for _, wrong := range []string{"yesterday", "01/02/2026", "2026-01-02", time.Now().Add(time.Hour).Format(time.RFC3339)} {
-		_, errOut = b.do(statusWrongUse, append(args, "--until", wrong)...)
+		_, errOut = b.do(cli.StatusWrongUse, append(args, "--until", wrong)...)
 		require.Contains(t, errOut, "--until")
 	}
 }
@@ -121,9 +122,9 @@ func TestReconcile_ADeclinedPaymentCompletesNoOrder(t *testing.T) {
 	b.pay("declined", "secret-declined", provider.Unknown)
 	for _, text := range []string{"idempotency_key,Result\nsecret-declined,Failed\n", `{"idempotency_key": "secret-declined", "Result": "Failed"}`} {
 		args := []string{"reconcile", "--provider", "stripe", "--export", exportFile(t, text)}
-		_, errOut := b.do(statusFound, args...)
+		_, errOut := b.do(cli.StatusFound, args...)
 		require.Contains(t, errOut, "may be declined")
-		_, errOut = b.do(statusFailed, append(args, "--apply", "--why", "x")...)
+		_, errOut = b.do(cli.StatusFailed, append(args, "--apply", "--why", "x")...)
 		require.Contains(t, errOut, "took_effect")
 	}
 	b.do(0, "reconcile", "--provider", "stripe", "--export", exportFile(t, "idempotency_key,took_effect\nsecret-declined,false\n"), "--apply", "--why", "x")
@@ -139,7 +140,7 @@ func TestReconcile_APaymentAndItsChargeAreOneEffect(t *testing.T) {
 	head := "idempotency_key,object,took_effect\nsecret-once,pi_1,true\nsecret-once,ch_1,true\nsecret-twice,ch_2,true\n"
 	args := []string{"reconcile", "--provider", "stripe", "--export"}
 	b.do(0, append(args, exportFile(t, head))...)
-	out, _ := b.do(statusFound, append(args, exportFile(t, head+"secret-twice,ch_3,true\n"))...)
+	out, _ := b.do(cli.StatusFound, append(args, exportFile(t, head+"secret-twice,ch_3,true\n"))...)
 	require.Contains(t, out, "repeated")
 	require.Contains(t, out, "ch_2 ch_3")
 	require.NotContains(t, out, "pi_1")
@@ -200,7 +201,7 @@ func TestReconcile_AnExportThatBreaksOffCompletesNothing(t *testing.T) {
 	b := setup(t)
 	b.pay("lost", "secret-1", provider.Unknown)
 	export := exportFile(t, "idempotency_key,took_effect\nsecret-1,true\nsecret-2")
-	_, errOut := b.do(statusFailed, "reconcile", "--provider", "stripe", "--export", export, "--apply", "--why", "x")
+	_, errOut := b.do(cli.StatusFailed, "reconcile", "--provider", "stripe", "--export", export, "--apply", "--why", "x")
 	require.Contains(t, errOut, "line 3: wrong number of fields")
 	out, _ := b.do(0, "records", "list")
 	require.Contains(t, out, "unresolved")
@@ -227,13 +228,13 @@ func TestReconcile_FindsPaymentsByTheirReferences(t *testing.T) {
 		"reconcile", "--provider", "stripe", "--export", exportFile(t, text), "--until", time.Now().Format(time.RFC3339Nano),
 		"--object-column", "Nr", "--status-column", "State",
 	}
-	_, errOut := b.do(statusFound, append(args, "--reference-column", "Nr")...)
+	_, errOut := b.do(cli.StatusFound, append(args, "--reference-column", "Nr")...)
 	require.Contains(t, errOut, "does not mean that they are unpaid")
 
 	args = append(args, "--reference-column", "Ours")
-	asJSON, _ := b.do(statusFound, append(args, "--json")...)
+	asJSON, _ := b.do(cli.StatusFound, append(args, "--json")...)
 	require.Contains(t, asJSON, `"counts":{"missing":1,"pending":1,"reversed":1,"unclear":1,"unrecorded":1}`)
-	out, _ := b.do(statusFound, append(args, "--apply", "--why", "x")...)
+	out, _ := b.do(cli.StatusFound, append(args, "--apply", "--why", "x")...)
 	require.Regexp(t, "1 missing: .*may not send the reference.*do not pay again", out)
 	require.False(t, strings.ContainsAny(out+asJSON, "\x1b\u009b"), "a file does not steer the terminal")
 	entries, err := b.Resolutions(t.Context(), 10)
@@ -249,6 +250,6 @@ func TestReconcile_SaysWhenTheProviderIsNoneThatWasCalled(t *testing.T) {
 	b.settle(lease, "")
 	export := exportFile(t, "idempotency_key,took_effect\nsecret-1,true\n")
 	b.do(0, "reconcile", "--provider", "stripe", "--export", export)
-	_, errOut := b.do(statusFound, "reconcile", "--provider", "strip", "--export", export)
+	_, errOut := b.do(cli.StatusFound, "reconcile", "--provider", "strip", "--export", export)
 	require.Contains(t, errOut, "nothing was compared")
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/store"
@@ -25,15 +26,15 @@ func TestRecords_OneWithAnUnknownOutcomeIsResolvedAsItWasSeen(t *testing.T) {
 		require.Regexp(t, `version +1`, out)
 		require.Regexp(t, `stripe +charge +POST /charges +1 +unknown +1 +\S+ +`+referenceOf(t, verb), out)
 
-		_, errOut := b.do(statusWrongUse, "records", verb, id, "--why", "x")
+		_, errOut := b.do(cli.StatusWrongUse, "records", verb, id, "--why", "x")
 		require.Contains(t, errOut, "--expect-version")
-		_, errOut = b.do(statusFailed, "records", verb, id, "--expect-version", "7", "--why", "x")
+		_, errOut = b.do(cli.StatusFailed, "records", verb, id, "--expect-version", "7", "--why", "x")
 		require.Contains(t, errOut, "at version 1, not 7")
 		out, _ = b.do(0, "records", verb, id, "--expect-version", "1", "--dry-run")
 		require.Contains(t, out, "is unresolved; "+verb+" would change it")
 		out, _ = b.do(0, "records", verb, id, "--expect-version", "1", "--why", "asked the bank")
 		require.Contains(t, out, state)
-		_, errOut = b.do(statusFailed, "records", verb, id, "--expect-version", "2", "--why", "x")
+		_, errOut = b.do(cli.StatusFailed, "records", verb, id, "--expect-version", "2", "--why", "x")
 		require.Contains(t, errOut, map[string]string{"release": "waits for its next delivery"}[verb])
 	}
 	out, _ := b.do(0, "records", "list")
@@ -47,11 +48,11 @@ func TestRecords_OneWithAnUnknownOutcomeIsResolvedAsItWasSeen(t *testing.T) {
 func TestRecords_OneWhoseOwnerLivesIsLeftAlone(t *testing.T) {
 	b := setup(t)
 	id := b.own("1", time.Hour).ClaimID.String()
-	_, errOut := b.do(statusFailed, "records", "release", id, "--expect-version", "1", "--why", "x")
+	_, errOut := b.do(cli.StatusFailed, "records", "release", id, "--expect-version", "1", "--why", "x")
 	require.Regexp(t, `owner that lives: its lease lasts until \S+, for (1h0m0s|59m\d+s) more`, errOut)
 	out, _ := b.do(0, "records", "list", "--status", "processing", "--consumer", "billing")
 	require.Contains(t, out, "owned")
-	_, errOut = b.do(statusWrongUse, "records", "list", "--status", "lost")
+	_, errOut = b.do(cli.StatusWrongUse, "records", "list", "--status", "lost")
 	require.Contains(t, errOut, "--status")
 }
 
@@ -77,8 +78,8 @@ func TestRecords_KeysOfProvidersAreShownOnlyWhenThatIsAskedFor(t *testing.T) {
 func TestRecords_EachPathPointsToTheOther(t *testing.T) {
 	b := setup(t)
 	claim, record := b.finish("1").String(), b.own("2", time.Hour).ClaimID.String()
-	_, errOut := b.do(statusFailed, "records", "show", claim)
+	_, errOut := b.do(cli.StatusFailed, "records", "show", claim)
 	require.Contains(t, errOut, "oncebox claims show "+claim)
-	_, errOut = b.do(statusFailed, "claims", "show", record)
+	_, errOut = b.do(cli.StatusFailed, "claims", "show", record)
 	require.Contains(t, errOut, "oncebox records show "+record)
 }

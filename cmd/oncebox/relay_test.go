@@ -14,7 +14,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/outbox"
+)
+
+const (
+	kafkaVariable = "ONCEBOX_KAFKA_BROKERS"
+	natsVariable  = "ONCEBOX_NATS_URL"
+	amqpVariable  = "ONCEBOX_AMQP_URL"
 )
 
 // send stores messages of one ordering key.
@@ -85,7 +92,7 @@ func TestRelay_SendsDeadLettersAgainWhereNobodyHasOne(t *testing.T) {
 	url := server(t, natsVariable)
 	read := stream(t, url, b.db.Schema)
 	letter := b.bury("1")
-	_, errOut := b.do(statusFailed, "dead", "redrive", letter, "--why", "mended")
+	_, errOut := b.do(cli.StatusFailed, "dead", "redrive", letter, "--why", "mended")
 	require.Contains(t, errOut, "use --anyway and then `oncebox relay --schema "+b.db.Schema+"`")
 	b.do(0, "dead", "redrive", letter, "--why", "mended", "--anyway", "--to", b.db.Schema+".orders")
 	b.do(0, "relay", "--nats", url, "--why", "mended")
@@ -175,7 +182,7 @@ func TestRelay_SaysWhatCantBePublished(t *testing.T) {
 	b := setup(t)
 	url := server(t, natsVariable)
 	b.send(b.db.Schema+".nobody", 0, "1", "2")
-	out, errOut := b.do(statusFound, "relay", "--nats", url, "--why", "ours is down", "--patience", "1500ms")
+	out, errOut := b.do(cli.StatusFound, "relay", "--nats", url, "--why", "ours is down", "--patience", "1500ms")
 	require.Contains(t, out, "0 published")
 	require.NotContains(t, errOut, "0 published", "nothing has moved, so there is nothing to tell")
 	require.Contains(t, errOut, "no stream takes the topic's subject")
@@ -184,7 +191,7 @@ func TestRelay_SaysWhatCantBePublished(t *testing.T) {
 	// What waits behind a dead one can't leave, so nobody waits for it.
 	_, err := b.db.Pool.Exec(t.Context(), `UPDATE `+b.db.Schema+`.outbox_parked SET dead_at = now() WHERE id = (SELECT min(id) FROM `+b.db.Schema+`.outbox_parked)`)
 	require.NoError(t, err)
-	out, _ = b.do(statusFound, "relay", "--nats", url, "--why", "ours is down", "--json")
+	out, _ = b.do(cli.StatusFound, "relay", "--nats", url, "--why", "ours is down", "--json")
 	require.Contains(t, out, `"parked":1,"dead":1`)
 }
 
@@ -201,7 +208,7 @@ func TestRelay_InterruptedItSaysHowFarItHasCome(t *testing.T) {
 		}
 	})
 	status := run(ctx, []string{"relay", "--nats", url, "--why", "ours is down", "--schema", b.db.Schema}, strings.NewReader(""), &out, heard)
-	require.Equal(t, statusFound, status, errOut.String())
+	require.Equal(t, cli.StatusFound, status, errOut.String())
 	require.Contains(t, out.String(), "0 published")
 	require.Contains(t, errOut.String(), "interrupted")
 	state, err := b.State(t.Context())
@@ -225,12 +232,12 @@ func TestRelay_NoPasswordIsPrinted(t *testing.T) {
 		flag, variable string
 		address        string
 	}{
-		"nobody is there":  {statusFailed, "--nats", natsVariable, "nats://ann:secret@127.0.0.1:1"},
-		"nor there":        {statusFailed, "--amqp", amqpVariable, "amqp://ann:secret@127.0.0.1:1/"},
-		"not escaped":      {statusWrongUse, "--nats", natsVariable, "nats://ann:1/secret@127.0.0.1:1"},
-		"twice":            {statusWrongUse, "--amqp", amqpVariable, "amqp://ann:1@secret/secret@127.0.0.1:1"},
-		"not a port":       {statusWrongUse, "--amqp", amqpVariable, "amqp://ann:secret#1@127.0.0.1:1"},
-		"not of this form": {statusWrongUse, "--kafka", kafkaVariable, "ann:secret@127.0.0.1:1"},
+		"nobody is there":  {cli.StatusFailed, "--nats", natsVariable, "nats://ann:secret@127.0.0.1:1"},
+		"nor there":        {cli.StatusFailed, "--amqp", amqpVariable, "amqp://ann:secret@127.0.0.1:1/"},
+		"not escaped":      {cli.StatusWrongUse, "--nats", natsVariable, "nats://ann:1/secret@127.0.0.1:1"},
+		"twice":            {cli.StatusWrongUse, "--amqp", amqpVariable, "amqp://ann:1@secret/secret@127.0.0.1:1"},
+		"not a port":       {cli.StatusWrongUse, "--amqp", amqpVariable, "amqp://ann:secret#1@127.0.0.1:1"},
+		"not of this form": {cli.StatusWrongUse, "--kafka", kafkaVariable, "ann:secret@127.0.0.1:1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := &bed{b.Store, t, b.db}
@@ -244,11 +251,11 @@ func TestRelay_NoPasswordIsPrinted(t *testing.T) {
 func TestRelay_WantsOneBroker(t *testing.T) {
 	b := setup(t)
 	url := server(t, natsVariable)
-	_, errOut := b.do(statusWrongUse, "relay", "--why", "ours is down")
+	_, errOut := b.do(cli.StatusWrongUse, "relay", "--why", "ours is down")
 	require.Contains(t, errOut, "no broker is named")
 	t.Setenv(natsVariable, url)
 	t.Setenv(amqpVariable, "amqp://127.0.0.1")
-	_, errOut = b.do(statusWrongUse, "relay", "--why", "ours is down")
+	_, errOut = b.do(cli.StatusWrongUse, "relay", "--why", "ours is down")
 	require.Contains(t, errOut, "choose one")
 	b.do(0, "relay", "--why", "ours is down", "--nats", url)
 }

@@ -12,52 +12,12 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
-
-func TestOutageIn_TellsAServersFaultFromTheMessages(t *testing.T) {
-	t.Parallel()
-	for text, cause := range map[string]string{
-		// As consumers have stored them.
-		"commit: write what waits for it: ERROR: permission denied for sequence outbox_id (SQLSTATE 42501)":                                           "grant was missing",
-		"ERROR: permission denied for table invoice (SQLSTATE 42501)":                                                                                 "grant was missing",
-		`claim: ERROR: prepared statement "stmtcache_2614aed4bc693db0ecb3b6553b95d956" does not exist (SQLSTATE 26000)`:                               "pooler without prepared statements",
-		"claim: ERROR: canceling statement due to statement timeout (SQLSTATE 57014)":                                                                 "time limit of a statement",
-		"ERROR: canceling statement due to lock timeout (SQLSTATE 55P03)":                                                                             "table or row was locked",
-		"claim: ERROR: cannot execute INSERT in a read-only transaction (SQLSTATE 25006)":                                                             "database only read",
-		"failed to connect to `user=shop database=prices`: 127.0.0.1:1 (127.0.0.1): dial error: dial tcp 127.0.0.1:1: connect: connection refused":    "database was away",
-		"failed to connect to `user=shop database=prices`: server error: FATAL: role \"shop\" is not permitted to log in (SQLSTATE 28000)":            "login refused",
-		"pq: cannot execute INSERT in a read-only transaction":                                                                                        "database only read",
-		"ask for prices: dial tcp 127.0.0.1:1: connect: connection refused":                                                                           "server was away",
-		"ERROR: duplicate key value violates unique constraint \"invoice_once\" (SQLSTATE 23505)":                                                     "",
-		"ERROR: value too long for type character varying(10) (SQLSTATE 22001)\nERROR: canceling statement due to statement timeout (SQLSTATE 57014)": "",
-		"ERROR: no such customer (SQLSTATE P0001)":                                                                                                    "",
-		"no such account": "",
-		"":                "",
-		// As relays have.
-		"nats: API error: code=503 err_code=10077 description=maximum messages exceeded":                                        "stream was full",
-		"nats: API error: code=400 err_code=10002 description=resource limits exceeded for account":                             "JetStream was full",
-		"nats: API error: code=429 err_code=10167 description=too many requests":                                                "JetStream was not ready",
-		"nats: API error: code=400 err_code=10054 description=message size exceeds maximum allowed":                             "",
-		"UNKNOWN_TOPIC_ID: This server does not host this topic ID.":                                                            "topic was made again",
-		"SASL_AUTHENTICATION_FAILED: SASL Authentication failed.":                                                               "Kafka refused the login, or a right",
-		"MESSAGE_TOO_LARGE: The request included a message larger than the max message size the server will accept.":            "",
-		"cannot xadd message 0b7c: READONLY You can't write against a read only replica.":                                       "Redis was no master",
-		"cannot xadd message 0b7c: OOM command not allowed when used memory > 'maxmemory'.":                                     "Redis was full",
-		"broker has nacked it: the queue is full, or has failed":                                                                "queue was full",
-		`broker has closed the channel: Exception (403) Reason: "ACCESS_REFUSED - access to exchange 'orders' refused"`:         "RabbitMQ refused a right",
-		`broker has closed the channel: Exception (406) Reason: "PRECONDITION_FAILED - invalid expiration 'soon'"`:              "",
-		"broker is unavailable: no confirmation: context deadline exceeded":                                                     "broker was away, or did not answer",
-		"cannot produce message 0b7c: kafka server: Messages are rejected since there are fewer in-sync replicas than required": "Kafka was not ready",
-		"headers: up to 200000 bytes are more than a frame of the broker's 131072":                                              "",
-	} {
-		found, is := outageIn(text)
-		require.Equal(t, []any{cause, cause != ""}, []any{found, is}, text)
-	}
-}
 
 const noGrant = "commit: write what waits for it: ERROR: permission denied for sequence outbox_id (SQLSTATE 42501)"
 
@@ -72,7 +32,7 @@ func (b *bed) exhaust(order, reason string) string {
 	settled, err := b.Fail(b.t.Context(), store.Failure{Claim: claim, Class: dedup.ClassTransient, MaxAttempts: 1, Letter: letter})
 	require.NoError(b.t, err)
 	require.True(b.t, settled.Buried)
-	return letterID(letter.ID())
+	return idText(letter.ID())
 }
 
 // giveUp leaves a message as relays do that have given it up.
@@ -127,7 +87,7 @@ FROM (SELECT * FROM `+b.db.Schema+`.dead_letter LIMIT 1) AS one, generate_series
 	require.Regexp(t, `\(relay\) +invoices +stream was full +60\n`, out)
 	require.Contains(t, errOut, "2 others")
 	require.Equal(t, parked, b.resend("--dry-run", "--topic", "invoices").Done)
-	_, errOut = b.do(statusFailed, "resend", "--why", "grant is there")
+	_, errOut = b.do(cli.StatusFailed, "resend", "--why", "grant is there")
 	require.Contains(t, errOut, "no relay is alive")
 
 	var mu sync.Mutex
@@ -150,7 +110,7 @@ FROM (SELECT * FROM `+b.db.Schema+`.dead_letter LIMIT 1) AS one, generate_series
 	for range 2 {
 		asking.Go(func() {
 			status, _, errOut := execute(t, "", "resend", "--anyway", "--rate", "10000", "--why", "grant is there", "--schema", b.db.Schema)
-			assert.Contains(t, []int{0, statusFound}, status, errOut) // one may find another at work on a letter
+			assert.Contains(t, []int{0, cli.StatusFound}, status, errOut) // one may find another at work on a letter
 		})
 	}
 	asking.Wait()
@@ -173,7 +133,7 @@ func TestResend_AnIntentThatHasTakenEffectIsNotSentAgain(t *testing.T) {
 	b.do(0, "dead", "redrive", letter, "--anyway", "--why", "grant is there")
 	b.finish("paid")
 	for _, args := range [][]string{{"--dry-run"}, {"--anyway", "--why", "x"}} {
-		out, _ := b.do(statusFound, append([]string{"resend"}, args...)...)
+		out, _ := b.do(cli.StatusFound, append([]string{"resend"}, args...)...)
 		require.Contains(t, out, "another message of this intent was handled")
 		require.Contains(t, out, "0 ")
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/saga"
@@ -26,7 +27,7 @@ type purchase struct {
 func parkedSaga(t *testing.T) (db *pgtest.DB, checkout *saga.Saga[purchase]) {
 	t.Helper()
 	db = pgtest.Migrated(t)
-	t.Setenv(dsnVariable, db.DSN)
+	t.Setenv(cli.DSNVariable, db.DSN)
 	st, err := postgres.New(db.Pool, postgres.Config{Schema: db.Schema})
 	require.NoError(t, err)
 	nothing := saga.Local(func(context.Context, *purchase) error { return nil })
@@ -94,7 +95,7 @@ func TestSaga_OneThatIsParkedIsFoundAndSentOnItsWay(t *testing.T) {
 	require.Zero(t, status, errOut)
 	require.Regexp(t, id+` +STUCK at confirm +COMPLETED`, out)
 	status, _, errOut = do("", "turn-back", "--why", "why not", id)
-	require.Equal(t, statusFailed, status)
+	require.Equal(t, cli.StatusFailed, status)
 	require.Contains(t, errOut, "can't be turned back")
 	found, err := checkout.Find(t.Context(), dedup.Key{Scope: dedup.Global, ID: "order-1"})
 	require.NoError(t, err)
@@ -116,7 +117,7 @@ func TestSaga_OneThatRefusesDoesNotKeepACommandFromTheOthers(t *testing.T) {
 	id, err := dedup.NewSagaID("checkout", dedup.Key{Scope: dedup.Global, ID: "order-1"})
 	require.NoError(t, err)
 	status, out, errOut := execute(t, "", "saga", "retry", "--schema", db.Schema, "--why", "a new printer", dedup.ClaimID{1}.String(), id.String())
-	require.Equal(t, statusFailed, status)
+	require.Equal(t, cli.StatusFailed, status)
 	require.Contains(t, errOut, "no such instance")
 	require.Regexp(t, id.String()+` +STUCK at confirm +RUNNING at confirm`, out)
 	require.Equal(t, 2, strings.Count(out, "\n"))
@@ -124,10 +125,10 @@ func TestSaga_OneThatRefusesDoesNotKeepACommandFromTheOthers(t *testing.T) {
 
 func TestSaga_AnArgumentThatMayBeAKeyIsNotRepeated(t *testing.T) {
 	db := pgtest.Migrated(t)
-	t.Setenv(dsnVariable, db.DSN)
+	t.Setenv(cli.DSNVariable, db.DSN)
 	for _, args := range [][]string{{"retry", "--why", "x", "secret-key"}, {"show", "secret-key"}, {"show", "secret-key", "secret-key"}, {"show"}} {
 		status, _, errOut := execute(t, "", append([]string{"saga"}, append(args, "--schema", db.Schema)...)...)
-		require.Equal(t, statusWrongUse, status, errOut)
+		require.Equal(t, cli.StatusWrongUse, status, errOut)
 		require.NotContains(t, errOut, "secret")
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
@@ -20,7 +22,7 @@ func TestStuck_NamesWhatWaitsWithACommandThatWorks(t *testing.T) {
 	require.Equal(t, "none\n", out)
 	b.bury("1")
 	b.settle(b.own("2", time.Hour), dedup.ClassIndeterminate)
-	out, errOut := b.do(statusFound, "stuck", "--json")
+	out, errOut := b.do(cli.StatusFound, "stuck", "--json")
 	require.Contains(t, errOut, "these need an operator")
 	var views []struct {
 		What, Whose, Next string
@@ -52,11 +54,11 @@ func TestStuck_ListsWhatCouldNotBePublishedForAMinute(t *testing.T) {
 	park(1, "a", time.Second, false)
 	b.do(0, "stuck")
 	park(2, "b", 2*time.Minute, false)
-	out, _ := b.do(statusFound, "stuck")
+	out, _ := b.do(cli.StatusFound, "stuck")
 	require.Regexp(t, `messages that can't be published +relay +1 .* oncebox outbox parked --schema `+b.db.Schema+`\n`, out)
 	park(3, "c", 2*time.Minute, true)
 	park(4, "c", 2*time.Minute, false)
-	out, _ = b.do(statusFound, "stuck")
+	out, _ = b.do(cli.StatusFound, "stuck")
 	require.Regexp(t, `dead messages of the outbox +relay +1 .* oncebox outbox parked --dead --schema `+b.db.Schema+`\n`, out)
 	require.Regexp(t, `messages that can't be published +relay +1 `, out)
 }
@@ -68,43 +70,53 @@ func TestStuck_ListsMessagesThatWaitWithoutARelay(t *testing.T) {
 	require.NoError(t, pgx.BeginFunc(t.Context(), b.db.Pool, func(tx pgx.Tx) error {
 		return st.Tx(tx).Append(t.Context(), store.Message{Topic: "invoices"})
 	}))
-	out, _ := b.do(statusFound, "stuck")
+	out, _ := b.do(cli.StatusFound, "stuck")
 	require.Regexp(t, `messages wait for \S+, and no relay is alive +outbox .* oncebox outbox status --schema `+b.db.Schema+`\n`, out)
-}
-
-func TestStuck_ListsWhatTopMarks(t *testing.T) {
-	t.Parallel()
-	at := time.Unix(1_000_000, 0)
-	now := look{
-		whole: store.Overview{
-			Now: at, OldestTransaction: time.Hour, Sweeps: []store.SweepState{{Part: store.SweepClaims}},
-			Consumers: []store.ConsumerState{{Consumer: store.Consumer{Name: "billing"}, Letters: 2, Behind: time.Hour, SeenAt: at}},
-		},
-		outbox: store.OutboxState{Relays: 1, Buckets: []store.BucketState{{Oldest: time.Hour}}},
-	}
-	marked, listed := new(watch).view(now).Needs, waiting(now)
-	require.Len(t, marked, 5)
-	require.Len(t, listed, len(marked))
-	for i, one := range listed {
-		require.Contains(t, marked[i].What, one.What)
-	}
 }
 
 // What is named at three in the morning must exist.
 func TestStuck_EachCommandThatItNamesExists(t *testing.T) {
 	t.Parallel()
-	views := waiting(look{whole: store.Overview{Consumers: []store.ConsumerState{
+	troubled := still{whole: store.Overview{Consumers: []store.ConsumerState{
 		{Consumer: store.Consumer{Name: "it's"}, Stuck: 1, Parked: 1, Letters: 1},
 		{Consumer: store.Consumer{Name: "watched", Shadow: true}, Stuck: 1},
 		{Consumer: store.Consumer{Name: "checkout"}, Due: 1, DueAt: time.Unix(1, 0)},
-	}, Now: time.Unix(100, 0)}, outbox: store.OutboxState{Dead: 1}})
-	require.Len(t, views, 5)
-	for _, one := range views {
-		words := strings.Fields(one.Next)[1:]
-		command, rest, err := rootCommand().Find(words)
-		require.NoError(t, err, one.Next)
-		require.Equal(t, "oncebox "+strings.Join(words[:2], " "), command.CommandPath())
-		require.NoError(t, command.ParseFlags(rest), one.Next)
+	}, Now: time.Unix(1_000_000, 0)}, outbox: store.OutboxState{Dead: 1}}
+	named := func() (commands []string) {
+		_, out, errOut := executeOn(t, troubled, "stuck", "--json")
+		var views []struct{ Next string }
+		require.NoError(t, json.Unmarshal([]byte(out), &views), errOut)
+		for _, one := range views {
+			command, rest, err := rootCommand().Find(strings.Fields(one.Next)[1:])
+			require.NoError(t, err, one.Next)
+			require.True(t, command.Runnable(), one.Next)
+			require.NoError(t, command.ParseFlags(rest), one.Next)
+			require.Empty(t, command.Flags().Args()[min(command.Flags().NArg(), strings.Count(command.Use, "[")):], one.Next)
+			commands = append(commands, one.Next)
+		}
+		return commands
 	}
-	require.Contains(t, views[0].Next, `'it'\''s'`)
+	commands := named()
+	require.Len(t, commands, 5)
+	require.Contains(t, commands[0], `'it'\''s'`)
+
+	now := troubled.whole.Now
+	troubled.whole.Consumers = []store.ConsumerState{{Consumer: billing, Behind: time.Hour, SeenAt: now}}
+	troubled.whole.OldestTransaction, troubled.whole.Sweeps = time.Hour, []store.SweepState{{Part: store.SweepClaims}}
+	for _, relays := range []int{0, 1} {
+		troubled.outbox = store.OutboxState{Relays: relays, Parked: 1, Buckets: []store.BucketState{{Oldest: time.Hour}}}
+		require.Len(t, named(), 5)
+	}
 }
+
+// still is a store in which nothing moves.
+type still struct {
+	store.Base
+	store.Watched
+	whole  store.Overview
+	outbox store.OutboxState
+}
+
+func (s still) Overview(context.Context) (store.Overview, error)       { return s.whole, nil }
+func (s still) State(context.Context) (store.OutboxState, error)       { return s.outbox, nil }
+func (s still) Reports(context.Context, int) ([]store.Reported, error) { return nil, nil }

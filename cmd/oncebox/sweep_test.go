@@ -7,14 +7,16 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/cmd/internal/repair"
 	"github.com/oncebox/oncebox/store"
 )
 
 // sweep runs the program and returns what it says of claims.
-func (b *bed) sweep(args ...string) sweptPartView {
+func (b *bed) sweep(args ...string) repair.SweptPartView {
 	b.t.Helper()
 	out, _ := b.do(0, append([]string{"sweep", "--json"}, args...)...)
-	var view sweepView
+	var view repair.SweepView
 	require.NoError(b.t, json.Unmarshal([]byte(out), &view))
 	require.Len(b.t, view.Parts, len(store.SweepParts()))
 	require.Equal(b.t, store.SweepClaims, view.Parts[0].Part)
@@ -29,14 +31,14 @@ func TestSweep_ForgetsWhatADryRunCounts(t *testing.T) {
 	out, _ := b.do(0, "sweep", "status")
 	require.Contains(t, out, "never")
 
-	require.Equal(t, sweptPartView{store.SweepClaims, 1, "done"}, b.sweep("--dry-run"))
-	require.Equal(t, sweptPartView{store.SweepClaims, 1, "done"}, b.sweep())
-	require.Equal(t, sweptPartView{store.SweepClaims, 0, "done"}, b.sweep("--dry-run"))
+	require.Equal(t, repair.SweptPartView{Part: store.SweepClaims, Removed: 1, Result: "done"}, b.sweep("--dry-run"))
+	require.Equal(t, repair.SweptPartView{Part: store.SweepClaims, Removed: 1, Result: "done"}, b.sweep())
+	require.Equal(t, repair.SweptPartView{Part: store.SweepClaims, Removed: 0, Result: "done"}, b.sweep("--dry-run"))
 	out, _ = b.do(0, "sweep")
 	require.Contains(t, out, "FORGOTTEN")
 
 	out, _ = b.do(0, "sweep", "status", "--json")
-	var views []sweepStateView
+	var views []cli.SweepStateView
 	require.NoError(t, json.Unmarshal([]byte(out), &views))
 	require.Len(t, views, len(store.SweepParts()))
 	require.NotZero(t, views[0].DoneAt)
@@ -59,7 +61,7 @@ func (b *bed) shift(key, by string) {
 
 func TestSweep_WrongLengthsAreRefused(t *testing.T) {
 	b := setup(t)
-	b.do(statusWrongUse, "sweep", "--outage", "-1h")
-	b.do(statusWrongUse, "sweep", "--budget", "0")
-	b.do(statusWrongUse, "sweep", "--budget", "soon")
+	b.do(cli.StatusWrongUse, "sweep", "--outage", "-1h")
+	b.do(cli.StatusWrongUse, "sweep", "--budget", "0")
+	b.do(cli.StatusWrongUse, "sweep", "--budget", "soon")
 }

@@ -1,160 +1,15 @@
 package main
 
 import (
-	"bytes"
-	"context"
 	"encoding/json"
-	"errors"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/cmd/internal/top"
 )
-
-var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
-
-// calm is a look at a store in which nothing needs attention.
-func calm() look {
-	return look{
-		whole: store.Overview{
-			Now: noon, Connections: 3, MaxConnections: 100,
-			Consumers: []store.ConsumerState{{Consumer: billing, Since: noon.Add(-24 * time.Hour), SeenAt: noon.Add(-time.Minute), Behind: time.Second}},
-			Tables:    []store.TableState{{Name: "claims", Inserted: 100}, {Name: "records", Inserted: 10}, {Name: "outbox", Inserted: 7}},
-			Sweeps:    []store.SweepState{{Part: store.SweepClaims, DoneAt: noon.Add(-time.Minute)}},
-		},
-		outbox:  store.OutboxState{Relays: 1, Buckets: []store.BucketState{{Owned: true, Oldest: time.Second}}},
-		reports: []store.Reported{{At: noon, Report: store.Report{Process: [16]byte{1}, Consumer: billing}, Link: store.Link{Units: 60}}},
-	}
-}
-
-func TestTop_RatesComeFromTwoLooks(t *testing.T) {
-	t.Parallel()
-	var w watch
-	first := w.view(calm())
-	require.Nil(t, first.Claims)
-	require.Contains(t, first.text(), "claims -/s")
-	require.Contains(t, first.text(), "nothing needs attention")
-
-	later := calm()
-	later.whole.Now = noon.Add(10 * time.Second)
-	later.whole.Tables[0].Inserted, later.whole.Tables[1].Inserted = 150, 60
-	second := w.view(later)
-	require.EqualValues(t, 10, *second.Claims)
-	require.EqualValues(t, 0, *second.Messages)
-	require.Nil(t, second.Consumers[0].Claims, "its process has not reported again")
-
-	later.whole.Now = noon.Add(time.Minute)
-	later.reports[0].At, later.reports[0].Link.Units = later.whole.Now, 360
-	other := later.reports[0]
-	other.Process = [16]byte{2}
-	later.reports = append(later.reports, other)
-	require.EqualValues(t, 5, *w.view(later).Consumers[0].Claims)
-
-	later.whole.Tables[0].Inserted = 0 // the server has lost its statistics
-	require.Nil(t, w.view(later).Claims)
-}
-
-func TestTop_MarksWhatNeedsAttentionAndNamesACommand(t *testing.T) {
-	t.Parallel()
-	for says, spoil := range map[string]func(*look){
-		"billing: 2 dead letters":                                   func(l *look) { l.whole.Consumers[0].Letters = 2 },
-		"billing: 3 records with an unknown outcome":                func(l *look) { l.whole.Consumers[0].Stuck, l.whole.Consumers[0].Unresolved = 1, 2 },
-		"billing: 1 parked sagas":                                   func(l *look) { l.whole.Consumers[0].Parked = 1 },
-		"billing: is behind by 16m0s":                               func(l *look) { l.whole.Consumers[0].Behind = 16 * time.Minute },
-		"outbox: messages wait for 1s, and no relay is alive":       func(l *look) { l.outbox.Relays = 0 },
-		"outbox: a message has waited for 2m0s":                     func(l *look) { l.outbox.Buckets[0].Oldest = 2 * time.Minute },
-		"outbox: 4 messages could not be published":                 func(l *look) { l.outbox.Parked = 4 },
-		"relay: 5 dead messages of the outbox":                      func(l *look) { l.outbox.Dead = 5 },
-		"clean-up: claims were never swept":                         func(l *look) { l.whole.Sweeps[0].DoneAt = time.Time{} },
-		"clean-up: claims were not swept for 2h0m0s":                func(l *look) { l.whole.Sweeps[0].DoneAt = noon.Add(-2 * time.Hour) },
-		"database: a transaction has been open for 1h0m0s, and kee": func(l *look) { l.whole.OldestTransaction = time.Hour },
-	} {
-		t.Run(says, func(t *testing.T) {
-			t.Parallel()
-			seen := calm()
-			spoil(&seen)
-			var w watch
-			view := w.view(seen)
-			require.Len(t, view.Needs, 1)
-			require.Contains(t, view.text(), "\n"+attention+" "+says)
-			words := strings.Fields(view.Needs[0].Next)[1:]
-			command, rest, err := rootCommand().Find(words)
-			require.NoError(t, err)
-			require.True(t, command.Runnable())
-			require.NoError(t, command.ParseFlags(rest))
-			if strings.HasPrefix(says, "billing") {
-				require.Contains(t, view.text(), attention+"  billing")
-			}
-		})
-	}
-}
-
-// flaky is a store of which every other look fails.
-type flaky struct {
-	store.Watched
-	looks int
-	drawn func() bool
-	stop  context.CancelFunc
-}
-
-func (f *flaky) Overview(context.Context) (store.Overview, error) {
-	if f.drawn() {
-		f.stop()
-	}
-	if f.looks++; f.looks%2 == 0 {
-		return store.Overview{}, errors.New("server is gone")
-	}
-	return calm().whole, nil
-}
-func (f *flaky) State(context.Context) (store.OutboxState, error)       { return calm().outbox, nil }
-func (f *flaky) Reports(context.Context, int) ([]store.Reported, error) { return calm().reports, nil }
-
-func TestTop_GoesOnWhenALookFailsAndLeavesTheTerminalAsItWas(t *testing.T) {
-	t.Parallel()
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	var out bytes.Buffer
-	st := &flaky{stop: cancel, drawn: func() bool { return strings.Count(out.String(), "server is gone") == 2 }}
-	require.NoError(t, top(ctx, st, screen{page: page{out: &out}, terminal: true}, topFlags{every: time.Millisecond}))
-	text := out.String()
-	require.True(t, strings.HasPrefix(text, openScreen))
-	require.True(t, strings.HasSuffix(text, closeScreen))
-	require.Contains(t, text, marked+attention+" the last refresh failed: server is gone")
-	require.Contains(t, text[strings.LastIndex(text, newFrame):], "billing")
-}
-
-func TestTop_FitsIntoEightyColumnsWhileThereAreNoSagas(t *testing.T) {
-	t.Parallel()
-	seen := calm()
-	seen.whole.Consumers[0].Letters = 1
-	var w watch
-	rows := func() (longest int) {
-		for line := range strings.Lines(w.view(seen).text()) {
-			if strings.HasPrefix(strings.TrimPrefix(line, attention), "  ") {
-				longest = max(longest, len(line))
-			}
-		}
-		return longest
-	}
-	require.Less(t, rows(), 80)
-	require.NotContains(t, w.view(seen).text(), "PARKED")
-	seen.whole.Consumers[0].Sagas = 1
-	require.Contains(t, w.view(seen).text(), "PARKED")
-}
-
-func TestTop_ConsumerThatHasCaughtUpAndRestsIsNotBehind(t *testing.T) {
-	t.Parallel()
-	seen := calm()
-	seen.whole.Consumers[0].Behind, seen.whole.Consumers[0].SeenAt = time.Hour, noon.Add(-time.Minute)
-	var w watch
-	require.Len(t, w.view(seen).Needs, 1)
-	seen.whole.Consumers[0].SeenAt = noon.Add(-5 * time.Minute)
-	require.Contains(t, w.view(seen).text(), "nothing needs attention")
-	require.NotContains(t, w.view(seen).text(), attention)
-}
 
 func TestTop_OnceIsOneFrameWithoutEscapeCodes(t *testing.T) {
 	b := setup(t)
@@ -164,9 +19,9 @@ func TestTop_OnceIsOneFrameWithoutEscapeCodes(t *testing.T) {
 	require.NotContains(t, out, "\x1b")
 	out, _ = b.do(0, "top", "--once", "--every", "100ms", "--json")
 	require.Equal(t, 1, strings.Count(out, "\n"))
-	var view topView
+	var view top.View
 	require.NoError(t, json.Unmarshal([]byte(out), &view))
 	require.NotNil(t, view.Claims)
 	require.EqualValues(t, 1, view.Consumers[0].Letters)
-	b.do(statusWrongUse, "top", "--every", "1ms")
+	b.do(cli.StatusWrongUse, "top", "--every", "1ms")
 }

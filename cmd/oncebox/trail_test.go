@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 )
@@ -68,7 +69,7 @@ INSERT INTO oncebox.outbox_audit (at, parked, verb, who, why) SELECT now(), n, '
 INSERT INTO oncebox.saga_log SELECT gen_random_uuid(), 1, now(), 0, false, 'retried', 'pay', 'RUNNING', '', who, who FROM unnest('{"",operator}'::text[]) AS who`,
 		"oncebox.", pgx.Identifier{b.db.Schema}.Sanitize()+"."))
 	require.NoError(t, err)
-	t.Setenv(operatorVariable, "operator")
+	t.Setenv(cli.OperatorVariable, "operator")
 	b.do(0, "dead", "drop", b.bury("1"), "--why", "a test order")
 	lease := b.own("2", time.Minute)
 	b.settle(lease, dedup.ClassIndeterminate)

@@ -1,0 +1,293 @@
+package reconcile
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"runtime/debug"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/cmd/internal/statement"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
+)
+
+// maxDivergences limits the rows listed per verdict, so that one verdict cannot crowd out another. All are counted.
+const maxDivergences = 10_000
+
+type reconcileView struct {
+	Applied bool   `json:"applied"`
+	Format  string `json:"format"`
+	Rows    int    `json:"rows"`
+	// Compared counts records. Unknown counts export rows whose key or reference matches none of them.
+	Compared int                `json:"compared"`
+	Unknown  int                `json:"unknown"`
+	Counts   map[Verdict]int    `json:"counts"`
+	Advice   map[Verdict]string `json:"advice"`
+	Found    []divergenceView   `json:"found"`
+}
+
+type divergenceView struct {
+	What      Verdict  `json:"what"`
+	Claim     string   `json:"claim"`
+	Consumer  string   `json:"consumer"`
+	State     string   `json:"state"`
+	Step      string   `json:"step"`
+	Operation string   `json:"operation"`
+	Reference string   `json:"reference"`
+	Objects   []string `json:"objects"`
+	Resolved  bool     `json:"resolved"`
+}
+
+const reconcileHelp = `Compare records with a payment provider's export; exit status 3 if they differ.
+
+The export should reach back as far as --since. Its format is detected from its content:
+  Stripe   events (JSON, JSON Lines, pages of the API), payments (CSV), itemized balance report
+  Adyen    settlement details report, payment accounting report
+  PayPal   activity download, settlement report
+  banks    camt.053, camt.054, MT940
+  others   a table or JSON objects, with idempotency_key, object, and took_effect or status;
+           or with the columns given by the --*-column flags
+Payments are matched by provider key, or by the reference that the handler sent with the call.
+
+The WHAT column classifies each difference, and the output says what to do about it:
+  unrecorded  took effect at the provider, but is not completed here
+  repeated    one call has several effects at the provider
+  reversed    refunded, returned or charged back, but not by a call that was compared
+  declined    completed here, declined or cancelled at the provider
+  pending     in progress at the provider, or only authorized
+  unclear     the export does not show the payment's status
+  missing     completed here before --until, but not in the export
+  absent      the same, but the export is incomplete, or --until was not given.
+              The export may just be too old: exports are often hours or a day behind
+
+Nothing is changed without --apply, which completes a record with an unknown outcome if the export
+proves all its calls. The handler's database writes are not made. Other differences are not fixed:
+check them with the provider.`
+
+// recordStore is what the command needs of a store.
+type recordStore interface {
+	store.Base
+	store.RecordLister
+	store.Resolver
+}
+
+// Command returns `oncebox reconcile`.
+func Command() *cobra.Command {
+	var provider, file, until string
+	var since time.Duration
+	var apply bool
+	var columns statement.Columns
+	command := &cobra.Command{
+		Use: "reconcile", Short: "Compare records with a payment provider's export; exit status 3 if they differ", Args: cli.NoArguments,
+		Long: reconcileHelp,
+	}
+	flags := command.Flags()
+	flags.StringVar(&provider, "provider", "", "name of the provider's profile, as printed by 'oncebox records show' (required)")
+	flags.StringVar(&file, "export", "", "file with the provider's export (required)")
+	flags.StringVar(&until, "until", "", "end of the export's data, as in 2026-01-02T15:04:05Z; later records do not count as missing")
+	flags.StringVar(&columns.Key, "key-column", "", "column with the idempotency keys (default idempotency_key)")
+	flags.StringVar(&columns.Reference, "reference-column", "", "column with the references; for Stripe events, the metadata field")
+	flags.StringVar(&columns.Object, "object-column", "", "column with the payment ids, for an unrecognised format (default object)")
+	flags.StringVar(&columns.Status, "status-column", "", "column with the payment status, for an unrecognised format (default took_effect, or status)")
+	flags.DurationVar(&since, "since", 7*24*time.Hour, "how far to look back")
+	flags.BoolVar(&apply, "apply", false, "complete records that the export proves")
+	cli.Changes(command, func(ctx context.Context, s *cli.Session, st recordStore, o cli.Order, _ []string) error {
+		if provider == "" || file == "" || since <= 0 {
+			return cli.WrongUse("--provider and --export are required, and --since must be positive")
+		}
+		now, err := st.Now(ctx)
+		if err != nil {
+			return err
+		}
+		r := reconciliation{Page: s.Page, store: st, order: o, Comparison: Comparison{Provider: provider, Since: now.Add(-since), Sure: until != ""}}
+		if r.Sure {
+			if r.Until, err = endOfData(until, now); err != nil {
+				return err
+			}
+		}
+		// An export is large and has no pointers: collecting more often costs little, and keeps the heap near its size.
+		defer debug.SetGCPercent(debug.SetGCPercent(30))
+		if err := r.load(ctx, file, columns); err != nil {
+			return err
+		}
+		if err := r.run(ctx); err != nil {
+			return err
+		}
+		return r.print()
+	})
+	// A dry run is the default.
+	dry := flags.Lookup("dry-run")
+	dry.DefValue = "true"
+	_ = dry.Value.Set(dry.DefValue) // it is a bool
+	command.MarkFlagsMutuallyExclusive("apply", "dry-run")
+	command.PreRunE = func(*cobra.Command, []string) error {
+		if apply {
+			return dry.Value.Set("false")
+		}
+		return nil
+	}
+	return command
+}
+
+// endOfData parses --until. It rejects a bare date, which has no zone and may or may not include that day.
+func endOfData(until string, now time.Time) (time.Time, error) {
+	end, err := cli.TimeFlag("until", until)
+	if err == nil && end.After(now) {
+		err = cli.WrongUse("--until is in the future: no data reach so far")
+	}
+	return end, err
+}
+
+// reconciliation is one comparison under way.
+type reconciliation struct {
+	cli.Page
+	Comparison
+	store recordStore
+	order cli.Order
+	left  int // differences that were not fixed
+	view  reconcileView
+}
+
+func (r *reconciliation) load(ctx context.Context, name string, columns statement.Columns) error {
+	file, err := os.Open(name)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	if !r.Sure {
+		about, err := file.Stat()
+		if err != nil {
+			return err
+		}
+		r.Until = about.ModTime()
+	}
+	if r.Export, err = Load(ctx, file, columns); err != nil {
+		return err
+	}
+	if r.Export.Unsaid > 0 && !r.order.Dry {
+		return fmt.Errorf("%d rows of the export do not say whether they took effect: without took_effect or --status-column a declined payment would complete its order", r.Export.Unsaid)
+	}
+	r.view = reconcileView{
+		Applied: !r.order.Dry, Format: r.Export.Format, Rows: r.Export.Rows,
+		Counts: make(map[Verdict]int), Advice: make(map[Verdict]string), Found: []divergenceView{},
+	}
+	return nil
+}
+
+// run goes through the records page by page, and fetches the next while it compares one.
+func (r *reconciliation) run(ctx context.Context) error {
+	const page, tellEvery = 1000, 100_000
+	var fetching sync.WaitGroup
+	defer fetching.Wait()
+	which := store.CallQuery{Provider: r.Provider, Since: r.Since}
+	next, err := r.store.ListCalled(ctx, which, page)
+	for ; err == nil && len(next) > 0; fetching.Wait() {
+		records := next
+		which.After = records[len(records)-1].ClaimID
+		fetching.Go(func() { next, err = r.store.ListCalled(ctx, which, page) })
+		for _, one := range records {
+			if err := r.compare(ctx, one); err != nil {
+				return err
+			}
+			if r.view.Compared++; r.view.Compared%tellEvery == 0 {
+				r.Note("%d records compared", r.view.Compared)
+			}
+		}
+	}
+	if err != nil {
+		return err
+	}
+	for one := range r.Rest() {
+		r.list(one, "completed", false)
+	}
+	return nil
+}
+
+func (r *reconciliation) compare(ctx context.Context, one store.RecordState) error {
+	differences, proven := r.Compare(one)
+	resolved := false
+	if proven && !r.order.Dry {
+		err := r.store.Resolve(ctx, cli.ResolutionOf(one, store.ResolveCompleted, r.order), nil)
+		if err != nil && !errors.Is(err, dedup.ErrLeaseLost) { // else it has changed meanwhile
+			return err
+		}
+		resolved = err == nil
+	}
+	for _, found := range differences {
+		r.list(found, cli.StateOf(one), resolved)
+	}
+	return nil
+}
+
+func (r *reconciliation) list(one Difference, state string, resolved bool) {
+	if !resolved {
+		r.left++
+	}
+	if r.view.Counts[one.What]++; r.view.Counts[one.What] <= maxDivergences {
+		r.view.Found = append(r.view.Found, divergenceView{
+			What: one.What, Claim: one.Claim.String(), Consumer: one.Consumer, State: state, Step: one.Step, Operation: one.Operation,
+			Reference: one.Reference, Objects: one.Objects, Resolved: resolved,
+		})
+	}
+}
+
+// noteLimits prints what the comparison could not check.
+func (r *reconciliation) noteLimits(matched int) {
+	counted := func(count int, text string) {
+		if count > 0 {
+			r.Note("%d %s", count, text)
+		}
+	}
+	counted(r.Export.Unsaid, "rows of the export do not say whether they took effect: some may be declined payments; name the column by --status-column")
+	counted(r.Export.Nameless, "rows have neither a key nor a reference")
+	counted(r.Indistinct, "rows have the key of another row and no object, so they may be second payments; name the column by --object-column")
+	counted(r.Unlisted, "calls were not looked for: such an export has no row by which they could be found")
+	if r.Export.Gap != "" {
+		r.Note("the export is incomplete: %s", r.Export.Gap)
+	}
+	if matched == 0 && r.view.Rows > 0 && r.view.Compared > 0 {
+		r.Note("no row has a key or reference of these records, which does not mean that they are unpaid: " +
+			"handlers have to send provider.Reference along, and --reference-column says where it is")
+	}
+}
+
+func (r *reconciliation) print() error {
+	var matched int
+	matched, r.view.Unknown = r.Export.Matched()
+	r.noteLimits(matched)
+	rows := cli.Table{{"WHAT", "CLAIM", "CONSUMER", "STATE", "STEP", "OPERATION", "OBJECTS", "RESOLVED", "REFERENCE"}}
+	for _, one := range r.view.Found {
+		for i, object := range one.Objects {
+			one.Objects[i] = cli.Printable(object) // JSON would let some control characters pass
+		}
+		rows = append(rows, []any{one.What, one.Claim, one.Consumer, one.State, one.Step, one.Operation, strings.Join(one.Objects, " "), one.Resolved, one.Reference})
+	}
+	parts := []any{
+		fmt.Sprintf("%d records compared; %d keys of the export belong to none of them (read as %s, %d rows)", r.view.Compared, r.view.Unknown, r.view.Format, r.view.Rows),
+		rows,
+	}
+	for _, what := range Verdicts() {
+		if count := r.view.Counts[what]; count > 0 {
+			r.view.Advice[what] = what.Advice()
+			parts = append(parts, "", fmt.Sprintf("%d %s: %s", count, what, what.Advice()))
+		}
+	}
+	switch err := r.Print(r.view, parts...); {
+	case err != nil:
+		return err
+	case r.view.Compared == 0 && r.view.Rows > 0:
+		return cli.Found("nothing was compared: no call to a provider of this name was made since then; `oncebox records show` has the names")
+	case r.left == 0:
+		return nil
+	case r.view.Counts[Absent] == r.left && !r.Sure:
+		return cli.Found("%d calls are not in the export; use --until to say where its data ends", r.left)
+	}
+	return cli.Found("%d differences need attention", r.left)
+}

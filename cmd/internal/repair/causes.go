@@ -1,0 +1,159 @@
+package repair
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/internal/triage"
+	"github.com/oncebox/oncebox/store"
+)
+
+// letterFlags select letters.
+type letterFlags struct {
+	consumer, class, topic, cause, forecast, since, until string
+}
+
+func (f *letterFlags) add(to *cobra.Command) {
+	flags := to.Flags()
+	flags.StringVar(&f.consumer, "consumer", "", "only letters of this consumer")
+	flags.StringVar(&f.class, "class", "", "only letters of this class, such as permanent or exhausted")
+	flags.StringVar(&f.topic, "topic", "", "only letters that came from this topic")
+	flags.StringVar(&f.cause, "cause", "", "only letters with this cause id, from \"oncebox dead causes\"")
+	flags.StringVar(&f.forecast, "forecast", "", "only letters with this forecast, such as runs or done")
+	flags.StringVar(&f.since, "since", "", "only letters that last failed at or after this time, as in 2026-01-02T15:04:05Z")
+	flags.StringVar(&f.until, "until", "", "only letters that last failed at or before this time; use it to exclude new arrivals")
+}
+
+var causeForm = regexp.MustCompile(`^([0-9a-f]{12})?$`)
+
+func (f letterFlags) selection() (which triage.Selection, err error) {
+	which = triage.Selection{Consumer: f.consumer, Topic: f.topic, Cause: strings.ToLower(f.cause)}
+	if !causeForm.MatchString(which.Cause) {
+		return which, cli.WrongUse("--cause is not 12 hexadecimal digits; see `oncebox dead causes`")
+	}
+	if which.Class, err = cli.OneOf("class", f.class, triage.Classes()); err != nil {
+		return which, err
+	}
+	if which.Prospect, err = cli.OneOf("forecast", f.forecast, store.Prospects()); err != nil {
+		return which, err
+	}
+	if which.Since, err = cli.TimeFlag("since", f.since); err != nil {
+		return which, err
+	}
+	which.Until, err = cli.TimeFlag("until", f.until)
+	return which, err
+}
+
+// allLetters is no limit.
+const allLetters = math.MaxInt
+
+// eachLetter visits up to limit letters, the newest first.
+func eachLetter(ctx context.Context, s *cli.Session, st triage.Letters, which triage.Selection, limit int, visit func(store.Forecast)) error {
+	found := false
+	err := which.Each(ctx, st, limit, func(one store.Forecast) { found = true; visit(one) })
+	if err != nil || found {
+		return err
+	}
+	return s.Knows(ctx, which.Consumer)
+}
+
+type causeView struct {
+	Cause     string      `json:"cause"`
+	Consumer  string      `json:"consumer"`
+	Class     string      `json:"class"`
+	Topic     string      `json:"topic"`
+	Pattern   string      `json:"pattern"`
+	Letters   int         `json:"letters"`
+	FirstAt   cli.Instant `json:"first_at"`
+	LastAt    cli.Instant `json:"last_at"`
+	Forecasts []shareView `json:"forecasts"`
+}
+
+// shareView is the letters of a cause that have one forecast.
+type shareView struct {
+	Forecast store.Prospect `json:"forecast"`
+	Letters  int            `json:"letters"`
+	// Next is the command for just these.
+	Next string `json:"next"`
+}
+
+func causesCommand() *cobra.Command {
+	var flags letterFlags
+	var limit int
+	command := &cobra.Command{
+		Use: "causes", Short: "Group dead letters by error, and forecast what a redrive would do", Args: cli.NoArguments,
+		Long: "Group the newest 10,000 dead letters by error, and forecast what a redrive would do. It only reads.\n\n" +
+			"In errors, quoted text and words with a digit or an @ are replaced by #. The rest is shown, and may\n" +
+			"reveal message contents. The suggested commands select only the letters shown, not later ones.",
+	}
+	flags.add(command)
+	command.Flags().IntVar(&limit, "limit", 20, "maximum number of causes to list")
+	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st triage.Letters, _ []string) error {
+		which, err := flags.selection()
+		if err != nil {
+			return err
+		}
+		if limit < 1 {
+			return cli.WrongUse("--limit is less than 1")
+		}
+		causes, older, err := triage.Causes(ctx, st, which)
+		if err == nil && len(causes) == 0 {
+			if err = s.Knows(ctx, which.Consumer); err == nil {
+				return s.Print([]causeView{}, "no dead letters")
+			}
+		}
+		if err != nil {
+			return err
+		}
+		if older {
+			s.Note("these are the newest %d letters; for older ones see --until and --consumer", triage.Newest)
+		}
+		if len(causes) > limit {
+			s.Note("there are %d causes; see --limit", len(causes))
+		}
+		var views []causeView
+		var lines []any
+		for _, cause := range causes[:min(limit, len(causes))] {
+			view := viewOfCause(s, cause)
+			views, lines = append(views, view), append(append(lines, ""), view.lines()...)
+		}
+		return s.Print(views, lines[1:]...)
+	})
+}
+
+func viewOfCause(s *cli.Session, cause triage.Cause) causeView {
+	view := causeView{
+		Cause: cause.ID, Consumer: cause.Consumer, Class: string(cause.Class), Topic: cause.Topic, Pattern: cause.Pattern,
+		Letters: len(cause.Forecasts), FirstAt: cli.Instant(cause.First), LastAt: cli.Instant(cause.Last),
+	}
+	for _, share := range triage.Shares(cause.Forecasts) {
+		verb, why := "list", ""
+		switch share.Prospect {
+		case store.Runs, store.RunsWithSameKeys:
+			verb, why = "redrive", ` --why ""`
+		case store.AlreadyDone:
+			verb, why = "drop", ` --why ""`
+		}
+		next := s.Here(cli.CommandOf(append([]string{"dead", verb}, cause.Selection(share.Prospect).Flags()...)...)) + why
+		view.Forecasts = append(view.Forecasts, shareView{share.Prospect, len(share.Forecasts), next})
+	}
+	return view
+}
+
+func (v causeView) lines() []any {
+	lines := []any{
+		fmt.Sprintf("%d × %s", v.Letters, cli.OrDash(v.Pattern)),
+		fmt.Sprintf("  %s, topic %s, %s, %v to %v", v.Consumer, cli.OrDash(v.Topic), v.Class, v.FirstAt, v.LastAt),
+	}
+	for _, share := range v.Forecasts {
+		words := triage.WordsOf(share.Forecast)
+		lines = append(lines, fmt.Sprintf("  %d %s. %s", share.Letters, words.Short, words.Why), "    "+share.Next)
+	}
+	return lines
+}

@@ -1,0 +1,230 @@
+package repair
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"maps"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/triage"
+	"github.com/oncebox/oncebox/store"
+)
+
+// DeadCommand returns `oncebox dead`.
+func DeadCommand() *cobra.Command {
+	dead := &cobra.Command{Use: "dead", Short: "Manage dead letters: consumed messages that failed permanently or exhausted their retries"}
+	dead.AddCommand(causesCommand(), listLettersCommand(), showLetterCommand(), redriveCommand(), dropLettersCommand())
+	return dead
+}
+
+// letterStore is what it takes to list, show and drop letters.
+type letterStore interface {
+	store.Repairs
+	store.Forecasting
+}
+
+type letterView struct {
+	Letter    string      `json:"letter"`
+	Consumer  string      `json:"consumer"`
+	Class     string      `json:"class"`
+	Topic     string      `json:"topic"`
+	Claim     string      `json:"claim,omitempty"`
+	MessageID string      `json:"message_id"`
+	Attempts  int         `json:"attempts"`
+	Seen      int         `json:"seen"`
+	FirstAt   cli.Instant `json:"first_at"`
+	LastAt    cli.Instant `json:"last_at"`
+	Reason    string      `json:"reason,omitempty"`
+	// Cause is what --cause takes, and Forecast what a redrive would do.
+	Cause    string         `json:"cause"`
+	Forecast store.Prospect `json:"forecast"`
+}
+
+func viewOfLetter(one store.Forecast) letterView {
+	letter := one.Letter
+	view := letterView{
+		Cause: triage.CauseID(letter), Forecast: one.Prospect,
+		Letter: letterID(letter.ID), Consumer: letter.Consumer.Name, Class: string(letter.Class), Topic: letter.Topic,
+		MessageID: letter.MessageID, Attempts: letter.Attempts, Seen: letter.Seen, FirstAt: cli.Instant(letter.FirstAt), LastAt: cli.Instant(letter.LastAt),
+	}
+	if !letter.ClaimID.IsZero() {
+		view.Claim = letter.ClaimID.String()
+	}
+	return view
+}
+
+// letterID has the form of a UUID, as in the table.
+func letterID(id [16]byte) string { return dedup.ClaimID(id).String() }
+
+// foretold describes what a redrive would do.
+func foretold(one store.Forecast) string {
+	words := triage.WordsOf(one.Prospect)
+	if !one.Until.IsZero() {
+		words.Short += ", until " + cli.Instant(one.Until).String()
+	}
+	return words.Short + ". " + words.Why
+}
+
+func listLettersCommand() *cobra.Command {
+	var which letterFlags
+	var limit int
+	var reasons bool
+	command := &cobra.Command{Use: "list", Short: "List dead letters, the newest first", Args: cli.NoArguments}
+	which.add(command)
+	command.Flags().IntVar(&limit, "limit", 50, "maximum number of letters to list")
+	command.Flags().BoolVar(&reasons, "reasons", false, "show the error texts, which may reveal message contents")
+	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st letterStore, _ []string) error {
+		if limit < 1 {
+			return cli.WrongUse("--limit is less than 1")
+		}
+		views, rows, more := []letterView{}, cli.Table{{"LETTER", "CONSUMER", "CLASS", "TOPIC", "ATTEMPTS", "SEEN", "LAST", "FORECAST"}}, false
+		if reasons {
+			rows[0] = append(rows[0], "REASON")
+		}
+		selected, err := which.selection()
+		if err != nil {
+			return err
+		}
+		err = eachLetter(ctx, s, st, selected, min(limit, allLetters-1)+1, func(one store.Forecast) {
+			if more = len(views) == limit; more {
+				return
+			}
+			view := viewOfLetter(one)
+			row := []any{view.Letter, view.Consumer, view.Class, view.Topic, view.Attempts, view.Seen, view.LastAt, view.Forecast}
+			if reasons {
+				view.Reason = one.Letter.Reason
+				row = append(row, view.Reason)
+			}
+			views, rows = append(views, view), append(rows, row)
+		})
+		if err != nil {
+			return err
+		}
+		if more {
+			s.Note("there are more; see --limit")
+		}
+		return s.Print(views, rows)
+	})
+}
+
+// messageView is what a letter holds of its message.
+type messageView struct {
+	Metadata map[string]string `json:"metadata"`
+	// Payload is text, PayloadBase64 anything else.
+	Payload       string `json:"payload,omitempty"`
+	PayloadBase64 string `json:"payload_base64,omitempty"`
+}
+
+func showLetterCommand() *cobra.Command {
+	var whole bool
+	command := &cobra.Command{
+		Use: "show <letter or claim>", Short: "Show a dead letter, and why it was dead-lettered", Args: cobra.ExactArgs(1),
+		Long: "Show a dead letter, and why it was dead-lettered. Pass its id, or its claim id as shown in logs.\n\n" +
+			"By default, only the message's size and metadata names are shown. --payload shows the whole message,\n" +
+			"including any personal or secret data.",
+	}
+	command.Flags().BoolVar(&whole, "payload", false, "show the message itself: metadata and payload")
+	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st letterStore, args []string) error {
+		id, err := letterNamed(args[0])
+		if err != nil {
+			return err
+		}
+		letter, err := st.FindLetter(ctx, id)
+		if errors.Is(err, store.ErrNoLetter) {
+			letter, err = letterOf(ctx, s, st, id)
+		}
+		if err != nil {
+			return err
+		}
+		forecasts, err := st.Forecast(ctx, []store.StoredLetter{letter})
+		if err != nil {
+			return err
+		}
+		forecast := forecasts[0]
+		view := struct {
+			letterView
+			Metadata []string     `json:"metadata_names"`
+			Size     cli.Size     `json:"payload_bytes"`
+			Message  *messageView `json:"message,omitempty"`
+			// Next says what to do about it, with the command.
+			Next string `json:"next"`
+		}{viewOfLetter(forecast), append([]string{}, slices.Sorted(maps.Keys(letter.Metadata))...), cli.Size(len(letter.Payload)), nil, afterLetter(s, forecast)}
+		view.Reason = letter.Reason
+		parts := []any{cli.Table{
+			{"FIELD", "VALUE"},
+			{"letter", view.Letter}, {"consumer", view.Consumer}, {"class", view.Class}, {"reason", view.Reason},
+			{"claim", view.Claim}, {"topic", view.Topic}, {"message id", view.MessageID}, {"attempts", view.Attempts},
+			{"seen", view.Seen}, {"first", view.FirstAt}, {"last", view.LastAt}, {"metadata", view.Metadata}, {"payload", view.Size},
+			{"forecast", foretold(forecast)}, {"next", view.Next},
+		}}
+		if whole {
+			s.Note("this is the whole message, including any personal or secret data")
+			view.Message = viewOfMessage(letter)
+			metadata := cli.Table{{"METADATA", "VALUE"}}
+			for _, name := range view.Metadata {
+				metadata = append(metadata, []any{name, letter.Metadata[name]})
+			}
+			parts = append(parts, metadata, view.Message.Payload+view.Message.PayloadBase64)
+		}
+		return s.Print(view, parts...)
+	})
+}
+
+// afterLetter returns the next step for a letter's forecast. The command comes last, for easy copying.
+func afterLetter(s *cli.Session, forecast store.Forecast) string {
+	letter := forecast.Letter
+	id := letterID(letter.ID)
+	redrive, drop := "oncebox dead redrive "+id, "oncebox dead drop "+id
+	switch forecast.Prospect {
+	case store.AlreadyDone, store.Undone:
+		return s.Here(drop + ` --why "nothing is left to do"`)
+	case store.KeyTaken:
+		return "have it sent again with a key of its own, then: " + s.Here(drop+` --why "sent again"`)
+	case store.NoKey:
+		return "fix the producer, or Config.Key, then: " + s.Here(redrive+` --why "key is fixed"`)
+	case store.TooOld:
+		return "it may have been handled long ago: look for its effect; if there is none: " + s.Here(redrive+` --as-new --why "has no effect"`)
+	case store.OutcomeUnknown, store.InProgress, store.PartlyDone, store.WindowOver:
+		return "find out whether it has taken effect: " + s.Here("oncebox records show "+letter.ClaimID.String())
+	default:
+		return "fix the cause, then: " + s.Here(redrive+` --why "cause is fixed"`)
+	}
+}
+
+// letterOf returns the latest letter of a claim, and mentions the others.
+func letterOf(ctx context.Context, s *cli.Session, st store.Repairs, claim dedup.ClaimID) (letter store.StoredLetter, err error) {
+	found, err := st.ListLetters(ctx, store.LetterQuery{ClaimID: claim}, 1000)
+	if err != nil {
+		return letter, err
+	}
+	if len(found) == 0 || claim.IsZero() {
+		return letter, store.ErrNoLetter
+	}
+	letter, err = st.FindLetter(ctx, found[0].ID)
+	if more := len(found) - 1; more > 0 {
+		s.Note("the latest of this claim; for %d more see `%s`", more, s.Here("oncebox dead list --consumer "+cli.Quoted(letter.Consumer.Name)))
+	}
+	return letter, err
+}
+
+func viewOfMessage(letter store.StoredLetter) *messageView {
+	if utf8.Valid(letter.Payload) {
+		return &messageView{Metadata: letter.Metadata, Payload: string(letter.Payload)}
+	}
+	return &messageView{Metadata: letter.Metadata, PayloadBase64: base64.StdEncoding.EncodeToString(letter.Payload)}
+}
+
+// letterNamed parses a letter ID. The error does not echo invalid input.
+func letterNamed(text string) ([16]byte, error) {
+	id, err := dedup.ParseClaimID(text)
+	if err != nil {
+		return id, cli.WrongUse("an argument is no letter's id, which has the form of a UUID; see `oncebox dead list`")
+	}
+	return id, nil
+}

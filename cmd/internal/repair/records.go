@@ -1,0 +1,245 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
+)
+
+// RecordsCommand returns `oncebox records`.
+func RecordsCommand() *cobra.Command {
+	records := &cobra.Command{Use: "records", Short: "Manage records of leased consumers, whose effects are outside the database"}
+	records.AddCommand(
+		listRecordsCommand(), showRecordCommand(),
+		resolveCommand("complete", store.ResolveCompleted, "Record that an intent has taken effect",
+			"Duplicates are acked from now on. The handler's database writes are not made: make them yourself."),
+		resolveCommand("fail", store.ResolveFailed, "Record that an intent has failed permanently",
+			"Duplicates get the failure from now on."),
+		resolveCommand("release", store.ResolveReopened, "Let an intent that has not taken effect run again",
+			"First confirm with the provider that nothing happened. The next delivery runs with the same provider\n"+
+				"keys. If the message is a dead letter, redrive it: see `oncebox dead list`."),
+		resolveCommand("repeat", store.ResolveRepeated, "Let an intent run again with the same keys, although its outcome is unknown",
+			"Providers recognise the repeated calls. Each provider window still counts from the first call, and\n"+
+				"no call is made after it expires. Other effects of the handler, such as a mail, are repeated. If the\n"+
+				"message is a dead letter, redrive it: see `oncebox dead list`."),
+	)
+	return records
+}
+
+// resolvingStore is what it takes to resolve a record.
+type resolvingStore interface {
+	store.Repairs
+	store.Resolver
+}
+
+type recordView struct {
+	Claim      string      `json:"claim"`
+	Consumer   string      `json:"consumer"`
+	State      string      `json:"state"`
+	Version    int64       `json:"version"`
+	Generation int         `json:"generation"`
+	Attempts   int         `json:"attempts"`
+	CreatedAt  cli.Instant `json:"created_at"`
+	LeaseUntil cli.Instant `json:"lease_until"`
+	EndedAt    cli.Instant `json:"ended_at"`
+	ExpiresAt  cli.Instant `json:"expires_at"`
+	Reason     string      `json:"reason,omitempty"`
+	Saga       string      `json:"saga,omitempty"`
+	Calls      []callView  `json:"calls"`
+}
+
+type callView struct {
+	Provider   string      `json:"provider"`
+	Step       string      `json:"step"`
+	Operation  string      `json:"operation"`
+	Generation int         `json:"generation"`
+	Outcome    string      `json:"outcome"`
+	Times      int         `json:"times"`
+	FirstAt    cli.Instant `json:"first_at"`
+	Reference  string      `json:"reference"`
+	Key        string      `json:"key,omitempty"`
+}
+
+func viewOfRecord(one store.RecordState) recordView {
+	view := recordView{
+		Claim: one.ClaimID.String(), Consumer: one.Consumer.Name, State: cli.StateOf(one), Version: one.Record.LockVersion,
+		Generation: one.Record.Generation, Attempts: one.Attempts, CreatedAt: cli.Instant(one.CreatedAt), LeaseUntil: cli.Instant(one.Record.LockedUntil),
+		EndedAt: cli.Instant(one.Record.CompletedAt), ExpiresAt: cli.Instant(one.Record.ExpiresAt), Calls: []callView{},
+	}
+	if view.State == "unresolved" {
+		view.ExpiresAt = cli.Instant{} // kept until it is resolved
+	}
+	if !one.Saga.IsZero() {
+		view.Saga = one.Saga.String()
+	}
+	for _, made := range one.Calls {
+		view.Calls = append(view.Calls, callView{
+			Provider: made.Provider, Step: made.Step, Operation: made.Operation, Generation: made.Generation,
+			Outcome: string(made.Fate()), Times: made.Times, FirstAt: cli.Instant(made.FirstAt), Reference: made.Reference,
+		})
+	}
+	return view
+}
+
+func listRecordsCommand() *cobra.Command {
+	var consumer, status string
+	var limit int
+	command := &cobra.Command{
+		Use: "list", Short: "List records; by default those whose outcome is unknown", Args: cli.NoArguments,
+		Long: "List records; by default those whose outcome is unknown.\n\n" +
+			"Of completed and failed records, only the latest 100,000 are searched.",
+	}
+	command.Flags().StringVar(&consumer, "consumer", "", "only records of this consumer")
+	command.Flags().StringVar(&status, "status", string(store.ChooseUnresolved), "unresolved, processing, completed or failed")
+	command.Flags().IntVar(&limit, "limit", 50, "maximum number of records to list, up to 1000")
+	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st store.RecordLister, _ []string) error {
+		which := store.RecordQuery{Consumer: consumer, Which: store.RecordChoice(status)}
+		if which.Validate() != nil || limit < 1 || limit > 1000 {
+			return cli.WrongUse("--status is unresolved, processing, completed or failed, and --limit is from 1 to 1000")
+		}
+		listed, err := st.ListRecords(ctx, which, limit)
+		if err == nil && len(listed) == 0 {
+			err = s.Knows(ctx, consumer)
+		}
+		if err != nil {
+			return err
+		}
+		views, rows := []recordView{}, cli.Table{{"CLAIM", "CONSUMER", "STATE", "VERSION", "ATTEMPTS", "CREATED", "LEASE UNTIL", "ENDED", "CALLS", "SAGA"}}
+		for _, one := range listed {
+			view := viewOfRecord(one)
+			views = append(views, view)
+			rows = append(rows, []any{view.Claim, view.Consumer, view.State, view.Version, view.Attempts, view.CreatedAt, view.LeaseUntil, view.EndedAt, len(view.Calls), view.Saga})
+		}
+		return s.Print(views, rows)
+	})
+}
+
+func showRecordCommand() *cobra.Command {
+	var of cli.KeyFlags
+	var keys bool
+	command := &cobra.Command{
+		Use: "show [claim id]", Short: "Show a record, with its calls to providers", Args: cli.OneClaim,
+		Long: "Show a record, with its calls to providers.\n\n" + fmt.Sprintf(cli.ByKeyOrID, "records show"),
+	}
+	of.Add(command)
+	command.Flags().BoolVar(&keys, "provider-keys", false, "show the provider keys, to search for them at the provider")
+	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st store.Repairs, args []string) error {
+		id, err := of.ClaimOr(command, args)
+		if err != nil {
+			return err
+		}
+		one, err := findRecord(ctx, st, id)
+		if err != nil {
+			return of.Explain(ctx, s, args, err)
+		}
+		view := viewOfRecord(one)
+		if one.Record.Status != dedup.Completed { // else it is why an earlier run had failed
+			view.Reason = one.Reason
+		}
+		calls := cli.Table{{"PROVIDER", "STEP", "OPERATION", "GENERATION", "OUTCOME", "TIMES", "FIRST", "REFERENCE"}}
+		if keys {
+			s.Note("these keys can repeat a call or reveal its result: keep them to yourself")
+			calls[0] = append(calls[0], "KEY")
+		}
+		for i, made := range one.Calls {
+			call := &view.Calls[i]
+			row := []any{call.Provider, call.Step, call.Operation, call.Generation, call.Outcome, call.Times, call.FirstAt, call.Reference}
+			if keys {
+				call.Key = made.Key
+				row = append(row, call.Key)
+			}
+			calls = append(calls, row)
+		}
+		return s.Print(view, cli.Table{
+			{"FIELD", "VALUE"},
+			{"claim", view.Claim}, {"consumer", view.Consumer}, {"state", view.State}, {"version", view.Version},
+			{"generation", view.Generation}, {"attempts", view.Attempts}, {"reason", view.Reason},
+			{"created", view.CreatedAt}, {"lease until", view.LeaseUntil}, {"ended", view.EndedAt}, {"expires", view.ExpiresAt},
+		}, "", "calls to providers", calls)
+	})
+}
+
+// findRecord returns a leased record. If id is a transactional claim, the error names the right command.
+func findRecord(ctx context.Context, st store.Repairs, id dedup.ClaimID) (store.RecordState, error) {
+	one, err := st.FindRecord(ctx, id)
+	if !errors.Is(err, store.ErrNoClaim) {
+		return one, err
+	}
+	if _, claimErr := st.FindClaim(ctx, id); claimErr == nil {
+		return one, fmt.Errorf("claim %s is one of the transactional path; see `oncebox claims show %s`", id, id)
+	}
+	return one, fmt.Errorf("record %s: %w: it was never handled, or it was forgotten", id, store.ErrNoClaim)
+}
+
+// resolveCommand returns a command that resolves an unknown outcome.
+func resolveCommand(name string, verb store.Verb, short, long string) *cobra.Command {
+	var seen int64
+	command := &cobra.Command{
+		Use: name + " <claim id>", Short: short, Args: cobra.ExactArgs(1),
+		Long: short + ".\n\n" + long + "\n\n" +
+			"The record must have an unknown outcome, and must not have changed since you inspected it: pass the\n" +
+			"version from `oncebox records show` as --expect-version.",
+	}
+	command.Flags().Int64Var(&seen, "expect-version", 0, "the record's version, from 'oncebox records show' (required)")
+	return cli.Changes(command, func(ctx context.Context, s *cli.Session, st resolvingStore, o cli.Order, args []string) error {
+		id, err := cli.ClaimNamed(args[0])
+		if err != nil {
+			return err
+		}
+		if seen < 1 {
+			return cli.WrongUse("--expect-version is missing; see `oncebox records show %s`", id)
+		}
+		one, err := findRecord(ctx, st, id)
+		if err != nil {
+			return err
+		}
+		if err := resolvable(one, seen); err != nil {
+			return err
+		}
+		if _, err := one.Repeatable(); err != nil && verb == store.ResolveRepeated {
+			return fmt.Errorf("record %s: %w; find out what happened, then complete, fail or release it", id, err)
+		}
+		if !o.Dry {
+			err = st.Resolve(ctx, cli.ResolutionOf(one, verb, o), nil)
+			if errors.Is(err, dedup.ErrLeaseLost) {
+				return fmt.Errorf("record %s has changed meanwhile; look at it again: %w", id, err)
+			}
+			if err != nil {
+				return err
+			}
+			if one, err = findRecord(ctx, st, id); err != nil {
+				return err
+			}
+		}
+		view := viewOfRecord(one)
+		said := fmt.Sprintf("record %s: %s", id, view.State)
+		if o.Dry {
+			said = fmt.Sprintf("record %s is %s; %s would change it", id, view.State, name)
+		}
+		return s.Print(view, said)
+	})
+}
+
+// resolvable returns an error if the record cannot be resolved.
+func resolvable(one store.RecordState, seen int64) error {
+	record := one.Record
+	switch state := cli.StateOf(one); {
+	case record.LockVersion != seen:
+		return fmt.Errorf("record %s is at version %d, not %d: it has changed since you looked; look again", one.ClaimID, record.LockVersion, seen)
+	case state == "owned":
+		left := record.LockedUntil.Sub(one.Now)
+		return fmt.Errorf("record %s has an owner that lives: its lease lasts until %v, for %v more, unless it is extended",
+			one.ClaimID, cli.Instant(record.LockedUntil), cli.Age(left))
+	case state == "released":
+		return fmt.Errorf("record %s waits for its next delivery, which will run it", one.ClaimID)
+	case state != "unresolved":
+		return fmt.Errorf("record %s is %s: its outcome is known", one.ClaimID, state)
+	}
+	return nil
+}

@@ -1,0 +1,184 @@
+package repair
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/triage"
+	"github.com/oncebox/oncebox/store"
+)
+
+// outageGroup identifies a group of dead letters or dead messages with one cause.
+type outageGroup struct {
+	// Consumer is empty for relays.
+	Consumer string `json:"consumer,omitempty"`
+	Topic    string `json:"topic"`
+	Cause    string `json:"cause"`
+}
+
+type groupView struct {
+	outageGroup
+	Messages int `json:"messages"`
+}
+
+// resendView is what became of dead letters and dead messages caused by an outage.
+type resendView struct {
+	lettersView
+	Groups []groupView `json:"groups"`
+	// Skipped counts skipped outbox messages that were not resent. Others counts failures not caused by an outage.
+	Skipped int `json:"skipped"`
+	Others  int `json:"others"`
+}
+
+// ResendCommand returns `oncebox resend`.
+func ResendCommand() *cobra.Command {
+	r := resending{count: make(map[outageGroup]int)}
+	var anyway bool
+	command := &cobra.Command{
+		Use: "resend", Short: "Resend dead letters and dead messages caused by an outage", Args: cli.NoArguments,
+		Long: "Resend dead letters and dead messages caused by an outage: a missing grant, a locked table, a\n" +
+			"pooler, a read-only database, a full stream, a recreated topic or a Redis replica. Earlier releases\n" +
+			"counted these faults against messages.\n\n" +
+			"It selects dead letters of class exhausted, and dead outbox messages, by their stored errors. Start\n" +
+			"with --dry-run, and fix each CAUSE first.\n\n" +
+			"Letters are sent as by `oncebox dead redrive`: an intent that has taken effect is refused, and every\n" +
+			"consumer of the topic gets the message. Other consumers of oncebox ack it without running. Those of an\n" +
+			"earlier release go by their claims: the output shows what these say. Outbox messages are sent as by\n" +
+			"`oncebox outbox retry`, with their original ids.",
+	}
+	flags := command.Flags()
+	flags.StringVar(&r.topic, "topic", "", "only messages of this topic")
+	flags.BoolVar(&r.skipped, "skipped", false, "also resend outbox messages that an operator or relay skipped; they arrive out of order")
+	flags.BoolVar(&anyway, "anyway", false, "continue even if no relay is running to publish the messages")
+	flags.Float64Var(&r.rate, "rate", 50, "maximum letters per second")
+	return cli.Changes(command, func(ctx context.Context, s *cli.Session, st redriveStore, o cli.Order, _ []string) error {
+		r.Session, r.store, r.order = s, st, o
+		r.view = resendView{lettersView: lettersView{DryRun: o.Dry, Refused: []refusedLetter{}}, Groups: []groupView{}}
+		if !o.Dry {
+			if err := relayAlive(ctx, s, st, anyway); err != nil {
+				return err
+			}
+		}
+		if err := r.letters(ctx); err != nil {
+			return err
+		}
+		if err := r.parked(ctx); err != nil {
+			return err
+		}
+		return r.print()
+	})
+}
+
+// resending is one run of the command.
+type resending struct {
+	*cli.Session
+	redriving
+	store   redriveStore
+	order   cli.Order
+	topic   string
+	skipped bool
+	rate    float64
+	count   map[outageGroup]int
+	view    resendView
+}
+
+// chosen reports whether a message should be resent, and returns its group.
+func (r *resending) chosen(consumer, topic, text string) (group outageGroup, is bool) {
+	if r.topic != "" && r.topic != topic {
+		return group, false
+	}
+	cause, is := outageIn(text)
+	if !is {
+		r.view.Others++
+	}
+	return outageGroup{consumer, topic, cause}, is
+}
+
+// letters redrives dead letters, oldest first. It reads all before any is changed, so that a letter that fails again
+// is not redriven twice.
+func (r *resending) letters(ctx context.Context) error {
+	var ids [][16]byte
+	groups := make(map[[16]byte]outageGroup)
+	err := eachLetter(ctx, r.Session, r.store, triage.Selection{Class: dedup.ClassExhausted}, allLetters, func(forecast store.Forecast) {
+		one := forecast.Letter
+		if group, is := r.chosen(one.Consumer.Name, one.Topic, one.Reason); is {
+			ids, groups[one.ID] = append(ids, one.ID), group
+		}
+	})
+	if err != nil {
+		return err
+	}
+	slices.Reverse(ids)
+	return r.view.each(ctx, r.Session, r.rate, ids, func(id [16]byte) (time.Duration, error) {
+		kept, err := r.redrive(ctx, r.store, store.RedriveOrder{
+			LetterOrder: store.LetterOrder{Letter: id, Who: r.order.Who, Why: r.order.Why}, Dry: r.order.Dry,
+		})
+		if err == nil {
+			r.count[groups[id]]++
+		}
+		return kept, err
+	})
+}
+
+// parked retries dead messages of the outbox.
+func (r *resending) parked(ctx context.Context) error {
+	var failed error
+	err := eachParked(ctx, r.store, 0, true, func(one store.ParkedMessage) bool {
+		group, is := r.chosen("", one.Topic, one.Error)
+		if !is {
+			return true
+		}
+		if one.Released && !r.skipped {
+			r.view.Skipped++
+			return true
+		}
+		if !r.order.Dry {
+			failed = r.store.RetryParked(ctx, store.Order{Number: one.Number, Who: r.order.Who, Why: r.order.Why})
+		}
+		switch {
+		case errors.Is(failed, store.ErrNotParked):
+			failed = nil
+			r.view.Gone++
+		case failed == nil:
+			r.view.Done++
+			r.count[group]++
+		}
+		return failed == nil
+	})
+	if err = cmp.Or(failed, err); err != nil {
+		return fmt.Errorf("after %d messages: %w", r.view.Done, err)
+	}
+	return nil
+}
+
+func (r *resending) print() error {
+	for group, messages := range r.count {
+		r.view.Groups = append(r.view.Groups, groupView{group, messages})
+	}
+	slices.SortFunc(r.view.Groups, func(a, b groupView) int {
+		return cmp.Or(cmp.Compare(a.Consumer, b.Consumer), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Cause, b.Cause))
+	})
+	rows, parts := cli.Table{{"FAILED IN", "TOPIC", "CAUSE", "MESSAGES"}}, []any(nil)
+	for _, one := range r.view.Groups {
+		rows = append(rows, []any{cmp.Or(one.Consumer, "(relay)"), cli.OrDash(one.Topic), one.Cause, one.Messages})
+	}
+	if r.view.Skipped > 0 {
+		r.Note("%d more were skipped, by people or relays: later messages of their keys have gone on; see --skipped", r.view.Skipped)
+	}
+	if r.view.Others > 0 {
+		r.Note("%d others failed for other reasons; see `oncebox dead list --reasons` and `oncebox outbox parked --dead`", r.view.Others)
+	}
+	if len(rows) > 1 {
+		parts = append(parts, rows)
+	}
+	r.view.lettersView.Others = r.othersOfTopics()
+	return r.view.print(r.Session, "sent again", r.view, parts...)
+}

@@ -1,0 +1,119 @@
+package repair
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/store"
+)
+
+// SweepView is the result of one pass.
+type SweepView struct {
+	DryRun bool            `json:"dry_run"`
+	Parts  []SweptPartView `json:"parts"`
+}
+
+// SweptPartView is the result of a pass for one part.
+type SweptPartView struct {
+	Part    store.SweepPart `json:"part"`
+	Removed int64           `json:"removed"`
+	// Result is "done"; "more", when the budget was over first; "busy", when another is sweeping the
+	// part; or "failed".
+	Result string `json:"result"`
+}
+
+// SweepCommand returns `oncebox sweep`.
+func SweepCommand() *cobra.Command {
+	var config consumer.SweeperConfig
+	command := &cobra.Command{
+		Use: "sweep", Short: "Run one sweep: delete claims, records, answers and sagas past their retention", Args: cli.NoArguments,
+		Long: "Run one sweep: delete claims, records, answers and sagas past their retention.\n\n" +
+			"Run it every hour from cron if your programs have no consumer.Sweeper. It deletes in small batches,\n" +
+			"yields to consumers, and can run alongside other sweepers.",
+	}
+	flags := command.Flags()
+	flags.BoolVar(&config.Dry, "dry-run", false, "only count the rows that would be deleted")
+	flags.DurationVar(&config.Outage, "outage", consumer.DefaultOutage,
+		"keep the claims that a stopped or lagging consumer's backlog needs, for up to this long")
+	flags.DurationVar(&config.Tombstones, "tombstones", consumer.DefaultTombstones,
+		"refuse expired keys of leased consumers for this long, before they count as new")
+	flags.DurationVar(&config.Budget, "budget", consumer.DefaultSweepEvery, "stop after this long; the next sweep resumes there")
+	cli.SessionFlags(command)
+	command.RunE = func(command *cobra.Command, _ []string) error {
+		if config.Outage < 0 || config.Tombstones < 0 || config.Budget <= 0 {
+			return cli.WrongUse("--outage, --tombstones and --budget take lengths of time, such as 720h")
+		}
+		return cli.InSession(command, func(s *cli.Session, st store.Sweeping) error { return sweepOnce(command.Context(), s, st, config) })
+	}
+	command.AddCommand(sweepStatusCommand())
+	return cli.AsksAll(command)
+}
+
+func sweepOnce(ctx context.Context, s *cli.Session, st store.Sweeping, config consumer.SweeperConfig) error {
+	config.Outage = max(config.Outage, time.Nanosecond) // 0 would be its default
+	if config.Tombstones == 0 {
+		config.Tombstones = -1
+	}
+	results, told, removed := map[store.SweepPart]string{}, time.Now(), int64(0)
+	config.OnEvent = func(_ context.Context, event consumer.SweepEvent) {
+		removed += event.Removed
+		switch {
+		case event.Err != nil:
+			results[event.Part] = "failed"
+		case event.Done:
+			results[event.Part] = "done"
+		default:
+			results[event.Part] = "more"
+		}
+		if time.Since(told) >= time.Second {
+			told = time.Now()
+			s.Note("at %s, %d rows so far", event.Part, removed)
+		}
+	}
+	sweeper, err := consumer.NewSweeper(st, config)
+	if err != nil {
+		return err
+	}
+	swept, failed := sweeper.Once(ctx)
+	view, rows := SweepView{DryRun: config.Dry, Parts: []SweptPartView{}}, cli.Table{{"PART", "FORGOTTEN", "RESULT"}}
+	if config.Dry {
+		rows[0][1] = "WOULD BE FORGOTTEN"
+	}
+	for _, part := range store.SweepParts() {
+		one := SweptPartView{part, swept[part], results[part]}
+		if one.Result == "" {
+			one.Result = "busy"
+		}
+		view.Parts = append(view.Parts, one)
+		rows = append(rows, []any{one.Part, one.Removed, one.Result})
+	}
+	if err := s.Print(view, rows); err != nil {
+		return err
+	}
+	return failed
+}
+
+func sweepStatusCommand() *cobra.Command {
+	command := &cobra.Command{Use: "status", Short: "Show when each part was swept last, by any sweeper", Args: cli.NoArguments}
+	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st store.Watched, _ []string) error {
+		whole, err := st.Overview(ctx)
+		if err != nil {
+			return err
+		}
+		views, rows := []cli.SweepStateView{}, cli.Table{{"PART", "SWEPT", "AGO", "FORGOTTEN EVER"}}
+		for _, one := range whole.Sweeps {
+			view := cli.ViewOfSweep(one, whole.Now)
+			done := fmt.Sprint(view.DoneAt)
+			if one.DoneAt.IsZero() {
+				done = "never"
+			}
+			views, rows = append(views, view), append(rows, []any{view.Part, done, view.Ago, view.Removed})
+		}
+		return s.Print(views, rows)
+	})
+}

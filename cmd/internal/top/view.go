@@ -1,0 +1,251 @@
+package top
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/internal/triage"
+	"github.com/oncebox/oncebox/store"
+)
+
+// View is a frame of top. Rates are per second, and null until there is something to compare.
+type View struct {
+	At                cli.Instant          `json:"at"`
+	Claims            *cli.Rate            `json:"claims_per_second"`
+	Messages          *cli.Rate            `json:"messages_per_second"`
+	Consumers         []topConsumerView    `json:"consumers"`
+	Jobs              []topJobView         `json:"jobs"`
+	Outbox            cli.OutboxView       `json:"outbox"`
+	Sweeps            []cli.SweepStateView `json:"sweeps"`
+	OldestTransaction cli.Age              `json:"oldest_transaction_seconds"`
+	Connections       int                  `json:"connections"`
+	MaxConnections    int                  `json:"max_connections"`
+	Needs             []needView           `json:"needs_attention"`
+	// Error is set if the last poll failed. The other fields are then from the previous one.
+	Error string `json:"error,omitempty"`
+}
+
+type topConsumerView struct {
+	Name       string    `json:"consumer"`
+	Observes   bool      `json:"observes,omitempty"`
+	Claims     *cli.Rate `json:"claims_per_second"`
+	Behind     cli.Age   `json:"behind_seconds"`
+	SeenAgo    cli.Age   `json:"seen_ago_seconds"`
+	Processing int64     `json:"processing"`
+	Stuck      int64     `json:"stuck"`
+	Unresolved int64     `json:"unresolved"`
+	Letters    int64     `json:"dead_letters"`
+	Sagas      int64     `json:"sagas"`
+	Parked     int64     `json:"sagas_parked"`
+}
+
+// waiting is how many things of the consumer need an operator.
+func (c topConsumerView) waiting() int64 {
+	count := c.Letters + c.Parked
+	if !c.Observes {
+		count += c.Stuck + c.Unresolved
+	}
+	if triage.Lags(time.Duration(c.Behind), time.Duration(c.SeenAgo)) {
+		count++
+	}
+	return count
+}
+
+// needView is something that needs attention, and the command that shows more.
+type needView struct {
+	What string `json:"what"`
+	Next string `json:"next"`
+}
+
+// watch holds the previous samples, for computing rates.
+type watch struct {
+	schema    string
+	last      *store.Overview
+	processes map[processOf]processSeen
+}
+
+type processOf struct {
+	process  [16]byte
+	consumer string
+	shadow   bool
+}
+
+type processSeen struct {
+	at    time.Time
+	units int64
+	rate  *cli.Rate
+}
+
+// view builds a frame from a poll and the previous samples.
+func (w *watch) view(now look) View {
+	whole, jobs := now.whole, jobs(now)
+	view := View{
+		At: cli.Instant(whole.Now), Claims: w.inserted(whole, "claims", "records"), Messages: w.inserted(whole, "outbox"),
+		Outbox: cli.ViewOfOutbox(now.outbox), OldestTransaction: cli.Age(whole.OldestTransaction),
+		Connections: whole.Connections, MaxConnections: whole.MaxConnections,
+		Consumers: []topConsumerView{}, Sweeps: []cli.SweepStateView{}, Needs: []needView{},
+		Jobs: jobs,
+	}
+	for _, one := range triage.Needs(whole, now.outbox, now.reports) {
+		view.Needs = append(view.Needs, needView{one.String(), cli.CommandIn(w.schema, cli.CommandOf(one.Next...))})
+	}
+	w.last = &whole
+	rates := w.reported(now)
+	for _, one := range whole.Consumers {
+		view.Consumers = append(view.Consumers, topConsumerView{
+			Name: one.Name, Observes: one.Shadow, Claims: rates[processOf{consumer: one.Name, shadow: one.Shadow}],
+			Behind: cli.Age(one.Behind), SeenAgo: cli.Since(whole.Now, one.SeenAt), Processing: one.Processing, Stuck: one.Stuck,
+			Unresolved: one.Unresolved, Letters: one.Letters, Sagas: one.Sagas, Parked: one.Parked,
+		})
+	}
+	for _, one := range whole.Sweeps {
+		view.Sweeps = append(view.Sweeps, cli.ViewOfSweep(one, whole.Now))
+	}
+	return view
+}
+
+// inserted returns the rows per second inserted into tables since the last poll.
+func (w *watch) inserted(now store.Overview, tables ...string) *cli.Rate {
+	if w.last == nil || !now.Now.After(w.last.Now) {
+		return nil
+	}
+	count := func(of store.Overview) (rows int64) {
+		for _, one := range of.Tables {
+			if slices.Contains(tables, one.Name) {
+				rows += one.Inserted
+			}
+		}
+		return rows
+	}
+	return perSecond(count(now)-count(*w.last), now.Now.Sub(w.last.Now))
+}
+
+// reported is how many intents a second each consumer has claimed between the last two reports of its
+// processes. Those that are silent don't count.
+func (w *watch) reported(now look) map[processOf]*cli.Rate {
+	processes, rates := make(map[processOf]processSeen), make(map[processOf]*cli.Rate)
+	for _, one := range now.reports {
+		if now.whole.Now.Sub(one.At) > triage.Silent || one.Settings.Path == "leased" {
+			continue
+		}
+		of := processOf{one.Process, one.Consumer.Name, one.Consumer.Shadow}
+		seen, known := w.processes[of]
+		if !known || one.At.After(seen.at) {
+			latest := processSeen{at: one.At, units: one.Link.Units}
+			if known {
+				latest.rate = perSecond(latest.units-seen.units, latest.at.Sub(seen.at))
+			}
+			seen = latest
+		}
+		processes[of] = seen
+		if of.process = [16]byte{}; seen.rate != nil {
+			sum := *seen.rate
+			if before := rates[of]; before != nil {
+				sum += *before
+			}
+			rates[of] = &sum
+		}
+	}
+	w.processes = processes
+	return rates
+}
+
+// perSecond returns a rate, or nil if the counter was reset.
+func perSecond(count int64, in time.Duration) *cli.Rate {
+	if count < 0 || in <= 0 {
+		return nil
+	}
+	value := cli.Rate(float64(count) / in.Seconds())
+	return &value
+}
+
+// topJobView is a job that runs on a schedule, as its processes have reported it within a day.
+type topJobView struct {
+	Name     string      `json:"job"`
+	Schedule string      `json:"schedule"`
+	Next     cli.Instant `json:"next"`
+	NextIn   cli.Age     `json:"next_in_seconds"`
+	// SeenAgo is the time since a process last reported the job.
+	SeenAgo cli.Age `json:"seen_ago_seconds"`
+	// LastAgo is when its last run ended, Took how long it ran, and LastFailed whether it has failed.
+	LastAgo    cli.Age `json:"last_ended_ago_seconds"`
+	Took       cli.Age `json:"last_took_seconds"`
+	LastFailed bool    `json:"last_failed"`
+	// Runs counts all runs, and Failed those that failed.
+	Runs    int          `json:"runs"`
+	Failed  int          `json:"failed"`
+	Running []topRunView `json:"running"`
+
+	ended time.Time
+	needy bool
+}
+
+type topRunView struct {
+	For  cli.Instant `json:"for"`
+	Host string      `json:"host"`
+	Ago  cli.Age     `json:"began_ago_seconds"`
+}
+
+// jobs puts together what the processes of each job have reported. The latest report comes first.
+func jobs(now look) []topJobView {
+	views, needs := []topJobView{}, triage.OfJobs(now.whole.Now, now.reports)
+	for _, one := range now.reports {
+		says := one.Settings.Job
+		if says == nil {
+			continue
+		}
+		at := slices.IndexFunc(views, func(view topJobView) bool { return view.Name == one.Consumer.Name })
+		if at < 0 {
+			at = len(views)
+			views = append(views, topJobView{
+				Name: one.Consumer.Name, Schedule: says.Schedule, Next: cli.Instant(says.Next), NextIn: cli.Age(says.Next.Sub(now.whole.Now)),
+				SeenAgo: cli.Since(now.whole.Now, one.At), Running: []topRunView{},
+				needy: slices.ContainsFunc(needs, func(need triage.Need) bool { return need.Whose == one.Consumer.Name }),
+			})
+		}
+		view := &views[at]
+		view.Runs, view.Failed = view.Runs+says.Runs, view.Failed+says.Failed
+		if last := says.Last; last.Ended.After(view.ended) {
+			view.ended, view.LastAgo, view.LastFailed, view.Took = last.Ended, cli.Since(now.whole.Now, last.Ended), last.Failed, 0
+			if !last.Began.IsZero() { // zero for a missed run
+				view.Took = cli.Age(last.Ended.Sub(last.Began))
+			}
+		}
+		if now.whole.Now.Sub(one.At) < triage.Silent {
+			for _, run := range says.Running {
+				view.Running = append(view.Running, topRunView{cli.Instant(run.For), says.Host, cli.Since(now.whole.Now, run.Began)})
+			}
+		}
+	}
+	slices.SortFunc(views, func(a, b topJobView) int { return strings.Compare(a.Name, b.Name) })
+	return views
+}
+
+// tableOf is the table of jobs.
+func tableOf(jobs []topJobView) cli.Table {
+	rows := cli.Table{{"", "JOB", "NEXT IN", "LAST", "TOOK", "FAILED", "RUNNING"}}
+	for _, one := range jobs {
+		mark, next, running := "", one.NextIn.String(), "-"
+		if one.needy {
+			mark = attention
+		}
+		switch {
+		case one.SeenAgo >= cli.Age(triage.Silent):
+			next = "no process"
+		case one.NextIn < 0:
+			next = "due"
+		}
+		if len(one.Running) > 0 {
+			longest := slices.MaxFunc(one.Running, func(a, b topRunView) int { return int(a.Ago - b.Ago) })
+			running = fmt.Sprintf("for %v on %s", longest.Ago, longest.Host)
+			if more := len(one.Running) - 1; more > 0 {
+				running += fmt.Sprintf(", and %d more", more)
+			}
+		}
+		rows = append(rows, []any{mark, one.Name, next, one.LastAgo, one.Took, fmt.Sprintf("%d of %d", one.Failed, one.Runs), running})
+	}
+	return rows
+}
