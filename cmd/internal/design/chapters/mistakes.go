@@ -88,3 +88,103 @@ func imported(plan design.Plan, module string) (from []document.Source) {
 	}
 	return from
 }
+
+// commonMistakes returns the mistakes that are independent of the stack and apply to this system.
+func commonMistakes(plan design.Plan) (common []mistake) {
+	add := func(is bool, name string, then, here document.Text, from []document.Source) {
+		if is {
+			common = append(common, mistake{name: document.Textf(name), then: then, here: here, from: from})
+		}
+	}
+	ours := !elsewhere(plan)
+	either := func(here, instead string) document.Text {
+		if ours {
+			return document.Textf(here)
+		}
+		return document.Textf(instead)
+	}
+	ends := "Idle transactions time out, by the database’s clock."
+	if len(those(plan, owned)) > 0 {
+		ends = "Leases expire and idle transactions time out, by the database’s clock."
+	}
+	rest := document.Textf("The key identifies only the intent.")
+	if len(those(plan, func(a design.Action) bool { return a.Fingerprint.Is })) > 0 {
+		rest = document.Textf("The key identifies the intent. [Fingerprints](#fingerprints) compare the rest.")
+	}
+	decides, from := unique(plan)
+	add(true, "Checking first, then inserting", document.Textf("Two processes check at the same time, and both insert."), decides, from)
+	clicks := those(plan, func(a design.Action) bool {
+		for _, one := range a.Again {
+			if one.Is == design.DoubleClick {
+				return true
+			}
+		}
+		return a.Kind == design.Request
+	})
+	add(len(clicks) > 0, "A button that is disabled after the click", document.Textf("It stops neither a reload nor a proxy that tries again."),
+		document.Textf("Keep it for usability. The key is what blocks duplicates."), sources(clicks, placed))
+	add(true, "A timestamp in the key", document.Textf("`%s-14:59` and `%s-15:01` are two intents.", exampleKey(plan), exampleKey(plan)),
+		either("A key whose name or type looks like a timestamp is rejected at startup.", "Generate the key once, where the intent is created, and store it there."), nil)
+	add(true, "The whole message as the key", document.Textf("A deliberate second, identical order is dropped, while a retry with a new trace id runs again."),
+		rest, nil)
+	calls := those(plan, func(a design.Action) bool { return len(a.Calls) > 0 })
+	add(len(calls) > 0, "Trusting the provider alone", document.Textf("It prevents a second charge, but not our second invoice or parcel."),
+		either("Our own writes are protected by claims.", "Protect your own writes with a claim, too."), sources(calls, placed))
+	add(true, "A lock that never expires, or uses the process’s clock", document.Textf("A crash blocks the intent forever; a wrong clock frees it too early."),
+		either(ends, "Give each lock an expiry, and compare it with the database’s clock."), nil)
+	clear := those(plan, func(a design.Action) bool { return a.Answers.Is == "full" && !a.Sealed.Is })
+	add(len(clear) > 0 || !ours, "Storing full answers in clear text", document.Textf("Read access to the database or a backup exposes them."),
+		either("Check what they contain: [security](#security).", "Encrypt them, or store only their status."),
+		sources(clear, func(a design.Action) []document.Source { return a.Answers.From }))
+	grown := document.Textf("The table and its indexes grow without limit, and lookups slow down.")
+	if ours {
+		grown = document.Textf("A million keys a day take %d GB a year.", claimBytes*365/1000)
+	}
+	add(true, "Keys that are kept forever", grown, swept(plan), plan.Sweeps.From)
+	return common
+}
+
+// unique names the constraints that replace a check before the insert.
+func unique(plan design.Plan) (document.Text, []document.Source) {
+	if elsewhere(plan) {
+		return document.Textf("Insert the key first, and let the primary key reject the duplicate."), nil
+	}
+	var held []document.Text
+	var from []document.Source
+	for _, one := range plan.Once {
+		if one.Is.Held {
+			held = append(held, mono(one.Is.Table))
+			from = once(from, one.From)
+		}
+	}
+	if len(held) > 0 {
+		return document.Textf("The primary key of the claims rejects the duplicate, as does a unique index of %s.", all(held)), from
+	}
+	return document.Textf("The primary key of the claims rejects the duplicate."), nil
+}
+
+// exampleKey is one of this system.
+func exampleKey(plan design.Plan) string {
+	for _, one := range plan.Actions {
+		if length := len(one.Key.Is.Example); length > 0 && length <= 20 && (one.Key.Is.By == design.Server || one.Key.Is.By == design.Derived) {
+			return one.Key.Is.Example
+		}
+	}
+	return "order-61"
+}
+
+// swept says how keys are forgotten.
+func swept(plan design.Plan) document.Text {
+	switch {
+	case elsewhere(plan):
+		return document.Textf("Delete expired rows every hour, in small batches. Above a million a day, use daily tables and truncate them.")
+	case plan.Sweeps.Is == "sweeper":
+		return document.Textf("Clean-up runs every %s. Claims with a stable time are stored in daily tables, each emptied at once.", span(sweptEvery))
+	case plan.Sweeps.Known():
+		return document.Textf("`oncebox sweep` removes them. Claims with a stable time are stored in daily tables, each emptied at once.")
+	}
+	if len(those(plan, protectedHere)) == 0 {
+		return document.Textf("A `consumer.Sweeper` removes them, or `oncebox sweep`.")
+	}
+	return document.Textf("No clean-up was found: [what to do](#partitions).").Toned(document.Risky)
+}

@@ -1,6 +1,10 @@
 package chapters
 
 import (
+	"cmp"
+	"slices"
+	"strings"
+
 	"github.com/oncebox/oncebox/cmd/internal/design"
 	"github.com/oncebox/oncebox/cmd/internal/document"
 )
@@ -133,3 +137,162 @@ const openTransactions = `SELECT pid, application_name, state, now() - xact_star
 FROM pg_stat_activity
 WHERE datname = current_database() AND xact_start < now() - interval '1 minute'
 ORDER BY xact_start;`
+
+// seldom are entries about what is between processes: sagas, dead letters, the outbox, clean-up.
+func seldom(plan design.Plan) []entry {
+	saga := ""
+	if sagas := those(plan, of(design.Saga)); len(sagas) == 1 {
+		saga = " " + shellWord(registered(sagas[0]))
+	}
+	return []entry{
+		{
+			id: parkedSagas, title: "A saga needs an operator",
+			sign: document.Textf("Some of its steps are done, and it can neither continue nor be compensated."),
+			look: "oncebox saga list" + saga + " --reasons\n" +
+				"oncebox saga retry \"$INSTANCE\" --why \"the provider is back\"",
+			do: document.Textf("Fix the cause first. Use `mark-done` for a step that you performed manually, and `turn-back` to compensate a saga that is no longer wanted. "+
+				"If it is UNKNOWN, resolve its record %s: the saga then resumes automatically.", leads(plan, unknownEnd, "first")),
+			over: document.Textf("`oncebox saga list` prints `none`."),
+		},
+		{
+			id: deadLetters, title: "Messages were dead-lettered",
+			sign: document.Textf("They are stored in full, and no longer block the queue."),
+			look: "oncebox dead list --reasons\n" +
+				"oncebox dead redrive --consumer " + shellWord(consumerOf(plan)) + " --why \"the cause is fixed\"",
+			do: document.Textf("Fix the cause first. Dead letters of the class `key_reused` would be rejected again: have their sender use new keys, then `drop` them. " +
+				"A redrive runs nothing twice."),
+			over: document.Textf("`oncebox dead list` prints `none`."),
+		},
+		{
+			id: relayBehind, title: "The outbox has a backlog",
+			sign: document.Textf("Messages are stored, but not yet published. Nothing is lost."),
+			look: "oncebox outbox status\noncebox outbox parked --dead",
+			do: document.Textf("If no relay is running, start the program that has one. If the broker is unavailable, fix that. " +
+				"A dead message blocks later ones with its ordering key: fix the cause shown under `ERROR`, then run `oncebox outbox retry --dead`."),
+			over: document.Textf("`OLDEST` is `-`."),
+		},
+		{
+			id: partitions, title: "The tables grow",
+			sign: document.Textf("There are no partitions to create or drop: 64 daily tables are used in rotation, and clean-up empties the oldest."),
+			look: "oncebox sweep status\noncebox sweep",
+			do:   document.Textf("`oncebox sweep` cleans up now and reports what blocks it, usually a transaction that was left open."),
+			over: document.Textf("`oncebox sweep status` shows that each part was swept minutes ago."),
+		},
+	}
+}
+
+// registered is the name that the database has for an action.
+func registered(a design.Action) string { return cmp.Or(a.Registered, a.Name) }
+
+// monos are names in the program.
+func monos(names []string) (texts []document.Text) {
+	for _, one := range names {
+		texts = append(texts, mono(one))
+	}
+	return texts
+}
+
+// consumerOf is whose messages an example is about.
+func consumerOf(plan design.Plan) string {
+	actions, _ := protected(plan)
+	for _, one := range some(actions, of(design.Message)) {
+		return registered(one)
+	}
+	return ""
+}
+
+// reconcile is the command that compares records with what a provider says.
+func reconcile(plan design.Plan, since string) string {
+	name := "\"$PROVIDER\""
+	if known := exporting(plan); len(known) > 0 {
+		name = known[0]
+	}
+	return "oncebox reconcile --provider " + name + " --export payments.csv --since " + since
+}
+
+// exporting are the providers, by their profiles, whose payments can be compared with records.
+func exporting(plan design.Plan) (names []string) {
+	for _, a := range those(plan, owned) {
+		for _, one := range a.Calls {
+			if profile, known := design.Profile(one.Is); known && !slices.Contains(names, profile.Name) {
+				names = append(names, profile.Name)
+			}
+		}
+	}
+	return names
+}
+
+// shellWord is a name that a shell takes as it is.
+func shellWord(name string) string {
+	if strings.ContainsFunc(name, func(r rune) bool {
+		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_./:@", r))
+	}) || name == "" {
+		return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
+	}
+	return name
+}
+
+// The anchors of the runbook's entries.
+const (
+	stuck       = "stuck"
+	unknownEnd  = "unknown-end"
+	divergence  = "divergence"
+	splitBrain  = "split-brain"
+	flooding    = "flooding"
+	deadLetters = "dead-letters"
+	relayBehind = "relay-behind"
+	parkedSagas = "parked"
+	partitions  = "partitions"
+)
+
+// happens reports whether a runbook entry applies to this system.
+func happens(plan design.Plan, what string) bool {
+	actions, _ := protected(plan)
+	has := func(holds func(design.Action) bool) bool { return len(some(actions, holds)) > 0 }
+	switch what {
+	case stuck, partitions:
+		return len(actions) > 0
+	case unknownEnd, splitBrain:
+		return has(owned)
+	case divergence:
+		return has(func(a design.Action) bool { return owned(a) && len(a.Calls) > 0 })
+	case flooding:
+		return has(func(a design.Action) bool { return a.Kind == design.Request && a.Scope.Is != design.Everyone })
+	case deadLetters:
+		return !elsewhere(plan) && has(of(design.Message))
+	case relayBehind:
+		return !elsewhere(plan) && (len(plan.Relays) > 0 || has(of(design.Webhook)))
+	case parkedSagas:
+		return has(of(design.Saga))
+	}
+	return false
+}
+
+// owned reports whether an action has a record with a lease, or is planned to get one.
+func owned(a design.Action) bool {
+	return a.Guard.Is == design.Lease || leased(a) || bare(a) && (a.Kind == design.Request || len(a.Calls) > 0)
+}
+
+// howTo returns a "what to do" link to a runbook entry, or nil if the entry does not apply.
+func howTo(plan design.Plan, what string) document.Text {
+	if !happens(plan, what) {
+		return nil
+	}
+	return document.Textf(": %s", leads(plan, what, "what to do"))
+}
+
+// leads links words to a runbook entry, if it applies.
+func leads(plan design.Plan, what, words string) document.Text {
+	if !happens(plan, what) {
+		return plain(words)
+	}
+	return document.Text{{Text: words, To: "#" + what}}
+}
+
+// link links words to a section, if the document has it.
+func link(plan design.Plan, section func(design.Plan) (document.Section, bool), words string) document.Text {
+	if one, is := section(plan); is {
+		return document.Text{{Text: words, To: "#" + one.ID}}
+	}
+	return plain(words)
+}
