@@ -155,3 +155,12 @@ func TestResend_WhatWasSkippedStaysUnlessThatIsAskedFor(t *testing.T) {
 	require.Equal(t, []string{"skipped", "waits", "skipped"}, states)
 	require.Equal(t, 2, b.resend("--skipped", "--anyway", "--why", "order does not matter").Done)
 }
+
+func TestResend_PeopleReadPlainCausesAndProgramsTheReleasedOnes(t *testing.T) {
+	b := setup(t)
+	b.exhaust("1", "claim: ERROR: cannot execute INSERT in a read-only transaction (SQLSTATE 25006)")
+	out, _ := b.do(0, "resend", "--dry-run")
+	require.Regexp(t, `billing +orders +read-only database +1\n`, out)
+	out, _ = b.do(0, "resend", "--dry-run", "--json")
+	require.Contains(t, out, `"cause":"database only read"`)
+}

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"regexp"
 	"strings"
 )
@@ -93,3 +94,22 @@ func outageState(state string) (cause string, is bool) {
 	}
 	return "", false
 }
+
+// plainCauses are the words for people, where they differ from the cause that --json gives and programs compare.
+var plainCauses = map[string]string{
+	"database only read":                  "read-only database",
+	"transactions in each other's way":    "deadlock or conflict",
+	"time limit of a statement":           "statement timeout",
+	"Redis was no master":                 "read-only Redis replica",
+	"Redis refused the login, or a right": "Redis refused the login or a permission",
+	"Kafka refused the login, or a right": "Kafka refused the login or a permission",
+	"RabbitMQ refused a right":            "RabbitMQ refused a permission",
+	"topic was made again":                "topic was recreated",
+	"broker was away":                     "broker unavailable",
+	"broker was away, or did not answer":  "broker unavailable, or did not answer",
+	"database was away":                   "database unavailable",
+	"server was away":                     "server unavailable",
+}
+
+// plainCause returns a cause as it is printed for people.
+func plainCause(cause string) string { return cmp.Or(plainCauses[cause], cause) }

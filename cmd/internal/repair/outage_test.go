@@ -46,3 +46,20 @@ func TestOutageIn_TellsAServersFaultFromTheMessages(t *testing.T) {
 		require.Equal(t, []any{cause, cause != ""}, []any{found, is}, text)
 	}
 }
+
+func TestOutage_PlainWordsAreForCausesThatExist(t *testing.T) {
+	t.Parallel()
+	var causes []string
+	for _, one := range sqlStates {
+		causes = append(causes, one.cause)
+	}
+	for _, one := range outages {
+		causes = append(causes, one.cause)
+	}
+	for cause := range plainCauses {
+		require.Contains(t, causes, cause)
+	}
+	for _, cause := range causes {
+		require.NotContains(t, plainCause(cause), "away")
+	}
+}

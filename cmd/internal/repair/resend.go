@@ -168,7 +168,7 @@ func (r *resending) print() error {
 	})
 	rows, parts := cli.Table{{"FAILED IN", "TOPIC", "CAUSE", "MESSAGES"}}, []any(nil)
 	for _, one := range r.view.Groups {
-		rows = append(rows, []any{cmp.Or(one.Consumer, "(relay)"), cli.OrDash(one.Topic), one.Cause, one.Messages})
+		rows = append(rows, []any{cmp.Or(one.Consumer, "(relay)"), cli.OrDash(one.Topic), plainCause(one.Cause), one.Messages})
 	}
 	if r.view.Skipped > 0 {
 		r.Note("%d more were skipped, by people or relays: later messages of their keys have gone on; see --skipped", r.view.Skipped)
