@@ -148,3 +148,10 @@ func TestHelp_MentionsCompletionAndExitStatuses(t *testing.T) {
 	require.Zero(t, status)
 	require.Contains(t, out, "Available Commands")
 }
+
+func TestHelp_EachCommandIsInOneOfFourGroups(t *testing.T) {
+	t.Parallel()
+	_, out, _ := execute(t, "", "--help")
+	require.Regexp(t, `(?s)\nLook:\n.*  top .*\nRepair:\n.*  dead .*\nSet up:\n.*  migrate .*\nDevelop:\n.*  design `, out)
+	require.NotContains(t, out, "Additional Commands")
+}

@@ -63,27 +63,21 @@ func rootCommand() *cobra.Command {
 		SilenceUsage: true, SilenceErrors: true, Version: version(),
 	}
 	root.SetVersionTemplate("{{.Version}}\n")
-	root.AddCommand(
-		benchCommand(),
-		repair.ClaimsCommand(),
-		repair.ConsoleCommand(),
-		repair.DeadCommand(),
-		designer.Command(factsOfDatabase),
-		doctorCommand(),
-		keys.Command(),
-		keys.KeysetCommand(),
-		migrateCommand(),
-		repair.OutboxCommand(),
-		reconcile.Command(),
-		repair.RecordsCommand(),
-		relay.Command(),
-		repair.ResendCommand(),
-		repair.SagaCommand(),
-		repair.StoryCommand(),
-		top.StuckCommand(),
-		repair.SweepCommand(),
-		top.Command(),
-		repair.TrailCommand(),
-	)
+	group := func(title string, commands ...*cobra.Command) {
+		root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+		for _, one := range commands {
+			one.GroupID = title
+		}
+		root.AddCommand(commands...)
+	}
+	group("Look",
+		repair.ConsoleCommand(), doctorCommand(), repair.StoryCommand(), top.StuckCommand(), top.Command(), repair.TrailCommand())
+	group("Repair",
+		repair.ClaimsCommand(), repair.DeadCommand(), repair.OutboxCommand(), reconcile.Command(), repair.RecordsCommand(),
+		relay.Command(), repair.ResendCommand(), repair.SagaCommand())
+	group("Set up", keys.KeysetCommand(), migrateCommand(), repair.SweepCommand())
+	group("Develop", benchCommand(), designer.Command(factsOfDatabase), keys.Command())
+	root.SetHelpCommandGroupID("Look")
+	root.SetCompletionCommandGroupID("Set up")
 	return root
 }
