@@ -240,3 +240,13 @@ func TestDesign_ExamplesAreWrittenAnew(t *testing.T) {
 		}
 	}
 }
+
+func TestDesign_SourceNamesFoldersAsArgumentsDo(t *testing.T) {
+	shopFolder(t)
+	empty := t.TempDir()
+	usual, _ := designs(t, 0, "--questions")
+	named, _ := designs(t, 0, "--questions", empty)
+	require.NotEqual(t, usual, named)
+	flagged, _ := designs(t, 0, "--questions", "--source", empty)
+	require.Equal(t, named, flagged)
+}

@@ -3,6 +3,8 @@ package main
 import (
 	"fmt"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -17,15 +19,16 @@ import (
 func doctorCommand() *cobra.Command {
 	var folders []string
 	command := &cobra.Command{
-		Use:   "doctor",
+		Use:   "doctor [folder]...",
 		Short: "Find problems and risks in settings, store, server and source",
 		Long: "Find problems and risks, and show how to fix them. The doctor checks the settings that running\n" +
-			"services report, the store and its server. --source also checks Go code, or only that if no database\n" +
-			"is set:\n" +
-			"  oncebox doctor --source ./...\n\n" +
+			"services report, the store and its server. With folders, as arguments or by --source, it also checks\n" +
+			"their Go code, or only that if no database is set:\n" +
+			"  oncebox doctor ./...\n\n" +
 			"Exit status 3 if a finding has the severity wrong. Risky findings and advice do not affect it.",
-		Args: cli.NoArguments,
-		RunE: func(command *cobra.Command, _ []string) error {
+		Args: onlyFolders,
+		RunE: func(command *cobra.Command, named []string) error {
+			folders := slices.Concat(folders, named)
 			if len(folders) > 0 && cli.Chosen(command).Name != "" && !command.Flags().Changed("database") {
 				return cli.WrongUse("--source looks into programs: name one --database with it, or unset $%s", cli.DatabasesVariable)
 			}
@@ -47,6 +50,16 @@ func doctorCommand() *cobra.Command {
 	cli.SessionFlags(command)
 	command.Flags().StringSliceVar(&folders, "source", nil, "folders of Go code to check, as in ./...")
 	return cli.AsksAll(command)
+}
+
+// onlyFolders accepts arguments that are folders. The error does not echo any other, which may be a database's address.
+func onlyFolders(command *cobra.Command, args []string) error {
+	for _, name := range args {
+		if about, err := os.Stat(filepath.Clean(strings.TrimSuffix(name, "..."))); err != nil || !about.IsDir() {
+			return cli.WrongUse("an argument is not a folder, as in ./...; see `%s --help`", command.CommandPath())
+		}
+	}
+	return nil
 }
 
 // examineStore does not refuse tables that are missing: that is a finding.
@@ -90,7 +103,7 @@ func tellFindings(p cli.Page, findings []doctor.Finding) error {
 		return err
 	}
 	if wrong := counts[doctor.Wrong]; wrong > 0 {
-		return cli.Found("something is wrong: %d findings", wrong)
+		return cli.Found("something is wrong: %s", cli.Counted(wrong, "finding"))
 	}
 	return nil
 }

@@ -61,3 +61,18 @@ func TestDoctor_SourceNeedsNoDatabase(t *testing.T) {
 	require.Equal(t, cli.StatusFailed, status)
 	require.Contains(t, errOut, cli.DSNVariable+" is not set")
 }
+
+func TestDoctor_FoldersMayBeArguments(t *testing.T) {
+	t.Setenv(cli.DSNVariable, "")
+	dir := t.TempDir()
+	program := "package run\n\nimport \"github.com/ThreeDotsLabs/watermill/message/router/middleware\"\n\nvar once = middleware.Deduplicator{}\n"
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "run.go"), []byte(program), 0o600))
+	status, out, errOut := execute(t, "", "doctor", dir+"/...")
+	require.Equal(t, cli.StatusFound, status)
+	require.Contains(t, out, "run.go:5: middleware.Deduplicator")
+	require.Equal(t, "oncebox: something is wrong: 1 finding\n", errOut)
+
+	status, out, errOut = execute(t, "", "doctor", "secret-key")
+	require.Equal(t, cli.StatusWrongUse, status)
+	require.NotContains(t, out+errOut, "secret")
+}

@@ -155,3 +155,39 @@ func TestHelp_EachCommandIsInOneOfFourGroups(t *testing.T) {
 	require.Regexp(t, `(?s)\nLook:\n.*  top .*\nRepair:\n.*  dead .*\nSet up:\n.*  migrate .*\nDevelop:\n.*  design `, out)
 	require.NotContains(t, out, "Additional Commands")
 }
+
+func TestUse_TheNearestCommandOrFlagIsSuggestedAndNothingIsEchoed(t *testing.T) {
+	t.Parallel()
+	for line, says := range map[string]string{
+		"stuk":                        "no such command; did you mean stuck?",
+		"stuk --json":                 "no such command; did you mean stuck?",
+		"dead lsit":                   "no such command; did you mean list?",
+		"sweep stauts":                "no such command; did you mean status?",
+		"redrive":                     "no such command; did you mean `oncebox dead redrive`?",
+		"secret-key":                  "no such command; see `oncebox --help`",
+		"sweep secret-key":            "takes no arguments; see `oncebox sweep --help`",
+		"dead list --consumr=secret":  "there is no such flag; did you mean --consumer?",
+		"dead redrive --dry":          "there is no such flag; did you mean --dry-run?",
+		"stuck -json":                 "there is no such flag; did you mean --json?",
+		"claims forget --wh secret":   "there is no such flag; did you mean --who or --why?",
+		"claims show --secret-key":    "there is no such flag; see `oncebox claims show --help`",
+		"claims show -secret-key=yes": "there is no such flag; see `oncebox claims show --help`",
+	} {
+		status, out, errOut := execute(t, "", strings.Fields(line)...)
+		require.Equal(t, cli.StatusWrongUse, status, line)
+		require.Equal(t, "oncebox: "+says+"\n", out+errOut, line)
+	}
+}
+
+func TestUse_AnArgumentThatIsNotAnIDIsRefusedInPlainWords(t *testing.T) {
+	b := setup(t)
+	for line, says := range map[string]string{
+		"dead show":              "not the id of a dead letter",
+		"claims show":            "not a claim id",
+		"saga show":              "not the id of a saga instance",
+		"outbox retry --dry-run": "not the number of a parked message",
+	} {
+		_, errOut := b.do(cli.StatusWrongUse, append(strings.Fields(line), "secret-key")...)
+		require.Contains(t, errOut, says)
+	}
+}

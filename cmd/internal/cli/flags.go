@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -23,16 +24,13 @@ func watchUse(command *cobra.Command, began func()) {
 			return run(command, args)
 		}
 	} else if command.HasSubCommands() {
-		command.DisableFlagsInUseLine, command.SuggestionsMinimumDistance = true, 2
+		command.DisableFlagsInUseLine = true
 		command.Args = cobra.ArbitraryArgs
 		command.RunE = func(command *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return command.Help()
 			}
-			if meant := command.SuggestionsFor(args[0]); len(meant) > 0 {
-				return WrongUse("no such command; did you mean %s?", strings.Join(meant, " or "))
-			}
-			return WrongUse("no such command; see `%s --help`", command.CommandPath())
+			return wrongCommand(command, args[0])
 		}
 	}
 }
@@ -45,11 +43,22 @@ func wrongFlag(command *cobra.Command, err error) error {
 	if wrong, ok := errors.AsType[*pflag.ValueRequiredError](err); ok {
 		return WrongUse("--%s needs a value", wrong.GetFlag().Name)
 	}
+	if words := command.Flags().Args(); len(words) > 0 && command.HasSubCommands() { // the flag may be the meant command's
+		return wrongCommand(command, words[0])
+	}
+	if wrong, ok := errors.AsType[*pflag.NotExistError](err); ok {
+		if meant := nearestFlags(command, cmp.Or(wrong.GetSpecifiedShortnames(), wrong.GetSpecifiedName())); len(meant) > 0 {
+			return WrongUse("there is no such flag; did you mean %s?", strings.Join(meant, " or "))
+		}
+	}
 	return WrongUse("there is no such flag; see `%s --help`", command.CommandPath())
 }
 
 // NoArguments rejects arguments. Unlike cobra, it does not echo them: they may be keys.
 func NoArguments(command *cobra.Command, args []string) error {
+	if len(args) > 0 && len(nearestCommands(command, args[0])) > 0 {
+		return wrongCommand(command, args[0])
+	}
 	if len(args) > 0 {
 		return WrongUse("takes no arguments; see `%s --help`", command.CommandPath())
 	}

@@ -95,7 +95,7 @@ func (k *KeyFlags) ClaimOr(command *cobra.Command, args []string) (dedup.ClaimID
 func ClaimNamed(text string) (dedup.ClaimID, error) {
 	id, err := dedup.ParseClaimID(text)
 	if err != nil {
-		return id, WrongUse("the argument is no claim id, which has the form of a UUID; a key is never an argument: `oncebox keys id` reads it from standard input")
+		return id, WrongUse("the argument is not a claim id, which is a UUID; a key is never an argument: `oncebox keys id` reads it from standard input")
 	}
 	return id, nil
 }

@@ -224,7 +224,7 @@ func viewOfMessage(letter store.StoredLetter) *messageView {
 func letterNamed(text string) ([16]byte, error) {
 	id, err := dedup.ParseClaimID(text)
 	if err != nil {
-		return id, cli.WrongUse("an argument is no letter's id, which has the form of a UUID; see `oncebox dead list`")
+		return id, cli.WrongUse("an argument is not the id of a dead letter, which is a UUID; see `oncebox dead list`")
 	}
 	return id, nil
 }

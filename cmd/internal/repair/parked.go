@@ -233,7 +233,7 @@ func parkedNamed(ctx context.Context, st store.Operator, numbers []string) (view
 	for _, text := range numbers {
 		number, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || number < 1 {
-			return nil, nil, cli.WrongUse("an argument is no number of a parked message; see `oncebox outbox parked`")
+			return nil, nil, cli.WrongUse("an argument is not the number of a parked message; see `oncebox outbox parked`")
 		}
 		listed, err := st.ListParked(ctx, number-1, 1, false)
 		if err != nil {

@@ -159,7 +159,7 @@ func sagaNames(ctx context.Context, st store.Watched, which store.SagaSet, args 
 func sagaNamed(text string) (dedup.ClaimID, error) {
 	id, err := dedup.ParseClaimID(text)
 	if err != nil {
-		return id, cli.WrongUse("an argument is no instance's id, which has the form of a UUID; see `oncebox saga list` and `oncebox saga show --help`")
+		return id, cli.WrongUse("an argument is not the id of a saga instance, which is a UUID; see `oncebox saga list` and `oncebox saga show --help`")
 	}
 	return id, nil
 }

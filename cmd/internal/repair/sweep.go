@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -72,7 +73,7 @@ func sweepOnce(ctx context.Context, s *cli.Session, st store.Sweeping, config co
 		}
 		if time.Since(told) >= time.Second {
 			told = time.Now()
-			s.Note("at %s, %d rows so far", event.Part, removed)
+			s.Note("%s", sweepProgress(event.Part, removed, config.Dry))
 		}
 	}
 	sweeper, err := consumer.NewSweeper(st, config)
@@ -96,6 +97,21 @@ func sweepOnce(ctx context.Context, s *cli.Session, st store.Sweeping, config co
 		return err
 	}
 	return failed
+}
+
+// plainParts say what a part holds, where its name does not.
+var plainParts = map[store.SweepPart]string{
+	store.SweepDays:    "claims with a stable time",
+	store.SweepRemains: "old counts and reports",
+}
+
+// sweepProgress says where a sweep is, and how many rows it has deleted in all parts.
+func sweepProgress(part store.SweepPart, removed int64, dry bool) string {
+	doing, done := "sweeping", "deleted"
+	if dry {
+		doing, done = "counting", "found"
+	}
+	return fmt.Sprintf("%s %s; %s %s so far", doing, cmp.Or(plainParts[part], string(part)), cli.Counted(int(removed), "row"), done)
 }
 
 func sweepStatusCommand() *cobra.Command {

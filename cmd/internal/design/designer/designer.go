@@ -41,6 +41,7 @@ type Database func(command *cobra.Command) (design.Facts, error)
 // Command returns `oncebox design`.
 func Command(database Database) *cobra.Command {
 	var flags designFlags
+	var source []string
 	command := &cobra.Command{
 		Use: "design [folder]...", Short: "Generate an idempotency design document from your code and database",
 		Long: "Write a document for reviewers, auditors and colleagues: where duplicates can occur, what they would\n" +
@@ -54,11 +55,12 @@ func Command(database Database) *cobra.Command {
 			if !slices.Contains([]design.Diagrams{"", design.SomeDiagrams, design.AllDiagrams, design.NoDiagrams}, design.Diagrams(flags.diagrams)) {
 				return cli.WrongUse("--diagrams %s: it is all, none or auto", flags.diagrams)
 			}
-			return newDesigner(command, database, flags, folders).run(command.Context())
+			return newDesigner(command, database, flags, slices.Concat(folders, source)).run(command.Context())
 		},
 	}
 	cli.SessionFlags(command)
 	set := command.Flags()
+	set.StringSliceVar(&source, "source", nil, "folders of Go code, the same as the arguments")
 	set.StringVar(&flags.format, "format", "", "html or md (default: the existing document's format, or html)")
 	set.StringVar(&flags.layout, "layout", string(document.Auto), "single, folder, or auto (a folder if the document is long)")
 	set.StringVar(&flags.to, "out", "docs/"+usualName, "output path, with or without the extension")
