@@ -82,3 +82,13 @@ const (
 	// Unseen is for what neither the program nor the database can tell.
 	Unseen State = "?"
 )
+
+// Diagrams selects the diagrams of a document.
+type Diagrams string
+
+// What is drawn. The zero value is [SomeDiagrams].
+const (
+	SomeDiagrams Diagrams = "auto" // where a picture says more than a table
+	AllDiagrams  Diagrams = "all"  // each way that an action can go
+	NoDiagrams   Diagrams = "none"
+)

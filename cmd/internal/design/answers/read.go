@@ -1,8 +1,15 @@
 package answers
 
 import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"fmt"
 	"regexp"
+	"slices"
 	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 
@@ -82,4 +89,131 @@ func (r *reader) words(at *yaml.Node) string {
 		return unquoted(at.Value)
 	}
 	return strings.TrimSpace(at.Value)
+}
+
+// largest is how many bytes a file may have: a thousand actions have a third of it.
+const largest = 1 << 20
+
+// hidden are spaces that look like others at the beginning of a line. Web pages have them.
+var hidden = regexp.MustCompile("(?m)^[ \u00a0\u2007\u2009\u202f\u3000]*[\u00a0\u2007\u2009\u202f\u3000]")
+
+// joined is a colon with a space after it that is none for YAML.
+var joined = regexp.MustCompile("(?m)^([^:#]+:)[\u00a0\u2007\u2009\u202f\u3000]")
+
+// blank matches lines of only spaces and tabs.
+var blank = regexp.MustCompile(`(?m)^[ \t]+$`)
+
+// ends are line ends of Windows and of old Macs.
+var ends = regexp.MustCompile(`\r\n?`)
+
+// decode gives a file as UTF-8 without a byte order mark and with plain line ends, however an editor has saved it.
+func decode(name string, content []byte) ([]byte, error) {
+	if len(content) > largest {
+		return nil, Mistake{name, 1, 1, fmt.Sprintf("the file has %d KB, and %d KB are read at most", len(content)>>10, largest>>10)}
+	}
+	content = ends.ReplaceAll(bytes.TrimPrefix(utf8Of(content), []byte("\ufeff")), []byte("\n"))
+	for i, line := range bytes.Split(content, []byte("\n")) {
+		column := 1
+		for rest := line; len(rest) > 0; column++ {
+			letter, size := utf8.DecodeRune(rest)
+			if letter == utf8.RuneError && size == 1 {
+				return nil, Mistake{name, i + 1, column, "this letter is not in UTF-8: save the file with that encoding"}
+			}
+			if letter < ' ' && letter != '\t' || letter == 0x7f {
+				return nil, Mistake{name, i + 1, column, "there is a control character: is this a text file?"}
+			}
+			rest = rest[size:]
+		}
+	}
+	content = joined.ReplaceAll(content, []byte("$1 "))
+	content = blank.ReplaceAll(content, nil)
+	return hidden.ReplaceAllFunc(content, func(indent []byte) []byte {
+		return bytes.Repeat([]byte(" "), utf8.RuneCount(indent))
+	}), nil
+}
+
+// utf8Of converts UTF-16, which Windows calls Unicode, to UTF-8. Without a byte order mark, it detects UTF-16 by the
+// zero byte of the first character.
+func utf8Of(content []byte) []byte {
+	var order binary.ByteOrder
+	switch {
+	case len(content) < 2 || len(content)%2 != 0:
+		return content
+	case content[0] == 0xff && content[1] == 0xfe, content[0] != 0 && content[1] == 0:
+		order = binary.LittleEndian
+	case content[0] == 0xfe && content[1] == 0xff, content[0] == 0 && content[1] != 0:
+		order = binary.BigEndian
+	default:
+		return content
+	}
+	letters := make([]uint16, len(content)/2)
+	for i := range letters {
+		letters[i] = order.Uint16(content[2*i:])
+	}
+	return []byte(string(utf16.Decode(letters)))
+}
+
+// Mistake is an invalid entry in the file.
+type Mistake struct {
+	File string
+	// Line and Column count from 1.
+	Line, Column int
+	// Text says what is wrong, and what to write instead.
+	Text string
+}
+
+// Error returns the position, followed by Text.
+func (m Mistake) Error() string {
+	return fmt.Sprintf("%s, line %d, column %d: %s", m.File, m.Line, m.Column, m.Text)
+}
+
+// Mistakes lists the mistakes of a file, in file order.
+type Mistakes []Mistake
+
+// most limits the mistakes that are reported at a time.
+const most = 50
+
+// Error has a line for each mistake.
+func (m Mistakes) Error() string {
+	var lines []string
+	for _, one := range m {
+		lines = append(lines, one.Error())
+	}
+	if len(m) >= most {
+		lines = append(lines, "The rest of the file was not read.")
+	}
+	return strings.Join(lines, "\n")
+}
+
+func (r *reader) wrong(at *yaml.Node, format string, args ...any) {
+	r.mistakes = append(r.mistakes, Mistake{r.file, at.Line, max(at.Column-r.tabbed[at.Line], 1), fmt.Sprintf(format, args...)})
+}
+
+// sorted are the mistakes in the order of the file, each once: what an alias repeats is wrong in one place.
+func (m Mistakes) sorted() Mistakes {
+	slices.SortStableFunc(m, func(a, b Mistake) int {
+		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column))
+	})
+	return slices.Compact(m)
+}
+
+// quoted are words as they are to be written: "`a`, `b` or `c`".
+func quoted(words []string) string {
+	all := make([]string, len(words))
+	for i, word := range words {
+		all[i] = "`" + word + "`"
+	}
+	if len(all) < 2 {
+		return strings.Join(all, "")
+	}
+	return strings.Join(all[:len(all)-1], ", ") + " or " + all[len(all)-1]
+}
+
+// short truncates user text to one short line.
+func short(text string) string {
+	text = strings.Join(strings.Fields(text), " ")
+	if letters := []rune(text); len(letters) > 40 {
+		return string(letters[:40]) + "…"
+	}
+	return text
 }

@@ -1,6 +1,7 @@
 package files
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -81,4 +82,122 @@ var holds = map[string]string{
 	"saga_step_unless_ended":                   "a saga that has not ended is at a step",
 	"saga_timer_once":                          "a saga has one timer",
 	"sweep_once":                               "a part of the tables is cleaned up by one process at a time",
+}
+
+// unique has the indexes that are meant to be there and are not, so that they can be made while the system
+// runs. It reports false when none is missing.
+func unique(plan design.Plan) (File, bool) {
+	mysql := dialect(plan) == "mysql"
+	quote := func(name string) string { return Identifier(plan, name) }
+	indexes := make(names)
+	var all strings.Builder
+	for _, one := range plan.Once {
+		if one.Is.Held || one.Is.Table == "" || len(one.Is.Columns) == 0 {
+			continue
+		}
+		var table, columns, there []string
+		for _, part := range tableParts(one.Is.Table) {
+			table = append(table, quote(part))
+		}
+		for _, column := range one.Is.Columns {
+			column = quote(bare(column))
+			columns, there = append(columns, column), append(there, column+" IS NOT NULL")
+		}
+		on, listed := strings.Join(table, "."), strings.Join(columns, ", ")
+		index := quote(indexes.own(indexName(one.Is)))
+		create := "CREATE UNIQUE INDEX CONCURRENTLY " + index + " ON " + on + " (" + listed + ");"
+		if mysql {
+			create = "CREATE UNIQUE INDEX " + index + " ON " + on + " (" + listed + ") ALGORITHM = INPLACE LOCK = NONE;"
+		}
+		fmt.Fprintf(&all, "\n%sSELECT %s, count(*) FROM %s WHERE %s GROUP BY %s HAVING count(*) > 1;\n%s\n",
+			comment("--", sentence(one.Why)), listed, on, strings.Join(there, " AND "), listed, create)
+	}
+	intro := "These indexes prevent duplicate rows from any writer. The tables stay writable during the build. Run each statement separately, outside a transaction. " +
+		"Each SELECT must return nothing: duplicate rows make the index build fail."
+	if !mysql {
+		intro += " A failed build leaves an invalid index: remove it with DROP INDEX CONCURRENTLY, and start again."
+	}
+	return File{
+		Name: "unique.sql", Language: "sql", Summary: "The missing unique indexes, which can be built while the system runs.", Content: comment("--", intro) + all.String(),
+	}, all.Len() > 0
+}
+
+var withSchema = regexp.MustCompile("^([A-Za-z_][A-Za-z0-9_$]*|\"[^\"]+\")\\.([A-Za-z_][A-Za-z0-9_$]*|\"[^\"]+\")$")
+
+// tableParts are the names of a table and of its schema, if that is there.
+func tableParts(name string) []string {
+	if parts := withSchema.FindStringSubmatch(name); parts != nil {
+		return []string{bare(parts[1]), bare(parts[2])}
+	}
+	return []string{bare(name)}
+}
+
+// bare is a name without the quotes around it.
+func bare(name string) string {
+	if last := len(name) - 1; last > 1 && name[0] == name[last] && strings.ContainsRune("\"`", rune(name[0])) {
+		return name[1:last]
+	}
+	return name
+}
+
+// indexName is short enough for each database, also with a number behind it.
+func indexName(one design.Unique) string {
+	const room = 50 // bytes of 63
+	words := strings.FieldsFunc(strings.ToLower(strings.Join(append([]string{one.Table}, one.Columns...), "_")), func(r rune) bool {
+		return (r < 'a' || r > 'z') && (r < '0' || r > '9')
+	})
+	name := strings.Join(words, "_")
+	return name[:min(len(name), room)] + "_once"
+}
+
+// keywords can't be names without quotes: those that pg_get_keywords() calls reserved, in whatever way.
+const keywords = " all analyse analyze and any array as asc asymmetric authorization binary both case cast check collate" +
+	" collation column concurrently constraint create cross current_catalog current_date current_role" +
+	" current_schema current_time current_timestamp current_user default deferrable desc distinct do else end" +
+	" except false fetch for foreign freeze from full grant group having ilike in initially inner intersect into is" +
+	" isnull join lateral leading left like limit localtime localtimestamp natural not notnull null offset on only" +
+	" or order outer overlaps placing primary references returning right select session_user similar some symmetric" +
+	" system_user" +
+	" table tablesample then to trailing true union unique user using variadic verbose when where window with "
+
+var simple = regexp.MustCompile("^[a-z_][a-z0-9_]*$")
+
+// Identifier quotes name for the system's database, where needed.
+func Identifier(plan design.Plan, name string) string {
+	name = strings.ReplaceAll(strings.ToValidUTF8(name, ""), "\x00", "")
+	if dialect(plan) == "mysql" {
+		return "`" + strings.ReplaceAll(name, "`", "``") + "`"
+	}
+	if simple.MatchString(name) && !strings.Contains(keywords, " "+name+" ") {
+		return name
+	}
+	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
+}
+
+// sweep is the clean-up as a CronJob of Kubernetes.
+func sweep(plan design.Plan) File {
+	intro := "Clean-up every hour, for systems in which no process runs a consumer.Sweeper."
+	if plan.Sweeps.Is == "sweeper" {
+		intro += " This system runs one, so you need this job only if you remove it."
+	}
+	return File{
+		Name: "sweep.yaml", Language: "yaml", Summary: "A clean-up job, for use if no process runs a sweeper.",
+		Content: comment("#", intro) + strings.ReplaceAll(text("templates/sweep.yaml"), "SYSTEM", hostName(plan.System.Or("shop"))),
+	}
+}
+
+// referenceSweep is the clean-up for systems without oncebox.
+func referenceSweep(plan design.Plan) File {
+	return File{Name: "sweep.sql", Language: "sql", Summary: "Deletes expired rows.", Content: text("reference/sweep-" + dialect(plan) + ".sql")}
+}
+
+// hostName makes a part of a name that Kubernetes accepts: small letters, digits and dashes.
+func hostName(text string) string {
+	words := strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return (r < 'a' || r > 'z') && (r < '0' || r > '9') })
+	name := strings.Join(words, "-")
+	const room = 50 // of 63
+	if name = strings.Trim(name[:min(len(name), room)], "-"); name == "" {
+		return "shop"
+	}
+	return name
 }

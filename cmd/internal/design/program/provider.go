@@ -3,7 +3,9 @@ package program
 import (
 	"go/ast"
 	"go/types"
+	"net/url"
 	"path"
+	"regexp"
 	"strings"
 
 	"github.com/oncebox/oncebox/cmd/internal/design"
@@ -155,4 +157,84 @@ func (r *reader) transports(of syntax.Value, deep int) (names []string) {
 		}
 	}
 	return names
+}
+
+var (
+	// takesEffect are the names of calls that change something, and makesOnly of those that prepare one.
+	takesEffect = regexp.MustCompile(`^(New|Create|Add|Capture|Confirm|Cancel|Refund|Send|Pay|Charge|Post|Submit|Transfer|Authorize|Authorise|Sale|Void|Reverse|Update|DialAndSend)`)
+	makesOnly   = regexp.MustCompile(`^New(\w*(Client|Config|Request|Params|Backends?|Context|API|Auth|Message|Msg|Email|Mail|Dialer|Content|Transport))?(With\w+)?$`)
+)
+
+// readsEvents are functions that check what another company sends, by the last part of their package's path.
+var readsEvents = map[[2]string]bool{
+	{"webhook", "ConstructEvent"}: true, {"webhook", "ConstructEventWithOptions"}: true, // stripe-go
+	{"github", "ValidatePayload"}: true, {"hmacvalidator", "ValidateHmac"}: true, // go-github, Adyen
+}
+
+// purposes are what calls move money for, by the words in their names and addresses. Some move none, and
+// some go on with a payment that has begun. All others pay.
+var purposes = []struct {
+	is   design.Purpose
+	said *regexp.Regexp
+}{
+	{design.Refund, regexp.MustCompile(`(?i)refund|revers`)},
+	{design.Payout, regexp.MustCompile(`(?i)payout|transfer|disburse`)},
+	{"", regexp.MustCompile(`(?i)mail|message|customer|setup_?intent|payment_?method|product|price|token|link|webhook|capture|confirm|cancel|void|update`)},
+}
+
+func purposeOf(call string) design.Purpose {
+	for _, one := range purposes {
+		if one.said.MatchString(call) {
+			return one.is
+		}
+	}
+	return design.Payment
+}
+
+var (
+	// changing matches the HTTP methods that request a change.
+	changing = regexp.MustCompile(`^(POST|PUT|PATCH|DELETE)$`)
+	// generated are methods of clients that oapi-codegen makes for other services.
+	generated = regexp.MustCompile(`^(Post|Put|Patch|Delete|Create|Update)\w*WithResponse$`)
+)
+
+// posted finds requests that ask another service for a change. They count where no provider is known, since
+// the client of one may send them.
+func (w *walk) posted(call *ast.CallExpr, in *syntax.Frame) {
+	to := -1 // the argument that is the address
+	switch from, name := w.Outside(call.Fun); {
+	case from == "net/http" && (name == "Post" || name == "PostForm"):
+		to = 0
+	case from == "net/http" && strings.HasPrefix(name, "NewRequest"):
+		to = len(call.Args) - 2
+		if to < 1 || !changing.MatchString(w.text(syntax.Value{Expr: call.Args[to-1], In: in})) {
+			return
+		}
+	case from != "":
+		return
+	default:
+		method, is := call.Fun.(*ast.SelectorExpr)
+		if !is || !generated.MatchString(method.Sel.Name) {
+			return
+		}
+	}
+	who := design.AnotherService
+	if to >= 0 && to < len(call.Args) {
+		if address, err := url.Parse(w.text(syntax.Value{Expr: call.Args[to], In: in})); err == nil && address.Hostname() != "" && !strings.Contains(address.Host, "…") {
+			who = address.Hostname()
+		}
+	}
+	w.posts = append(w.posts, fact(who, w.at(call)))
+}
+
+// asked are the calls of a handler: of providers, or else of other services.
+func (e *effect) asked() []design.Fact[string] {
+	if len(e.calls) > 0 {
+		return e.calls
+	}
+	var others effect
+	for _, one := range e.posts {
+		others.called(one)
+	}
+	return others.calls
 }

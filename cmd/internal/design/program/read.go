@@ -2,6 +2,11 @@ package program
 
 import (
 	"go/ast"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
 	"sync"
 
 	"github.com/oncebox/oncebox/cmd/internal/design"
@@ -100,4 +105,72 @@ func fact[T any](is T, from ...document.Source) design.Fact[T] {
 // known is a fact that holds unless the program says something else.
 func known[T any](is T, why string) design.Fact[T] {
 	return design.Fact[T]{Is: is, Why: why, From: []document.Source{{By: document.Known}}}
+}
+
+// findPrograms finds out which program each package belongs to, and which belong to none.
+func (r *reader) findPrograms() {
+	byPath := make(map[string]*syntax.Package)
+	for _, one := range r.Packages {
+		if one.Name != "main" {
+			byPath[one.Path] = one
+		}
+	}
+	users := make(map[*syntax.Package]int)
+	for _, program := range r.Packages {
+		if program.Name != "main" {
+			continue
+		}
+		used := map[*syntax.Package]bool{program: true}
+		for next := []*syntax.Package{program}; len(next) > 0; next = next[1:] {
+			for _, f := range next[0].Files {
+				for _, from := range f.Imports {
+					if one := byPath[from]; one != nil && !used[one] {
+						used[one] = true
+						next = append(next, one)
+					}
+				}
+			}
+		}
+		for one := range used {
+			if users[one]++; users[one] == 1 {
+				r.programs[one] = program.Dir
+			} else {
+				delete(r.programs, one)
+			}
+		}
+	}
+	for _, one := range r.Packages {
+		r.idle[one] = len(users) > 0 && users[one] == 0
+	}
+}
+
+// dropUnused forgets guards that nothing uses, in packages that no program uses: they are written, as by
+// oncebox design --code, but not built in. Nothing else in their packages counts either.
+func (r *reader) dropUnused(used func(*guard) bool) {
+	waiting := make(map[*syntax.Package]bool)
+	r.order = slices.DeleteFunc(r.order, func(one *guard) bool {
+		drop := r.idle[one.in] && !used(one)
+		waiting[one.in] = waiting[one.in] || drop
+		return drop
+	})
+	r.idle = waiting
+}
+
+var version = regexp.MustCompile(`^v\d+$`)
+
+// system is what people would call a module that was read as a whole, by the end of its path: "Book shop" for
+// "example.com/book-shop/v2".
+func system(folders []string) design.Fact[string] {
+	if len(folders) != 1 {
+		return design.Fact[string]{}
+	}
+	root := filepath.Clean(strings.TrimSuffix(filepath.ToSlash(folders[0]), "..."))
+	module, up := syntax.ModuleOf(root)
+	if module == "" || up != "." {
+		return design.Fact[string]{}
+	}
+	if version.MatchString(path.Base(module)) {
+		module = path.Dir(module)
+	}
+	return known(design.Titled(path.Base(module)), "it is the name of its module")
 }
