@@ -28,6 +28,15 @@ type Store interface {
 	store.Advising
 }
 
+// Roles are those that a console cannot do without; see [NewFor].
+type Roles interface {
+	store.Watched
+	store.Repairs
+	store.Forecasting
+	store.Auditing
+	store.Resolver
+}
+
 // Action is an operation that requires permission from [Config.May].
 type Action string
 

@@ -12,7 +12,8 @@ import (
 
 // Console is the console's [http.Handler]. It is safe for concurrent use.
 type Console struct {
-	store     Store
+	store     Roles
+	optional  optional
 	config    Config
 	origins   *http.CrossOriginProtection
 	templates *template.Template
@@ -29,13 +30,18 @@ const (
 )
 
 // New returns a console. It does not query the store. The error names every invalid field of config.
-func New(st Store, config Config) (*Console, error) {
+func New(st Store, config Config) (*Console, error) { return NewFor(st, config) }
+
+// NewFor is [New] for a store that may lack roles of [Store]. Without [store.Sagas] there is no page Sagas. Without
+// [store.Operator] there is no page Outbox, and a redrive is refused, since it is unknown whether a relay would publish
+// it. A wrapper around a store hides these roles, so NewFor logs those that are missing.
+func NewFor(st Roles, config Config) (*Console, error) {
 	config, err := config.complete()
 	if st == nil {
 		err = errors.Join(err, errors.New("store is nil"))
 	}
 	c := &Console{
-		store: st, config: config, origins: http.NewCrossOriginProtection(),
+		store: st, optional: optionalOf(st), config: config, origins: http.NewCrossOriginProtection(),
 		looks:     cache[look]{keep: lookEvery, timeout: config.Timeout},
 		groupings: cache[grouping]{keep: groupEvery, timeout: config.Timeout},
 		results:   cache[[]count]{keep: lookEvery, timeout: config.Timeout},
@@ -50,6 +56,9 @@ func New(st Store, config Config) (*Console, error) {
 	}
 	if err != nil {
 		return nil, fmt.Errorf("console: %w", err)
+	}
+	if off := c.optional.off(); len(off) > 0 {
+		config.Logger.Info("console leaves out pages, since the store lacks their roles", "roles", off)
 	}
 	return c, nil
 }

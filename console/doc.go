@@ -11,6 +11,6 @@
 //     and is recorded in the audit trail.
 //   - Pages load nothing from other hosts, and work without JavaScript.
 //
-// console.go has the routes, access.go access control, page.go rendering, offer.go buttons, and run.go the changes
-// that they start. Most other files implement one page and its actions.
+// console.go has the routes, roles.go what a store may lack, access.go access control, page.go rendering, offer.go
+// buttons, and run.go the changes that they start. Most other files implement one page and its actions.
 package console

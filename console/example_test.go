@@ -31,3 +31,13 @@ func ExampleNew() {
 	defer pages.Close()
 	mux.Handle("/oncebox/", requireLogin(pages))
 }
+
+func ExampleNewFor() {
+	var st console.Roles // a store without sagas, or without an outbox
+	pages, err := console.NewFor(st, console.Config{Name: "payments"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer pages.Close()
+	http.Handle("/oncebox/", pages) // behind your login
+}

@@ -28,7 +28,7 @@ func (c *Console) look(ctx context.Context) (look, error) {
 		var beside sync.WaitGroup
 		var outboxErr error
 		beside.Go(func() { // on a second connection, while letters are counted
-			if l.Outbox, outboxErr = c.store.State(ctx); outboxErr == nil {
+			if l.Outbox, outboxErr = c.optional.outboxState(ctx); outboxErr == nil {
 				l.reports, outboxErr = c.store.Reports(ctx, maxAsked)
 			}
 		})
@@ -81,13 +81,14 @@ type tab struct {
 	Count      int64
 }
 
-// Tabs are the navigation.
-func (l look) Tabs() []tab {
-	return []tab{
+// tabs returns the navigation.
+func (c *Console) tabs(l look) []tab {
+	all := []tab{
 		{"./", "Now", int64(len(l.Troubles))}, {"letters", "Letters", l.counts[triage.DeadLetters]},
 		{"unknown", "Unknown", l.counts[triage.UnknownOutcomes]}, {"sagas", "Sagas", l.counts[triage.ParkedSagas]},
 		{"outbox", "Outbox", l.Outbox.Parked + l.Outbox.Dead}, {"trail", "Trail", 0},
 	}
+	return slices.DeleteFunc(all, func(one tab) bool { return c.optional.lacks(one.Link) != "" })
 }
 
 func (l look) title() string {

@@ -15,13 +15,13 @@ import (
 type repair struct {
 	// name is that of its command.
 	name, label, done, then string
-	do                      func(st Store, ctx context.Context, order store.Order) error
+	do                      func(st store.Operator, ctx context.Context, order store.Order) error
 }
 
 var repairs = []repair{
-	{"retry", "Retry", "retried", "Fix the cause of the error first. What waits behind a message follows it in order; one that was skipped arrives out of order.", Store.RetryParked},
-	{"skip", "Skip", "skipped", "What waits behind is published, so receivers see a hole. A skipped message stays here, and can be retried later.", Store.SkipParked},
-	{"drop", "Drop", "dropped", "A dropped message is deleted, and never published. What waits behind it goes on.", Store.DropParked},
+	{"retry", "Retry", "retried", "Fix the cause of the error first. What waits behind a message follows it in order; one that was skipped arrives out of order.", store.Operator.RetryParked},
+	{"skip", "Skip", "skipped", "What waits behind is published, so receivers see a hole. A skipped message stays here, and can be retried later.", store.Operator.SkipParked},
+	{"drop", "Drop", "dropped", "A dropped message is deleted, and never published. What waits behind it goes on.", store.Operator.DropParked},
 }
 
 // blockage groups a topic's messages that failed in the same way. ParkedMessage is the first.
@@ -47,11 +47,11 @@ func (v *visit) outbox(ctx context.Context) error {
 		return err
 	}
 	// Query dead messages separately: thousands of others may wait between two of them.
-	failed, err := v.store.ListParked(ctx, after, pageSize, true)
+	failed, err := v.optional.outbox.ListParked(ctx, after, pageSize, true)
 	if err != nil {
 		return err
 	}
-	parked, err := v.store.ListParked(ctx, after, pageSize+1, false)
+	parked, err := v.optional.outbox.ListParked(ctx, after, pageSize+1, false)
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (v *visit) blockage(alike []store.ParkedMessage) blockage {
 }
 
 func (v *visit) repairOutbox(ctx context.Context) error {
-	f, st := &v.form, v.store
+	f, st := &v.form, v.optional.outbox
 	numbers, state, why := f.several("numbers"), store.ParkedState(f.Get("state")), f.why()
 	at := slices.IndexFunc(repairs, func(one repair) bool { return one.name == f.Get("verb") })
 	if f.check("verb", at >= 0); f.err != nil {

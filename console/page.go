@@ -56,6 +56,8 @@ type page struct {
 	Name, Who, Section string
 	Rights             []Action
 	Look               look
+	Tabs               []tab
+	HasOutbox          bool
 }
 
 func (c *Console) parse() (*template.Template, error) {
@@ -80,7 +82,7 @@ func (v *visit) show(ctx context.Context, name string, p page) (err error) {
 
 func (v *visit) render(status int, name string, p page) error {
 	p.Name, p.Who, p.Rights, p.Section = v.config.Name, v.who, v.rights, v.route.section
-	p.Here = cmp.Or(p.Here, v.here())
+	p.Here, p.Tabs, p.HasOutbox = cmp.Or(p.Here, v.here()), v.tabs(p.Look), v.optional.outbox != nil
 	var whole bytes.Buffer
 	for _, part := range []string{"top", name, "bottom"} {
 		if err := v.templates.ExecuteTemplate(&whole, part, p); err != nil {

@@ -139,7 +139,10 @@ func (c *Console) relayFor(ctx context.Context, action Action) error {
 	if action == Drop {
 		return nil
 	}
-	state, err := c.store.State(ctx)
+	if err := c.optional.need("outbox"); err != nil {
+		return err
+	}
+	state, err := c.optional.outboxState(ctx)
 	if err == nil && state.Relays == 0 {
 		return errNoRelay
 	}

@@ -57,7 +57,7 @@ func (v *visit) halt(ctx context.Context, alike []store.Saga) (halt, error) {
 	if h.Status.Ended() {
 		return h, nil
 	}
-	choices, err := saga.NewOperator(v.store).Choices(ctx, h.ID)
+	choices, err := saga.NewOperator(v.optional.sagas).Choices(ctx, h.ID)
 	switch {
 	case errors.Is(err, store.ErrNoSagaRules):
 		h.NoChoice = "The rules of this version are not stored. Start a runner of that version."
@@ -107,7 +107,7 @@ func (v *visit) sagas(ctx context.Context) error {
 		if one.Parked+one.Sagas == 0 || name != "" && name != one.Name {
 			continue
 		}
-		listed, err := v.store.ListSagas(ctx, one.Name, set, int(skip), pageSize+1)
+		listed, err := v.optional.sagas.ListSagas(ctx, one.Name, set, int(skip), pageSize+1)
 		if err != nil {
 			return err
 		}
@@ -138,7 +138,7 @@ func (v *visit) saga(ctx context.Context) error {
 	if v.form.err != nil {
 		return v.form.err
 	}
-	found, err := v.store.FindSaga(ctx, id)
+	found, err := v.optional.findSaga(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func (v *visit) saga(ctx context.Context) error {
 	if body.Halt, err = v.halt(ctx, []store.Saga{found}); err != nil {
 		return err
 	}
-	if body.Log, err = v.store.SagaLog(ctx, id, pageSize); err != nil {
+	if body.Log, err = v.optional.sagas.SagaLog(ctx, id, pageSize); err != nil {
 		return err
 	}
 	what, texts := store.Reveal{Consumer: found.Name, ClaimID: id, Why: "data and error"}, []secret{{"Data", string(found.Data)}, {"Last error", found.Reason}}
@@ -174,14 +174,14 @@ func (v *visit) decideSagas(ctx context.Context) error {
 		if err != nil {
 			return malformed("ids")
 		}
-		if shown[i], err = v.store.FindSaga(ctx, id); err != nil {
+		if shown[i], err = v.optional.findSaga(ctx, id); err != nil {
 			return err
 		}
 		if shown[i].Data = nil; strconv.FormatInt(shown[i].Version, 10) != revisions[i] {
 			return errChanged
 		}
 	}
-	operator := saga.NewOperator(v.store)
+	operator := saga.NewOperator(v.optional.sagas)
 	return v.start(ctx, &run{
 		Noun: "saga", Done: decisions[at].done, Note: "A runner of " + shown[0].Name + " goes on from here.", action: DecideSaga, total: len(shown),
 		change: func(ctx context.Context, i int) error {

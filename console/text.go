@@ -14,7 +14,7 @@ import (
 
 // command returns a shell command, or a comment if it has control characters, which are unsafe to paste even quoted.
 func (c *Console) command(arguments ...string) string {
-	line := c.store.Command(arguments...)
+	line := c.optional.command(arguments...)
 	if strings.ContainsFunc(line, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return "# not shown: a name has characters that are not safe to paste"
 	}

@@ -62,7 +62,7 @@ func (v *visit) story(ctx context.Context) error {
 	if v.form.err != nil {
 		return v.form.err
 	}
-	switch _, err := v.store.FindSaga(ctx, id); { // the trail names instances as it names claims
+	switch _, err := v.optional.findSaga(ctx, id); { // the trail names instances as it names claims
 	case err == nil:
 		return v.saga(ctx)
 	case !errors.Is(err, store.ErrNoSaga):

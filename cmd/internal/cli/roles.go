@@ -11,7 +11,6 @@ import (
 
 // roles are those of package store that commands ask for. A role comes before any that embeds it.
 var roles = []reflect.Type{
-	reflect.TypeFor[store.Advising](),
 	reflect.TypeFor[store.Auditing](),
 	reflect.TypeFor[store.Forecasting](),
 	reflect.TypeFor[store.Operator](),

@@ -140,7 +140,7 @@ func viewOfCause(s *cli.Session, cause triage.Cause) causeView {
 		case store.AlreadyDone:
 			verb, why = "drop", ` --why ""`
 		}
-		next := s.Here(cli.CommandOf(append([]string{"dead", verb}, cause.Selection(share.Prospect).Flags()...)...)) + why
+		next := s.Here(triage.CommandOf(append([]string{"dead", verb}, cause.Selection(share.Prospect).Flags()...)...)) + why
 		view.Forecasts = append(view.Forecasts, shareView{share.Prospect, len(share.Forecasts), next})
 	}
 	return view

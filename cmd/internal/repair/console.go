@@ -42,21 +42,21 @@ func ConsoleCommand() *cobra.Command {
 		if who = cmp.Or(who, cli.Operator()); len(allowed) > 0 && (store.Order{Who: who, Why: who}).Validate() != nil {
 			return cli.WrongUse("--allow needs --who or $%s, of 1 to 255 bytes", cli.OperatorVariable)
 		}
-		return cli.InSession(command, func(s *cli.Session, st console.Store) error {
+		return cli.InSession(command, func(s *cli.Session, st console.Roles) error {
 			return serveConsole(command, s, st, port, who, allowed)
 		})
 	}
 	return cli.AsksOne(command)
 }
 
-func serveConsole(command *cobra.Command, s *cli.Session, st console.Store, port uint16, who string, allowed []string) error {
+func serveConsole(command *cobra.Command, s *cli.Session, st console.Roles, port uint16, who string, allowed []string) error {
 	withhold := func(_ []string, attr slog.Attr) slog.Attr {
 		if err, is := attr.Value.Any().(error); is && s.Database != "" {
 			return slog.Any(attr.Key, cli.Chosen(command).Withhold(err))
 		}
 		return attr
 	}
-	pages, err := console.New(namedStore{st, s.Database}, console.Config{
+	pages, err := console.NewFor(named(st, s.Database), console.Config{
 		Name: s.Name(),
 		Who:  func(*http.Request) string { return who },
 		May: func(_ string, action console.Action) bool {
@@ -76,6 +76,15 @@ func serveConsole(command *cobra.Command, s *cli.Session, st console.Store, port
 		_, err := fmt.Fprintln(command.OutOrStdout(), link)
 		return err
 	})
+}
+
+// named returns a store whose commands name its database. Only one with all roles is wrapped, since a wrapper hides the
+// others.
+func named(st console.Roles, database string) console.Roles {
+	if whole, is := st.(console.Store); is {
+		return namedStore{whole, database}
+	}
+	return st
 }
 
 // namedStore is a store whose commands name its database, when that is one of several.

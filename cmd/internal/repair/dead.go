@@ -208,7 +208,7 @@ func letterOf(ctx context.Context, s *cli.Session, st store.Repairs, claim dedup
 	}
 	letter, err = st.FindLetter(ctx, found[0].ID)
 	if more := len(found) - 1; more > 0 {
-		s.Note("the latest of this claim; for %d more see `%s`", more, s.Here("oncebox dead list --consumer "+cli.Quoted(letter.Consumer.Name)))
+		s.Note("the latest of this claim; for %d more see `%s`", more, s.Here("oncebox dead list --consumer "+triage.Quoted(letter.Consumer.Name)))
 	}
 	return letter, err
 }

@@ -73,7 +73,7 @@ func waiting(now look) []waitingView {
 		if one.Count == 0 { // it is a state, such as a missing relay, and not a number of things
 			what = one.What
 		}
-		views = append(views, waitingView{what, one.Whose, max(one.Count, 1), cli.Instant(one.Since), cli.CommandOf(one.Next...)})
+		views = append(views, waitingView{what, one.Whose, max(one.Count, 1), cli.Instant(one.Since), triage.CommandOf(one.Next...)})
 	}
 	return views
 }

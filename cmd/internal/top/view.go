@@ -90,7 +90,7 @@ func (w *watch) view(now look) View {
 		Jobs: jobs,
 	}
 	for _, one := range triage.Needs(whole, now.outbox, now.reports) {
-		view.Needs = append(view.Needs, needView{one.String(), cli.CommandIn(w.schema, cli.CommandOf(one.Next...))})
+		view.Needs = append(view.Needs, needView{one.String(), cli.CommandIn(w.schema, triage.CommandOf(one.Next...))})
 	}
 	w.last = &whole
 	rates := w.reported(now)

@@ -1,0 +1,72 @@
+package console
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/triage"
+	"github.com/oncebox/oncebox/store"
+)
+
+// optional holds the roles that a store may lack. sagas and outbox are then nil.
+type optional struct {
+	sagas   store.Sagas
+	outbox  store.Operator
+	command func(arguments ...string) string
+}
+
+func optionalOf(st Roles) optional {
+	o := optional{command: triage.CommandOf}
+	o.sagas, _ = st.(store.Sagas)
+	o.outbox, _ = st.(store.Operator)
+	if advising, has := st.(store.Advising); has {
+		o.command = advising.Command
+	}
+	return o
+}
+
+// lacks returns the role that a section of the navigation needs, if the store lacks it.
+func (o optional) lacks(section string) (role string) {
+	switch {
+	case section == "sagas" && o.sagas == nil:
+		return "store.Sagas"
+	case section == "outbox" && o.outbox == nil:
+		return "store.Operator"
+	}
+	return ""
+}
+
+// off returns the roles that the store lacks.
+func (o optional) off() (roles []string) {
+	for _, section := range []string{"sagas", "outbox"} {
+		if role := o.lacks(section); role != "" {
+			roles = append(roles, role)
+		}
+	}
+	return roles
+}
+
+// need refuses a request that needs a section's role, if the store lacks it.
+func (o optional) need(section string) error {
+	if role := o.lacks(section); role != "" {
+		return refusal{http.StatusNotFound, "This store lacks the role " + role + ", so the console can't show or do that."}
+	}
+	return nil
+}
+
+// findSaga is as in [store.Sagas]. A store without sagas has no instance.
+func (o optional) findSaga(ctx context.Context, id dedup.ClaimID) (store.Saga, error) {
+	if o.sagas == nil {
+		return store.Saga{}, store.ErrNoSaga
+	}
+	return o.sagas.FindSaga(ctx, id)
+}
+
+// outboxState is as in [store.Operator]. A store without an outbox has nothing in it.
+func (o optional) outboxState(ctx context.Context) (store.OutboxState, error) {
+	if o.outbox == nil {
+		return store.OutboxState{}, nil
+	}
+	return o.outbox.State(ctx)
+}
