@@ -6,6 +6,9 @@
 // operator and the reason in the audit trail, and change nothing with --dry-run.
 //
 // Exit status: 0 success, 1 failure, 2 usage error, 3 something is pending or needs attention.
+//
+// This package has the commands that need Postgres itself, and database.go opens it for the others. Those are in
+// cmd/internal, and take roles of package store; start with package cli.
 package main
 
 import (

@@ -34,7 +34,7 @@ func PageOf(command *cobra.Command) Page {
 	return Page{Out: command.OutOrStdout(), errOut: command.ErrOrStderr(), JSON: asJSON, of: answerOf(command)}
 }
 
-// Print prints value under --json, and else the parts: a string is a line, a [table] a table.
+// Print prints value under --json, and else the parts: a string is a line, a [Table] a table.
 // Lists in value should not be nil, so that they are [] and not null.
 func (p Page) Print(value any, parts ...any) error {
 	if p.of != nil {

@@ -1,4 +1,5 @@
-// Package reconcile compares records with a provider's statement. It changes nothing.
+// Package reconcile compares records with a provider's statement. The comparison changes nothing; [Command] runs it
+// on a store, and with --apply completes the records that it proves.
 //
 // [Load] reads a statement into an [Export]. A [Comparison] then reports how each record differs from it, and whether
 // it resolves the record's unknown outcome.

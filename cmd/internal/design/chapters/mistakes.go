@@ -132,10 +132,10 @@ func commonMistakes(plan design.Plan) (common []mistake) {
 		either("Our own writes are protected by claims.", "Protect your own writes with a claim, too."), sources(calls, placed))
 	add(true, "A lock that never expires, or uses the process’s clock", document.Textf("A crash blocks the intent forever; a wrong clock frees it too early."),
 		either(ends, "Give each lock an expiry, and compare it with the database’s clock."), nil)
-	clear := those(plan, func(a design.Action) bool { return a.Answers.Is == "full" && !a.Sealed.Is })
-	add(len(clear) > 0 || !ours, "Storing full answers in clear text", document.Textf("Read access to the database or a backup exposes them."),
+	unsealed := those(plan, func(a design.Action) bool { return a.Answers.Is == "full" && !a.Sealed.Is })
+	add(len(unsealed) > 0 || !ours, "Storing full answers in clear text", document.Textf("Read access to the database or a backup exposes them."),
 		either("Check what they contain: [security](#security).", "Encrypt them, or store only their status."),
-		sources(clear, func(a design.Action) []document.Source { return a.Answers.From }))
+		sources(unsealed, func(a design.Action) []document.Source { return a.Answers.From }))
 	grown := document.Textf("The table and its indexes grow without limit, and lookups slow down.")
 	if ours {
 		grown = document.Textf("A million keys a day take %d GB a year.", claimBytes*365/1000)

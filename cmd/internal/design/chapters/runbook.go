@@ -225,7 +225,7 @@ func exporting(plan design.Plan) (names []string) {
 // shellWord is a name that a shell takes as it is.
 func shellWord(name string) string {
 	if strings.ContainsFunc(name, func(r rune) bool {
-		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_./:@", r))
+		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune("-_./:@", r)
 	}) || name == "" {
 		return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
 	}
