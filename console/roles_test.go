@@ -51,7 +51,7 @@ func TestRoles_PagesWhoseRoleTheStoreLacksAreLeftOut(t *testing.T) {
 		{http.MethodGet, "outbox", nil, "lacks the role store.Operator"},
 		{http.MethodPost, "repair-outbox", nil, "lacks the role store.Operator"},
 		{http.MethodPost, redrive.action, redrive.Values, "lacks the role store.Operator"},
-		{http.MethodGet, "story?id=" + id, nil, "It is not there"},
+		{http.MethodGet, "story?id=" + id, nil, "Nothing is known under this id"},
 	} {
 		answer := d.ask(c.method, c.address, c.fields)
 		require.Equal(t, http.StatusNotFound, answer.Code, c.address)

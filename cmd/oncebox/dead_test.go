@@ -187,7 +187,7 @@ func TestDead_WrongUseIsExplained(t *testing.T) {
 	for says, args := range map[string][]string{
 		"name letters, or select": {"redrive", "--dry-run"},
 		"or select them":          {"drop", letter, "--consumer", "billing", "--dry-run"},
-		"no letter's id":          {"show", "secret-key"},
+		"not the id of a dead letter":          {"show", "secret-key"},
 		"--rate":                  {"redrive", letter, "--rate", "0", "--dry-run"},
 		"--limit":                 {"list", "--limit", "0"},
 		"--why":                   {"drop", letter},
