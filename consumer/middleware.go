@@ -123,6 +123,9 @@ func (c *core) arrived(ctx context.Context, d *delivery, msg *message.Message, f
 // runMessage runs the handler of a message in the transaction that ctx carries, in which it stores what the
 // handler returns.
 func (c *core) runMessage(ctx context.Context, msg *message.Message, handler message.HandlerFunc) ([]*message.Message, error) {
+	if !c.identity.Shadow && closed(msg.Acked()) { // nothing could be committed, and an outer timeout no longer applies
+		return nil, dedup.Permanent(ErrAckedEarly)
+	}
 	ctx = outbox.WithIncoming(ctx, msg)
 	produced, err := c.runGuarded(ctx, msg, handler)
 	if err != nil || c.passesOn(ctx) {
