@@ -24,10 +24,11 @@ import (
 
 // sharing decides how many messages of a consumer share a transaction.
 type sharing struct {
-	size      atOnce
-	resting   atomic.Int64 // there are no batches until then, in Unix nanoseconds
-	said      sync.Map     // the advice that was logged
-	inspected atomic.Bool  // see warnOfHiddenLeftovers
+	size    atOnce
+	resting atomic.Int64 // there are no batches until then, in Unix nanoseconds
+	said    sync.Map     // the advice that was logged
+	inspect sync.Once    // sets hidden; see hidesLeftovers
+	hidden  bool
 }
 
 // receiveBatch acks those messages of a batch that have an outcome. The others are redelivered.
@@ -325,8 +326,7 @@ func (c *Consumer) mayShare(ctx context.Context, tx store.Batch) (bool, error) {
 	}
 	watched, can := tx.(store.Leftovers)
 	if !can {
-		c.warnOfHiddenLeftovers(ctx, tx)
-		return true, nil
+		return !c.hidesLeftovers(ctx, tx), nil
 	}
 	left, err := watched.Leftover(ctx)
 	if left != "" {

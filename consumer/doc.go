@@ -35,8 +35,8 @@
 //     its intent has taken effect before.
 //   - Messages that the handler returns, or publishes through package outbox, are stored in the transaction
 //     and published if and only if it commits.
-//   - A database failure (even of another database that the handler uses), a shutdown, a lost COMMIT or a
-//     busy claim never counts as an attempt and never dead-letters a message.
+//   - An outage of a database (even of another one that the handler uses), a shutdown, a lost COMMIT or a busy claim
+//     does not count as an attempt. docs/consumers.md#outages says which errors are outages.
 //   - A waiting message holds no database connection, except for up to 50 ms after a fast handler.
 //   - No key, payload or fingerprint is logged, passed to [Config.OnEvent], or put into a span of
 //     [Config.Tracer].

@@ -179,13 +179,16 @@ func unitRole[Role any](tx store.Batch) (role Role, has bool) {
 	return role, has
 }
 
-// warnOfHiddenLeftovers is given batches without [store.Leftovers]. It warns if the first wraps one that has the role.
-func (c *Consumer) warnOfHiddenLeftovers(ctx context.Context, tx store.Batch) {
-	if !c.sharing.inspected.Swap(true) && wrapsLeftovers(reflect.ValueOf(tx), deepestWrapper) {
-		c.config.Logger.WarnContext(ctx, "store's batches lack a role, and what it promises is off", "consumer", c.config.Name,
-			"missing", "store.Leftovers", "risk", "a setting or a temporary table of one message reaches the next in its batch",
-			"next", "a wrapper of a store.Batch must pass its method Leftover on")
-	}
+// hidesLeftovers is given batches without [store.Leftovers]. It reports whether they wrap one that has the role, and
+// warns of that once.
+func (c *Consumer) hidesLeftovers(ctx context.Context, tx store.Batch) bool {
+	c.sharing.inspect.Do(func() {
+		if c.sharing.hidden = wrapsLeftovers(reflect.ValueOf(tx), deepestWrapper); c.sharing.hidden {
+			c.config.Logger.WarnContext(ctx, "messages are handled one by one: the store's batches lack a role", "consumer", c.config.Name,
+				"missing", "store.Leftovers", "next", "a wrapper of a store.Batch must pass its method Leftover on")
+		}
+	})
+	return c.sharing.hidden
 }
 
 // deepestWrapper bounds the search through wrappers, which may refer to each other.

@@ -285,7 +285,7 @@ func TestBatch_WarnsOnceOfAWrapperThatHidesLeftovers(t *testing.T) {
 				_, err = billing.Middleware(bill)(consumer.NewBatch(t.Context(), nil, []*message.Message{order(ids[0]), order(ids[1])}))
 				require.NoError(t, err)
 			}
-			require.Len(t, st.Keys(), 4)
+			require.Len(t, st.Keys(), 4-2*row.warnings, "behind such a wrapper, a batch ends after its first message")
 			require.Equal(t, row.warnings, strings.Count(log.String(), "missing=store.Leftovers"))
 		})
 	}

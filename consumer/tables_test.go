@@ -53,7 +53,7 @@ func TestMiddleware_ProgramWithoutTablesIsToldBeforeAnyMessageAndGoesOnWhenTheyA
 	s.await("a line names the remedy", func() bool {
 		return strings.Contains(log.String(), "make them with `oncebox migrate up --schema "+s.Schema+"`")
 	})
-	require.Contains(t, log.String(), "schema "+s.Schema+" has no tables of oncebox")
+	require.Contains(t, log.String(), "schema "+s.Schema+" lacks some or all of oncebox's tables")
 
 	conn, err := pgx.Connect(t.Context(), s.DSN)
 	require.NoError(t, err)

@@ -104,7 +104,7 @@ func (c Config) validate() error {
 	switch c.Recovery {
 	case dedup.SafeToRepeat, dedup.Manual:
 	default:
-		wrong = append(wrong, errors.New("Recovery: missing or unknown; use dedup.SafeToRepeat if a run that was broken off may begin again, else dedup.Manual"))
+		wrong = append(wrong, errors.New("Recovery: missing or unknown; use dedup.SafeToRepeat if an interrupted run may be restarted, else dedup.Manual"))
 	}
 	switch c.CatchUp {
 	case Latest, All, Never:

@@ -42,7 +42,7 @@ func ExampleNew() {
 	if err != nil {
 		panic(err)
 	}
-	err = m.Pool(pool) // who waits for a connection
+	err = m.Pool(pool) // waits for connections
 	if err != nil {
 		panic(err)
 	}

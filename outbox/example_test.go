@@ -43,7 +43,7 @@ func ExampleAppend() {
 	if err != nil {
 		panic(err)
 	}
-	st.Wake() // optional: the relay in this process looks at once
+	st.Wake() // optional: wakes the relay in this process
 }
 
 func TestExampleAppend_StoresTheMessageWithTheInvoice(t *testing.T) {

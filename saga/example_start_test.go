@@ -54,7 +54,7 @@ func ExampleSaga_Start() {
 		o := purchase{ID: msg.Metadata.Get("order_id"), Item: string(msg.Payload)}
 		_, err := checkout.Start(msg.Context(), dedup.Key{Scope: dedup.Global, ID: o.ID}, o)
 		if errors.Is(err, saga.ErrKeyReused) {
-			return dedup.Permanent(err) // another order of the same name: no retry can help
+			return dedup.Permanent(err) // a different order with the same ID: no retry can help
 		}
 		return err
 	}
@@ -90,7 +90,7 @@ func ExampleSaga_Wait() {
 		order, err := checkout.Wait(ctx, key)
 		switch {
 		case err != nil || order.Status.Parked():
-			w.WriteHeader(http.StatusAccepted) // not ended yet: the same request asks again
+			w.WriteHeader(http.StatusAccepted) // still running: the client repeats the request
 		case order.Status == store.SagaRolledBack:
 			http.Error(w, "not sold", http.StatusConflict)
 		default:

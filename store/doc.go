@@ -40,7 +40,8 @@
 //     saga runner does not log instances whose version no runner has.
 //   - Without Operator, a relay's RunAround does not wait for the last messages.
 //   - Without Probing or Advising, a process whose connections are all in use is not ready.
-//   - Without Leftovers, a setting that one message of a batch has made can reach the next.
+//   - Without Leftovers, a setting that one message of a batch has made can reach the next. If a consumer sees that
+//     a wrapper hides the role, it handles messages one by one.
 //
 // A wrapper that embeds a store as an interface hides all its other roles, so it must pass them on; embedding the
 // store's own type does that. Whatever misses such a role logs a warning when it starts.

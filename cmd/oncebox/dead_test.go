@@ -185,12 +185,12 @@ func TestDead_WrongUseIsExplained(t *testing.T) {
 	b := setup(t)
 	letter := b.bury("1")
 	for says, args := range map[string][]string{
-		"name letters, or select": {"redrive", "--dry-run"},
-		"or select them":          {"drop", letter, "--consumer", "billing", "--dry-run"},
-		"not the id of a dead letter":          {"show", "secret-key"},
-		"--rate":                  {"redrive", letter, "--rate", "0", "--dry-run"},
-		"--limit":                 {"list", "--limit", "0"},
-		"--why":                   {"drop", letter},
+		"name letters, or select":     {"redrive", "--dry-run"},
+		"or select them":              {"drop", letter, "--consumer", "billing", "--dry-run"},
+		"not the id of a dead letter": {"show", "secret-key"},
+		"--rate":                      {"redrive", letter, "--rate", "0", "--dry-run"},
+		"--limit":                     {"list", "--limit", "0"},
+		"--why":                       {"drop", letter},
 	} {
 		_, errOut := b.do(cli.StatusWrongUse, append([]string{"dead"}, args...)...)
 		require.Contains(t, errOut, says, strings.Join(args, " "))

@@ -40,9 +40,9 @@ type fromFile struct{ user, file string }
 
 func (fromFile) Mechanism() string { return "PLAIN" }
 
-// Response is asked for with each connection.
+// Response is called for each new connection.
 func (f fromFile) Response() string {
-	password, _ := os.ReadFile(f.file) // without one the server refuses, and it is asked for again
+	password, _ := os.ReadFile(f.file) // on error the login fails and is retried
 	return (&amqp091.PlainAuth{Username: f.user, Password: strings.TrimSpace(string(password))}).Response()
 }
 

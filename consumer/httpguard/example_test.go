@@ -40,13 +40,13 @@ func ExampleNew() {
 	guard, err := httpguard.New(st, httpguard.Config{
 		Name:     "charges",                                                                    // part of every key's identity
 		Scope:    func(r *http.Request) (string, error) { return r.Header.Get("X-User"), nil }, // set by your gateway
-		Recovery: consumer.SafeToRepeat(23 * time.Hour),                                        // the provider knows our key again
+		Recovery: consumer.SafeToRepeat(23 * time.Hour),                                        // the provider deduplicates by our key
 	})
 	if err != nil {
 		panic(err)
 	}
 	mux.Handle("POST /charges", guard.Middleware(http.HandlerFunc(charge)))
-	mux.HandleFunc("GET /charges/answer", guard.Lookup) // what became of a key
+	mux.HandleFunc("GET /charges/answer", guard.Lookup) // returns the stored answer for a key
 
 	for range 2 {
 		r := httptest.NewRequest(http.MethodPost, "/charges", strings.NewReader("amount=100"))

@@ -24,7 +24,7 @@ func (i invoice) event() (*message.Message, error) {
 	if err != nil {
 		return nil, err
 	}
-	event := message.NewMessage("", payload) // its id is made of the order's, and so the same on each run
+	event := message.NewMessage("", payload) // the outbox derives an ID that is the same on each run
 	event.Metadata.Set(outbox.MetadataKey, fmt.Sprint("account-", i.Account))
 	return event, nil
 }

@@ -54,7 +54,7 @@ func TestStore_MissingTablesAreNamedByTheirRemedy(t *testing.T) {
 		for name, one := range ask {
 			err := one(t.Context())
 			require.ErrorIs(t, err, store.ErrNoTables, "%s on %s", name, driver)
-			require.ErrorContains(t, err, "schema "+db.Schema+" has no tables of oncebox", "%s on %s", name, driver)
+			require.ErrorContains(t, err, "schema "+db.Schema+" lacks some or all of oncebox's tables", "%s on %s", name, driver)
 			require.ErrorContains(t, err, "make them with `oncebox migrate up --schema "+db.Schema+"`, or migrations.Up", "%s on %s", name, driver)
 		}
 	}

@@ -44,6 +44,12 @@ var importers = map[string][]string{
 	module + "/store/memory":     {"store/memory", "consumer/consumertest"},
 	module + "/store/postgres":   {"store/postgres", "consumer/consumertest", "cmd/oncebox", "internal/testing"},
 	module + "/internal/testing": {"internal/testing"},
+	// The parts of the Postgres store reach the database through db, and not each other.
+	module + "/store/postgres/internal/admin":   {"store/postgres/."},
+	module + "/store/postgres/internal/records": {"store/postgres/.", "store/postgres/internal/admin"},
+	module + "/store/postgres/internal/relay":   {"store/postgres/."},
+	module + "/store/postgres/internal/sagas":   {"store/postgres/."},
+	module + "/store/postgres/internal/sweep":   {"store/postgres/."},
 	// Data flows from the consumer to the outbox; a saga knows its consumer by an interface.
 	module + "/consumer": {"consumer", "jobs", "console", "metrics", "cmd", "internal/testing"},
 
@@ -70,8 +76,10 @@ var importers = map[string][]string{
 	"golang.org/x/text":                                        {"dedup", "cmd"},
 }
 
-// within reports whether the path is the folder, or lies in it.
-func within(path, folder string) bool { return path == folder || strings.HasPrefix(path, folder+"/") }
+// within reports whether the path is the folder, or lies in it. "folder/." is the folder alone.
+func within(path, folder string) bool {
+	return path == strings.TrimSuffix(folder, "/.") || strings.HasPrefix(path, folder+"/")
+}
 
 // floorOf returns the floor of a package, or -1.
 func floorOf(dir string) int {
@@ -142,6 +150,20 @@ func TestLayout_InternalHasNothingThatOnlyTheCommandUses(t *testing.T) {
 	require.NotEmpty(t, usedElsewhere)
 	for dir, used := range usedElsewhere {
 		require.True(t, used, "%s belongs in cmd/internal", dir)
+	}
+}
+
+func TestLayout_NoPackageHasMoreThanThirtySourceFiles(t *testing.T) {
+	t.Parallel()
+	files := make(map[string]int)
+	eachFile(t, func(file, dir string) {
+		if !strings.HasSuffix(file, "_test.go") {
+			files[dir]++
+		}
+	})
+	require.NotEmpty(t, files)
+	for dir, count := range files {
+		require.LessOrEqual(t, count, 30, "%s: give a part of it a package, or join files that are only read together", dir)
 	}
 }
 

@@ -39,7 +39,7 @@ func redriveCommand() *cobra.Command {
 		Long: "Publish dead letters again, oldest first. Pass their ids, or select them with --consumer, --class,\n" +
 			"--topic and --cause. A relay publishes the messages, and every consumer of the topic gets them.\n" +
 			"Other consumers of oncebox ack them without running. Those of an earlier release, and those of another\n" +
-			"topic named by --to, go by their claims: the output shows what these say.\n\n" +
+			"topic named by --to, run them unless they have their claims; the output shows which do.\n\n" +
 			"A letter is refused if its intent has taken effect through another message, or may have. --as-new\n" +
 			"runs it anyway and repeats the effect: a customer may be charged twice.\n\n" +
 			"--forecast and --until refuse letters that have changed since you inspected them. Start with\n" +

@@ -51,7 +51,7 @@ func ResendCommand() *cobra.Command {
 			"with --dry-run, and fix each CAUSE first.\n\n" +
 			"Letters are sent as by `oncebox dead redrive`: an intent that has taken effect is refused, and every\n" +
 			"consumer of the topic gets the message. Other consumers of oncebox ack it without running. Those of an\n" +
-			"earlier release go by their claims: the output shows what these say. Outbox messages are sent as by\n" +
+			"earlier release run it unless they have its claim; the output shows which do. Outbox messages are sent as by\n" +
 			"`oncebox outbox retry`, with their original ids.",
 	}
 	flags := command.Flags()

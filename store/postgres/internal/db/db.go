@@ -60,7 +60,7 @@ type NoTables struct {
 }
 
 func (e *NoTables) Error() string {
-	return fmt.Sprintf("schema %s has no tables of oncebox, or not all of them: make them with `%s`, or migrations.Up: %v",
+	return fmt.Sprintf("schema %s lacks some or all of oncebox's tables: make them with `%s`, or migrations.Up: %v",
 		e.Schema, Command(e.Schema, "migrate", "up"), e.Cause)
 }
 
