@@ -435,7 +435,7 @@ func TestCQRS_TheSecondHandlerOfAGroupForOneEventIsRefused(t *testing.T) {
 }
 
 func TestCQRS_ACommandOfAnotherTypeIsKeptWhateverTheFingerprint(t *testing.T) {
-	eachConsumer(t, func(t *testing.T, s *typedShop) {
+	eachConsumer(t, func(_ *testing.T, s *typedShop) {
 		defer s.run(func(router *message.Router) {
 			s.commands(router, s.process("shop").HandleCommand, cqrs.NewCommandHandler("place", s.onPlaced), cqrs.NewCommandHandler("pay", s.onPaid))
 		})()

@@ -72,7 +72,7 @@ func TestFingerprint_OfRandomValuesIsAsReleased(t *testing.T) {
 	} {
 		d, all, made := drawer{rand.New(rand.NewPCG(uint64(seed), 0))}, sha256.New(), 0
 		note := func(fingerprint dedup.Fingerprint, err error) {
-			if fmt.Fprintln(all, fingerprint.Bytes(), err); err == nil {
+			if fmt.Fprintln(all, fingerprint.Bytes(), err); err == nil { //nolint:staticcheck // the digest below is of the bytes as numbers
 				made++
 			}
 		}

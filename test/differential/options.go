@@ -209,10 +209,10 @@ func withDeadline(next message.HandlerFunc) message.HandlerFunc {
 }
 
 type deadline struct {
-	context.Context
-	once sync.Once
-	done chan struct{}
-	err  error // set before done is closed
+	context.Context //nolint:containedctx // it is a context
+	once            sync.Once
+	done            chan struct{}
+	err             error // set before done is closed
 }
 
 type deadlineKey struct{}

@@ -76,7 +76,7 @@ func (b *bed) judge(ctx context.Context, p program) (_ result, err error) {
 	if err != nil {
 		return result{}, fmt.Errorf("reference: %w", err)
 	}
-	if why := append(t.oddities, compare(want, got)...); len(why) > 0 {
+	if why := slices.Concat(t.oddities, compare(want, got)); len(why) > 0 {
 		return result{verdict: differed, why: why, shared: got.shared}, nil
 	}
 	if len(turnedAway) > 0 {

@@ -150,9 +150,9 @@ func (t *turn) value(ctx context.Context, sql string, args ...any) (value string
 
 func (t *turn) query(ctx context.Context, sql string) (interface{ Next() bool }, error) {
 	if t.sql != nil {
-		return t.sql.QueryContext(ctx, sql)
+		return t.sql.QueryContext(ctx, sql) //nolint:rowserrcheck // steps leave rows open on purpose
 	}
-	return t.pgx.Query(ctx, sql, t.mode...)
+	return t.pgx.Query(ctx, sql, t.mode...) //nolint:sqlclosecheck // as above
 }
 
 // savepoint is like pgx's: Rollback does nothing after it has ended.

@@ -122,7 +122,8 @@ func TestRedrive_AnAMQPMessageComesBackAsItWas(t *testing.T) {
 	to.queue = q.name
 	var got amqp091.Delivery
 	require.Eventually(t, func() bool {
-		for _, got = range to.take() {
+		if taken := to.take(); len(taken) > 0 {
+			got = taken[len(taken)-1]
 		}
 		return got.Headers[store.HeaderRedriven] != nil
 	}, patience, 10*time.Millisecond)

@@ -182,7 +182,7 @@ func TestHandler_ThatKeepsFailingInAWayThatLooksLikeAnOutageIsCounted(t *testing
 		},
 		"database/sql: writes while it reads rows": func(ctx context.Context) error {
 			tx, _ := postgres.SQLTxFrom(ctx)
-			rows, err := tx.QueryContext(ctx, `SELECT generate_series(1, 3)`)
+			rows, err := tx.QueryContext(ctx, `SELECT generate_series(1, 3)`) //nolint:rowserrcheck // the careless handler under test
 			if err == nil {
 				defer rows.Close()
 				_, err = tx.ExecContext(ctx, `SELECT 1`)
@@ -287,12 +287,12 @@ func TestHandler_ThatLeavesRowsOpenOnDatabaseSQLIsNoOutage(t *testing.T) {
 	b := newBed(t)
 	b.publish("o1", "o2", "o3")
 	st, _ := b.sqlStore()
-	b.consume(st, 1, func(ctx context.Context, msg *message.Message) error {
+	b.consume(st, 1, func(ctx context.Context, _ *message.Message) error {
 		tx, err := postgres.SQLTxFrom(ctx)
 		if err != nil {
 			return err
 		}
-		rows, err := tx.QueryContext(ctx, `SELECT generate_series(1, 3)`)
+		rows, err := tx.QueryContext(ctx, `SELECT generate_series(1, 3)`) //nolint:rowserrcheck // the careless handler under test
 		if err == nil {
 			rows.Next()
 		}

@@ -16,11 +16,11 @@ func verdicts(t *testing.T, from export, record string) string {
 	return strings.Join(regexp.MustCompile(`PROVEN|repeated|unrecorded|reversed|unclear|missing`).FindAllString(compare(t, from, []string{record}, now), -1), " ")
 }
 
-// changed returns text with old replaced by new, and fails if there is no old.
-func changed(t *testing.T, text, old, new string) string {
+// changed returns text with old replaced, and fails if there is no old.
+func changed(t *testing.T, text, old, replacement string) string {
 	t.Helper()
 	require.Contains(t, text, old)
-	return strings.Replace(text, old, new, 1)
+	return strings.Replace(text, old, replacement, 1)
 }
 
 const (

@@ -11,8 +11,8 @@ import (
 // pinned is the context of a redriven record, which returns to its partition: its producer may have used another
 // partitioner than this sink.
 type pinned struct {
-	context.Context
-	partition int
+	context.Context //nolint:containedctx // it is a context
+	partition       int
 }
 
 // choosing is a partitioner that respects pinned records. It also warns of records without a key.
