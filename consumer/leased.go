@@ -142,7 +142,8 @@ var (
 //
 // It may wrap several handlers of a router, such as one per payment provider; only one of them then runs a
 // given intent. A message whose key another handler has used is dead-lettered, unless Config.Fingerprint
-// identifies it as a duplicate.
+// identifies it as a duplicate. That holds for keys used after oncebox has seen both handlers: add it to each by
+// AddMiddleware before the router starts. Otherwise, set a Fingerprint that tells their messages apart.
 func (l *Leased) Middleware(next message.HandlerFunc) message.HandlerFunc {
 	return l.wrap(l.newPlace(), next)
 }

@@ -98,7 +98,7 @@ func (r *roles) checkSetup(ctx context.Context) error {
 }
 
 // passOnAdvice is the way out for a role that a wrapper hides.
-const passOnAdvice = "a wrapper must pass these roles on: embed the store's own type, such as *postgres.Store, instead of an interface"
+const passOnAdvice = "implement these roles. A wrapper must pass them on: embed the store's own type, such as *postgres.Store, instead of an interface"
 
 // warnOfMissingRoles logs which promises the store can't keep. leased says which path the consumer is on.
 func (c *core) warnOfMissingRoles(leased bool) {

@@ -106,7 +106,7 @@ func TestNew_WarnsOnceOfTheRolesThatAWrapperHides(t *testing.T) {
 			require.NoError(t, err)
 			require.Contains(t, st.Keys(), name)
 			require.Equal(t, 1, strings.Count(log.String(), "\n"), log)
-			for _, text := range []string{"level=WARN", "consumer=billing", "missing=" + row.missing + " ", row.risk, "a wrapper must pass these roles on"} {
+			for _, text := range []string{"level=WARN", "consumer=billing", "missing=" + row.missing + " ", row.risk, "A wrapper must pass them on"} {
 				require.Contains(t, log.String(), text)
 			}
 		})
