@@ -16,6 +16,8 @@ if [ ! -x "$linter" ]; then
 		GOWORK=off GOFLAGS= GOBIN=$home/bin go install "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$version"
 fi
 
+# Cached findings name their files by absolute paths, so clones can't share a cache.
+export GOLANGCI_LINT_CACHE=$PWD/.bin/lint-cache
 found=$("$linter" run --new-from-rev "$release" --issues-exit-code 0 --show-stats=false --max-same-issues 0 --max-issues-per-linter 0 \
 	--output.text.path stdout --output.text.print-issued-lines=false --output.text.colors=false "$@")
 

@@ -292,7 +292,7 @@ func TestHandler_ThatLeavesRowsOpenOnDatabaseSQLIsNoOutage(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		rows, err := tx.QueryContext(ctx, `SELECT generate_series(1, 3)`) //nolint:rowserrcheck // the careless handler under test
+		rows, err := tx.QueryContext(ctx, `SELECT generate_series(1, 3)`) //nolint:rowserrcheck,sqlclosecheck // the careless handler under test
 		if err == nil {
 			rows.Next()
 		}
