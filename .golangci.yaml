@@ -25,6 +25,8 @@ linters:
         linters: [containedctx]
       - path: (_test\.go|^test/.*|^examples/.*) # processes and sockets that outlive a context
         linters: [noctx, errcheck]
+      - path: cmd/internal/document/.*_test\.go # they spell out whole documents
+        text: dot-imports
       - path: store/postgres/tx(_test)?\.go # hands rows to the caller
         linters: [sqlclosecheck]
 formatters:
