@@ -38,6 +38,11 @@ func TestNATS_ServerRestartInMidWorkLosesNothing(t *testing.T) {
 		done[string(msg.Payload)] = true
 		msg.Ack()
 	}
+	go func() { // acks that the restart has lost bring their messages again, perhaps after the last new one
+		for msg := range messages {
+			msg.Ack()
+		}
+	}()
 	orders.settled(t)
 }
 
