@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
-	"runtime"
 	"time"
 )
 
@@ -81,8 +81,12 @@ func until(ctx context.Context, fact string, holds func() (bool, error)) error {
 	}
 }
 
-// root is the folder of the repository.
+// root is the folder of the repository, in which or below which the program runs.
 func root() string {
-	_, file, _, _ := runtime.Caller(0)
-	return filepath.Join(filepath.Dir(file), "../..")
+	for folder, _ := os.Getwd(); folder != filepath.Dir(folder); folder = filepath.Dir(folder) {
+		if _, err := os.Stat(filepath.Join(folder, "go.work")); err == nil {
+			return folder
+		}
+	}
+	return "."
 }

@@ -89,7 +89,7 @@ func TestMake_GoFilesCompileAnywhereAndTheirTestsPass(t *testing.T) {
 	run := func(args ...string) {
 		command := exec.CommandContext(t.Context(), "go", args...)
 		command.Dir = dir
-		command.Env = append(os.Environ(), "GOFLAGS=-mod=mod", "GOWORK=off", "ONCEBOX_POSTGRES_DSN="+pgtest.Empty(t))
+		command.Env = append(os.Environ(), "GOFLAGS="+os.Getenv("GOFLAGS")+" -mod=mod", "GOWORK=off", "ONCEBOX_POSTGRES_DSN="+pgtest.Empty(t))
 		said, err := command.CombinedOutput()
 		require.NoError(t, err, "%s", said)
 	}
