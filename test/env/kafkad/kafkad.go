@@ -159,17 +159,19 @@ func start(ctx context.Context, java, jars string, config Config) (_ *Server, er
 	if err := os.WriteFile(settings, []byte(text), 0o644); err != nil {
 		return nil, err
 	}
-	classes := filepath.Join(jars, "*")
-	if _, err := os.Stat(data); err != nil {
-		said, err := exec.CommandContext(ctx, java, slices.Concat(quickStart,
+	classes, archive := filepath.Join(jars, "*"), classArchive{java, jars}
+	options := slices.Concat(quickStart, archive.options(ctx))
+	if !exists(data) {
+		said, err := exec.CommandContext(ctx, java, slices.Concat(options,
 			[]string{"-cp", classes, "kafka.tools.StorageTool", "format", "-t", clusterID, "-c", settings})...).CombinedOutput()
 		if err != nil {
 			return nil, fmt.Errorf("format data: %w\n%s", err, daemon.Tail(said))
 		}
 	}
+	listing, keepList := archive.listing(config.Dir)
 	process, err := daemon.Start(ctx, daemon.Config{
 		Path: java, Dir: config.Dir, Ready: ready(config.Port),
-		Args: slices.Concat(quickStart, []string{
+		Args: slices.Concat(options, listing, []string{
 			"-Xms256m", "-Xmx512m",
 			"-Djava.io.tmpdir=" + config.Dir, // native libraries are unpacked there
 			"-cp", classes, "kafka.Kafka", settings,
@@ -178,6 +180,7 @@ func start(ctx context.Context, java, jars string, config Config) (_ *Server, er
 	if err != nil {
 		return nil, err
 	}
+	keepList()
 	return &Server{process, config.Port, controller, guarded}, nil
 }
 
