@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"reflect"
 	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/wrapper"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -114,7 +114,7 @@ func (c *core) warnOfMissingRoles(leased bool) {
 	if r.watched == nil {
 		lacks("store.Watched", "the sweeper takes the consumer for down, and keeps its claims longer")
 	}
-	if len(missing) == 0 || hidesRolesOnPurpose(c.store) {
+	if _, own := wrapper.Behind(c.store); own || len(missing) == 0 {
 		return
 	}
 	// The rest is no reason to warn: a store may have no limits, and the use of the other two ends in an error.
@@ -129,13 +129,6 @@ func (c *core) warnOfMissingRoles(leased bool) {
 	}
 	c.config.Logger.Warn("store lacks roles, and what they promise is off", "consumer", c.config.Name,
 		"missing", strings.Join(missing, ", "), "risk", strings.Join(off, "; "), "next", passOnAdvice)
-}
-
-// hidesRolesOnPurpose reports whether st is a wrapper of oncebox's own. A job gets no messages and sends its own
-// reports, and the consumers of a test harness last for one delivery.
-func hidesRolesOnPurpose(st store.Inbox) bool {
-	of, own := reflect.TypeOf(st).PkgPath(), reflect.TypeFor[Config]().PkgPath()
-	return of == own+"/consumertest" || of == strings.TrimSuffix(own, "consumer")+"jobs"
 }
 
 // errNoTransactions refuses a store that embeds [store.NoTransactions].
@@ -183,27 +176,10 @@ func unitRole[Role any](tx store.Batch) (role Role, has bool) {
 // warns of that once.
 func (c *Consumer) hidesLeftovers(ctx context.Context, tx store.Batch) bool {
 	c.sharing.inspect.Do(func() {
-		if c.sharing.hidden = wrapsLeftovers(reflect.ValueOf(tx), deepestWrapper); c.sharing.hidden {
+		if c.sharing.hidden = wrapper.Holds[store.Batch, store.Leftovers](tx); c.sharing.hidden {
 			c.config.Logger.WarnContext(ctx, "messages are handled one by one: the store's batches lack a role", "consumer", c.config.Name,
 				"missing", "store.Leftovers", "next", "a wrapper of a store.Batch must pass its method Leftover on")
 		}
 	})
 	return c.sharing.hidden
-}
-
-// deepestWrapper bounds the search through wrappers, which may refer to each other.
-const deepestWrapper = 4
-
-// wrapsLeftovers reports whether a batch has a field of the type [store.Batch] with the role, or with such a wrapper.
-func wrapsLeftovers(batch reflect.Value, depth int) bool {
-	if batch = reflect.Indirect(batch); depth == 0 || batch.Kind() != reflect.Struct {
-		return false
-	}
-	for i := range batch.NumField() {
-		if field := batch.Field(i); field.Type() == reflect.TypeFor[store.Batch]() && !field.IsNil() &&
-			(field.Elem().Type().Implements(reflect.TypeFor[store.Leftovers]()) || wrapsLeftovers(field.Elem(), depth-1)) {
-			return true
-		}
-	}
-	return false
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/httpguard"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/wrapper"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 	"github.com/oncebox/oncebox/store/postgres"
@@ -123,6 +124,18 @@ func TestNewLeased_WarnsOfTheRolesThatAWrapperHides(t *testing.T) {
 	require.ErrorContains(t, err, "it lacks store.Resolver")
 }
 
+func TestNew_TrustsOnlyAWrapperThatIsMarkedAsOnceboxsOwn(t *testing.T) {
+	t.Parallel()
+	st := memory.New()
+	config, log := logging()
+	_, err := consumer.New(&struct {
+		store.Inbox
+		wrapper.Own
+	}{st, wrapper.Around(st)}, config)
+	require.NoError(t, err)
+	require.Empty(t, log.String())
+}
+
 // sweptUntil is a store that expires claims by itself, and so has no Sweep.
 type sweptUntil time.Time
 
@@ -177,11 +190,11 @@ func (unforgiving) Classify(error) dedup.Class { return dedup.ClassPermanent }
 func TestMiddleware_KeepsMessagesWhereAWrapperHidesThatThereAreNoTransactions(t *testing.T) {
 	t.Parallel()
 	st := memory.New()
-	for _, wrapper := range []store.Inbox{struct{ store.Inbox }{leasedTierOf(st)}, unforgiving{st}} {
+	for _, wrapped := range []store.Inbox{struct{ store.Inbox }{leasedTierOf(st)}, unforgiving{st}} {
 		config, log := logging()
 		var outcomes []consumer.EventKind
 		config.OnEvent = func(_ context.Context, event consumer.Event) { outcomes = append(outcomes, event.Kind) }
-		billing, err := consumer.New(wrapper, config)
+		billing, err := consumer.New(wrapped, config)
 		require.NoError(t, err)
 		log.Reset()
 		for range 2 {

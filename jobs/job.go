@@ -8,6 +8,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/wrapper"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -39,8 +40,12 @@ type pace struct {
 	report time.Duration
 }
 
-// unreported disables the underlying consumer's reports, because the job sends fuller ones.
-type unreported struct{ consumer.LeasedStore }
+// unreported disables the underlying consumer's reports, because the job sends fuller ones. The other roles
+// that it hides are about messages, and a job gets none.
+type unreported struct {
+	consumer.LeasedStore
+	wrapper.Own
+}
 
 // New returns a job that stores its runs in st. The error lists every invalid field of config.
 func New(st Store, config Config) (*Job, error) {
@@ -52,7 +57,7 @@ func New(st Store, config Config) (*Job, error) {
 	if err = errors.Join(err, config.validate()); err != nil {
 		return nil, fmt.Errorf("new job: %w", err)
 	}
-	runs, err := consumer.NewLeased(unreported{st}, config.leased())
+	runs, err := consumer.NewLeased(unreported{st, wrapper.Around(st)}, config.leased())
 	if err != nil {
 		return nil, fmt.Errorf("new job: %w", err)
 	}

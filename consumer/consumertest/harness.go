@@ -18,6 +18,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/wrapper"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -53,7 +54,7 @@ func New[H Handler](t testing.TB, st Store, config consumer.Config, handler H) *
 	t.Helper()
 	h := &Harness{t: t, store: st, config: forTests(config), handler: handlerOf(handler)}
 	h.start = func(config consumer.Config, life *process) (message.HandlerMiddleware, error) {
-		c, err := consumer.New(inbox{st, life}, config)
+		c, err := consumer.New(inbox{st, wrapper.Around(st), life}, config)
 		if err != nil {
 			return nil, err
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/wrapper"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -30,7 +31,7 @@ func NewLeased[H Handler](t testing.TB, st LeasedStore, config consumer.LeasedCo
 	h.start = func(changed consumer.Config, life *process) (message.HandlerMiddleware, error) {
 		config := config
 		config.Config = changed
-		l, err := consumer.NewLeased(records{st, life}, config)
+		l, err := consumer.NewLeased(records{st, wrapper.Around(st), life}, config)
 		if err != nil {
 			return nil, err
 		}
@@ -42,6 +43,7 @@ func NewLeased[H Handler](t testing.TB, st LeasedStore, config consumer.LeasedCo
 // records is a leased process's view of the store. A dead process can't reach the store.
 type records struct {
 	LeasedStore
+	wrapper.Own
 	of *process
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/wrapper"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -102,9 +103,11 @@ func (p *process) meet(ctx context.Context) {
 	}
 }
 
-// inbox is a transactional process's view of the store.
+// inbox is a transactional process's view of the store. A consumer that lasts for one delivery needs none of the roles
+// that it hides.
 type inbox struct {
 	Store
+	wrapper.Own
 	of *process
 }
 
