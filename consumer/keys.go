@@ -119,10 +119,13 @@ func MessageUUID() Keyer {
 // NoMessages is the Keyer for a consumer that is used only through Do or Perform, whose callers pass the
 // key. Any message that reaches it is dead-lettered.
 func NoMessages() Keyer {
-	return keyer{KeyFunc: func(*message.Message) (dedup.Key, error) {
+	return noMessages{keyer{KeyFunc: func(*message.Message) (dedup.Key, error) {
 		return dedup.Key{}, fmt.Errorf("consumer is not for messages: %w", ErrNoKey)
-	}}
+	}}}
 }
+
+// noMessages is the type of [NoMessages].
+type noMessages struct{ keyer }
 
 // FirstOf uses the first key that is present. A present but invalid key is an error: falling through to the
 // next would give one intent two keys. A key does not record which Keyer found it, so an order_id 1 and a

@@ -100,8 +100,12 @@ func (r *roles) checkSetup(ctx context.Context) error {
 // passOnAdvice is the way out for a role that a wrapper hides.
 const passOnAdvice = "implement these roles. A wrapper must pass them on: embed the store's own type, such as *postgres.Store, instead of an interface"
 
-// warnOfMissingRoles logs which promises the store can't keep. leased says which path the consumer is on.
+// warnOfMissingRoles logs which promises the store can't keep. leased says which path the consumer is on. A missing
+// store.Resolver is not among them: NewReconciliation refuses it.
 func (c *core) warnOfMissingRoles(leased bool) {
+	if _, own := wrapper.Behind(c.store); own {
+		return
+	}
 	var missing, off []string
 	lacks := func(role, effect string) { missing, off = append(missing, role), append(off, effect) }
 	r := &c.roles
@@ -114,21 +118,16 @@ func (c *core) warnOfMissingRoles(leased bool) {
 	if r.watched == nil {
 		lacks("store.Watched", "the sweeper takes the consumer for down, and keeps its claims longer")
 	}
-	if _, own := wrapper.Behind(c.store); own || len(missing) == 0 {
-		return
-	}
-	// The rest is no reason to warn: a store may have no limits, and the use of the other two ends in an error.
 	if r.limited == nil && !leased && (c.config.Concurrency > 0 || timed(c.config.Key)) {
 		lacks("store.Limited", "Concurrency and Retention are not checked against the store's limits")
 	}
-	if r.appender == nil {
+	if _, getsNone := c.config.Key.(noMessages); r.appender == nil && !getsNone && store.HasTransactions(c.store) {
 		lacks("store.Appender", "a handler that returns messages fails")
 	}
-	if r.resolver == nil && leased {
-		lacks("store.Resolver", "NewReconciliation fails")
+	if len(missing) > 0 {
+		c.config.Logger.Warn("store lacks roles, and what they promise is off", "consumer", c.config.Name,
+			"missing", strings.Join(missing, ", "), "risk", strings.Join(off, "; "), "next", passOnAdvice)
 	}
-	c.config.Logger.Warn("store lacks roles, and what they promise is off", "consumer", c.config.Name,
-		"missing", strings.Join(missing, ", "), "risk", strings.Join(off, "; "), "next", passOnAdvice)
 }
 
 // errNoTransactions refuses a store that embeds [store.NoTransactions].

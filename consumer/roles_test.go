@@ -88,6 +88,17 @@ func TestNew_WarnsOnceOfTheRolesThatAWrapperHides(t *testing.T) {
 			`"store.Forgetting, store.Watched, store.Appender"`, "a message whose claim was swept runs again",
 		},
 		"the reports": {swept{st, st, st}, func(*consumer.Config) {}, "store.Watched", "takes the consumer for down"},
+		"only the outbox": {
+			struct {
+				store.Inbox
+				store.Forgetting
+				store.Watched
+			}{st, st, st}, func(*consumer.Config) {}, "store.Appender", "a handler that returns messages fails",
+		},
+		"only the limits": {
+			watched{swept{st, st, st}, st}, func(config *consumer.Config) { config.Concurrency = 4 },
+			"store.Limited", "not checked against the store's limits",
+		},
 		"the limits": {
 			swept{st, st, st}, func(config *consumer.Config) { config.Concurrency = 4 },
 			`"store.Watched, store.Limited"`, "not checked against the store's limits",
@@ -119,9 +130,31 @@ func TestNewLeased_WarnsOfTheRolesThatAWrapperHides(t *testing.T) {
 	config, log := logging()
 	paying, err := consumer.NewLeased(struct{ consumer.LeasedStore }{memory.New()}, consumer.LeasedConfig{Config: config, Recovery: consumer.Manual()})
 	require.NoError(t, err)
-	require.Contains(t, log.String(), `missing="store.Forgetting, store.Watched, store.Appender, store.Resolver"`)
+	require.Contains(t, log.String(), `missing="store.Forgetting, store.Watched, store.Appender"`)
 	_, err = consumer.NewReconciliation(paying, consumer.ReconciliationConfig{})
 	require.ErrorContains(t, err, "it lacks store.Resolver")
+}
+
+// withoutAppender has every role that carries a promise to a leased consumer, except store.Appender.
+type withoutAppender struct {
+	consumer.LeasedStore
+	store.Forgetting
+	store.Watched
+}
+
+func TestNewLeased_MissesTheAppenderOnlyWhereMessagesCouldBeSent(t *testing.T) {
+	t.Parallel()
+	st := memory.New()
+	logOf := func(st consumer.LeasedStore, key consumer.Keyer) string {
+		config, log := logging()
+		config.Key = key
+		_, err := consumer.NewLeased(st, consumer.LeasedConfig{Config: config, Recovery: consumer.Manual()})
+		require.NoError(t, err)
+		return log.String()
+	}
+	require.Contains(t, logOf(withoutAppender{st, st, st}, consumer.MessageUUID()), "missing=store.Appender ")
+	require.Empty(t, logOf(withoutAppender{st, st, st}, consumer.NoMessages()))
+	require.NotContains(t, logOf(leasedTierOf(st), consumer.MessageUUID()), "store.Appender", "it has no transaction to append in")
 }
 
 func TestNew_TrustsOnlyAWrapperThatIsMarkedAsOnceboxsOwn(t *testing.T) {
