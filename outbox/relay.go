@@ -131,6 +131,7 @@ func NewRelay(st store.Outbox, sink Sink, config RelayConfig) (*Relay, error) {
 	if err := config.validate(); err != nil {
 		return nil, fmt.Errorf("new relay: %w", err)
 	}
+	warnOfHiddenResumer(sink, config.Logger)
 	return &Relay{store: st, roles: rolesOf(st), sink: sink, config: config}, nil
 }
 

@@ -2,8 +2,10 @@ package outbox
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 
+	"github.com/oncebox/oncebox/internal/wrapper"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -57,4 +59,13 @@ func (r *Relay) warnOfNoDrain(ctx context.Context) {
 	r.config.Logger.WarnContext(ctx, "outbox: store lacks a role, and what it promises is off", "missing", "store.Operator",
 		"risk", "RunAround does not wait for the last messages; they wait for the next relay",
 		"next", "a wrapper must pass this role on: embed the store's own type, such as *postgres.Store, instead of an interface")
+}
+
+// warnOfHiddenResumer logs a sink that wraps a [Resumer] and is none itself. Other sinks have no need of the role.
+func warnOfHiddenResumer(sink Sink, logger *slog.Logger) {
+	if _, resumes := sink.(Resumer); !resumes && wrapper.Holds[Sink, Resumer](sink) {
+		logger.Warn("outbox: sink lacks a role, and what it promises is off", "missing", "outbox.Resumer",
+			"risk", "after a takeover the sink is not told to fence the former owner, or to look for what that has published",
+			"next", "a wrapper must pass Resume and Mark on: embed the sink's own type instead of an interface")
+	}
 }

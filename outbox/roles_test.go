@@ -40,3 +40,17 @@ func TestRelay_RunMissesNoRoleBehindAWrapper(t *testing.T) {
 	require.NoError(t, relay.Run(ended))
 	require.Empty(t, log.String())
 }
+
+func TestNewRelay_WarnsIfAWrapperHidesThatTheSinkResumes(t *testing.T) {
+	t.Parallel()
+	logOf := func(sink outbox.Sink) string {
+		var log strings.Builder
+		_, err := outbox.NewRelay(memory.New(), sink, outbox.RelayConfig{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		require.NoError(t, err)
+		return log.String()
+	}
+	type plain struct{ outbox.Sink }
+	require.Empty(t, logOf(plain{newMemorySink()}))
+	require.Empty(t, logOf(struct{ outbox.Resumer }{&roundSink{}}))
+	require.Regexp(t, `level=WARN .*missing=outbox.Resumer .*a wrapper must pass`, logOf(plain{&roundSink{}}))
+}
