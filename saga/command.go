@@ -2,6 +2,7 @@ package saga
 
 import (
 	"context"
+	"log/slog"
 	"strconv"
 	"strings"
 	"time"
@@ -94,7 +95,15 @@ type Forestaller interface {
 //
 // handle is called only if the action's command was already handled, or is so old that its claim may have been swept.
 // The command may have been refused, with the answer still in flight, so handle must undo only what exists.
+//
+// A wrapper around a consumer must pass its method MayHaveForgotten on. Without it Undo warns on the default logger.
 func Undo(doing Forestaller, handle message.HandlerFunc) message.HandlerFunc {
+	remembers, is := doing.(rememberer)
+	if !is {
+		slog.Warn("saga: the consumer given to Undo lacks a method, and what it promises is off", "missing", "MayHaveForgotten",
+			"risk", "an action whose claim was swept is not undone",
+			"next", "a wrapper must pass this method on: embed *consumer.Consumer or *consumer.Leased instead of an interface")
+	}
 	return func(command *message.Message) ([]*message.Message, error) {
 		to, err := addressFrom(command.Metadata)
 		if err != nil {
@@ -102,7 +111,7 @@ func Undo(doing Forestaller, handle message.HandlerFunc) message.HandlerFunc {
 		}
 		to.undo = 0 // the action itself
 		never, err := doing.Forestall(command.Context(), to.key())
-		if remembers, is := doing.(rememberer); is && never && err == nil {
+		if is && never && err == nil {
 			var forgotten bool
 			forgotten, err = remembers.MayHaveForgotten(command.Context(), to.beganAt())
 			never = !forgotten

@@ -1,7 +1,9 @@
 package saga_test
 
 import (
+	"log"
 	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
@@ -24,4 +26,20 @@ func TestRunner_WarnsOnceIfAWrapperHidesWatchedAndRunsAllTheSame(t *testing.T) {
 	stop()
 	require.Len(t, logged, 1)
 	require.Regexp(t, `level=WARN .*missing=store.Watched .*whose version no runner has.*a wrapper must pass`, <-logged)
+}
+
+// It replaces the default logger, so it must not run in parallel.
+func TestUndo_WarnsIfAWrapperHidesThatClaimsAreSwept(t *testing.T) {
+	var logged strings.Builder
+	before, output, flags := slog.Default(), log.Writer(), log.Flags()
+	slog.SetDefault(slog.New(slog.NewTextHandler(&logged, nil)))
+	t.Cleanup(func() {
+		slog.SetDefault(before)
+		log.SetOutput(output)
+		log.SetFlags(flags)
+	})
+	saga.Undo(remembering{}, nil)
+	require.Empty(t, logged.String())
+	saga.Undo(struct{ saga.Forestaller }{remembering{}}, nil)
+	require.Regexp(t, `level=WARN .*missing=MayHaveForgotten .*is not undone.*a wrapper must pass`, logged.String())
 }
