@@ -104,9 +104,11 @@ var (
 
 // settlement collects what is to be written when a leased handler has succeeded.
 type settlement struct {
-	mu     sync.Mutex
-	writes []func(ctx context.Context) error
-	closed bool
+	of      *core
+	mu      sync.Mutex
+	writes  []func(ctx context.Context) error
+	closed  bool
+	refused error // what Settle has returned on a store without transactions
 }
 
 type settlementKey struct{}
@@ -115,6 +117,11 @@ type settlementKey struct{}
 // write carries that transaction, so its database writes and outbox messages commit atomically with the
 // record. Writes run in registration order after the handler returns nil, and again if the transaction is
 // retried. In a [Reconciler] they commit with the finding.
+//
+// On a store without transactions ([store.NoTransactions]) it logs the cause, and returns an error that wraps
+// [errors.ErrUnsupported]. If the handler then fails and may have had an effect, [SafeToRepeat] parks the intent
+// instead of repeating it. Behind a wrapper that hides the lack, the first write is refused only after its handler has
+// returned, with the same result.
 func Settle(ctx context.Context, write func(ctx context.Context) error) error {
 	s, ok := ctx.Value(settlementKey{}).(*settlement)
 	if !ok {
@@ -125,8 +132,20 @@ func Settle(ctx context.Context, write func(ctx context.Context) error) error {
 	if s.closed {
 		return ErrSettled
 	}
+	if s.of.roles.noTransactions.Load() {
+		s.refused = s.of.refuseWrites(ctx)
+		return s.refused
+	}
 	s.writes = append(s.writes, write)
 	return nil
+}
+
+// explain adds the refusal of Settle to the error of a handler that has not passed it on. Call it after close.
+func (s *settlement) explain(err error) error {
+	if s.refused == nil || errors.Is(err, s.refused) {
+		return err
+	}
+	return fmt.Errorf("%w; %w", err, s.refused)
 }
 
 // close returns one function for all writes; nil when there are none.
@@ -178,7 +197,7 @@ func (l *Leased) kept(ctx context.Context, answer store.Answer, claim dedup.Clai
 // settle makes the record terminal.
 func (l *Leased) settle(ctx context.Context, o *owned, ending store.Ending, write func(ctx context.Context) error) error {
 	return l.persist(ctx, math.MaxInt, func(ctx context.Context) error {
-		err := l.store.SettleRecord(l.enter(ctx, o.of, committing), o.lease, ending, write)
+		err := l.settleRecord(l.enter(ctx, o.of, committing), o.lease, ending, write)
 		l.leave(o.of, err)
 		return err
 	}, func(ctx context.Context) bool {

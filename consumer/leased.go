@@ -107,8 +107,9 @@ type Leased struct {
 	config LeasedConfig
 }
 
-// NewLeased returns a leased consumer on st. The error lists every invalid field of config. Only observe mode
-// needs a store with transactions. Missing roles are logged as by [New].
+// NewLeased returns a leased consumer on st. The error lists every invalid field of config. Only observe mode,
+// [Settle] and handlers with a topic to publish to need a store with transactions. Missing roles are logged as by
+// [New].
 func NewLeased(st LeasedStore, config LeasedConfig) (*Leased, error) {
 	if st == nil {
 		return nil, errors.New("new leased consumer: store: missing")
@@ -156,6 +157,9 @@ func (l *Leased) wrap(at *routercheck.Place, next message.HandlerFunc) message.H
 		from := arrivalOf(msg)
 		if err := l.refuseForeignBatch(msg, from, false); err != nil {
 			return nil, fmt.Errorf("consumer %s: %w", l.config.Name, err)
+		}
+		if refused, err := l.refuseWithoutTransactions(msg); refused {
+			return nil, err
 		}
 		l.tellHandlersApart(msg, at)
 

@@ -250,7 +250,7 @@ func (l *Leased) run(ctx context.Context, e *effort, o *owned, fresh bool) error
 	}
 	handlerCtx, cancel := l.handlerContext(ctx)
 	defer cancel(nil)
-	var writes settlement
+	writes := settlement{of: l.core}
 	handlerCtx = context.WithValue(handlerCtx, settlementKey{}, &writes)
 	handlerCtx = provider.WithIntent(handlerCtx, provider.Intent{
 		Consumer: l.config.Name, Key: e.key, Generation: o.lease.Generation, Fresh: fresh, Ledger: calls{l.store, o.lease},
@@ -261,7 +261,7 @@ func (l *Leased) run(ctx context.Context, e *effort, o *owned, fresh bool) error
 	write := writes.close()
 	failpoint.Hit(failpoint.BeforeSettle)
 	if err != nil {
-		return l.settleFailure(ctx, e, o, l.blame(handlerCtx, e.delivery, l.advise(handlerCtx, err), nil), evidenceOf(handlerCtx, fresh))
+		return l.settleFailure(ctx, e, o, l.blame(handlerCtx, e.delivery, l.advise(handlerCtx, writes.explain(err)), nil), evidenceOf(handlerCtx, fresh))
 	}
 	return l.settleSuccess(ctx, e, o, "", write)
 }
@@ -319,6 +319,7 @@ func (l *Leased) settleFailure(ctx context.Context, e *effort, o *owned, err err
 	harmless := dedup.HadNoEffect(err) && seen.fresh && !seen.unsettled
 	said := class == dedup.ClassPermanent && !errors.Is(err, ErrAckedEarly) || class == dedup.ClassExhausted && harmless
 	inVain := errors.Is(err, provider.ErrWindowOver) || errors.Is(err, provider.ErrFinalError) // no retry can succeed
+	inVain = inVain || cantSettle(err) && !harmless && !said
 	switch {
 	case inVain && l.config.Recovery.path == dedup.SafeToRepeat:
 		return l.bury(ctx, e, o, event, dedup.ClassIndeterminate, err, nil)

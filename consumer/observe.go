@@ -62,7 +62,7 @@ func (l *Leased) observe(ctx context.Context, e *effort, refused error) error {
 	e.verdict = dedup.Proceed
 	handlerCtx, cancel := l.handlerContext(ctx)
 	defer cancel(nil)
-	var writes settlement
+	writes := settlement{of: l.core}
 	handlerCtx = context.WithValue(handlerCtx, settlementKey{}, &writes)
 	handlerCtx = provider.WithIntent(handlerCtx, provider.Intent{
 		Consumer: l.config.Name, Key: dedup.Key{Scope: dedup.Global, ID: rand.Text()}, Generation: 1, Ledger: forgetful{}, Observed: true,

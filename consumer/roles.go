@@ -3,10 +3,8 @@ package consumer
 import (
 	"context"
 	"database/sql"
-	"errors"
-	"fmt"
-	"log/slog"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
@@ -25,6 +23,8 @@ type roles struct {
 	// cutoff returns the time up to which a missing claim proves nothing. The policy NewGeneration accepts that of
 	// swept claims, but not of distrusted ones.
 	cutoff func(ctx context.Context, consumer store.Consumer) (time.Time, error)
+	// noTransactions is set from the start if the store says so, and behind a wrapper from its first refusal.
+	noTransactions *atomic.Bool
 
 	// batches is nil if messages go one by one.
 	batches store.Batches
@@ -67,6 +67,8 @@ func rolesOf(st store.Inbox, config Config) roles {
 		advising:   roleOr[store.Advising](st, noHints{}),
 		checker:    roleOr[checker](st, noHints{}),
 	}
+	r.noTransactions = new(atomic.Bool)
+	r.noTransactions.Store(!hasTransactions(st))
 	_, r.onSQL = st.(interface{ Tx(*sql.Tx) store.Appender })
 	if config.Mode != dedup.Observe { // a batch takes no shadow claims
 		r.batches = roleOr[store.Batches](st, nil)
@@ -121,40 +123,13 @@ func (c *core) warnOfMissingRoles(leased bool) {
 	if r.limited == nil && !leased && (c.config.Concurrency > 0 || timed(c.config.Key)) {
 		lacks("store.Limited", "Concurrency and Retention are not checked against the store's limits")
 	}
-	if _, getsNone := c.config.Key.(noMessages); r.appender == nil && !getsNone && store.HasTransactions(c.store) {
+	if _, getsNone := c.config.Key.(noMessages); r.appender == nil && !getsNone && !r.noTransactions.Load() {
 		lacks("store.Appender", "a handler that returns messages fails")
 	}
 	if len(missing) > 0 {
 		c.config.Logger.Warn("store lacks roles, and what they promise is off", "consumer", c.config.Name,
 			"missing", strings.Join(missing, ", "), "risk", strings.Join(off, "; "), "next", passOnAdvice)
 	}
-}
-
-// errNoTransactions refuses a store that embeds [store.NoTransactions].
-var errNoTransactions = fmt.Errorf("store: has no transactions (store.NoTransactions): %w", errors.ErrUnsupported)
-
-// What to do with such a store.
-const (
-	adviseLeased  = "use NewLeased, or a store with transactions"
-	adviseEnforce = "observe mode needs one for a handler's writes: use dedup.Enforce, or a store with transactions"
-)
-
-// needTransactions returns an error with the advice if st is known to have no transactions.
-func needTransactions(st store.Inbox, advice string) error {
-	if store.HasTransactions(st) {
-		return nil
-	}
-	return fmt.Errorf("%w; %s", errNoTransactions, advice)
-}
-
-// explainUnsupported is given the result of opening a transaction. If a wrapper has hidden that the store has none,
-// it logs that, and returns an error that is not counted against the message, however the store would classify it.
-func (c *core) explainUnsupported(ctx context.Context, err error, advice string) error {
-	if !errors.Is(err, errors.ErrUnsupported) || errors.Is(err, store.ErrUnavailable) { // the latter may come from a system call
-		return err
-	}
-	c.logFault(ctx, slog.LevelError, "store has no transactions (store.NoTransactions): messages come back, and no attempt is counted", "next", advice)
-	return &classedError{dedup.ClassInfrastructure, fmt.Errorf("%w; %s", errNoTransactions, advice)}
 }
 
 // The roles of a transaction can be known only when it is open. Without store.Onward, store.Watchful or Done, a round

@@ -184,6 +184,8 @@ func (r *run) handle(ctx context.Context) error {
 		return err
 	case r.config.Recovery == dedup.Manual, last && r.store.Classify(err).Counted():
 		return dedup.Permanent(err)
+	case errors.Is(err, errors.ErrUnsupported) && !store.HasTransactions(r.store): // Settle would refuse each rerun too
+		return dedup.Permanent(err)
 	}
 	return dedup.NoEffect(err) // no effect that forbids a retry
 }

@@ -30,6 +30,7 @@ type Base interface {
 // NoTransactions completes the [Inbox] of a backend that has no transactions: embed it beside the methods of [Base].
 // Such a backend runs leased consumers, the HTTP guard and jobs. Whatever needs a transaction refuses it. Its
 // [Records.SettleRecord] should refuse a write with [errors.ErrUnsupported], since it can't commit one with the record.
+// So consumer.Settle fails on it, and the messages of a handler with a topic to publish to are nacked before it runs.
 type NoTransactions struct{}
 
 var errNoTransactions = fmt.Errorf("this store has no transactions (it embeds store.NoTransactions): %w", errors.ErrUnsupported)

@@ -39,4 +39,6 @@ func TestNew_NamesAStoreWithoutTransactions(t *testing.T) {
 	hidden.ServeHTTP(answer, request)
 	require.Equal(t, http.StatusServiceUnavailable, answer.Code)
 	require.Contains(t, log.String(), "store has no transactions (store.NoTransactions)")
+	require.Contains(t, log.String(), "use a store with transactions")
+	require.NotContains(t, log.String(), "NewLeased")
 }
