@@ -30,7 +30,12 @@ type Facts struct {
 	Server Server
 	// Address describes the doctor's connection string. Services usually have the same one.
 	Address Address
+
+	leftOut []leftOut
 }
+
+// leftOut is a rule that can't be checked, with what the store lacks for it.
+type leftOut struct{ rule, lacks string }
 
 // Address holds the properties of a connection string that the checks use.
 type Address struct {

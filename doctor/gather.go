@@ -15,7 +15,8 @@ import (
 )
 
 // Store is the part of a store that [Gather] reads. It also asks for [store.Checking] and for the method Restored of
-// the Postgres stores: behind a wrapper that hides them, missing grants and a restored outbox are not found.
+// the Postgres stores: behind a wrapper that hides them, missing grants and a restored outbox are not found, and
+// [Diagnose] says so.
 type Store interface {
 	store.Watched
 	// State is as in [store.Operator].
@@ -68,9 +69,13 @@ func (f *Facts) fromStore(ctx context.Context, st Store) (err error) {
 		if f.Restored, err = outbox.Restored(ctx); err != nil {
 			return err
 		}
+	} else {
+		f.leftOut = append(f.leftOut, leftOut{"outbox-restored", "the method Restored"})
 	}
 	if checking, can := st.(store.Checking); can {
 		f.Ungranted, err = checking.Ungranted(ctx)
+	} else {
+		f.leftOut = append(f.leftOut, leftOut{"grants-missing", "store.Checking"})
 	}
 	return err
 }

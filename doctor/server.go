@@ -91,6 +91,16 @@ func serverChecks() []check {
 				find("", "the doctor's role is not a member of pg_read_all_stats")
 			}
 		}},
+		{Rule{
+			Name: "check-left-out", Severity: Advice,
+			Means:  "A check was not run, because the store that was given to doctor.Gather lacks a method",
+			Hurts:  "The doctor cannot find the problem that the check looks for",
+			Remedy: "Give Gather the Postgres store itself, or a wrapper that embeds its own type instead of an interface",
+		}, func(f Facts, find finder) {
+			for _, one := range f.leftOut {
+				find(one.rule, "the store lacks %s", one.lacks)
+			}
+		}},
 	}
 }
 
