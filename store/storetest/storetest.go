@@ -5,8 +5,9 @@
 //	}
 //
 // Each sentence of the contract is a subtest, and names the roles that it needs. [Run] goes through the tiers of package
-// store, runs each sentence for which the [Backend] has the roles, and logs the others with the fields that would bring
-// them in. Read that with go test -v: a green run says nothing about a role that was not set.
+// store, and runs each sentence for which the [Backend] has the roles. It logs how many of each tier it has run, the
+// fields that would bring in the others, and the roles that it never tests. Read that with go test -v: a green run says
+// nothing about a role that was not set.
 //
 // [Histories] compares random sequences of operations with a model, first sequentially, then concurrently.
 // [RecordHistories] covers the leased path, and [SagaHistories] sagas.
@@ -27,7 +28,7 @@ import (
 // and leave the others nil.
 type Backend struct {
 	// Inbox has the store's base role and, unless it embeds [store.NoTransactions], its transactions. The roles
-	// [store.Batches] and [store.Distrusting] are looked for in it.
+	// [store.Appender], [store.Forgetting], [store.Batches] and [store.Distrusting] are looked for in it, as consumers do.
 	Inbox store.Inbox
 	// Letters lists its dead letters.
 	Letters store.DeadLetters

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -13,29 +14,35 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Run tests the backend returned by open against all of the contract that its roles allow. For each tier it logs how
-// much was run, and what was left out for want of which role. A backend without any role fails.
+// Run tests the backend returned by open against all of the contract that its roles allow. At its end it logs how many
+// facts of each tier were run, which roles would bring in the others, and which roles it has no facts for. It fails if
+// the roles allow none.
 func Run(t *testing.T, open func(t *testing.T) Backend) {
-	require.Positive(t, runTiers(t, open, allTiers...), "nothing was tested: the Backend has no role")
+	_, allowed := runTiers(t, open, allTiers...)
+	require.Positive(t, allowed, nothingTested)
 }
 
-// Batches runs only the part of [Run] that tests [store.Batches].
+// Batches runs only the part of [Run] that tests [store.Batches]. If the backend lacks the roles for all of it, Batches
+// fails, unless Inbox has transactions: such a backend passes as in earlier releases, and the log says that nothing was
+// tested.
 func Batches(t *testing.T, open func(t *testing.T) Backend) {
-	runTiers(t, open, tier{speedTier.name, batchParts})
+	runPart(t, open, tier{"batches", batchParts})
 }
 
-// Operating runs only the part of [Run] that tests monitoring, sweeping and repairs.
+// Operating runs only the part of [Run] that tests monitoring, sweeping and repairs. Without their roles it ends like
+// [Batches].
 func Operating(t *testing.T, open func(t *testing.T) Backend) {
-	runTiers(t, open, tier{operatingTier.name, upkeepParts})
+	runPart(t, open, tier{"monitoring, sweeping and repairs", upkeepParts})
 }
 
-// Records runs only the part of [Run] that tests the leased path, with what operators do to records.
+// Records runs only the part of [Run] that tests the leased path, with what operators do to records. Without their
+// roles it ends like [Batches].
 func Records(t *testing.T, open func(t *testing.T) Backend) {
-	runTiers(t, open, leasedTier, tier{operatingTier.name, recordRepairParts})
+	runPart(t, open, leasedTier, tier{"repairs of records", recordRepairParts})
 }
 
-// Sagas runs only the part of [Run] that tests sagas.
-func Sagas(t *testing.T, open func(t *testing.T) Backend) { runTiers(t, open, sagaTier) }
+// Sagas runs only the part of [Run] that tests sagas. Without their roles it ends like [Batches].
+func Sagas(t *testing.T, open func(t *testing.T) Backend) { runPart(t, open, sagaTier) }
 
 // tier is a tier of package store, with the parts of the contract that are about it.
 type tier struct {
@@ -62,11 +69,12 @@ var (
 	baseTier   = tier{"base", []part{{"DeadLetters", deadLetters}}}
 	leasedTier = tier{"leased", []part{
 		{"Owning", owning}, {"Fencing", fencing}, {"Keys", keys}, {"Settling", settling}, {"Answers", answers},
-		{"Calls", calls}, {"References", references}, {"SettlingMessages", settlingMessages}, {"RecordHistories", recordHistories},
+		{"Calls", calls}, {"References", references}, {"SettlingMessages", settlingMessages},
+		{"ForgettingRecords", forgettingRecords}, {"RecordHistories", recordHistories},
 	}}
 	transactionalTier = tier{"transactional", []part{
 		{"Claiming", claiming}, {"ClaimingAlso", claimingAlso}, {"StableTime", stableTime}, {"Committing", committing},
-		{"Failing", failing}, {"Histories", histories},
+		{"Failing", failing}, {"Sending", sending}, {"Forgetting", forgetting}, {"Histories", histories},
 	}}
 	relayTier = tier{"relay", []part{{"Appending", appending}, {"Windows", windows}, {"Leases", leases}, {"Parking", parking}}}
 	sagaTier  = tier{"sagas", []part{
@@ -84,37 +92,43 @@ var (
 	batchParts        = []part{{"Batching", batching}, {"BatchingMessages", batchingMessages}}
 )
 
-// runTiers starts the facts that the backend's roles allow, logs the others, and returns how many it has started.
-func runTiers(t *testing.T, open func(t *testing.T) Backend, tiers ...tier) (runs int) {
-	has := rolesOf(t, open(t))
+const (
+	nothingTested = "nothing was tested: the Backend lacks the roles"
+	// neverTested are the roles of package store that no fact is about.
+	neverTested = "Advising, Auditing, Checking, Forecasting, Leftovers, Limited, Probing, Watchful"
+)
+
+// runPart runs some of the tiers. Released programs call it on any store with transactions, whatever its other roles.
+func runPart(t *testing.T, open func(t *testing.T) Backend, tiers ...tier) {
+	has, allowed := runTiers(t, open, tiers...)
+	require.True(t, allowed > 0 || has&withUnits != 0, nothingTested)
+}
+
+// runTiers starts the facts that the backend's roles allow, and returns those roles and how many facts they allow. It
+// logs the report when the facts have ended.
+func runTiers(t *testing.T, open func(t *testing.T) Backend, tiers ...tier) (has roles, allowed int) {
+	has = rolesOf(t, open(t))
+	told := report{whole: len(tiers) == len(allTiers)}
+	t.Cleanup(func() { t.Log(&told) })
 	for _, tier := range tiers {
-		var all, started int
-		var report strings.Builder
+		of := &tally{name: tier.name}
+		told.tiers = append(told.tiers, of)
 		for _, part := range tier.parts {
-			facts := part.facts()
-			allowed, leftOut := choose(facts, has)
-			all, started = all+len(facts), started+len(allowed)
-			for _, line := range leftOut {
-				fmt.Fprintf(&report, "\n%s: %s", part.name, line)
-			}
-			if len(allowed) > 0 {
-				t.Run(part.name, func(t *testing.T) { t.Parallel(); runFacts(t, open, allowed) })
+			if facts := told.choose(of, part.facts(), has); len(facts) > 0 {
+				t.Run(part.name, func(t *testing.T) { t.Parallel(); runFacts(t, open, facts) })
 			}
 		}
-		t.Logf("tier %s: %d of %d facts are tested%s", tier.name, started, all, &report)
-		runs += started
 	}
-	return runs
+	return has, told.allowed
 }
 
 // runAlone runs the facts of one part directly below t. The caller has asked for them, so it fails if none can run.
 func runAlone(t *testing.T, open func(t *testing.T) Backend, facts []fact) {
-	allowed, leftOut := choose(facts, rolesOf(t, open(t)))
-	for _, line := range leftOut {
-		t.Log(line)
-	}
-	require.NotEmpty(t, allowed, "nothing was tested")
-	runFacts(t, open, allowed)
+	told := report{tiers: []*tally{{name: "histories"}}}
+	facts = told.choose(told.tiers[0], facts, rolesOf(t, open(t)))
+	t.Cleanup(func() { t.Log(&told) })
+	require.NotEmpty(t, facts, nothingTested)
+	runFacts(t, open, facts)
 }
 
 func runFacts(t *testing.T, open func(t *testing.T) Backend, facts []fact) {
@@ -126,20 +140,59 @@ func runFacts(t *testing.T, open func(t *testing.T) Backend, facts []fact) {
 	}
 }
 
-// choose returns the facts that the roles allow, and a line for each set of roles that others are left out for.
-func choose(facts []fact, has roles) (allowed []fact, leftOut []string) {
-	wanting := make(map[roles]int)
+// report is what a run has tested, and what it has left out.
+type report struct {
+	whole   bool // the run is about all tiers
+	tiers   []*tally
+	allowed int   // how many facts the roles allow
+	wanting roles // what the others need
+}
+
+// tally counts the facts of a tier.
+type tally struct {
+	name string
+	all  int
+	ran  atomic.Int64 // the flags of go test may select fewer than are allowed
+}
+
+// choose returns the facts that the roles allow, which count themselves when they run, and notes the others.
+func (r *report) choose(of *tally, facts []fact, has roles) (allowed []fact) {
 	for _, one := range facts {
 		if missing := one.needs &^ has; missing != 0 {
-			wanting[missing]++
+			r.wanting |= missing
 			continue
 		}
-		allowed = append(allowed, one)
+		allowed = append(allowed, fact{one.name, one.needs, func(t *testing.T, b bench) {
+			of.ran.Add(1)
+			one.check(t, b)
+		}})
 	}
-	for _, missing := range slices.Sorted(maps.Keys(wanting)) {
-		leftOut = append(leftOut, fmt.Sprintf("%d left out without %v", wanting[missing], missing))
+	of.all, r.allowed = of.all+len(facts), r.allowed+len(allowed)
+	return allowed
+}
+
+// String returns at most three lines.
+func (r *report) String() string {
+	var counts []string
+	unselected := int64(r.allowed)
+	for _, one := range r.tiers {
+		counts = append(counts, fmt.Sprintf("%s %d/%d", one.name, one.ran.Load(), one.all))
+		unselected -= one.ran.Load()
 	}
-	return allowed, leftOut
+	text := "facts run: " + strings.Join(counts, ", ")
+	if r.allowed == 0 {
+		text += "; nothing was tested"
+	}
+	if unselected > 0 {
+		text += fmt.Sprintf("; %d more were not selected, or could not start", unselected)
+	}
+	if r.wanting != 0 {
+		text += "\nleft out for want of: " + r.wanting.String()
+	}
+	if r.whole {
+		text += "\nroles that are never tested here: " + neverTested
+	}
+	return text
 }
 
 // roles is a set of what a [Backend] may have.
@@ -165,6 +218,8 @@ const (
 	withBatches // implies withUnits
 	withOnward  // implies withUnits
 	withHoldups
+	withAppender
+	withForgetting
 )
 
 // fields tells the author of a backend how to supply each role.
@@ -174,6 +229,7 @@ var fields = map[roles]string{
 	withSweeping: "Sweeping", withWatched: "Watched", withResolver: "Resolver", withRepairs: "Repairs",
 	withOperator: "Operator", withExpects: "Expects", withDistrusting: "store.Distrusting in Inbox",
 	withBatches: "store.Batches in Inbox", withOnward: "store.Onward in its units", withHoldups: "store.HoldupReader in Outbox",
+	withAppender: "store.Appender in Inbox", withForgetting: "store.Forgetting in Inbox",
 }
 
 func (r roles) String() string {
@@ -183,7 +239,7 @@ func (r roles) String() string {
 			names = append(names, fields[one])
 		}
 	}
-	return strings.Join(names, " + ")
+	return strings.Join(names, "; ")
 }
 
 // rolesOf finds out what a backend has. It uses the backend up.
@@ -198,6 +254,7 @@ func rolesOf(t *testing.T, b Backend) (has roles) {
 		withResolver: b.Resolver != nil, withRepairs: b.Repairs != nil, withOperator: b.Operator != nil, withExpects: b.Expects,
 		withDistrusting: is[store.Distrusting](b.Inbox), withBatches: unit != nil && is[store.Batches](b.Inbox),
 		withOnward: is[store.Onward](unit), withHoldups: is[store.HoldupReader](b.Outbox),
+		withAppender: is[store.Appender](b.Inbox), withForgetting: is[store.Forgetting](b.Inbox),
 	} {
 		if set {
 			has |= role

@@ -2,8 +2,14 @@ package storetest
 
 import (
 	"context"
+	"errors"
+	"go/ast"
+	"go/parser"
+	"go/token"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -26,7 +32,7 @@ func only(has roles) (b Backend) {
 		has |= withWrites
 	}
 	switch {
-	case has&(withBatches|withDistrusting) != 0:
+	case has&(withBatches|withDistrusting|withAppender|withForgetting) != 0:
 		b.Inbox = st
 	case has&withUnits != 0:
 		b.Inbox = struct{ store.Inbox }{st}
@@ -87,20 +93,23 @@ func TestFacts_UseOnlyTheRolesThatTheyName(t *testing.T) {
 	}
 }
 
+// runner is Run, or a function that runs a part of it.
+type runner func(t *testing.T, open func(t *testing.T) Backend)
+
 // childVariable tells the test binary that a test of its own has started it, to see what Run prints.
 const childVariable = "STORETEST_CHILD"
 
-// runInChild runs Run in another process, as the subtest "run" of t, and returns its output and whether it has passed.
-// In that process it returns child, and the caller must return.
-func runInChild(t *testing.T, open func() Backend) (out string, passed, child bool) {
+// runInChild calls run in another process, as the subtest "run" of t, and returns its output and whether it has passed.
+// In that process it returns child, and the caller must return. below selects subtests of the run.
+func runInChild(t *testing.T, run runner, open func() Backend, below string) (out string, passed, child bool) {
 	t.Helper()
 	if os.Getenv(childVariable) != "" {
-		t.Run("run", func(t *testing.T) { Run(t, func(*testing.T) Backend { return open() }) })
+		t.Run("run", func(t *testing.T) { run(t, func(*testing.T) Backend { return open() }) })
 		return "", false, true
 	}
 	self, err := os.Executable()
 	require.NoError(t, err)
-	command := exec.CommandContext(t.Context(), self, "-test.v", "-test.run=^"+strings.ReplaceAll(t.Name(), "/", "$/^")+"$")
+	command := exec.CommandContext(t.Context(), self, "-test.v", "-test.run=^"+strings.ReplaceAll(t.Name(), "/", "$/^")+"$/run/"+below)
 	command.Env = append(os.Environ(), childVariable+"=1")
 	printed, err := command.CombinedOutput()
 	return string(printed), err == nil, false
@@ -115,24 +124,24 @@ func TestRun_RunsWhatTheRolesAllowAndNamesTheRest(t *testing.T) {
 	}{
 		"RecordsAlone": {
 			withRecords, []string{"Owning", "Fencing", "Keys", "Settling", "Answers"}, []string{"Calls", "Claiming", "DeadLetters"},
-			[]string{`tier transactional: 0 of \d+`, `Calls: \d+ left out without Calls\n`, `Keys: \d+ left out without Inbox\n`},
+			[]string{`transactional 0/\d+`, `leased [1-9]\d*/`, `left out for want of: Inbox; .*Calls;`},
 		},
 		"SagasWithoutAnOutbox": {
 			withUnits | withSagas, []string{"OpeningSagas", "ChangingSagas", "TakingSagas", "SagaHistories"}, []string{"Appending"},
-			[]string{`ChangingSagas: \d+ left out without Outbox\n`, `Batching: \d+ left out without store.Batches in Inbox\n`},
+			[]string{`for want of: .*Outbox;.*store.Batches in Inbox;.*store.Appender in Inbox`},
 		},
 		"SweepingWithoutRepairs": {
 			withUnits | withSweeping | withWatched, []string{"Reporting", "Overviews", "Sweeping"}, []string{"Repairing"},
-			[]string{`Repairing: \d+ left out without Repairs\n`, `Sweeping: \d+ left out without Records\n`},
+			[]string{`for want of: .*Records;.*Repairs;`},
 		},
 		"NoTransactions": {
 			withBase | withLetters, []string{"DeadLetters"}, []string{"Claiming", "Committing"},
-			[]string{`Claiming: \d+ left out without an Inbox with transactions\n`},
+			[]string{`for want of: an Inbox with transactions;`, `never tested here: .*Forecasting.*Leftovers`},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			out, passed, child := runInChild(t, func() Backend { return only(one.has) })
+			out, passed, child := runInChild(t, Run, func() Backend { return only(one.has) }, "")
 			if child {
 				return
 			}
@@ -145,6 +154,7 @@ func TestRun_RunsWhatTheRolesAllowAndNamesTheRest(t *testing.T) {
 					require.NotContains(t, out, line)
 				}
 			}
+			require.Len(t, regexp.MustCompile(`(?m)^ +(\w+\.go:\d+: |[a-z])`).FindAllString(out, -1), 3, "lines of the report")
 			for _, line := range one.says {
 				require.Regexp(t, line, out)
 			}
@@ -161,6 +171,10 @@ type (
 	misfinding  struct{ store.Sagas }   // finds an instance with another version
 	unreporting struct{ store.Watched } // drops reports
 	unkeeping   struct{ store.Inbox }   // drops the metadata of dead letters
+	dropping    struct{ store.Inbox }   // drops appended messages
+	unknowing   struct{ store.Inbox }   // can't say what it has forgotten
+	unadmitting struct{ store.Inbox }   // says that it has forgotten nothing
+	losing      struct{ *memory.Store } // appends another message than it is given
 )
 
 func (unfenced) Extend(context.Context, store.RecordLease, time.Duration) error { return nil }
@@ -194,6 +208,23 @@ func (u unkeeping) Quarantine(ctx context.Context, letter store.DeadLetter) erro
 	return u.Inbox.Quarantine(ctx, letter)
 }
 
+func (dropping) Append(context.Context, ...store.Message) error { return nil }
+
+func (unknowing) Forgotten(context.Context, store.Consumer) (time.Time, error) {
+	return time.Time{}, errors.New("broken")
+}
+
+func (unadmitting) Forgotten(context.Context, store.Consumer) (time.Time, error) {
+	return time.Time{}, nil
+}
+
+func (l losing) Append(ctx context.Context, messages ...store.Message) error {
+	if err := messages[0].Validate(store.DefaultMaxMessageBytes); err != nil {
+		return err
+	}
+	return l.Store.Append(ctx, store.Message{Topic: "other"})
+}
+
 func TestRun_FailsATierWithAFault(t *testing.T) {
 	t.Parallel()
 	for name, one := range map[string]struct {
@@ -205,6 +236,10 @@ func TestRun_FailsATierWithAFault(t *testing.T) {
 		"Leased":        {withRecords, func(b *Backend) { b.Records = unfenced{b.Records} }, "/run/Fencing "},
 		"SilentExpiry":  {withRecords, func(b *Backend) { b.Records = forgetful{b.Records} }, "/run/Settling/a_record_that_is_gone"},
 		"Transactional": {withUnits, func(b *Backend) { b.Inbox = uncounting{b.Inbox} }, "/run/Failing "},
+		"Append":        {withUnits, func(b *Backend) { b.Inbox = dropping{b.Inbox} }, "/run/Sending "},
+		"LostMessage":   {withUnits | withOutbox, func(b *Backend) { b.Inbox = losing{b.Outbox.(*memory.Store)} }, "/run/Sending "},
+		"Forgotten":     {withUnits, func(b *Backend) { b.Inbox = unknowing{b.Inbox} }, "/run/Forgetting "},
+		"SilentSweep":   {withUnits | withSweeping | withWatched, func(b *Backend) { b.Inbox = unadmitting{b.Inbox} }, "/run/Forgetting "},
 		"Relay":         {withOutbox, func(b *Backend) { b.Outbox = unsaving{b.Outbox} }, "/run/Leases "},
 		"Sagas":         {withSagas, func(b *Backend) { b.Sagas = misfinding{b.Sagas} }, "/run/OpeningSagas "},
 		"Operating":     {withBase | withWatched, func(b *Backend) { b.Watched = unreporting{b.Watched} }, "/run/Reporting "},
@@ -213,11 +248,11 @@ func TestRun_FailsATierWithAFault(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			out, passed, child := runInChild(t, func() Backend {
+			out, passed, child := runInChild(t, Run, func() Backend {
 				b := only(one.has)
 				one.plant(&b)
 				return b
-			})
+			}, "")
 			if child {
 				return
 			}
@@ -226,4 +261,49 @@ func TestRun_FailsATierWithAFault(t *testing.T) {
 			require.NotContains(t, out, "panic:")
 		})
 	}
+}
+
+func TestParts_FailIfTheyTestNothing(t *testing.T) {
+	t.Parallel()
+	for name, run := range map[string]runner{"Batches": Batches, "Operating": Operating, "Records": Records, "Sagas": Sagas} {
+		// Earlier releases let these pass on a store with transactions that lacks their roles.
+		for backend, has := range map[string]roles{"Empty": 0, "Released": withUnits | withLetters} {
+			t.Run(name+backend, func(t *testing.T) {
+				t.Parallel()
+				out, passed, child := runInChild(t, run, func() Backend { return only(has) }, "")
+				if !child {
+					require.Equal(t, has != 0, passed, out)
+					require.Contains(t, out, "nothing was tested")
+				}
+			})
+		}
+	}
+}
+
+func TestRun_CountsOnlyTheFactsThatWereSelected(t *testing.T) {
+	t.Parallel()
+	out, passed, child := runInChild(t, Run, func() Backend { return only(withUnits | withRecords) }, "^Claiming$")
+	if !child {
+		require.True(t, passed, out)
+		require.Regexp(t, `leased 0/\d+, transactional [1-9].*; \d+ more were not selected`, out)
+	}
+}
+
+func TestReport_AccountsForEveryRoleOfThePort(t *testing.T) {
+	t.Parallel()
+	tested := strings.Fields(`Base Inbox Unit Appender Forgetting Records ProviderCalls DeadLetters Outbox HoldupReader Operator Sagas
+		Sweeping Watched Resolver Repairs RecordLister Distrusting Batches Batch Onward`)
+	files, err := filepath.Glob("../*.go")
+	require.NoError(t, err)
+	var declared []string
+	for _, name := range files {
+		file, err := parser.ParseFile(token.NewFileSet(), name, nil, 0)
+		require.NoError(t, err)
+		for node := range ast.Preorder(file) {
+			if spec, named := node.(*ast.TypeSpec); named && spec.Name.IsExported() && is[*ast.InterfaceType](spec.Type) {
+				declared = append(declared, spec.Name.Name)
+			}
+		}
+	}
+	require.ElementsMatch(t, declared, slices.Concat(tested, strings.Split(neverTested, ", ")))
 }
