@@ -23,11 +23,11 @@
 // jobs; [RecordLister], for jobs; [Resolver], for reconciliation; [DeadLetters], [Repairs], [Distrusting], [Operator],
 // [Forecasting] and [Auditing], for the commands and the console.
 //
-// Speed and hints (18): [Batches] with its [Batch], [Onward] and [HoldupReader] save round trips. [Limited],
-// [Checking], [Watchful] and [Advising] find mistakes early, or say what to do about them. [Leftovers] and [Probing]
+// Speed and hints (18): [Batches] with its [Batch], [Onward] and [HoldupReader] save round trips. [Checking],
+// [Watchful] and [Advising] find mistakes early, or say what to do about them. [Limited], [Leftovers] and [Probing]
 // are explained below.
 //
-// storetest tests all that a backend's roles allow, and logs what it has left out.
+// storetest tests all that a backend's roles allow, and logs what it has left out, and which roles it never tests.
 //
 // # Roles that carry a promise
 //
@@ -38,6 +38,9 @@
 //     distrusted its claim.
 //   - Without Watched, the sweeper takes a consumer for down, and keeps its claims longer by [SweepOrder.Outage]. A
 //     saga runner does not log instances whose version no runner has.
+//   - Without Appender, a handler that returns messages fails; a leased one after its effect, which is not repeated.
+//   - Without Limited, a consumer's Concurrency and Retention are not checked. A store without limits returns 0.
+//   - Without Checking, the doctor does not look for missing grants, and says so.
 //   - Without Operator, a relay's RunAround does not wait for the last messages.
 //   - Without Probing or Advising, a process whose connections are all in use is not ready.
 //   - Without Leftovers, a setting that one message of a batch has made can reach the next. If a consumer sees that
