@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -304,8 +305,24 @@ func (c *Consumer) within(ctx, handlerCtx context.Context, d *delivery, tx store
 		return nil
 	}
 	err = c.advise(handlerCtx, err) // while the transaction has its connection
+	own := faultIn(ctx, tx, err)
 	undone := tx.Rollback(ctx)
-	return c.blame(handlerCtx, d, err, undone)
+	return c.blame(handlerCtx, d, err, cmp.Or(own, undone))
+}
+
+// faultIn asks an open transaction whether its handler has caused err there, although err looks like an outage. If so,
+// the result wraps [store.ErrAborted]. It is nil otherwise, and if the store can't tell.
+func faultIn(ctx context.Context, tx store.Batch, err error) error {
+	var unit any = tx
+	if one, is := tx.(batchOfOne); is {
+		unit = one.Unit
+	}
+	if finder, is := unit.(interface {
+		Fault(ctx context.Context, err error) error
+	}); is {
+		return finder.Fault(ctx, err)
+	}
+	return nil
 }
 
 // commit commits all[:done] and drops the claims of the rest.

@@ -32,7 +32,7 @@ func (t *managedTx) append(ctx context.Context, l *ledger, messages []store.Mess
 				added[i].Payload, added[i].Headers = bytes.Clone(added[i].Payload), maps.Clone(added[i].Headers)
 			}
 			root.outgoing.waiting = append(root.outgoing.waiting, added...)
-			root.outgoing.ledger = l
+			root.outgoing.ledger, root.buffered = l, true
 			if len(root.handlers) > 1 {
 				root.turns = append(root.turns, turn{root.number, len(added)})
 			}
@@ -139,7 +139,7 @@ func (t *managedTx) before(ctx context.Context, sql string) error {
 	if !t.outgoing.direct && said.Saves {
 		return t.sendAll(ctx)
 	}
-	return nil
+	return t.sendWhileWritable(ctx, said)
 }
 
 // sendSteps sends steps in one round trip.

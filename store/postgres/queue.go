@@ -82,6 +82,9 @@ func (t *managedTx) queue(ctx context.Context, sql string, args []any) error {
 				return nil
 			}
 		}
+		if err := t.sendWhileWritable(ctx, said); err != nil {
+			return err
+		}
 		if err := t.sendQueued(ctx); err != nil {
 			return err
 		}

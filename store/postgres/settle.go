@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"database/sql/driver"
 	"errors"
@@ -48,7 +49,7 @@ func (l *ledger) settle(ctx context.Context, lease store.RecordLease, ending sto
 type opener func(ctx context.Context, first db.Call, messages dedup.ClaimID) (changed, error)
 
 type changed struct {
-	store.Unit
+	faultFinder
 	on    db.Session
 	owned bool
 }
@@ -63,7 +64,7 @@ func (l *ledger) changeWith(ctx context.Context, doing string, first db.Call, me
 
 func (l *ledger) changeIn(ctx context.Context, doing string, first db.Call, messages dedup.ClaimID, open opener, write func(ctx context.Context, on db.Session) error) error {
 	unit, err := open(ctx, first, messages)
-	if unit.Unit != nil {
+	if unit.faultFinder != nil {
 		defer func() { _ = unit.Rollback(ctx) }() // also when write panics; after a commit it does nothing
 	}
 	switch {
@@ -73,11 +74,11 @@ func (l *ledger) changeIn(ctx context.Context, doing string, first db.Call, mess
 		return fmt.Errorf("%s: %w", doing, dedup.ErrLeaseLost)
 	}
 	if err := write(unit.Context(ctx), unit.on); err != nil {
-		own := unit.Rollback(ctx)
+		own := cmp.Or(unit.Fault(ctx, err), unit.Rollback(ctx))
 		if own == nil && errors.Is(err, driver.ErrBadConn) { // as when rows are open
 			own = l.setbacks.lost(messages)
 		}
-		if errors.Is(own, db.ErrOwnFault) {
+		if errors.Is(own, db.ErrOwnFault) || errors.Is(own, db.ErrMadeReadOnly) {
 			return fmt.Errorf("%w: %s", own, err.Error()) // not wrapped, since it looks like an outage
 		}
 		return err

@@ -252,7 +252,7 @@ func (u *sqlUnit) Done(int) (last bool, err error) {
 // broke is given an error of the transaction. It returns another if the handler keeps breaking its connection.
 func (u *sqlUnit) broke(err error) error {
 	claim := u.tx.outgoing.ids.Claim
-	if !errors.Is(err, store.ErrUnavailable) || db.Refused(err) || u.use == nil && !u.settles || claim.IsZero() || !u.tx.used.Load() {
+	if !errors.Is(err, store.ErrUnavailable) || db.Refused(err) || !u.hasWritten() || claim.IsZero() || !u.tx.used.Load() {
 		return err
 	}
 	return cmp.Or(u.store.setbacks.lost(claim), err)
@@ -265,6 +265,15 @@ func (u *sqlUnit) Context(parent context.Context) context.Context {
 
 // Commit commits the transaction; see [store.Unit].
 func (u *sqlUnit) Commit(ctx context.Context) error {
+	err := u.finish(ctx)
+	if err != nil && refusedWrite(err) && u.hasWritten() {
+		return madeReadOnly(err)
+	}
+	return err
+}
+
+// finish is Commit, with a refused write as the server has reported it.
+func (u *sqlUnit) finish(ctx context.Context) error {
 	if u.ended {
 		return store.ErrTxClosed
 	}

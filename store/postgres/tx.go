@@ -66,6 +66,8 @@ type shared struct {
 	dropped  error            // why something that was queued or published has not run; it forbids COMMIT
 	stale    bool             // arguments did not fit; pgx keeps what it knows of the statement, though its table may have changed
 	eager    bool             // nothing may wait in the queue, since a handler can bypass it
+	buffered bool             // a message has waited in the outgoing of a handler
+	readOnly bool             // the transaction has refused a write, or a savepoint of it may have
 	ended    bool             // a statement of a handler ended the transaction
 	catalog  *catalog.Catalog // nil unless a batch was asked for its leftovers
 	leftover string           // see [store.Leftovers]
@@ -101,6 +103,9 @@ func (t *managedTx) ask(call func() error) error {
 		return root.cause
 	}
 	err := call()
+	if err != nil && db.SQLState(err) == db.ReadOnlyTransaction {
+		root.readOnly = true
+	}
 	if !root.given && root.healthy() {
 		root.cause = nil
 	} else if root.cause == nil {

@@ -74,6 +74,15 @@ func (u *unit) Context(parent context.Context) context.Context {
 
 // Commit closes the transaction to the handler and commits it; see [store.Unit].
 func (u *unit) Commit(ctx context.Context) error {
+	err := u.finish(ctx)
+	if err != nil && refusedWrite(err) && u.hasWritten() && !u.shared.mayHaveSentLate() {
+		return madeReadOnly(err)
+	}
+	return err
+}
+
+// finish is Commit, with a refused write as the server has reported it.
+func (u *unit) finish(ctx context.Context) error {
 	if u.ended {
 		return store.ErrTxClosed
 	}
@@ -84,6 +93,7 @@ func (u *unit) Commit(ctx context.Context) error {
 		err = u.beforeCommit(ctx)
 	}
 	if err != nil {
+		u.store.roles.met(err, &u.shared)
 		return errors.Join(err, u.Rollback(ctx))
 	}
 	u.last = u.look(used, u.last)
@@ -154,7 +164,7 @@ func (u *unit) lost() error {
 	switch {
 	case u.loss != nil:
 		return u.loss
-	case u.use == nil && !u.settles:
+	case !u.hasWritten():
 	case u.shared.cutShort() && !u.settles: // a settlement's time may have run out in an outage
 		u.loss = fmt.Errorf("%w: %w", db.ErrOwnFault, u.shared.cause)
 	case len(u.shared.handlers) == 1 && u.tx.used.Load():
@@ -215,16 +225,16 @@ func (u *unit) release() {
 }
 
 // Some failures don't show whose fault they are: a COMMIT that took too long, statements that failed when they were
-// prepared together, a connection that was lost under the handler. They are not counted, but the store remembers the
-// claim, so that the next runs find out.
+// prepared together, a buffered message that found the transaction read-only, a connection that was lost under the
+// handler. They are not counted, but the store remembers the claim, so that the next runs find out.
 
 // tooManyLosses is the number of runs in a row that must lose their connection before the message is blamed. Each of
 // them has taken its claim first, so the server worked in between.
 const tooManyLosses = 4
 
 // setbacks are the claims whose last run had such a failure. Their next run is careful: queued statements run at
-// once, and deferred triggers before COMMIT, with the handler's time. The number of a claim is that of the connections
-// it has lost.
+// once, messages are stored before the handler's next statement, and deferred triggers run before COMMIT, with the
+// handler's time. The number of a claim is that of the connections it has lost.
 type setbacks struct{ repeats.Counts[dedup.ClaimID] }
 
 // lost notes that the handler of a claim has lost its connection. It returns an error if that is the message's fault.

@@ -37,6 +37,9 @@ func TestDifferential_WhatItHasFoundStaysMended(t *testing.T) {
 		"too-late(set-local-role) set-local-role return | | o1",
 		"queue | cqrs-middleware fingerprint | o1 o1:r",
 		"hang | instant-ack deadline-outside | o1",
+		"publish read-only | | o1 o2",
+		"publish read-only-unseen | batch | o1 o2 o3",
+		"read-only insert | | o1",
 	} {
 		var out bytes.Buffer
 		total, err := run(t.Context(), settings{replay: line, workers: 1}, &out)

@@ -194,6 +194,14 @@ var steps = []*step{
 		return t.queue(ctx, `INSERT INTO ledger VALUES ($1, $2, $3, $4)`, t.row("queue-search-path", "")...)
 	}},
 
+	// The end of writing. It is rare, since any later write fails the message.
+	{part: part{name: "read-only", has: leavesState | waits}, weight: 3, rarely: true, run: func(ctx context.Context, t *turn) error {
+		return t.exec(ctx, []string{`SET TRANSACTION READ ONLY`, `SET LOCAL transaction_read_only = on`}[t.number()%2])
+	}},
+	{part: part{name: "read-only-unseen", has: leavesState | waits}, weight: 2, rarely: true, run: func(ctx context.Context, t *turn) error {
+		return t.exec(ctx, `SELECT set_config($1, 'on', true)`, "transaction_read_only")
+	}},
+
 	// Roles.
 	{part: part{name: "set-local-role", has: leavesState | waits}, weight: 4, run: func(ctx context.Context, t *turn) error {
 		return t.exec(ctx, `SET LOCAL ROLE `+t.role)

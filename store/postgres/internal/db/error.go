@@ -100,7 +100,7 @@ func Classify(err error) dedup.Class {
 	switch {
 	case class == dedup.ClassPermanent: // the handler's own classification wins
 		return class
-	case errors.Is(err, ErrOwnFault) && class != dedup.ClassCanceled:
+	case (errors.Is(err, ErrOwnFault) || errors.Is(err, ErrMadeReadOnly)) && class != dedup.ClassCanceled:
 		return dedup.ClassTransient
 	case errors.Is(err, ErrTogether), errors.Is(err, store.ErrUnavailable), errors.Is(err, store.ErrUnknownOutcome), notConnected(err):
 		return dedup.ClassInfrastructure
@@ -177,6 +177,9 @@ var ErrTogether = errors.New("statements that were sent together will be sent on
 
 // ErrOwnFault means that the handler has cost its transaction the connection. That counts as an attempt.
 var ErrOwnFault = fmt.Errorf("%w, and the connection is closed", store.ErrAborted)
+
+// ErrMadeReadOnly means that a write has failed on a server that takes writes. That counts as an attempt.
+var ErrMadeReadOnly = fmt.Errorf("%w: the handler has made it read-only before a write", store.ErrAborted)
 
 // RepairError distinguishes a refused repair from an unavailable database.
 func RepairError(doing string, err error) error {

@@ -23,6 +23,8 @@ type Gist struct {
 	Several bool
 	// Role means that it may change the role.
 	Role bool
+	// ReadOnly means that it may make the transaction read-only.
+	ReadOnly bool
 }
 
 // Gists caches gists: handlers reuse their statements, and scanning one takes as long as queueing it.
@@ -70,7 +72,8 @@ func ReadGist(sql string) *Gist {
 			read.Leaves = read.Leaves || aWord && (begins(rest, "temp ") || begins(rest, "temp.") || begins(rest, "temporary"))
 		}
 	}
-	read.Leaves = read.Leaves || read.Saves
+	read.ReadOnly = endsWriting(word, sql, read.Several)
+	read.Leaves = read.Leaves || read.Saves || read.ReadOnly
 	read.Role = changesRole(word, sql, read.Several)
 	return read
 }
@@ -130,6 +133,12 @@ func changesRole(word, sql string, several bool) bool {
 		}
 	}
 	return contains(sql, "role")
+}
+
+// endsWriting reports whether a statement may make the transaction read-only.
+func endsWriting(word, sql string, several bool) bool {
+	sets := word == "SET" || word == "DO" || several || contains(sql, "set_config")
+	return sets && (contains(sql, "read only") || contains(sql, "read_only"))
 }
 
 // contains reports whether text contains word, ignoring case.
