@@ -26,9 +26,12 @@ const (
 	settling = 200 * time.Millisecond
 	// compareAgain is how long a finding of several handlers is cached.
 	compareAgain = time.Second
-	// lookAgain is how often stopped handlers are looked for while messages are refused.
-	lookAgain = time.Minute
-	// noteAgain is how often the messages of a place that a program has wrapped are asked for their loop. The program
+	// lookAgain is how often stopped handlers are looked for while messages are refused. A look pauses the program,
+	// so after a slow one the wait is lookShare times as long as it took, up to lookAtLast.
+	lookAgain  = time.Second
+	lookShare  = 50
+	lookAtLast = 30 * time.Second
+	// noteAgain is how often the messages of a place that no router has wrapped are asked for their loop. The program
 	// may have added the place to another router under the same name, which nothing else shows.
 	noteAgain = 10 * time.Millisecond
 )
@@ -45,9 +48,10 @@ type Places struct {
 	// stopped handlers are looked for only when another has been added. Set it before the first use.
 	Allowed bool
 
-	// late is shared by handlers that are wrapped for each message, as by package cqrs. Each router handler
-	// in it counts separately.
-	late Place
+	// late stands for all handlers that are wrapped for each message, as by package cqrs. Each of them has its own
+	// place in lates.
+	late  Place
+	lates sync.Map // handlerOf → *Place
 	// edition grows when there is more to compare.
 	edition atomic.Int64
 
@@ -56,9 +60,9 @@ type Places struct {
 	known []weak.Pointer[Place]
 	// changed is when a router last added a place.
 	changed time.Time
-	// looked is when stopped handlers were last looked for; zero if a place has been added since.
-	looked time.Time
-	stack  ownStack
+	// nextLook is when stopped handlers may be looked for again; zero if a place has been added since the last look.
+	nextLook time.Time
+	stack    ownStack
 }
 
 // Place is a handler as a consumer has wrapped it. A program may add it for several topics.
@@ -118,7 +122,7 @@ func (p *Places) Enter() *Place {
 func (p *Places) add(at *Place) {
 	at.known, at.loops = true, make(map[loop]bool)
 	p.known = append(p.known, weak.Make(at))
-	p.looked = time.Time{}
+	p.nextLook = time.Time{}
 	p.edition.Add(1)
 }
 
@@ -137,7 +141,10 @@ func (p *Places) Several(ctx context.Context, at *Place) (string, error) {
 	if of.name == "" {
 		return "", nil
 	}
-	if at.wrapper == aProgram && time.Since(at.wrapped)-time.Duration(at.noted.Load()) >= noteAgain {
+	if at == &p.late {
+		at = p.lateFor(of)
+	}
+	if at.wrapper != aRouter && time.Since(at.wrapped)-time.Duration(at.noted.Load()) >= noteAgain {
 		p.mu.Lock()
 		p.note(at)
 		p.mu.Unlock()
@@ -158,15 +165,28 @@ func (p *Places) Several(ctx context.Context, at *Place) (string, error) {
 	}
 }
 
+// lateFor returns the place of a handler that is wrapped for each message.
+func (p *Places) lateFor(of handlerOf) *Place {
+	at, found := p.lates.Load(of)
+	if !found {
+		at, _ = p.lates.LoadOrStore(of, &Place{wrapper: aMessage, wrapped: time.Now()})
+	}
+	place, _ := at.(*Place)
+	return place
+}
+
 // compare records that at received a message for the handler of, and searches for other handlers. If early
 // is positive, the caller must wait that long and retry.
 func (p *Places) compare(at *Place, of handlerOf) (several string, early time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !at.known && at != &p.late {
+	if !at.known {
 		p.add(at)
+		if at.wrapper == aMessage {
+			p.lates.Store(of, at) // it may have been forgotten since lateFor
+		}
 	}
-	if at.wrapper == aProgram || len(at.loops) == 0 {
+	if at.wrapper != aRouter || len(at.loops) == 0 {
 		p.note(at)
 	}
 	if seen := at.handlers(); !slices.Contains(seen, of) {
@@ -177,10 +197,11 @@ func (p *Places) compare(at *Place, of handlerOf) (several string, early time.Du
 	if early = settling - time.Since(p.changed); early > 0 {
 		return "", early
 	}
-	other := p.other(at, of)
-	if other != "" && (p.looked.IsZero() || !p.Allowed && time.Since(p.looked) > lookAgain) {
+	other := p.other(at)
+	if now := time.Now(); other != "" && (p.nextLook.IsZero() || !p.Allowed && now.After(p.nextLook)) {
 		p.dropStopped(at) // the other may be of a router that was closed and replaced
-		other = p.other(at, of)
+		p.nextLook = now.Add(min(max(lookAgain, lookShare*time.Since(now)), lookAtLast))
+		other = p.other(at)
 	}
 	if other != "" {
 		several = fmt.Sprintf("on %v and on %s", of, other)
@@ -190,17 +211,8 @@ func (p *Places) compare(at *Place, of handlerOf) (several string, early time.Du
 }
 
 // other names another handler that the consumer is on; empty when there is none.
-func (p *Places) other(at *Place, of handlerOf) string {
-	mine := at.handlers()
-	if at == &p.late {
-		mine = []handlerOf{of}
-	}
-	isMine := func(one handlerOf) bool { return slices.Contains(mine, one) }
-	for _, seen := range p.late.handlers() {
-		if !isMine(seen) {
-			return seen.String()
-		}
-	}
+func (p *Places) other(at *Place) string {
+	isMine := func(one handlerOf) bool { return slices.Contains(at.handlers(), one) }
 	unknown := ""
 	for _, one := range p.running() {
 		switch seen := one.handlers(); {
@@ -217,7 +229,6 @@ func (p *Places) other(at *Place, of handlerOf) string {
 // dropStopped forgets the places whose loops have all ended, except for at, which has a message. A place that gets
 // another message is added again.
 func (p *Places) dropStopped(at *Place) {
-	p.looked = time.Now()
 	others := slices.DeleteFunc(p.running(), func(one *Place) bool { return one == at || one.loops[unknownLoop] })
 	if len(others) == 0 {
 		return
@@ -231,6 +242,9 @@ func (p *Places) dropStopped(at *Place) {
 		if len(one.loops) == 0 {
 			one.known = false
 			one.last.Store(nil)
+			for _, of := range one.handlers() {
+				p.lates.CompareAndDelete(of, one)
+			}
 		}
 	}
 }
@@ -253,7 +267,7 @@ func (p *Places) Topics() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var topics []string
-	for _, one := range append(p.running(), &p.late) {
+	for _, one := range p.running() {
 		for _, of := range one.handlers() {
 			topics = append(topics, of.topic)
 		}

@@ -79,8 +79,12 @@ func byProgram(t *testing.T, places *routercheck.Places) func() func(context.Con
 	return func() func(context.Context) string { return check }
 }
 
+func byMessage(t *testing.T, places *routercheck.Places) func() func(context.Context) string {
+	return func() func(context.Context) string { return at(t, places, places.Late()) }
+}
+
 var wrappers = map[string]func(*testing.T, *routercheck.Places) func() func(context.Context) string{
-	"wrapped by the router": byRouter, "wrapped by the program": byProgram,
+	"wrapped by the router": byRouter, "wrapped by the program": byProgram, "wrapped for each message": byMessage,
 }
 
 func TestEnter_KnowsTheFunctionsOfWatermillsRouter(t *testing.T) {
@@ -128,6 +132,22 @@ func TestSeveral_ForgetsAClosedRouterThatIsNotCollected(t *testing.T) {
 				require.Empty(t, billing.several())
 				billing.stop()
 			}
+		})
+	}
+}
+
+func TestSeveral_SoonForgetsARouterThatOutlivedTheStartOfTheNext(t *testing.T) {
+	t.Parallel()
+	for name, wrapped := range wrappers {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var places routercheck.Places
+			old := start(t, "billing", wrapped(t, &places))
+			require.Empty(t, old.several())
+			renamed := start(t, "invoicing", wrapped(t, &places))
+			require.NotEmpty(t, renamed.several())
+			old.stop()
+			require.Eventually(t, func() bool { return renamed.several() == "" }, 45*time.Second, 20*time.Millisecond)
 		})
 	}
 }
