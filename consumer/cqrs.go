@@ -77,9 +77,6 @@ func (h typedHandlers) handle(at *routercheck.Place, told dispatch, handle func(
 	msg := told.of
 	defer msg.SetContext(msg.Context())
 	msg.SetContext(context.WithValue(msg.Context(), dispatchKey{}, told))
-	if told.hook == commandHook {
-		tellApart(msg, "command", told.name)
-	}
 	_, err := h.protect(at, watch(func(msg *message.Message) ([]*message.Message, error) {
 		return nil, handle(msg.Context())
 	}))(msg)

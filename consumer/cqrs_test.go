@@ -271,7 +271,11 @@ func TestCQRS_APlainHandlerTakesTheMessagesOfABus(t *testing.T) {
 		}
 		s.hasRun("placed", "paid")
 		require.Empty(t, s.letters())
-		require.Empty(t, s.logged())
+		if s.leased && s.fingerprint == nil { // the handler's name stands in for the fingerprint
+			require.Contains(t, s.logged(), "another handler has handled")
+		} else {
+			require.Empty(t, s.logged())
+		}
 	})
 }
 

@@ -19,6 +19,8 @@ type delivery struct {
 	key dedup.Key
 	// kind is the type of its message, if that has one.
 	kind kind
+	// to is the router's handler that has received its message. Only a leased consumer sets it.
+	to recipient
 	// run calls the handler in the transaction that ctx carries, and the guards.
 	run func(ctx context.Context) error
 	// letter is the message as a dead letter; nil when there is none, as in Do.

@@ -51,15 +51,15 @@ func (c *core) refuseSeveralHandlers(msg *message.Message, at *routercheck.Place
 	return true, c.buryIfAckedEarly(ctx, d, msg, c.nack(ctx, d, event, err))
 }
 
-// tellHandlersApart keeps a message from passing for a duplicate of one that another handler has had.
-func (l *Leased) tellHandlersApart(msg *message.Message, at *routercheck.Place) {
-	if at == nil {
-		return
+// recipientOf returns the router's handler that has received msg, or the zero value if there is none.
+func (l *Leased) recipientOf(msg *message.Message, at *routercheck.Place) recipient {
+	name := message.HandlerNameFromCtx(msg.Context())
+	if at == nil || name == "" {
+		return recipient{}
 	}
 	// After an error the message's context has ended, so its handler does not run.
-	if several, _ := l.places.Several(despiteEarlyAck(msg.Context(), msg), at); several != "" {
-		tellApart(msg, "handler", message.HandlerNameFromCtx(msg.Context()))
-	}
+	several, _ := l.places.Several(despiteEarlyAck(msg.Context(), msg), at)
+	return recipient{name: name, at: at, several: several != "" || l.places.AnySilent()}
 }
 
 // Handlers modify messages, for example by decrypting the payload in place or adding metadata. The

@@ -66,8 +66,8 @@ func (c *core) fingerprintOf(msg *message.Message) (dedup.Fingerprint, error) {
 	if c.config.Fingerprint != nil {
 		return c.config.Fingerprint(msg)
 	}
-	if use, ok := msg.Context().Value(useKey{}).(use); ok && use.of == msg {
-		return nameFingerprint(use.what, use.name)
+	if told, ok := msg.Context().Value(dispatchKey{}).(dispatch); ok && told.of == msg && told.hook == commandHook {
+		return nameFingerprint("command", told.name)
 	}
 	return dedup.Fingerprint{}, nil
 }
@@ -78,40 +78,27 @@ func nameFingerprint(what, name string) (dedup.Fingerprint, error) {
 		Fingerprint(map[string]dedup.Value{"name": dedup.String(name)})
 }
 
-// identifyType adds the type of a message, if it has one, to the fingerprint of its claim.
+// identifyType adds the type of a message, if it has one, and its handler to the fingerprint of its claim.
 func (c *core) identifyType(d *delivery, msg *message.Message) (err error) {
 	ctx, k := msg.Context(), kind{name: msg.Metadata.Get(typeMetadata)}
 	if told, ok := ctx.Value(dispatchKey{}).(dispatch); ok && told.of == msg {
 		k.name, k.hook = cmp.Or(told.name, k.name), told.hook
 	}
 	if k.name == "" {
-		return nil
+		if c.recordsHandler(d) {
+			d.claim.Fingerprint, err = c.handlerFingerprint(d)
+		}
+		return err
 	}
-	byName := c.config.Fingerprint == nil && d.claim.Fingerprint.Declared()
 	k.mark = newMark(d.key, k.name, message.HandlerNameFromCtx(ctx), d.claim.Fingerprint)
-	k.byHandler = byName && k.hook != commandHook
 	d.kind = k
-	if byName && k.hook == commandHook { // the fingerprint is the type already
+	if c.config.Fingerprint == nil && k.hook == commandHook { // the fingerprint is the type already
 		return nil
 	}
 	if d.claim.Fingerprint, err = k.mark.fingerprint(); err != nil || k.hook != groupHook {
 		return err
 	}
 	return c.identifyInGroup(d, msg)
-}
-
-type useKey struct{}
-
-// use identifies a message's handler or command when several share a consumer.
-type use struct {
-	what, name string
-	of         *message.Message // others may inherit its context
-}
-
-// tellApart makes the handler or command name the message's default fingerprint, so that a key used by
-// another handler or command is not dropped as a duplicate.
-func tellApart(msg *message.Message, what, name string) {
-	msg.SetContext(context.WithValue(msg.Context(), useKey{}, use{what, name, msg}))
 }
 
 // The messages of a cqrs bus have a type, and messages of different types often share a key, such as the ID of
@@ -137,8 +124,6 @@ type kind struct {
 	name string
 	hook hook
 	mark mark
-	// byHandler means that the handler's name is the fingerprint; see [Leased.Middleware].
-	byHandler bool
 	// clash means that the claim was last found to belong to another type.
 	clash bool
 	// bare is the claim of the key alone, while an event of a group has yet to look at it; see cqrs.go.
@@ -149,7 +134,7 @@ type kind struct {
 //
 // Invariant: the layout and the digests are stored, and never change.
 type mark struct {
-	typ     [6]byte  // digest of the type's name
+	typ     [6]byte  // digest of the type's name; zero if the message has none
 	handler [4]byte  // digest of the name of the router's handler
 	content [16]byte // the start of the message's own fingerprint; zero if it has none
 }
@@ -166,6 +151,11 @@ func newMark(key dedup.Key, typ, handler string, content dedup.Fingerprint) mark
 	return mark{[6]byte(digest(typ)), [4]byte(digest(handler)), contentOf(content)}
 }
 
+// newUntypedMark returns a mark that records only a handler.
+func newUntypedMark(key dedup.Key, handler string) mark {
+	return mark{handler: newMark(key, "", handler, dedup.Fingerprint{}).handler}
+}
+
 func contentOf(fingerprint dedup.Fingerprint) (content [16]byte) {
 	if fingerprint.Declared() {
 		copy(content[:], fingerprint.Bytes()[1:])
@@ -173,13 +163,14 @@ func contentOf(fingerprint dedup.Fingerprint) (content [16]byte) {
 	return content
 }
 
-// markOf splits a fingerprint. One that has no type is all content.
+// markOf splits a fingerprint. One that is no mark is all content.
 func markOf(fingerprint dedup.Fingerprint) (m mark, typed bool) {
-	parts, typed := bytes.CutPrefix(fingerprint.Bytes(), []byte(markPrefix))
-	if !typed {
+	parts, marked := bytes.CutPrefix(fingerprint.Bytes(), []byte(markPrefix))
+	if !marked {
 		return mark{content: contentOf(fingerprint)}, false
 	}
-	return mark{[6]byte(parts), [4]byte(parts[6:]), [16]byte(parts[10:])}, true
+	m = mark{[6]byte(parts), [4]byte(parts[6:]), [16]byte(parts[10:])}
+	return m, m.typ != [6]byte{}
 }
 
 func (m mark) fingerprint() (dedup.Fingerprint, error) {
@@ -188,20 +179,22 @@ func (m mark) fingerprint() (dedup.Fingerprint, error) {
 
 func (m mark) hasContent() bool { return m.content != [16]byte{} }
 
+func (m mark) hasHandler() bool { return m.handler != [4]byte{} }
+
 // contradicts reports whether both have contents, and they differ.
 func (m mark) contradicts(other mark) bool {
 	return m.hasContent() && other.hasContent() && subtle.ConstantTimeCompare(m.content[:], other.content[:]) == 0
 }
 
-// comparesContent reports whether the delivery has a fingerprint apart from its type.
+// comparesContent reports whether the delivery has a fingerprint apart from its type and its handler.
 func (d *delivery) comparesContent() bool {
 	m, _ := markOf(d.claim.Fingerprint)
-	return m.hasContent()
+	return m.hasContent() && !isOfName(d.claim.Fingerprint, "handler", d.to.name)
 }
 
-// isOfCommand reports whether a fingerprint is the default one of the named command.
-func isOfCommand(fingerprint dedup.Fingerprint, name string) bool {
-	byName, err := nameFingerprint("command", name)
+// isOfName reports whether a fingerprint is the default one of the named handler or command.
+func isOfName(fingerprint dedup.Fingerprint, what, name string) bool {
+	byName, err := nameFingerprint(what, name)
 	return err == nil && fingerprint.Equal(byName)
 }
 
@@ -224,11 +217,11 @@ func (d *delivery) reused() error {
 	return ErrKeyReused
 }
 
-// decide is [dedup.Decide] for fingerprints that may have a type.
+// decide is [dedup.Decide] for fingerprints that may have a type or a handler.
 func (c *core) decide(ctx context.Context, d *delivery, held dedup.Record, now time.Time) dedup.Verdict {
 	theirs, typed := markOf(held.Fingerprint)
 	k := &d.kind
-	if !typed && k.name == "" {
+	if !typed && !theirs.hasHandler() && k.name == "" && d.to.name == "" {
 		return dedup.Decide(held, d.claim.Fingerprint, now)
 	}
 	mine, both := k.mark, typed && k.name != ""
@@ -236,20 +229,27 @@ func (c *core) decide(ctx context.Context, d *delivery, held dedup.Record, now t
 		mine, _ = markOf(d.claim.Fingerprint)
 	}
 	otherHandler := both && mine.handler != theirs.handler
+	switch {
+	case c.recordsHandler(d):
+		otherHandler = held.Fingerprint.Declared() && !d.isOfOwnHandler(held.Fingerprint)
+		mine.content = [16]byte{} // at most the handler's name
+	case !theirs.hasHandler() && d.isOfOwnHandler(held.Fingerprint): // it was stored without Config.Fingerprint
+		theirs.content = [16]byte{}
+	}
 	k.clash = both && mine.typ != theirs.typ
 	switch {
 	case k.clash:
 		c.logFault(ctx, slog.LevelWarn, "messages of different types have the same key: only the first is handled", "next", typeAdvice)
 		return dedup.KeyReused
-	case k.hook == commandHook && isOfCommand(held.Fingerprint, k.name):
+	case k.hook == commandHook && isOfName(held.Fingerprint, "command", k.name):
 		return dedup.Decide(held, dedup.Fingerprint{}, now) // it was stored without Config.Fingerprint
-	case mine.contradicts(theirs), otherHandler && k.byHandler:
+	case mine.contradicts(theirs), otherHandler && c.recordsHandler(d) && d.to.several:
 		return dedup.KeyReused
 	}
 	verdict := dedup.Decide(held, dedup.Fingerprint{}, now)
 	switch {
 	case verdict != dedup.Replay:
-	case otherHandler && k.hook != noHook:
+	case otherHandler && (k.hook != noHook || c.recordsHandler(d)):
 		c.logFault(ctx, slog.LevelWarn, "message is acked as a duplicate of one that another handler has handled", "claim", d.claim.ID.String(),
 			"next", "nothing, if the handler was renamed or shares its intents on purpose; otherwise give each handler a consumer with its own Name")
 	case !typed && (k.hook == groupHook || k.hook == commandHook || c.aroundProcessor.Load()):

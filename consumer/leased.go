@@ -143,8 +143,8 @@ var (
 //
 // It may wrap several handlers of a router, such as one per payment provider; only one of them then runs a
 // given intent. A message whose key another handler has used is dead-lettered, unless Config.Fingerprint
-// identifies it as a duplicate. That holds for keys used after oncebox has seen both handlers: add it to each by
-// AddMiddleware before the router starts. Otherwise, set a Fingerprint that tells their messages apart.
+// identifies it as a duplicate. In a process with only one handler, such a message is acked with a warning, since the
+// handler may have been renamed. One function that is wrapped once and added for several topics is one handler.
 func (l *Leased) Middleware(next message.HandlerFunc) message.HandlerFunc {
 	return l.wrap(l.newPlace(), next)
 }
@@ -161,7 +161,7 @@ func (l *Leased) wrap(at *routercheck.Place, next message.HandlerFunc) message.H
 		if refused, err := l.refuseWithoutTransactions(msg); refused {
 			return nil, err
 		}
-		l.tellHandlersApart(msg, at)
+		to := l.recipientOf(msg, at)
 
 		came, through := original(msg), false
 		defer func() {
@@ -183,7 +183,7 @@ func (l *Leased) wrap(at *routercheck.Place, next message.HandlerFunc) message.H
 				return l.send(outbox.WithIncoming(ctx, came), made)
 			})
 		})
-		e.letter = l.letterOf(msg)
+		e.letter, e.to = l.letterOf(msg), to
 		ctx = l.arrived(despiteEarlyAck(ctx, msg), e.delivery, msg, from)
 		ctx, skipped := l.skipForeignRedrive(ctx, e.delivery, msg)
 		if skipped {

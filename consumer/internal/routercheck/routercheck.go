@@ -54,6 +54,8 @@ type Places struct {
 	lates sync.Map // handlerOf → *Place
 	// edition grows when there is more to compare.
 	edition atomic.Int64
+	// silent is the number of places that a program has wrapped, and to which no router has delivered.
+	silent atomic.Int64
 
 	mu sync.Mutex
 	// known are the places that a router wrapped or delivered to, and that are not known to have stopped.
@@ -88,6 +90,14 @@ func (p *Place) handlers() []handlerOf {
 	return nil
 }
 
+// Names returns the names of the handlers whose messages came here. It is empty for [Places.Late].
+func (p *Place) Names() (names []string) {
+	for _, of := range p.handlers() {
+		names = append(names, of.name)
+	}
+	return names
+}
+
 // comparison is the cached result of compare.
 type comparison struct {
 	several string
@@ -109,15 +119,21 @@ func (p *Places) Enter() *Place {
 		return &p.late
 	}
 	at := &Place{wrapper: by, wrapped: time.Now()}
-	if by == aRouter {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.add(at)
-		p.note(at)
-		p.changed = time.Now()
+	if by == aProgram {
+		p.silent.Add(1)
+		return at
 	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.add(at)
+	p.note(at)
+	p.changed = time.Now()
 	return at
 }
+
+// AnySilent reports whether a program has wrapped a handler that has had no message from a router. [Places.Several]
+// ignores such a handler, since it may be on no router at all.
+func (p *Places) AnySilent() bool { return p.silent.Load() > 0 }
 
 func (p *Places) add(at *Place) {
 	at.known, at.loops = true, make(map[loop]bool)
@@ -190,6 +206,9 @@ func (p *Places) compare(at *Place, of handlerOf) (several string, early time.Du
 		p.note(at)
 	}
 	if seen := at.handlers(); !slices.Contains(seen, of) {
+		if len(seen) == 0 && at.wrapper == aProgram {
+			p.silent.Add(-1)
+		}
 		seen = append(slices.Clone(seen), of)
 		at.seen.Store(&seen)
 		p.edition.Add(1)
