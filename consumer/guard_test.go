@@ -175,3 +175,16 @@ func TestGuard_AMessageThatIsAckedAndFailsIsADeadLetter(t *testing.T) {
 	b.effects()
 	require.ErrorContains(t, errors.New(b.dead(dedup.ClassPermanent).Reason), "acked before COMMIT")
 }
+
+func TestLeased_BehindInstantAckRunsNoHandler(t *testing.T) {
+	t.Parallel()
+	b := setupLeased(t, nil)
+	b.acked("done", b.charge)
+	for _, id := range []string{"done", "new"} {
+		_, err := middleware.InstantAck(middleware.Timeout(time.Minute)(b.Middleware(b.charge)))(order(id))
+		require.NoError(t, err)
+	}
+	b.charged(1, "done")
+	b.dead(dedup.ClassPermanent)
+	require.Contains(t, b.letters()[0].Reason, consumer.ErrAckedEarly.Error())
+}

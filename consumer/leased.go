@@ -170,6 +170,9 @@ func (l *Leased) wrap(at *routercheck.Place, next message.HandlerFunc) message.H
 			}
 		}()
 		e := l.newEffort(func(ctx context.Context) (store.Answer, error) {
+			if !l.identity.Shadow && closed(msg.Acked()) { // no success could be recorded, and an outer timeout no longer applies
+				return store.Answer{}, dedup.Permanent(dedup.NoEffect(ErrAckedEarly))
+			}
 			copyOnto(msg, came)
 			made, err := l.runGuarded(ctx, msg, next)
 			if err != nil || len(made) == 0 {

@@ -317,7 +317,7 @@ func (l *Leased) settleFailure(ctx context.Context, e *effort, o *owned, err err
 		class = class.After(event.Attempts, l.config.MaxAttempts)
 	}
 	harmless := dedup.HadNoEffect(err) && seen.fresh && !seen.unsettled
-	said := class == dedup.ClassPermanent && !errors.Is(err, ErrAckedEarly) || class == dedup.ClassExhausted && harmless
+	said := class == dedup.ClassPermanent && (harmless || !errors.Is(err, ErrAckedEarly)) || class == dedup.ClassExhausted && harmless
 	inVain := errors.Is(err, provider.ErrWindowOver) || errors.Is(err, provider.ErrFinalError) // no retry can succeed
 	inVain = inVain || cantSettle(err) && !harmless && !said
 	switch {
