@@ -296,9 +296,6 @@ func (p purchase) live(seed uint64) {
 func TestMoney_OurBooksAreTheProvidersWhateverHappens(t *testing.T) {
 	t.Parallel()
 	first, histories := uint64(time.Now().UnixNano()), uint64(200)
-	if testing.Short() {
-		histories = 20
-	}
 	if seed, err := strconv.ParseUint(os.Getenv("ONCEBOX_SEED"), 10, 64); err == nil {
 		first, histories = seed-1, 2 // the one before leaves its connection
 	}

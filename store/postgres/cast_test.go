@@ -207,12 +207,10 @@ func (*recorder) TraceBatchEnd(context.Context, *pgx.Conn, pgx.TraceBatchEndData
 // playing is a store of a role that has rights for what it is named after.
 func playing(t *testing.T, db *pgtest.DB, role string, by *recorder) *postgres.Store {
 	t.Helper()
-	config := db.Pool.Config()
-	config.ConnConfig.RuntimeParams["role"] = role
-	config.ConnConfig.Tracer = by
-	pool, err := pgxpool.NewWithConfig(t.Context(), config)
-	require.NoError(t, err)
-	t.Cleanup(pool.Close)
+	pool := db.PoolFor(role, func(config *pgxpool.Config) {
+		config.ConnConfig.RuntimeParams["role"] = role
+		config.ConnConfig.Tracer = by
+	})
 	st, err := postgres.New(pool, postgres.Config{Schema: db.Schema})
 	require.NoError(t, err)
 	return st

@@ -116,22 +116,16 @@ func backend(db *pgtest.DB, st *postgres.Store) storetest.Backend {
 // database's default for the isolation of transactions must not matter either.
 func TestStore_KeepsTheContractInTheModesForPgBouncer(t *testing.T) {
 	t.Parallel()
-	modes := []pgx.QueryExecMode{pgx.QueryExecModeExec, pgx.QueryExecModeSimpleProtocol}
-	if testing.Short() {
-		modes = modes[1:] // they differ in what is sent, and not in what runs at once
-	}
-	for _, mode := range modes {
+	for _, mode := range []pgx.QueryExecMode{pgx.QueryExecModeExec, pgx.QueryExecModeSimpleProtocol} {
 		t.Run(mode.String(), func(t *testing.T) {
 			t.Parallel()
 			stock := pgtest.NewStock(t, addEffects)
 			open := func(t *testing.T) storetest.Backend {
 				db := stock.Take(t)
-				config := db.Pool.Config()
-				config.ConnConfig.DefaultQueryExecMode = mode
-				config.ConnConfig.RuntimeParams["default_transaction_isolation"] = "serializable"
-				pool, err := pgxpool.NewWithConfig(t.Context(), config)
-				require.NoError(t, err)
-				t.Cleanup(pool.Close)
+				pool := db.PoolFor(mode.String(), func(config *pgxpool.Config) {
+					config.ConnConfig.DefaultQueryExecMode = mode
+					config.ConnConfig.RuntimeParams["default_transaction_isolation"] = "serializable"
+				})
 				st, err := postgres.New(pool, postgres.Config{Schema: db.Schema})
 				require.NoError(t, err)
 				return backend(db, st)

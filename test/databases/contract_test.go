@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -21,18 +22,23 @@ func effect(db *pgtest.DB) string { return pgx.Identifier{db.Schema, "effect"}.S
 // All that a store does works on lib/pq: for messages, batches, calls, sagas, relays, sweepers and people.
 func TestPQ_KeepsTheContract(t *testing.T) {
 	t.Parallel()
+	var pools sync.Map // *pgtest.DB → *sql.DB
 	stock := pgtest.NewStock(t, func(t testing.TB, db *pgtest.DB) {
 		_, err := db.Pool.Exec(t.Context(), `CREATE TABLE `+effect(db)+` (value text NOT NULL UNIQUE DEFERRABLE INITIALLY DEFERRED)`)
 		require.NoError(t, err)
 		// lib/pq cancels once, to no effect if the statement has not begun. A test that waits for its own lock would hang.
 		_, err = db.Pool.Exec(t.Context(), `ALTER DATABASE `+pgx.Identifier{db.Pool.Config().ConnConfig.Database}.Sanitize()+` SET lock_timeout = '15s'`)
 		require.NoError(t, err)
-	})
-	storetest.Run(t, func(t *testing.T) storetest.Backend {
-		db := stock.Take(t)
 		pool, err := sql.Open("postgres", db.DSN)
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, pool.Close()) })
+		pool.SetMaxIdleConns(8)
+		pools.Store(db, pool)
+	})
+	storetest.Run(t, func(t *testing.T) storetest.Backend {
+		db := stock.Take(t)
+		kept, _ := pools.Load(db)
+		pool := kept.(*sql.DB)
 		st, err := postgres.NewSQL(pool, postgres.Config{Schema: db.Schema})
 		require.NoError(t, err)
 		exec := func(ctx context.Context, query string, args ...any) error {

@@ -24,7 +24,6 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/sqlqueue"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
-	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 )
@@ -54,12 +53,9 @@ type bed struct {
 func newBed(t *testing.T, statements ...string) *bed {
 	t.Helper()
 	t.Parallel()
-	b := &bed{t: t, dsn: pgtest.Empty(t), events: map[string]int{}}
+	b := &bed{t: t, dsn: pgtest.Installed(t), events: map[string]int{}}
 	b.own = b.pool()
 	b.name = b.own.Config().ConnConfig.Database
-	require.NoError(t, b.own.AcquireFunc(t.Context(), func(conn *pgxpool.Conn) error {
-		return migrations.Up(t.Context(), conn.Conn(), migrations.Options{})
-	}))
 	b.exec(tables)
 	b.exec(statements...)
 	return b

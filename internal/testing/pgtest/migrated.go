@@ -14,38 +14,35 @@ import (
 	"github.com/oncebox/oncebox/migrations"
 )
 
-// Migrated gives the test a schema with the tables of oncebox, in a database of its own. That
-// is a copy of one that was migrated once, which takes a quarter of the time.
+// Migrated gives the test a schema with the tables of oncebox, in a database of its own.
 func Migrated(t testing.TB) *DB {
+	t.Helper()
+	name := "test_" + randomName()
+	dsn, err := address(install(t, name), name)
+	require.NoError(t, err)
+	db := newDB(t, name, dsn)
+	_, err = db.Pool.Exec(t.Context(), newOrigin+`; ALTER SCHEMA oncebox RENAME TO `+pgx.Identifier{name}.Sanitize())
+	require.NoError(t, err)
+	return db
+}
+
+// Installed returns the address of a database of the test's own, which is like a new user's after `oncebox migrate up`.
+func Installed(t testing.TB) string {
+	t.Helper()
+	dsn := install(t, "test_"+randomName())
+	execute(t.Context(), t, dsn, newOrigin)
+	return dsn
+}
+
+// newOrigin is for each copy of a database, since sinks identify an outbox by its origin.
+const newOrigin = `UPDATE oncebox.outbox_origin SET id = gen_random_uuid()`
+
+// install copies a database that was migrated once, which takes a fifth of the time, and returns the copy's address.
+func install(t testing.TB, name string) string {
 	t.Helper()
 	ofTemplate, err := migrated()
 	require.NoError(t, err)
-	name := "test_" + randomName()
-	quoted := pgx.Identifier{name}.Sanitize()
-	run := func(ctx context.Context, sql string) {
-		t.Helper()
-		ctx, cancel := context.WithTimeout(ctx, patience)
-		defer cancel()
-		conn, err := pgx.Connect(ctx, server(t).DSN)
-		require.NoError(t, err)
-		defer conn.Close(ctx)
-		_, err = conn.Exec(ctx, sql)
-		require.NoError(t, err)
-	}
-	run(t.Context(), `CREATE DATABASE `+quoted+ofTemplate)
-	t.Cleanup(func() { run(context.WithoutCancel(t.Context()), `DROP DATABASE `+quoted+` WITH (FORCE)`) })
-
-	dsn, err := address(server(t).DSN, name)
-	require.NoError(t, err)
-	dsn, err = inDatabase(dsn, name)
-	require.NoError(t, err)
-	db := &DB{Pool: openPool(t, dsn), Schema: name, DSN: dsn}
-	// Sinks identify an outbox by its origin, so each copy needs its own.
-	_, err = db.Pool.Exec(t.Context(), `UPDATE oncebox.outbox_origin SET id = gen_random_uuid()`)
-	require.NoError(t, err)
-	_, err = db.Pool.Exec(t.Context(), `ALTER SCHEMA oncebox RENAME TO `+quoted)
-	require.NoError(t, err)
-	return db
+	return create(t, name, ofTemplate)
 }
 
 // migrated makes the database that others are copies of, unless it is there, and returns how CREATE

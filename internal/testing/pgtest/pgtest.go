@@ -39,6 +39,39 @@ type DB struct {
 	// DSN is the server's address with the empty search_path, for other processes and
 	// other drivers.
 	DSN string
+
+	owner testing.TB // whose end closes the pools
+	mu    sync.Mutex // guards pools
+	pools map[string]*pgxpool.Pool
+}
+
+// PoolFor returns another pool, whose configuration is that of Pool after change. There is one for each name, which
+// lasts as long as the database: the subtests that borrow it from a [Stock] share its connections.
+func (db *DB) PoolFor(name string, change func(*pgxpool.Config)) *pgxpool.Pool {
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	if db.pools[name] == nil {
+		db.pools[name] = openPool(db.owner, db.DSN, change)
+	}
+	return db.pools[name]
+}
+
+// inUse reports whether a connection of any pool is acquired.
+func (db *DB) inUse() bool {
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	for _, pool := range db.pools {
+		if pool.Stat().AcquiredConns() > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+func newDB(t testing.TB, schema, dsn string) *DB {
+	t.Helper()
+	pool := openPool(t, dsn, func(*pgxpool.Config) {})
+	return &DB{Pool: pool, Schema: schema, DSN: dsn, owner: t, pools: map[string]*pgxpool.Pool{"": pool}}
 }
 
 // Open makes an empty schema.
@@ -47,10 +80,9 @@ func Open(t testing.TB) *DB {
 	schema := "test_" + randomName()
 	dsn, err := address(server(t).DSN, schema)
 	require.NoError(t, err)
-	pool := openPool(t, dsn)
-	db := &DB{Pool: pool, Schema: schema, DSN: dsn}
+	db := newDB(t, schema, dsn)
 	quoted := pgx.Identifier{db.Schema}.Sanitize()
-	_, err = pool.Exec(t.Context(), `CREATE SCHEMA `+quoted)
+	_, err = db.Pool.Exec(t.Context(), `CREATE SCHEMA `+quoted)
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), patience)
@@ -69,11 +101,12 @@ func Open(t testing.TB) *DB {
 	return db
 }
 
-func openPool(t testing.TB, dsn string) *pgxpool.Pool {
+func openPool(t testing.TB, dsn string, change func(*pgxpool.Config)) *pgxpool.Pool {
 	t.Helper()
 	config, err := pgxpool.ParseConfig(dsn)
 	require.NoError(t, err)
 	config.MaxConns = poolSize
+	change(config)
 	pool, err := pgxpool.NewWithConfig(t.Context(), config)
 	require.NoError(t, err)
 	t.Cleanup(func() {

@@ -42,7 +42,7 @@ func (s *Stock) Take(t testing.TB) *DB {
 		one.remember(t)
 	}
 	t.Cleanup(func() {
-		if t.Failed() || one.Pool.Stat().AcquiredConns() > 0 {
+		if t.Failed() || one.inUse() {
 			return // the subtest may still be writing to it
 		}
 		one.restore(t)
