@@ -5,9 +5,10 @@ ENV      := go run ./test/env
 MODULES  := ./... ./cmd/test/... ./test/... ./test/brokers/... ./test/databases/... ./test/peers/... ./examples/...
 # What runs the library's goroutines is tested under the race detector. Here and in SLOW, what takes minutes comes first, so
 # that no core is idle at the end.
-RACED    := ./test/e2e ./store/postgres/... ./cmd/oncebox ./consumer/... ./outbox/... ./shards ./console ./jobs ./saga ./store/... \
-            ./metrics ./health ./internal/...
-SLOW     := ./test/crash ./test/order ./examples/orders ./test/monitoring ./test/differential
+RACED    := ./test/e2e ./store/postgres/... ./consumer/... ./outbox/... ./shards ./console ./jobs ./saga ./store/... ./metrics ./health \
+            ./internal/deadline ./internal/logs
+SLOW     := ./test/order ./test/monitoring ./test/crash ./test/env ./test/session ./examples/orders ./test/failover ./test/differential \
+            ./cmd/oncebox ./examples ./cmd/test/design ./test/console ./test/peers/...
 TAGS     := -tags failpoint
 FUZZTIME ?= 10s
 ARGS     ?=
@@ -23,6 +24,10 @@ SERVERS   = -postgres $(addprefix -,$(filter-out sql sql-queue,$(BROKER)))
 # Kafka's client is a third of the download.
 LEAN      = $(if $(filter kafka,$(BROKER)),,-tags nokafka)
 EXAMPLE   = $(or $(FOR),$(patsubst sql,sql-queue,$(BROKER)))
+
+# The checks share what they compile, also with other clones, and trade memory for less garbage collection.
+vet lint api test race: export GOFLAGS += -trimpath -gcflags=all=-dwarf=false
+vet lint api test race: export GOGC ?= 400
 
 .DEFAULT_GOAL := help
 
@@ -44,12 +49,12 @@ example: ## Run a small program: BROKER=kafka, nats, rabbitmq, redis or sql, or 
 test: $(if $(FLAKY),.bin/gotestsum) ## Run every test once, against real servers
 	@rm -rf .matrix && mkdir .matrix
 	@echo "make: what takes longest comes first, so the first result is late"
-	FLAKY=$(FLAKY) ONCEBOX_MATRIX=$(CURDIR)/.matrix $(ENV) -- tools/test.sh '$(RACED)' '$(SLOW) $(MODULES)'
+	FLAKY=$(FLAKY) ONCEBOX_MATRIX=$(CURDIR)/.matrix tools/scratch.sh $(ENV) -- tools/test.sh '$(RACED)' '$(SLOW) $(MODULES)'
 	@cat .matrix/*
 
 .PHONY: race
 race: ## Run only the tests that make test runs under the race detector
-	$(ENV) -- tools/test.sh '$(RACED)' '$(RACED)'
+	tools/scratch.sh $(ENV) -- tools/test.sh '$(RACED)' '$(RACED)'
 
 .PHONY: crash
 crash: ## Kill workers at each failpoint

@@ -16,9 +16,15 @@ if [ ! -x "$linter" ]; then
 		GOWORK=off GOFLAGS= GOBIN=$home/bin go install "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$version"
 fi
 
-# Cached findings name their files by absolute paths, so clones can't share a cache.
-export GOLANGCI_LINT_CACHE=$PWD/.bin/lint-cache
-found=$("$linter" run --new-from-rev "$release" --issues-exit-code 0 --show-stats=false --max-same-issues 0 --max-issues-per-linter 0 \
+# The linter's cache names files by absolute paths, and filling it takes minutes. So every clone is copied to one place.
+exec 9>"$home/lock"
+! command -v flock >/dev/null || flock 9
+copy=$home/copy
+rm -rf "$copy" && mkdir "$copy"
+git ls-files -z -co --exclude-standard | tar -c --null --ignore-failed-read -T - | tar -x -C "$copy"
+history=$(git rev-parse --absolute-git-dir)
+found=$(cd "$copy" && GIT_DIR=$history GIT_WORK_TREE=$copy GOLANGCI_LINT_CACHE=$home/cache \
+	"$linter" run --new-from-rev "$release" --issues-exit-code 0 --show-stats=false --max-same-issues 0 --max-issues-per-linter 0 \
 	--output.text.path stdout --output.text.print-issued-lines=false --output.text.colors=false "$@")
 
 # old FILE LINE succeeds if the release has the line: git blame marks its commit with ^.

@@ -8,8 +8,8 @@
 # in a group, a panic or a data race fail at once.
 set -euo pipefail
 
-# Programs that tests build get the same flags, so they reuse what is compiled; without debug data they link faster.
-export GOFLAGS="${GOFLAGS:-} -tags=failpoint -ldflags=-w" GORACE=atexit_sleep_ms=0
+# Programs that tests build get the same flags, so they reuse what is compiled; without symbols they link faster.
+export GOFLAGS="${GOFLAGS:-} -tags=failpoint -ldflags=-s" GORACE=atexit_sleep_ms=0
 
 # group PACKAGES FLAG… leaves vetting to `make vet`. The timeout is for what hangs, on a busy machine too.
 group() {
@@ -20,7 +20,7 @@ group() {
 		go test "${flags[@]}" $packages
 		return
 	fi
-	.bin/gotestsum --format standard-verbose --hide-summary skipped,output --rerun-fails=2 --rerun-fails-max-failures=5 \
+	.bin/gotestsum --format standard-verbose --hide-summary skipped --rerun-fails=2 --rerun-fails-max-failures=5 \
 		--rerun-fails-abort-on-data-race --rerun-fails-report="$FLAKY.part" --packages="$packages" -- "${flags[@]}" || status=$?
 	[ ! -e "$FLAKY.part" ] || { cat "$FLAKY.part" >>"$FLAKY" && rm "$FLAKY.part"; }
 	return $status
@@ -35,6 +35,7 @@ fi
 raced=$(go list $1)
 others=$(go list $2 | grep -vxF "$raced" || true)
 status=0
-group "$(echo $raced)" "${race[@]}" -p 3 -parallel 6 || status=$?
-[ -z "$others" ] || group "$(echo $others)" -p 3 -parallel 6 || status=$?
+# More at once is slower: tests that poll, or that kill by the clock, do more work the longer they take.
+group "$(echo $raced)" "${race[@]}" -p 2 -parallel 6 || status=$?
+[ -z "$others" ] || group "$(echo $others)" -p 3 -parallel 4 || status=$?
 exit $status
