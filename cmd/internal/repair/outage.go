@@ -68,8 +68,15 @@ var outages = []struct {
 	{regexp.MustCompile(`connect: (connection refused|no route to host|network is unreachable)|dial tcp .*i/o timeout|: (connection reset by peer|broken pipe)`), "server was away"},
 }
 
+// madeReadOnly is what the Postgres store adds to a refused write that is the handler's fault. Such a write has the
+// SQLSTATE of one on a standby.
+const madeReadOnly = "the handler has made it read-only"
+
 // outageIn reports whether an error text indicates an outage, and returns the cause. The cause never quotes the text.
 func outageIn(text string) (cause string, is bool) {
+	if strings.Contains(text, madeReadOnly) {
+		return "", false
+	}
 	if states := sqlStateIn.FindAllStringSubmatch(text, -1); len(states) > 0 {
 		for _, state := range states {
 			if cause, is = outageState(state[1]); !is {

@@ -4,10 +4,13 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/store"
 )
 
 func TestOutageIn_TellsAServersFaultFromTheMessages(t *testing.T) {
 	t.Parallel()
+	aborted := store.ErrAborted.Error() + ": the handler has made it read-only before a write"
 	for text, cause := range map[string]string{
 		// As consumers have stored them.
 		"commit: write what waits for it: ERROR: permission denied for sequence outbox_id (SQLSTATE 42501)":                                           "grant was missing",
@@ -25,6 +28,10 @@ func TestOutageIn_TellsAServersFaultFromTheMessages(t *testing.T) {
 		"ERROR: no such customer (SQLSTATE P0001)":                                                                                                    "",
 		"no such account": "",
 		"":                "",
+		// A handler has ended writing itself.
+		"ERROR: cannot execute INSERT in a read-only transaction (SQLSTATE 25006)\n" + aborted:         "",
+		aborted + ": commit: ERROR: cannot execute INSERT in a read-only transaction (SQLSTATE 25006)": "",
+		aborted + ": pq: cannot execute INSERT in a read-only transaction":                             "",
 		// As relays have.
 		"nats: API error: code=503 err_code=10077 description=maximum messages exceeded":                                        "stream was full",
 		"nats: API error: code=400 err_code=10002 description=resource limits exceeded for account":                             "JetStream was full",

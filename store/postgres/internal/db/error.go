@@ -179,6 +179,7 @@ var ErrTogether = errors.New("statements that were sent together will be sent on
 var ErrOwnFault = fmt.Errorf("%w, and the connection is closed", store.ErrAborted)
 
 // ErrMadeReadOnly means that a write has failed on a server that takes writes. That counts as an attempt.
+// The resend command looks for its text in dead letters.
 var ErrMadeReadOnly = fmt.Errorf("%w: the handler has made it read-only before a write", store.ErrAborted)
 
 // RepairError distinguishes a refused repair from an unavailable database.
