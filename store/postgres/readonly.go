@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/oncebox/oncebox/dedup"
@@ -11,8 +12,9 @@ import (
 )
 
 // A handler may make its transaction read-only. Later writes then fail with the same SQLSTATE as on a standby. But a
-// unit that has written its claim or its record is on a server that writes, and Postgres makes no open transaction
-// read-only by itself. In such a unit the failure is the handler's, and is counted.
+// unit that has written its claim or its record, or locked its saga, is on a server that writes, and Postgres makes no
+// open transaction read-only by itself. In such a unit the failure is the handler's, and is counted. A saga's step that
+// began without the lock fails uncounted, and its next run takes the lock first.
 //
 // What the handler has published before must still be stored. On pgx it is therefore sent ahead of a statement that
 // may end writing. If a function hides that statement, the run fails uncounted, and the next one is careful.
@@ -25,13 +27,19 @@ func refusedWrite(err error) bool {
 // madeReadOnly marks a refused write as the handler's fault.
 func madeReadOnly(err error) error { return fmt.Errorf("%w: %w", db.ErrMadeReadOnly, err) }
 
+// ownFault replaces an error that passes through the handler by the fault that caused it. It keeps only the text of
+// err, which looks like an outage.
+func ownFault(fault, err error) error { return fmt.Errorf("%w: %s", fault, err.Error()) }
+
+const isReadOnly = `SELECT current_setting('transaction_read_only')::boolean`
+
 // refusesWrites reports whether a transaction is read-only or aborted. If it is neither, a handler's refused write may
 // be one to another database.
 func refusesWrites(ctx context.Context, on db.Session) bool {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), db.DefaultEndTimeout)
 	defer cancel()
 	only := false
-	err := on.Row(ctx, `SELECT current_setting('transaction_read_only')::boolean`, nil, &only)
+	err := on.Row(ctx, isReadOnly, nil, &only)
 	return only || db.SQLState(err) == db.InFailedTransaction
 }
 
@@ -46,7 +54,7 @@ type faultFinder interface {
 // Fault implements [faultFinder]. After a missing grant it also has the next runs watch their role.
 func (u *unit) Fault(ctx context.Context, err error) error {
 	u.store.roles.met(err, &u.shared)
-	if u.ended || !u.hasWritten() || !refusedWrite(err) {
+	if u.ended || !refusedWrite(err) || !u.couldWrite() {
 		return nil
 	}
 	u.shared.mu.Lock()
@@ -60,6 +68,15 @@ func (u *unit) Fault(ctx context.Context, err error) error {
 
 // hasWritten reports whether the unit began with a write of the store's.
 func (u *unit) hasWritten() bool { return u.use != nil || u.settles }
+
+// couldWrite reports whether the unit is known to have begun on a server that writes. If a saga's step can't tell, its
+// next run is careful, and finds out.
+func (u *unit) couldWrite() bool {
+	if _, late := u.inner.(*lateTx); late {
+		u.shared.beCareful()
+	}
+	return u.hasWritten() || u.locks
+}
 
 // mayHaveSentLate reports whether a write may have been refused only because a message was buffered. The next run is
 // then careful, and finds out.
@@ -82,7 +99,7 @@ func (t *managedTx) sendWhileWritable(ctx context.Context, next *sqltext.Gist) e
 // Fault implements [faultFinder]. It misses a read-only savepoint that was rolled back, since database/sql does not
 // show the handler's statements.
 func (u *sqlUnit) Fault(ctx context.Context, err error) error {
-	if u.ended || !u.hasWritten() || !refusedWrite(err) || !refusesWrites(ctx, db.SQLSession{On: u.tx}) {
+	if u.ended || !u.couldWrite() || !refusedWrite(err) || !refusesWrites(ctx, db.SQLSession{On: u.tx}) {
 		return nil
 	}
 	return db.ErrMadeReadOnly
@@ -90,3 +107,22 @@ func (u *sqlUnit) Fault(ctx context.Context, err error) error {
 
 // hasWritten reports whether the unit began with a write of the store's.
 func (u *sqlUnit) hasWritten() bool { return u.use != nil || u.settles }
+
+// couldWrite reports whether the unit is known to have begun on a server that writes.
+func (u *sqlUnit) couldWrite() bool { return u.hasWritten() || u.locks }
+
+// Fault is that of [faultFinder] for a part, which began with a lock. The unit can't be asked instead, since the
+// rollback of the part makes it writable again.
+func (p *part) Fault(ctx context.Context, err error) error {
+	if !refusedWrite(err) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), db.DefaultEndTimeout)
+	defer cancel()
+	only := false
+	asked := p.run(ctx, db.Call{SQL: isReadOnly, Each: func(scan func(...any) error) error { return scan(&only) }})
+	if only || errors.Is(asked, store.ErrAborted) || db.SQLState(asked) == db.InFailedTransaction {
+		return db.ErrMadeReadOnly
+	}
+	return nil
+}

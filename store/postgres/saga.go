@@ -18,6 +18,8 @@ type sagaWork interface {
 	Context(parent context.Context) context.Context
 	// save commits after last. due says that an instance is due then.
 	save(ctx context.Context, last db.Call, due bool) error
+	// Fault is that of [faultFinder].
+	Fault(ctx context.Context, err error) error
 	// Rollback undoes everything, unless it was saved.
 	Rollback(ctx context.Context) error
 }
@@ -27,18 +29,18 @@ type sagaOpener func(ctx context.Context, lock db.Call, found *store.Saga) (saga
 
 // nameMessages gives the messages of a change their ids. Those of version 1 may be taken by the
 // unit that has opened the instance, if it has the same claim.
-func (o *outgoing) nameMessages(found store.Saga) {
-	o.ids.Claim = dedup.NamespacedID(dedup.GenerationID(found.ID, int(found.Version)+1), found.Namespace)
+func (o *outgoing) nameMessages(found store.Saga) { o.ids.Claim = nextChange(found) }
+
+// nextChange identifies the change that follows a version of an instance.
+func nextChange(found store.Saga) dedup.ClaimID {
+	return dedup.NamespacedID(dedup.GenerationID(found.ID, int(found.Version)+1), found.Namespace)
 }
 
 // ChangeSaga changes an instance; see [store.Sagas]. It takes two round trips in addition to those of
 // change, or one if lock.Seen is set.
 func (s *Store) ChangeSaga(ctx context.Context, lock store.SagaLock, change func(ctx context.Context, found store.Saga) (store.SagaChange, error)) (store.Saga, error) {
-	if lock.Seen == nil {
-		return s.changeSaga(ctx, lock, change, s.openSaga)
-	}
-	return s.changeSaga(ctx, lock, change, func(ctx context.Context, _ db.Call, found *store.Saga) (sagaWork, error) {
-		u, err := s.openLate(ctx, dedup.ClaimID{}, lock.IdleTimeout)
+	return s.changeSaga(ctx, lock, change, func(ctx context.Context, first db.Call, found *store.Saga) (sagaWork, error) {
+		u, err := s.openSaga(ctx, lock, first)
 		if u == nil {
 			return nil, err
 		}
@@ -47,12 +49,18 @@ func (s *Store) ChangeSaga(ctx context.Context, lock store.SagaLock, change func
 	})
 }
 
-func (s *Store) openSaga(ctx context.Context, lock db.Call, found *store.Saga) (sagaWork, error) {
-	u, err := s.openUnit(ctx, dedup.ClaimID{}, lock.Queue)
+// openSaga begins with the statement that locks the instance, unless the caller has seen it and no run has had a setback.
+func (s *Store) openSaga(ctx context.Context, lock store.SagaLock, first db.Call) (*unit, error) {
+	if lock.Seen != nil && !s.setbacks.Has(nextChange(*lock.Seen)) {
+		return s.openLate(ctx, dedup.ClaimID{}, lock.IdleTimeout)
+	}
+	u, err := s.openUnit(ctx, dedup.ClaimID{}, first.Queue)
 	if u == nil {
 		return nil, err
 	}
-	u.tx.outgoing.nameMessages(*found)
+	if u.locks = true; lock.Seen != nil {
+		u.patience = lock.IdleTimeout // as without the lock
+	}
 	return u, err
 }
 
@@ -73,6 +81,7 @@ func (s *SQLStore) openSaga(ctx context.Context, lock db.Call, found *store.Saga
 		return nil, err
 	}
 	u := s.newUnit(tx, dedup.ClaimID{})
+	u.locks = true
 	err = db.SQLSession{On: tx}.Run(ctx, lock)
 	u.met(err)
 	u.tx.outgoing.nameMessages(*found)
@@ -136,6 +145,9 @@ func (l *ledger) changeSaga(ctx context.Context, lock store.SagaLock, change fun
 	given.Data = bytes.Clone(found.Data) // which change may overwrite
 	becomes, err := change(work.Context(ctx), given)
 	if err != nil {
+		if own := work.Fault(ctx, err); own != nil {
+			err = ownFault(own, err)
+		}
 		return none, err
 	}
 	if err := becomes.Validate(); err != nil {

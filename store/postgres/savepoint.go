@@ -51,7 +51,10 @@ func partOf(in carried) sagaOpener {
 func (p *part) Context(parent context.Context) context.Context { return parent }
 
 func (p *part) save(ctx context.Context, last db.Call, due bool) error {
-	if err := p.run(ctx, last, db.Call{SQL: goOn}); err != nil {
+	switch err := p.run(ctx, last, db.Call{SQL: goOn}); {
+	case refusedWrite(err):
+		return ownFault(db.ErrMadeReadOnly, err)
+	case err != nil:
 		return db.Unavailable("save", err)
 	}
 	p.ended = true

@@ -79,7 +79,7 @@ func (l *ledger) changeIn(ctx context.Context, doing string, first db.Call, mess
 			own = l.setbacks.lost(messages)
 		}
 		if errors.Is(own, db.ErrOwnFault) || errors.Is(own, db.ErrMadeReadOnly) {
-			return fmt.Errorf("%w: %s", own, err.Error()) // not wrapped, since it looks like an outage
+			return ownFault(own, err)
 		}
 		return err
 	}

@@ -206,6 +206,7 @@ type sqlUnit struct {
 
 	useless bool // its connection is
 	settles bool // it records the end of a leased intent
+	locks   bool // it began by locking the instance of a saga
 
 	conn   *sql.Conn // of a consumer's unit; nil: the transaction has one of the pool
 	before []db.Call // go before COMMIT in a batch
@@ -266,7 +267,7 @@ func (u *sqlUnit) Context(parent context.Context) context.Context {
 // Commit commits the transaction; see [store.Unit].
 func (u *sqlUnit) Commit(ctx context.Context) error {
 	err := u.finish(ctx)
-	if err != nil && refusedWrite(err) && u.hasWritten() {
+	if err != nil && refusedWrite(err) && u.couldWrite() {
 		return madeReadOnly(err)
 	}
 	return err

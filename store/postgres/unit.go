@@ -31,6 +31,7 @@ type unit struct {
 
 	patience time.Duration // how long queued statements may take; 0: as long as COMMIT
 	settles  bool          // it records the end of a leased intent
+	locks    bool          // it began by locking the instance of a saga
 	loss     error         // see lost
 
 	useless  bool // its connection is
@@ -75,7 +76,7 @@ func (u *unit) Context(parent context.Context) context.Context {
 // Commit closes the transaction to the handler and commits it; see [store.Unit].
 func (u *unit) Commit(ctx context.Context) error {
 	err := u.finish(ctx)
-	if err != nil && refusedWrite(err) && u.hasWritten() && !u.shared.mayHaveSentLate() {
+	if err != nil && refusedWrite(err) && u.couldWrite() && !u.shared.mayHaveSentLate() {
 		return madeReadOnly(err)
 	}
 	return err
