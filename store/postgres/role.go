@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
@@ -15,22 +16,53 @@ import (
 //
 // On pgx the store sees the handler's statements; on database/sql it has to query the role.
 
-// Statements that change the role. CASE makes sure of the order.
-const (
-	noteRole = `SELECT set_config('oncebox_role.own', ` + notedRole + `, true)`
-	// A savepoint may have rolled back the setting, and the handler's role with it.
-	notedRole = `coalesce(nullif(current_setting('oncebox_role.own', true), ''), current_setting('role'))`
-	ownRole   = `
-SELECT CASE WHEN set_config('oncebox_role.taken', current_setting('role'), true) IS NOT NULL
-  THEN set_config('role', ` + notedRole + `, true)
-END`
-	takenRole = `SELECT set_config('role', current_setting('oncebox_role.taken'), true)`
-	// leaveRole also reports whether the handler had switched roles.
-	leaveRole = `
-SELECT CASE WHEN set_config('role', ` + notedRole + `, false) <> current_setting('oncebox_role.taken')
-  THEN set_config('role', current_setting('oncebox_role.taken'), true) IS NOT NULL
-  ELSE false
-END`
+// identity is a role with its session user, which SET SESSION AUTHORIZATION changes. Both are names or, where a
+// statement is built, expressions.
+type identity struct{ user, role string }
+
+// Identities as expressions.
+var (
+	current = identity{`session_user::text`, `current_setting('role')`}
+	// A savepoint may have rolled back the settings, and the handler's role with them.
+	noted = identity{
+		`coalesce(nullif(current_setting('oncebox_role.own_user', true), ''), ` + current.user + `)`,
+		`coalesce(nullif(current_setting('oncebox_role.own', true), ''), ` + current.role + `)`,
+	}
+	ofHandler = identity{`current_setting('oncebox_role.taken_user')`, `current_setting('oncebox_role.taken')`}
+	argued    = identity{`$1::text`, `$2::text`}
+)
+
+// saveAs is an expression that keeps the identity in settings until the transaction ends.
+func (i identity) saveAs(name string) string {
+	return fmt.Sprintf(`(set_config('oncebox_role.%[1]s_user', %[2]s, true) || set_config('oncebox_role.%[1]s', %[3]s, true))`, name, i.user, i.role)
+}
+
+// assume is an expression that switches to the identity, for the transaction if local. The user comes first, since
+// setting it resets the role, and only if it differs from that of from.
+func (i identity) assume(from identity, local bool) string {
+	return inOrder(
+		fmt.Sprintf(`CASE WHEN %[1]s = %[2]s THEN '' ELSE set_config('session_authorization', %[2]s, %[3]t) END`, from.user, i.user, local),
+		fmt.Sprintf(`set_config('role', %s, %t)`, i.role, local))
+}
+
+// differs is an expression that compares two identities.
+func (i identity) differs(from identity) string {
+	return fmt.Sprintf(`(%s <> %s OR %s <> %s)`, i.user, from.user, i.role, from.role)
+}
+
+// inOrder is an expression that evaluates others in turn, which CASE makes sure of. It is true, since none is NULL.
+func inOrder(expressions ...string) string {
+	return `CASE WHEN ` + strings.Join(expressions, ` IS NULL THEN false WHEN `) + ` IS NULL THEN false ELSE true END`
+}
+
+// Statements that change the role.
+var (
+	noteRole  = `SELECT ` + noted.saveAs("own")
+	ownRole   = `SELECT ` + inOrder(current.saveAs("taken"), noted.assume(current, true))
+	takenRole = `SELECT ` + ofHandler.assume(current, true)
+	// leaveRole follows ownRole. It also reports whether the handler had switched roles.
+	leaveRole = `SELECT CASE WHEN ` + noted.assume(ofHandler, false) + ` THEN CASE WHEN ` + noted.differs(ofHandler) +
+		` THEN ` + ofHandler.assume(current, true) + ` ELSE false END END`
 )
 
 // roleUse is what is known of the handlers of a transaction.
@@ -74,8 +106,8 @@ type roles struct {
 	unseen atomic.Int32
 
 	// These are for database/sql.
-	own   atomic.Pointer[string] // of its sessions; nil until the database has passed, see vet
-	alike atomic.Int32           // consecutive checks that found the role unchanged
+	own   atomic.Pointer[identity] // of its sessions; nil until the database has passed, see vet
+	alike atomic.Int32             // consecutive checks that found the role unchanged
 }
 
 // met updates unseen from the outcome of a pgx unit, to catch role changes that no statement revealed.
@@ -91,14 +123,11 @@ func (r *roles) met(err error, in *shared) {
 // enoughAlike is the number of checks after which handlers are assumed to keep their role: each costs a round trip.
 const enoughAlike = 100
 
-const (
-	readRole = `SELECT current_setting('role')`
-	beOwn    = `
-SELECT current_setting('role') <> $1 AND CASE WHEN set_config('oncebox_role.taken', current_setting('role'), true) IS NOT NULL
-  THEN set_config('role', $1, true) IS NOT NULL
-END`
-	leaveOwn = `
-SELECT CASE WHEN set_config('role', $1, false) IS NOT NULL THEN set_config('role', $2, true) END`
+// Statements for database/sql, whose arguments are the store's own user and role.
+var (
+	readRole = `SELECT ` + current.user + `, ` + current.role
+	beOwn    = `SELECT CASE WHEN ` + current.differs(argued) + ` THEN ` + inOrder(current.saveAs("taken"), argued.assume(current, true)) + ` ELSE false END`
+	leaveOwn = `SELECT ` + inOrder(current.saveAs("taken"), argued.assume(current, false), ofHandler.assume(current, true))
 )
 
 // trusted reports whether handlers change no role, as far as is known.
@@ -117,7 +146,7 @@ func (r *roles) asStore(ctx context.Context, on db.SQLQuerier, run func() error)
 		}
 		return err
 	}
-	if err := on.QueryRowContext(ctx, beOwn, *own).Scan(&changed); err != nil {
+	if err := on.QueryRowContext(ctx, beOwn, own.user, own.role).Scan(&changed); err != nil {
 		return fmt.Errorf("write as the store's own role: %w", err)
 	}
 	err := run()
@@ -134,15 +163,15 @@ func (r *roles) asStore(ctx context.Context, on db.SQLQuerier, run func() error)
 
 // leave gives the session its own role back when the transaction ends. It fails in an aborted transaction.
 func (r *roles) leave(ctx context.Context, on db.SQLQuerier) error {
-	var role string
-	if err := on.QueryRowContext(ctx, readRole).Scan(&role); err != nil {
+	var found identity
+	if err := on.QueryRowContext(ctx, readRole).Scan(&found.user, &found.role); err != nil {
 		return err
 	}
 	own := r.own.Load()
-	if own == nil || *own == role {
+	if own == nil || *own == found {
 		return nil
 	}
 	r.alike.Store(0)
-	_, err := on.ExecContext(ctx, leaveOwn, *own, role)
+	_, err := on.ExecContext(ctx, leaveOwn, own.user, own.role)
 	return err
 }

@@ -199,7 +199,7 @@ func (u *unit) Rollback(ctx context.Context) error {
 		return conn.Close(ctx) // the server rolls back when the connection ends
 	}
 	if u.useless { // behind a pooler the session outlives this connection, so it is cleaned in the same round trip
-		_, _ = conn.Exec(ctx, `ROLLBACK; RESET ROLE`) // the connection is closed in any case
+		_, _ = conn.Exec(ctx, `ROLLBACK; RESET SESSION AUTHORIZATION; RESET ROLE`) // the connection is closed in any case
 		return nil
 	}
 	err := u.inner.Rollback(ctx)

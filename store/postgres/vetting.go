@@ -49,7 +49,7 @@ func (l *ledger) vet(ctx context.Context, consumer int16) error {
 	}
 	var claim dedup.ClaimID
 	var room int32
-	var role string
+	var own identity
 	var narrow bool
 	_, _ = rand.Read(claim[:]) // it never fails
 	err := l.db.Transaction(ctx, func(on db.Session) error {
@@ -71,7 +71,7 @@ func (l *ledger) vet(ctx context.Context, consumer int16) error {
 		if err := on.Row(ctx, readRoom, nil, &room); err != nil {
 			return err
 		}
-		if err := on.Row(ctx, readRole, nil, &role); err != nil {
+		if err := on.Row(ctx, readRole, nil, &own.user, &own.role); err != nil {
 			return err
 		}
 		if err := on.Row(ctx, refusesCharacters, nil, &narrow); err != nil {
@@ -83,7 +83,7 @@ func (l *ledger) vet(ctx context.Context, consumer int16) error {
 	case errors.Is(err, errVetted):
 		l.vetting.room.Store(room)
 		l.vetting.narrow.Store(narrow)
-		l.roles.own.Store(&role)
+		l.roles.own.Store(&own)
 		l.vetting.passed.Store(true)
 		return nil
 	case db.SQLState(err) == db.InsufficientPrivilege:

@@ -2,6 +2,7 @@ package handlers_test
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"strings"
 	"sync/atomic"
@@ -124,5 +125,15 @@ func TestSagaChange_ThatMakesAHandlersTransactionReadOnlyIsCounted(t *testing.T)
 			return err
 		})
 		require.Equal(b.t, "late-write ok-set", b.list(`SELECT message_id FROM oncebox.dead_letter WHERE reason LIKE '%made it read-only%'`))
+	})
+}
+
+func TestSagaStep_MaySwitchToATenant(t *testing.T) {
+	onEitherDriver(t, func(b *bed, st sagaStore) {
+		b.tenantRole()
+		b.runSagas(st, "checkout", saga.Step[string]{Do: saga.Local(func(ctx context.Context, what *string) error {
+			return errors.Join(runOnEither(ctx, `SET `+*what+` `+b.name+`_acme`), runOnEither(ctx, bill, *what))
+		})}, "ROLE", "SESSION AUTHORIZATION")
+		require.Equal(b.t, "ROLE SESSION AUTHORIZATION", b.invoices())
 	})
 }

@@ -20,7 +20,7 @@ import (
 const readDefaults = `
 SELECT current_setting('default_transaction_isolation') = 'read committed',
        (1000 * extract(epoch FROM current_setting('idle_in_transaction_session_timeout')::interval))::bigint,
-       EXISTS (SELECT FROM pg_proc WHERE oid >= 16384 AND prosrc ~* $$set\s+(session\s+)?role|set_config\s*\(\s*'role'|execute[^;]*\mrole\M$$)`
+       EXISTS (SELECT FROM pg_proc WHERE oid >= 16384 AND prosrc ~* $$set\s+(session\s+)?role|set_config\s*\(\s*'role'|execute[^;]*\mrole\M|session[\s_]+authorization$$)`
 
 const readServer = readDefaults + `,` + readTimeline
 

@@ -21,7 +21,7 @@ type Gist struct {
 	Leaves bool
 	// Several means that it may be several statements.
 	Several bool
-	// Role means that it may change the role.
+	// Role means that it may change the role, or the session user.
 	Role bool
 	// ReadOnly means that it may make the transaction read-only.
 	ReadOnly bool
@@ -132,7 +132,7 @@ func changesRole(word, sql string, several bool) bool {
 			return false
 		}
 	}
-	return contains(sql, "role")
+	return contains(sql, "role") || contains(sql, "authorization")
 }
 
 // endsWriting reports whether a statement may make the transaction read-only.
