@@ -208,7 +208,7 @@ func (t *trip) fail(results pgx.BatchResults, from *shared, at int, err error) e
 		from.stale = from.stale || db.SQLState(err) == ""
 	}
 	if t.begun <= at && at < t.begun+t.queued && !db.LostEarly(err) {
-		err = fmt.Errorf("%w: %w", errQueued, err)
+		err = fmt.Errorf("%w: %w", db.ErrQueued, err)
 	}
 	return from.blame(t.whose(at, err), err)
 }

@@ -232,9 +232,6 @@ func execQueued(results pgx.BatchResults) error {
 	return err
 }
 
-// errQueued means that a statement of a handler is at fault, and not one of the store.
-var errQueued = errors.New("queued statement")
-
 // endsTx reports whether a statement with this tag has ended the transaction.
 func endsTx(tag pgconn.CommandTag) bool {
 	switch tag.String() {

@@ -113,7 +113,7 @@ func (u *unit) finish(ctx context.Context) error {
 		u.store.committed(&left)
 		return nil
 	case errors.Is(err, errNotSent):
-		if !errors.Is(err, errQueued) {
+		if !errors.Is(err, db.ErrQueued) {
 			err = db.Unavailable("commit", err)
 		}
 		return errors.Join(err, u.undo(ctx))

@@ -10,7 +10,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store/postgres"
 )
@@ -70,7 +69,7 @@ func TestSessionAuthorization_OfAHandlerKeepsNoEventBackAndEndsWithItsTransactio
 				event := message.NewMessage(id(msg), nil)
 				event.SetContext(ctx)
 				return errors.Join(outbox.NewPublisher(st).Publish("invoices", event), runOnEither(ctx, bill, id(msg)))
-			}, func(c *consumer.Config) { c.MaxAttempts = 1 })
+			}, oneAttempt)
 			require.Equal(t, "o1 o2 o3 o4 o5 o6 o7", b.list(`SELECT message_id FROM oncebox.outbox`))
 			require.Equal(t, "o1=a/a o2=a/a o3=a/a o4=a/a o5=a/pg_monitor o6=a/a o7="+service+"/"+service, strings.ReplaceAll(b.notes(), acme, "a"))
 			user, err := userAfter()

@@ -158,6 +158,7 @@ func Unavailable(doing string, err error) error {
 	switch {
 	case err == nil:
 		return nil
+	case errors.Is(err, ErrQueued): // it was only sent ahead of the store's
 	case faultOf(SQLState(err)).ofStore == servers && !errors.Is(err, context.Canceled) && !errors.Is(err, store.ErrTxClosed) && !errors.Is(err, store.ErrAborted):
 		return fmt.Errorf("%s: %w: %w", doing, store.ErrUnavailable, err)
 	}
@@ -171,6 +172,9 @@ func Unanswered(doing string, err error) error {
 	}
 	return Unavailable(doing, err)
 }
+
+// ErrQueued means that a statement of a handler is at fault, and not one of the store.
+var ErrQueued = errors.New("queued statement")
 
 // ErrTogether means that statements may have failed only because they shared a round trip.
 var ErrTogether = errors.New("statements that were sent together will be sent one by one")
