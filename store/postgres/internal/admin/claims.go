@@ -140,21 +140,12 @@ LIMIT $1`
 
 // Repaired returns operators' latest changes to claims and dead letters; see [store.Repairs].
 func (s *Store) Repaired(ctx context.Context, limit int) ([]store.RepairEntry, error) {
-	if limit < 1 || limit > db.MaxListed {
-		return nil, fmt.Errorf("list repairs: limit: %d is not from 1 to %d", limit, db.MaxListed)
-	}
-	var entries []store.RepairEntry
-	err := s.db.Query(ctx, func(on db.Session) error {
-		return on.Rows(ctx, s.sql.repair.log, []any{limit}, func(scan func(...any) error) error {
-			var e store.RepairEntry
-			var claim, letter pgtype.UUID
-			err := scan(&e.At, &e.Consumer, &claim, &letter, &e.Verb, &e.Who, &e.Why)
-			e.ClaimID, e.Letter = claim.Bytes, letter.Bytes
-			entries = append(entries, e)
-			return err
-		})
+	return db.List(ctx, s.db, "list repairs", limit, s.sql.repair.log, []any{limit}, func(scan func(...any) error) (e store.RepairEntry, err error) {
+		var claim, letter pgtype.UUID
+		err = scan(&e.At, &e.Consumer, &claim, &letter, &e.Verb, &e.Who, &e.Why)
+		e.ClaimID, e.Letter = claim.Bytes, letter.Bytes
+		return e, err
 	})
-	return entries, db.Unavailable("list repairs", err)
 }
 
 // distrustClaims leaves forgotten alone: a sweeper deletes what is older than that.

@@ -153,6 +153,23 @@ func RingDay(at time.Time) int {
 // MaxListed bounds what one call of an operator reads: it may hold whole messages.
 const MaxListed = 1000
 
+// List returns what read makes of each row of a query. limit, which the query must apply itself, has to be from 1 to
+// [MaxListed]. Errors begin with doing.
+func List[T any](ctx context.Context, d *DB, doing string, limit int, sql string, args []any, read func(scan func(...any) error) (T, error)) ([]T, error) {
+	if limit < 1 || limit > MaxListed {
+		return nil, fmt.Errorf("%s: limit: %d is not from 1 to %d", doing, limit, MaxListed)
+	}
+	var listed []T
+	err := d.Query(ctx, func(on Session) error {
+		return on.Rows(ctx, sql, args, func(scan func(...any) error) error {
+			one, err := read(scan)
+			listed = append(listed, one)
+			return err
+		})
+	})
+	return listed, Unavailable(doing, err)
+}
+
 // PageSettings leaves the planner no choice but to read an index in its order, until the transaction ends.
 const PageSettings = `
 SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),

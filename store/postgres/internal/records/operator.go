@@ -206,17 +206,8 @@ LIMIT $1`
 
 // BusiestScopes returns the scopes that use the most new keys; see [store.Watched].
 func (s *Store) BusiestScopes(ctx context.Context, limit int) ([]store.BusyScope, error) {
-	if limit < 1 || limit > db.MaxListed {
-		return nil, fmt.Errorf("list scopes: limit: %d is not from 1 to %d", limit, db.MaxListed)
-	}
-	var busy []store.BusyScope
-	err := s.db.Query(ctx, func(on db.Session) error {
-		return on.Rows(ctx, s.sql.scopes, []any{limit}, func(scan func(...any) error) error {
-			var one store.BusyScope
-			err := scan(&one.Consumer, &one.Scope, &one.Keys)
-			busy = append(busy, one)
-			return err
-		})
+	return db.List(ctx, s.db, "list scopes", limit, s.sql.scopes, []any{limit}, func(scan func(...any) error) (one store.BusyScope, err error) {
+		err = scan(&one.Consumer, &one.Scope, &one.Keys)
+		return one, err
 	})
-	return busy, db.Unavailable("list scopes", err)
 }

@@ -156,21 +156,12 @@ LIMIT $1`
 
 // Resolutions returns the latest resolutions of unknown outcomes; see [store.Resolver].
 func (s *Store) Resolutions(ctx context.Context, limit int) ([]store.ResolvedEntry, error) {
-	if limit < 1 || limit > db.MaxListed {
-		return nil, fmt.Errorf("list resolutions: limit: %d is not from 1 to %d", limit, db.MaxListed)
-	}
-	var entries []store.ResolvedEntry
-	err := s.db.Query(ctx, func(on db.Session) error {
-		return on.Rows(ctx, s.sql.resolutions, []any{limit}, func(scan func(...any) error) error {
-			var e store.ResolvedEntry
-			var id pgtype.UUID
-			err := scan(&e.At, &id, &e.Verb, &e.Who, &e.Why)
-			e.ClaimID = id.Bytes
-			entries = append(entries, e)
-			return err
-		})
+	return db.List(ctx, s.db, "list resolutions", limit, s.sql.resolutions, []any{limit}, func(scan func(...any) error) (e store.ResolvedEntry, err error) {
+		var id pgtype.UUID
+		err = scan(&e.At, &id, &e.Verb, &e.Who, &e.Why)
+		e.ClaimID = id.Bytes
+		return e, err
 	})
-	return entries, db.Unavailable("list resolutions", err)
 }
 
 const recordNamespace = `

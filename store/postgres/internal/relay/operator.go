@@ -25,23 +25,15 @@ LIMIT $3`
 
 // ListParked returns parked messages; see [store.Operator].
 func (s *Store) ListParked(ctx context.Context, after int64, limit int, dead bool) ([]store.ParkedMessage, error) {
-	if limit < 1 || limit > db.MaxListed {
-		return nil, fmt.Errorf("list parked messages: limit: %d is not from 1 to %d", limit, db.MaxListed)
-	}
-	var listed []store.ParkedMessage
-	err := s.db.Query(ctx, func(on db.Session) error {
-		return on.Rows(ctx, s.sql.parked.list, []any{after, dead, limit}, func(scan func(...any) error) error {
-			var one store.ParkedMessage
-			var left float64
-			var err, textErr error
-			one.Outgoing, err = scanOutgoing(scan, &one.Bucket, &one.Attempts, &one.Error, &one.Dead, &one.Released, &one.ParkedAt, &left)
-			one.Error, textErr = db.DecodeText(one.Error)
-			one.Wait = max(0, time.Duration(left*float64(time.Second)))
-			listed = append(listed, one)
-			return errors.Join(err, textErr)
-		})
+	args := []any{after, dead, limit}
+	return db.List(ctx, s.db, "list parked messages", limit, s.sql.parked.list, args, func(scan func(...any) error) (one store.ParkedMessage, err error) {
+		var left float64
+		var textErr error
+		one.Outgoing, err = scanOutgoing(scan, &one.Bucket, &one.Attempts, &one.Error, &one.Dead, &one.Released, &one.ParkedAt, &left)
+		one.Error, textErr = db.DecodeText(one.Error)
+		one.Wait = max(0, time.Duration(left*float64(time.Second)))
+		return one, errors.Join(err, textErr)
 	})
-	return listed, db.Unavailable("list parked messages", err)
 }
 
 // The operator's actions. Each returns the message's fields for the audit entry.
@@ -152,19 +144,10 @@ LIMIT $1`
 
 // Audit returns operators' latest changes to the outbox; see [store.Operator].
 func (s *Store) Audit(ctx context.Context, limit int) ([]store.AuditEntry, error) {
-	if limit < 1 || limit > db.MaxListed {
-		return nil, fmt.Errorf("list changes: limit: %d is not from 1 to %d", limit, db.MaxListed)
-	}
-	var entries []store.AuditEntry
-	err := s.db.Query(ctx, func(on db.Session) error {
-		return on.Rows(ctx, s.sql.parked.log, []any{limit}, func(scan func(...any) error) error {
-			var e store.AuditEntry
-			err := scan(&e.At, &e.Verb, &e.Who, &e.Why, &e.Number, &e.MessageID, &e.Topic, &e.Detail)
-			entries = append(entries, e)
-			return err
-		})
+	return db.List(ctx, s.db, "list changes", limit, s.sql.parked.log, []any{limit}, func(scan func(...any) error) (e store.AuditEntry, err error) {
+		err = scan(&e.At, &e.Verb, &e.Who, &e.Why, &e.Number, &e.MessageID, &e.Topic, &e.Detail)
+		return e, err
 	})
-	return entries, db.Unavailable("list changes", err)
 }
 
 // outboxState counts what is small and estimates what may be large.

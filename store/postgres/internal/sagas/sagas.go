@@ -97,19 +97,11 @@ func (s *Store) ListSagas(ctx context.Context, name string, which store.SagaSet,
 		return nil, fmt.Errorf("list sagas: which: unknown set of %d bytes", len(which))
 	case skip < 0:
 		return nil, fmt.Errorf("list sagas: skip: %d is negative", skip)
-	case limit < 1 || limit > db.MaxListed:
-		return nil, fmt.Errorf("list sagas: limit: %d is not from 1 to %d", limit, db.MaxListed)
 	}
-	var listed []store.Saga
-	err := s.db.Query(ctx, func(on db.Session) error {
-		return on.Rows(ctx, sql, []any{name, limit, skip}, func(scan func(...any) error) error {
-			var one store.Saga
-			err := scanSaga(&one)(scan)
-			listed = append(listed, one)
-			return err
-		})
+	return db.List(ctx, s.db, "list sagas", limit, sql, []any{name, limit, skip}, func(scan func(...any) error) (one store.Saga, err error) {
+		err = scanSaga(&one)(scan)
+		return one, err
 	})
-	return listed, db.Unavailable("list sagas", err)
 }
 
 const sagaLog = `
@@ -121,24 +113,17 @@ LIMIT $2`
 
 // SagaLog returns the history of an instance; see [store.Sagas].
 func (s *Store) SagaLog(ctx context.Context, id dedup.ClaimID, limit int) ([]store.SagaEntry, error) {
-	if limit < 1 || limit > db.MaxListed {
-		return nil, fmt.Errorf("list log of saga: limit: %d is not from 1 to %d", limit, db.MaxListed)
-	}
-	var entries []store.SagaEntry
-	err := s.db.Query(ctx, func(on db.Session) error {
-		return on.Rows(ctx, s.sql.log, []any{db.UUIDOf(id), limit}, func(scan func(...any) error) error {
-			var e store.SagaEntry
-			var reason string
-			err := scan(&e.Version, &e.At, &e.Event, &e.Step, &e.Undoing, &e.Attempts, (*string)(&e.Status), &reason, &e.Who, &e.Why)
-			if err == nil {
-				e.Reason, err = db.DecodeText(reason)
-			}
-			entries = append(entries, e)
-			return err
-		})
+	args := []any{db.UUIDOf(id), limit}
+	entries, err := db.List(ctx, s.db, "list log of saga", limit, s.sql.log, args, func(scan func(...any) error) (e store.SagaEntry, err error) {
+		var reason string
+		err = scan(&e.Version, &e.At, &e.Event, &e.Step, &e.Undoing, &e.Attempts, (*string)(&e.Status), &reason, &e.Who, &e.Why)
+		if err == nil {
+			e.Reason, err = db.DecodeText(reason)
+		}
+		return e, err
 	})
 	slices.Reverse(entries)
-	return entries, db.Unavailable("list log of saga", err)
+	return entries, err
 }
 
 const saveSagaRules = `
