@@ -5,6 +5,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/oncebox/oncebox/internal/spelling"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -75,7 +76,7 @@ func alike(a, b string) bool {
 	if len(a) <= tooShort {
 		return a == b
 	}
-	return strings.Contains(b, a) || distance(a, b) <= len(b)/3
+	return strings.Contains(b, a) || spelling.Distance(a, b) <= len(b)/3
 }
 
 // plain returns the letters and digits of name, in lower case.
@@ -86,27 +87,6 @@ func plain(name string) string {
 		}
 		return -1
 	}, name)
-}
-
-// distance returns the Levenshtein distance between a and b, in bytes.
-func distance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		corner := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			same := corner
-			if a[i] != b[j] {
-				same++
-			}
-			corner = row[j+1]
-			row[j+1] = min(same, row[j+1]+1, row[j]+1)
-		}
-	}
-	return row[len(b)]
 }
 
 // name returns a consumer's display name.

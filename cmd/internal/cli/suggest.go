@@ -5,6 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/oncebox/oncebox/internal/spelling"
 )
 
 // wrongCommand is the error for a word that is none of a command's subcommands. It does not echo the word.
@@ -56,7 +58,7 @@ func nearest(typed string, names []string) (meant []string) {
 	typed = strings.ToLower(typed)
 	least := 2
 	for _, name := range names {
-		distance := edits(typed, name)
+		distance := spelling.Distance(typed, name)
 		if strings.HasPrefix(name, typed) {
 			distance = min(distance, 1)
 		} else if distance >= min(len(typed), len(name)) { // nothing of the word is left
@@ -70,23 +72,4 @@ func nearest(typed string, names []string) (meant []string) {
 		}
 	}
 	return meant
-}
-
-// edits is the Levenshtein distance of two words, in bytes.
-func edits(from, to string) int {
-	row := make([]int, len(to)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(from) {
-		replaced := row[0]
-		row[0] = i + 1
-		for j := range len(to) {
-			if from[i] != to[j] {
-				replaced++
-			}
-			replaced, row[j+1] = row[j+1], min(replaced, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(to)]
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/oncebox/oncebox/cmd/internal/document"
+	"github.com/oncebox/oncebox/internal/spelling"
 )
 
 // gather use yours
@@ -134,7 +135,7 @@ func only(actions []Action) string {
 func Nearest(written string, names []string) string {
 	best, least := "", 3 // at most two typos
 	for _, name := range names {
-		if slips := distance(plain(written), plain(name)); slips < min(least, (len(name)+1)/2) {
+		if slips := spelling.Distance(plain(written), plain(name)); slips < min(least, (len(name)+1)/2) {
 			best, least = name, slips
 		}
 	}
@@ -144,27 +145,4 @@ func Nearest(written string, names []string) string {
 // plain returns name in lower case, without separators.
 func plain(name string) string {
 	return strings.NewReplacer("-", "", "_", "", " ", "").Replace(strings.ToLower(name))
-}
-
-// distance returns the edit distance between a and b.
-func distance(a, b string) int {
-	from, to := []rune(a), []rune(b)
-	row := make([]int, len(to)+1)
-	for i := range row {
-		row[i] = i
-	}
-	for i, one := range from {
-		before := row[0]
-		row[0] = i + 1
-		for j, other := range to {
-			least := min(row[j], row[j+1]) + 1
-			if one == other {
-				least = min(least, before)
-			} else {
-				least = min(least, before+1)
-			}
-			before, row[j+1] = row[j+1], least
-		}
-	}
-	return row[len(to)]
 }
