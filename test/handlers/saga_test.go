@@ -128,6 +128,28 @@ func TestSagaChange_ThatMakesAHandlersTransactionReadOnlyIsCounted(t *testing.T)
 	})
 }
 
+func TestHandler_ThatCallsTheStoreAfterItEndedWritingIsCounted(t *testing.T) {
+	onEitherDriver(t, func(b *bed, st sagaStore) {
+		checkout, err := saga.New(st, saga.Definition[string]{Name: "checkout", Steps: []saga.Step[string]{
+			{Name: "bill", Do: saga.Local(func(context.Context, *string) error { return nil })},
+		}})
+		require.NoError(b.t, err)
+		undone := b.consumer(st, "reserving")
+		b.publish("forestall", "start")
+		b.consume(st, 1, func(ctx context.Context, msg *message.Message) error {
+			key := dedup.Key{Scope: dedup.Global, ID: id(msg)}
+			err := runOnEither(ctx, `SET TRANSACTION READ ONLY`)
+			if err == nil && id(msg) == "start" {
+				_, err = checkout.Start(ctx, key, "")
+			} else if err == nil {
+				_, err = undone.Forestall(ctx, key)
+			}
+			return err
+		}, oneAttempt)
+		require.Equal(b.t, "forestall start", b.list(`SELECT message_id FROM oncebox.dead_letter WHERE reason LIKE '%made it read-only%'`))
+	})
+}
+
 func TestSagaStep_MaySwitchToATenant(t *testing.T) {
 	onEitherDriver(t, func(b *bed, st sagaStore) {
 		b.tenantRole()
