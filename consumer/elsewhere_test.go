@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
@@ -76,7 +77,10 @@ func at(path string) func(*pgxpool.Config) {
 // listen opens a socket that nobody answers. With away it refuses connections.
 func listen(t *testing.T, away bool) (path string) {
 	t.Helper()
-	path = filepath.Join(t.TempDir(), "socket")
+	folder, err := os.MkdirTemp("", "") // a socket's path has 107 bytes at most, and that of t.TempDir has the test's name
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = os.RemoveAll(folder) })
+	path = filepath.Join(folder, "socket")
 	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 	require.NoError(t, err)
 	listener.SetUnlinkOnClose(false)

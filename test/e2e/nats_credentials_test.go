@@ -75,21 +75,30 @@ func outlives(t *testing.T, conn *natsgo.Conn, expire, renew func()) {
 	require.NoError(t, <-done)
 }
 
+// password is one that may change, on a server or in a client.
+type password struct{ atomic.Value }
+
+func (p *password) login() (user, password string) { return "service", p.Load().(string) }
+
+func (p *password) Check(client server.ClientAuthentication) bool {
+	return client.GetOpts().Password == p.Load()
+}
+
+// The server is not asked to reload its options: in nats-server 2.15, sendAccountAuthErrorEvent then reads the counters of
+// a client that it refuses while that client's goroutine writes them, and the race detector fails all tests that run.
 func TestNATS_RelayAndWorkerOutliveAPasswordThatIsChangedOnTheServerFirst(t *testing.T) {
 	t.Parallel()
-	options := &server.Options{}
-	running := startJetStream(t, func(o *server.Options) {
-		o.Users = []*server.User{{Username: "service", Password: "first"}}
-		options = o
-	})
-	var password atomic.Value
-	password.Store("first")
-	conn := docsConnect(t, running.ClientURL(), natsgo.UserInfoHandler(func() (string, string) { return "service", password.Load().(string) }))
+	var wanted, known password
+	wanted.Store("first")
+	known.Store("first")
+	running := startJetStream(t, func(o *server.Options) { o.CustomClientAuthentication = &wanted })
+	conn := docsConnect(t, running.ClientURL(), natsgo.UserInfoHandler(known.login))
 	outlives(t, conn, func() {
-		changed := options.Clone()
-		changed.Users = []*server.User{{Username: "service", Password: "second"}}
-		require.NoError(t, running.ReloadOptions(changed))
-	}, func() { password.Store("second") })
+		wanted.Store("second")
+		id, err := conn.GetClientID()
+		require.NoError(t, err)
+		require.NoError(t, running.DisconnectClientByID(id))
+	}, func() { known.Store("second") })
 }
 
 func TestNATS_RelayAndWorkerOutliveACredentialsFileThatHasExpired(t *testing.T) {

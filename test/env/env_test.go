@@ -26,15 +26,15 @@ func TestMain(m *testing.M) {
 // env runs the command with a temporary folder of its own.
 func env(t *testing.T, variables []string, args ...string) (status int, out, errOut, folder string) {
 	t.Helper()
-	folder = t.TempDir()
+	folder, err := os.MkdirTemp("", "") // a socket's path has 107 bytes at most, and that of t.TempDir has the test's name
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = os.RemoveAll(folder) })
 	require.NoError(t, os.Chmod(folder, 0o755)) // another user's server must get through
-	require.NoError(t, os.Chmod(filepath.Dir(folder), 0o755))
 	command := exec.CommandContext(t.Context(), os.Args[0], args...)
 	command.Env = append(append(os.Environ(), commandVariable+"=1", "TMPDIR="+folder, "ONCEBOX_POSTGRES_DSN=", "ONCEBOX_NATS_URL=", "ONCEBOX_KAFKA_BROKERS=", "ONCEBOX_AMQP_URL=", "ONCEBOX_REDIS_URL="), variables...)
 	var stdout, stderr bytes.Buffer
 	command.Stdout, command.Stderr = &stdout, &stderr
-	err := command.Run()
-	if err != nil {
+	if err := command.Run(); err != nil {
 		require.IsType(t, &exec.ExitError{}, err)
 	}
 	return command.ProcessState.ExitCode(), stdout.String(), stderr.String(), folder
