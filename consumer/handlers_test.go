@@ -26,6 +26,8 @@ type till struct {
 	store *memory.Store
 	typed bool // its messages have a type
 	runs  atomic.Int32
+	// recovery is that of new processes. Defaults to Manual.
+	recovery *consumer.Recovery
 
 	mu  sync.Mutex
 	log strings.Builder
@@ -48,15 +50,22 @@ func (at *till) Write(line []byte) (int, error) {
 	return at.log.Write(line)
 }
 
-func (at *till) warned() bool {
+func (at *till) logged(text string) (times int) {
 	at.mu.Lock()
 	defer at.mu.Unlock()
-	return strings.Contains(at.log.String(), "another handler has handled")
+	return strings.Count(at.log.String(), text)
 }
+
+func (at *till) warned() bool { return at.logged("another handler has handled") > 0 }
 
 // process returns the consumer of a new process.
 func (at *till) process(fingerprint consumer.FingerprintFunc) *consumer.Leased {
-	paying, err := consumer.NewLeased(at.store, consumer.LeasedConfig{Recovery: consumer.Manual(), Config: consumer.Config{
+	recovery := consumer.Manual()
+	if at.recovery != nil {
+		recovery = *at.recovery
+	}
+	paying, err := consumer.NewLeased(at.store, consumer.LeasedConfig{Recovery: recovery, Config: consumer.Config{
+		NackDelay: -1, BusyHold: -1,
 		Name: "paying", Key: consumer.Metadata("order_id"), Fingerprint: fingerprint, Logger: slog.New(slog.NewTextHandler(at, nil)),
 	}})
 	require.NoError(at.t, err)
@@ -80,10 +89,16 @@ func (inlet) Close() error { return nil }
 
 // serve runs a router with one handler until the test ends. The result delivers an order, which must be acked.
 func (at *till) serve(name string, handler message.HandlerFunc, middleware ...message.HandlerMiddleware) (deliver func(id string)) {
+	offer := at.route(name, name, handler, middleware...)
+	return func(id string) { require.True(at.t, offer(id), "the message is nacked") }
+}
+
+// route is serve for a handler of any topic, whose messages may be nacked.
+func (at *till) route(name, topic string, handler message.HandlerFunc, middleware ...message.HandlerMiddleware) (offer func(id string) (acked bool)) {
 	router, err := message.NewRouter(message.RouterConfig{}, watermill.NopLogger{})
 	require.NoError(at.t, err)
 	orders := make(inlet)
-	router.AddConsumerHandler(name, name, orders, func(msg *message.Message) error {
+	router.AddConsumerHandler(name, topic, orders, func(msg *message.Message) error {
 		_, err := handler(msg)
 		return err
 	}).AddMiddleware(middleware...)
@@ -93,7 +108,7 @@ func (at *till) serve(name string, handler message.HandlerFunc, middleware ...me
 		require.NoError(at.t, router.Close())
 		runtime.KeepAlive(handler)
 	})
-	return func(id string) {
+	return func(id string) bool {
 		msg := order(id)
 		if at.typed {
 			msg.Metadata.Set("name", "OrderPlaced")
@@ -101,8 +116,9 @@ func (at *till) serve(name string, handler message.HandlerFunc, middleware ...me
 		orders <- msg
 		select {
 		case <-msg.Acked():
+			return true
 		case <-msg.Nacked():
-			require.Fail(at.t, "the message is nacked")
+			return false
 		}
 	}
 }

@@ -232,6 +232,7 @@ func (c *core) decide(ctx context.Context, d *delivery, held dedup.Record, now t
 	switch {
 	case c.recordsHandler(d):
 		otherHandler = held.Fingerprint.Declared() && !d.isOfOwnHandler(held.Fingerprint)
+		d.to.heldByOther = otherHandler
 		mine.content = [16]byte{} // at most the handler's name
 	case !theirs.hasHandler() && d.isOfOwnHandler(held.Fingerprint): // it was stored without Config.Fingerprint
 		theirs.content = [16]byte{}
@@ -243,7 +244,7 @@ func (c *core) decide(ctx context.Context, d *delivery, held dedup.Record, now t
 		return dedup.KeyReused
 	case k.hook == commandHook && isOfName(held.Fingerprint, "command", k.name):
 		return dedup.Decide(held, dedup.Fingerprint{}, now) // it was stored without Config.Fingerprint
-	case mine.contradicts(theirs), otherHandler && c.recordsHandler(d) && d.to.several:
+	case mine.contradicts(theirs), d.to.heldByOther && c.staysWithOther(d, held):
 		return dedup.KeyReused
 	}
 	verdict := dedup.Decide(held, dedup.Fingerprint{}, now)
@@ -251,7 +252,7 @@ func (c *core) decide(ctx context.Context, d *delivery, held dedup.Record, now t
 	case verdict != dedup.Replay:
 	case otherHandler && (k.hook != noHook || c.recordsHandler(d)):
 		c.logFault(ctx, slog.LevelWarn, "message is acked as a duplicate of one that another handler has handled", "claim", d.claim.ID.String(),
-			"next", "nothing, if the handler was renamed or shares its intents on purpose; otherwise give each handler a consumer with its own Name")
+			"next", renameAdvice)
 	case !typed && (k.hook == groupHook || k.hook == commandHook || c.aroundProcessor.Load()):
 		c.logFault(ctx, slog.LevelWarn, "message is acked as a duplicate, but its claim does not say which type it was for", "claim", d.claim.ID.String(),
 			"next", "such claims are from an earlier release or from Forestall; if several types share a key, check that this message was handled")

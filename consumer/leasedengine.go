@@ -123,7 +123,7 @@ func (l *Leased) claim(ctx context.Context, e *effort) (o *owned, held *store.He
 	if e.relied {
 		held.Record.ExpiresAt = time.Time{}
 	}
-	e.verdict = l.decide(ctx, e.delivery, held.Record, held.Now)
+	e.verdict = l.decide(ctx, e.delivery, standingOf(held), held.Now)
 	e.repeats = e.verdict == dedup.Retry && held.Reason == store.Repeated
 	take, err := l.howToTake(ctx, e, held)
 	if take == nil || err != nil {
@@ -190,6 +190,10 @@ func (l *Leased) howToTake(ctx context.Context, e *effort, held *store.HeldRecor
 	switch {
 	case e.repeats && e.forestalls:
 		return nil, nil
+	case e.verdict == dedup.Retry && isHandedOver(held):
+		return l.store.Renew, nil
+	case e.verdict == dedup.Retry && e.to.heldByOther && !l.identity.Shadow:
+		return l.howToTakeOver(ctx, e, held)
 	case e.verdict == dedup.Retry:
 		return l.store.Reclaim, nil
 	case l.identity.Shadow, e.forestalls:
@@ -204,11 +208,16 @@ func (l *Leased) howToTake(ctx context.Context, e *effort, held *store.HeldRecor
 		return nil, nil
 	}
 	// New keys would repeat any effect that the failed run had.
-	made, err := l.store.Calls(ctx, e.claim.ID)
-	if err != nil || slices.ContainsFunc(callsOf(made, held.Record.Generation), func(one store.MadeCall) bool { return !one.Fate().Harmless() }) {
+	if called, err := l.mayHaveCalled(ctx, e, held); called || err != nil {
 		return nil, err
 	}
 	return l.store.Renew, nil
+}
+
+// mayHaveCalled reports whether a provider call of the record's generation may have had an effect.
+func (l *Leased) mayHaveCalled(ctx context.Context, e *effort, held *store.HeldRecord) (bool, error) {
+	made, err := l.store.Calls(ctx, e.claim.ID)
+	return slices.ContainsFunc(callsOf(made, held.Record.Generation), func(one store.MadeCall) bool { return !one.Fate().Harmless() }), err
 }
 
 // giveBack ends an effort whose context ended before its handler began.

@@ -21,6 +21,17 @@ type recipient struct {
 	at   *routercheck.Place
 	// several means that the consumer may be on another handler of this process too.
 	several bool
+	// heldByOther means that the claim was last found to have a fingerprint that is not this handler's.
+	heldByOther bool
+}
+
+// renameAdvice is the way out for a handler that has met the claim of another.
+const renameAdvice = "nothing, if the handler was renamed or shares its intents on purpose; otherwise give each handler a consumer with its own Name"
+
+// staysWithOther reports whether a record of another handler makes the delivery's key a reused one. An unfinished record
+// does so only if its handler is known to be there to finish it; see takeover.go.
+func (c *core) staysWithOther(d *delivery, held dedup.Record) bool {
+	return d.to.several && (held.Status.Terminal() || d.isOfAny(held.Fingerprint, c.places.Names()...))
 }
 
 // recordsHandler reports whether the handler's name stands in for the delivery's fingerprint.
@@ -43,12 +54,17 @@ func (d *delivery) isOfOwnHandler(held dedup.Fingerprint) bool {
 		return false
 	}
 	theirs, _ := markOf(held)
-	isOf := func(name string) bool {
+	// The mark of an event in a group is made before its key gets the type.
+	return theirs.hasHandler() && theirs.handler == d.kind.mark.handler || d.isOfAny(held, d.to.name) || d.isOfAny(held, d.to.at.Names()...)
+}
+
+// isOfAny reports whether a claim's fingerprint records one of the named handlers.
+func (d *delivery) isOfAny(held dedup.Fingerprint, names ...string) bool {
+	theirs, _ := markOf(held)
+	return slices.ContainsFunc(names, func(name string) bool {
 		if theirs.hasHandler() {
 			return theirs.handler == newUntypedMark(d.key, name).handler
 		}
 		return isOfName(held, "handler", name)
-	}
-	// The mark of an event in a group is made before its key gets the type.
-	return theirs.hasHandler() && theirs.handler == d.kind.mark.handler || isOf(d.to.name) || slices.ContainsFunc(d.to.at.Names(), isOf)
+	})
 }

@@ -48,6 +48,9 @@ func Abandon() Recovery { return Recovery{path: dedup.Abandon} }
 func (l *Leased) follow(ctx context.Context, e *effort, o *owned) error {
 	event := e.event(EventFailed)
 	event.Attempts = o.lease.Attempts
+	if e.to.heldByOther {
+		return l.bury(ctx, e, o, event, dedup.ClassIndeterminate, errOtherHandler, nil)
+	}
 	left := math.MaxInt // only messages have an attempt limit
 	if e.letter != nil {
 		left = l.config.MaxAttempts - o.lease.Attempts

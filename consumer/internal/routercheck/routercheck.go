@@ -281,6 +281,16 @@ func (p *Places) running() (running []*Place) {
 	return running
 }
 
+// Names returns the names of the running handlers that have had a message.
+func (p *Places) Names() (names []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, one := range p.running() {
+		names = append(names, one.Names()...)
+	}
+	return names
+}
+
 // Topics returns the topics of all messages received from routers, one per line.
 func (p *Places) Topics() string {
 	p.mu.Lock()
