@@ -59,6 +59,11 @@ func (l *Leased) recipientOf(msg *message.Message, at *routercheck.Place) recipi
 	}
 	// After an error the message's context has ended, so its handler does not run.
 	several, _ := l.places.Several(despiteEarlyAck(msg.Context(), msg), at)
+	if l.config.Fingerprint == nil && l.places.AnyNamesakes() && !l.warnedOfNamesakes.Swap(true) {
+		l.config.Logger.WarnContext(msg.Context(), "consumer wraps several functions under one handler name", "consumer", l.config.Name,
+			"risk", "one takes the other's key for its own: it acks the message as a duplicate, or repeats an unknown outcome",
+			"next", "give each function a consumer with its own Name, or set a Fingerprint that tells their messages apart")
+	}
 	return recipient{name: name, at: at, several: several != "" || l.places.AnySilent()}
 }
 

@@ -257,3 +257,42 @@ func TestLeased_OnSeveralHandlersAgreesWithEarlierReleases(t *testing.T) {
 	require.Equal(t, dedup.Replay, dedup.Decide(held.Record, ofHandler(t, "card"), time.Time{}))
 	require.Equal(t, dedup.Replay, dedup.Decide(held.Record, dedup.Fingerprint{}, time.Time{}))
 }
+
+func TestLeased_WarnsOnceOfTwoFunctionsUnderOneHandlerName(t *testing.T) {
+	t.Parallel()
+	routers := func(fingerprint consumer.FingerprintFunc, topics ...string) func(at *till) {
+		return func(at *till) {
+			paying := at.process(fingerprint)
+			for _, topic := range topics {
+				require.True(at.t, at.route("pay", topic, paying.Middleware(at.pay))("1"))
+			}
+		}
+	}
+	for name, c := range map[string]struct {
+		run      func(at *till)
+		warnings int
+	}{
+		"routers of different topics": {routers(nil, "card", "bank", "voucher"), 1},
+		"replicas":                    {routers(nil, "card", "card"), 0},
+		"with a fingerprint":          {routers(func(*message.Message) (dedup.Fingerprint, error) { return ofHandler(t, "any"), nil }, "card", "bank"), 0},
+		"one function for two topics": {func(at *till) {
+			once := at.process(nil).Middleware(at.pay)
+			at.route("pay", "home", once)("1")
+			at.route("pay", "abroad", once)("1")
+		}, 0},
+		"selected in one handler": {func(at *till) {
+			paying := at.process(nil)
+			by := map[string]message.HandlerFunc{"1": paying.Middleware(at.pay), "2": paying.Middleware(at.pay)}
+			deliver := at.serve("pay", func(msg *message.Message) ([]*message.Message, error) { return by[msg.Metadata.Get("order_id")](msg) })
+			deliver("1")
+			deliver("2")
+		}, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			at := &till{t: t, store: memory.New()}
+			c.run(at)
+			require.Equal(t, c.warnings, at.logged("under one handler name"))
+		})
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -105,6 +106,8 @@ type Leased struct {
 	*core
 	store  LeasedStore
 	config LeasedConfig
+
+	warnedOfNamesakes atomic.Bool
 }
 
 // NewLeased returns a leased consumer on st. The error lists every invalid field of config. Only observe mode,
@@ -144,7 +147,13 @@ var (
 // It may wrap several handlers of a router, such as one per payment provider; only one of them then runs a
 // given intent. A message whose key another handler has used is dead-lettered, unless Config.Fingerprint
 // identifies it as a duplicate. In a process with only one handler, such a message is acked with a warning, since the
-// handler may have been renamed. One function that is wrapped once and added for several topics is one handler.
+// handler may have been renamed. Without Config.Fingerprint, the unknown outcome of another handler is never repeated or
+// reconciled, and an intent that had no effect may be taken over.
+//
+// Handlers are told apart only by their names in the router. Functions that share a name, or are called without a router,
+// take each other's messages for duplicates: give each its own consumer, or set a Config.Fingerprint that differs.
+// One function that is wrapped once and added for several topics is one handler only for the topics from which this
+// process has had a message; set Config.Fingerprint for it.
 func (l *Leased) Middleware(next message.HandlerFunc) message.HandlerFunc {
 	return l.wrap(l.newPlace(), next)
 }

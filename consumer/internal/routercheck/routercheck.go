@@ -56,6 +56,8 @@ type Places struct {
 	edition atomic.Int64
 	// silent is the number of places that a program has wrapped, and to which no router has delivered.
 	silent atomic.Int64
+	// namesakes is set once two places have been found that only share a handler's name.
+	namesakes atomic.Bool
 
 	mu sync.Mutex
 	// known are the places that a router wrapped or delivered to, and that are not known to have stopped.
@@ -225,6 +227,9 @@ func (p *Places) compare(at *Place, of handlerOf) (several string, early time.Du
 	if other != "" {
 		several = fmt.Sprintf("on %v and on %s", of, other)
 	}
+	if slices.ContainsFunc(p.running(), func(one *Place) bool { return one.isNamesake(at, of) }) {
+		p.namesakes.Store(true)
+	}
 	at.last.Store(&comparison{several, p.edition.Load(), time.Now()})
 	return several, 0
 }
@@ -244,6 +249,26 @@ func (p *Places) other(at *Place) string {
 	}
 	return unknown
 }
+
+// isNamesake reports whether p has the name of the handler that has delivered to at, and is no replica of at: it has
+// another topic, or the very same loop delivers to both. Places.mu is held.
+func (p *Place) isNamesake(at *Place, of handlerOf) bool {
+	if p == at {
+		return false
+	}
+	for id := range at.loops {
+		if id != unknownLoop && p.loops[id] {
+			return true
+		}
+	}
+	seen := p.handlers()
+	return !slices.Contains(seen, of) && slices.ContainsFunc(seen, func(one handlerOf) bool {
+		return one.name == of.name && !slices.Contains(at.handlers(), one)
+	})
+}
+
+// AnyNamesakes reports whether two wrapped functions that are not replicas have had messages under one handler name.
+func (p *Places) AnyNamesakes() bool { return p.namesakes.Load() }
 
 // dropStopped forgets the places whose loops have all ended, except for at, which has a message. A place that gets
 // another message is added again.
