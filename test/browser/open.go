@@ -19,6 +19,9 @@ func Open(ctx context.Context, more ...chromedp.ExecAllocatorOption) (started co
 	}
 	options := slices.Concat(chromedp.DefaultExecAllocatorOptions[:], []chromedp.ExecAllocatorOption{
 		chromedp.ExecPath(path), chromedp.DisableGPU, chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND"),
+		// The first two are as in chromedp. The rest, its own pages and spare processes, take a third of its work.
+		chromedp.Flag("disable-features", "Translate,BlinkGenPropertyTrees,SpareRendererForSitePerProcess,"+
+			"PreloadTopChromeWebUI,WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,InitialWebUI,WebUIReloadButton"),
 	}, more)
 	browser, endBrowser := chromedp.NewExecAllocator(ctx, options...)
 	tab, endTab := chromedp.NewContext(browser)
