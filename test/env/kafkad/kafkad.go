@@ -68,6 +68,7 @@ share.coordinator.state.topic.replication.factor=1
 share.coordinator.state.topic.min.isr=1
 group.initial.rebalance.delay.ms=0
 group.min.session.timeout.ms=1000
+metadata.max.idle.interval.ms=0
 `
 
 // guards are the settings of the listener for clients that log in.
