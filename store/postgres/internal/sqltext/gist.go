@@ -1,7 +1,8 @@
 // Package sqltext reads SQL that others have written, and says what it may do to a transaction. It needs no database.
 //
 // Start with [Gist] in gist.go, a quick look at each statement of a handler. words.go is the closer look that a batch
-// takes: it splits statements and the bodies of functions into words, and finds the names in them.
+// takes: it splits statements and the bodies of functions into words, and finds the names in them. ending.go uses
+// those words to find the statements that end a transaction.
 package sqltext
 
 import (
@@ -14,6 +15,8 @@ type Gist struct {
 	sql string
 	// Controls is its first word when that is about the transaction or the session.
 	Controls string
+	// Ends is the command of the first statement that would end the transaction, such as "COMMIT", or empty.
+	Ends string
 	// Saves means that it may make a savepoint.
 	Saves bool
 	// Leaves means that it may leave state for the next handler in the transaction: a setting, a
@@ -72,6 +75,7 @@ func ReadGist(sql string) *Gist {
 			read.Leaves = read.Leaves || aWord && (begins(rest, "temp ") || begins(rest, "temp.") || begins(rest, "temporary"))
 		}
 	}
+	read.Ends = ending(word, sql, read.Several)
 	read.ReadOnly = endsWriting(word, sql, read.Several)
 	read.Leaves = read.Leaves || read.Saves || read.ReadOnly
 	read.Role = changesRole(word, sql, read.Several)
@@ -89,7 +93,7 @@ func FirstWord(sql string) string {
 		sql = strings.TrimLeft(sql, " \t\r\n\f\v;(")
 		switch {
 		case strings.HasPrefix(sql, "--"):
-			_, sql, _ = strings.Cut(sql, "\n")
+			sql = afterLine(sql)
 		case strings.HasPrefix(sql, "/*"):
 			sql = afterComment(sql)
 		default:
@@ -100,6 +104,14 @@ func FirstWord(sql string) string {
 			return strings.ToUpper(sql[:end])
 		}
 	}
+}
+
+// afterLine is what follows a comment that ends with its line.
+func afterLine(sql string) string {
+	if end := strings.IndexAny(sql, "\r\n"); end >= 0 {
+		return sql[end:]
+	}
+	return ""
 }
 
 // afterComment is what follows a comment, which may have others in it.

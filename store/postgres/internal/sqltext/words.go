@@ -60,12 +60,7 @@ func ReadFunction(body string) (does string, names []string) {
 
 // readWords looks at the rest of the text. A qualified name is returned with its qualifier, as in "shop.invoice".
 func readWords(words []string) (does string, names []string) {
-	at := func(i int) string {
-		if i < 0 || i >= len(words) {
-			return ""
-		}
-		return words[i]
-	}
+	at := func(i int) string { return wordAt(words, i) }
 	for i, word := range words {
 		word = strings.TrimPrefix(word, `"`)
 		switch {
@@ -96,7 +91,7 @@ func wordsOf(sql string) (words []string) {
 		case c <= ' ':
 			sql = sql[1:]
 		case strings.HasPrefix(sql, "--"):
-			sql = strings.TrimLeftFunc(sql, func(r rune) bool { return r != '\n' && r != '\r' })
+			sql = afterLine(sql)
 		case strings.HasPrefix(sql, "/*"):
 			sql = afterComment(sql)
 		case c == '\'':
