@@ -200,6 +200,9 @@ func (s *SQLStore) Append(ctx context.Context, messages ...store.Message) error 
 	if tx.outgoing.closed {
 		return store.ErrTxClosed
 	}
+	if err := tx.stillOpen(ctx); err != nil {
+		return err
+	}
 	added := tx.outgoing.ids.Assign(messages)
 	tx.outgoing.sent = tx.outgoing.sent || len(added) > 0
 	return tx.mustHaveRun(tx.roles.asStore(ctx, tx, func() error { return s.appendNow(ctx, tx.Tx, added) }))

@@ -71,6 +71,9 @@ func (s *SQLStore) ClaimAlso(ctx context.Context, claim store.Claim) (held *stor
 	if tx.outgoing.closed {
 		return nil, store.ErrTxClosed
 	}
+	if err := tx.stillOpen(ctx); err != nil {
+		return nil, err
+	}
 	err = tx.roles.asStore(ctx, tx, func() error {
 		held, err = s.claimAlso(ctx, db.SQLSession{On: tx.Tx}, tx.outgoing.ids.Claim, claim)
 		return err

@@ -128,6 +128,9 @@ func (t *managedTx) sendBut(ctx context.Context, but *managedTx) error {
 // before inspects a handler's statement, and sends whatever must precede it. Its caller holds the mutex.
 func (t *managedTx) before(ctx context.Context, sql string) error {
 	said := t.gists.Of(sql)
+	if err := t.refuseEnding(said); err != nil {
+		return err
+	}
 	t.leaves = t.leaves || said.Leaves
 	t.runs(sql)
 	if said.Role || t.roles.watched {

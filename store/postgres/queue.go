@@ -31,6 +31,7 @@ import (
 // sql must be a single statement. Queue returns
 // [store.ErrManagedTx] for a statement that would end the transaction or change it for other handlers (COMMIT,
 // SAVEPOINT, SET and the like), [store.ErrNoTx] outside a handler, and [store.ErrTxClosed] after it has returned.
+// After a statement that would end the transaction, the message fails even if the handler ignores the error.
 //
 // In a transaction of [WithTx], [WithSQLTx] or a [SQLStore], the statement runs immediately.
 func Queue(ctx context.Context, sql string, args ...any) error {
@@ -44,13 +45,24 @@ func Queue(ctx context.Context, sql string, args ...any) error {
 	case tx.isClosed():
 		return store.ErrTxClosed
 	}
-	if err := refuseControl(sqltext.ReadGist(sql)); err != nil {
+	said := sqltext.ReadGist(sql)
+	tx.mu.Lock()
+	defer tx.mu.Unlock()
+	if said.Ends != "" {
+		tx.dropped = cmp.Or(tx.dropped, refusal(said))
+		return refusal(said)
+	}
+	if err := refuseControl(said); err != nil {
 		return err
 	}
 	tx.used.Store(true)
+	if said.Saves {
+		tx.guard(ctx)
+	}
+	if err := tx.stillOpen(ctx); err != nil {
+		return err
+	}
 	_, err := tx.ExecContext(ctx, sql, args...)
-	tx.mu.Lock()
-	defer tx.mu.Unlock()
 	return tx.mustHaveRun(err)
 }
 
@@ -62,6 +74,9 @@ type queued struct {
 
 func (t *managedTx) queue(ctx context.Context, sql string, args []any) error {
 	said := t.gists.Of(sql)
+	if said.Ends != "" {
+		return t.use(func() error { return t.refuseEnding(said) })
+	}
 	if err := refuseControl(said); err != nil {
 		return err
 	}
@@ -73,8 +88,8 @@ func (t *managedTx) queue(ctx context.Context, sql string, args []any) error {
 				return err
 			}
 		}
-		// Text that may hold several statements does not wait: the simple protocol accepts it, and one might be a
-		// ROLLBACK. Nor does a setting: pgx prepares all statements of a round trip before it runs the first.
+		// Text that may hold several statements does not wait: only the simple protocol accepts
+		// it. Nor does a setting: pgx prepares all statements of a round trip before it runs the first.
 		waits := !t.given && !t.eager && !said.Several && !said.Leaves && (len(args) == 0 || fitsBatch(args))
 		if waits && (!t.careful() || ctx.Err() != nil) {
 			if own, copied := detach(args); copied {

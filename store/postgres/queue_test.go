@@ -177,13 +177,16 @@ func TestQueue_RefusesWhatIsAboutTheTransaction(t *testing.T) {
 	t.Parallel()
 	db := setup(t)
 	unit, _ := opened(t, db)
-	for _, sql := range []string{
-		`ROLLBACK`, ` commit`, "-- all is well\nROLLBACK", `/* a /* b */ */ rollback`, `;;ABORT`, `END`, `SAVEPOINT a`, `ROLLBACK TO a`, `RELEASE a`,
-		`SET LOCAL work_mem = '1MB'`, `RESET work_mem`, `PREPARE TRANSACTION 'a'`, `BEGIN`, `START TRANSACTION`,
-	} {
+	for _, sql := range []string{`SAVEPOINT a`, `ROLLBACK TO a`, `RELEASE a`, `SET LOCAL work_mem = '1MB'`, `RESET work_mem`, `BEGIN`, `START TRANSACTION`} {
 		require.ErrorIs(t, postgres.Queue(unit.Context(t.Context()), sql), store.ErrManagedTx, sql)
 	}
 	require.NoError(t, unit.Commit(t.Context()))
+
+	unit = begin(t, open(t, db), claimOf(t, dedup.Key{ID: "ended"}))
+	for _, sql := range []string{`ROLLBACK`, ` commit`, "-- all is well\nROLLBACK", `/* a /* b */ */ rollback`, `;;ABORT`, `END`, `PREPARE TRANSACTION 'a'`} {
+		require.ErrorIs(t, postgres.Queue(unit.Context(t.Context()), sql), store.ErrManagedTx, sql)
+	}
+	require.ErrorIs(t, unit.Commit(t.Context()), store.ErrManagedTx)
 }
 
 // pgx takes the name of a prepared statement for its text.
@@ -194,7 +197,10 @@ func TestQueue_RollbackUnderAnotherNameIsNoSuccess(t *testing.T) {
 	unit := begin(t, st, claimOf(t, dedup.Key{ID: "1"}))
 	tx, err := postgres.TxFrom(unit.Context(t.Context()))
 	require.NoError(t, err)
-	_, err = tx.Prepare(t.Context(), "undo", `ROLLBACK`)
+	rows, err := tx.Query(t.Context(), `SELECT 1`)
+	require.NoError(t, err)
+	rows.Close()
+	_, err = rows.Conn().Prepare(t.Context(), "undo", `ROLLBACK`) // unseen, as in a hook of the pool
 	require.NoError(t, err)
 	queue(t, unit.Context(t.Context()), db, "one")
 	require.NoError(t, postgres.Queue(unit.Context(t.Context()), "undo"))

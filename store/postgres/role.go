@@ -161,6 +161,25 @@ func (r *roles) asStore(ctx context.Context, on db.SQLQuerier, run func() error)
 	return err
 }
 
+// keptAfter runs a statement without arguments, and reports in the same round trip whether the transaction is known to
+// have the store's own role.
+func (r *roles) keptAfter(ctx context.Context, on db.SQLQuerier, statement string) (bool, error) {
+	if own := r.own.Load(); own != nil {
+		statement += `; SELECT WHERE NOT ` + current.differs(identity{literal(own.user), literal(own.role)})
+	}
+	result, err := on.ExecContext(ctx, statement)
+	if err != nil {
+		return false, err
+	}
+	rows, _ := result.RowsAffected() // 0 if the driver does not know
+	return rows == 1, nil
+}
+
+// literal returns a name as a constant of SQL.
+func literal(name string) string {
+	return `E'` + strings.ReplaceAll(strings.ReplaceAll(name, `\`, `\\`), `'`, `''`) + `'`
+}
+
 // leave gives the session its own role back when the transaction ends. It fails in an aborted transaction.
 func (r *roles) leave(ctx context.Context, on db.SQLQuerier) error {
 	var found identity

@@ -172,6 +172,12 @@ func (t *handlerTx) run(ctx context.Context, calls ...db.Call) error {
 	if t.outgoing.closed {
 		return store.ErrTxClosed
 	}
+	if err := t.stillOpen(ctx); err != nil {
+		return err
+	}
+	if calls[0].SQL == saveHere {
+		t.guard(ctx)
+	}
 	first, rest := asHandler(calls)
 	err := db.SQLSession{On: t}.Run(ctx, first...)
 	if err == nil && len(rest) > 0 {

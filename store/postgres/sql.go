@@ -7,6 +7,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -24,7 +25,7 @@ import (
 // It implements the roles of [Store] except [store.Probing]; most of its methods are described with those.
 //
 // It can't pipeline statements, so a message costs at least one more round trip than with [Store], plus
-// one for each appended message.
+// one if its handler calls [SQLTxFrom], and one for each appended message.
 type SQLStore struct {
 	ledger
 	pool *sql.DB
@@ -58,14 +59,17 @@ type sqlTxKey struct{}
 // handlerTx is a unit's transaction as its context carries it.
 type handlerTx struct {
 	*sql.Tx
+	unit  *sqlUnit  // nil: of WithSQLTx
 	batch *sqlBatch // nil: it has a transaction of its own
 	roles *roles    // nil: of WithSQLTx
 
-	used atomic.Bool // a handler has asked for it, or the store for one
+	used    atomic.Bool // a handler has asked for it, or the store for one
+	guarded atomic.Bool // see refuseCommit; set under mu
 
 	mu       sync.Mutex // guards the rest
 	outgoing outgoing
-	dropped  error // why something that was queued or published has not run; it forbids COMMIT
+	dropped  error // forbids COMMIT, as when something that was queued or published has not run
+	ended    bool  // by its handler
 }
 
 // mustHaveRun forbids COMMIT after an error that is not the server's, since such an error may leave the transaction
@@ -100,19 +104,25 @@ func (t *handlerTx) isClosed() bool {
 // SQLTxFrom returns the handler's transaction, or the one set by [WithSQLTx]. It returns nil and
 // [store.ErrNoTx] if ctx has neither, or if the consumer's store is not a [SQLStore].
 //
-// Don't commit the transaction or roll it back. database/sql can't prevent it: the message fails with
-// [store.ErrManagedTx], but whatever was committed stays committed, together with the claim.
+// Don't commit the transaction or roll it back. Either way it is rolled back, and the message fails with
+// [store.ErrManagedTx]. The first call takes a round trip to ensure that. After a COMMIT or ROLLBACK statement,
+// database/sql still runs the handler's statements, outside of the transaction, and their writes stay.
 //
 // The handlers of a batch use the same transaction in turn. Unlike with [TxFrom], it can't be closed
 // when each returns, so a handler's late writes count as the next handler's. Only a late call to
 // SQLTxFrom fails, with nil and [store.ErrTxClosed]. Settings and temporary tables would remain for
-// later handlers, so a consumer makes batches only with HandlerLeavesNoState. In a batch, Commit fails and commits nothing.
+// later handlers, so a consumer makes batches only with HandlerLeavesNoState.
 func SQLTxFrom(ctx context.Context) (*sql.Tx, error) {
 	if tx, ok := ctx.Value(sqlTxKey{}).(*handlerTx); ok {
 		if tx.batch != nil && tx.isClosed() {
 			return nil, store.ErrTxClosed
 		}
 		tx.used.Store(true)
+		if !tx.guarded.Load() {
+			tx.mu.Lock()
+			defer tx.mu.Unlock()
+			tx.guard(ctx)
+		}
 		return tx.Tx, nil
 	}
 	return nil, store.ErrNoTx
@@ -193,7 +203,9 @@ func beginOn(ctx context.Context, on interface {
 }
 
 func (s *SQLStore) newUnit(tx *sql.Tx, claim dedup.ClaimID) *sqlUnit {
-	return &sqlUnit{tx: &handlerTx{Tx: tx, roles: s.roles, outgoing: outgoing{ids: store.MessageIDs{Claim: claim, Repeats: true}}}, store: s}
+	u := &sqlUnit{store: s}
+	u.tx = &handlerTx{Tx: tx, unit: u, roles: s.roles, outgoing: outgoing{ids: store.MessageIDs{Claim: claim, Repeats: true}}}
+	return u
 }
 
 // sqlUnit is a unit of work on database/sql.
@@ -286,10 +298,10 @@ func (u *sqlUnit) finish(ctx context.Context) error {
 	switch dropped := u.tx.incomplete(); {
 	case errors.Is(err, sql.ErrTxDone):
 		return uncommittable(err)
-	case err != nil:
-		return errors.Join(u.broke(uncommittable(err)), u.tx.Rollback())
+	case err != nil && !errors.Is(dropped, store.ErrManagedTx):
+		return errors.Join(u.broke(uncommittable(err)), u.undo())
 	case dropped != nil:
-		return errors.Join(fmt.Errorf("commit: %w", dropped), u.tx.Rollback())
+		return errors.Join(fmt.Errorf("commit: %w", dropped), u.undo())
 	}
 	if err := u.tx.Commit(); err != nil {
 		if db.Refused(err) {
@@ -303,11 +315,26 @@ func (u *sqlUnit) finish(ctx context.Context) error {
 	return nil
 }
 
-// beforeCommit fails in an aborted transaction. This is the extra round trip of database/sql, which
-// exposes neither the transaction's state nor the tag of COMMIT.
+// undo rolls back. It ignores that lib/pq refuses to once a statement has ended the transaction.
+func (u *sqlUnit) undo() error {
+	err := u.tx.Rollback()
+	if err != nil && strings.HasSuffix(err.Error(), "unexpected transaction status idle") {
+		return nil
+	}
+	return err
+}
+
+// beforeCommit fails in an aborted transaction, and in any but the unit's own. This is the extra round trip of
+// database/sql, which exposes neither the transaction's state nor the tag of COMMIT.
 func (u *sqlUnit) beforeCommit(ctx context.Context) error {
 	if u.last != nil {
 		u.before = append(u.before, *u.last)
+	}
+	if u.tx.guarded.Load() { // first, so that nothing is written outside of the transaction
+		kept, err := u.tx.roles.keptAfter(ctx, u.tx, allowCommit)
+		if err != nil || kept && len(u.before) == 0 {
+			return err
+		}
 	}
 	if len(u.before) > 0 {
 		err := u.tx.roles.asStore(ctx, u.tx, func() error { return db.SQLSession{On: u.tx}.Run(ctx, u.before...) })
@@ -325,7 +352,7 @@ func (u *sqlUnit) Rollback(ctx context.Context) error {
 	}
 	u.ended = true
 	u.tx.close()
-	err := u.tx.Rollback()
+	err := u.undo()
 	u.release()
 	if u.useless && u.conn == nil {
 		db.SQLSource{DB: u.store.pool}.CloseReadOnly(ctx)

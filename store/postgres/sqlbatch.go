@@ -16,16 +16,6 @@ import (
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
-// A handler's COMMIT statement in a batch would commit the claims of unhandled messages. To prevent
-// that, the batch keeps a WITH HOLD cursor open whose query fails. The server runs the query at COMMIT,
-// and so commits nothing; see https://www.postgresql.org/docs/current/sql-declare.html
-const (
-	refuseCommit = `DECLARE oncebox_batch NO SCROLL CURSOR WITH HOLD FOR SELECT current_setting('the handler must not end the transaction of its batch')`
-	allowCommit  = `CLOSE oncebox_batch`
-	// isOpen fails in an aborted transaction, and after the end of the batch's own.
-	isOpen = `MOVE 0 IN oncebox_batch`
-)
-
 // sqlBatch is a unit of work with several claims, on database/sql.
 type sqlBatch struct {
 	*sqlUnit
@@ -96,13 +86,15 @@ func (b *sqlBatch) take(ctx context.Context, consumer int16, held []*store.Held)
 		}
 	}
 	for number, one := range b.claims {
-		tx := &handlerTx{Tx: b.tx.Tx, batch: b, roles: b.store.roles, outgoing: outgoing{ids: store.MessageIDs{Claim: one.ID, Namespace: b.namespace(), Repeats: true}}}
+		tx := &handlerTx{Tx: b.tx.Tx, unit: b.sqlUnit, batch: b, roles: b.store.roles, outgoing: outgoing{ids: store.MessageIDs{Claim: one.ID, Namespace: b.namespace(), Repeats: true}}}
 		tx.outgoing.closed = held[number] != nil // no handler runs for this claim
+		tx.guarded.Store(true)
 		b.handlers = append(b.handlers, tx)
 	}
 	if !slices.Contains(held, nil) {
 		return nil
 	}
+	b.tx.guarded.Store(true)
 	return run(db.Call{SQL: refuseCommit})
 }
 
@@ -147,15 +139,21 @@ func (b *sqlBatch) committable() (err error) {
 
 // uncommittable translates the error of a statement that would succeed in a healthy open transaction.
 func uncommittable(err error) error {
-	switch {
-	case err == nil:
+	if err == nil {
 		return nil
-	case errors.Is(err, sql.ErrTxDone), db.SQLState(err) == db.InvalidCursorName:
-		return fmt.Errorf("commit: the handler ended it: %w", store.ErrManagedTx)
-	case db.SQLState(err) == db.InFailedTransaction:
-		return fmt.Errorf("commit: %w", store.ErrAborted)
 	}
-	return db.Unavailable("commit", err)
+	return fmt.Errorf("commit: %w", cannotGoOn(err))
+}
+
+// cannotGoOn is the cause in the error of uncommittable.
+func cannotGoOn(err error) error {
+	switch {
+	case errors.Is(err, sql.ErrTxDone), errors.Is(err, errEnded), db.SQLState(err) == db.InvalidCursorName:
+		return errEnded
+	case db.SQLState(err) == db.InFailedTransaction:
+		return store.ErrAborted
+	}
+	return db.Unavailable("check transaction", err)
 }
 
 // Drop gives a claim back; see [store.Batch].
@@ -167,7 +165,6 @@ func (b *sqlBatch) Commit(ctx context.Context) error {
 	for _, one := range b.store.giveBack(b.claims, b.dropped) {
 		b.before = append(b.before, db.Call{SQL: one.sql, Args: one.args})
 	}
-	b.before = append(b.before, db.Call{SQL: allowCommit})
 	return b.sqlUnit.Commit(ctx)
 }
 

@@ -27,8 +27,11 @@ type txKey struct{}
 // ctx has neither, or if the consumer's store is not a [Store]. The transaction is non-nil even then,
 // and every call on it fails with that error.
 //
-// Commit and Rollback fail with [store.ErrManagedTx]; Begin creates a savepoint. After the handler has returned, every
-// call fails with [store.ErrTxClosed]. Concurrent calls are serialized; rows must be closed before the next call.
+// Commit and Rollback fail with [store.ErrManagedTx]; Begin creates a savepoint. A statement that would end the
+// transaction is not sent: it fails with the same error, and so does the message, even if the handler ignores that.
+//
+// After the handler has returned, every call fails with [store.ErrTxClosed]. Concurrent calls are serialized; rows must
+// be closed before the next call.
 func TxFrom(ctx context.Context) (pgx.Tx, error) {
 	if tx, ok := ctx.Value(txKey{}).(*managedTx); ok {
 		tx.root().used.Store(true)
@@ -63,12 +66,13 @@ type shared struct {
 
 	mu       sync.Mutex       // guards the rest, and makes calls take turns
 	cause    error            // the statement that has aborted the transaction or closed its connection
-	dropped  error            // why something that was queued or published has not run; it forbids COMMIT
+	dropped  error            // forbids COMMIT: something that was queued or published has not run, or see refuseEnding
 	stale    bool             // arguments did not fit; pgx keeps what it knows of the statement, though its table may have changed
 	eager    bool             // nothing may wait in the queue, since a handler can bypass it
 	buffered bool             // a message has waited in the outgoing of a handler
 	readOnly bool             // the transaction has refused a write, or a savepoint of it may have
 	ended    bool             // a statement of a handler ended the transaction
+	exposed  exposure         // by Conn
 	catalog  *catalog.Catalog // nil unless a batch was asked for its leftovers
 	leftover string           // see [store.Leftovers]
 	roles    roleUse          // by handlers
@@ -91,7 +95,7 @@ func (t *managedTx) use(call func() error) error {
 	return t.ask(call)
 }
 
-// ask runs call unless the transaction is closed, and records whether it failed or ended the transaction.
+// ask runs call unless the transaction is closed or has ended, and records whether it failed or ended the transaction.
 func (t *managedTx) ask(call func() error) error {
 	root := t.root()
 	root.mu.Lock()
@@ -102,6 +106,9 @@ func (t *managedTx) ask(call func() error) error {
 	if misfit(root.cause) && !root.given && root.inner.Conn().IsClosed() { // "conn closed" would pass for an outage
 		return root.cause
 	}
+	if root.hasEnded() {
+		return fmt.Errorf("use transaction: %w", errEnded)
+	}
 	err := call()
 	if err != nil && db.SQLState(err) == db.ReadOnlyTransaction {
 		root.readOnly = true
@@ -111,9 +118,7 @@ func (t *managedTx) ask(call func() error) error {
 	} else if root.cause == nil {
 		root.cause = err
 	}
-	if !root.given && begun(root.inner) && root.inner.Conn().PgConn().TxStatus() == 'I' {
-		root.ended = true
-	}
+	root.ended = root.hasEnded()
 	return err
 }
 
@@ -180,7 +185,7 @@ func (s *shared) cutShort() bool {
 	return ended && !errors.Is(s.cause, db.ErrTogether)
 }
 
-// incomplete returns an error if something that was queued or published has not run and never will.
+// incomplete returns an error if something that the handler has asked for has not run and never will.
 func (s *shared) incomplete() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -289,7 +294,14 @@ func (t *managedTx) Query(ctx context.Context, sql string, args ...any) (rows pg
 
 func (t *managedTx) QueryRow(ctx context.Context, sql string, args ...any) (row pgx.Row) {
 	if t.root().given {
-		if err := t.use(func() error { row = t.inner.QueryRow(ctx, sql, args...); return nil }); err != nil {
+		err := t.use(func() error {
+			if err := t.root().refuseEnding(sqltext.ReadGist(sql)); err != nil {
+				return err
+			}
+			row = t.inner.QueryRow(ctx, sql, args...)
+			return nil
+		})
+		if err != nil {
 			return failedRows{err}
 		}
 		return row
@@ -362,9 +374,10 @@ func (t *managedTx) LargeObjects() (objects pgx.LargeObjects) {
 }
 
 // Conn is the connection, for what pgx.Tx does not offer; nil when the transaction is
-// closed. Ending the transaction on it is found out before COMMIT.
+// closed. A COMMIT on it fails, and any end of the transaction is found out before the unit commits.
 func (t *managedTx) Conn() (conn *pgx.Conn) {
-	_ = t.use(func() error {
+	err := t.use(func() error {
+		nested := t.root().leaves || t.root().outgoing.direct
 		// Statements on the raw connection are invisible here, and may include a savepoint or a SET.
 		t.root().leaves, t.root().eager = true, true
 		t.root().leftover = cmp.Or(t.root().leftover, "the handler uses Conn, whose statements oncebox can't see")
@@ -377,8 +390,11 @@ func (t *managedTx) Conn() (conn *pgx.Conn) {
 			}
 		}
 		conn = t.inner.Conn()
-		return t.root().noteRole(context.Background())
+		return cmp.Or(t.root().expose(context.Background(), nested), t.root().noteRole(context.Background()))
 	})
+	if errors.Is(err, errEnded) { // the handler has had it before, and does not expect nil
+		return t.inner.Conn()
+	}
 	return conn
 }
 
@@ -406,8 +422,8 @@ func (r oneRow) Scan(into ...any) error {
 // or a claim. It is meant for unit tests, which inspect the handler's writes and then roll back. tx may
 // be a mock: its Conn method is called only if the handler calls it.
 //
-// The handler sees the same behaviour as in production: Commit and Rollback fail with
-// [store.ErrManagedTx], Begin creates a savepoint, and a pool with [GuardPool] rejects its context. tx
+// The handler sees the same behaviour as in production: Commit, Rollback and statements that would end tx fail
+// with [store.ErrManagedTx], Begin creates a savepoint, and a pool with [GuardPool] rejects its context. tx
 // stays open when the handler returns, and the caller must end it.
 //
 // Outbox messages are written immediately with [pgx.Tx.SendBatch], and need the oncebox tables. They

@@ -57,7 +57,7 @@ func TestTx_EndingItByAStatementIsFoundOut(t *testing.T) {
 			db := setup(t)
 			unit, tx := opened(t, db)
 			_, err := tx.Exec(t.Context(), statement)
-			require.NoError(t, err)
+			require.ErrorIs(t, err, store.ErrManagedTx)
 			require.ErrorIs(t, unit.Commit(t.Context()), store.ErrManagedTx)
 		})
 	}
@@ -196,7 +196,7 @@ func TestSQLTx_HandlerThatCommitsIsFoundOut(t *testing.T) {
 	unit := begin(t, openSQL(t, db), claimOf(t, dedup.Key{ID: "1"}))
 	tx, err := postgres.SQLTxFrom(unit.Context(t.Context()))
 	require.NoError(t, err)
-	require.NoError(t, tx.Commit())
+	require.ErrorContains(t, tx.Commit(), "must not end its transaction")
 	require.ErrorIs(t, unit.Commit(t.Context()), store.ErrManagedTx)
 }
 

@@ -91,6 +91,9 @@ func (u *unit) finish(ctx context.Context) error {
 	used := u.close()
 	err := u.committable()
 	if err == nil {
+		err = u.unguard(ctx)
+	}
+	if err == nil {
 		err = u.beforeCommit(ctx)
 	}
 	if err != nil {
@@ -155,7 +158,7 @@ func (u *unit) committable() error {
 	case conn.TxStatus() == 'E':
 		return fmt.Errorf("commit: %w", u.shared.abortedBy())
 	case begun(u.inner) && conn.TxStatus() != 'T' || u.shared.endedByHandler():
-		return fmt.Errorf("commit: the handler ended it by a statement: %w", store.ErrManagedTx)
+		return fmt.Errorf("commit: %w", errEnded)
 	}
 	return nil
 }

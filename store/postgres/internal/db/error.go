@@ -159,6 +159,7 @@ func Unavailable(doing string, err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, ErrQueued): // it was only sent ahead of the store's
+	case errors.Is(err, store.ErrManagedTx): // the handler has ended the transaction
 	case faultOf(SQLState(err)).ofStore == servers && !errors.Is(err, context.Canceled) && !errors.Is(err, store.ErrTxClosed) && !errors.Is(err, store.ErrAborted):
 		return fmt.Errorf("%s: %w: %w", doing, store.ErrUnavailable, err)
 	}
