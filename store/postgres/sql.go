@@ -265,7 +265,7 @@ func (u *sqlUnit) Done(int) (last bool, err error) {
 // broke is given an error of the transaction. It returns another if the handler keeps breaking its connection.
 func (u *sqlUnit) broke(err error) error {
 	claim := u.tx.outgoing.ids.Claim
-	if !errors.Is(err, store.ErrUnavailable) || db.Refused(err) || !u.hasWritten() || claim.IsZero() || !u.tx.used.Load() {
+	if !errors.Is(err, store.ErrUnavailable) || db.Refused(err) || !u.couldWrite() || claim.IsZero() || !u.tx.used.Load() {
 		return err
 	}
 	return cmp.Or(u.store.setbacks.lost(claim), err)

@@ -163,12 +163,13 @@ func (u *unit) committable() error {
 	return nil
 }
 
-// lost says whose fault it is that the connection was closed before COMMIT. A saga's step is never blamed.
+// lost says whose fault it is that the connection was closed before COMMIT. A saga's step is blamed only if it
+// began with the lock, as its next run does.
 func (u *unit) lost() error {
 	switch {
 	case u.loss != nil:
 		return u.loss
-	case !u.hasWritten():
+	case !u.couldWrite():
 	case u.shared.cutShort() && !u.settles: // a settlement's time may have run out in an outage
 		u.loss = fmt.Errorf("%w: %w", db.ErrOwnFault, u.shared.cause)
 	case len(u.shared.handlers) == 1 && u.tx.used.Load():
