@@ -5,10 +5,10 @@ ENV      := go run ./test/env
 MODULES  := ./... ./cmd/test/... ./test/... ./test/brokers/... ./test/databases/... ./test/peers/... ./examples/...
 # What runs the library's goroutines is tested under the race detector. Here and in SLOW, what takes minutes comes first, so
 # that no core is idle at the end.
-RACED    := ./test/e2e ./store/postgres/... ./consumer/... ./outbox/... ./shards ./console ./jobs ./saga ./store/... ./metrics ./health \
-            ./internal/deadline ./internal/logs
+RACED    := ./test/e2e ./store/postgres/... ./cmd/oncebox ./consumer/... ./outbox/... ./shards ./console ./jobs ./saga ./store/... \
+            ./metrics ./health ./internal/...
 SLOW     := ./test/order ./test/monitoring ./test/crash ./test/env ./test/session ./examples/orders ./test/failover ./test/differential \
-            ./cmd/oncebox ./examples ./cmd/test/design ./test/console ./test/peers/...
+            ./examples ./cmd/test/design ./test/console ./test/peers/...
 TAGS     := -tags failpoint
 FUZZTIME ?= 10s
 ARGS     ?=

@@ -26,7 +26,7 @@ func TestOrder_NothingIsLostDoubledOrReorderedAndWrongRelaysAreCaught(t *testing
 			seed := uint64(time.Now().UnixNano())
 			t.Logf("seed %d", seed)
 			result, err := run(t.Context(), settings{
-				Messages: 3_000, Writers: 24, Accounts: 200, Relays: 4, Every: 150 * time.Millisecond, Trouble: 2 * time.Second, Seed: seed, Broker: broker,
+				Messages: 5_000, Writers: 24, Accounts: 200, Relays: 4, Every: 150 * time.Millisecond, Trouble: 2 * time.Second, Seed: seed, Broker: broker,
 			})
 			require.NoError(t, err)
 			result.print(t.Output())
