@@ -66,7 +66,13 @@ func (c *Consumer) receiveBatch(ctx context.Context, from *arrival, handler mess
 			_, err := c.runMessage(ctx, msg, handler)
 			return err
 		})
-		if err := c.enlist(ctx, d, msg); err != nil {
+		err := c.enlist(ctx, d, msg)
+		if errors.Is(err, errUnwanted) {
+			c.ignore(ctx, d, len(b.all) == 0)
+			msg.Ack()
+			continue
+		}
+		if err != nil {
 			b.suspect = d // it is dead-lettered when redelivered alone
 			break
 		}
@@ -93,7 +99,7 @@ func (c *core) enlist(ctx context.Context, d *delivery, msg *message.Message) (e
 		if fault := recover(); fault != nil {
 			err = panicked(fault)
 		}
-		if err != nil {
+		if err != nil && !errors.Is(err, errUnwanted) {
 			d.endForRedelivery()
 		}
 	}()

@@ -49,6 +49,12 @@ type Config struct {
 	Name string
 	// Key extracts the idempotency key from a message. Required.
 	Key Keyer
+	// Wants reports whether a message is for this consumer, on a topic that has others too. Any other message is acked
+	// without a claim, and reported as [EventIgnored]. The rules of [Keyer] apply to it. Defaults to all messages.
+	Wants func(*message.Message) bool
+	// Types names the types of message that Key keeps apart. It only goes into the consumer's reports, where a later
+	// deployment can see how the claims were made. Defaults to none.
+	Types []string
 	// Retention is how long a claim is kept at least. A redelivery that comes later is
 	// handled again, so it must exceed the longest redelivery delay. Defaults to 7 days.
 	Retention time.Duration

@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"crypto/subtle"
+	"errors"
 	"fmt"
 	"log/slog"
 	"time"
@@ -15,8 +16,14 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
+// errUnwanted stands in for the claim of a message that Config.Wants has declined.
+var errUnwanted = errors.New("message is not for this consumer")
+
 // identifyMessage derives the claim of a message.
 func (c *core) identifyMessage(d *delivery, msg *message.Message) error {
+	if c.config.Wants != nil && !c.config.Wants(msg) {
+		return errUnwanted
+	}
 	key, err := c.config.Key.Key(msg)
 	if err != nil {
 		return fmt.Errorf("key: %w", err)
@@ -35,6 +42,15 @@ func (c *core) identifyMessage(d *delivery, msg *message.Message) error {
 	}
 	c.renewRedriven(d, msg)
 	return nil
+}
+
+// ignore ends the delivery of an unwanted message. next means that no earlier message waits, so that its age is the
+// consumer's progress.
+func (c *core) ignore(ctx context.Context, d *delivery, next bool) {
+	if next {
+		c.report(ctx, d)
+	}
+	c.tell(ctx, d, d.event(EventIgnored))
 }
 
 // identify sets the claim's identity from a key.
@@ -90,6 +106,7 @@ func (c *core) identifyType(d *delivery, msg *message.Message) (err error) {
 		}
 		return err
 	}
+	k.wanted = c.config.Wants != nil
 	k.mark = newMark(d.key, k.name, message.HandlerNameFromCtx(ctx), d.claim.Fingerprint)
 	d.kind = k
 	if c.config.Fingerprint == nil && k.hook == commandHook { // the fingerprint is the type already
@@ -124,6 +141,8 @@ type kind struct {
 	name string
 	hook hook
 	mark mark
+	// wanted means that Config.Wants has accepted the message, so its handler does not ignore it.
+	wanted bool
 	// clash means that the claim was last found to belong to another type.
 	clash bool
 	// bare is the claim of the key alone, while an event of a group has yet to look at it; see cqrs.go.
@@ -211,7 +230,7 @@ func (d *delivery) reused() error {
 	switch {
 	case d.kind.clash:
 		return errOtherType
-	case d.kind.name != "" && d.kind.hook == noHook:
+	case d.kind.name != "" && d.kind.hook == noHook && !d.kind.wanted:
 		return errMaybeIgnored
 	}
 	return ErrKeyReused

@@ -203,6 +203,9 @@ func (l *Leased) wrap(at *routercheck.Place, next message.HandlerFunc) message.H
 		}
 		err = l.identifyCountingPanics(e.delivery, msg)
 		switch {
+		case errors.Is(err, errUnwanted):
+			l.ignore(ctx, e.delivery, true)
+			return nil, nil
 		case err == nil:
 			if err = l.handle(ctx, e); err != nil {
 				return nil, l.buryIfAckedEarly(ctx, e.delivery, msg, err)

@@ -95,7 +95,11 @@ func (c *Consumer) receiveOne(ctx context.Context, msg *message.Message, from *a
 	if skipped {
 		return nil, nil
 	}
-	if err := c.identifyCountingPanics(d, msg); err != nil && !c.overruleInvalidKey(ctx, d) {
+	switch err := c.identifyCountingPanics(d, msg); {
+	case errors.Is(err, errUnwanted):
+		c.ignore(ctx, d, true)
+		return nil, nil
+	case err != nil && !c.overruleInvalidKey(ctx, d):
 		return nil, c.quarantine(ctx, d, dedup.ClassInvalidKey, err)
 	}
 	if err := c.handle(ctx, d); err != nil {

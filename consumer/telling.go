@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,6 +35,8 @@ const (
 	EventClaimed EventKind = "claimed"
 	// EventDuplicate: the intent had taken effect before; acked.
 	EventDuplicate EventKind = "duplicate"
+	// EventIgnored: [Config].Wants has declined the message; acked.
+	EventIgnored EventKind = "ignored"
 	// EventBusy: another delivery is working on the intent; nacked.
 	EventBusy EventKind = "busy"
 	// EventFailed: the handler failed, or was interrupted; nacked.
@@ -445,6 +449,7 @@ func newReports(config Config) *reports {
 		Path: "transactional", Front: config.Front, Retention: config.Retention, Horizon: config.Horizon,
 		HandlerTimeout: config.HandlerTimeout, Concurrency: config.Concurrency,
 		StableTime: timed(config.Key), Fingerprint: config.Fingerprint != nil,
+		Types: strings.Join(slices.Sorted(slices.Values(config.Types)), "\n"),
 	}}
 }
 
