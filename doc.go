@@ -1,40 +1,56 @@
 // Package oncebox makes message consumers take effect once per intent.
 //
-// Brokers deliver at least once. oncebox claims each message in the same Postgres transaction as the handler's
-// writes, so that a redelivery, a duplicate from the producer or a crash at any point never repeats an effect and
-// never loses one. An effect outside the database, such as a payment, runs under a lease instead.
+// Brokers deliver at least once. oncebox claims each message in the same Postgres transaction as the handler's writes,
+// so that no redelivery, no duplicate from the producer and no crash repeats an effect or loses one.
 //
-// The main packages are:
+// This package is a whole service in one value. [New] takes the database and a broker, [Handle] adds a handler, and
+// [Service.Run] does the rest: it checks the configuration, reads the topics, publishes the outbox, sweeps old claims,
+// serves metrics and probes, and stops them in order.
 //
-//   - [github.com/oncebox/oncebox/consumer]: the Watermill middleware; start here
-//   - [github.com/oncebox/oncebox/consumer/consumertest]: tests of your handler under crashes and redeliveries
-//   - [github.com/oncebox/oncebox/dedup/provider]: idempotency keys for payment providers, used with their SDKs
-//   - [github.com/oncebox/oncebox/consumer/httpguard], [github.com/oncebox/oncebox/consumer/webhook]:
-//     HTTP requests and webhooks
-//   - [github.com/oncebox/oncebox/saga]: several steps, each at most once, with compensations
-//   - [github.com/oncebox/oncebox/jobs]: scheduled functions that run once per time, on any number of machines
+//	type OrderPlaced struct {
+//		OrderID string `json:"order_id" once:"key"`
+//		Cents   int64  `json:"cents" once:"same"`
+//	}
+//
+//	s := oncebox.New(oncebox.Postgres(dsn), oncebox.Config{Broker: kafka.Broker{Addresses: "localhost:9092"}})
+//	oncebox.Handle(s, "billing", "orders", func(ctx context.Context, tx pgx.Tx, o OrderPlaced) error {
+//		if _, err := tx.Exec(ctx, `INSERT INTO invoice VALUES ($1, $2)`, o.OrderID, o.Cents); err != nil {
+//			return err
+//		}
+//		return oncebox.Publish(ctx, "invoices", Invoiced{o.OrderID})
+//	})
+//	err := s.Run(ctx)
+//
+// A payment or an email can't be rolled back: add its handler with [HandleLeased].
+//
+// # Tags
+//
+// The struct tag "once" holds one or more of these words, separated by commas. It works in nested structs too.
+//
+//	key            the field identifies the intent. Several fields make one key: strings, integers or UUIDs
+//	same           the field must be equal in all messages with one key; another value is dead-lettered
+//	nofingerprint  the type has no such field: any message with a known key is a duplicate
+//	order          messages that are published with equal values stay in order. Defaults to the key
+//
+// Generated types have no tags; see [Describe].
+//
+// # The parts
+//
+// A service is a thin layer on these packages, which work without it:
+//
+//   - [github.com/oncebox/oncebox/consumer]: the Watermill middleware, and subscribers with safe settings
+//   - [github.com/oncebox/oncebox/outbox]: messages that are published if and only if their transaction commits
+//   - [github.com/oncebox/oncebox/dedup], [github.com/oncebox/oncebox/dedup/provider]: the rules for keys and errors;
+//     idempotency keys for payment providers
+//   - [github.com/oncebox/oncebox/consumer/webhook], [github.com/oncebox/oncebox/consumer/httpguard]: webhooks, and
+//     HTTP requests with an Idempotency-Key
+//   - [github.com/oncebox/oncebox/saga], [github.com/oncebox/oncebox/jobs]: steps with compensations; scheduled runs
+//   - [github.com/oncebox/oncebox/metrics], [github.com/oncebox/oncebox/health], [github.com/oncebox/oncebox/console],
+//     [github.com/oncebox/oncebox/doctor]: what operators need
+//   - [github.com/oncebox/oncebox/store/postgres], [github.com/oncebox/oncebox/migrations]: the store and its tables.
+//     [github.com/oncebox/oncebox/store] is what a store implements
 //   - [github.com/oncebox/oncebox/shards]: one program for many databases
-//   - [github.com/oncebox/oncebox/outbox]: messages that are published if and only if their transaction
-//     commits, and the relay that publishes them
-//   - [github.com/oncebox/oncebox/consumer/kafka], [github.com/oncebox/oncebox/consumer/nats],
-//     [github.com/oncebox/oncebox/consumer/amqp]: Kafka, NATS JetStream and RabbitMQ with safe
-//     settings
-//   - [github.com/oncebox/oncebox/consumer/redis]: Redis streams, through Watermill's own adapter
-//   - [github.com/oncebox/oncebox/consumer/sqlqueue]: Postgres as the broker, on watermill-sql's tables
-//   - [github.com/oncebox/oncebox/outbox/sink/kafka],
-//     [github.com/oncebox/oncebox/outbox/sink/jetstream],
-//     [github.com/oncebox/oncebox/outbox/sink/amqp],
-//     [github.com/oncebox/oncebox/outbox/sink/watermill]: the relay's sinks
-//   - [github.com/oncebox/oncebox/metrics], [github.com/oncebox/oncebox/health],
-//     [github.com/oncebox/oncebox/doctor]: Prometheus metrics, health probes and checks of your settings
-//   - [github.com/oncebox/oncebox/console]: a web console for operators
-//   - [github.com/oncebox/oncebox/consumer/sealed]: encryption of stored answers
-//   - [github.com/oncebox/oncebox/store/postgres]: the store, and the handler's transaction
-//   - [github.com/oncebox/oncebox/migrations]: its tables
-//   - [github.com/oncebox/oncebox/store]: the interfaces that a store implements
-//   - [github.com/oncebox/oncebox/store/memory], [github.com/oncebox/oncebox/store/storetest]: a store for
-//     unit tests, and the tests that every store must pass
-//   - [github.com/oncebox/oncebox/dedup]: the rules: keys, fingerprints, verdicts
 //
-// Data flows one way: broker, consumer, store, outbox, sink. The rules depend on neither brokers nor stores.
+// [github.com/oncebox/oncebox/broker] lists the brokers, and [github.com/oncebox/oncebox/consumer/consumertest] tests a
+// service's handlers under crashes and redeliveries.
 package oncebox

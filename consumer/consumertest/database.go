@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -33,13 +35,17 @@ type Database struct {
 // tables, for example by running its migrations; oncebox's tables are added if it does not create them. It
 // runs once per test binary, on a template from which the databases are copied.
 //
-// ONCEBOX_POSTGRES_DSN names the server; if it is unset, the test is skipped. A TestMain may start a server and set
-// the variable. The role needs CREATEDB. Later runs drop databases that a killed test binary left behind.
+// ONCEBOX_POSTGRES_DSN names the server. If it is unset, the test is skipped, except in CI, where it fails. A TestMain
+// may start a server and set the variable. The role needs CREATEDB. Later runs drop databases that a killed test binary left behind.
 func Postgres(t testing.TB, prepare func(ctx context.Context, conn *pgx.Conn) error) *Database {
 	t.Helper()
 	dsn := os.Getenv(DSNVariable)
 	if dsn == "" {
-		t.Skipf("there is no Postgres to test on: set %s to the address of a server, such as "+
+		end := t.Skipf
+		if inCI() {
+			end = t.Fatalf
+		}
+		end("there is no Postgres to test on: set %s to the address of a server, such as "+
 			"postgres://postgres@localhost:5432/postgres. The test makes a database of its own there", DSNVariable)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -69,6 +75,15 @@ func Postgres(t testing.TB, prepare func(ctx context.Context, conn *pgx.Conn) er
 		t.Fatalf("consumertest: %v", err)
 	}
 	return db
+}
+
+// ciVariables are set by GitHub Actions, GitLab and most others; by Azure Pipelines; Jenkins; TeamCity; AWS CodeBuild.
+var ciVariables = []string{"CI", "TF_BUILD", "JENKINS_URL", "TEAMCITY_VERSION", "CODEBUILD_BUILD_ID"}
+
+func inCI() bool {
+	return slices.ContainsFunc(ciVariables, func(name string) bool {
+		return !slices.Contains([]string{"", "0", "false"}, strings.ToLower(os.Getenv(name)))
+	})
 }
 
 // patience is a timeout that is generous even for a busy server.

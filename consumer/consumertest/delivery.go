@@ -33,6 +33,8 @@ func (d Delivery) String() string {
 		return "handled and acked"
 	case d.Event.Kind == consumer.EventDuplicate:
 		return "acked as a duplicate"
+	case d.Event.Kind == consumer.EventIgnored:
+		return "ignored and acked"
 	case d.Event.Kind == consumer.EventDead:
 		return "kept as a dead letter and acked"
 	}

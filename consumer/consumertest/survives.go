@@ -80,6 +80,8 @@ func (c Case) handledOnce(t *testing.T) effects {
 		t.Fatalf("The first delivery ends as a dead letter (%s): %s", letters[0].Class, letters[0].Reason)
 	case !d.Acked:
 		t.Fatalf("The first delivery fails: %v", d.reason())
+	case d.Event.Kind == consumer.EventIgnored:
+		t.Fatal("The consumer ignores the message: it has no handler for its type")
 	case c.Harness.provider != nil && len(c.Harness.calls()) == 0:
 		t.Fatal("The handler has not called the Provider: give its Transport to the client that the handler calls with")
 	case once.equal(none):

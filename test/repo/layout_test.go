@@ -31,10 +31,11 @@ func TestMain(m *testing.M) {
 // floors is the import rule, from the ground up: a package imports from its own floor and from those below. A folder
 // stands for all packages in it, unless a longer name is listed too.
 var floors = [][]string{
-	{".", "dedup", "migrations", "internal"},
+	{"dedup", "migrations", "internal"},
 	{"store"},
 	{"consumer", "outbox", "saga", "jobs", "shards"},
-	{"console", "doctor", "health", "metrics", "internal/triage"},
+	{"broker", "console", "doctor", "health", "metrics", "internal/triage"},
+	{".", "consumer/consumertest"},
 	{"cmd", "internal/testing"},
 }
 
@@ -42,7 +43,7 @@ var floors = [][]string{
 var importers = map[string][]string{
 	// Features know the ports, and no backend.
 	module + "/store/memory":     {"store/memory", "consumer/consumertest"},
-	module + "/store/postgres":   {"store/postgres", "consumer/consumertest", "cmd/oncebox", "internal/testing"},
+	module + "/store/postgres":   {".", "store/postgres", "consumer/consumertest", "cmd/oncebox", "internal/testing"},
 	module + "/internal/testing": {"internal/testing"},
 	// The parts of the Postgres store reach the database through db, and not each other.
 	module + "/store/postgres/internal/admin":   {"store/postgres/."},
@@ -51,18 +52,19 @@ var importers = map[string][]string{
 	module + "/store/postgres/internal/sagas":   {"store/postgres/."},
 	module + "/store/postgres/internal/sweep":   {"store/postgres/."},
 	// Data flows from the consumer to the outbox; a saga knows its consumer by an interface.
-	module + "/consumer": {"consumer", "jobs", "console", "metrics", "cmd", "internal/testing"},
+	module + "/consumer": {".", "broker", "consumer", "jobs", "console", "metrics", "cmd", "internal/testing"},
 
-	"github.com/ThreeDotsLabs/watermill": {"consumer", "outbox", "saga", "shards", "console", "internal/testing"},
+	"github.com/ThreeDotsLabs/watermill": {".", "broker", "consumer", "outbox", "saga", "shards", "console", "internal/testing"},
 	"github.com/jackc/pgx/v5": {
-		"store/postgres", "migrations", "consumer/consumertest", "consumer/sqlqueue", "shards", "doctor", "metrics", "cmd",
+		".", "broker/.", "broker/sqlqueue", "store/postgres", "migrations", "consumer/consumertest", "consumer/sqlqueue", "shards", "doctor", "metrics", "cmd",
 		"internal/namespace", "internal/testing",
 	},
 	"github.com/jackc/tern/v2":                                 {"migrations"},
-	"github.com/nats-io/nats.go":                               {"consumer/nats", "outbox/sink/jetstream", "cmd"},
-	"github.com/rabbitmq/amqp091-go":                           {"consumer/amqp", "outbox/sink/amqp", "cmd"},
-	"github.com/twmb/franz-go":                                 {"consumer/kafka", "outbox/sink/kafka", "cmd"},
-	"github.com/prometheus/client_golang":                      {"metrics"},
+	"github.com/nats-io/nats.go":                               {"broker/nats", "consumer/nats", "outbox/sink/jetstream", "cmd"},
+	"github.com/rabbitmq/amqp091-go":                           {"broker/amqp", "consumer/amqp", "outbox/sink/amqp", "cmd"},
+	"github.com/twmb/franz-go":                                 {"broker/kafka", "consumer/kafka", "outbox/sink/kafka", "cmd"},
+	"github.com/prometheus/client_golang":                      {".", "metrics"},
+	"google.golang.org/protobuf":                               {"."},
 	"github.com/netresearch/go-cron":                           {"jobs"},
 	"github.com/standard-webhooks/standard-webhooks/libraries": {"consumer/webhook"},
 	"github.com/tink-crypto/tink-go/v2":                        {"consumer/sealed"},
@@ -70,9 +72,9 @@ var importers = map[string][]string{
 	"github.com/cenkalti/backoff/v5":                           {"consumer", "outbox", "saga", "shards"},
 	"github.com/google/uuid":                                   {"dedup/provider", "consumer/sqlqueue"},
 	"github.com/spf13":                                         {"cmd"},
-	"go.opentelemetry.io/otel":                                 {"consumer", "outbox", "jobs", "metrics"},
+	"go.opentelemetry.io/otel":                                 {".", "consumer", "outbox", "jobs", "metrics"},
 	"go.yaml.in/yaml/v3":                                       {"cmd"},
-	"golang.org/x/sync":                                        {"consumer", "outbox", "saga"},
+	"golang.org/x/sync":                                        {".", "consumer", "outbox", "saga"},
 	"golang.org/x/text":                                        {"dedup", "cmd"},
 }
 
@@ -108,6 +110,9 @@ func TestLayout_PackagesImportOnlyWhatTheyMay(t *testing.T) {
 		require.NotEqual(t, -1, floorOf(dir), "package %s is on no floor", dir)
 		for _, imported := range importsOf(t, file) {
 			ours, listed := strings.CutPrefix(imported, module+"/")
+			if imported == module {
+				ours, listed = ".", true
+			}
 			if listed && floorOf(ours) > floorOf(dir) {
 				t.Errorf("%s imports %s, which is on a floor above it", file, ours)
 			}
@@ -220,7 +225,7 @@ func TestLayout_OnlyPackagesForABrokerDownloadItsClient(t *testing.T) {
 	var checked []string
 	for line := range strings.Lines(string(listed)) {
 		imports := strings.Fields(line)
-		dir := strings.TrimSuffix(strings.TrimSuffix(strings.TrimPrefix(imports[0], module+"/"), ".test"), "_test")
+		dir := path.Join(".", strings.TrimPrefix(strings.TrimSuffix(strings.TrimSuffix(imports[0], ".test"), "_test"), module))
 		checked = append(checked, dir)
 		for _, client := range clients {
 			needs := slices.ContainsFunc(imports, func(imported string) bool { return within(imported, client) })
@@ -232,7 +237,7 @@ func TestLayout_OnlyPackagesForABrokerDownloadItsClient(t *testing.T) {
 			}
 		}
 	}
-	require.Subset(t, checked, []string{"consumer", "dedup", "migrations", "store", "store/postgres"})
+	require.Subset(t, checked, []string{".", "broker/sqlqueue", "consumer", "dedup", "migrations", "store", "store/postgres"})
 }
 
 // generated holds what ent and sqlc generate.

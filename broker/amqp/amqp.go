@@ -1,0 +1,128 @@
+// Package amqp is RabbitMQ as the broker of a service. A topic is an exchange, and a consumer is a queue of its name
+// that is bound to it. The relay publishes at least once, with the topic as routing key. While no queue is bound to an
+// exchange, its messages wait in the outbox.
+package amqp
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill"
+	"github.com/ThreeDotsLabs/watermill/message"
+	rabbitmq "github.com/rabbitmq/amqp091-go"
+
+	"github.com/oncebox/oncebox/broker"
+	"github.com/oncebox/oncebox/broker/internal/topics"
+	"github.com/oncebox/oncebox/consumer/amqp"
+	"github.com/oncebox/oncebox/outbox"
+	sink "github.com/oncebox/oncebox/outbox/sink/amqp"
+	"github.com/oncebox/oncebox/store"
+)
+
+// Broker is the configuration of RabbitMQ.
+type Broker struct {
+	// URL is the server's address: amqp:// or amqps://, with user, password and virtual host. Required.
+	URL string
+	// Connection holds further settings of every connection, such as TLS. Its Recovery must be nil. Optional.
+	Connection rabbitmq.Config
+	// Create gives each consumer a quorum queue and a fanout exchange if they are missing, and binds them.
+	Create bool
+	// Subscriber and Sink hold further settings. URL, Connection, Queue and Make are ignored. For another topology set
+	// Sink.Route, which must lead a consumer's topic to its queue, or redriven messages would not return.
+	Subscriber amqp.Config
+	Sink       sink.Config
+}
+
+// Connect checks that the server admits the service; see [broker.Broker].
+func (b Broker) Connect(_ context.Context, service broker.Service) (broker.Connection, error) {
+	if _, err := rabbitmq.ParseURI(b.URL); err != nil { // the cause may show a password
+		return nil, errors.New("URL: missing or invalid; it is like amqp://user:password@localhost:5672, with special characters percent-encoded")
+	}
+	b.Subscriber.URL, b.Subscriber.Connection, b.Subscriber.Make = b.URL, b.Connection, b.Create
+	b.Subscriber.Logger = cmp.Or(b.Subscriber.Logger, watermill.NewSlogLogger(service.Logger))
+	b.Sink.URL, b.Sink.Connection = b.URL, b.Connection
+	if b.Sink.Route == nil {
+		b.Sink.Route = func(one store.Outgoing) (exchange, routingKey string) { return one.Topic, one.Topic }
+	}
+	c := &connection{config: b}
+	if err := c.onChannel(func(*rabbitmq.Channel) error { return nil }); err != nil {
+		return nil, fmt.Errorf("reach RabbitMQ: %w", err)
+	}
+	return c, nil
+}
+
+type connection struct {
+	config  Broker
+	readers topics.Readers
+	sink    *sink.Sink
+}
+
+// onChannel calls use on a connection of its own.
+func (c *connection) onChannel(use func(*rabbitmq.Channel) error) error {
+	conn, err := rabbitmq.DialConfig(c.config.URL, c.config.Connection)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }()
+	channel, err := conn.Channel()
+	if err != nil {
+		return err
+	}
+	return use(channel)
+}
+
+// Horizon is zero, because a queue deletes what is acked.
+func (*connection) Horizon(context.Context, string) (time.Duration, error) { return 0, nil }
+
+func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-chan *message.Message, error) {
+	config := c.config.Subscriber
+	config.Queue, config.HandlerTimeout, config.MaxAttempts = to.Consumer, to.HandlerTimeout, to.MaxAttempts
+	config.Batch, config.Concurrency = cmp.Or(to.Batch, config.Batch), cmp.Or(to.Concurrency, config.Concurrency)
+	sub, err := amqp.NewSubscriber(config)
+	if err == nil && c.config.Create {
+		err = c.bind(to)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return c.readers.Subscribe(ctx, sub, to.Consumer)
+}
+
+// bind leads a topic to a consumer's queue. An exchange that exists keeps its type.
+func (c *connection) bind(to broker.Subscription) error {
+	const durable, autoDelete, internal, noWait = true, false, false, false
+	bind := func(channel *rabbitmq.Channel) error {
+		return channel.QueueBind(to.Consumer, to.Topic, to.Topic, noWait, nil)
+	}
+	err := c.onChannel(bind)
+	if refusal, is := errors.AsType[*rabbitmq.Error](err); is && refusal.Code == rabbitmq.NotFound {
+		err = c.onChannel(func(channel *rabbitmq.Channel) error {
+			if err := channel.ExchangeDeclare(to.Topic, rabbitmq.ExchangeFanout, durable, autoDelete, internal, noWait, nil); err != nil {
+				return err
+			}
+			return bind(channel)
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("bind its queue: %w", err)
+	}
+	return nil
+}
+
+func (c *connection) Sink(context.Context) (outbox.Sink, error) {
+	var err error
+	if c.sink, err = sink.New(c.config.Sink); err != nil {
+		return nil, err
+	}
+	return c.sink, nil
+}
+
+func (c *connection) Close() error {
+	if c.sink != nil {
+		defer c.sink.Close()
+	}
+	return c.readers.Close()
+}

@@ -1,0 +1,69 @@
+// Package broker defines what a service of package oncebox needs of a broker. Each broker has a package of its own
+// below this one, so that a program links only the client that it uses:
+//
+//	sqlqueue   tables in the service's own Postgres
+//	kafka      Kafka
+//	nats       NATS JetStream
+//	amqp       RabbitMQ
+//	pubsub     any subscriber and publisher of Watermill
+//
+// They combine a subscriber from package consumer with a sink from package outbox. On all of them, every consumer of a
+// topic gets each of its messages, and the processes that run one consumer share that work.
+package broker
+
+import (
+	"context"
+	"log/slog"
+	"math"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/oncebox/oncebox/outbox"
+)
+
+// Forever is the horizon of a topic that keeps messages without a time limit.
+const Forever time.Duration = math.MaxInt64
+
+// Broker is the configuration of a broker.
+type Broker interface {
+	// Connect validates the configuration and reaches the broker. ctx bounds only this call. The error contains no
+	// password.
+	Connect(ctx context.Context, service Service) (Connection, error)
+}
+
+// Service is what a service lends to its broker.
+type Service struct {
+	// Pool is the service's pool; nil unless it runs on pgx.
+	Pool *pgxpool.Pool
+	// Logger is the service's logger; never nil.
+	Logger *slog.Logger
+}
+
+// Connection is a broker in use. Horizon must be safe for concurrent use; the other methods are called in turn.
+type Connection interface {
+	// Horizon returns how long after its publication a message of the topic can be delivered again once it was acked:
+	// zero if never, or [Forever]. It changes nothing, and fails if the topic is missing and would not be created.
+	Horizon(ctx context.Context, topic string) (time.Duration, error)
+	// Subscribe delivers the messages of a subscription until ctx ends, and then closes the channel. It acks a message
+	// at the broker only after its handler has.
+	Subscribe(ctx context.Context, to Subscription) (<-chan *message.Message, error)
+	// Sink returns the sink for the service's relay. It is called at most once, and ctx bounds only this call.
+	Sink(ctx context.Context) (outbox.Sink, error)
+	// Close waits for the subscriptions to stop, and releases all that the connection has opened.
+	Close() error
+}
+
+// Subscription is one consumer reading one topic.
+type Subscription struct {
+	// Consumer is the consumer's name, which also names its position at the broker. Topic is what it reads.
+	Consumer, Topic string
+	// Batch is how many messages may share a transaction, and Concurrency how many messages or batches may be in
+	// flight. Zero leaves each to the broker's configuration.
+	Batch, Concurrency int
+	// HandlerTimeout is the longest run of a handler, and MaxAttempts the number of failed runs after which a message
+	// is dead-lettered. Both are positive.
+	HandlerTimeout time.Duration
+	MaxAttempts    int
+}

@@ -1,0 +1,188 @@
+// Package kafka is Kafka as the broker of a service. A consumer is a consumer group of its name. The relay publishes
+// exactly once, as seen by readers of committed messages.
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill"
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/oncebox/oncebox/broker"
+	"github.com/oncebox/oncebox/broker/internal/topics"
+	"github.com/oncebox/oncebox/consumer/kafka"
+	"github.com/oncebox/oncebox/outbox"
+	sink "github.com/oncebox/oncebox/outbox/sink/kafka"
+)
+
+// Broker is the configuration of Kafka. Beyond the permissions of its subscriber and sink, it needs DescribeConfigs on
+// the topics that it reads.
+type Broker struct {
+	// Addresses are the seed brokers, each as host:port, separated by commas. Required.
+	Addresses string
+	// Options apply to every client, such as for TLS and SASL. Optional.
+	Options []kgo.Opt
+	// Create creates missing topics, with the cluster's default partitions, replicas and retention.
+	Create bool
+	// AtLeastOnce publishes without Kafka's transactions, which need permissions and a topic of their own. A crash may
+	// then repeat messages.
+	AtLeastOnce bool
+	// Subscriber and Sink hold further settings. Their Brokers, and the Group, are ignored. Sink.Topic must be nil.
+	Subscriber kafka.Config
+	Sink       sink.Config
+}
+
+// Connect reaches one of the brokers; see [broker.Broker].
+func (b Broker) Connect(ctx context.Context, service broker.Service) (broker.Connection, error) {
+	seeds := strings.FieldsFunc(b.Addresses, func(r rune) bool { return r == ',' || r == ' ' })
+	switch {
+	case len(seeds) == 0:
+		return nil, errors.New("Addresses: missing; it is like localhost:9092")
+	case b.Sink.Topic != nil:
+		return nil, errors.New("Sink.Topic: a service reads and publishes a topic under one name, or redriven messages would not return")
+	}
+	client, err := kgo.NewClient(append(slices.Clone(b.Options), kgo.SeedBrokers(seeds...))...)
+	if err != nil {
+		return nil, errors.New("Addresses or Options: invalid; an address is like localhost:9092") // the cause may show a password
+	}
+	if err := client.Ping(ctx); err != nil {
+		client.Close()
+		return nil, fmt.Errorf("reach Kafka: %w", err)
+	}
+	b.Subscriber.Brokers, b.Subscriber.Options = seeds, slices.Concat(b.Options, b.Subscriber.Options)
+	b.Subscriber.Logger = cmp.Or(b.Subscriber.Logger, watermill.NewSlogLogger(service.Logger))
+	b.Sink.Brokers, b.Sink.Options, b.Sink.Logger = seeds, slices.Concat(b.Options, b.Sink.Options), cmp.Or(b.Sink.Logger, service.Logger)
+	c := &connection{config: b, admin: kadm.NewClient(client), closeSink: func() {}}
+	if b.Create {
+		c.creator.Create = c.create
+	}
+	return c, nil
+}
+
+type connection struct {
+	config    Broker
+	admin     *kadm.Client
+	creator   topics.Creator
+	readers   topics.Readers
+	closeSink func()
+}
+
+func (c *connection) create(ctx context.Context, topic string) error {
+	const clustersDefault = -1
+	_, err := c.admin.CreateTopic(ctx, clustersDefault, clustersDefault, nil, topic)
+	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
+		return fmt.Errorf("create topic: %w", err)
+	}
+	return nil
+}
+
+// defaultHorizon is Kafka's default of retention.ms plus that of segment.ms.
+const defaultHorizon = 14 * 24 * time.Hour
+
+// Horizon adds segment.ms to retention.ms, because Kafka deletes a segment only when its last record has expired; see
+// https://kafka.apache.org/documentation/#topicconfigs_segment.ms
+func (c *connection) Horizon(ctx context.Context, topic string) (time.Duration, error) {
+	all, err := c.admin.DescribeTopicConfigs(ctx, topic)
+	var found kadm.ResourceConfig
+	if err == nil {
+		found, err = all.On(topic, func(one *kadm.ResourceConfig) error { return one.Err })
+	}
+	switch {
+	case errors.Is(err, kerr.UnknownTopicOrPartition) && c.config.Create:
+		return defaultHorizon, nil
+	case errors.Is(err, kerr.UnknownTopicOrPartition):
+		return 0, errors.New("it does not exist: create it, or set the broker's Create")
+	case err != nil:
+		return 0, fmt.Errorf("read its retention, which needs the permission DescribeConfigs: %w", err)
+	}
+	return horizonOf(found.Configs)
+}
+
+func horizonOf(configs []kadm.Config) (time.Duration, error) {
+	values := map[string]string{"cleanup.policy": "delete", "segment.ms": "0"} // not every server has them
+	for _, one := range configs {
+		values[one.Key] = one.MaybeValue()
+	}
+	const century = 100 * 365 * 24 * time.Hour // "no limit" is often written as the largest number
+	var sum time.Duration
+	for _, name := range []string{"retention.ms", "segment.ms"} {
+		ms, err := strconv.ParseInt(values[name], 10, 64)
+		if err != nil {
+			return 0, fmt.Errorf("the server does not show its %s", name)
+		}
+		if ms < 0 || ms > century.Milliseconds() || !strings.Contains(values["cleanup.policy"], "delete") {
+			return broker.Forever, nil
+		}
+		sum += time.Duration(ms) * time.Millisecond
+	}
+	return sum, nil
+}
+
+func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-chan *message.Message, error) {
+	config := c.config.Subscriber
+	config.Group, config.Batch, config.HandlerTimeout = to.Consumer, cmp.Or(to.Batch, config.Batch), to.HandlerTimeout
+	config.RebalanceTimeout = cmp.Or(config.RebalanceTimeout, max(kafka.DefaultRebalanceTimeout, 4*to.HandlerTimeout))
+	sub, err := kafka.NewSubscriber(config)
+	if err == nil {
+		err = c.creator.Ensure(ctx, to.Topic)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return c.readers.Subscribe(ctx, sub, to.Topic)
+}
+
+func (c *connection) Sink(ctx context.Context) (outbox.Sink, error) {
+	if c.config.AtLeastOnce {
+		made, err := sink.New(c.config.Sink)
+		if err != nil {
+			return nil, err
+		}
+		c.closeSink = made.Close
+		return atLeastOnce{made, &c.creator}, nil
+	}
+	made, err := sink.NewTransactional(ctx, c.config.Sink)
+	if err != nil {
+		return nil, fmt.Errorf("%w; or set the broker's AtLeastOnce", err)
+	}
+	c.closeSink = made.Close
+	return exactlyOnce{made, &c.creator}, nil
+}
+
+// These embed the sinks' own types, so that the relay sees all their roles.
+type (
+	atLeastOnce struct {
+		*sink.Sink
+		creator *topics.Creator
+	}
+	exactlyOnce struct {
+		*sink.Transactional
+		creator *topics.Creator
+	}
+)
+
+func (s atLeastOnce) Publish(ctx context.Context, page outbox.Page) []error {
+	s.creator.EnsureAll(ctx, page)
+	return s.Sink.Publish(ctx, page)
+}
+
+func (s exactlyOnce) Publish(ctx context.Context, page outbox.Page) []error {
+	s.creator.EnsureAll(ctx, page)
+	return s.Transactional.Publish(ctx, page)
+}
+
+func (c *connection) Close() error {
+	defer c.admin.Close()
+	defer c.closeSink()
+	return c.readers.Close()
+}

@@ -1,0 +1,194 @@
+// Package nats is NATS JetStream as the broker of a service. A topic is a subject, and a consumer is a durable of its
+// name on the stream that takes the subject. The relay stores each message in its stream exactly once.
+package nats
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill"
+	"github.com/ThreeDotsLabs/watermill/message"
+	natsgo "github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/oncebox/oncebox/broker"
+	"github.com/oncebox/oncebox/broker/internal/topics"
+	"github.com/oncebox/oncebox/consumer/nats"
+	"github.com/oncebox/oncebox/outbox"
+	sink "github.com/oncebox/oncebox/outbox/sink/jetstream"
+)
+
+// Broker is the configuration of NATS. Beyond the permissions of its subscriber and sink, it needs to look up streams
+// by subject.
+type Broker struct {
+	// URL is the server's address, or several separated by commas. Required.
+	URL string
+	// Options are those of the connection, such as credentials and TLS. It always reconnects without limit, and buffers
+	// nothing meanwhile. Optional.
+	Options []natsgo.Option
+	// Create creates a stream for each subject that has none: on disk, with one replica, keeping messages for 7 days.
+	Create bool
+	// Subscriber and Sink hold further settings. Conn, URL, Stream, Durable and FilterSubject are ignored. Sink.Subject
+	// must be nil.
+	Subscriber nats.Config
+	Sink       sink.Config
+}
+
+// Connect opens the one connection of the service; see [broker.Broker].
+func (b Broker) Connect(_ context.Context, service broker.Service) (broker.Connection, error) {
+	switch {
+	case b.URL == "":
+		return nil, errors.New("URL: missing; it is like nats://localhost:4222")
+	case b.Sink.Subject != nil:
+		return nil, errors.New("Sink.Subject: a service reads and publishes a topic under one name, or redriven messages would not return")
+	}
+	conn, err := natsgo.Connect(b.URL, append(slices.Clone(b.Options), natsgo.ReconnectBufSize(-1), natsgo.MaxReconnects(-1), natsgo.IgnoreAuthErrorAbort())...)
+	if _, quotes := errors.AsType[*url.Error](err); quotes {
+		return nil, errors.New("URL: can't be parsed; percent-encode special characters in a password")
+	} else if err != nil {
+		return nil, fmt.Errorf("reach NATS: %w", err)
+	}
+	js, err := jetstream.New(conn)
+	if err != nil {
+		conn.Close()
+		return nil, fmt.Errorf("reach JetStream: %w", err)
+	}
+	b.Subscriber.Conn, b.Subscriber.URL = conn, ""
+	b.Subscriber.Logger = cmp.Or(b.Subscriber.Logger, watermill.NewSlogLogger(service.Logger))
+	b.Sink.Logger = cmp.Or(b.Sink.Logger, service.Logger)
+	c := &connection{config: b, js: js}
+	if b.Create {
+		c.creator.Create = c.create
+	}
+	return c, nil
+}
+
+type connection struct {
+	config  Broker
+	js      jetstream.JetStream
+	creator topics.Creator
+	readers topics.Readers
+}
+
+// createdKeeps is the MaxAge of the streams of Create.
+const createdKeeps = 7 * 24 * time.Hour
+
+var errNoStream = errors.New("no stream takes this subject: create one, or set the broker's Create")
+
+func (c *connection) streamOf(ctx context.Context, subject string) (jetstream.Stream, error) {
+	name, err := c.js.StreamNameBySubject(ctx, subject)
+	var stream jetstream.Stream
+	if err == nil {
+		stream, err = c.js.Stream(ctx, name)
+	}
+	switch {
+	case errors.Is(err, jetstream.ErrStreamNotFound):
+		return nil, errNoStream
+	case err != nil:
+		return nil, fmt.Errorf("look up its stream: %w", err)
+	}
+	return stream, nil
+}
+
+func (c *connection) create(ctx context.Context, subject string) error {
+	if _, err := c.streamOf(ctx, subject); !errors.Is(err, errNoStream) {
+		return err
+	}
+	_, err := c.js.CreateStream(ctx, jetstream.StreamConfig{Name: streamName(subject), Subjects: []string{subject}, MaxAge: createdKeeps})
+	if err != nil {
+		return fmt.Errorf("create stream: %w", err)
+	}
+	return nil
+}
+
+// streamName is the subject itself if a stream may have that name. Otherwise a digest keeps it apart from others.
+func streamName(subject string) string {
+	name := strings.Map(func(r rune) rune {
+		if r <= ' ' || r > '~' || strings.ContainsRune(`.*>/\`, r) {
+			return '_'
+		}
+		return r
+	}, subject[:min(len(subject), 200)])
+	if name == subject {
+		return name
+	}
+	sum := sha256.Sum256([]byte(subject))
+	return fmt.Sprintf("%s-%x", name, sum[:8])
+}
+
+func (c *connection) Horizon(ctx context.Context, topic string) (time.Duration, error) {
+	stream, err := c.streamOf(ctx, topic)
+	if errors.Is(err, errNoStream) && c.config.Create {
+		return createdKeeps, nil
+	} else if err != nil {
+		return 0, err
+	}
+	config := stream.CachedInfo().Config
+	if config.Retention == jetstream.WorkQueuePolicy {
+		return 0, nil
+	}
+	return cmp.Or(config.MaxAge, broker.Forever), nil
+}
+
+func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-chan *message.Message, error) {
+	if err := c.creator.Ensure(ctx, to.Topic); err != nil {
+		return nil, err
+	}
+	stream, err := c.streamOf(ctx, to.Topic)
+	if err != nil {
+		return nil, err
+	}
+	config := c.config.Subscriber
+	config.Stream, config.Durable, config.FilterSubject = stream.CachedInfo().Config.Name, to.Consumer, to.Topic
+	config.Batch, config.Concurrency = cmp.Or(to.Batch, config.Batch), cmp.Or(to.Concurrency, config.Concurrency)
+	config.HandlerTimeout = cmp.Or(config.HandlerTimeout, max(2*cmp.Or(config.AckWait, nats.DefaultAckWait), 2*to.HandlerTimeout))
+	if readsAll(ctx, stream, to) {
+		config.FilterSubject = ""
+	}
+	sub, err := nats.NewSubscriber(config)
+	if err != nil {
+		return nil, err
+	}
+	return c.readers.Subscribe(ctx, sub, cmp.Or(config.FilterSubject, config.Stream))
+}
+
+// readsAll reports whether the consumer already has a durable without a filter, on a stream that has only its topic.
+func readsAll(ctx context.Context, stream jetstream.Stream, to broker.Subscription) bool {
+	durable, err := stream.Consumer(ctx, to.Consumer)
+	if err != nil || !slices.Equal(stream.CachedInfo().Config.Subjects, []string{to.Topic}) {
+		return false
+	}
+	config := durable.CachedInfo().Config
+	return config.FilterSubject == "" && len(config.FilterSubjects) == 0
+}
+
+func (c *connection) Sink(context.Context) (outbox.Sink, error) {
+	made, err := sink.New(c.js, c.config.Sink)
+	if err != nil {
+		return nil, err
+	}
+	return creating{made, &c.creator}, nil
+}
+
+// creating embeds the sink's own type, so that the relay sees all its roles.
+type creating struct {
+	*sink.Sink
+	creator *topics.Creator
+}
+
+func (s creating) Publish(ctx context.Context, page outbox.Page) []error {
+	s.creator.EnsureAll(ctx, page)
+	return s.Sink.Publish(ctx, page)
+}
+
+func (c *connection) Close() error {
+	defer c.js.Conn().Close()
+	return c.readers.Close()
+}

@@ -1,0 +1,138 @@
+package sqlqueue
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/outbox"
+	"github.com/oncebox/oncebox/store"
+)
+
+const (
+	// writers is how many pages are written at once. The rest of the pool is for handlers.
+	writers = 2
+	// writeTimeout bounds one transaction. A table that stays locked for longer holds up only its own topic.
+	writeTimeout = 5 * time.Second
+)
+
+// sink inserts the messages of an outbox into the tables of their topics.
+type sink struct {
+	*connection
+	turn    chan struct{}
+	inserts sync.Map // topic → statement
+}
+
+// Publish writes a page in one transaction. If a topic or a message is at fault, it writes them one by one instead.
+func (s *sink) Publish(ctx context.Context, page outbox.Page) []error {
+	var err error
+	select {
+	case s.turn <- struct{}{}:
+		defer func() { <-s.turn }()
+		s.creator.EnsureAll(ctx, page)
+		err = s.write(ctx, page.Messages...)
+	case <-ctx.Done():
+		err = fmt.Errorf("%w: %w", outbox.ErrOutage, context.Cause(ctx))
+	}
+	if err == nil || !errors.Is(err, outbox.ErrTopicOutage) && errors.Is(err, outbox.ErrOutage) {
+		all := make([]error, len(page.Messages))
+		for i := range all {
+			all[i] = err
+		}
+		return all
+	}
+	shut := make(map[string]error)
+	return outbox.PublishChains(page.Messages, 1, func(one store.Outgoing) error {
+		if err := shut[one.Topic]; err != nil {
+			return err
+		}
+		err := s.write(ctx, one)
+		if errors.Is(err, outbox.ErrTopicOutage) || errors.Is(err, outbox.ErrOutage) {
+			shut[one.Topic] = err
+		}
+		return err
+	})
+}
+
+// write inserts messages in order, all or none. Its errors are those of [outbox.Sink].
+func (s *sink) write(ctx context.Context, messages ...store.Outgoing) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*writeTimeout)
+	defer cancel()
+	var trip pgx.Batch // runs as one transaction
+	trip.Queue(`SELECT set_config('lock_timeout', $1, true)`, fmt.Sprint(writeTimeout.Milliseconds()))
+	for _, one := range messages {
+		insert, err := s.insertInto(ctx, one.Topic)
+		if err != nil {
+			return err
+		}
+		trip.Queue(insert, one.ID, one.Payload, metadataOf(one))
+	}
+	err := s.config.Pool.SendBatch(ctx, &trip).Close()
+	if err != nil {
+		s.inserts.Clear() // a table may have changed
+	}
+	return classify(err)
+}
+
+func (s *sink) insertInto(ctx context.Context, topic string) (string, error) {
+	if known, is := s.inserts.Load(topic); is {
+		insert, _ := known.(string)
+		return insert, nil
+	}
+	found, err := s.shapeOf(ctx, topic)
+	switch {
+	case errors.Is(err, errMissing), found.table == "":
+		return "", fmt.Errorf("%w: %w", outbox.ErrTopicOutage, err)
+	case err != nil:
+		return "", classify(err)
+	}
+	columns, values := `uuid, payload, metadata`, `$1::text, $2::bytea, $3::text::json`
+	if found.payload != "bytea" {
+		values = `$1::text, convert_from(nullif($2::bytea, ''), 'UTF8')::` + found.payload + `, $3::text::json`
+	}
+	if found.stream {
+		columns, values = columns+`, transaction_id`, values+`, pg_current_xact_id()`
+	}
+	insert := `INSERT INTO ` + found.table + ` (` + columns + `) VALUES (` + values + `)`
+	s.inserts.Store(topic, insert)
+	return insert, nil
+}
+
+// metadataOf is the metadata that outbox/sink/watermill would publish.
+func metadataOf(one store.Outgoing) string {
+	metadata := make(map[string]string, len(one.Headers)+1)
+	maps.Copy(metadata, one.Headers)
+	delete(metadata, headers.OnWire)
+	if one.Key != "" {
+		metadata[outbox.MetadataKey] = one.Key
+	}
+	encoded, _ := json.Marshal(metadata) // strings never fail
+	return string(encoded)
+}
+
+// classify says whose fault an error is, by https://www.postgresql.org/docs/current/errcodes-appendix.html
+func classify(err error) error {
+	refusal, refused := errors.AsType[*pgconn.PgError](err)
+	switch {
+	case err == nil:
+		return nil
+	case !refused:
+	case strings.HasPrefix(refusal.Code, "22"): // its text may quote the payload
+		return dedup.Permanent(fmt.Errorf("payload or ID does not fit its column (SQLSTATE %s); a column of type json takes only JSON", refusal.Code))
+	case strings.HasPrefix(refusal.Code, "23"), strings.HasPrefix(refusal.Code, "P0"), strings.HasPrefix(refusal.Code, "54"): // a constraint, a trigger, a limit
+		return err
+	case strings.HasPrefix(refusal.Code, "42"), refusal.Code == "3F000", refusal.Code == "55P03": // no table, grant or schema; a lock
+		return fmt.Errorf("%w: %w", outbox.ErrTopicOutage, err)
+	}
+	return fmt.Errorf("%w: %w", outbox.ErrOutage, err)
+}

@@ -1,0 +1,157 @@
+// Package sqlqueue is Postgres as the broker of a service, so that it needs no other server. A topic is the table
+// watermill_<topic>, in the form of watermill-sql's streams, and a consumer is a group of its name. The relay publishes
+// at least once. Rows stay until you delete them.
+package sqlqueue
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill"
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/oncebox/oncebox/broker"
+	"github.com/oncebox/oncebox/broker/internal/topics"
+	"github.com/oncebox/oncebox/consumer/sqlqueue"
+	"github.com/oncebox/oncebox/outbox"
+)
+
+// Broker is the configuration of Postgres as a broker. The zero value works on tables that exist.
+type Broker struct {
+	// Pool connects to the database that holds the topics. Defaults to the service's pool; required on database/sql.
+	Pool *pgxpool.Pool
+	// Create creates the tables of missing topics. Their payload is of type bytea, so it may be JSON or protobuf.
+	Create bool
+	// Subscriber holds further settings. Its Schema and Tables apply to publishing too; Pool and Group are ignored.
+	Subscriber sqlqueue.Config
+}
+
+// Connect opens no connection of its own; see [broker.Broker].
+func (b Broker) Connect(_ context.Context, service broker.Service) (broker.Connection, error) {
+	config := b.Subscriber
+	if config.Pool = cmp.Or(b.Pool, service.Pool); config.Pool == nil {
+		return nil, errors.New("Pool: missing, and the service's database has no pool of pgx to lend")
+	}
+	config.Logger = cmp.Or(config.Logger, watermill.NewSlogLogger(service.Logger))
+	c := &connection{config: config}
+	if b.Create {
+		c.creator.Create = c.create
+	}
+	return c, nil
+}
+
+type connection struct {
+	topics.Readers
+	config  sqlqueue.Config
+	creator topics.Creator
+}
+
+// maxNameBytes is where Postgres cuts a name, so that two topics could get one table.
+const maxNameBytes = 63
+
+// tableOf returns the quoted name of a topic's table.
+func (c *connection) tableOf(topic string) (string, error) {
+	name := "watermill_" + topic
+	if c.config.Tables != nil {
+		name, _ = c.config.Tables(topic)
+	}
+	switch {
+	case len(name) > maxNameBytes:
+		return "", fmt.Errorf("the name of its table has %d bytes, more than %d: give it a shorter one with Subscriber.Tables", len(name), maxNameBytes)
+	case c.config.Schema != "":
+		return pgx.Identifier{c.config.Schema, name}.Sanitize(), nil
+	}
+	return pgx.Identifier{name}.Sanitize(), nil
+}
+
+// shape is what publishing has to know of a table.
+type shape struct {
+	table   string // quoted
+	payload string // the type of that column
+	stream  bool   // as opposed to a queue
+}
+
+const readShape = `
+SELECT min(format_type(atttypid, NULL)) FILTER (WHERE attname = 'payload'), coalesce(bool_or(attname = 'transaction_id'), false)
+FROM pg_attribute
+WHERE attrelid = to_regclass($1::text) AND NOT attisdropped`
+
+var errMissing = errors.New("it has no table: create one, or set the broker's Create")
+
+func (c *connection) shapeOf(ctx context.Context, topic string) (found shape, err error) {
+	if found.table, err = c.tableOf(topic); err != nil {
+		return found, err
+	}
+	var payload *string
+	if err := c.config.Pool.QueryRow(ctx, readShape, found.table).Scan(&payload, &found.stream); err != nil {
+		return found, fmt.Errorf("look up its table: %w", err)
+	}
+	if payload == nil {
+		return found, errMissing
+	}
+	found.payload = *payload
+	return found, nil
+}
+
+// streamColumns are those of watermill-sql's DefaultPostgreSQLSchema, with defaults, so that an INSERT needs only the
+// payload.
+const streamColumns = ` (
+  "offset"       bigserial,
+  uuid           text        NOT NULL DEFAULT gen_random_uuid(),
+  created_at     timestamptz NOT NULL DEFAULT now(),
+  payload        bytea,
+  metadata       json        DEFAULT '{}',
+  transaction_id xid8        NOT NULL DEFAULT pg_current_xact_id(),
+  PRIMARY KEY (transaction_id, "offset")
+)`
+
+// takeTurns is needed because concurrent CREATE TABLE statements conflict, even with IF NOT EXISTS.
+const takeTurns = `SELECT pg_advisory_xact_lock(hashtextextended('oncebox create topic', 0))`
+
+func (c *connection) create(ctx context.Context, topic string) error {
+	found, err := c.shapeOf(ctx, topic)
+	if !errors.Is(err, errMissing) {
+		return err
+	}
+	err = pgx.BeginFunc(ctx, c.config.Pool, func(tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, takeTurns); err != nil {
+			return err
+		}
+		_, err := tx.Exec(ctx, `CREATE TABLE IF NOT EXISTS `+found.table+streamColumns)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("create its table: %w", err)
+	}
+	return nil
+}
+
+func (c *connection) Horizon(ctx context.Context, topic string) (time.Duration, error) {
+	_, err := c.shapeOf(ctx, topic)
+	if err != nil && (!errors.Is(err, errMissing) || c.creator.Create == nil) {
+		return 0, err
+	}
+	return broker.Forever, nil
+}
+
+func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-chan *message.Message, error) {
+	config := c.config
+	config.Group, config.Batch = to.Consumer, cmp.Or(to.Batch, config.Batch)
+	sub, err := sqlqueue.NewSubscriber(config)
+	if err == nil {
+		err = c.creator.Ensure(ctx, to.Topic)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return c.Readers.Subscribe(ctx, sub, to.Topic)
+}
+
+func (c *connection) Sink(context.Context) (outbox.Sink, error) {
+	return &sink{connection: c, turn: make(chan struct{}, writers)}, nil
+}

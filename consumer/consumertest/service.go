@@ -1,0 +1,38 @@
+package consumertest
+
+import (
+	"testing"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox"
+)
+
+// Service returns a harness for the consumer of that name, as s has wired it: with its types, keys, fingerprints,
+// settings and middleware. Build s as the program does, on the pool of a [Database], and don't run it; it needs no
+// broker. Any mistake in s fails the test. to is the provider that a leased handler calls, as in [NewLeased], or nil.
+func Service[Tx any](t testing.TB, s *oncebox.Service[Tx], name string, to *Provider) *Harness {
+	t.Helper()
+	config, handler, leased, err := s.Wiring(name)
+	switch {
+	case err != nil:
+		t.Fatalf("consumertest: the service can't start:\n%v", err)
+	case leased:
+		return NewLeased(t, s.Store(), config, to, handler)
+	case to != nil:
+		t.Fatalf("consumertest: consumer %q is transactional, and a rollback does not undo a call to a provider: add it with HandleLeased", name)
+	}
+	return New(t, s.Store(), config.Config, handler)
+}
+
+// Value returns a function for a [Case] that makes a message of value, as s would publish it.
+func Value[Tx any](t testing.TB, s *oncebox.Service[Tx], value any) func() *message.Message {
+	return func() *message.Message {
+		t.Helper()
+		msg, err := s.Encode(value)
+		if err != nil {
+			t.Fatalf("consumertest: %v", err)
+		}
+		return msg
+	}
+}

@@ -1,0 +1,146 @@
+package oncebox
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"sync"
+
+	"github.com/ThreeDotsLabs/watermill/components/cqrs"
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/dedup"
+)
+
+// Events returns the OnHandle that protects all handlers of an event processor of Watermill's package cqrs:
+//
+//	cqrs.EventProcessorConfig{OnHandle: s.Events(), …}
+//
+// Each handler is a consumer of its name, with the key and fingerprint of its type, or those from [Service.Configure].
+// Its context has the transaction, for postgres.TxFrom and [Publish]. Run the processor's router with [Service.Go].
+//
+// A processor shows its handlers only with their first message. If a type or a setting is wrong, that message is nacked
+// with the reason, and is not counted.
+func (s *Service[Tx]) Events() cqrs.EventProcessorOnHandleFn {
+	hooked := s.hook()
+	return func(p cqrs.EventProcessorOnHandleParams) error {
+		return hooked.handle(p.Handler.HandlerName(), p.Message, p.Event, func(by *consumer.Consumer) error { return by.HandleEvent(p) })
+	}
+}
+
+// EventGroups is like [Service.Events], for an event group processor. Each group is a consumer of its name, and the same
+// key in two types is two intents.
+func (s *Service[Tx]) EventGroups() cqrs.EventGroupProcessorOnHandleFn {
+	hooked := s.hook()
+	return func(p cqrs.EventGroupProcessorOnHandleParams) error {
+		return hooked.handle(p.GroupName, p.Message, p.Event, func(by *consumer.Consumer) error { return by.HandleGroupEvent(p) })
+	}
+}
+
+// Commands is like [Service.Events], for a command processor. Leave its AckCommandHandlingErrors off: it would also ack
+// commands that have to be redelivered.
+func (s *Service[Tx]) Commands() cqrs.CommandProcessorOnHandleFn {
+	hooked := s.hook()
+	return func(p cqrs.CommandProcessorOnHandleParams) error {
+		return hooked.handle(p.Handler.HandlerName(), p.Message, p.Command, func(by *consumer.Consumer) error { return by.HandleCommand(p) })
+	}
+}
+
+// hooks holds the consumers of all processors, so that two handlers of one name meet in one consumer, which refuses them.
+type hooks struct {
+	of *core
+
+	mu     sync.Mutex
+	byName map[string]*hookedConsumer
+}
+
+type hookedConsumer struct {
+	*consumer.Consumer
+	settings Settings // as the program has left them
+}
+
+func (c *core) hook() *hooks {
+	c.add(func() error {
+		if c.hooks == nil {
+			c.hooks = &hooks{of: c, byName: make(map[string]*hookedConsumer)}
+		}
+		return nil
+	})
+	return c.hooks
+}
+
+// decodedKey is the context key of what a processor has decoded.
+type decodedKey struct{}
+
+type decoded struct {
+	*kind
+	value reflect.Value
+}
+
+func (h *hooks) handle(name string, msg *message.Message, value any, protect func(*consumer.Consumer) error) error {
+	pointer, err := pointerTo(value)
+	if err != nil {
+		return within(about(name), err)
+	}
+	k := h.of.kinds.of(pointer.Type())
+	by, err := h.consumerOf(msg.Context(), name)
+	if err == nil {
+		err = k.fitForHandler(&by.settings)
+	}
+	if err != nil {
+		pause(msg.Context(), consumer.DefaultNackDelay) // many subscribers redeliver at once
+		return within(about(name), err)
+	}
+	defer msg.SetContext(msg.Context())
+	ctx := context.WithValue(msg.Context(), decodedKey{}, decoded{k, pointer})
+	msg.SetContext(scope{h.of, msg, by.settings.Outbox}.in(ctx))
+	return protect(by.Consumer)
+}
+
+func (h *hooks) consumerOf(ctx context.Context, name string) (*hookedConsumer, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if made := h.byName[name]; made != nil {
+		return made, nil
+	}
+	running := h.of.running.Load()
+	if running == nil {
+		return nil, errors.New("the service is not running: start the processor's router with Service.Go")
+	}
+	settings, err := h.of.settingsOf(name, nil)
+	if err != nil {
+		return nil, err
+	}
+	if h.of.subscriberOf(name) != nil || len(settings.Middleware) > 0 {
+		return nil, errors.New("a handler of package cqrs takes no Middleware, and can't share its name with one that was added to the service")
+	}
+	made := &hookedConsumer{settings: *settings}
+	keyByType(&settings.Config)
+	if err := running.keepLonger(ctx, &settings.Config, message.SubscribeTopicFromCtx(ctx)); err != nil {
+		return nil, err
+	}
+	if made.Consumer, err = consumer.New(h.of.db.store, settings.Config); err != nil {
+		return nil, err
+	}
+	h.byName[name] = made
+	return made, nil
+}
+
+// keyByType takes the key and the fingerprint from the decoded value, unless the program has set its own.
+func keyByType(config *consumer.Config) {
+	name := config.Name
+	if config.Key == nil {
+		config.Key = consumer.KeyFunc(func(msg *message.Message) (dedup.Key, error) {
+			found, _ := msg.Context().Value(decodedKey{}).(decoded)
+			id, err := found.key(found.value)
+			return dedup.Key{Scope: dedup.Global, ID: id}, err
+		})
+	}
+	if config.Fingerprint == nil {
+		config.Fingerprint = func(msg *message.Message) (dedup.Fingerprint, error) {
+			found, _ := msg.Context().Value(decodedKey{}).(decoded)
+			return found.fingerprint(name, found.value)
+		}
+	}
+}

@@ -1,0 +1,194 @@
+package oncebox
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/oncebox/oncebox/console"
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/jobs"
+	"github.com/oncebox/oncebox/migrations"
+	"github.com/oncebox/oncebox/saga"
+	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres"
+)
+
+// Database is where a service keeps its claims, and where its handlers write. Tx is the type of their transaction.
+// [Postgres], [Pool] and [SQL] return one.
+type Database[Tx any] struct {
+	open     func(*slog.Logger) (database, error)
+	txFrom   func(context.Context) (Tx, error)
+	appender func(Store, Tx) store.Appender
+}
+
+// Store is the store of a service, with the roles that the packages of oncebox ask for.
+type Store interface {
+	consumer.LeasedStore
+	jobs.Store
+	saga.Store
+	console.Store
+	store.Outbox
+	store.Sweeping
+	store.DeadLetters
+}
+
+// database is an opened [Database].
+type database struct {
+	store  Store
+	config postgres.Config
+	pool   *pgxpool.Pool // nil on database/sql
+	owned  bool          // the service closes the pool
+	// onConn calls use with a connection of pgx, or fails with errNoPgx.
+	onConn func(ctx context.Context, use func(*pgx.Conn) error) error
+}
+
+var errNoPgx = errors.New("the driver is not pgx")
+
+// defaultConnections leaves a dozen to handlers, beside relay, sweeper and metrics.
+const defaultConnections = 16
+
+// Postgres is the database at dsn, a URL or a list of settings as pgx takes them. The service opens a pool of 16
+// connections, or of as many as pool_max_conns in dsn says, and closes it when Run returns. Each running handler holds
+// one. For another schema than "oncebox", or to use the pool yourself, see [Pool].
+func Postgres(dsn string) Database[pgx.Tx] {
+	return onPgx(func(logger *slog.Logger) (database, error) {
+		if dsn == "" {
+			return database{}, errors.New("its address is empty; it is like postgres://localhost/shop")
+		}
+		config, err := pgxpool.ParseConfig(dsn)
+		if err != nil { // it may show the password
+			return database{}, errors.New("its address can't be parsed, or names a file that is missing; it is like postgres://localhost/shop")
+		}
+		if !strings.Contains(dsn, "pool_max_conns") {
+			config.MaxConns = max(defaultConnections, config.MinConns)
+		}
+		pool, err := pgxpool.NewWithConfig(context.Background(), config)
+		if err != nil {
+			return database{}, err
+		}
+		opened, err := openPool(pool, postgres.Config{}, logger)
+		opened.owned = true
+		return opened, err
+	})
+}
+
+// Pool is the database of a pool of yours, which the service leaves open. Handlers must write through their
+// transaction, and not through the pool.
+func Pool(pool *pgxpool.Pool, config postgres.Config) Database[pgx.Tx] {
+	return onPgx(func(logger *slog.Logger) (database, error) { return openPool(pool, config, logger) })
+}
+
+func onPgx(open func(*slog.Logger) (database, error)) Database[pgx.Tx] {
+	return Database[pgx.Tx]{open, postgres.TxFrom, func(st Store, tx pgx.Tx) store.Appender {
+		if on, is := st.(*postgres.Store); is {
+			return on.Tx(tx)
+		}
+		return nil
+	}}
+}
+
+func openPool(pool *pgxpool.Pool, config postgres.Config, logger *slog.Logger) (database, error) {
+	config.Logger = cmp.Or(config.Logger, logger)
+	st, err := postgres.New(pool, config)
+	return database{store: st, config: config, pool: pool, onConn: func(ctx context.Context, use func(*pgx.Conn) error) error {
+		return pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return use(conn.Conn()) })
+	}}, err
+}
+
+// SQL is Postgres through database/sql, and so through GORM, sqlx and others. The service leaves db open.
+// [Config].Migrate needs the driver of pgx.
+func SQL(db *sql.DB, config postgres.Config) Database[*sql.Tx] {
+	open := func(logger *slog.Logger) (database, error) { return openSQL(db, config, logger) }
+	return Database[*sql.Tx]{open, postgres.SQLTxFrom, func(st Store, tx *sql.Tx) store.Appender {
+		if on, is := st.(*postgres.SQLStore); is {
+			return on.Tx(tx)
+		}
+		return nil
+	}}
+}
+
+func openSQL(db *sql.DB, config postgres.Config, logger *slog.Logger) (database, error) {
+	config.Logger = cmp.Or(config.Logger, logger)
+	st, err := postgres.NewSQL(db, config)
+	return database{store: st, config: config, onConn: func(ctx context.Context, use func(*pgx.Conn) error) error {
+		conn, err := db.Conn(ctx)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = conn.Close() }()
+		return conn.Raw(func(raw any) error {
+			if ofPgx, is := raw.(interface{ Conn() *pgx.Conn }); is {
+				return use(ofPgx.Conn())
+			}
+			return errNoPgx
+		})
+	}}, err
+}
+
+// unusable stands in for a database whose configuration is wrong, so that the rest of a service can be checked.
+func unusable(cause error) database {
+	opened, _ := openSQL(sql.OpenDB(refusing{cause}), postgres.Config{}, nil) // the zero Config is valid
+	return opened
+}
+
+// refusing is a driver that has no connections.
+type refusing struct{ cause error }
+
+func (r refusing) Connect(context.Context) (driver.Conn, error) { return nil, r.cause }
+func (r refusing) Open(string) (driver.Conn, error)             { return nil, r.cause }
+func (r refusing) Driver() driver.Driver                        { return r }
+
+// prepare migrates if asked to, and fails unless this release works on the tables.
+func (d database) prepare(ctx context.Context, migrate bool) error {
+	options, command := migrations.Options{Schema: d.config.Schema}, "oncebox migrate up"
+	if d.config.Schema != "" && d.config.Schema != postgres.DefaultSchema {
+		command += fmt.Sprintf(" --schema %q", d.config.Schema)
+	}
+	var state migrations.State
+	asking, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	err := d.onConn(asking, func(conn *pgx.Conn) (err error) {
+		state, err = migrations.Status(asking, conn, options)
+		return err
+	})
+	switch {
+	case errors.Is(err, errNoPgx) && migrate:
+		return fmt.Errorf("Migrate: needs the driver of pgx: leave it off, and run `%s`", command)
+	case errors.Is(err, errNoPgx):
+		return nil // the store's first query names what is missing
+	case err != nil:
+		return err
+	case migrate && state.Pending():
+		return d.onConn(ctx, func(conn *pgx.Conn) error { return migrations.Up(ctx, conn, options) })
+	case !state.Usable():
+		return fmt.Errorf("schema %s is at version %d of %d: run `%s`, or set Config.Migrate", state.Schema, state.Current, state.Latest, command)
+	}
+	return nil
+}
+
+// consoleConnections is what the console's documentation asks for.
+const consoleConnections = 2
+
+// apart returns a store whose queries take no connection from handlers, where the driver allows that.
+func (d database) apart() (_ Store, release func(), err error) {
+	if d.pool == nil {
+		return d.store, func() {}, nil
+	}
+	config := d.pool.Config()
+	config.MaxConns, config.MinConns, config.MinIdleConns = consoleConnections, 0, 0
+	pool, err := pgxpool.NewWithConfig(context.Background(), config)
+	if err != nil {
+		return nil, nil, err
+	}
+	st, err := postgres.New(pool, d.config)
+	return st, pool.Close, err
+}

@@ -1,0 +1,202 @@
+package oncebox
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/outbox"
+)
+
+// Handle makes handle take effect once for each intent among the messages of type T on a topic. Its writes in tx, and
+// what it passes to [Publish], commit together with the message's claim. It must not end tx or call other services; see
+// [HandleLeased].
+//
+// name is the consumer's name. It is stored with every claim, and is the consumer's group or queue at the broker, so it
+// must be stable. A consumer reads one topic. It may have a handler for each of several types, and gets their messages
+// in one order; the same key in two types is two intents. Messages of other types are acked without a claim. One that
+// names no type goes to the only handler, or is dead-lettered if there are several.
+//
+// T is a struct or a pointer to one, with a key and a fingerprint from its tags or from [Describe]. A message that can't
+// be decoded, or has no key, is dead-lettered. An error or a panic is retried, and dead-letters the message after
+// MaxAttempts. If T is *message.Message, the handler gets every message as it came, and [Settings] must have a Key.
+func Handle[T, Tx any](s *Service[Tx], name, topic string, handle func(ctx context.Context, tx Tx, message T) error) {
+	s.subscribe(name, topic, nil, handle == nil, handler{of: reflect.TypeFor[T](), run: func(ctx context.Context, value reflect.Value) error {
+		tx, err := s.txFrom(ctx)
+		if err != nil {
+			return err
+		}
+		return handle(ctx, tx, as[T](value))
+	}})
+}
+
+// HandleLeased is like [Handle], for an effect that a transaction can't roll back, such as a payment. call runs under a
+// lease, with no transaction open; package dedup/provider gives its requests their idempotency keys. If it succeeds,
+// book gets its result, in the transaction that records the success. Only book may write and [Publish]; it may be nil.
+//
+// recovery says what happens when the outcome of call is unknown, as after a crash, or when book has failed. The
+// handlers of one consumer must have the same recovery, and only one may have a reconciler.
+func HandleLeased[T, R, Tx any](s *Service[Tx], name, topic string, recovery consumer.Recovery,
+	call func(ctx context.Context, message T) (R, error), book func(ctx context.Context, tx Tx, message T, result R) error,
+) {
+	s.subscribe(name, topic, &recovery, call == nil, handler{of: reflect.TypeFor[T](), run: func(ctx context.Context, value reflect.Value) error {
+		result, err := call(ctx, as[T](value))
+		if err != nil || book == nil {
+			return err
+		}
+		inside, _ := ctx.Value(scopeKey{}).(scope)
+		return consumer.Settle(ctx, func(ctx context.Context) error {
+			tx, err := s.txFrom(ctx)
+			if err != nil {
+				return err
+			}
+			return book(inside.in(outbox.WithIncoming(ctx, inside.message)), tx, as[T](value), result)
+		})
+	}})
+}
+
+// handler is a typed function of the program.
+type handler struct {
+	of  reflect.Type
+	run func(ctx context.Context, value reflect.Value) error
+}
+
+// isRaw reports whether it takes messages as they came.
+func (h handler) isRaw() bool { return h.of == reflect.TypeFor[*message.Message]() }
+
+// subscriber is a consumer with its handlers, as the program has added them.
+type subscriber struct {
+	name, topic string
+	recovery    *consumer.Recovery // nil unless it is leased
+	handlers    []handler
+	key         consumer.Keyer // the default, for a handler of the service's own
+}
+
+func (c *core) subscribe(name, topic string, recovery *consumer.Recovery, missing bool, h handler) {
+	c.add(func() error {
+		to := c.subscriberOf(name)
+		if to == nil {
+			to = &subscriber{name: name, topic: topic, recovery: recovery}
+			c.consumers = append(c.consumers, to)
+		}
+		var wrong error
+		switch {
+		case missing:
+			wrong = fmt.Errorf("the handler of %v is nil", h.of)
+		case topic == "":
+			wrong = errors.New("its topic is empty")
+		case to.topic != topic:
+			wrong = fmt.Errorf("reads both %q and %q: give each topic a consumer with a name of its own", to.topic, topic)
+		case len(to.handlers) > 0 && !reflect.DeepEqual(to.recovery, recovery):
+			wrong = errors.New("its handlers are not all transactional, or all leased with one recovery path: give each a consumer with a name of its own")
+		case slices.ContainsFunc(to.handlers, func(other handler) bool { return base(other.of) == base(h.of) || other.isRaw() || h.isRaw() }):
+			wrong = fmt.Errorf("two handlers take %v, and the second would see only duplicates: give each a consumer with a name of its own", h.of)
+		}
+		if wrong == nil || len(to.handlers) == 0 {
+			to.handlers = append(to.handlers, h)
+		}
+		return within(about(name), wrong)
+	})
+}
+
+func (c *core) subscriberOf(name string) *subscriber {
+	if i := slices.IndexFunc(c.consumers, func(one *subscriber) bool { return one.name == name }); i >= 0 {
+		return c.consumers[i]
+	}
+	return nil
+}
+
+func about(consumer string) string { return fmt.Sprintf("consumer %q", consumer) }
+
+// Settings are those of one consumer of a service; see [Service.Configure].
+type Settings struct {
+	// LeasedConfig has the settings of package consumer. Those outside its Config apply only to leased consumers. Name
+	// is set and must stay; Wants, Types and OuterCodePassesThrough belong to the service. These mean more here:
+	//
+	//   - Key, if set, is the whole key of every type, in place of its tags. Set it, and Fingerprint, to those of an
+	//     existing consumer of this name to keep its claims.
+	//   - Horizon defaults to what the broker says of the topic. Retention is raised to a day more than Horizon.
+	//   - Concurrency is also how many messages are in flight, on NATS and RabbitMQ. Above 1 their order is lost.
+	consumer.LeasedConfig
+	// Batch is how many messages may share a transaction. Defaults to the broker's setting, which defaults to 1.
+	Batch int
+	// TypeOf returns the name of a message's type, or "" if it has none. It must depend on nothing but the message.
+	// Defaults to the metadata of Watermill's package cqrs ("name"), of CloudEvents, of webhooks or of AMQP.
+	TypeOf func(*message.Message) string
+	// Ignore lists types that are acked without a word. Any other type without a handler is logged once, and is
+	// dead-lettered if its name differs from a handler's only in prefix, case or punctuation.
+	Ignore []string
+	// Middleware runs around each handler, outermost first, inside its claim. It must not retry or hide errors.
+	Middleware []message.HandlerMiddleware
+}
+
+// edit is a call of Configure.
+type edit struct {
+	names []string
+	apply func(*Settings)
+}
+
+// Configure changes the settings of the named consumers, or of all if it gets no names. Changes apply in the order of
+// the calls, whether their handlers are added before or after. change may be called more than once.
+//
+//	s.Configure(func(c *oncebox.Settings) { c.Batch, c.MaxAttempts = 100, 5 }, "billing")
+func (s *Service[Tx]) Configure(change func(*Settings), names ...string) {
+	s.add(func() error {
+		if change == nil {
+			return errors.New("Configure: its function is nil")
+		}
+		s.edits = append(s.edits, edit{names, change})
+		return nil
+	})
+}
+
+// settingsOf applies the program's changes to a consumer's defaults.
+func (c *core) settingsOf(name string, recovery *consumer.Recovery) (*Settings, error) {
+	settings := new(Settings)
+	settings.Name = name
+	if recovery != nil {
+		settings.Recovery = *recovery
+	}
+	for _, one := range c.edits {
+		if len(one.names) == 0 || slices.Contains(one.names, name) {
+			one.apply(settings)
+		}
+	}
+	settings.Logger, settings.Tracer = cmp.Or(settings.Logger, c.config.Logger), cmp.Or(settings.Tracer, c.config.Tracer)
+	settings.OnEvent = both(c.monitor.consumer, settings.OnEvent)
+	var wrong []error
+	if settings.Name != name {
+		wrong = append(wrong, errors.New("Name: Configure must not change it"))
+	}
+	if settings.Wants != nil {
+		wrong = append(wrong, errors.New("Wants: the service chooses messages by their type: use TypeOf and Ignore"))
+	}
+	if settings.Batch < 0 {
+		wrong = append(wrong, fmt.Errorf("Batch: %d is negative", settings.Batch))
+	}
+	return settings, errors.Join(wrong...)
+}
+
+// scope is what a context knows of the service and the handler that it belongs to.
+type scope struct {
+	of      *core
+	message *message.Message // nil outside a handler
+	outbox  outbox.Config
+}
+
+type scopeKey struct{}
+
+func (s scope) in(ctx context.Context) context.Context { return context.WithValue(ctx, scopeKey{}, s) }
+
+// MessageFrom returns the message that a handler's value was decoded from, for its metadata. It returns nil for any
+// other context. Don't ack or nack the message.
+func MessageFrom(ctx context.Context) *message.Message {
+	inside, _ := ctx.Value(scopeKey{}).(scope)
+	return inside.message
+}

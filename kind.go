@@ -1,0 +1,292 @@
+package oncebox
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/tags"
+)
+
+// Type describes a type of message, where its struct tags can't: for generated types, and for names that producers
+// have chosen. Each field that is set replaces what the tags say. Its functions are called concurrently, and must
+// depend on nothing but their argument.
+type Type[T any] struct {
+	// Name is the type's name in the metadata of messages. It is part of every key, so it must be stable. Defaults to
+	// the name of the Go type, as in "OrderPlaced", or the full name of a protobuf message.
+	Name string
+	// Aliases are further names of the type in messages that come in. The names that Watermill's package cqrs gives
+	// the Go type, such as "main.OrderPlaced", are always among them.
+	Aliases []string
+	// Key returns what identifies the intent, or "" if the message lacks it, which dead-letters the message. Combine
+	// several parts with [dedup.JoinParts].
+	Key func(T) string
+	// Same returns what must be equal in all messages with one key, such as []any{o.GetCents(), o.GetCurrency()}. It is
+	// compared as JSON. A message that reuses a key with other values is dead-lettered.
+	Same func(T) any
+	// NoFingerprint says that nothing is compared: any message with a known key is acked as a duplicate.
+	NoFingerprint bool
+	// Order returns the ordering key of a message that is published, or "" for none. Defaults to the key.
+	Order func(T) string
+	// Decode and Encode convert between a payload and a value. They default to protobuf for a proto.Message, which is
+	// also read from JSON, and else to encoding/json. An error of Decode dead-letters the message; its text is stored
+	// and logged, so it should not quote the payload.
+	Decode func(payload []byte) (T, error)
+	Encode func(T) ([]byte, error)
+}
+
+// Describe tells the service about a type of message, for its handlers and for [Publish]. It applies to T and *T alike.
+// Call it before Run, once for each type.
+func Describe[T, Tx any](s *Service[Tx], description Type[T]) {
+	s.add(func() error {
+		k := newKind(reflect.TypeFor[T]())
+		if _, twice := s.kinds.known.LoadOrStore(k.of, k); twice {
+			return fmt.Errorf("type %v: is described twice, or after it was published", k.of)
+		}
+		description.apply(k)
+		return nil
+	})
+}
+
+func (t Type[T]) apply(k *kind) {
+	k.aliases = slices.Concat(k.aliases, t.Aliases)
+	k.name = cmp.Or(t.Name, k.name)
+	if t.Key != nil {
+		k.key = func(v reflect.Value) (string, error) {
+			if id := t.Key(as[T](v)); id != "" {
+				return id, nil
+			}
+			return "", errors.New("is missing or empty")
+		}
+	}
+	if t.Same != nil {
+		k.same = []compared{{"same", func(v reflect.Value) any { return t.Same(as[T](v)) }}}
+	}
+	if t.NoFingerprint {
+		k.same, k.noFingerprint = nil, true
+	}
+	if t.Same != nil && t.NoFingerprint {
+		k.wrong = errors.Join(k.wrong, errors.New("it has both Same and NoFingerprint"))
+	}
+	if t.Order != nil {
+		k.order = func(v reflect.Value) (string, error) { return t.Order(as[T](v)), nil }
+	}
+	if t.Decode != nil {
+		k.decode = func(payload []byte) (reflect.Value, error) {
+			value, err := t.Decode(payload)
+			if err != nil {
+				return reflect.Value{}, err
+			}
+			return pointerTo(value)
+		}
+	}
+	if t.Encode != nil {
+		k.encode = func(v reflect.Value) ([]byte, error) { return t.Encode(as[T](v)) }
+	}
+}
+
+// kind is what a service knows about a type of message. Its functions pass values as pointers to the type.
+type kind struct {
+	of            reflect.Type // never a pointer
+	name          string
+	aliases       []string
+	key, order    func(reflect.Value) (string, error) // nil if it has none
+	same          []compared
+	noFingerprint bool
+	decode        func([]byte) (reflect.Value, error)
+	encode        func(reflect.Value) ([]byte, error)
+	wrong         error
+}
+
+// compared is a part of a fingerprint.
+type compared struct {
+	name string
+	of   func(reflect.Value) any
+}
+
+// kinds are the types that a service has met.
+type kinds struct{ known sync.Map } // reflect.Type → *kind
+
+func (all *kinds) of(t reflect.Type) *kind {
+	found, known := all.known.Load(base(t))
+	if !known {
+		found, _ = all.known.LoadOrStore(base(t), newKind(t))
+	}
+	k, _ := found.(*kind)
+	return k
+}
+
+func base(t reflect.Type) reflect.Type {
+	if t.Kind() == reflect.Pointer {
+		return t.Elem()
+	}
+	return t
+}
+
+// as returns a decoded value as T, which is its type or a pointer to that.
+func as[T any](pointer reflect.Value) T {
+	if direct, is := pointer.Interface().(*T); is {
+		return *direct
+	}
+	value, _ := pointer.Interface().(T)
+	return value
+}
+
+// pointerTo returns value if it is a pointer, and else a pointer to a copy.
+func pointerTo(value any) (reflect.Value, error) {
+	v := reflect.ValueOf(value)
+	switch {
+	case !v.IsValid(), v.Kind() == reflect.Pointer && v.IsNil():
+		return v, errors.New("value is nil")
+	case v.Kind() == reflect.Pointer:
+		return v, nil
+	}
+	pointer := reflect.New(v.Type())
+	pointer.Elem().Set(v)
+	return pointer, nil
+}
+
+// newKind reads a type's tags.
+func newKind(t reflect.Type) *kind {
+	t = base(t)
+	tagged, wrong := tags.Read(t)
+	k := &kind{of: t, name: t.Name(), noFingerprint: tagged.NoFingerprint, wrong: wrong}
+	if k.name != "" {
+		k.aliases = []string{t.Name(), t.String()}
+	}
+	if len(tagged.Key) > 0 {
+		k.key = func(v reflect.Value) (string, error) { return tags.Join(tagged.Key, v) }
+	}
+	if len(tagged.Order) > 0 {
+		k.order = func(v reflect.Value) (string, error) { return tags.Join(tagged.Order, v) }
+	}
+	for _, field := range tagged.Same {
+		k.same = append(k.same, compared{field.Path, func(v reflect.Value) any {
+			if v = field.In(v); v.IsValid() {
+				return v.Addr().Interface() // MarshalJSON may have a pointer receiver
+			}
+			return nil
+		}})
+	}
+	k.decode, k.encode = k.decodeJSON, func(v reflect.Value) ([]byte, error) { return json.Marshal(v.Interface()) }
+	if generated, is := reflect.New(t).Interface().(proto.Message); is {
+		k.name = string(proto.MessageName(generated))
+		k.decode, k.encode = k.decodeProtobuf, func(v reflect.Value) ([]byte, error) { return proto.Marshal(as[proto.Message](v)) }
+	}
+	return k
+}
+
+// fitForHandler reports all that keeps the type from being handled under these settings.
+func (k *kind) fitForHandler(settings *Settings) error {
+	wrong := []error{k.wrong}
+	if k.of.Kind() == reflect.Interface || k.of.Kind() == reflect.Pointer {
+		wrong = append(wrong, errors.New("it is neither a struct nor a pointer to one"))
+	}
+	if k.key == nil && settings.Key == nil {
+		wrong = append(wrong, errors.New(`it has no key: tag the field that identifies its intent with once:"key", or Describe the type with a Key`))
+	}
+	if len(k.same) == 0 && !k.noFingerprint && settings.Fingerprint == nil {
+		wrong = append(wrong, errors.New(`it has no fingerprint, so a different message with a known key would be dropped: tag the fields that must be `+
+			`equal under one key with once:"same", or accept that with once:"key,nofingerprint"; Describe has Same and NoFingerprint`))
+	}
+	if k.name == "" || !headers.IsPlain(k.name) {
+		wrong = append(wrong, errors.New("it has no name that fits into a header: Describe the type with a Name"))
+	}
+	return within(fmt.Sprintf("type %v", k.of), wrong...)
+}
+
+var byteOrderMark = []byte("\ufeff")
+
+// decodeJSON has errors of its own, because those of the decoder may quote the payload.
+func (k *kind) decodeJSON(payload []byte) (reflect.Value, error) {
+	value := reflect.New(k.of)
+	err := json.Unmarshal(bytes.TrimPrefix(payload, byteOrderMark), value.Interface())
+	if err == nil {
+		return value, nil
+	}
+	if misfit, is := errors.AsType[*json.UnmarshalTypeError](err); is {
+		written, _, _ := strings.Cut(misfit.Value, " ")
+		return value, fmt.Errorf("payload does not fit %v: JSON field %q has a value of kind %s that is no %v", k.of, misfit.Field, written, misfit.Type)
+	}
+	if broken, is := errors.AsType[*json.SyntaxError](err); is {
+		return value, fmt.Errorf("payload of %d bytes is not JSON in UTF-8: malformed at byte %d", len(payload), broken.Offset)
+	}
+	return value, fmt.Errorf("payload does not fit %v: a field that decodes itself has refused its value (%T)", k.of, err)
+}
+
+// decodeProtobuf also reads JSON. In the binary form "{" would begin a group, which proto3 does not have; see
+// https://protobuf.dev/programming-guides/encoding/#groups
+func (k *kind) decodeProtobuf(payload []byte) (reflect.Value, error) {
+	value := reflect.New(k.of)
+	unmarshal := proto.Unmarshal
+	if bytes.HasPrefix(payload, []byte("{")) && json.Valid(payload) {
+		unmarshal = protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal
+	}
+	if unmarshal(payload, as[proto.Message](value)) != nil { // the error may quote the payload
+		return value, fmt.Errorf("payload of %d bytes is not a %v in protobuf; for a schema registry's prefix, Describe the type with a Decode", len(payload), k.of)
+	}
+	return value, nil
+}
+
+// fingerprint digests what must be equal under one key. For plain fields it equals consumer.JSONFingerprint with the
+// consumer's name as Action.
+//
+// Invariant: fingerprints are stored, so this never changes.
+func (k *kind) fingerprint(consumer string, value reflect.Value) (dedup.Fingerprint, error) {
+	if len(k.same) == 0 {
+		return dedup.Fingerprint{}, nil
+	}
+	schema := dedup.Schema{Action: consumer, Fields: make([]dedup.Field, len(k.same))}
+	values := make(map[string]dedup.Value, len(k.same))
+	for i, one := range k.same {
+		var err error
+		if values[one.name], err = valueOf(one.of(value)); err != nil {
+			return dedup.Fingerprint{}, fmt.Errorf("JSON field %q: %w", one.name, err)
+		}
+		schema.Fields[i].Name = one.name
+	}
+	return schema.Fingerprint(values)
+}
+
+// valueOf returns a part of a fingerprint as it is in JSON, except that a time has no zone.
+func valueOf(part any) (dedup.Value, error) {
+	var encoded []byte
+	var err error
+	switch part := part.(type) {
+	case *string:
+		if part != nil {
+			return dedup.String(*part), nil
+		}
+	case *int64:
+		if part != nil {
+			return dedup.Int(*part), nil
+		}
+	case *time.Time:
+		if part != nil {
+			return dedup.Time(*part), nil
+		}
+	case **time.Time:
+		return valueOf(*part)
+	case proto.Message:
+		encoded, err = protojson.Marshal(part)
+	}
+	if encoded == nil && err == nil {
+		encoded, err = json.Marshal(part)
+	}
+	if err != nil {
+		return dedup.Value{}, fmt.Errorf("%T can't be compared as JSON", part)
+	}
+	return dedup.ParseJSONUpTo(encoded, len(encoded))
+}

@@ -1,0 +1,120 @@
+package oncebox
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/oncebox/oncebox/console"
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/httpguard"
+	"github.com/oncebox/oncebox/consumer/webhook"
+	"github.com/oncebox/oncebox/health"
+	"github.com/oncebox/oncebox/metrics"
+	"github.com/oncebox/oncebox/outbox"
+	"github.com/oncebox/oncebox/saga"
+)
+
+// Handler returns what [Config].Listen serves, for a server of your own:
+//
+//	/metrics    for Prometheus, unless NoMetrics is set
+//	/live       200 while the process answers
+//	/ready      200 while the service runs and its database works; 503 before, and during shutdown
+//	/details    what needs an operator, as JSON
+//	/console/   the web console, if Console is set
+func (s *Service[Tx]) Handler() http.Handler { return s.monitor.mux }
+
+// monitor is what looks at a service: metrics, probes and the console.
+type monitor struct {
+	mux     *http.ServeMux
+	ready   atomic.Bool
+	closers []func()
+
+	// The hooks of the metrics; nil without them.
+	consumer func(context.Context, consumer.Event)
+	sweeper  func(context.Context, consumer.SweepEvent)
+	outbox   func(context.Context, outbox.Event)
+	saga     func(context.Context, saga.Event)
+	webhook  func(context.Context, webhook.Answered)
+	request  func(context.Context, httpguard.Answered)
+}
+
+// newMonitor returns a monitor even with an error.
+func newMonitor(db database, config Config) (*monitor, error) {
+	m := &monitor{mux: http.NewServeMux()}
+	return m, errors.Join(within("Registry", m.addMetrics(db, config)), m.addProbes(db, config), m.addConsole(db, config))
+}
+
+func (m *monitor) addMetrics(db database, config Config) error {
+	if config.NoMetrics {
+		return nil
+	}
+	registry := config.Registry
+	var shown prometheus.Gatherer = registry
+	if registry == nil {
+		registry = prometheus.NewRegistry()
+		shown = prometheus.Gatherers{registry, prometheus.DefaultGatherer}
+	}
+	made, err := metrics.New(metrics.Config{Registerer: registry})
+	if err != nil {
+		return err
+	}
+	m.consumer, m.sweeper, m.outbox, m.saga, m.webhook, m.request = made.Consumer, made.Sweeper, made.Outbox, made.Saga, made.Webhook, made.Request
+	m.mux.Handle("GET /metrics", promhttp.HandlerFor(shown, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError, EnableOpenMetrics: true}))
+	if db.pool != nil {
+		err = made.Pool(db.pool)
+	}
+	return errors.Join(err, made.WatchStore(db.store, metrics.StoreConfig{}))
+}
+
+func (m *monitor) addProbes(db database, config Config) error {
+	config.Health.Logger = cmp.Or(config.Health.Logger, config.Logger)
+	probes, err := health.New(db.store, config.Health)
+	if err != nil {
+		return err
+	}
+	m.mux.HandleFunc("GET /live", probes.Live)
+	m.mux.HandleFunc("GET /details", probes.Details)
+	m.mux.HandleFunc("GET /ready", func(w http.ResponseWriter, r *http.Request) {
+		if !m.ready.Load() {
+			http.Error(w, "the service is starting or stopping", http.StatusServiceUnavailable)
+			return
+		}
+		probes.Ready(w, r)
+	})
+	return nil
+}
+
+func (m *monitor) addConsole(db database, config Config) error {
+	if config.Console == nil {
+		return nil
+	}
+	settings := *config.Console
+	settings.Logger = cmp.Or(settings.Logger, config.Logger)
+	if len(settings.Hosts) == 0 && isLoopback(config.Listen) { // against DNS rebinding
+		settings.Hosts = []string{"localhost", "127.0.0.1", "::1"}
+	}
+	st, release, err := db.apart()
+	if err != nil {
+		return within("Console", err)
+	}
+	m.closers = append(m.closers, release)
+	pages, err := console.New(st, settings)
+	if err != nil {
+		return err
+	}
+	m.closers = append([]func(){pages.Close}, m.closers...)
+	m.mux.Handle("/console/", pages)
+	return nil
+}
+
+func (m *monitor) close() {
+	for _, one := range m.closers {
+		one()
+	}
+}

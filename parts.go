@@ -1,0 +1,173 @@
+package oncebox
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"reflect"
+	"slices"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/httpguard"
+	"github.com/oncebox/oncebox/consumer/webhook"
+	"github.com/oncebox/oncebox/jobs"
+	"github.com/oncebox/oncebox/saga"
+)
+
+// AddSaga adds a saga, whose instances the service runs. Start one from a handler with the result's Start. If the
+// definition is wrong, the result is nil, and Run says why.
+func AddSaga[T, Tx any](s *Service[Tx], definition saga.Definition[T]) (added *saga.Saga[T]) {
+	s.add(func() (err error) {
+		if added, err = saga.New(s.db.store, definition); err == nil {
+			s.sagas = append(s.sagas, added)
+		}
+		return err
+	})
+	return added
+}
+
+// Performer returns a leased consumer for the steps of sagas; see saga.Leased. Only earlier calls of
+// [Service.Configure] apply to it. If its settings are wrong, the result is nil, and Run says why.
+func (s *Service[Tx]) Performer(name string, recovery consumer.Recovery) (made saga.Performer) {
+	s.add(func() error {
+		settings, wrong := s.settingsOf(name, &recovery)
+		settings.Key = consumer.NoMessages()
+		leased, err := consumer.NewLeased(s.db.store, settings.LeasedConfig)
+		if err == nil {
+			made = leased
+		}
+		s.performs = append(s.performs, name)
+		return within(about(name), wrong, errors.Unwrap(err))
+	})
+	return made
+}
+
+// SagaAnswers adds a consumer of that name, which takes the answers to the commands of the service's sagas from a
+// topic; see saga.Command.
+func (s *Service[Tx]) SagaAnswers(name, topic string) {
+	s.subscribe(name, topic, nil, false, handler{of: reflect.TypeFor[*message.Message](), run: func(ctx context.Context, answer reflect.Value) error {
+		runner, err := s.runner()
+		if err != nil {
+			return err
+		}
+		msg := as[*message.Message](answer)
+		msg.SetContext(ctx)
+		return runner.Answer(msg)
+	}})
+	s.add(func() error {
+		s.subscriberOf(name).key = consumer.MessageUUID()
+		return nil
+	})
+}
+
+func (c *core) newRunner() (*saga.Runner, error) {
+	config := c.config.Sagas
+	config.Logger, config.OnEvent = cmp.Or(config.Logger, c.config.Logger), both(c.monitor.saga, config.OnEvent)
+	return saga.NewRunner(c.db.store, config, c.sagas...)
+}
+
+// Job adds a function that runs on a schedule, once for each time, in one of the processes that have it.
+func (s *Service[Tx]) Job(config jobs.Config) {
+	s.add(func() error {
+		config.Logger, config.Tracer = cmp.Or(config.Logger, s.config.Logger), cmp.Or(config.Tracer, s.config.Tracer)
+		config.OnEvent = both(s.monitor.consumer, config.OnEvent)
+		s.others = append(s.others, config.Name)
+		job, err := jobs.New(s.db.store, config)
+		if err == nil {
+			s.workers = append(s.workers, job.Run)
+		}
+		return within(fmt.Sprintf("job %q", config.Name), err)
+	})
+}
+
+// Webhook returns an endpoint that verifies a sender's requests, and publishes each of its events once to config.Topic.
+// A handler gets an event by the name that the sender gives its type. Serve it with [Service.Serve].
+func (s *Service[Tx]) Webhook(config webhook.Config) http.Handler {
+	var endpoint http.Handler = http.HandlerFunc(misconfigured)
+	s.add(func() error {
+		config.Logger, config.Tracer = cmp.Or(config.Logger, s.config.Logger), cmp.Or(config.Tracer, s.config.Tracer)
+		config.OnEvent, config.OnAnswer = both(s.monitor.consumer, config.OnEvent), both(s.monitor.webhook, config.OnAnswer)
+		s.others = append(s.others, config.Name)
+		ingest, err := webhook.New(s.db.store, config)
+		if err == nil {
+			endpoint = ingest
+		}
+		return within(fmt.Sprintf("webhook %q", config.Name), err)
+	})
+	return endpoint
+}
+
+// Guard returns next behind a guard, so that requests with the same Idempotency-Key take effect once. Serve it with
+// [Service.Serve].
+func (s *Service[Tx]) Guard(config httpguard.Config, next http.Handler) http.Handler {
+	var guarded http.Handler = http.HandlerFunc(misconfigured)
+	s.add(func() error {
+		config.Logger, config.Tracer = cmp.Or(config.Logger, s.config.Logger), cmp.Or(config.Tracer, s.config.Tracer)
+		config.OnEvent, config.OnAnswer = both(s.monitor.consumer, config.OnEvent), both(s.monitor.request, config.OnAnswer)
+		s.others = append(s.others, config.Name)
+		guard, err := httpguard.New(s.db.store, config)
+		if next == nil {
+			err = errors.Join(err, errors.New("its handler is nil"))
+		}
+		if err == nil {
+			guarded = s.scoped(guard.Middleware(next))
+		}
+		return within(fmt.Sprintf("guard %q", config.Name), err)
+	})
+	return guarded
+}
+
+func misconfigured(w http.ResponseWriter, _ *http.Request) {
+	http.Error(w, http.StatusText(http.StatusServiceUnavailable), http.StatusServiceUnavailable)
+}
+
+// scoped lets next use Publish.
+func (c *core) scoped(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		next.ServeHTTP(w, r.WithContext(scope{of: c}.in(r.Context())))
+	})
+}
+
+// Serve makes Run serve plain HTTP at an address such as "localhost:8000". At shutdown, requests get 10 s to end before
+// the relay stops. For TLS or other settings, run a server of your own with [Service.Go].
+func (s *Service[Tx]) Serve(address string, handler http.Handler) {
+	s.add(func() error {
+		if address == "" || handler == nil {
+			return errors.New("Serve: needs an address and a handler")
+		}
+		s.servers = append(s.servers, server{address, s.scoped(handler)})
+		return nil
+	})
+}
+
+// Go makes Run call work on a goroutine of its own, once the tables exist. work must return when its context ends; the
+// relay stops after that. An error stops the service, and Run returns it.
+func (s *Service[Tx]) Go(work func(ctx context.Context) error) {
+	s.add(func() error {
+		if work == nil {
+			return errors.New("Go: its function is nil")
+		}
+		s.workers = append(s.workers, work)
+		return nil
+	})
+}
+
+// namesakes reports names that two parts have. Each would take the other's keys for its own.
+func (c *core) namesakes() error {
+	names := slices.Concat(c.performs, c.others)
+	for _, one := range c.consumers {
+		names = append(names, one.name)
+	}
+	slices.Sort(names)
+	var wrong []error
+	for i, name := range names {
+		if name != "" && i > 0 && name == names[i-1] && (i == 1 || name != names[i-2]) {
+			wrong = append(wrong, fmt.Errorf("%q names two of the service's consumers, jobs, webhooks and guards, which would share their claims", name))
+		}
+	}
+	return errors.Join(wrong...)
+}

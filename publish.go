@@ -1,0 +1,114 @@
+package oncebox
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/outbox"
+	"github.com/oncebox/oncebox/store"
+)
+
+// Publish stores a message in the transaction of ctx, and the relay publishes it if and only if that commits. ctx is
+// that of a handler, of a saga's local step, or of a write that was passed to consumer.Settle. Otherwise the error
+// wraps [store.ErrNoTx]; for a transaction of your own, see [Service.PublishTx].
+//
+// value is encoded as by [Service.Encode]. The message gets an ID that is the same on every run of the handler, and the
+// trace and correlation ID of the handler's message. Each edit may then change it, for example to add a Delay.
+func Publish(ctx context.Context, topic string, value any, edits ...func(*outbox.Message)) error {
+	inside, known := ctx.Value(scopeKey{}).(scope)
+	if !known {
+		return fmt.Errorf("publish: the context is not from a service: %w", store.ErrNoTx)
+	}
+	err := inside.publish(ctx, inside.of.db.store, topic, value, edits)
+	if errors.Is(err, store.ErrNoTx) {
+		return fmt.Errorf("%w; a leased handler publishes where it books, a job in consumer.Settle, and other code with PublishTx", err)
+	}
+	return err
+}
+
+// PublishTx is like [Publish], in a transaction of your own on the service's database. The message's ID is random.
+func (s *Service[Tx]) PublishTx(ctx context.Context, tx Tx, topic string, value any, edits ...func(*outbox.Message)) error {
+	if s.unusable {
+		return errors.New("publish: the configuration of the database is wrong; Run says how")
+	}
+	return scope{of: &s.core}.publish(ctx, s.appender(s.db.store, tx), topic, value, edits)
+}
+
+func (s scope) publish(ctx context.Context, to store.Appender, topic string, value any, edits []func(*outbox.Message)) error {
+	msg, err := s.of.kinds.encode(value)
+	var encoded outbox.Message
+	if err == nil {
+		encoded, err = s.outbox.Encode(ctx, topic, msg)
+	}
+	if err == nil {
+		for _, edit := range edits {
+			edit(&encoded)
+		}
+		err = to.Append(ctx, encoded)
+	}
+	if err != nil {
+		return fmt.Errorf("publish %T: %w", value, err)
+	}
+	return nil
+}
+
+// Encode returns a value as the message that [Publish] would send, without an ID, for tests and for other publishers.
+// Its metadata "name" is its type, and outbox.MetadataKey its ordering key: the fields tagged once:"order", or else its
+// key. If one of those is missing, that is an error. A *message.Message or a []byte stays as it is.
+func (s *Service[Tx]) Encode(value any) (*message.Message, error) {
+	msg, err := s.kinds.encode(value)
+	if err != nil {
+		return nil, fmt.Errorf("encode %T: %w", value, err)
+	}
+	return msg, nil
+}
+
+func (all *kinds) encode(value any) (*message.Message, error) {
+	pointer, err := pointerTo(value)
+	if err != nil {
+		return nil, err
+	}
+	switch value := value.(type) {
+	case *message.Message:
+		return value, nil
+	case []byte:
+		return message.NewMessage("", value), nil
+	case outbox.Message, *outbox.Message:
+		return nil, errors.New("pass its payload as the value, and set the rest in an edit")
+	}
+	k := all.of(pointer.Type())
+	if k.wrong != nil {
+		return nil, k.wrong
+	}
+	payload, err := k.encode(pointer)
+	if err != nil {
+		return nil, err
+	}
+	msg := message.NewMessage("", payload)
+	if k.name != "" {
+		msg.Metadata.Set(nameMetadata, k.name)
+	}
+	order := k.order
+	if order == nil {
+		order = k.key
+	}
+	if order == nil {
+		return msg, nil
+	}
+	key, err := order(pointer)
+	if err != nil {
+		return nil, fmt.Errorf("ordering key: %w", err)
+	}
+	if len(key) > store.MaxMessageTextBytes || !headers.IsPlain(key) { // the outbox would refuse it
+		key = fmt.Sprintf("%x", sha256.Sum256([]byte(key)))
+	}
+	if key != "" {
+		msg.Metadata.Set(outbox.MetadataKey, key)
+	}
+	return msg, nil
+}

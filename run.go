@@ -1,0 +1,304 @@
+package oncebox
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"os/signal"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill"
+	"github.com/ThreeDotsLabs/watermill/message"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/oncebox/oncebox/broker"
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/outbox"
+)
+
+// Run checks the service, and runs it until ctx ends or the process gets SIGTERM or SIGINT. It can be called once.
+//
+// Before it reads a message, it returns all mistakes of the configuration together, one on each line. A database or a
+// broker that does not answer within 30 s is such a mistake. Later outages are logged and waited out.
+//
+// It stops in this order, and then returns nil: /ready answers 503; no more messages or requests are taken, and running
+// handlers, steps, jobs and requests get 10 s to end; the relay gets 10 s to publish what they have left; the sweeper
+// and the probes stop. A second signal ends the process at once, which loses nothing. If a part fails permanently, as
+// when a subscription is deleted, the others stop in the same way, and Run returns its error.
+func (s *Service[Tx]) Run(ctx context.Context) error {
+	s.mu.Lock()
+	again := s.started
+	s.started = true
+	s.mu.Unlock()
+	if again {
+		return errors.New("run service: it has run before; make a new one")
+	}
+	if !s.config.NoSignals {
+		var stop context.CancelFunc
+		ctx, stop = signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+		defer stop()
+		defer context.AfterFunc(ctx, stop)() // the next signal has its usual effect
+	}
+	r := &run{core: &s.core}
+	defer r.close()
+	ctx = scope{of: r.core}.in(ctx)
+	reading, stopReading := context.WithCancel(context.WithoutCancel(ctx)) // it ends with the handlers
+	defer stopReading()
+	err := r.check(ctx)
+	if err == nil {
+		err = r.subscribe(reading)
+	}
+	switch {
+	case ctx.Err() != nil:
+		return nil
+	case err != nil:
+		return fmt.Errorf("the service can't start:\n%w", err)
+	}
+	s.running.Store(r)
+	return r.all(ctx, stopReading)
+}
+
+// run holds the parts of a service while it runs. Those that it does not have are nil.
+type run struct {
+	*core
+	wired     []*wired
+	broker    broker.Connection
+	router    *message.Router
+	feeds     []*feed // one for each of wired
+	relay     *outbox.Relay
+	sweeper   *consumer.Sweeper
+	operators net.Listener
+	listeners []net.Listener // one for each of servers
+}
+
+// all runs the parts in three rings. Each stops when the one inside it has.
+func (r *run) all(ctx context.Context, stopReading func()) error {
+	inner := func(ctx context.Context) error { return r.work(ctx, stopReading) }
+	outer, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	parts, failed := errgroup.WithContext(ctx)
+	if r.operators != nil {
+		parts.Go(func() error { return r.serve(outer, r.operators, r.monitor.mux) })
+	}
+	if r.sweeper != nil {
+		parts.Go(func() error { return r.sweeper.Run(outer) })
+	}
+	parts.Go(func() error {
+		defer stop()
+		if r.relay == nil {
+			return inner(failed)
+		}
+		return r.relay.RunAround(failed, inner)
+	})
+	return parts.Wait()
+}
+
+// work runs all that can publish, until ctx ends.
+func (r *run) work(ctx context.Context, stopReading func()) error {
+	parts, ctx := errgroup.WithContext(ctx)
+	if r.router != nil {
+		parts.Go(func() error { return r.router.Run(ctx) })
+		<-r.router.Running() // it can't fail before, since its subscriptions exist
+	}
+	for _, one := range r.feeds {
+		parts.Go(func() error { return one.watch(ctx) })
+	}
+	if len(r.sagas) > 0 {
+		runner, _ := r.runner() // check has built one like it
+		parts.Go(func() error { return runner.Run(ctx) })
+	}
+	for i, one := range r.servers {
+		parts.Go(func() error { return r.serve(ctx, r.listeners[i], one.handler) })
+	}
+	for _, one := range r.workers {
+		parts.Go(func() error {
+			if err := one(ctx); ctx.Err() == nil || !errors.Is(err, ctx.Err()) {
+				return err
+			}
+			return nil
+		})
+	}
+	r.monitor.ready.Store(true)
+	r.config.Logger.InfoContext(ctx, "service has started", r.summary()...)
+	<-ctx.Done()
+	r.monitor.ready.Store(false)
+	r.config.Logger.InfoContext(ctx, "service is stopping")
+	stopReading()
+	if r.router != nil && r.router.Close() != nil {
+		r.config.Logger.WarnContext(ctx, "handlers ignore the end of their context: their messages are redelivered")
+	}
+	return parts.Wait()
+}
+
+func (r *run) summary() []any {
+	var consumers, serves []string
+	for _, one := range r.wired {
+		consumers = append(consumers, one.name)
+	}
+	for _, one := range r.listeners {
+		serves = append(serves, one.Addr().String())
+	}
+	all := []any{"consumers", consumers, "relay", r.relay != nil, "sweeper", r.sweeper != nil}
+	if r.operators != nil {
+		all = append(all, "listen", r.operators.Addr().String())
+	}
+	if len(serves) > 0 {
+		all = append(all, "serve", serves)
+	}
+	return all
+}
+
+func (r *run) close() {
+	if r.broker != nil {
+		if err := r.broker.Close(); err != nil {
+			r.config.Logger.Warn("broker was not closed cleanly: messages may be redelivered", "error", err)
+		}
+	}
+	for _, one := range append(r.listeners, r.operators) {
+		if one != nil {
+			_ = one.Close() // its server may have done that
+		}
+	}
+	r.monitor.close()
+	if r.db.owned {
+		closed := make(chan struct{})
+		go func() { defer close(closed); r.db.pool.Close() }()
+		select {
+		case <-closed:
+		case <-time.After(time.Second): // a handler that hangs keeps its connection
+		}
+	}
+}
+
+func (r *run) newRouter() (err error) {
+	if len(r.wired) == 0 {
+		return nil
+	}
+	quiet := watermill.NewSlogLoggerWithLevelMapping(r.config.Logger, map[slog.Level]slog.Level{slog.LevelInfo: slog.LevelDebug})
+	if r.router, err = message.NewRouter(message.RouterConfig{CloseTimeout: r.longestGrace()}, quiet); err != nil {
+		return err
+	}
+	var wrong []error
+	for _, one := range r.wired {
+		protector, err := one.protector(r.db.store)
+		var chain []message.HandlerMiddleware
+		if err == nil {
+			chain, err = consumer.Chain(protector, consumer.ChainConfig{})
+		}
+		from := &feed{of: one}
+		from.handler = r.router.AddHandler(one.name, one.topic, from, "", nil, one.handle)
+		from.handler.AddMiddleware(chain...)
+		r.feeds, wrong = append(r.feeds, from), append(wrong, within(about(one.name), err))
+	}
+	return errors.Join(wrong...)
+}
+
+// longestGrace leaves the slowest handler the time to commit.
+func (r *run) longestGrace() (longest time.Duration) {
+	for _, one := range r.wired {
+		longest = max(longest, cmp.Or(one.settings.ShutdownGrace, consumer.DefaultShutdownGrace))
+	}
+	return longest + 5*time.Second
+}
+
+// subscribe opens all subscriptions before the router reads from any.
+func (r *run) subscribe(ctx context.Context) error {
+	wrong := make([]error, len(r.feeds))
+	for i, one := range r.feeds {
+		set := one.of.settings
+		var err error
+		one.messages, err = r.broker.Subscribe(ctx, broker.Subscription{
+			Consumer: one.of.name, Topic: one.of.topic, Batch: set.Batch, Concurrency: set.Concurrency,
+			HandlerTimeout: cmp.Or(set.HandlerTimeout, consumer.DefaultHandlerTimeout), MaxAttempts: cmp.Or(set.MaxAttempts, consumer.DefaultMaxAttempts),
+		})
+		wrong[i] = within(fmt.Sprintf("%s: topic %q", about(one.of.name), one.of.topic), err)
+	}
+	return errors.Join(wrong...)
+}
+
+// feed is an open subscription as the router's subscriber.
+type feed struct {
+	of       *wired
+	messages <-chan *message.Message
+	handler  *message.Handler
+}
+
+func (f *feed) Subscribe(context.Context, string) (<-chan *message.Message, error) {
+	return f.messages, nil
+}
+
+func (*feed) Close() error { return nil }
+
+// watch fails if the subscription ends before ctx does. The router would go on without it.
+func (f *feed) watch(ctx context.Context) error {
+	select {
+	case <-f.handler.Stopped():
+	case <-ctx.Done():
+	}
+	if ctx.Err() != nil {
+		return nil
+	}
+	return fmt.Errorf("%s: its subscription to %q has ended; the log says why", about(f.of.name), f.of.topic)
+}
+
+// server is a call of Serve.
+type server struct {
+	address string
+	handler http.Handler
+}
+
+func (r *run) listen(ctx context.Context) (err error) {
+	var config net.ListenConfig
+	var wrong []error
+	if r.config.Listen != "" {
+		r.operators, err = config.Listen(ctx, "tcp", r.config.Listen)
+		wrong = append(wrong, within("Listen", err))
+	}
+	for _, one := range r.servers {
+		listener, err := config.Listen(ctx, "tcp", one.address)
+		r.listeners, wrong = append(r.listeners, listener), append(wrong, within("Serve", err))
+	}
+	return errors.Join(wrong...)
+}
+
+func isLoopback(address string) bool {
+	host, _, _ := net.SplitHostPort(address)
+	return slices.Contains([]string{"localhost", "127.0.0.1", "::1"}, host)
+}
+
+// serve serves until ctx ends, and then waits for running requests.
+func (r *run) serve(ctx context.Context, listener net.Listener, handler http.Handler) error {
+	const patience = 10 * time.Second
+	server := &http.Server{
+		Handler: handler, ReadHeaderTimeout: patience, IdleTimeout: 2 * time.Minute,
+		ErrorLog: slog.NewLogLogger(r.config.Logger.Handler(), slog.LevelWarn),
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- server.Serve(listener) }()
+	select {
+	case err := <-ended:
+		return fmt.Errorf("serve %s: %w", listener.Addr(), err)
+	case <-ctx.Done():
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+	defer cancel()
+	if server.Shutdown(ctx) != nil {
+		_ = server.Close() // their clients will retry
+	}
+	return nil
+}
+
+// pause waits for a time, or until ctx ends.
+func pause(ctx context.Context, length time.Duration) {
+	select {
+	case <-time.After(length):
+	case <-ctx.Done():
+	}
+}

@@ -1,0 +1,148 @@
+package oncebox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/oncebox/oncebox/broker"
+	"github.com/oncebox/oncebox/console"
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/health"
+	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/outbox"
+	"github.com/oncebox/oncebox/saga"
+	"github.com/oncebox/oncebox/store"
+)
+
+// Config is the configuration of a service.
+type Config struct {
+	// Broker delivers the messages of handlers, and takes those of the outbox; see package broker. Required, unless the
+	// service has no handlers and NoRelay is set.
+	Broker broker.Broker
+	// Migrate creates or upgrades the tables of oncebox at the start. That takes a role that may, and a connection
+	// without a pooler in transaction mode. Otherwise Run names the command if the tables are missing or too old.
+	Migrate bool
+	// Listen is the address for operators, such as "localhost:8080", at which the service serves [Service.Handler].
+	// That has no login, so keep it from the public. Defaults to none.
+	Listen string
+
+	// NoRelay and NoSweeper are for services whose outbox is published, or whose claims are swept, by another process.
+	NoRelay, NoSweeper bool
+	// NoMetrics records no metrics, and NoSignals leaves SIGTERM and SIGINT to the program.
+	NoMetrics, NoSignals bool
+
+	// Console adds the web console to [Service.Handler]. The zero console.Config is read-only. Defaults to none.
+	Console *console.Config
+	// Relay, Sweeper, Sagas and Health hold the settings of those parts. Their OnEvent is called after the metrics.
+	Relay   outbox.RelayConfig
+	Sweeper consumer.SweeperConfig
+	Sagas   saga.RunnerConfig
+	Health  health.Config
+	// Registry is where the metrics are registered. Defaults to one of the service's own, which /metrics shows together
+	// with prometheus.DefaultGatherer.
+	Registry *prometheus.Registry
+	// Tracer and Logger are for all parts that have none of their own. They default to none, and to slog.Default.
+	Tracer trace.Tracer
+	Logger *slog.Logger
+}
+
+// Service is a program's handlers and all that runs around them. Tx is the type of the handlers' transaction.
+//
+// Add everything before [Service.Run]; adding to a service that runs panics. Nothing that adds returns an error: Run
+// reports them all.
+type Service[Tx any] struct {
+	core
+	txFrom   func(context.Context) (Tx, error)
+	appender func(Store, Tx) store.Appender
+}
+
+// core is the part of a service that does not depend on the type of its transaction.
+type core struct {
+	config  Config
+	db      database
+	kinds   kinds
+	monitor *monitor
+	running atomic.Pointer[run] // nil until it has started
+
+	mu        sync.Mutex // guards the rest until started is set; after that it does not change
+	started   bool
+	unusable  bool // the database's configuration is wrong
+	wrong     []error
+	consumers []*subscriber
+	edits     []edit
+	hooks     *hooks   // nil without processors of package cqrs, whose consumers are not known in advance
+	performs  []string // the names of performers
+	others    []string // those of jobs, webhooks and guards
+	sagas     []saga.Runnable
+	runner    func() (*saga.Runner, error)
+	servers   []server
+	workers   []func(context.Context) error
+}
+
+// New returns a service on db. It connects to nothing yet.
+func New[Tx any](db Database[Tx], config Config) *Service[Tx] {
+	s := &Service[Tx]{txFrom: db.txFrom, appender: db.appender}
+	config.Logger = logs.Or(config.Logger)
+	s.config, s.runner = config, sync.OnceValues(s.newRunner)
+	err := errors.New("missing; use Postgres, Pool or SQL")
+	if db.open != nil {
+		s.db, err = db.open(config.Logger)
+	}
+	if err != nil {
+		s.db, s.unusable = unusable(err), true
+		s.wrong = append(s.wrong, within("database", err))
+	}
+	s.monitor, err = newMonitor(s.db, config)
+	s.wrong = append(s.wrong, err)
+	return s
+}
+
+// Store returns the service's store, for the parts of oncebox that a program builds itself.
+func (s *Service[Tx]) Store() Store { return s.db.store }
+
+// add changes the service, and keeps the mistake that it returns for Run.
+func (c *core) add(change func() error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.started {
+		panic("oncebox: the service is changed after Run")
+	}
+	c.wrong = append(c.wrong, change())
+}
+
+// within joins errors, and says on the line of each what it is about.
+func within(about string, all ...error) error {
+	var lines []error
+	for _, err := range all {
+		if joined, is := err.(interface{ Unwrap() []error }); is && isList(err, joined.Unwrap()) {
+			lines = append(lines, within(about, joined.Unwrap()...))
+		} else if err != nil {
+			lines = append(lines, fmt.Errorf("%s: %w", about, err))
+		}
+	}
+	return errors.Join(lines...)
+}
+
+// isList tells the result of errors.Join from a sentence that wraps several errors.
+func isList(err error, parts []error) bool { return err.Error() == errors.Join(parts...).Error() }
+
+// both returns a hook that calls first, and then second if there is one.
+func both[E any](first, second func(context.Context, E)) func(context.Context, E) {
+	switch {
+	case first == nil:
+		return second
+	case second == nil:
+		return first
+	}
+	return func(ctx context.Context, event E) {
+		first(ctx, event)
+		second(ctx, event)
+	}
+}

@@ -1,0 +1,202 @@
+package oncebox
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oncebox/oncebox/broker"
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/spelling"
+	"github.com/oncebox/oncebox/outbox"
+	"github.com/oncebox/oncebox/store"
+)
+
+// startTimeout bounds each question to the database or the broker at the start. Migrations have no limit.
+const startTimeout = 30 * time.Second
+
+// wire returns the consumers, and every mistake that shows without a connection.
+func (c *core) wire() (all []*wired, err error) {
+	wrong := append(slices.Clone(c.wrong), c.namesakes())
+	for _, sub := range c.consumers {
+		one, err := c.wireOne(sub)
+		all, wrong = append(all, one), append(wrong, err)
+	}
+	for _, one := range c.edits {
+		for _, name := range one.names {
+			if c.subscriberOf(name) == nil && !slices.Contains(c.performs, name) && c.hooks == nil {
+				wrong = append(wrong, fmt.Errorf("Configure: the service has no %s%s", about(name), c.suggest(name)))
+			}
+		}
+	}
+	if len(c.sagas) > 0 {
+		_, err := c.newRunner()
+		wrong = append(wrong, err)
+	} else if slices.ContainsFunc(c.consumers, func(one *subscriber) bool { return one.key != nil }) {
+		wrong = append(wrong, errors.New("SagaAnswers: the service has no saga"))
+	}
+	return all, errors.Join(wrong...)
+}
+
+// suggest names the consumer that a mistyped name may mean.
+func (c *core) suggest(name string) string {
+	for _, one := range c.consumers {
+		if spelling.Distance(name, one.name) <= 2 {
+			return fmt.Sprintf("; did you mean %q?", one.name)
+		}
+	}
+	return ""
+}
+
+// check finds all mistakes that it can before a message is read, and builds the parts that will run.
+func (r *run) check(ctx context.Context) error {
+	var wrong []error
+	note := func(err error) bool {
+		wrong = append(wrong, err)
+		return err == nil
+	}
+	var err error
+	r.wired, err = r.wire()
+	sound := note(err)
+	note(r.listen(ctx))
+	if !r.unusable && note(within("database", r.db.prepare(ctx, r.config.Migrate))) {
+		note(r.keepsClaims(ctx))
+	}
+	if note(within("Broker", r.connect(ctx))) && r.broker != nil {
+		for _, one := range r.wired {
+			if one.topic != "" {
+				sound = note(within(about(one.name), r.keepLonger(ctx, &one.settings.Config, one.topic))) && sound
+			}
+		}
+		note(r.newRelay(ctx))
+	}
+	note(r.newSweeper())
+	if sound {
+		note(r.newRouter())
+	}
+	return errors.Join(wrong...)
+}
+
+func (r *run) connect(ctx context.Context) (err error) {
+	switch {
+	case r.config.Broker == nil && len(r.consumers) == 0 && r.config.NoRelay:
+		return nil
+	case r.config.Broker == nil:
+		return errors.New("missing; package broker/sqlqueue needs no other server, and a service without handlers may set NoRelay instead")
+	}
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	r.broker, err = r.config.Broker.Connect(ctx, broker.Service{Pool: r.db.pool, Logger: r.config.Logger})
+	return err
+}
+
+// margin is how much longer claims are kept than their messages.
+const margin = 24 * time.Hour
+
+// outlast raises a consumer's retention above its horizon.
+func outlast(config *consumer.Config) {
+	config.Retention = cmp.Or(config.Retention, consumer.DefaultRetention)
+	if config.Horizon > 0 {
+		config.Retention = max(config.Retention, config.Horizon+margin)
+	}
+}
+
+// keepLonger makes a consumer keep its claims for longer than the broker can deliver their messages.
+func (r *run) keepLonger(ctx context.Context, config *consumer.Config, topic string) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	horizon, err := time.Duration(0), errors.New("the service has no broker to ask")
+	if r.broker != nil {
+		horizon, err = r.broker.Horizon(ctx, topic)
+	}
+	declared := config.Horizon > 0
+	switch {
+	case err != nil && !declared:
+		return fmt.Errorf("topic %q: %w (to start without asking the broker, Configure a Horizon)", topic, err)
+	case err == nil && !declared && horizon != broker.Forever:
+		config.Horizon = horizon
+	}
+	outlast(config)
+	if horizon >= config.Retention {
+		keeps := "without a time limit"
+		if horizon != broker.Forever {
+			keeps = "for " + horizon.String()
+		}
+		config.Logger.InfoContext(ctx, "the topic keeps messages for longer than their claims: if older ones are replayed, they become dead letters",
+			"consumer", config.Name, "topic", topic, "keeps", keeps, "retention", config.Retention.String())
+	}
+	return nil
+}
+
+// mostReports is the limit of [store.Watched].
+const mostReports = 1000
+
+// keepsClaims refuses consumers that would not find the claims of their last deployment, and so repeat its effects.
+func (r *run) keepsClaims(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	reports, err := r.db.store.Reports(ctx, mostReports)
+	if err != nil {
+		return within("database", err)
+	}
+	var wrong []error
+	for _, one := range r.wired {
+		if i := slices.IndexFunc(reports, func(last store.Reported) bool { return last.Consumer.Name == one.name && !last.Consumer.Shadow }); i >= 0 {
+			wrong = append(wrong, within(about(one.name), sameKeys(reports[i].Settings.Types, one.settings)))
+		}
+	}
+	return errors.Join(wrong...)
+}
+
+// sameKeys compares the types in a consumer's keys with those that it has reported last.
+func sameKeys(reported string, now *Settings) error {
+	before := strings.FieldsFunc(reported, func(r rune) bool { return r == '\n' })
+	gone := slices.DeleteFunc(slices.Clone(before), func(name string) bool { return slices.Contains(now.Types, name) || slices.Contains(now.Ignore, name) })
+	added := slices.DeleteFunc(slices.Clone(now.Types), func(name string) bool { return slices.Contains(before, name) })
+	const risk = "so it would handle earlier messages again"
+	switch {
+	case len(before) == 0 && len(now.Types) > 0:
+		return errors.New("has run with a Key of its own, and would now take its keys from its types, " + risk +
+			": Configure the Key and the Fingerprint that it had, or give a new consumer a new name")
+	case len(before) > 0 && len(now.Types) == 0:
+		return errors.New("has taken its keys from its types, and now has a Key of its own, " + risk + ": remove the Key, or give a new consumer a new name")
+	case len(gone) > 0 && len(added) > 0:
+		return fmt.Errorf("has handled %q, and now handles %q instead. A type's name is part of its keys: if the type was renamed, "+
+			"Describe it with its former Name, or earlier messages are handled again; if not, Configure the former in Ignore", gone, added)
+	}
+	return nil
+}
+
+func (r *run) newRelay(ctx context.Context) error {
+	if r.config.NoRelay {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	sink, err := r.broker.Sink(ctx)
+	if err != nil {
+		return within("Broker", err)
+	}
+	config := r.config.Relay
+	config.Logger, config.Tracer = cmp.Or(config.Logger, r.config.Logger), cmp.Or(config.Tracer, r.config.Tracer)
+	config.OnEvent = both(r.monitor.outbox, config.OnEvent)
+	r.relay, err = outbox.NewRelay(r.db.store, sink, config)
+	return err
+}
+
+func (r *run) newSweeper() (err error) {
+	if r.config.NoSweeper {
+		return nil
+	}
+	config := r.config.Sweeper
+	config.Logger = cmp.Or(config.Logger, r.config.Logger)
+	if !config.Dry {
+		config.OnEvent = both(r.monitor.sweeper, config.OnEvent)
+	}
+	r.sweeper, err = consumer.NewSweeper(r.db.store, config)
+	return err
+}
