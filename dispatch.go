@@ -84,7 +84,7 @@ func (c *core) wireOne(sub *subscriber) (*wired, error) {
 	settings.OuterCodePassesThrough = true // the router is the service's own, and has nothing before the consumer
 	outlast(&settings.Config)
 	_, err := w.protector(c.db.store)
-	return w, within(about(sub.name), wrong, errors.Unwrap(err))
+	return w, within(about(sub.name), wrong, reasons(err))
 }
 
 // protector builds the consumer.

@@ -25,7 +25,8 @@ func AddSaga[T, Tx any](s *Service[Tx], definition saga.Definition[T]) (added *s
 		if added, err = saga.New(s.db.store, definition); err == nil {
 			s.sagas = append(s.sagas, added)
 		}
-		return err
+		s.wrongSaga = s.wrongSaga || err != nil
+		return within(fmt.Sprintf("saga %q", definition.Name), reasons(err))
 	})
 	return added
 }
@@ -41,7 +42,7 @@ func (s *Service[Tx]) Performer(name string, recovery consumer.Recovery) (made s
 			made = leased
 		}
 		s.performs = append(s.performs, name)
-		return within(about(name), wrong, errors.Unwrap(err))
+		return within(about(name), wrong, reasons(err))
 	})
 	return made
 }
@@ -80,7 +81,7 @@ func (s *Service[Tx]) Job(config jobs.Config) {
 		if err == nil {
 			s.workers = append(s.workers, job.Run)
 		}
-		return within(fmt.Sprintf("job %q", config.Name), err)
+		return within(fmt.Sprintf("job %q", config.Name), reasons(err))
 	})
 }
 
@@ -96,7 +97,7 @@ func (s *Service[Tx]) Webhook(config webhook.Config) http.Handler {
 		if err == nil {
 			endpoint = ingest
 		}
-		return within(fmt.Sprintf("webhook %q", config.Name), err)
+		return within(fmt.Sprintf("webhook %q", config.Name), reasons(err))
 	})
 	return endpoint
 }
@@ -110,7 +111,7 @@ func (s *Service[Tx]) Guard(config httpguard.Config, next http.Handler) http.Han
 		config.OnEvent, config.OnAnswer = both(s.monitor.consumer, config.OnEvent), both(s.monitor.request, config.OnAnswer)
 		s.others = append(s.others, config.Name)
 		guard, err := httpguard.New(s.db.store, config)
-		if next == nil {
+		if err = reasons(err); next == nil {
 			err = errors.Join(err, errors.New("its handler is nil"))
 		}
 		if err == nil {

@@ -1,6 +1,7 @@
 package oncebox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -81,6 +82,7 @@ type core struct {
 	performs  []string // the names of performers
 	others    []string // those of jobs, webhooks and guards
 	sagas     []saga.Runnable
+	wrongSaga bool // one is missing from sagas
 	runner    func() (*saga.Runner, error)
 	servers   []server
 	workers   []func(context.Context) error
@@ -129,6 +131,9 @@ func within(about string, all ...error) error {
 	}
 	return errors.Join(lines...)
 }
+
+// reasons returns the error of a constructor without the words that name the constructor.
+func reasons(err error) error { return cmp.Or(errors.Unwrap(err), err) }
 
 // isList tells the result of errors.Join from a sentence that wraps several errors.
 func isList(err error, parts []error) bool { return err.Error() == errors.Join(parts...).Error() }

@@ -36,7 +36,7 @@ func (c *core) wire() (all []*wired, err error) {
 	if len(c.sagas) > 0 {
 		_, err := c.newRunner()
 		wrong = append(wrong, err)
-	} else if slices.ContainsFunc(c.consumers, func(one *subscriber) bool { return one.key != nil }) {
+	} else if !c.wrongSaga && slices.ContainsFunc(c.consumers, func(one *subscriber) bool { return one.key != nil }) {
 		wrong = append(wrong, errors.New("SagaAnswers: the service has no saga"))
 	}
 	return all, errors.Join(wrong...)
@@ -44,12 +44,13 @@ func (c *core) wire() (all []*wired, err error) {
 
 // suggest names the consumer that a mistyped name may mean.
 func (c *core) suggest(name string) string {
+	advice, nearest := "", 3
 	for _, one := range c.consumers {
-		if spelling.Distance(name, one.name) <= 2 {
-			return fmt.Sprintf("; did you mean %q?", one.name)
+		if distance := spelling.Distance(name, one.name); distance < nearest {
+			advice, nearest = fmt.Sprintf("; did you mean %q?", one.name), distance
 		}
 	}
-	return ""
+	return advice
 }
 
 // check finds all mistakes that it can before a message is read, and builds the parts that will run.

@@ -46,8 +46,8 @@ type Broker struct {
 func (b Broker) Connect(ctx context.Context, service broker.Service) (broker.Connection, error) {
 	seeds := strings.FieldsFunc(b.Addresses, func(r rune) bool { return r == ',' || r == ' ' })
 	switch {
-	case len(seeds) == 0:
-		return nil, errors.New("Addresses: missing; it is like localhost:9092")
+	case len(seeds) == 0, strings.ContainsAny(b.Addresses, "@/"): // the client's error would show a URL with its password
+		return nil, errors.New("Addresses: missing or invalid; each is host:port, like localhost:9092, and credentials go into Options")
 	case b.Sink.Topic != nil:
 		return nil, errors.New("Sink.Topic: a service reads and publishes a topic under one name, or redriven messages would not return")
 	}

@@ -1,0 +1,2 @@
+// Package service tests package oncebox, the whole service, on real servers.
+package service

@@ -1,0 +1,2 @@
+// Package pb holds the generated types of the tests of the service.
+package pb
