@@ -25,7 +25,7 @@ func Append(ctx context.Context, to store.Appender, messages ...Message) error {
 	for i, one := range messages {
 		one.Headers = maps.Clone(one.Headers)
 		dropRedrive(one.Headers)
-		carry(ctx, &one)
+		inherit(ctx, &one)
 		ready[i] = one
 	}
 	return to.Append(ctx, ready...)

@@ -2,28 +2,12 @@ package outbox
 
 import (
 	"context"
+	"maps"
 
 	"github.com/ThreeDotsLabs/watermill/message"
-	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
-	"go.opentelemetry.io/otel/propagation"
 
-	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/carry"
 )
-
-// carried lists the headers that a handler's messages inherit from the incoming message.
-var carried = []string{middleware.CorrelationIDMetadataKey, "traceparent", "tracestate", "baggage"}
-
-// longestCarried bounds each inherited header, so that all fit beside a message's own. W3C allows baggage this size.
-const longestCarried = 8192
-
-type carriedKey struct{}
-
-// cause is what appended messages inherit from the incoming message.
-type cause struct {
-	headers map[string]string
-	// The JetStream stream that it came from, and its Nats-Msg-Id. That stream would drop another message with this ID.
-	stream, id string
-}
 
 // Metadata of consumer/nats, which the JetStream sink reads.
 const (
@@ -35,47 +19,25 @@ const (
 // incoming. A value that is longer than 8192 bytes, or not valid in a header, is left out. Package consumer calls it
 // for handlers.
 func WithIncoming(ctx context.Context, incoming *message.Message) context.Context {
-	from := cause{stream: incoming.Metadata.Get(natsStream), id: incoming.Metadata.Get(natsMsgID)}
-	for _, name := range carried {
-		if value := incoming.Metadata.Get(name); value != "" {
-			if from.headers == nil {
-				from.headers = make(map[string]string)
-			}
-			from.headers[name] = value
-		}
-	}
-	if from.headers == nil && from.id == "" {
+	from := carry.Cause{Headers: carry.Pick(incoming.Metadata), Stream: incoming.Metadata.Get(natsStream), ID: incoming.Metadata.Get(natsMsgID)}
+	if from.Headers == nil && from.ID == "" {
 		return ctx
 	}
-	return context.WithValue(ctx, carriedKey{}, from)
+	return carry.With(ctx, from)
 }
 
-// carry adds trace context and correlation ID to a message that lacks them. A span in ctx takes precedence
-// over the incoming message's trace. The tracestate of one is never paired with the traceparent of the other.
-func carry(ctx context.Context, to *Message) {
-	found := propagation.MapCarrier{}
-	_, traced := to.Headers["traceparent"]
+// inherit adds trace context and correlation ID to a message that lacks them.
+func inherit(ctx context.Context, to *Message) {
+	_, traced := to.Headers[carry.TraceParent]
 	if !traced {
-		ctx := appending(ctx, to.Topic)
-		propagation.NewCompositeTextMapPropagator(propagation.TraceContext{}, propagation.Baggage{}).Inject(ctx, found)
-		_, traced = found["traceparent"]
+		ctx = appending(ctx, to.Topic)
 	}
-	incoming, _ := ctx.Value(carriedKey{}).(cause)
-	if to.ID != "" && to.ID == incoming.id {
-		found[natsStream], found[natsMsgID] = incoming.stream, incoming.id
-	}
-	for name, value := range incoming.headers {
-		if traced && (name == "traceparent" || name == "tracestate") {
-			continue
-		}
-		if _, has := found[name]; !has {
-			found[name] = value
-		}
+	found := carry.Headers(ctx, traced)
+	if incoming := carry.CauseOf(ctx); to.ID != "" && to.ID == incoming.ID {
+		found[natsStream], found[natsMsgID] = incoming.Stream, incoming.ID
+		maps.DeleteFunc(found, func(_, value string) bool { return !carry.Fits(value) })
 	}
 	for name, value := range found {
-		if len(value) > longestCarried || !headers.IsPlain(value) { // what others wrote must not make the message invalid
-			continue
-		}
 		if to.Headers == nil {
 			to.Headers = make(map[string]string)
 		}

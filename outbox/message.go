@@ -48,7 +48,7 @@ func (c Config) Encode(ctx context.Context, topic string, msg *message.Message) 
 		}
 		encoded.Delay = delay
 	}
-	carry(ctx, &encoded)
+	inherit(ctx, &encoded)
 	return encoded, nil
 }
 

@@ -72,7 +72,7 @@ var importers = map[string][]string{
 	"github.com/cenkalti/backoff/v5":                           {"consumer", "outbox", "saga", "shards"},
 	"github.com/google/uuid":                                   {"dedup/provider", "consumer/sqlqueue"},
 	"github.com/spf13":                                         {"cmd"},
-	"go.opentelemetry.io/otel":                                 {".", "consumer", "outbox", "jobs", "metrics"},
+	"go.opentelemetry.io/otel":                                 {".", "consumer", "outbox", "jobs", "metrics", "internal/carry"},
 	"go.yaml.in/yaml/v3":                                       {"cmd"},
 	"golang.org/x/sync":                                        {".", "consumer", "outbox", "saga"},
 	"golang.org/x/text":                                        {"dedup", "cmd"},
