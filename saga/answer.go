@@ -8,6 +8,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/carry"
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/store"
 )
@@ -50,7 +51,8 @@ func (r *Runner) answer(ctx context.Context, msg *message.Message) error {
 			return out, ErrNotAwaited
 		}
 		if out.what == succeeded {
-			out.data, err = d.action(current.SagaState).receive(store.ForSaga(ctx, current.ID), current.Data, msg)
+			ctx = carry.Resume(store.ForSaga(ctx, current.ID), current.Headers) // the service may not have passed them on
+			out.data, err = d.action(current.SagaState).receive(ctx, current.Data, msg)
 		}
 		failpoint.Hit(failpoint.SagaAnswered)
 		return out, err

@@ -3,6 +3,7 @@ package saga
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"strconv"
 	"strings"
 	"time"
@@ -11,13 +12,15 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/carry"
 	"github.com/oncebox/oncebox/store"
 )
 
 // This file is for services that handle commands. They do not need the saga's definition.
 
 // Done returns the answer that a command has taken effect. payload is passed to the saga, and may be nil. Return the
-// answer from the command's handler, so that it is stored with the effect.
+// answer from the command's handler, so that it is stored with the effect. It continues the command's trace, and has
+// its correlation ID.
 func Done(command *message.Message, payload []byte) *message.Message {
 	return answerTo(command, payload, succeeded)
 }
@@ -44,6 +47,7 @@ func asHeader(text string) string {
 
 func answerTo(command *message.Message, payload []byte, what event) *message.Message {
 	answer := message.NewMessage(answerID(command), payload)
+	maps.Copy(answer.Metadata, carry.Reply(command.Context(), command.Metadata))
 	for _, name := range []string{headerInstance, headerBegan, headerStep, headerDone, headerUndone} {
 		if value := command.Metadata.Get(name); value != "" {
 			answer.Metadata.Set(name, value)

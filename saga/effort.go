@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/carry"
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/store"
 )
@@ -40,7 +41,7 @@ const (
 // work advances an instance until it ends or has to wait.
 func (r *Runner) work(ctx context.Context, taken atHand) {
 	failpoint.Hit(failpoint.SagaTaken)
-	ctx = store.ForSaga(ctx, taken.ID)
+	ctx = carry.Resume(store.ForSaga(ctx, taken.ID), taken.Headers)
 	defer func() {
 		if fault := recover(); fault != nil { // its lease runs out, as if the process had died
 			r.config.Logger.ErrorContext(ctx, "runner panicked", "saga", taken.Name, "instance", taken.ID.String(), "fault", fmt.Sprintf("%T", fault))

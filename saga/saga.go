@@ -9,6 +9,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/carry"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -62,6 +63,9 @@ var ErrKeyReused = dedup.ErrKeyReused
 //
 // With the context of a consumer's handler, the instance starts only if the handler's transaction commits. Otherwise
 // it has started when Start returns. Errors: [dedup.ErrInvalidKey], [ErrKeyReused], and those of the store.
+//
+// A new instance keeps the trace context of ctx and the handled message's correlation ID. Its steps run in that trace,
+// in whichever process, and the messages that they append inherit both.
 func (s *Saga[T]) Start(ctx context.Context, key dedup.Key, data T) (Instance[T], error) {
 	instance, err := s.start(ctx, key, data)
 	if err != nil {
@@ -73,6 +77,7 @@ func (s *Saga[T]) Start(ctx context.Context, key dedup.Key, data T) (Instance[T]
 func (s *Saga[T]) start(ctx context.Context, key dedup.Key, data T) (none Instance[T], err error) {
 	opening := store.SagaOpening{
 		Saga: store.Consumer{Name: s.name, Retention: s.retention}, Definition: s.version, State: s.plan.begin(),
+		Headers: carry.Headers(ctx, false),
 	}
 	if opening.ID, opening.Key, err = s.identify(key); err != nil {
 		return none, err

@@ -86,6 +86,8 @@ type Saga struct {
 	CreatedAt, ChangedAt, EndedAt time.Time
 	// Namespace is the saga's, for the IDs and keys of its commands; empty if it has none.
 	Namespace string
+	// Headers are those of its [SagaOpening]; nil if it had none. They never change.
+	Headers map[string]string
 }
 
 // SagaSet is a set of instances.
@@ -197,6 +199,9 @@ type SagaOpening struct {
 	State SagaState
 	// Data are in JSON, at most [MaxSagaDataBytes]. Required.
 	Data []byte
+	// Headers are the trace context and correlation ID that its steps continue. A store that does not keep them still
+	// runs the saga correctly, outside that trace.
+	Headers map[string]string
 }
 
 // Validate reports the first invalid field. The error omits the key.

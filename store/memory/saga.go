@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -53,6 +54,9 @@ func begun(opening store.SagaOpening, now time.Time) *saga {
 		SagaState: opening.State, ID: opening.ID, Name: opening.Saga.Name, Definition: opening.Definition,
 		Key: opening.Key, Fingerprint: opening.Fingerprint, Version: 1, Data: opening.Data, CreatedAt: now, ChangedAt: now,
 	}}
+	if len(opening.Headers) > 0 {
+		one.Headers = opening.Headers
+	}
 	if one.Status.Ended() {
 		one.EndedAt, one.dueAt = now, time.Time{}
 	}
@@ -63,7 +67,7 @@ func begun(opening store.SagaOpening, now time.Time) *saga {
 // copy returns a deep copy for callers.
 func (i *saga) copy() *store.Saga {
 	one := i.Saga
-	one.Data, one.Done = bytes.Clone(one.Data), slices.Clone(one.Done)
+	one.Data, one.Done, one.Headers = bytes.Clone(one.Data), slices.Clone(one.Done), maps.Clone(one.Headers)
 	return &one
 }
 

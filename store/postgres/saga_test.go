@@ -68,6 +68,36 @@ func connect(t *testing.T, db *pgtest.DB, change func(config *pgxpool.Config)) *
 	return st
 }
 
+func TestSagas_KeepTheirHeadersBesideTheLog(t *testing.T) {
+	t.Parallel()
+	db := setup(t)
+	st, opening := open(t, db), sagaOf(t, "traced")
+	opening.Headers = map[string]string{"correlation_id": `größe "1"`, "traceparent": "00-1"}
+	_, err := st.OpenSaga(t.Context(), opening)
+	require.NoError(t, err)
+	joined, err := st.OpenSaga(t.Context(), sagaOf(t, "traced"))
+	require.NoError(t, err)
+	changed, err := st.ChangeSaga(t.Context(), store.SagaLock{ID: opening.ID}, step(nil))
+	require.NoError(t, err)
+	taken, err := open(t, db).TakeSagas(t.Context(), store.SagaWanted{Name: shipping.Name, Definition: 1, Limit: 1, Lease: time.Minute})
+	require.NoError(t, err)
+	for _, found := range []store.Saga{*joined, changed, taken[0].Saga} {
+		require.Equal(t, opening.Headers, found.Headers)
+		require.Equal(t, opening.Data, found.Data)
+	}
+	log, err := st.SagaLog(t.Context(), opening.ID, 10)
+	require.NoError(t, err)
+	require.Len(t, log, 1, "only the change")
+
+	_, err = db.Pool.Exec(t.Context(), `UPDATE `+table(db, "saga_log")+` SET reason = 'erased'`)
+	require.NoError(t, err)
+	for _, id := range []dedup.ClaimID{opening.ID, openSaga(t, st, "untraced")} {
+		found, err := st.FindSaga(t.Context(), id)
+		require.NoError(t, err)
+		require.Nil(t, found.Headers)
+	}
+}
+
 func TestSagas_TakeFewTrips(t *testing.T) {
 	t.Parallel()
 	db := setup(t)

@@ -13,7 +13,8 @@ import (
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
-// openSaga stores an instance with its timer, unless it exists or its saga is not registered.
+// openSaga stores an instance with its timer and its headers (see sagaHeaders), unless it exists or its saga is not
+// registered.
 //
 // Invariant: the constraint picks the winner. The prior check is for duplicates: an insert would make
 // them wait for a transaction that is changing the instance.
@@ -35,6 +36,11 @@ WITH opened AS (
   SELECT id, created_at, version, definition, consumer
   FROM opened
   WHERE ended_at IS NULL
+), traced AS (
+  INSERT INTO oncebox.saga_log (saga_id, version, at, event, step, undoing, attempts, status, reason, who, why)
+  SELECT id, version, created_at, 'started', $13, $10, $9, $12, $19::text, '', ''
+  FROM opened
+  WHERE $19::text IS NOT NULL
 )
 SELECT version
 FROM opened`
@@ -71,7 +77,7 @@ func openingArgs(o store.SagaOpening) []any {
 	return append(db.ConsumerArgs(o.Saga),
 		db.UUIDOf(o.ID), state.Status.Parked(), state.Status.Ended(), o.Definition, state.Generation, state.Attempts,
 		state.Undoing, commandOf(state), string(state.Status), state.Step, encodeDone(state.Done),
-		key.Scope, key.ID, o.Fingerprint.Bytes(), string(o.Data))
+		key.Scope, key.ID, o.Fingerprint.Bytes(), string(o.Data), encodeHeaders(o.Headers))
 }
 
 // lockSaga makes changes of an instance take turns, and limits how long its transaction may be

@@ -104,10 +104,11 @@ func (s *Store) ListSagas(ctx context.Context, name string, which store.SagaSet,
 	})
 }
 
+// sagaLog leaves out version 1, which is not a change; see sagaHeaders.
 const sagaLog = `
 SELECT version, at, event, step, undoing, attempts, status, reason, who, why
 FROM oncebox.saga_log
-WHERE saga_id = $1
+WHERE saga_id = $1 AND version > 1
 ORDER BY version DESC
 LIMIT $2`
 
