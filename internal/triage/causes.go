@@ -5,10 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"slices"
-	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
@@ -22,53 +19,6 @@ type Letters interface {
 
 // Newest is the maximum number of letters that [Causes] groups.
 const Newest = 10_000
-
-// maxPatternRunes is enough to tell errors apart. What comes later is often a stack, or an answer's body.
-const maxPatternRunes = 160
-
-// Pattern returns the first line of an error with its variable parts masked: quoted text and words with a digit or an
-// @ become #. Other words remain, including names.
-func Pattern(reason string) string {
-	rest, _, _ := strings.Cut(strings.TrimSpace(strings.ToValidUTF8(reason, "?")), "\n")
-	var pattern []rune
-	for rest != "" && len(pattern) <= maxPatternRunes {
-		part, varies := firstPart(rest)
-		if rest = rest[len(part):]; varies {
-			part = "#"
-		}
-		pattern = append(pattern, []rune(part)...)
-	}
-	if len(pattern) > maxPatternRunes {
-		pattern = append(pattern[:maxPatternRunes], '…')
-	}
-	return strings.TrimSpace(string(pattern))
-}
-
-// closing maps opening quotation marks to closing ones.
-var closing = map[rune]string{'"': `"`, '\'': `'`, '`': "`", '“': "”", '‘': "’", '„': "“", '«': "»"}
-
-// firstPart is the quotation, word or other character with which a text begins.
-func firstPart(text string) (part string, varies bool) {
-	first, size := utf8.DecodeRuneInString(text)
-	if mark, quotes := closing[first]; quotes {
-		for at := size; at < len(text); at++ {
-			if text[at] == '\\' {
-				at++
-			} else if strings.HasPrefix(text[at:], mark) {
-				return text[:at+len(mark)], true
-			}
-		}
-		return text, true // it was cut off
-	}
-	const joining = "-_.@+'"
-	end := len(text) - len(strings.TrimLeftFunc(text, func(r rune) bool {
-		return unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune(joining, r)
-	}))
-	if part = strings.TrimRight(text[:end], "."); part == "" {
-		return text[:size], false
-	}
-	return part, strings.ContainsFunc(part, func(r rune) bool { return unicode.IsDigit(r) || r == '@' })
-}
 
 // CauseID returns a digest of a letter's consumer, class, topic and [Pattern], as 12 hexadecimal digits.
 func CauseID(letter store.StoredLetter) string {

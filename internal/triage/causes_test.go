@@ -86,7 +86,7 @@ func TestPattern_LeavesOutWhatDiffers(t *testing.T) {
 		"Größe „zwölf“ fehlt\r\ngoroutine 7":            "Größe # fehlt",
 		`body "was cut o`:        "body #",
 		"\xff":                   "?",
-		strings.Repeat("ä", 500): strings.Repeat("ä", 160) + "…",
+		strings.Repeat("ä", 500): strings.Repeat("ä", 200) + "…",
 		"":                       "",
 	} {
 		require.Equal(t, want, triage.Pattern(reason))

@@ -1,6 +1,6 @@
 // Package triage holds the diagnostics that the command and the console share: what needs attention (needs.go), the
-// causes of dead letters (causes.go), the forecasts and results of redrives (prospects.go), the history of an
-// intent (story.go), and commands as they are suggested (shell.go).
+// causes of dead letters (causes.go), errors without their data (pattern.go), the forecasts and results of redrives
+// (prospects.go), the history of an intent (story.go), and commands as they are suggested (shell.go).
 package triage
 
 import (

@@ -89,7 +89,8 @@ func causesCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use: "causes", Short: "Group dead letters by error, and forecast what a redrive would do", Args: cli.NoArguments,
 		Long: "Group the newest 10,000 dead letters by error, and forecast what a redrive would do. It only reads.\n\n" +
-			"In errors, quoted text and words with a digit or an @ are replaced by #. The rest is shown, and may\n" +
+			"In errors, quoted text and words with a digit or an @ are replaced by #, except for the SQLSTATE\n" +
+			"and the names of tables, columns, constraints and configured fields. The rest is shown, and may\n" +
 			"reveal message contents. The suggested commands select only the letters shown, not later ones.",
 	}
 	flags.add(command)
