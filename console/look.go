@@ -27,9 +27,13 @@ func (c *Console) look(ctx context.Context) (look, error) {
 	return c.looks.get(ctx, "", func(ctx context.Context) (l look, err error) {
 		var beside sync.WaitGroup
 		var outboxErr error
+		var down []string
 		beside.Go(func() { // on a second connection, while letters are counted
 			if l.Outbox, outboxErr = c.optional.outboxState(ctx); outboxErr == nil {
 				l.reports, outboxErr = c.store.Reports(ctx, maxAsked)
+			}
+			if outboxErr == nil {
+				down, outboxErr = c.optional.unavailableTopics(ctx, l.Outbox)
 			}
 		})
 		l.Overview, err = c.store.Overview(ctx)
@@ -43,7 +47,8 @@ func (c *Console) look(ctx context.Context) (look, error) {
 			l.counts[one.Kind] += one.Count
 			l.mark = digest(l.mark, string(one.Kind), one.Whose, fmt.Sprint(one.Count))
 		}
-		l.Troubles = c.troubles(needs, l.Outbox)
+		l.mark = digest(append(down, l.mark)...)
+		l.Troubles = c.troubles(needs, l.Outbox, down)
 		return l, nil
 	})
 }

@@ -29,7 +29,7 @@ var advices = map[triage.Kind]advice{
 	triage.JobAbandoned:    {"A job is not running", "Start the process that schedules it.", "", ""},
 	triage.NoRelay:         {"No relay is alive", "Nothing is published, and nothing is lost. Start the service that runs the relay.", "outbox", "See what waits"},
 	triage.SlowOutbox:      {"The outbox is slow", "Look at the broker, and at the relay's log.", "outbox", "See what waits"},
-	triage.BlockedMessages: {"Outbox messages are held up", "Other keys go on.", "outbox", "See what blocks the outbox"},
+	triage.BlockedMessages: {"Outbox messages are held up", "The broker has not accepted them, and later messages of their keys wait too. The relay keeps trying.", "outbox", "See what blocks the outbox"},
 	triage.Unswept:         {"Clean-up is not running", "Tables grow meanwhile. Start the service that runs the sweeper, or sweep once by this command.", "", ""},
 	triage.LongTransaction: {"A transaction stays open", "Find its session in pg_stat_activity, and end it.", "", ""},
 }
@@ -44,11 +44,11 @@ type trouble struct {
 	Where, Command string
 }
 
-// troubles groups needs by kind, urgent ones first.
-func (c *Console) troubles(needs []triage.Need, outbox store.OutboxState) []trouble {
+// troubles groups needs by kind, urgent ones first. down are the topics that are unavailable.
+func (c *Console) troubles(needs []triage.Need, outbox store.OutboxState, down []string) []trouble {
 	var urgent, other []trouble
 	for _, alike := range groups(needs, func(one triage.Need) string {
-		if outbox.Dead > 0 && one.Kind == triage.BlockedMessages { // one cause, one entry
+		if outbox.Dead > 0 && len(down) == 0 && one.Kind == triage.BlockedMessages { // one cause, one entry
 			return string(triage.DeadMessages)
 		}
 		return string(one.Kind)
@@ -65,7 +65,15 @@ func (c *Console) troubles(needs []triage.Need, outbox store.OutboxState) []trou
 		}
 		switch kind {
 		case triage.DeadMessages:
-			one.Where = plural(outbox.Parked, "other message") + " held up"
+			if len(down) == 0 {
+				one.Where = plural(outbox.Parked, "other message") + " held up"
+			}
+		case triage.BlockedMessages:
+			if len(down) > 0 {
+				one.Title, one.Then = outageOf(down), "Messages wait in the outbox, and none is lost. Fix this at the broker; the relay then publishes them by itself."
+			}
+		case triage.DeadLetters:
+			one.Command = c.command("dead", "causes")
 		case triage.Unswept:
 			one.Command = c.command("sweep")
 		}
@@ -76,6 +84,18 @@ func (c *Console) troubles(needs []triage.Need, outbox store.OutboxState) []trou
 		}
 	}
 	return append(urgent, other...)
+}
+
+// outageOf is the title for unavailable topics.
+func outageOf(topics []string) string {
+	if len(topics) == 1 {
+		return "Topic " + topics[0] + " is unavailable"
+	}
+	named := strings.Join(topics[:min(len(topics), maxNamed)], ", ")
+	if len(topics) > maxNamed {
+		named += " and others"
+	}
+	return "Topics " + named + " are unavailable"
 }
 
 func where(alike []triage.Need) string {

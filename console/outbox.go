@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/oncebox/oncebox/internal/triage"
+	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -29,6 +30,26 @@ type blockage struct {
 	store.ParkedMessage
 	Count  int
 	Offers []offer
+	// Outage means that they wait for their topic. Error is then the broker's, or empty if none of them was tried.
+	Outage bool
+}
+
+// waitsForTopic is the error that relays store for a message that they have not tried, because its topic is unavailable.
+const waitsForTopic = "waits for its topic"
+
+// showsOutage reports whether a message was last held up by an outage of its topic.
+func showsOutage(m store.ParkedMessage) bool {
+	return !m.Dead && (m.Error == waitsForTopic || strings.Contains(m.Error, outbox.ErrTopicOutage.Error()))
+}
+
+// unavailable returns the topics that the messages show to be unavailable, in order of first appearance.
+func unavailable(parked []store.ParkedMessage) (topics []string) {
+	for _, one := range parked {
+		if showsOutage(one) && !slices.Contains(topics, one.Topic) {
+			topics = append(topics, one.Topic)
+		}
+	}
+	return topics
 }
 
 // held is a parked message, with the number of the one that it waits behind if that is on the page.
@@ -80,12 +101,33 @@ func (v *visit) outbox(ctx context.Context) error {
 			failed = append(failed, one)
 		}
 	}
-	for _, alike := range groups(failed, func(m store.ParkedMessage) string { return digest(m.Topic, string(m.State()), triage.Pattern(m.Error)) }) {
-		body.Blockages = append(body.Blockages, v.blockage(alike))
-	}
+	body.Blockages = v.blockages(failed, unavailable(parked))
 	return v.show(ctx, "outbox", page{
 		Title: headline(l.Outbox.Parked+l.Outbox.Dead, "parked message"), Commands: []string{v.command("outbox", "parked"), v.command("outbox", "status")}, Body: body,
 	})
+}
+
+// blockages groups failed messages by cause. An outage of a topic is one cause, whatever error each message has got.
+func (v *visit) blockages(failed []store.ParkedMessage, down []string) (all []blockage) {
+	inOutage := func(m store.ParkedMessage) bool { // attempts count only a message's own failures
+		return showsOutage(m) || !m.Dead && m.Attempts == 0 && slices.Contains(down, m.Topic)
+	}
+	for _, alike := range groups(failed, func(m store.ParkedMessage) string {
+		if inOutage(m) {
+			return digest(m.Topic)
+		}
+		return digest(m.Topic, string(m.State()), triage.Pattern(m.Error))
+	}) {
+		b := v.blockage(alike)
+		if b.Outage = inOutage(alike[0]); b.Outage {
+			b.Error = ""
+			if tried := slices.IndexFunc(alike, func(m store.ParkedMessage) bool { return m.Error != waitsForTopic }); tried >= 0 {
+				b.Error = alike[tried].Error
+			}
+		}
+		all = append(all, b)
+	}
+	return all
 }
 
 func (v *visit) blockage(alike []store.ParkedMessage) blockage {

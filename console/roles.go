@@ -63,6 +63,15 @@ func (o optional) findSaga(ctx context.Context, id dedup.ClaimID) (store.Saga, e
 	return o.sagas.FindSaga(ctx, id)
 }
 
+// unavailableTopics returns the topics that the oldest parked messages wait for.
+func (o optional) unavailableTopics(ctx context.Context, state store.OutboxState) ([]string, error) {
+	if state.Parked == 0 {
+		return nil, nil
+	}
+	parked, err := o.outbox.ListParked(ctx, 0, pageSize, false)
+	return unavailable(parked), err
+}
+
 // outboxState is as in [store.Operator]. A store without an outbox has nothing in it.
 func (o optional) outboxState(ctx context.Context) (store.OutboxState, error) {
 	if o.outbox == nil {
