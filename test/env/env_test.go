@@ -1,7 +1,10 @@
 package main
 
 import (
+	"bufio"
 	"bytes"
+	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +14,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/internal/testing/daemon"
 )
 
 // commandVariable makes the test binary the command itself.
@@ -139,4 +144,31 @@ func TestEnv_SaysAtOnceWhatItStarts(t *testing.T) {
 	t.Parallel()
 	_, _, errOut, _ := env(t, nil, "-nats", "-redis", "--", "true")
 	require.True(t, strings.HasPrefix(errOut, "env: starting nats, redis …\n"), errOut)
+}
+
+func TestEnv_SaysWhoHoldsTheLockAndBlamesNoMissingProgram(t *testing.T) {
+	home := t.TempDir()
+	t.Setenv("HOME", home)
+	t.Setenv("XDG_CACHE_HOME", home)
+	next, err := daemon.Turn(t.Context(), "RabbitMQ")
+	require.NoError(t, err)
+	defer next()
+	command := exec.CommandContext(t.Context(), os.Args[0], "-kafka", "--", "true")
+	command.Env = append(os.Environ(), commandVariable+"=1", "ONCEBOX_KAFKA_BROKERS=", "PATH="+home)
+	pipe, err := command.StderrPipe()
+	require.NoError(t, err)
+	require.NoError(t, command.Start())
+	said, holder := bufio.NewReader(pipe), fmt.Sprintf("process %d (%s) is starting RabbitMQ, and holds %s", os.Getpid(), filepath.Base(os.Args[0]), home)
+	for _, want := range []string{"env: starting kafka", holder} {
+		line, err := said.ReadString('\n')
+		require.NoError(t, err)
+		require.Contains(t, line, want)
+	}
+
+	require.NoError(t, command.Process.Signal(syscall.SIGTERM)) // ends the same context as the time limit does
+	rest, err := io.ReadAll(said)
+	require.NoError(t, err)
+	require.Error(t, command.Wait())
+	require.Contains(t, string(rest), holder)
+	require.NotRegexp(t, "Install|apt-get|Docker", string(rest))
 }

@@ -22,6 +22,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/oncebox/oncebox/internal/testing/daemon"
 )
 
 // startTimeout covers a first download on a slow line.
@@ -69,18 +71,24 @@ func run(args []string) (status int, err error) {
 	defer unheard()
 	ctx, cancel := context.WithTimeout(impatient, startTimeout)
 	defer cancel()
-	var starting errgroup.Group
+	var starts []func() error
 	var waiting progress
 	for name, start := range starters {
 		if all || *wanted[name] {
 			waiting.begin(name)
-			starting.Go(func() error {
+			starts = append(starts, func() error {
 				defer waiting.end(name)
-				return start(ctx)
+				return start(daemon.WithWaiting(ctx, func(what string) { waiting.queue(name, what) }))
 			})
 		}
 	}
-	err = waiting.tell(starting.Wait)
+	err = waiting.tell(func() error {
+		var starting errgroup.Group
+		for _, start := range starts {
+			starting.Go(start)
+		}
+		return starting.Wait()
+	})
 	if err != nil {
 		return 1, err
 	}

@@ -17,8 +17,9 @@ const tellEvery = 3 * time.Second
 
 // progress says what is being started, and how much was fetched for it.
 type progress struct {
-	mu      sync.Mutex // guards awaited
+	mu      sync.Mutex // guards the rest
 	awaited []string
+	behind  map[string]string // what a server that is not starting yet waits for
 }
 
 func (p *progress) begin(name string) {
@@ -34,10 +35,28 @@ func (p *progress) end(name string) {
 	p.awaited = slices.DeleteFunc(p.awaited, func(one string) bool { return one == name })
 }
 
+// queue notes what a server waits for before it can start, and says so at once. An empty text ends the wait.
+func (p *progress) queue(name, behind string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.behind == nil {
+		p.behind = make(map[string]string)
+	}
+	if p.behind[name] = behind; behind != "" {
+		fmt.Fprintf(os.Stderr, "env: %s waits for its turn: %s\n", name, behind)
+	}
+}
+
 func (p *progress) String() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return strings.Join(p.awaited, ", ")
+	names := slices.Clone(p.awaited)
+	for i, name := range names {
+		if behind := p.behind[name]; behind != "" {
+			names[i] += " (not its turn: " + behind + ")"
+		}
+	}
+	return strings.Join(names, ", ")
 }
 
 // tell says how it goes until wait returns.

@@ -105,6 +105,9 @@ func (s *servers) start(ctx context.Context, server, variable, remedy string, so
 		}
 		_ = os.RemoveAll(dir)
 		tried = fmt.Errorf("%w\n%s: %w", tried, one.name, err)
+		if ctx.Err() != nil { // nothing is missing, and no other source would get any time
+			return fmt.Errorf("%s was not started in time, or the start was interrupted. What was tried:\n%w", server, tried)
+		}
 	}
 	return fmt.Errorf("no %s could be had. %s, or set %s to the address of a server. What was tried:\n%w", server, remedy, variable, tried)
 }

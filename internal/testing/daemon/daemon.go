@@ -79,32 +79,6 @@ func Start(ctx context.Context, config Config) (*Process, error) {
 	return p, nil
 }
 
-// Turn serializes CPU-heavy server starts on this machine, since several at once take minutes. It blocks until no other
-// server is starting; call next to let the following one start.
-func Turn(ctx context.Context) (next func(), err error) {
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		return nil, err
-	}
-	if err := os.MkdirAll(filepath.Join(cache, "oncebox"), 0o755); err != nil {
-		return nil, err
-	}
-	file, err := os.OpenFile(filepath.Join(cache, "oncebox", "start.lock"), os.O_CREATE|os.O_RDWR, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	again := time.NewTicker(lookEvery)
-	defer again.Stop()
-	for syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil {
-		select {
-		case <-again.C:
-		case <-ctx.Done():
-			return nil, fmt.Errorf("wait for the start of another server: %w", errors.Join(ctx.Err(), file.Close()))
-		}
-	}
-	return func() { _ = file.Close() }, nil // which unlocks it
-}
-
 // ready waits until the server answers or has ended.
 func (p *Process) ready(ctx context.Context, answers func(context.Context) error) error {
 	look := time.NewTicker(lookEvery)

@@ -101,7 +101,7 @@ func Start(ctx context.Context, config Config) (*Server, error) {
 	if config.Dir == "" {
 		return nil, errors.New("start Kafka: Dir: missing")
 	}
-	next, err := daemon.Turn(ctx)
+	next, err := daemon.Turn(ctx, "Kafka")
 	if err != nil {
 		return nil, err
 	}

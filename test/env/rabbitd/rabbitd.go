@@ -42,7 +42,7 @@ func Start(ctx context.Context, config Config) (_ *Server, err error) {
 	if config.Dir == "" {
 		return nil, errors.New("start RabbitMQ: Dir: missing")
 	}
-	next, err := daemon.Turn(ctx)
+	next, err := daemon.Turn(ctx, "RabbitMQ")
 	if err != nil {
 		return nil, err
 	}
