@@ -103,7 +103,8 @@ func runBench(ctx context.Context, page cli.Page, db *database, flags benchFlags
 		return err
 	}
 	err = page.Print(view,
-		fmt.Sprintf("%d deliveries of %d intents in %v: %.0f a second, %d failed", view.Deliveries, view.Intents, view.Took, view.Rate, view.Failed),
+		fmt.Sprintf("%s of %s in %v: %.0f a second, %d failed",
+			cli.Agreeing(view.Deliveries, "delivery", "deliveries"), cli.Counted(view.Intents, "intent"), view.Took, view.Rate, view.Failed),
 		cli.Table{
 			{"", "COUNT", "P50", "P99"},
 			{"claims", view.Claims.Count, view.Claims.Half, view.Claims.Most},
@@ -116,7 +117,7 @@ func runBench(ctx context.Context, page cli.Page, db *database, flags benchFlags
 	case view.MostEffects > 1 || view.Intents > 0 && view.LeastEffects != 1:
 		return errors.New("an intent has not taken effect exactly once: please report this")
 	case view.Failed > 0:
-		return fmt.Errorf("%d deliveries failed: %w", view.Failed, b.failure)
+		return fmt.Errorf("%s failed: %w", cli.Agreeing(view.Failed, "delivery", "deliveries"), b.failure)
 	}
 	return nil
 }

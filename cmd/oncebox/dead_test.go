@@ -151,10 +151,10 @@ func TestDead_WhatCanNotBeRedrivenStaysWithTheReason(t *testing.T) {
 	for _, args := range [][]string{{"--dry-run"}, {"--anyway", "--why", "x"}} {
 		out, errOut := b.do(cli.StatusFound, append([]string{"dead", "redrive", twin}, args...)...)
 		require.Contains(t, out, "another message of this intent was handled")
-		require.Contains(t, errOut, "1 letters are refused")
+		require.Contains(t, errOut, "1 letter is refused")
 	}
 	out, _ := b.do(0, "dead", "redrive", twin, letter, "--as-new", "--anyway", "--why", "x")
-	require.Contains(t, out, "1 redriven; 1 are gone")
+	require.Contains(t, out, "1 redriven; 1 is gone")
 }
 
 // letterAgain stores the message of a letter under another id.

@@ -156,20 +156,39 @@ func TestHelp_EachCommandIsInOneOfFourGroups(t *testing.T) {
 	require.NotContains(t, out, "Additional Commands")
 }
 
-func TestUse_TheNearestCommandOrFlagIsSuggestedAndNothingIsEchoed(t *testing.T) {
+func TestHelp_ListsASwitchByItsNameAlone(t *testing.T) {
+	t.Parallel()
+	leaves(rootCommand(), func(path string, _ *cobra.Command) {
+		for _, line := range []string{path + " --help", "help " + path} {
+			status, out, errOut := execute(t, "", strings.Fields(line)...)
+			require.Zero(t, status, errOut)
+			require.Regexp(t, `--help +help for`, out)
+			require.NotRegexp(t, `true\|false|default false|--\S+ bool`, out, line)
+		}
+	})
+}
+
+func TestUse_TheNearestCommandOrFlagIsSuggestedAndNoKeyIsEchoed(t *testing.T) {
 	t.Parallel()
 	for line, says := range map[string]string{
-		"stuk":                        "no such command; did you mean stuck?",
-		"stuk --json":                 "no such command; did you mean stuck?",
-		"dead lsit":                   "no such command; did you mean list?",
-		"sweep stauts":                "no such command; did you mean status?",
-		"redrive":                     "no such command; did you mean `oncebox dead redrive`?",
+		"stuk":                        `there is no command "stuk"; did you mean stuck?`,
+		"stuk --json":                 `there is no command "stuk"; did you mean stuck?`,
+		"dead lsit":                   `there is no command "lsit"; did you mean list?`,
+		"help dead lsit":              `there is no command "lsit"; did you mean list?`,
+		"sweep stauts":                `there is no command "stauts"; did you mean status?`,
+		"redrive":                     "there is no command \"redrive\"; did you mean `oncebox dead redrive`?",
 		"secret-key":                  "no such command; see `oncebox --help`",
+		"help secret-key":             "no such command; see `oncebox --help`",
 		"sweep secret-key":            "takes no arguments; see `oncebox sweep --help`",
-		"dead list --consumr=secret":  "there is no such flag; did you mean --consumer?",
-		"dead redrive --dry":          "there is no such flag; did you mean --dry-run?",
-		"stuck -json":                 "there is no such flag; did you mean --json?",
-		"claims forget --wh secret":   "there is no such flag; did you mean --who or --why?",
+		"dead show":                   "an argument is missing; usage: oncebox dead show <letter or claim> [flags]",
+		"saga list secret key":        "there are too many arguments; usage: oncebox saga list [saga] [flags]",
+		"saga list --live --parked":   "--live and --parked cannot be combined",
+		"outbox edit-header 1":        "--set or --unset is required",
+		"dead list --consumr=secret":  `there is no flag "--consumr"; did you mean --consumer?`,
+		"dead redrive --dry":          `there is no flag "--dry"; did you mean --dry-run?`,
+		"stuck -json":                 `there is no flag "-json"; did you mean --json?`,
+		"claims forget -why=secret":   `there is no flag "-why"; did you mean --why?`,
+		"claims forget --wh secret":   `there is no flag "--wh"; did you mean --who or --why?`,
 		"claims show --secret-key":    "there is no such flag; see `oncebox claims show --help`",
 		"claims show -secret-key=yes": "there is no such flag; see `oncebox claims show --help`",
 	} {

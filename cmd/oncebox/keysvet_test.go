@@ -14,11 +14,11 @@ func TestKeys_ThoseThatOthersCouldGuessAreNamedByTheirLine(t *testing.T) {
 	status, out, errOut := execute(t, "8e03978e-40d5-43e8-bc93-6894a57f9324\r\norder-1\n", "keys", "assess")
 	require.Equal(t, cli.StatusFound, status)
 	require.Regexp(t, `(?m)^2 +invalid key: ID: is too short`, out)
-	require.Contains(t, errOut, "1 of 2 are refused")
+	require.Contains(t, errOut, "refused 1 of 2 keys")
 	require.NotContains(t, out+errOut, "order-1")
 	status, out, _ = execute(t, "8e03978e-40d5-43e8-bc93-6894a57f9324", "keys", "assess")
 	require.Zero(t, status)
-	require.Equal(t, "1 of 1 are good\n", out)
+	require.Equal(t, "1 of 1 is good\n", out)
 }
 
 func TestKeys_FieldsThatVaryAreRefused(t *testing.T) {

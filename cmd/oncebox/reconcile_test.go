@@ -145,7 +145,7 @@ func TestReconcile_APaymentAndItsChargeAreOneEffect(t *testing.T) {
 	require.Contains(t, out, "ch_2 ch_3")
 	require.NotContains(t, out, "pi_1")
 	_, errOut := b.do(0, append(args, exportFile(t, "idempotency_key,took_effect\nsecret-once,true\nsecret-twice,true\nsecret-twice,true\n"))...)
-	require.Contains(t, errOut, "1 rows have the key of another row and no object")
+	require.Contains(t, errOut, "1 row has the key of another row and no object")
 }
 
 func TestReconcile_AnExportIsReadAsProgramsAndPeopleSaveIt(t *testing.T) {

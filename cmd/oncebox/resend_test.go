@@ -85,7 +85,7 @@ FROM (SELECT * FROM `+b.db.Schema+`.dead_letter LIMIT 1) AS one, generate_series
 	require.Contains(t, out, "580 would be sent again")
 	require.Regexp(t, `billing +orders +grant was missing +520\n`, out)
 	require.Regexp(t, `\(relay\) +invoices +stream was full +60\n`, out)
-	require.Contains(t, errOut, "2 others")
+	require.Contains(t, errOut, "2 more failed")
 	require.Equal(t, parked, b.resend("--dry-run", "--topic", "invoices").Done)
 	_, errOut = b.do(cli.StatusFailed, "resend", "--why", "grant is there")
 	require.Contains(t, errOut, "no relay is alive")

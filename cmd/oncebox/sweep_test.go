@@ -36,6 +36,7 @@ func TestSweep_ForgetsWhatADryRunCounts(t *testing.T) {
 	require.Equal(t, repair.SweptPartView{Part: store.SweepClaims, Removed: 0, Result: "done"}, b.sweep("--dry-run"))
 	out, _ = b.do(0, "sweep")
 	require.Contains(t, out, "FORGOTTEN")
+	require.Regexp(t, `\nremains .* old counts and reports\n`, out)
 
 	out, _ = b.do(0, "sweep", "status", "--json")
 	var views []cli.SweepStateView

@@ -15,7 +15,7 @@ func TestTop_OnceIsOneFrameWithoutEscapeCodes(t *testing.T) {
 	b := setup(t)
 	b.bury("1")
 	out, _ := b.do(0, "top", "--once", "--every", "100ms")
-	require.Contains(t, out, "! billing: 1 dead letters: oncebox dead list --consumer billing --schema "+b.db.Schema+"\n")
+	require.Contains(t, out, "! billing: 1 dead letter: oncebox dead list --consumer billing --schema "+b.db.Schema+"\n")
 	require.NotContains(t, out, "\x1b")
 	out, _ = b.do(0, "top", "--once", "--every", "100ms", "--json")
 	require.Equal(t, 1, strings.Count(out, "\n"))

@@ -38,7 +38,7 @@ func TestDead_TheCommandOfACauseTakesWhatWasShown(t *testing.T) {
 	}
 	for _, flag := range []string{"--cause", "--forecast", "--since", "--until"} {
 		_, errOut := b.do(2, "dead", "causes", flag, "yesterday")
-		require.Contains(t, errOut, flag+" is no")
+		require.Regexp(t, flag+" (is not|must be one of) ", errOut)
 	}
 	b.do(2, "dead", "drop", late, "--why", "done", "--limit", "0")
 }

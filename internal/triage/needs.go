@@ -51,6 +51,19 @@ const (
 	LongTransaction Kind = "long transaction"
 )
 
+// singulars are the kinds that need an operator, for one thing.
+var singulars = map[Kind]string{
+	UnknownOutcomes: "record with an unknown outcome", ParkedSagas: "parked saga", UntakenSagas: "saga that no runner takes",
+	DeadMessages: "dead message of the outbox", DeadLetters: "dead letter",
+}
+
+func (k Kind) counted(count int64) string {
+	if count == 1 {
+		return "1 " + singulars[k]
+	}
+	return fmt.Sprint(count, " ", k)
+}
+
 // Urgent reports whether work piles up for as long as this lasts.
 func (k Kind) Urgent() bool {
 	return slices.Contains([]Kind{UntakenSagas, DeadMessages, Lagging, JobAbandoned, NoRelay, SlowOutbox, BlockedMessages}, k)
@@ -77,7 +90,7 @@ func (n Need) String() string { return n.Whose + ": " + n.What }
 func Waiting(whole store.Overview, outbox store.OutboxState) (needs []Need) {
 	add := func(kind Kind, whose string, count int64, since time.Time, next ...string) {
 		if count > 0 {
-			needs = append(needs, Need{kind, whose, fmt.Sprint(count, " ", kind), count, since, next})
+			needs = append(needs, Need{kind, whose, kind.counted(count), count, since, next})
 		}
 	}
 	for _, one := range whole.Consumers {
@@ -121,7 +134,9 @@ func Needs(whole store.Overview, outbox store.OutboxState, reports []store.Repor
 	case oldest > LongWaiting:
 		add(SlowOutbox, "outbox", "outbox status", "a message has waited for %s", Age(oldest))
 	}
-	if outbox.Parked > 0 {
+	if outbox.Parked == 1 {
+		add(BlockedMessages, "outbox", "outbox parked", "1 message could not be published, or waits behind one")
+	} else if outbox.Parked > 1 {
 		add(BlockedMessages, "outbox", "outbox parked", "%d messages could not be published, or wait behind one", outbox.Parked)
 	}
 	inUse := slices.ContainsFunc(whole.Consumers, func(c store.ConsumerState) bool { return whole.Now.Sub(c.Since) > longUnswept })

@@ -1,8 +1,8 @@
 package cli
 
 import (
-	"cmp"
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -12,12 +12,17 @@ import (
 )
 
 // watchUse makes commands call began when they start. It rejects unknown commands and invalid flags but, unlike cobra,
-// does not echo them.
+// echoes nothing that may be a key.
 func watchUse(command *cobra.Command, began func()) {
 	for _, below := range command.Commands() {
 		watchUse(below, began)
 	}
 	command.SetFlagErrorFunc(wrongFlag)
+	if check := command.Args; check != nil {
+		command.Args = func(command *cobra.Command, args []string) error {
+			return wrongArguments(command, args, check(command, args))
+		}
+	}
 	if run := command.RunE; run != nil {
 		command.RunE = func(command *cobra.Command, args []string) error {
 			began()
@@ -35,7 +40,8 @@ func watchUse(command *cobra.Command, began func()) {
 	}
 }
 
-// wrongFlag names the invalid flag. It echoes neither values nor unknown flags, which may be keys.
+// wrongFlag names the invalid flag. It echoes no value, and an unknown flag only if that is close to a known one:
+// anything else may be a key.
 func wrongFlag(command *cobra.Command, err error) error {
 	if wrong, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 		return WrongUse("--%s does not take this value; see `%s --help`", wrong.GetFlag().Name, command.CommandPath())
@@ -47,11 +53,70 @@ func wrongFlag(command *cobra.Command, err error) error {
 		return wrongCommand(command, words[0])
 	}
 	if wrong, ok := errors.AsType[*pflag.NotExistError](err); ok {
-		if meant := nearestFlags(command, cmp.Or(wrong.GetSpecifiedShortnames(), wrong.GetSpecifiedName())); len(meant) > 0 {
-			return WrongUse("there is no such flag; did you mean %s?", strings.Join(meant, " or "))
+		dashes, typed := "--", wrong.GetSpecifiedName()
+		if short := wrong.GetSpecifiedShortnames(); short != "" {
+			dashes = "-"
+			typed, _, _ = strings.Cut(short, "=")
+		}
+		if meant := nearestFlags(command, typed); len(meant) > 0 {
+			return WrongUse("there is no flag %q; did you mean %s?", dashes+typed, strings.Join(meant, " or "))
 		}
 	}
 	return WrongUse("there is no such flag; see `%s --help`", command.CommandPath())
+}
+
+// wrongArguments replaces cobra's error for a wrong number of arguments with the command's usage.
+func wrongArguments(command *cobra.Command, args []string, err error) error {
+	if err == nil || !strings.Contains(err.Error(), " arg(s), ") {
+		return err
+	}
+	mistake := "there are too many arguments"
+	if len(args) == 0 {
+		mistake = "an argument is missing"
+	}
+	return WrongUse("%s; usage: %s", mistake, command.UseLine())
+}
+
+// Cobra's errors for groups of flags, which have no type.
+var (
+	flagsClash   = regexp.MustCompile(`none of the others can be; \[(.+)\] were all set$`)
+	flagsMissing = regexp.MustCompile(`^at least one of the flags in the group \[(.+)\] is required$`)
+)
+
+// wrongGroup rewords an error about a group of flags. It returns any other as it is.
+func wrongGroup(err error) error {
+	if found := flagsClash.FindStringSubmatch(err.Error()); found != nil {
+		return WrongUse("--%s cannot be combined", strings.ReplaceAll(found[1], " ", " and --"))
+	}
+	if found := flagsMissing.FindStringSubmatch(err.Error()); found != nil {
+		return WrongUse("--%s is required", strings.ReplaceAll(found[1], " ", " or --"))
+	}
+	return err
+}
+
+// plainSwitch hides a flag's method IsBoolFlag, for which pflag lists it as --json[=true|false]. It is parsed as before.
+type plainSwitch struct{ pflag.Value }
+
+// tidyHelp makes the help list switches by their name alone, and suggest a command for a topic that it does not know.
+func tidyHelp(root *cobra.Command) {
+	usage := root.UsageFunc()
+	root.SetUsageFunc(func(command *cobra.Command) error {
+		command.Flags().VisitAll(func(flag *pflag.Flag) {
+			if flag.Value.Type() == "bool" {
+				flag.Value = plainSwitch{flag.Value}
+			}
+		})
+		return usage(command)
+	})
+	root.InitDefaultHelpCmd()
+	if help, _, err := root.Find([]string{"help"}); err == nil && help != root {
+		help.Args = func(_ *cobra.Command, topic []string) error {
+			if found, rest, _ := root.Find(topic); len(rest) > 0 && found.HasSubCommands() {
+				return wrongCommand(found, rest[0])
+			}
+			return nil
+		}
+	}
 }
 
 // NoArguments rejects arguments. Unlike cobra, it does not echo them: they may be keys.
@@ -75,14 +140,14 @@ func OneOf[Word ~string](flag, text string, words []Word) (Word, error) {
 	for i, one := range words {
 		names[i] = string(one)
 	}
-	return "", WrongUse("--%s is none of %s", flag, strings.Join(names, ", "))
+	return "", WrongUse("--%s must be one of %s", flag, strings.Join(names, ", "))
 }
 
 // TimeFlag reads a flag that is empty or a time.
 func TimeFlag(flag, text string) (time.Time, error) {
 	at, err := time.Parse(time.RFC3339Nano, strings.Replace(strings.ToUpper(text), " ", "T", 1))
 	if err != nil && text != "" {
-		return at, WrongUse("--%s is no time with its zone, as in 2026-01-02T15:04:05Z or 2026-01-02T00:00:00+01:00", flag)
+		return at, WrongUse("--%s is not a time with its zone, as in 2026-01-02T15:04:05Z or 2026-01-02T00:00:00+01:00", flag)
 	}
 	return at, nil
 }

@@ -204,9 +204,12 @@ func IsTerminal(stream any) bool {
 }
 
 // Counted is a number with its noun.
-func Counted(number int, noun string) string {
+func Counted[N int | int64](number N, noun string) string { return Agreeing(number, noun, noun+"s") }
+
+// Agreeing is a number with the words that agree with it: "1 letter is", "2 letters are".
+func Agreeing[N int | int64](number N, one, several string) string {
 	if number == 1 {
-		return "1 " + noun
+		return "1 " + one
 	}
-	return fmt.Sprintf("%d %ss", number, noun)
+	return fmt.Sprintf("%d %s", number, several)
 }

@@ -19,9 +19,13 @@ const (
 func Run(ctx context.Context, root *cobra.Command, backend Backend) int {
 	began := false
 	watchUse(root, func() { began = true })
+	tidyHelp(root)
 	err := root.ExecuteContext(context.WithValue(ctx, backendKey{}, backend))
 	if err == nil {
 		return 0
+	}
+	if !began {
+		err = wrongGroup(err)
 	}
 	PageOf(root).Note("oncebox: %v", err)
 	return statusOf(err, began)

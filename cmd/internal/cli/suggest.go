@@ -9,7 +9,8 @@ import (
 	"github.com/oncebox/oncebox/internal/spelling"
 )
 
-// wrongCommand is the error for a word that is none of a command's subcommands. It does not echo the word.
+// wrongCommand is the error for a word that is none of a command's subcommands. It echoes the word only if that
+// is close to a command's name, and so is not a key.
 func wrongCommand(command *cobra.Command, typed string) error {
 	meant := nearestCommands(command, typed)
 	if len(meant) == 0 {
@@ -18,7 +19,7 @@ func wrongCommand(command *cobra.Command, typed string) error {
 	if len(meant) == 0 {
 		return WrongUse("no such command; see `%s --help`", command.CommandPath())
 	}
-	return WrongUse("no such command; did you mean %s?", strings.Join(meant, " or "))
+	return WrongUse("there is no command %q; did you mean %s?", typed, strings.Join(meant, " or "))
 }
 
 func nearestCommands(command *cobra.Command, typed string) []string {

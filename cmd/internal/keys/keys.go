@@ -118,7 +118,7 @@ func vetting(name, short, long string, judge func(line string) error) *cobra.Com
 		}
 		switch {
 		case errors.Is(lines.Err(), bufio.ErrTooLong):
-			return fmt.Errorf("line %d is longer than %d bytes, and so no key", read+1, dedup.MaxLongIDBytes)
+			return fmt.Errorf("line %d is longer than %d bytes, and so is not a key", read+1, dedup.MaxLongIDBytes)
 		case lines.Err() != nil:
 			return fmt.Errorf("read standard input: %w", lines.Err())
 		case read == 0:
@@ -129,12 +129,12 @@ func vetting(name, short, long string, judge func(line string) error) *cobra.Com
 			rows = append(rows, []any{one.Line, one.Why})
 		}
 		if len(refused) == 0 {
-			return cli.PageOf(command).Print(refused, fmt.Sprintf("%d of %d are good", read, read))
+			return cli.PageOf(command).Print(refused, fmt.Sprintf("%d of %s good", read, cli.Agreeing(read, "is", "are")))
 		}
 		if err := cli.PageOf(command).Print(refused, rows); err != nil {
 			return err
 		}
-		return cli.Found("%d of %d are refused", len(refused), read)
+		return cli.Found("refused %d of %s", len(refused), cli.Counted(read, "key"))
 	}
 	return command
 }

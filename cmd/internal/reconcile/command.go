@@ -172,7 +172,8 @@ func (r *reconciliation) load(ctx context.Context, name string, columns statemen
 		return err
 	}
 	if r.Export.Unsaid > 0 && !r.order.Dry {
-		return fmt.Errorf("%d rows of the export do not say whether they took effect: without took_effect or --status-column a declined payment would complete its order", r.Export.Unsaid)
+		return fmt.Errorf("%s took effect: without took_effect or --status-column a declined payment would complete its order",
+			cli.Agreeing(r.Export.Unsaid, "row of the export does not say whether it", "rows of the export do not say whether they"))
 	}
 	r.view = reconcileView{
 		Applied: !r.order.Dry, Format: r.Export.Format, Rows: r.Export.Rows,
@@ -197,7 +198,7 @@ func (r *reconciliation) run(ctx context.Context) error {
 				return err
 			}
 			if r.view.Compared++; r.view.Compared%tellEvery == 0 {
-				r.Note("%d records compared", r.view.Compared)
+				r.Note("%s compared", cli.Counted(r.view.Compared, "record"))
 			}
 		}
 	}
@@ -240,15 +241,16 @@ func (r *reconciliation) list(one Difference, state string, resolved bool) {
 
 // noteLimits prints what the comparison could not check.
 func (r *reconciliation) noteLimits(matched int) {
-	counted := func(count int, text string) {
+	counted := func(count int, one, several, rest string) {
 		if count > 0 {
-			r.Note("%d %s", count, text)
+			r.Note("%s %s", cli.Agreeing(count, one, several), rest)
 		}
 	}
-	counted(r.Export.Unsaid, "rows of the export do not say whether they took effect: some may be declined payments; name the column by --status-column")
-	counted(r.Export.Nameless, "rows have neither a key nor a reference")
-	counted(r.Indistinct, "rows have the key of another row and no object, so they may be second payments; name the column by --object-column")
-	counted(r.Unlisted, "calls were not looked for: such an export has no row by which they could be found")
+	counted(r.Export.Unsaid, "row of the export does not say whether it", "rows of the export do not say whether they",
+		"took effect: such rows may be declined payments; name the column by --status-column")
+	counted(r.Export.Nameless, "row has", "rows have", "neither a key nor a reference")
+	counted(r.Indistinct, "row has", "rows have", "the key of another row and no object, which may mean a second payment; name the column by --object-column")
+	counted(r.Unlisted, "call was", "calls were", "not looked for: such an export has no row by which to find one")
 	if r.Export.Gap != "" {
 		r.Note("the export is incomplete: %s", r.Export.Gap)
 	}
@@ -270,7 +272,8 @@ func (r *reconciliation) print() error {
 		rows = append(rows, []any{one.What, one.Claim, one.Consumer, one.State, one.Step, one.Operation, strings.Join(one.Objects, " "), one.Resolved, one.Reference})
 	}
 	parts := []any{
-		fmt.Sprintf("%d records compared; %d keys of the export belong to none of them (read as %s, %d rows)", r.view.Compared, r.view.Unknown, r.view.Format, r.view.Rows),
+		fmt.Sprintf("%s compared; %s to none of them (read as %s, %s)", cli.Counted(r.view.Compared, "record"),
+			cli.Agreeing(r.view.Unknown, "key of the export belongs", "keys of the export belong"), r.view.Format, cli.Counted(r.view.Rows, "row")),
 		rows,
 	}
 	for _, what := range Verdicts() {
@@ -287,7 +290,7 @@ func (r *reconciliation) print() error {
 	case r.left == 0:
 		return nil
 	case r.view.Counts[Absent] == r.left && !r.Sure:
-		return cli.Found("%d calls are not in the export; use --until to say where its data ends", r.left)
+		return cli.Found("%s not in the export; use --until to say where its data ends", cli.Agreeing(r.left, "call is", "calls are"))
 	}
-	return cli.Found("%d differences need attention", r.left)
+	return cli.Found("%s attention", cli.Agreeing(r.left, "difference needs", "differences need"))
 }

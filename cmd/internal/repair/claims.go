@@ -125,7 +125,7 @@ func distrustClaimsCommand() *cobra.Command {
 		if until != "" {
 			var err error
 			if asked.Until, err = time.Parse(time.RFC3339Nano, until); err != nil {
-				return cli.WrongUse("--until is no time as in 2026-01-02T15:04:05Z")
+				return cli.WrongUse("--until is not a time as in 2026-01-02T15:04:05Z")
 			}
 		}
 		said := "are distrusted"

@@ -127,7 +127,7 @@ func resetCommand() *cobra.Command {
 				said += "; those from before the promotion would be left to the old primary"
 			}
 			if state.Relays > 0 {
-				said += fmt.Sprintf("; not yet: %d relays are alive, stop them first", state.Relays)
+				said += "; not yet: " + cli.Agreeing(state.Relays, "relay is alive, stop it first", "relays are alive, stop them first")
 			}
 			return s.Print(view, said)
 		}

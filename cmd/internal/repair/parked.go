@@ -209,7 +209,7 @@ func parkedOrder(command *cobra.Command, verb parkedVerb) *cobra.Command {
 			case errors.Is(err, store.ErrNotParked): // published meanwhile, or changed by another operator
 				view.Refused = append(view.Refused, one.Number)
 			case err != nil:
-				return fmt.Errorf("after %d of %d messages: %w", len(view.Messages), len(named), err)
+				return fmt.Errorf("after %d of %s: %w", len(view.Messages), cli.Counted(len(named), "message"), err)
 			default:
 				view.Messages = append(view.Messages, one)
 			}

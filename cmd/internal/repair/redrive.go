@@ -191,7 +191,7 @@ func (v *lettersView) each(ctx context.Context, s *cli.Session, rate float64, id
 		}
 		kept, err := run(id)
 		if err = v.note(id, kept, err); err != nil {
-			return fmt.Errorf("after %d of %d letters: %w", i, len(ids), err)
+			return fmt.Errorf("after %d of %s: %w", i, cli.Counted(len(ids), "letter"), err)
 		}
 		if time.Since(told) >= time.Second {
 			told = time.Now()
@@ -229,7 +229,7 @@ func (v *lettersView) print(s *cli.Session, done string, view any, more ...any) 
 		said += fmt.Sprintf(", %d of them kept back for up to %v: the broker would drop them as duplicates", v.Kept, store.Resending)
 	}
 	if v.Gone > 0 {
-		said += fmt.Sprintf("; %d are gone: another operator has handled them", v.Gone)
+		said += "; " + cli.Agreeing(v.Gone, "is gone: another operator has handled it", "are gone: another operator has handled them")
 	}
 	parts := append([]any{said}, more...)
 	if len(v.Refused) > 0 {
@@ -246,7 +246,7 @@ func (v *lettersView) print(s *cli.Session, done string, view any, more ...any) 
 		return err
 	}
 	if len(v.Refused) > 0 {
-		return cli.Found("%d letters are refused", len(v.Refused))
+		return cli.Found("%s refused", cli.Agreeing(len(v.Refused), "letter is", "letters are"))
 	}
 	return nil
 }

@@ -154,7 +154,7 @@ func (r *resending) parked(ctx context.Context) error {
 		return failed == nil
 	})
 	if err = cmp.Or(failed, err); err != nil {
-		return fmt.Errorf("after %d messages: %w", r.view.Done, err)
+		return fmt.Errorf("after %s: %w", cli.Counted(r.view.Done, "message"), err)
 	}
 	return nil
 }
@@ -171,10 +171,10 @@ func (r *resending) print() error {
 		rows = append(rows, []any{cmp.Or(one.Consumer, "(relay)"), cli.OrDash(one.Topic), plainCause(one.Cause), one.Messages})
 	}
 	if r.view.Skipped > 0 {
-		r.Note("%d more were skipped, by people or relays: later messages of their keys have gone on; see --skipped", r.view.Skipped)
+		r.Note("%s skipped, by people or relays: later messages of the same key have gone on; see --skipped", cli.Agreeing(r.view.Skipped, "more was", "more were"))
 	}
 	if r.view.Others > 0 {
-		r.Note("%d others failed for other reasons; see `oncebox dead list --reasons` and `oncebox outbox parked --dead`", r.view.Others)
+		r.Note("%d more failed for other reasons; see `oncebox dead list --reasons` and `oncebox outbox parked --dead`", r.view.Others)
 	}
 	if len(rows) > 1 {
 		parts = append(parts, rows)

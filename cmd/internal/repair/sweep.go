@@ -1,7 +1,6 @@
 package repair
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -81,7 +80,7 @@ func sweepOnce(ctx context.Context, s *cli.Session, st store.Sweeping, config co
 		return err
 	}
 	swept, failed := sweeper.Once(ctx)
-	view, rows := SweepView{DryRun: config.Dry, Parts: []SweptPartView{}}, cli.Table{{"PART", "FORGOTTEN", "RESULT"}}
+	view, rows := SweepView{DryRun: config.Dry, Parts: []SweptPartView{}}, cli.Table{{"PART", "FORGOTTEN", "RESULT", "HOLDS"}}
 	if config.Dry {
 		rows[0][1] = "WOULD BE FORGOTTEN"
 	}
@@ -91,7 +90,7 @@ func sweepOnce(ctx context.Context, s *cli.Session, st store.Sweeping, config co
 			one.Result = "busy"
 		}
 		view.Parts = append(view.Parts, one)
-		rows = append(rows, []any{one.Part, one.Removed, one.Result})
+		rows = append(rows, []any{one.Part, one.Removed, one.Result, plainParts[part]})
 	}
 	if err := s.Print(view, rows); err != nil {
 		return err
@@ -99,8 +98,12 @@ func sweepOnce(ctx context.Context, s *cli.Session, st store.Sweeping, config co
 	return failed
 }
 
-// plainParts say what a part holds, where its name does not.
+// plainParts say what a part holds.
 var plainParts = map[store.SweepPart]string{
+	store.SweepClaims:  "claims",
+	store.SweepRecords: "records of leased consumers",
+	store.SweepAnswers: "stored answers",
+	store.SweepSagas:   "ended sagas",
 	store.SweepDays:    "claims with a stable time",
 	store.SweepRemains: "old counts and reports",
 }
@@ -111,7 +114,7 @@ func sweepProgress(part store.SweepPart, removed int64, dry bool) string {
 	if dry {
 		doing, done = "counting", "found"
 	}
-	return fmt.Sprintf("%s %s; %s %s so far", doing, cmp.Or(plainParts[part], string(part)), cli.Counted(int(removed), "row"), done)
+	return fmt.Sprintf("%s %s; %s %s so far", doing, plainParts[part], cli.Counted(int(removed), "row"), done)
 }
 
 func sweepStatusCommand() *cobra.Command {
@@ -121,14 +124,14 @@ func sweepStatusCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		views, rows := []cli.SweepStateView{}, cli.Table{{"PART", "SWEPT", "AGO", "FORGOTTEN EVER"}}
+		views, rows := []cli.SweepStateView{}, cli.Table{{"PART", "SWEPT", "AGO", "FORGOTTEN EVER", "HOLDS"}}
 		for _, one := range whole.Sweeps {
 			view := cli.ViewOfSweep(one, whole.Now)
 			done := fmt.Sprint(view.DoneAt)
 			if one.DoneAt.IsZero() {
 				done = "never"
 			}
-			views, rows = append(views, view), append(rows, []any{view.Part, done, view.Ago, view.Removed})
+			views, rows = append(views, view), append(rows, []any{view.Part, done, view.Ago, view.Removed, plainParts[one.Part]})
 		}
 		return s.Print(views, rows)
 	})

@@ -64,7 +64,7 @@ func TestTop_MarksWhatNeedsAttentionAndNamesACommand(t *testing.T) {
 	for says, spoil := range map[string]func(*look){
 		"billing: 2 dead letters":                                   func(l *look) { l.whole.Consumers[0].Letters = 2 },
 		"billing: 3 records with an unknown outcome":                func(l *look) { l.whole.Consumers[0].Stuck, l.whole.Consumers[0].Unresolved = 1, 2 },
-		"billing: 1 parked sagas":                                   func(l *look) { l.whole.Consumers[0].Parked = 1 },
+		"billing: 1 parked saga":                                    func(l *look) { l.whole.Consumers[0].Parked = 1 },
 		"billing: is behind by 16m0s":                               func(l *look) { l.whole.Consumers[0].Behind = 16 * time.Minute },
 		"outbox: messages wait for 1s, and no relay is alive":       func(l *look) { l.outbox.Relays = 0 },
 		"outbox: a message has waited for 2m0s":                     func(l *look) { l.outbox.Buckets[0].Oldest = 2 * time.Minute },
