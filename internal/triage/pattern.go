@@ -77,6 +77,10 @@ func (p *pattern) addFault(f fault) {
 	} else {
 		p.add(f.state, false)
 	}
+	if f.rest != "" && !f.onlyNames() && strings.ContainsFunc(f.message, func(r rune) bool { return closing[r] != "" }) {
+		p.keep(" #") // the state may have been part of a quotation
+		return
+	}
 	p.add(f.rest, false)
 }
 

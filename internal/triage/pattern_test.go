@@ -74,6 +74,8 @@ func TestPattern_KeepsNothingThatOnlyLooksLikeANameOrAState(t *testing.T) {
 		`ERROR: invalid byte sequence for encoding "UTF8": 0xe4 0x6e (SQLSTATE 22)`: `ERROR: invalid byte sequence for encoding #: # # (SQLSTATE #)`,
 		`FEHLER: Spalte „a“ existiert nicht (SQLSTATE 42703), order 7`:              `FEHLER: Spalte # existiert nicht (SQLSTATE 42703), order #`,
 		`pq: no delivery to this postcode (23514)`:                                  `pq: no delivery to this postcode (#)`,
+		`pq: no delivery to "Ann" (22301)`:                                          `pq: no delivery to # (#)`,
+		`ERROR: body "it failed (SQLSTATE 23514) for Ann"`:                          `ERROR: body # (SQLSTATE 23514) #`,
 		`pq: no stock of item 17 (P0001)`:                                           `pq: no stock of item # (P0001)`,
 		`body 'ERROR: column "ann" does not exist (SQLSTATE 42703)'`:                `body #`,
 		`column "ann" does not exist`:                                               `column # does not exist`,

@@ -23,6 +23,8 @@ var (
 	pqEnd  = regexp.MustCompile(`( at column \d+| at position \d+:\d+)?( \([0-9A-Z]{5}\))$`)
 	// lettered are the SQLSTATEs of Postgres's own, which no number in brackets can be taken for.
 	lettered = regexp.MustCompile(`^ \((\d\dP0\d|P000\d)\)$`)
+	// refusedValue matches the messages that end with a quoted value, and so not with a number.
+	refusedValue = regexp.MustCompile(`^(invalid input (syntax|value) for|date/time field value out of range:|malformed \w+ literal:) .*"$`)
 )
 
 // postgresFault reads the error with which text begins. first is its first part. If the server translates its
@@ -51,8 +53,7 @@ func postgresFault(first, text string) (f fault, is bool) {
 
 // stateIsCertain reports whether the state can't be data. Under lib/pq 1.10, a number at the end belongs to the message.
 func (f fault) stateIsCertain() bool {
-	return f.prefix != pqPrefix || f.onlyNames() || strings.HasSuffix(f.message, `"`) && strings.HasPrefix(f.state, " (22") ||
-		lettered.MatchString(f.state)
+	return f.prefix != pqPrefix || f.onlyNames() || refusedValue.MatchString(f.message) || lettered.MatchString(f.state)
 }
 
 // onlyNames reports whether the whole message is one of Postgres's own that holds no value.
