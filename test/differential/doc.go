@@ -1,6 +1,6 @@
 // Command differential writes programs at random, and checks that oncebox does not change their books.
 //
-// A program is a handler (steps.go, wrappers.go), a wiring (options.go, forms.go), messages and faults (faults.go),
+// A program is a handler (steps.go, wrappers.go), a wiring (options.go, forms.go, whole.go), messages and faults (faults.go),
 // all drawn from one seed. It runs twice on a real Postgres:
 //
 //	trial      the SQL subscriber → Watermill's router → oncebox → the handler

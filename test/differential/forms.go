@@ -17,6 +17,8 @@ type form struct {
 	// routes tell the reference what the program means to do.
 	routes []route
 	add    func(s *service) error
+	// whole is in place of add, for a program that is a service of package oncebox. It returns its Run.
+	whole func(s *service) func(context.Context) error
 	// refusal is a regular expression for the errors by which oncebox may refuse it; empty if it has to work.
 	refusal string
 	// typed means that its producer uses package cqrs, which puts a message's type into the metadata.

@@ -120,20 +120,20 @@ var options = []*option{
 	{part: part{name: "instant-ack", has: acksEarly | readsMessages}, percent: 2, wire: func(w *wiring) {
 		w.outside, w.mayFail = append(w.outside, middleware.InstantAck), true
 	}},
-	{part: part{name: "poison-queue"}, percent: 4, wire: func(w *wiring) {
+	{part: part{name: "poison-queue", has: isOutside}, percent: 4, wire: func(w *wiring) {
 		// It takes no message, since it would take them at their first error.
 		poison, _ := middleware.PoisonQueueWithFilter(nowhere{}, "poison", func(error) bool { return false })
 		w.outside = append(w.outside, poison)
 	}},
-	{part: part{name: "retry"}, percent: 10, wire: outside(middleware.Retry{MaxRetries: 1, InitialInterval: time.Millisecond, ResetContextOnRetry: true}.Middleware)},
-	{part: part{name: "recoverer-outside"}, percent: 15, wire: outside(middleware.Recoverer)},
-	{part: part{name: "correlation-outside"}, percent: 8, wire: outside(middleware.CorrelationID)},
-	{part: part{name: "timeout-outside"}, percent: 8, wire: outside(middleware.Timeout(time.Hour))},
-	{part: part{name: "deadline-outside"}, percent: 2, wire: func(w *wiring) {
+	{part: part{name: "retry", has: isOutside}, percent: 10, wire: outside(middleware.Retry{MaxRetries: 1, InitialInterval: time.Millisecond, ResetContextOnRetry: true}.Middleware)},
+	{part: part{name: "recoverer-outside", has: isOutside}, percent: 15, wire: outside(middleware.Recoverer)},
+	{part: part{name: "correlation-outside", has: isOutside}, percent: 8, wire: outside(middleware.CorrelationID)},
+	{part: part{name: "timeout-outside", has: isOutside}, percent: 8, wire: outside(middleware.Timeout(time.Hour))},
+	{part: part{name: "deadline-outside", has: isOutside}, percent: 2, wire: func(w *wiring) {
 		w.outside, w.consumer.ShutdownGrace = append(w.outside, withDeadline), 10*time.Millisecond
 	}},
 	// Outside of Timeout, its second call would always get the context that Timeout has cancelled.
-	{part: part{name: "duplicator"}, percent: 3, wire: outside(middleware.Duplicator)},
+	{part: part{name: "duplicator", has: isOutside}, percent: 3, wire: outside(middleware.Duplicator)},
 	{part: part{name: "filter", has: readsMessages}, percent: 4, wire: func(w *wiring) {
 		w.outside, w.own = append(w.outside, filter), append(w.own, filter)
 	}},

@@ -72,6 +72,8 @@ const (
 	ends
 	// isInside: it is a middleware between the consumer and the handler.
 	isInside
+	// isOutside: it is a middleware between the router and the consumer, where a service has no place for one.
+	isOutside
 	// A program has at most one option with each of these.
 	isForm
 	isMode

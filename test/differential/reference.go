@@ -25,6 +25,9 @@ func (p plan) message(o order) *message.Message {
 		amount += 1000
 	}
 	msg := message.NewMessage(o.id(), fmt.Appendf(nil, `{"amount":%d}`, amount))
+	if p.whole != nil {
+		msg.Payload = fmt.Appendf(nil, `{"amount":%d,"order_id":%q}`, amount, key)
+	}
 	msg.Metadata = message.Metadata{
 		"order_id": key, "marks": o.marks, "number": strconv.Itoa(o.number),
 		"tenant": []string{"zeta", "acme"}[o.number%2], "correlation_id": o.id(),

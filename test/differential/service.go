@@ -33,9 +33,12 @@ type service struct {
 		consumer.LeasedStore
 		store.Appender
 	}
+	pool        *pgxpool.Pool  // nil on database/sql
+	db          *sql.DB        // nil on pgx
 	proxy       *pgproxy.Proxy // nil unless a fault needs it
 	router      *message.Router
 	publisher   *outbox.Publisher
+	publish     func(ctx context.Context, event any) error // in place of the publisher; nil unless the form is whole
 	subscribers int
 	// switchedRole asks a connection of the pool whether it has another role than its own.
 	switchedRole func(ctx context.Context) (bool, error)
@@ -52,6 +55,10 @@ func (t *trial) start(ctx context.Context) (*service, error) {
 	if err := s.connect(ctx); err != nil {
 		return s, err
 	}
+	if s.whole != nil {
+		s.launch(ctx, s.whole(s))
+		return s, nil
+	}
 	s.publisher = outbox.NewPublisherWith(s.store, s.config("").Outbox)
 	var err error
 	if s.router, err = message.NewRouter(message.RouterConfig{CloseTimeout: patience}, t.watch); err != nil {
@@ -64,18 +71,22 @@ func (t *trial) start(ctx context.Context) (*service, error) {
 	if err := errors.Join(s.add(s), s.wrong); err != nil {
 		return s, err
 	}
-	ctx, s.stop = context.WithCancel(ctx)
-	go func() {
-		defer close(s.stopped)
-		s.wrong = s.router.Run(ctx)
-	}()
-	s.closers = append(s.closers, s.halt)
+	s.launch(ctx, s.router.Run)
 	select {
 	case <-s.router.Running():
 		return s, nil
 	case <-s.stopped:
 		return s, s.wrong
 	}
+}
+
+func (s *service) launch(ctx context.Context, run func(context.Context) error) {
+	ctx, s.stop = context.WithCancel(ctx)
+	go func() {
+		defer close(s.stopped)
+		s.wrong = run(ctx)
+	}()
+	s.closers = append(s.closers, s.halt)
 }
 
 // halt stops the router, and waits for its handlers.
@@ -125,6 +136,7 @@ func (s *service) connect(ctx context.Context) (err error) {
 			err = db.QueryRowContext(ctx, switchedRole).Scan(&is)
 			return is, err
 		}
+		s.db = db
 		s.store, err = postgres.NewSQL(db, s.wiring.store)
 		return err
 	}
@@ -137,6 +149,7 @@ func (s *service) connect(ctx context.Context) (err error) {
 		err = pool.QueryRow(ctx, switchedRole).Scan(&is)
 		return is, err
 	}
+	s.pool = pool
 	s.store, err = postgres.New(pool, s.wiring.store)
 	return err
 }
@@ -162,11 +175,17 @@ func (s *service) leased(name string) *consumer.Leased {
 	return made
 }
 
-func (s *service) subscriber(group string) message.Subscriber {
-	made, err := sqlqueue.NewSubscriber(sqlqueue.Config{
-		Pool: s.bed.pool, Group: group, Batch: s.batch, NackDelay: time.Millisecond, PollInterval: 25 * time.Millisecond,
+func (s *service) reading() sqlqueue.Config {
+	return sqlqueue.Config{
+		Pool: s.bed.pool, NackDelay: time.Millisecond, PollInterval: 25 * time.Millisecond,
 		Lease: patience, CloseTimeout: patience, Logger: watermill.NopLogger{},
-	})
+	}
+}
+
+func (s *service) subscriber(group string) message.Subscriber {
+	config := s.reading()
+	config.Group, config.Batch = group, s.batch
+	made, err := sqlqueue.NewSubscriber(config)
 	if s.wrong = errors.Join(s.wrong, err); err == nil {
 		s.subscribers++
 		s.closers = append(s.closers, func() { _ = made.Close() })
@@ -187,6 +206,9 @@ func (s *service) turn(ctx context.Context, book string, msg *message.Message) *
 	}
 	t := &turn{memory: s.memories[book], book: book, msg: msg, role: s.bed.server.role, slow: s.slow, enqueue: postgres.Queue}
 	t.send = func(ctx context.Context, event *message.Message) error {
+		if s.publish != nil {
+			return s.publish(ctx, event)
+		}
 		event.SetContext(ctx)
 		return s.publisher.Publish(eventTopic, event)
 	}
@@ -219,9 +241,8 @@ func (s *service) handleAndSend(ctx context.Context, book string, msg *message.M
 	return t.sendReturned(ctx)
 }
 
-// settling is the handler of a leased consumer, which has a transaction only once it has succeeded.
-func (s *service) settling(book string) message.HandlerFunc {
-	var now, later []line
+// split returns the lines of a leased handler, and those that need the transaction which it has once it has succeeded.
+func (s *service) split() (now, later []line) {
 	for _, one := range s.lines {
 		if one.step.has&ends != 0 {
 			now = append(now, one)
@@ -229,6 +250,12 @@ func (s *service) settling(book string) message.HandlerFunc {
 			later = append(later, one)
 		}
 	}
+	return now, later
+}
+
+// settling is the handler of a leased consumer.
+func (s *service) settling(book string) message.HandlerFunc {
+	now, later := s.split()
 	return func(msg *message.Message) ([]*message.Message, error) {
 		if err := s.turn(msg.Context(), book, msg).handle(msg.Context(), now); err != nil {
 			return nil, err

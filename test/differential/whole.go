@@ -1,0 +1,119 @@
+package main
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill"
+
+	"github.com/oncebox/oncebox"
+	"github.com/oncebox/oncebox/broker/sqlqueue"
+	"github.com/oncebox/oncebox/consumer"
+)
+
+// wholeForms are services of package oncebox, with typed handlers. To run the test on a release without that package,
+// empty this file.
+var wholeForms = []*option{
+	whole("service", 14, form{routes: billing}, handler{consumer: "billing", book: "billing"}),
+	whole("service-ignores-a-type", 6, form{routes: []route{{"billing", "placed", "name", "placed"}}, typed: true}, handler{consumer: "billing", book: "placed"}),
+	whole("service-two-types", 8, form{routes: billing, typed: true, kinds: kindsAreIntents},
+		handler{consumer: "billing", book: "billing"}, handler{consumer: "billing", book: "billing", ofPaid: true}),
+	whole("service-two-consumers", 3, form{routes: billingAndShipping}, handler{consumer: "billing", book: "billing"}, handler{consumer: "shipping", book: "shipping"}),
+	whole("service-leased", 4, form{routes: billing}, handler{consumer: "billing", book: "billing", leased: true}),
+}
+
+func init() {
+	forms, allOptions = slices.Concat(forms, wholeForms), slices.Concat(wholeForms, allOptions)
+}
+
+// handler is one of a service.
+type handler struct {
+	consumer, book string
+	ofPaid, leased bool
+}
+
+func whole(name string, weight int, f form, all ...handler) *option {
+	f.whole = func(s *service) func(context.Context) error {
+		if s.db != nil {
+			return build(s, oncebox.SQL(s.db, s.wiring.store), all).Run
+		}
+		return build(s, oncebox.Pool(s.pool, s.wiring.store), all).Run
+	}
+	return formed(name, weight, 0, isOutside|readsMessages, f)
+}
+
+type (
+	typedPlaced struct {
+		OrderID string `json:"order_id" once:"key"`
+		Amount  int    `json:"amount" once:"same"`
+	}
+	typedPaid typedPlaced
+)
+
+func build[Tx any](s *service, db oncebox.Database[Tx], all []handler) *oncebox.Service[Tx] {
+	on := sqlqueue.Broker{Pool: s.bed.pool, Subscriber: s.reading()}
+	whole := oncebox.New(db, oncebox.Config{Broker: on, NoRelay: true, NoSweeper: true, NoSignals: true, Logger: slog.New(nacks{s.watch})})
+	oncebox.Describe(whole, oncebox.Type[typedPlaced]{Name: "placed", NoFingerprint: s.wiring.consumer.Fingerprint == nil})
+	oncebox.Describe(whole, oncebox.Type[typedPaid]{Name: "paid", NoFingerprint: s.wiring.consumer.Fingerprint == nil})
+	whole.Configure(func(c *oncebox.Settings) {
+		c.Config, c.Batch, c.Middleware = s.config(c.Name), s.batch, s.inside
+		c.Key, c.Fingerprint = nil, nil // the tags have them
+		if all[0].leased {
+			c.Wait, c.Lease = 0, 5*time.Second
+		}
+	})
+	s.publish = func(ctx context.Context, event any) error { return oncebox.Publish(ctx, eventTopic, event) }
+	for _, one := range all {
+		switch {
+		case one.ofPaid:
+			oncebox.Handle(whole, one.consumer, topic, typedHandler[Tx, typedPaid](s, one.book))
+			continue
+		case one.leased:
+			addLeased(s, whole, one.consumer, one.book)
+		default:
+			oncebox.Handle(whole, one.consumer, topic, typedHandler[Tx, typedPlaced](s, one.book))
+		}
+		s.subscribers++
+	}
+	return whole
+}
+
+func typedHandler[Tx, T any](s *service, book string) func(context.Context, Tx, T) error {
+	return func(ctx context.Context, _ Tx, _ T) error {
+		return s.handleAndSend(ctx, book, oncebox.MessageFrom(ctx))
+	}
+}
+
+func addLeased[Tx any](s *service, whole *oncebox.Service[Tx], name, book string) {
+	now, later := s.split()
+	oncebox.HandleLeased(whole, name, topic, consumer.SafeToRepeat(time.Hour),
+		func(ctx context.Context, _ typedPlaced) (struct{}, error) {
+			return struct{}{}, s.turn(ctx, book, oncebox.MessageFrom(ctx)).handle(ctx, now)
+		},
+		func(ctx context.Context, _ Tx, _ typedPlaced, _ struct{}) error {
+			t := s.turn(ctx, book, oncebox.MessageFrom(ctx).CopyWithContext())
+			if err := t.handle(ctx, later); err != nil {
+				return err
+			}
+			return t.sendReturned(ctx)
+		})
+}
+
+// nacks passes the errors that a service's router logs on to the watch.
+type nacks struct{ *watch }
+
+func (nacks) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelError }
+func (n nacks) WithAttrs([]slog.Attr) slog.Handler             { return n }
+func (n nacks) WithGroup(string) slog.Handler                  { return n }
+
+func (n nacks) Handle(_ context.Context, line slog.Record) error {
+	fields := watermill.LogFields{}
+	for attr := range line.Attrs {
+		fields[attr.Key] = attr.Value.Any()
+	}
+	err, _ := fields["error"].(error)
+	n.Error(line.Message, err, fields)
+	return nil
+}
