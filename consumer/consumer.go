@@ -55,8 +55,8 @@ type Config struct {
 	// Types names the types of message that Key keeps apart. It only goes into the consumer's reports, where a later
 	// deployment can see how the claims were made. Defaults to none.
 	Types []string
-	// Retention is how long a claim is kept at least. A redelivery that comes later is
-	// handled again, so it must exceed the longest redelivery delay. Defaults to 7 days.
+	// Retention is how long a claim is kept at least. It must exceed the longest redelivery delay: Expired applies to a
+	// message that comes later, and one without a timestamp is handled again. Defaults to 7 days.
 	Retention time.Duration
 	// Horizon is the longest time after which a message can be redelivered: by the broker, after downtime,
 	// by a redrive or by its sender. When set, Retention must exceed it.

@@ -21,6 +21,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/internal/routercheck"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/store"
 )
@@ -439,6 +440,8 @@ type reports struct {
 	settings store.Settings // without the fields that come from deliveries
 	since    time.Time
 
+	outlived atomic.Bool // it has warned that the topic keeps messages longer
+
 	next    atomic.Int64 // when the next is due, as time.Duration after since
 	slowest atomic.Int64 // longest handler run since the last report, as time.Duration
 	oldest  atomic.Int64 // least stamp − (arrival − since) since the last report, in Unix microseconds; 0 for none
@@ -473,6 +476,11 @@ func (c *core) report(ctx context.Context, d *delivery) {
 	}
 	if int64(now) < due || c.pause.pending() || !r.next.CompareAndSwap(due, int64(now+reportEvery)) {
 		return
+	}
+	if keeps := horizon.Of(ctx); keeps >= c.config.Retention && !r.outlived.Swap(true) {
+		c.config.Logger.WarnContext(ctx, "the topic keeps messages for longer than their claims", "consumer", c.config.Name, "keeps", horizon.Text(keeps),
+			"retention", c.config.Retention.String(), "risk", "older messages can't be recognised if they are replayed; see Config.Expired",
+			"next", "raise Config.Retention, or lower the topic's")
 	}
 	oldest, slowest := r.oldest.Swap(0), r.slowest.Swap(0)
 	report := store.Report{

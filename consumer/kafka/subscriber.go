@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
+	"github.com/oncebox/oncebox/internal/horizon"
 )
 
 const (
@@ -75,7 +76,10 @@ func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *messa
 			}
 			return nil, err
 		}
-		return func(ctx, stopping, patience context.Context) { team.run(ctx, stopping, patience, client, end) }, nil
+		return func(ctx, stopping, patience context.Context) {
+			ctx = horizon.With(ctx, func() time.Duration { return horizonOf(stopping, client, topic) })
+			team.run(ctx, stopping, patience, client, end)
+		}, nil
 	}
 	logger := s.config.Logger.With(watermill.LogFields{"topic": topic})
 	return s.subscriptions.Start(ctx, subscription.WhenThere("Topic", isMissing, logger, open))
@@ -116,3 +120,18 @@ func askForTopic(ctx context.Context, client *kgo.Client, topic string) (said km
 // Close stops all subscriptions as described at [Subscriber.Subscribe] and waits for them. It returns an error if
 // handlers are still running after CloseTimeout; their records are redelivered. It is safe to call more than once.
 func (s *Subscriber) Close() error { return s.subscriptions.Close() }
+
+// horizonOf returns how long a topic keeps its records, or zero if the worker may not know.
+func horizonOf(ctx context.Context, client *kgo.Client, topic string) time.Duration {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // it serves only a warning
+	defer cancel()
+	described, _ := kadm.NewClient(client).DescribeTopicConfigs(ctx, topic)
+	settings := make(map[string]string)
+	for _, found := range described {
+		for _, one := range found.Configs {
+			settings[one.Key] = one.MaybeValue()
+		}
+	}
+	keeps, _ := horizon.OfKafka(settings)
+	return keeps
+}

@@ -1,6 +1,7 @@
 package nats
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
+	"github.com/oncebox/oncebox/internal/horizon"
 )
 
 // openDurable finds or creates the durable. It rejects one whose settings would lose messages, replay them, or
@@ -56,13 +58,18 @@ func openDurable(ctx context.Context, js jetstream.JetStream, config Config, log
 	if held.Paused {
 		log.Error("Durable is paused; its messages wait", nil, watermill.LogFields{"for": held.PauseRemaining})
 	}
-	return &durable{found, made}, nil
+	var keeps time.Duration
+	if set := stream.CachedInfo().Config; set.Retention == jetstream.LimitsPolicy { // the others delete what is acked
+		keeps = cmp.Or(set.MaxAge, horizon.Forever)
+	}
+	return &durable{found, made, keeps}, nil
 }
 
-// durable is a durable consumer and the creation time of its stream.
+// durable is a durable consumer, with the creation time and the horizon of its stream.
 type durable struct {
 	jetstream.Consumer
 	streamMade time.Time
+	keeps      time.Duration
 }
 
 // leftOut returns an upper bound on the messages that the durable's DeliverPolicy skips. It returns 0 once the

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
+	"github.com/oncebox/oncebox/internal/horizon"
 )
 
 const (
@@ -126,7 +127,7 @@ func (s *Subscriber) whenThere(found *durable) subscription.Open {
 			}
 		}
 		return func(ctx, stopping, patience context.Context) {
-			one.run(ctx, stopping, patience)
+			one.run(horizon.With(ctx, func() time.Duration { return one.durable.keeps }), stopping, patience)
 			if one.again.Load() && stopping.Err() == nil {
 				s.reopen(ctx, stopping, patience, output)
 			}
