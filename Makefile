@@ -5,7 +5,7 @@ ENV      := go run ./test/env
 MODULES  := ./... ./cmd/test/... ./test/... ./test/brokers/... ./test/databases/... ./test/peers/... ./examples/...
 # What runs the library's goroutines is tested under the race detector. Here and in SLOW, what takes minutes comes first, so
 # that no core is idle at the end.
-RACED    := ./test/e2e ./store/postgres/... ./cmd/oncebox ./consumer/... ./outbox/... ./shards ./console ./jobs ./saga ./store/... \
+RACED    := ./test/e2e ./store/postgres/... ./cmd/oncebox ./test/service ./consumer/... ./outbox/... ./shards ./console ./jobs ./saga ./store/... \
             ./metrics ./health ./internal/...
 SLOW     := ./test/order ./test/monitoring ./test/crash ./test/env ./test/session ./examples/orders ./test/failover ./test/differential \
             ./examples ./cmd/test/design ./test/console ./test/peers/...
@@ -151,6 +151,7 @@ format:
 .PHONY: vet
 vet:
 	go vet $(TAGS) $(MODULES)
+	cd test/containers && GOWORK=off go vet ./...
 
 .PHONY: lint
 lint: ## Run golangci-lint on the code that is new since the last release
@@ -172,5 +173,5 @@ fmt: ## Format the code
 
 .PHONY: tidy
 tidy: ## Tidy every module
-	@for module in . test/brokers test cmd/test test/databases test/peers examples tools; do (cd $$module && echo "tidy $$module" && GOWORK=off go mod tidy) || exit 1; done
+	@for module in . test/brokers test cmd/test test/databases test/peers test/containers examples tools; do (cd $$module && echo "tidy $$module" && GOWORK=off go mod tidy) || exit 1; done
 	go work sync

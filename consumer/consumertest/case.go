@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -40,6 +41,7 @@ type effects struct {
 	sent    []string // topics
 	charges int      // calls with an effect
 	keys    int      // distinct keys across all calls
+	ids     []string // see chosenIDs; only firstDelivery compares them
 }
 
 func (c Case) effects() effects {
@@ -62,7 +64,23 @@ func (c Case) effects() effects {
 	return found
 }
 
-func (e effects) equal(other effects) bool { return reflect.DeepEqual(e, other) }
+func (e effects) equal(other effects) bool {
+	e.ids, other.ids = nil, nil
+	return reflect.DeepEqual(e, other)
+}
+
+// derivedID matches a UUID of version 8. Such IDs differ between harnesses, whose consumers have names of their own.
+var derivedID = regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-8[0-9a-f]{3}-`)
+
+// chosenIDs returns the IDs that the handler has given to its messages.
+func (h *Harness) chosenIDs() (ids []string) {
+	for _, one := range h.Sent() {
+		if !derivedID.MatchString(one.ID) {
+			ids = append(ids, one.ID)
+		}
+	}
+	return ids
+}
 
 // String formats the effects for a failure message.
 func (e effects) String() string {

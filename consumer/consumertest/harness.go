@@ -46,6 +46,8 @@ type Harness struct {
 	start    func(config consumer.Config, life *process) (message.HandlerMiddleware, error)
 	since    string // where its part of the outbox begins
 	past     []Delivery
+
+	ofService bool
 }
 
 // New returns a harness for handler and the consumer that config describes. Unlike in the service, the consumer has

@@ -19,6 +19,7 @@ import (
 func TestSurvives_SaysWhatIsWrong(t *testing.T) {
 	all := maps.Clone(faulty)
 	maps.Copy(all, faultyCalls)
+	maps.Copy(all, faultyServices)
 	if os.Getenv("CONSUMERTEST_FAULTY") != "" {
 		db := consumertest.Postgres(t, createTables)
 		for name, one := range all {

@@ -17,12 +17,17 @@ func Service[Tx any](t testing.TB, s *oncebox.Service[Tx], name string, to *Prov
 	switch {
 	case err != nil:
 		t.Fatalf("consumertest: the service can't start:\n%v", err)
-	case leased:
-		return NewLeased(t, s.Store(), config, to, handler)
-	case to != nil:
+	case !leased && to != nil:
 		t.Fatalf("consumertest: consumer %q is transactional, and a rollback does not undo a call to a provider: add it with HandleLeased", name)
 	}
-	return New(t, s.Store(), config.Config, handler)
+	var h *Harness
+	if leased {
+		h = NewLeased(t, s.Store(), config, to, handler)
+	} else {
+		h = New(t, s.Store(), config.Config, handler)
+	}
+	h.ofService = true
+	return h
 }
 
 // Value returns a function for a [Case] that makes a message of value, as s would publish it.

@@ -2,6 +2,7 @@ package consumertest
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -30,10 +31,12 @@ func compareWith(t *testing.T, open func(t *testing.T) Case) (once effects, situ
 	t.Helper()
 	c := open(t)
 	c.check(t)
+	once = c.handledOnce(t)
+	once.ids = c.Harness.chosenIDs()
 	if c.Harness.recovery != nil {
-		return c.handledOnce(t), leased
+		return once, leased
 	}
-	return c.handledOnce(t), transactional
+	return once, transactional
 }
 
 // situation is what may happen to a message.
@@ -114,6 +117,14 @@ func (s *trial) firstDelivery() {
 	if now := s.effects(); !now.equal(s.once) {
 		s.fails(now, s.once, "One message has other effects on another database, so that no situation can be compared with it. Leave out of "+
 			"Case.Effects what differs from run to run, such as times and generated ids.")
+	}
+	if !slices.Equal(s.Harness.chosenIDs(), s.once.ids) {
+		report := s.Log // tests of earlier releases have passed with it
+		if s.Harness.ofService {
+			report = s.Error
+		}
+		report("The handler gives its messages other IDs on each run. If a failover loses its commit, both runs are published, and receivers " +
+			"that go by the ID take them for two. Leave the ID empty, and it is derived; for a bus of package cqrs, let its marshaler's NewUUID return \"\".")
 	}
 }
 

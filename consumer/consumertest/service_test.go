@@ -1,0 +1,67 @@
+package consumertest_test
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"runtime"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox"
+	"github.com/oncebox/oncebox/consumer/consumertest"
+	"github.com/oncebox/oncebox/outbox"
+	"github.com/oncebox/oncebox/store/postgres"
+)
+
+type typedOrder struct {
+	ID string `json:"id" once:"key,nofingerprint"`
+}
+
+type typedRefund typedOrder
+
+// serving makes a case of a service with one handler.
+func serving[T any](handle func(ctx context.Context, tx pgx.Tx, order T) error) func(*testing.T, *consumertest.Database, *consumertest.Case) {
+	return func(t *testing.T, db *consumertest.Database, c *consumertest.Case) {
+		s := oncebox.New(oncebox.Pool(db.Pool, postgres.Config{}), oncebox.Config{})
+		oncebox.Handle(s, "billing", "orders", handle)
+		*c = consumertest.Case{Harness: consumertest.Service(t, s, "billing", nil), Message: consumertest.Value(t, s, typedOrder{"o1"})}
+	}
+}
+
+var faultyServices = map[string]fault{
+	"gives its events random IDs": {"first delivery", "The handler gives its messages other IDs on each run", serving(func(ctx context.Context, _ pgx.Tx, o typedOrder) error {
+		return oncebox.Publish(ctx, "invoices", o, func(m *outbox.Message) { m.ID = rand.Text() })
+	})},
+	"has a type without a key": {"first delivery", "it has no key", serving(func(context.Context, pgx.Tx, order) error { return nil })},
+	"handles another type":     {"first delivery", "The consumer ignores the message", serving(func(context.Context, pgx.Tx, typedRefund) error { return nil })},
+}
+
+// ending records how a test is ended.
+type ending struct {
+	testing.TB
+	how string
+}
+
+func (e *ending) Skipf(format string, args ...any)  { e.end("skipped: ", format, args) }
+func (e *ending) Fatalf(format string, args ...any) { e.end("failed: ", format, args) }
+
+func (e *ending) end(how, format string, args []any) {
+	e.how = how + fmt.Sprintf(format, args...)
+	runtime.Goexit()
+}
+
+func TestPostgres_AMissingServerIsNeverSkippedInCI(t *testing.T) {
+	for _, name := range []string{consumertest.DSNVariable, "TF_BUILD", "JENKINS_URL", "TEAMCITY_VERSION", "CODEBUILD_BUILD_ID"} {
+		t.Setenv(name, "")
+	}
+	for ci, want := range map[string]string{"": "skipped", "false": "skipped", "true": "failed", "1": "failed"} {
+		t.Setenv("CI", ci)
+		test, ended := &ending{TB: t}, make(chan struct{})
+		go func() { defer close(ended); consumertest.Postgres(test, createTables) }()
+		<-ended
+		require.Contains(t, test.how, want+": there is no Postgres")
+	}
+}
