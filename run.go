@@ -20,6 +20,7 @@ import (
 
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/outbox"
 )
 
@@ -210,6 +211,7 @@ func (r *run) longestGrace() (longest time.Duration) {
 
 // subscribe opens all subscriptions before the router reads from any.
 func (r *run) subscribe(ctx context.Context) error {
+	ctx = horizon.With(ctx, func() time.Duration { return 0 }) // check has dealt with it, so subscribers need not
 	wrong := make([]error, len(r.feeds))
 	for i, one := range r.feeds {
 		set := one.of.settings

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/spelling"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
@@ -110,25 +111,21 @@ func outlast(config *consumer.Config) {
 func (r *run) keepLonger(ctx context.Context, config *consumer.Config, topic string) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	horizon, err := time.Duration(0), errors.New("the service has no broker to ask")
+	keeps, err := time.Duration(0), errors.New("the service has no broker to ask")
 	if r.broker != nil {
-		horizon, err = r.broker.Horizon(ctx, topic)
+		keeps, err = r.broker.Horizon(ctx, topic)
 	}
 	declared := config.Horizon > 0
 	switch {
 	case err != nil && !declared:
 		return fmt.Errorf("topic %q: %w (to start without asking the broker, Configure a Horizon)", topic, err)
-	case err == nil && !declared && horizon != broker.Forever:
-		config.Horizon = horizon
+	case err == nil && !declared && keeps != broker.Forever:
+		config.Horizon = keeps
 	}
 	outlast(config)
-	if horizon >= config.Retention {
-		keeps := "without a time limit"
-		if horizon != broker.Forever {
-			keeps = "for " + horizon.String()
-		}
+	if keeps >= config.Retention {
 		config.Logger.InfoContext(ctx, "the topic keeps messages for longer than their claims: if older ones are replayed, they become dead letters",
-			"consumer", config.Name, "topic", topic, "keeps", keeps, "retention", config.Retention.String())
+			"consumer", config.Name, "topic", topic, "keeps", horizon.Text(keeps), "retention", config.Retention.String())
 	}
 	return nil
 }

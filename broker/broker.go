@@ -14,17 +14,17 @@ package broker
 import (
 	"context"
 	"log/slog"
-	"math"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/outbox"
 )
 
 // Forever is the horizon of a topic that keeps messages without a time limit.
-const Forever time.Duration = math.MaxInt64
+const Forever time.Duration = horizon.Forever
 
 // Broker is the configuration of a broker.
 type Broker interface {

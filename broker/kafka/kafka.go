@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -21,6 +20,7 @@ import (
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/broker/internal/topics"
 	"github.com/oncebox/oncebox/consumer/kafka"
+	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/kafka"
 )
@@ -89,8 +89,6 @@ func (c *connection) create(ctx context.Context, topic string) error {
 // defaultHorizon is Kafka's default of retention.ms plus that of segment.ms.
 const defaultHorizon = 14 * 24 * time.Hour
 
-// Horizon adds segment.ms to retention.ms, because Kafka deletes a segment only when its last record has expired; see
-// https://kafka.apache.org/documentation/#topicconfigs_segment.ms
 func (c *connection) Horizon(ctx context.Context, topic string) (time.Duration, error) {
 	all, err := c.admin.DescribeTopicConfigs(ctx, topic)
 	var found kadm.ResourceConfig
@@ -105,27 +103,11 @@ func (c *connection) Horizon(ctx context.Context, topic string) (time.Duration, 
 	case err != nil:
 		return 0, fmt.Errorf("read its retention, which needs the permission DescribeConfigs: %w", err)
 	}
-	return horizonOf(found.Configs)
-}
-
-func horizonOf(configs []kadm.Config) (time.Duration, error) {
-	values := map[string]string{"cleanup.policy": "delete", "segment.ms": "0"} // not every server has them
-	for _, one := range configs {
-		values[one.Key] = one.MaybeValue()
+	settings := make(map[string]string)
+	for _, one := range found.Configs {
+		settings[one.Key] = one.MaybeValue()
 	}
-	const century = 100 * 365 * 24 * time.Hour // "no limit" is often written as the largest number
-	var sum time.Duration
-	for _, name := range []string{"retention.ms", "segment.ms"} {
-		ms, err := strconv.ParseInt(values[name], 10, 64)
-		if err != nil {
-			return 0, fmt.Errorf("the server does not show its %s", name)
-		}
-		if ms < 0 || ms > century.Milliseconds() || !strings.Contains(values["cleanup.policy"], "delete") {
-			return broker.Forever, nil
-		}
-		sum += time.Duration(ms) * time.Millisecond
-	}
-	return sum, nil
+	return horizon.OfKafka(settings)
 }
 
 func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-chan *message.Message, error) {

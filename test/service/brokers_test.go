@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"log/slog"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -30,10 +31,14 @@ import (
 	"github.com/oncebox/oncebox/broker/kafka"
 	"github.com/oncebox/oncebox/broker/nats"
 	"github.com/oncebox/oncebox/broker/pubsub"
+	"github.com/oncebox/oncebox/consumer"
+	kafkasub "github.com/oncebox/oncebox/consumer/kafka"
+	natssub "github.com/oncebox/oncebox/consumer/nats"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/memory"
 )
 
 const day = 24 * time.Hour
@@ -275,4 +280,46 @@ func TestPostgresBroker_PublishesIntoTablesOfWatermill(t *testing.T) {
 		b.column(`SELECT concat_ws(' ', payload, metadata->>'name', metadata->>'oncebox_ordering_key') FROM public.watermill_queue`))
 	require.Equal(t, []string{`{"order_id":"o2"}`}, b.column(`SELECT convert_from(payload, 'UTF8') FROM public."watermill_a""b"`))
 	require.NotContains(t, b.log.String(), "secret")
+}
+
+func TestSubscribers_WarnOfATopicThatOutlastsTheClaims(t *testing.T) {
+	b := setup(t)
+	topic := own("orders")
+	b.makeTopic(topic, nil)
+	producer, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(server(t, "ONCEBOX_KAFKA_BROKERS"), ",")...))
+	require.NoError(t, err)
+	defer producer.Close()
+	require.NoError(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: topic}).FirstErr())
+	onKafka, err := kafkasub.NewSubscriber(kafkasub.Config{Brokers: strings.Split(server(t, "ONCEBOX_KAFKA_BROKERS"), ","), Group: topic})
+	require.NoError(t, err)
+
+	conn, err := natsgo.Connect(server(t, "ONCEBOX_NATS_URL"))
+	require.NoError(t, err)
+	defer conn.Close()
+	js, err := jetstream.New(conn)
+	require.NoError(t, err)
+	_, err = js.CreateStream(t.Context(), jetstream.StreamConfig{Name: topic})
+	require.NoError(t, err)
+	_, err = js.Publish(t.Context(), topic, nil)
+	require.NoError(t, err)
+	onNATS, err := natssub.NewSubscriber(natssub.Config{Conn: conn, Stream: topic, Durable: topic})
+	require.NoError(t, err)
+
+	for keeps, sub := range map[string]message.Subscriber{"for 336h0m0s": onKafka, "without a time limit": onNATS} {
+		messages, err := sub.Subscribe(t.Context(), topic)
+		require.NoError(t, err)
+		msg := <-messages
+		for _, retention := range []time.Duration{7 * day, 15 * day} {
+			var log lines
+			billing, err := consumer.New(memory.New(), consumer.Config{
+				Name: "billing", Key: consumer.MessageUUID(), Retention: retention, Horizon: 3 * day, Logger: slog.New(slog.NewTextHandler(&log, nil)),
+			})
+			require.NoError(t, err)
+			_, err = billing.Middleware(func(*message.Message) ([]*message.Message, error) { return nil, nil })(msg)
+			require.NoError(t, err)
+			require.Equal(t, sub == onNATS || retention < 14*day, strings.Contains(log.String(), `keeps="`+keeps+`"`), log.String())
+		}
+		msg.Ack()
+		require.NoError(t, sub.Close())
+	}
 }

@@ -1,0 +1,88 @@
+package oncebox_test
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"net/http"
+	"os"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/oncebox/oncebox"
+	"github.com/oncebox/oncebox/broker/sqlqueue"
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/dedup/provider"
+)
+
+type OrderPlaced struct {
+	OrderID string `json:"order_id" once:"key"`
+	Cents   int64  `json:"cents" once:"same"`
+}
+
+type OrderCanceled struct {
+	OrderID string `json:"order_id" once:"key,nofingerprint"`
+}
+
+type OrderPaid struct {
+	OrderID string `json:"order_id" once:"key"`
+	Payment string `json:"payment" once:"same"`
+}
+
+func bill(ctx context.Context, tx pgx.Tx, o OrderPlaced) error {
+	_, err := tx.Exec(ctx, `INSERT INTO invoice VALUES ($1, $2)`, o.OrderID, o.Cents)
+	return err
+}
+
+func cancel(ctx context.Context, tx pgx.Tx, o OrderCanceled) error {
+	_, err := tx.Exec(ctx, `DELETE FROM invoice WHERE order_id = $1`, o.OrderID)
+	return err
+}
+
+func ExampleNew() {
+	s := oncebox.New(oncebox.Postgres(os.Getenv("ONCEBOX_POSTGRES_DSN")), oncebox.Config{
+		Broker: sqlqueue.Broker{Create: true}, Migrate: true, Listen: "localhost:8080",
+	})
+	oncebox.Handle(s, "billing", "orders", bill)   // takes OrderPlaced
+	oncebox.Handle(s, "billing", "orders", cancel) // takes OrderCanceled
+	s.Configure(func(c *oncebox.Settings) { c.Batch, c.MaxAttempts = 100, 5 }, "billing")
+	if err := s.Run(context.Background()); err != nil {
+		log.Fatal(err)
+	}
+}
+
+// createPayment stands for the call of a provider's SDK.
+func createPayment(context.Context, *http.Client, OrderPlaced) (string, error) { return "pi_1", nil }
+
+func ExampleHandleLeased() {
+	s := oncebox.New(oncebox.Postgres(os.Getenv("ONCEBOX_POSTGRES_DSN")), oncebox.Config{Broker: sqlqueue.Broker{}})
+	transport, err := provider.NewTransport(provider.StripeV1(), provider.TransportConfig{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	client := &http.Client{Transport: transport} // for the provider's SDK
+
+	charge := func(ctx context.Context, o OrderPlaced) (string, error) {
+		payment, err := createPayment(ctx, client, o) // each retry has the same Idempotency-Key
+		return payment, provider.Mark(ctx, err)       // declined: permanent; in flight: later
+	}
+	book := func(ctx context.Context, tx pgx.Tx, o OrderPlaced, payment string) error {
+		if _, err := tx.Exec(ctx, `INSERT INTO payment VALUES ($1, $2)`, o.OrderID, payment); err != nil {
+			return err
+		}
+		return oncebox.Publish(ctx, "payments", OrderPaid{o.OrderID, payment})
+	}
+	oncebox.HandleLeased(s, "paying", "orders", consumer.SafeToRepeat(23*time.Hour), charge, book)
+	log.Println(s.Run(context.Background()))
+}
+
+func ExampleService_Encode() {
+	s := oncebox.New(oncebox.Postgres("postgres://localhost/shop"), oncebox.Config{})
+	msg, err := s.Encode(OrderPlaced{OrderID: "o1", Cents: 1250})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(string(msg.Payload), msg.Metadata)
+	// Output: {"order_id":"o1","cents":1250} map[name:OrderPlaced oncebox_ordering_key:o1]
+}
