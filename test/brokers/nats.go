@@ -3,6 +3,7 @@ package brokers
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	natsgo "github.com/nats-io/nats.go"
@@ -28,7 +29,7 @@ func openNATS(_ context.Context, at Addresses) (Broker, error) {
 }
 
 func (b *natsBroker) Make(ctx context.Context, topic string) error {
-	_, err := b.js.CreateStream(ctx, jetstream.StreamConfig{Name: topic, Subjects: []string{topic}})
+	_, err := b.js.CreateStream(ctx, jetstream.StreamConfig{Name: topic, Subjects: []string{topic}, MaxAge: 24 * time.Hour})
 	return err
 }
 

@@ -43,7 +43,7 @@ func TestLogs_NothingWhileMessagesAreHandled(t *testing.T) {
 			t.Cleanup(end)
 			relay, err := outbox.NewRelay(p.store, to, outbox.RelayConfig{})
 			require.NoError(t, err)
-			billing, err := consumer.New(p.store, consumer.Config{Name: "billing", Key: consumer.Metadata("order_id")})
+			billing, err := consumer.New(p.store, consumer.Config{Name: "billing", Key: consumer.Metadata("order_id"), Retention: 15 * 24 * time.Hour})
 			require.NoError(t, err)
 			from, err := broker.Subscriber(topic, brokers.Reading{Concurrency: 1, Back: 6 * time.Second})
 			require.NoError(t, err)
