@@ -8,9 +8,9 @@
 //	fake.Charges()                                // map[order-1:1]
 //
 // Every POST, PUT, PATCH and DELETE is a charge, whatever its path. A test names the business intent in the header
-// [IntentHeader], or in the field intent of the body or its metadata, and counts charges by it; the fake never uses it
-// to detect duplicates. Answers and key handling follow the provider's documentation. The profile sets where the key is
-// sent, how long it is remembered, and what a replay returns.
+// [IntentHeader], in the field intent of the body or its metadata, or as order_id in a form's metadata, and counts
+// charges by it; the fake never uses it to detect duplicates. Answers and key handling follow the provider's
+// documentation. The profile sets where the key is sent, how long it is remembered, and what a replay returns.
 //
 // Where the documentation is unclear, the fake assumes the worst: a provider that stores only successes forgets a
 // charge that ended in an error or whose answer was lost. [Paths] lists the payment endpoints.

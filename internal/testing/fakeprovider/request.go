@@ -32,8 +32,8 @@ func (s *Server) read(r *http.Request) (request, error) {
 	fields := fieldsOf(r.Header.Get("Content-Type"), body)
 	asked := request{
 		key:       r.Header.Get(s.profile.Header),
-		intent:    cmp.Or(r.Header.Get(IntentHeader), fields["intent"], fields["metadata[intent]"]),
-		reference: cmp.Or(fields["reference"], fields["EndToEndId"]),
+		intent:    cmp.Or(r.Header.Get(IntentHeader), fields["intent"], fields["metadata[intent]"], fields["metadata[order_id]"]),
+		reference: cmp.Or(fields["reference"], fields["EndToEndId"], fields["metadata[reference]"]),
 		digest:    sha256.Sum256([]byte(r.URL.Path + "\n" + string(body))),
 	}
 	asked.amount, _ = strconv.Atoi(fields["amount"]) // not every test has one
