@@ -1,89 +1,94 @@
-// Command webhook receives payment events that their sender repeats, and bills each payment once.
+// Command webhook receives payment events that their sender repeats, and bills each payment once. service.go is the
+// part to copy; the other files play Stripe, and check the results.
 package main
 
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log"
 	"log/slog"
-	"net/http"
+	"net"
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
-	"github.com/ThreeDotsLabs/watermill"
-	"github.com/ThreeDotsLabs/watermill/message"
-	"github.com/ThreeDotsLabs/watermill/pubsub/gochannel"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/consumer/webhook"
+	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/examples/internal/shop"
-	"github.com/oncebox/oncebox/outbox"
-	sink "github.com/oncebox/oncebox/outbox/sink/watermill"
 	"github.com/oncebox/oncebox/store/postgres"
 )
+
+// patience is the timeout of the whole run.
+const patience = 5 * time.Minute
 
 func main() {
 	slog.SetLogLoggerLevel(slog.LevelWarn)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	if err := run(ctx, stop); err != nil {
+	err := run(ctx)
+	stop()
+	if err != nil {
 		log.Fatalln("webhook:", err)
 	}
 }
 
-func run(ctx context.Context, stop func()) error {
-	stripe := newStripe()
+// run starts the service twice, so that some duplicates arrive after a restart.
+func run(ctx context.Context) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, patience, errors.New("it takes too long"))
+	defer cancel()
 	books, err := shop.Open(ctx, "webhook", "ONCEBOX_POSTGRES_DSN", noOrders)
 	if err != nil {
 		return err
 	}
 	defer books.Close()
-	st, err := postgres.New(books.Pool, postgres.Config{Schema: books.Schema})
-	if err != nil {
-		return err
-	}
-	endpoint := func() (http.Handler, error) {
-		return webhook.New(st, webhook.Config{
-			Name: "stripe", Topic: "payments", Sender: webhook.Stripe(secret),
-			OrderingKey: func(webhook.Event) string { return "stripe" }, // in order of arrival
+	db := oncebox.Pool(books.Pool, postgres.Config{Schema: books.Schema})
+	var sender stripe
+	for _, payments := range [][]int{{1, 1, 2, 3, 3, 3, 4, 5, 5, 6, 7, 7, 8, 9}, {1, 5, 9, 10}} {
+		address, err := freeAddress()
+		if err != nil {
+			return err
+		}
+		g, running := errgroup.WithContext(ctx)
+		serving, stop := context.WithCancel(running)
+		g.Go(func() error { return receive(serving, db, address, secret) })
+		g.Go(func() error {
+			defer stop()
+			if err := sender.send(running, address, payments); err != nil {
+				return err
+			}
+			return shop.AwaitAcks(running, books.Pool, "billing", "payments", sender.events)
 		})
+		if err := g.Wait(); err != nil {
+			return err
+		}
 	}
-
-	billing, err := consumer.New(st, consumer.Config{
-		Name: "billing", Key: consumer.Metadata(webhook.HeaderID), OnEvent: stripe.billed,
-	})
-	if err != nil {
-		return err
-	}
-	logger := watermill.NewSlogLogger(nil)
-	// Use a real broker in production.
-	channel := gochannel.NewGoChannel(gochannel.Config{Persistent: true, BlockPublishUntilSubscriberAck: true}, logger)
-	router := message.NewDefaultRouter(logger)
-	router.AddConsumerHandler("billing", "payments", channel, bill).AddMiddleware(billing.Middleware)
-
-	to, err := sink.New(channel, sink.Config{})
-	if err != nil {
-		return err
-	}
-	relay, err := outbox.NewRelay(st, to, outbox.RelayConfig{})
-	if err != nil {
-		return err
-	}
-
-	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return router.Run(ctx) })
-	g.Go(func() error { return relay.Run(ctx) })
-	g.Go(func() error { defer stop(); <-router.Running(); return stripe.send(ctx, endpoint) })
-	return errors.Join(g.Wait(), stripe.report(books.Pool))
+	return report(ctx, books.Pool, sender)
 }
 
-// bill writes the invoice in the claim's transaction.
-func bill(msg *message.Message) error {
-	tx, err := postgres.TxFrom(msg.Context())
+// noOrders prepares nothing: payments come once there is an endpoint.
+func noOrders(context.Context, *shop.Books) error { return nil }
+
+func freeAddress() (string, error) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
-		return err
+		return "", err
 	}
-	_, err = tx.Exec(msg.Context(), `INSERT INTO invoice (order_id) VALUES ($1)`, msg.Metadata.Get(webhook.HeaderID))
+	return listener.Addr().String(), listener.Close()
+}
+
+// report prints the books, and the result.
+func report(ctx context.Context, pool *pgxpool.Pool, s stripe) error {
+	var invoices, billed, twice int
+	err := pool.QueryRow(ctx, `
+SELECT count(*), count(DISTINCT order_id), (SELECT count(*) - count(DISTINCT payload) FROM watermill_payments)
+FROM invoice`).Scan(&invoices, &billed, &twice)
+	if err != nil {
+		return fmt.Errorf("count invoices: %w", err)
+	}
+	fmt.Printf("%d events came %d times; %d invoices, for %d of them\n", s.events, s.delivered, invoices, billed)
+	_, err = fmt.Printf("RESULT events=%d delivered=%d stored_twice=%d lost=%d refused=%d\n", s.events, s.delivered, twice, s.events-billed, s.refused)
 	return err
 }
