@@ -4,47 +4,40 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"text/tabwriter"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/testing/fakeprovider"
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
-// books holds the results of one provider, or their sum.
+// books holds the results.
 type books struct {
-	name          string
 	orders, calls int
-	charged       int // orders that the provider has charged
+	charged       int // orders that Stripe has charged
 	twice         int // those that it has charged more than once
 	invoices      int
 	lost          int // orders that are not charged, or have no invoice
 }
 
-// doBooks compares what the providers have charged with the invoices. The last books are the sum.
-func doBooks(ctx context.Context, pool *pgxpool.Pool, tills []till) (all []books, err error) {
+// doBooks compares what Stripe has charged with the invoices.
+func doBooks(ctx context.Context, pool *pgxpool.Pool, fake *fakeprovider.Server) (sum books, err error) {
 	rows, err := pool.Query(ctx, `SELECT order_id FROM invoice`)
 	if err != nil {
-		return nil, fmt.Errorf("read invoices: %w", err)
+		return sum, fmt.Errorf("read invoices: %w", err)
 	}
 	invoices := make(map[string]int)
 	var order string
 	if _, err := pgx.ForEachRow(rows, []any{&order}, func() error { invoices[order]++; return nil }); err != nil {
-		return nil, fmt.Errorf("read invoices: %w", err)
+		return sum, fmt.Errorf("read invoices: %w", err)
 	}
-	sum := books{name: "all"}
-	for _, till := range tills {
-		own := books{name: till.Name}
-		calls, charges := till.fake.Calls(), till.fake.Charges()
-		for _, order := range till.orders {
-			own.enter(calls[order], charges[order], invoices[order])
-			sum.enter(calls[order], charges[order], invoices[order])
-		}
-		all = append(all, own)
+	calls, charges := fake.Calls(), fake.Charges()
+	for _, due := range orders() {
+		sum.enter(calls[due.OrderID], charges[due.OrderID], invoices[due.OrderID])
 	}
-	return append(all, sum), nil
+	return sum, nil
 }
 
 // enter adds an order.
@@ -66,7 +59,7 @@ func (b *books) enter(calls, charges, invoices int) {
 // countParked returns how many orders were parked, and how many of them an operator has resolved.
 func countParked(ctx context.Context, st *postgres.Store) (parked, resolved int, err error) {
 	const limit = 1000
-	letters, err := st.Letters(ctx, transfers, limit)
+	letters, err := st.Letters(ctx, "payments", limit)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -74,7 +67,7 @@ func countParked(ctx context.Context, st *postgres.Store) (parked, resolved int,
 	for _, letter := range letters {
 		seen[letter.ClaimID] = true
 	}
-	entries, err := st.Resolutions(ctx, limit) // those of reconcilers, too
+	entries, err := st.Resolutions(ctx, limit)
 	done := make(map[dedup.ClaimID]bool)
 	for _, entry := range entries {
 		if seen[entry.ClaimID] {
@@ -85,16 +78,8 @@ func countParked(ctx context.Context, st *postgres.Store) (parked, resolved int,
 }
 
 // report prints the books and the result, and returns an error if they are wrong.
-func report(out io.Writer, all []books, parked, resolved int) error {
-	table := tabwriter.NewWriter(out, 0, 0, 3, ' ', tabwriter.AlignRight)
-	fmt.Fprint(table, "\n\torders\tcalls\tcharged\tcharged twice\tinvoices\tlost\t\n")
-	for _, b := range all {
-		fmt.Fprintf(table, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t\n", b.name, b.orders, b.calls, b.charged, b.twice, b.invoices, b.lost)
-	}
-	if err := table.Flush(); err != nil {
-		return err
-	}
-	sum := all[len(all)-1]
+func report(out io.Writer, sum books, parked, resolved int) error {
+	fmt.Fprintf(out, "\n%d orders took %d calls to Stripe, and have %d invoices", sum.orders, sum.calls, sum.invoices)
 	fmt.Fprintf(out, "\nRESULT orders=%d charged=%d lost=%d parked=%d resolved=%d charged_twice=%d never_charged=%d\n",
 		sum.orders, sum.charged, sum.lost, parked, resolved, sum.twice, sum.orders-sum.charged)
 	if sum.twice > 0 || sum.lost > 0 || sum.invoices != sum.orders || parked != resolved {

@@ -12,8 +12,8 @@ func TestReport_WrongBooksAreAnError(t *testing.T) {
 	var right books
 	right.enter(1, 1, 1)
 	right.enter(3, 1, 1)
-	require.NoError(t, report(io.Discard, []books{right}, 1, 1))
-	require.ErrorContains(t, report(io.Discard, []books{right}, 1, 0), "parked: 1, resolved: 0")
+	require.NoError(t, report(io.Discard, right, 1, 1))
+	require.ErrorContains(t, report(io.Discard, right, 1, 0), "parked: 1, resolved: 0")
 	for want, order := range map[string][3]int{
 		"charged twice: 1":           {2, 2, 1},
 		"lost: 1, invoices: 2":       {0, 0, 0},
@@ -22,6 +22,6 @@ func TestReport_WrongBooksAreAnError(t *testing.T) {
 	} {
 		wrong := right
 		wrong.enter(order[0], order[1], order[2])
-		require.ErrorContains(t, report(io.Discard, []books{wrong}, 0, 0), want)
+		require.ErrorContains(t, report(io.Discard, wrong, 0, 0), want)
 	}
 }

@@ -7,19 +7,15 @@ runs: several servers
 second-try: refuse
 
 actions:
-  payments, asked-payments:
+  payments:
     money: the customer is charged twice
     compare:
       cents: another amount is another payment
+      currency: another currency is another amount
+      customer: another customer must not pay for this order
+      payment_method: Stripe refuses a known key with another card
     lease:
       2s: this demo kills its processes, and a short lease keeps the run short
-
-  transfers:
-    money: we pay twice, and get it back only if the receiver agrees
-    compare:
-      cents: another amount is another transfer
-    lease:
-      2s: a short lease keeps the demo short
 
 # Columns that must be unique, for every writer.
 once:

@@ -2,45 +2,58 @@ package main
 
 import (
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/exec"
 	"time"
 
-	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/stripe/stripe-go/v85"
+
+	"github.com/oncebox/oncebox"
+	"github.com/oncebox/oncebox/broker/sqlqueue"
+	"github.com/oncebox/oncebox/store/postgres"
 )
 
-// lease is how long an order waits after its worker has died. It is short, so that you need not
-// wait; the default of 30 s suits a real system.
-const lease = 2 * time.Second
+// These are short, so that you need not wait. The defaults suit a real system.
+const (
+	lease     = 2 * time.Second // how long an order waits after its worker has died
+	nackDelay = 50 * time.Millisecond
+	attempts  = 3
+)
 
-// post holds a worker process's configuration and connections.
-type post struct {
-	Schema string            // of the tables
-	URLs   map[string]string // where the providers take payments
-
-	pool  *pgxpool.Pool
-	queue message.Subscriber
-}
-
-// takeUp reads the process's configuration and opens its connections.
-func takeUp(ctx context.Context) (p post, err error) {
-	if err := json.Unmarshal([]byte(os.Args[1]), &p); err != nil {
-		return p, fmt.Errorf("read argument: %w", err)
-	}
+// work runs the service on the simulation's tables and its fake of Stripe, until the process is killed.
+func work(ctx context.Context, schema, stripeURL string) error {
 	config, err := pgxpool.ParseConfig(os.Getenv("ONCEBOX_POSTGRES_DSN"))
 	if err != nil {
-		return p, err
+		return errors.New("ONCEBOX_POSTGRES_DSN can't be parsed") // the error may show a password
 	}
-	config.ConnConfig.RuntimeParams["search_path"] = p.Schema
-	config.MaxConns = 12
-	if p.pool, err = pgxpool.NewWithConfig(ctx, config); err != nil {
-		return p, err
+	config.ConnConfig.RuntimeParams["search_path"], config.MaxConns = schema, 8
+	pool, err := pgxpool.NewWithConfig(ctx, config)
+	if err != nil {
+		return err
 	}
-	p.queue, err = newQueue(p.pool)
-	return p, err
+	defer pool.Close()
+
+	queue := sqlqueue.Broker{Create: true}
+	queue.Subscriber.Lease = lease
+	quiet := slog.New(slog.DiscardHandler) // the simulation says what happens
+	s := oncebox.New(oncebox.Pool(pool, postgres.Config{Schema: schema}), oncebox.Config{Broker: queue, Logger: quiet})
+	s.Configure(func(c *oncebox.Settings) { c.Lease, c.NackDelay, c.MaxAttempts = lease, nackDelay, attempts })
+
+	client, err := newStripe("sk_test_dummy", fakeAt(stripeURL))
+	if err != nil {
+		return err
+	}
+	addPayments(s, client)
+	return s.Run(ctx)
+}
+
+// fakeAt makes stripe-go call a fake, and log nothing.
+func fakeAt(url string) *stripe.BackendConfig {
+	return &stripe.BackendConfig{URL: &url, LeveledLogger: &stripe.LeveledLogger{Level: stripe.LevelNull}}
 }
 
 // worker is the paying process, and its replacements after a kill.
@@ -49,17 +62,13 @@ type worker struct {
 }
 
 // run keeps a process running until ctx ends.
-func (w worker) run(ctx context.Context, p post) error {
+func (w worker) run(ctx context.Context, schema, stripeURL string) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	told, err := json.Marshal(p)
-	if err != nil {
-		return err
-	}
 	for {
-		process := exec.Command(self, string(told))
+		process := exec.Command(self, schema, stripeURL)
 		process.Stderr = os.Stderr
 		if err := process.Start(); err != nil {
 			return fmt.Errorf("start worker: %w", err)
