@@ -13,6 +13,15 @@ import (
 	"github.com/oncebox/oncebox/test/brokers"
 )
 
+// The columns, in the order of the table. The last must balance.
+var columns = []string{columnPlain, columnDeduplicator, columnOncebox}
+
+const (
+	columnPlain        = "plain"
+	columnDeduplicator = "deduplicator"
+	columnOncebox      = "oncebox"
+)
+
 // patience is the timeout of one column.
 const patience = 10 * time.Minute
 
@@ -83,7 +92,7 @@ func runColumn(ctx context.Context, at brokers.Addresses, s settings, column str
 // prepare makes the column's tables, and oncebox's beside them.
 func prepare(ctx context.Context, pool *pgxpool.Pool, name string) error {
 	return pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error {
-		if _, err := conn.Exec(ctx, fmt.Sprintf(schemaSQL, name, accounts-1)); err != nil {
+		if _, err := conn.Exec(ctx, fmt.Sprintf(schemaSQL, name, accounts)); err != nil {
 			return fmt.Errorf("make tables: %w", err)
 		}
 		return migrations.Up(ctx, conn.Conn(), migrations.Options{Schema: name})

@@ -8,13 +8,12 @@
 //
 //	main.go      flags, and the three columns one after another
 //	column.go    one column: its tables and topics, its workers, its end
-//	open.go      the broker; open_nokafka.go is what make builds for the others
+//	service.go   the column of oncebox, as a service: start here
+//	router.go    the other two columns, on Watermill's router
+//	bill.go      the messages, and the handler of all columns
+//	broker.go    the service's broker; Kafka is in open.go, which make leaves out for the others
 //	produce.go   the orders, and what is done to them
-//	worker.go    a worker process
-//	protect.go   what makes the three columns differ: start here
-//	bill.go      the handler
-//	event.go     what the handler publishes about an invoice, and the direct way to publish it
-//	relay.go     a relay process, which publishes what the outbox holds
+//	worker.go    a worker or relay process
 //	chaos.go     the processes: start, kill, count
 //	books.go     the results
 //	published.go the events, read back from their topic

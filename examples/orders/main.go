@@ -40,13 +40,8 @@ func main() {
 }
 
 func run(ctx context.Context, args []string) error {
-	if len(args) > 0 {
-		switch args[0] {
-		case workerArgument:
-			return work(ctx)
-		case relayArgument:
-			return relay(ctx)
-		}
+	if len(args) > 0 && (args[0] == workerArgument || args[0] == relayArgument) {
+		return work(ctx, args[0])
 	}
 	var s settings
 	flags := flag.NewFlagSet("orders", flag.ContinueOnError)

@@ -2,7 +2,24 @@
 
 package main
 
-import "github.com/oncebox/oncebox/test/brokers/withkafka"
+import (
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/oncebox/oncebox/broker"
+	"github.com/oncebox/oncebox/broker/kafka"
+	"github.com/oncebox/oncebox/test/brokers/withkafka"
+)
 
 // openBroker connects to a broker by its name.
 var openBroker = withkafka.Open
+
+// kafkaBroker lets a process resume the partitions of its killed predecessor.
+func kafkaBroker(told assignment) broker.Broker {
+	b := kafka.Broker{Addresses: told.At.Kafka}
+	b.Subscriber.Options = []kgo.Opt{kgo.InstanceID(told.Process)}
+	b.Subscriber.SessionTimeout, b.Subscriber.CommitEvery = redeliverAfter, 100*time.Millisecond
+	b.Sink.PublishTimeout = 5 * time.Second
+	return b
+}

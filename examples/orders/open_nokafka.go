@@ -2,8 +2,14 @@
 
 package main
 
-import "github.com/oncebox/oncebox/test/brokers"
+import (
+	"github.com/oncebox/oncebox/broker"
+	"github.com/oncebox/oncebox/test/brokers"
+)
 
 // openBroker connects to a broker by its name. `make demo` builds without Kafka's client unless it is asked
 // for: that is a third of the download.
 var openBroker = brokers.OpenLight
+
+// kafkaBroker is never reached, since openBroker has refused Kafka before.
+func kafkaBroker(assignment) broker.Broker { return nil }

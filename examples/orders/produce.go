@@ -2,9 +2,9 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
-	"strconv"
 	"time"
 
 	"github.com/oncebox/oncebox/test/brokers"
@@ -22,9 +22,7 @@ const accounts = 50
 
 // order is one order and its fate, which only the seed and its number decide.
 type order struct {
-	ID         string
-	Account    int
-	Cents      int64
+	OrderPlaced
 	Twice      bool // published twice
 	FailsFirst bool
 	Takes      time.Duration
@@ -33,12 +31,10 @@ type order struct {
 func makeOrder(s settings, number int) order {
 	random := rand.New(rand.NewPCG(s.Seed, uint64(number)))
 	o := order{
-		ID:         fmt.Sprintf("order-%d", number),
-		Account:    random.IntN(accounts),
-		Cents:      1 + random.Int64N(100_00),
-		Twice:      random.Float64() < s.Duplicates,
-		FailsFirst: random.Float64() < failShare,
-		Takes:      time.Duration(random.IntN(30)) * time.Millisecond,
+		OrderPlaced: OrderPlaced{ID: fmt.Sprintf("order-%d", number), Account: 1 + random.IntN(accounts), Cents: 1 + random.Int64N(100_00), Number: number},
+		Twice:       random.Float64() < s.Duplicates,
+		FailsFirst:  random.Float64() < failShare,
+		Takes:       time.Duration(random.IntN(30)) * time.Millisecond,
 	}
 	if random.Float64() < slowShare {
 		o.Takes = slowness
@@ -46,11 +42,8 @@ func makeOrder(s settings, number int) order {
 	return o
 }
 
-// The metadata that an order travels with.
-const (
-	headerOrder  = "order_id"
-	headerNumber = "number"
-)
+// headerOrder repeats an order's ID in its metadata, where Watermill's Deduplicator reads it.
+const headerOrder = "order_id"
 
 // publish sends all orders. One that is published twice makes two messages, as from a
 // producer that retries after a lost answer.
@@ -58,7 +51,11 @@ func publish(ctx context.Context, to brokers.Broker, topic string, s settings) e
 	var messages []brokers.Message
 	for number := range s.Messages {
 		o := makeOrder(s, number)
-		one := brokers.Message{Key: o.ID, Headers: map[string]string{headerOrder: o.ID, headerNumber: strconv.Itoa(number)}}
+		payload, err := json.Marshal(o.OrderPlaced)
+		if err != nil {
+			return fmt.Errorf("publish: %w", err)
+		}
+		one := brokers.Message{Key: o.ID, Headers: map[string]string{headerOrder: o.ID}, Payload: payload}
 		messages = append(messages, one)
 		if o.Twice {
 			messages = append(messages, one)

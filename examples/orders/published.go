@@ -51,7 +51,7 @@ func readBack(ctx context.Context, pool *pgxpool.Pool, broker brokers.Broker, to
 	}
 	seen, last := make(map[string]bool), make(map[int]int64)
 	for _, payload := range payloads {
-		var i invoice
+		var i InvoiceIssued
 		if err := json.Unmarshal(payload, &i); err != nil {
 			return p, fmt.Errorf("read event: %w", err)
 		}

@@ -30,6 +30,8 @@ const (
 	atOnce = 8
 	// together is how many messages may share a transaction.
 	together = 100
+	// headerNumber holds the number of an order's invoice.
+	headerNumber = "number"
 )
 
 // way is a variant of handling messages, each of which writes an invoice.

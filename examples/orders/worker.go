@@ -4,11 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"os"
 	"time"
 
-	"github.com/ThreeDotsLabs/watermill"
-	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/oncebox/oncebox/test/brokers"
@@ -23,10 +22,13 @@ const (
 	// soon, and slow handlers are overtaken by their own redelivery.
 	redeliverAfter = time.Second
 
+	// nackDelay is how long an order that has failed waits.
+	nackDelay = 50 * time.Millisecond
+
 	// concurrency is how many orders a worker has in flight, where the broker lets it have several.
 	concurrency = 4
 
-	// The lines that workers print.
+	// The lines that workers print, immediately, so that a kill loses no count.
 	saidDelivered = "delivered"
 	saidBlocked   = "blocked"
 )
@@ -42,59 +44,29 @@ type assignment struct {
 	Settings settings
 }
 
-// post holds a worker process's configuration and connections.
-type post struct {
-	assignment
-	pool   *pgxpool.Pool
-	broker brokers.Broker
-}
-
-// takeUp reads the process's configuration and opens its connections.
-func takeUp(ctx context.Context) (p post, err error) {
-	if err := json.Unmarshal([]byte(os.Getenv(workerVariable)), &p.assignment); err != nil {
-		return p, fmt.Errorf("read assignment: %w", err)
+// work is a process of a column. It runs until it is ended, which is mostly by SIGKILL.
+func work(ctx context.Context, role string) error {
+	slog.SetDefault(slog.New(slog.DiscardHandler)) // the failures are planned, and the table counts them
+	var told assignment
+	if err := json.Unmarshal([]byte(os.Getenv(workerVariable)), &told); err != nil {
+		return fmt.Errorf("read assignment: %w", err)
 	}
-	if p.pool, err = pgxpool.New(ctx, p.At.Postgres); err != nil {
-		return p, fmt.Errorf("open pool: %w", err)
-	}
-	p.broker, err = openBroker(ctx, p.Settings.Broker, p.At)
-	return p, err
-}
-
-func (p post) close() {
-	p.broker.Close()
-	p.pool.Close()
-}
-
-// work consumes orders until the process ends, which is mostly by SIGKILL.
-func work(ctx context.Context) error {
-	told, err := takeUp(ctx)
+	pool, err := pgxpool.New(ctx, told.At.Postgres)
 	if err != nil {
-		return err
+		return fmt.Errorf("open pool: %w", err)
 	}
-	defer told.close()
+	defer pool.Close()
+	if role == relayArgument {
+		return relay(ctx, told, pool)
+	}
 	tries, err := pgxpool.New(ctx, told.At.Postgres)
 	if err != nil {
 		return fmt.Errorf("open pool: %w", err)
 	}
 	defer tries.Close()
-	column, err := protect(told.Column, told.pool, biller{told.Settings, told.Schema, tries}, directPublisher{told.broker})
-	if err != nil {
-		return err
+	b := biller{told.Settings, told.Schema, tries}
+	if told.Column == columnOncebox {
+		return serve(ctx, told, pool, b)
 	}
-	sub, err := told.broker.Subscriber(told.Orders, brokers.Reading{
-		Member: told.Process, Concurrency: concurrency, Back: redeliverAfter, NackDelay: 50 * time.Millisecond,
-	})
-	if err != nil {
-		return fmt.Errorf("subscribe: %w", err)
-	}
-	defer sub.Close()
-	router, err := message.NewRouter(message.RouterConfig{CloseTimeout: redeliverAfter}, watermill.NopLogger{})
-	if err != nil {
-		return err
-	}
-	say := func(what string) { fmt.Println(what) }
-	router.AddHandler("billing", told.Orders, sub, told.Events, column.publisher, markRun(column.handle)).
-		AddMiddleware(tally(say), column.around)
-	return router.Run(ctx)
+	return route(ctx, told, pool, b)
 }
