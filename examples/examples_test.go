@@ -17,7 +17,6 @@ import (
 
 // programs has the folder of each that is one file, with the variables that it takes.
 var programs = map[string][]string{
-	"first":     {"ONCEBOX_POSTGRES_DSN"},
 	"kafka":     {"ONCEBOX_POSTGRES_DSN", "ONCEBOX_KAFKA_BROKERS"},
 	"rabbitmq":  {"ONCEBOX_POSTGRES_DSN", "ONCEBOX_AMQP_URL"},
 	"nats":      {"ONCEBOX_POSTGRES_DSN", "ONCEBOX_NATS_URL"},
@@ -39,9 +38,6 @@ func TestExamples_BillEachOrderOnceAndTellOfIt(t *testing.T) {
 			t.Parallel()
 			// A broker may deliver more often than it was told to.
 			result := `(?:^|\n)RESULT broker=` + program + ` deliveries=[2-9]\d invoices=10 events=10\n$`
-			if program == "first" {
-				result = `^deliveries: 2, invoices: 1\n$`
-			}
 			database := pgtest.Empty(t)
 			for range 2 { // as whoever tries one does
 				out := output(t, variables, "env", "ONCEBOX_POSTGRES_DSN="+database, filepath.Join(built, program))
@@ -65,6 +61,20 @@ func TestExamples_AreOneFileEachAndNeedNothingInternal(t *testing.T) {
 	}
 }
 
+func TestExamples_ThePartsToCopyNeedNothingInternal(t *testing.T) {
+	t.Parallel()
+	for _, file := range []string{"payments/pay.go", "webhook/service.go"} {
+		code, err := os.ReadFile(file)
+		require.NoError(t, err)
+		require.NotRegexp(t, `"github.com/oncebox/oncebox/.*(internal|examples)`, string(code), file)
+	}
+}
+
+func TestDemo_HasNoClientOfKafkaUnlessItIsAskedFor(t *testing.T) {
+	t.Parallel()
+	require.NotContains(t, output(t, nil, "go", "list", "-tags", "nokafka", "-deps", "./orders"), "franz-go")
+}
+
 // The demo has handlers that are wrong, to compare with.
 func TestExamples_TheDoctorFindsNothingOutsideOfTheDemo(t *testing.T) {
 	t.Parallel()
@@ -80,7 +90,7 @@ func TestExamples_TheDoctorFindsNothingOutsideOfTheDemo(t *testing.T) {
 func TestWebhook_EachEventIsStoredOnceAndBilled(t *testing.T) {
 	t.Parallel()
 	out := output(t, []string{"ONCEBOX_POSTGRES_DSN"}, "go", "run", "./webhook")
-	require.Regexp(t, `(?:^|\n)RESULT events=10 delivered=18 stored_twice=0 lost=0 refused=2\n$`, out)
+	require.Regexp(t, `(?:^|\n)10 events came 18 times; 10 invoices, for 10 of them\nRESULT events=10 delivered=18 stored_twice=0 lost=0 refused=2\n$`, out)
 }
 
 func TestPayments_KilledWorkersChargeNobodyTwice(t *testing.T) {
