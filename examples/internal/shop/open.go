@@ -24,11 +24,7 @@ func Open(ctx context.Context, example, brokerVariable string, produce func(cont
 			return nil, fmt.Errorf("%s is not set; run this by `make example`, as the README beside it says: that starts the servers", variable)
 		}
 	}
-	run := fmt.Sprint(time.Now().UnixNano())
-	b := &Books{
-		Schema: "example_" + run, Orders: "orders_" + run, Invoices: "invoices_" + run,
-		Broker: os.Getenv(brokerVariable), example: example, settled: make(chan struct{}),
-	}
+	b := &Books{Schema: fmt.Sprint("example_", example, "_", time.Now().UnixNano())}
 	config, err := pgxpool.ParseConfig(os.Getenv(postgresVariable))
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", postgresVariable, err)
