@@ -19,15 +19,12 @@ import (
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 )
 
-// firstProgram returns the program that a new user pastes: the first block of Go in a page, or all of a file of Go.
+// firstProgram returns the program that a new user pastes: the first block of Go in the README.
 func firstProgram(t *testing.T) string {
 	t.Helper()
-	const file = "first/main.go"
+	const file = "../README.md"
 	text, err := os.ReadFile(file)
 	require.NoError(t, err)
-	if filepath.Ext(file) == ".go" {
-		return string(text)
-	}
 	_, block, found := strings.Cut(string(text), "```go\n")
 	require.True(t, found, "%s has no block of Go", file)
 	block, _, _ = strings.Cut(block, "```")

@@ -58,7 +58,7 @@ func review(ctx context.Context, pool *pgxpool.Pool, st store.Resolver, fake *fa
 // orderOf finds the order of a record. The key of a typed handler is the type's name and the message's key.
 func orderOf(key dedup.Key) (PaymentDue, error) {
 	for _, due := range orders() {
-		if key.ID == dedup.JoinParts("PaymentDue", due.OrderID) {
+		if key.ID == due.OrderID {
 			return due, nil
 		}
 	}
