@@ -25,8 +25,11 @@ const (
 	orderID = "order_id"
 )
 
-// payload makes a row about 300 bytes long.
-var payload = []byte(strings.Repeat("x", 240))
+// payloadOf returns an order as 240 bytes of JSON, which make a row about 300 bytes long.
+func payloadOf(id string) []byte {
+	start := `{"order_id":"` + id + `","cents":42,"note":"`
+	return []byte(start + strings.Repeat("x", 238-len(start)) + `"}`)
+}
 
 // bed is Kafka and Postgres, with what a run has made there.
 type bed struct {
@@ -120,7 +123,7 @@ func (b *bed) newTopic(ctx context.Context, name string) (string, error) {
 
 // newOrder is a message as Watermill's own publisher sends it.
 func newOrder(topic, id string) *kgo.Record {
-	return &kgo.Record{Topic: topic, Value: payload, Headers: []kgo.RecordHeader{
+	return &kgo.Record{Topic: topic, Value: payloadOf(id), Headers: []kgo.RecordHeader{
 		{Key: orderID, Value: []byte(id)}, {Key: "_watermill_message_uuid", Value: []byte(id)},
 	}}
 }

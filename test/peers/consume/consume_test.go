@@ -11,7 +11,7 @@ import (
 func TestConsume_Runs(t *testing.T) {
 	var out bytes.Buffer
 	require.NoError(t, run(t.Context(), []string{"-volatile", "-messages", "100", "-rounds", "1", "-partitions", "3"}, &out))
-	require.Regexp(t, `\nRATIO plain=1\.00 single=\d+\.\d\d batch=\d+\.\d\d queued=\d+\.\d\d copy=\d+\.\d\d lost=0 doubled=0\n$`, out.String())
+	require.Regexp(t, `\nRATIO plain=1\.00 single=\d+\.\d\d batch=\d+\.\d\d queued=\d+\.\d\d copy=\d+\.\d\d typed/untyped=\d+\.\d\d lost=0 doubled=0\n$`, out.String())
 }
 
 func TestConsume_WrongUseIsExplained(t *testing.T) {

@@ -10,6 +10,7 @@
 //
 //	main.go    flags, and the rounds
 //	kinds.go   the ways to handle an order
+//	typed.go   a typed handler, and its untyped twin
 //	turn.go    one turn: its group, its time, its books
 //	latency.go one message in an idle system
 //	bed.go     the topics and tables

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/IBM/sarama"
 	wkafka "github.com/ThreeDotsLabs/watermill-kafka/v3/pkg/kafka"
@@ -21,7 +22,7 @@ type kind struct {
 	share int
 	// idle says that its latency is measured, too.
 	idle bool
-	// add adds the handler to the router of a turn.
+	// add adds the handler to the router of a turn. It is nil for the service, which has its own.
 	add func(t *turn, router *message.Router) error
 }
 
@@ -33,6 +34,8 @@ var kinds = []kind{
 	{"batch", "oncebox, Batch: 100", 4, true, addClaimed(100, insert)},
 	{"queued", "oncebox, Batch: 100, postgres.Queue", 8, false, addClaimed(100, queueInsert)},
 	{"copy", "oncebox, Batch: 1000, HandleAll with COPY", 16, false, addCopy(1000)},
+	{"untyped", "oncebox, Batch: 100, key and fingerprint from JSON", 4, false, addUntyped},
+	{"typed", "the same as a typed handler of a service", 4, false, nil},
 }
 
 func names(all []kind) []string {
@@ -148,12 +151,16 @@ func (t *turn) consumer() (*consumer.Consumer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open store: %w", err)
 	}
+	if t.key == nil {
+		t.key = consumer.Metadata(orderID)
+	}
 	return consumer.New(st, consumer.Config{
-		Name: "billing", Key: consumer.Metadata(orderID), Concurrency: t.partitions,
-		OnEvent: func(_ context.Context, e consumer.Event) {
-			if e.Kind == consumer.EventClaimed {
-				t.committed()
-			}
-		},
+		Name: "billing", Key: t.key, Fingerprint: t.fingerprint, Concurrency: t.partitions, Retention: 15 * 24 * time.Hour, OnEvent: t.count,
 	})
+}
+
+func (t *turn) count(_ context.Context, e consumer.Event) {
+	if e.Kind == consumer.EventClaimed {
+		t.committed()
+	}
 }

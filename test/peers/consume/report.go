@@ -78,8 +78,12 @@ func report(out io.Writer, results []*result) error {
 // summarize prints the line that programs read.
 func summarize(out io.Writer, results []*result) error {
 	line, lost, doubled := "RATIO", 0, 0
+	untyped := slices.IndexFunc(results, func(r *result) bool { return r.kind.key == "untyped" })
 	for _, r := range results {
-		if r.kind.key != "ours" {
+		switch {
+		case r.kind.key == "typed" && untyped >= 0:
+			line += fmt.Sprintf(" typed/untyped=%.2f", r.over(results[untyped]))
+		case r.kind.key != "ours" && r.kind.key != "untyped":
 			line += fmt.Sprintf(" %s=%.2f", r.kind.key, r.over(results[0]))
 		}
 		lostHere, doubledHere := r.books()

@@ -12,6 +12,8 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/oncebox/oncebox/consumer"
 )
 
 // patience is how long a turn may take.
@@ -23,6 +25,9 @@ type turn struct {
 	pool         *pgxpool.Pool
 	topic, group string
 	committed    func() // tells that a message has taken effect
+	// These are of its consumer, and default to the header of the order and to none.
+	key         consumer.Keyer
+	fingerprint consumer.FingerprintFunc
 }
 
 // moment is a time, and what had been spent by then.
@@ -90,17 +95,27 @@ func (t *turn) consume(ctx context.Context, k kind, messages int) (one figures, 
 			close(done)
 		}
 	}
-	if err := k.add(t, router); err != nil {
-		return one, err
+	run := func(ctx context.Context) error { return runTyped(ctx, t) }
+	if k.add != nil {
+		if err := k.add(t, router); err != nil {
+			return one, err
+		}
+		run = router.Run
 	}
-	var running errgroup.Group
-	running.Go(func() error { return router.Run(ctx) })
+	running, ctx := errgroup.WithContext(ctx)
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	running.Go(func() error { return run(ctx) })
 	select {
 	case <-done:
 	case <-ctx.Done():
 		err = fmt.Errorf("%d of %d messages are handled: %w", committed.Load(), messages, context.Cause(ctx))
 	}
-	if err := errors.Join(err, router.Close(), running.Wait()); err != nil {
+	if k.add != nil {
+		err = errors.Join(err, router.Close())
+	}
+	stop()
+	if err := errors.Join(err, running.Wait()); err != nil {
 		return one, err
 	}
 	count := last - first
