@@ -249,7 +249,7 @@ func (d *dispatcher) key(msg *message.Message) (dedup.Key, error) {
 		return dedup.Key{}, err
 	}
 	id, err := r.key(value)
-	return dedup.Key{Scope: dedup.Global, ID: dedup.JoinParts(r.name, id)}, err
+	return dedup.Key{Scope: r.name, ID: id}, err
 }
 
 func (d *dispatcher) fingerprint(msg *message.Message) (dedup.Fingerprint, error) {

@@ -18,9 +18,9 @@ import (
 // what it passes to [Publish], commit together with the message's claim. It must not end tx or call other services; see
 // [HandleLeased].
 //
-// name is the consumer's name. It is stored with every claim, and is the consumer's group or queue at the broker, so it
+// name is the consumer's name. It is stored with every claim, and is the consumer's default group at the broker, so it
 // must be stable. A consumer reads one topic. It may have a handler for each of several types, and gets their messages
-// in one order; the same key in two types is two intents. Messages of other types are acked without a claim. One that
+// in one order; the same key in two types is two intents, because the type's name is its scope. Messages of other types are acked without a claim. One that
 // names no type goes to the only handler, or is dead-lettered if there are several.
 //
 // T is a struct or a pointer to one, with a key and a fingerprint from its tags or from [Describe]. A message that can't
@@ -124,6 +124,9 @@ type Settings struct {
 	//   - Horizon defaults to what the broker says of the topic. Retention is raised to a day more than Horizon.
 	//   - Concurrency is also how many messages are in flight, on NATS and RabbitMQ. Above 1 their order is lost.
 	consumer.LeasedConfig
+	// Group is the consumer's group, durable or queue at the broker. A new one reads the topic from its start. Defaults to
+	// Name.
+	Group string
 	// Batch is how many messages may share a transaction. Defaults to the broker's setting, which defaults to 1.
 	Batch int
 	// TypeOf returns the name of a message's type, or "" if it has none. It must depend on nothing but the message.
@@ -168,6 +171,7 @@ func (c *core) settingsOf(name string, recovery *consumer.Recovery) (*Settings, 
 			one.apply(settings)
 		}
 	}
+	settings.Group = cmp.Or(settings.Group, name)
 	settings.Logger, settings.Tracer = cmp.Or(settings.Logger, c.config.Logger), cmp.Or(settings.Tracer, c.config.Tracer)
 	settings.OnEvent = both(c.monitor.consumer, settings.OnEvent)
 	var wrong []error
@@ -176,6 +180,9 @@ func (c *core) settingsOf(name string, recovery *consumer.Recovery) (*Settings, 
 	}
 	if settings.Wants != nil {
 		wrong = append(wrong, errors.New("Wants: the service chooses messages by their type: use TypeOf and Ignore"))
+	}
+	if settings.OwnerBound {
+		wrong = append(wrong, errors.New("OwnerBound: is for HTTP guards; here the scope of a key is its type"))
 	}
 	if settings.Batch < 0 {
 		wrong = append(wrong, fmt.Errorf("Batch: %d is negative", settings.Batch))

@@ -24,8 +24,8 @@ import (
 // have chosen. Each field that is set replaces what the tags say. Its functions are called concurrently, and must
 // depend on nothing but their argument.
 type Type[T any] struct {
-	// Name is the type's name in the metadata of messages. It is part of every key, so it must be stable. Defaults to
-	// the name of the Go type, as in "OrderPlaced", or the full name of a protobuf message.
+	// Name is the type's name in the metadata of messages. It is the scope of its keys, so it must be stable, and at most 128
+	// bytes. Defaults to the name of the Go type, as in "OrderPlaced", or the full name of a protobuf message.
 	Name string
 	// Aliases are further names of the type in messages that come in. The names that Watermill's package cqrs gives
 	// the Go type, such as "main.OrderPlaced", are always among them.
@@ -167,10 +167,10 @@ func newKind(t reflect.Type) *kind {
 		k.aliases = []string{t.Name(), t.String()}
 	}
 	if len(tagged.Key) > 0 {
-		k.key = func(v reflect.Value) (string, error) { return tags.Join(tagged.Key, v) }
+		k.key = func(v reflect.Value) (string, error) { return tags.Join(tagged.Key, v, false) }
 	}
 	if len(tagged.Order) > 0 {
-		k.order = func(v reflect.Value) (string, error) { return tags.Join(tagged.Order, v) }
+		k.order = func(v reflect.Value) (string, error) { return tags.Join(tagged.Order, v, true) }
 	}
 	for _, field := range tagged.Same {
 		k.same = append(k.same, compared{field.Path, func(v reflect.Value) any {
@@ -201,8 +201,8 @@ func (k *kind) fitForHandler(settings *Settings) error {
 		wrong = append(wrong, errors.New(`it has no fingerprint, so a different message with a known key would be dropped: tag the fields that must be `+
 			`equal under one key with once:"same", or accept that with once:"key,nofingerprint"; Describe has Same and NoFingerprint`))
 	}
-	if k.name == "" || !headers.IsPlain(k.name) {
-		wrong = append(wrong, errors.New("it has no name that fits into a header: Describe the type with a Name"))
+	if _, err := (dedup.Key{Scope: k.name, ID: "any"}).Canonical(); err != nil || !headers.IsPlain(k.name) {
+		wrong = append(wrong, fmt.Errorf("it has no name of 1 to %d bytes of text: Describe the type with a Name", dedup.MaxScopeBytes))
 	}
 	return within(fmt.Sprintf("type %v", k.of), wrong...)
 }

@@ -14,13 +14,13 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/horizon"
+	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/outbox"
 )
 
@@ -182,8 +182,8 @@ func (r *run) newRouter() (err error) {
 	if len(r.wired) == 0 {
 		return nil
 	}
-	quiet := watermill.NewSlogLoggerWithLevelMapping(r.config.Logger, map[slog.Level]slog.Level{slog.LevelInfo: slog.LevelDebug})
-	if r.router, err = message.NewRouter(message.RouterConfig{CloseTimeout: r.longestGrace()}, quiet); err != nil {
+	logger := failures{to: r.config.Logger, tally: new(logs.Tally)}
+	if r.router, err = message.NewRouter(message.RouterConfig{CloseTimeout: r.longestGrace()}, logger); err != nil {
 		return err
 	}
 	var wrong []error
@@ -217,7 +217,7 @@ func (r *run) subscribe(ctx context.Context) error {
 		set := one.of.settings
 		var err error
 		one.messages, err = r.broker.Subscribe(ctx, broker.Subscription{
-			Consumer: one.of.name, Topic: one.of.topic, Batch: set.Batch, Concurrency: set.Concurrency,
+			Group: set.Group, Topic: one.of.topic, Batch: set.Batch, Concurrency: set.Concurrency,
 			HandlerTimeout: cmp.Or(set.HandlerTimeout, consumer.DefaultHandlerTimeout), MaxAttempts: cmp.Or(set.MaxAttempts, consumer.DefaultMaxAttempts),
 		})
 		wrong[i] = within(fmt.Sprintf("%s: topic %q", about(one.of.name), one.of.topic), err)

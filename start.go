@@ -25,6 +25,9 @@ func (c *core) wire() (all []*wired, err error) {
 	wrong := append(slices.Clone(c.wrong), c.namesakes())
 	for _, sub := range c.consumers {
 		one, err := c.wireOne(sub)
+		if i := slices.IndexFunc(all, func(other *wired) bool { return other.settings.Group == one.settings.Group }); i >= 0 {
+			err = errors.Join(err, fmt.Errorf("%s: has the Group of %q, so each would get only some of the messages", about(sub.name), all[i].name))
+		}
 		all, wrong = append(all, one), append(wrong, err)
 	}
 	for _, one := range c.edits {
@@ -124,8 +127,8 @@ func (r *run) keepLonger(ctx context.Context, config *consumer.Config, topic str
 	}
 	outlast(config)
 	if keeps >= config.Retention {
-		config.Logger.InfoContext(ctx, "the topic keeps messages for longer than their claims: if older ones are replayed, they become dead letters",
-			"consumer", config.Name, "topic", topic, "keeps", horizon.Text(keeps), "retention", config.Retention.String())
+		config.Logger.InfoContext(ctx, "claims are kept for a limited time: an older message that is replayed becomes a dead letter",
+			"consumer", config.Name, "retention", config.Retention.String(), "topic", topic, "keeps", horizon.Text(keeps))
 	}
 	return nil
 }

@@ -57,8 +57,8 @@ type Connection interface {
 
 // Subscription is one consumer reading one topic.
 type Subscription struct {
-	// Consumer is the consumer's name, which also names its position at the broker. Topic is what it reads.
-	Consumer, Topic string
+	// Group names the consumer's position at the broker: its group, durable or queue. Topic is what it reads.
+	Group, Topic string
 	// Batch is how many messages may share a transaction, and Concurrency how many messages or batches may be in
 	// flight. Zero leaves each to the broker's configuration.
 	Batch, Concurrency int

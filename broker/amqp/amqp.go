@@ -79,7 +79,7 @@ func (*connection) Horizon(context.Context, string) (time.Duration, error) { ret
 
 func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-chan *message.Message, error) {
 	config := c.config.Subscriber
-	config.Queue, config.HandlerTimeout, config.MaxAttempts = to.Consumer, to.HandlerTimeout, to.MaxAttempts
+	config.Queue, config.HandlerTimeout, config.MaxAttempts = to.Group, to.HandlerTimeout, to.MaxAttempts
 	config.Batch, config.Concurrency = cmp.Or(to.Batch, config.Batch), cmp.Or(to.Concurrency, config.Concurrency)
 	sub, err := amqp.NewSubscriber(config)
 	if err == nil && c.config.Create {
@@ -88,14 +88,14 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 	if err != nil {
 		return nil, err
 	}
-	return c.readers.Subscribe(ctx, sub, to.Consumer)
+	return c.readers.Subscribe(ctx, sub, to.Group)
 }
 
 // bind leads a topic to a consumer's queue. An exchange that exists keeps its type.
 func (c *connection) bind(to broker.Subscription) error {
 	const durable, autoDelete, internal, noWait = true, false, false, false
 	bind := func(channel *rabbitmq.Channel) error {
-		return channel.QueueBind(to.Consumer, to.Topic, to.Topic, noWait, nil)
+		return channel.QueueBind(to.Group, to.Topic, to.Topic, noWait, nil)
 	}
 	err := c.onChannel(bind)
 	if refusal, is := errors.AsType[*rabbitmq.Error](err); is && refusal.Code == rabbitmq.NotFound {

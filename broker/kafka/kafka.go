@@ -112,7 +112,7 @@ func (c *connection) Horizon(ctx context.Context, topic string) (time.Duration, 
 
 func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-chan *message.Message, error) {
 	config := c.config.Subscriber
-	config.Group, config.Batch, config.HandlerTimeout = to.Consumer, cmp.Or(to.Batch, config.Batch), to.HandlerTimeout
+	config.Group, config.Batch, config.HandlerTimeout = to.Group, cmp.Or(to.Batch, config.Batch), to.HandlerTimeout
 	config.RebalanceTimeout = cmp.Or(config.RebalanceTimeout, max(kafka.DefaultRebalanceTimeout, 4*to.HandlerTimeout))
 	sub, err := kafka.NewSubscriber(config)
 	if err == nil {

@@ -146,7 +146,7 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 		return nil, err
 	}
 	config := c.config.Subscriber
-	config.Stream, config.Durable, config.FilterSubject = stream.CachedInfo().Config.Name, to.Consumer, to.Topic
+	config.Stream, config.Durable, config.FilterSubject = stream.CachedInfo().Config.Name, to.Group, to.Topic
 	config.Batch, config.Concurrency = cmp.Or(to.Batch, config.Batch), cmp.Or(to.Concurrency, config.Concurrency)
 	config.HandlerTimeout = cmp.Or(config.HandlerTimeout, max(2*cmp.Or(config.AckWait, nats.DefaultAckWait), 2*to.HandlerTimeout))
 	if readsAll(ctx, stream, to) {
@@ -161,7 +161,7 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 
 // readsAll reports whether the consumer already has a durable without a filter, on a stream that has only its topic.
 func readsAll(ctx context.Context, stream jetstream.Stream, to broker.Subscription) bool {
-	durable, err := stream.Consumer(ctx, to.Consumer)
+	durable, err := stream.Consumer(ctx, to.Group)
 	if err != nil || !slices.Equal(stream.CachedInfo().Config.Subjects, []string{to.Topic}) {
 		return false
 	}

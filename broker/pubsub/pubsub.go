@@ -21,9 +21,9 @@ import (
 
 // Broker is a pair of Watermill's subscriber and publisher.
 type Broker struct {
-	// Subscriber returns the subscriber of a consumer, with the consumer's name as its group. The service closes it.
+	// Subscriber returns the subscriber of a consumer, in its group. The service closes it.
 	// Required if the service has handlers.
-	Subscriber func(consumer string) (message.Subscriber, error)
+	Subscriber func(group string) (message.Subscriber, error)
 	// Publisher is what the relay publishes through. The service leaves it open. Required unless it runs no relay.
 	Publisher message.Publisher
 	// Horizon is the longest time after which the broker can deliver a message again, which Watermill can't ask. A
@@ -55,7 +55,7 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 	if c.config.Subscriber == nil {
 		return nil, errors.New("the broker's Subscriber is missing")
 	}
-	sub, err := c.config.Subscriber(to.Consumer)
+	sub, err := c.config.Subscriber(to.Group)
 	if err != nil {
 		return nil, err
 	}

@@ -141,7 +141,7 @@ func (c *connection) Horizon(ctx context.Context, topic string) (time.Duration, 
 
 func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-chan *message.Message, error) {
 	config := c.config
-	config.Group, config.Batch = to.Consumer, cmp.Or(to.Batch, config.Batch)
+	config.Group, config.Batch = to.Group, cmp.Or(to.Batch, config.Batch)
 	sub, err := sqlqueue.NewSubscriber(config)
 	if err == nil {
 		err = c.creator.Ensure(ctx, to.Topic)

@@ -139,8 +139,8 @@ func (f Field) In(message reflect.Value) reflect.Value {
 }
 
 // Join returns the text of the fields of a key or an ordering key. A field that is missing decodes to zero, so zero is
-// an error, except for a number or boolean behind a pointer. The error never has a value.
-func Join(fields []Field, message reflect.Value) (string, error) {
+// an error, except for a number or boolean behind a pointer, or with allowZero. The error never has a value.
+func Join(fields []Field, message reflect.Value, allowZero bool) (string, error) {
 	parts := make([]string, len(fields))
 	for i, field := range fields {
 		value := field.In(message)
@@ -151,7 +151,7 @@ func Join(fields []Field, message reflect.Value) (string, error) {
 		switch kind := value.Kind(); {
 		case !value.IsValid(), value.IsZero() && (kind == reflect.String || kind == reflect.Array):
 			return "", fmt.Errorf("JSON field %q: is missing or empty", field.Path)
-		case value.IsZero() && !pointed:
+		case value.IsZero() && !pointed && !allowZero:
 			return "", fmt.Errorf("JSON field %q: is missing or zero; if zero is a valid value, make the field a pointer", field.Path)
 		}
 		parts[i] = textOf(value)

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ThreeDotsLabs/watermill"
-
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/broker/sqlqueue"
 	"github.com/oncebox/oncebox/consumer"
@@ -54,7 +52,7 @@ type (
 
 func build[Tx any](s *service, db oncebox.Database[Tx], all []handler) *oncebox.Service[Tx] {
 	on := sqlqueue.Broker{Pool: s.bed.pool, Subscriber: s.reading()}
-	whole := oncebox.New(db, oncebox.Config{Broker: on, NoRelay: true, NoSweeper: true, NoSignals: true, Logger: slog.New(nacks{s.watch})})
+	whole := oncebox.New(db, oncebox.Config{Broker: on, NoRelay: true, NoSweeper: true, NoSignals: true, Logger: slog.New(slog.DiscardHandler)})
 	oncebox.Describe(whole, oncebox.Type[typedPlaced]{Name: "placed", NoFingerprint: s.wiring.consumer.Fingerprint == nil})
 	oncebox.Describe(whole, oncebox.Type[typedPaid]{Name: "paid", NoFingerprint: s.wiring.consumer.Fingerprint == nil})
 	whole.Configure(func(c *oncebox.Settings) {
@@ -99,21 +97,4 @@ func addLeased[Tx any](s *service, whole *oncebox.Service[Tx], name, book string
 			}
 			return t.sendReturned(ctx)
 		})
-}
-
-// nacks passes the errors that a service's router logs on to the watch.
-type nacks struct{ *watch }
-
-func (nacks) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelError }
-func (n nacks) WithAttrs([]slog.Attr) slog.Handler             { return n }
-func (n nacks) WithGroup(string) slog.Handler                  { return n }
-
-func (n nacks) Handle(_ context.Context, line slog.Record) error {
-	fields := watermill.LogFields{}
-	for attr := range line.Attrs {
-		fields[attr.Key] = attr.Value.Any()
-	}
-	err, _ := fields["error"].(error)
-	n.Error(line.Message, err, fields)
-	return nil
 }

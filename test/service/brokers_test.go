@@ -233,7 +233,7 @@ func TestService_KeepsClaimsLongerThanTheBrokerKeepsMessages(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, c.horizon, reports[0].Settings.Horizon)
 			require.Equal(t, c.retention, reports[0].Consumer.Retention)
-			require.Equal(t, c.told, strings.Contains(b.log.String(), "for longer than their claims"))
+			require.Equal(t, c.told, strings.Contains(b.log.String(), "claims are kept for a limited time"))
 		})
 	}
 }

@@ -54,6 +54,7 @@ func TestRun_ReportsAllMistakesTogether(t *testing.T) {
 	oncebox.HandleLeased(s, "billing", "orders", consumer.Manual(), func(context.Context, OrderShipped) (int, error) { return 0, nil }, nil)
 	s.Configure(func(c *oncebox.Settings) { c.MaxAttempts, c.Batch = -1, -1 }, "billing")
 	s.Configure(func(*oncebox.Settings) {}, "biling")
+	s.Configure(func(c *oncebox.Settings) { c.Group = "blind" }, "raw")
 	s.Job(jobs.Config{Name: "blind"})
 	s.Webhook(webhook.Config{Name: "stripe"})
 	oncebox.AddSaga(s, saga.Definition[OrderPlaced]{Name: "checkout"})
@@ -67,6 +68,7 @@ func TestRun_ReportsAllMistakesTogether(t *testing.T) {
 		`consumer "mistagged": .*field Amount: "sme" is none of`,
 		`consumer "mistagged": .*field Hidden: .*no member of the JSON object`,
 		`consumer "raw": .*Configure its Key`,
+		`consumer "raw": has the Group of "blind"`,
 		`consumer "billing": two handlers take \*service_test.OrderPlaced`,
 		`consumer "billing": reads both "orders" and "payments"`,
 		`consumer "billing": its handlers are not all transactional`,

@@ -57,7 +57,7 @@ func TestHandle_WhatCannotBeHandledIsADeadLetterWithoutItsPayload(t *testing.T) 
 		if err := notePlaced(ctx, tx, o); err != nil || o.OrderID != "panics" {
 			return err
 		}
-		panic("a bug")
+		panic(`a bug with "secret"`)
 	})
 	oncebox.Handle(s.Service, "billing", "orders", notePaid)
 	s.Configure(func(c *oncebox.Settings) { c.Ignore = []string{"refund.order.placed"} })
@@ -86,7 +86,8 @@ func TestHandle_WhatCannotBeHandledIsADeadLetterWithoutItsPayload(t *testing.T) 
 	for _, one := range wrong {
 		require.Contains(t, s.reasons("billing"), one[2])
 	}
-	require.NotRegexp(t, "secret|7654", s.reasons("billing")+b.log.String())
+	require.NotRegexp(t, "secret|7654", strings.Replace(s.reasons("billing"), `a bug with "secret"`, "", 1)+b.log.String())
+	require.Regexp(t, `message has failed.* consumer=billing cause=".*a bug with #`, b.log.String())
 	require.NotContains(t, b.log.String(), "without a handler")
 }
 
@@ -152,7 +153,7 @@ func TestTags_KeysAndFingerprintsSurviveARefactoring(t *testing.T) {
 	const payload = `{"order": "` + order + `", "number": 0, "price": {"cents": 5, "currency": "EUR"}, "note": "first try"}`
 	key, fingerprint, err := identify[before](t, payload)
 	require.NoError(t, err)
-	require.Equal(t, "4:Line,43:1:0,36:"+order, key.ID, "claims are stored under it")
+	require.Equal(t, dedup.Key{Scope: "Line", ID: "1:0,36:" + order}, key, "claims are stored under it")
 	plain, err := dedup.Schema{Action: "billing", Fields: []dedup.Field{{Name: "price"}}}.FromJSON([]byte(payload))
 	require.NoError(t, err)
 	require.True(t, plain.Equal(fingerprint))
@@ -207,7 +208,7 @@ func TestEncode_OrdersByKeyAndNeverMakesAMessageUnsendable(t *testing.T) {
 		return encoded.Key
 	}
 	require.Equal(t, "o1", orderOf(&OrderPlaced{OrderID: "o1"}))
-	require.Equal(t, "7", orderOf(moved{"m1", 7}))
+	require.Equal(t, "0", orderOf(moved{"m1", 0}))
 	require.Empty(t, orderOf(map[string]int{"a": 1}))
 	long := strings.Repeat("x", 300)
 	require.NotEqual(t, orderOf(Invoiced{long + "a"}), orderOf(Invoiced{long + "b"}))
