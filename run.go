@@ -5,12 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
-	"net/http"
 	"os"
 	"os/signal"
-	"slices"
 	"syscall"
 	"time"
 
@@ -52,7 +49,11 @@ func (s *Service[Tx]) Run(ctx context.Context) error {
 	ctx = scope{of: r.core}.in(ctx)
 	reading, stopReading := context.WithCancel(context.WithoutCancel(ctx)) // it ends with the handlers
 	defer stopReading()
-	err := r.check(ctx)
+	err := r.listen(ctx)
+	if r.operators != nil { // a liveness probe must pass during a long migration
+		defer r.serveOperators(ctx)()
+	}
+	err = errors.Join(err, r.check(ctx))
 	if err == nil {
 		err = r.subscribe(reading)
 	}
@@ -79,15 +80,12 @@ type run struct {
 	listeners []net.Listener // one for each of servers
 }
 
-// all runs the parts in three rings. Each stops when the one inside it has.
+// all runs the parts. The relay stops after those that publish, and the sweeper after the relay.
 func (r *run) all(ctx context.Context, stopReading func()) error {
 	inner := func(ctx context.Context) error { return r.work(ctx, stopReading) }
 	outer, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	parts, failed := errgroup.WithContext(ctx)
-	if r.operators != nil {
-		parts.Go(func() error { return r.serve(outer, r.operators, r.monitor.mux) })
-	}
 	if r.sweeper != nil {
 		parts.Go(func() error { return r.sweeper.Run(outer) })
 	}
@@ -248,59 +246,4 @@ func (f *feed) watch(ctx context.Context) error {
 		return nil
 	}
 	return fmt.Errorf("%s: its subscription to %q has ended; the log says why", about(f.of.name), f.of.topic)
-}
-
-// server is a call of Serve.
-type server struct {
-	address string
-	handler http.Handler
-}
-
-func (r *run) listen(ctx context.Context) (err error) {
-	var config net.ListenConfig
-	var wrong []error
-	if r.config.Listen != "" {
-		r.operators, err = config.Listen(ctx, "tcp", r.config.Listen)
-		wrong = append(wrong, within("Listen", err))
-	}
-	for _, one := range r.servers {
-		listener, err := config.Listen(ctx, "tcp", one.address)
-		r.listeners, wrong = append(r.listeners, listener), append(wrong, within("Serve", err))
-	}
-	return errors.Join(wrong...)
-}
-
-func isLoopback(address string) bool {
-	host, _, _ := net.SplitHostPort(address)
-	return slices.Contains([]string{"localhost", "127.0.0.1", "::1"}, host)
-}
-
-// serve serves until ctx ends, and then waits for running requests.
-func (r *run) serve(ctx context.Context, listener net.Listener, handler http.Handler) error {
-	const patience = 10 * time.Second
-	server := &http.Server{
-		Handler: handler, ReadHeaderTimeout: patience, IdleTimeout: 2 * time.Minute,
-		ErrorLog: slog.NewLogLogger(r.config.Logger.Handler(), slog.LevelWarn),
-	}
-	ended := make(chan error, 1)
-	go func() { ended <- server.Serve(listener) }()
-	select {
-	case err := <-ended:
-		return fmt.Errorf("serve %s: %w", listener.Addr(), err)
-	case <-ctx.Done():
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
-	defer cancel()
-	if server.Shutdown(ctx) != nil {
-		_ = server.Close() // their clients will retry
-	}
-	return nil
-}
-
-// pause waits for a time, or until ctx ends.
-func pause(ctx context.Context, length time.Duration) {
-	select {
-	case <-time.After(length):
-	case <-ctx.Done():
-	}
 }

@@ -67,7 +67,6 @@ func (r *run) check(ctx context.Context) error {
 	var err error
 	r.wired, err = r.wire()
 	sound := note(err)
-	note(r.listen(ctx))
 	if !r.unusable && note(within("database", r.db.prepare(ctx, r.config.Migrate))) {
 		note(r.keepsClaims(ctx))
 	}

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"regexp"
 	"strings"
@@ -197,6 +198,35 @@ func TestRun_MigratesSweepsAndServesOperators(t *testing.T) {
 	}
 	status, _ := b.fetch(http.MethodGet, address+"/console/", "", http.Header{"Host": {"rebound.example"}})
 	require.GreaterOrEqual(t, status, 400)
+}
+
+func TestRun_IsAliveWhileItStarts(t *testing.T) {
+	b := setup(t)
+	free, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	require.NoError(t, free.Close())
+	asked, release := make(chan struct{}), make(chan struct{})
+	config := b.config(pubsub.Broker{Horizon: day, Subscriber: func(string) (message.Subscriber, error) {
+		close(asked)
+		<-release
+		return nil, errors.New("too late")
+	}})
+	config.NoRelay, config.Listen = true, free.Addr().String()
+	s := oncebox.New(b.database(), config)
+	oncebox.Handle(s, "billing", "orders", notePlaced)
+	ended := make(chan error, 1)
+	go func() { ended <- s.Run(t.Context()) }()
+	select {
+	case <-asked:
+	case err := <-ended:
+		t.Fatal(err)
+	}
+	for path, want := range map[string]int{"/live": http.StatusOK, "/ready": http.StatusServiceUnavailable} {
+		status, _ := b.fetch(http.MethodGet, "http://"+config.Listen+path, "", http.Header{})
+		require.Equal(t, want, status, path)
+	}
+	close(release)
+	require.ErrorContains(t, <-ended, "too late")
 }
 
 func TestRun_LeavesOutWhatIsSwitchedOff(t *testing.T) {
