@@ -26,6 +26,16 @@ func (f Function) Body() *ast.BlockStmt {
 	return nil
 }
 
+// ParameterType returns the type of a parameter as it is written, or nil.
+func (f Function) ParameterType(place int) ast.Expr {
+	for _, field := range kindOf(f.Node).Params.List {
+		if place -= max(1, len(field.Names)); place < 0 {
+			return field.Type
+		}
+	}
+	return nil
+}
+
 // Functions returns the program's functions that a value may refer to.
 func (p *Program) Functions(of Value) (all []Function) {
 	for _, one := range p.Origins(of) {

@@ -150,6 +150,39 @@ func (p *Program) Elements(of Value) (all []Value) {
 	return all
 }
 
+// Entry returns the values that a map is given for a key, in its literal or later.
+func (p *Program) Entry(of Value, key string) (all []Value) {
+	for _, one := range p.elements(of) {
+		if one.key.Expr != nil && key != "" && p.Text(one.key) == key {
+			all = append(all, one.value)
+		}
+	}
+	for _, one := range p.given[p.object(of.Expr)] {
+		if set, is := p.parents[one.value].(*ast.AssignStmt); is && key != "" {
+			if to, is := set.Lhs[0].(*ast.IndexExpr); is && p.Text(Value{Expr: to.Index, In: of.In}) == key {
+				all = append(all, Value{Expr: one.value, In: of.In})
+			}
+		}
+	}
+	return all
+}
+
+// Lookups returns the maps or slices in which a value is looked up, directly or when its variable is set.
+func (p *Program) Lookups(of Value) (all []Value) {
+	values := []ast.Expr{of.Expr}
+	if _, is := of.Expr.(*ast.Ident); is {
+		for _, one := range p.given[p.object(of.Expr)] {
+			values = append(values, one.value)
+		}
+	}
+	for _, one := range values {
+		if lookup, is := one.(*ast.IndexExpr); is {
+			all = append(all, Value{Expr: lookup.X, In: of.In})
+		}
+	}
+	return all
+}
+
 // Part returns the method call that creates a subrouter or the like, either as its result or as the parameter of a
 // callback, as in r.Route("/orders", func(r chi.Router) { … }).
 func (p *Program) Part(of Value) *ast.CallExpr {
