@@ -94,7 +94,7 @@ func designs(t *testing.T, status int, args ...string) (out, errOut string) {
 
 func TestDesign_CheckNamesASettingThatHasChanged(t *testing.T) {
 	shopFolder(t)
-	out, errOut := designs(t, 0)
+	out, errOut := designs(t, 0, "--detail", "full")
 	require.Contains(t, errOut, "wrote docs/idempotency-design.html")
 	require.Contains(t, out, "9 days")
 	require.LessOrEqual(t, strings.Count(out, "\n"), 20)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -20,4 +21,19 @@ func TestDesign_DrawsWhatWasAskedFor(t *testing.T) {
 	written, err = os.ReadFile("docs/idempotency-design.md")
 	require.NoError(t, err)
 	require.Contains(t, string(written), "```mermaid")
+}
+
+func TestDesign_IsBriefUnlessAskedForMore(t *testing.T) {
+	shopFolder(t)
+	_, errOut := designs(t, 2, "--detail", "some")
+	require.Contains(t, errOut, "brief or full")
+	for _, step := range []struct {
+		args []string
+		full bool
+	}{{[]string{"--format", "md"}, false}, {[]string{"--detail", "full"}, true}, {nil, true}, {[]string{"--detail", "brief"}, false}} {
+		designs(t, 0, append(step.args, "--layout", "single")...)
+		written, err := os.ReadFile("docs/idempotency-design.md")
+		require.NoError(t, err)
+		require.Equal(t, step.full, strings.Contains(string(written), "Metrics and alerts"), step.args)
+	}
 }

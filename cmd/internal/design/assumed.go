@@ -38,11 +38,13 @@ func (f Facts) assumed() (all []document.Paragraph) {
 		}
 		assume("The system runs in one region. In several, %s.", regional)
 	}
-	if some := f.which(func(one Action) bool { return one.Retention.Is == 0 && !one.ours() && one.Damage.Is.Kind != None }); len(some) > 0 {
+	if some := f.which(func(one Action) bool {
+		return one.Retention.Is == 0 && !one.ours() && !one.SelfGuarded() && !one.Wiring.Known() && one.Damage.Is.Kind != None
+	}); len(some) > 0 {
 		assume("A retention of %s is enough. A later duplicate takes effect again in %s.", Lasting(UsualRetention), these(called(some)...))
 	}
 	if some := f.which(func(one Action) bool {
-		return one.Kind == Message && one.enforced() && one.Retention.Is > 0 && one.Horizon.Is == 0
+		return one.Kind == Message && one.enforced() && one.Retention.Is > 0 && one.Horizon.Is == 0 && !one.Served
 	}); len(some) > 0 {
 		assume("Messages are not redelivered after the retention. If the broker keeps them longer, old messages can take effect again in %s.", these(called(some)...))
 	}

@@ -129,7 +129,7 @@ func (f Facts) contentMoves() (moves []Move) {
 // careMoves are clean-up and monitoring.
 func (f Facts) careMoves() []Move {
 	seen := document.Textf("Watch the [metrics](#metrics), and route the alerts to an operator.")
-	if f.imports("oncebox/metrics") {
+	if f.Metrics.Is || f.imports("oncebox/metrics") {
 		seen = document.Textf("Route the alerts to an operator. The program already has the [metrics](#metrics).")
 	}
 	return []Move{

@@ -15,8 +15,8 @@ const mostDecided = 7
 // decided are the key decisions: a sentence for each way of recovery that occurs, and what clients notice.
 func (f Facts) decided() (all []document.Paragraph) {
 	for _, sentence := range []func(Facts) document.Paragraph{
-		Facts.commits, Facts.repeatsPayments, Facts.decidesTransfers, Facts.decides, Facts.undoes, Facts.asks, Facts.abandons,
-		Facts.answersAgain, Facts.repeats, Facts.remembers, Facts.refuses,
+		Facts.commits, Facts.reliesOn, Facts.repeatsPayments, Facts.decidesTransfers, Facts.decides, Facts.undoes, Facts.asks, Facts.abandons,
+		Facts.answersAgain, Facts.repeats, Facts.remembers, Facts.refuses, Facts.publishes,
 	} {
 		if one := sentence(f); len(one.Text) > 0 && len(all) < mostDecided {
 			all = append(all, one)
@@ -57,7 +57,7 @@ func keyed(one Action) []document.Source    { return one.Key.From }
 func recovery(one Action) []document.Source { return sourcesOf(one.Guard.From, one.Recovery.From) }
 
 func (f Facts) commits() document.Paragraph {
-	some := f.recovered(RollBack, whatever)
+	some := f.recovered(RollBack, Action.Atomic)
 	return sentence(some, recovery,
 		"**A write commits with its claim,** the row that marks it as done. In %s they share [one transaction](#partial-failure): both commit, or neither.", these(called(some)...))
 }

@@ -1,6 +1,7 @@
 package design
 
 import (
+	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/cmd/internal/document"
@@ -46,8 +47,10 @@ type Facts struct {
 	// Sweeps is how clean-up runs: "sweeper" in a process, or "command" for oncebox sweep. It is unknown if none was
 	// found.
 	Sweeps Fact[string] `json:",omitzero"`
-	// Relays lists the sinks that the outbox is published to: "kafka", "jetstream", "amqp", "watermill".
+	// Relays lists the sinks that the outbox is published to: "kafka", "jetstream", "amqp", "watermill", or a service's broker.
 	Relays []Fact[string] `json:",omitzero"`
+	// Metrics reports whether a service records metrics.
+	Metrics Fact[bool] `json:",omitzero"`
 	// Imports are the paths of the packages that the program uses from other modules. They select the mistakes that the
 	// document lists.
 	Imports []Fact[string] `json:",omitzero"`
@@ -80,7 +83,8 @@ const (
 type Unique struct {
 	Table   string
 	Columns []string
-	// Held reports whether the database has the index. Answers only state what is intended.
+	// Held reports whether the database has the index or, if it was not read, whether the program's SQL creates it.
+	// Answers only state what is intended.
 	Held bool
 }
 
@@ -142,8 +146,71 @@ type Action struct {
 	Calls   []Fact[string] `json:",omitzero"`
 	// Deals are the purposes of its calls, where the program shows them.
 	Deals []Fact[Deal] `json:",omitzero"`
+	// OtherWrites reports whether it also updates or deletes rows, or inserts into a table whose name is not known.
+	OtherWrites bool `json:",omitzero"`
+	// Commit is how its writes commit, as far as the program shows it.
+	Commit Fact[Commit] `json:",omitzero"`
+	// Publishes are the messages that it sends.
+	Publishes []Fact[Publication] `json:",omitzero"`
+	// Wiring is known if the way from its guard to its handler could not be followed.
+	Wiring Fact[Wiring] `json:",omitzero"`
+	// Commands reports whether it handles the commands of a cqrs processor, whose type is always compared.
+	Commands bool `json:",omitzero"`
+	// Served reports whether it is a consumer of a service. That must have a fingerprint or say that it has none, and
+	// keeps claims longer than Retention if the broker keeps messages longer.
+	Served bool `json:",omitzero"`
+	// Types are those of the messages that a service's consumer handles.
+	Types []string `json:",omitzero"`
 	// Steps are those of a saga.
 	Steps []Step `json:",omitzero"`
+}
+
+// Commit is how the writes of a handler commit.
+type Commit string
+
+// How writes commit.
+const (
+	WithClaim     Commit = "with the claim"
+	WithOffset    Commit = "with the offset" // in the transaction of watermill-sql's subscriber
+	Apart         Commit = "apart"           // through a pool
+	Unfollowed    Commit = "unfollowed"      // by something that could not be followed
+	NoTransaction Commit = "no transaction"  // neither a write nor a use of the transaction was found
+)
+
+// Wiring is what is missing of the way from a guard to its handler.
+type Wiring string
+
+// What may be missing.
+const (
+	ByName       Wiring = "by name"       // consumer and handler only have the same name
+	SomeConsumer Wiring = "some consumer" // one is selected for the handler at run time
+	NoHandler    Wiring = "no handler"    // none was found for the consumer
+)
+
+// Publication is a kind of message that an action sends. What is known only at run time is empty.
+type Publication struct {
+	Topic, Type string
+	Via         Via
+	// Order is the field or expression that is the ordering key in the outbox, or [Unordered].
+	Order string
+}
+
+// Unordered stands for no ordering key.
+const Unordered = "-"
+
+// Via is the way of a message to its broker.
+type Via string
+
+// The ways.
+const (
+	Outbox    Via = "outbox"
+	Forwarder Via = "forwarder" // Watermill's own outbox
+	Directly  Via = "directly"
+)
+
+// Sends reports whether the action publishes anything in this way.
+func (a Action) Sends(via Via) bool {
+	return slices.ContainsFunc(a.Publishes, func(one Fact[Publication]) bool { return one.Is.Via == via })
 }
 
 // Kind is how an action is triggered.
@@ -168,7 +235,7 @@ const (
 	Transaction Guard = "transaction" // claim and effect commit together
 	Lease       Guard = "lease"       // a record with a lease, for effects outside the database
 	Steps       Guard = "steps"       // a saga
-	Own         Guard = "own"         // other means than oncebox, according to the answers
+	Own         Guard = "own"         // other means than oncebox, according to the answers or the program
 )
 
 // Damage is what a second run costs.
@@ -263,9 +330,16 @@ type Write struct {
 	Columns []string
 	// Conflict reports whether the statement tolerates an existing row.
 	Conflict bool
+	// Target are the columns that ON CONFLICT names. Postgres refuses the statement unless they are unique.
+	Target []string
+	// Fresh are the columns that get another value in each run, or [SomeColumn] if any of them may.
+	Fresh []string
 	// Tx reports whether the row is known to be written in the claim's transaction.
 	Tx bool
 }
+
+// SomeColumn stands for a column that is not known.
+const SomeColumn = "?"
 
 // AnotherService names a called service whose address is known only at run time.
 const AnotherService = "another service"

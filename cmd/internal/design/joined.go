@@ -55,13 +55,20 @@ func joined(entries []Action, d *differences) Action {
 	one.Again = union(each(entries, func(a Action) []Fact[Sender] { return a.Again })...)
 	one.Key = key(each(entries, func(a Action) Fact[Key] { return a.Key }))
 	one.Scope = settle(d, says[Scope]("scope", "has keys", "for %s", nil), each(entries, func(a Action) Fact[Scope] { return a.Scope }))
-	one.Fingerprint = settle(d, comparing, each(entries, func(a Action) Fact[bool] { return a.Fingerprint }))
+	one.Fingerprint = settle(d, comparing, each(entries, func(a Action) Fact[bool] {
+		if (one.Commands || one.Served) && one.Fingerprint.Known() && !one.Fingerprint.Is && weight(a.Fingerprint.From) == 2 {
+			return Fact[bool]{} // such consumers report a fingerprint even if they compare no content
+		}
+		return a.Fingerprint
+	}))
 	one.Compared = d.fields(entries)
 	one.Ignored = union(each(entries, func(a Action) []Fact[string] { return a.Ignored })...)
 	one.Recovery = settle(d, recovering, each(entries, func(a Action) Fact[Recovery] { return a.Recovery }))
 	one.Lease = settle(d, lasts("lease", "has a lease", "of"), times(func(a Action) Fact[time.Duration] { return a.Lease }))
 	one.Timeout = settle(d, lasts("timeout", "may run", "for"), times(func(a Action) Fact[time.Duration] { return a.Timeout }))
-	one.Retention = settle(d, lasts("retention", "keeps claims", "for"), times(func(a Action) Fact[time.Duration] { return a.Retention }))
+	keeps := lasts("retention", "keeps claims", "for")
+	keeps.agree = func(_, other Fact[time.Duration]) (time.Duration, bool) { return other.Is, entries[0].raised(other) }
+	one.Retention = settle(d, keeps, times(func(a Action) Fact[time.Duration] { return a.Retention }))
 	one.Horizon = settle(d, lasts("horizon", "expects duplicates", "for"), times(func(a Action) Fact[time.Duration] { return a.Horizon }))
 	one.Answers = settle(d, says("answers", "keeps", "%s of its answers", alike), texts(func(a Action) Fact[string] { return a.Answers }))
 	one.Sealed = settle(d, sealing, each(entries, func(a Action) Fact[bool] { return a.Sealed }))
@@ -70,6 +77,11 @@ func joined(entries []Action, d *differences) Action {
 	one.Calls = calls(each(entries, func(a Action) []Fact[string] { return a.Calls }))
 	one.Deals = union(each(entries, func(a Action) []Fact[Deal] { return a.Deals })...)
 	return one
+}
+
+// raised reports whether a service may have raised the action's retention to one that it reports.
+func (a Action) raised(to Fact[time.Duration]) bool {
+	return a.Served && !a.Horizon.Known() && weight(to.From) == 2 && to.Is > a.Retention.Is
 }
 
 // calls merges the providers of all sources. "stripe" in the answers means the Stripe API that the program calls.

@@ -21,8 +21,9 @@ func Merge(sources ...Facts) Facts {
 		Runs:      settle(&d, says("runs", "runs", "on %s", moreThanSeen), each(sources, func(f Facts) Fact[Runs] { return f.Runs })),
 		SecondTry: settle(&d, contended, each(sources, func(f Facts) Fact[Contended] { return f.SecondTry })),
 		Sweeps:    favourite(each(sources, func(f Facts) Fact[string] { return f.Sweeps })),
+		Metrics:   favourite(each(sources, func(f Facts) Fact[bool] { return f.Metrics })),
 		Schema:    favourite(each(sources, func(f Facts) Fact[int] { return f.Schema })),
-		Once:      unique(each(sources, func(f Facts) []Fact[Unique] { return f.Once })),
+		Once:      unique(each(sources, func(f Facts) []Fact[Unique] { return f.Once }), slices.ContainsFunc(sources, Facts.indexed)),
 		Relays:    union(each(sources, func(f Facts) []Fact[string] { return f.Relays })...),
 		Imports:   union(each(sources, func(f Facts) []Fact[string] { return f.Imports })...),
 		Noted:     slices.Concat(each(sources, func(f Facts) []Finding { return f.Noted })...),
@@ -53,9 +54,16 @@ func each[S, T any](sources []S, of func(S) T) []T {
 	return said
 }
 
-// unique joins columns that are meant to be unique with the indexes that hold them.
-func unique(sources [][]Fact[Unique]) (all []Fact[Unique]) {
+// indexed reports whether the facts have the unique indexes of a database.
+func (f Facts) indexed() bool {
+	return weight(f.Database.From) == slices.Index(origins, document.Running)
+}
+
+// unique joins columns that are meant to be unique with the indexes that hold them. If the database's indexes are
+// known, those in the program's SQL are only meant.
+func unique(sources [][]Fact[Unique], indexed bool) (all []Fact[Unique]) {
 	for _, one := range slices.Concat(sources...) {
+		one.Is.Held = one.Is.Held && (!indexed || weight(one.From) > 0)
 		at := slices.IndexFunc(all, func(held Fact[Unique]) bool {
 			return strings.EqualFold(held.Is.Table, one.Is.Table) && sameColumns(held.Is.Columns, one.Is.Columns)
 		})
@@ -122,6 +130,7 @@ func (f Facts) Besides(others Facts) Facts {
 
 // besides uses reflection, so that it covers fields that are added to Action later.
 func (a Action) besides(other Action) Action {
+	retention := a.Retention
 	said, others := reflect.ValueOf(&a).Elem(), reflect.ValueOf(other)
 	for i := range said.NumField() {
 		field := said.Field(i)
@@ -129,6 +138,9 @@ func (a Action) besides(other Action) Action {
 		if is && fact.Known() && !field.FieldByName("Is").Equal(others.Field(i).FieldByName("Is")) {
 			field.SetZero()
 		}
+	}
+	if other.raised(retention) {
+		a.Retention = retention
 	}
 	if other.Kind != "" {
 		a.Kind = other.Kind

@@ -12,6 +12,9 @@ import (
 // New checks the facts and derives a plan from them.
 func New(facts Facts) Plan {
 	facts.Actions = slices.Clone(facts.Actions)
+	for i, one := range facts.Actions {
+		facts.Actions[i] = facts.recognised(one)
+	}
 	slices.SortStableFunc(facts.Actions, func(a, b Action) int {
 		return cmp.Or(cmp.Compare(a.price(), b.price()), compareBool(a.priced(), b.priced()), compareBool(a.bare(), b.bare()), cmp.Compare(a.Name, b.Name))
 	})
@@ -20,7 +23,7 @@ func New(facts Facts) Plan {
 		facts.Actions[i].Kind = one.kind()
 	}
 	plan.Decided, plan.Open, plan.Assumed = facts.decided(), facts.open(), facts.assumed()
-	plan.Unmet, plan.Build = facts.unmet(), facts.build()
+	plan.Unverified, plan.Unmet, plan.Build = facts.unverified(), facts.unmet(), facts.build()
 	for i, one := range facts.Actions {
 		facts.Actions[i].Again = one.again()
 	}

@@ -20,6 +20,7 @@ func checks() []check {
 		{Facts.forgetful, []string{"provider-forgets"}},
 		{Facts.foreignRegions, []string{"provider-regional"}},
 		{Facts.unprotected, []string{"unprotected"}},
+		{Facts.outside, []string{"pool-in-handler", "publishes-directly"}},
 		{func(f Facts) []Finding { return f.perProgram(Facts.sharedTables) }, []string{"shared-table"}},
 		{Facts.missingIndexes, []string{"missing-index"}},
 		{Facts.shortMemory, []string{"retention-below-horizon", "retention-below-provider"}},
@@ -29,6 +30,7 @@ func checks() []check {
 		{Facts.wholeMessages, []string{"whole-message-key"}},
 		{Facts.collisions, []string{"keys-collide"}},
 		{Facts.unchecked, []string{"no-fingerprint"}},
+		{Facts.unrelayed, []string{"no-relay"}},
 		{Facts.unswept, []string{"no-clean-up"}},
 	}
 }
@@ -78,7 +80,7 @@ func about(rule string, actions []Action, from func(Action) []document.Source, f
 func (f Facts) unprotected() []Finding {
 	bare := f.which(Action.bare)
 	return about("unprotected", bare, guard,
-		"**Nothing protects %s.** Every duplicate takes effect. Start with [the costliest action](#build-order).")
+		unguarded(bare)+" Start with [the costliest action](#build-order).")
 }
 
 func (f Facts) observing() []Finding {

@@ -31,7 +31,7 @@ func TestNew_OneFactOneFinding(t *testing.T) {
 		rule string
 		make func(*design.Facts)
 	}{
-		"Nothing protects POST /gifts and payments.": {"unprotected", func(f *design.Facts) {
+		"No oncebox consumer was found for POST /gifts and payments.": {"unprotected", func(f *design.Facts) {
 			the(*f, "payments").Guard.Is = design.Nothing
 		}},
 		"Duplicates are not blocked yet in billing and transfers. They are only counted.": {"observes", func(f *design.Facts) {

@@ -42,7 +42,7 @@ func (f Facts) wholeMessages() []Finding {
 // chosen reports whether the same key can come with other content: not if each message has a new one, as
 // events of other companies do.
 func (k Key) chosen() bool {
-	perMessage := slices.ContainsFunc([]string{"whole", "message id", "event", "saga"}, func(word string) bool {
+	perMessage := slices.ContainsFunc([]string{"whole", "message id", "event", "saga", "schedule", "window of time"}, func(word string) bool {
 		return strings.Contains(strings.ToLower(k.How), word)
 	})
 	return k != (Key{}) && k.By != Other && !perMessage
@@ -55,10 +55,11 @@ func (f Facts) chosen(one Action) bool {
 	})
 }
 
-// excused reports whether a person has said that nothing need be compared.
+// excused reports whether a person, or a type of a service, has said that nothing need be compared.
 func (a Action) excused() bool {
-	return a.Fingerprint.Known() && !a.Fingerprint.Is &&
-		slices.ContainsFunc(a.Fingerprint.From, func(place document.Source) bool { return place.By == document.Person })
+	return a.Fingerprint.Known() && !a.Fingerprint.Is && slices.ContainsFunc(a.Fingerprint.From, func(place document.Source) bool {
+		return place.By == document.Person || a.Served && place.By == document.Program
+	})
 }
 
 func (f Facts) unchecked() []Finding {

@@ -11,6 +11,8 @@ type Plan struct {
 	Decided []document.Paragraph
 	// Open are findings, the worst first.
 	Open []Finding
+	// Unverified are the statements for which the program could not be followed.
+	Unverified []document.Paragraph
 	// Assumed lists the assumptions that replace missing answers.
 	Assumed []document.Paragraph
 	// Questions are those that only a person can answer, the most important first.
@@ -21,6 +23,8 @@ type Plan struct {
 	Build []Move
 	// Diagrams selects what the document draws.
 	Diagrams Diagrams
+	// Brief leaves out what holds for every system, and links to the manual for it.
+	Brief bool
 }
 
 // Finding is a fault in the design, or a contradiction between sources.

@@ -126,7 +126,7 @@ func TestNew_WhoSendsAgainFollowsFromTheKind(t *testing.T) {
 func TestNew_ASystemWithoutProtectionGetsAnOrderToBuildIn(t *testing.T) {
 	t.Parallel()
 	plan := design.New(design.Merge(unguarded(60)))
-	require.Equal(t, "Nothing protects handler01, handler08, handler15, handler22 and 56 others. Every duplicate takes effect. Start with the costliest action.", plan.Open[1].Text.String())
+	require.Equal(t, "No oncebox consumer was found for handler01, handler08, handler15, handler22 and 56 others. What a duplicate does there is not verified. Start with the costliest action.", plan.Open[1].Text.String())
 	require.Len(t, plan.Open, 2, "it is told of all at once")
 	require.Len(t, plan.Unmet, 3, "one for each way to mend it")
 	require.Equal(t, "Create the tables: oncebox migrate up.", plan.Build[0].Do.String())

@@ -12,10 +12,10 @@ import (
 func (f Facts) unmet() (all []Deviation) {
 	bare := func(one Action) bool { return one.bare() && one.Recovery.Is.Path == "" }
 	all = append(all, lacking("no-recovery", f.which(bare),
-		"**Nothing protects %s.** After a crash the work may run again from the start, and the first attempt’s outcome is unknown.", Action.remedy, guard)...)
+		unguarded(f.which(bare))+" After a crash the work may run again from the start.", Action.remedy, guard)...)
 	others := f
 	others.Actions = f.which(func(one Action) bool { return !bare(one) && one.Damage.Is.Kind != None })
-	all = append(all, lacking("no-recovery", others.which(func(one Action) bool { return one.Recovery.Is.Path == "" }),
+	all = append(all, lacking("no-recovery", others.which(func(one Action) bool { return one.Recovery.Is.Path == "" && !one.Wiring.Known() }),
 		"**No recovery path is specified for %s.** A blind retry after a crash is unsafe: the first attempt’s outcome is unknown.", Action.remedy, guard)...)
 	all = append(all, lacking("no-fields", others.which(f.fieldless), "**No fields to compare are specified for %s.** A different intent with the same key may be treated as a duplicate.", func(Action) document.Text {
 		return document.Textf("Compare the fields that distinguish intents, or explain why none are needed.")
@@ -70,7 +70,12 @@ func (a Action) remedy() document.Text {
 
 // fieldless reports whether an action's key can be reused, and no fields to compare are specified.
 func (f Facts) fieldless(a Action) bool {
-	return f.chosen(a) && len(a.Compared) == 0 && !a.excused() && a.Damage.Is.Kind != None
+	return !a.carries() && f.chosen(a) && len(a.Compared) == 0 && !a.excused() && a.Damage.Is.Kind != None
+}
+
+// carries reports whether the action's key is only a field of its messages, which no consumer uses.
+func (a Action) carries() bool {
+	return weight(a.Key.From) == 0 && (!a.built() || a.Guard.Is == Own)
 }
 
 // unreasoned reports whether a duration differs from the default without a reason.

@@ -29,7 +29,7 @@ func actionsSection(plan design.Plan) (document.Section, bool) {
 	}
 	section.Blocks = append(section.Blocks, document.Paragraph{Text: intro})
 	rows := alike(plan.Actions, func(a design.Action) []document.Text {
-		return []document.Text{stands(a), damage(a), senders(a), keyOf(a), afterCrash(a), does(a)}
+		return []document.Text{stands(a), damage(plan, a), senders(a), keyOf(a), afterCrash(a), does(a)}
 	})
 	if len(rows) <= longest {
 		section.Blocks = append(section.Blocks, actionMap(rows))
@@ -84,8 +84,12 @@ func does(a design.Action) document.Text {
 // stands describes an action's protection, or returns nil if oncebox enforces it.
 func stands(a design.Action) document.Text {
 	switch {
+	case bare(a) && a.Guard.From[0].By == document.Program:
+		return plain("no oncebox consumer found").Toned(document.Bad)
 	case bare(a):
 		return plain("not protected yet").Toned(document.Bad)
+	case a.Wiring.Known():
+		return plain("protection not verified").Toned(document.Risky)
 	case a.Observes.Is:
 		return plain("duplicates are counted, but not blocked yet").Toned(document.Risky)
 	case a.Guard.Is != design.Own:
@@ -96,9 +100,9 @@ func stands(a design.Action) document.Text {
 	return plain("protected by other means than oncebox").Toned(document.Soft)
 }
 
-func damage(a design.Action) document.Text {
+func damage(plan design.Plan, a design.Action) document.Text {
 	if !a.Damage.Known() {
-		return doubled(a)
+		return doubled(plan, a)
 	}
 	for _, cost := range costs {
 		if cost.is != a.Damage.Is.Kind {
@@ -114,26 +118,44 @@ func damage(a design.Action) document.Text {
 }
 
 // doubled describes the effect of a second run, for actions whose cost is not specified.
-func doubled(a design.Action) document.Text {
+func doubled(plan design.Plan, a design.Action) document.Text {
 	var twice []document.Text
 	if len(a.Calls) == 1 && a.Calls[0].Is == "mail" {
 		twice = append(twice, plain("a second mail"))
 	} else if len(a.Calls) > 0 {
 		twice = append(twice, document.Textf(map[bool]string{true: "a second payment at %s", false: "a second call to %s"}[pays(a)], others(a)))
 	}
-	rows := tablesOf(a, func(one design.Write) bool { return !one.Conflict })
+	random := func(one design.Write) bool { return len(one.Fresh) > 0 && one.Fresh[0] != design.SomeColumn }
+	rows := tablesOf(a, func(one design.Write) bool {
+		_, stopped := plan.Stops(design.Fact[design.Write]{Is: one})
+		return !stopped && (!one.Conflict || random(one))
+	})
 	if len(rows) > 0 {
 		twice = append(twice, document.Textf("a second row in %s", all(rows)))
+	}
+	if rows := tablesOf(a, func(one design.Write) bool {
+		_, stopped := plan.Stops(design.Fact[design.Write]{Is: one})
+		return !stopped && one.Conflict && !random(one)
+	}); len(rows) > 0 {
+		twice = append(twice, document.Textf("a second row in %s, unless its `ON CONFLICT` meets a unique constraint", all(rows)))
+	}
+	for _, one := range a.Changes {
+		twice = append(twice, document.Textf("a second change of `%s`", one.Is))
+	}
+	if len(a.Publishes) > 0 && a.Kind != design.Webhook {
+		twice = append(twice, plain("a second copy of its messages"))
 	}
 	switch {
 	case len(a.Steps) > 0:
 		return plain("each of its steps is done twice")
 	case a.Kind == design.Webhook && len(twice) == 0:
 		return plain("its event is forwarded twice")
+	case len(twice) == 0 && a.SelfGuarded():
+		return plain("no second row")
 	case len(twice) == 0:
 		return plain("not specified").Toned(document.Soft)
 	}
-	return join(twice, ", and ")
+	return all(twice)
 }
 
 // pays reports whether an action calls a payment provider.
@@ -191,6 +213,12 @@ func afterCrash(a design.Action) document.Text {
 	}
 	switch a.Recovery.Is.Path {
 	case design.RollBack:
+		if doubt := doubted(a); doubt != nil {
+			return document.Textf("%s; %s", doubt, comesAgain(a))
+		}
+		if a.SelfGuarded() {
+			return plain(comesAgain(a))
+		}
 		return document.Textf("nothing was written; %s", comesAgain(a))
 	case design.Repeat:
 		if a.Recovery.Is.Window > 0 {
@@ -205,6 +233,9 @@ func afterCrash(a design.Action) document.Text {
 		return plain("it is abandoned, and never run again")
 	case design.Resume:
 		return plain("another process resumes at the same step")
+	}
+	if a.Wiring.Is == design.SomeConsumer {
+		return notVerified
 	}
 	return plain("not decided yet").Toned(document.Bad)
 }

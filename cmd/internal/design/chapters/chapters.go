@@ -19,10 +19,11 @@ func Write(plan design.Plan, date time.Time) document.Document {
 		Date: date, Footer: footer(plan),
 	}
 	plan = intended(plan)
+	plan.Brief = plan.Brief && !elsewhere(plan) // the manual is of no use to other stacks
 	open, more := pointsOf(plan)
 	written.Points = open
 	for _, section := range []func(design.Plan) (document.Section, bool){
-		actionsSection, keysSection, fingerprintsSection, requestsSection, concurrencySection, failureSection,
+		actionsSection, effectsSection, keysSection, fingerprintsSection, requestsSection, concurrencySection, failureSection,
 		providersSection, sagasSection, securitySection, mistakesSection, metricsSection, testsSection, buildOrderSection,
 		func(design.Plan) (document.Section, bool) { return more, len(more.Blocks) > 0 },
 		runbookSection, filesSection,
@@ -30,6 +31,9 @@ func Write(plan design.Plan, date time.Time) document.Document {
 		if one, is := section(plan); is {
 			written.Sections = append(written.Sections, one)
 		}
+	}
+	if plan.Brief {
+		shorten(plan, &written)
 	}
 	return written
 }
@@ -76,6 +80,7 @@ func pointsOf(plan design.Plan) (lists []document.Points, more document.Section)
 		{Title: "Decided", Items: plan.Decided},
 		{Title: "Open", Items: findings(plan), Beside: len(plan.Decided) > 0},
 		{Title: "Not met", Items: unmet(plan), Beside: len(plan.Decided) > 0},
+		{Title: "Not verified", Items: plan.Unverified, Beside: len(plan.Decided) > 0},
 		{Title: "Assumed, not confirmed", Items: plan.Assumed, Beside: len(plan.Decided) > 0, Soft: true},
 	} {
 		if len(one.Items) == 0 {
@@ -83,7 +88,7 @@ func pointsOf(plan design.Plan) (lists []document.Points, more document.Section)
 		}
 		if len(one.Items) > first+1 {
 			rest := one.Items[first:]
-			more.Blocks = append(more.Blocks, document.Heading{ID: "more-" + anchor(strings.Fields(one.Title)[0]), Title: plain(one.Title)}, document.List{Items: rest})
+			more.Blocks = append(more.Blocks, document.Heading{ID: "more-" + anchor(strings.TrimSuffix(strings.TrimSuffix(one.Title, " met"), ", not confirmed")), Title: plain(one.Title)}, document.List{Items: rest})
 			one.Items = append(slices.Clone(one.Items[:first]), document.Paragraph{Text: document.Textf("[%d more](#more)", len(rest))})
 		}
 		lists = append(lists, one)

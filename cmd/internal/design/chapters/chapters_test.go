@@ -169,8 +169,11 @@ func TestWrite_EveryLinkLeadsSomewhere(t *testing.T) {
 			if change != nil {
 				change(&facts)
 			}
-			_, err := document.Write(chapters.Write(design.New(facts), time.Now()), document.HTML, document.Folder)
-			require.NoError(t, err) // it looks for anchors, too
+			plan := design.New(facts)
+			for _, plan.Brief = range []bool{false, true} {
+				_, err := document.Write(chapters.Write(plan, time.Now()), document.HTML, document.Folder)
+				require.NoError(t, err) // it looks for anchors, too
+			}
 		})
 	}
 }
@@ -185,12 +188,12 @@ func TestWrite_AProgramThatUsesNothingYetGetsWhatShouldBe(t *testing.T) {
 		f.Sweeps, f.Schema = design.Fact[string]{}, design.Fact[int]{}
 	}))
 	for _, sentence := range []string{
-		"Nothing is protected yet.",
+		"No oncebox consumer was found.",
 		"planned: the header Idempotency-Key", "planned: the event’s id",
 		"planned: runs again under the same key, for 5 h 30 min", // PayPal's memory is the shortest
 		"planned: an operator decides", "planned: nothing was written; the message is redelivered", "planned: another process resumes",
 		"to be chosen according to its effects", // of what does nothing that can be seen
-		"when a process dies, the next attempt repeats all the work", "Clean-up is required, too",
+		"when a process dies, the next attempt may repeat all the work", "Clean-up is required, too",
 	} {
 		require.Contains(t, told, sentence)
 	}

@@ -55,9 +55,9 @@ func concurrencySection(plan design.Plan) (document.Section, bool) {
 		}
 	}
 	if len(table.Rows) > 0 {
-		section.Blocks = append(section.Blocks, document.Paragraph{Text: document.Textf("The timeout limits one run. The retention is how long a key is kept.")}, table)
+		section.Blocks = slices.Concat(section.Blocks, general(plan, document.Paragraph{Text: document.Textf("The timeout limits one run. The retention is how long a key is kept.")}), []document.Block{table})
 	}
-	if len(table.Rows) > 0 && !elsewhere(plan) {
+	if len(table.Rows) > 0 && !elsewhere(plan) && !plan.Brief {
 		clock := "The age of a key is measured by PostgreSQL’s clock, not by the clocks of the processes."
 		if len(those(plan, leased)) > 0 {
 			clock = "Leases and keys expire by PostgreSQL’s clock. A process with a wrong clock can neither take a lease early nor keep it too long."

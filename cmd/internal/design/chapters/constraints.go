@@ -12,16 +12,17 @@ import (
 // constraints says what stops a second row, in oncebox's tables and in the system's own.
 func constraints(plan design.Plan) []document.Block {
 	held, _ := built(plan)
-	blocks := ownConstraints(held, len(plan.Once)+len(undecided(plan)) > 0)
+	blocks := general(plan, ownConstraints(held, len(plan.Once)+len(undecided(plan)) > 0)...)
 	if elsewhere(plan) {
 		blocks = elsewhereConstraints(plan)
 	}
 	var missing, there []design.Fact[design.Unique]
 	for _, one := range plan.Once {
-		if one.Is.Held {
-			there = append(there, one)
-		} else {
+		switch {
+		case !one.Is.Held:
 			missing = append(missing, one)
+		case !plan.Brief || concerns(plan, one):
+			there = append(there, one)
 		}
 	}
 	if len(there) > 0 {
@@ -34,6 +35,15 @@ func constraints(plan design.Plan) []document.Block {
 		blocks = append(blocks, undecidedTables(plan, open)...)
 	}
 	return blocks
+}
+
+// concerns reports whether a unique index is more than one of the database's: an action writes to its table, or
+// another source names it.
+func concerns(plan design.Plan, index design.Fact[design.Unique]) bool {
+	return slices.ContainsFunc(index.From, func(one document.Source) bool { return one.By != document.Running }) ||
+		slices.ContainsFunc(plan.Actions, func(a design.Action) bool {
+			return slices.ContainsFunc(a.Writes, func(w design.Fact[design.Write]) bool { return strings.EqualFold(w.Is.Table, index.Is.Table) })
+		})
 }
 
 // ownConstraints are those of oncebox that this system uses; others says that it has tables of its own.
@@ -138,7 +148,7 @@ func undecidedTables(plan design.Plan, open []design.Fact[design.Write]) []docum
 		tables, from = append(tables, mono(one.Is.Table)), once(from, one.From)
 		for _, column := range one.Is.Columns {
 			if slices.ContainsFunc(plan.Actions, func(a design.Action) bool {
-				return !proposed(a.Key.From) && slices.Contains(strings.Fields(a.Key.Is.How), column)
+				return !proposed(a.Key.From) && a.Key.Is.How != "message id" && slices.Contains(strings.Fields(a.Key.Is.How), column)
 			}) {
 				likely = append(likely, design.Fact[design.Unique]{Is: design.Unique{Table: one.Is.Table, Columns: []string{column}}, From: one.From})
 				break
@@ -160,7 +170,7 @@ func undecidedTables(plan design.Plan, open []design.Fact[design.Write]) []docum
 func undecided(plan design.Plan) (found []design.Fact[design.Write]) {
 	for _, a := range plan.Actions {
 		for _, one := range a.Writes {
-			if !slices.ContainsFunc(plan.Once, func(u design.Fact[design.Unique]) bool { return u.Is.Table == one.Is.Table }) &&
+			if _, stopped := plan.Stops(one); !stopped && !slices.ContainsFunc(plan.Once, func(u design.Fact[design.Unique]) bool { return u.Is.Table == one.Is.Table }) &&
 				!slices.ContainsFunc(found, func(w design.Fact[design.Write]) bool { return w.Is.Table == one.Is.Table }) {
 				found = append(found, one)
 			}

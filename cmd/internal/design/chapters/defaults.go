@@ -14,8 +14,9 @@ const (
 // claimBytes is what a claim takes with its index, as docs/performance.md has it.
 const claimBytes = 100
 
-// home is the project's page, and guide the full runbook.
+// home is the project's page, manual the folder of its pages, and guide the full runbook.
 const (
-	home  = "https://github.com/oncebox/oncebox"
-	guide = home + "/blob/main/docs/operations.md"
+	home   = "https://github.com/oncebox/oncebox"
+	manual = home + "/blob/main/docs/"
+	guide  = manual + "operations.md"
 )

@@ -14,12 +14,16 @@ func failureSection(plan design.Plan) (document.Section, bool) {
 	if len(plan.Actions) == 0 {
 		return document.Section{}, false
 	}
+	mixed := len(those(plan, bare)) < len(plan.Actions)
 	table := document.Table{Columns: []string{"Action", "Point of failure", "What is left", "Recovery"}}
 	for _, one := range alike(plan.Actions, func(a design.Action) (cells []document.Text) {
 		all := fates(a)
 		for i, one := range all {
 			if i == len(all)-1 && slices.ContainsFunc(a.Recovery.From, func(s document.Source) bool { return s.By == document.Person }) {
 				one.then = because(one.then, a.Recovery.Why)
+			}
+			if bare(a) && a.Recovery.Known() && mixed {
+				one.then = append(plain("planned: ").Toned(document.Soft), one.then...)
 			}
 			cells = append(cells, one.when, one.left, one.then)
 		}
@@ -45,12 +49,12 @@ func failureSection(plan design.Plan) (document.Section, bool) {
 	}
 	if open := those(plan, bare); len(open) == len(plan.Actions) {
 		section.Blocks[0] = document.Paragraph{From: sources(open, placed), Text: document.Textf(
-			"**Nothing is protected yet:** when a process dies, the next attempt repeats all the work. The planned behaviour is:")}
+			"**No protection was found:** when a process dies, the next attempt may repeat all the work. The planned behaviour is:")}
 	} else if len(open) > 0 {
 		section.Blocks = append(section.Blocks, document.Paragraph{From: sources(open, placed), Text: document.Textf(
-			"**Not built yet** for %s. Until it is, the next attempt repeats all the work.", called(open))})
+			"**Not built yet** for %s. Until it is, the next attempt may repeat all the work.", called(open))})
 	}
-	if len(those(plan, leased)) > 0 && !elsewhere(plan) {
+	if len(those(plan, leased)) > 0 && !elsewhere(plan) && !plan.Brief {
 		section.Blocks = append(section.Blocks, document.Paragraph{Text: document.Textf(
 			"**A slow process keeps its lease** by renewing it. A process that resumes after another has taken over is fenced: its writes are rejected.")})
 	}
@@ -58,7 +62,9 @@ func failureSection(plan design.Plan) (document.Section, bool) {
 		section.Blocks = append(section.Blocks, document.Paragraph{Text: document.Textf(
 			"The %s explains how to resolve parked intents.", leads(plan, unknownEnd, "runbook"))})
 	}
-	section.Blocks = append(section.Blocks, cleanup(plan))
+	if len(those(plan, design.Action.SelfGuarded)) < len(plan.Actions) {
+		section.Blocks = append(section.Blocks, cleanup(plan))
+	}
 	return section, true
 }
 
@@ -75,6 +81,9 @@ func fates(a design.Action) []fate {
 	}
 	switch a.Recovery.Is.Path {
 	case design.RollBack:
+		if doubt := doubted(a); doubt != nil {
+			return []fate{{plain("anywhere"), doubt, document.Textf("%s.", upperFirst(comesAgain(a)))}}
+		}
 		again := document.Textf("%s. It is recognised as a duplicate, and has no further effect.", upperFirst(comesAgain(a)))
 		if a.Observes.Is {
 			again = document.Textf("%s. It takes effect again, because duplicates are not blocked yet.", upperFirst(comesAgain(a))).Toned(document.Risky)
@@ -106,10 +115,24 @@ func fates(a design.Action) []fate {
 		return []fate{{plain("anywhere"), plain("the steps that were done"), plain("Another process resumes at the next step.")}}
 	}
 	then := plain("No recovery path has been chosen.").Toned(document.Bad)
+	if a.Wiring.Is == design.SomeConsumer {
+		then = notVerified
+	}
 	if bare(a) {
 		then = plain("To be chosen according to its effects. Writes to this database are rolled back; for a remote call, the outcome is looked up or an operator decides.")
 	}
 	return []fate{{plain("anywhere"), plain("the work done so far"), then}}
+}
+
+// doubted says what a crash leaves if the action's writes may not commit with its claim; otherwise it returns nil.
+func doubted(a design.Action) document.Text {
+	switch {
+	case a.Guard.Is != design.Transaction || a.Atomic():
+		return nil
+	case a.Commit.Is == design.Apart:
+		return plain("its writes through the pool stay").Toned(document.Bad)
+	}
+	return plain("whether its writes are rolled back is not verified").Toned(document.Risky)
 }
 
 // repeated returns the fates of an action whose recovery path is a retry.

@@ -22,7 +22,7 @@ func reusedStatus(a design.Action) int { return a.ReusedStatus.Or(http.StatusUnp
 func fingerprintsSection(plan design.Plan) (document.Section, bool) {
 	compares := those(plan, func(a design.Action) bool { return a.Fingerprint.Is || len(a.Compared) > 0 })
 	ignores := those(plan, func(a design.Action) bool {
-		return !bare(a) && !a.Fingerprint.Is && len(a.Compared) == 0 && (a.Key.Known() || a.Fingerprint.Known())
+		return !bare(a) && !a.SelfGuarded() && !a.Fingerprint.Is && len(a.Compared) == 0 && (a.Key.Known() || a.Fingerprint.Known())
 	})
 	open := those(plan, func(a design.Action) bool { return bare(a) && len(a.Compared) == 0 })
 	if len(compares)+len(ignores)+len(open) == 0 {
@@ -37,7 +37,9 @@ func fingerprintsSection(plan design.Plan) (document.Section, bool) {
 	if len(compares) == 0 {
 		section.Blocks[0] = document.Paragraph{Text: document.Textf(
 			"A key that is reused with different content, by mistake or by fraud, stands for a different intent. A fingerprint, a digest of the fields that must not change, would detect this.")}
-	} else {
+	}
+	section.Blocks = general(plan, section.Blocks...)
+	if len(compares) > 0 {
 		table := document.Table{Columns: []string{"Action", "Compared", "Left out"}}
 		for _, one := range alike(compares, func(a design.Action) []document.Text {
 			return []document.Text{compared(a), fields(a.Ignored)}
@@ -45,7 +47,7 @@ func fingerprintsSection(plan design.Plan) (document.Section, bool) {
 			table.Rows = append(table.Rows, one.row(fingerprintFrom))
 		}
 		section.Blocks = append(section.Blocks, withoutEmpty(table))
-		section.Blocks = append(section.Blocks, reused(plan, compares)...)
+		section.Blocks = append(section.Blocks, general(plan, reused(plan, compares)...)...)
 	}
 	section.Blocks = append(section.Blocks, uncompared(ignores)...)
 	if len(open) > 0 {
@@ -62,10 +64,16 @@ func fingerprintsSection(plan design.Plan) (document.Section, bool) {
 
 // uncompared describes the actions without a fingerprint, with the given reason or the consequence.
 func uncompared(actions []design.Action) (said []document.Block) {
+	var unknown []design.Action
 	for _, one := range alike(actions, func(a design.Action) []document.Text {
 		switch {
+		case !a.Fingerprint.Known() && unread(a) && a.Key.Is.By != design.Other:
+			unknown = append(unknown, a)
+			return nil
 		case a.Fingerprint.Why != "":
 			return []document.Text{document.Textf("%s.", a.Fingerprint.Why)}
+		case a.Commands:
+			return []document.Text{plain("a known key is treated as a duplicate, unless it comes with another type of command.")}
 		case a.Key.Is.By == design.Other:
 			return []document.Text{plain("the sender generates a key for each event.")}
 		case strings.HasPrefix(a.Key.Is.How, "the saga"):
@@ -79,6 +87,9 @@ func uncompared(actions []design.Action) (said []document.Block) {
 			Text: document.Textf("%s %s nothing: %s", called(one.actions), verb(len(one.actions), "compares", "compare"), one.cells[0]),
 			From: sources(one.actions, func(a design.Action) []document.Source { return once(a.Fingerprint.From, a.Key.From) }),
 		})
+	}
+	if len(unknown) > 0 {
+		said = append(said, document.Paragraph{From: sources(unknown, placed), Text: document.Textf("Whether content is compared in %s is not verified.", called(unknown))})
 	}
 	return said
 }

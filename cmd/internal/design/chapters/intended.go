@@ -11,7 +11,7 @@ import (
 func intended(plan design.Plan) design.Plan {
 	plan.Actions = slices.Clone(plan.Actions)
 	for i, a := range plan.Actions {
-		if a.Guard.Known() && !bare(a) {
+		if a.Guard.Known() && !bare(a) || a.Wiring.Known() {
 			continue
 		}
 		propose(&a.Key, named(a))
@@ -84,7 +84,7 @@ func built(plan design.Plan) (design.Plan, []document.Block) {
 	}
 	held := those(plan, func(a design.Action) bool { return !bare(a) && a.Guard.Is != design.Own })
 	if len(held) == 0 && len(those(plan, bare)) > 0 {
-		return plan, []document.Block{document.Paragraph{Text: document.Textf("**Nothing is protected yet.** This section applies once oncebox is in use.")}}
+		return plan, []document.Block{document.Paragraph{Text: document.Textf("**No oncebox consumer was found.** This section applies once oncebox is in use.")}}
 	}
 	plan.Actions = held
 	return plan, nil

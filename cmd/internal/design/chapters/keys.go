@@ -25,12 +25,9 @@ func keysSection(plan design.Plan) (document.Section, bool) {
 	if elsewhere(plan) {
 		primary = "Key, action and scope are the primary key of its row."
 	}
-	blocks := []document.Block{
-		document.Paragraph{Text: document.Textf("A key identifies an intent: an operation that must happen once. It is the same on every attempt, " +
-			"and is unique within one action and one scope, such as a user. " + primary)},
-		withoutEmpty(table),
-		document.Paragraph{Text: limits(plan)},
-	}
+	blocks := general(plan, document.Paragraph{Text: document.Textf("A key identifies an intent: an operation that must happen once. It is the same on every attempt, " +
+		"and is unique within one action and one scope, such as a user. " + primary)})
+	blocks = append(append(blocks, withoutEmpty(table)), general(plan, document.Paragraph{Text: limits(plan)})...)
 	for _, chance := range byChance(keyed) {
 		blocks = append(blocks, chance)
 	}
@@ -43,9 +40,15 @@ func keysSection(plan design.Plan) (document.Section, bool) {
 // keyOf says what a key is made of.
 func keyOf(a design.Action) document.Text {
 	how := a.Key.Is.How
+	if carried := !protectedHere(a) && strings.HasPrefix(how, "JSON ") && a.Key.Known() && a.Guard.Known() && a.Key.From[0].By == document.Program; carried {
+		return document.Textf("`%s` is in its messages; whether it is used is not verified", strings.TrimPrefix(how, "JSON "))
+	}
 	if bare(a) && how != "" {
 		a.Guard = design.Fact[design.Guard]{}
 		return append(plain("planned: ").Toned(document.Soft), keyOf(a)...)
+	}
+	if how == "" && unread(a) {
+		return notVerified
 	}
 	if how == "" {
 		return plain("not specified").Toned(document.Soft)
@@ -63,6 +66,12 @@ func keyOf(a design.Action) document.Text {
 		return plain("the message’s id")
 	}
 	return plain(how)
+}
+
+// unread reports whether the program sets up a consumer for an action, so that a setting that is unknown could not be
+// read.
+func unread(a design.Action) bool {
+	return a.Kind == design.Message && protectedHere(a) && len(a.Places) > 0 && a.Places[0].By == document.Program
 }
 
 func example(a design.Action) document.Text {

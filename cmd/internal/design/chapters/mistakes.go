@@ -30,8 +30,14 @@ func mistakesSection(plan design.Plan) (document.Section, bool) {
 		section.Blocks = append(section.Blocks,
 			document.Paragraph{Text: document.Textf("**Found in this program:**")}, document.List{Items: made})
 	}
+	if plan.Brief {
+		section.Title, section.Summary = "Mistakes", "What the checks of the source code have found"
+		return section, len(section.Blocks) > 0
+	}
 	invited := slices.DeleteFunc(invitedMistakes(plan), func(one mistake) bool {
-		return one.rule != "" && slices.ContainsFunc(plan.Noted, func(f design.Finding) bool { return f.Rule == one.rule })
+		// If a program that was read had a Deduplicator, that would be noted.
+		return one.rule != "" && slices.ContainsFunc(plan.Noted, func(f design.Finding) bool { return f.Rule == one.rule }) ||
+			one.rule == "deduplicator" && says(plan, document.Program)
 	})
 	table := document.Table{Columns: []string{"Mistake", "Consequence", "In this system"}}
 	if elsewhere(plan) {

@@ -25,7 +25,7 @@ func firstMistake(t *testing.T, written document.Document) document.Row {
 func TestMistakes_BeginWithThoseThatTheStackInvites(t *testing.T) {
 	t.Parallel()
 	for invited, change := range map[string]func(*design.Facts){
-		"Watermill’s Deduplicator": nil,
+		"watermill-nats without ManualAck": nil,
 		"watermill-kafka’s first start": func(f *design.Facts) {
 			f.Framework, f.Imports = design.Fact[string]{}, []design.Fact[string]{known("github.com/ThreeDotsLabs/watermill-kafka/v3/pkg/kafka")}
 		},

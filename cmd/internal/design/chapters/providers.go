@@ -42,20 +42,17 @@ func providersSection(plan design.Plan) (document.Section, bool) {
 	section := document.Section{
 		ID: "providers", Title: "Payment providers", Page: paymentsPage,
 		Summary: "How long each provider recognises a repeated call, and what it does then",
-		Blocks: []document.Block{
-			document.Paragraph{Text: document.Textf(
-				"A charge can’t be rolled back. An idempotency key prevents a second charge until the provider forgets the key.")},
-			table,
-			document.Paragraph{Text: document.Textf("**The provider key is derived from the intent’s key,** and is stored before the first call. " +
-				"Every attempt, on any machine, uses the stored key.")},
-		},
+		Blocks: general(plan, document.Paragraph{Text: document.Textf(
+			"A charge can’t be rolled back. An idempotency key prevents a second charge until the provider forgets the key.")}),
 	}
+	section.Blocks = append(append(section.Blocks, table), general(plan, document.Paragraph{Text: document.Textf(
+		"**The provider key is derived from the intent’s key,** and is stored before the first call. Every attempt, on any machine, uses the stored key.")})...)
 	if !elsewhere(plan) {
 		section.Blocks = append(section.Blocks, carried(plan))
 	}
-	section.Blocks = append(section.Blocks, document.Paragraph{Text: document.Textf(
+	section.Blocks = append(section.Blocks, general(plan, document.Paragraph{Text: document.Textf(
 		"**An answer that reports an earlier call is a success:** the payment exists, and is recorded. " +
-			"Later duplicates get the recorded answer, without a call to the provider.")})
+			"Later duplicates get the recorded answer, without a call to the provider.")})...)
 	if happens(plan, divergence) {
 		section.Blocks = append(section.Blocks, document.Paragraph{Text: document.Textf(
 			"**To verify that our records match the provider’s,** compare them with its list of payments%s.", howTo(plan, divergence))})
@@ -74,8 +71,15 @@ func providersSection(plan design.Plan) (document.Section, bool) {
 func unasked(plan design.Plan, others []call) document.Paragraph {
 	var names []document.Text
 	var from []document.Source
+	callers := those(plan, func(a design.Action) bool {
+		return slices.ContainsFunc(a.Calls, func(one design.Fact[string]) bool { return one.Is == design.AnotherService })
+	})
 	for _, one := range others {
-		names, from = append(names, plain(one.name)), once(from, one.from)
+		name := plain(one.name)
+		if one.name == design.AnotherService {
+			name = document.Textf("those that %s %s, at addresses known only at run time", called(callers), verb(len(callers), "calls", "call"))
+		}
+		names, from = append(names, name), once(from, one.from)
 	}
 	text := document.Textf("**It is unknown whether these services recognise a repeated call:** %s. Find out whether they accept an idempotency key, and how long they remember it. "+
 		"Until then, it is safest to let an operator decide after a crash. If a duplicate is harmless, as most mails are, allow retries", all(names))

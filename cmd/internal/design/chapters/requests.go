@@ -30,12 +30,12 @@ func requestsSection(plan design.Plan) (document.Section, bool) {
 	section.Blocks = notYet
 	said := elsewhereRequests(plan)
 	if !elsewhere(plan) {
-		said = requests(plan, within, outside)
+		said = general(plan, requests(plan, some(within, design.Action.Atomic), outside)...)
 	}
 	worth := drawn(plan)
 	if len(worth) == 0 {
 		section.Blocks = append(section.Blocks, said...)
-		return section, true
+		return section, !plan.Brief
 	}
 	if plan.Diagrams != design.AllDiagrams {
 		worth = worth[:1]

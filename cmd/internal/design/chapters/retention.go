@@ -22,18 +22,18 @@ func tooLate(plan design.Plan) (text document.Text) {
 		if len(text) > 0 {
 			text = append(text, plain(" ")...)
 		}
-		text = append(text, removed(plan.Actions)...)
+		text = append(text, removed(plan)...)
 	}
 	return text
 }
 
 // removed says what becomes of messages whose keys may have been removed.
-func removed(actions []design.Action) (text document.Text) {
-	messages := some(actions, of(design.Message))
-	runAgain := some(messages, undated)
+func removed(plan design.Plan) (text document.Text) {
+	messages := those(plan, of(design.Message))
+	runAgain := some(messages, func(a design.Action) bool { return undated(plan, a) })
 	if len(runAgain) < len(messages) {
 		text = document.Textf("A message whose key may have been removed is dead-lettered without being handled, " +
-			"if its subscriber reports when it was sent, as oncebox’s Kafka and NATS subscribers do.")
+			"if its subscriber reports when it was sent, as oncebox’s Kafka, NATS and SQL subscribers do.")
 	}
 	if len(runAgain) == 0 {
 		return text
@@ -53,11 +53,13 @@ func removed(actions []design.Action) (text document.Text) {
 		"Subscribers for %s do not report when a message was sent, so %s that arrives after its key was removed runs again.", either(silent), what)...)
 }
 
-// undated reports whether no subscriber for the action's broker calls consumer.WithStamp. The name may be free text,
-// such as "Redis Streams".
-func undated(a design.Action) bool {
+// undated reports whether the subscriber for the action's broker does not call consumer.WithStamp. The name may be free
+// text, such as "Redis Streams".
+func undated(plan design.Plan, a design.Action) bool {
+	const oncebox = "github.com/oncebox/oncebox"
+	ours := len(imported(plan, oncebox+"/consumer/sqlqueue"))+len(imported(plan, oncebox+"/broker/sqlqueue")) > 0
 	broker := strings.ToLower(a.Broker.Is)
-	return strings.Contains(broker, "redis") || strings.Contains(broker, "sql")
+	return strings.Contains(broker, "redis") || strings.Contains(broker, "sql") && !ours
 }
 
 // cleanup describes how expired rows are deleted.

@@ -102,7 +102,7 @@ func scenariosOf(plan design.Plan, a design.Action) []scenario {
 	case design.Webhook:
 		found = eventScenarios(a)
 	case design.Message, design.Saga, design.Job, design.Call:
-		found = innerScenarios(a)
+		found = innerScenarios(plan, a)
 	}
 	return append(found, death(a))
 }
@@ -182,7 +182,7 @@ type manner struct {
 }
 
 // mannerOf is that of a message, of a saga, or of a call by the program or a clock.
-func mannerOf(a design.Action) manner {
+func mannerOf(plan design.Plan, a design.Action) manner {
 	switch a.Kind {
 	case design.Message:
 		told := manner{
@@ -190,7 +190,7 @@ func mannerOf(a design.Action) manner {
 			"it is dead-lettered", "one is handled; the others wait, and are then acknowledged",
 			"it is acknowledged, or dead-lettered", "nothing runs, if its send time is known",
 		}
-		if undated(a) {
+		if undated(plan, a) {
 			told.late, told.afterwards = "once its key is deleted, it runs again", "duplicates must not arrive this late"
 		}
 		return told
@@ -208,8 +208,8 @@ func mannerOf(a design.Action) manner {
 }
 
 // innerScenarios returns the scenarios of a message, saga, job or call.
-func innerScenarios(a design.Action) []scenario {
-	one, told := effect(a), mannerOf(a)
+func innerScenarios(plan design.Plan, a design.Action) []scenario {
+	one, told := effect(a), mannerOf(plan, a)
 	first := test("New", "", told.first, one, once(placed(a), a.Key.From))
 	first.comes = document.Textf(told.comes, a.Name)
 	stranger := test("Another action", "the same key, for another action", "it is treated as new", document.Textf("one effect for each action"), nil)

@@ -70,7 +70,7 @@ func protected(plan design.Plan) ([]design.Action, []document.Block) {
 		return nil, nil
 	}
 	return open, []document.Block{document.Paragraph{Text: document.Textf(
-		"Nothing is protected yet. This section applies once the %s is complete.", link(plan, buildOrderSection, "build order"))}}
+		"No oncebox consumer was found. This section applies once the %s is complete.", link(plan, buildOrderSection, "build order"))}}
 }
 
 // some are the actions for which something holds.

@@ -46,7 +46,7 @@ func TestSecurity_AChangedFactChangesItsSentence(t *testing.T) {
 
 func TestSecurity_OfWhatIsNotProtectedYetItSaysSo(t *testing.T) {
 	t.Parallel()
-	const yet = "Nothing is protected yet"
+	const yet = "No oncebox consumer was found"
 	require.NotContains(t, read(t, shop(nil), "security"), yet)
 	bare := shop(func(f *design.Facts) { f.Actions = []design.Action{*action(t, f, "POST /gifts")} })
 	for _, id := range []string{"security", "tests"} {

@@ -30,7 +30,7 @@ import (
 type designFlags struct {
 	format, layout, to        string
 	answers, codeFolder, date string
-	diagrams                  string
+	diagrams, detail          string
 	check, questions          bool
 	allowUnmet, force         bool
 }
@@ -55,6 +55,9 @@ func Command(database Database) *cobra.Command {
 			if !slices.Contains([]design.Diagrams{"", design.SomeDiagrams, design.AllDiagrams, design.NoDiagrams}, design.Diagrams(flags.diagrams)) {
 				return cli.WrongUse("--diagrams %s: it is all, none or auto", flags.diagrams)
 			}
+			if !slices.Contains([]string{"", "brief", full}, flags.detail) {
+				return cli.WrongUse("--detail %s: it is brief or full", flags.detail)
+			}
 			return newDesigner(command, database, flags, slices.Concat(folders, source)).run(command.Context())
 		},
 	}
@@ -71,14 +74,19 @@ func Command(database Database) *cobra.Command {
 	set.StringVar(&flags.codeFolder, "code", "", "also generate code, tests, alerts and tables in this folder")
 	set.StringVar(&flags.date, "date", "", "date of the document, as in 2026-01-31 (default $SOURCE_DATE_EPOCH, else that of its last change)")
 	set.StringVar(&flags.diagrams, "diagrams", "", "all, none, or auto (where clearer than a table); defaults to the last setting, or auto")
+	set.StringVar(&flags.detail, "detail", "", "brief (the system's own facts) or full (also alerts, tests, runbook and files); defaults to the last setting, or brief")
 	set.BoolVar(&flags.force, "force", false, "overwrite files that this command has not written")
 	command.MarkFlagsMutuallyExclusive("check", "questions", "code")
 	return command
 }
 
-// memory is the state stored in a document: the facts from the database, and the diagram setting.
+// full is the value of --detail for a document with the general sections.
+const full = "full"
+
+// memory is the state stored in a document: the facts from the database, and the settings for diagrams and detail.
 type memory struct {
 	Diagrams design.Diagrams `json:"diagrams,omitempty"`
+	Full     bool            `json:"full,omitempty"`
 	Database design.Facts    `json:"database,omitzero"`
 }
 
@@ -206,8 +214,9 @@ func (d *designer) document(plan design.Plan, date time.Time) (document.Document
 		date = time.Unix(seconds, 0)
 	}
 	plan.Diagrams = cmp.Or(design.Diagrams(d.diagrams), d.kept.Diagrams)
+	plan.Brief = d.detail != full && (d.detail != "" || !d.kept.Full)
 	doc := chapters.Write(plan, date.UTC().Truncate(24*time.Hour))
 	var err error
-	doc.Memory, err = json.Marshal(memory{plan.Diagrams, d.database})
+	doc.Memory, err = json.Marshal(memory{plan.Diagrams, !plan.Brief, d.database})
 	return doc, err
 }

@@ -106,22 +106,26 @@ func (d *designer) writeCode(plan design.Plan) (paths []string, err error) {
 
 // summary is the JSON output of the design command.
 type summary struct {
-	Decided []string `json:"decided"`
-	Open    []string `json:"open"`
-	Assumed []string `json:"assumed"`
-	Files   []string `json:"files"`
+	Decided    []string `json:"decided"`
+	Open       []string `json:"open"`
+	Unverified []string `json:"unverified"`
+	Assumed    []string `json:"assumed"`
+	Files      []string `json:"files"`
 }
 
 // mostLines limits the text summary.
 const mostLines = 20
 
 func (d *designer) summarise(plan design.Plan, paths []string) error {
-	all := summary{Decided: []string{}, Open: []string{}, Assumed: []string{}, Files: paths}
+	all := summary{Decided: []string{}, Open: []string{}, Unverified: []string{}, Assumed: []string{}, Files: paths}
 	for _, one := range plan.Decided {
 		all.Decided = append(all.Decided, one.Text.String())
 	}
 	for _, one := range plan.Open {
 		all.Open = append(all.Open, one.Text.String())
+	}
+	for _, one := range plan.Unverified {
+		all.Unverified = append(all.Unverified, one.Text.String())
 	}
 	for _, one := range plan.Assumed {
 		all.Assumed = append(all.Assumed, one.Text.String())
@@ -139,6 +143,9 @@ func (d *designer) summarise(plan design.Plan, paths []string) error {
 			}
 			lines = append(lines, one)
 		}
+	}
+	if len(all.Unverified) > 0 {
+		lines = slices.Concat(lines, []string{"", "Not verified"}, all.Unverified[:min(len(all.Unverified), mostLines/2)])
 	}
 	parts := make([]any, len(lines))
 	for i, one := range lines {

@@ -5,12 +5,12 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/oncebox/oncebox/cmd/internal/design"
 	"github.com/oncebox/oncebox/internal/syntax"
 )
 
 var (
 	update = regexp.MustCompile("(?is)\\bupdate\\s+(?:only\\s+)?([\\w.\"`\\[\\]]+)[^;]*?\\bset\\b([^;]*?)(?:\\bwhere\\b|;|$)")
+	upsert = regexp.MustCompile(`(?is)\binto\s+` + sqlName + `[^;]*?\b(?:do\s+update\s+set|duplicate\s+key\s+update)\b([^;]*?)(?:\bwhere\b|;|$)`)
 	// counted is a column that is set to something made of a column, which is the same one in balance = balance - 1.
 	counted = regexp.MustCompile("(?i)([\\w\"`]+)\\s*=\\s*\\(?\\s*(?:coalesce\\s*\\(\\s*)?(?:\\w+\\.)?([\\w\"`]+)\\s*(?:,\\s*\\w+\\s*\\)\\s*)?(?:[-+*/]|\\|\\|)")
 	// begins is the column that an expression for GORM is made of.
@@ -32,7 +32,7 @@ func (e *effect) change(table, column string, at ast.Node, r *reader) {
 
 // changed finds such columns in a statement.
 func (w *walk) changed(text string, at ast.Node) {
-	for _, found := range update.FindAllStringSubmatch(text, -1) {
+	for _, found := range append(update.FindAllStringSubmatch(text, -1), upsert.FindAllStringSubmatch(text, -1)...) {
 		for _, set := range counted.FindAllStringSubmatch(found[2], -1) {
 			if column := signs.ReplaceAllString(set[1], ""); strings.EqualFold(column, signs.ReplaceAllString(set[2], "")) {
 				w.change(found[1], column, at, w.reader)
@@ -91,7 +91,7 @@ func (w *walk) built(call *ast.CallExpr, in *syntax.Frame) {
 	for _, module := range builders {
 		if syntax.Within(from, module) || from == "" && w.chained(call.Fun.(*ast.SelectorExpr).X, in, module) {
 			if table := w.text(syntax.Value{Expr: call.Args[0], In: in}); table != "" {
-				w.write(fact(design.Write{Table: table[strings.LastIndexByte(table, '.')+1:]}, w.at(call)))
+				w.mapped(table[strings.LastIndexByte(table, '.')+1:], call)
 			}
 		}
 	}

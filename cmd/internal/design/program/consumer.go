@@ -31,6 +31,11 @@ func (r *reader) common(g *guard, config syntax.Value) {
 		r.key(g, key)
 	}
 	r.fingerprint(g, config)
+	if sending, set := r.set(config, "Outbox"); set {
+		g.order = r.orderIn(sending)
+	} else if r.unset(config, "Outbox") {
+		g.order = byMetadata
+	}
 }
 
 func (r *reader) observes(g *guard, config syntax.Value) {

@@ -111,8 +111,15 @@ func (r *reader) webhook(g *guard, config syntax.Value) {
 	}
 	g.Timeout = r.length(config, "Timeout", known(timeout, ""))
 	g.Does = fact("receives the events of "+whose, r.at(g.made))
-	if topic, set := r.set(config, "Topic"); set && r.text(topic) != "" {
-		g.Does.Is += ", and forwards them to topic " + r.text(topic)
+	if topic := r.textOf(config, "Topic"); topic != "" {
+		g.Does.Is += ", and forwards them to topic " + topic
 	}
+	forwarded := design.Publication{Via: design.Outbox, Topic: r.textOf(config, "Topic")}
+	if keys := r.results(config, "OrderingKey"); len(keys) == 1 {
+		forwarded.Order = r.orderOf(keys[0])
+	} else if r.unset(config, "OrderingKey") {
+		forwarded.Order = design.Unordered
+	}
+	g.Publishes = append(g.Publishes, fact(forwarded, r.at(g.made)))
 	g.Observes, g.Fingerprint = known(false, ""), known(false, "")
 }

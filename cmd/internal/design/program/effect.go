@@ -4,7 +4,6 @@ import (
 	"go/ast"
 	"go/types"
 	"slices"
-	"strings"
 
 	"github.com/oncebox/oncebox/cmd/internal/design"
 	"github.com/oncebox/oncebox/internal/syntax"
@@ -17,8 +16,14 @@ type effect struct {
 	changes []design.Fact[string]
 	deals   []design.Fact[design.Deal]
 	posts   []design.Fact[string] // requests to other services
-	// sends says that it publishes messages.
-	sends bool
+	// commits has how each statement commits, and each use of the claim's transaction.
+	commits   []design.Fact[design.Commit]
+	publishes []design.Fact[design.Publication]
+	// orderKey is the ordering key that it puts into the metadata of messages.
+	orderKey    string
+	otherWrites bool // see [design.Action]
+	// random says that it makes a random ID.
+	random bool
 	// delegates says that a guard does a part of it, as with billing.Do. That part is the guard's.
 	delegates bool
 	// events says that it reads what another company sends.
@@ -110,6 +115,8 @@ func (w *walk) run(function syntax.Function) {
 			w.delegates = true
 			return
 		}
+		w.takes(call)
+		w.random = w.random || randomID.MatchString(w.shortName(call))
 		w.provider(call, function.In)
 		w.posted(call, function.In)
 		w.published(call, function.In)
@@ -164,27 +171,4 @@ func (r *reader) direct(function *ast.FuncDecl) effect {
 		}
 	})
 	return w.effect
-}
-
-// publishers are the path prefixes of packages that publish messages.
-var publishers = []string{
-	watermill, "github.com/twmb/franz-go", "github.com/IBM/sarama", "github.com/segmentio/kafka-go", "github.com/confluentinc/confluent-kafka-go",
-	"github.com/nats-io/nats.go", "github.com/rabbitmq/amqp091-go",
-}
-
-// publishing lists the names of their publish methods.
-var publishing = []string{
-	"Publish", "PublishMsg", "PublishAsync", "PublishWithContext", "Send", "SendWithModifiedMessage", "SendMessage", "SendMessages", "Produce", "ProduceSync", "WriteMessages",
-}
-
-// published notes that a handler publishes a message. A second run sends another, which consumers cannot recognise as a
-// duplicate.
-func (w *walk) published(call *ast.CallExpr, in *syntax.Frame) {
-	method, is := call.Fun.(*ast.SelectorExpr)
-	if !is || w.sends || !slices.Contains(publishing, method.Sel.Name) {
-		return
-	}
-	for _, from := range w.madeBy(syntax.Value{Expr: method.X, In: in}) {
-		w.sends = w.sends || slices.ContainsFunc(publishers, func(module string) bool { return strings.HasPrefix(from, module) })
-	}
 }

@@ -18,6 +18,7 @@ recovery: roll back
 times: timeout ~30s, retention ~168h
 writes: reservation order_id item pieces, in tx
 changes: stock.pieces
+publishes: …_answers, outbox, -
 
 release, message, transaction
 does: puts an order's pieces back
@@ -27,6 +28,7 @@ key: the saga's step, server, everyone
 recovery: roll back
 times: timeout ~30s, retention ~168h
 changes: stock.pieces
+publishes: …_answers, outbox, -
 
 payments, call, lease
 does: charges the card; refunds the payment
@@ -41,6 +43,8 @@ key: the order's id, server, everyone
 recovery: resume
 times: retention ~720h
 writes: confirmed order_id, in tx
+publishes: …_reserve, outbox, -
+publishes: …_release, outbox, -
 step: reserve, commanded, commanded, 10
 step: charge, leased, leased, payments, 10
 step: confirm, local, 10
@@ -58,37 +62,15 @@ times: timeout ~30s, retention ~168h
 func TestRead_Payments(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, `
-asked-payments, message, lease
-does: charges an order, and books it in the transaction that records the charge
-from: sql, checkout.com
-again: ~redelivery
-key: metadata order_id, server, everyone
-compared: cents
-recovery: ask
-times: timeout ~30s, lease 2s, retention ~168h
-writes: invoice order_id, in tx
-calls: checkout.com
-
-transfers, message, lease
-does: sends the money; writes the invoice of a paid order
-from: sql, bank-transfer
-again: ~redelivery
-key: metadata order_id, server, everyone
-compared: cents
-recovery: decide
-times: timeout ~30s, lease 2s, retention ~168h
-writes: invoice order_id, in tx
-calls: bank-transfer
-
 payments, message, lease
-does: charges an order, and books it in the transaction that records the charge
-from: sql, stripe-v1, adyen, paypal-orders-v2
+from: sql, payments_due
 again: ~redelivery
-key: metadata order_id, server, everyone
-compared: cents
+key: JSON order_id, server, everyone
+compared: cents, currency, customer, payment_method
 recovery: repeat, 23h
 times: timeout ~30s, lease 2s, retention ~168h
+writes: awaited_payment order_id payment_id, in tx
 writes: invoice order_id, in tx
-calls: stripe-v1, adyen, paypal-orders-v2
+calls: stripe-v1
 `, all(read(t, "../../../../examples/payments")))
 }

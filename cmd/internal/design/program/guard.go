@@ -3,6 +3,7 @@ package program
 import (
 	"go/ast"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/oncebox/oncebox/cmd/internal/design"
@@ -32,8 +33,11 @@ type guard struct {
 	does    []work
 	// delegates says that another guard does all that it does.
 	delegates bool
-	sends     bool             // messages
 	runs      map[ast.Node]int // functions
+	// order is the ordering key of the messages that its handlers return.
+	order string
+	// settings stands in for the configuration of a service's consumer.
+	settings ast.Expr
 }
 
 // guardID names a guard: one call may make several, in a loop or a function.
@@ -45,8 +49,20 @@ type guardID struct {
 // makes returns a call with what reads the guard that it makes; nil for all other calls.
 func (r *reader) makes(node ast.Node) (*ast.CallExpr, func(g *guard, config syntax.Value)) {
 	call, is := node.(*ast.CallExpr)
-	if !is || len(call.Args) != 2 {
+	if !is || len(call.Args) == 0 || len(call.Args) > 2 {
 		return nil, nil
+	}
+	switch r.ofService(call, "Webhook", "Guard", "Job", "AddSaga", "Performer") {
+	case "Webhook":
+		return call, r.webhook
+	case "Guard":
+		return call, r.httpGuard
+	case "Job":
+		return call, r.scheduled
+	case "AddSaga":
+		return call, r.saga
+	case "Performer":
+		return call, func(g *guard, recovery syntax.Value) { r.performs(g, r.settingsOf(g), recovery) }
 	}
 	switch from, name := r.Outside(call.Fun); {
 	case from == inConsumer && name == "New":
@@ -65,10 +81,20 @@ func (r *reader) makes(node ast.Node) (*ast.CallExpr, func(g *guard, config synt
 	return call, nil
 }
 
+// configOf is the argument with the configuration of the guard that a call makes.
+func configOf(call *ast.CallExpr, in *syntax.Frame) syntax.Value {
+	if syntax.Method(call) == "Guard" {
+		return syntax.Value{Expr: call.Args[0], In: in}
+	}
+	return syntax.Value{Expr: call.Args[len(call.Args)-1], In: in}
+}
+
 // nameOf is the name that a guard is given.
 func (r *reader) nameOf(call *ast.CallExpr, in *syntax.Frame) string {
-	name, _ := r.set(syntax.Value{Expr: call.Args[1], In: in}, "Name")
-	return r.text(name)
+	if syntax.Method(call) == "Performer" {
+		return r.text(syntax.Value{Expr: call.Args[0], In: in})
+	}
+	return r.textOf(configOf(call, in), "Name")
 }
 
 func (r *reader) findGuards() {
@@ -96,7 +122,7 @@ func (r *reader) findGuards() {
 			}
 			r.guards[id] = g
 			r.order = append(r.order, g)
-			read(g, syntax.Value{Expr: call.Args[1], In: one.in})
+			read(g, configOf(call, one.in))
 		}
 	})
 }
@@ -128,17 +154,18 @@ func (r *reader) middleware(of syntax.Value) (all []*guard) {
 	for _, one := range r.Origins(of) {
 		switch e := one.Expr.(type) {
 		case *ast.SelectorExpr: // billing.Middleware
-			switch e.Sel.Name {
-			case "Middleware", "HandleAll", "HandleCommand", "HandleEvent", "HandleGroupEvent":
+			if name := e.Sel.Name; name == "Middleware" || name == "HandleAll" || slices.Contains(hooks, name) {
 				all = append(all, r.guardOf(syntax.Value{Expr: e.X, In: one.In})...)
 			}
 		case *ast.CallExpr:
-			from, name := r.Outside(e.Fun)
-			if from == inConsumer && name == "Chain" && len(e.Args) > 0 {
+			switch from, name := r.Outside(e.Fun); {
+			case r.ofService(e, "Guard") != "":
+				all = append(all, r.guardOf(one)...)
+			case from == inConsumer && name == "Chain" && len(e.Args) > 0:
 				all = append(all, r.guardOf(syntax.Value{Expr: e.Args[0], In: one.In})...)
-			} else if from != "" { // echo.WrapMiddleware(guard.Middleware)
+			case from != "": // echo.WrapMiddleware(guard.Middleware)
 				for _, given := range e.Args {
-					all = append(all, r.middleware(syntax.Value{Expr: given, In: one.In})...)
+					r.descend(step{"middleware", e}, func() { all = append(all, r.middleware(syntax.Value{Expr: given, In: one.In})...) })
 				}
 			}
 		}

@@ -19,11 +19,11 @@ func (r *reader) join() {
 		}
 	}
 	comes := make(map[*guard]bool)
-	var open []*guard
+	var unguarded []way
 	for _, one := range r.ways {
 		one.guards = slices.DeleteFunc(one.guards, func(by *guard) bool { return by.lets(one) })
 		if len(one.guards) == 0 {
-			open = append(open, &guard{Action: one.Action, program: one.program, does: one.does})
+			unguarded = append(unguarded, one)
 			continue
 		}
 		for _, by := range unique(one.guards) {
@@ -32,17 +32,36 @@ func (r *reader) join() {
 		}
 	}
 	r.dropUnused(func(one *guard) bool { return performs[one] || comes[one] })
+	var open []*guard
+	for _, one := range unguarded {
+		at := slices.IndexFunc(r.order, func(g *guard) bool { return !performs[g] && (!comes[g] || g.Wiring.Known()) && g.namedLike(one) })
+		if at < 0 {
+			open = append(open, &guard{Action: one.Action, program: one.program, does: one.does})
+			continue
+		}
+		by := r.order[at]
+		r.add(by, one, comes[by])
+		comes[by], by.Wiring = true, fact(design.ByName, one.Places...)
+	}
 	for _, one := range r.order {
 		if performs[one] && !comes[one] {
 			one.Kind = design.Call
 			r.calledBySaga(one)
+		}
+		if !performs[one] && !comes[one] && one.Kind != design.Saga && one.Kind != design.Webhook {
+			one.Wiring = fact(design.NoHandler, one.Places...)
 		}
 		r.finish(one)
 	}
 	for _, one := range open {
 		r.finish(one)
 		if one.takesEffect() {
-			one.Guard = fact(design.Nothing, one.Places[0])
+			if !one.Wiring.Known() {
+				one.Guard = fact(design.Nothing, one.Places[0])
+			}
+			if one.Kind == design.Message {
+				one.Key = r.carried(one.does)
+			}
 			r.order = append(r.order, one)
 		}
 	}
@@ -52,6 +71,12 @@ func (r *reader) join() {
 		one.Program = one.program
 		r.facts.Actions = append(r.facts.Actions, one.Action)
 	}
+}
+
+// namedLike reports whether a guard is a consumer with the name of a handler of its program.
+func (g *guard) namedLike(handler way) bool {
+	together := g.program == handler.program || g.program == "" || handler.program == ""
+	return together && g.Kind == design.Message && handler.Kind == design.Message && (g.Name == handler.Name || g.Name == handler.group)
 }
 
 // calledBySaga gives a consumer the keys of the saga whose steps it performs: one for each step, in its scope.
@@ -84,7 +109,14 @@ func (r *reader) add(to *guard, one way, more bool) {
 	if !to.Key.Known() {
 		to.Key, to.Scope = one.Key, one.Scope
 	}
-	to.does = append(to.does, one.does...)
+	if one.Fingerprint.Is && !to.Fingerprint.Is {
+		to.Fingerprint = one.Fingerprint
+	}
+	for _, returned := range one.Publishes { // a consumer stores them, whichever publisher the router has
+		returned.Is.Via, returned.Is.Order = design.Outbox, to.order
+		to.Publishes = append(to.Publishes, returned)
+	}
+	to.does, to.Commands = append(to.does, one.does...), to.Commands || one.Commands
 	join(&to.Topic, one.Topic)
 	join(&to.Broker, one.Broker)
 	join(&to.Route, one.Route)
@@ -110,8 +142,17 @@ func join(to *design.Fact[string], more design.Fact[string]) {
 // finish looks at what an action does.
 func (r *reader) finish(one *guard) {
 	found, runs := r.effects(one.does)
-	one.sends = found.sends
-	one.delegates = found.delegates && !found.sends && len(found.writes)+len(found.changes)+len(found.asked()) == 0
+	one.Publishes, one.Commit = r.publications(one, found), found.commit()
+	if !one.Commit.Known() && one.Guard.Is == design.Transaction && len(runs) > 0 && !found.delegates && !one.Sends(design.Outbox) {
+		one.Commit = fact(design.NoTransaction, one.Places...)
+	}
+	one.OtherWrites = found.otherWrites
+	for i, write := range found.writes {
+		if found.random && len(write.Is.Fresh) == 0 { // the ID may reach it in a struct
+			found.writes[i].Is.Fresh = []string{design.SomeColumn}
+		}
+	}
+	one.delegates = found.delegates && len(one.Publishes)+len(found.writes)+len(found.changes)+len(found.asked()) == 0
 	one.Writes, one.Changes, one.Calls, one.Deals, one.runs = found.writes, found.changes, found.asked(), found.deals, runs
 	if found.events && one.Kind == design.Request {
 		one.Kind, one.Again = design.Webhook, []design.Fact[design.Sender]{known(design.WebhookResend, "")}
@@ -131,7 +172,7 @@ func (g *guard) takesEffect() bool {
 	if strings.HasPrefix(route, "GET ") || strings.HasPrefix(route, "HEAD ") || g.delegates {
 		return false
 	}
-	return g.Kind == design.Message || g.Kind == design.Webhook || len(g.Writes)+len(g.Changes)+len(g.Calls) > 0 || g.sends
+	return g.Kind == design.Message || g.Kind == design.Webhook || len(g.Writes)+len(g.Changes)+len(g.Calls)+len(g.Publishes) > 0
 }
 
 // findCallers looks for functions that call providers and that nothing found so far runs.
@@ -227,7 +268,15 @@ func (g *guard) merge(more *guard) {
 	join(&g.Topic, more.Topic)
 	join(&g.Broker, more.Broker)
 	join(&g.Route, more.Route)
-	all := effect{writes: g.Writes, calls: g.Calls, deals: g.Deals}
+	all := effect{writes: g.Writes, calls: g.Calls, deals: g.Deals, publishes: g.Publishes}
+	for _, one := range []design.Fact[design.Commit]{g.Commit, more.Commit} {
+		if one.Known() {
+			all.commits = append(all.commits, one)
+		}
+	}
+	for _, one := range more.Publishes {
+		all.publish(one)
+	}
 	for _, one := range more.Writes {
 		all.write(one)
 	}
@@ -237,8 +286,8 @@ func (g *guard) merge(more *guard) {
 	for _, one := range more.Deals {
 		all.deal(one)
 	}
-	g.Writes, g.Calls, g.Deals = all.writes, all.calls, all.deals
-	g.Changes = append(g.Changes, more.Changes...)
+	g.Writes, g.Calls, g.Deals, g.Publishes, g.Commit = all.writes, all.calls, all.deals, all.publishes, all.commit()
+	g.Changes, g.OtherWrites = append(g.Changes, more.Changes...), g.OtherWrites || more.OtherWrites
 	if !g.Does.Known() {
 		g.Does = more.Does
 	}

@@ -3,6 +3,8 @@ package program
 import (
 	"go/ast"
 	"go/types"
+	"iter"
+	"reflect"
 	"regexp"
 	"strings"
 
@@ -103,7 +105,7 @@ func (r *reader) given(of syntax.Value) (key design.Fact[design.Key], scope desi
 		if !is {
 			continue
 		}
-		if owner := typeName(r.Type(field.X)); owner != "" {
+		if owner := strings.ToLower(declaredName(r.Type(field.X))); owner != "" {
 			found := design.Key{How: "the " + owner + "'s " + strings.ToLower(field.Sel.Name), By: design.Server}
 			if strings.EqualFold(field.Sel.Name, "id") {
 				found.Example = owner + "-61"
@@ -121,15 +123,70 @@ func (r *reader) given(of syntax.Value) (key design.Fact[design.Key], scope desi
 	return key, scope
 }
 
-// typeName is what a struct of the program is called, in small letters.
-func typeName(kind types.Type) string {
-	if pointer, is := kind.(*types.Pointer); is {
-		kind = pointer.Elem()
+// carried looks for an idempotency key in the messages of a handler: in the type that it takes, or decodes.
+func (r *reader) carried(does []work) (found design.Fact[design.Key]) {
+	for _, one := range does {
+		for _, function := range r.inner(r.runs(one.run)) {
+			syntax.Each(function.Node, func(node ast.Node) {
+				var kind ast.Expr
+				switch node := node.(type) {
+				case *ast.Field:
+					kind = node.Type
+				case *ast.CallExpr:
+					if method := syntax.Method(node); len(node.Args) > 0 && (method == "Unmarshal" || method == "Decode") {
+						kind = node.Args[len(node.Args)-1]
+					}
+				}
+				if path := keyField(r.Type(kind), 0); path != "" && !found.Known() {
+					found = fact(design.Key{How: "JSON " + path, By: design.Server}, r.at(node))
+				}
+			})
+		}
 	}
-	if named, is := kind.(*types.Named); is {
-		return strings.ToLower(named.Obj().Name())
+	return found
+}
+
+// keyField is the JSON path of a struct's field for an idempotency key, or "".
+func keyField(kind types.Type, depth int) string {
+	const deepest = 2
+	for name, field := range jsonFields(kind) {
+		if strings.EqualFold(field.Name(), "IdempotencyKey") {
+			return name
+		}
+		if depth == deepest || !field.Exported() {
+			continue
+		}
+		if below := keyField(field.Type(), depth+1); below != "" {
+			return strings.TrimPrefix(name+"."+below, ".")
+		}
 	}
 	return ""
+}
+
+// taggedField is a field of a struct, with its tag.
+type taggedField struct {
+	*types.Var
+	tag reflect.StructTag
+}
+
+// jsonFields yields the fields of a struct with their names in JSON. That of an embedded struct is empty.
+func jsonFields(kind types.Type) iter.Seq2[string, taggedField] {
+	return func(yield func(string, taggedField) bool) {
+		if kind == nil {
+			return
+		}
+		fields, is := bareType(kind).Underlying().(*types.Struct)
+		for i := 0; is && i < fields.NumFields(); i++ {
+			field := taggedField{fields.Field(i), reflect.StructTag(fields.Tag(i))}
+			name, _, _ := strings.Cut(field.tag.Get("json"), ",")
+			if name == "" && !field.Embedded() {
+				name = field.Name()
+			}
+			if !yield(name, field) {
+				return
+			}
+		}
+	}
 }
 
 func (r *reader) nameOr(of syntax.Value, unknown string) string {

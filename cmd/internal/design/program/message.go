@@ -2,7 +2,7 @@ package program
 
 import (
 	"go/ast"
-	"strings"
+	"slices"
 
 	"github.com/oncebox/oncebox/cmd/internal/design"
 	"github.com/oncebox/oncebox/consumer"
@@ -27,96 +27,29 @@ func (r *reader) subscription(call *ast.CallExpr) func(*syntax.Frame) way {
 		found.Broker = r.broker(arg(2))
 		found.does, found.guards = r.handler(arg(len(call.Args)-1), call)
 		found.guards = append(found.guards, r.around(call, selector.X, in)...)
+		if selector.Sel.Name == "AddHandler" && r.returnsMessages(found.does) {
+			returned := r.through(arg(4))
+			returned.Topic = r.text(arg(3))
+			found.Publishes = append(found.Publishes, fact(returned, r.at(call.Args[3])))
+		}
 		return found
 	}
+}
+
+// returnsMessages reports whether a handler may return anything but nil.
+func (r *reader) returnsMessages(does []work) bool {
+	for _, one := range does {
+		functions := r.runs(one.run)
+		if len(functions) == 0 || slices.ContainsFunc(functions, func(f syntax.Function) bool { return f.Body() != nil && len(r.Results(f, 0)) > 0 }) {
+			return true
+		}
+	}
+	return false
 }
 
 // message returns an entry point for a broker's messages.
 func (r *reader) message() way {
 	return way{Action: design.Action{Kind: design.Message, Again: []design.Fact[design.Sender]{known(design.Redelivery, "")}}}
-}
-
-// inPostgres is the package whose transactions are those of claims.
-const inPostgres = oncebox + "/store/postgres"
-
-const inCQRS = watermill + "/components/cqrs"
-
-// typed reads a handler for commands or events of Watermill's package cqrs.
-func (r *reader) typed(call *ast.CallExpr) func(*syntax.Frame) way {
-	from, name := r.Outside(call.Fun)
-	if from != inCQRS || !strings.HasPrefix(name, "New") || !strings.HasSuffix(name, "Handler") || len(call.Args) == 0 {
-		return nil
-	}
-	return func(in *syntax.Frame) way {
-		found := r.message()
-		found.Name = r.text(syntax.Value{Expr: call.Args[0], In: in})
-		found.does = []work{{syntax.Value{Expr: call.Args[len(call.Args)-1], In: in}, call}}
-		if !r.processor(&found, call, in) {
-			found.guards = r.everyProcessor(name)
-		}
-		return found
-	}
-}
-
-// processor reads what a handler has from the processor that it is added to; false when that can't be seen.
-func (r *reader) processor(of *way, handler *ast.CallExpr, in *syntax.Frame) (found bool) {
-	added := r.added[handler]
-	if added == nil {
-		return false
-	}
-	if syntax.Method(added) == "AddHandlersGroup" {
-		of.Name = r.text(syntax.Value{Expr: added.Args[0], In: in}) + "." + r.workName(of.does)
-	}
-	for _, one := range r.Origins(syntax.Value{Expr: added.Fun.(*ast.SelectorExpr).X, In: in}) {
-		made, is := one.Expr.(*ast.CallExpr)
-		if !is || len(made.Args) != 2 {
-			continue
-		}
-		found = true
-		config := syntax.Value{Expr: made.Args[1], In: one.In}
-		for _, result := range r.results(config, "GenerateSubscribeTopic") {
-			if topic := r.text(result); topic != "" {
-				join(&of.Topic, fact(topic, r.at(result.Expr)))
-			}
-		}
-		for _, result := range r.results(config, "SubscriberConstructor") {
-			join(&of.Broker, r.broker(result))
-		}
-		for _, one := range r.Field(config, "OnHandle") {
-			of.guards = append(of.guards, r.middleware(one)...)
-		}
-		of.guards = append(of.guards, r.around(made, made.Args[0], one.In)...)
-	}
-	return found
-}
-
-// results are what a function in a configuration returns first.
-func (r *reader) results(config syntax.Value, name string) (all []syntax.Value) {
-	for _, one := range r.Field(config, name) {
-		for _, function := range r.Functions(one) {
-			all = append(all, r.Results(function, 0)...)
-		}
-	}
-	return all
-}
-
-// everyProcessor are the guards that all processors for a kind of handler have.
-func (r *reader) everyProcessor(handler string) (all []*guard) {
-	made := map[string]string{
-		"NewCommandHandler": "NewCommandProcessorWithConfig", "NewEventHandler": "NewEventProcessorWithConfig",
-		"NewGroupEventHandler": "NewEventGroupProcessorWithConfig",
-	}[handler]
-	for _, one := range r.processors[made] {
-		var own []*guard
-		for _, handle := range r.Field(syntax.Value{Expr: one.Args[len(one.Args)-1]}, "OnHandle") {
-			own = append(own, r.middleware(handle)...)
-		}
-		if len(own) == 0 {
-			return nil
-		}
-		all = append(all, own...)
-	}
-	return all
 }
 
 // once reads what a program does once by itself, as with billing.Do.
@@ -136,6 +69,9 @@ func (r *reader) once(call *ast.CallExpr) func(*syntax.Frame) way {
 		found := way{Action: design.Action{Kind: kind}, guards: r.guardOf(syntax.Value{Expr: selector.X, In: in})}
 		given := syntax.Value{Expr: call.Args[1], In: in}
 		if request, set := r.set(given, "Key"); set { // of a consumer.Request
+			if compared, set := r.set(given, "Fingerprint"); set {
+				found.Fingerprint = fact(true, r.at(compared.Expr))
+			}
 			given = request
 		}
 		found.Key, found.Scope = r.given(given)
@@ -165,13 +101,13 @@ func (r *reader) scheduled(g *guard, config syntax.Value) {
 
 // times reads what such a job does.
 func (r *reader) times(call *ast.CallExpr) func(*syntax.Frame) way {
-	if from, name := r.Outside(call.Fun); from != inJobs || name != "New" || len(call.Args) != 2 {
+	if from, name := r.Outside(call.Fun); len(call.Args) == 0 || (from != inJobs || name != "New") && r.ofService(call, "Job") == "" {
 		return nil
 	}
 	return func(in *syntax.Frame) way {
 		found := way{Action: design.Action{Kind: design.Job, Again: []design.Fact[design.Sender]{known(design.CronOverlap, "")}}}
 		found.guards = r.guardOf(syntax.Value{Expr: call, In: in})
-		for _, one := range r.Field(syntax.Value{Expr: call.Args[1], In: in}, "Do") {
+		for _, one := range r.Field(configOf(call, in), "Do") {
 			found.does = append(found.does, work{one, call})
 		}
 		return found

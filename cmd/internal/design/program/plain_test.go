@@ -53,6 +53,7 @@ POST /asked, request, nothing
 does: hands an order on
 from: POST /asked
 again: ~client-retry
+publishes: asked, directly
 
 remind, job, nothing
 does: reminds those who have not paid

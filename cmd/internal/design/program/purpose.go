@@ -34,13 +34,15 @@ func (r *reader) purpose(does []work) design.Fact[string] {
 		if method, is := one.run.Expr.(*ast.SelectorExpr); is && method.Sel.Name == "Answer" {
 			for _, from := range r.madeBy(syntax.Value{Expr: method.X, In: one.run.In}) {
 				if from == inSaga {
-					also(&all, fact("receives other services' replies to saga commands", r.at(one.at)))
+					also(&all, fact(answersSagas, r.at(one.at)))
 				}
 			}
 		}
 	}
 	return all
 }
+
+const answersSagas = "receives other services' replies to saga commands"
 
 // inner are the functions behind the program's own middleware.
 func (r *reader) inner(functions []syntax.Function) (all []syntax.Function) {
@@ -127,8 +129,8 @@ func (r *reader) calledFor(function syntax.Function) (found *ast.FuncDecl) {
 	return found
 }
 
-// told are beginnings of a comment that say what a function is, and not what it does.
-var told = regexp.MustCompile(`^(is|are|returns?|implements?|makes? a (new )?handler|constructs?|provides?|handles the|defines?)\b`)
+// told are beginnings of a comment that say what a function is or where it runs, and not what it does.
+var told = regexp.MustCompile(`^(is|are|returns?|implements?|makes? a (new )?handler|constructs?|provides?|handles the|defines?|runs (under|in|with|without))\b`)
 
 // aside are beginnings of what a handler does on its way.
 var aside = regexp.MustCompile(`^(logs?|prints?|checks?|validates?|parses?|reads?|gets?|finds?|converts?|decodes?|encodes?|formats?|wraps?|looks?)\b`)

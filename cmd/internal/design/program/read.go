@@ -33,12 +33,17 @@ func Read(folders ...string) (design.Facts, error) {
 	r := &reader{
 		Program: read, programs: make(map[*syntax.Package]string), idle: make(map[*syntax.Package]bool), guards: make(map[guardID]*guard), visited: make(map[ast.Node]bool), done: make(map[*ast.CallExpr]ast.Node),
 		processors: make(map[string][]*ast.CallExpr), added: make(map[ast.Node]*ast.CallExpr),
+		txs: make(map[any]bool), inside: make(map[step]bool), configured: make(map[ast.Expr]*guard),
 	}
 	r.findPrograms()
+	r.findDescriptions()
 	r.findGuards()
 	r.findCovers()
 	r.findWays()
+	r.findHandlerTypes()
+	r.serve()
 	r.join()
+	r.findConstraints(folders)
 	r.findSurroundings()
 	r.facts.System = system(folders)
 	scanning.Wait()
@@ -66,13 +71,22 @@ type reader struct {
 	// processors are the calls of package cqrs by function, and added those by which a handler is given to one.
 	processors map[string][]*ast.CallExpr
 	added      map[ast.Node]*ast.CallExpr
+	// configures are the calls of a service's Configure, and described the types that are given to Describe.
+	configures []placedCall
+	described  []describedType
+	// configured has the consumers of services by the stand-ins for their settings.
+	configured map[ast.Expr]*guard
+	// txs are the parameters in which services give handlers their transactions.
+	txs    map[any]bool
+	inside map[step]bool // see descend
 	// done are the calls by which guards run something, with what they run.
 	done map[*ast.CallExpr]ast.Node
 	// steps are what leased consumers do for sagas.
 	steps []performedStep
 	// visited are the functions that something found here runs.
-	visited map[ast.Node]bool
-	paying  *[2]bool // see pays
+	visited  map[ast.Node]bool
+	paying   *[2]bool // see pays
+	ordering *bool    // see setsOrder
 }
 
 type performedStep struct {
@@ -89,6 +103,21 @@ func (r *reader) each(visit func(in *syntax.Package, node ast.Node)) {
 		for _, f := range one.Files {
 			syntax.Each(f.File, func(node ast.Node) { visit(one, node) })
 		}
+	}
+}
+
+// step is a call whose arguments are being read for some purpose.
+type step struct {
+	purpose string
+	call    ast.Node
+}
+
+// descend runs read, unless that is running for the same call already: in h = wrap(h), the call is its own argument.
+func (r *reader) descend(into step, read func()) {
+	if !r.inside[into] {
+		r.inside[into] = true
+		read()
+		delete(r.inside, into)
 	}
 }
 

@@ -222,3 +222,21 @@ func bill(ctx context.Context, messages []*message.Message) error {
 	require.Len(t, actions[0].Writes, 1)
 	require.True(t, actions[0].Writes[0].Is.Tx)
 }
+
+func TestRead_AVariableMayBeWrappedAroundItself(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(`package main
+import ("github.com/ThreeDotsLabs/watermill/message"; "github.com/oncebox/oncebox/consumer"; "example.org/other")
+func main() {
+	billing, _ := consumer.New(nil, consumer.Config{Name: "billing", Key: consumer.MessageUUID()})
+	handler, around, from := bill, billing.Middleware, other.Subscriber()
+	handler, around, from = other.Wrap(handler), other.Wrap(around), from.WithRetry()
+	message.NewDefaultRouter(nil).AddConsumerHandler("bills", "orders", from, handler).AddMiddleware(around)
+}
+func bill(*message.Message) error { return nil }
+`), 0o600))
+	actions := read(t, dir).Actions
+	require.Len(t, actions, 1)
+	require.Equal(t, design.Transaction, actions[0].Guard.Is)
+}

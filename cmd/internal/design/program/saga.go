@@ -73,6 +73,13 @@ func (r *reader) performed(g *guard, action syntax.Value) (kind, by string) {
 			g.does = append(g.does, work{syntax.Value{Expr: call.Args[0], In: one.In}, call})
 			return "local", ""
 		case "Command":
+			for _, send := range r.Functions(syntax.Value{Expr: call.Args[0], In: one.In}) {
+				for _, message := range r.Results(send, 0) {
+					if sent := r.outgoing(message); sent.Topic != "" || !r.unset(message, "Topic") { // not the one beside an error
+						g.Publishes = append(g.Publishes, fact(sent, r.at(call)))
+					}
+				}
+			}
 			return "commanded", ""
 		case "Leased":
 			return "leased", r.performer(call, one.In)

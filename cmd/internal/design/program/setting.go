@@ -15,6 +15,9 @@ import (
 // setting returns the value of a configuration field, which may be in an embedded configuration. set is false if the
 // field is omitted, and sure is false if it is known only at run time.
 func (r *reader) setting(config syntax.Value, name string) (value syntax.Value, set, sure bool) {
+	if g := r.configured[config.Expr]; g != nil {
+		return r.edited(g, name)
+	}
 	value, set, sure = r.Setting(config, name)
 	if set || !sure {
 		return value, set, sure
@@ -106,6 +109,9 @@ func (r *reader) text(of syntax.Value) string {
 		return text
 	}
 	for _, one := range r.Origins(of) {
+		if syntax.Method(one.Expr) == "HandlerName" {
+			return r.handlerName(syntax.Value{Expr: one.Expr.(*ast.CallExpr).Fun.(*ast.SelectorExpr).X, In: one.In})
+		}
 		if field, is := one.Expr.(*ast.SelectorExpr); is && field.Sel.Name == "Name" {
 			if names := r.profiles(syntax.Value{Expr: field.X, In: one.In}); len(names) == 1 {
 				return names[0]
@@ -113,6 +119,15 @@ func (r *reader) text(of syntax.Value) string {
 		}
 	}
 	return ""
+}
+
+// textOf is the text of a setting that is made for sure, or "".
+func (r *reader) textOf(config syntax.Value, name string) string {
+	value, set := r.set(config, name)
+	if !set {
+		return ""
+	}
+	return r.text(value)
 }
 
 // profileNames has the names of profiles by the functions that make them.

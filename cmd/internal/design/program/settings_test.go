@@ -31,6 +31,7 @@ again: ~webhook-resend
 key: the event's id, other, ~account
 recovery: roll back
 times: timeout ~8s, retention ~336h, horizon ~168h
+publishes: pushes, outbox, -
 
 mails, call, lease
 does: sends a mail about a basket

@@ -23,6 +23,8 @@ func (r *reader) findSurroundings() {
 			}
 		case from == oncebox+"/outbox" && name == "NewRelay" && len(call.Args) == 3:
 			r.relay(call)
+		case from == oncebox && name == "New" && len(call.Args) == 2:
+			r.service(call)
 		}
 	})
 }
@@ -40,6 +42,11 @@ func (r *reader) relay(call *ast.CallExpr) {
 			to = sink
 		}
 	}
+	r.relays(to, call)
+}
+
+// relays notes that a call makes a relay to a sink.
+func (r *reader) relays(to string, call *ast.CallExpr) {
 	for i, one := range r.facts.Relays {
 		if one.Is == to {
 			r.facts.Relays[i].From = append(one.From, r.at(call))

@@ -5,7 +5,6 @@ import (
 	"go/types"
 	"reflect"
 	"regexp"
-	"slices"
 	"strings"
 	"unicode"
 
@@ -14,9 +13,10 @@ import (
 )
 
 var (
-	insert   = regexp.MustCompile("(?is)\\binsert\\s+(?:or\\s+\\w+\\s+|ignore\\s+)?into\\s+([\\w.\"`…%$\\[\\]{}]+)(?:\\s+as\\s+\\w+)?\\s*(?:\\(([^()]*)\\))?")
-	conflict = regexp.MustCompile(`(?is)\bon\s+conflict\b|\bon\s+duplicate\s+key\b|\binsert\s+(or\s+)?ignore\b`)
-	signs    = regexp.MustCompile("[\"`\\[\\]]")
+	insert     = regexp.MustCompile("(?is)\\binsert\\s+(?:or\\s+\\w+\\s+|ignore\\s+)?into\\s+([\\w.\"`…%$\\[\\]{}]+)(?:\\s+as\\s+\\w+)?\\s*(?:\\(([^()]*)\\))?")
+	conflict   = regexp.MustCompile(`(?is)\bon\s+conflict\b|\bon\s+duplicate\s+key\b|\binsert\s+(or\s+)?ignore\b`)
+	overwrites = regexp.MustCompile(`(?is)\bupdate\b.*=|\bdelete\s+from\b|\bmerge\s+into\b`)
+	signs      = regexp.MustCompile("[\"`\\[\\]]")
 )
 
 // statements finds the rows that a function inserts by SQL.
@@ -27,80 +27,28 @@ func (w *walk) statements(function syntax.Function) {
 		}
 		w.host(text, at)
 		w.changed(text, at)
+		if !writing.MatchString(text) {
+			return
+		}
+		w.otherWrites = w.otherWrites || overwrites.MatchString(text)
+		how := w.runBy(at, function.In)
+		w.commits = append(w.commits, fact(how, w.at(at)))
 		for _, found := range insert.FindAllStringSubmatch(text, -1) {
 			table := signs.ReplaceAllString(found[1], "")
 			if table = table[strings.LastIndexByte(table, '.')+1:]; table == "" || strings.ContainsAny(table, "…%$") {
-				continue // known only when it runs
+				w.otherWrites = true // known only when it runs
+				continue
 			}
-			one := design.Write{Table: table, Conflict: conflict.MatchString(text), Tx: w.inTx(at, function.In)}
+			one := design.Write{Table: table, Conflict: conflict.MatchString(text), Tx: how == design.WithClaim}
 			for _, column := range strings.Split(signs.ReplaceAllString(found[2], ""), ",") {
 				if column = strings.TrimSpace(column); column != "" && !strings.ContainsAny(column, " …%$'") {
 					one.Columns = append(one.Columns, column)
 				}
 			}
+			w.repeatable(&one, text, at, function.In)
 			w.write(fact(one, w.at(at)))
 		}
 	})
-}
-
-// inTx reports whether a statement is run by the transaction of a claim.
-func (w *walk) inTx(statement ast.Node, in *syntax.Frame) bool {
-	const deepest = 5
-	for range deepest {
-		call, place := w.argument(statement)
-		if call == nil {
-			return false
-		}
-		if method, is := call.Fun.(*ast.SelectorExpr); is && w.isClaims(syntax.Value{Expr: method.X, In: in}) {
-			return true
-		}
-		if from, name := w.Outside(call.Fun); from == inPostgres && name == "Queue" {
-			return true
-		}
-		if statement, in = w.handedOn(call, place, in); statement == nil {
-			return false
-		}
-	}
-	return false
-}
-
-// argument is the call that a node is an argument of, or a part of one.
-func (w *walk) argument(node ast.Node) (call *ast.CallExpr, place int) {
-	for at := node; at != nil; at = w.Above(at) {
-		if call, is := w.Above(at).(*ast.CallExpr); is {
-			return call, slices.IndexFunc(call.Args, func(arg ast.Expr) bool { return arg == at })
-		}
-	}
-	return nil, 0
-}
-
-// isClaims reports whether a value is the transaction of a claim.
-func (w *walk) isClaims(tx syntax.Value) bool {
-	return slices.ContainsFunc(w.Origins(tx), func(one syntax.Value) bool {
-		made, is := one.Expr.(*ast.CallExpr)
-		if !is {
-			return false
-		}
-		from, name := w.Outside(made.Fun)
-		return from == inPostgres && (name == "TxFrom" || name == "SQLTxFrom")
-	})
-}
-
-// handedOn is where a function of the program uses an argument in a call.
-func (w *walk) handedOn(call *ast.CallExpr, place int, in *syntax.Frame) (use ast.Node, within *syntax.Frame) {
-	for _, called := range w.Enter(call, in) {
-		parameter := w.Parameter(called, place)
-		syntax.Each(called.Body(), func(node ast.Node) {
-			if inner, is := node.(*ast.CallExpr); is && use == nil && parameter != nil {
-				for _, arg := range inner.Args {
-					if w.Identity(syntax.Value{Expr: arg}) == parameter {
-						use, within = arg, called.In
-					}
-				}
-			}
-		})
-	}
-	return use, within
 }
 
 // model finds the rows that are inserted by GORM, bun and ent.
@@ -115,7 +63,7 @@ func (w *walk) model(call *ast.CallExpr, in *syntax.Frame) {
 		if len(call.Args) > 0 && w.chained(selector.X, in, "gorm.io/gorm") {
 			row = call.Args[0]
 		} else if table := w.entTable(selector); table != "" {
-			w.write(fact(design.Write{Table: table}, w.at(call)))
+			w.mapped(table, call)
 		}
 	case "Model":
 		if len(call.Args) == 1 && syntax.Method(selector.X) == "NewInsert" && w.chained(selector.X, in, "github.com/uptrace/bun") {
@@ -126,8 +74,14 @@ func (w *walk) model(call *ast.CallExpr, in *syntax.Frame) {
 		return
 	}
 	if table := w.tableOf(w.Type(row)); table != "" {
-		w.write(fact(design.Write{Table: table}, w.at(call)))
+		w.mapped(table, call)
 	}
+}
+
+// mapped notes a row that a library inserts, in a transaction that can't be seen.
+func (w *walk) mapped(table string, call *ast.CallExpr) {
+	w.write(fact(design.Write{Table: table}, w.at(call)))
+	w.commits = append(w.commits, fact(design.Unfollowed, w.at(call)))
 }
 
 // chained reports whether methods are called, one after another, on something of a module.

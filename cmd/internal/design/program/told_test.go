@@ -50,6 +50,9 @@ func told(a design.Action) string {
 	}
 	add("changes", every(a.Changes))
 	add("calls", every(a.Calls))
+	for _, one := range a.Publishes {
+		add("publishes", one.Is.Topic, one.Is.Type, string(one.Is.Via), one.Is.Order)
+	}
 	for _, one := range a.Steps {
 		add("step", one.Name, one.Kind, one.Undo, one.By, map[bool]string{true: "pivot"}[one.Pivot], map[bool]string{true: "harmless"}[one.Harmless], fmt.Sprint(one.Attempts))
 	}

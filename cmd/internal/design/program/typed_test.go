@@ -72,3 +72,22 @@ func TestRead_APoolInAHandlerIsNotedWhereThereIsAClaim(t *testing.T) {
 	}
 	require.Equal(t, []string{"chained"}, about, "the other handler has no claim")
 }
+
+func TestRead_AHandlerAndTheConsumerThatOnHandleSelectsAreOneAction(t *testing.T) {
+	t.Parallel()
+	actions := make(map[string]string)
+	for _, one := range read(t, "testdata/hooks").Actions {
+		var tables []string
+		for _, write := range one.Writes {
+			tables = append(tables, write.Is.Table)
+		}
+		actions[one.Name] = line("", string(one.Guard.Is), line("", tables...), say(one.Commit), say(one.Wiring))
+	}
+	require.Equal(t, map[string]string{
+		"billing": "transaction, invoice, with the claim", "parcels": "transaction, parcel, apart", "left": "nothing, parcel, apart", // a switch
+		"mailing": "transaction, no transaction", "counting": "transaction, unfollowed", "archive": "transaction, archive, with the claim", // a loop
+		"news": "transaction, with the claim", "other": "nothing, parcel, apart", // a map
+		"audit": "transaction, invoice, with the claim, by name", "chosen": "invoice, with the claim, some consumer",
+		"commands": "transaction, invoice, with the claim",
+	}, actions)
+}

@@ -14,6 +14,8 @@ type way struct {
 	program       string
 	does          []work
 	guards        []*guard
+	served        *served // nil unless a service protects it
+	group         string  // of the handlers of a cqrs processor
 }
 
 // work is a function with effects, and the place where it is registered.
@@ -44,7 +46,10 @@ func (r *reader) findCovers() {
 			r.processors[name] = append(r.processors[name], call)
 		}
 		switch selector.Sel.Name {
-		case "AddHandlers", "AddHandlersGroup":
+		case "AddHandler", "AddHandlers", "AddHandlersGroup":
+			if selector.Sel.Name == "AddHandler" && len(call.Args) > 1 {
+				return // a router's
+			}
 			for _, arg := range call.Args {
 				value := syntax.Value{Expr: arg}
 				for _, one := range append(r.Origins(value), r.Elements(value)...) {
@@ -55,6 +60,8 @@ func (r *reader) findCovers() {
 			}
 		case "AddMiddleware", "Use":
 			r.covers = append(r.covers, cover{r.identities(syntax.Value{Expr: selector.X}), call.Args})
+		case "Guard":
+			r.covers = append(r.covers, cover{r.identities(syntax.Value{Expr: call.Args[len(call.Args)-1]}), []ast.Expr{call}})
 		case "Middleware":
 			r.covers = append(r.covers, cover{r.identities(syntax.Value{Expr: call.Args[0]}), []ast.Expr{selector}})
 		}
@@ -120,8 +127,10 @@ func (r *reader) handler(of syntax.Value, at ast.Node) (does []work, guards []*g
 		for _, inner := range call.Args {
 			value := syntax.Value{Expr: inner, In: one.In}
 			if _, isCall := ast.Unparen(inner).(*ast.CallExpr); isCall || len(r.Functions(value)) > 0 {
-				found, by := r.handler(value, at)
-				does, guards = append(does, found...), append(guards, by...)
+				r.descend(step{"handler", call}, func() {
+					found, by := r.handler(value, at)
+					does, guards = append(does, found...), append(guards, by...)
+				})
 			}
 		}
 	}
@@ -136,7 +145,7 @@ func (r *reader) findWays() {
 			return
 		}
 		for _, find := range []func(*reader, *ast.CallExpr) func(*syntax.Frame) way{
-			(*reader).subscription, (*reader).typed, (*reader).route, (*reader).once, (*reader).times, (*reader).job, (*reader).queue,
+			(*reader).handled, (*reader).subscription, (*reader).typed, (*reader).route, (*reader).once, (*reader).times, (*reader).job, (*reader).queue,
 		} {
 			read := find(r, call)
 			if read == nil {
@@ -165,6 +174,7 @@ var brokers = []struct{ module, name string }{
 	{"github.com/ThreeDotsLabs/watermill-googlecloud", "google cloud pub/sub"}, {"github.com/ThreeDotsLabs/watermill-aws", "aws"},
 	{"github.com/ThreeDotsLabs/watermill-http", "http"}, {"github.com/ThreeDotsLabs/watermill-io", "io"},
 	{"github.com/ThreeDotsLabs/watermill-bolt", "bolt"}, {"github.com/ThreeDotsLabs/watermill-firestore", "firestore"},
+	{oncebox + "/broker/kafka", "kafka"}, {oncebox + "/broker/nats", "nats"}, {oncebox + "/broker/amqp", "amqp"}, {oncebox + "/broker/sqlqueue", "sql"},
 	{watermill + "/pubsub/gochannel", "go channel"},
 }
 
@@ -202,7 +212,7 @@ func (r *reader) madeBy(of syntax.Value) (packages []string) {
 		} else if from, _ := r.Kind(one.Expr); from != "" {
 			packages = append(packages, from)
 		} else if method, is := made.(*ast.SelectorExpr); is && made != one.Expr { // js.Consumer(…), of a client that was made
-			packages = append(packages, r.madeBy(syntax.Value{Expr: method.X, In: one.In})...)
+			r.descend(step{"maker", method}, func() { packages = append(packages, r.madeBy(syntax.Value{Expr: method.X, In: one.In})...) })
 		}
 	}
 	return packages

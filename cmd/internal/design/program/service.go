@@ -1,0 +1,295 @@
+package program
+
+import (
+	"go/ast"
+	"go/token"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oncebox/oncebox/cmd/internal/design"
+	"github.com/oncebox/oncebox/internal/syntax"
+)
+
+// served is what a service of the root package is given with a handler.
+type served struct {
+	service syntax.Value
+	by      *ast.CallExpr
+	// recovery is that of a leased handler.
+	recovery syntax.Value
+	// takes is the type of its messages. It is zero for the answers to sagas.
+	takes messageType
+}
+
+// ofService returns the name of the root package's function, or of the service's method, that call calls. It looks only
+// for the given names.
+func (r *reader) ofService(call *ast.CallExpr, names ...string) string {
+	from, name := r.Outside(call.Fun)
+	if from == oncebox && slices.Contains(names, name) {
+		return name
+	}
+	name = syntax.Method(call)
+	if from == "" && slices.Contains(names, name) && slices.Contains(r.madeBy(syntax.Value{Expr: call.Fun.(*ast.SelectorExpr).X}), oncebox) {
+		return name
+	}
+	return ""
+}
+
+// handled reads a handler that is added to a service.
+func (r *reader) handled(call *ast.CallExpr) func(*syntax.Frame) way {
+	name := r.ofService(call, "Handle", "HandleLeased", "SagaAnswers", "Guard")
+	if name == "" || len(call.Args) != map[string]int{"Handle": 4, "HandleLeased": 6, "SagaAnswers": 2, "Guard": 2}[name] {
+		return nil
+	}
+	return func(in *syntax.Frame) way {
+		var args []syntax.Value
+		for _, one := range call.Args {
+			args = append(args, syntax.Value{Expr: one, In: in})
+		}
+		found := r.message()
+		switch name {
+		case "Guard":
+			found = way{Action: design.Action{Kind: design.Request, Again: []design.Fact[design.Sender]{known(design.ClientRetry, "")}}}
+			found.does, _ = r.handler(args[1], call)
+			found.guards = r.guardOf(syntax.Value{Expr: call, In: in})
+			return found
+		case "SagaAnswers":
+			args = slices.Insert(args, 0, syntax.Value{Expr: call.Fun.(*ast.SelectorExpr).X, In: in})
+			found.served = &served{service: args[0], by: call}
+		case "Handle":
+			found.served = &served{service: args[0], by: call, takes: r.takenBy(args[3], 2)}
+			found.does = []work{{args[3], call}}
+			r.givesTx(args[3])
+		case "HandleLeased":
+			found.served = &served{service: args[0], by: call, recovery: args[3], takes: r.takenBy(args[4], 1)}
+			found.does = []work{{args[4], call}, {args[5], call}}
+			r.givesTx(args[5])
+		}
+		found.Name, found.Broker = r.text(args[1]), r.brokerOf(args[0])
+		if topic := r.text(args[2]); topic != "" {
+			found.Topic = fact(topic, r.at(args[2].Expr))
+		}
+		return found
+	}
+}
+
+// givesTx notes that the second parameter of a handler is the transaction of its claim.
+func (r *reader) givesTx(handler syntax.Value) {
+	for _, one := range r.Functions(handler) {
+		if tx := r.Parameter(one, 1); tx != nil {
+			r.txs[tx] = true
+		}
+	}
+}
+
+// hookOfService gives a handler of package cqrs the consumer that a service makes for it.
+func (r *reader) hookOfService(of *way, hook syntax.Value) {
+	for _, one := range r.Origins(hook) {
+		call, is := one.Expr.(*ast.CallExpr)
+		if is && r.ofService(call, "Events", "EventGroups", "Commands") != "" {
+			of.served = &served{service: syntax.Value{Expr: call.Fun.(*ast.SelectorExpr).X, In: one.In}, by: call, takes: r.takenBy(of.does[0].run, 1)}
+		}
+	}
+}
+
+// serve makes the consumers of services: one for all handlers with the same name.
+func (r *reader) serve() {
+	type id struct{ program, name string }
+	var ids []id
+	handlers := make(map[id][]*way)
+	for i, one := range r.ways {
+		if one.served == nil {
+			continue
+		}
+		at := id{one.program, one.Name}
+		if one.group != "" {
+			at.name = one.group
+		} else if one.Name == "" {
+			at.name = r.workName(one.does) // only the running program knows the name
+		}
+		if handlers[at] == nil {
+			ids = append(ids, at)
+		}
+		handlers[at] = append(handlers[at], &r.ways[i])
+	}
+	for _, at := range ids {
+		first := handlers[at][0]
+		g := &guard{made: first.served.by, program: at.program}
+		g.Name, g.Served = at.name, true
+		var types []messageType
+		for _, one := range handlers[at] {
+			one.guards, g.Places = append(one.guards, g), append(g.Places, one.Places...)
+			types = append(types, one.served.takes)
+		}
+		if settings := r.settingsOf(g); first.served.recovery.Expr != nil {
+			r.performs(g, settings, first.served.recovery)
+		} else {
+			r.transactional(g, settings)
+		}
+		r.outlast(g, first.served.service)
+		if syntax.Method(g.made) == "SagaAnswers" {
+			g.Does = fact(answersSagas, g.Places...)
+			g.Key, g.Scope = fact(design.Key{How: "message id", By: design.Server}, g.Places...), fact(design.Everyone, g.Places...)
+		} else {
+			r.keyedByTypes(g, types)
+		}
+		r.order = append(r.order, g)
+	}
+}
+
+// performs reads a leased consumer of a service.
+func (r *reader) performs(g *guard, settings, recovery syntax.Value) {
+	r.leased(g, settings)
+	if r.unset(settings, "Recovery") {
+		r.recovery(g, recovery)
+	}
+}
+
+// margin is how much longer than its horizon a service keeps a consumer's claims.
+const margin = 24 * time.Hour
+
+// outlast raises the retention as a service does.
+func (r *reader) outlast(g *guard, service syntax.Value) {
+	if !g.Horizon.Known() && r.unset(r.settingsOf(g), "Horizon") {
+		if broker, set := r.set(r.configOfService(service), "Broker"); set {
+			g.Horizon = r.length(broker, "Horizon", g.Horizon)
+		}
+	}
+	switch {
+	case !g.Retention.Known():
+	case !g.Horizon.Known():
+		g.Retention.Why = "the service raises this at its start if the broker keeps messages longer"
+	case g.Horizon.Is+margin > g.Retention.Is:
+		g.Retention = fact(g.Horizon.Is+margin, g.Horizon.From...)
+	}
+}
+
+// configOfService is the oncebox.Config of a service; zero if it can't be seen.
+func (r *reader) configOfService(service syntax.Value) syntax.Value {
+	one, _ := r.made(service)
+	if call, is := one.Expr.(*ast.CallExpr); is && len(call.Args) == 2 {
+		return syntax.Value{Expr: call.Args[1], In: one.In}
+	}
+	return syntax.Value{}
+}
+
+// brokerOf is who brings the messages of a service.
+func (r *reader) brokerOf(service syntax.Value) (found design.Fact[string]) {
+	broker, set := r.set(r.configOfService(service), "Broker")
+	if !set {
+		return found
+	}
+	if subscribers := r.results(broker, "Subscriber"); len(subscribers) == 1 && slices.Contains(r.madeBy(broker), oncebox+"/broker/pubsub") {
+		return r.broker(subscribers[0])
+	}
+	return r.broker(broker)
+}
+
+// service reads what a service runs beside its handlers.
+func (r *reader) service(call *ast.CallExpr) {
+	runs := func(unless string) bool {
+		off, _ := r.option(syntax.Value{Expr: call.Args[1]}, unless)
+		return off == "" || off == "false"
+	}
+	if !r.facts.Database.Known() {
+		r.facts.Database = fact("PostgreSQL", r.at(call))
+	}
+	if runs("NoSweeper") && !r.facts.Sweeps.Known() {
+		r.facts.Sweeps = fact("sweeper", r.at(call))
+	}
+	if runs("NoRelay") {
+		r.relays(strings.Replace(r.brokerOf(syntax.Value{Expr: call}).Is, "nats", "jetstream", 1), call)
+	}
+	if runs("NoMetrics") {
+		r.facts.Metrics = fact(true, r.at(call))
+	}
+}
+
+// settingsOf returns a stand-in for the configuration of a service's consumer: what calls of Configure make of it.
+func (r *reader) settingsOf(g *guard) syntax.Value {
+	if g.settings == nil {
+		g.settings = new(ast.BadExpr)
+		r.configured[g.settings] = g
+	}
+	return syntax.Value{Expr: g.settings}
+}
+
+// edited is [reader.setting] for a consumer of a service.
+func (r *reader) edited(g *guard, name string) (value syntax.Value, set, sure bool) {
+	sure = true
+	for _, edit := range r.configures {
+		if edit.program != g.program && edit.program != "" && g.program != "" {
+			continue
+		}
+		var names []string
+		for _, one := range edit.call.Args[1:] {
+			names = append(names, r.text(syntax.Value{Expr: one}))
+		}
+		applies := len(names) == 0 || slices.Contains(names, g.Name)
+		if !applies && !slices.Contains(names, "") {
+			continue
+		}
+		functions := r.Functions(syntax.Value{Expr: edit.call.Args[0]})
+		if len(functions) != 1 || functions[0].Body() == nil {
+			sure = false
+			continue
+		}
+		if to, touched := r.assigned(functions[0], name); touched {
+			value, set, sure = to, true, applies && to.Expr != nil
+		}
+	}
+	return value, set, sure
+}
+
+// assigned returns what a function assigns to a field of its first parameter. touched reports whether it may change the
+// field at all; value is zero if that is not by a plain assignment.
+func (r *reader) assigned(function syntax.Function, name string) (value syntax.Value, touched bool) {
+	settings := r.Parameter(function, 0)
+	syntax.Each(function.Body(), func(node ast.Node) {
+		at, is := node.(ast.Expr)
+		if _, named := node.(*ast.Ident); !is || !named || r.Identity(syntax.Value{Expr: at}) != settings {
+			return
+		}
+		field := ""
+		for field == "" || field == "Config" || field == "LeasedConfig" {
+			selector, is := r.Above(at).(*ast.SelectorExpr)
+			if !is { // all of the settings are replaced, or given away
+				value, touched = syntax.Value{}, true
+				return
+			}
+			at, field = selector, selector.Sel.Name
+		}
+		if field != name {
+			return
+		}
+		value, touched = syntax.Value{}, true
+		if set, is := r.Above(at).(*ast.AssignStmt); is && r.Above(set) == function.Body() && set.Tok == token.ASSIGN {
+			if place := slices.Index(set.Lhs, at); place >= 0 && place < len(set.Rhs) {
+				value = syntax.Value{Expr: set.Rhs[place], In: function.In}
+			}
+		}
+	})
+	return value, touched
+}
+
+// placedCall is a call with the folder of its program.
+type placedCall struct {
+	call    *ast.CallExpr
+	program string
+}
+
+// findDescriptions looks for the settings of services' consumers, and the descriptions of their types.
+func (r *reader) findDescriptions() {
+	r.each(func(in *syntax.Package, node ast.Node) {
+		call, is := node.(*ast.CallExpr)
+		if !is || len(call.Args) == 0 {
+			return
+		}
+		switch r.ofService(call, "Configure", "Describe") {
+		case "Configure":
+			r.configures = append(r.configures, placedCall{call, r.programs[in]})
+		case "Describe":
+			r.describe(syntax.Value{Expr: call.Args[len(call.Args)-1]})
+		}
+	})
+}

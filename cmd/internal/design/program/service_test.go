@@ -1,0 +1,122 @@
+package program_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestRead_Service(t *testing.T) {
+	t.Parallel()
+	facts := read(t, "testdata/service")
+	require.Equal(t, `
+stripe, webhook, transaction
+does: receives the events of Stripe, and forwards them to topic events
+from: POST /stripe
+again: ~webhook-resend
+key: the event's id, other, ~account
+recovery: roll back
+times: timeout ~8s, retention ~888h, horizon ~720h
+publishes: events, outbox, -
+
+orders, request, lease
+from: POST /orders
+again: ~client-retry
+key: header Idempotency-Key, client
+compared: ~the whole request
+recovery: decide
+times: timeout ~30s, lease ~30s, retention ~168h
+writes: basket id, in tx
+
+nights, job, lease
+again: ~cron-overlap
+key: the time of its schedule, derived, everyone
+recovery: decide
+times: lease ~1m, retention ~168h
+
+sale, saga, steps
+recovery: resume
+times: retention ~720h
+step: pay, leased, cards, 10
+
+cards, call, lease
+key: the saga's step, server
+recovery: decide
+times: timeout ~30s, lease ~30s, retention ~168h
+calls: stripe-v1
+
+totals, message, transaction
+again: ~redelivery
+key: JSON order_id, server, everyone
+recovery: roll back
+times: timeout ~30s, retention ~168h
+changes: total.n
+
+answers, message, transaction
+does: receives other services' replies to saga commands
+from: kafka, answers
+again: ~redelivery
+key: message id, server, everyone
+recovery: roll back
+times: timeout ~30s, retention ~168h
+
+billing, message, transaction
+from: kafka, orders
+again: ~redelivery
+key: JSON order_id, server, everyone
+compared: price.cents, nothing in Cancelled
+recovery: roll back
+times: timeout ~30s, retention ~168h
+writes: invoice order_id, in tx
+publishes: invoices, Invoiced, outbox, account
+publishes: notes, Noted, outbox, -
+
+payments, message, lease
+from: kafka, orders
+again: ~redelivery
+key: JSON order_id, server, everyone
+compared: price.cents
+recovery: repeat, 23h
+times: timeout 1m, lease ~30s, retention 264h, horizon 240h
+writes: payment order_id, in tx
+calls: stripe-v1
+publishes: paid, Placed, outbox, order_id
+
+tracking, message, transaction
+from: kafka, parcels
+again: ~redelivery
+key: (*pb.Shipped).GetId, server, everyone
+compared: e.GetWeight()
+recovery: roll back
+times: timeout ~30s, retention ~168h
+
+parcels, message, transaction
+from: kafka, parcels
+again: ~redelivery
+key: metadata parcel_id, server, everyone
+compared: e.GetWeight()
+recovery: roll back
+times: timeout ~30s, retention ~168h
+
+tuned, message, transaction
+from: kafka, orders
+again: ~redelivery
+recovery: roll back
+`, all(facts))
+	require.Equal(t, "PostgreSQL, sweeper, kafka, true", line("", say(facts.Database), say(facts.Sweeps), every(facts.Relays), say(facts.Metrics)))
+	require.Empty(t, facts.Noted)
+}
+
+func TestRead_WhatAServiceSwitchesOffIsNotThere(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(`package main
+import "github.com/oncebox/oncebox"
+func main() { oncebox.New(oncebox.Postgres(""), oncebox.Config{NoRelay: true, NoSweeper: true, NoMetrics: true}) }
+`), 0o600))
+	facts := read(t, dir)
+	require.Empty(t, facts.Relays)
+	require.False(t, facts.Sweeps.Known() || facts.Metrics.Known())
+}
