@@ -134,7 +134,7 @@ func aroundProcessor(in folder, find finder) {
 }
 
 func commandErrorsAcked(in folder, find finder) {
-	if !in.some(func(f file, _ ast.Node) bool { return f.Imported(oncebox + "/consumer") }) {
+	if !in.some(func(f file, _ ast.Node) bool { return f.Imported(oncebox+"/consumer") || f.hasService() }) {
 		return
 	}
 	in.each(func(f file, node ast.Node) {

@@ -2,6 +2,8 @@ package source
 
 import (
 	"go/ast"
+	"maps"
+	"slices"
 
 	"github.com/oncebox/oncebox/internal/syntax"
 )
@@ -17,6 +19,11 @@ type folder struct{ syntax.Folder }
 
 // file is a parsed file with its imports.
 type file struct{ syntax.File }
+
+// hasService reports whether the file imports the root package.
+func (f file) hasService() bool {
+	return slices.Contains(slices.Collect(maps.Values(f.Imports)), oncebox)
+}
 
 // each visits every node of the folder.
 func (in folder) each(visit func(f file, node ast.Node)) {

@@ -10,17 +10,14 @@ import (
 	"github.com/oncebox/oncebox/internal/syntax"
 )
 
-func handlerChecks() []check {
-	return []check{{
-		doctor.Rule{
-			Name: "pool-in-handler", Severity: doctor.Risky,
-			Means:  "A handler uses a pool instead of its claim's transaction",
-			Hurts:  "Its writes commit without the claim, so a redelivery repeats them. It deadlocks when handlers hold all connections",
-			Remedy: "Write through postgres.TxFrom (or SQLTxFrom); postgres.GuardPool catches this mistake in tests. Leased handlers may use the pool: ignore this for them",
-		},
-		poolInHandler,
-	}}
+var poolRule = doctor.Rule{
+	Name: "pool-in-handler", Severity: doctor.Risky,
+	Means:  "A handler uses a pool instead of its claim's transaction",
+	Hurts:  "Its writes commit without the claim, so a redelivery repeats them. It deadlocks when handlers hold all connections",
+	Remedy: "Write through postgres.TxFrom (or SQLTxFrom); postgres.GuardPool catches this mistake in tests. Leased and unprotected handlers may use the pool: ignore this for them",
 }
+
+func handlerChecks() []check { return []check{{poolRule, poolInHandler}} }
 
 // takesMessage reports whether a function has a message of Watermill as a parameter.
 func (f file) takesMessage(function *ast.FuncType) bool {
@@ -39,7 +36,7 @@ func (f file) handles(node ast.Node) (*ast.FuncType, *ast.BlockStmt) {
 	case *ast.FuncLit:
 		kind, body = function.Type, function.Body
 	case *ast.CallExpr:
-		if given := f.given(function); given != nil {
+		if given, is := f.given(function).(*ast.FuncLit); is && transactional(given) {
 			return given.Type, given.Body
 		}
 	}
@@ -49,22 +46,33 @@ func (f file) handles(node ast.Node) (*ast.FuncType, *ast.BlockStmt) {
 	return kind, body
 }
 
-// given returns the handler literal passed to a call such as billing.Do or cqrs.NewEventHandler, or nil.
-func (f file) given(call *ast.CallExpr) *ast.FuncLit {
+// given returns the handler that is passed to a call such as oncebox.Handle, billing.Do or cqrs.NewEventHandler, or nil.
+func (f file) given(call *ast.CallExpr) ast.Expr {
 	by := call.Fun
-	if typed, is := by.(*ast.IndexExpr); is {
-		by = typed.X
+	switch generic := by.(type) {
+	case *ast.IndexExpr:
+		by = generic.X
+	case *ast.IndexListExpr:
+		by = generic.X
 	}
-	typed := strings.HasSuffix(f.Named(by, watermillCQRS), "Handler")
+	served := f.Named(by, oncebox) == "Handle" || f.Named(by, oncebox) == "HandleLeased" // of the latter, the function that books
+	typed := served || strings.HasSuffix(f.Named(by, watermillCQRS), "Handler")
 	once := f.Imported(oncebox+"/consumer") && (syntax.Method(call) == "Do" || syntax.Method(call) == "RunOnce")
 	if !typed && !once || len(call.Args) == 0 {
 		return nil
 	}
-	function, is := call.Args[len(call.Args)-1].(*ast.FuncLit)
-	if !is || function.Type.Results.NumFields() != 1 { // a leased handler also returns an answer
-		return nil
+	return call.Args[len(call.Args)-1]
+}
+
+// transactional reports whether a function returns only an error. A leased handler also returns an answer.
+func transactional(function ast.Node) bool {
+	switch function := function.(type) {
+	case *ast.FuncLit:
+		return function.Type.Results.NumFields() == 1
+	case *ast.FuncDecl:
+		return function.Type.Results.NumFields() == 1
 	}
-	return function
+	return false
 }
 
 func (f file) asksForTx(body *ast.BlockStmt) (found bool) {

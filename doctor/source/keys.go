@@ -43,6 +43,9 @@ func varyingKey(in folder, find finder) {
 			makes = f.takesMessage(function.Type) && function.Type.Results != nil &&
 				syntax.Some(function.Type.Results, func(below ast.Node) bool { return f.Named(below, oncebox+"/dedup") == "Key" })
 		}
+		if key := f.describedKey(node); key != nil {
+			node, makes = key, true
+		}
 		if !makes {
 			return
 		}
@@ -52,6 +55,17 @@ func varyingKey(in folder, find finder) {
 			}
 		})
 	})
+}
+
+// describedKey returns the field Key if node is an oncebox.Type that has one.
+func (f file) describedKey(node ast.Node) ast.Expr {
+	if literal, is := node.(*ast.CompositeLit); is {
+		generic, is := literal.Type.(*ast.IndexExpr)
+		if key := slices.IndexFunc(literal.Elts, isField("Key")); is && key >= 0 && f.Named(generic.X, oncebox) == "Type" {
+			return literal.Elts[key]
+		}
+	}
+	return nil
 }
 
 // chance matches, by package, the functions that return a different value on each call.

@@ -43,6 +43,7 @@ func Rules() (rules []doctor.Rule) {
 func Scan(folders ...string) ([]doctor.Finding, error) {
 	var findings []doctor.Finding
 	var failed []error
+	claims := false
 	for _, name := range folders {
 		dirs, err := syntax.Expand(name)
 		if err != nil {
@@ -52,9 +53,18 @@ func Scan(folders ...string) ([]doctor.Finding, error) {
 			read, err := syntax.Parse(token.NewFileSet(), dir)
 			failed = append(failed, err)
 			findings = append(findings, folder{read}.examine()...)
+			claims = claims || folder{read}.some(file.claimsInTransaction)
 		}
 	}
-	doctor.Sort(findings)
+	if claims {
+		read, _ := syntax.Load(folders...) // the same files have failed above
+		poolBelowHandlers(read, record(&findings, poolRule, read.Positions))
+	}
+	rules := Rules()
+	place := func(of doctor.Finding) int {
+		return slices.IndexFunc(rules, func(one doctor.Rule) bool { return one.Name == of.Rule })
+	}
+	slices.SortStableFunc(findings, func(a, b doctor.Finding) int { return place(a) - place(b) }) // those of a rule together
 	if err := errors.Join(failed...); err != nil {
 		return findings, fmt.Errorf("read source: %w", err)
 	}
@@ -63,15 +73,18 @@ func Scan(folders ...string) ([]doctor.Finding, error) {
 
 func (in folder) examine() (findings []doctor.Finding) {
 	for _, one := range checks() {
-		seen := make(map[string]bool)
-		one.look(in, func(at ast.Node, format string, args ...any) {
-			place := in.Positions.Position(at.Pos())
-			subject := fmt.Sprintf("%s:%d", filepath.ToSlash(place.Filename), place.Line)
-			if !seen[subject] {
-				findings = append(findings, one.At(subject, format, args...))
-			}
-			seen[subject] = true
-		})
+		one.look(in, record(&findings, one.Rule, in.Positions))
 	}
 	return findings
+}
+
+// record returns a finder that adds at most one finding of a rule for each line.
+func record(findings *[]doctor.Finding, rule doctor.Rule, positions *token.FileSet) finder {
+	return func(at ast.Node, format string, args ...any) {
+		place := positions.Position(at.Pos())
+		subject := fmt.Sprintf("%s:%d", filepath.ToSlash(place.Filename), place.Line)
+		if !slices.ContainsFunc(*findings, func(one doctor.Finding) bool { return one.Rule == rule.Name && one.Subject == subject }) {
+			*findings = append(*findings, rule.At(subject, format, args...))
+		}
+	}
 }

@@ -19,6 +19,9 @@ func TestScan_FindsWhatIsWrongAndNothingElse(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("testdata/*/*.go")
 	require.NoError(t, err)
+	below, err := filepath.Glob("testdata/*/*/*.go")
+	require.NoError(t, err)
+	files = append(files, below...)
 	var expected []string
 	for _, name := range files {
 		file, err := os.Open(name)
