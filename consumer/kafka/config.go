@@ -79,8 +79,8 @@ type Config struct {
 	// Buffer is how many records of a partition are read ahead before fetching it pauses. It must not be below
 	// Batch. Defaults to 256, or twice Batch if that is more.
 	//
-	// Each partition keeps at most Buffer + Batch records and two fetches in memory. A fetch is 1 MiB, or
-	// kgo.FetchMaxPartitionBytes, before decompression. With a Batch of 1000 and records of 1 KB that is 5 MB per
+	// Each partition keeps at most Buffer records, a Batch (without batches, 64 records) and two fetches in memory.
+	// A fetch is 1 MiB, or kgo.FetchMaxPartitionBytes, before decompression. With a Batch of 1000 and records of 1 KB that is 5 MB per
 	// partition, whatever the backlog.
 	Buffer int
 	// CloseTimeout is how long a stopping subscription waits for running handlers. If the broker does not respond,

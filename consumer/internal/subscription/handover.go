@@ -39,8 +39,8 @@ func (h *Handover[M]) Room() int {
 // singlyFor is how long batching is suspended after a batch did not reach its consumer.
 const singlyFor = time.Minute
 
-// ahead is how many messages to collect in advance without batching.
-const ahead = 16
+// ahead is how many messages to collect in advance without batching. The first of them costs a round trip more.
+const ahead = 64
 
 // Ahead is like Room, for subscribers that can abandon waiting messages at any time. Knowing the next
 // message saves the consumer a round trip to the database.
