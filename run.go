@@ -242,8 +242,8 @@ func (f *feed) watch(ctx context.Context) error {
 	case <-f.handler.Stopped():
 	case <-ctx.Done():
 	}
-	if ctx.Err() != nil {
-		return nil
+	if ctx.Err() == nil {
+		return fmt.Errorf("%s: its subscription to %q has ended; the log says why", about(f.of.name), f.of.topic)
 	}
-	return fmt.Errorf("%s: its subscription to %q has ended; the log says why", about(f.of.name), f.of.topic)
+	return nil
 }

@@ -8,6 +8,7 @@ second-try: refuse
 
 actions:
   payments:
+    does: charges a saved card for an order
     money: the customer is charged twice
     compare:
       cents: another amount is another payment
