@@ -5,7 +5,6 @@ import (
 	"errors"
 	"reflect"
 	"sync"
-	"time"
 
 	"github.com/ThreeDotsLabs/watermill/components/cqrs"
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -117,7 +116,13 @@ func (h *hooks) consumerOf(ctx context.Context, name string) (*hookedConsumer, e
 		return nil, errors.New("a handler of package cqrs takes no Middleware, and can't share its name with one that was added to the service")
 	}
 	made := &hookedConsumer{settings: *settings}
+	if settings.Types = nil; settings.Key == nil {
+		settings.Types = map[string]string{"": cqrsKey}
+	}
 	keyByType(&settings.Config)
+	if err := running.history.admits(settings, false); err != nil {
+		return nil, err
+	}
 	if err := running.keepLonger(ctx, &settings.Config, message.SubscribeTopicFromCtx(ctx)); err != nil {
 		return nil, err
 	}
@@ -143,13 +148,5 @@ func keyByType(config *consumer.Config) {
 			found, _ := msg.Context().Value(decodedKey{}).(decoded)
 			return found.fingerprint(name, found.value)
 		}
-	}
-}
-
-// pause waits for a time, or until ctx ends.
-func pause(ctx context.Context, length time.Duration) {
-	select {
-	case <-time.After(length):
-	case <-ctx.Done():
 	}
 }

@@ -175,8 +175,8 @@ func (d database) prepare(ctx context.Context, migrate bool) error {
 	return nil
 }
 
-// consoleConnections is what the console's documentation asks for.
-const consoleConnections = 2
+// apartConnections is enough for the console.
+const apartConnections = 2
 
 // apart returns a store whose queries take no connection from handlers, where the driver allows that.
 func (d database) apart() (_ Store, release func(), err error) {
@@ -184,7 +184,7 @@ func (d database) apart() (_ Store, release func(), err error) {
 		return d.store, func() {}, nil
 	}
 	config := d.pool.Config()
-	config.MaxConns, config.MinConns, config.MinIdleConns = consoleConnections, 0, 0
+	config.MaxConns, config.MinConns, config.MinIdleConns = apartConnections, 0, 0
 	pool, err := pgxpool.NewWithConfig(context.Background(), config)
 	if err != nil {
 		return nil, nil, err

@@ -2,32 +2,27 @@ package oncebox
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"errors"
 	"fmt"
-	"log/slog"
-	"maps"
 	"reflect"
-	"regexp"
 	"slices"
-	"strings"
 	"sync"
-	"unicode"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/consumer/webhook"
 	"github.com/oncebox/oncebox/dedup"
 )
 
 // dispatcher leads the messages of one consumer to the handlers of their types. It keeps nothing of a message: each
 // step decodes it again, so that no run sees what an earlier one has changed.
 type dispatcher struct {
-	settings Settings // as the program has left them
+	settings Settings // as the program has left them, with Types
 	scope    scope
 	routes   []*route
 	byName   map[string]*route
-	byLetter map[string]*route // by the letters and digits of each name
+	others   map[string]bool // the names that the service's other consumers handle
 
 	mu     sync.Mutex
 	logged map[string]bool // types without a handler
@@ -76,6 +71,7 @@ func (c *core) wireOne(sub *subscriber) (*wired, error) {
 	} else {
 		wrong = errors.Join(wrong, d.route(&c.kinds, sub.handlers))
 		d.install(&settings.Config)
+		d.settings.Types, d.others = settings.Types, c.handledBeside(sub)
 	}
 	w := &wired{sub, settings, func(msg *message.Message) ([]*message.Message, error) { return nil, handle(msg) }}
 	for _, around := range slices.Backward(settings.Middleware) {
@@ -85,6 +81,19 @@ func (c *core) wireOne(sub *subscriber) (*wired, error) {
 	outlast(&settings.Config)
 	_, err := w.protector(c.db.store)
 	return w, within(about(sub.name), wrong, reasons(err))
+}
+
+// handledBeside returns the names of the types that the other consumers of the service handle.
+func (c *core) handledBeside(sub *subscriber) map[string]bool {
+	names := make(map[string]bool)
+	for _, other := range c.consumers {
+		for _, one := range other.handlers {
+			for _, name := range c.kinds.of(one.of).names() {
+				names[name] = names[name] || other != sub
+			}
+		}
+	}
+	return names
 }
 
 // protector builds the consumer.
@@ -97,7 +106,7 @@ func (w *wired) protector(st Store) (consumer.Protector, error) {
 
 func (d *dispatcher) route(known *kinds, handlers []handler) error {
 	var wrong []error
-	d.byName, d.byLetter, d.logged = make(map[string]*route), make(map[string]*route), make(map[string]bool)
+	d.byName, d.logged = make(map[string]*route), make(map[string]bool)
 	for _, one := range handlers {
 		r := &route{one, known.of(one.of)}
 		d.routes, wrong = append(d.routes, r), append(wrong, r.fitForHandler(&d.settings))
@@ -107,12 +116,12 @@ func (d *dispatcher) route(known *kinds, handlers []handler) error {
 		if slices.Contains(d.settings.Ignore, r.name) {
 			wrong = append(wrong, fmt.Errorf("Ignore: %q has a handler", r.name))
 		}
-		d.byName[r.name], d.byLetter[letters(r.name)] = r, r
+		d.byName[r.name] = r
 	}
 	claimed := make(map[string][]*route)
 	for _, r := range d.routes {
-		for _, alias := range slices.Compact(slices.Sorted(slices.Values(r.aliases))) {
-			claimed[alias], d.byLetter[letters(alias)] = append(claimed[alias], r), r
+		for _, alias := range slices.Compact(slices.Sorted(slices.Values(r.names()))) {
+			claimed[alias] = append(claimed[alias], r)
 		}
 	}
 	for alias, by := range claimed {
@@ -125,119 +134,39 @@ func (d *dispatcher) route(known *kinds, handlers []handler) error {
 
 // install makes the consumer ask the dispatcher.
 func (d *dispatcher) install(config *consumer.Config) {
-	config.Wants, config.Types = d.wants, nil
-	if config.Key != nil { // what can't be decoded fails in the fingerprint, before its key is claimed
-		config.Fingerprint = d.fingerprint
+	config.Wants, config.Types = d.wants, make(map[string]string)
+	for _, r := range d.routes {
+		for _, alias := range r.aliases {
+			config.Types[alias] = aliasOnly
+		}
+		if config.Types[r.name] = r.keyedBy; config.Key != nil {
+			config.Types[r.name] = ownKey
+		}
+	}
+	if config.Key != nil { // it stays unwrapped, since consumer.New checks it
+		config.Fingerprint = d.fingerprint // where what can't be decoded fails, before its key is claimed
 		return
 	}
 	config.Key = consumer.KeyFunc(d.key)
-	for _, r := range d.routes {
-		config.Types = append(config.Types, r.name)
-	}
-	if config.Fingerprint == nil && slices.ContainsFunc(d.routes, func(r *route) bool { return len(r.same) > 0 }) {
+	if config.Fingerprint != nil || slices.ContainsFunc(d.routes, func(r *route) bool { return len(r.same) > 0 }) {
 		config.Fingerprint = d.fingerprint
 	}
 }
 
-// typeMetadata is where producers put the name of a type: Watermill's package cqrs, the bindings of CloudEvents, a
-// webhook endpoint, and AMQP.
-var typeMetadata = []string{nameMetadata, "ce_type", "ce-type", "cloudEvents:type", "cloudEvents_type", webhook.HeaderType, "amqp_type"}
-
-const nameMetadata = "name"
-
-func (d *dispatcher) typeOf(msg *message.Message) string {
-	if d.settings.TypeOf != nil {
-		return d.settings.TypeOf(msg)
-	}
-	for _, name := range typeMetadata {
-		if found := msg.Metadata[name]; found != "" {
-			return found
-		}
-	}
-	return ""
-}
-
-// choose returns the route of a message. It returns neither a route nor an error for one that is certain to be for
-// others.
-func (d *dispatcher) choose(name string) (*route, error) {
-	switch r := d.byName[name]; {
-	case r != nil:
-		return r, nil
-	case slices.Contains(d.settings.Ignore, name):
-		return nil, nil
-	case name == "" && len(d.routes) == 1:
-		return d.routes[0], nil
-	case name == "":
-		return nil, errors.New(`message names no type, and the consumer has several: send the type as the metadata "name", or Configure a TypeOf`)
-	}
-	if like := d.resembled(name); like != nil {
-		return nil, fmt.Errorf("type %s resembles %q: if it is that, Describe it with this name among its Aliases; if not, Configure it in Ignore", shown(name), like.name)
-	}
-	return nil, nil
-}
-
-// longestType bounds the work for a name that a producer has chosen.
-const longestType = 1024
-
-// resembled returns the route whose name equals the end of this one, apart from case and punctuation.
-func (d *dispatcher) resembled(name string) *route {
-	for name = name[max(0, len(name)-longestType):]; ; {
-		if r := d.byLetter[letters(name)]; r != nil {
-			return r
-		}
-		cut := strings.IndexAny(name, "./:+")
-		if cut < 0 {
-			return nil
-		}
-		name = name[cut+1:]
-	}
-}
-
-func letters(name string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsLetter(r) || unicode.IsDigit(r) {
-			return unicode.ToLower(r)
-		}
-		return -1
-	}, name)
-}
-
-var plainType = regexp.MustCompile(`^[\w.:/+*-]{1,100}$`)
-
-// shown quotes the name of a type, unless it looks like something else.
-func shown(name string) string {
-	if plainType.MatchString(name) {
-		return fmt.Sprintf("%q", name)
-	}
-	return fmt.Sprintf("(a name of %d bytes)", len(name))
-}
-
-// mostLogged is how many types without a handler each consumer logs.
-const mostLogged = 20
-
-func (d *dispatcher) wants(msg *message.Message) bool {
-	name := d.typeOf(msg)
-	if r, err := d.choose(name); r != nil || err != nil {
-		return true
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if name := shown(name); !d.logged[name] && len(d.logged) < mostLogged && !slices.Contains(d.settings.Ignore, d.typeOf(msg)) {
-		d.logged[name] = true
-		d.settings.Logger.LogAttrs(msg.Context(), slog.LevelWarn, "messages of a type without a handler are acked", slog.String("consumer", d.settings.Name),
-			slog.String("type", strings.Trim(name, `"`)), slog.Any("handled", slices.Sorted(maps.Keys(d.byName))),
-			slog.String("next", "if that is right, Configure the type in Ignore; if not, add a handler, or Describe a type with this Name"))
-	}
-	return false
-}
-
+// decode returns no route for a message that is left to another deployment.
 func (d *dispatcher) decode(msg *message.Message) (*route, reflect.Value, error) {
-	r, err := d.choose(d.typeOf(msg))
+	r, err := d.choose(msg, d.typeOf(msg))
 	if r == nil {
-		return nil, reflect.Value{}, cmp.Or(err, errors.New("its type has changed since it arrived"))
+		return nil, reflect.Value{}, err
 	}
 	value, err := r.decode(msg.Payload)
 	return r, value, err
+}
+
+// standIn is the key of a message that is left to another deployment. Its failures are counted under it, and its own key
+// stays free.
+func standIn(msg *message.Message) dedup.Key {
+	return dedup.Key{Scope: "oncebox: no handler", ID: fmt.Sprintf("%x", sha256.Sum256([]byte(dedup.JoinParts(msg.UUID, string(msg.Payload)))))}
 }
 
 // key makes the type a part of the intent.
@@ -248,6 +177,9 @@ func (d *dispatcher) key(msg *message.Message) (dedup.Key, error) {
 	if err != nil {
 		return dedup.Key{}, err
 	}
+	if r == nil {
+		return standIn(msg), nil
+	}
 	id, err := r.key(value)
 	return dedup.Key{Scope: r.name, ID: id}, err
 }
@@ -257,6 +189,10 @@ func (d *dispatcher) fingerprint(msg *message.Message) (dedup.Fingerprint, error
 	switch {
 	case err != nil:
 		return dedup.Fingerprint{}, err
+	case r == nil && d.settings.Key != nil: // its failures would use up the key
+		return dedup.Fingerprint{}, d.leftToOthers(msg)
+	case r == nil:
+		return dedup.Fingerprint{}, nil
 	case d.settings.Fingerprint != nil:
 		return d.settings.Fingerprint(msg)
 	}
@@ -268,7 +204,14 @@ func (d *dispatcher) handle(msg *message.Message) error {
 	if err != nil { // middleware has changed it
 		return dedup.Permanent(dedup.NoEffect(err))
 	}
+	if r == nil {
+		return dedup.NoEffect(d.leftToOthers(msg))
+	}
 	return d.run(msg, r.handler, value)
+}
+
+func (d *dispatcher) leftToOthers(msg *message.Message) error {
+	return fmt.Errorf("type %s has no handler here, but may have one in another deployment: finish the rollout, or Configure the type in Ignore", shown(d.typeOf(msg)))
 }
 
 func (d *dispatcher) run(msg *message.Message, h handler, value reflect.Value) error {

@@ -30,6 +30,7 @@
 //	key            the field identifies the intent. Several fields make one key: strings, integers or UUIDs
 //	same           the field must be equal in all messages with one key; another value is dead-lettered
 //	nofingerprint  the type has no such field: any message with a known key is a duplicate
+//	-              the tags within the field don't count
 //	order          messages that are published with equal values stay in order. Defaults to the key
 //
 // Generated types have no tags; see [Describe].

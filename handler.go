@@ -20,7 +20,7 @@ import (
 //
 // name is the consumer's name. It is stored with every claim, and is the consumer's default group at the broker, so it
 // must be stable. A consumer reads one topic. It may have a handler for each of several types, and gets their messages
-// in one order; the same key in two types is two intents, because the type's name is its scope. Messages of other types are acked without a claim. One that
+// as the broker orders them; the same key in two types is two intents, because the type's name is its scope. Messages of other types are acked without a claim. One that
 // names no type goes to the only handler, or is dead-lettered if there are several.
 //
 // T is a struct or a pointer to one, with a key and a fingerprint from its tags or from [Describe]. A message that can't
@@ -122,7 +122,7 @@ type Settings struct {
 	//   - Key, if set, is the whole key of every type, in place of its tags. Set it, and Fingerprint, to those of an
 	//     existing consumer of this name to keep its claims.
 	//   - Horizon defaults to what the broker says of the topic. Retention is raised to a day more than Horizon.
-	//   - Concurrency is also how many messages are in flight, on NATS and RabbitMQ. Above 1 their order is lost.
+	//   - Concurrency is also how many messages are in flight, on NATS and RabbitMQ.
 	consumer.LeasedConfig
 	// Group is the consumer's group, durable or queue at the broker. A new one reads the topic from its start. Defaults to
 	// Name.
@@ -132,9 +132,13 @@ type Settings struct {
 	// TypeOf returns the name of a message's type, or "" if it has none. It must depend on nothing but the message.
 	// Defaults to the metadata of Watermill's package cqrs ("name"), of CloudEvents, of webhooks or of AMQP.
 	TypeOf func(*message.Message) string
-	// Ignore lists types that are acked without a word. Any other type without a handler is logged once, and is
-	// dead-lettered if its name differs from a handler's only in prefix, case or punctuation.
+	// Ignore lists types that are acked without a word. Any other type without a handler is acked and logged once, with
+	// two exceptions. If its name resembles a handler's, it is dead-lettered. If another deployment of the consumer
+	// handles it, it is retried, and then dead-lettered.
 	Ignore []string
+	// KeysMayChange starts the consumer although it would not find the claims of its last deployment, because its keys
+	// are made differently. Earlier messages are then handled again if they return. One deployment needs it.
+	KeysMayChange bool
 	// Middleware runs around each handler, outermost first, inside its claim. It must not retry or hide errors.
 	Middleware []message.HandlerMiddleware
 }
@@ -153,6 +157,9 @@ func (s *Service[Tx]) Configure(change func(*Settings), names ...string) {
 	s.add(func() error {
 		if change == nil {
 			return errors.New("Configure: its function is nil")
+		}
+		if i := slices.IndexFunc(names, func(name string) bool { return slices.Contains(s.performs, name) }); i >= 0 {
+			return fmt.Errorf("%s: Configure must come before Performer", about(names[i]))
 		}
 		s.edits = append(s.edits, edit{names, change})
 		return nil

@@ -7,7 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -61,9 +61,10 @@ func Describe[T, Tx any](s *Service[Tx], description Type[T]) {
 }
 
 func (t Type[T]) apply(k *kind) {
-	k.aliases = slices.Concat(k.aliases, t.Aliases)
+	k.aliases = t.Aliases
 	k.name = cmp.Or(t.Name, k.name)
 	if t.Key != nil {
+		k.keyedBy, k.unclearKey = functionKey, nil
 		k.key = func(v reflect.Value) (string, error) {
 			if id := t.Key(as[T](v)); id != "" {
 				return id, nil
@@ -72,10 +73,10 @@ func (t Type[T]) apply(k *kind) {
 		}
 	}
 	if t.Same != nil {
-		k.same = []compared{{"same", func(v reflect.Value) any { return t.Same(as[T](v)) }}}
+		k.same, k.unclearSame = []compared{{"same", func(v reflect.Value) (any, error) { return tags.Comparable(t.Same(as[T](v))) }}}, nil
 	}
 	if t.NoFingerprint {
-		k.same, k.noFingerprint = nil, true
+		k.same, k.noFingerprint, k.unclearSame = nil, true, nil
 	}
 	if t.Same != nil && t.NoFingerprint {
 		k.wrong = errors.Join(k.wrong, errors.New("it has both Same and NoFingerprint"))
@@ -107,13 +108,24 @@ type kind struct {
 	noFingerprint bool
 	decode        func([]byte) (reflect.Value, error)
 	encode        func(reflect.Value) ([]byte, error)
-	wrong         error
+	keyedBy       string // says how its key is made
+	// wrong keeps the type from being published too, and the others only from being handled.
+	wrong, unclearKey, unclearSame error
+}
+
+// names returns all that a message may call the type.
+func (k *kind) names() []string {
+	names := append([]string{k.name}, k.aliases...)
+	if k.of.PkgPath() != "" {
+		names = append(names, k.of.Name(), k.of.String())
+	}
+	return names
 }
 
 // compared is a part of a fingerprint.
 type compared struct {
 	name string
-	of   func(reflect.Value) any
+	of   func(reflect.Value) (any, error)
 }
 
 // kinds are the types that a service has met.
@@ -162,9 +174,12 @@ func pointerTo(value any) (reflect.Value, error) {
 func newKind(t reflect.Type) *kind {
 	t = base(t)
 	tagged, wrong := tags.Read(t)
-	k := &kind{of: t, name: t.Name(), noFingerprint: tagged.NoFingerprint, wrong: wrong}
-	if k.name != "" {
-		k.aliases = []string{t.Name(), t.String()}
+	k := &kind{of: t, noFingerprint: tagged.NoFingerprint, wrong: wrong, unclearKey: tagged.UnclearKey, unclearSame: tagged.UnclearSame}
+	if t.PkgPath() != "" { // "string" is no type of message
+		k.name = t.Name()
+	}
+	for _, field := range tagged.Key {
+		k.keyedBy = strings.TrimPrefix(k.keyedBy+","+strconv.Quote(field.Path), ",")
 	}
 	if len(tagged.Key) > 0 {
 		k.key = func(v reflect.Value) (string, error) { return tags.Join(tagged.Key, v, false) }
@@ -173,11 +188,11 @@ func newKind(t reflect.Type) *kind {
 		k.order = func(v reflect.Value) (string, error) { return tags.Join(tagged.Order, v, true) }
 	}
 	for _, field := range tagged.Same {
-		k.same = append(k.same, compared{field.Path, func(v reflect.Value) any {
+		k.same = append(k.same, compared{field.Path, func(v reflect.Value) (part any, _ error) {
 			if v = field.In(v); v.IsValid() {
-				return v.Addr().Interface() // MarshalJSON may have a pointer receiver
+				part = v.Addr().Interface() // MarshalJSON may have a pointer receiver
 			}
-			return nil
+			return part, nil
 		}})
 	}
 	k.decode, k.encode = k.decodeJSON, func(v reflect.Value) ([]byte, error) { return json.Marshal(v.Interface()) }
@@ -194,6 +209,12 @@ func (k *kind) fitForHandler(settings *Settings) error {
 	if k.of.Kind() == reflect.Interface || k.of.Kind() == reflect.Pointer {
 		wrong = append(wrong, errors.New("it is neither a struct nor a pointer to one"))
 	}
+	if settings.Key == nil {
+		wrong = append(wrong, k.unclearKey)
+	}
+	if settings.Fingerprint == nil {
+		wrong = append(wrong, k.unclearSame)
+	}
 	if k.key == nil && settings.Key == nil {
 		wrong = append(wrong, errors.New(`it has no key: tag the field that identifies its intent with once:"key", or Describe the type with a Key`))
 	}
@@ -201,7 +222,7 @@ func (k *kind) fitForHandler(settings *Settings) error {
 		wrong = append(wrong, errors.New(`it has no fingerprint, so a different message with a known key would be dropped: tag the fields that must be `+
 			`equal under one key with once:"same", or accept that with once:"key,nofingerprint"; Describe has Same and NoFingerprint`))
 	}
-	if _, err := (dedup.Key{Scope: k.name, ID: "any"}).Canonical(); err != nil || !headers.IsPlain(k.name) {
+	if _, err := (dedup.Key{Scope: k.name, ID: "any"}).Canonical(); err != nil || !headers.IsPlain(strings.Join(k.names(), "")) {
 		wrong = append(wrong, fmt.Errorf("it has no name of 1 to %d bytes of text: Describe the type with a Name", dedup.MaxScopeBytes))
 	}
 	return within(fmt.Sprintf("type %v", k.of), wrong...)
@@ -251,8 +272,11 @@ func (k *kind) fingerprint(consumer string, value reflect.Value) (dedup.Fingerpr
 	schema := dedup.Schema{Action: consumer, Fields: make([]dedup.Field, len(k.same))}
 	values := make(map[string]dedup.Value, len(k.same))
 	for i, one := range k.same {
-		var err error
-		if values[one.name], err = valueOf(one.of(value)); err != nil {
+		part, err := one.of(value)
+		if err == nil {
+			values[one.name], err = valueOf(part)
+		}
+		if err != nil {
 			return dedup.Fingerprint{}, fmt.Errorf("JSON field %q: %w", one.name, err)
 		}
 		schema.Fields[i].Name = one.name

@@ -3,6 +3,7 @@ package oncebox
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -59,7 +60,8 @@ func (s scope) publish(ctx context.Context, to store.Appender, topic string, val
 
 // Encode returns a value as the message that [Publish] would send, without an ID, for tests and for other publishers.
 // Its metadata "name" is its type, and outbox.MetadataKey its ordering key: the fields tagged once:"order", or else its
-// key. If one of those is missing, that is an error. A *message.Message or a []byte stays as it is.
+// key. If one of those is missing, that is an error. A *message.Message, a []byte or a
+// json.RawMessage stays as it is.
 func (s *Service[Tx]) Encode(value any) (*message.Message, error) {
 	msg, err := s.kinds.encode(value)
 	if err != nil {
@@ -78,6 +80,8 @@ func (all *kinds) encode(value any) (*message.Message, error) {
 		return value, nil
 	case []byte:
 		return message.NewMessage("", value), nil
+	case json.RawMessage:
+		return message.NewMessage("", []byte(value)), nil
 	case outbox.Message, *outbox.Message:
 		return nil, errors.New("pass its payload as the value, and set the rest in an edit")
 	}

@@ -55,6 +55,9 @@ func (s *Service[Tx]) Run(ctx context.Context) error {
 	}
 	err = errors.Join(err, r.check(ctx))
 	if err == nil {
+		err = r.announce(ctx)
+	}
+	if err == nil {
 		err = r.subscribe(reading)
 	}
 	switch {
@@ -71,6 +74,9 @@ func (s *Service[Tx]) Run(ctx context.Context) error {
 type run struct {
 	*core
 	wired     []*wired
+	history   history // as it was at the start
+	peers     peers
+	release   func() // closes the connections of peers
 	broker    broker.Connection
 	router    *message.Router
 	feeds     []*feed // one for each of wired
@@ -166,6 +172,9 @@ func (r *run) close() {
 		}
 	}
 	r.monitor.close()
+	if r.release != nil {
+		r.release()
+	}
 	if r.db.owned {
 		closed := make(chan struct{})
 		go func() { defer close(closed); r.db.pool.Close() }()
@@ -179,6 +188,9 @@ func (r *run) close() {
 func (r *run) newRouter() (err error) {
 	if len(r.wired) == 0 {
 		return nil
+	}
+	if r.peers.store, r.release, err = r.db.apart(); err != nil {
+		return within("database", err)
 	}
 	logger := failures{to: r.config.Logger, tally: new(logs.Tally)}
 	if r.router, err = message.NewRouter(message.RouterConfig{CloseTimeout: r.longestGrace()}, logger); err != nil {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/broker"
@@ -14,7 +13,6 @@ import (
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/spelling"
 	"github.com/oncebox/oncebox/outbox"
-	"github.com/oncebox/oncebox/store"
 )
 
 // startTimeout bounds each question to the database or the broker at the start. Migrations have no limit.
@@ -90,7 +88,7 @@ func (r *run) connect(ctx context.Context) (err error) {
 	case r.config.Broker == nil && len(r.consumers) == 0 && r.config.NoRelay:
 		return nil
 	case r.config.Broker == nil:
-		return errors.New("missing; package broker/sqlqueue needs no other server, and a service without handlers may set NoRelay instead")
+		return errors.New("missing; see package broker. All services of a database share its outbox, so they need the same; one without handlers may set NoRelay instead")
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -126,49 +124,22 @@ func (r *run) keepLonger(ctx context.Context, config *consumer.Config, topic str
 	}
 	outlast(config)
 	if keeps >= config.Retention {
-		config.Logger.InfoContext(ctx, "claims are kept for a limited time: an older message that is replayed becomes a dead letter",
+		config.Logger.InfoContext(ctx, "claims are kept for a limited time; if older messages are ever replayed, they become dead letters",
 			"consumer", config.Name, "retention", config.Retention.String(), "topic", topic, "keeps", horizon.Text(keeps))
 	}
 	return nil
 }
 
-// mostReports is the limit of [store.Watched].
-const mostReports = 1000
-
-// keepsClaims refuses consumers that would not find the claims of their last deployment, and so repeat its effects.
-func (r *run) keepsClaims(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	reports, err := r.db.store.Reports(ctx, mostReports)
-	if err != nil {
+// keepsClaims refuses consumers that would not find the claims of their last deployment.
+func (r *run) keepsClaims(ctx context.Context) (err error) {
+	if r.history, err = readHistory(ctx, r.db.store); err != nil {
 		return within("database", err)
 	}
-	var wrong []error
-	for _, one := range r.wired {
-		if i := slices.IndexFunc(reports, func(last store.Reported) bool { return last.Consumer.Name == one.name && !last.Consumer.Shadow }); i >= 0 {
-			wrong = append(wrong, within(about(one.name), sameKeys(reports[i].Settings.Types, one.settings)))
-		}
+	wrong := make([]error, len(r.wired))
+	for i, one := range r.wired {
+		wrong[i] = within(about(one.name), r.history.admits(one.settings, one.recovery != nil))
 	}
 	return errors.Join(wrong...)
-}
-
-// sameKeys compares the types in a consumer's keys with those that it has reported last.
-func sameKeys(reported string, now *Settings) error {
-	before := strings.FieldsFunc(reported, func(r rune) bool { return r == '\n' })
-	gone := slices.DeleteFunc(slices.Clone(before), func(name string) bool { return slices.Contains(now.Types, name) || slices.Contains(now.Ignore, name) })
-	added := slices.DeleteFunc(slices.Clone(now.Types), func(name string) bool { return slices.Contains(before, name) })
-	const risk = "so it would handle earlier messages again"
-	switch {
-	case len(before) == 0 && len(now.Types) > 0:
-		return errors.New("has run with a Key of its own, and would now take its keys from its types, " + risk +
-			": Configure the Key and the Fingerprint that it had, or give a new consumer a new name")
-	case len(before) > 0 && len(now.Types) == 0:
-		return errors.New("has taken its keys from its types, and now has a Key of its own, " + risk + ": remove the Key, or give a new consumer a new name")
-	case len(gone) > 0 && len(added) > 0:
-		return fmt.Errorf("has handled %q, and now handles %q instead. A type's name is part of its keys: if the type was renamed, "+
-			"Describe it with its former Name, or earlier messages are handled again; if not, Configure the former in Ignore", gone, added)
-	}
-	return nil
 }
 
 func (r *run) newRelay(ctx context.Context) error {

@@ -52,9 +52,9 @@ type Config struct {
 	// Wants reports whether a message is for this consumer, on a topic that has others too. Any other message is acked
 	// without a claim, and reported as [EventIgnored]. The rules of [Keyer] apply to it. Defaults to all messages.
 	Wants func(*message.Message) bool
-	// Types names the types of message that Key keeps apart. It only goes into the consumer's reports, where a later
-	// deployment can see how the claims were made. Defaults to none.
-	Types []string
+	// Types maps the types of message that it handles to a description of their keys, without tabs or line breaks. It
+	// only goes into the consumer's reports, where other deployments can see it. Defaults to none.
+	Types map[string]string
 	// Retention is how long a claim is kept at least. It must exceed the longest redelivery delay: Expired applies to a
 	// message that comes later, and one without a timestamp is handled again. Defaults to 7 days.
 	Retention time.Duration

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -448,11 +449,15 @@ type reports struct {
 }
 
 func newReports(config Config) *reports {
+	var types []string
+	for _, name := range slices.Sorted(maps.Keys(config.Types)) {
+		types = append(types, name+"\t"+config.Types[name])
+	}
 	return &reports{since: time.Now(), settings: store.Settings{
 		Path: "transactional", Front: config.Front, Retention: config.Retention, Horizon: config.Horizon,
 		HandlerTimeout: config.HandlerTimeout, Concurrency: config.Concurrency,
 		StableTime: timed(config.Key), Fingerprint: config.Fingerprint != nil,
-		Types: strings.Join(slices.Sorted(slices.Values(config.Types)), "\n"),
+		Types: strings.Join(types, "\n"),
 	}}
 }
 

@@ -55,7 +55,7 @@ type Settings struct {
 	// Topics lists the topics from which a router has delivered messages, sorted, one per line. It is empty if
 	// unknown, as in reports from earlier releases.
 	Topics string `json:"topics,omitempty"`
-	// Types lists the types of message that its keys keep apart, sorted, one per line. It is empty if it declares none.
+	// Types lists the types of message that it declares, sorted, one per line: the name, a tab, and how its key is made.
 	Types string `json:"types,omitempty"`
 	// Retention, Horizon, HandlerTimeout, Lease and Concurrency are as in its configuration; zero
 	// when they are not declared there.

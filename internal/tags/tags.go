@@ -21,6 +21,8 @@ type Type struct {
 	Key, Same, Order []Field
 	// NoFingerprint means that the type goes without fields that must be the same.
 	NoFingerprint bool
+	// UnclearKey and UnclearSame are about tags of inner types that may or may not be meant for this one.
+	UnclearKey, UnclearSame error
 }
 
 // Field is a tagged field, at any depth.
@@ -28,12 +30,17 @@ type Field struct {
 	// Path is its dotted name in JSON.
 	Path  string
 	index []int
+	owner reflect.Type // the innermost named struct that has it, unless that is embedded
 }
 
 // Read returns the tags of a struct or of a pointer to one. Other types have none. The error names every wrong tag.
 func Read(of reflect.Type) (Type, error) {
 	var r reader
-	r.walk(of, Field{}, nil)
+	r.walk(of, Field{owner: indirect(of)}, nil)
+	if i := slices.IndexFunc(r.Key, func(one Field) bool { return one.owner != r.Key[0].owner }); i >= 0 {
+		r.UnclearKey = errors.Join(r.UnclearKey, fmt.Errorf(`both %v and %v have a key: tag the field that holds the inner one with once:"-", or Describe a Key`,
+			r.Key[0].owner, r.Key[i].owner))
+	}
 	for _, fields := range [][]Field{r.Key, r.Same, r.Order} {
 		slices.SortFunc(fields, func(a, b Field) int { return strings.Compare(a.Path, b.Path) })
 	}
@@ -55,16 +62,21 @@ func indirect(t reflect.Type) reflect.Type {
 	return t
 }
 
-// walk reads the fields of a struct. Tags in lists and maps describe their elements, and so do those below a tagged
-// field; they don't count.
+// walk reads the fields of a struct. Tags below a tagged field don't count.
 func (r *reader) walk(of reflect.Type, parent Field, above []reflect.Type) {
-	if of = indirect(of); of.Kind() != reflect.Struct || slices.Contains(above, of) {
+	switch of = indirect(of); {
+	case slices.Contains(above, of):
+		return
+	case isCollection(of):
+		r.refuseElements(of, parent, above)
+		return
+	case of.Kind() != reflect.Struct:
 		return
 	}
 	for i := range of.NumField() {
 		field := of.Field(i)
 		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-		at := Field{parent.Path, append(slices.Clone(parent.index), i)}
+		at := Field{parent.Path, append(slices.Clone(parent.index), i), parent.owner}
 		inlined := field.Anonymous && name == "" && indirect(field.Type).Kind() == reflect.Struct
 		if !inlined {
 			at.Path = strings.TrimPrefix(parent.Path+"."+cmp.Or(name, field.Name), ".")
@@ -72,6 +84,7 @@ func (r *reader) walk(of reflect.Type, parent Field, above []reflect.Type) {
 		decoded := (field.IsExported() || inlined) && field.Tag.Get("json") != "-"
 		words, tagged := field.Tag.Lookup("once")
 		switch {
+		case words == "-":
 		case tagged && (!decoded || inlined):
 			r.wrong = append(r.wrong, fmt.Errorf("field %s: has a tag, but is no member of the JSON object: export it, and give it a name there", field.Name))
 		case tagged:
@@ -81,8 +94,24 @@ func (r *reader) walk(of reflect.Type, parent Field, above []reflect.Type) {
 				}
 			}
 		case decoded:
+			if inner := indirect(field.Type); !inlined && inner.Name() != "" {
+				at.owner = inner
+			}
 			r.walk(field.Type, at, append(above, of))
 		}
+	}
+}
+
+func isCollection(of reflect.Type) bool {
+	return of.Kind() == reflect.Slice || of.Kind() == reflect.Array || of.Kind() == reflect.Map
+}
+
+// refuseElements notes tags in the elements of a list or a map, which would have no effect.
+func (r *reader) refuseElements(of reflect.Type, at Field, above []reflect.Type) {
+	var inner reader
+	inner.walk(of.Elem(), at, append(above, of))
+	if len(inner.Same) > 0 || inner.UnclearSame != nil {
+		r.UnclearSame = errors.Join(r.UnclearSame, fmt.Errorf(`JSON field %q: tags in its elements don't count: tag it with once:"same" as a whole, or with once:"-"`, at.Path))
 	}
 }
 
@@ -96,7 +125,7 @@ func (r *reader) note(word string, field Field, of reflect.Type) error {
 		return vetPart(of)
 	case "same":
 		r.Same = append(r.Same, field)
-		return vetComparable(indirect(of))
+		return vetComparable(of, nil)
 	case "nofingerprint":
 		r.NoFingerprint = true
 		return nil
@@ -114,14 +143,48 @@ func vetPart(of reflect.Type) error {
 	return nil
 }
 
-// vetComparable refuses a struct whose values all look alike in JSON.
-func vetComparable(of reflect.Type) error {
-	methods := reflect.PointerTo(of)
-	if of.Kind() != reflect.Struct || methods.Implements(reflect.TypeFor[json.Marshaler]()) || methods.Implements(reflect.TypeFor[encoding.TextMarshaler]()) ||
-		slices.ContainsFunc(reflect.VisibleFields(of), reflect.StructField.IsExported) {
+// vetComparable refuses a type with a struct in it whose values all look alike in JSON.
+func vetComparable(of reflect.Type, above []reflect.Type) error {
+	of = indirect(of)
+	switch methods := reflect.PointerTo(of); {
+	case slices.Contains(above, of), methods.Implements(reflect.TypeFor[json.Marshaler]()), methods.Implements(reflect.TypeFor[encoding.TextMarshaler]()):
+		return nil
+	case isCollection(of):
+		return vetComparable(of.Elem(), append(above, of))
+	case of.Kind() != reflect.Struct, of.NumField() == 0:
 		return nil
 	}
-	return fmt.Errorf("type %v has neither exported fields nor MarshalJSON, so its values can't be compared", of)
+	exported := slices.DeleteFunc(reflect.VisibleFields(of), func(field reflect.StructField) bool { return !field.IsExported() })
+	if len(exported) == 0 {
+		return fmt.Errorf("type %v has neither exported fields nor MarshalJSON, so its values can't be compared", of)
+	}
+	for _, field := range exported {
+		if err := vetComparable(field.Type, append(above, of)); err != nil && field.Tag.Get("json") != "-" {
+			return err
+		}
+	}
+	return nil
+}
+
+// Comparable returns a value, or each in a []any, in a form whose JSON shows its content. That is a pointer, because
+// MarshalJSON may have a pointer receiver, as that of big.Int has.
+func Comparable(value any) (_ any, err error) {
+	if list, is := value.([]any); is {
+		parts := make([]any, len(list))
+		for i := 0; i < len(list) && err == nil; i++ {
+			parts[i], err = Comparable(list[i])
+		}
+		return parts, err
+	}
+	v := reflect.ValueOf(value)
+	if !v.IsValid() {
+		return value, nil
+	}
+	if v.Kind() != reflect.Pointer {
+		v = reflect.New(v.Type())
+		v.Elem().Set(reflect.ValueOf(value))
+	}
+	return v.Interface(), vetComparable(v.Type(), nil)
 }
 
 // In returns the field of a message. It is invalid if a pointer on the way there is nil.

@@ -2,8 +2,10 @@ package service_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"math/big"
 	"strings"
 	"testing"
 	"time"
@@ -18,7 +20,6 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/store/postgres"
 	"github.com/oncebox/oncebox/test/service/pb"
 )
 
@@ -50,6 +51,19 @@ func TestHandle_SeveralTypesShareATopicInOrder(t *testing.T) {
 	}
 }
 
+func TestHandle_TheTypeOfAnotherConsumerIsNoMisspelling(t *testing.T) {
+	b := setup(t)
+	s := b.shop()
+	type OrderPlacedLate OrderPlaced
+	oncebox.Handle(s.Service, "billing", "orders", notePlaced)
+	oncebox.Handle(s.Service, "apologising", "orders", nothing[OrderPlacedLate])
+	s.start()
+	send(s, "orders", OrderPlaced{"o1", 1}, OrderPlacedLate{"o1", 1})
+	s.await("billing ignored", 1)
+	s.await("apologising claimed", 1)
+	require.NotContains(t, b.log.String(), "level=WARN")
+}
+
 func TestHandle_WhatCannotBeHandledIsADeadLetterWithoutItsPayload(t *testing.T) {
 	b := setup(t)
 	s := b.shop()
@@ -74,6 +88,8 @@ func TestHandle_WhatCannotBeHandledIsADeadLetterWithoutItsPayload(t *testing.T) 
 		{`{}`, `{"order_id": "o1"}`, "names no type"},
 		{`{"name": "events.OrderPlaced"}`, `{"order_id": "o1"}`, `"events.OrderPlaced" resembles "OrderPlaced"`},
 		{`{"ce_type": "com.shop.order.paid"}`, `{"order_id": "o1"}`, `"com.shop.order.paid" resembles "OrderPaid"`},
+		{`{"name": "shop_order_paid_v1"}`, `{"order_id": "o1"}`, `"shop_order_paid_v1" resembles`},
+		{`{"name": "OrderPlacced"}`, `{"order_id": "o1"}`, `"OrderPlacced" resembles`},
 	}
 	for _, one := range wrong {
 		b.insert(one[0], one[1])
@@ -213,6 +229,11 @@ func TestEncode_OrdersByKeyAndNeverMakesAMessageUnsendable(t *testing.T) {
 	long := strings.Repeat("x", 300)
 	require.NotEqual(t, orderOf(Invoiced{long + "a"}), orderOf(Invoiced{long + "b"}))
 	require.NotEmpty(t, orderOf(Invoiced{"a\nb"}))
+	for _, nameless := range []any{json.RawMessage(`{}`), "text", []byte{1}} {
+		msg, err := s.Encode(nameless)
+		require.NoError(t, err)
+		require.Empty(t, msg.Metadata, "a consumer would ignore an unknown type")
+	}
 	for _, wrong := range []any{nil, (*Invoiced)(nil), Invoiced{}, outbox.Message{}} {
 		_, err := s.Encode(wrong)
 		require.Error(t, err, "%T", wrong)
@@ -247,57 +268,49 @@ func TestHandleLeased_BooksWhatTheCallReturns(t *testing.T) {
 	require.Equal(t, []string{"OrderPaid c1"}, b.column(`SELECT concat_ws(' ', metadata->>'name', metadata->>'correlation_id') FROM public.watermill_paid`))
 }
 
-func TestHandle_KeepsTheClaimsOfAnExistingConsumer(t *testing.T) {
-	b := setup(t)
-	st, err := postgres.New(b.db.Pool, postgres.Config{Schema: b.db.Schema})
-	require.NoError(t, err)
-	sameOrder, err := consumer.JSONFingerprint(dedup.Schema{Action: "bill", Fields: []dedup.Field{{Name: "cents"}}})
-	require.NoError(t, err)
-	former, err := consumer.New(st, consumer.Config{Name: "billing", Key: consumer.JSONFields("order_id"), Fingerprint: sameOrder})
-	require.NoError(t, err)
-	_, err = former.Middleware(func(*message.Message) ([]*message.Message, error) { return nil, nil })(message.NewMessage("", []byte(`{"order_id": "o1", "cents": 1}`)))
-	require.NoError(t, err)
-
-	forgetful := b.shop()
-	oncebox.Handle(forgetful.Service, "billing", "orders", notePlaced)
-	require.ErrorContains(t, forgetful.Run(t.Context()), "Configure the Key and the Fingerprint that it had")
-
-	sh := b.shop()
-	s := sh.Service
-	oncebox.Handle(s, "billing", "orders", notePlaced)
-	s.Configure(func(c *oncebox.Settings) { c.Key, c.Fingerprint = consumer.JSONFields("order_id"), sameOrder }, "billing")
-	sh.start()
-	send(sh, "orders", OrderPlaced{"o1", 1}, OrderPlaced{"o2", 1})
-	sh.await("billing claimed", 1)
-	require.Equal(t, []string{"placed o2 1"}, b.book())
-	require.Empty(t, sh.letters("billing"))
-}
-
-func TestHandle_ARenamedTypeDoesNotForgetItsClaims(t *testing.T) {
-	b := setup(t)
-	first := b.shop()
-	oncebox.Handle(first.Service, "billing", "orders", notePlaced)
-	first.start()
-	b.insert(`{}`, `{"order_id": "o1", "cents": 1}`)
-	first.await("billing claimed", 1)
-	require.NoError(t, first.stop())
-
-	type Order OrderPlaced
-	renamed := func() *shop[pgx.Tx] {
-		s := b.shop()
-		oncebox.Handle(s.Service, "billing", "orders", func(ctx context.Context, tx pgx.Tx, o Order) error { return notePlaced(ctx, tx, OrderPlaced(o)) })
-		return s
+func TestTags_RefuseWhatWouldSilentlyMeanSomethingElse(t *testing.T) {
+	t.Parallel()
+	type customer struct {
+		ID string `json:"id" once:"key"`
 	}
-	require.ErrorContains(t, renamed().Run(t.Context()), `has handled ["OrderPlaced"], and now handles ["Order"]`)
+	type line struct {
+		Cents int `once:"same"`
+	}
+	type unclear struct {
+		ID       string `json:"id" once:"key"`
+		Customer customer
+		Lines    []line
+		Price    []struct{ cents int } `once:"same"`
+	}
+	s := oncebox.New(oncebox.Postgres("postgres://localhost/unused"), oncebox.Config{})
+	oncebox.Handle(s, "billing", "orders", nothing[unclear])
+	_, _, _, err := s.Wiring("billing")
+	for _, said := range []string{"service_test.unclear and service_test.customer have a key", `"Lines": tags in its elements don't count`, "can't be compared"} {
+		require.ErrorContains(t, err, said)
+	}
 
-	keyed := renamed()
-	keyed.Configure(func(c *oncebox.Settings) { c.Key = consumer.MessageUUID() })
-	require.ErrorContains(t, keyed.Run(t.Context()), "now has a Key of its own")
+	type plain struct {
+		ID       string   `json:"id" once:"key"`
+		Customer customer `once:"-"`
+		Lines    []line   `once:"same"`
+	}
+	key, _, err := identify[plain](t, `{"id": "o1", "Customer": {"id": "c1"}}`)
+	require.NoError(t, err)
+	require.Equal(t, "o1", key.ID)
 
-	described := renamed()
-	oncebox.Describe(described.Service, oncebox.Type[Order]{Name: "OrderPlaced"})
-	described.start()
-	b.insert(`{}`, `{"order_id": "o1", "cents": 1}`)
-	described.await("billing duplicate", 1)
-	require.Len(t, b.book(), 1)
+	compare := func(same func(OrderPlaced) any) (equal bool, err error) {
+		s := oncebox.New(oncebox.Postgres("postgres://localhost/unused"), oncebox.Config{})
+		oncebox.Handle(s, "billing", "orders", notePlaced)
+		oncebox.Describe(s, oncebox.Type[OrderPlaced]{Same: same})
+		config, _, _, err := s.Wiring("billing")
+		require.NoError(t, err)
+		five, _ := config.Fingerprint(message.NewMessage("", []byte(`{"cents": 5}`)))
+		six, err := config.Fingerprint(message.NewMessage("", []byte(`{"cents": 6}`)))
+		return five.Equal(six), err
+	}
+	equal, err := compare(func(o OrderPlaced) any { return []any{*big.NewInt(o.Cents)} })
+	require.NoError(t, err)
+	require.False(t, equal)
+	_, err = compare(func(o OrderPlaced) any { return struct{ cents int64 }{o.Cents} })
+	require.ErrorContains(t, err, "can't be compared")
 }

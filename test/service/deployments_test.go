@@ -1,0 +1,136 @@
+package service_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox"
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres"
+)
+
+func TestHandle_KeepsTheClaimsOfAnExistingConsumer(t *testing.T) {
+	b := setup(t)
+	st, err := postgres.New(b.db.Pool, postgres.Config{Schema: b.db.Schema})
+	require.NoError(t, err)
+	sameOrder, err := consumer.JSONFingerprint(dedup.Schema{Action: "bill", Fields: []dedup.Field{{Name: "cents"}}})
+	require.NoError(t, err)
+	former, err := consumer.New(st, consumer.Config{Name: "billing", Key: consumer.JSONFields("order_id"), Fingerprint: sameOrder})
+	require.NoError(t, err)
+	_, err = former.Middleware(func(*message.Message) ([]*message.Message, error) { return nil, nil })(message.NewMessage("", []byte(`{"order_id": "o1", "cents": 1}`)))
+	require.NoError(t, err)
+
+	forgetful := b.shop()
+	oncebox.Handle(forgetful.Service, "billing", "orders", notePlaced)
+	require.ErrorContains(t, forgetful.Run(t.Context()), "Configure the Key and the Fingerprint that it had")
+
+	sh := b.shop()
+	s := sh.Service
+	oncebox.Handle(s, "billing", "orders", notePlaced)
+	s.Configure(func(c *oncebox.Settings) { c.Key, c.Fingerprint = consumer.JSONFields("order_id"), sameOrder }, "billing")
+	sh.start()
+	send(sh, "orders", OrderPlaced{"o1", 1}, OrderPlaced{"o2", 1})
+	sh.await("billing claimed", 1)
+	require.Equal(t, []string{"placed o2 1"}, b.book())
+	require.Empty(t, sh.letters("billing"))
+}
+
+func TestRun_RefusesADeploymentThatWouldForgetItsClaims(t *testing.T) {
+	b := setup(t)
+	first := b.shop()
+	oncebox.Handle(first.Service, "billing", "orders", notePlaced)
+	first.start()
+	b.insert(`{}`, `{"order_id": "o1", "cents": 1}`)
+	first.await("billing claimed", 1)
+	require.NoError(t, first.stop())
+
+	type Order OrderPlaced
+	renamed := func() *shop[pgx.Tx] {
+		s := b.shop()
+		oncebox.Handle(s.Service, "billing", "orders", func(ctx context.Context, tx pgx.Tx, o Order) error { return notePlaced(ctx, tx, OrderPlaced(o)) })
+		return s
+	}
+	require.ErrorContains(t, renamed().Run(t.Context()), `has handled ["OrderPlaced"], and now handles ["Order"]`)
+
+	keyed := renamed()
+	keyed.Configure(func(c *oncebox.Settings) { c.Key = consumer.MessageUUID() })
+	require.ErrorContains(t, keyed.Run(t.Context()), "now takes them from a Key of its own")
+
+	leased := b.shop()
+	oncebox.HandleLeased(leased.Service, "billing", "orders", consumer.Manual(), func(context.Context, OrderPlaced) (int, error) { return 0, nil }, nil)
+	require.ErrorContains(t, leased.Run(t.Context()), "changes between Handle and HandleLeased")
+
+	type OrderPlaced struct {
+		Number string `json:"number" once:"key,nofingerprint"`
+	}
+	rekeyed := b.shop()
+	oncebox.Handle(rekeyed.Service, "billing", "orders", nothing[OrderPlaced])
+	require.ErrorContains(t, rekeyed.Run(t.Context()), `the key of "OrderPlaced" was "order_id", and now is "number"`)
+
+	described := renamed()
+	oncebox.Describe(described.Service, oncebox.Type[Order]{Name: "OrderPlaced"})
+	described.start()
+	b.insert(`{}`, `{"order_id": "o1", "cents": 1}`)
+	described.await("billing duplicate", 1)
+	require.Len(t, b.book(), 1)
+	require.NoError(t, described.stop())
+
+	accepted := b.shop()
+	oncebox.Handle(accepted.Service, "billing", "orders", nothing[OrderPlaced])
+	accepted.Configure(func(c *oncebox.Settings) { c.KeysMayChange = true })
+	accepted.start()
+	b.insert(`{}`, `{"number": "1"}`)
+	accepted.await("billing claimed", 1)
+	require.NoError(t, accepted.stop())
+}
+
+func TestRun_LeavesANewTypeToTheDeploymentThatHandlesIt(t *testing.T) {
+	b := setup(t)
+	version := func(paying bool, attempts int) *shop[pgx.Tx] {
+		s := b.shop()
+		oncebox.Handle(s.Service, "billing", "orders", notePlaced)
+		if paying {
+			oncebox.Handle(s.Service, "billing", "orders", notePaid)
+		}
+		s.Configure(func(c *oncebox.Settings) { c.MaxAttempts = attempts })
+		s.start()
+		return s
+	}
+	old := version(false, 1000)
+	send(old, "orders", OrderShipped{"o1"}, OrderPlaced{"o1", 1})
+	old.await("billing claimed", 1)
+	require.NoError(t, version(true, 2).stop()) // the old process may get any message of the rollout
+	send(old, "orders", OrderPaid{"o1", 1})
+	old.await("billing failed", 1)
+	require.NoError(t, old.stop())
+	next := version(true, 2)
+	next.await("billing claimed", 1)
+	require.NoError(t, next.stop())
+	require.Equal(t, []string{"placed o1 1", "paid o1 1"}, b.book())
+
+	back := version(false, 2)
+	send(back, "orders", OrderPaid{"o2", 1})
+	redrive := func(by *shop[pgx.Tx]) {
+		letters := by.letters("billing")
+		require.Len(t, letters, 1)
+		_, err := by.Store().Redrive(t.Context(), store.RedriveOrder{LetterOrder: store.LetterOrder{Letter: letters[0].ID, Who: "operator", Why: "deployed"}})
+		require.NoError(t, err)
+	}
+	back.await("billing dead", 1)
+	require.Contains(t, back.reasons("billing"), "finish the rollout")
+	redrive(back)
+	back.await("billing dead", 2)
+	require.True(t, strings.Contains(back.reasons("billing"), "although its message was redriven"))
+	require.NoError(t, back.stop())
+	next = version(true, 2)
+	redrive(next)
+	next.await("billing claimed", 1)
+	require.Equal(t, "paid o2 1", b.book()[2])
+}
