@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"github.com/prometheus/common/expfmt"
 
 	"github.com/oncebox/oncebox/console"
 	"github.com/oncebox/oncebox/consumer"
@@ -65,11 +65,30 @@ func (m *monitor) addMetrics(db database, config Config) error {
 		return err
 	}
 	m.consumer, m.sweeper, m.outbox, m.saga, m.webhook, m.request = made.Consumer, made.Sweeper, made.Outbox, made.Saga, made.Webhook, made.Request
-	m.mux.Handle("GET /metrics", promhttp.HandlerFor(shown, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError, EnableOpenMetrics: true}))
+	m.mux.Handle("GET /metrics", expose(shown))
 	if db.pool != nil {
 		err = made.Pool(db.pool)
 	}
 	return errors.Join(err, made.WatchStore(db.store, metrics.StoreConfig{}))
+}
+
+// expose serves metrics in the format that the scraper asks for. Package promhttp does that too, but its tests make
+// `go mod tidy` download 39 MB more for every service.
+func expose(from prometheus.Gatherer) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		families, _ := from.Gather() // a collector that fails must not hide the others
+		format := expfmt.NegotiateIncludingOpenMetrics(r.Header)
+		w.Header().Set("Content-Type", string(format))
+		encoder := expfmt.NewEncoder(w, format)
+		for _, one := range families {
+			if encoder.Encode(one) != nil { // the scraper has left
+				return
+			}
+		}
+		if closer, is := encoder.(expfmt.Closer); is {
+			_ = closer.Close() // as above
+		}
+	}
 }
 
 func (m *monitor) addProbes(db database, config Config) error {

@@ -64,6 +64,8 @@ var importers = map[string][]string{
 	"github.com/rabbitmq/amqp091-go":                           {"broker/amqp", "consumer/amqp", "outbox/sink/amqp", "cmd"},
 	"github.com/twmb/franz-go":                                 {"broker/kafka", "consumer/kafka", "outbox/sink/kafka", "cmd"},
 	"github.com/prometheus/client_golang":                      {".", "metrics"},
+	"github.com/prometheus/client_golang/prometheus/promhttp":  nil, // its tests need a module of 39 MB
+	"github.com/prometheus/common":                             {"."},
 	"google.golang.org/protobuf":                               {"."},
 	"github.com/netresearch/go-cron":                           {"jobs"},
 	"github.com/standard-webhooks/standard-webhooks/libraries": {"consumer/webhook"},

@@ -196,6 +196,8 @@ func TestRun_MigratesSweepsAndServesOperators(t *testing.T) {
 		require.Equal(t, http.StatusOK, status, path)
 		require.Regexp(t, has, text, path)
 	}
+	_, text := b.fetch(http.MethodGet, address+"/metrics", "", http.Header{"Accept": {"application/openmetrics-text;version=1.0.0"}})
+	require.True(t, strings.HasSuffix(text, "\n# EOF\n"), "OpenMetrics, which has the exemplars")
 	status, _ := b.fetch(http.MethodGet, address+"/console/", "", http.Header{"Host": {"rebound.example"}})
 	require.GreaterOrEqual(t, status, 400)
 }
