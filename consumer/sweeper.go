@@ -129,7 +129,7 @@ func (s *Sweeper) Run(ctx context.Context) error {
 func (s *Sweeper) checkStore(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
-	if err := s.checker.Check(ctx, store.UseSweeper); err != nil && !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrNoTables) {
+	if err := s.checker.Check(ctx, store.UseSweeper); err != nil && ctx.Err() == nil && !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrNoTables) {
 		s.config.Logger.ErrorContext(ctx, "sweeping fails in part until the store is set up for it; no restart is needed then", "error", err)
 	}
 }

@@ -180,7 +180,7 @@ const checkTimeout = 5 * time.Second
 func (r *Relay) checkStore(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	if err := r.roles.check(ctx, store.UseRelay); err != nil && !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrNoTables) {
+	if err := r.roles.check(ctx, store.UseRelay); err != nil && ctx.Err() == nil && !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrNoTables) {
 		r.config.Logger.ErrorContext(ctx, "outbox: the store is not set up for all that a relay does; when it is, no restart is needed", "error", err)
 	}
 }
