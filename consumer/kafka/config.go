@@ -80,8 +80,8 @@ type Config struct {
 	// Batch. Defaults to 256, or twice Batch if that is more.
 	//
 	// Each partition keeps at most Buffer records, a Batch (without batches, 64 records) and two fetches in memory.
-	// A fetch is 1 MiB, or kgo.FetchMaxPartitionBytes, before decompression. With a Batch of 1000 and records of 1 KB that is 5 MB per
-	// partition, whatever the backlog.
+	// A fetch is 1 MiB, or kgo.FetchMaxPartitionBytes, before decompression. With a Batch of 1000 and records of 1 KB
+	// that is 5 MB per partition, whatever the backlog.
 	Buffer int
 	// CloseTimeout is how long a stopping subscription waits for running handlers. If the broker does not respond,
 	// stopping takes 4 s longer. Defaults to 25 s.
