@@ -139,17 +139,7 @@ var forms = []*option{
 		},
 	}),
 	formed("cqrs-group", 3, 0, isInside, form{routes: billing, typed: true, kinds: kindsAreIntents, add: func(s *service) error {
-		processor, err := cqrs.NewEventGroupProcessorWithConfig(s.router, cqrs.EventGroupProcessorConfig{
-			GenerateSubscribeTopic: func(cqrs.EventGroupProcessorGenerateSubscribeTopicParams) (string, error) { return topic, nil },
-			SubscriberConstructor: func(params cqrs.EventGroupProcessorSubscriberConstructorParams) (message.Subscriber, error) {
-				return s.subscriber(params.EventGroupName), nil
-			},
-			OnHandle: s.consumer("billing").HandleGroupEvent, Marshaler: marshaler, AckOnUnknownEvent: true,
-		})
-		if err != nil {
-			return err
-		}
-		return processor.AddHandlersGroup("billing",
+		return s.addGroup(s.consumer("billing").HandleGroupEvent, marshaler,
 			cqrs.NewGroupEventHandler(typed[placed](s, "billing")), cqrs.NewGroupEventHandler(typed[paid](s, "billing")))
 	}}),
 	formed("cqrs-commands", 3, 0, isInside, form{
@@ -223,6 +213,21 @@ func (s *service) eventProcessor(onHandle cqrs.EventProcessorOnHandleFn) (*cqrs.
 		},
 		OnHandle: onHandle, Marshaler: marshaler, AckOnUnknownEvent: true,
 	})
+}
+
+// addGroup adds the group "billing".
+func (s *service) addGroup(onHandle cqrs.EventGroupProcessorOnHandleFn, names cqrs.JSONMarshaler, handlers ...cqrs.GroupEventHandler) error {
+	processor, err := cqrs.NewEventGroupProcessorWithConfig(s.router, cqrs.EventGroupProcessorConfig{
+		GenerateSubscribeTopic: func(cqrs.EventGroupProcessorGenerateSubscribeTopicParams) (string, error) { return topic, nil },
+		SubscriberConstructor: func(params cqrs.EventGroupProcessorSubscriberConstructorParams) (message.Subscriber, error) {
+			return s.subscriber(params.EventGroupName), nil
+		},
+		OnHandle: onHandle, Marshaler: names, AckOnUnknownEvent: true,
+	})
+	if err != nil {
+		return err
+	}
+	return processor.AddHandlersGroup("billing", handlers...)
 }
 
 func typed[T any](s *service, book string) func(context.Context, *T) error {

@@ -4,7 +4,11 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/ThreeDotsLabs/watermill/components/cqrs"
+	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/broker/sqlqueue"
@@ -20,6 +24,7 @@ var wholeForms = []*option{
 		handler{consumer: "billing", book: "billing"}, handler{consumer: "billing", book: "billing", ofPaid: true}),
 	whole("service-two-consumers", 3, form{routes: billingAndShipping}, handler{consumer: "billing", book: "billing"}, handler{consumer: "shipping", book: "shipping"}),
 	whole("service-leased", 4, form{routes: billing}, handler{consumer: "billing", book: "billing", leased: true}),
+	whole("service-cqrs-group", 3, form{routes: billing, typed: true, kinds: kindsAreIntents}, handler{consumer: "billing", book: "billing", group: true}),
 }
 
 func init() {
@@ -30,6 +35,7 @@ func init() {
 type handler struct {
 	consumer, book string
 	ofPaid, leased bool
+	group          bool // it is a group of package cqrs, with both types
 }
 
 func whole(name string, weight int, f form, all ...handler) *option {
@@ -39,7 +45,11 @@ func whole(name string, weight int, f form, all ...handler) *option {
 		}
 		return build(s, oncebox.Pool(s.pool, s.wiring.store), all).Run
 	}
-	return formed(name, weight, 0, isOutside|readsMessages, f)
+	excludes := isOutside | readsMessages
+	if all[0].group {
+		excludes |= isInside
+	}
+	return formed(name, weight, 0, excludes, f)
 }
 
 type (
@@ -68,6 +78,9 @@ func build[Tx any](s *service, db oncebox.Database[Tx], all []handler) *oncebox.
 		case one.ofPaid:
 			oncebox.Handle(whole, one.consumer, topic, typedHandler[Tx, typedPaid](s, one.book))
 			continue
+		case one.group:
+			addGroup(s, whole, one.book)
+			continue // its subscriber has counted itself
 		case one.leased:
 			addLeased(s, whole, one.consumer, one.book)
 		default:
@@ -82,6 +95,21 @@ func typedHandler[Tx, T any](s *service, book string) func(context.Context, Tx, 
 	return func(ctx context.Context, _ Tx, _ T) error {
 		return s.handleAndSend(ctx, book, oncebox.MessageFrom(ctx))
 	}
+}
+
+func addGroup[Tx any](s *service, whole *oncebox.Service[Tx], book string) {
+	var err error
+	if s.router, err = message.NewRouter(message.RouterConfig{CloseTimeout: patience}, s.watch); err == nil {
+		err = s.addGroup(whole.EventGroups(), cqrs.JSONMarshaler{GenerateName: func(v any) string {
+			return strings.ToLower(strings.TrimPrefix(cqrs.StructName(v), "typed"))
+		}}, cqrs.NewGroupEventHandler(typed[typedPlaced](s, book)), cqrs.NewGroupEventHandler(typed[typedPaid](s, book)))
+	}
+	whole.Go(func(ctx context.Context) error {
+		if err != nil {
+			return err
+		}
+		return s.router.Run(ctx)
+	})
 }
 
 func addLeased[Tx any](s *service, whole *oncebox.Service[Tx], name, book string) {
