@@ -55,7 +55,7 @@ func TestRun_ReportsAllMistakesTogether(t *testing.T) {
 	oncebox.HandleLeased(s, "billing", "orders", consumer.Manual(), func(context.Context, OrderShipped) (int, error) { return 0, nil }, nil)
 	s.Configure(func(c *oncebox.Settings) { c.MaxAttempts, c.Batch = -1, -1 }, "billing")
 	s.Configure(func(*oncebox.Settings) {}, "biling")
-	s.Configure(func(c *oncebox.Settings) { c.Group = "blind" }, "raw")
+	s.Configure(func(c *oncebox.Settings) { c.Group, c.Concurrency = "blind", 17 }, "raw")
 	s.Job(jobs.Config{Name: "blind"})
 	s.Webhook(webhook.Config{Name: "stripe"})
 	oncebox.AddSaga(s, saga.Definition[OrderPlaced]{Name: "checkout"})
@@ -70,6 +70,7 @@ func TestRun_ReportsAllMistakesTogether(t *testing.T) {
 		`consumer "mistagged": .*field Hidden: .*no member of the JSON object`,
 		`consumer "raw": .*Configure its Key`,
 		`consumer "raw": has the Group of "blind"`,
+		`consumer "raw": Concurrency: 17 messages at once, and the store has 16 connections`,
 		`consumer "billing": two handlers take \*service_test.OrderPlaced`,
 		`consumer "billing": reads both "orders" and "payments"`,
 		`consumer "billing": its handlers are not all transactional`,
@@ -131,6 +132,31 @@ func TestRun_PublishesTheEventOfTheLastHandler(t *testing.T) {
 	require.Equal(t, []string{"placed o1 1"}, b.book())
 	require.Len(t, b.column(`SELECT uuid FROM public.watermill_invoices`), 1)
 	require.NotRegexp(t, "level=(WARN|ERROR)", b.log.String())
+}
+
+func TestRun_AShutdownUsesUpNoAttempt(t *testing.T) {
+	b := setup(t)
+	s := b.shop()
+	running := make(chan struct{})
+	oncebox.Handle(s.Service, "billing", "orders", func(ctx context.Context, tx pgx.Tx, o OrderPlaced) error {
+		err := notePlaced(ctx, tx, o)
+		close(running)
+		<-ctx.Done()
+		return errors.Join(err, ctx.Err())
+	})
+	s.Configure(func(c *oncebox.Settings) { c.MaxAttempts, c.ShutdownGrace = 1, -1 })
+	s.start()
+	send(s, "orders", OrderPlaced{"o1", 1})
+	<-running
+	require.NoError(t, s.stop())
+	require.Empty(t, b.book())
+	require.Empty(t, s.letters("billing"))
+
+	next := b.shop()
+	oncebox.Handle(next.Service, "billing", "orders", notePlaced)
+	next.start()
+	next.await("billing claimed", 1)
+	require.Equal(t, []string{"placed o1 1"}, b.book())
 }
 
 // ending is a subscriber whose subscription ends by itself.
