@@ -42,7 +42,11 @@ func (s *Service[Tx]) Wiring(name string) (config consumer.LeasedConfig, handler
 	defer s.mu.Unlock()
 	all, err := s.wire()
 	if i := slices.IndexFunc(all, func(one *wired) bool { return one.name == name }); i >= 0 && err == nil {
-		return all[i].settings.LeasedConfig, all[i].handle, all[i].recovery != nil, nil
+		handler = all[i].handle
+		for _, around := range slices.Backward(all[i].settings.Middleware) {
+			handler = around(handler)
+		}
+		return all[i].settings.LeasedConfig, handler, all[i].recovery != nil, nil
 	}
 	return config, nil, false, cmp.Or(err, fmt.Errorf("%s: the service has no handler of that name%s", about(name), s.suggest(name)))
 }
@@ -51,7 +55,7 @@ func (s *Service[Tx]) Wiring(name string) (config consumer.LeasedConfig, handler
 type wired struct {
 	*subscriber
 	settings *Settings
-	handle   message.HandlerFunc
+	handle   message.HandlerFunc // without its Middleware
 }
 
 // wireOne combines a consumer's handlers with its settings.
@@ -74,9 +78,6 @@ func (c *core) wireOne(sub *subscriber) (*wired, error) {
 		d.settings.Types, d.others = settings.Types, c.handledBeside(sub)
 	}
 	w := &wired{sub, settings, func(msg *message.Message) ([]*message.Message, error) { return nil, handle(msg) }}
-	for _, around := range slices.Backward(settings.Middleware) {
-		w.handle = around(w.handle)
-	}
 	settings.OuterCodePassesThrough = true // the router is the service's own, and has nothing before the consumer
 	outlast(&settings.Config)
 	_, err := w.protector(c.db.store)

@@ -139,7 +139,8 @@ type Settings struct {
 	// KeysMayChange starts the consumer although it would not find the claims of its last deployment, because its keys
 	// are made differently. Earlier messages are then handled again if they return. One deployment needs it.
 	KeysMayChange bool
-	// Middleware runs around each handler, outermost first, inside its claim. It must not retry or hide errors.
+	// Middleware runs around each handler, outermost first, inside its claim. If it retries or hides an error, the message
+	// fails with consumer.ErrRanTwice or consumer.ErrSwallowed.
 	Middleware []message.HandlerMiddleware
 }
 

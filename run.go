@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
 
@@ -202,6 +203,9 @@ func (r *run) newRouter() (err error) {
 		var chain []message.HandlerMiddleware
 		if err == nil {
 			chain, err = consumer.Chain(protector, consumer.ChainConfig{})
+		}
+		if err == nil { // the chain begins with the consumer, and its end notices middleware that retries or hides an error
+			chain = slices.Insert(chain, 1, one.settings.Middleware...)
 		}
 		from := &feed{of: one}
 		from.handler = r.router.AddHandler(one.name, one.topic, from, "", nil, one.handle)

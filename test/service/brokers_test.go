@@ -18,6 +18,7 @@ import (
 	sql4 "github.com/ThreeDotsLabs/watermill-sql/v4/pkg/sql"
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jackc/pgx/v5/stdlib"
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -280,6 +281,31 @@ func TestPostgresBroker_PublishesIntoTablesOfWatermill(t *testing.T) {
 		b.column(`SELECT concat_ws(' ', payload, metadata->>'name', metadata->>'oncebox_ordering_key') FROM public.watermill_queue`))
 	require.Equal(t, []string{`{"order_id":"o2"}`}, b.column(`SELECT convert_from(payload, 'UTF8') FROM public."watermill_a""b"`))
 	require.NotContains(t, b.log.String(), "secret")
+}
+
+func TestPostgresBroker_StopsAKeyAtItsFailureAndKnowsAnOutage(t *testing.T) {
+	b := setup(t)
+	b.exec(`CREATE TABLE public.watermill_queue ("offset" serial, uuid text, payload json, metadata json)`)
+	pool, err := pgxpool.NewWithConfig(t.Context(), b.db.Pool.Config())
+	require.NoError(t, err)
+	defer pool.Close()
+	conn, err := tables().Connect(t.Context(), broker.Service{Pool: pool, Logger: slog.New(slog.DiscardHandler)})
+	require.NoError(t, err)
+	sink, err := conn.Sink(t.Context())
+	require.NoError(t, err)
+	var page outbox.Page
+	for i, one := range [][2]string{{"a", "1"}, {"a", "no JSON"}, {"a", "3"}, {"b", "4"}} {
+		page.Messages = append(page.Messages, store.Outgoing{Number: int64(i), Message: store.Message{Topic: "queue", Key: one[0], Payload: []byte(one[1])}})
+	}
+	results := sink.Publish(t.Context(), page)
+	require.Equal(t, dedup.ClassPermanent, dedup.ClassOf(results[1]))
+	require.ErrorIs(t, results[2], outbox.ErrNotTried)
+	require.ElementsMatch(t, []string{"1", "4"}, b.column(`SELECT payload::text FROM public.watermill_queue`))
+
+	pool.Close()
+	for _, err := range sink.Publish(t.Context(), page) {
+		require.ErrorIs(t, err, outbox.ErrOutage)
+	}
 }
 
 func TestSubscribers_WarnOfATopicThatOutlastsTheClaims(t *testing.T) {

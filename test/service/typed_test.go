@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"math/big"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
@@ -105,6 +107,34 @@ func TestHandle_WhatCannotBeHandledIsADeadLetterWithoutItsPayload(t *testing.T) 
 	require.NotRegexp(t, "secret|7654", strings.Replace(s.reasons("billing"), `a bug with "secret"`, "", 1)+b.log.String())
 	require.Regexp(t, `message has failed.* consumer=billing cause=".*a bug with #`, b.log.String())
 	require.NotContains(t, b.log.String(), "without a handler")
+}
+
+func TestHandle_MiddlewareThatRetriesOrHidesAnErrorCommitsNothing(t *testing.T) {
+	b := setup(t)
+	s := b.shop()
+	for name, around := range map[string]message.HandlerMiddleware{
+		"retrying": middleware.Retry{MaxRetries: 1}.Middleware,
+		"hiding": func(next message.HandlerFunc) message.HandlerFunc {
+			return func(msg *message.Message) ([]*message.Message, error) { _, _ = next(msg); return nil, nil }
+		},
+	} {
+		var runs atomic.Int32
+		oncebox.Handle(s.Service, name, "orders", func(ctx context.Context, tx pgx.Tx, o OrderPlaced) error {
+			if err := notePlaced(ctx, tx, o); err != nil || name == "retrying" && runs.Add(1)%2 == 0 {
+				return err
+			}
+			return errors.New("after its write")
+		})
+		s.Configure(func(c *oncebox.Settings) { c.Middleware = []message.HandlerMiddleware{around} }, name)
+	}
+	s.start()
+	send(s, "orders", OrderPlaced{"o1", 1})
+	for _, name := range []string{"retrying", "hiding"} {
+		b.until(name+" has ended", func() bool { return s.count(name+" dead")+s.count(name+" claimed") > 0 })
+	}
+	require.Empty(t, b.book())
+	require.Contains(t, s.reasons("retrying"), consumer.ErrRanTwice.Error())
+	require.Contains(t, s.reasons("hiding"), consumer.ErrSwallowed.Error())
 }
 
 func TestHandle_ReadsProtobuf(t *testing.T) {
