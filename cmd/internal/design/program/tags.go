@@ -150,7 +150,9 @@ func (r *reader) keyedByTypes(g *guard, all []messageType) {
 		}
 	}
 	if len(all) > 0 && r.unset(r.settingsOf(g), "Key") {
-		r.keyOfTypes(g, all)
+		if r.keyOfTypes(g, all); g.Scope.Known() && !slices.Contains([]string{"Events", "EventGroups", "Commands"}, syntax.Method(g.made)) {
+			g.Scope.Why = "within the name of its type, which commands take as the scope"
+		}
 	}
 	if len(all) > 0 && r.unset(r.settingsOf(g), "Fingerprint") {
 		r.fingerprintOfTypes(g, all)
