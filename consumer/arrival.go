@@ -7,10 +7,14 @@ import (
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/consumer/internal/flow"
 )
 
 // arrival carries information about a message between its subscriber and the consumer.
 type arrival struct {
+	flow.Note
+
 	// of identifies the message, because other messages may inherit its context.
 	of *message.Message
 	// id is its UUID as the subscriber gave it.
@@ -38,7 +42,7 @@ type arrival struct {
 	begun atomic.Pointer[begun]   // transaction opened for it in advance
 }
 
-type arrivalKey struct{}
+type arrivalKey = flow.Key
 
 // arrivalOf returns the arrival that the subscriber attached to msg, or nil.
 func arrivalOf(msg *message.Message) *arrival {
@@ -81,9 +85,6 @@ func WithStamp(msg *message.Message, at time.Time, broker string) {
 
 // stampOf returns the message's timestamp and broker; each is zero if unknown.
 func (c *core) stampOf(msg *message.Message, from *arrival) (at time.Time, broker string) {
-	if from == nil {
-		from = arrivalOfCopy(msg.Context(), msg)
-	}
 	if from != nil {
 		at, broker = from.at, from.broker
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/store"
@@ -27,6 +28,8 @@ type delivery struct {
 	letter *store.DeadLetter
 	// from is what the subscriber attached to the message, or nil.
 	from *arrival
+	// origin is from, or else the arrival of the message of which a middleware has made this one a copy.
+	origin *arrival
 	// stamp is when its broker stamped the message; zero when that is not known.
 	stamp time.Time
 	// source is what the message came from, such as "kafka"; empty when that is not known.
@@ -53,6 +56,14 @@ func (c *core) newDelivery(run func(ctx context.Context) error) *delivery {
 		},
 		run: run, journal: journal{began: time.Now()},
 	}
+}
+
+// lanes returns the state of the lanes that have delivered the message, or nil.
+func (d *delivery) lanes() *flow.Lanes {
+	if d.origin == nil {
+		return nil
+	}
+	return d.origin.Lanes
 }
 
 // batch holds the deliveries that share a transaction, in order. Usually there is one.

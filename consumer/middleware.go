@@ -119,8 +119,10 @@ func (c *core) letterOf(msg *message.Message) *store.DeadLetter {
 
 // arrived records a message's origin and returns a context with its span.
 func (c *core) arrived(ctx context.Context, d *delivery, msg *message.Message, from *arrival) context.Context {
-	d.from = from
-	d.stamp, d.source = c.stampOf(msg, from)
+	if d.from, d.origin = from, from; from == nil {
+		d.origin = arrivalOfCopy(msg.Context(), msg)
+	}
+	d.stamp, d.source = c.stampOf(msg, d.origin)
 	return c.traceMessage(ctx, d, msg)
 }
 

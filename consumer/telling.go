@@ -20,6 +20,7 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/internal/routercheck"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/horizon"
@@ -107,6 +108,21 @@ type Event struct {
 	Running time.Duration
 	// Committing is how long COMMIT took, or the settlement of a record.
 	Committing time.Duration
+	// Lanes is the state of the subscription's lanes. It is zero if the message has not come through any.
+	Lanes Lanes
+}
+
+// Lanes describes a subscription that handles many ordering keys at once, as one of its deliveries has found it.
+type Lanes struct {
+	// Oldest is the age of the oldest unfinished message, by its broker's timestamp; zero if it has none.
+	Oldest time.Duration
+	// Waiting is how many keys wait in memory for a retry.
+	Waiting int
+	// Filled is the used share of the fullest window, above 0 and up to 1. While it is 1, a partition or a queue is read
+	// only as fast as its unfinished messages end.
+	Filled float64
+	// Braking means that all recent messages have failed, so that only few are tried.
+	Braking bool
 }
 
 // outcome reports whether k is the final event of a delivery.
@@ -202,11 +218,42 @@ func (c *core) tell(ctx context.Context, d *delivery, event Event) {
 		}
 		event.New, event.Fault = d.created, d.fault
 		event.Claiming, event.Waited, event.Running, event.Committing = d.spent[claiming], d.spent[waiting], d.spent[running], d.spent[committing]
+		c.tellSubscriber(ctx, d, &event)
 	}
 	if d.span != nil {
 		d.trace(event)
 	}
 	c.config.OnEvent(ctx, event)
+}
+
+// tellSubscriber gives a delivery's outcome to its subscriber and to its brake, and adds the state of its lanes.
+func (c *core) tellSubscriber(ctx context.Context, d *delivery, event *Event) {
+	from := d.origin
+	if from == nil || c.identity.Shadow {
+		return
+	}
+	outcome := flow.Neutral
+	switch {
+	case event.Kind == EventClaimed:
+		outcome = flow.Worked
+	case event.Kind == EventFailed && event.Class != dedup.ClassCanceled:
+		outcome = flow.Failed
+	}
+	from.Tell(outcome)
+	if from.Brake == nil {
+		return
+	}
+	if line := from.Brake.Note(d.claim.ID, outcome); line == flow.BrakeOn {
+		c.config.Logger.WarnContext(ctx, line, "consumer", c.config.Name)
+	} else if line != "" {
+		c.config.Logger.InfoContext(ctx, line, "consumer", c.config.Name)
+	}
+	if lanes := from.Lanes; lanes != nil {
+		event.Lanes = Lanes{Waiting: lanes.Waiting, Filled: lanes.Filled, Braking: from.Brake.On()}
+		if !lanes.Floor.IsZero() {
+			event.Lanes.Oldest = max(time.Since(lanes.Floor), 0)
+		}
+	}
 }
 
 // traceMessage starts a message's span as a child of the span in ctx, or else of the one in its metadata.
@@ -478,6 +525,9 @@ func (c *core) report(ctx context.Context, d *delivery) {
 	now, due := d.began.Sub(r.since).Truncate(time.Microsecond), r.next.Load()
 	if !d.stamp.IsZero() {
 		lower(&r.oldest, d.stamp.Add(-now).UnixMicro())
+	}
+	if lanes := d.lanes(); lanes != nil && !d.stamp.IsZero() && !lanes.Floor.IsZero() { // a reread begins there
+		lower(&r.oldest, lanes.Floor.Add(-now).UnixMicro())
 	}
 	if int64(now) < due || c.pause.pending() || !r.next.CompareAndSwap(due, int64(now+reportEvery)) {
 		return

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill"
+	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
@@ -71,15 +72,26 @@ type Config struct {
 	NackDelay time.Duration
 	// CommitEvery is how often offsets are committed, 100 ms at least. Defaults to 1 s.
 	CommitEvery time.Duration
+	// Concurrency is how many records or batches may be in flight, however many partitions are assigned. Records with
+	// the same ordering key are then handled in order, and a nacked one delays only its key. The order of a partition is
+	// given up, and records without a key have no order. A transactional consumer needs a connection for each, and one
+	// more. Defaults to 0: one record or batch of each partition at a time, in the partition's order.
+	Concurrency int
+	// OrderingKey returns the ordering key of a message, or "" for none. It needs Concurrency, and orders only the
+	// records of one partition. It must be quick, depend on nothing but the message, and not change that. Defaults to
+	// the record's key.
+	OrderingKey func(*message.Message) string
 	// Batch is the maximum number of messages of one partition that share a transaction. A batch takes the records
 	// that are already waiting, and never waits for more. Only handlers wrapped by a consumer from consumer.New get
 	// batches; others get one message at a time. HandlerTimeout, RevokeTimeout and CloseTimeout are the same as for
 	// single messages. Defaults to 1.
 	Batch int
 	// Buffer is how many records of a partition are read ahead before fetching it pauses. It must not be below
-	// Batch. Defaults to 256, or twice Batch if that is more.
+	// Batch. With Concurrency, as many again may be unfinished; when those all wait, so does their partition. Defaults
+	// to 256, or to twice Batch times Concurrency if that is more.
 	//
-	// Each partition keeps at most Buffer records, a Batch (without batches, 64 records) and two fetches in memory.
+	// Each partition keeps at most Buffer records, a Batch (without batches, 64 records; with Concurrency, Buffer
+	// records) and two fetches in memory.
 	// A fetch is 1 MiB, or kgo.FetchMaxPartitionBytes, before decompression. With a Batch of 1000 and records of 1 KB
 	// that is 5 MB per partition, whatever the backlog.
 	Buffer int
@@ -105,7 +117,7 @@ func (c Config) withDefaults() Config {
 	orDuration(&c.CommitEvery, DefaultCommitEvery)
 	orDuration(&c.CloseTimeout, DefaultCloseTimeout)
 	c.Batch = cmp.Or(c.Batch, 1)
-	c.Buffer = cmp.Or(c.Buffer, max(DefaultBuffer, 2*c.Batch))
+	c.Buffer = cmp.Or(c.Buffer, subscription.DefaultWindow(DefaultBuffer, c.Concurrency, c.Batch))
 	c.Logger = subscription.Logger(c.Logger)
 	return c
 }
@@ -134,6 +146,8 @@ func (c Config) validate() error {
 	refuse(c.HandlerTimeout >= c.RevokeTimeout, "HandlerTimeout: %v is not below RevokeTimeout %v: a slow handler would meet its own redelivery",
 		c.HandlerTimeout, c.RevokeTimeout)
 	refuse(c.CommitEvery >= 0 && c.CommitEvery < minCommitEvery, "CommitEvery: %v is below %v", c.CommitEvery, minCommitEvery)
+	refuse(c.Concurrency < 0, "Concurrency: %d is negative", c.Concurrency)
+	refuse(c.Concurrency == 0 && c.OrderingKey != nil, "OrderingKey: needs Concurrency; without it a partition is handled in its own order")
 	refuse(c.Batch < 0, "Batch: %d is negative", c.Batch)
 	refuse(c.Buffer < 0, "Buffer: %d is negative", c.Buffer)
 	refuse(c.Buffer >= 0 && c.Buffer < c.Batch, "Buffer: %d is below Batch %d, which could never be full", c.Buffer, c.Batch)
@@ -172,6 +186,7 @@ func (c Config) options(topic string, team *team) []kgo.Opt {
 		kgo.AutoCommitMarks(),
 		kgo.AutoCommitInterval(c.CommitEvery),
 		kgo.BlockRebalanceOnPoll(),
+		kgo.OnOffsetsFetched(team.owners.fetched),
 		kgo.OnPartitionsRevoked(team.revoked),
 		kgo.OnPartitionsLost(team.lost),
 		kgo.WithHooks(reach{team.log}),

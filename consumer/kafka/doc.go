@@ -21,8 +21,9 @@
 //   - A group without an offset starts at the oldest record. The same holds for a new partition, a recreated topic,
 //     and an offset that is past retention.
 //   - If the worker lacks a permission, Subscribe returns an error that names it.
-//   - The records of a partition are handled one at a time, in order; partitions are handled concurrently. A nacked
-//     record is redelivered in place, after the delay that the consumer requests or else after NackDelay.
+//   - Without Concurrency, the records of a partition are handled one at a time, in order; partitions are handled
+//     concurrently. A nacked record is redelivered in place, after the delay that the consumer requests or else after
+//     NackDelay.
 //   - When a partition is revoked, its deliveries stop, a pending delay ends, and a running handler gets
 //     RevokeTimeout to finish. Acks within that time are committed. Later acks are not, and the new owner's
 //     delivery is a duplicate.
@@ -35,6 +36,16 @@
 //     [Unmarshal].
 //   - Close waits for running handlers, and commits what they ack.
 //
+// # Lanes
+//
+// With Config.Concurrency, each record key has a lane. Many lanes run at once, each in order, and a nacked record waits
+// in its lane with the later ones of its key. The committed offset is that of the oldest unfinished record, so the next
+// owner of a partition reads again what was finished above it; a consumer acks that as duplicates. Until a consumer that
+// enforces its claims has answered, reading stops Buffer records above that offset.
+//
+// After 32 different records have failed without a success in between, one new record starts in each NackDelay, and one
+// retry in every five, until one succeeds.
+//
 // # Batches
 //
 // With Config.Batch, the waiting records of a partition share a transaction, in order. If one fails, the
@@ -45,8 +56,8 @@
 // # Not promised
 //
 // Delivery is at least once. A crash redelivers the records of the last CommitEvery, and a rebalance those whose
-// handlers took too long. The claim makes these duplicates harmless. A failing record blocks its partition until
-// the consumer dead-letters it.
+// handlers took too long. The claim makes these duplicates harmless. A failing record blocks its partition, or
+// its lane, until the consumer dead-letters or defers it.
 //
 // While a rebalance waits for a handler, the member's other partitions continue with the records already fetched.
 //

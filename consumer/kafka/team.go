@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -32,6 +33,8 @@ type team struct {
 	topic   string
 	output  *subscription.Output
 	log     *subscription.Log
+	lanes   *subscription.Lanes[inLane] // nil without Concurrency
+	owners  lastOwners
 	running sync.WaitGroup // has an entry for each worker
 
 	mu      sync.Mutex // guards workers
@@ -39,10 +42,14 @@ type team struct {
 }
 
 func newTeam(config Config, topic string, output *subscription.Output) *team {
-	return &team{
+	t := &team{
 		config: config, topic: topic, output: output, workers: make(map[int32]*worker),
 		log: subscription.NewLog(config.Logger, watermill.LogFields{"topic": topic, "group": config.Group}),
 	}
+	if config.Concurrency > 0 {
+		t.lanes = t.newLanes()
+	}
+	return t
 }
 
 // run delivers records until stopping is done, waits for the running handlers while still a member, and leaves the
@@ -144,9 +151,35 @@ func (t *team) workerOf(ctx, stopping, patience context.Context, client *kgo.Cli
 		one = t.newWorker(client, partition)
 		one.stop, one.cancel = stop, cancel
 		t.workers[partition] = one
-		t.running.Go(func() { one.run(working, dealing, patience) })
+		t.running.Go(func() { t.work(working, dealing, patience, one) })
 	}
 	return one
+}
+
+// work delivers the records of a partition until stopping is done.
+func (t *team) work(ctx, stopping, patience context.Context, w *worker) {
+	defer close(w.done)
+	defer w.lose()
+	if w.line = w.queue.next(stopping, 1); w.line == nil {
+		return
+	}
+	if t.owners.takeOver(stopping, w.marks, w.line[0]) {
+		w.doubt.Store(t.inFlightAtMost())
+	}
+	if t.lanes != nil {
+		t.feed(ctx, stopping, patience, w)
+	} else {
+		w.run(ctx, stopping, patience)
+	}
+}
+
+// inFlightAtMost is how many unfinished records of a partition a member with these settings can have begun.
+func (t *team) inFlightAtMost() int32 {
+	most := t.config.Batch
+	if t.lanes != nil {
+		most = t.config.Buffer
+	}
+	return int32(min(most, math.MaxInt32))
 }
 
 // leaving stops the deliveries of the partitions' workers, and removes and returns the workers.
@@ -169,16 +202,18 @@ func (t *team) leaving(partitions map[string][]int32) map[int32]*worker {
 func (t *team) revoked(ctx context.Context, client *kgo.Client, partitions map[string][]int32) {
 	patience, cancel := context.WithTimeout(ctx, t.config.RevokeTimeout)
 	defer cancel()
+	var left []int32
 	for partition, one := range t.leaving(partitions) {
 		select {
 		case <-one.done:
+			left = append(left, partition)
 		case <-patience.Done():
 			if one.lose() {
 				t.log.Info("Handler outlives its partition; its message comes back elsewhere", watermill.LogFields{"partition": partition})
 			}
 		}
 	}
-	t.commit(ctx, client)
+	t.commit(ctx, client, left)
 }
 
 // lost is called when others may own the partitions already.
@@ -188,11 +223,13 @@ func (t *team) lost(_ context.Context, _ *kgo.Client, partitions map[string][]in
 	}
 }
 
-// commit commits what is acked.
-func (t *team) commit(ctx context.Context, client *kgo.Client) {
+// commit commits what is acked, and notes which partitions were left in order.
+func (t *team) commit(ctx context.Context, client *kgo.Client, left []int32) {
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
 	if err := client.CommitMarkedOffsets(ctx); err != nil {
 		t.log.Error("Can't commit offsets; records come back", err, nil)
+		return
 	}
+	leave(ctx, client, t.topic, left)
 }

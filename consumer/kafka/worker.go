@@ -10,11 +10,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 	"github.com/oncebox/oncebox/internal/headers"
 )
 
-// worker delivers the records of one partition in order, while this member owns it.
+// worker delivers the records of one partition, while this member owns it.
 type worker struct {
 	queue    *queue
 	handover subscription.Handover[*kgo.Record]
@@ -23,6 +24,7 @@ type worker struct {
 	cancel   context.CancelFunc // ends the contexts of its messages
 	done     chan struct{}      // closed when it has ended
 	foreign  atomic.Bool        // the partition may be another member's
+	doubt    atomic.Int32       // see flow.Note
 
 	// Only run uses the remaining fields.
 	line    []*kgo.Record // taken from the queue, and not acked
@@ -51,9 +53,8 @@ func (w *worker) lose() (atWork bool) {
 	return !w.foreign.Swap(true)
 }
 
+// run delivers the records in the partition's order.
 func (w *worker) run(ctx, stopping, patience context.Context) {
-	defer close(w.done)
-	defer w.lose()
 	for !w.leaving {
 		if len(w.line) == 0 {
 			if w.line = w.queue.next(stopping, w.handover.Ahead()); w.line == nil {
@@ -73,14 +74,20 @@ func (w *worker) run(ctx, stopping, patience context.Context) {
 
 // message builds a new message for each delivery of a record.
 func (w *worker) message(ctx context.Context, record *kgo.Record) *message.Message {
-	made := Unmarshal(record)
-	attempt := 1
 	if record == w.line[0] {
-		attempt += w.nacks
+		return w.messageAfter(ctx, record, w.nacks)
 	}
-	made.Metadata[MetadataAttempt] = strconv.Itoa(attempt)
+	return w.messageAfter(ctx, record, 0)
+}
+
+// messageAfter builds the message of a record that was nacked so many times.
+func (w *worker) messageAfter(ctx context.Context, record *kgo.Record, nacks int) *message.Message {
+	made := Unmarshal(record)
+	made.Metadata[MetadataAttempt] = strconv.Itoa(1 + nacks)
 	made.SetContext(headers.WithWire(ctx, made, wireOf(record)))
 	consumer.WithStamp(made, record.Timestamp, "kafka")
+	note := flow.NoteOf(made)
+	note.Key, note.Doubt = string(record.Key), &w.doubt
 	return made
 }
 
@@ -94,7 +101,7 @@ func (w *worker) settle(record *kgo.Record, became subscription.Outcome, away ti
 		w.leaving = true
 		return false
 	}
-	w.marks.mark(record)
+	w.marks.mark(record, true)
 	w.line, w.nacks = w.line[1:], 0
 	return true
 }
@@ -113,7 +120,17 @@ func newMarks(client *kgo.Client, topic string, partition int32) *marks {
 	return &marks{client, map[string]map[int32]kgo.EpochOffset{topic: of}, of, partition}
 }
 
-func (m *marks) mark(record *kgo.Record) {
-	m.of[m.partition] = kgo.EpochOffset{Epoch: record.LeaderEpoch, Offset: record.Offset + 1}
-	m.client.MarkCommitOffsets(m.all)
+// at returns the offsets that say that all before a record is handled, and if through is set, the record as well. They
+// are valid until the next call.
+func (m *marks) at(record *kgo.Record, through bool) map[string]map[int32]kgo.EpochOffset {
+	next := kgo.EpochOffset{Epoch: record.LeaderEpoch, Offset: record.Offset}
+	if through {
+		next.Offset++
+	}
+	m.of[m.partition] = next
+	return m.all
+}
+
+func (m *marks) mark(record *kgo.Record, through bool) {
+	m.client.MarkCommitOffsets(m.at(record, through))
 }

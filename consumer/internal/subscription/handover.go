@@ -29,12 +29,7 @@ type Handover[M any] struct {
 }
 
 // Room is how many messages are worth collecting for the next [Handover.Deliver], at least 1.
-func (h *Handover[M]) Room() int {
-	if time.Now().UnixNano() < h.Output.singly.Load() {
-		return 1
-	}
-	return max(1, min(h.Batch, int(h.Output.room.Load())))
-}
+func (h *Handover[M]) Room() int { return h.Output.roomFor(h.Batch) }
 
 // singlyFor is how long batching is suspended after a batch did not reach its consumer.
 const singlyFor = time.Minute

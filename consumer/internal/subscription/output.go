@@ -37,6 +37,14 @@ type Output struct {
 	alone     sync.Once    // logs that the handler takes no batches
 }
 
+// roomFor returns how many messages the handler takes at once, from 1 to batch.
+func (o *Output) roomFor(batch int) int {
+	if time.Now().UnixNano() < o.singly.Load() {
+		return 1
+	}
+	return max(1, min(batch, int(o.room.Load())))
+}
+
 // Deliver delivers a message and waits for its ack or nack. away is the redelivery delay after a nack: the
 // one that the consumer requests, or else nackDelay.
 func (o *Output) Deliver(stopping, patience context.Context, msg *message.Message, nackDelay time.Duration) (became Outcome, away time.Duration) {

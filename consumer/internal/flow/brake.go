@@ -1,0 +1,109 @@
+package flow
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Brake slows a subscription down while all its messages fail. Then the fault is not theirs, and they must not use up
+// their attempts. A partition that waits for its failing message does that by itself; lanes and deferral don't wait.
+//
+// The zero Brake is off. It is safe for concurrent use.
+type Brake struct {
+	failing atomic.Int32 // len(ids)
+
+	mu   sync.Mutex // guards the rest
+	ids  [][16]byte // the messages that have failed since the last success
+	next [2]time.Time
+}
+
+// brakeAt is how many different messages must fail in a row. Even if half of all messages fail, that happens by chance
+// once in four billion.
+const brakeAt = 32
+
+// What is logged when a brake changes.
+const (
+	BrakeOn  = "all messages fail: few are tried until one succeeds, so that they keep their attempts"
+	BrakeOff = "a message has succeeded: all are tried again"
+)
+
+// On reports whether the brake is on.
+func (b *Brake) On() bool { return b.failing.Load() >= brakeAt }
+
+// Note takes the outcome of a message's delivery. If that changes the brake, it returns the line to log.
+func (b *Brake) Note(id [16]byte, outcome Outcome) (line string) {
+	if outcome != Failed && (outcome != Worked || b.failing.Load() == 0) {
+		return ""
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	was := b.On()
+	if outcome == Worked {
+		b.ids, b.next = b.ids[:0], [2]time.Time{}
+	} else if !was && !slices.Contains(b.ids, id) {
+		b.ids = append(b.ids, id)
+	}
+	b.failing.Store(int32(min(len(b.ids), brakeAt)))
+	switch {
+	case was == b.On():
+		return ""
+	case was:
+		return BrakeOff
+	}
+	return BrakeOn
+}
+
+// Probe is a kind of delivery that finds out whether the handler works again.
+type Probe int
+
+// The probes.
+const (
+	// New is a message that has not failed yet. One may start in each interval.
+	New Probe = iota
+	// Retry is one that has. It has fewer attempts left, so one may start in every five intervals.
+	Retry
+)
+
+// Ask returns 0 if a delivery may start now, and otherwise how long to wait before asking again. The interval is the
+// delay after a message's first failure.
+func (b *Brake) Ask(probe Probe, interval time.Duration) time.Duration {
+	if !b.On() {
+		return 0
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now := time.Now()
+	if left := b.next[probe].Sub(now); left > 0 {
+		return min(left, interval) // a success may end the wait
+	}
+	if probe == Retry {
+		interval *= 5
+	}
+	b.next[probe] = now.Add(interval)
+	return 0
+}
+
+// Wasted gives back the turn of a probe that has found out nothing, such as a duplicate.
+func (b *Brake) Wasted(probe Probe) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.next[probe] = time.Time{}
+}
+
+type brakeKey struct{}
+
+// WithBrake returns the context in which to subscribe, so that the subscriber's lanes share a brake with the caller.
+func WithBrake(ctx context.Context, brake *Brake) context.Context {
+	return context.WithValue(ctx, brakeKey{}, brake)
+}
+
+// BrakeOf returns the brake in ctx, or a new one.
+func BrakeOf(ctx context.Context) *Brake {
+	if brake, has := ctx.Value(brakeKey{}).(*Brake); has {
+		return brake
+	}
+	return new(Brake)
+}

@@ -1,0 +1,108 @@
+// Package flow is what oncebox's own subscribers and its consumers tell each other, so that many ordering keys can be
+// under way at once: a [Note] for each delivery, and a [Brake] for each subscription.
+package flow
+
+import (
+	"crypto/sha256"
+	"sync/atomic"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+)
+
+// Note goes with one delivery. Its subscriber sets the fields before it delivers the message.
+type Note struct {
+	// Key is the ordering key. A message without one waits for no other.
+	Key string
+	// Lanes describes the lanes that deliver the message; nil if it has not come through any.
+	Lanes *Lanes
+	// Brake is that of the subscription, or nil.
+	Brake *Brake
+	// Place is where the broker keeps the message. Only lanes need it.
+	Place Place
+	// Again means that the broker has delivered the message before, so a process may have died of it.
+	Again bool
+	// Doubt stands in for Again where the broker does not count deliveries. It is how many new messages of the source
+	// may still be among those that its last owner was running when it died. Consumers count it down. Nil means 0.
+	Doubt *atomic.Int32
+
+	outcome atomic.Int32
+}
+
+// Lanes is the state of a subscription's lanes when a delivery starts.
+type Lanes struct {
+	// Floor is the broker's timestamp of the oldest unfinished message of all sources; zero if it has none.
+	Floor time.Time
+	// Waiting is how many keys wait for a retry.
+	Waiting int
+	// Filled is the used share of the fullest window, from 0 to 1.
+	Filled float64
+}
+
+// Key is the context key of a value that embeds a message's [Note].
+type Key struct{}
+
+func (n *Note) note() *Note { return n }
+
+// NoteOf returns the note of a message. consumer.WithStamp or consumer.FeedbackFor must have been called for it.
+func NoteOf(msg *message.Message) *Note {
+	holder, _ := msg.Context().Value(Key{}).(interface{ note() *Note })
+	return holder.note()
+}
+
+// MayHaveKilled reports whether the message may have been running when a process died.
+func (n *Note) MayHaveKilled() bool { return n.Again || n.Doubt != nil && n.Doubt.Load() > 0 }
+
+// Outcome is what a delivery says about the health of its handler. An ack alone does not tell: duplicates, dead letters
+// and deferred messages are acked too.
+type Outcome int32
+
+// The outcomes.
+const (
+	// Untold: no consumer that enforces its claims has had the message.
+	Untold Outcome = iota
+	// Worked: the handler has succeeded.
+	Worked
+	// Failed: the handler has failed, and will get the message again.
+	Failed
+	// Neutral: anything else.
+	Neutral
+)
+
+// Tell records the outcome of the delivery.
+func (n *Note) Tell(outcome Outcome) {
+	n.outcome.Store(int32(outcome))
+	if outcome == Worked && n.Doubt != nil && n.Doubt.Load() > 0 {
+		n.Doubt.Add(-1)
+	}
+}
+
+// Outcome returns what was told last.
+func (n *Note) Outcome() Outcome { return Outcome(n.outcome.Load()) }
+
+// Place is a position at a broker: four bytes for its source, and six for a number that grows within that. The zero
+// Place is unknown.
+//
+// Invariant: places are stored, so the layout never changes.
+type Place [10]byte
+
+// SourceOf returns the first place of a source, such as a partition.
+func SourceOf(name string) (first Place) {
+	sum := sha256.Sum256([]byte(name))
+	copy(first[:4], sum[:])
+	first[0] |= 1 // never zero
+	return first
+}
+
+// At returns the place of the same source that has this number, of which 48 bits count.
+func (p Place) At(number uint64) Place {
+	for i := len(p) - 1; i >= 4; i, number = i-1, number>>8 {
+		p[i] = byte(number & 0xff)
+	}
+	return p
+}
+
+// Passed reports whether a reader that has come to p has read other.
+func (p Place) Passed(other Place) bool {
+	return [4]byte(p[:4]) == [4]byte(other[:4]) && string(other[4:]) <= string(p[4:])
+}

@@ -1,0 +1,71 @@
+package kafka
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/oncebox/oncebox/consumer/internal/flow"
+	"github.com/oncebox/oncebox/consumer/internal/subscription"
+)
+
+// inLane is a record with the worker of its partition.
+type inLane struct {
+	record *kgo.Record
+	of     *worker
+}
+
+func (t *team) newLanes() *subscription.Lanes[inLane] {
+	return &subscription.Lanes[inLane]{
+		Output: t.output, Log: t.log,
+		Concurrency: t.config.Concurrency, Batch: t.config.Batch, Window: t.config.Buffer, NackDelay: t.config.NackDelay,
+		Message: func(ctx context.Context, one inLane, nacks int) *message.Message {
+			return one.of.messageAfter(ctx, one.record, nacks)
+		},
+		Detach: func(one inLane) inLane { return inLane{detached(one.record), one.of} },
+	}
+}
+
+// feed moves the records of a partition into the lanes, and marks their floor.
+func (t *team) feed(ctx, stopping, patience context.Context, w *worker) {
+	source := t.lanes.Open(ctx, stopping, patience, subscription.Hooks[inLane]{Floor: func(one inLane, through bool) {
+		if !w.foreign.Load() {
+			w.marks.mark(one.record, through)
+		}
+	}})
+	defer source.Close()
+	partition := flow.SourceOf(t.topic + "/" + strconv.Itoa(int(w.marks.partition)))
+	for w.line != nil {
+		entries := make([]subscription.Entry[inLane], len(w.line))
+		for i, record := range w.line {
+			entries[i] = subscription.Entry[inLane]{
+				One: inLane{record, w}, Key: t.keyOf(record), Stamp: record.Timestamp, Place: partition.At(uint64(max(record.Offset, 0))),
+			}
+		}
+		w.line = nil
+		source.Put(entries...)
+		w.line = w.queue.next(stopping, source.Room())
+	}
+}
+
+func (t *team) keyOf(record *kgo.Record) string {
+	if t.config.OrderingKey == nil {
+		return string(record.Key)
+	}
+	return subscription.KeyOf(t.config.OrderingKey, Unmarshal(record), t.log)
+}
+
+// detached copies a record. The client cuts the records of a fetch, and their bytes, from shared arrays.
+func detached(record *kgo.Record) *kgo.Record {
+	own := *record
+	own.Key, own.Value, own.Headers, own.Context = bytes.Clone(own.Key), bytes.Clone(own.Value), slices.Clone(own.Headers), nil
+	for i, header := range own.Headers {
+		own.Headers[i] = kgo.RecordHeader{Key: strings.Clone(header.Key), Value: bytes.Clone(header.Value)}
+	}
+	return &own
+}
