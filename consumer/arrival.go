@@ -9,6 +9,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer/internal/flow"
+	"github.com/oncebox/oncebox/store"
 )
 
 // arrival carries information about a message between its subscriber and the consumer.
@@ -37,6 +38,11 @@ type arrival struct {
 	consumer atomic.Pointer[core]   // the first that it has reached
 	shared   atomic.Bool            // it has reached a second one, or a leased one
 	refuse   atomic.Pointer[func()] // logs why room is 0
+
+	deferral *deferral        // the subscription that may defer it, or nil
+	raw      *message.Message // as that has found it; nil in a batch and in a retry
+	due      *store.Due       // the deferred message that it retries, or nil
+	reached  atomic.Bool      // it has reached the consumer of deferral
 
 	next  func() *message.Message // see WithNext
 	begun atomic.Pointer[begun]   // transaction opened for it in advance

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -60,7 +61,8 @@ func (c *Consumer) receiveBatch(ctx context.Context, from *arrival, handler mess
 	first := make(map[dedup.ClaimID]*delivery, len(from.batch))
 	for _, msg := range from.batch {
 		came := original(msg)
-		arrive(msg).came = came
+		arrive(msg).came, arrive(msg).deferral, arrive(msg).Brake = came, from.deferral, cmp.Or(from.Brake, arrive(msg).Brake)
+		arrive(msg).reached.Store(true)
 		d := c.newDelivery(func(ctx context.Context) error {
 			copyOnto(msg, came)
 			_, err := c.runMessage(ctx, msg, handler)
@@ -130,7 +132,14 @@ func (c *Consumer) handleBatch(ctx context.Context, b *batch) (done int) {
 		return 0
 	}
 	c.report(ctx, b.all[0])
+	defer c.unmark(ctx, b.all...)
 	through, err := c.attempt(ctx, b)
+	for errors.Is(err, errUnmarked) {
+		if !c.watchBatch(ctx, b) {
+			return 0
+		}
+		through, err = c.attempt(ctx, b)
+	}
 	if errors.Is(err, store.ErrUnknownOutcome) { // the claims show whether it committed
 		through, err = c.attempt(ctx, b)
 	}
@@ -146,11 +155,11 @@ func (c *Consumer) handleBatch(ctx context.Context, b *batch) (done int) {
 		c.sharing.size.failed(2 * through)
 	}
 	for _, d := range b.all[:through] {
-		kind := EventClaimed
 		if d.verdict == dedup.Replay {
-			kind = EventDuplicate
+			c.tell(ctx, d, d.replayed())
+		} else {
+			c.tell(ctx, d, d.event(EventClaimed))
 		}
-		c.tell(ctx, d, d.event(kind))
 	}
 	return through
 }

@@ -63,7 +63,8 @@ func (c *Consumer) commitAndClaimAhead(ctx context.Context, d *delivery, unit st
 		return unit.Commit(ctx)
 	}
 	next := c.newDelivery(nil)
-	if c.lookAt(ctx, next, msg) != nil { // reported when the message is delivered
+	next.origin, next.deferral = arrive(msg), d.deferral
+	if next.origin.MayHaveKilled() || c.lookAt(ctx, next, msg) != nil { // reported when the message is delivered
 		return unit.Commit(ctx)
 	}
 	opened, err := can.CommitAndBegin(ctx, next.claim)

@@ -68,6 +68,13 @@ type Config struct {
 	// Fingerprint digests the fields that must be equal under one key; see [JSONFingerprint]. A message that reuses a
 	// key with another fingerprint is dead-lettered. Defaults to none: it is acked as a duplicate.
 	Fingerprint FingerprintFunc
+	// Version returns the entity that a message is about, and the version that it brings, such as a sequence number or a
+	// Unix time. If a higher version of that entity was applied, the message is acked without running, and reported as
+	// [EventStale]; an equal one runs. An empty entity has no version, and an error dead-letters the message. The rules of
+	// [Keyer] apply to it. A transactional consumer runs the messages of one entity in turn. A leased one compares before
+	// its handler runs, so they must not overlap; give them one ordering key. The store must have the role
+	// [store.Versioned]. Observe mode ignores it. Defaults to none.
+	Version func(*message.Message) (entity string, version int64, err error)
 	// Stamp returns the broker's timestamp of a message, which must be the same on every delivery, or zero
 	// if it is unknown. Defaults to the time from [WithStamp], which oncebox's subscribers call. Return
 	// zero if producers set timestamps far in the past, as imports into Kafka may: such a message would
@@ -153,7 +160,7 @@ func New(st store.Inbox, config Config) (*Consumer, error) {
 	}
 	config = config.withDefaults()
 	can := rolesOf(st, config)
-	if err := errors.Join(needTransactions(st, adviseLeased), config.validate(nil), config.fits(can.limited)); err != nil {
+	if err := errors.Join(needTransactions(st, adviseLeased), config.validate(nil), config.fits(can.limited), config.needs(st)); err != nil {
 		return nil, fmt.Errorf("new consumer: %w", err)
 	}
 	c := &Consumer{core: newCore(st, can, config), claimAhead: claimAhead{wait: deadline.New(longestWait, nil)}}
@@ -177,6 +184,9 @@ type core struct {
 
 	doubtful  repeats.Counts[dedup.ClaimID] // see spareRuns
 	keyPanics repeats.Counts[string]        // by message ID
+
+	defers    sync.Map     // the topics that it defers now
+	unwatched atomic.Int64 // no run is marked until then, in Unix nanoseconds
 
 	voice   voice
 	reports *reports
@@ -239,6 +249,14 @@ func (c Config) validate(leased *dedup.LeasePolicy) error {
 		}
 	}
 	return errors.Join(wrong...)
+}
+
+// needs returns an error if the store lacks a role that a setting needs.
+func (c Config) needs(st store.Inbox) error {
+	if _, has := st.(store.Versioned); c.Version != nil && c.Mode != dedup.Observe && !has {
+		return errors.New("Version: the store lacks the role store.Versioned; " + passOnAdvice)
+	}
+	return nil
 }
 
 // fits compares the configuration with the limits of the store, if it has any.

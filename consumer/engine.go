@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/consumer/internal/flow"
@@ -44,6 +45,13 @@ type delivery struct {
 	// number is the index of the claim in its transaction.
 	number int
 
+	// deferral is the subscription that may defer its message, or nil. lane is then the message's, once it has a claim.
+	deferral *deferral
+	lane     [16]byte
+	// turn is why it does not run although its claim is free.
+	turn store.Turn
+
+	watching
 	journal
 }
 
@@ -84,6 +92,7 @@ func (c *Consumer) handle(ctx context.Context, d *delivery) (outcome error) {
 	busy := busyWait{hold: c.config.BusyHold}
 	retries := retries{left: c.config.StoreRetries}
 	attempting := false
+	defer c.unmark(ctx, d)
 	defer c.countPanic(ctx, d, &attempting, &outcome)
 	for {
 		if c.wouldBlockOthers(ctx, d) {
@@ -96,6 +105,10 @@ func (c *Consumer) handle(ctx context.Context, d *delivery) (outcome error) {
 		_, err := c.attempt(ctx, &batch{all: []*delivery{d}})
 		attempting = false
 		switch {
+		case errors.Is(err, errUnmarked):
+			if ended, outcome := c.watchForDeath(ctx, d, &busy); ended {
+				return outcome
+			}
 		case err != nil:
 			class := c.classOf(err)
 			if worthRetrying(class, err) && retries.again(ctx) {
@@ -106,6 +119,8 @@ func (c *Consumer) handle(ctx context.Context, d *delivery) (outcome error) {
 			c.sharing.size.worked(1)
 			c.tell(ctx, d, d.event(EventClaimed))
 			return nil
+		case d.turn.Behind:
+			return c.deferBehind(ctx, d, time.Time{})
 		case d.verdict != dedup.Busy:
 			c.sharing.size.worked(1)
 			return c.ackHeld(ctx, d)
@@ -129,7 +144,7 @@ func (c *Consumer) attempt(ctx context.Context, b *batch) (done int, err error) 
 		return b.through(), err
 	}
 	failpoint.Hit(failpoint.Claimed)
-	if err := c.preventRerun(ctx, b.all, tx); err != nil {
+	if err := c.holdBack(ctx, b.all, tx); err != nil {
 		_ = tx.Rollback(ctx)
 		return 0, err
 	}
@@ -152,6 +167,21 @@ func (c *Consumer) attempt(ctx context.Context, b *batch) (done int, err error) 
 	return done, nil
 }
 
+// holdBack keeps new deliveries from running if they may have run before, if it is not their turn, or if they must be
+// marked first.
+func (c *Consumer) holdBack(ctx context.Context, all []*delivery, tx store.Batch) error {
+	if err := c.preventRerun(ctx, all, tx); err != nil {
+		return err
+	}
+	if err := takeTurns(all, tx); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(all, needsMark) {
+		return errUnmarked
+	}
+	return nil
+}
+
 // through returns the number of leading deliveries whose verdict is Proceed or Replay.
 func (b *batch) through() int {
 	for i, d := range b.all {
@@ -167,7 +197,7 @@ func (b *batch) through() int {
 func (c *Consumer) take(ctx context.Context, all []*delivery) (tx store.Batch, err error) {
 	asking := ctx
 	for _, d := range all {
-		d.verdict, d.isNew = "", false
+		d.verdict, d.isNew, d.turn = "", false, store.Turn{}
 		asking = c.enter(ctx, d, claiming)
 	}
 	held := []*store.Held{nil}
@@ -371,7 +401,7 @@ var (
 func (c *Consumer) ackHeld(ctx context.Context, d *delivery) error {
 	switch d.verdict {
 	case dedup.Replay:
-		c.tell(ctx, d, d.event(EventDuplicate))
+		c.tell(ctx, d, d.replayed())
 		return nil
 	case dedup.KeyReused:
 		return c.quarantine(ctx, d, dedup.ClassKeyReused, d.reused())

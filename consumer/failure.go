@@ -8,6 +8,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"github.com/oncebox/oncebox/consumer/internal/unavailable"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/store"
@@ -67,7 +68,7 @@ func (c *core) unlessSelfCancelled(ctx context.Context, d *delivery, class dedup
 
 // recordFailure counts the failure, and dead-letters the message after its last attempt.
 func (c *Consumer) recordFailure(ctx context.Context, d *delivery, event Event, err error) error {
-	letter := *d.letter
+	letter := c.letterOfRun(d)
 	letter.Reason = err.Error()
 	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()
@@ -106,10 +107,14 @@ func (c *core) quarantine(ctx context.Context, d *delivery, class dedup.Class, r
 		c.tell(ctx, d, event)
 		return reason
 	}
-	letter := *d.letter
+	letter := d.letterInLane()
 	letter.Class, letter.Reason = class, reason.Error()
 	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()
+	if c.wasDropped(recording, d, letter) {
+		c.tell(ctx, d, d.event(EventDuplicate))
+		return nil
+	}
 	err := c.store.Quarantine(recording, letter)
 	c.noteStore(ctx, err)
 	if err != nil {
@@ -121,10 +126,14 @@ func (c *core) quarantine(ctx context.Context, d *delivery, class dedup.Class, r
 	return nil
 }
 
-// nack reports the outcome, delays redelivery, and returns the error that nacks the message.
+// nack reports the outcome, delays redelivery, and returns the error that nacks the message. It returns nil if it has
+// deferred the message instead.
 func (c *core) nack(ctx context.Context, d *delivery, event Event, err error) error {
+	event.Deferred = c.deferFailed(ctx, d, event, err)
 	d.failed = event
-	c.tell(ctx, d, event)
+	if c.tell(ctx, d, event); event.Deferred {
+		return nil
+	}
 	if d.letter != nil { // the caller of Do decides when to retry
 		if event.Kind == EventUnavailable {
 			c.handlersFailed(ctx, err)
@@ -201,7 +210,7 @@ func (c *core) blame(handlerCtx context.Context, d *delivery, err, undone error)
 		return &classedError{dedup.ClassInfrastructure, errors.Join(err, undone)}
 	case isMessage && undone == nil && c.blocksOwnConnection(d, err):
 		return &classedError{dedup.ClassTransient, fmt.Errorf("%w; close rows before the next statement", err)}
-	case isMessage && isOutage(err) && !errors.Is(err, context.Canceled):
+	case isMessage && unavailable.Is(err) && !errors.Is(err, context.Canceled):
 		return &classedError{dedup.ClassInfrastructure, err}
 	}
 	return err

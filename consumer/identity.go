@@ -37,6 +37,9 @@ func (c *core) identifyMessage(d *delivery, msg *message.Message) error {
 	if err := c.identifyType(d, msg); err != nil {
 		return fmt.Errorf("type: %w", err)
 	}
+	if err := c.askForTurn(d, msg); err != nil {
+		return err
+	}
 	if d.letter != nil {
 		d.letter.ClaimID = d.claim.ID
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/oncebox/oncebox/consumer/internal/unavailable"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 )
@@ -159,7 +160,7 @@ func (s *settlement) close() func(ctx context.Context) error {
 	return func(ctx context.Context) error {
 		for _, write := range s.writes {
 			if err := write(ctx); err != nil {
-				if isOutage(err) { // the effect has happened, so the write is worth retrying
+				if unavailable.Is(err) { // the effect has happened, so the write is worth retrying
 					err = &classedError{dedup.ClassInfrastructure, err}
 				}
 				return err
@@ -175,6 +176,7 @@ const reconciler = "reconciler of the recovery path"
 // ending is how the intent ended, with the answer as it is to be kept.
 func (l *Leased) ending(ctx context.Context, e *effort, class dedup.Class, reason string) store.Ending {
 	ending := store.Ending{Class: class, Reason: reason, Answer: l.kept(ctx, e.answer, e.claim.ID), AnswerKept: l.config.Answers.For}
+	ending.Entity, ending.Version = e.claim.Entity, e.claim.Version
 	if class != dedup.ClassIndeterminate && e.found.verb == ending.Verb() {
 		ending.Who, ending.Why = reconciler, e.found.why
 	}

@@ -118,7 +118,7 @@ func NewLeased(st LeasedStore, config LeasedConfig) (*Leased, error) {
 		return nil, errors.New("new leased consumer: store: missing")
 	}
 	config = config.withDefaults()
-	wrong := config.validate()
+	wrong := errors.Join(config.validate(), config.needs(st))
 	if config.Mode == dedup.Observe {
 		wrong = errors.Join(needTransactions(st, adviseEnforce), wrong)
 	}
@@ -166,6 +166,9 @@ func (l *Leased) wrap(at *routercheck.Place, next message.HandlerFunc) message.H
 		from := arrivalOf(msg)
 		if err := l.refuseForeignBatch(msg, from, false); err != nil {
 			return nil, fmt.Errorf("consumer %s: %w", l.config.Name, err)
+		}
+		if err := l.refuseOtherDeferral(ctx, msg); err != nil {
+			return nil, err
 		}
 		if refused, err := l.refuseWithoutTransactions(msg); refused {
 			return nil, err

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/failpoint"
@@ -60,6 +61,10 @@ func (l *Leased) handle(ctx context.Context, e *effort) error {
 	}
 	busy := busyWait{hold: l.config.BusyHold}
 	retries := retries{left: l.config.StoreRetries}
+	if e.origin != nil && e.origin.Place != (flow.Place{}) { // see rereads
+		copy(e.holder[:], e.origin.Place[:])
+	}
+	defer e.endSolo()
 	for {
 		if left := l.pause.left(); (l.sharesWorkers(ctx, e.delivery) || e.letter == nil) && left > 0 {
 			return l.unavailable(ctx, e, dedup.ClassInfrastructure, dedup.RetryAfter(store.ErrUnavailable, left))
@@ -85,6 +90,11 @@ func (l *Leased) handle(ctx context.Context, e *effort) error {
 		case o != nil:
 			failpoint.Hit(failpoint.LeaseTaken)
 			return l.own(ctx, e, o)
+		case e.turn.Behind:
+			return l.deferBehind(ctx, e)
+		case e.turn.Stale:
+			l.tell(ctx, e.delivery, e.replayed())
+			return nil
 		case e.verdict != dedup.Busy:
 			return l.ackHeld(ctx, e, held)
 		case !l.awaitClaim(ctx, e.delivery, &busy):
@@ -109,13 +119,17 @@ func (l *Leased) claim(ctx context.Context, e *effort) (o *owned, held *store.He
 	if err != nil {
 		return nil, nil, err
 	}
-	e.verdict = dedup.Proceed
+	e.verdict, e.turn = dedup.Proceed, store.Turn{}
 	if held == nil {
 		e.created = o.lease.LockVersion == 1
 		if o.lease.LockVersion > 1 { // it was taken over before, and the answer to that was lost
 			e.verdict = e.tried
 		}
 		return o, nil, nil
+	}
+	if held.Record.Status == "" { // there is none
+		e.takeTurn(held.Turn)
+		return nil, held, nil
 	}
 	if l.foreign(e, held) {
 		return nil, held, ErrForeignKey
@@ -126,7 +140,7 @@ func (l *Leased) claim(ctx context.Context, e *effort) (o *owned, held *store.He
 	e.verdict = l.decide(ctx, e.delivery, standingOf(held), held.Now)
 	e.repeats = e.verdict == dedup.Retry && held.Reason == store.Repeated
 	take, err := l.howToTake(ctx, e, held)
-	if take == nil || err != nil {
+	if take == nil || err != nil || !l.mayTakeNow(ctx, e, held) {
 		return nil, held, err
 	}
 	e.tried, o.since = e.verdict, time.Now()
@@ -142,6 +156,28 @@ func (l *Leased) claim(ctx context.Context, e *effort) (o *owned, held *store.He
 		return nil, nil, err
 	}
 	return o, held, nil
+}
+
+// mayTakeNow reports whether it is the turn of an effort that may take a record over. If not, it sets the verdict.
+func (l *Leased) mayTakeNow(ctx context.Context, e *effort, held *store.HeldRecord) bool {
+	turn := held.Turn
+	turn.Stale = turn.Stale && e.verdict != dedup.Recover && !e.repeats // an unknown outcome must be found out
+	if e.takeTurn(turn); turn != (store.Turn{}) {
+		return false
+	}
+	if e.verdict == dedup.Recover && l.awaitsSolo(ctx, e, held) {
+		e.verdict = dedup.Busy
+		return false
+	}
+	return true
+}
+
+// deferBehind ends an effort that is behind deferred messages of its key.
+func (l *Leased) deferBehind(ctx context.Context, e *effort) error {
+	if forgotten, err := l.forgotten(ctx, e.delivery); forgotten || err != nil {
+		return l.core.deferBehind(ctx, e.delivery, e.stamp)
+	}
+	return l.core.deferBehind(ctx, e.delivery, time.Time{})
 }
 
 // recordClaim builds the store's claim for e.
@@ -200,6 +236,8 @@ func (l *Leased) howToTake(ctx context.Context, e *effort, held *store.HeldRecor
 		return nil, nil
 	case e.verdict == dedup.Recover:
 		return l.store.Reclaim, nil
+	case e.rereads(held):
+		return nil, nil
 	case e.verdict == dedup.Expired && l.config.Expired == dedup.NewGeneration:
 		return l.store.Renew, nil
 	case e.relied || e.verdict != dedup.FailedBefore || l.config.AfterFailure != RetryFailure:
@@ -349,8 +387,11 @@ func (l *Leased) bury(ctx context.Context, e *effort, o *owned, event Event, cla
 	event.Class = class
 	ending := l.ending(ctx, e, class, err.Error())
 	if e.letter != nil {
-		letter := *e.letter
+		letter := l.letterOfRun(e.delivery)
 		letter.Class, letter.Reason, letter.Attempts = class, err.Error(), event.Attempts
+		if errors.Is(err, ErrExpired) { // it has not run
+			letter.Holds = nil
+		}
 		ending.Letter = &letter
 	}
 	if settleErr := l.settle(ctx, o, ending, write); settleErr != nil {

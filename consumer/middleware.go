@@ -63,6 +63,9 @@ func (c *Consumer) receive(msg *message.Message, at *routercheck.Place, handler 
 	if err := c.refuseForeignBatch(msg, from, true); err != nil {
 		return nil, fmt.Errorf("consumer %s: %w", c.config.Name, err)
 	}
+	if err := c.refuseOtherDeferral(ctx, msg); err != nil {
+		return nil, err
+	}
 	if err := c.refuseDoubleWrap(msg); err != nil {
 		return nil, err
 	}
@@ -123,6 +126,10 @@ func (c *core) arrived(ctx context.Context, d *delivery, msg *message.Message, f
 		d.origin = arrivalOfCopy(msg.Context(), msg)
 	}
 	d.stamp, d.source = c.stampOf(msg, d.origin)
+	d.deferral, d.doubted = c.deferralOf(d.origin), c.mayHaveKilled(ctx, d)
+	if due := d.due(); due != nil { // the sweeper has kept its claim since
+		d.stamp = due.Stamp
+	}
 	return c.traceMessage(ctx, d, msg)
 }
 

@@ -6,10 +6,12 @@ import (
 	"errors"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
 
+	"github.com/oncebox/oncebox/consumer/internal/unavailable"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 )
@@ -245,4 +247,40 @@ func delayRedelivery(ctx context.Context, from *arrival, asked pace) {
 		return
 	}
 	_ = hold(ctx, min(asked.delay(DefaultNackDelay), MaxNackHold)) // a shutdown nacks at once
+}
+
+// notLetIn reports whether a handler timed out while connecting to a server.
+func (c *core) notLetIn(err error) bool {
+	if fault := unavailable.ConnectionFault(err); fault != nil {
+		return fault.Op == "dial"
+	}
+	own := errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknownOutcome)
+	return !own && c.store.Classify(err) == dedup.ClassInfrastructure
+}
+
+// outage records since when handlers have had only infrastructure failures. It lets redeliveries back off
+// although no attempt is counted.
+type outage struct{ since atomic.Pointer[time.Time] }
+
+// failures is how many a message would have had since the outage began, with delays that double.
+func (o *outage) failures(first time.Duration) int {
+	now := time.Now()
+	if o.since.CompareAndSwap(nil, &now) {
+		return 1
+	}
+	began, failures := o.since.Load(), 1
+	if began == nil {
+		return 1
+	}
+	for delay := first; delay > 0 && delay < MaxNackHold && now.Sub(*began) >= delay; delay *= 2 {
+		failures++
+	}
+	return failures
+}
+
+// over is called when a handler has succeeded.
+func (o *outage) over() {
+	if o.since.Load() != nil {
+		o.since.Store(nil)
+	}
 }

@@ -22,6 +22,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/internal/routercheck"
+	"github.com/oncebox/oncebox/consumer/internal/unavailable"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/logs"
@@ -40,9 +41,13 @@ const (
 	EventDuplicate EventKind = "duplicate"
 	// EventIgnored: [Config].Wants has declined the message; acked.
 	EventIgnored EventKind = "ignored"
+	// EventStale: a higher version of its entity was applied before, see [Config].Version; acked.
+	EventStale EventKind = "stale"
+	// EventDeferred: earlier messages of its ordering key are deferred, so it was stored behind them; acked.
+	EventDeferred EventKind = "deferred"
 	// EventBusy: another delivery is working on the intent; nacked.
 	EventBusy EventKind = "busy"
-	// EventFailed: the handler failed, or was interrupted; nacked.
+	// EventFailed: the handler failed, or was interrupted; nacked, or deferred and acked.
 	EventFailed EventKind = "failed"
 	// EventDead: the message was stored as a dead letter; acked.
 	EventDead EventKind = "dead"
@@ -93,6 +98,8 @@ type Event struct {
 	Class dedup.Class
 	// Attempts is the number of failed runs so far, if this failure was counted.
 	Attempts int
+	// Deferred reports whether the message was deferred after this failure, and acked.
+	Deferred bool
 	// Elapsed is the time since the delivery arrived, waits included.
 	Elapsed time.Duration
 
@@ -229,14 +236,14 @@ func (c *core) tell(ctx context.Context, d *delivery, event Event) {
 // tellSubscriber gives a delivery's outcome to its subscriber and to its brake, and adds the state of its lanes.
 func (c *core) tellSubscriber(ctx context.Context, d *delivery, event *Event) {
 	from := d.origin
-	if from == nil || c.identity.Shadow {
+	if from == nil || c.identity.Shadow || !isOutermost(ctx) {
 		return
 	}
 	outcome := flow.Neutral
 	switch {
 	case event.Kind == EventClaimed:
 		outcome = flow.Worked
-	case event.Kind == EventFailed && event.Class != dedup.ClassCanceled:
+	case event.Kind == EventFailed && event.Class != dedup.ClassCanceled, event.Deferred:
 		outcome = flow.Failed
 	}
 	from.Tell(outcome)
@@ -436,7 +443,7 @@ func (c *core) handlersFailed(ctx context.Context, err error) {
 		return
 	}
 	facts := []any{"consumer", c.config.Name}
-	if fault := connectionFault(err); fault != nil {
+	if fault := unavailable.ConnectionFault(err); fault != nil {
 		facts = append(facts, "error", fault)
 	}
 	c.config.Logger.WarnContext(ctx, "handlers fail since something that they need is unavailable: their messages come back, and no attempt is counted", facts...)
@@ -519,7 +526,7 @@ func (r *reports) lease(config LeasedConfig) {
 // failed report is retried when the next is due.
 func (c *core) report(ctx context.Context, d *delivery) {
 	r := c.reports
-	if c.roles.watched == nil {
+	if c.roles.watched == nil || d.due() != nil { // a retry says nothing about the broker's backlog
 		return
 	}
 	now, due := d.began.Sub(r.since).Truncate(time.Microsecond), r.next.Load()

@@ -119,6 +119,10 @@ type DeadLetter struct {
 	Metadata map[string]string
 	// Payload is the message's payload.
 	Payload []byte
+	// Holds is the message as it holds its lane until the letter is redriven or dropped. A [Deferring] store defers it in
+	// the transaction that stores the letter, or marks it if it is there. It is nil for other letters, and in all that a
+	// store returns.
+	Holds *Deferred `json:"-"`
 }
 
 // StoredLetter is a dead letter as a store returns it.

@@ -16,7 +16,8 @@ import (
 type Records interface {
 	// Take records the claim as PROCESSING, owned by the caller. If a record exists, held describes it and lease is
 	// zero, unless the claim's Holder owns it: then Take returns a new lease. A new key beyond the claim's NewKeys is
-	// refused with [ErrFlooded].
+	// refused with [ErrFlooded]. If it is not the claim's [Turn], nothing is recorded, and held says so, with an empty
+	// Record if there is none.
 	Take(ctx context.Context, claim RecordClaim) (lease RecordLease, held *HeldRecord, err error)
 
 	// Reclaim takes over an expired lease if the record's lock version still equals seen. The former owner's
@@ -131,6 +132,9 @@ type Ending struct {
 	// Who names who determined the outcome, if not the handler, and Why gives the evidence. They are recorded as a
 	// resolution; see [Resolver].
 	Who, Why string
+	// Entity and Version are those of the claim. A [Versioned] store raises the version with a success.
+	Entity  [16]byte
+	Version int64
 }
 
 // Verb returns the verb that records this ending as a resolution.
@@ -199,6 +203,11 @@ type HeldRecord struct {
 	Reason string
 	// Answer is the stored answer.
 	Answer Answer
+	// Turn answers the questions of the claim that has found it.
+	Turn Turn
+	// Holder is that of the claim that took it last. Silent means that it is PROCESSING, and its owner has not released it.
+	Holder [16]byte
+	Silent bool
 }
 
 // KeptKey returns the stored form of the claim's key: its scope and id, or their digests.

@@ -52,7 +52,9 @@ type Repairs interface {
 	// Redrive appends a letter's message to the outbox, allows its intent to run again and removes the letter, in one
 	// transaction. A relay publishes the message to the letter's topic, where other consumers ack it without running;
 	// see [RedriveOrder.Message]. kept is how long the message is delayed so that the broker does not drop it as a
-	// duplicate; see [Resending]. Errors: [ErrNoLetter], [ErrClaimTaken], [ErrKeyTaken], [ErrMessage], [ErrChanged].
+	// duplicate; see [Resending]. If the consumer defers messages, nothing is published; see [Deferring].
+	//
+	// Errors: [ErrNoLetter], [ErrClaimTaken], [ErrKeyTaken], [ErrMessage], [ErrChanged].
 	Redrive(ctx context.Context, order RedriveOrder) (kept time.Duration, err error)
 
 	// DropLetter removes a letter permanently, or returns [ErrNoLetter] or [ErrChanged]. Its claim stays, until its
@@ -289,6 +291,11 @@ func (o RedriveOrder) Message(letter StoredLetter, age time.Duration) (Message, 
 		message.Delay = max(0, Resending-age)
 	}
 	return message, nil
+}
+
+// ToOwnTopic reports whether the order sends a letter to where it came from, so that only its consumer is meant.
+func (o RedriveOrder) ToOwnTopic(letter StoredLetter) bool {
+	return o.Topic == "" || o.Topic == letter.Topic || o.Topic == topicOf(letter)
 }
 
 // copyOf says whom a redriven message is for.

@@ -71,6 +71,11 @@ type Claim struct {
 	// IdleTimeout ends a transaction that is idle for longer, so that a hung handler cannot hold its key. The
 	// server's own limit is kept if it is between one and two times IdleTimeout, or if IdleTimeout is zero.
 	IdleTimeout time.Duration
+	// Lane asks a [Deferring] store whether that lane has messages; zero asks nothing. See [Turn].
+	Lane [16]byte
+	// Entity asks a [Versioned] store whether a version above Version was applied to it; zero asks nothing.
+	Entity  [16]byte
+	Version int64
 }
 
 // Held describes an existing claim that Begin could not take.

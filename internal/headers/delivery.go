@@ -14,7 +14,7 @@ var (
 		"nats_stream", "nats_sequence", "nats_delivered", "nats_timestamp", "nats_subject", "nats_msg_id",
 		"amqp_exchange", "amqp_routing_key", "amqp_redelivered", "amqp_message_id", "amqp_timestamp",
 		"Oncebox-Outbox", "Oncebox-Ordering-Key", "Oncebox-Number", NATSRow, NATSEncoded, "oncebox_ordering_key",
-		"oncebox_redriven", Redrive, Restore, OnWire,
+		"oncebox_redriven", Redrive, Restore, OnWire, Lane,
 		"x-death", "x-delivery-count", "x-acquired-count",
 	}
 	ofDeliveries = []string{"x-first-death-", "x-last-death-"} // prefixes

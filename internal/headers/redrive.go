@@ -10,6 +10,9 @@ import (
 // Redrive is the header that describes a redriven copy; see [Copy].
 const Redrive = "oncebox_redrive"
 
+// Lane is the header of a dead letter that has its lane of deferred messages, in hexadecimal.
+const Lane = "oncebox_lane"
+
 // Copy describes a message that a redrive has sent.
 type Copy struct {
 	// Consumer is the name of the consumer that the copy is for. It is empty if the copy is for every reader.

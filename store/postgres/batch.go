@@ -14,6 +14,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/catalog"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/flow"
 )
 
 // batch is a unit of work with several claims.
@@ -23,6 +24,7 @@ type batch struct {
 	taken   []bool
 	dropped []int
 	edition string // of the catalog
+	turns   flow.Batch
 }
 
 // BeginBatch opens one unit of work and takes the free claims in one round trip. It reads the other
@@ -94,6 +96,7 @@ func (s *Store) beginBatch(ctx context.Context, claims []store.Claim, held []*st
 			u.shared.handlers[number].close() // no handler runs for this claim
 		}
 	}
+	b.turns.Decide(held)
 	return b, nil
 }
 
@@ -126,6 +129,9 @@ func (b *batch) take(ctx context.Context, consumer int16, allNew bool) (free int
 		}
 		each := one.Each
 		one.Each = func(scan func(...any) error) error { free++; return each(scan) }
+		one.Queue(&trip)
+	}
+	for _, one := range b.turns.Ask(&b.store.flowPart, b.claims, consumer) {
 		one.Queue(&trip)
 	}
 	trip.Queue(refuseCommit)
@@ -191,12 +197,19 @@ func (b *batch) Done(claim int) (last bool, err error) {
 	return tx.leaves, nil
 }
 
+// Turn returns what was found with a claim; see [store.Turns].
+func (b *batch) Turn(claim int) store.Turn { return b.turns.Turn(claim) }
+
 // Drop gives a claim back; see [store.Batch].
 func (b *batch) Drop(claim int) { b.dropped = append(b.dropped, claim) }
 
 // Commit commits all that was done; see [store.Batch].
 func (b *batch) Commit(ctx context.Context) error {
-	b.before = append(b.store.giveBack(b.claims, b.dropped), step{sql: allowCommit})
+	b.before = b.store.giveBack(b.claims, b.dropped)
+	for _, one := range b.turns.Raise(b.dropped) {
+		b.before = append(b.before, step{one.SQL, one.Args})
+	}
+	b.before = append(b.before, step{sql: allowCommit})
 	return b.unit.Commit(ctx)
 }
 

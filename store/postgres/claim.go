@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/flow"
 )
 
 // Begin opens a unit of work and takes the claim in it, in one round trip; see [store.Inbox].
@@ -80,7 +81,7 @@ func (s *Store) claim(ctx context.Context, u *unit, claim store.Claim, consumer 
 		batch.Queue(one.sql, one.args...)
 	}
 	for _, one := range steps.inserts {
-		db.Call{SQL: one.sql, Args: one.args, Each: db.NoteRow(&taken)}.Queue(&batch)
+		flow.ClaimCall(&s.flowPart, claim, one.sql, one.args, &taken, &u.turn).Queue(&batch)
 	}
 	for _, one := range steps.after {
 		batch.Queue(one.sql, one.args...)
@@ -325,8 +326,10 @@ func inFlight() *store.Held { return &store.Held{Record: dedup.InFlight()} }
 
 // claimStepwise runs the claim's statements one by one and reads what is there when the claim
 // is not taken.
-func (l *ledger) claimStepwise(ctx context.Context, on db.Session, claim store.Claim, consumer int16) (*store.Held, error) {
-	taken, err := runSteps(ctx, on, l.claimSteps(claim, consumer, false))
+func (l *ledger) claimStepwise(ctx context.Context, on db.Session, claim store.Claim, consumer int16, turn *store.Turn) (*store.Held, error) {
+	taken, err := l.claimSteps(claim, consumer, false).run(ctx, on, func(insert step, taken *bool) db.Call {
+		return flow.ClaimCall(&l.flowPart, claim, insert.sql, insert.args, taken, turn)
+	})
 	if err != nil || taken {
 		return nil, err
 	}
@@ -344,13 +347,20 @@ func (l *ledger) claimStepwise(ctx context.Context, on db.Session, claim store.C
 
 // runSteps takes a claim statement by statement.
 func runSteps(ctx context.Context, on db.Session, s steps) (taken bool, err error) {
+	return s.run(ctx, on, func(insert step, taken *bool) db.Call {
+		return db.Call{SQL: insert.sql, Args: insert.args, Each: db.NoteRow(taken)}
+	})
+}
+
+// run is runSteps with a function that makes the call of an insert.
+func (s steps) run(ctx context.Context, on db.Session, callOf func(insert step, taken *bool) db.Call) (taken bool, err error) {
 	for _, one := range s.before {
 		if _, err := on.Exec(ctx, one.sql, one.args); err != nil {
 			return false, fmt.Errorf("claim: %w", err)
 		}
 	}
 	for _, one := range s.inserts {
-		if err := on.Rows(ctx, one.sql, one.args, db.NoteRow(&taken)); err != nil {
+		if err := db.Run(ctx, on, callOf(one, &taken)); err != nil {
 			return false, fmt.Errorf("claim: %w", err)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/flow"
 )
 
 var _ store.Onward = (*unit)(nil)
@@ -15,7 +16,7 @@ var _ store.Onward = (*unit)(nil)
 // trip costs both sides several times as much as a claim does.
 type claimAhead struct {
 	unit  *unit
-	claim step
+	claim db.Call
 	taken bool
 }
 
@@ -44,10 +45,15 @@ func (u *unit) goOn(claim store.Claim) *claimAhead {
 	if s.hooked || consumer == nil || !known || isLate || claim.Wait > 0 || claim.Consumer.Shadow || consumer.Duplicates.Prevail() || s.crowded() {
 		return nil
 	}
+	if claim.Entity != ([16]byte{}) { // it may have to wait for its entity, and so would the answer to COMMIT
+		return nil
+	}
 	// Invariant: the transaction handle only wraps the connection. COMMIT bypasses it, so it stays usable.
 	next := &unit{conn: u.conn, end: u.end, store: s, strayWrites: strayWrites{use: &consumer.Use}, patience: claim.IdleTimeout}
 	next.begin(u.inner, claim.ID)
-	return &claimAhead{unit: next, claim: s.oneStep(claim, consumer.ID, session).inserts[0]}
+	ahead, insert := &claimAhead{unit: next}, s.oneStep(claim, consumer.ID, session).inserts[0]
+	ahead.claim = flow.ClaimCall(&s.flowPart, claim, insert.sql, insert.args, &ahead.taken, &next.turn)
+	return ahead
 }
 
 // crowded reports whether all connections are in use, so that another caller may be waiting for one.
@@ -64,7 +70,7 @@ func (a *claimAhead) end(last *trip) {
 		return
 	}
 	last.put(ofStore, step{sql: `COMMIT AND CHAIN`})
-	db.Call{SQL: a.claim.sql, Args: a.claim.args, Each: db.NoteRow(&a.taken)}.Queue(&last.Batch)
+	a.claim.Queue(&last.Batch)
 	last.by = append(last.by, ofStore)
 	last.after = 1
 }

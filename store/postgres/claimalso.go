@@ -107,14 +107,14 @@ func (l *ledger) claimAlso(ctx context.Context, on db.Session, own dedup.ClaimID
 	if err != nil {
 		return nil, err
 	}
-	held, err := l.claimStepwise(ctx, on, claim, consumer.ID)
+	held, err := l.claimStepwise(ctx, on, claim, consumer.ID, new(store.Turn))
 	if err == nil && held != nil && held.Record.Status == dedup.Failed {
 		var alone bool
 		if err = on.Row(ctx, keepFailure, []any{claim.ID.LockKey(l.db.Schema)}, &alone); err == nil && !alone {
 			return inFlight(), nil
 		}
 		if err == nil {
-			held, err = l.claimStepwise(ctx, on, claim, consumer.ID)
+			held, err = l.claimStepwise(ctx, on, claim, consumer.ID, new(store.Turn))
 		}
 	}
 	switch {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/flow"
 )
 
 // countFailure counts a failed run of a claim. It preserves the mark of relyOnFailure.
@@ -115,6 +116,9 @@ func (l *ledger) storeLetterIn(ctx context.Context, s db.Session, letter store.D
 	})
 	if err != nil {
 		return fmt.Errorf("store dead letter: %w", err)
+	}
+	if letter.Holds != nil {
+		return flow.Hold(ctx, &l.flowPart, s, letter, consumer)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/store/postgres/internal/admin"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/flow"
 	"github.com/oncebox/oncebox/store/postgres/internal/records"
 	"github.com/oncebox/oncebox/store/postgres/internal/relay"
 	"github.com/oncebox/oncebox/store/postgres/internal/sagas"
@@ -28,6 +29,7 @@ type (
 	sagaPart   = sagas.Store
 	sweepPart  = sweep.Store
 	adminPart  = admin.Store
+	flowPart   = flow.Store
 )
 
 // ledger is what [Store] and [SQLStore] share: everything but the unit of work.
@@ -37,6 +39,7 @@ type ledger struct {
 	sagaPart
 	sweepPart
 	adminPart
+	flowPart
 
 	db  *db.DB
 	sql statements
@@ -66,7 +69,8 @@ func (l *ledger) open(config Config, from db.Source, carried func(context.Contex
 	l.recordPart = records.New(l.db)
 	l.sagaPart = sagas.New(l.db, sagas.ScanEvery)
 	l.sweepPart = sweep.New(l.db)
-	l.adminPart = admin.New(l.db, &l.recordPart, admin.Outbox{Append: l.appendOn, Wake: l.Wake})
+	l.flowPart = flow.New(l.db, &l.vetting.narrow)
+	l.adminPart = admin.New(l.db, &l.recordPart, &l.flowPart, admin.Outbox{Append: l.appendOn, Wake: l.Wake})
 }
 
 // statements are the SQL texts of a message's transaction with the schema put in, once, when a store is opened. Each

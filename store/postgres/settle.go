@@ -12,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/flow"
 	"github.com/oncebox/oncebox/store/postgres/internal/records"
 )
 
@@ -21,6 +22,7 @@ func (l *ledger) settle(ctx context.Context, lease store.RecordLease, ending sto
 	if err != nil {
 		return err
 	}
+	first = flow.RaisingCall(&l.flowPart, first, ending)
 	messages := dedup.NamespacedID(dedup.GenerationID(lease.ClaimID, lease.Generation), lease.Namespace)
 	if ending.Letter == nil && ending.Who == "" {
 		return l.changeWith(ctx, "settle", first, messages, open, write)

@@ -142,7 +142,7 @@ func (s *SQLStore) Begin(ctx context.Context, claim store.Claim) (store.Unit, *s
 		return nil, nil, err
 	}
 	u.tx.outgoing.ids.Namespace = u.namespace()
-	held, err := s.claimStepwise(ctx, db.SQLSession{On: u.tx.Tx}, claim, consumer.ID)
+	held, err := s.claimStepwise(ctx, db.SQLSession{On: u.tx.Tx}, claim, consumer.ID, &u.turn)
 	consumer.Met(held, err)
 	switch u.met(err); {
 	case err != nil && db.SQLState(err) == db.LockNotAvailable && claim.Wait > 0 && !claim.Consumer.Shadow:
@@ -213,6 +213,7 @@ type sqlUnit struct {
 	tx    *handlerTx
 	store *SQLStore
 	last  *db.Call // goes before COMMIT
+	turn  store.Turn
 	ended bool
 	strayWrites
 
@@ -275,6 +276,9 @@ func (u *sqlUnit) broke(err error) error {
 func (u *sqlUnit) Context(parent context.Context) context.Context {
 	return context.WithValue(parent, sqlTxKey{}, u.tx)
 }
+
+// Turn returns what was found with the claim; see [store.Turns].
+func (u *sqlUnit) Turn(int) store.Turn { return u.turn }
 
 // Commit commits the transaction; see [store.Unit].
 func (u *sqlUnit) Commit(ctx context.Context) error {

@@ -14,6 +14,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/flow"
 )
 
 // sqlBatch is a unit of work with several claims, on database/sql.
@@ -22,6 +23,7 @@ type sqlBatch struct {
 	claims   []store.Claim
 	handlers []*handlerTx // by claim
 	dropped  []int
+	turns    flow.Batch
 }
 
 // BeginBatch opens one unit of work and takes the claims that are free; see [store.Batches]. All handlers of
@@ -71,6 +73,7 @@ func (b *sqlBatch) take(ctx context.Context, consumer int16, held []*store.Held)
 		idle, taken[number] = max(idle, one.IdleTimeout), held[number] != nil
 	}
 	calls := b.store.takeMany(b.claims, consumer, taken)
+	calls = append(calls, b.turns.Ask(&b.store.flowPart, b.claims, consumer)...)
 	if idle > 0 {
 		calls = slices.Insert(calls, 0, db.Call{SQL: limitIdle, Args: []any{db.Limit(idle)}})
 	}
@@ -85,6 +88,7 @@ func (b *sqlBatch) take(ctx context.Context, consumer int16, held []*store.Held)
 			return err
 		}
 	}
+	b.turns.Decide(held)
 	for number, one := range b.claims {
 		tx := &handlerTx{Tx: b.tx.Tx, unit: b.sqlUnit, batch: b, roles: b.store.roles, outgoing: outgoing{ids: store.MessageIDs{Claim: one.ID, Namespace: b.namespace(), Repeats: true}}}
 		tx.outgoing.closed = held[number] != nil // no handler runs for this claim
@@ -156,6 +160,9 @@ func cannotGoOn(err error) error {
 	return db.Unavailable("check transaction", err)
 }
 
+// Turn returns what was found with a claim; see [store.Turns].
+func (b *sqlBatch) Turn(claim int) store.Turn { return b.turns.Turn(claim) }
+
 // Drop gives a claim back; see [store.Batch].
 func (b *sqlBatch) Drop(claim int) { b.dropped = append(b.dropped, claim) }
 
@@ -165,6 +172,7 @@ func (b *sqlBatch) Commit(ctx context.Context) error {
 	for _, one := range b.store.giveBack(b.claims, b.dropped) {
 		b.before = append(b.before, db.Call{SQL: one.sql, Args: one.args})
 	}
+	b.before = append(b.before, b.turns.Raise(b.dropped)...)
 	return b.sqlUnit.Commit(ctx)
 }
 

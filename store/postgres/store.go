@@ -145,6 +145,11 @@ type ports interface {
 	store.Auditing
 	store.Watched
 	store.Checking
+
+	store.Deferring
+	store.Versioned
+	store.Marking
+	store.Drops
 }
 
 var (

@@ -26,6 +26,7 @@ type unit struct {
 	before []step      // go with COMMIT
 	last   *db.Call    // also goes with COMMIT
 	next   *claimAhead // follows it; nil for none
+	turn   store.Turn
 	ended  bool
 	strayWrites
 
@@ -72,6 +73,9 @@ func (u *unit) close() (used bool) {
 func (u *unit) Context(parent context.Context) context.Context {
 	return context.WithValue(parent, txKey{}, u.tx)
 }
+
+// Turn returns what was found with the claim; see [store.Turns].
+func (u *unit) Turn(int) store.Turn { return u.turn }
 
 // Commit closes the transaction to the handler and commits it; see [store.Unit].
 func (u *unit) Commit(ctx context.Context) error {

@@ -18,6 +18,8 @@ type Note struct {
 	Lanes *Lanes
 	// Brake is that of the subscription, or nil.
 	Brake *Brake
+	// NackDelay is the subscriber's own delay after a nack; zero if unknown.
+	NackDelay time.Duration
 	// Place is where the broker keeps the message. Only lanes need it.
 	Place Place
 	// Again means that the broker has delivered the message before, so a process may have died of it.

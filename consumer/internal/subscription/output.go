@@ -9,6 +9,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/internal/wiring"
 )
 
@@ -49,6 +50,7 @@ func (o *Output) roomFor(batch int) int {
 // one that the consumer requests, or else nackDelay.
 func (o *Output) Deliver(stopping, patience context.Context, msg *message.Message, nackDelay time.Duration) (became Outcome, away time.Duration) {
 	asked := consumer.WithNackDelay(msg)
+	flow.NoteOf(msg).NackDelay = nackDelay
 	if stopping.Err() != nil {
 		return Unseen, 0
 	}

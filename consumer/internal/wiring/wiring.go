@@ -51,6 +51,9 @@ const (
 	decorator = "message/decorator.go"
 )
 
+// deferring is the Subscribe of consumer.Defer, which passes batches on.
+const deferring = "oncebox/consumer.(*deferring).Subscribe"
+
 // harmless is the middleware that passes on every message as it is, and acts only on errors and returned messages.
 var harmless = []string{
 	router,
@@ -68,6 +71,9 @@ var harmless = []string{
 // A router wraps each subscriber in one decorator of its own, and then in those of the program.
 func BeforeRouter(skip int) string {
 	stack := callers(skip)
+	if len(stack) > 0 && strings.HasSuffix(stack[0].Function, deferring) {
+		stack = stack[1:]
+	}
 	switch {
 	case len(stack) > 1 && stack[0].File == watermill+decorator && stack[1].File == watermill+router:
 		return ""

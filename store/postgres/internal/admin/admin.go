@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/flow"
 	"github.com/oncebox/oncebox/store/postgres/internal/records"
 )
 
@@ -20,6 +21,7 @@ type Store struct {
 	db      *db.DB
 	sql     statements
 	records *records.Store
+	flow    *flow.Store
 	outbox  Outbox
 }
 
@@ -39,9 +41,9 @@ type Outbox struct {
 }
 
 // New returns the administration of a database.
-func New(on *db.DB, leased *records.Store, outbox Outbox) Store {
+func New(on *db.DB, leased *records.Store, deferred *flow.Store, outbox Outbox) Store {
 	ready := statements{watch: newWatchStatements(on.In), repair: newRepairStatements(on.In), listLetters: on.In(listLetters)}
-	return Store{db: on, sql: ready, records: leased, outbox: outbox}
+	return Store{db: on, sql: ready, records: leased, flow: deferred, outbox: outbox}
 }
 
 // repairStatements are those with which operators manage dead letters and claims.

@@ -12,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/flow"
 	"github.com/oncebox/oncebox/store/postgres/internal/records"
 )
 
@@ -182,10 +183,13 @@ func (s *Store) DropLetter(ctx context.Context, order store.LetterOrder) error {
 
 func (s *Store) dropLetter(ctx context.Context, on db.Session, order store.LetterOrder, verb string) error {
 	dropped, err := on.Exec(ctx, s.sql.repair.drop, []any{db.UUIDOf(order.Letter), verb, order.Who, order.Why})
-	if err == nil && dropped == 0 {
+	switch {
+	case err != nil:
+		return err
+	case dropped == 0:
 		return store.ErrNoLetter
 	}
-	return err
+	return flow.Drop(ctx, s.flow, on, order.Letter)
 }
 
 const claimOfLetter = `SELECT claim_id FROM oncebox.dead_letter WHERE id = $1`
@@ -243,6 +247,13 @@ func (s *Store) redrive(ctx context.Context, on db.Session, order store.RedriveO
 	if err := order.Allows(letter.StoredLetter, known); err != nil {
 		return 0, err
 	}
+	route, err := flow.RouteOf(ctx, s.flow, on, letter.StoredLetter)
+	if err != nil {
+		return 0, err
+	}
+	if route.Open() && order.ToOwnTopic(letter.StoredLetter) {
+		return 0, s.redriveDeferred(ctx, on, order, letter.StoredLetter, known, route)
+	}
 	message, err := s.resent(order, letter)
 	if err != nil || order.Dry {
 		return message.Delay, err
@@ -254,6 +265,20 @@ func (s *Store) redrive(ctx context.Context, on db.Session, order store.RedriveO
 		return 0, err
 	}
 	return message.Delay, s.dropLetter(ctx, on, order.LetterOrder, order.Verb())
+}
+
+// redriveDeferred gives a letter to its own consumer, without the broker.
+func (s *Store) redriveDeferred(ctx context.Context, on db.Session, order store.RedriveOrder, letter store.StoredLetter, known store.Standing, route flow.Route) error {
+	if order.Dry {
+		return nil
+	}
+	if err := s.free(ctx, on, letter.ClaimID, known); err != nil {
+		return err
+	}
+	if err := flow.Redrive(ctx, s.flow, on, letter, route); err != nil {
+		return err
+	}
+	return s.dropLetter(ctx, on, order.LetterOrder, order.Verb())
 }
 
 // standing locks an intent and returns its state.

@@ -32,9 +32,14 @@ var needs = []struct{ on, service, relay, sweeper, reader, operator string }{
 	{"inbox_day_*", "ard", "", "rD", "r", "rd"},
 	{"inbox_attempt", "arw", "", "rd", "r", "rd"},
 	{"dead_letter", "arw", "", "r", "r", "rwd"},
-	{"claim_audit", "", "", "", "r", "ar"},
+	{"claim_audit", "r", "", "", "r", "ar"},
 	{"report", "arw", "", "rd", "r", "r"},
 	{"sweep", "r", "", "rw", "r", "r"},
+
+	{"inbox_deferred", "arwd", "", "r", "r", "arwd"},
+	{"inbox_retrier", "arw", "", "", "r", "r"},
+	{"inbox_version", "arw", "", "", "r", "r"},
+	{"inbox_run", "arwd", "", "rd", "r", ""},
 
 	{"idempotency_store", "arw", "", "rwd", "r", "rw"},
 	{"idempotency_scope", "arw", "", "rd", "r", "r"},
@@ -59,6 +64,9 @@ var needs = []struct{ on, service, relay, sweeper, reader, operator string }{
 	{"outbox_origin", "", "r", "", "r", "rw"},
 	{"outbox_audit", "", "", "", "r", "ar"},
 }
+
+// ofMigration10 are the tables that may be missing: a program works without them unless it defers or has versions.
+var ofMigration10 = []string{"inbox_deferred", "inbox_retrier", "inbox_version", "inbox_run"}
 
 // privileges are in the order in which grants name them.
 var privileges = []struct {
@@ -263,14 +271,19 @@ func (s *Store) eachLacking(ctx context.Context, rights []right, own bool, see f
 			if err := scan(&role, &all); err != nil {
 				return err
 			}
-			lacks, gone := make(lacking), ""
+			lacks, gone, early := make(lacking), "", false
 			for _, one := range strings.Split(all, ",") {
 				privilege, part, _ := strings.Cut(one, " ")
 				if name, is := strings.CutSuffix(part, "?"); !is {
 					lacks[right{part, privilege}] = true
+				} else if slices.Contains(ofMigration10, name) {
+					early = true
 				} else if name != "schema_version" { // which is not there if the SQL was run by other means
 					gone = name
 				}
+			}
+			if early { // only what uses those tables needs it
+				delete(lacks, right{"claim_audit", "SELECT"})
 			}
 			see(role, lacks, gone)
 			return nil

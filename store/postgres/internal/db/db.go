@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -30,6 +31,7 @@ type DB struct {
 	source    Source
 	prefix    string // the schema quoted, with a dot
 	consumers *registry
+	hasFlow   atomic.Bool
 }
 
 // New does not connect. New consumers get the namespace on offer. vet is called with the ID of each consumer that
@@ -46,6 +48,22 @@ func New(from Source, schema string, largest int, offer namespace.Offer, vet fun
 //
 // Invariant: the schema is put in last, since it may be named like anything.
 func (d *DB) In(text string) string { return strings.ReplaceAll(text, "oncebox.", d.prefix) }
+
+const findTable = `SELECT to_regclass($1) IS NOT NULL`
+
+// HasFlow reports whether the tables of migration 10 are there. It asks until they are.
+func (d *DB) HasFlow(ctx context.Context, on Session) (has bool, err error) {
+	if d.hasFlow.Load() {
+		return true, nil
+	}
+	if err = on.Row(ctx, findTable, []any{d.prefix + "inbox_run"}, &has); has {
+		d.hasFlow.Store(true)
+	}
+	return has, err
+}
+
+// HadFlow reports whether [DB.HasFlow] has found them.
+func (d *DB) HadFlow() bool { return d.hasFlow.Load() }
 
 // DefaultSchema needs no --schema in a command.
 const DefaultSchema = "oncebox"

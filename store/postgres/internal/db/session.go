@@ -43,6 +43,22 @@ func (c Call) Queue(batch *pgx.Batch) {
 	}
 }
 
+// Run runs the calls one by one.
+func Run(ctx context.Context, on Session, calls ...Call) error {
+	for _, one := range calls {
+		var err error
+		if one.Each != nil {
+			err = on.Rows(ctx, one.SQL, one.Args, one.Each)
+		} else {
+			_, err = on.Exec(ctx, one.SQL, one.Args)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // NoteRow returns a row callback that sets there.
 func NoteRow(there *bool) func(func(...any) error) error {
 	return func(func(...any) error) error { *there = true; return nil }

@@ -83,20 +83,7 @@ type SQLQuerier interface {
 }
 
 // Run runs the calls one by one.
-func (s SQLSession) Run(ctx context.Context, calls ...Call) error {
-	for _, one := range calls {
-		var err error
-		if one.Each != nil {
-			err = s.Rows(ctx, one.SQL, one.Args, one.Each)
-		} else {
-			_, err = s.Exec(ctx, one.SQL, one.Args)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
+func (s SQLSession) Run(ctx context.Context, calls ...Call) error { return Run(ctx, s, calls...) }
 
 // Exec runs a statement, and returns how many rows it has affected.
 func (s SQLSession) Exec(ctx context.Context, query string, args []any) (int64, error) {

@@ -33,7 +33,7 @@ func New(on *db.DB) Store {
 // statements are those on the leased path.
 type statements struct {
 	take, find, reclaim, renew, extend, release, settle string
-	shorten, namespace                                  string
+	takeInTurn, shorten, namespace                      string
 	lock, readCall, saveCall, saveOpened                string
 	dismissCalls, calls                                 string
 	unresolved, resolve, note, resolutions              string
@@ -46,7 +46,7 @@ func newStatements(in func(string) string) statements {
 	return statements{
 		take: in(takeRecord), find: in(findRecord), reclaim: in(reclaimRecord), renew: in(renewRecord),
 		extend: in(extendLease), release: in(releaseLease), settle: in(settleRecord),
-		shorten: in(shortenLease), namespace: in(recordNamespace),
+		takeInTurn: in(takeInTurn), shorten: in(shortenLease), namespace: in(recordNamespace),
 		lock: in(lockRecord), readCall: in(readCall), saveCall: in(saveCall), saveOpened: in(saveOpened),
 		dismissCalls: in(dismissCalls), calls: in(madeCalls),
 		unresolved: in(strings.ReplaceAll(unresolvedRecords, "$grace", "$2")),
@@ -95,6 +95,18 @@ UNION ALL
 SELECT lock_version, generation, attempts, age
 FROM owned`
 
+// takeInTurn is takeRecord for a claim with a lane or an entity. If it is not its turn, the last row has no lock version,
+// and the answers in place of generation and attempts.
+var takeInTurn = strings.NewReplacer("WITH flooded AS (", `WITH turn AS (
+  SELECT EXISTS (SELECT FROM oncebox.inbox_deferred WHERE lane = $10) AS behind,
+         EXISTS (SELECT FROM oncebox.inbox_version WHERE entity = $11 AND version > $12) AS stale
+), flooded AS (`, "WHERE NOT EXISTS (SELECT FROM flooded)", `WHERE NOT EXISTS (SELECT FROM flooded)
+    AND NOT EXISTS (SELECT FROM turn WHERE behind OR stale)`).Replace(takeRecord) + `
+UNION ALL
+SELECT 0, behind::integer, stale::integer, 0
+FROM turn
+WHERE (behind OR stale) AND NOT EXISTS (SELECT FROM owned)`
+
 const leaseTaken = `
 RETURNING lock_version, generation, attempts, extract(epoch FROM oncebox.clock() - began_at)::float8 AS age`
 
@@ -117,12 +129,18 @@ func (s *Store) Take(ctx context.Context, claim store.RecordClaim) (lease store.
 	}
 	scope, key := claim.KeptKey()
 	var taken *store.RecordLease
+	sql, args := s.sql.take, []any{
+		db.UUIDOf(claim.ID), consumer.ID, scope, key, claim.Fingerprint.Bytes(), db.Seconds(claim.Lease), claim.NewKeys, holderOf(claim), sagaOf(claim),
+	}
+	if claim.Lane != ([16]byte{}) || claim.Entity != ([16]byte{}) {
+		sql, args = s.sql.takeInTurn, append(args, db.UUIDOf(claim.Lane), db.UUIDOf(claim.Entity), claim.Version)
+	}
 	// The second statement sees what the first one has waited for; see findRecord.
-	err = s.db.Pipeline(ctx,
-		leaseCall(claim, consumer, &taken, s.sql.take,
-			db.UUIDOf(claim.ID), consumer.ID, scope, key, claim.Fingerprint.Bytes(), db.Seconds(claim.Lease), claim.NewKeys, holderOf(claim), sagaOf(claim)),
-		s.findCall(claim.ID, "", &held),
-	)
+	err = s.db.Pipeline(ctx, leaseCall(claim, consumer, &taken, sql, args...), s.findCall(claim.ID, "", &held))
+	var turn store.Turn
+	if taken != nil && taken.LockVersion == 0 {
+		turn, taken = store.Turn{Behind: taken.Generation == 1, Stale: taken.Attempts == 1}, nil
+	}
 	if err == nil && taken == nil && held != nil && held.Record.LockedUntil.Sub(held.Now) > claim.Lease+time.Minute {
 		err = s.db.Pipeline(ctx, db.Call{SQL: s.sql.shorten, Args: []any{db.UUIDOf(claim.ID), db.Seconds(claim.Lease)}}, s.findCall(claim.ID, "", &held))
 	}
@@ -131,9 +149,12 @@ func (s *Store) Take(ctx context.Context, claim store.RecordClaim) (lease store.
 		return lease, nil, db.Unavailable("take record", err)
 	case taken != nil:
 		return *taken, nil, nil
-	case held == nil:
+	case held == nil && turn == (store.Turn{}):
 		return lease, nil, store.ErrFlooded
+	case held == nil:
+		held = new(store.HeldRecord)
 	}
+	held.Turn = turn
 	return lease, held, nil
 }
 

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgtype"
+
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
@@ -16,7 +18,8 @@ const recordColumns = `
        coalesce(record.failure_class, ''), record.completed_at, nullif(record.expires_at, 'infinity'),
        record.scope, record.attempts, record.last_error,
        coalesce(record.response_code, 0), record.response_header::text, record.response_body, record.response_sealed,
-       record.response_omitted, record.response_digest, record.response_expires_at, oncebox.clock()`
+       record.response_omitted, record.response_digest, record.response_expires_at, oncebox.clock(),
+       record.holder, record.status = 'PROCESSING' AND NOT record.ended`
 
 // findRecord runs separately after an insert, whose snapshot would miss a record that it waited for.
 // Like a claim, a terminal record is reported only once synchronous replicas have it; see awaitReplica
@@ -46,7 +49,8 @@ type recordRow struct {
 	fingerprint, body, digest                  []byte
 	generation, attempts, code                 int
 	version                                    int64
-	released, sealed                           bool
+	released, sealed, silent                   bool
+	holder                                     pgtype.UUID
 	header                                     *string
 	lockedUntil, completedAt, expiresAt, until *time.Time
 	now                                        time.Time
@@ -59,6 +63,7 @@ func (r *recordRow) columns() []any {
 		&r.scope, &r.attempts, &r.reason,
 		&r.code, &r.header, &r.body, &r.sealed,
 		&r.omitted, &r.digest, &r.until, &r.now,
+		&r.holder, &r.silent,
 	}
 }
 
@@ -81,7 +86,7 @@ func (r *recordRow) held() (*store.HeldRecord, error) {
 			LockedUntil: db.OrZero(r.lockedUntil), Released: r.released, Failure: dedup.Class(r.class),
 			CompletedAt: db.OrZero(r.completedAt), ExpiresAt: db.OrZero(r.expiresAt),
 		}},
-		Scope: r.scope, Attempts: r.attempts, Reason: reason, Answer: answer,
+		Scope: r.scope, Attempts: r.attempts, Reason: reason, Answer: answer, Holder: r.holder.Bytes, Silent: r.silent,
 	}, nil
 }
 

@@ -21,21 +21,22 @@ const tableBlocks = `SELECT pg_relation_size('oncebox.swept_table') / current_se
 // too young to be forgotten, or waits for the next time.
 func (s *Store) sweepBlocks(ctx context.Context, on db.Session, order store.SweepOrder, position int64, done *store.Swept) (next int64, err error) {
 	var blocks int64
-	if err := on.Row(ctx, s.sql.blocks[order.Part], nil, &blocks); err != nil {
+	if err := on.Row(ctx, s.ready().blocks[order.Part], nil, &blocks); err != nil {
 		return 0, err
 	}
 	next = position + max(1, int64(order.Rows/rowsOfBlock[order.Part]))
-	err = on.Row(ctx, s.sql.parts[order.Part][0].delete, []any{fmt.Sprintf("(%d,0)", position), fmt.Sprintf("(%d,0)", next)}, &done.Removed)
+	err = on.Row(ctx, s.ready().parts[order.Part][0].delete, []any{fmt.Sprintf("(%d,0)", position), fmt.Sprintf("(%d,0)", next)}, &done.Removed)
 	if next >= blocks {
 		next = 0
 	}
 	return next, err
 }
 
-// A failed claim is kept as long as its dead letter: sent again, the message is still known.
+// A claim is kept as long as its dead letter or its deferred message: sent again, the message is still known.
 const doomedClaims = `
 claim.at < due.until
-AND NOT (claim.failed AND EXISTS (SELECT FROM oncebox.dead_letter AS letter WHERE letter.claim_id = claim.claim_id))`
+AND NOT (claim.failed AND EXISTS (SELECT FROM oncebox.dead_letter AS letter WHERE letter.claim_id = claim.claim_id))
+AND NOT $deferred(claim)`
 
 // deleteClaims must read only the chunk's blocks; a test checks its plan.
 const deleteClaims = `

@@ -26,15 +26,15 @@ SELECT NOT EXISTS (
   JOIN $due AS due ON due.id = claim.consumer
   WHERE claim.at >= due.until)`
 	dayOver = `
-SELECT coalesce(bool_and(claim.at < due.until), true), count(*), count(*) FILTER (WHERE claim.failed)
+SELECT coalesce(bool_and(claim.at < due.until), true), count(*), count(*) FILTER (WHERE claim.failed OR $deferred(claim))
 FROM oncebox.inbox_ring AS claim
 JOIN $due AS due ON due.id = claim.consumer`
-	// keepDay copies the claims of dead letters to inbox, where intents of that age are also looked up.
+	// keepDay copies the claims of dead letters and deferred messages to inbox, where intents of that age are also looked up.
 	keepDay = `
 INSERT INTO oncebox.inbox (at, consumer, failed, claim_id, fingerprint)
 SELECT at, consumer, failed, claim_id, fingerprint
 FROM oncebox.inbox_ring AS claim
-WHERE failed AND EXISTS (SELECT FROM oncebox.dead_letter AS letter WHERE letter.claim_id = claim.claim_id)
+WHERE failed AND EXISTS (SELECT FROM oncebox.dead_letter AS letter WHERE letter.claim_id = claim.claim_id) OR $deferred(claim)
 ON CONFLICT DO NOTHING`
 	// keepClaimsAway waits for the table's writers, and blocks new ones.
 	keepClaimsAway = `LOCK TABLE oncebox.inbox_ring IN SHARE MODE`
@@ -61,7 +61,7 @@ WHERE part = 'days'`
 // that moment, and a claim committed after the check would be lost.
 func (s *Store) sweepDay(ctx context.Context, on db.Session, position int64, done *store.Swept) (next int64, err error) {
 	for day := position; day < db.RingDays; day++ {
-		sql := &s.sql.day[day]
+		sql := &s.ready().day[day]
 		begun, err := sql.hasBegun(ctx, on, sql.now)
 		if err != nil {
 			return 0, err
@@ -105,7 +105,7 @@ func (s *dayStatements) hasBegun(ctx context.Context, on db.Session, steps daySt
 	return begun, err
 }
 
-// isOver also counts the day's claims, and those of messages that were dead-lettered.
+// isOver also counts the day's claims, and those of messages that were dead-lettered or are deferred.
 func (s *dayStatements) isOver(ctx context.Context, on db.Session, steps daySteps, args ...any) (over bool, rows, failed int64, err error) {
 	if begun, err := s.hasBegun(ctx, on, steps, args...); err != nil || !begun {
 		return false, 0, 0, err

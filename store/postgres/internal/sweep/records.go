@@ -2,9 +2,10 @@ package sweep
 
 import "github.com/oncebox/oncebox/store"
 
-// recordKept spares an expired record whose dead letter may be redriven, or whose saga may still need it.
+// recordKept spares an expired record whose message is deferred or may be redriven, or whose saga may still need it.
 const recordKept = `
-AND NOT EXISTS (SELECT FROM oncebox.dead_letter AS letter WHERE letter.claim_id = record.claim_id)` + sagaHasEnded
+AND NOT EXISTS (SELECT FROM oncebox.dead_letter AS letter WHERE letter.claim_id = record.claim_id)
+AND NOT $deferred(record)` + sagaHasEnded
 
 // sagaHasEnded also holds for records of no saga.
 const sagaHasEnded = `
@@ -77,12 +78,14 @@ WHERE $doomed`
 )
 
 // doomedRemains selects leftovers by table: the attempts of messages that were never redelivered,
-// unless a dead letter may be redriven (they record whether it was undone); new-key counts of past
+// unless a dead letter may be redriven (they record whether it was undone); marks of runs; new-key counts of past
 // minutes; and reports of processes that are gone, except each consumer's last.
 var doomedRemains = []struct{ table, doomed string }{
 	{"inbox_attempt", `
 remains.last_at < due.until
-AND NOT EXISTS (SELECT FROM oncebox.dead_letter AS letter WHERE letter.claim_id = remains.claim_id)`},
+AND NOT EXISTS (SELECT FROM oncebox.dead_letter AS letter WHERE letter.claim_id = remains.claim_id)
+AND NOT $deferred(remains)`},
+	{"inbox_run", `remains.at < due.until`},
 	{"idempotency_scope", `remains.minute < oncebox.clock() - interval '1 hour'`},
 	{"report", `
 remains.at > ` + latestNow + ` + interval '1 day' OR remains.at < ` + soberNow + ` - interval '1 day'

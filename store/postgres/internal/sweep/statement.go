@@ -2,6 +2,7 @@ package sweep
 
 import (
 	"context"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -31,7 +32,16 @@ const (
   JOIN oncebox.consumer USING (id))`
 )
 
-func newStatements(in func(string) string) statements {
+// deferred stands for whether the claim of a row, such as $deferred(record), has a deferred message.
+var deferred = regexp.MustCompile(`\$deferred\((\w+)\)`)
+
+// newStatements returns those for a schema with the tables of migration 10, or without.
+func newStatements(inSchema func(string) string, hasFlow bool) *statements {
+	isDeferred := "false"
+	if hasFlow {
+		isDeferred = `EXISTS (SELECT FROM oncebox.inbox_deferred AS deferred WHERE deferred.claim_id = $1.claim_id)`
+	}
+	in := func(text string) string { return inSchema(deferred.ReplaceAllString(text, isDeferred)) }
 	outage := func(text string) string { return strings.ReplaceAll(text, "$outage", "$1") }
 	fill := func(text, until, doomed string) string {
 		return in(outage(strings.ReplaceAll(strings.ReplaceAll(text, "$doomed", doomed), "$due", until)))
@@ -40,7 +50,7 @@ func newStatements(in func(string) string) statements {
 		return sweeping{fill(deletes, forgottenNow, doomed), fill(counts, forgottenThen, doomed)}
 	}
 	blocks := func(table string) string { return in(strings.ReplaceAll(tableBlocks, "swept_table", table)) }
-	ready := statements{
+	ready := &statements{
 		repair: in(mendForgotten), raise: in(outage(raiseForgotten)), lockPart: in(lockPart), savePart: in(savePart), daysDue: in(daysDue),
 		blocks: map[store.SweepPart]string{
 			store.SweepClaims: blocks("inbox"), store.SweepAnswers: blocks("idempotency_store"), store.SweepSagas: blocks("saga"),
@@ -56,6 +66,9 @@ func newStatements(in func(string) string) statements {
 		},
 	}
 	for _, one := range doomedRemains {
+		if one.table == "inbox_run" && !hasFlow {
+			continue
+		}
 		of := func(text string) string { return strings.ReplaceAll(text, "oncebox.remains", "oncebox."+one.table) }
 		ready.parts[store.SweepRemains] = append(ready.parts[store.SweepRemains], both(of(deleteRemains), of(countRemains), one.doomed))
 	}
@@ -76,11 +89,14 @@ func newStatements(in func(string) string) statements {
 func (s *Store) countDoomed(ctx context.Context, order store.SweepOrder) (doomed int64, err error) {
 	err = s.db.Transaction(ctx, func(on db.Session) error {
 		var set string
+		if _, err := s.db.HasFlow(ctx, on); err != nil {
+			return err
+		}
 		clock := setClock(order)
 		if err := on.Row(ctx, clock.SQL, clock.Args, &set); err != nil {
 			return err
 		}
-		for _, one := range s.sql.parts[order.Part] {
+		for _, one := range s.ready().parts[order.Part] {
 			var found int64
 			if err := on.Row(ctx, one.count, []any{db.Seconds(order.Outage), db.Seconds(order.Tombstones)}, &found); err != nil {
 				return err
@@ -90,8 +106,8 @@ func (s *Store) countDoomed(ctx context.Context, order store.SweepOrder) (doomed
 		if order.Part != store.SweepDays {
 			return nil
 		}
-		for day := range s.sql.day {
-			sql := &s.sql.day[day]
+		for day := range s.ready().day {
+			sql := &s.ready().day[day]
 			over, rows, _, err := sql.isOver(ctx, on, sql.then, db.Seconds(order.Outage))
 			if err != nil {
 				return err
@@ -108,5 +124,5 @@ func (s *Store) countDoomed(ctx context.Context, order store.SweepOrder) (doomed
 // Texts returns the statement with which a sweeper begins, and the first that deletes of a part, for tests that look at
 // their plans and locks.
 func Texts(s *Store, part store.SweepPart) (begin, deletes string) {
-	return s.sql.lockPart, s.sql.parts[part][0].delete
+	return s.current().lockPart, s.current().parts[part][0].delete
 }

@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/oncebox/oncebox/store"
@@ -16,13 +17,26 @@ import (
 
 // Store deletes what has expired. Its exported methods are public: package postgres embeds it.
 type Store struct {
-	db  *db.DB
-	sql statements
+	db *db.DB
+	// early and current are built when they are needed, which in most programs is never.
+	early, current func() *statements
 }
 
 // New returns the sweeping of a database.
 func New(on *db.DB) Store {
-	return Store{db: on, sql: newStatements(on.In)}
+	return Store{
+		db:      on,
+		early:   sync.OnceValue(func() *statements { return newStatements(on.In, false) }),
+		current: sync.OnceValue(func() *statements { return newStatements(on.In, true) }),
+	}
+}
+
+// ready returns the statements for the schema as it was last seen.
+func (s *Store) ready() *statements {
+	if s.db.HadFlow() {
+		return s.current()
+	}
+	return s.early()
 }
 
 // sweepClock is the sweeper's clock, or NULL if it was not given. soberNow is the earlier of it and the database's
@@ -102,7 +116,7 @@ func (s *Store) Sweep(ctx context.Context, order store.SweepOrder) (done store.S
 		done.Done = true
 		return done, db.Unavailable("sweep", err)
 	}
-	err = s.db.Pipeline(ctx, setClock(order), db.Call{SQL: s.sql.repair}, db.Call{SQL: s.sql.raise, Args: []any{db.Seconds(order.Outage)}})
+	err = s.db.Pipeline(ctx, setClock(order), db.Call{SQL: s.ready().repair}, db.Call{SQL: s.ready().raise, Args: []any{db.Seconds(order.Outage)}})
 	if err == nil {
 		err = s.db.Transaction(ctx, func(on db.Session) error { return s.sweepPiece(ctx, on, order, &done) })
 	}
@@ -116,11 +130,14 @@ func (s *Store) Sweep(ctx context.Context, order store.SweepOrder) (done store.S
 func (s *Store) sweepPiece(ctx context.Context, on db.Session, order store.SweepOrder, done *store.Swept) error {
 	var position int64
 	var set string
+	if _, err := s.db.HasFlow(ctx, on); err != nil {
+		return err
+	}
 	clock := setClock(order)
 	if err := on.Row(ctx, clock.SQL, clock.Args, &set); err != nil {
 		return err
 	}
-	err := on.Row(ctx, s.sql.lockPart, []any{string(order.Part)}, &position, &set, &set, &set)
+	err := on.Row(ctx, s.ready().lockPart, []any{string(order.Part)}, &position, &set, &set, &set)
 	if errors.Is(err, db.ErrNoRows) {
 		done.Busy = true
 		return nil
@@ -130,7 +147,7 @@ func (s *Store) sweepPiece(ctx context.Context, on db.Session, order store.Sweep
 	}
 	if order.Part == store.SweepDays {
 		due := false
-		if err := on.Row(ctx, s.sql.daysDue, nil, &due); err != nil || !due {
+		if err := on.Row(ctx, s.ready().daysDue, nil, &due); err != nil || !due {
 			done.Done = err == nil // done_at is unchanged
 			return err
 		}
@@ -140,7 +157,7 @@ func (s *Store) sweepPiece(ctx context.Context, on db.Session, order store.Sweep
 		return err
 	}
 	done.Done = next == 0
-	_, err = on.Exec(ctx, s.sql.savePart, []any{string(order.Part), next, done.Removed, done.Done})
+	_, err = on.Exec(ctx, s.ready().savePart, []any{string(order.Part), next, done.Removed, done.Done})
 	return err
 }
 
@@ -157,7 +174,7 @@ func (s *Store) sweepFrom(ctx context.Context, on db.Session, order store.SweepO
 
 // sweepUpTo deletes up to order.Rows rows from each table. The part is finished when all had fewer.
 func (s *Store) sweepUpTo(ctx context.Context, on db.Session, order store.SweepOrder, done *store.Swept) (next int64, err error) {
-	for _, one := range s.sql.parts[order.Part] {
+	for _, one := range s.ready().parts[order.Part] {
 		var removed int64
 		if err := on.Row(ctx, one.delete, []any{order.Rows, db.Seconds(order.Tombstones)}, &removed); err != nil {
 			return 0, err

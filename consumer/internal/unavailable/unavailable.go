@@ -1,4 +1,5 @@
-package consumer
+// Package unavailable recognises the errors of servers that a handler uses, when they are down or refuse all requests.
+package unavailable
 
 import (
 	"context"
@@ -11,17 +12,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
-	"time"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/store"
 )
 
-// isOutage reports whether a handler failed because any server that it uses is unavailable or refuses all
+// Is reports whether a handler failed because any server that it uses is unavailable or refuses all
 // requests. (The store classifies its own errors.) It recognizes clients by their errors' methods and
 // texts, without importing them. An error about the message's data is the message's fault.
-func isOutage(err error) bool {
+func Is(err error) bool {
 	if dedup.ClassOf(err) == dedup.ClassPermanent { // the handler's own classification wins
 		return false
 	}
@@ -40,7 +38,7 @@ func isOutage(err error) bool {
 	if number := mysqlNumber(err); number != 0 {
 		return slices.Contains(mysqlRefusals, number)
 	}
-	if connectionFault(err) != nil {
+	if ConnectionFault(err) != nil {
 		return true
 	}
 	if strings.Contains(err.Error(), "conn busy") { // pgx calls it safe to retry, but the handler has left rows open
@@ -58,8 +56,8 @@ func isOutage(err error) bool {
 	return isLate && late.Timeout() || isUnsent && unsent.SafeToRetry() || errors.Is(err, driver.ErrBadConn)
 }
 
-// connectionFault returns the network error in err, or nil. It ignores errors of HTTP clients.
-func connectionFault(err error) *net.OpError {
+// ConnectionFault returns the network error in err, or nil. It ignores errors of HTTP clients.
+func ConnectionFault(err error) *net.OpError {
 	fault, _ := errors.AsType[*net.OpError](err)
 	if overHTTP(err) {
 		return nil
@@ -156,40 +154,4 @@ func mysqlNumber(err error) (number int) {
 		}
 	}
 	return 0
-}
-
-// notLetIn reports whether a handler timed out while connecting to a server.
-func (c *core) notLetIn(err error) bool {
-	if fault := connectionFault(err); fault != nil {
-		return fault.Op == "dial"
-	}
-	own := errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknownOutcome)
-	return !own && c.store.Classify(err) == dedup.ClassInfrastructure
-}
-
-// outage records since when handlers have had only infrastructure failures. It lets redeliveries back off
-// although no attempt is counted.
-type outage struct{ since atomic.Pointer[time.Time] }
-
-// failures is how many a message would have had since the outage began, with delays that double.
-func (o *outage) failures(first time.Duration) int {
-	now := time.Now()
-	if o.since.CompareAndSwap(nil, &now) {
-		return 1
-	}
-	began, failures := o.since.Load(), 1
-	if began == nil {
-		return 1
-	}
-	for delay := first; delay > 0 && delay < MaxNackHold && now.Sub(*began) >= delay; delay *= 2 {
-		failures++
-	}
-	return failures
-}
-
-// over is called when a handler has succeeded.
-func (o *outage) over() {
-	if o.since.Load() != nil {
-		o.since.Store(nil)
-	}
 }

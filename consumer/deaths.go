@@ -1,0 +1,165 @@
+package consumer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
+)
+
+// A message can kill its process, by using up the memory or by a panic in another goroutine. Nobody is left to count
+// that failure, so it is counted beforehand, in three steps:
+//
+//	first delivery   nothing is done
+//	redelivery       its run is marked in the store, until the handler has returned
+//	a mark is found  it is a suspect, as are its neighbours: suspects run one at a time, each marked again
+//
+// Only the message that keeps dying alone reaches MaxAttempts. A leased record is such a mark already.
+
+// watching is what a delivery has done about that.
+type watching struct {
+	// doubted means that it must be marked before its handler runs, and marked that it is.
+	doubted, marked bool
+	// solo is its value of soloUntil, or 0.
+	solo int64
+}
+
+// soloUntil is when the suspect that is running loses its turn, in Unix nanoseconds; 0 if there is none. It belongs to the
+// process, as a death does.
+var soloUntil atomic.Int64
+
+// goSolo reports whether no other suspect is running, and then keeps the others out until endSolo.
+func (c *core) goSolo(d *delivery) bool {
+	now, held := time.Now(), soloUntil.Load()
+	until := now.Add(2 * c.config.HandlerTimeout).UnixNano() // its handler may hang
+	if d.solo == 0 && held < now.UnixNano() && soloUntil.CompareAndSwap(held, until) {
+		d.solo = until
+	}
+	return d.solo != 0
+}
+
+func (d *delivery) endSolo() {
+	if d.solo != 0 {
+		soloUntil.CompareAndSwap(d.solo, 0)
+		d.solo = 0
+	}
+}
+
+// isOutermost reports whether ctx is not that of another consumer's handler, which is watched instead.
+func isOutermost(ctx context.Context) bool { return ctx.Value(witnessKey{}) == nil }
+
+// mayHaveKilled reports whether a message must be marked.
+func (c *core) mayHaveKilled(ctx context.Context, d *delivery) bool {
+	return d.origin != nil && d.origin.MayHaveKilled() && c.roles.runs != nil && !c.identity.Shadow && isOutermost(ctx) &&
+		time.Now().UnixNano() >= c.unwatched.Load()
+}
+
+// errUnmarked rolls back claims that are new and must be marked first. Duplicates thus cost nothing more.
+var errUnmarked = errors.New("a redelivered message is marked before it runs")
+
+func needsMark(d *delivery) bool { return d.doubted && d.isNew && d.verdict == dedup.Proceed }
+
+// mark marks the runs of deliveries, and returns their deaths. A store that is not set up for that finds none.
+func (c *core) mark(ctx context.Context, alone bool, all ...*delivery) (deaths []int, err error) {
+	claims := make([]dedup.ClaimID, len(all))
+	for i, d := range all {
+		claims[i] = d.claim.ID
+	}
+	bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
+	defer cancel()
+	deaths, err = c.roles.runs.BeginRuns(bounded, c.identity, claims, alone)
+	unready := errors.Is(err, store.ErrNoTables) || errors.Is(err, store.ErrNoRights)
+	if unready {
+		c.unwatched.Store(time.Now().Add(time.Hour).UnixNano())
+		c.logFault(ctx, slog.LevelInfo, "a message that kills the process would not be found", "error", err)
+		deaths, err = make([]int, len(all)), nil
+	}
+	for i, d := range all {
+		d.doubted = err != nil
+		d.marked = err == nil && !unready && (alone || deaths[i] == 0)
+	}
+	return deaths, err
+}
+
+// unmark is deferred. If it fails, the message runs alone next time.
+func (c *core) unmark(ctx context.Context, all ...*delivery) {
+	var claims []dedup.ClaimID
+	for _, d := range all {
+		if d.endSolo(); d.marked {
+			claims, d.marked = append(claims, d.claim.ID), false
+		}
+	}
+	if len(claims) > 0 {
+		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
+		defer cancel()
+		_ = c.roles.runs.EndRuns(bounded, claims)
+	}
+}
+
+// watchForDeath marks the run of a single message. If ended is set, it must not run, and outcome is its result.
+func (c *Consumer) watchForDeath(ctx context.Context, d *delivery, busy *busyWait) (ended bool, outcome error) {
+	found, err := c.mark(ctx, false, d)
+	if err != nil {
+		return true, c.ackOrNack(ctx, d, dedup.ClassInfrastructure, err)
+	}
+	switch deaths := found[0] + 1; { // the first was not marked
+	case deaths == 1:
+		return false, nil
+	case deaths >= max(c.config.MaxAttempts, 3): // it was alone from the third
+		d.marked = true
+		event := d.event(EventFailed)
+		event.Class = dedup.ClassExhausted
+		return true, c.recordFailure(ctx, d, event, fmt.Errorf("the process has died %d times while this message ran: look for a lack of memory, or a panic in another goroutine", deaths))
+	}
+	c.logSuspect(ctx, d)
+	for !c.goSolo(d) {
+		if !c.awaitClaim(ctx, d, busy) {
+			return true, c.nack(ctx, d, d.event(EventBusy), ErrBusy)
+		}
+	}
+	if _, err := c.mark(ctx, true, d); err != nil {
+		return true, c.ackOrNack(ctx, d, dedup.ClassInfrastructure, err)
+	}
+	return false, nil
+}
+
+func (c *core) logSuspect(ctx context.Context, d *delivery) {
+	c.logFault(ctx, slog.LevelWarn, "a process has died while a message ran: such messages run one at a time", "claim", d.claim.ID.String())
+}
+
+// watchBatch marks the runs of a batch, and reports whether it may run. A suspect comes alone.
+func (c *Consumer) watchBatch(ctx context.Context, b *batch) bool {
+	var fresh []*delivery
+	for _, d := range b.all {
+		if needsMark(d) {
+			fresh = append(fresh, d)
+		}
+	}
+	deaths, err := c.mark(ctx, false, fresh...)
+	for i := 0; err == nil && i < len(fresh) && b.suspect == nil; i++ {
+		if deaths[i] > 0 {
+			b.suspect = fresh[i]
+		}
+	}
+	if err != nil || b.suspect != nil {
+		c.sharing.size.failed(len(b.all))
+		return false
+	}
+	return true
+}
+
+// awaitsSolo reports whether the recovery of a record has to wait for another suspect. After one death, which is rarely a
+// message's fault, all recover at once, unless one more would park them.
+func (l *Leased) awaitsSolo(ctx context.Context, e *effort, held *store.HeldRecord) bool {
+	runs := l.config.Recovery.path == dedup.SafeToRepeat || l.config.Recovery.path == dedup.Reconcile
+	if !held.Silent || !runs || e.letter == nil || !isOutermost(ctx) || held.Attempts == 0 && l.config.MaxAttempts > 2 {
+		return false
+	}
+	l.logSuspect(ctx, e.delivery)
+	return !l.goSolo(e.delivery)
+}

@@ -1,0 +1,301 @@
+package consumer
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/consumer/internal/flow"
+	"github.com/oncebox/oncebox/consumer/internal/retrier"
+	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/store"
+)
+
+// Defaults of [DeferConfig].
+const (
+	// DefaultDeferLimit lets 1 % of 10,000 messages a second fail for a quarter of an hour.
+	DefaultDeferLimit = 100_000
+	// DefaultDeferConcurrency fits into the smallest default pool of pgx.
+	DefaultDeferConcurrency = 4
+	// DefaultDeferPoll is how long a redriven message may wait.
+	DefaultDeferPoll = 2 * time.Second
+)
+
+// DeferConfig configures [Consumer.Defer]. The zero value works.
+type DeferConfig struct {
+	// After is the longest delay for which a failed message stays with its subscriber. One whose next attempt is further
+	// away is deferred. Defaults to 0: the first failure defers it.
+	After time.Duration
+	// OnDead says what a dead letter means for the later messages of its ordering key. Defaults to ContinueKey.
+	OnDead DeadPolicy
+	// OrderingKey returns the ordering key of a message, or "" for none, if its subscriber has no lanes. The rules of
+	// [Keyer] apply to it. Defaults to the record's key with package kafka, and otherwise to none.
+	OrderingKey func(*message.Message) string
+	// Limit is how many deferred messages the consumer may have; several processes can exceed it by what they defer in
+	// five polls. Beyond it, messages are nacked as without deferral. Defaults to 100,000.
+	Limit int
+	// Concurrency is how many deferred messages a subscription runs at once, beside those of its subscriber. Defaults to 4.
+	Concurrency int
+	// PollEvery is how often a subscription looks for what others have deferred or redriven. Defaults to 2 s.
+	PollEvery time.Duration
+}
+
+// DeadPolicy selects what happens to an ordering key when one of its messages becomes a dead letter.
+type DeadPolicy string
+
+// The policies. The zero DeadPolicy means ContinueKey.
+const (
+	// ContinueKey lets the later messages pass the letter.
+	ContinueKey DeadPolicy = "continue"
+	// HoldKey defers the later messages until the letter is redriven, which runs it first, or dropped, or its unknown
+	// outcome is resolved. Only a message whose own run has failed holds its key.
+	HoldKey DeadPolicy = "hold"
+)
+
+func (c DeferConfig) withDefaults() DeferConfig {
+	c.OnDead, c.Limit = cmp.Or(c.OnDead, ContinueKey), cmp.Or(c.Limit, DefaultDeferLimit)
+	c.Concurrency, c.PollEvery = cmp.Or(c.Concurrency, DefaultDeferConcurrency), cmp.Or(c.PollEvery, DefaultDeferPoll)
+	return c
+}
+
+// validate expects the defaults to be filled in.
+func (c DeferConfig) validate() error {
+	var wrong []error
+	refuse := func(is bool, format string, value any) {
+		if is {
+			wrong = append(wrong, fmt.Errorf(format, value))
+		}
+	}
+	refuse(c.After < 0, "After: %v is negative", c.After)
+	refuse(c.OnDead != ContinueKey && c.OnDead != HoldKey, "OnDead: unknown value of %d bytes; use ContinueKey or HoldKey", len(c.OnDead))
+	refuse(c.Limit < 0, "Limit: %d is negative", c.Limit)
+	refuse(c.Concurrency < 0, "Concurrency: %d is negative", c.Concurrency)
+	refuse(c.PollEvery < 0 || c.PollEvery > 30*time.Second, "PollEvery: %v is not from 0 to 30 s", c.PollEvery)
+	return errors.Join(wrong...)
+}
+
+// Defer wraps a subscriber so that a failing message delays only its own ordering key. The message is stored in the
+// consumer's database and acked, as are the later ones of its key. When it is due, any process delivers it again through
+// the returned subscriber. Redriven dead letters come that way too.
+//
+//	deferring, err := billing.Defer(sub, consumer.DeferConfig{})
+//	router.AddConsumerHandler("billing", "orders", deferring, handle).AddMiddleware(billing.Middleware)
+//
+// Give the result only to handlers of this consumer, one for each topic. Order per key holds if the subscriber keeps
+// it, once all processes of the consumer defer. A deferred message keeps its UUID, metadata and payload, but not the
+// values that its subscriber has put into its context. If its idempotency key is then another, it is dead-lettered.
+//
+// The store must have the role [store.Deferring]; on Postgres, that needs migration 10. The error lists every invalid
+// field of config. Closing the result closes sub.
+func (c *core) Defer(sub message.Subscriber, config DeferConfig) (message.Subscriber, error) {
+	config = config.withDefaults()
+	wrong := []error{config.validate()}
+	if sub == nil {
+		wrong = append(wrong, errors.New("subscriber: missing"))
+	}
+	if _, twice := sub.(*deferring); twice {
+		wrong = append(wrong, errors.New("subscriber: defers already; wrap the plain one for each consumer"))
+	}
+	if c.roles.deferring == nil {
+		wrong = append(wrong, errors.New("store: lacks the role store.Deferring; "+passOnAdvice))
+	}
+	if c.identity.Shadow {
+		wrong = append(wrong, errors.New("Mode: a consumer that only observes defers nothing"))
+	}
+	if err := errors.Join(wrong...); err != nil {
+		return nil, fmt.Errorf("defer for consumer %s: %w", c.config.Name, err)
+	}
+	return &deferring{of: c, inner: sub, config: config, closing: make(chan struct{})}, nil
+}
+
+// deferring is the subscriber that Defer returns.
+type deferring struct {
+	of      *core
+	inner   message.Subscriber
+	config  DeferConfig
+	closing chan struct{}
+	running sync.WaitGroup // has an entry for each retrier
+
+	mu sync.Mutex // guards the closing of closing, and running against a Wait that overtakes an Add
+}
+
+// deferral is one of its subscriptions.
+type deferral struct {
+	*deferring
+	topic    string
+	retrier  *retrier.Retrier
+	brake    flow.Brake
+	messages chan *message.Message
+	delay    atomic.Int64 // the inner subscriber's own nack delay, once that is known
+}
+
+// Subscribe delivers the inner subscriber's messages and the deferred ones.
+//
+// Invariant: it calls the inner Subscribe directly, and keeps its name; see wiring.BeforeRouter.
+func (s *deferring) Subscribe(ctx context.Context, topic string) (<-chan *message.Message, error) {
+	d := &deferral{deferring: s, topic: topic, messages: make(chan *message.Message)}
+	if err := d.enter(); err != nil {
+		return nil, fmt.Errorf("subscribe: %w", err)
+	}
+	from, err := s.inner.Subscribe(flow.WithBrake(ctx, &d.brake), topic)
+	if err != nil {
+		d.leave()
+		return nil, err
+	}
+	stopping, stop := context.WithCancel(ctx)
+	d.retrier = retrier.New(retrier.Config{
+		Store: s.of.roles.deferring, Of: store.Retrier{Consumer: s.of.identity, Topic: topic},
+		Concurrency: s.config.Concurrency, Limit: s.config.Limit, PollEvery: s.config.PollEvery, Lease: d.lease(),
+		Brake: &d.brake, Interval: d.interval, Told: func(err error) { s.of.noteRetrier(ctx, err) },
+		Deliver: func(due store.Due) retrier.Answer { return d.redeliver(ctx, stopping, due) },
+	})
+	go d.run(stopping, stop, from) // it ends with the inner subscription
+	return d.messages, nil
+}
+
+// enter refuses a second subscription of a topic: each would get deferred messages of the other's handler.
+func (d *deferral) enter() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if closed(d.closing) {
+		return errors.New("subscriber is closed")
+	}
+	if _, taken := d.of.defers.LoadOrStore(d.topic, true); taken {
+		return fmt.Errorf("consumer %s already defers the messages of topic %s: give the other handler a consumer with its own Name", d.of.config.Name, d.topic)
+	}
+	d.running.Add(1)
+	return nil
+}
+
+func (d *deferral) leave() {
+	d.of.defers.Delete(d.topic)
+	d.running.Done()
+}
+
+// run closes the channel last, so that a router that waits for it also waits for the retries.
+func (d *deferral) run(stopping context.Context, stop context.CancelFunc, from <-chan *message.Message) {
+	var others sync.WaitGroup
+	others.Go(func() {
+		defer d.leave()
+		d.retrier.Run(stopping)
+	})
+	others.Go(func() {
+		select {
+		case <-d.closing:
+			stop()
+		case <-stopping.Done():
+		}
+	})
+	for msg := range from {
+		if d.attach(msg, nil); !d.send(stopping, msg) {
+			msg.Nack()
+		}
+	}
+	stop()
+	others.Wait()
+	close(d.messages)
+}
+
+// attach tells the consumer that a message may be deferred, and keeps it as it is now: its retry passes the same
+// middleware again.
+func (d *deferral) attach(msg *message.Message, due *store.Due) *arrival {
+	said := arrivalOfCopy(msg.Context(), msg)
+	if said == nil || said.deferral != nil {
+		said = arrive(msg)
+	}
+	said.deferral, said.due, said.Brake = d, due, &d.brake
+	if said.batch == nil && due == nil {
+		said.raw = &message.Message{UUID: msg.UUID, Payload: bytes.Clone(msg.Payload), Metadata: maps.Clone(keptMetadata(msg))}
+	}
+	if said.NackDelay > 0 {
+		d.delay.Store(int64(said.NackDelay))
+	}
+	return said
+}
+
+// send prefers a reader that is there to a stop.
+func (d *deferral) send(stopping context.Context, msg *message.Message) bool {
+	select {
+	case d.messages <- msg:
+		return true
+	default:
+	}
+	select {
+	case d.messages <- msg:
+		return true
+	case <-stopping.Done():
+		return false
+	}
+}
+
+// lease is the longest that a delivery takes in which all goes well. A longer one may meet its own redelivery, which
+// finds the claim in flight.
+func (d *deferral) lease() time.Duration { return d.of.config.HandlerTimeout + DefaultBusyHold }
+
+// nackDelay is the delay after a first failure if the consumer has none of its own.
+func (d *deferral) nackDelay() time.Duration {
+	return cmp.Or(time.Duration(d.delay.Load()), DefaultNackDelay)
+}
+
+// interval paces the brake.
+func (d *deferral) interval() time.Duration {
+	return cmp.Or(max(d.of.config.NackDelay, 0), d.nackDelay())
+}
+
+// redeliver delivers a deferred message, as a subscriber does.
+func (d *deferral) redeliver(ctx, stopping context.Context, due store.Due) retrier.Answer {
+	ctx, end := context.WithCancel(ctx)
+	defer end()
+	msg := message.NewMessage(due.MessageID, bytes.Clone(due.Payload))
+	maps.Copy(msg.Metadata, due.Metadata)
+	delete(msg.Metadata, headers.OnWire)
+	msg.SetContext(headers.WithWire(ctx, msg, headers.Decode[headers.Wire](due.Metadata[headers.OnWire])))
+	said := d.attach(msg, &due)
+	said.broker, said.delays, said.Again = due.Broker, true, due.Again
+	copy(said.Place[:], due.Place)
+	if stopping.Err() != nil || !d.send(stopping, msg) {
+		return retrier.Answer{}
+	}
+	patience, giveUp := context.WithCancel(context.WithoutCancel(ctx))
+	defer giveUp()
+	defer context.AfterFunc(stopping, func() { _ = hold(patience, d.lease()); giveUp() })()
+	select {
+	case <-msg.Acked():
+		return retrier.Answer{Acked: true, Outcome: said.Outcome()}
+	case <-msg.Nacked():
+		return retrier.Answer{Delay: said.delay.Or(d.nackDelay())}
+	case <-patience.Done():
+		return retrier.Answer{Abandoned: true}
+	}
+}
+
+// Close closes the inner subscriber, and waits for the deferred messages that are running.
+func (s *deferring) Close() error {
+	s.mu.Lock()
+	if !closed(s.closing) {
+		close(s.closing)
+	}
+	s.mu.Unlock()
+	defer s.running.Wait()
+	return s.inner.Close()
+}
+
+// noteRetrier logs why deferred messages can't be retried. An outage is logged once, with that of the deliveries.
+func (c *core) noteRetrier(ctx context.Context, err error) {
+	switch {
+	case err == nil:
+	case errors.Is(err, store.ErrUnavailable):
+		c.noteStore(ctx, err)
+	default:
+		c.logFault(ctx, slog.LevelError, "deferred messages can't be retried", "error", err)
+	}
+}

@@ -1,0 +1,212 @@
+// Package retrier takes the deferred messages of one subscription from the store when they are due, and has them
+// delivered. Any number of processes may do so: a lease keeps them apart, and where that fails, the claim decides.
+package retrier
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/oncebox/oncebox/consumer/internal/flow"
+	"github.com/oncebox/oncebox/store"
+)
+
+// Config is what a [Retrier] needs. All fields are required.
+type Config struct {
+	Store store.Deferring
+	Of    store.Retrier
+	// Concurrency is how many messages may be in flight. Limit is how many the consumer may have deferred.
+	Concurrency, Limit int
+	// PollEvery is the longest time between looks at the store, and Lease the longest that a delivery takes.
+	PollEvery, Lease time.Duration
+	// Brake is that of the subscription, and Interval returns its pace.
+	Brake    *flow.Brake
+	Interval func() time.Duration
+	// Deliver blocks until a message has an answer, or is given up.
+	Deliver func(due store.Due) Answer
+	// Told is given the result of each look at the store.
+	Told func(err error)
+}
+
+// Answer is what has become of a delivery.
+type Answer struct {
+	// Acked finishes the message. Otherwise it is due again after Delay.
+	Acked bool
+	Delay time.Duration
+	// Abandoned means that its handler is still running, so its lease stays.
+	Abandoned bool
+	// Outcome is what its consumer has told.
+	Outcome flow.Outcome
+}
+
+// Retrier is safe for concurrent use.
+type Retrier struct {
+	config Config
+	count  atomic.Int64 // of the consumer's deferred messages, roughly
+	busy   atomic.Int64
+	woken  chan struct{} // has a value when next was lowered
+
+	mu   sync.Mutex
+	next time.Time // when to look at the store
+}
+
+// New returns a retrier, which does nothing until [Retrier.Run].
+func New(config Config) *Retrier { return &Retrier{config: config, woken: make(chan struct{}, 1)} }
+
+// Full reports whether the consumer has reached its limit. What other processes defer is seen within five polls.
+func (r *Retrier) Full() bool { return r.count.Load() >= int64(r.config.Limit) }
+
+// Defer stores a message, and sees to it that it is taken in time.
+func (r *Retrier) Defer(ctx context.Context, message store.Deferred, delay time.Duration) error {
+	first, err := r.config.Store.Defer(ctx, message, delay)
+	if err != nil {
+		return err
+	}
+	if r.count.Add(1); first {
+		r.lookIn(delay)
+	}
+	return nil
+}
+
+// lookIn makes the next look come no later than after wait.
+func (r *Retrier) lookIn(wait time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if at := time.Now().Add(wait); at.Before(r.next) {
+		r.next = at
+		select {
+		case r.woken <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// tendEvery is the number of polls from one tending to the next.
+const tendEvery = 5
+
+// Run delivers messages until ctx ends, and then waits for those in flight.
+func (r *Retrier) Run(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	var tended time.Time
+	for r.await(ctx) {
+		var err error
+		if every := tendEvery * r.config.PollEvery; time.Since(tended) >= every {
+			if err = r.tend(ctx, every); err == nil {
+				tended = time.Now()
+			}
+		}
+		var taken []store.Due
+		if err == nil {
+			taken, err = r.take(ctx)
+		}
+		if ctx.Err() == nil {
+			r.config.Told(err)
+		}
+		for _, due := range taken {
+			r.busy.Add(1)
+			running.Go(func() { r.retry(ctx, due) })
+		}
+	}
+}
+
+// await waits until it is time to look, and sets the time of the look after that. It reports false when ctx has ended.
+func (r *Retrier) await(ctx context.Context) bool {
+	for ctx.Err() == nil {
+		r.mu.Lock()
+		left := time.Until(r.next)
+		if left <= 0 {
+			r.next = time.Now().Add(r.config.PollEvery)
+		}
+		r.mu.Unlock()
+		if left <= 0 {
+			return true
+		}
+		wait(ctx, left, r.woken)
+	}
+	return false
+}
+
+func wait(ctx context.Context, d time.Duration, woken <-chan struct{}) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-woken:
+	case <-ctx.Done():
+	}
+}
+
+// storeTimeout bounds each use of the store.
+const storeTimeout = 10 * time.Second
+
+func (r *Retrier) tend(ctx context.Context, every time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	count, err := r.config.Store.TendDeferred(ctx, r.config.Of, every/2, r.config.Limit)
+	if err == nil {
+		r.count.Store(int64(count))
+	}
+	return err
+}
+
+// shortestPause keeps a message that is due, and locked by another process, from being asked for without a break.
+const shortestPause = 5 * time.Millisecond
+
+// take takes as many due messages as may start now.
+func (r *Retrier) take(ctx context.Context) ([]store.Due, error) {
+	free, brake := r.config.Concurrency-int(r.busy.Load()), r.config.Brake
+	if free == 0 { // the end of a delivery wakes it
+		return nil, nil
+	}
+	if left := brake.Ask(flow.Retry, r.config.Interval()); left > 0 {
+		r.lookIn(left)
+		return nil, nil
+	}
+	if brake.On() {
+		free = 1
+	}
+	// A stop gives it a moment: what was taken without our learning of it would wait for its lease.
+	asking, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout)
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { wait(asking, time.Second, nil); cancel() })()
+	taken, next, err := r.config.Store.TakeDeferred(asking, r.config.Of, free, r.config.Lease)
+	if len(taken) == 0 {
+		brake.Wasted(flow.Retry)
+	}
+	if err == nil {
+		r.lookIn(max(next, shortestPause))
+	}
+	return taken, err
+}
+
+// retry delivers a message and records its answer.
+func (r *Retrier) retry(ctx context.Context, due store.Due) {
+	answer := r.config.Deliver(due)
+	if answer.Acked && answer.Outcome == flow.Neutral {
+		r.config.Brake.Wasted(flow.Retry)
+	}
+	if !answer.Abandoned {
+		r.record(ctx, due, answer)
+	}
+	r.busy.Add(-1)
+	r.lookIn(0)
+}
+
+// record tries until it succeeds, the retrier stops or the lease is over. The message is then delivered again.
+func (r *Retrier) record(ctx context.Context, due store.Due, answer Answer) {
+	for began := time.Now(); time.Since(began) < r.config.Lease; wait(ctx, r.config.PollEvery/4, nil) {
+		writing, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout)
+		var err error
+		if !answer.Acked {
+			err = r.config.Store.ReturnDeferred(writing, due, answer.Delay)
+		} else if err = r.config.Store.FinishDeferred(writing, due); err == nil && r.count.Load() > 0 {
+			r.count.Add(-1)
+		}
+		if cancel(); err == nil || ctx.Err() != nil {
+			return
+		}
+		r.config.Told(err)
+	}
+}

@@ -1,0 +1,259 @@
+package consumer
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/consumer/internal/flow"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/store"
+)
+
+// It may not be a message's turn although its claim is free: earlier ones of its key are deferred, or a later version of
+// its entity was applied. The store answers both with the claim, in the same round trip. No answer is cached, since
+// another process may have the same messages.
+
+// errOtherDeferral keeps a deferred message from being acked by a consumer that has not deferred it.
+var errOtherDeferral = errors.New("its subscriber defers for another consumer, whose messages this one would take: call Defer of the consumer that the handler has")
+
+// refuseOtherDeferral refuses a message that reaches c before the consumer that defers it. That one may be inside c, whose
+// claim would then commit although the message has not run.
+func (c *core) refuseOtherDeferral(ctx context.Context, msg *message.Message) error {
+	switch said := arrivalOfCopy(ctx, msg); {
+	case said == nil || said.deferral == nil || c.identity.Shadow:
+	case said.deferral.of == c:
+		said.reached.Store(true)
+	case !said.reached.Load():
+		delayRedelivery(ctx, said, pace{first: c.config.NackDelay})
+		return fmt.Errorf("consumer %s: %w", c.config.Name, dedup.NotNow(errOtherDeferral))
+	}
+	return nil
+}
+
+// deferralOf returns the subscription through which c may defer a message, or nil.
+func (c *core) deferralOf(said *arrival) *deferral {
+	if said == nil || said.deferral == nil || said.deferral.of != c {
+		return nil
+	}
+	return said.deferral
+}
+
+// due returns the deferred message that the delivery retries, or nil.
+func (d *delivery) due() *store.Due {
+	if d.deferral == nil {
+		return nil
+	}
+	return d.origin.due
+}
+
+var errKeyChanged = errors.New("it is not the one with which the message was deferred: Key must depend only on UUID, metadata and payload; if Key was changed, redrive the letter")
+
+// askForTurn adds the questions about its turn to a message's claim.
+func (c *core) askForTurn(d *delivery, msg *message.Message) error {
+	if c.config.Version != nil && !c.identity.Shadow {
+		entity, version, err := c.config.Version(msg)
+		if err != nil {
+			return fmt.Errorf("version: %w", err)
+		}
+		if entity != "" {
+			d.claim.Entity, d.claim.Version = digest("oncebox entity 1", c.config.Name, entity), version
+		}
+	}
+	switch due := d.due(); {
+	case d.deferral == nil:
+		return nil
+	case due == nil:
+		d.lane = c.laneOf(d, cmp.Or(d.origin.raw, msg))
+		d.claim.Lane = d.lane
+	case due.ClaimID != d.claim.ID && !due.Redriven: // a duplicate from the broker would run too
+		return fmt.Errorf("key: %w", errKeyChanged)
+	default: // it is the first of its lane
+		d.lane = due.Lane
+	}
+	return nil
+}
+
+// digest returns what is stored in place of some texts.
+//
+// Invariant: neither the function nor its callers' first parts ever change.
+func digest(parts ...string) [16]byte {
+	sum := sha256.Sum256([]byte(dedup.JoinParts(parts...)))
+	return [16]byte(sum[:16])
+}
+
+// laneOf returns the lane of a new message. One without an ordering key shares it only with its duplicates.
+func (c *core) laneOf(d *delivery, came *message.Message) [16]byte {
+	key := d.origin.Key
+	if of := d.deferral.config.OrderingKey; of != nil && d.origin.Lanes == nil {
+		key = of(came)
+	}
+	if key == "" {
+		return digest("oncebox own lane 1", d.deferral.topic, string(d.claim.ID[:]))
+	}
+	return digest("oncebox lane 1", c.config.Name, d.deferral.topic, key)
+}
+
+// errNoTurns is the error for a wrapper that hides the answers.
+var errNoTurns = dedup.NotNow(errors.New("the store's transactions lack the role store.Turns, which Defer and Version need: a wrapper must pass its method Turn on"))
+
+// takeTurns applies the store's answers to the new deliveries. A stale one commits its claim like a duplicate would.
+// One that is behind stops its batch, and is deferred when it comes alone.
+func takeTurns(all []*delivery, tx store.Batch) error {
+	for _, d := range all {
+		if !d.isNew || d.verdict != dedup.Proceed || d.claim.Lane == ([16]byte{}) && d.claim.Entity == ([16]byte{}) {
+			continue
+		}
+		turns, has := unitRole[store.Turns](tx)
+		if !has {
+			return errNoTurns
+		}
+		d.takeTurn(turns.Turn(d.number))
+	}
+	return nil
+}
+
+// takeTurn sets the verdict of a delivery that would otherwise run. A stale message stays so, and need not wait.
+func (d *delivery) takeTurn(turn store.Turn) {
+	switch {
+	case turn.Stale:
+		d.verdict, d.turn = dedup.Replay, store.Turn{Stale: true}
+	case turn.Behind:
+		d.verdict, d.turn = dedup.Busy, turn
+	}
+}
+
+// replayed returns the event of a delivery whose verdict is Replay.
+func (d *delivery) replayed() Event {
+	if d.turn.Stale {
+		return d.event(EventStale)
+	}
+	return d.event(EventDuplicate)
+}
+
+// deferred returns a delivery's message as it is stored. Its ID tells apart what would be different dead letters.
+func (c *core) deferred(d *delivery) store.Deferred {
+	if due := d.due(); due != nil {
+		return due.Deferred
+	}
+	raw := d.origin.raw
+	message := store.Deferred{
+		Lane: d.lane, Consumer: c.identity, ClaimID: d.claim.ID, Topic: d.deferral.topic,
+		MessageID: raw.UUID, Metadata: raw.Metadata, Payload: raw.Payload, Broker: d.source,
+	}
+	if d.origin.Place != (flow.Place{}) {
+		message.Place = d.origin.Place[:]
+	}
+	letter := store.DeadLetter{ClaimID: d.claim.ID, MessageID: raw.UUID, Metadata: raw.Metadata, Payload: raw.Payload}.ID()
+	message.ID = digest("oncebox deferred 1", string(d.lane[:]), string(letter[:]), string(d.claim.Fingerprint.Bytes()))
+	return message
+}
+
+var errDeferLimit = errors.New("the consumer has reached its limit of deferred messages")
+
+// putAside stores a message that has come from the broker.
+func (c *core) putAside(ctx context.Context, d *delivery, message store.Deferred, delay time.Duration) error {
+	if d.deferral.retrier.Full() {
+		facts := append([]any{"limit", d.deferral.config.Limit}, c.roles.next("stuck")...)
+		c.logFault(ctx, slog.LevelWarn, "too many messages are deferred: further ones stay with the broker, and may hold others up", facts...)
+		return errDeferLimit
+	}
+	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
+	defer cancel()
+	err := d.deferral.retrier.Defer(recording, message, delay)
+	c.noteStore(ctx, err)
+	return err
+}
+
+// deferBehind ends a delivery that is behind deferred messages of its key. stamp is zero if its claim is known not to
+// have been swept; from now on the sweeper keeps it.
+func (c *core) deferBehind(ctx context.Context, d *delivery, stamp time.Time) error {
+	message := c.deferred(d)
+	message.Stamp = stamp
+	switch err := c.putAside(ctx, d, message, 0); {
+	case errors.Is(err, errDeferLimit):
+		return c.nack(ctx, d, d.event(EventBusy), fmt.Errorf("%w: earlier messages of its key are deferred, and %w", ErrBusy, err))
+	case err != nil:
+		event := d.event(EventUnavailable)
+		event.Class = dedup.ClassInfrastructure
+		return c.nack(ctx, d, event, err)
+	}
+	c.tell(ctx, d, d.event(EventDeferred))
+	return nil
+}
+
+// deferFailed stores a message whose run has failed, and reports whether it has. It never does for a claim in flight, a
+// shutdown or an outage, which are not the message's own trouble.
+func (c *core) deferFailed(ctx context.Context, d *delivery, event Event, err error) bool {
+	counted := event.Kind == EventFailed && event.Class.Counted() && event.Attempts > 0
+	asked := event.Kind == EventUnavailable && dedup.DelayOf(err) > 0 && !errors.Is(err, store.ErrUnavailable)
+	if d.deferral == nil || d.due() != nil || d.origin.raw == nil || d.lane == ([16]byte{}) || !counted && !asked {
+		return false
+	}
+	delay := c.paceOf(event, err).delay(d.deferral.nackDelay())
+	if after := d.deferral.config.After; after > 0 && delay <= after {
+		return false
+	}
+	// Lanes obey the brake themselves. Without them, a message that stays is what slows the subscription down.
+	if d.origin.Lanes == nil && d.deferral.brake.Ask(flow.New, d.deferral.interval()) > 0 {
+		return false
+	}
+	return c.putAside(ctx, d, c.deferred(d), delay) == nil
+}
+
+// letterOfRun returns the dead letter of a message whose own run has failed.
+func (c *core) letterOfRun(d *delivery) store.DeadLetter {
+	letter := d.letterInLane()
+	if d.deferral != nil && d.deferral.config.OnDead == HoldKey && d.lane != ([16]byte{}) {
+		held := c.deferred(d)
+		letter.Holds = &held
+	}
+	return letter
+}
+
+// letterInLane returns a delivery's dead letter, with the lane to which a redrive returns it.
+func (d *delivery) letterInLane() store.DeadLetter {
+	letter := *d.letter
+	if d.lane != ([16]byte{}) && letter.MessageID != "" { // else its ID would depend on that
+		letter.Metadata = maps.Clone(letter.Metadata)
+		if letter.Metadata == nil {
+			letter.Metadata = make(map[string]string, 1)
+		}
+		letter.Metadata[headers.Lane] = hex.EncodeToString(d.lane[:])
+	}
+	return letter
+}
+
+// Lanes commit only their floor, so a new owner reads again what was finished long ago. That is harmless, except in the
+// two cases below.
+
+// wasDropped reports whether a message is the reread of one whose dead letter an operator has dropped, perhaps to erase it.
+// If that can't be known, the letter is stored.
+func (c *core) wasDropped(ctx context.Context, d *delivery, letter store.DeadLetter) bool {
+	var sent time.Time
+	if due := d.due(); due != nil {
+		sent = due.At
+	} else if d.origin != nil && d.origin.Place != (flow.Place{}) {
+		sent = d.origin.at
+	}
+	if sent.Unix() <= 0 || c.roles.drops == nil {
+		return false
+	}
+	dropped, err := c.roles.drops.Dropped(ctx, letter.ID())
+	return err == nil && dropped.After(sent) && dropped.After(d.stamp)
+}
+
+// rereads reports whether the record was last taken for this very message, or for a later one of its source. Only a new
+// message may open a generation, whose new provider keys would charge again.
+func (e *effort) rereads(held *store.HeldRecord) bool {
+	return e.origin != nil && e.origin.Place != (flow.Place{}) && flow.Place(held.Holder[:len(flow.Place{})]).Passed(e.origin.Place)
+}

@@ -1,0 +1,220 @@
+package flow
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
+)
+
+// Asks reports whether a claim has a question about its turn.
+func Asks(claim store.Claim) bool { return claim.Lane != [16]byte{} || claim.Entity != [16]byte{} }
+
+// Statements around the insert of a claim. They answer only if it was taken. $lane, $entity and $version follow its own
+// parameters.
+const (
+	claimInLane = `
+WITH claimed AS ($claim)
+SELECT EXISTS (SELECT FROM oncebox.inbox_deferred WHERE lane = $lane), false
+FROM claimed`
+
+	// claimVersion locks the entity's row, also if the version is stale, so that it stays so.
+	claimVersion = `
+WITH claimed AS ($claim), raised AS (
+  INSERT INTO oncebox.inbox_version AS applied (entity, consumer, version)
+  SELECT $entity, consumer, $version
+  FROM claimed` + keepHigher + `
+  RETURNING version
+)
+SELECT EXISTS (SELECT FROM oncebox.inbox_deferred WHERE lane = $lane), version > $version
+FROM raised`
+
+	keepHigher = `
+  ON CONFLICT ON CONSTRAINT inbox_version_once
+  DO UPDATE SET version = greatest(applied.version, excluded.version)`
+)
+
+// around identifies a statement that was built around another.
+type around struct{ outer, inner string }
+
+// wrap builds a statement around another one that has so many parameters.
+func (s *Store) wrap(outer, inner string, parameters int, names ...string) string {
+	ready, known := s.texts.Load(around{outer, inner})
+	if !known {
+		text := outer
+		for i, name := range names {
+			text = strings.ReplaceAll(text, name, "$"+strconv.Itoa(parameters+1+i))
+		}
+		before, after, _ := strings.Cut(text, "$claim")
+		ready, _ = s.texts.LoadOrStore(around{outer, inner}, s.db.In(before)+inner+s.db.In(after))
+	}
+	sql, _ := ready.(string)
+	return sql
+}
+
+// ClaimCall returns the call of an insert that returns the column consumer if it has taken the claim. The claim's
+// questions are answered by the same statement.
+func ClaimCall(s *Store, claim store.Claim, insert string, args []any, taken *bool, turn *store.Turn) db.Call {
+	if !Asks(claim) {
+		return db.Call{SQL: insert, Args: args, Each: db.NoteRow(taken)}
+	}
+	each := func(scan func(...any) error) error {
+		*taken = true
+		return scan(&turn.Behind, &turn.Stale)
+	}
+	if claim.Entity == ([16]byte{}) {
+		return db.Call{SQL: s.wrap(claimInLane, insert, len(args), "$lane"), Args: append(slices.Clip(args), orNull(claim.Lane)), Each: each}
+	}
+	return db.Call{
+		SQL:  s.wrap(claimVersion, insert, len(args), "$lane", "$entity", "$version"),
+		Args: append(slices.Clip(args), orNull(claim.Lane), db.UUIDOf(claim.Entity), claim.Version), Each: each,
+	}
+}
+
+// settleVersion stands around a statement that returns the column consumer if it has completed a record.
+const settleVersion = `
+WITH settled AS ($claim)
+INSERT INTO oncebox.inbox_version AS applied (entity, consumer, version)
+SELECT $entity, consumer, $version
+FROM settled` + keepHigher + `
+RETURNING version`
+
+// RaisingCall returns a call that settles a record, and raises the version of the ending's entity if it has one.
+func RaisingCall(s *Store, settle db.Call, ending store.Ending) db.Call {
+	if ending.Entity == ([16]byte{}) || ending.Class != "" {
+		return settle
+	}
+	return db.Call{
+		SQL:  s.wrap(settleVersion, settle.SQL+", consumer", len(settle.Args), "$entity", "$version"),
+		Args: append(slices.Clip(settle.Args), db.UUIDOf(ending.Entity), ending.Version),
+	}
+}
+
+// Batch answers the questions of a batch's claims. Its zero value has had none.
+type Batch struct {
+	of      *Store
+	claims  []store.Claim
+	behind  map[[16]byte]bool
+	applied map[[16]byte]int64
+	turns   []store.Turn
+	raises  map[int]bool // the claims that were taken, and have an entity
+
+	consumer int16
+}
+
+// lanesInUse searches for each lane; a join could be planned to read the whole table.
+const lanesInUse = `
+SELECT asked
+FROM unnest($1::uuid[]) AS asked
+WHERE EXISTS (SELECT FROM oncebox.inbox_deferred WHERE lane = asked OFFSET 0)`
+
+// lockVersions takes the rows in one order, so that batches can't deadlock on them. The lowest version stands for none.
+const lockVersions = `
+INSERT INTO oncebox.inbox_version AS applied (entity, consumer, version)
+SELECT DISTINCT entity, $2::smallint, $3::bigint
+FROM unnest($1::uuid[]) AS entity
+ORDER BY entity` + keepHigher + `
+RETURNING entity, version`
+
+// Ask returns the calls that go with the claims of a batch, in its transaction.
+func (b *Batch) Ask(s *Store, claims []store.Claim, consumer int16) (calls []db.Call) {
+	if !slices.ContainsFunc(claims, Asks) {
+		return nil
+	}
+	*b = Batch{
+		of: s, claims: claims, consumer: consumer,
+		behind: make(map[[16]byte]bool), applied: make(map[[16]byte]int64), raises: make(map[int]bool),
+	}
+	var lanes, entities []dedup.ClaimID
+	for _, one := range claims {
+		if one.Lane != ([16]byte{}) {
+			lanes = append(lanes, one.Lane)
+		}
+		if one.Entity != ([16]byte{}) {
+			entities = append(entities, one.Entity)
+		}
+	}
+	var id pgtype.UUID
+	if len(lanes) > 0 {
+		calls = append(calls, s.call(lanesInUse, func(scan func(...any) error) error {
+			err := scan(&id)
+			b.behind[id.Bytes] = true
+			return err
+		}, db.UUIDArray(lanes)))
+	}
+	if len(entities) > 0 {
+		calls = append(calls, s.call(lockVersions, func(scan func(...any) error) error {
+			var version int64
+			err := scan(&id, &version)
+			b.applied[id.Bytes] = version
+			return err
+		}, db.UUIDArray(entities), consumer, int64(math.MinInt64)))
+	}
+	return calls
+}
+
+// Decide gives each claim its turn, once it is known which were not taken.
+func (b *Batch) Decide(held []*store.Held) {
+	b.turns = make([]store.Turn, len(b.claims))
+	for number, one := range b.claims {
+		if held[number] != nil {
+			continue
+		}
+		b.turns[number].Behind = b.behind[one.Lane]
+		if one.Entity != ([16]byte{}) {
+			b.turns[number].Stale = b.applied[one.Entity] > one.Version
+			b.applied[one.Entity], b.raises[number] = max(b.applied[one.Entity], one.Version), true
+		}
+	}
+}
+
+// Turn returns the turn of a claim; see [store.Turns].
+func (b *Batch) Turn(claim int) store.Turn {
+	if claim >= len(b.turns) {
+		return store.Turn{}
+	}
+	return b.turns[claim]
+}
+
+const raiseVersions = `
+INSERT INTO oncebox.inbox_version AS applied (entity, consumer, version)
+SELECT entity, $3::smallint, max(version)
+FROM unnest($1::uuid[], $2::bigint[]) AS asked (entity, version)
+GROUP BY entity` + keepHigher
+
+// Raise returns the calls that go before COMMIT, given the claims that were dropped.
+func (b *Batch) Raise(dropped []int) []db.Call {
+	for _, number := range dropped {
+		delete(b.raises, number)
+	}
+	if len(b.raises) == 0 {
+		return nil
+	}
+	var entities []dedup.ClaimID
+	var versions db.TextArray
+	for number := range b.raises {
+		entities = append(entities, b.claims[number].Entity)
+		versions.Add(strconv.AppendInt(nil, b.claims[number].Version, 10))
+	}
+	return []db.Call{b.of.call(raiseVersions, nil, db.UUIDArray(entities), versions.End(), b.consumer)}
+}
+
+const appliedVersion = `SELECT version FROM oncebox.inbox_version WHERE entity = $1 AND version > $2`
+
+// AppliedVersion returns the highest version applied to an entity; see [store.Versioned].
+func (s *Store) AppliedVersion(ctx context.Context, entity [16]byte) (version int64, has bool, err error) {
+	read := s.call(appliedVersion, nil, db.UUIDOf(entity), int64(math.MinInt64))
+	err = s.db.Query(ctx, func(on db.Session) error { return on.Row(ctx, read.SQL, read.Args, &version) })
+	if errors.Is(err, db.ErrNoRows) {
+		return 0, false, nil
+	}
+	return version, err == nil, db.Unavailable("read version", err)
+}
