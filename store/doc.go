@@ -19,6 +19,9 @@
 //
 // Sagas (10): [Sagas], for package saga, which needs Appender too.
 //
+// Flow (10), each role by itself, with its contract at its type: [Deferring], for consumer.Defer, and [Versioned], for
+// Config.Version, whose units answer through [Turns]; [Marking], for messages that kill their process; [Drops], for lanes.
+//
 // Operating (34), each role by itself: [Forgetting] and [Sweeping], for the sweeper; [Watched], for metrics, health and
 // jobs; [RecordLister], for jobs; [Resolver], for reconciliation; [DeadLetters], [Repairs], [Distrusting], [Operator],
 // [Forecasting] and [Auditing], for the commands and the console.
@@ -43,11 +46,13 @@
 //   - Without Checking, the doctor does not look for missing grants, and says so.
 //   - Without Operator, a relay's RunAround does not wait for the last messages.
 //   - Without Probing or Advising, a process whose connections are all in use is not ready.
+//   - Without Marking, a message that kills the process of a transactional consumer does so for ever. Without Drops, lanes
+//     that read a message again store its dropped letter again. Neither is logged.
 //   - Without Leftovers, a setting that one message of a batch has made can reach the next. If a consumer sees that
 //     a wrapper hides the role, it handles messages one by one.
 //
 // A wrapper that embeds a store as an interface hides all its other roles, so it must pass them on; embedding the
-// store's own type does that. Whatever misses such a role logs a warning when it starts.
+// store's own type does that. Whatever misses another such role logs a warning when it starts.
 //
 // # The contract of an Inbox
 //

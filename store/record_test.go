@@ -24,7 +24,7 @@ func TestLeasedPath_IsToldNoTimeOfTheProcess(t *testing.T) {
 		}
 	}
 	require.Subset(t, []string{
-		"Take.Claim.At", "Take.Key.At", "Reclaim.Claim.At", "Reclaim.Key.At", "Renew.Claim.At", "Renew.Key.At",
+		"Take.Claim.At", "Take.Key.At", "Reclaim.Claim.At", "Reclaim.Key.At", "Renew.Claim.At", "Renew.Key.At", "SettleRecord.Letter.Holds.Stamp",
 	}, told, "these are the intent's, and take no part")
 	require.NotEmpty(t, told)
 }

@@ -37,12 +37,22 @@ func (s *Store) BeginBatch(ctx context.Context, claims []store.Claim) (store.Bat
 	held := make([]*store.Held, len(claims))
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := s.lockEntities(ctx, shared, claims...); err != nil {
+		return nil, nil, err
+	}
+	before := make(map[[16]byte]int64) // the versions of the earlier claims
 	for number, asked := range claims {
 		one := &b.members[number]
-		one.id, one.tx = asked.ID, shared.newTx(asked.ID)
-		one.claim, held[number] = s.hold(asked, false)
+		one.id, one.tx, one.asked = asked.ID, shared.newTx(asked.ID), asked
+		if one.claim, held[number] = s.hold(asked, false); one.claim != nil {
+			version, has := before[asked.Entity]
+			one.turn = s.turnOf(asked)
+			one.turn.Stale = one.turn.Stale || has && version > asked.Version
+			raise(before, asked.Entity, asked.Version)
+		}
 	}
 	if !slices.Contains(held, nil) {
+		s.unlockEntities(shared)
 		return nil, held, nil
 	}
 	return b, held, nil
@@ -61,7 +71,12 @@ type member struct {
 	claim   *claim // nil when the batch has not got it
 	tx      *Tx
 	dropped bool
+	asked   store.Claim
+	turn    store.Turn
 }
+
+// Turn returns what was found with a claim; see [store.Turns].
+func (b *batch) Turn(claim int) store.Turn { return b.members[claim].turn }
 
 // Context returns parent with the transaction in it; see [store.Batch].
 func (b *batch) Context(parent context.Context, claim int) context.Context {
@@ -129,6 +144,7 @@ func (b *batch) release(committed bool) {
 			continue
 		case committed && !one.dropped:
 			one.claim.record = settled(one.claim.record, dedup.Completed, s.clock.now())
+			raise(s.flow.versions, one.asked.Entity, one.asked.Version)
 		default:
 			delete(s.claims, one.id)
 		}

@@ -26,6 +26,10 @@ func (s *Store) Quarantine(_ context.Context, letter store.DeadLetter) error {
 
 // keep stores a letter once and counts it after that. The store is locked.
 func (s *Store) keep(letter store.DeadLetter) {
+	if letter.Holds != nil {
+		s.holdLane(letter)
+		letter.Holds = nil
+	}
 	now := s.clock.now()
 	if kept, again := s.letters[letter.ID()]; again {
 		kept.Seen++

@@ -26,6 +26,9 @@ func (s *Store) Begin(ctx context.Context, asked store.Claim) (store.Unit, *stor
 	if held != nil && !asked.Consumer.Shadow {
 		return nil, held, nil
 	}
+	if err := unit.askForTurn(ctx, asked); err != nil {
+		return nil, nil, errors.Join(err, unit.Rollback(ctx))
+	}
 	return unit, held, nil
 }
 

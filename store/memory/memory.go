@@ -17,8 +17,8 @@ import (
 
 // Store keeps claims in memory. It implements [store.Inbox], [store.DeadLetters], [store.Outbox], [store.Operator],
 // [store.Records], [store.ProviderCalls], [store.Resolver], [store.Sagas], [store.Repairs], [store.Watched],
-// [store.Sweeping], [store.Batches] and [store.Limited]. It uses the process's clock, offset by [Store.Advance], and is
-// safe for concurrent use.
+// [store.Sweeping], [store.Batches], [store.Limited], [store.Deferring], [store.Versioned], [store.Marking] and
+// [store.Drops]. It uses the process's clock, offset by [Store.Advance], and is safe for concurrent use.
 type Store struct {
 	clock   *clock
 	watched *watched
@@ -30,6 +30,7 @@ type Store struct {
 	repairs  []store.RepairEntry
 	values   map[string]string
 	outbox   *outbox
+	flow     flow
 
 	records     map[dedup.ClaimID]*record
 	settling    map[dedup.ClaimID]chan struct{} // closed when it is over
@@ -93,6 +94,7 @@ func New() *Store {
 		letters:  make(map[[16]byte]*store.StoredLetter),
 		values:   make(map[string]string),
 		outbox:   newOutbox(clock),
+		flow:     newFlow(),
 
 		records:  make(map[dedup.ClaimID]*record),
 		settling: make(map[dedup.ClaimID]chan struct{}),

@@ -39,7 +39,7 @@ func (s *Store) Take(ctx context.Context, claim store.RecordClaim) (lease store.
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := s.clock.now()
+	now, turn := s.clock.now(), s.turnOf(claim.Claim)
 	if found := s.records[claim.ID]; found != nil {
 		if found.ownedBy(claim.Holder) {
 			next := *found
@@ -47,7 +47,12 @@ func (s *Store) Take(ctx context.Context, claim store.RecordClaim) (lease store.
 			s.records[claim.ID] = &next
 			return next.lease(claim, now), nil, nil
 		}
-		return lease, found.held(now), nil
+		held = found.held(now)
+		held.Turn = turn
+		return lease, held, nil
+	}
+	if turn != (store.Turn{}) {
+		return lease, &store.HeldRecord{Turn: turn}, nil
 	}
 	scope, key := claim.KeptKey()
 	if !s.mayTake(scopeName{claim.Consumer.Name, claim.Consumer.Shadow, scope}, claim.NewKeys, now) {
@@ -187,6 +192,7 @@ func (r *record) held(now time.Time) *store.HeldRecord {
 	return &store.HeldRecord{
 		Held:  store.Held{Record: r.Record, Now: now},
 		Scope: r.key.Scope, Attempts: r.attempts, Reason: r.reason, Answer: answer,
+		Holder: r.holder, Silent: r.Status == dedup.Processing && !r.ended,
 	}
 }
 
@@ -270,6 +276,9 @@ func (s *Store) SettleRecord(ctx context.Context, lease store.RecordLease, endin
 		}
 		return err
 	}, func() {
+		if ending.Class == "" {
+			raise(s.flow.versions, ending.Entity, ending.Version)
+		}
 		if ending.Letter != nil {
 			s.keep(*ending.Letter)
 		}

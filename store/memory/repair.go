@@ -146,6 +146,7 @@ func (s *Store) DropLetter(ctx context.Context, order store.LetterOrder) error {
 // dropLetter removes a letter and records the change. The store is locked.
 func (s *Store) dropLetter(letter *store.StoredLetter, order store.LetterOrder, verb string) {
 	delete(s.letters, letter.ID)
+	s.freeLanes(letter.ID)
 	s.noteRepair(store.RepairEntry{
 		Consumer: letter.Consumer.Name, ClaimID: letter.ClaimID, Letter: letter.ID, Verb: verb, Who: order.Who, Why: order.Why,
 	})
@@ -185,8 +186,11 @@ func (s *Store) redrive(ctx context.Context, order store.RedriveOrder) (time.Dur
 	if err := order.Allows(*letter, known); err != nil {
 		return 0, err
 	}
+	deferring := order.ToOwnTopic(*letter) && s.goesDeferred(letter)
 	message, err := order.Message(*letter, now.Sub(letter.LastAt))
-	if err == nil {
+	if deferring {
+		message, err = store.Message{}, nil
+	} else if err == nil {
 		err = message.Validate(store.DefaultMaxMessageBytes)
 	}
 	if err != nil || order.Dry {
@@ -196,8 +200,12 @@ func (s *Store) redrive(ctx context.Context, order store.RedriveOrder) (time.Dur
 		return 0, err
 	}
 	s.freeClaim(letter.ClaimID)
-	message.ID = cmp.Or(message.ID, dedup.RandomMessageID())
-	s.outbox.commit([]store.Message{message})
+	if deferring {
+		s.redriveDeferred(letter)
+	} else {
+		message.ID = cmp.Or(message.ID, dedup.RandomMessageID())
+		s.outbox.commit([]store.Message{message})
+	}
 	s.dropLetter(letter, order.LetterOrder, order.Verb())
 	return message.Delay, nil
 }
@@ -225,7 +233,7 @@ func (s *Store) reissue(id dedup.ClaimID, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	s.records[id] = &record{Record: next, id: id, consumer: held.consumer, key: held.key, saga: held.saga, createdAt: held.createdAt, beganAt: now, ended: true}
+	s.records[id] = &record{Record: next, id: id, consumer: held.consumer, key: held.key, holder: held.holder, saga: held.saga, createdAt: held.createdAt, beganAt: now, ended: true}
 	return nil
 }
 

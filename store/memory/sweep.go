@@ -105,14 +105,14 @@ func (s sweep) sagaLives(one *record) bool {
 func (s sweep) claims(timed bool) int64 {
 	return drop(s, s.Store.claims, func(id dedup.ClaimID, one *claim) bool {
 		return one.timed == timed && one.record.Status.Terminal() && one.record.CompletedAt.Before(s.until[named(one.consumer)]) &&
-			(one.record.Status != dedup.Failed || !s.hasLetter(id))
+			(one.record.Status != dedup.Failed || !s.hasLetter(id)) && !s.isDeferred(id)
 	})
 }
 
 func (s sweep) records() int64 {
 	return drop(s, s.Store.records, func(id dedup.ClaimID, one *record) bool {
 		due := s.until[named(one.consumer)]
-		if s.hasLetter(id) || s.sagaLives(one) || s.settling[id] != nil {
+		if s.hasLetter(id) || s.isDeferred(id) || s.sagaLives(one) || s.settling[id] != nil {
 			return false
 		}
 		if one.Status == dedup.Processing {
@@ -149,7 +149,9 @@ func (s sweep) sagas() int64 {
 }
 
 func (s sweep) remains() int64 {
-	return drop(s, s.attempts, func(_ dedup.ClaimID, one failures) bool { return one.last.Before(s.until[named(one.consumer)]) })
+	return drop(s, s.attempts, func(id dedup.ClaimID, one failures) bool {
+		return one.last.Before(s.until[named(one.consumer)]) && !s.isDeferred(id)
+	})
 }
 
 var _ store.Distrusting = (*Store)(nil)

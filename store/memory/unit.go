@@ -41,6 +41,8 @@ type work struct {
 	also   map[dedup.ClaimID]*claim // what ClaimAlso has taken; the store's mutex guards it
 	relied []*claim                 // what it has found failed; likewise
 	done   map[dedup.ClaimID]*claim // those of a batch whose handlers have returned; likewise
+
+	entities [][16]byte // those that it has locked; likewise
 }
 
 // write sets a value, or adds to it.
@@ -103,6 +105,7 @@ func (w *work) commit(settle func()) error {
 	s := w.store
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	defer s.unlockEntities(w)
 	if aborted {
 		s.unlockSagas(w, false)
 		s.endAlso(w, false)
@@ -128,6 +131,7 @@ func (w *work) rollback() {
 	defer w.store.mu.Unlock()
 	w.store.unlockSagas(w, false)
 	w.store.endAlso(w, false)
+	w.store.unlockEntities(w)
 }
 
 // end closes the transaction to all handlers and returns what was written in it and sent.
@@ -144,7 +148,22 @@ type unit struct {
 	id    dedup.ClaimID
 	claim *claim
 	ended bool
+	asked store.Claim
+	turn  store.Turn
 }
+
+// askForTurn answers the questions of the claim that the unit has taken.
+func (u *unit) askForTurn(ctx context.Context, asked store.Claim) error {
+	s := u.tx.store
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	err := s.lockEntities(ctx, u.tx.work, asked)
+	u.asked, u.turn = asked, s.turnOf(asked)
+	return err
+}
+
+// Turn returns what was found with the claim; see [store.Turns].
+func (u *unit) Turn(int) store.Turn { return u.turn }
 
 // Context returns parent with the transaction in it.
 func (u *unit) Context(parent context.Context) context.Context {
@@ -169,6 +188,7 @@ func (u *unit) complete() {
 	if u.claim != nil {
 		u.claim.record = settled(u.claim.record, dedup.Completed, u.tx.store.clock.now())
 		close(u.claim.done)
+		raise(u.tx.store.flow.versions, u.asked.Entity, u.asked.Version)
 	}
 }
 
@@ -193,11 +213,11 @@ var _ store.Onward = (*unit)(nil)
 
 // CommitAndBegin commits, and begins the next unit if its claim is free; see [store.Onward].
 func (u *unit) CommitAndBegin(ctx context.Context, claim store.Claim) (store.Unit, error) {
-	if err := u.Commit(ctx); err != nil || u.tx.store.check(claim) != nil {
+	if err := u.Commit(ctx); err != nil || claim.Entity != [16]byte{} || u.tx.store.check(claim) != nil {
 		return nil, err
 	}
 	if next, held := u.tx.store.take(claim, false); held == nil {
-		return next, nil
+		return next, next.askForTurn(ctx, claim) // without an entity it can't fail
 	}
 	return nil, nil
 }

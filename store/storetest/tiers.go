@@ -64,7 +64,7 @@ type fact struct {
 }
 
 var (
-	allTiers = []tier{baseTier, leasedTier, transactionalTier, relayTier, sagaTier, operatingTier, speedTier}
+	allTiers = []tier{baseTier, leasedTier, transactionalTier, relayTier, sagaTier, flowTier, operatingTier, speedTier}
 
 	baseTier   = tier{"base", []part{{"DeadLetters", deadLetters}}}
 	leasedTier = tier{"leased", []part{
@@ -81,6 +81,7 @@ var (
 		{"OpeningSagas", openingSagas}, {"ChangingSagas", changingSagas}, {"TakingSagas", takingSagas},
 		{"ListingSagas", listingSagas}, {"SagaHistories", sagaHistories},
 	}}
+	flowTier      = tier{"flow", []part{{"Deferral", deferral}, {"DeferredLetters", deferredLetters}, {"Versions", versions}, {"Marks", marks}}}
 	operatingTier = tier{"operating", slices.Concat(upkeepParts, recordRepairParts, []part{{"Operators", operators}})}
 	speedTier     = tier{"speed", slices.Concat(batchParts, []part{{"GoingOn", goingOn}})}
 
@@ -220,6 +221,10 @@ const (
 	withHoldups
 	withAppender
 	withForgetting
+	withDeferring
+	withVersioned
+	withMarking
+	withDrops
 )
 
 // fields tells the author of a backend how to supply each role.
@@ -230,6 +235,8 @@ var fields = map[roles]string{
 	withOperator: "Operator", withExpects: "Expects", withDistrusting: "store.Distrusting in Inbox",
 	withBatches: "store.Batches in Inbox", withOnward: "store.Onward in its units", withHoldups: "store.HoldupReader in Outbox",
 	withAppender: "store.Appender in Inbox", withForgetting: "store.Forgetting in Inbox",
+	withDeferring: "store.Deferring in Inbox", withVersioned: "store.Versioned in Inbox", withMarking: "store.Marking in Inbox",
+	withDrops: "store.Drops in Inbox",
 }
 
 func (r roles) String() string {
@@ -255,6 +262,8 @@ func rolesOf(t *testing.T, b Backend) (has roles) {
 		withDistrusting: is[store.Distrusting](b.Inbox), withBatches: unit != nil && is[store.Batches](b.Inbox),
 		withOnward: is[store.Onward](unit), withHoldups: is[store.HoldupReader](b.Outbox),
 		withAppender: is[store.Appender](b.Inbox), withForgetting: is[store.Forgetting](b.Inbox),
+		withDeferring: is[store.Deferring](b.Inbox), withVersioned: is[store.Versioned](b.Inbox),
+		withMarking: is[store.Marking](b.Inbox), withDrops: is[store.Drops](b.Inbox),
 	} {
 		if set {
 			has |= role
