@@ -16,6 +16,8 @@ type voice struct {
 	broker   logs.Outage // regardless of topics
 	database logs.Outage // sessions end early
 	ring     logs.Outage // it can't be emptied
+	listener logs.Outage // other processes can't wake the relay
+	deaf     bool        // and never will
 }
 
 // logOut logs an outage of the broker or a topic.
@@ -55,6 +57,19 @@ func (s *session) logWorking(ctx context.Context) {
 // logRing logs when emptying the ring starts and stops failing.
 func (s *session) logRing(ctx context.Context, err error) {
 	s.voice.ring.Log(ctx, s.config.Logger, err, "outbox: what was published can't be removed; the table grows", "outbox: what was published is removed again")
+}
+
+// logListening logs when listening starts and stops failing.
+func (s *session) logListening(ctx context.Context, err error) {
+	s.voice.listener.Log(ctx, s.config.Logger, err,
+		"outbox: the relay can't listen; messages of other processes wait for its next poll", "outbox: the relay listens again")
+}
+
+// logDeaf notes that the relay will never listen.
+func (s *session) logDeaf(ctx context.Context, err error) {
+	s.voice.deaf = true
+	s.config.Logger.InfoContext(ctx, "outbox: other processes can't wake this relay; their messages wait for its next poll",
+		"reason", err, "poll_max", s.config.PollMax)
 }
 
 // logDead reports each message that was marked dead, with the command that shows it. The reason is not

@@ -18,8 +18,8 @@ type window struct {
 // its share is read by its own worker, concurrently with the others.
 const openMessages = 1000
 
-// openWindows polls for new messages in idle buckets: immediately when this process commits some, and
-// otherwise at an interval that grows while there are none.
+// openWindows polls for new messages in idle buckets: immediately when it hears of a commit or a delayed message
+// falls due, and otherwise at an interval that grows while there are none.
 func (s *session) openWindows(ctx context.Context) error {
 	wait := minPoll
 	timer := time.NewTimer(0)
@@ -37,12 +37,13 @@ func (s *session) openWindows(ctx context.Context) error {
 			}
 			continue
 		case <-s.rung:
-			if soon := minPoll - time.Since(looked); soon > 0 { // frequent commits share a window
-				next = time.Now().Add(soon)
-				timer.Reset(soon)
-				continue
-			}
+		case <-s.woken:
 		case <-timer.C:
+		}
+		if soon := minPoll - time.Since(looked); soon > 0 { // frequent commits share a window
+			next = time.Now().Add(soon)
+			timer.Reset(soon)
+			continue
 		}
 		looked = time.Now()
 		found, err := s.open(ctx)
@@ -57,7 +58,10 @@ func (s *session) openWindows(ctx context.Context) error {
 			wait = minPoll
 		}
 		next = time.Now().Add(wait)
-		timer.Reset(wait)
+		if s.dueAt.After(looked) && s.dueAt.Before(next) {
+			next = s.dueAt
+		}
+		timer.Reset(time.Until(next))
 	}
 }
 
@@ -79,10 +83,10 @@ func (s *session) open(ctx context.Context) (found bool, err error) {
 	}
 	s.incarnation = opening.Incarnation
 	if opening.Due {
-		select {
-		case s.due <- struct{}{}:
-		default: // already signalled
-		}
+		signal(s.due)
+	}
+	if opening.NextDue > 0 {
+		s.dueAt = time.Now().Add(opening.NextDue)
 	}
 	failpoint.Hit(failpoint.RelayWindow)
 	var opened []store.Cursor

@@ -37,9 +37,12 @@ type RelayConfig struct {
 	// LeaseFor is the duration of a bucket's lease, and so how long a crashed relay keeps the bucket. A
 	// page is cancelled when the lease is about to expire. At least 1 s; defaults to 15 s.
 	LeaseFor time.Duration
-	// PollMax is the longest interval between polls for messages that other processes have committed. While
-	// messages keep arriving, the interval is a few milliseconds. From 5 ms to a minute; defaults to 1 s.
+	// PollMax is the longest interval between polls, and so how long a message waits whose commit has not woken the
+	// relay. While messages keep arriving, the interval is a few milliseconds. From 5 ms to a minute; defaults to 1 s.
 	PollMax time.Duration
+	// NoListen saves the connection on which commits in other processes wake the relay; see [store.Listening]. Their
+	// messages then wait for up to PollMax.
+	NoListen bool
 	// MaxAttempts is the number of failures after which a message is marked dead. A failure counts only if other
 	// messages of its topic succeed; otherwise it is an outage of the broker or the topic. Defaults to 10.
 	MaxAttempts int

@@ -14,6 +14,9 @@ type roles struct {
 	// operator carries a promise, and is nil if it is missing; see [Relay.RunAround].
 	operator store.Operator
 
+	// listening is nil if it is missing; the relay then only polls.
+	listening store.Listening
+
 	// The others only add speed or hints, and are never nil.
 	holdups store.HoldupReader
 	check   func(ctx context.Context, use store.Use) error
@@ -28,6 +31,7 @@ func rolesOf(st store.Outbox) roles {
 		next:    func(...string) []any { return nil },
 	}
 	r.operator, _ = st.(store.Operator)
+	r.listening, _ = st.(store.Listening)
 	if reader, is := st.(store.HoldupReader); is {
 		r.holdups = reader
 	}

@@ -43,8 +43,10 @@ type session struct {
 	rung    <-chan struct{}
 	workers sync.WaitGroup
 	failed  chan error    // the first error of a worker
-	asked   chan struct{} // a worker has become idle
+	asked   chan struct{} // a worker has become idle, or the relay has begun to listen
+	woken   chan struct{} // another process has committed messages, or delayed ones were moved
 	due     chan struct{} // delayed messages are due
+	dueAt   time.Time     // when the next one will be; only the opener uses it
 
 	// turn guards the rest. renew holds it while saving idle cursors, so that none is saved after its bucket
 	// has advanced. Buckets in opening belong to the opener, which signals opened when it is done with them.
@@ -61,7 +63,7 @@ type session struct {
 func (r *Relay) runSession(ctx context.Context, id store.RelayID, rung <-chan struct{}, to *broker) (err error) {
 	s := &session{
 		Relay: r, broker: to, began: time.Now(), id: id, store: bounded{r.store, r.roles.holdups, r.config.LeaseFor}, rung: rung,
-		failed: make(chan error, 1), asked: make(chan struct{}, 1), due: make(chan struct{}, 1),
+		failed: make(chan error, 1), asked: make(chan struct{}, 1), due: make(chan struct{}, 1), woken: make(chan struct{}, 1),
 		buckets: make(map[int]*worker), idle: make(map[int]store.Cursor), opening: make(map[int]bool),
 	}
 	s.opened = sync.NewCond(&s.turn)
@@ -80,6 +82,7 @@ func (r *Relay) runSession(ctx context.Context, id store.RelayID, rung <-chan st
 	loops, looping := errgroup.WithContext(ctx)
 	loops.Go(func() error { return s.keepLeases(looping, working) })
 	loops.Go(func() error { return s.openWindows(looping) })
+	loops.Go(func() error { return s.listen(looping) })
 	loops.Go(func() error { return s.tidy(looping) })
 	loops.Go(func() error { return s.watch(looping) })
 	loops.Go(func() error {
@@ -247,10 +250,13 @@ func (s *session) tidy(ctx context.Context) error {
 			return nil
 		case <-s.due:
 			moving, cancel := context.WithTimeout(ctx, tidyTimeout)
-			_, err := s.store.MoveDue(moving, s.config.PageMessages)
+			moved, err := s.store.MoveDue(moving, s.config.PageMessages)
 			cancel()
 			if err != nil && ctx.Err() == nil {
 				return err
+			}
+			if moved > 0 {
+				signal(s.woken)
 			}
 		case <-tick.C:
 			tidying, cancel := context.WithTimeout(ctx, tidyTimeout)

@@ -144,10 +144,7 @@ func (w *worker) await(ctx context.Context) (*window, error) {
 	s.turn.Lock()
 	s.idle[w.bucket] = w.cursor
 	s.turn.Unlock()
-	select {
-	case s.asked <- struct{}{}:
-	default: // already signalled
-	}
+	signal(s.asked)
 	timer := time.NewTimer(time.Until(w.parked.lookAt))
 	defer timer.Stop()
 	var ended error

@@ -26,9 +26,9 @@
 // jobs; [RecordLister], for jobs; [Resolver], for reconciliation; [DeadLetters], [Repairs], [Distrusting], [Operator],
 // [Forecasting] and [Auditing], for the commands and the console.
 //
-// Speed and hints (18): [Batches] with its [Batch], [Onward] and [HoldupReader] save round trips. [Checking],
+// Speed and hints (19): [Batches] with its [Batch], [Onward] and [HoldupReader] save round trips. [Checking],
 // [Watchful] and [Advising] find mistakes early, or say what to do about them. [Limited], [Leftovers] and [Probing]
-// are explained below.
+// are explained below. [Listening] wakes a relay when another process commits.
 //
 // storetest tests all that a backend's roles allow, and logs what it has left out, and which roles it never tests.
 //

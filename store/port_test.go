@@ -43,7 +43,7 @@ func TestPort_IsAsSmallAsItsPageSays(t *testing.T) {
 			reflect.TypeFor[store.Batches](), reflect.TypeFor[store.Batch](), reflect.TypeFor[store.Onward](),
 			reflect.TypeFor[store.HoldupReader](), reflect.TypeFor[store.Limited](), reflect.TypeFor[store.Checking](),
 			reflect.TypeFor[store.Watchful](), reflect.TypeFor[store.Advising](), reflect.TypeFor[store.Leftovers](),
-			reflect.TypeFor[store.Probing]()),
+			reflect.TypeFor[store.Probing](), reflect.TypeFor[store.Listening]()),
 	} {
 		says := fmt.Sprintf("// %s (%d)", tier, count)
 		require.True(t, bytes.Contains(page, []byte(says)), "doc.go does not say %q", says)

@@ -62,6 +62,16 @@ type Outbox interface {
 	MoveDue(ctx context.Context, limit int) (moved int, err error)
 }
 
+// Listening is an [Outbox] that hears of other processes' commits. It is optional: without it, a relay finds their
+// messages only by polling.
+type Listening interface {
+	// ListenForAppends calls heard once it listens, and then soon after other processes commit messages. One call may
+	// stand for many commits, and a commit may go unreported. heard runs on the caller's goroutine and must not block.
+	//
+	// It returns an error when ctx ends or it stops listening. That wraps [errors.ErrUnsupported] if it never can.
+	ListenForAppends(ctx context.Context, heard func()) error
+}
+
 // Errors of an outbox.
 var (
 	// ErrLeaseLost means that another relay has taken the bucket over: nothing was written. It is
@@ -151,6 +161,9 @@ type Opening struct {
 	Incarnation string
 	// Due means that delayed messages wait for [Outbox.MoveDue].
 	Due bool
+	// NextDue is the time until the first delayed message is due, or less. It is zero if Due is set, if none waits,
+	// or if the store does not say.
+	NextDue time.Duration
 }
 
 // Limit bounds a page.

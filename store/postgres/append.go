@@ -150,12 +150,25 @@ func (s *Store) Append(ctx context.Context, messages ...store.Message) error {
 }
 
 // Tx returns an Appender for tx, which may be your own transaction or a handler's. In your own, messages are inserted
-// immediately. Relays in this process find them at their next poll, or when you call [Store.Wake] after COMMIT.
+// immediately. Relays find them at their next poll, or when you call [Store.Wake] after COMMIT.
 func (s *Store) Tx(tx pgx.Tx) store.Appender { return txAppender{&s.ledger, tx} }
 
-// Wake makes relays in this process poll for new messages now. Call it after committing a transaction
-// that was passed to [Store.Tx].
-func (l *ledger) Wake() { l.bell.Ring() }
+// Wake makes relays poll for new messages now. Call it after committing a transaction that was passed to [Store.Tx].
+//
+// It does not wait. Relays in other processes are told in the background, at most 50 times a second, and only while the
+// pool has two free connections. One that is not told finds the messages at its next poll.
+func (l *ledger) Wake() {
+	l.bell.Ring()
+	relay.Sender(&l.relayPart).Ring()
+}
+
+// WakeNow is [Store.Wake] for a process that is about to exit, or whose pool has one connection. It tells the relays of
+// other processes in one round trip, for which it waits at most 2 s. After an error they find the messages at their
+// next poll.
+func (l *ledger) WakeNow(ctx context.Context) error {
+	l.bell.Ring()
+	return db.Unavailable("wake relays", relay.Sender(&l.relayPart).Now(ctx))
+}
 
 type txAppender struct {
 	ledger *ledger
@@ -254,7 +267,7 @@ func (l *ledger) SagasDue() (rung <-chan struct{}, stop func()) { return l.sagaB
 // committed wakes the relays and saga runners for which a unit has committed work.
 func (l *ledger) committed(left *outgoing) {
 	if left.sent {
-		l.bell.Ring()
+		l.Wake()
 	}
 	if left.due {
 		l.sagaBell.Ring()

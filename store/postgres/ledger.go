@@ -70,7 +70,7 @@ func (l *ledger) open(config Config, from db.Source, carried func(context.Contex
 	l.sagaPart = sagas.New(l.db, sagas.ScanEvery)
 	l.sweepPart = sweep.New(l.db)
 	l.flowPart = flow.New(l.db, &l.vetting.narrow)
-	l.adminPart = admin.New(l.db, &l.recordPart, &l.flowPart, admin.Outbox{Append: l.appendOn, Wake: l.Wake})
+	l.adminPart = admin.New(l.db, &l.recordPart, &l.flowPart, admin.Outbox{Append: l.appendOn, Wake: l.WakeNow})
 }
 
 // statements are the SQL texts of a message's transaction with the schema put in, once, when a store is opened. Each

@@ -10,6 +10,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/relay"
 )
 
 // ErrUnsafeDatabase means that the store refuses to use a database, because it can't reliably detect duplicates or its
@@ -75,6 +76,9 @@ func (l *ledger) vet(ctx context.Context, consumer int16) error {
 			return err
 		}
 		if err := on.Row(ctx, refusesCharacters, nil, &narrow); err != nil {
+			return err
+		}
+		if err := relay.Sender(&l.relayPart).Look(ctx, on); err != nil {
 			return err
 		}
 		return errVetted

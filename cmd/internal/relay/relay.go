@@ -143,7 +143,7 @@ type relaying struct {
 
 // publish runs a relay until the initial backlog is published or progress stops.
 func (r *relaying) publish(ctx context.Context, to outbox.Sink) error {
-	relay, err := outbox.NewRelay(r.store, to, outbox.RelayConfig{OnEvent: r.hear})
+	relay, err := outbox.NewRelay(r.store, to, outbox.RelayConfig{OnEvent: r.hear, NoListen: true})
 	if err != nil {
 		return err
 	}

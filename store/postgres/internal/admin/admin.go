@@ -37,7 +37,7 @@ type Outbox struct {
 	// Append stores a message in the transaction of on.
 	Append func(ctx context.Context, on db.Session, message store.Message) error
 	// Wake is called after its COMMIT.
-	Wake func()
+	Wake func(ctx context.Context) error
 }
 
 // New returns the administration of a database.

@@ -207,7 +207,7 @@ func (s *Store) Redrive(ctx context.Context, order store.RedriveOrder) (kept tim
 		return 0, db.RepairError("redrive", err)
 	}
 	if !order.Dry {
-		s.outbox.Wake()
+		_ = s.outbox.Wake(ctx) // a relay that is not woken polls
 	}
 	return kept, nil
 }

@@ -122,7 +122,7 @@ func (s *Store) Lease(ctx context.Context, request store.LeaseRequest) (lease st
 		return lease, fmt.Errorf("lease buckets: For: %v is less than a second", request.For)
 	}
 	relay, length := db.UUIDOf(request.Relay), db.Seconds(request.For)
-	ours, incarnation := false, ""
+	ours, incarnation, end := false, "", time.Now().Add(request.For)
 	calls := []db.Call{
 		{SQL: s.sql.bucket.origin, Each: func(scan func(...any) error) error { return scan(&lease.Origin, &ours) }},
 		{SQL: lockBuckets, Args: []any{s.bucketsLock()}, Each: db.SkipRow},
@@ -153,6 +153,7 @@ func (s *Store) Lease(ctx context.Context, request store.LeaseRequest) (lease st
 			return store.Lease{}, fmt.Errorf("lease buckets: %w: they were leased from a server that was started again or is another one", store.ErrUnavailable)
 		}
 	}
+	s.noteLease(lease, end)
 	return lease, nil
 }
 
@@ -232,6 +233,7 @@ WHERE bucket = $1 AND owner = $2 AND epoch = $3`
 
 // Release saves a cursor and releases its bucket; see [store.Outbox].
 func (s *Store) Release(ctx context.Context, cursor store.Cursor) error {
+	s.noteRelease()
 	held := false
 	release := db.Call{SQL: s.sql.bucket.release, Args: []any{cursor.Bucket, db.UUIDOf(cursor.Relay), cursor.Epoch}}
 	if err := s.db.Pipeline(ctx, fence(s.save(cursor), &held), release); err != nil {
@@ -252,6 +254,7 @@ const forgetRelay = `DELETE FROM oncebox.outbox_relay WHERE relay = $1`
 
 // Leave releases all of a relay's buckets and unregisters it; see [store.Outbox].
 func (s *Store) Leave(ctx context.Context, relay store.RelayID) error {
+	s.noteRelease()
 	args := []any{db.UUIDOf(relay)}
 	return db.Unavailable("leave", s.db.Pipeline(ctx,
 		db.Call{SQL: s.sql.bucket.leave, Args: args}, db.Call{SQL: s.sql.bucket.gone, Args: args}))

@@ -13,12 +13,14 @@ import (
 	"strings"
 
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/wake"
 )
 
 // Store is the outbox as relays and operators see it. Its exported methods are public: package postgres embeds it.
 type Store struct {
-	db  *db.DB
-	sql statements
+	db     *db.DB
+	sql    statements
+	sender *wake.Sender
 }
 
 // statements have the schema put in. Each text is a constant above the method that runs it.
@@ -40,5 +42,5 @@ func New(on *db.DB) Store {
 			return on.In(strings.ReplaceAll(text, "outbox_slot", "outbox_slot_"+strconv.Itoa(slot)))
 		})
 	}
-	return Store{db: on, sql: ready}
+	return Store{db: on, sql: ready, sender: wake.NewSender(on)}
 }

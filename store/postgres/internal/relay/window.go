@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
@@ -37,7 +38,7 @@ func newWindowStatements(in func(string) string) windowStatements {
 // predate the snapshot. So a tick has its own transaction ID, assigned after the sequence was read.
 const openWindow = `
 SELECT pg_current_snapshot()::text, sequence.last_value,` + thisServer + `,
-       coalesce((SELECT due_at FROM oncebox.outbox_delayed ORDER BY due_at, id LIMIT 1) <= oncebox.clock(), false),
+       (SELECT least(extract(epoch FROM due_at) - extract(epoch FROM oncebox.clock()), 3600)::float8 FROM oncebox.outbox_delayed ORDER BY due_at, id LIMIT 1),
        coalesce(asked.prev::text, ''),
        coalesce((SELECT tick.last_id FROM oncebox.outbox_tick AS tick WHERE tick.xid <= asked.first ORDER BY tick.xid DESC LIMIT 1), 0)
 FROM oncebox.outbox_id AS sequence
@@ -58,7 +59,11 @@ func (s *Store) Open(ctx context.Context, beginnings []string) (store.Opening, e
 		return on.Rows(ctx, s.sql.window.open, []any{strings.Join(beginnings, " ")}, func(scan func(...any) error) error {
 			var beginning string
 			var start int64
-			err := scan(&opening.Cur, &opening.High, &opening.Incarnation, &opening.Due, &beginning, &start)
+			var dueIn *float64
+			err := scan(&opening.Cur, &opening.High, &opening.Incarnation, &dueIn, &beginning, &start)
+			if dueIn != nil {
+				opening.Due, opening.NextDue = *dueIn <= 0, time.Duration(max(0, *dueIn)*float64(time.Second))
+			}
 			opening.Starts[beginning] = start
 			return err
 		})
@@ -131,5 +136,8 @@ func (s *Store) MoveDue(ctx context.Context, limit int) (moved int, err error) {
 		SQL: s.sql.window.moveDue, Args: []any{db.OrderingLock(s.db.Schema, "delayed messages"), limit},
 		Each: func(func(...any) error) error { moved++; return nil },
 	})
+	if err == nil && moved > 0 {
+		s.sender.Ring()
+	}
 	return moved, db.Unavailable("move delayed messages", err)
 }

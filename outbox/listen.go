@@ -1,0 +1,57 @@
+package outbox
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+)
+
+// longestDeafness is the longest pause between two attempts to listen, each of which opens a connection.
+const longestDeafness = 30 * time.Second
+
+// listen wakes the opener when other processes commit messages. Its failures don't end the session, since polling
+// finds those messages too. It ends with the session, so that it follows the relay to another server.
+func (s *session) listen(ctx context.Context) error {
+	if s.config.NoListen || s.roles.listening == nil || s.voice.deaf {
+		return nil
+	}
+	pause := backoff.NewExponentialBackOff()
+	pause.InitialInterval, pause.MaxInterval = firstRest, longestDeafness
+	for {
+		var since time.Time
+		err := s.roles.listening.ListenForAppends(ctx, func() {
+			if since.IsZero() {
+				since = time.Now()
+				s.logListening(ctx, nil)
+				signal(s.asked) // for what was missed, and for writers that have not noticed the listener yet
+			}
+			signal(s.woken)
+		})
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case errors.Is(err, errors.ErrUnsupported):
+			s.logDeaf(ctx, err)
+			return nil
+		case !since.IsZero() && time.Since(since) > longestRest:
+			pause.Reset()
+		}
+		wait := pause.NextBackOff()
+		if wait > wellFor { // a failure of the whole database would have ended the session by now
+			s.logListening(ctx, err)
+		}
+		if hold(ctx, wait) != nil {
+			return nil
+		}
+	}
+}
+
+// signal fills a channel that has room for one signal, unless it is full.
+func signal(to chan<- struct{}) {
+	select {
+	case to <- struct{}{}:
+	default:
+	}
+}
