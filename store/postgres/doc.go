@@ -15,6 +15,7 @@
 // All else is in parts below internal, each with its own SQL:
 //
 //	relay     the outbox after COMMIT; a parked message is retried in parked.go, and by an operator in operator.go
+//	wake      tells relays in other processes of a COMMIT
 //	records   leased intents and their provider calls
 //	sagas     instances, timers and logs
 //	sweep     deleting what has expired

@@ -19,6 +19,7 @@ type ofBothStores interface {
 	postgres.Ports
 
 	Wake()
+	WakeNow(ctx context.Context) error
 	Restored(ctx context.Context) (bool, error)
 	SplitOutbox(ctx context.Context, order store.Order, promoted time.Time) error
 

@@ -427,8 +427,8 @@ func (r oneRow) Scan(into ...any) error {
 // stays open when the handler returns, and the caller must end it.
 //
 // Outbox messages are written immediately with [pgx.Tx.SendBatch], and need the oncebox tables. They
-// are published if tx commits, and their derived IDs differ for each call to WithTx. Relays in this
-// process find them as with [Store.Tx].
+// are published if tx commits, and their derived IDs differ for each call to WithTx. Relays
+// find them as with [Store.Tx].
 func WithTx(ctx context.Context, tx pgx.Tx) context.Context {
 	switch handlers, is := tx.(*managedTx); {
 	case is:

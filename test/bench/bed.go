@@ -18,6 +18,7 @@ const schema = "oncebox_bench"
 // bed is a fresh schema, a pool of one size and the variants that run on it.
 type bed struct {
 	pool     *pgxpool.Pool
+	store    *postgres.Store
 	trips    *roundtrips.Counter
 	size     int
 	variants []variant
@@ -73,6 +74,7 @@ func (b *bed) prepare(ctx context.Context, claimed int) error {
 	if err != nil {
 		return err
 	}
+	b.store = st
 	b.variants, err = newVariants(ctx, b.pool, st, claimed)
 	return err
 }

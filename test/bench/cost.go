@@ -16,6 +16,10 @@ type cost struct{ trips, walBytes float64 }
 // measureCost handles count messages of v on one connection after another, with nothing
 // else going on. A checkpoint before it and a warm-up keep full-page images out of it.
 func measureCost(ctx context.Context, b *bed, v variant, count int) (cost, error) {
+	// No relay listens, which the store checks every 5 s. That is no cost of a message, so it comes first.
+	if err := b.store.WakeNow(ctx); err != nil {
+		return cost{}, err
+	}
 	if _, err := b.runAlone(ctx, v, count/5+1); err != nil {
 		return cost{}, err
 	}

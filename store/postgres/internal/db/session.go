@@ -28,7 +28,7 @@ type Source interface {
 	Linked(ctx context.Context, run func(on Session, link store.Link, process uint32) error) error
 	// Spare is Query, but returns [ErrNoSpare] rather than take the pool's last connection or wait for one.
 	Spare(ctx context.Context, run func(Session) error) error
-	// Dedicated calls use with a connection that nobody uses afterwards. The error wraps [errors.ErrUnsupported] if
+	// Dedicated calls use with a connection that is closed afterwards. The error wraps [errors.ErrUnsupported] if
 	// the source can never offer one.
 	Dedicated(ctx context.Context, use func(*pgx.Conn) error) error
 }

@@ -12,7 +12,7 @@ import (
 const (
 	// gap is the least time between two wake-ups. A relay that has just found messages polls sooner by itself.
 	gap = 20 * time.Millisecond
-	// unheardGap follows the finding that nobody listens. A relay that begins to listen meanwhile polls often at first.
+	// unheardGap follows the finding that no relay listens. A relay that begins to listen meanwhile polls often at first.
 	unheardGap = 5 * time.Second
 	// failedGap follows a failure, such as a full queue of notifications.
 	failedGap = time.Second
@@ -63,6 +63,11 @@ func (s *Sender) LocalUntil(end time.Time) {
 // step sends one wake-up, and sets the timer if another is wanted.
 func (s *Sender) step() {
 	s.mu.Lock()
+	if early := time.Until(s.notBefore); early > 0 { // it has moved since the timer was set
+		time.AfterFunc(early, s.step)
+		s.mu.Unlock()
+		return
+	}
 	asked := s.asked
 	s.asked = time.Time{} // before it is sent: a later ring needs a wake-up of its own
 	s.mu.Unlock()
@@ -88,7 +93,7 @@ func (s *Sender) Now(ctx context.Context) error {
 	return s.send(ctx, s.db.Query)
 }
 
-// notify returns whether anybody listens. Another sender at the same moment looks like a listener, which is harmless.
+// notify returns whether a relay listens. Another sender at the same moment looks like a listener, which is harmless.
 const notify = `SELECT CASE WHEN pg_try_advisory_xact_lock($1) THEN false ELSE pg_notify($2, '') IS NOT NULL END`
 
 func (s *Sender) send(ctx context.Context, query func(context.Context, func(db.Session) error) error) error {
@@ -105,14 +110,14 @@ func (s *Sender) send(ctx context.Context, query func(context.Context, func(db.S
 	return err
 }
 
-const nobodyListens = `SELECT pg_try_advisory_xact_lock($1)`
+const unlistened = `SELECT pg_try_advisory_xact_lock($1)`
 
-// Look finds out whether anybody listens, in a transaction that is about to end. If not, the first commits of a
+// Look finds out whether a relay listens, in a transaction that is about to end. If not, the first commits of a
 // process cause no round trip.
 func (s *Sender) Look(ctx context.Context, on db.Session) error {
-	nobody := false
-	err := on.Row(ctx, nobodyListens, []any{s.to.lock}, &nobody)
-	if nobody {
+	none := false
+	err := on.Row(ctx, unlistened, []any{s.to.lock}, &none)
+	if none {
 		s.rest(unheardGap)
 	}
 	return err

@@ -7,7 +7,7 @@
 // Invariant: NOTIFY is alone in its transaction. It holds a lock of the whole cluster until COMMIT has ended, so
 // transactions with writes would wait for the disk one after another. This one writes nothing to wait for.
 //
-// A listener holds a shared advisory lock, by which senders see whether anybody listens. Neither needs a privilege.
+// A listener holds a shared advisory lock, by which senders see whether a relay listens. Neither needs a privilege.
 package wake
 
 import (
