@@ -82,6 +82,7 @@ func (s *session) open(ctx context.Context) (found bool, err error) {
 		return false, errRestarted
 	}
 	s.incarnation = opening.Incarnation
+	s.notePoll(opening)
 	if opening.Due {
 		signal(s.due)
 	}

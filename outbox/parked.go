@@ -2,6 +2,8 @@ package outbox
 
 import (
 	"context"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/oncebox/oncebox/store"
@@ -19,6 +21,8 @@ const (
 	// parkedShare limits polls that find nothing to publish to about 1/parkedShare of the time, since
 	// any number of messages may be parked.
 	parkedShare = 20
+	// parkedQuick is how fast a poll must be for the renewal of the lease to take it over.
+	parkedQuick = 250 * time.Millisecond
 )
 
 // holdup is a worker's view of its bucket's parked messages. keys is a superset of the blocked keys in
@@ -28,11 +32,43 @@ type holdup struct {
 	lookAt time.Time
 	looked time.Time       // time of the last poll
 	works  <-chan struct{} // closed when a topic that was unavailable then recovers
+
+	// rests means that the last poll found no message, and none was parked since. Each renewal of the lease then
+	// looks instead, for all buckets at once: an operator can bring back a message that was skipped.
+	rests   atomic.Bool
+	doubted chan struct{} // signalled when a renewal ends the rest
 }
 
-func newHoldup() holdup { return holdup{keys: make(map[string]bool)} }
+func newHoldup() holdup {
+	return holdup{keys: make(map[string]bool), doubted: make(chan struct{}, 1)}
+}
 
-func (h *holdup) due() bool { return !time.Now().Before(h.lookAt) }
+func (h *holdup) due() bool { return !h.rests.Load() && !time.Now().Before(h.lookAt) }
+
+// mayRest reports whether renewals are frequent enough to stand in for a poll that began at began, and are not held up by it.
+func (s *session) mayRest(began time.Time) bool {
+	return s.config.LeaseFor/renewals <= max(parkedEvery, s.config.PollMax) && time.Since(began) < parkedQuick
+}
+
+// unparked returns the buckets for a renewal to confirm. Its caller holds turn.
+func (s *session) unparked() (buckets []int) {
+	for bucket, one := range s.buckets {
+		if one.parked.rests.Load() {
+			buckets = append(buckets, bucket)
+		}
+	}
+	return buckets
+}
+
+// doubt has the buckets polled again that a renewal has not confirmed. Its caller has held turn since unparked.
+func (s *session) doubt(asked, confirmed []int) {
+	for _, bucket := range asked {
+		if one := s.buckets[bucket]; !slices.Contains(confirmed, bucket) {
+			one.parked.rests.Store(false)
+			signal(one.parked.doubted)
+		}
+	}
+}
 
 // hurry brings the next poll forward, because a topic has recovered.
 func (h *holdup) hurry() {
@@ -44,6 +80,7 @@ func (h *holdup) hurry() {
 
 // hold makes the later messages of a failed message's key wait for it.
 func (h *holdup) hold(failed store.Outgoing, wait time.Duration, released bool) {
+	h.rests.Store(false)
 	if failed.Key != "" && !released {
 		h.keys[failed.Key] = true
 	}
@@ -103,6 +140,7 @@ func (w *worker) publishParked(ctx context.Context) error {
 				next = min(next, held.Next)
 			} else if len(held.Keys)+len(held.Due)+len(resting) == 0 {
 				w.unsure = false
+				w.parked.rests.Store(w.session.mayRest(began))
 			}
 			w.parked.lookAt = time.Now().Add(max(next, parkedShare*time.Since(began)))
 			return nil

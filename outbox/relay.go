@@ -35,7 +35,8 @@ type RelayConfig struct {
 	// buckets, the relay needs 16 times this much memory, plus the sink's buffers. Defaults to 4 MiB.
 	PageBytes int
 	// LeaseFor is the duration of a bucket's lease, and so how long a crashed relay keeps the bucket. A
-	// page is cancelled when the lease is about to expire. At least 1 s; defaults to 15 s.
+	// page is cancelled when the lease is about to expire. It is renewed three times as often. At least 1 s; defaults
+	// to 15 s, or to PollMax if that is longer.
 	LeaseFor time.Duration
 	// PollMax is the longest interval between polls, and so how long a message waits whose commit has not woken the
 	// relay. While messages keep arriving, the interval is a few milliseconds. From 5 ms to a minute; defaults to 1 s.
@@ -80,8 +81,8 @@ func (c RelayConfig) withDefaults() RelayConfig {
 	orInt(&c.PageMessages, 500)
 	orInt(&c.PageBytes, 4<<20)
 	orInt(&c.MaxAttempts, 10)
-	orDuration(&c.LeaseFor, 15*time.Second)
 	orDuration(&c.PollMax, time.Second)
+	orDuration(&c.LeaseFor, max(15*time.Second, c.PollMax))
 	orDuration(&c.RetryMin, time.Second)
 	orDuration(&c.RetryMax, 5*time.Minute)
 	orDuration(&c.ShutdownGrace, 10*time.Second)

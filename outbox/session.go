@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -17,13 +18,12 @@ import (
 const (
 	// minPoll is the polling interval while there are messages.
 	minPoll = 5 * time.Millisecond
-	// tidyEvery is how often slots are checked; a slot holds a million messages.
-	tidyEvery = time.Second
-	// tidyTimeout allows for scanning a million messages on a slow database.
-	tidyTimeout = 2 * time.Minute
 	// endTimeout bounds what is written at the end of a session.
 	endTimeout = 5 * time.Second
 )
+
+// renewals is how often a lease is renewed in its time.
+const renewals = 3
 
 // Reasons for which work ends.
 var (
@@ -46,7 +46,12 @@ type session struct {
 	asked   chan struct{} // a worker has become idle, or the relay has begun to listen
 	woken   chan struct{} // another process has committed messages, or delayed ones were moved
 	due     chan struct{} // delayed messages are due
-	dueAt   time.Time     // when the next one will be; only the opener uses it
+	untidy  atomic.Bool   // a poll asks for tidying
+
+	// Only the opener uses these.
+	dueAt time.Time // when the next delayed message is due
+	high  int64     // of the last poll
+	polls int       // since one asked for tidying
 
 	// turn guards the rest. renew holds it while saving idle cursors, so that none is saved after its bucket
 	// has advanced. Buckets in opening belong to the opener, which signals opened when it is done with them.
@@ -133,7 +138,7 @@ func (s *session) keepLeases(ctx, working context.Context) error {
 func (s *session) untilRenewal() time.Duration {
 	s.turn.Lock()
 	defer s.turn.Unlock()
-	wait := s.config.LeaseFor / 3
+	wait := s.config.LeaseFor / renewals
 	if len(s.buckets) < s.share {
 		wait = min(wait, 500*time.Millisecond)
 	}
@@ -143,7 +148,7 @@ func (s *session) untilRenewal() time.Duration {
 func (s *session) renew(ctx, working context.Context, fresh bool) error {
 	s.turn.Lock()
 	defer s.turn.Unlock()
-	request := store.LeaseRequest{Relay: s.id, For: s.config.LeaseFor, Fresh: fresh}
+	request := store.LeaseRequest{Relay: s.id, For: s.config.LeaseFor, Fresh: fresh, Unparked: s.unparked()}
 	for bucket, cursor := range s.idle {
 		if one := s.buckets[bucket]; one != nil && !s.opening[bucket] && cursor.Ahead >= 0 && cursor != one.saved {
 			cursor = s.marked(cursor)
@@ -157,6 +162,7 @@ func (s *session) renew(ctx, working context.Context, fresh bool) error {
 		return err
 	}
 	s.share = lease.Share
+	s.doubt(request.Unparked, lease.Unparked)
 	held := make(map[int]bool, len(lease.Buckets))
 	for _, leased := range lease.Buckets {
 		bucket := leased.Cursor.Bucket
@@ -238,42 +244,4 @@ func (s *session) marked(cursor store.Cursor) store.Cursor {
 		cursor.Mark = sink.Mark(cursor.Bucket)
 	}
 	return cursor
-}
-
-// tidy moves due delayed messages, records ticks and empties slots.
-func (s *session) tidy(ctx context.Context) error {
-	tick := time.NewTicker(tidyEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-s.due:
-			moving, cancel := context.WithTimeout(ctx, tidyTimeout)
-			moved, err := s.store.MoveDue(moving, s.config.PageMessages)
-			cancel()
-			if err != nil && ctx.Err() == nil {
-				return err
-			}
-			if moved > 0 {
-				signal(s.woken)
-			}
-		case <-tick.C:
-			tidying, cancel := context.WithTimeout(ctx, tidyTimeout)
-			done, err := s.store.Tidy(tidying)
-			cancel()
-			if err != nil && ctx.Err() == nil { // publishing goes on without it
-				s.tell(ctx, Event{Kind: EventFailed, Bucket: -1, Err: err})
-			}
-			if ctx.Err() == nil {
-				s.logRing(ctx, err)
-			}
-			if done.Emptied > 0 {
-				s.tell(ctx, Event{Kind: EventEmptied, Bucket: -1, Count: done.Emptied})
-			}
-			if done.Full > 0 {
-				s.tell(ctx, Event{Kind: EventFull, Bucket: -1, Count: done.Full})
-			}
-		}
-	}
 }

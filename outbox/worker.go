@@ -147,11 +147,15 @@ func (w *worker) await(ctx context.Context) (*window, error) {
 	signal(s.asked)
 	timer := time.NewTimer(time.Until(w.parked.lookAt))
 	defer timer.Stop()
+	if w.parked.rests.Load() {
+		timer.Stop()
+	}
 	var ended error
 	select {
 	case next := <-w.windows:
 		return &next, nil
 	case <-timer.C:
+	case <-w.parked.doubted:
 	case <-w.parked.works:
 		w.parked.hurry()
 	case <-w.lease.releasing:

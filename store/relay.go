@@ -129,6 +129,8 @@ type LeaseRequest struct {
 	Fresh bool
 	// Idle are cursors to save, for buckets with nothing in flight.
 	Idle []Cursor
+	// Unparked are buckets in which the relay has found no parked message, for [Lease].Unparked to confirm.
+	Unparked []int
 }
 
 // Lease is what a relay holds.
@@ -139,6 +141,9 @@ type Lease struct {
 	Buckets []LeasedBucket
 	// Share is how many buckets the relay should hold. It releases any excess.
 	Share int
+	// Unparked are those of [LeaseRequest].Unparked that have no parked message, except released ones. A store may
+	// leave it empty; the relay then polls each bucket.
+	Unparked []int
 }
 
 // LeasedBucket is a bucket that a relay holds.

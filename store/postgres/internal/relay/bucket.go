@@ -139,6 +139,9 @@ func (s *Store) Lease(ctx context.Context, request store.LeaseRequest) (lease st
 	calls = append(calls, db.Call{SQL: s.sql.bucket.leased, Args: []any{relay}, Each: func(scan func(...any) error) error {
 		return scanLeased(scan, request.Relay, &lease, &incarnation)
 	}})
+	if len(request.Unparked) > 0 {
+		calls = append(calls, s.unparked(request.Unparked, &lease))
+	}
 	if err := s.db.Pipeline(ctx, calls...); err != nil {
 		return store.Lease{}, db.Unavailable("lease buckets", err)
 	}

@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,7 +16,7 @@ import (
 type parkedStatements struct {
 	hold, insert, keys, due, runs, remove, postpone string
 	list, retry, skip, drop, edit, audit            string
-	lock, log, state                                string
+	lock, log, state, unparked                      string
 }
 
 func newParkedStatements(in func(string) string) parkedStatements {
@@ -23,7 +24,7 @@ func newParkedStatements(in func(string) string) parkedStatements {
 		hold: in(holdBucket), insert: in(insertParked), keys: in(heldKeys), due: in(dueParked), runs: in(parkedRuns),
 		remove: in(removeParked), postpone: in(postponeParked),
 		list: in(listParked), retry: in(retryParked), skip: in(skipParked), drop: in(dropParked), edit: in(editParked),
-		lock: in(lockParked), audit: in(insertAudit), log: in(listAudit), state: in(outboxState),
+		lock: in(lockParked), audit: in(insertAudit), log: in(listAudit), state: in(outboxState), unparked: in(unparkedBuckets),
 	}
 }
 
@@ -68,6 +69,30 @@ func (s *Store) Park(ctx context.Context, cursor store.Cursor, parked []store.Pa
 }
 
 func leaseArgs(c store.Cursor) []any { return []any{c.Bucket, db.UUIDOf(c.Relay), c.Epoch} }
+
+// unparkedBuckets takes a bit for each bucket. Its ORDER BY makes the planner use the index.
+const unparkedBuckets = `
+SELECT asked
+FROM generate_series(0, 15) AS asked
+WHERE CASE WHEN ($1::int >> asked) & 1 = 1 THEN
+  (SELECT id FROM oncebox.outbox_parked WHERE bucket = asked AND NOT released ORDER BY ordering_key, id LIMIT 1) IS NULL
+END`
+
+// unparked returns a call that fills lease.Unparked.
+func (s *Store) unparked(buckets []int, lease *store.Lease) db.Call {
+	bits := 0
+	for bucket := range store.Buckets {
+		if slices.Contains(buckets, bucket) {
+			bits |= 1 << bucket
+		}
+	}
+	return db.Call{SQL: s.sql.parked.unparked, Args: []any{bits}, Each: func(scan func(...any) error) error {
+		var bucket int
+		err := scan(&bucket)
+		lease.Unparked = append(lease.Unparked, bucket)
+		return err
+	}}
+}
 
 // headsOfKeys skips along the index to the first blocking message of each key, however many wait behind it.
 const headsOfKeys = `
