@@ -6,6 +6,7 @@
 //	ours.go       oncebox: fill the outbox, drain it
 //	forwarder.go  the same with Watermill
 //	latency.go    from COMMIT to the sink, while nothing else goes on
+//	idle.go       the round trips of a relay that has nothing to do
 //	memory.go     what a relay needs
 //
 // Run it by `make bench/outbox`.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/oncebox/oncebox/internal/testing/roundtrips"
 	"github.com/oncebox/oncebox/outbox"
-	"github.com/oncebox/oncebox/store/postgres"
 )
 
 // latency measures the time from COMMIT to the sink while nothing else goes on: for a relay
@@ -27,7 +27,7 @@ func (b *bed) latency(ctx context.Context, messages int, out io.Writer) error {
 		slices.Sort(all)
 		name := "relay in the same process"
 		if !same {
-			name = "relay elsewhere, PollMax 1s"
+			name = "relay elsewhere"
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t\n", name, all[len(all)/2].Round(10*time.Microsecond), all[len(all)*99/100].Round(10*time.Microsecond))
 	}
@@ -39,15 +39,18 @@ func (b *bed) latencies(ctx context.Context, messages int, same bool) (all []tim
 	if err != nil {
 		return nil, err
 	}
-	writing := st
-	if !same { // another store does not ring for this relay
-		if writing, err = postgres.New(b.pool, postgres.Config{Schema: schema}); err != nil {
+	relaying, config := st, outbox.RelayConfig{}
+	if !same {
+		var leave func()
+		if relaying, leave, err = b.elsewhere(ctx, new(roundtrips.Counter)); err != nil {
 			return nil, err
 		}
+		defer leave()
+		config.PollMax = time.Minute
 		messages = min(messages, 60)
 	}
 	arrived := make(chan time.Time, 1)
-	relay, err := outbox.NewRelay(st, &nowhere{on: func(outbox.Page) { arrived <- time.Now() }}, outbox.RelayConfig{})
+	relay, err := outbox.NewRelay(relaying, &nowhere{on: func(outbox.Page) { arrived <- time.Now() }}, config)
 	if err != nil {
 		return nil, err
 	}
@@ -62,14 +65,15 @@ func (b *bed) latencies(ctx context.Context, messages int, same bool) (all []tim
 		}
 		time.Sleep(wait)
 		err := pgx.BeginFunc(ctx, b.pool, func(tx pgx.Tx) error {
-			return outbox.Append(ctx, writing.Tx(tx), outbox.Message{Topic: "t", Payload: payload})
+			return outbox.Append(ctx, st.Tx(tx), outbox.Message{Topic: "t", Payload: payload})
 		})
 		if err != nil {
 			stop()
+			<-ended
 			return nil, err
 		}
 		committed := time.Now()
-		writing.Wake()
+		st.Wake()
 		at := <-arrived
 		if i > 0 { // the first one warms up
 			all = append(all, at.Sub(committed))

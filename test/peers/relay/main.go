@@ -38,10 +38,11 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("relay", flag.ContinueOnError)
 	sizes := flags.String("sizes", "50000,500000,2000000", "comma-separated backlogs to drain")
 	peer := flags.String("peer", "50000,400000", "comma-separated backlogs at which the forwarder is measured")
-	rounds := flags.Int("rounds", 3, "how often each is measured; the median counts")
+	rounds := flags.Int("rounds", 3, "how often each is measured; the median counts; 0 leaves the backlogs out")
 	forwarder := flags.Duration("forwarder", 8*time.Second, "how long the forwarder is measured at each backlog")
 	hour := flags.Int("hour", 3_600_000, "messages of the hour for which no relay ran; 0 leaves it out")
 	latencies := flags.Int("latencies", 200, "messages for the latency; 0 leaves it out")
+	idle := flags.Duration("idle", 2*time.Minute, "how long an idle relay settles, and then how long its round trips are counted; 0 leaves it out")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -58,11 +59,18 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		return err
 	}
 	defer b.pool.Close()
-	if err := b.compare(ctx, backlogs, peerBacklogs, *rounds, *forwarder, out); err != nil {
-		return err
+	if *rounds > 0 {
+		if err := b.compare(ctx, backlogs, peerBacklogs, *rounds, *forwarder, out); err != nil {
+			return err
+		}
 	}
 	if *latencies > 0 {
 		if err := b.latency(ctx, *latencies, out); err != nil {
+			return err
+		}
+	}
+	if *idle > 0 {
+		if err := b.idle(ctx, *idle, out); err != nil {
 			return err
 		}
 	}
