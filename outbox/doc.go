@@ -24,6 +24,9 @@
 // message number. As a result, a late commit is never skipped, unrelated transactions cause no delay,
 // and a message follows every message of its key that its transaction could see.
 //
+// A commit wakes the relays of its own process, and those of others if the store is a [store.Listening]. Relays also
+// poll, so a wake-up that is lost delays a message by at most [RelayConfig].PollMax.
+//
 // # Tracing
 //
 // A message's headers carry the trace context of the code that appended it. If that code has a recording OpenTelemetry

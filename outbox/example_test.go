@@ -43,7 +43,7 @@ func ExampleAppend() {
 	if err != nil {
 		panic(err)
 	}
-	st.Wake() // optional: wakes the relay in this process
+	st.Wake() // optional: wakes the relays
 }
 
 func TestExampleAppend_StoresTheMessageWithTheInvoice(t *testing.T) {
