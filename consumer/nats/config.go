@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill"
+	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/nats-io/nats.go"
 
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
@@ -53,25 +54,31 @@ type Config struct {
 	// HandlerTimeout is how long a delivery may take: the longest handler run plus the consumer's overhead, such as
 	// retries after a database failure. Until it expires, the subscriber reports the message as in progress every
 	// third of AckWait; afterwards another worker gets the message. The handler is not interrupted. No reports are
-	// sent if it is below AckWait and Batch is 1. Defaults to twice AckWait.
+	// sent if it is below AckWait and Batch is 1. It has no effect with OrderingKey. Defaults to twice AckWait.
 	HandlerTimeout time.Duration
 	// NackDelay is the delay before a nacked message is redelivered, unless the consumer requests another. Defaults
 	// to 1 s.
 	NackDelay time.Duration
 	// Concurrency is how many messages this subscription has in flight at once. Above 1 the
-	// order of messages is lost. Defaults to 1.
+	// order of messages is lost, unless OrderingKey is set: then it is how many keys are in flight. Defaults to 1.
 	Concurrency int
+	// OrderingKey returns the key within which messages are handled in stream order, also after a nack. A message
+	// whose key is "" waits for no other. It must be quick, and give the same key in every process. With it, one
+	// subscription at a time reads the durable and the others stand by; see "Order" in the package's documentation
+	// for what that needs of the server and the durable. Defaults to nil: no order, and all processes share the work.
+	OrderingKey func(*message.Message) string
 	// Batch is the maximum number of messages that share a transaction, for handlers wrapped by a consumer from
 	// consumer.New. A batch takes the available messages and never waits for more. Each worker has up to Batch
 	// messages in flight and in memory. Defaults to 1.
 	Batch int
 	// MaxAckPending limits the messages that are in flight or nacked and waiting, across all processes of the
 	// durable. Delivery pauses at the limit, so it must leave room for nacked messages on top of Concurrency times
-	// Batch for every process. It applies when the durable is created. Defaults to 1000.
+	// Batch for every process. It applies when the durable is created. With OrderingKey it also limits the unfinished
+	// messages in memory, which include those behind a nacked one of their key. Defaults to 1000.
 	MaxAckPending int
 	// MaxDeliver is how many times the server delivers a message. With any value but Unlimited, the durable drops a
-	// message after its last delivery, without a dead letter; prefer counting attempts in the store. Defaults to
-	// Unlimited.
+	// message after its last delivery, without a dead letter; prefer counting attempts in the store. OrderingKey
+	// allows no limit. Defaults to Unlimited.
 	MaxDeliver int
 	// CloseTimeout is how long a stopping subscription waits for running handlers. Defaults to 25 s.
 	CloseTimeout time.Duration
@@ -153,6 +160,9 @@ func (c Config) validate() error {
 	}
 	if c.MaxDeliver < Unlimited {
 		refuse("MaxDeliver: %d is neither positive nor Unlimited", c.MaxDeliver)
+	}
+	if c.MaxDeliver > 0 && c.OrderingKey != nil {
+		refuse("MaxDeliver: %d is a limit, which OrderingKey does not allow: a waiting message could be dropped", c.MaxDeliver)
 	}
 	if c.CloseTimeout < 0 {
 		refuse("CloseTimeout: %v is negative", c.CloseTimeout)

@@ -12,6 +12,8 @@
 //
 // # Guarantees
 //
+// An OrderingKey changes how messages are pulled and retried: see Order below.
+//
 //   - A message is acked at the server only after its handler acked it. Close, a canceled context and an unreadable
 //     message never cause an ack.
 //   - The durable is never deleted, so a restart resumes where the last run stopped. A durable whose settings would
@@ -34,6 +36,23 @@
 // fails is handled on its own. The messages after it are reported as in progress until HandlerTimeout expires, and
 // then returned to the server. The messages of a killed process, up to Concurrency times Batch, are redelivered
 // after AckWait.
+//
+// # Order
+//
+// With an OrderingKey, the messages of one key are handled in stream order, and up to Concurrency keys at once. A
+// nacked message is retried in this process, and delays only its key. Unfinished messages, at most MaxAckPending, are
+// kept in memory and reported as in progress, however long their handler runs.
+//
+// One subscription at a time reads the durable: the one that the server has pinned. The others stand by. One takes
+// over at once after a clean stop, and within 1.5 times the durable's PinnedTTL after a kill or a freeze. A new
+// durable has a PinnedTTL of 10 s, or AckWait if that is shorter, but at least 1 s.
+//
+// After a takeover, a reconnect or a missed delivery, the reader resets the durable to its oldest unacked message.
+// Later ones that were acked are redelivered, unless the stream has deleted them. A consumer drops them as duplicates.
+// A handler without one runs them again, so its subscription reads at most MaxAckPending past that message.
+//
+// [NewSubscriber] refuses a server before NATS 2.14, a missing right to reset or unpin the durable, a limited
+// MaxDeliver, and a durable that lacks a pinned priority group. It never changes an existing durable's settings.
 //
 // # Not promised
 //

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill"
@@ -26,6 +27,9 @@ func openDurable(ctx context.Context, js jetstream.JetStream, config Config, log
 	stream, err := js.Stream(ctx, config.Stream)
 	if err != nil {
 		return nil, fmt.Errorf("open stream %s: %w", config.Stream, err)
+	}
+	if err := config.acceptServer(stream.CachedInfo()); err != nil {
+		return nil, fmt.Errorf("check server: %w", err)
 	}
 	found, err := stream.Consumer(ctx, config.Durable)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
@@ -62,12 +66,13 @@ func openDurable(ctx context.Context, js jetstream.JetStream, config Config, log
 	if set := stream.CachedInfo().Config; set.Retention == jetstream.LimitsPolicy { // the others delete what is acked
 		keeps = cmp.Or(set.MaxAge, horizon.Forever)
 	}
-	return &durable{found, made, keeps}, nil
+	return &durable{found, stream, made, keeps}, nil
 }
 
-// durable is a durable consumer, with the creation time and the horizon of its stream.
+// durable is a durable consumer, with its stream and that stream's creation time and horizon.
 type durable struct {
 	jetstream.Consumer
+	stream     jetstream.Stream
 	streamMade time.Time
 	keeps      time.Duration
 }
@@ -95,7 +100,7 @@ func (c Config) leftOut(ctx context.Context, stream jetstream.Stream, held *jets
 
 // durable returns the configuration for a new durable.
 func (c Config) durable() jetstream.ConsumerConfig {
-	return jetstream.ConsumerConfig{
+	made := jetstream.ConsumerConfig{
 		Durable:       c.Durable,
 		FilterSubject: c.FilterSubject,
 		DeliverPolicy: jetstream.DeliverAllPolicy,
@@ -104,6 +109,11 @@ func (c Config) durable() jetstream.ConsumerConfig {
 		MaxDeliver:    c.MaxDeliver,
 		MaxAckPending: c.MaxAckPending,
 	}
+	if c.OrderingKey != nil {
+		made.PriorityPolicy, made.PriorityGroups = jetstream.PriorityPolicyPinned, []string{priorityGroup}
+		made.PinnedTTL = min(max(c.AckWait, shortestPin), usualPin)
+	}
+	return made
 }
 
 // accept returns an error that names every unsafe setting of an existing durable. A longer AckWait and a larger
@@ -129,8 +139,10 @@ func (c Config) accept(held jetstream.ConsumerConfig) error {
 	if held.MaxAckPending > 0 && !c.roomIn(held.MaxAckPending) {
 		refuse("MaxAckPending: it has %d, below %s: workers would wait for each other", held.MaxAckPending, c.atOnce())
 	}
-	if len(held.PriorityGroups) > 0 {
-		refuse("PriorityGroups: it has some: a subscriber belongs to none")
+	if c.OrderingKey != nil {
+		wrong = append(wrong, acceptForOrder(held))
+	} else if len(held.PriorityGroups) > 0 {
+		refuse("PriorityGroups: it has some: a subscriber without OrderingKey belongs to none")
 	}
 	if held.MaxRequestBatch > 0 && held.MaxRequestBatch < c.Batch {
 		refuse("MaxRequestBatch: it has %d, below Batch %d: nothing would be delivered", held.MaxRequestBatch, c.Batch)
@@ -153,6 +165,38 @@ func (c Config) accept(held jetstream.ConsumerConfig) error {
 		refuse("HeadersOnly: messages would come without payload")
 	}
 	return errors.Join(wrong...)
+}
+
+// acceptForOrder returns an error that names every setting of an existing durable with which order can't hold.
+func acceptForOrder(held jetstream.ConsumerConfig) error {
+	var wrong []error
+	refuse := func(format string, args ...any) { wrong = append(wrong, fmt.Errorf(format, args...)) }
+
+	if held.PriorityPolicy != jetstream.PriorityPolicyPinned || len(held.PriorityGroups) != 1 {
+		refuse("PriorityGroups: OrderingKey needs one, with PriorityPolicy pinned_client: update the durable, "+
+			"with a PinnedTTL such as %v; processes without OrderingKey then get no more messages", usualPin)
+	} else if held.PinnedTTL < shortestPin {
+		refuse("PinnedTTL: it has %v, below %v: readers would keep losing their turn", held.PinnedTTL, shortestPin)
+	}
+	if held.DeliverPolicy == jetstream.DeliverLastPerSubjectPolicy {
+		refuse("DeliverPolicy: it has last_per_subject: with OrderingKey, a takeover would skip messages")
+	}
+	if held.ReplayPolicy == jetstream.ReplayOriginalPolicy {
+		refuse("ReplayPolicy: it has original: with OrderingKey, a delayed message would disturb each takeover")
+	}
+	return errors.Join(wrong...)
+}
+
+// resetLevel is the level of the JetStream API from which a durable can be reset, that of NATS 2.14.
+const resetLevel = 4
+
+// acceptServer returns an error if the server of a stream is too old for the configuration.
+func (c Config) acceptServer(stream *jetstream.StreamInfo) error {
+	level, _ := strconv.Atoi(stream.Config.Metadata["_nats.level"]) // 0 where the server does not tell
+	if c.OrderingKey != nil && level < resetLevel {
+		return fmt.Errorf("OrderingKey: needs NATS 2.14 or later, which can reset a durable: the server has API level %d, below %d", level, resetLevel)
+	}
+	return nil
 }
 
 func filtersOf(config jetstream.ConsumerConfig) []string {

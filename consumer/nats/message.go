@@ -1,6 +1,7 @@
 package nats
 
 import (
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
@@ -10,6 +11,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 	"github.com/oncebox/oncebox/internal/headers"
 )
@@ -22,7 +25,7 @@ const (
 	// MetadataSequence is the message's number in the stream, decimal, from 1.
 	MetadataSequence = "nats_sequence"
 	// MetadataDelivered is how many times the durable has delivered the message, decimal,
-	// this delivery included.
+	// this delivery included. With OrderingKey, it starts again at each takeover.
 	MetadataDelivered = "nats_delivered"
 	// MetadataTimestamp is when the stream stored the message: RFC 3339 with nanoseconds,
 	// UTC. It is the same for every delivery.
@@ -58,6 +61,13 @@ func unmarshal(msg *nats.Msg) (*message.Message, *nats.MsgMetadata, error) {
 		return nil, nil, fmt.Errorf("read coordinates: %w", err)
 	}
 	return build(msg, at.Stream, at.Sequence.Stream, at.NumDelivered, at.Timestamp), at, nil
+}
+
+// prepare gives made its context, with what a consumer needs to know about the delivery of msg.
+func prepare(ctx context.Context, made *message.Message, msg *nats.Msg, at *nats.MsgMetadata) {
+	made.SetContext(headers.WithWire(ctx, made, wireOf(msg)))
+	consumer.WithStamp(made, at.Timestamp, "nats")
+	flow.NoteOf(made).Again = at.NumDelivered > 1
 }
 
 func build(msg *nats.Msg, stream string, number, delivered uint64, stored time.Time) *message.Message {

@@ -21,9 +21,10 @@ const (
 )
 
 var (
-	errSilent  = errors.New("no heartbeat")
-	errNobody  = errors.New("no server responds to requests for the durable")
-	errDeleted = errors.New("the durable was deleted")
+	errSilent   = errors.New("no heartbeat")
+	errNobody   = errors.New("no server responds to requests for the durable")
+	errDeleted  = errors.New("the durable was deleted")
+	errUnpinned = errors.New("the server has ended this reader's turn")
 )
 
 // pull fetches the messages of one worker. It uses the wire protocol directly, so that one round trip returns the
@@ -36,7 +37,7 @@ type pull struct {
 	conn    *nats.Conn
 	subject string // of requests
 	most    int    // messages that a request may ask for
-	stands  string // the expiry fields of a request, as JSON
+	stands  string // the fields that all requests have, as JSON
 	inbox   *nats.Subscription
 	answers chan *nats.Msg
 	closed  chan struct{} // closed when nothing more comes
@@ -134,14 +135,16 @@ func (p *pull) take(answer *nats.Msg, all *[]*nats.Msg) (over bool, err error) {
 		return false, nil
 	}
 	status, why := answer.Header.Get("Status"), answer.Header.Get("Description")
-	if status == "100" { // a heartbeat
+	if status == "100" || why == "Batch Completed" { // a heartbeat, or what follows the last message of a request
 		return false, nil
 	}
 	p.standing = 0
 	switch {
-	case status == "404", status == "408":
+	case status == "404", status == "408", why == "Message Size Exceeds MaxBytes":
 		p.refused = why == "Requests Pending"
 		return true, nil
+	case status == "423":
+		return true, errUnpinned
 	case status == "503":
 		return true, errNobody
 	case why == "Consumer Deleted":

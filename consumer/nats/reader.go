@@ -17,7 +17,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 )
 
-// reader is one subscription: Concurrency workers that feed one channel.
+// reader is one subscription: Concurrency workers that feed one channel, or with OrderingKey one [ordered].
 type reader struct {
 	config  Config
 	log     *subscription.Log
@@ -33,6 +33,9 @@ type reader struct {
 }
 
 func (r *reader) open() error {
+	if r.config.OrderingKey != nil {
+		return nil
+	}
 	for range r.config.Concurrency {
 		one, err := r.newWorker()
 		if err != nil {
@@ -48,11 +51,21 @@ func (r *reader) open() error {
 
 // run delivers messages until stopping ends, and waits for those in flight.
 func (r *reader) run(ctx, stopping, patience context.Context) {
-	var workers, others sync.WaitGroup
+	var watching sync.WaitGroup
 	stopping, r.halt = context.WithCancel(stopping)
-	defer r.halt()
-	watched, endWatch := context.WithCancel(stopping)
-	others.Go(func() { r.watch(watched) })
+	watching.Go(func() { r.watch(stopping) })
+	if r.config.OrderingKey != nil {
+		r.newOrdered().run(ctx, stopping, patience)
+	} else {
+		r.share(ctx, stopping, patience)
+	}
+	r.halt()
+	watching.Wait()
+}
+
+// share runs the workers, which share the durable with those of other subscriptions.
+func (r *reader) share(ctx, stopping, patience context.Context) {
+	var workers, others sync.WaitGroup
 	working, end := context.WithCancel(context.WithoutCancel(ctx))
 	others.Go(func() { r.beat(working) })
 	if r.config.MaxDeliver == Unlimited {
@@ -62,7 +75,6 @@ func (r *reader) run(ctx, stopping, patience context.Context) {
 		workers.Go(func() { one.work(ctx, stopping, patience) })
 	}
 	workers.Wait()
-	endWatch()
 	end()
 	others.Wait()
 }

@@ -19,12 +19,16 @@ type right struct {
 func (c Config) needs() []right {
 	of := c.Stream + "." + c.Durable
 	ack := "$JS.ACK." + of
-	return []right{
+	all := []right{
 		{grant: "$JS.API.STREAM.INFO." + c.Stream},
 		{grant: "$JS.API.CONSUMER.INFO." + of},
 		{grant: "$JS.API.CONSUMER.MSG.NEXT." + of},
 		{grant: ack + ".>", subject: ack + ".0.0.0.0.0", body: "?"},
 	}
+	if c.OrderingKey != nil { // the server ignores a reset without a reply subject, and refuses to unpin without a group
+		all = append(all, right{grant: "$JS.API.CONSUMER.RESET." + of}, right{grant: "$JS.API.CONSUMER.UNPIN." + of})
+	}
+	return all
 }
 
 // creation returns the permission needed to create the durable.

@@ -99,7 +99,7 @@ func (s *Subscriber) release() {
 
 // Subscribe starts delivering messages. The topic must be the FilterSubject, or the stream's name if there is no
 // filter. If the stream does not exist, the subscription logs that and waits for it. Several subscriptions share
-// the messages. Acking a message acks it at the server; a nacked message is redelivered after NackDelay.
+// the messages, or with OrderingKey take turns. Acking a message acks it at the server; a nacked message is redelivered after NackDelay.
 //
 // When ctx is done or Close is called, the subscription stops delivering, waits up to CloseTimeout for messages in
 // flight, sends their acks and nacks, and closes the channel. A message's context is canceled with ctx, on Ack or

@@ -14,7 +14,6 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
-	"github.com/oncebox/oncebox/internal/headers"
 )
 
 // ackTimeout bounds the wait for the server to confirm acks. A lost ack only causes a duplicate delivery.
@@ -104,8 +103,7 @@ func (w *worker) message(ctx context.Context, msg *nats.Msg) *message.Message {
 		return nil
 	}
 	w.pending = at.NumPending
-	made.SetContext(headers.WithWire(ctx, made, wireOf(msg)))
-	consumer.WithStamp(made, at.Timestamp, "nats")
+	prepare(ctx, made, msg, at)
 	return made
 }
 
