@@ -1,11 +1,14 @@
 package sqlqueue
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill"
+	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
@@ -22,6 +25,8 @@ const (
 	DefaultNackDelay = time.Second
 	// DefaultCloseTimeout is below the 30 s that Watermill's router and most orchestrators give a process to stop.
 	DefaultCloseTimeout = 25 * time.Second
+	// DefaultBuffer keeps quick handlers busy until the next poll has returned.
+	DefaultBuffer = 256
 )
 
 // minLease leaves enough time to renew a lease.
@@ -48,8 +53,19 @@ type Config struct {
 	// Batch is how many messages may share a transaction, if the consumer supports batches. Defaults to 1.
 	Batch int
 	// Concurrency is how many messages, or batches, a subscription has in flight at once. Above 1, a queue is
-	// handled out of order. A stream is always read by one worker of one process. Defaults to 1.
+	// handled out of order. A stream is read by one process, and by one worker unless OrderingKey or Buffer gives it
+	// lanes. Defaults to 1.
 	Concurrency int
+	// OrderingKey returns the ordering key of a message, or "" for none. It gives a stream lanes: messages with the same
+	// key are handled in order, and a nacked one delays only its key. The order of the stream is given up, and messages
+	// without a key have no order. It must be quick, depend on nothing but the message, and not change that. Subscribe
+	// refuses it for a queue. With Buffer, it defaults to the key that the outbox has stored in the metadata
+	// outbox.MetadataKey; otherwise to no lanes.
+	OrderingKey func(*message.Message) string
+	// Buffer is how many messages of a stream with lanes may be unfinished, and so in memory. When they all wait, so
+	// does the stream. Setting it gives a stream lanes, too. It must not be below Batch, and Subscribe refuses it for a
+	// queue. With OrderingKey, it defaults to 256, or to twice Batch times Concurrency if that is more.
+	Buffer int
 	// Lease is how long fetched messages are reserved for this process, at least 1 s. It is renewed while handlers
 	// run, so it is how long the messages of a killed process wait. Defaults to 10 s.
 	Lease time.Duration
@@ -57,7 +73,7 @@ type Config struct {
 	// message. Defaults to 250 ms.
 	PollInterval time.Duration
 	// NackDelay is the delay before a nacked message is redelivered, unless the consumer requests another.
-	// Meanwhile a queue continues with other messages, and a stream waits. Defaults to 1 s.
+	// Meanwhile a queue continues with other messages, and a stream waits, or with lanes only that key. Defaults to 1 s.
 	NackDelay time.Duration
 	// CloseTimeout is how long a stopping subscription waits for running handlers. If the database does not
 	// respond, stopping takes 5 s longer. Defaults to 25 s.
@@ -84,12 +100,22 @@ func (c Config) withDefaults() Config {
 	if c.Concurrency == 0 {
 		c.Concurrency = 1
 	}
+	if c.OrderingKey != nil {
+		c.Buffer = cmp.Or(c.Buffer, subscription.DefaultWindow(DefaultBuffer, c.Concurrency, c.Batch))
+	}
 	if c.Tables == nil {
 		c.Tables = watermillTables
 	}
 	c.Logger = subscription.Logger(c.Logger)
 	return c
 }
+
+// hasLanes expects the defaults to be filled in. Concurrency alone must not give a stream lanes: programs that set it
+// rely on the stream's order.
+func (c Config) hasLanes() bool { return c.Buffer > 0 }
+
+// inFlightAtMost is how many unfinished messages of a stream a reader with these settings can have begun.
+func (c Config) inFlightAtMost() int32 { return int32(min(max(c.Batch, c.Buffer), math.MaxInt32)) }
 
 func watermillTables(topic string) (messages, offsets string) {
 	return "watermill_" + topic, "watermill_offsets_" + topic
@@ -107,6 +133,8 @@ func (c Config) validate() error {
 	refuse(len(c.Group) > 255, "Group: is longer than 255 bytes")
 	refuse(c.Batch < 0, "Batch: %d is negative", c.Batch)
 	refuse(c.Concurrency < 0, "Concurrency: %d is negative", c.Concurrency)
+	refuse(c.Buffer < 0, "Buffer: %d is negative", c.Buffer)
+	refuse(c.hasLanes() && c.Buffer < c.Batch, "Buffer: %d is below Batch %d, which could never be full", c.Buffer, c.Batch)
 	refuse(c.Lease < minLease, "Lease: %v is below %v", c.Lease, minLease)
 	refuse(c.PollInterval < 0, "PollInterval: %v is negative", c.PollInterval)
 	refuse(c.NackDelay < 0, "NackDelay: %v is negative", c.NackDelay)

@@ -19,6 +19,16 @@
 // A poll is one short transaction. The table oncebox_reading, in the schema of the messages, records which reader
 // holds which messages and until when. The lease is renewed while a handler runs.
 //
+// # Lanes
+//
+// With Config.OrderingKey or Config.Buffer, each ordering key of a stream has a lane. Concurrency lanes run at once, each
+// in order, and a nacked message waits in its lane with the later ones of its key. Without OrderingKey, the key is the
+// one that the outbox has stored with the row. Concurrency alone changes nothing for a stream, and a queue has no lanes.
+//
+// The group's position is that before the oldest unfinished message, so the next reader reads again what was finished
+// above it; a consumer acks that as duplicates. Until a consumer that enforces its claims has answered, reading stops
+// Buffer messages above the position. If someone else moves the position, the lanes start again from there.
+//
 // # Guarantees
 //
 //   - A message is done only after its handler acked it. A group's position advances only past acked messages.

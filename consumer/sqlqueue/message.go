@@ -2,11 +2,13 @@ package sqlqueue
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
+	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 )
 
@@ -16,6 +18,7 @@ type row struct {
 	uuid              string
 	payload, metadata []byte
 	created           time.Time
+	again             bool // it is in a queue's lease that has run out
 }
 
 // place is where a message is. In queues the transaction is empty.
@@ -29,7 +32,15 @@ func (r *row) fields() []any {
 	return []any{&r.transaction, &r.offset, &r.uuid, &r.payload, &r.metadata, &r.created}
 }
 
-// message makes a message for one delivery.
+// delivery makes the message for one delivery.
+func (r *row) delivery(ctx context.Context, from table) *message.Message {
+	made := r.message()
+	made.SetContext(ctx)
+	consumer.WithStamp(made, r.created, "sql")
+	from.annotate(made, r)
+	return made
+}
+
 func (r *row) message() *message.Message {
 	made := message.NewMessage(r.uuid, r.payload)
 	made.Metadata = metadataOf(r.metadata)

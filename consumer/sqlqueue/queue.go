@@ -3,13 +3,17 @@ package sqlqueue
 import (
 	"time"
 
+	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/oncebox/oncebox/consumer/internal/flow"
 )
 
 // queue is a table whose messages are acked one by one, in any order.
 type queue struct {
 	messages, reader                string
 	ack, park, taking, lookingForIt string
+	forget                          string
 	lock                            int64
 
 	// Polls start at the lower of the last two results of findFirst: a table may hold millions of acked rows, and
@@ -24,7 +28,7 @@ func newQueue(named names, reader string, deletes bool) *queue {
 		ack = deleteAcked
 	}
 	return &queue{
-		messages: named.messages, reader: reader, lock: named.lock(),
+		messages: named.messages, reader: reader, lock: named.lock(), forget: named.in(forgetRetaken),
 		ack: named.in(ack), park: named.in(parkNacked), taking: named.in(takeFromQueue), lookingForIt: named.in(findFirst),
 	}
 }
@@ -86,7 +90,8 @@ func (q *queue) lookForFirst(trip *pgx.Batch) {
 	})
 }
 
-// takeFromQueue selects the first messages that no reader has in flight, and leases them to this reader.
+// takeFromQueue selects the first messages that no reader has in flight, and leases them to this reader. Its last
+// column says whether a message is in a lease that has run out.
 //
 // Invariant: it runs under the advisory lock. Otherwise two readers would take the same messages.
 const takeFromQueue = `
@@ -104,7 +109,9 @@ WITH fresh AS (
   HAVING count(*) > 0 OR cardinality($3::bigint[]) > 0
   ON CONFLICT (messages, consumer_group, reader) DO UPDATE SET until = excluded.until, taken = excluded.taken
 )
-SELECT '', "offset", uuid, {payload}, metadata::text, created_at FROM fresh ORDER BY "offset"`
+SELECT '', "offset", uuid, {payload}, metadata::text, created_at,
+  "offset" IN (SELECT unnest(taken) FROM {reading} WHERE messages = $1::text AND until <= now())
+FROM fresh ORDER BY "offset"`
 
 func (q *queue) take(trip *pgx.Batch, held []int64, most int, lease time.Duration, each func(*row)) {
 	if time.Now().After(q.next) {
@@ -113,7 +120,7 @@ func (q *queue) take(trip *pgx.Batch, held []int64, most int, lease time.Duratio
 	trip.Queue(lock, q.lock)
 	trip.Queue(q.taking, q.messages, q.reader, held, most, lease.Seconds(), min(q.first, q.before)).Query(func(found pgx.Rows) error {
 		var one row
-		_, err := pgx.ForEachRow(found, one.fields(), func() error {
+		_, err := pgx.ForEachRow(found, append(one.fields(), &one.again), func() error {
 			taken := one
 			each(&taken)
 			return nil
@@ -121,6 +128,20 @@ func (q *queue) take(trip *pgx.Batch, held []int64, most int, lease time.Duratio
 		return err
 	})
 }
+
+// forgetRetaken removes the leases of killed readers, and delays that are over, once each of their messages is acked or
+// in another lease.
+const forgetRetaken = `
+DELETE FROM {reading} AS over
+WHERE messages = $1 AND until < now() AND NOT EXISTS (
+  SELECT FROM unnest(over.taken) AS one (number)
+  WHERE (SELECT NOT acked FROM {messages} WHERE "offset" = number)
+    AND number NOT IN (SELECT unnest(taken) FROM {reading} WHERE messages = $1 AND until > now())
+)`
+
+func (q *queue) tidy(trip *pgx.Batch) { trip.Queue(q.forget, q.messages) }
+
+func (q *queue) annotate(msg *message.Message, one *row) { flow.NoteOf(msg).Again = one.again }
 
 func (q *queue) inOrder() bool { return false }
 

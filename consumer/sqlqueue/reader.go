@@ -2,7 +2,6 @@ package sqlqueue
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -10,9 +9,7 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
-	"github.com/jackc/pgx/v5"
 
-	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 )
 
@@ -24,30 +21,14 @@ const (
 	// mostAhead limits prefetching to this many messages, or one batch. aheadFor limits how long they wait, since
 	// another process may be idle. That does not apply to a stream, which has one reader at a time.
 	mostAhead, aheadFor = 100, 20 * time.Millisecond
-	// tripTimeout bounds a round trip to the database, and leaveTimeout does so during shutdown.
-	tripTimeout, leaveTimeout = time.Minute, 5 * time.Second
 	// longestRest is the longest backoff while the database is unavailable.
 	longestRest = 2 * time.Second
 )
 
-// Statements that both kinds of tables use.
-const (
-	// Invariant: each statement sees what was committed before it, whatever the session's default is.
-	begin = `BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE`
-	// settings makes COMMIT asynchronous: a server crash loses the latest acks, and their messages are redelivered.
-	// It also keeps Postgres from replanning each statement, and from scanning a whole table for a few rows, as it
-	// would with a plan made while the table was empty.
-	settings = `SELECT set_config('synchronous_commit', 'off', true), set_config('plan_cache_mode', 'force_generic_plan', true),
-  set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true)`
-	lock = `SELECT pg_advisory_xact_lock($1)`
-	// forget removes the leases of killed readers, and delays that are over.
-	forget = `DELETE FROM {reading} WHERE messages = $1 AND until < now()`
-	giveUp = `DELETE FROM {reading} WHERE messages = $1 AND reader = $2`
-	// keep narrows the reader's lease to the messages in flight, and releases the rest.
-	keep = `UPDATE {reading} SET taken = $3 WHERE messages = $1 AND reader = $2`
-)
+// keep narrows the reader's lease to the messages in flight, and releases the rest.
+const keep = `UPDATE {reading} SET taken = $3 WHERE messages = $1 AND reader = $2`
 
-// reader is one subscription. Its workers deliver deals (chunks of messages) and report the outcomes. run owns the
+// reader is one subscription without lanes. Its workers deliver deals (chunks of messages) and report the outcomes. run owns the
 // state and makes one database round trip at a time: each stores the new outcomes and fetches messages for idle
 // workers.
 type reader struct {
@@ -96,12 +77,7 @@ func newReader(config Config, topic, id string, tables names, found table, outpu
 	r.deals = make(chan []*row, r.workers+mostAhead)
 	r.handover = &subscription.Handover[*row]{
 		Output: output, Log: r.log, Batch: config.Batch, NackDelay: config.NackDelay,
-		Message: func(ctx context.Context, one *row) *message.Message {
-			made := one.message()
-			made.SetContext(ctx)
-			consumer.WithStamp(made, one.created, "sql")
-			return made
-		},
+		Message: func(ctx context.Context, one *row) *message.Message { return one.delivery(ctx, found) },
 		Settle: func(one *row, became subscription.Outcome, away time.Duration) (goOn bool) {
 			if became == subscription.Nacked && found.inOrder() {
 				r.failed = &word{one, became, away}
@@ -127,10 +103,8 @@ func (r *reader) run(ctx, stopping, patience context.Context) {
 	}
 	defer workers.Wait()
 	defer close(r.deals)
-	// Outcomes are stored even after ctx is canceled.
-	talking, end := context.WithCancel(context.WithoutCancel(ctx))
+	talking, end := outlasting(ctx, patience)
 	defer end()
-	defer context.AfterFunc(patience, func() { time.AfterFunc(leaveTimeout, end) })()
 
 	for stopping.Err() == nil {
 		each := r.each()
@@ -189,27 +163,16 @@ func (r *reader) trip(ctx context.Context, room int) (taken []*row, err error) {
 		return nil, nil
 	}
 	r.told = time.Now()
-	trip := &pgx.Batch{}
-	trip.Queue(begin)
-	trip.Queue(settings)
+	trip := newTrip()
 	r.table.settle(trip, r.acked, r.nacked)
 	tidies := r.told.Sub(r.tidied) > r.config.Lease
 	if room > 0 || renews {
 		r.table.take(trip, slices.Collect(maps.Keys(r.held)), room, r.config.Lease, func(one *row) { taken = append(taken, one) })
 		if tidies {
-			trip.Queue(r.tables.in(forget), r.tables.messages)
+			r.table.tidy(trip)
 		}
 	}
-	trip.Queue(`COMMIT`)
-	ctx, cancel := context.WithTimeout(ctx, tripTimeout)
-	defer cancel()
-	err = r.config.Pool.SendBatch(ctx, trip).Close()
-	if errors.Is(err, ErrRestored) {
-		r.log.Fault("restored", "Stream was restored from another cluster; its messages wait for the repair", err, nil)
-		return nil, err
-	}
-	r.log.Broker(err)
-	if err != nil {
+	if err := send(ctx, r.config.Pool, r.log, trip); err != nil {
 		return nil, err
 	}
 	r.table.stored()
@@ -279,7 +242,7 @@ func (r *reader) hear(said word) {
 		}
 	case subscription.Abandoned: // it is held until the lease is over
 		if !r.abandoned {
-			r.log.Info("Handler still running when the subscriber stopped; its messages come back", nil)
+			r.log.Info(stillRunning, nil)
 		}
 		r.abandoned = true
 		return
@@ -298,6 +261,6 @@ func (r *reader) leave(ctx context.Context) {
 		_, err = r.config.Pool.Exec(ctx, r.tables.in(keep), r.tables.messages, r.id, slices.Collect(maps.Keys(r.held)))
 	}
 	if err != nil {
-		r.log.Error("Can't store what became of the last messages; they may be redelivered", err, nil)
+		r.log.Error(notStored, err, nil)
 	}
 }

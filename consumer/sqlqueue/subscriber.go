@@ -34,7 +34,8 @@ func NewSubscriber(config Config) (*Subscriber, error) {
 // Subscribe starts delivering the messages of topic, as a stream or a queue depending on its table. If the table
 // does not exist, the subscription logs that and waits for it. Two tables are created in its schema if needed:
 // Watermill's table of group offsets, and oncebox_reading, which records each reader's messages in flight.
-// A stream that was copied from another cluster is refused with [ErrRestored].
+// A stream that was copied from another cluster is refused with [ErrRestored], and a queue with OrderingKey or Buffer
+// with an error that names the field.
 //
 // When ctx is done or Close is called, the subscription stops delivering, waits up to CloseTimeout for messages in
 // flight, stores their outcomes and closes the channel. A message's context is canceled with ctx, on Ack or Nack,
@@ -45,6 +46,9 @@ func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *messa
 		tables, found, err := find(ctx, s.config, topic, id)
 		if err != nil {
 			return nil, fmt.Errorf("topic %s: %w", topic, err)
+		}
+		if ordered, is := found.(*stream); is && s.config.hasLanes() {
+			return newLaneReader(s.config, topic, tables, ordered, output).run, nil
 		}
 		return newReader(s.config, topic, id, tables, found, output).run, nil
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 )
@@ -29,6 +30,10 @@ type table interface {
 	settle(trip *pgx.Batch, acked []*row, nacked []nacked)
 	// take leases up to most messages and passes them to each. It also renews the lease of those in held.
 	take(trip *pgx.Batch, held []int64, most int, lease time.Duration, each func(*row))
+	// tidy deletes the leases that have run out, unless the next reader of their messages has yet to see them.
+	tidy(trip *pgx.Batch)
+	// annotate fills in the flow.Note of a row's message. It may be called at any time.
+	annotate(msg *message.Message, one *row)
 	// stored is called after the trip has committed.
 	stored()
 	// inOrder reports whether a nacked message blocks all later ones.
@@ -97,6 +102,10 @@ func find(ctx context.Context, config Config, topic, reader string) (names, tabl
 	switch {
 	case isQueue && config.Group != "":
 		return names{}, nil, fmt.Errorf("%s is a queue, which has no groups, but Group is %q", named.messages, config.Group)
+	case isQueue && config.OrderingKey != nil:
+		return names{}, nil, fmt.Errorf("OrderingKey: %s is a queue, whose readers overtake each other; only a stream keeps an order", named.messages)
+	case isQueue && config.hasLanes():
+		return names{}, nil, fmt.Errorf("Buffer: %s is a queue, and only a stream has lanes", named.messages)
 	case isQueue:
 	case !slices.Contains(has, "transaction_id"):
 		return names{}, nil, fmt.Errorf("%s: %w", named.messages, errForeign)
@@ -134,7 +143,7 @@ VALUES ($1, 0, '0') ON CONFLICT DO NOTHING`, config.Group)
 	if err != nil {
 		return nil, fmt.Errorf("enter group: %w", err)
 	}
-	found := newStream(named, config.Group, reader)
+	found := newStream(named, config, reader)
 	return found, found.refuseRestored(config.Pool.QueryRow(ctx, found.check, config.Group))
 }
 
@@ -144,7 +153,7 @@ const makeReading = ` (
   consumer_group text        NOT NULL, -- empty for queues
   reader         uuid        NOT NULL,
   until          timestamptz NOT NULL, -- then others may have them
-  taken          bigint[]    NOT NULL, -- their offsets; empty for groups, which have one reader at a time
+  taken          bigint[]    NOT NULL, -- their offsets; for a group, which has one reader at a time, its position while any are in flight
   PRIMARY KEY (messages, consumer_group, reader)
 )`
 

@@ -1,0 +1,239 @@
+package sqlqueue
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill"
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/oncebox/oncebox/consumer/internal/subscription"
+)
+
+// gatherFor is how long a poll waits for more room in a window that is nearly full, so that it is not made for one row.
+const gatherFor = 5 * time.Millisecond
+
+// laneReader is one subscription to a stream with lanes: one tenure after another.
+type laneReader struct {
+	config  Config
+	log     *subscription.Log
+	tables  names
+	lanes   *subscription.Lanes[inLane]
+	feeding sync.WaitGroup // has an entry for each tenure that is read, or has handlers running
+
+	mu             sync.Mutex // is held during a trip, and guards the rest
+	stream         *stream
+	standing       string
+	leased, tidied time.Time
+}
+
+// inLane is a row with the place of the one that was read before it.
+type inLane struct {
+	*row
+	before place
+}
+
+// tenure is a time in which a reader has the group's messages from its position on, without a gap.
+type tenure struct {
+	floor atomic.Pointer[place] // all up to it is finished; nil until a row is read
+	risen chan struct{}         // has a value when floor has changed
+	end   context.CancelFunc    // stops its deliveries
+
+	// The reader's mutex guards the rest.
+	last row  // the latest that was read, without its content
+	lost bool // the group is another reader's, or somewhere else
+}
+
+func newLaneReader(config Config, topic string, tables names, from *stream, output *subscription.Output) *laneReader {
+	if config.OrderingKey == nil {
+		config.OrderingKey = storedKey
+	}
+	log := subscription.NewLog(config.Logger, watermill.LogFields{"topic": topic})
+	return &laneReader{
+		config: config, log: log, tables: tables, stream: from, standing: tables.in(findStanding),
+		lanes: &subscription.Lanes[inLane]{
+			Output: output, Log: log, Concurrency: config.Concurrency, Batch: config.Batch, Window: config.Buffer, NackDelay: config.NackDelay,
+			Message: func(ctx context.Context, one inLane, _ int) *message.Message { return one.delivery(ctx, from) },
+		},
+	}
+}
+
+// run delivers messages until stopping ends, and waits for those in flight.
+func (r *laneReader) run(ctx, stopping, patience context.Context) {
+	talking, end := outlasting(ctx, patience)
+	defer end()
+	var err error
+	for stopping.Err() == nil {
+		owning, end := context.WithCancel(stopping)
+		current := &tenure{risen: make(chan struct{}, 1), end: end, last: row{place: outset}}
+		source := r.lanes.Open(ctx, owning, patience, subscription.Hooks[inLane]{Floor: current.raise})
+		closed := make(chan struct{})
+		r.feeding.Go(func() {
+			defer close(closed)
+			defer source.Close()
+			r.feed(talking, owning, current, source)
+		})
+		err = r.keep(talking, current, owning.Done(), closed)
+		end()
+	}
+	r.feeding.Wait()
+	if patience.Err() != nil { // the lease is left to run out
+		r.log.Info(stillRunning, nil)
+	} else if err == nil {
+		_, err = r.config.Pool.Exec(talking, r.tables.in(giveUp), r.tables.messages, r.stream.reader)
+	}
+	if err != nil {
+		r.log.Error(notStored, err, nil)
+	}
+}
+
+// raise is the tenure's [subscription.Hooks].Floor.
+func (t *tenure) raise(one inLane, through bool) {
+	floor := one.before
+	if through {
+		floor = one.place
+	}
+	t.floor.Store(&floor)
+	select {
+	case t.risen <- struct{}{}:
+	default:
+	}
+}
+
+// feed moves rows into the lanes until owning ends.
+func (r *laneReader) feed(talking, owning context.Context, t *tenure, source *subscription.Source[inLane]) {
+	var rest time.Duration
+	for subscription.Wait(owning, rest) {
+		room := source.Room()
+		if room < r.config.Buffer/4 && subscription.Wait(owning, gatherFor) {
+			room = source.Room()
+		}
+		if owning.Err() != nil {
+			return
+		}
+		taken, err := r.trip(talking, t, room)
+		entries := make([]subscription.Entry[inLane], len(taken))
+		for i, one := range taken { // without a Place: rows are read by two numbers, and neither always grows
+			entries[i] = subscription.Entry[inLane]{One: one, Key: subscription.KeyOf(r.config.OrderingKey, one.message(), r.log), Stamp: one.created}
+		}
+		source.Put(entries...)
+		switch {
+		case err != nil:
+			rest = min(2*max(rest, firstPoll), longestRest)
+		case len(taken) == room:
+			rest = 0
+		case len(taken) > 0:
+			rest = min(firstPoll, r.config.PollInterval)
+		default:
+			rest = min(2*max(rest, firstPoll), r.config.PollInterval)
+		}
+	}
+}
+
+// keep saves the floor and renews the lease, also while feed waits. It returns when the tenure is lost, or with the error
+// of the last trip when its source is closed.
+func (r *laneReader) keep(talking context.Context, t *tenure, ended, closed <-chan struct{}) error {
+	renewal := time.NewTicker(r.config.Lease / 6)
+	defer renewal.Stop()
+	for !r.hasLost(t) {
+		select {
+		case <-closed:
+			_, err := r.trip(talking, t, 0)
+			return err
+		case <-ended:
+			ended = nil
+		case <-renewal.C:
+			_, _ = r.trip(talking, t, 0) // it logs its error, and the next one makes up for it
+		case <-t.risen:
+			select {
+			case <-time.After(settleWithin):
+				_, _ = r.trip(talking, t, 0)
+			case <-closed:
+			}
+		}
+	}
+	return nil
+}
+
+func (r *laneReader) hasLost(t *tenure) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return t.lost
+}
+
+// trip saves the floor, takes up to room rows, and renews the lease if any is unfinished. It makes no round trip if there
+// is nothing to do.
+func (r *laneReader) trip(ctx context.Context, t *tenure, room int) ([]inLane, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s, floor, now := r.stream, t.floor.Load(), time.Now()
+	holds := floor != nil && *floor != t.last.place
+	var finished []*row
+	if floor != nil && *floor != s.saved {
+		finished = []*row{{place: *floor}}
+	}
+	if renews := holds && now.Sub(r.leased) > r.config.Lease/3; t.lost || room == 0 && finished == nil && !renews {
+		return nil, nil
+	}
+	trip := newTrip()
+	s.settle(trip, finished, nil)
+	var taken []*row
+	s.takeAfter(trip, t.last.place, holds, room, r.config.Lease, func(one *row) { taken = append(taken, one) })
+	stands := true
+	if floor != nil {
+		r.askStanding(trip, t, *floor, &stands)
+	}
+	if now.Sub(r.tidied) > r.config.Lease {
+		s.tidy(trip)
+		r.tidied = now
+	}
+	if err := send(ctx, r.config.Pool, r.log, trip); err != nil {
+		return nil, err
+	}
+	s.stored()
+	if r.leased = now; !stands {
+		t.lost = true
+		t.end()
+		return nil, nil
+	}
+	return t.read(s.saved, taken), nil
+}
+
+// findStanding returns the group's position, and whether the reader may go on: no other holds the group, and the last row
+// that it has read is there still, unless the group has passed it. After a failover that has lost that row, new rows may
+// come before it.
+const findStanding = `
+SELECT last_processed_transaction_id::text, coalesce(offset_acked, 0),
+  NOT EXISTS (SELECT FROM {reading} WHERE messages = $1::text AND consumer_group = $2::text AND reader <> $3::uuid AND until > now())
+  AND ((last_processed_transaction_id, offset_acked) IS NOT DISTINCT FROM ($4::text::xid8, $5::bigint)
+    OR EXISTS (SELECT FROM {messages} WHERE transaction_id = $4::text::xid8 AND "offset" = $5::bigint AND uuid::text = $6::text))
+FROM {offsets} WHERE consumer_group = $2::text`
+
+// askStanding finds out whether the tenure goes on. The position is still the old one if it was locked.
+func (r *laneReader) askStanding(trip *pgx.Batch, t *tenure, floor place, stands *bool) {
+	s := r.stream
+	trip.Queue(r.standing, s.messages, s.group, s.reader, t.last.transaction, t.last.offset, t.last.uuid).Query(func(found pgx.Rows) error {
+		*stands = false // if the group was deleted
+		_, err := pgx.ForEachRow(found, []any{&s.moved.transaction, &s.moved.offset, stands}, func() error {
+			*stands = *stands && (s.moved == floor || s.moved == s.saved)
+			return nil
+		})
+		return err
+	})
+}
+
+// read notes the rows of a trip. The first ones of a tenure follow the group's position.
+func (t *tenure) read(position place, taken []*row) []inLane {
+	if len(taken) > 0 && t.floor.CompareAndSwap(nil, &position) {
+		t.last.place = position
+	}
+	all := make([]inLane, len(taken))
+	for i, one := range taken {
+		all[i] = inLane{one, t.last.place}
+		t.last = row{place: one.place, uuid: one.uuid}
+	}
+	return all
+}
