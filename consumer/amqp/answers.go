@@ -58,6 +58,17 @@ func (a *answers) sendAll() {
 	a.acked = a.acked[:0]
 }
 
+// oldest returns the first message that is not answered, or nil.
+func (a *answers) oldest() *arrival {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if first := a.owed.Front(); first != nil {
+		one, _ := first.Value.(*arrival)
+		return one
+	}
+	return nil
+}
+
 // begin sends the queued acks, and reports whether the message is still held and may go to its handler. It requeues
 // a message that has waited too long, for example behind others of a batch that was rolled back.
 func (a *answers) begin(one *arrival) bool {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill"
+	"github.com/ThreeDotsLabs/watermill/message"
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/oncebox/oncebox/consumer"
@@ -27,6 +28,9 @@ const (
 	DefaultCloseTimeout = 25 * time.Second
 )
 
+// leastWindow is the smallest default Prefetch with lanes. It leaves room for other keys while some wait.
+const leastWindow = 256
+
 // Config configures a [Subscriber]. The error of [NewSubscriber] names every invalid field.
 type Config struct {
 	// URL is the server's address: amqp:// or amqps://, with user, password and virtual host, in which special
@@ -40,11 +44,16 @@ type Config struct {
 	// Queue is the queue to read. It is also the topic to subscribe to. Required.
 	Queue string
 	// Make creates the queue if it is missing: a durable quorum queue, reached through the default exchange, with
-	// no delivery limit where the server supports that.
+	// no delivery limit where the server supports that. With OrderingKey it has x-single-active-consumer.
 	Make bool
 	// Concurrency is how many messages this subscription has in flight at once, or batches of them.
-	// Above 1 the order of messages is lost. Defaults to 1.
+	// Above 1 the order of messages is lost, unless OrderingKey is set. Defaults to 1.
 	Concurrency int
+	// OrderingKey returns the ordering key of a message, or "" for none. Messages with the same key are then handled in
+	// order, and a nacked one is retried in this process and delays only its key. Messages without a key have no order.
+	// The queue must have x-single-active-consumer, so further processes are standbys; see [ErrUnordered]. It must be
+	// quick, depend on nothing but the message, and not change that. Defaults to nil: no order, and a nack requeues.
+	OrderingKey func(*message.Message) string
 	// Batch is the maximum number of messages that share a transaction. A batch takes the messages already
 	// prefetched, and never waits for more. Handlers in observe mode, or not wrapped by a consumer from
 	// consumer.New, get one message at a time. Defaults to 1.
@@ -54,6 +63,9 @@ type Config struct {
 	// x-single-active-consumer: no consumer then gets the next message before the current one is settled, even at
 	// Close. That rules out batches. Defaults to Concurrency + 20, or with batches to 2 × Concurrency × Batch + 20,
 	// up to AMQP's maximum of 65,535.
+	//
+	// With OrderingKey it is how many messages may be unfinished, and all processes of a quorum queue need the same
+	// value. It then defaults to 256, or to 2 × Concurrency × Batch if that is more.
 	Prefetch int
 	// HandlerTimeout is the longest that one handler run takes; set it to the handler's own timeout. It is only
 	// validated, not enforced. It must not exceed half of AckTimeout, since a message may spend the other half
@@ -63,17 +75,17 @@ type Config struct {
 	// that time, and before RabbitMQ 4.3 all other prefetched ones too. Since 4.3 only quorum queues time out. If
 	// ManagementURL reveals a shorter timeout on the queue, that one is used. Defaults to 30 min.
 	AckTimeout time.Duration
-	// NackDelay is the delay before a nacked message is requeued, unless the consumer requests another. Defaults to
-	// 1 s.
+	// NackDelay is the delay before a nacked message is requeued, or retried in its lane, unless the consumer requests
+	// another. Defaults to 1 s.
 	NackDelay time.Duration
 	// MaxAttempts should equal the consumer's MaxAttempts. A quorum queue's delivery limit must be above it, and
 	// far above it before RabbitMQ 4.3, where every requeue counts, even during a database outage. Defaults to the
 	// consumer's default, 10.
 	MaxAttempts int
 	// ManagementURL is the address of the management API, with user and password; the user needs the tag
-	// "management". The subscriber queries it once for the queue's type, delivery limit, length limit and consumer
-	// timeout, which AMQP does not expose. It uses the certificates of Connection or URL. For a new queue, the
-	// query takes a few seconds. Optional.
+	// "management". The subscriber queries it once for the queue's type, delivery limit, length limit, consumer
+	// timeout and other arguments, which AMQP does not expose. It uses the certificates of Connection or URL. For a new
+	// queue, the query takes a few seconds. Optional.
 	ManagementURL string
 	// CloseTimeout is how long a stopping subscription waits for running handlers. Defaults to 25 s.
 	CloseTimeout time.Duration
@@ -88,6 +100,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Batch == 0 {
 		c.Batch = 1
+	}
+	if c.Prefetch == 0 && c.OrderingKey != nil {
+		c.Prefetch = min(subscription.DefaultWindow(leastWindow, c.Concurrency, c.Batch), math.MaxUint16)
 	}
 	if c.Prefetch == 0 {
 		c.Prefetch = c.Concurrency + DefaultWaiting

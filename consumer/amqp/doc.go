@@ -22,13 +22,29 @@
 // limit. A redelivery is batched only with other redeliveries, and cannot roll back new messages again. Close ends
 // a batch with the messages handled so far, and requeues the rest.
 //
+// # Lanes
+//
+// With Config.OrderingKey, each key has a lane. Concurrency lanes run at once, each in order. A nacked message waits in
+// its lane with the later ones of its key, and counts against Prefetch. Nothing is requeued singly: when the subscription
+// stops, it waits for its handlers and closes the connection, and the server puts all that is unfinished back in order.
+//
+// It does the same, and connects again, when a message is unfinished after nearly half of AckTimeout. That ends all
+// delays. Each such return counts against a delivery limit, for all unfinished messages.
+//
+// The queue must have x-single-active-consumer and no x-max-priority: see [ErrUnordered]. What can't be checked is assumed:
+//
+//   - The messages of a key have one priority. Since RabbitMQ 4.0, every quorum queue has priorities.
+//   - All readers have OrderingKey, and on a quorum queue the same Prefetch. That queue puts a reader's messages behind
+//     those that an earlier reader has returned, and that did not fit into the later one's Prefetch.
+//   - AckTimeout is not above the server's consumer_timeout. Since 4.3, the server takes late messages back one by one.
+//
 // # Guarantees
 //
 //   - A message is acked at the broker only after its handler acked it. Close, a canceled context and a lost
 //     connection never cause an ack.
 //   - A nacked message is held for the delay that the consumer requests, as with dedup.RetryAfter, or else for
-//     NackDelay, and then requeued. AckTimeout caps the delay, as does a shorter timeout on the queue if
-//     ManagementURL is set.
+//     NackDelay, and then requeued or retried in its lane. AckTimeout caps the delay, as does a shorter timeout on
+//     the queue if ManagementURL is set.
 //   - Close stops consuming, waits for running handlers and their acks, and immediately requeues prefetched and
 //     nacked messages.
 //   - Headers of every type are read; see [Unmarshal]. A consumer cancellation by the server produces no message.
@@ -45,8 +61,7 @@
 // AMQP gives a message no identity or position. Without a message ID from the producer, or an ID in the message
 // itself, two deliveries of one message look like two messages.
 //
-// A requeue, or a Concurrency above 1, reorders messages. If order matters, set Prefetch to 1 and
-// x-single-active-consumer on the queue.
+// Without OrderingKey, a requeue or a Concurrency above 1 reorders messages.
 //
 // Before RabbitMQ 4.3, a quorum queue counts every requeue against its delivery limit, including those caused by a
 // shutdown or a database outage; since 4.3 it counts lost connections. RabbitMQ 4 has a default limit of 20: set

@@ -41,7 +41,10 @@ func (c Config) checkQueue(server string) (Config, error) {
 	if err != nil {
 		return c, fmt.Errorf("ask the management API: %w", err)
 	}
-	if limit := described.limit(server); limit > c.MaxAttempts {
+	if limit := described.limit(server); limit > c.MaxAttempts && c.OrderingKey != nil {
+		c.Logger.Info("Queue has a delivery limit: every shutdown, and every wait in a lane of half of AckTimeout, counts against it for all unfinished messages",
+			watermill.LogFields{"queue": c.Queue, "limit": limit})
+	} else if limit > c.MaxAttempts {
 		c.Logger.Info("Queue has a delivery limit: before RabbitMQ 4.3 an outage of the database and every shutdown count against it too",
 			watermill.LogFields{"queue": c.Queue, "limit": limit})
 	}
@@ -54,7 +57,10 @@ func (c Config) checkQueue(server string) (Config, error) {
 			watermill.LogFields{"queue": c.Queue, "consumer_timeout": timeout, "AckTimeout": c.AckTimeout, "HandlerTimeout": c.HandlerTimeout})
 		c.AckTimeout = timeout
 	}
-	return c, described.check(server, c.MaxAttempts)
+	if err := described.check(server, c.MaxAttempts); err != nil || c.OrderingKey == nil {
+		return c, err
+	}
+	return c, described.checkOrder()
 }
 
 // check refuses a queue that would lose messages.

@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 	"github.com/oncebox/oncebox/internal/headers"
 )
@@ -32,13 +34,20 @@ type reader struct {
 	sessions sync.WaitGroup
 	// abandoned logs a handler that is still running once, not for each message of its batch.
 	abandoned sync.Once
+	// lanes is nil without OrderingKey.
+	lanes      *subscription.Lanes[*arrival]
+	priorities priorities
 }
 
 func newReader(config Config, output *subscription.Output) *reader {
-	return &reader{
+	r := &reader{
 		config: config, log: subscription.NewLog(config.Logger, watermill.LogFields{"queue": config.Queue}),
 		output: output, slots: make(chan struct{}, config.Concurrency),
 	}
+	if config.OrderingKey != nil {
+		r.lanes = r.newLanes()
+	}
+	return r
 }
 
 // run delivers messages until stopping ends, and waits for those in flight.
@@ -46,10 +55,14 @@ func (r *reader) run(ctx, stopping, patience context.Context, current *session) 
 	defer r.sessions.Wait()
 	rest := backoff.NewExponentialBackOff()
 	rest.InitialInterval, rest.MaxInterval = firstRest, longestRest
+	serve := r.serve
+	if r.lanes != nil {
+		serve = r.serveLanes
+	}
 	for {
 		if current != nil {
 			began := time.Now()
-			r.serve(ctx, stopping, patience, current)
+			serve(ctx, stopping, patience, current)
 			if time.Since(began) > longestRest {
 				rest.Reset()
 			}
@@ -58,7 +71,9 @@ func (r *reader) run(ctx, stopping, patience context.Context, current *session) 
 			return
 		}
 		var err error
-		if current, err = open(stopping, r.config, (*session).consume); stopping.Err() == nil {
+		if current, err = open(stopping, r.config, (*session).resume); errors.Is(err, ErrUnordered) {
+			r.log.Fault("order", "Queue was made anew and keeps no order; its messages wait", err, nil)
+		} else if stopping.Err() == nil {
 			r.log.Broker(err)
 		}
 	}
@@ -89,9 +104,7 @@ func (r *reader) serve(ctx, stopping, patience context.Context, current *session
 		select {
 		case delivery, open := <-current.deliveries:
 			if !open {
-				if reason := current.reason(); hasCause(reason) {
-					r.log.Error("Server ended the session; connecting again", reason, nil)
-				}
+				r.logEnd(current)
 				// RabbitMQ 4.3 reinstates a cancelled consumer as soon as a late ack arrives, and would send it
 				// messages that are never read.
 				current.cancel()
@@ -124,6 +137,33 @@ func (r *reader) serve(ctx, stopping, patience context.Context, current *session
 	}
 }
 
+// logEnd logs why the server has ended a session, unless the connection was lost.
+func (r *reader) logEnd(ended *session) {
+	if reason := ended.reason(); hasCause(reason) {
+		r.log.Error("Server ended the session; connecting again", reason, nil)
+	}
+}
+
+// logAbandoned logs that a handler is waited for no longer.
+func (r *reader) logAbandoned() {
+	r.abandoned.Do(func() {
+		r.log.Info("Handler still running when the subscriber stopped; its messages come back", nil)
+	})
+}
+
+// message builds the message for one delivery, or returns nil.
+func (r *reader) message(ctx context.Context, one *arrival) *message.Message {
+	made, err := Unmarshal(one.Delivery)
+	if err != nil {
+		r.log.Fault("read", "Message can't be read", err, nil)
+		return nil
+	}
+	made.SetContext(headers.WithWire(ctx, made, wireOf(one.Delivery)))
+	consumer.WithStamp(made, one.Timestamp, "amqp")
+	flow.NoteOf(made).Again = one.Redelivered
+	return made
+}
+
 func everyone(*arrival) bool { return true }
 
 // handover passes a session's messages to the handler and sends the outcomes to the server. Messages are requeued
@@ -135,14 +175,7 @@ func (r *reader) handover(reading context.Context, from *session) *subscription.
 			if !from.answers.begin(one) {
 				return nil // it was put back while it waited
 			}
-			made, err := Unmarshal(one.Delivery)
-			if err != nil {
-				r.log.Fault("read", "Message can't be read", err, nil)
-				return nil
-			}
-			made.SetContext(headers.WithWire(ctx, made, wireOf(one.Delivery)))
-			consumer.WithStamp(made, one.Timestamp, "amqp")
-			return made
+			return r.message(ctx, one)
 		},
 		Settle: func(one *arrival, became subscription.Outcome, away time.Duration) (goOn bool) {
 			switch became {
@@ -161,9 +194,7 @@ func (r *reader) handover(reading context.Context, from *session) *subscription.
 					from.answers.requeue(one)
 				})
 			case subscription.Abandoned:
-				r.abandoned.Do(func() {
-					r.log.Info("Handler still running when the subscriber stopped; its messages come back", nil)
-				})
+				r.logAbandoned()
 			}
 			return true
 		},

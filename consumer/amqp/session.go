@@ -34,8 +34,8 @@ type session struct {
 	busy       sync.WaitGroup // has an entry for each message that is in flight or waits for its requeue
 }
 
-// open connects and calls use, which is findQueue or consume. It aborts when ctx is done. Its errors omit the
-// address, which may hold a password.
+// open connects and calls use, which is findQueue, consume or resume. It aborts when ctx is done. Its errors omit
+// the address, which may hold a password.
 func open(ctx context.Context, config Config, use func(*session, Config) error) (_ *session, err error) {
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
@@ -95,7 +95,11 @@ func (s *session) findQueue(config Config) error {
 	if s.channel, err = s.conn.Channel(); err != nil {
 		return err
 	}
-	_, err = s.channel.QueueDeclare(config.Queue, durable, autoDelete, exclusive, noWait, quorumQueue(s.version()))
+	arguments := quorumQueue(s.version())
+	if config.OrderingKey != nil {
+		arguments[amqp.SingleActiveConsumerArg] = true
+	}
+	_, err = s.channel.QueueDeclare(config.Queue, durable, autoDelete, exclusive, noWait, arguments)
 	return lacking("configure", err)
 }
 
@@ -118,6 +122,23 @@ func (s *session) consume(config Config) error {
 	if err := s.findQueue(config); err != nil {
 		return err
 	}
+	return s.start(config)
+}
+
+// resume is consume for a later session, whose queue may have been made anew.
+func (s *session) resume(config Config) error {
+	if err := s.findQueue(config); err != nil {
+		return err
+	}
+	if config.OrderingKey != nil {
+		if _, err := s.probeOrder(config.Queue); err != nil {
+			return err
+		}
+	}
+	return s.start(config)
+}
+
+func (s *session) start(config Config) error {
 	if err := s.channel.Qos(config.Prefetch, 0, false); err != nil {
 		return fmt.Errorf("set prefetch: %w", err)
 	}

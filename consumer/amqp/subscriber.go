@@ -25,8 +25,8 @@ type Subscriber struct {
 var _ message.Subscriber = (*Subscriber)(nil)
 
 // NewSubscriber validates config, and connects once to check the queue, creating it if Make is set. Its error names
-// every invalid field, or wraps [ErrDeliveryLimit] if ManagementURL reveals a delivery limit that is too low. A
-// missing queue is not an error: see [Subscriber.Subscribe].
+// every invalid field, or wraps [ErrDeliveryLimit] if ManagementURL reveals a delivery limit that is too low, or
+// [ErrUnordered]. A missing queue is not an error: see [Subscriber.Subscribe].
 func NewSubscriber(config Config) (*Subscriber, error) {
 	config = config.withDefaults()
 	if err := config.validate(); err != nil {
@@ -47,6 +47,9 @@ func vet(ctx context.Context, config Config) (Config, error) {
 	}
 	defer opened.close()
 	vetted, err := config.checkQueue(opened.version())
+	if err == nil && config.OrderingKey != nil && config.ManagementURL == "" {
+		err = opened.checkOrder(ctx, config)
+	}
 	if err != nil {
 		return config, fmt.Errorf("check queue %s: %w", config.Queue, err)
 	}
@@ -61,7 +64,7 @@ func isMissing(err error) bool {
 
 // Subscribe starts delivering messages. The topic must be the Queue. If the queue does not exist, the subscription
 // logs that and waits for it. Each subscription has its own connection, and several share the messages. Acking a
-// message acks it at the server; a nacked message is requeued after NackDelay.
+// message acks it at the server; a nacked message is requeued after NackDelay, or with OrderingKey retried in its lane.
 //
 // When ctx is done or Close is called, the subscription stops delivering, waits up to CloseTimeout for messages in
 // flight, sends their acks and nacks, and closes the channel. A message's context is canceled with ctx, on Ack or
