@@ -66,6 +66,11 @@ type Reading struct {
 	Member string
 	// Concurrency is how many messages a member has in flight at once, where one can have several.
 	Concurrency int
+	// OrderingKey gives each key a lane, where the subscriber has that; Concurrency is then the number of lanes in
+	// flight. A queue of RabbitMQ needs x-single-active-consumer for it, which Make does not set. Optional.
+	OrderingKey func(*message.Message) string
+	// Group is another reader of the whole topic, on Kafka and Postgres. Progress and Rewind do not know it. Optional.
+	Group string
 	// Batch is how many messages may share a transaction, where the subscriber has that. Defaults to 1.
 	Batch int
 	// Back is the timeout after which a killed process's messages are redelivered, on brokers that use one. A slower

@@ -80,7 +80,13 @@ func (b *rabbitBroker) Publish(ctx context.Context, topic string, messages ...Me
 }
 
 func (b *rabbitBroker) Subscriber(topic string, r Reading) (message.Subscriber, error) {
-	return amqp.NewSubscriber(amqp.Config{URL: b.at.RabbitMQ, Queue: topic, Concurrency: r.Concurrency, Batch: r.Batch, NackDelay: r.NackDelay, Logger: r.Logger})
+	config := amqp.Config{
+		URL: b.at.RabbitMQ, Queue: topic, Concurrency: r.Concurrency, OrderingKey: r.OrderingKey, Batch: r.Batch, NackDelay: r.NackDelay, Logger: r.Logger,
+	}
+	if r.OrderingKey != nil { // a standby takes over from a frozen member after two or three heartbeats
+		config.Connection.Heartbeat = r.Back
+	}
+	return amqp.NewSubscriber(config)
 }
 
 // quiet records the last observed change of a queue.

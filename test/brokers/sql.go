@@ -1,6 +1,7 @@
 package brokers
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"time"
@@ -63,10 +64,11 @@ func (b *sqlBroker) Publish(ctx context.Context, topic string, messages ...Messa
 	return nil
 }
 
-// Subscriber reads in order, whatever the Concurrency: one member at a time has the group.
+// Subscriber reads in order, whatever the Concurrency, unless it has lanes: one member at a time has the group.
 func (b *sqlBroker) Subscriber(_ string, r Reading) (message.Subscriber, error) {
 	return sqlqueue.NewSubscriber(sqlqueue.Config{
-		Pool: b.pool, Group: Group, Schema: "public", Batch: r.Batch, Lease: r.Back, PollInterval: pollEvery, NackDelay: r.NackDelay, Logger: r.Logger,
+		Pool: b.pool, Group: cmp.Or(r.Group, Group), Schema: "public", Batch: r.Batch, Lease: r.Back, PollInterval: pollEvery, NackDelay: r.NackDelay, Logger: r.Logger,
+		Concurrency: r.Concurrency, OrderingKey: r.OrderingKey,
 	})
 }
 

@@ -40,8 +40,12 @@ func run(m *testing.M) int {
 	return status
 }
 
-// TestMain turns the binary into a claimant when it was started as one.
+// TestMain turns the binary into a claimant, or a worker with lanes, when it was started as one.
 func TestMain(m *testing.M) {
+	if told := os.Getenv(laneWorkerVariable); told != "" {
+		fmt.Fprintln(os.Stderr, "worker:", workInLanes(context.Background(), told))
+		os.Exit(1)
+	}
 	schema := os.Getenv(claimantVariable)
 	if schema == "" {
 		os.Exit(run(m))

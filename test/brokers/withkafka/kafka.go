@@ -69,10 +69,14 @@ func (b *kafkaBroker) Subscriber(topic string, r brokers.Reading) (message.Subsc
 	if r.Member != "" {
 		options = append(options, kgo.InstanceID(r.Member))
 	}
-	return kafka.NewSubscriber(kafka.Config{
-		Options: options, Brokers: b.brokers, Group: groupOf(topic), Batch: r.Batch, NackDelay: r.NackDelay, CommitEvery: 100 * time.Millisecond,
+	config := kafka.Config{
+		Options: options, Brokers: b.brokers, Group: groupOf(topic) + r.Group, Batch: r.Batch, NackDelay: r.NackDelay, CommitEvery: 100 * time.Millisecond,
 		SessionTimeout: r.Back, RebalanceTimeout: 2 * r.Back, RevokeTimeout: r.Back, HandlerTimeout: r.Back / 2, Logger: r.Logger,
-	})
+	}
+	if r.OrderingKey != nil {
+		config.Concurrency, config.OrderingKey = max(r.Concurrency, 1), r.OrderingKey
+	}
+	return kafka.NewSubscriber(config)
 }
 
 func (b *kafkaBroker) Progress(ctx context.Context, topic string) (done, total int, err error) {
