@@ -65,7 +65,7 @@ func (r *reader) feed(owning context.Context, from *session, to *subscription.So
 		case <-look.C:
 			from.answers.send()
 			if oldest := from.answers.oldest(); oldest != nil && oldest.isOverdue() {
-				r.log.Info("Message is unfinished after half of AckTimeout; all unfinished ones go back to the queue in order, and come again",
+				r.log.Info("Message is unfinished after half of AckTimeout; all unfinished ones go back to the queue, and are redelivered in order",
 					watermill.LogFields{"AckTimeout": r.config.AckTimeout})
 				return true
 			}

@@ -72,7 +72,7 @@ func (r *reader) run(ctx, stopping, patience context.Context, current *session) 
 		}
 		var err error
 		if current, err = open(stopping, r.config, (*session).resume); errors.Is(err, ErrUnordered) {
-			r.log.Fault("order", "Queue was made anew and keeps no order; its messages wait", err, nil)
+			r.log.Fault("order", "Queue was recreated and keeps no order; its messages wait", err, nil)
 		} else if stopping.Err() == nil {
 			r.log.Broker(err)
 		}

@@ -125,7 +125,7 @@ func (s *session) consume(config Config) error {
 	return s.start(config)
 }
 
-// resume is consume for a later session, whose queue may have been made anew.
+// resume is consume for a later session, whose queue may have been recreated.
 func (s *session) resume(config Config) error {
 	if err := s.findQueue(config); err != nil {
 		return err

@@ -57,7 +57,7 @@ type Config struct {
 	// lanes. Defaults to 1.
 	Concurrency int
 	// OrderingKey returns the ordering key of a message, or "" for none. It gives a stream lanes: messages with the same
-	// key are handled in order, and a nacked one delays only its key. The order of the stream is given up, and messages
+	// key are handled in order, and a nacked one delays only its key. The order of the stream is lost, and messages
 	// without a key have no order. It must be quick, depend on nothing but the message, and not change that. Subscribe
 	// refuses it for a queue. With Buffer, it defaults to the key that the outbox has stored in the metadata
 	// outbox.MetadataKey; otherwise to no lanes.

@@ -127,7 +127,7 @@ func TestAMQPLanes_MakeDeclaresASingleReader(t *testing.T) {
 	require.ErrorContains(t, err, amqp091.SingleActiveConsumerArg)
 }
 
-func TestAMQPLanes_QueueThatIsMadeAnewWithoutOrderIsNotRead(t *testing.T) {
+func TestAMQPLanes_QueueThatIsRecreatedWithoutOrderIsNotRead(t *testing.T) {
 	t.Parallel()
 	queue, log := makeAMQPQueue(t, singleReader(nil)), make(faults, 100)
 	config := queue.laned()
