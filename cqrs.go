@@ -112,6 +112,9 @@ func (h *hooks) consumerOf(ctx context.Context, name string) (*hookedConsumer, e
 	if err != nil {
 		return nil, err
 	}
+	if settings.Defer.OnDead == consumer.HoldKey {
+		return nil, errors.New("Defer: a handler of package cqrs has a subscriber of the program's own, so the service can't hold its keys")
+	}
 	if h.of.subscriberOf(name) != nil || len(settings.Middleware) > 0 {
 		return nil, errors.New("a handler of package cqrs takes no Middleware, and can't share its name with one that was added to the service")
 	}
@@ -133,7 +136,7 @@ func (h *hooks) consumerOf(ctx context.Context, name string) (*hookedConsumer, e
 	return made, nil
 }
 
-// keyByType takes the key and the fingerprint from the decoded value, unless the program has set its own.
+// keyByType takes the key, the version and the fingerprint from the decoded value, unless the program has set its own.
 func keyByType(config *consumer.Config) {
 	name := config.Name
 	if config.Key == nil {
@@ -142,6 +145,15 @@ func keyByType(config *consumer.Config) {
 			id, err := found.key(found.value)
 			return dedup.Key{Scope: dedup.Global, ID: id}, err
 		})
+	}
+	if config.Version == nil {
+		config.Version = func(msg *message.Message) (entity string, version int64, err error) {
+			var said versioned
+			if found, _ := msg.Context().Value(decodedKey{}).(decoded); found.version != nil {
+				said, err = found.version(found.value)
+			}
+			return said.entity, said.version, err
+		}
 	}
 	if config.Fingerprint == nil {
 		config.Fingerprint = func(msg *message.Message) (dedup.Fingerprint, error) {

@@ -148,7 +148,7 @@ func (r refusing) Open(string) (driver.Conn, error)             { return nil, r.
 func (r refusing) Driver() driver.Driver                        { return r }
 
 // prepare migrates if asked to, and fails unless this release works on the tables.
-func (d database) prepare(ctx context.Context, migrate bool) error {
+func (d database) prepare(ctx context.Context, migrate, needsFlow bool) error {
 	options, command := migrations.Options{Schema: d.config.Schema}, "oncebox migrate up"
 	if d.config.Schema != "" && d.config.Schema != postgres.DefaultSchema {
 		command += fmt.Sprintf(" --schema %q", d.config.Schema)
@@ -169,11 +169,14 @@ func (d database) prepare(ctx context.Context, migrate bool) error {
 		return err
 	case migrate && state.Pending():
 		return d.onConn(ctx, func(conn *pgx.Conn) error { return migrations.Up(ctx, conn, options) })
-	case !state.Usable():
+	case !state.Usable(), needsFlow && state.Current < flowVersion:
 		return fmt.Errorf("schema %s is at version %d of %d: run `%s`, or set Config.Migrate", state.Schema, state.Current, state.Latest, command)
 	}
 	return nil
 }
+
+// flowVersion is the migration that makes the tables of deferred messages and versions.
+const flowVersion = 10
 
 // apartConnections is enough for the console.
 const apartConnections = 2

@@ -65,9 +65,10 @@ func (c *core) wireOne(sub *subscriber) (*wired, error) {
 		settings.Key = sub.key
 	}
 	d := &dispatcher{settings: *settings, scope: scope{of: c, outbox: settings.Outbox}}
-	handle := d.handle
+	handle, orderingKey := d.handle, d.orderingKey
 	if first := sub.handlers[0]; first.isRaw() {
 		handle = func(msg *message.Message) error { return d.run(msg, first, reflect.ValueOf(msg)) }
+		orderingKey = sentKey
 		if settings.Key == nil {
 			wrong = errors.Join(wrong, errors.New("its handler takes a *message.Message, which has no tags: Configure its Key"))
 			settings.Key = consumer.NoMessages()
@@ -77,10 +78,16 @@ func (c *core) wireOne(sub *subscriber) (*wired, error) {
 		d.install(&settings.Config)
 		d.settings.Types, d.others = settings.Types, c.handledBeside(sub)
 	}
+	if settings.Defer.OrderingKey == nil {
+		settings.Defer.OrderingKey = orderingKey
+	}
 	w := &wired{sub, settings, func(msg *message.Message) ([]*message.Message, error) { return nil, handle(msg) }}
 	settings.OuterCodePassesThrough = true // the router is the service's own, and has nothing before the consumer
 	outlast(&settings.Config)
-	_, err := w.protector(c.db.store)
+	protector, err := w.protector(c.db.store)
+	if err == nil {
+		_, err = w.deferring(protector, new(feed))
+	}
 	return w, within(about(sub.name), wrong, reasons(err))
 }
 
@@ -97,8 +104,27 @@ func (c *core) handledBeside(sub *subscriber) map[string]bool {
 	return names
 }
 
+// protector is a consumer of either kind.
+type protector interface {
+	consumer.Protector
+	Defer(sub message.Subscriber, config consumer.DeferConfig) (message.Subscriber, error)
+}
+
+// defers reports whether the consumer defers its failures.
+func (w *wired) defers() bool { return !w.settings.NoDefer && w.settings.Mode != dedup.Observe }
+
+// deferring returns the subscriber through which the consumer reads sub.
+func (w *wired) deferring(by protector, sub message.Subscriber) (message.Subscriber, error) {
+	if !w.defers() {
+		return sub, nil
+	}
+	config := w.settings.Defer
+	config.Concurrency = cmp.Or(config.Concurrency, max(consumer.DefaultDeferConcurrency, w.settings.Concurrency/4))
+	return by.Defer(sub, config)
+}
+
 // protector builds the consumer.
-func (w *wired) protector(st Store) (consumer.Protector, error) {
+func (w *wired) protector(st Store) (protector, error) {
 	if w.recovery != nil {
 		return consumer.NewLeased(st, w.settings.LeasedConfig)
 	}
@@ -143,6 +169,9 @@ func (d *dispatcher) install(config *consumer.Config) {
 		if config.Types[r.name] = r.keyedBy; config.Key != nil {
 			config.Types[r.name] = ownKey
 		}
+	}
+	if config.Version == nil && slices.ContainsFunc(d.routes, func(r *route) bool { return r.version != nil }) {
+		config.Version = d.version
 	}
 	if config.Key != nil { // it stays unwrapped, since consumer.New checks it
 		config.Fingerprint = d.fingerprint // where what can't be decoded fails, before its key is claimed

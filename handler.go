@@ -122,13 +122,22 @@ type Settings struct {
 	//   - Key, if set, is the whole key of every type, in place of its tags. Set it, and Fingerprint, to those of an
 	//     existing consumer of this name to keep its claims.
 	//   - Horizon defaults to what the broker says of the topic. Retention is raised to a day more than Horizon.
-	//   - Concurrency is also how many messages are in flight, on NATS and RabbitMQ.
+	//   - Concurrency is how many messages or batches are in flight in each process, in order per ordering key. On NATS
+	//     and RabbitMQ, one process then reads and the others stand by. With package pubsub it is up to the subscriber.
 	consumer.LeasedConfig
 	// Group is the consumer's group, durable or queue at the broker. A new one reads the topic from its start. Defaults to
 	// Name.
 	Group string
 	// Batch is how many messages may share a transaction. Defaults to the broker's setting, which defaults to 1.
 	Batch int
+	// Defer configures how a failed message waits in the database, with the later ones of its ordering key. Its OrderingKey
+	// also orders the lanes of Concurrency. That defaults to the fields tagged once:"order", else to the key that the
+	// message was sent with, else to its idempotency key. Its Concurrency defaults to a quarter of the consumer's, and
+	// at least 4.
+	Defer consumer.DeferConfig
+	// NoDefer leaves failed messages with the broker. Without Concurrency, a partition or a stream then keeps its whole
+	// order, and waits for them. Set it only while nothing is deferred, since no process would retry that.
+	NoDefer bool
 	// TypeOf returns the name of a message's type, or "" if it has none. It must depend on nothing but the message.
 	// Defaults to the metadata of Watermill's package cqrs ("name"), of CloudEvents, of webhooks or of AMQP.
 	TypeOf func(*message.Message) string
@@ -191,6 +200,9 @@ func (c *core) settingsOf(name string, recovery *consumer.Recovery) (*Settings, 
 	}
 	if settings.OwnerBound {
 		wrong = append(wrong, errors.New("OwnerBound: is for HTTP guards; here the scope of a key is its type"))
+	}
+	if settings.NoDefer && settings.Defer.OnDead == consumer.HoldKey {
+		wrong = append(wrong, errors.New("NoDefer: a key can't be held without deferral"))
 	}
 	if settings.Batch < 0 {
 		wrong = append(wrong, fmt.Errorf("Batch: %d is negative", settings.Batch))

@@ -38,8 +38,11 @@ type Type[T any] struct {
 	Same func(T) any
 	// NoFingerprint says that nothing is compared: any message with a known key is acked as a duplicate.
 	NoFingerprint bool
-	// Order returns the ordering key of a message that is published, or "" for none. Defaults to the key.
+	// Order returns the ordering key, or "" for none. Defaults to the key that a message was sent with, and else to Key.
 	Order func(T) string
+	// Version returns the entity that a message is about, and its version; see consumer.Config.Version. The types of one
+	// consumer share their entities.
+	Version func(T) (entity string, version int64)
 	// Decode and Encode convert between a payload and a value. They default to protobuf for a proto.Message, which is
 	// also read from JSON, and else to encoding/json. An error of Decode dead-letters the message; its text is stored
 	// and logged, so it should not quote the payload.
@@ -84,6 +87,12 @@ func (t Type[T]) apply(k *kind) {
 	if t.Order != nil {
 		k.order = func(v reflect.Value) (string, error) { return t.Order(as[T](v)), nil }
 	}
+	if t.Version != nil {
+		k.version = func(v reflect.Value) (said versioned, _ error) {
+			said.entity, said.version = t.Version(as[T](v))
+			return said, nil
+		}
+	}
 	if t.Decode != nil {
 		k.decode = func(payload []byte) (reflect.Value, error) {
 			value, err := t.Decode(payload)
@@ -103,7 +112,8 @@ type kind struct {
 	of            reflect.Type // never a pointer
 	name          string
 	aliases       []string
-	key, order    func(reflect.Value) (string, error) // nil if it has none
+	key, order    func(reflect.Value) (string, error)    // nil if it has none
+	version       func(reflect.Value) (versioned, error) // likewise
 	same          []compared
 	noFingerprint bool
 	decode        func([]byte) (reflect.Value, error)
@@ -186,6 +196,14 @@ func newKind(t reflect.Type) *kind {
 	}
 	if len(tagged.Order) > 0 {
 		k.order = func(v reflect.Value) (string, error) { return tags.Join(tagged.Order, v, true) }
+	}
+	for _, field := range tagged.Version {
+		k.version = func(v reflect.Value) (said versioned, err error) {
+			if said.entity, err = tags.Join(tagged.Order, v, false); err == nil {
+				said.version, err = tags.VersionOf(field, v)
+			}
+			return said, err
+		}
 	}
 	for _, field := range tagged.Same {
 		k.same = append(k.same, compared{field.Path, func(v reflect.Value) (part any, _ error) {

@@ -2,14 +2,12 @@ package oncebox
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
-	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -108,11 +106,8 @@ func (all *kinds) encode(value any) (*message.Message, error) {
 	if err != nil {
 		return nil, fmt.Errorf("ordering key: %w", err)
 	}
-	if len(key) > store.MaxMessageTextBytes || !headers.IsPlain(key) { // the outbox would refuse it
-		key = fmt.Sprintf("%x", sha256.Sum256([]byte(key)))
-	}
 	if key != "" {
-		msg.Metadata.Set(outbox.MetadataKey, key)
+		msg.Metadata.Set(outbox.MetadataKey, sendable(key))
 	}
 	return msg, nil
 }

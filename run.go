@@ -167,6 +167,11 @@ func (r *run) close() {
 			r.config.Logger.Warn("broker was not closed cleanly: messages may be redelivered", "error", err)
 		}
 	}
+	for _, one := range r.feeds {
+		if one.source != nil {
+			_ = one.source.Close() // it only waits for deferred messages
+		}
+	}
 	for _, one := range append(r.listeners, r.operators) {
 		if one != nil {
 			_ = one.Close() // its server may have done that
@@ -208,6 +213,9 @@ func (r *run) newRouter() (err error) {
 			chain = slices.Insert(chain, 1, one.settings.Middleware...)
 		}
 		from := &feed{of: one}
+		if err == nil {
+			from.source, err = one.deferring(protector, subscription{r, one})
+		}
 		from.handler = r.router.AddHandler(one.name, one.topic, from, "", nil, one.handle)
 		from.handler.AddMiddleware(chain...)
 		r.feeds, wrong = append(r.feeds, from), append(wrong, within(about(one.name), err))
@@ -228,20 +236,33 @@ func (r *run) subscribe(ctx context.Context) error {
 	ctx = horizon.With(ctx, func() time.Duration { return 0 }) // check has dealt with it, so subscribers need not
 	wrong := make([]error, len(r.feeds))
 	for i, one := range r.feeds {
-		set := one.of.settings
 		var err error
-		one.messages, err = r.broker.Subscribe(ctx, broker.Subscription{
-			Group: set.Group, Topic: one.of.topic, Batch: set.Batch, Concurrency: set.Concurrency,
-			HandlerTimeout: cmp.Or(set.HandlerTimeout, consumer.DefaultHandlerTimeout), MaxAttempts: cmp.Or(set.MaxAttempts, consumer.DefaultMaxAttempts),
-		})
+		one.messages, err = one.source.Subscribe(ctx, one.of.topic)
 		wrong[i] = within(fmt.Sprintf("%s: topic %q", about(one.of.name), one.of.topic), err)
 	}
 	return errors.Join(wrong...)
 }
 
+// subscription is what a consumer reads at the broker, as a subscriber. The broker's connection closes it.
+type subscription struct {
+	in *run
+	of *wired
+}
+
+func (s subscription) Subscribe(ctx context.Context, topic string) (<-chan *message.Message, error) {
+	set := s.of.settings
+	return s.in.broker.Subscribe(ctx, broker.Subscription{
+		Group: set.Group, Topic: topic, Batch: set.Batch, Concurrency: set.Concurrency, OrderingKey: set.Defer.OrderingKey,
+		HandlerTimeout: cmp.Or(set.HandlerTimeout, consumer.DefaultHandlerTimeout), MaxAttempts: cmp.Or(set.MaxAttempts, consumer.DefaultMaxAttempts),
+	})
+}
+
+func (subscription) Close() error { return nil }
+
 // feed is an open subscription as the router's subscriber.
 type feed struct {
 	of       *wired
+	source   message.Subscriber
 	messages <-chan *message.Message
 	handler  *message.Handler
 }

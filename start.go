@@ -65,7 +65,7 @@ func (r *run) check(ctx context.Context) error {
 	var err error
 	r.wired, err = r.wire()
 	sound := note(err)
-	if !r.unusable && note(within("database", r.db.prepare(ctx, r.config.Migrate))) {
+	if !r.unusable && note(within("database", r.db.prepare(ctx, r.config.Migrate, r.needsFlow()))) {
 		note(r.keepsClaims(ctx))
 	}
 	if note(within("Broker", r.connect(ctx))) && r.broker != nil {
@@ -81,6 +81,11 @@ func (r *run) check(ctx context.Context) error {
 		note(r.newRouter())
 	}
 	return errors.Join(wrong...)
+}
+
+// needsFlow reports whether a consumer needs the tables of deferred messages and versions.
+func (r *run) needsFlow() bool {
+	return slices.ContainsFunc(r.wired, func(one *wired) bool { return one.defers() || one.settings.Version != nil })
 }
 
 func (r *run) connect(ctx context.Context) (err error) {

@@ -62,6 +62,8 @@ type Subscription struct {
 	// Batch is how many messages may share a transaction, and Concurrency how many messages or batches may be in
 	// flight. Zero leaves each to the broker's configuration.
 	Batch, Concurrency int
+	// OrderingKey returns the key within which messages must keep their order if Concurrency is set. It is never nil.
+	OrderingKey func(*message.Message) string
 	// HandlerTimeout is the longest run of a handler, and MaxAttempts the number of failed runs after which a message
 	// is dead-lettered. Both are positive.
 	HandlerTimeout time.Duration

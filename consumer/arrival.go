@@ -43,6 +43,7 @@ type arrival struct {
 	raw      *message.Message // as that has found it; nil in a batch and in a retry
 	due      *store.Due       // the deferred message that it retries, or nil
 	reached  atomic.Bool      // it has reached the consumer of deferral
+	putAside atomic.Bool      // that has deferred it
 
 	next  func() *message.Message // see WithNext
 	begun atomic.Pointer[begun]   // transaction opened for it in advance

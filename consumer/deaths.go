@@ -12,7 +12,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// A message can kill its process, by using up the memory or by a panic in another goroutine. Nobody is left to count
+// A message can kill its process, by using up the memory or by a panic in another goroutine. No process is left to count
 // that failure, so it is counted beforehand, in three steps:
 //
 //	first delivery   nothing is done

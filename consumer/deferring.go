@@ -90,8 +90,9 @@ func (c DeferConfig) validate() error {
 //	deferring, err := billing.Defer(sub, consumer.DeferConfig{})
 //	router.AddConsumerHandler("billing", "orders", deferring, handle).AddMiddleware(billing.Middleware)
 //
-// Give the result only to handlers of this consumer, one for each topic. Order per key holds if the subscriber keeps
-// it, once all processes of the consumer defer. A deferred message keeps its UUID, metadata and payload, but not the
+// Give the result only to handlers of this consumer, one for each topic. For a message that it defers, Middleware returns
+// nil, so code that must follow the handler's success belongs inside. Order per key holds if the subscriber
+// keeps it, once all processes of the consumer defer. A deferred message keeps its UUID, metadata and payload, but not the
 // values that its subscriber has put into its context. If its idempotency key is then another, it is dead-lettered.
 //
 // The store must have the role [store.Deferring]; on Postgres, that needs migration 10. The error lists every invalid
@@ -258,6 +259,9 @@ func (d *deferral) redeliver(ctx, stopping context.Context, due store.Due) retri
 	msg := message.NewMessage(due.MessageID, bytes.Clone(due.Payload))
 	maps.Copy(msg.Metadata, due.Metadata)
 	delete(msg.Metadata, headers.OnWire)
+	if due.Redriven { // as a published copy has it
+		msg.Metadata[headers.Redrive] = headers.Copy{Consumer: d.of.config.Name, Topic: d.topic, ID: headers.Digest(msg.UUID), At: due.At}.String()
+	}
 	msg.SetContext(headers.WithWire(ctx, msg, headers.Decode[headers.Wire](due.Metadata[headers.OnWire])))
 	said := d.attach(msg, &due)
 	said.broker, said.delays, said.Again = due.Broker, true, due.Again
@@ -267,7 +271,7 @@ func (d *deferral) redeliver(ctx, stopping context.Context, due store.Due) retri
 	}
 	patience, giveUp := context.WithCancel(context.WithoutCancel(ctx))
 	defer giveUp()
-	defer context.AfterFunc(stopping, func() { _ = hold(patience, d.lease()); giveUp() })()
+	defer context.AfterFunc(stopping, func() { _ = hold(patience, max(d.of.config.ShutdownGrace, 0)+settleTimeout); giveUp() })()
 	select {
 	case <-msg.Acked():
 		return retrier.Answer{Acked: true, Outcome: said.Outcome()}

@@ -167,7 +167,7 @@ func (l *Leased) wrap(at *routercheck.Place, next message.HandlerFunc) message.H
 		if err := l.refuseForeignBatch(msg, from, false); err != nil {
 			return nil, fmt.Errorf("consumer %s: %w", l.config.Name, err)
 		}
-		if err := l.refuseOtherDeferral(ctx, msg); err != nil {
+		if left, err := l.leaveToDeferral(ctx, msg); left {
 			return nil, err
 		}
 		if refused, err := l.refuseWithoutTransactions(msg); refused {

@@ -63,7 +63,7 @@ func (c *Consumer) receive(msg *message.Message, at *routercheck.Place, handler 
 	if err := c.refuseForeignBatch(msg, from, true); err != nil {
 		return nil, fmt.Errorf("consumer %s: %w", c.config.Name, err)
 	}
-	if err := c.refuseOtherDeferral(ctx, msg); err != nil {
+	if left, err := c.leaveToDeferral(ctx, msg); left {
 		return nil, err
 	}
 	if err := c.refuseDoubleWrap(msg); err != nil {

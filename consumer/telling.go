@@ -115,7 +115,7 @@ type Event struct {
 	Running time.Duration
 	// Committing is how long COMMIT took, or the settlement of a record.
 	Committing time.Duration
-	// Lanes is the state of the subscription's lanes. It is zero if the message has not come through any.
+	// Lanes is the state of the subscription's lanes. Without lanes it is zero, except that deferral brakes too.
 	Lanes Lanes
 }
 
@@ -255,8 +255,9 @@ func (c *core) tellSubscriber(ctx context.Context, d *delivery, event *Event) {
 	} else if line != "" {
 		c.config.Logger.InfoContext(ctx, line, "consumer", c.config.Name)
 	}
+	event.Lanes.Braking = from.Brake.On()
 	if lanes := from.Lanes; lanes != nil {
-		event.Lanes = Lanes{Waiting: lanes.Waiting, Filled: lanes.Filled, Braking: from.Brake.On()}
+		event.Lanes.Waiting, event.Lanes.Filled = lanes.Waiting, lanes.Filled
 		if !lanes.Floor.IsZero() {
 			event.Lanes.Oldest = max(time.Since(lanes.Floor), 0)
 		}

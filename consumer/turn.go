@@ -26,18 +26,21 @@ import (
 // errOtherDeferral keeps a deferred message from being acked by a consumer that has not deferred it.
 var errOtherDeferral = errors.New("its subscriber defers for another consumer, whose messages this one would take: call Defer of the consumer that the handler has")
 
-// refuseOtherDeferral refuses a message that reaches c before the consumer that defers it. That one may be inside c, whose
-// claim would then commit although the message has not run.
-func (c *core) refuseOtherDeferral(ctx context.Context, msg *message.Message) error {
+// leaveToDeferral reports whether c must leave a message to another consumer of its handler, which defers. outcome is then
+// its result. c can't come first: the other may be inside it, and c would commit its claim although the message has not
+// run. If it comes after, it gets a deferred message with its retry, and has had a redriven one.
+func (c *core) leaveToDeferral(ctx context.Context, msg *message.Message) (left bool, outcome error) {
 	switch said := arrivalOfCopy(ctx, msg); {
 	case said == nil || said.deferral == nil || c.identity.Shadow:
 	case said.deferral.of == c:
 		said.reached.Store(true)
 	case !said.reached.Load():
 		delayRedelivery(ctx, said, pace{first: c.config.NackDelay})
-		return fmt.Errorf("consumer %s: %w", c.config.Name, dedup.NotNow(errOtherDeferral))
+		return true, fmt.Errorf("consumer %s: %w", c.config.Name, dedup.NotNow(errOtherDeferral))
+	case isOutermost(ctx):
+		return said.putAside.Load() || said.due != nil && said.due.Redriven, nil
 	}
-	return nil
+	return false, nil
 }
 
 // deferralOf returns the subscription through which c may defer a message, or nil.
@@ -170,7 +173,9 @@ func (c *core) putAside(ctx context.Context, d *delivery, message store.Deferred
 	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()
 	err := d.deferral.retrier.Defer(recording, message, delay)
-	c.noteStore(ctx, err)
+	if c.noteStore(ctx, err); err == nil {
+		d.origin.putAside.Store(true)
+	}
 	return err
 }
 

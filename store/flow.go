@@ -55,6 +55,7 @@ type Deferred struct {
 	Broker string
 	Place  []byte
 	// Stamp is the message's timestamp if its claim may have been swept before it was deferred, and otherwise zero.
+	// A store that is [Distrusting] returns [Due].At in place of zero if the claims of that time are distrusted.
 	Stamp time.Time
 }
 

@@ -3,15 +3,12 @@ package store
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/headers"
@@ -239,9 +236,6 @@ const Resending = 5 * time.Minute
 // run, so the consumer looks only for claims that were swept since then.
 const HeaderRedriven = "oncebox_redriven"
 
-// Metadata in which brokers and sinks put the ordering key of a message.
-var orderingKeys = []string{"kafka_key", "Oncebox-Ordering-Key", "oncebox_ordering_key"}
-
 // Message returns the message that redrives letter, which was last stored age ago. A relay publishes it with the
 // letter's id, ordering key and headers. Those that the outbox can't store as text are encoded in a header; the
 // returned message then has a digest as its id or key.
@@ -257,9 +251,9 @@ func (o RedriveOrder) Message(letter StoredLetter, age time.Duration) (Message, 
 	var exact headers.Exact
 	wire := wireOf(from)
 	message.ID, exact.ID = storable(letter.MessageID)
-	message.Key, exact.Key = storable(orderingKeyOf(from))
+	message.Key, exact.Key = storable(headers.OrderingKey(from))
 	for _, name := range slices.Sorted(maps.Keys(from)) {
-		stem, binary, isBinary := binaryIn(from, name)
+		stem, binary, isBinary := headers.BinaryIn(from, name)
 		isBinary = isBinary && !wire.Replaces(name)
 		switch value := from[name]; {
 		case headers.IsOfDelivery(name):
@@ -320,28 +314,6 @@ func storable(text string) (stored string, exact []byte) {
 		return text, nil
 	}
 	return headers.Digest(text), []byte(text)
-}
-
-func orderingKeyOf(from map[string]string) string {
-	for _, name := range orderingKeys {
-		if _, binary, is := binaryIn(from, name+headers.Base64); is {
-			return binary
-		}
-		if from[name] != "" {
-			return from[name]
-		}
-	}
-	return ""
-}
-
-// binaryIn undoes what the subscribers of Kafka and AMQP do to a value that is not text.
-func binaryIn(from map[string]string, name string) (stem, value string, is bool) {
-	stem, is = strings.CutSuffix(name, headers.Base64)
-	if _, taken := from[stem]; !is || taken || from["kafka_offset"]+from["amqp_redelivered"] == "" {
-		return "", "", false
-	}
-	decoded, err := base64.StdEncoding.DecodeString(from[name])
-	return stem, string(decoded), err == nil && (!utf8.Valid(decoded) || slices.Contains(decoded, 0))
 }
 
 // wireOf returns what only a sink for the letter's broker can restore.

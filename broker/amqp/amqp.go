@@ -81,6 +81,9 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 	config := c.config.Subscriber
 	config.Queue, config.HandlerTimeout, config.MaxAttempts = to.Group, to.HandlerTimeout, to.MaxAttempts
 	config.Batch, config.Concurrency = cmp.Or(to.Batch, config.Batch), cmp.Or(to.Concurrency, config.Concurrency)
+	if to.Concurrency > 0 && config.OrderingKey == nil {
+		config.OrderingKey = to.OrderingKey
+	}
 	sub, err := amqp.NewSubscriber(config)
 	if err == nil && c.config.Create {
 		err = c.bind(to)

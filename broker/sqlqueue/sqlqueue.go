@@ -142,6 +142,10 @@ func (c *connection) Horizon(ctx context.Context, topic string) (time.Duration, 
 func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-chan *message.Message, error) {
 	config := c.config
 	config.Group, config.Batch = to.Group, cmp.Or(to.Batch, config.Batch)
+	config.Concurrency = cmp.Or(to.Concurrency, config.Concurrency)
+	if to.Concurrency > 0 && config.OrderingKey == nil {
+		config.OrderingKey = to.OrderingKey
+	}
 	sub, err := sqlqueue.NewSubscriber(config)
 	if err == nil {
 		err = c.creator.Ensure(ctx, to.Topic)

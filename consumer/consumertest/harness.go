@@ -56,7 +56,12 @@ func New[H Handler](t testing.TB, st Store, config consumer.Config, handler H) *
 	t.Helper()
 	h := &Harness{t: t, store: st, config: forTests(config), handler: handlerOf(handler)}
 	h.start = func(config consumer.Config, life *process) (message.HandlerMiddleware, error) {
-		c, err := consumer.New(inbox{st, wrapper.Around(st), life}, config)
+		view := inbox{st, wrapper.Around(st), life}
+		var seen store.Inbox = view
+		if versioned, has := st.(store.Versioned); has {
+			seen = versionedInbox{view, versioned}
+		}
+		c, err := consumer.New(seen, config)
 		if err != nil {
 			return nil, err
 		}

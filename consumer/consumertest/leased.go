@@ -31,7 +31,12 @@ func NewLeased[H Handler](t testing.TB, st LeasedStore, config consumer.LeasedCo
 	h.start = func(changed consumer.Config, life *process) (message.HandlerMiddleware, error) {
 		config := config
 		config.Config = changed
-		l, err := consumer.NewLeased(records{st, wrapper.Around(st), life}, config)
+		view := records{st, wrapper.Around(st), life}
+		var seen consumer.LeasedStore = view
+		if versioned, has := st.(store.Versioned); has {
+			seen = versionedRecords{view, versioned}
+		}
+		l, err := consumer.NewLeased(seen, config)
 		if err != nil {
 			return nil, err
 		}
@@ -45,6 +50,12 @@ type records struct {
 	LeasedStore
 	wrapper.Own
 	of *process
+}
+
+// versionedRecords passes on the role that Config.Version needs.
+type versionedRecords struct {
+	records
+	store.Versioned
 }
 
 // ownership is the lease that a process has had last.

@@ -111,6 +111,12 @@ type inbox struct {
 	of *process
 }
 
+// versionedInbox passes on the role that Config.Version needs.
+type versionedInbox struct {
+	inbox
+	store.Versioned
+}
+
 // Begin opens a unit of work; see [store.Inbox].
 func (s inbox) Begin(ctx context.Context, claim store.Claim) (store.Unit, *store.Held, error) {
 	opened, held, err := s.Store.Begin(ctx, claim)
@@ -127,6 +133,14 @@ func (s inbox) Begin(ctx context.Context, claim store.Claim) (store.Unit, *store
 type unit struct {
 	store.Unit
 	of *process
+}
+
+// Turn passes on what the store has found; see [store.Turns].
+func (u unit) Turn(claim int) (turn store.Turn) {
+	if turns, has := u.Unit.(store.Turns); has {
+		turn = turns.Turn(claim)
+	}
+	return turn
 }
 
 // Commit commits; see [store.Unit].

@@ -74,7 +74,7 @@ type Config struct {
 	CommitEvery time.Duration
 	// Concurrency is how many records or batches may be in flight, however many partitions are assigned. Records with
 	// the same ordering key are then handled in order, and a nacked one delays only its key. The order of a partition is
-	// given up, and records without a key have no order. A transactional consumer needs a connection for each, and one
+	// lost, and records without a key have no order. A transactional consumer needs a connection for each, and one
 	// more. Defaults to 0: one record or batch of each partition at a time, in the partition's order.
 	Concurrency int
 	// OrderingKey returns the ordering key of a message, or "" for none. It needs Concurrency, and orders only the

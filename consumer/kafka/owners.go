@@ -31,7 +31,7 @@ func (o *lastOwners) fetched(_ context.Context, _ *kgo.Client, offsets *kmsg.Off
 }
 
 // takeOver is called before the first record of a partition is delivered. It reports whether the last owner may have
-// died, and sees to it that the next one finds out whether this one has.
+// died, and makes sure that the next one finds out whether this one has.
 func (o *lastOwners) takeOver(ctx context.Context, at *marks, first *kgo.Record) (died bool) {
 	if found, _ := o.died.Load(at.partition); found == true {
 		return true

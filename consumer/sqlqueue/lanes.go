@@ -2,6 +2,8 @@ package sqlqueue
 
 import (
 	"context"
+	"fmt"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 )
 
@@ -106,6 +109,7 @@ func (t *tenure) raise(one inLane, through bool) {
 // feed moves rows into the lanes until owning ends.
 func (r *laneReader) feed(talking, owning context.Context, t *tenure, source *subscription.Source[inLane]) {
 	var rest time.Duration
+	stream := flow.SourceOf(fmt.Sprint(r.tables))
 	for subscription.Wait(owning, rest) {
 		room := source.Room()
 		if room < r.config.Buffer/4 && subscription.Wait(owning, gatherFor) {
@@ -116,8 +120,12 @@ func (r *laneReader) feed(talking, owning context.Context, t *tenure, source *su
 		}
 		taken, err := r.trip(talking, t, room)
 		entries := make([]subscription.Entry[inLane], len(taken))
-		for i, one := range taken { // without a Place: rows are read by two numbers, and neither always grows
-			entries[i] = subscription.Entry[inLane]{One: one, Key: subscription.KeyOf(r.config.OrderingKey, one.message(), r.log), Stamp: one.created}
+		for i, one := range taken {
+			transaction, _ := strconv.ParseUint(one.transaction, 10, 64) // unlike the offset it never falls
+			entries[i] = subscription.Entry[inLane]{
+				One: one, Key: subscription.KeyOf(r.config.OrderingKey, one.message(), r.log), Stamp: one.created,
+				Place: stream.At(transaction),
+			}
 		}
 		source.Put(entries...)
 		switch {

@@ -1,8 +1,10 @@
 package headers
 
 import (
+	"encoding/base64"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
 // A dead letter keeps its original metadata. A redrive, on any backend and broker, must therefore know every metadata
@@ -25,4 +27,30 @@ var (
 func IsOfDelivery(name string) bool {
 	return slices.Contains(ofDelivery, strings.TrimSuffix(name, Base64)) ||
 		slices.ContainsFunc(ofDeliveries, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+}
+
+// Metadata in which brokers and sinks put the ordering key of a message.
+var orderingKeys = []string{"kafka_key", "Oncebox-Ordering-Key", "oncebox_ordering_key"}
+
+// OrderingKey returns the ordering key that a message with this metadata was sent with, or "".
+func OrderingKey(from map[string]string) string {
+	for _, name := range orderingKeys {
+		if _, binary, is := BinaryIn(from, name+Base64); is {
+			return binary
+		}
+		if from[name] != "" {
+			return from[name]
+		}
+	}
+	return ""
+}
+
+// BinaryIn undoes what the subscribers of Kafka and AMQP do to a value that is not text.
+func BinaryIn(from map[string]string, name string) (stem, value string, is bool) {
+	stem, is = strings.CutSuffix(name, Base64)
+	if _, taken := from[stem]; !is || taken || from["kafka_offset"]+from["amqp_redelivered"] == "" {
+		return "", "", false
+	}
+	decoded, err := base64.StdEncoding.DecodeString(from[name])
+	return stem, string(decoded), err == nil && (!utf8.Valid(decoded) || slices.Contains(decoded, 0))
 }

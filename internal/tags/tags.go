@@ -1,5 +1,5 @@
-// Package tags reads the struct tag "once", with which a type of message names its key, its fingerprint and its
-// ordering key.
+// Package tags reads the struct tag "once", with which a type of message names its key, its fingerprint, its
+// ordering key and its version.
 package tags
 
 import (
@@ -8,9 +8,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/oncebox/oncebox/dedup"
 )
@@ -19,6 +21,8 @@ import (
 // renaming a field in Go changes a key.
 type Type struct {
 	Key, Same, Order []Field
+	// Version has one field at most, and then Order names its entity.
+	Version []Field
 	// NoFingerprint means that the type goes without fields that must be the same.
 	NoFingerprint bool
 	// UnclearKey and UnclearSame are about tags of inner types that may or may not be meant for this one.
@@ -46,6 +50,12 @@ func Read(of reflect.Type) (Type, error) {
 	}
 	if r.NoFingerprint && len(r.Same) > 0 {
 		r.wrong = append(r.wrong, errors.New(`it has both "same" and "nofingerprint"`))
+	}
+	if len(r.Version) > 1 {
+		r.wrong = append(r.wrong, errors.New(`it has several fields with "version"`))
+	}
+	if len(r.Version) > 0 && len(r.Order) == 0 {
+		r.wrong = append(r.wrong, errors.New(`it has a "version" of no entity: tag the entity's ID with once:"order"`))
 	}
 	return r.Type, errors.Join(r.wrong...)
 }
@@ -123,6 +133,12 @@ func (r *reader) note(word string, field Field, of reflect.Type) error {
 	case "order":
 		r.Order = append(r.Order, field)
 		return vetPart(of)
+	case "version":
+		r.Version = append(r.Version, field)
+		if zero := reflect.Zero(indirect(of)); !zero.CanInt() && !zero.CanUint() && zero.Type() != reflect.TypeFor[time.Time]() {
+			return errors.New("a version is an integer or a time.Time")
+		}
+		return nil
 	case "same":
 		r.Same = append(r.Same, field)
 		return vetComparable(of, nil)
@@ -130,7 +146,7 @@ func (r *reader) note(word string, field Field, of reflect.Type) error {
 		r.NoFingerprint = true
 		return nil
 	}
-	return fmt.Errorf(`%q is none of "key", "same", "order" and "nofingerprint"`, word)
+	return fmt.Errorf(`%q is none of "key", "same", "order", "version" and "nofingerprint"`, word)
 }
 
 func vetPart(of reflect.Type) error {
@@ -223,6 +239,28 @@ func Join(fields []Field, message reflect.Value, allowZero bool) (string, error)
 		return parts[0], nil
 	}
 	return dedup.JoinParts(parts...), nil
+}
+
+// VersionOf returns a version, which for a time is its microseconds since 1970. Zero is an error as in [Join]: a message
+// without its version would be skipped.
+func VersionOf(field Field, message reflect.Value) (int64, error) {
+	value := field.In(message)
+	pointed := value.Kind() == reflect.Pointer
+	for value.Kind() == reflect.Pointer {
+		value = value.Elem()
+	}
+	switch {
+	case !value.IsValid(), value.IsZero() && (!pointed || value.Kind() == reflect.Struct):
+		return 0, fmt.Errorf("JSON field %q: is missing or zero; if zero is a valid number, make the field a pointer", field.Path)
+	case value.CanInt():
+		return value.Int(), nil
+	case !value.CanUint():
+		at, _ := value.Interface().(time.Time)
+		return at.UnixMicro(), nil
+	case value.Uint() > math.MaxInt64:
+		return 0, fmt.Errorf("JSON field %q: exceeds the largest version, 2^63 - 1", field.Path)
+	}
+	return int64(value.Uint()), nil
 }
 
 // textOf writes a UUID as JSON has it, so that a key stays when its field changes from a string to a UUID.

@@ -102,10 +102,11 @@ func (s *Store) Defer(_ context.Context, message store.Deferred, delay time.Dura
 }
 
 // TakeDeferred takes messages that are due; see [store.Deferring].
-func (s *Store) TakeDeferred(_ context.Context, of store.Retrier, limit int, lease time.Duration) (taken []store.Due, next time.Duration, err error) {
+func (s *Store) TakeDeferred(ctx context.Context, of store.Retrier, limit int, lease time.Duration) (taken []store.Due, next time.Duration, err error) {
 	if limit < 1 || lease <= 0 {
 		return nil, 0, fmt.Errorf("take deferred messages: limit, lease: %d, %v: one is not positive", limit, lease)
 	}
+	distrusted, _ := s.Distrusted(ctx, of.Consumer) // never fails
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var firsts []*deferred
@@ -124,6 +125,9 @@ func (s *Store) TakeDeferred(_ context.Context, of store.Retrier, limit int, lea
 		_, _ = rand.Read(one.Lease[:]) // never fails
 		given := one.Due
 		given.Deferred = copyDeferred(given.Deferred)
+		if given.Stamp.IsZero() && distrusted.After(given.At) {
+			given.Stamp = given.At
+		}
 		taken = append(taken, given)
 	}
 	return taken, lease, nil

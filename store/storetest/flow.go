@@ -314,6 +314,15 @@ func deferredLetters() []fact {
 			b.sendAgain(b.buryInLane("3", ""))
 			b.takeDue()
 		}},
+		{"AMessageFromBeforeADistrustGetsAStamp", needs | withDistrusting, func(t *testing.T, b bench) {
+			b.putAside("1", "a", 0)
+			b.passTime(time.Second)
+			require.NoError(t, b.Repairs.Distrust(t.Context(), store.DistrustOrder{Consumer: billing.Name, Who: "operator", Why: "restored"}))
+			b.putAside("2", "b", 0)
+			taken := b.takeDue("1", "2")
+			require.WithinDuration(t, taken[0].At, taken[0].Stamp, 0)
+			require.Zero(t, taken[1].Stamp)
+		}},
 		{"AResolutionFreesTheLane", withDeferring | withRecords | withResolver, resolutionFrees},
 		{"ADropIsRemembered", withDrops | withUnits | withRepairs, func(t *testing.T, b bench) {
 			drops, _ := b.Inbox.(store.Drops)

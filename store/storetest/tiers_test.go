@@ -32,7 +32,7 @@ func only(has roles) (b Backend) {
 		has |= withWrites
 	}
 	switch {
-	case has&(withBatches|withDistrusting|withAppender|withForgetting) != 0:
+	case has&(withBatches|withDistrusting|withAppender|withForgetting|withDeferring|withVersioned|withMarking|withDrops) != 0:
 		b.Inbox = st
 	case has&withUnits != 0:
 		b.Inbox = struct{ store.Inbox }{st}
@@ -292,7 +292,7 @@ func TestRun_CountsOnlyTheFactsThatWereSelected(t *testing.T) {
 func TestReport_AccountsForEveryRoleOfThePort(t *testing.T) {
 	t.Parallel()
 	tested := strings.Fields(`Base Inbox Unit Appender Forgetting Records ProviderCalls DeadLetters Outbox HoldupReader Operator Sagas
-		Sweeping Watched Resolver Repairs RecordLister Distrusting Batches Batch Onward`)
+		Sweeping Watched Resolver Repairs RecordLister Distrusting Batches Batch Onward Deferring Versioned Turns Marking Drops`)
 	files, err := filepath.Glob("../*.go")
 	require.NoError(t, err)
 	var declared []string

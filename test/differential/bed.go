@@ -145,13 +145,14 @@ func (b *bed) prepare(ctx context.Context, p program) error {
 	return nil
 }
 
-const (
-	emptyTables = `DELETE FROM line; DELETE FROM seat; DELETE FROM link; DELETE FROM event`
-	emptyRest   = `
+var emptyRest = `
 DELETE FROM watermill_orders; DELETE FROM watermill_offsets_orders;
 DELETE FROM oncebox.inbox; DELETE FROM oncebox.inbox_attempt; DELETE FROM oncebox.dead_letter;
 DELETE FROM oncebox.idempotency_store; DELETE FROM oncebox.report;
 UPDATE oncebox.consumer SET forgotten = '-infinity' WHERE forgotten > '-infinity'`
+
+const (
+	emptyTables = `DELETE FROM line; DELETE FROM seat; DELETE FROM link; DELETE FROM event`
 	// emptyOutbox has a parameter so that pgx prepares it: planning it for all partitions takes longer than running it.
 	emptyOutbox = `DELETE FROM oncebox.outbox WHERE $1`
 )

@@ -21,6 +21,18 @@ type books struct {
 
 func (b books) untouched() bool { return !b.acked && len(b.rows)+len(b.events)+len(b.failed) == 0 }
 
+// sortByNumber leaves only the order among the messages of one number. The second word of a row or an event is its
+// message, such as o7k.
+func (b books) sortByNumber() {
+	numberOf := func(line string) string {
+		words := strings.Fields(line)
+		return words[0] + " " + strings.TrimRight(words[1], otherKind+reuses+capital)
+	}
+	for _, list := range [][]string{b.rows, b.events} {
+		slices.SortStableFunc(list, func(a, b string) int { return strings.Compare(numberOf(a), numberOf(b)) })
+	}
+}
+
 const (
 	readRows = `
 SELECT text FROM (

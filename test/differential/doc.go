@@ -1,13 +1,13 @@
 // Command differential writes programs at random, and checks that oncebox does not change their books.
 //
-// A program is a handler (steps.go, wrappers.go), a wiring (options.go, forms.go, whole.go), messages and faults (faults.go),
-// all drawn from one seed. It runs twice on a real Postgres:
+// A program is a handler (steps.go, wrappers.go), a wiring (options.go, forms.go, whole.go, flow.go), messages
+// and faults (faults.go), all drawn from one seed. It runs twice on a real Postgres:
 //
 //	trial      the SQL subscriber → Watermill's router → oncebox → the handler
 //	reference  the same handler on plain pgx, in one transaction for each distinct message
 //
 // Both must leave the same rows in the same order, the same events in the same order for each key, and the same
-// failed messages. A wiring that oncebox refuses by name before it acks anything is counted apart. So is one that
+// failed messages; with many ordering keys, only the order within each counts. A wiring that oncebox refuses by name before it acks anything is counted apart. So is one that
 // it refuses for single messages, by dead letters that name the way out, if all else is the same. A message that
 // fails again and again without becoming a dead letter has stalled. No verdict depends on how fast the machine is.
 //

@@ -175,7 +175,7 @@ var forms = []*option{
 }
 
 func formed(name string, weight int, has, excludes trait, f form) *option {
-	return &option{part: part{name: name, has: isForm | has, excludes: isForm | excludes}, percent: weight, wire: func(w *wiring) { w.form = f }}
+	return &option{part: part{name: name, has: isForm | has, excludes: isForm | excludes}, percent: weight, wire: func(w *wiring) { w.form, w.formName = f, name }}
 }
 
 // addMiddleware is the form of the manual, and that of a program without any.

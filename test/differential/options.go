@@ -13,6 +13,7 @@ import (
 	"go.opentelemetry.io/otel/trace/noop"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/sqlqueue"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store/postgres"
 )
@@ -30,6 +31,7 @@ func (o *option) likelihood() int { return o.percent }
 // wiring is what the options of a program add up to.
 type wiring struct {
 	form
+	formName    string
 	sql, pooler bool
 	direct      bool // it has new connections to the server itself
 	mode        pgx.QueryExecMode
@@ -49,6 +51,18 @@ type wiring struct {
 	mayFail bool
 
 	faulting
+	flowing
+}
+
+// flowing is how messages pass each other; see flow.go.
+type flowing struct {
+	lanes      int
+	manyKeys   bool // only the messages of one number keep their order
+	deferAfter time.Duration
+	// These are nil without their option. idle reports whether no message waits outside the broker.
+	subscribing func(config *sqlqueue.Config)
+	defers      func(s *service, group string, sub message.Subscriber) message.Subscriber
+	idle        func(ctx context.Context, b *bed) (bool, error)
 }
 
 // maxAttempts leaves room for a passing error, its retry in the process, and a fault.

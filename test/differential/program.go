@@ -70,6 +70,8 @@ const (
 	waits
 	// ends: the step decides how the handler ends, and does not use the database.
 	ends
+	// meetsOthers: what it does depends on which messages of other numbers came before.
+	meetsOthers
 	// isInside: it is a middleware between the consumer and the handler.
 	isInside
 	// isOutside: it is a middleware between the router and the consumer, where a service has no place for one.

@@ -40,6 +40,8 @@ type service struct {
 	publisher   *outbox.Publisher
 	publish     func(ctx context.Context, event any) error // in place of the publisher; nil unless the form is whole
 	subscribers int
+	consumers   map[string]*consumer.Consumer
+	leasing     *consumer.Leased // a program has one at most
 	// switchedRole asks a connection of the pool whether it has another role than its own.
 	switchedRole func(ctx context.Context) (bool, error)
 
@@ -51,7 +53,7 @@ type service struct {
 
 // start returns a service even with an error. The caller closes it.
 func (t *trial) start(ctx context.Context) (*service, error) {
-	s := &service{trial: t, stopped: make(chan struct{})}
+	s := &service{trial: t, stopped: make(chan struct{}), consumers: make(map[string]*consumer.Consumer)}
 	if err := s.connect(ctx); err != nil {
 		return s, err
 	}
@@ -162,16 +164,21 @@ func (s *service) config(name string) consumer.Config {
 }
 
 func (s *service) consumer(name string) *consumer.Consumer {
-	made, err := consumer.New(s.store, s.config(name))
-	s.wrong = errors.Join(s.wrong, err)
-	return made
+	if s.consumers[name] == nil {
+		made, err := consumer.New(s.store, s.config(name))
+		s.consumers[name], s.wrong = made, errors.Join(s.wrong, err)
+	}
+	return s.consumers[name]
 }
 
 func (s *service) leased(name string) *consumer.Leased {
+	if s.leasing != nil {
+		return s.leasing
+	}
 	config := s.config(name)
 	config.Wait = 0
 	made, err := consumer.NewLeased(s.store, consumer.LeasedConfig{Config: config, Recovery: consumer.SafeToRepeat(time.Hour), Lease: 5 * time.Second})
-	s.wrong = errors.Join(s.wrong, err)
+	s.leasing, s.wrong = made, errors.Join(s.wrong, err)
 	return made
 }
 
@@ -185,11 +192,19 @@ func (s *service) reading() sqlqueue.Config {
 func (s *service) subscriber(group string) message.Subscriber {
 	config := s.reading()
 	config.Group, config.Batch = group, s.batch
-	made, err := sqlqueue.NewSubscriber(config)
-	if s.wrong = errors.Join(s.wrong, err); err == nil {
-		s.subscribers++
-		s.closers = append(s.closers, func() { _ = made.Close() })
+	if s.subscribing != nil {
+		s.subscribing(&config)
 	}
+	var made message.Subscriber
+	made, err := sqlqueue.NewSubscriber(config)
+	if s.wrong = errors.Join(s.wrong, err); err != nil {
+		return made
+	}
+	if s.defers != nil {
+		made = s.defers(s, group, made)
+	}
+	s.subscribers++
+	s.closers = append(s.closers, func() { _ = made.Close() })
 	return made
 }
 

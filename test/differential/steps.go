@@ -38,7 +38,7 @@ var steps = []*step{
 	{part: part{name: "insert", has: waits}, weight: 14, run: func(ctx context.Context, t *turn) error {
 		return t.exec(ctx, insertLine, t.row("insert", string(t.msg.Payload))...)
 	}},
-	{part: part{name: "read", has: waits}, weight: 8, run: func(ctx context.Context, t *turn) error {
+	{part: part{name: "read", has: meetsOthers | waits}, weight: 8, run: func(ctx context.Context, t *turn) error {
 		lines, err := t.value(ctx, `SELECT count(*)::text FROM public.line WHERE book = $1`, t.book)
 		if err != nil {
 			return err
@@ -64,7 +64,7 @@ var steps = []*step{
 		}
 		return nil
 	}},
-	{part: part{name: "take-seat", has: waits}, weight: 3, run: func(ctx context.Context, t *turn) error {
+	{part: part{name: "take-seat", has: meetsOthers | waits}, weight: 3, run: func(ctx context.Context, t *turn) error {
 		return t.exec(ctx, takeSeat, t.book, t.tenant()) // a unique violation from the tenant's second message on
 	}},
 	{part: part{name: "bad-statement", has: waits}, weight: 2, rarely: true, run: func(ctx context.Context, t *turn) error {
@@ -95,7 +95,7 @@ var steps = []*step{
 	{part: part{name: "queue"}, weight: 14, run: func(ctx context.Context, t *turn) error {
 		return t.queue(ctx, insertLine, t.row("queue", string(t.msg.Payload))...)
 	}},
-	{part: part{name: "queue-seat"}, weight: 3, run: func(ctx context.Context, t *turn) error {
+	{part: part{name: "queue-seat", has: meetsOthers}, weight: 3, run: func(ctx context.Context, t *turn) error {
 		return t.queue(ctx, takeSeat, t.book, t.tenant())
 	}},
 	{part: part{name: "queue-bad-argument"}, weight: 1, rarely: true, run: func(ctx context.Context, t *turn) error {
@@ -229,10 +229,10 @@ var steps = []*step{
 	{part: part{name: "cursor", has: leavesState | waits}, weight: 1, run: func(ctx context.Context, t *turn) error {
 		return t.exec(ctx, `DECLARE pages CURSOR FOR SELECT 1`)
 	}},
-	{part: part{name: "pay", has: leavesState | waits, needs: "deferred-check"}, weight: 3, run: func(ctx context.Context, t *turn) error {
+	{part: part{name: "pay", has: meetsOthers | leavesState | waits, needs: "deferred-check"}, weight: 3, run: func(ctx context.Context, t *turn) error {
 		return t.exec(ctx, insertLine, t.row("pay", []int{900, 10, -500}[t.number()%3])...)
 	}},
-	{part: part{name: "refer-to-next", has: leavesState | waits, needs: "deferred-key"}, weight: 2, run: func(ctx context.Context, t *turn) error {
+	{part: part{name: "refer-to-next", has: meetsOthers | leavesState | waits, needs: "deferred-key"}, weight: 2, run: func(ctx context.Context, t *turn) error {
 		// An even number refers to the next message, and an odd one to itself.
 		return t.exec(ctx, `INSERT INTO public.link VALUES ($1, $2, $3) ON CONFLICT DO NOTHING`, t.book, t.number(), t.number()|1)
 	}},

@@ -76,6 +76,10 @@ func (b *bed) judge(ctx context.Context, p program) (_ result, err error) {
 	if err != nil {
 		return result{}, fmt.Errorf("reference: %w", err)
 	}
+	if t.manyKeys {
+		want.sortByNumber()
+		got.sortByNumber()
+	}
 	if why := slices.Concat(t.oddities, compare(want, got)); len(why) > 0 {
 		return result{verdict: differed, why: why, shared: got.shared}, nil
 	}
@@ -160,8 +164,18 @@ func (s *service) drain(ctx context.Context) (running bool, err error) {
 			}
 		case <-tick.C:
 		}
-		if done, err := s.bed.groupsDone(ctx); err != nil || done == s.subscribers {
+		if done, err := s.done(ctx); err != nil || done {
 			return true, err
 		}
 	}
+}
+
+// done reports whether all messages are acked, and none of them waits elsewhere.
+func (s *service) done(ctx context.Context) (bool, error) {
+	groups, err := s.bed.groupsDone(ctx)
+	if err != nil || s.idle == nil {
+		return groups == s.subscribers, err
+	}
+	idle, err := s.idle(ctx, s.bed)
+	return idle && groups == s.subscribers, err
 }

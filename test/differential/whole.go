@@ -68,6 +68,7 @@ func build[Tx any](s *service, db oncebox.Database[Tx], all []handler) *oncebox.
 	whole.Configure(func(c *oncebox.Settings) {
 		c.Config, c.Batch, c.Middleware = s.config(c.Name), s.batch, s.inside
 		c.Key, c.Fingerprint = nil, nil // the tags have them
+		c.Defer, c.NoDefer, c.Concurrency = s.deferConfig(), s.defers == nil, min(s.lanes, int(s.connections))
 		if all[0].leased {
 			c.Wait, c.Lease = 0, 5*time.Second
 		}

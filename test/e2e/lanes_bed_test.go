@@ -26,14 +26,17 @@ type laneBroker struct {
 	name string
 	// groups says whether several readers can each have all of one topic. Otherwise each gets a copy of it.
 	groups bool
+	// defers says whether processes that are killed and frozen defer their failures.
+	defers bool
 	// make replaces the broker's own Make. Optional.
 	make func(t *testing.T, topic string)
 }
 
 var laneBrokers = map[string]laneBroker{
-	"kafka":   {name: brokers.Kafka, groups: true},
+	"kafka":   {name: brokers.Kafka, groups: true, defers: true},
+	"nats":    {name: brokers.NATS},
 	"stream":  {name: brokers.SQL, groups: true},
-	"classic": {name: brokers.RabbitMQ, make: singleReaderQueue("classic")},
+	"classic": {name: brokers.RabbitMQ, make: singleReaderQueue("classic"), defers: true},
 	"quorum":  {name: brokers.RabbitMQ, make: singleReaderQueue("quorum")},
 }
 

@@ -3,9 +3,11 @@ package e2e_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"os"
 	"os/exec"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -16,6 +18,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/testing/daemon"
 	"github.com/oncebox/oncebox/test/brokers"
 	"github.com/oncebox/oncebox/test/brokers/every"
@@ -28,6 +31,11 @@ const laneWorkerVariable = "ONCEBOX_E2E_LANES"
 type laneWorker struct {
 	Broker, Topic, DSN, Schema string
 	Batch                      int
+	NoLanes                    bool
+	// Defers makes it defer. Without a Killer, each order whose number ends in 2 then fails once in each process.
+	Defers bool
+	// Killer is an order that ends the process each time, in place of laneFates.
+	Killer string
 }
 
 // laneFates are the orders at which the first process that has written them gets a signal, before it commits.
@@ -48,20 +56,31 @@ func workInLanes(ctx context.Context, variable string) error {
 	if err != nil {
 		return err
 	}
-	billing, err := newBilling(pool, told.Schema, neverDead)
+	billing, err := newBilling(pool, told.Schema, neverDead, func(config *consumer.Config) {
+		if told.Killer != "" {
+			config.MaxAttempts = killerAttempts
+		}
+		if told.Defers { // its leases are that much longer
+			config.HandlerTimeout, config.NackDelay = 5*time.Second, 10*time.Millisecond
+		}
+	})
 	if err != nil {
 		return err
 	}
-	broker, err := every.Open(ctx, told.Broker, brokers.Environment())
+	sub, err := told.subscriber(ctx, billing)
 	if err != nil {
 		return err
 	}
-	sub, err := broker.Subscriber(told.Topic, inLanes(told.Batch))
-	if err != nil {
-		return err
-	}
+	var seen sync.Map
 	return laneRouter(sub, told.Topic, billing, func(msg *message.Message) error {
 		order := msg.Metadata.Get("order_id")
+		if _, again := seen.LoadOrStore(order, true); !again && told.Defers && told.Killer == "" && strings.HasSuffix(order, "2") {
+			return errors.New("not yet")
+		}
+		if order == told.Killer {
+			go panic("out of ink")
+			<-msg.Context().Done()
+		}
 		if err := insert(msg.Context(), told.Schema, order); err != nil || laneFates[order] == 0 {
 			return err
 		}
@@ -73,15 +92,38 @@ func workInLanes(ctx context.Context, variable string) error {
 	}).Run(ctx)
 }
 
+func (w laneWorker) subscriber(ctx context.Context, billing *consumer.Consumer) (message.Subscriber, error) {
+	broker, err := every.Open(ctx, w.Broker, brokers.Environment())
+	if err != nil {
+		return nil, err
+	}
+	with := inLanes(w.Batch)
+	if w.NoLanes {
+		with.OrderingKey = nil
+	}
+	sub, err := broker.Subscriber(w.Topic, with)
+	if err != nil || !w.Defers {
+		return sub, err
+	}
+	return billing.Defer(sub, consumer.DeferConfig{PollEvery: 100 * time.Millisecond})
+}
+
+// command returns the command of a worker on the bed's first topic.
+func (b *laneBed) command(ctx context.Context, told laneWorker) *exec.Cmd {
+	told.Broker, told.Topic, told.DSN, told.Schema = b.kind.name, b.topics[0], b.db.DSN, b.db.Schema
+	encoded, err := json.Marshal(told)
+	assert.NoError(b.t, err)
+	worker := exec.CommandContext(ctx, os.Args[0])
+	worker.Env, worker.SysProcAttr = append(os.Environ(), laneWorkerVariable+"="+string(encoded)), daemon.Attributes(nil, syscall.SIGKILL)
+	return worker
+}
+
 // spawn starts a worker, which lives until the test ends at the latest.
 func (b *laneBed) spawn(batch int) {
 	b.t.Helper()
-	told, err := json.Marshal(laneWorker{Broker: b.kind.name, Topic: b.topics[0], DSN: b.db.DSN, Schema: b.db.Schema, Batch: batch})
-	require.NoError(b.t, err)
 	var said strings.Builder
-	worker := exec.CommandContext(b.t.Context(), os.Args[0])
-	worker.Env = append(os.Environ(), laneWorkerVariable+"="+string(told))
-	worker.Stderr, worker.SysProcAttr = &said, daemon.Attributes(nil, syscall.SIGKILL)
+	worker := b.command(b.t.Context(), laneWorker{Batch: batch, Defers: b.kind.defers})
+	worker.Stderr = &said
 	require.NoError(b.t, worker.Start())
 	b.t.Cleanup(func() {
 		assert.ErrorContains(b.t, worker.Wait(), "killed", "%s", &said)

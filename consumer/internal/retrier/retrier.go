@@ -23,7 +23,7 @@ type Config struct {
 	// Brake is that of the subscription, and Interval returns its pace.
 	Brake    *flow.Brake
 	Interval func() time.Duration
-	// Deliver blocks until a message has an answer, or is given up.
+	// Deliver blocks until a message has an answer, or is waited for no longer.
 	Deliver func(due store.Due) Answer
 	// Told is given the result of each look at the store.
 	Told func(err error)
@@ -57,7 +57,7 @@ func New(config Config) *Retrier { return &Retrier{config: config, woken: make(c
 // Full reports whether the consumer has reached its limit. What other processes defer is seen within five polls.
 func (r *Retrier) Full() bool { return r.count.Load() >= int64(r.config.Limit) }
 
-// Defer stores a message, and sees to it that it is taken in time.
+// Defer stores a message, and makes sure that it is taken in time.
 func (r *Retrier) Defer(ctx context.Context, message store.Deferred, delay time.Duration) error {
 	first, err := r.config.Store.Defer(ctx, message, delay)
 	if err != nil {

@@ -123,6 +123,8 @@ func (s *Store) Defer(ctx context.Context, message store.Deferred, delay time.Du
 	return first, db.Unavailable("defer message", err)
 }
 
+// takeDeferred gives a stamp to a row from before its consumer's claims were distrusted: a restore may have brought it
+// back after it had run.
 const takeDeferred = `
 WITH taken AS (
   SELECT id, due, lease
@@ -135,7 +137,8 @@ WITH taken AS (
   UPDATE oncebox.inbox_deferred AS deferred
   SET due = oncebox.clock() + make_interval(secs => $3), lease = $4
   WHERE id = ANY (ARRAY(SELECT id FROM taken))
-  RETURNING id, lane, claim_id, at, stamp, place, redriven, broker, message_id, metadata, payload
+  RETURNING id, lane, claim_id, at, place, redriven, broker, message_id, metadata, payload,
+            coalesce(stamp, (SELECT deferred.at FROM oncebox.consumer WHERE consumer.id = deferred.consumer AND distrusted > deferred.at)) AS stamp
 )
 SELECT id, lane, claim_id, at, stamp, place, redriven, taken.lease IS NOT NULL, broker, message_id, metadata::text, payload
 FROM leased

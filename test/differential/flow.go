@@ -1,0 +1,78 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/sqlqueue"
+)
+
+// flowOptions are lanes and deferral. All messages have one ordering key, so that they keep their order, unless the
+// option "many-keys" gives each number its own. To run the test on a release without these features, empty this file
+// and whole.go.
+var flowOptions = []*option{
+	{part: part{name: "lanes"}, percent: 25, wire: func(w *wiring) {
+		w.lanes = 3
+		w.subscribing = func(config *sqlqueue.Config) { config.Concurrency, config.OrderingKey = w.lanes, w.orderingKey }
+	}},
+	{part: part{name: "defer"}, percent: 30, wire: func(w *wiring) { w.defers, w.idle = deferring, noneDeferred }},
+	{part: part{name: "defer-late", needs: "defer"}, percent: 4, wire: func(w *wiring) {
+		w.deferAfter, w.consumer.NackDelay = time.Millisecond, time.Millisecond // the second failure has twice that delay
+	}},
+	{part: part{name: "many-keys", excludes: meetsOthers}, percent: 50, wire: func(w *wiring) { w.manyKeys = true }},
+	// No message is stale, but each claim takes the way that would find out.
+	{part: part{name: "versions"}, percent: 10, wire: func(w *wiring) {
+		w.consumer.Version = func(msg *message.Message) (string, int64, error) { return msg.Metadata.Get("number"), 1, nil }
+	}},
+}
+
+func init() {
+	options, allOptions = slices.Concat(options, flowOptions), slices.Concat(allOptions, flowOptions)
+	emptyRest += `; DELETE FROM oncebox.inbox_deferred; DELETE FROM oncebox.inbox_retrier; DELETE FROM oncebox.inbox_version; DELETE FROM oncebox.inbox_run`
+}
+
+func (w *wiring) orderingKey(msg *message.Message) string {
+	if w.manyKeys {
+		return msg.Metadata.Get("number")
+	}
+	return "all"
+}
+
+func (w *wiring) deferConfig() consumer.DeferConfig {
+	return consumer.DeferConfig{After: w.deferAfter, OrderingKey: w.orderingKey, PollEvery: 50 * time.Millisecond}
+}
+
+// deferring lets the first consumer of a group's handler defer.
+func deferring(s *service, group string, sub message.Subscriber) message.Subscriber {
+	var err error
+	switch {
+	case s.formName == "consumer-by-tenant", s.formName == "cqrs-commands": // no consumer has a subscription to itself
+	case s.formName == "leased":
+		sub, err = s.leased(group).Defer(sub, s.deferConfig())
+	case group == "orders":
+		sub, err = s.consumer("billing").Defer(sub, s.deferConfig())
+	case s.whole == nil:
+		sub, err = s.consumer(group).Defer(sub, s.deferConfig())
+	}
+	s.wrong = errors.Join(s.wrong, err)
+	return sub
+}
+
+// countDeferred also ends the leases that are older than two seconds. They last minutes here, and a cut connection may
+// have lost one.
+const countDeferred = `
+WITH ended AS (
+  UPDATE oncebox.inbox_deferred SET due = now()
+  WHERE id IN (SELECT id FROM oncebox.inbox_deferred WHERE lease IS NOT NULL AND due < now() + $1 FOR UPDATE SKIP LOCKED))
+SELECT count(*) FROM oncebox.inbox_deferred`
+
+func noneDeferred(ctx context.Context, b *bed) (bool, error) {
+	var left int
+	err := b.pool.QueryRow(ctx, countDeferred, patience+consumer.DefaultBusyHold-2*time.Second).Scan(&left)
+	return left == 0, err
+}

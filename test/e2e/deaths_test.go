@@ -1,0 +1,75 @@
+package e2e_test
+
+import (
+	"context"
+	"os/exec"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/dedup"
+)
+
+// killerAttempts is MaxAttempts of a worker that has a killer.
+const killerAttempts = 3
+
+// supervise runs one worker after another until the test ends, and returns a function that counts their deaths.
+func (b *laneBed) supervise(told laneWorker) (deaths func() int) {
+	var mu sync.Mutex
+	var died int
+	var running sync.WaitGroup
+	ctx, stop := context.WithCancel(b.t.Context())
+	running.Go(func() {
+		for ctx.Err() == nil {
+			said, err := b.command(ctx, told).CombinedOutput()
+			if ctx.Err() != nil || !assert.ErrorAs(b.t, err, new(*exec.ExitError)) || !assert.Contains(b.t, string(said), "panic: out of ink") {
+				return
+			}
+			mu.Lock()
+			died++
+			mu.Unlock()
+		}
+	})
+	b.t.Cleanup(func() { stop(); running.Wait() })
+	return func() int {
+		mu.Lock()
+		defer mu.Unlock()
+		return died
+	}
+}
+
+func TestDeaths_AMessageThatKillsItsProcessBecomesADeadLetterAndItsNeighboursAreNotCounted(t *testing.T) {
+	t.Parallel()
+	for name, one := range map[string]struct {
+		broker string
+		told   laneWorker
+	}{
+		"kafka":           {"kafka", laneWorker{Batch: 1}},
+		"kafka, no lanes": {"kafka", laneWorker{Batch: 10, NoLanes: true}},
+		"stream":          {"stream", laneWorker{Batch: 10}},
+		"nats, no lanes":  {"nats", laneWorker{Batch: 1, NoLanes: true}},
+		"quorum":          {"quorum", laneWorker{Batch: 1}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := openLanes(t, laneBrokers[one.broker])
+			b.publish(3, accounts("n", 4)...)
+			one.told.Killer = "n2/1"
+			deaths := b.supervise(one.told)
+			b.booked("", b.total-1)
+			require.Eventually(t, func() bool { return len(b.letters()) > 0 }, patience, 25*time.Millisecond)
+
+			letters := b.letters()
+			require.Len(t, letters, 1)
+			require.Equal(t, []any{"n2/1", dedup.ClassExhausted}, []any{letters[0].Metadata["order_id"], letters[0].Class})
+			require.Contains(t, letters[0].Reason, "the process has died 3 times")
+			require.Equal(t, killerAttempts, deaths())
+			var counted int
+			require.NoError(t, b.db.Pool.QueryRow(t.Context(), `SELECT count(*) FROM `+b.in("inbox_attempt")).Scan(&counted))
+			require.Equal(t, 1, counted)
+		})
+	}
+}

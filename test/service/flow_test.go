@@ -1,0 +1,129 @@
+package service_test
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox"
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
+)
+
+type Booked struct {
+	ID      string `json:"id" once:"key,nofingerprint"`
+	Account string `json:"account" once:"order"`
+}
+
+type SubscriptionChanged struct {
+	EventID      string    `json:"event_id" once:"key,nofingerprint"`
+	Subscription string    `json:"subscription" once:"order"`
+	At           time.Time `json:"at" once:"version"`
+}
+
+func noteBooked(fails func(Booked) error) func(context.Context, pgx.Tx, Booked) error {
+	return func(ctx context.Context, tx pgx.Tx, b Booked) error {
+		if err := fails(b); err != nil {
+			return err
+		}
+		return write(ctx, tx, b.ID)
+	}
+}
+
+func TestService_DefersAFailureAndHoldsItsKeyUntilARedriveThatNeedsNoRelay(t *testing.T) {
+	b := setup(t)
+	var mended atomic.Bool
+	config := b.config(tables())
+	config.NoRelay = true
+	s := open(b, b.database(), config)
+	oncebox.Handle(s.Service, "books", "bookings", noteBooked(func(one Booked) error {
+		if one.ID == "a1" && !mended.Load() {
+			return errors.New("no such account")
+		}
+		return nil
+	}))
+	s.Configure(func(c *oncebox.Settings) { c.Defer.OnDead, c.Defer.PollEvery = consumer.HoldKey, 50*time.Millisecond })
+	s.start()
+	b.exec(`INSERT INTO public.watermill_bookings (payload)
+		SELECT convert_to(json_build_object('id', id, 'account', left(id, 1))::text, 'UTF8') FROM unnest('{a1,a2,b1,a3,b2}'::text[]) AS id`)
+	s.await("books dead", 1)
+	s.await("books claimed", 2)
+	require.Equal(t, []string{"b1", "b2"}, b.book())
+
+	mended.Store(true)
+	letters, err := s.Store().ListLetters(t.Context(), store.LetterQuery{}, 10)
+	require.NoError(t, err)
+	_, err = s.Store().Redrive(t.Context(), store.RedriveOrder{LetterOrder: store.LetterOrder{Letter: letters[0].ID, Who: "operator", Why: "mended"}})
+	require.NoError(t, err)
+	s.await("books claimed", 5)
+	require.Equal(t, []string{"b1", "b2", "a1", "a2", "a3"}, b.book())
+}
+
+func TestService_SkipsWhatIsOlderThanTheVersionApplied(t *testing.T) {
+	b := setup(t)
+	s := b.shop()
+	oncebox.Handle(s.Service, "plans", "events", func(ctx context.Context, tx pgx.Tx, c SubscriptionChanged) error { return write(ctx, tx, c.EventID) })
+	s.start()
+	noon := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
+	send(s, "events",
+		SubscriptionChanged{"canceled", "s1", noon}, SubscriptionChanged{"created", "s1", noon.Add(-time.Second)},
+		SubscriptionChanged{"same second", "s1", noon}, SubscriptionChanged{"no time", "s1", time.Time{}},
+		SubscriptionChanged{"other", "s2", noon.Add(-time.Hour)})
+	s.await("plans claimed", 3)
+	s.await("plans stale", 1)
+	s.await("plans dead", 1)
+	require.ElementsMatch(t, []string{"canceled", "same second", "other"}, b.book())
+}
+
+func TestService_RefusesAVersionOfNoEntity(t *testing.T) {
+	type changed struct {
+		ID      string `json:"id" once:"key,nofingerprint"`
+		Version int    `json:"version" once:"version"`
+	}
+	s := setup(t).shop()
+	oncebox.Handle(s.Service, "plans", "events", func(context.Context, pgx.Tx, changed) error { return nil })
+	require.ErrorContains(t, s.Run(t.Context()), `tag the entity's ID with once:"order"`)
+}
+
+func TestService_RunsKeysAtOnceAndEachInOrderByOneSetting(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"Postgres", "Kafka", "NATS", "RabbitMQ"} {
+		t.Run(name, func(t *testing.T) {
+			b := setup(t)
+			inLanes(t, open(b, b.database(), b.config(brokers[name](t))), own("books"), own("bookings"))
+		})
+	}
+}
+
+// inLanes has b1 and c1 run at once, and a1 fail until they have. Their sender gives all the same key.
+func inLanes(t *testing.T, s *shop[pgx.Tx], consumerName, topic string) {
+	t.Helper()
+	var together sync.WaitGroup
+	var met atomic.Bool
+	together.Add(2)
+	oncebox.Handle(s.Service, consumerName, topic, noteBooked(func(one Booked) error {
+		switch one.ID {
+		case "b1", "c1":
+			together.Done()
+			together.Wait()
+			met.Store(true)
+		case "a1":
+			if !met.Load() {
+				return dedup.RetryAfter(errors.New("not yet"), 20*time.Millisecond)
+			}
+		}
+		return nil
+	}))
+	s.Configure(func(c *oncebox.Settings) { c.Concurrency, c.MaxAttempts = 3, 10_000 }, consumerName)
+	s.start()
+	send(s, topic, Booked{"a1", "a"}, Booked{"a2", "a"}, Booked{"b1", "b"}, Booked{"a3", "a"}, Booked{"c1", "c"})
+	s.await(consumerName+" claimed", 5)
+	require.Equal(t, []string{"a1", "a2", "a3"}, s.column(`SELECT line FROM public.book WHERE line LIKE 'a%' ORDER BY number`))
+}
