@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/testing/daemon"
+	"github.com/oncebox/oncebox/test/env/maven"
 )
 
 const (
@@ -112,9 +113,9 @@ func Start(ctx context.Context, config Config) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("start Kafka: it needs Java 17 (Debian: apt-get install openjdk-17-jre-headless): %w", err)
 	}
-	jars, err := libraries(ctx)
+	jars, err := libraries.Fetch(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("start Kafka: %w; %s may name another repository", err, RepositoryVariable)
+		return nil, fmt.Errorf("start Kafka: %w; %s may name another repository", err, maven.RepositoryVariable)
 	}
 	var failures []error
 	for range portTries {
