@@ -13,8 +13,7 @@
 //	typed.go   a typed handler, and its untyped twin
 //	turn.go    one turn: its group, its time, its books
 //	latency.go one message in an idle system
-//	bed.go     the topics and tables
-//	cpu.go     how long the processes compute for that
+//	bench.go   the topics and tables
 //	report.go  the table, and the line that programs read
 //
 // Run it on a machine that has nothing else to do: make bench/consume.

@@ -5,14 +5,13 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/IBM/sarama"
-	wkafka "github.com/ThreeDotsLabs/watermill-kafka/v3/pkg/kafka"
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/kafka"
 	"github.com/oncebox/oncebox/store/postgres"
+	"github.com/oncebox/oncebox/test/peers/internal/bed"
 )
 
 // kind is a way to handle orders.
@@ -75,16 +74,12 @@ func addPlain(subscribe func(t *turn) (message.Subscriber, error)) func(t *turn,
 }
 
 func watermillSubscriber(t *turn) (message.Subscriber, error) {
-	client := wkafka.DefaultSaramaSubscriberConfig()
-	client.Consumer.Offsets.Initial = sarama.OffsetOldest
-	return wkafka.NewSubscriber(wkafka.SubscriberConfig{
-		Brokers: t.brokers, Unmarshaler: wkafka.DefaultMarshaler{}, OverwriteSaramaConfig: client, ConsumerGroup: t.group,
-	}, quiet)
+	return t.WatermillSubscriber(t.group, 0)
 }
 
 func oursSubscriber(batch int) func(t *turn) (message.Subscriber, error) {
 	return func(t *turn) (message.Subscriber, error) {
-		return kafka.NewSubscriber(kafka.Config{Brokers: t.brokers, Group: t.group, Batch: batch, Logger: quiet})
+		return kafka.NewSubscriber(kafka.Config{Brokers: t.Brokers, Group: t.group, Batch: batch, Logger: bed.Quiet})
 	}
 }
 

@@ -11,6 +11,8 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/oncebox/oncebox/test/peers/internal/bed"
 )
 
 // warmUp is how many messages go ahead, so that connections are open and statements planned.
@@ -18,7 +20,7 @@ const warmUp = 20
 
 // latency prints how long a message takes from its producer to its commit when there is no other. The kinds
 // wait side by side, and get messages by turns.
-func (b *bed) latency(ctx context.Context, chosen []kind, messages int, out io.Writer) (err error) {
+func (b *bench) latency(ctx context.Context, chosen []kind, messages int, out io.Writer) (err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, patience, fmt.Errorf("latencies take more than %v", patience))
 	defer cancel()
 	pool, err := b.newTables(ctx)
@@ -26,18 +28,18 @@ func (b *bed) latency(ctx context.Context, chosen []kind, messages int, out io.W
 		return err
 	}
 	defer pool.Close()
-	router, err := message.NewRouter(message.RouterConfig{}, quiet)
+	router, err := message.NewRouter(message.RouterConfig{}, bed.Quiet)
 	if err != nil {
 		return err
 	}
 	committed := make(chan struct{}, 1)
 	waiting := make([]*turn, len(chosen))
 	for i, k := range chosen {
-		topic, err := b.newTopic(ctx, "idle_"+k.key)
+		topic, err := b.NewTopic(ctx, b.partitions)
 		if err != nil {
 			return err
 		}
-		waiting[i] = &turn{bed: b, pool: pool, topic: topic, group: b.newGroup(), committed: func() { committed <- struct{}{} }}
+		waiting[i] = &turn{bench: b, pool: pool, topic: topic, group: b.NewGroup(), committed: func() { committed <- struct{}{} }}
 		if err := k.add(waiting[i], router); err != nil {
 			return err
 		}
@@ -49,7 +51,7 @@ func (b *bed) latency(ctx context.Context, chosen []kind, messages int, out io.W
 	for n := range warmUp + messages {
 		for i, t := range waiting {
 			began := time.Now()
-			if err := b.client.ProduceSync(ctx, newOrder(t.topic, fmt.Sprintf("%s-%d", t.group, n))).FirstErr(); err != nil {
+			if err := b.Produce(ctx, b.newOrder(t.topic, n, fmt.Sprintf("%s-%d", t.group, n))); err != nil {
 				return err
 			}
 			select {

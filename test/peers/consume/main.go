@@ -41,11 +41,11 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	b, err := openBed(ctx, *partitions, *volatile)
+	b, err := openBench(ctx, *partitions, *volatile)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, b.close(context.WithoutCancel(ctx))) }()
+	defer func() { err = errors.Join(err, b.Close(context.WithoutCancel(ctx))) }()
 	results := make([]*result, len(chosen))
 	for i, k := range chosen {
 		results[i] = &result{kind: k, messages: k.share * *messages}

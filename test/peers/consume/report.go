@@ -4,14 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"runtime"
-	"runtime/debug"
 	"slices"
-	"strings"
 	"text/tabwriter"
 	"time"
 
-	"github.com/jackc/pgx/v5"
+	"github.com/oncebox/oncebox/test/peers/internal/bed"
 )
 
 // result is what the turns of a kind gave.
@@ -22,42 +19,17 @@ type result struct {
 }
 
 // describe says how the figures were taken.
-func (b *bed) describe(ctx context.Context, out io.Writer, rounds int) error {
-	conn, err := pgx.ConnectConfig(ctx, b.database.ConnConfig)
+func (b *bench) describe(ctx context.Context, out io.Writer, rounds int) error {
+	servers, err := b.Describe(ctx, b.partitions)
 	if err != nil {
 		return err
 	}
-	defer conn.Close(ctx)
-	var postgres, fsync, locks string
-	err = conn.QueryRow(ctx, `
-SELECT split_part(current_setting('server_version'), ' ', 1), current_setting('fsync'), current_setting('max_locks_per_transaction')`).Scan(&postgres, &fsync, &locks)
-	if err != nil {
-		return err
-	}
-	kafka := "Kafka"
-	if versions, err := b.admin.ApiVersions(ctx); err == nil {
-		for _, one := range versions {
-			kafka += " " + strings.TrimPrefix(one.VersionGuess(), "v")
-			break
-		}
-	}
-	_, err = fmt.Fprintf(out, `%s, %d partitions → Postgres %s, fsync %s, max_locks_per_transaction %s. %d cores on %s/%s. %s%s.
+	_, err = fmt.Fprintf(out, `%s
 Rows of about 300 bytes. Medians of %d turns, each with new tables and a new group; a ratio is within a round.
 CPU time is that of a message; 0 in Postgres when that is elsewhere.
 
-`, kafka, b.partitions, postgres, fsync, locks, runtime.NumCPU(), runtime.GOOS, runtime.GOARCH, runtime.Version(), clients(), rounds)
+`, servers, rounds)
 	return err
-}
-
-// clients are the versions of what is compared.
-func clients() (text string) {
-	built, _ := debug.ReadBuildInfo()
-	for _, module := range built.Deps {
-		if module.Path == "github.com/ThreeDotsLabs/watermill-kafka/v3" || module.Path == "github.com/IBM/sarama" {
-			text += ", " + strings.TrimSuffix(module.Path[strings.Index(module.Path, "/")+1:], "/v3") + " " + module.Version
-		}
-	}
-	return text
 }
 
 // report prints the medians. The first kind is what the others are compared with.
@@ -67,10 +39,10 @@ func report(out io.Writer, results []*result) error {
 	for _, r := range results {
 		lost, doubled := r.books()
 		fmt.Fprintf(table, "%s\t%d\t%.0f\t%.2f\t%.2f\t%v\t%v\t%d\t%d\t\n", r.kind.name, r.messages,
-			median(r.turns, func(one figures) float64 { return one.rate }), r.over(results[0]),
-			median(r.turns, func(one figures) float64 { return one.trips }),
-			median(r.turns, func(one figures) time.Duration { return one.client }).Round(time.Microsecond),
-			median(r.turns, func(one figures) time.Duration { return one.database }).Round(time.Microsecond), lost, doubled)
+			bed.Median(r.turns, func(one figures) float64 { return one.rate }), r.over(results[0]),
+			bed.Median(r.turns, func(one figures) float64 { return one.trips }),
+			bed.Median(r.turns, func(one figures) time.Duration { return one.client }).Round(time.Microsecond),
+			bed.Median(r.turns, func(one figures) time.Duration { return one.database }).Round(time.Microsecond), lost, doubled)
 	}
 	return table.Flush()
 }
@@ -106,14 +78,5 @@ func (r *result) over(base *result) float64 {
 	for i, one := range r.turns {
 		ratios[i] = one.rate / base.turns[i].rate
 	}
-	return median(ratios, func(ratio float64) float64 { return ratio })
-}
-
-func median[T any, V float64 | time.Duration](all []T, of func(T) V) V {
-	values := make([]V, len(all))
-	for i, one := range all {
-		values[i] = of(one)
-	}
-	slices.Sort(values)
-	return values[len(values)/2]
+	return bed.Median(ratios, func(ratio float64) float64 { return ratio })
 }

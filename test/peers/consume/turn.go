@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"runtime/pprof"
 	"sync/atomic"
 	"time"
 
@@ -14,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/test/peers/internal/bed"
 )
 
 // patience is how long a turn may take.
@@ -21,24 +20,13 @@ const patience = 2 * time.Minute
 
 // turn is one kind at work on all messages of a topic.
 type turn struct {
-	*bed
+	*bench
 	pool         *pgxpool.Pool
 	topic, group string
 	committed    func() // tells that a message has taken effect
 	// These are of its consumer, and default to the header of the order and to none.
 	key         consumer.Keyer
 	fingerprint consumer.FingerprintFunc
-}
-
-// moment is a time, and what had been spent by then.
-type moment struct {
-	at               time.Time
-	client, database time.Duration // CPU time
-	trips            int64
-}
-
-func (t *turn) now(postmaster int) moment {
-	return moment{at: time.Now(), client: clientCPU(), database: databaseCPU(postmaster), trips: t.trips.Count()}
 }
 
 // figures are what a turn gives.
@@ -50,15 +38,15 @@ type figures struct {
 }
 
 // turn measures a kind with new tables and a new group. A profile is written to a file, if that has a name.
-func (b *bed) turn(ctx context.Context, k kind, messages int, profile string) (one figures, err error) {
+func (b *bench) turn(ctx context.Context, k kind, messages int, profile string) (one figures, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, patience, fmt.Errorf("a turn takes more than %v", patience))
 	defer cancel()
-	t := &turn{bed: b, topic: b.filled[messages], group: b.newGroup()}
+	t := &turn{bench: b, topic: b.filled[messages], group: b.NewGroup()}
 	if t.pool, err = b.newTables(ctx); err != nil {
 		return one, err
 	}
 	defer t.pool.Close()
-	stop, err := startProfile(profile)
+	stop, err := bed.StartProfile(profile)
 	if err != nil {
 		return one, err
 	}
@@ -73,24 +61,20 @@ func (b *bed) turn(ctx context.Context, k kind, messages int, profile string) (o
 // consume runs a router until all messages are committed. The first tenth and the last one do not count: there
 // connections are new, and partitions are through.
 func (t *turn) consume(ctx context.Context, k kind, messages int) (one figures, err error) {
-	router, err := message.NewRouter(message.RouterConfig{}, quiet)
-	if err != nil {
-		return one, err
-	}
-	postmaster, err := findPostmaster(ctx, t.pool)
+	router, err := message.NewRouter(message.RouterConfig{}, bed.Quiet)
 	if err != nil {
 		return one, err
 	}
 	var committed atomic.Int64
-	var began, ended moment
+	var began, ended bed.Moment
 	done := make(chan struct{})
 	first, last := int64(messages/10), int64(messages-messages/10)
 	t.committed = func() {
 		switch committed.Add(1) {
 		case first:
-			began = t.now(postmaster)
+			began = t.Now()
 		case last:
-			ended = t.now(postmaster)
+			ended = t.Now()
 		case int64(messages):
 			close(done)
 		}
@@ -119,10 +103,10 @@ func (t *turn) consume(ctx context.Context, k kind, messages int) (one figures, 
 		return one, err
 	}
 	count := last - first
-	one.rate = float64(count) / ended.at.Sub(began.at).Seconds()
-	one.trips = float64(ended.trips-began.trips) / float64(count)
-	one.client = (ended.client - began.client) / time.Duration(count)
-	one.database = (ended.database - began.database) / time.Duration(count)
+	one.rate = float64(count) / ended.At.Sub(began.At).Seconds()
+	one.trips = float64(ended.Trips-began.Trips) / float64(count)
+	one.client = (ended.Client - began.Client) / time.Duration(count)
+	one.database = (ended.Database - began.Database) / time.Duration(count)
 	return one, nil
 }
 
@@ -131,22 +115,4 @@ func (t *turn) books(ctx context.Context, messages int) (lost, doubled int, err 
 	var rows, orders int
 	err = t.pool.QueryRow(ctx, `SELECT count(*), count(DISTINCT order_id) FROM `+schema+`.invoice`).Scan(&rows, &orders)
 	return messages - orders, rows - orders, err
-}
-
-// startProfile returns what ends the profile.
-func startProfile(name string) (stop func() error, err error) {
-	if name == "" {
-		return func() error { return nil }, nil
-	}
-	file, err := os.Create(name)
-	if err != nil {
-		return nil, err
-	}
-	if err := pprof.StartCPUProfile(file); err != nil {
-		return nil, errors.Join(err, file.Close())
-	}
-	return func() error {
-		pprof.StopCPUProfile()
-		return file.Close()
-	}, nil
 }

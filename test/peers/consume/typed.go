@@ -31,7 +31,7 @@ func insertOrder(ctx context.Context, tx pgx.Tx, o order) error {
 // runTyped runs a service that has only the typed handler, with batches of 100.
 func runTyped(ctx context.Context, t *turn) error {
 	s := oncebox.New(oncebox.Pool(t.pool, postgres.Config{Schema: schema}), oncebox.Config{
-		Broker:  kafka.Broker{Addresses: strings.Join(t.brokers, ",")},
+		Broker:  kafka.Broker{Addresses: strings.Join(t.Brokers, ",")},
 		NoRelay: true, NoSweeper: true, NoMetrics: true, NoSignals: true, Logger: slog.New(slog.DiscardHandler),
 	})
 	oncebox.Handle(s, "billing", t.topic, insertOrder)

@@ -1,4 +1,4 @@
-package main
+package bed
 
 import (
 	"bytes"
@@ -11,6 +11,26 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 )
+
+// Moment is a time, and what had been spent by then.
+type Moment struct {
+	At time.Time
+	// Client and Database are the CPU time of this process and of Postgres; Database is 0 when that is elsewhere.
+	Client, Database time.Duration
+	// Trips counts the round trips of all pools from [Bed.NewTables].
+	Trips int64
+}
+
+// Now returns this moment.
+func (b *Bed) Now() Moment {
+	return Moment{At: time.Now(), Trips: b.trips.Count(), Client: clientCPU(), Database: databaseCPU(b.postmaster)}
+}
+
+// ProcessCPU is how long another process has computed; 0 when it has ended, or this is not Linux.
+func ProcessCPU(id int) time.Duration {
+	one, _ := readProcess(fmt.Sprintf("/proc/%d/stat", id))
+	return one.own
+}
 
 // clientCPU is how long this process has computed.
 func clientCPU() time.Duration {
@@ -46,8 +66,8 @@ func findPostmaster(ctx context.Context, pool *pgxpool.Pool) (int, error) {
 		return 0, err
 	}
 	name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", session))
-	process, err := readProcess(fmt.Sprintf("/proc/%d/stat", session))
-	if err != nil || string(bytes.TrimSpace(name)) != "postgres" {
+	process, _ := readProcess(fmt.Sprintf("/proc/%d/stat", session))
+	if string(bytes.TrimSpace(name)) != "postgres" {
 		return 0, nil
 	}
 	return process.parent, nil
