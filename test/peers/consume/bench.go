@@ -28,6 +28,7 @@ func payloadOf(id string) []byte {
 type bench struct {
 	*bed.Bed
 	partitions int
+	keyed      bool           // each order is its record's key; without one, lanes and Defer have no order to keep
 	filled     map[int]string // topics with messages, by their number
 }
 
@@ -54,7 +55,11 @@ func (b *bench) fill(ctx context.Context, orders int) error {
 
 // newOrder is the nth message of a topic, as Watermill's own publisher sends it.
 func (b *bench) newOrder(topic string, n int, id string) *kgo.Record {
-	return &kgo.Record{Topic: topic, Partition: int32(n % b.partitions), Value: payloadOf(id), Headers: []kgo.RecordHeader{
+	var key []byte
+	if b.keyed {
+		key = []byte(id)
+	}
+	return &kgo.Record{Topic: topic, Partition: int32(n % b.partitions), Key: key, Value: payloadOf(id), Headers: []kgo.RecordHeader{
 		{Key: orderID, Value: []byte(id)}, {Key: "_watermill_message_uuid", Value: []byte(id)},
 	}}
 }
@@ -69,6 +74,6 @@ CREATE TABLE ` + schema + `.invoice (
 )`
 
 // newTables begins a turn: nothing is claimed, there are no invoices, and all connections are open.
-func (b *bench) newTables(ctx context.Context) (*pgxpool.Pool, error) {
-	return b.NewTables(ctx, bed.Tables{Schema: schema, Create: createInvoice, Connections: b.partitions + 2})
+func (b *bench) newTables(ctx context.Context, lanes int) (*pgxpool.Pool, error) {
+	return b.NewTables(ctx, bed.Tables{Schema: schema, Create: createInvoice, Connections: max(b.partitions, lanes) + 2})
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -12,6 +13,13 @@ func TestConsume_Runs(t *testing.T) {
 	var out bytes.Buffer
 	require.NoError(t, run(t.Context(), []string{"-volatile", "-messages", "100", "-rounds", "1", "-partitions", "3"}, &out))
 	require.Regexp(t, `\nRATIO plain=1\.00 single=\d+\.\d\d batch=\d+\.\d\d queued=\d+\.\d\d copy=\d+\.\d\d typed/untyped=\d+\.\d\d lost=0 doubled=0\n$`, out.String())
+}
+
+func TestConsume_ComparesTwinsWithTheirKind(t *testing.T) {
+	var out bytes.Buffer
+	args := "-volatile -messages 30 -rounds 1 -partitions 2 -latencies 0 -only plain,batch -lanes 3 -defer"
+	require.NoError(t, run(t.Context(), strings.Fields(args), &out))
+	require.Regexp(t, `\nRATIO plain=1\.00 batch=\S+ batch\+lanes/batch=\S+ batch\+lanes\+defer/batch=\S+ lost=0 doubled=0\n$`, out.String())
 }
 
 func TestConsume_WrongUseIsExplained(t *testing.T) {

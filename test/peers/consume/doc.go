@@ -11,6 +11,7 @@
 //	main.go    flags, and the rounds
 //	kinds.go   the ways to handle an order
 //	typed.go   a typed handler, and its untyped twin
+//	twins.go   the same kinds with lanes and Defer, for -lanes and -defer
 //	turn.go    one turn: its group, its time, its books
 //	latency.go one message in an idle system
 //	bench.go   the topics and tables

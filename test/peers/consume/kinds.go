@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -23,18 +24,20 @@ type kind struct {
 	idle bool
 	// add adds the handler to the router of a turn. It is nil for the service, which has its own.
 	add func(t *turn, router *message.Router) error
+	// twins says that -lanes and -defer add it once more, with those.
+	twins bool
 }
 
 // The first one is what the others are compared with.
 var kinds = []kind{
-	{"plain", "plain handler on watermill-kafka", 1, true, addPlain(watermillSubscriber)},
-	{"ours", "plain handler on consumer/kafka", 1, false, addPlain(oursSubscriber(1))},
-	{"single", "oncebox, one by one", 1, true, addClaimed(1, insert)},
-	{"batch", "oncebox, Batch: 100", 4, true, addClaimed(100, insert)},
-	{"queued", "oncebox, Batch: 100, postgres.Queue", 8, false, addClaimed(100, queueInsert)},
-	{"copy", "oncebox, Batch: 1000, HandleAll with COPY", 16, false, addCopy(1000)},
-	{"untyped", "oncebox, Batch: 100, key and fingerprint from JSON", 4, false, addUntyped},
-	{"typed", "the same as a typed handler of a service", 4, false, nil},
+	{"plain", "plain handler on watermill-kafka", 1, true, addPlain(watermillSubscriber), false},
+	{"ours", "plain handler on consumer/kafka", 1, false, addPlain(oursSubscriber(1)), false},
+	{"single", "oncebox, one by one", 1, true, addClaimed(1, insert), true},
+	{"batch", "oncebox, Batch: 100", 4, true, addClaimed(100, insert), true},
+	{"queued", "oncebox, Batch: 100, postgres.Queue", 8, false, addClaimed(100, queueInsert), true},
+	{"copy", "oncebox, Batch: 1000, HandleAll with COPY", 16, false, addCopy(1000), true},
+	{"untyped", "oncebox, Batch: 100, key and fingerprint from JSON", 4, false, addUntyped, false},
+	{"typed", "the same as a typed handler of a service", 4, false, nil, false},
 }
 
 func names(all []kind) []string {
@@ -79,18 +82,14 @@ func watermillSubscriber(t *turn) (message.Subscriber, error) {
 
 func oursSubscriber(batch int) func(t *turn) (message.Subscriber, error) {
 	return func(t *turn) (message.Subscriber, error) {
-		return kafka.NewSubscriber(kafka.Config{Brokers: t.Brokers, Group: t.group, Batch: batch, Logger: bed.Quiet})
+		return kafka.NewSubscriber(kafka.Config{Brokers: t.Brokers, Group: t.group, Batch: batch, Concurrency: t.lanes, Logger: bed.Quiet})
 	}
 }
 
 // addClaimed adds a handler inside the transaction of its claim, which up to so many messages share.
 func addClaimed(batch int, handle message.NoPublishHandlerFunc) func(t *turn, router *message.Router) error {
 	return func(t *turn, router *message.Router) error {
-		sub, err := oursSubscriber(batch)(t)
-		if err != nil {
-			return err
-		}
-		billing, err := t.consumer()
+		billing, sub, err := t.wire(batch)
 		if err != nil {
 			return err
 		}
@@ -117,11 +116,7 @@ func queueInsert(msg *message.Message) error {
 // addCopy adds a handler for all messages of a batch.
 func addCopy(batch int) func(t *turn, router *message.Router) error {
 	return func(t *turn, router *message.Router) error {
-		sub, err := oursSubscriber(batch)(t)
-		if err != nil {
-			return err
-		}
-		billing, err := t.consumer()
+		billing, sub, err := t.wire(batch)
 		if err != nil {
 			return err
 		}
@@ -140,6 +135,19 @@ func copyAll(ctx context.Context, messages []*message.Message) error {
 	return err
 }
 
+// wire returns the consumer of a turn, and its subscriber.
+func (t *turn) wire(batch int) (*consumer.Consumer, message.Subscriber, error) {
+	billing, err := t.consumer()
+	if err != nil {
+		return nil, nil, err
+	}
+	sub, err := oursSubscriber(batch)(t)
+	if err == nil && t.deferred {
+		sub, err = billing.Defer(sub, consumer.DeferConfig{})
+	}
+	return billing, sub, err
+}
+
 // consumer returns that of the turn, which tells of each message that it has committed.
 func (t *turn) consumer() (*consumer.Consumer, error) {
 	st, err := postgres.New(t.pool, postgres.Config{Schema: schema})
@@ -150,7 +158,7 @@ func (t *turn) consumer() (*consumer.Consumer, error) {
 		t.key = consumer.Metadata(orderID)
 	}
 	return consumer.New(st, consumer.Config{
-		Name: "billing", Key: t.key, Fingerprint: t.fingerprint, Concurrency: t.partitions, Retention: 15 * 24 * time.Hour, OnEvent: t.count,
+		Name: "billing", Key: t.key, Fingerprint: t.fingerprint, Concurrency: cmp.Or(t.lanes, t.partitions), Retention: 15 * 24 * time.Hour, OnEvent: t.count,
 	})
 }
 

@@ -23,7 +23,7 @@ const warmUp = 20
 func (b *bench) latency(ctx context.Context, chosen []kind, messages int, out io.Writer) (err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, patience, fmt.Errorf("latencies take more than %v", patience))
 	defer cancel()
-	pool, err := b.newTables(ctx)
+	pool, err := b.newTables(ctx, 0)
 	if err != nil {
 		return err
 	}

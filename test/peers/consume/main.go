@@ -31,11 +31,14 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	latencies := flags.Int("latencies", 200, "messages for the latency of an idle system; 0 leaves it out")
 	profile := flags.String("cpuprofile", "", "write a CPU profile of this process for each turn, to `FILE`.kind.round; go tool pprof joins those that it gets")
 	volatile := flags.Bool("volatile", false, "allow a Postgres without fsync; its ratios mean nothing")
+	var asked wiring
+	flags.IntVar(&asked.lanes, "lanes", 0, "measure single, batch, queued and copy with so many lanes, too")
+	flags.BoolVar(&asked.deferred, "defer", false, "measure them with Defer, too, on top of -lanes")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	if *messages < 10 || *rounds < 1 || *partitions < 1 || *latencies < 0 {
-		return errors.New("-messages: at least 10; -rounds, -partitions: at least 1; -latencies: at least 0")
+	if *messages < 10 || *rounds < 1 || *partitions < 1 || *latencies < 0 || asked.lanes < 0 {
+		return errors.New("-messages: at least 10; -rounds, -partitions: at least 1; -latencies, -lanes: at least 0")
 	}
 	chosen, err := choose(*only)
 	if err != nil {
@@ -46,10 +49,10 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, b.Close(context.WithoutCancel(ctx))) }()
-	results := make([]*result, len(chosen))
-	for i, k := range chosen {
-		results[i] = &result{kind: k, messages: k.share * *messages}
-		if err := b.fill(ctx, results[i].messages); err != nil {
+	b.keyed = asked != wiring{}
+	results := lineUp(chosen, *messages, asked)
+	for _, r := range results {
+		if err := b.fill(ctx, r.messages); err != nil {
 			return err
 		}
 	}
@@ -61,7 +64,7 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 			if *profile != "" {
 				file = fmt.Sprintf("%s.%s.%d", *profile, r.kind.key, round+1)
 			}
-			one, err := b.turn(ctx, r.kind, r.messages, file)
+			one, err := b.turn(ctx, r, file)
 			if err != nil {
 				return fmt.Errorf("%s: %w", r.kind.name, err)
 			}

@@ -16,6 +16,9 @@ type result struct {
 	kind     kind
 	messages int
 	turns    []figures
+	// These are set for a twin.
+	wiring   wiring
+	original *result
 }
 
 // describe says how the figures were taken.
@@ -53,6 +56,8 @@ func summarize(out io.Writer, results []*result) error {
 	untyped := slices.IndexFunc(results, func(r *result) bool { return r.kind.key == "untyped" })
 	for _, r := range results {
 		switch {
+		case r.original != nil:
+			line += fmt.Sprintf(" %s/%s=%.2f", r.kind.key, r.original.kind.key, r.over(r.original))
 		case r.kind.key == "typed" && untyped >= 0:
 			line += fmt.Sprintf(" typed/untyped=%.2f", r.over(results[untyped]))
 		case r.kind.key != "ours" && r.kind.key != "untyped":

@@ -21,6 +21,7 @@ const patience = 2 * time.Minute
 // turn is one kind at work on all messages of a topic.
 type turn struct {
 	*bench
+	wiring
 	pool         *pgxpool.Pool
 	topic, group string
 	committed    func() // tells that a message has taken effect
@@ -38,11 +39,11 @@ type figures struct {
 }
 
 // turn measures a kind with new tables and a new group. A profile is written to a file, if that has a name.
-func (b *bench) turn(ctx context.Context, k kind, messages int, profile string) (one figures, err error) {
+func (b *bench) turn(ctx context.Context, r *result, profile string) (one figures, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, patience, fmt.Errorf("a turn takes more than %v", patience))
 	defer cancel()
-	t := &turn{bench: b, topic: b.filled[messages], group: b.NewGroup()}
-	if t.pool, err = b.newTables(ctx); err != nil {
+	t := &turn{bench: b, wiring: r.wiring, topic: b.filled[r.messages], group: b.NewGroup()}
+	if t.pool, err = b.newTables(ctx, t.lanes); err != nil {
 		return one, err
 	}
 	defer t.pool.Close()
@@ -50,11 +51,11 @@ func (b *bench) turn(ctx context.Context, k kind, messages int, profile string) 
 	if err != nil {
 		return one, err
 	}
-	one, err = t.consume(ctx, k, messages)
+	one, err = t.consume(ctx, r.kind, r.messages)
 	if err := errors.Join(err, stop()); err != nil {
 		return one, err
 	}
-	one.lost, one.doubled, err = t.books(ctx, messages)
+	one.lost, one.doubled, err = t.books(ctx, r.messages)
 	return one, err
 }
 
