@@ -77,6 +77,10 @@ bench: ## Measure what oncebox costs, on a durable Postgres
 bench/consume: ## Measure the way from Kafka into Postgres: a plain handler, oncebox singly, and in batches
 	@$(ENV) -postgres -kafka -durable -- go run ./test/peers/consume $(ARGS)
 
+.PHONY: bench/flow
+bench/flow: ## Measure handlers that wait or fail, beside Confluent's Parallel Consumer (ARGS='-only later,outage,memory')
+	@$(ENV) -postgres -nats -kafka -rabbitmq -durable -- go run ./test/peers/flow $(ARGS)
+
 .PHONY: bench/outbox
 bench/outbox: ## Measure the outbox: what sending costs, and the relay beside Watermill's forwarder
 	@$(ENV) -postgres -durable -- sh -c 'go run ./test/bench -connections 16 && go run ./test/peers/relay $(ARGS)'
