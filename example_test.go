@@ -74,6 +74,7 @@ func ExampleHandleLeased() {
 		return oncebox.Publish(ctx, "payments", OrderPaid{o.OrderID, payment})
 	}
 	oncebox.HandleLeased(s, "paying", "orders", consumer.SafeToRepeat(23*time.Hour), charge, book)
+	s.Configure(func(c *oncebox.Settings) { c.Concurrency = 64 }, "paying")
 	log.Println(s.Run(context.Background()))
 }
 

@@ -34,3 +34,31 @@ func ExampleNewSubscriber() {
 		panic(err)
 	}
 }
+
+// Payments of different accounts run at once, and one that fails waits in the store with the later ones of its account.
+func ExampleConfig_concurrency() {
+	brokers := strings.Split(os.Getenv("ONCEBOX_KAFKA_BROKERS"), ",")
+	sub, err := kafka.NewSubscriber(kafka.Config{Brokers: brokers, Group: "payments", Concurrency: 64})
+	if err != nil {
+		panic(err)
+	}
+	payments, err := consumer.NewLeased(memory.New(), consumer.LeasedConfig{
+		Config: consumer.Config{Name: "payments", Key: consumer.Metadata("payment_id")}, Recovery: consumer.Manual(),
+	})
+	if err != nil {
+		panic(err)
+	}
+	deferring, err := payments.Defer(sub, consumer.DeferConfig{OnDead: consumer.HoldKey})
+	if err != nil {
+		panic(err)
+	}
+	pay := func(msg *message.Message) error {
+		_, err := fmt.Println("pay", msg.Metadata.Get("payment_id"))
+		return err
+	}
+	router := message.NewDefaultRouter(watermill.NewSlogLogger(nil))
+	router.AddConsumerHandler("payments", "orders", deferring, pay).AddMiddleware(payments.Middleware)
+	if err := router.Run(context.Background()); err != nil {
+		panic(err)
+	}
+}

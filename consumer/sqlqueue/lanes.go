@@ -2,7 +2,6 @@ package sqlqueue
 
 import (
 	"context"
-	"fmt"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -109,7 +108,7 @@ func (t *tenure) raise(one inLane, through bool) {
 // feed moves rows into the lanes until owning ends.
 func (r *laneReader) feed(talking, owning context.Context, t *tenure, source *subscription.Source[inLane]) {
 	var rest time.Duration
-	stream := flow.SourceOf(fmt.Sprint(r.tables))
+	stream := flow.SourceOf(r.tables.messages)
 	for subscription.Wait(owning, rest) {
 		room := source.Room()
 		if room < r.config.Buffer/4 && subscription.Wait(owning, gatherFor) {

@@ -9,8 +9,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/oncebox/oncebox/dedup"
 )
 
 // killerAttempts is MaxAttempts of a worker that has a killer.
@@ -62,14 +60,10 @@ func TestDeaths_AMessageThatKillsItsProcessBecomesADeadLetterAndItsNeighboursAre
 			b.booked("", b.total-1)
 			require.Eventually(t, func() bool { return len(b.letters()) > 0 }, patience, 25*time.Millisecond)
 
-			letters := b.letters()
-			require.Len(t, letters, 1)
-			require.Equal(t, []any{"n2/1", dedup.ClassExhausted}, []any{letters[0].Metadata["order_id"], letters[0].Class})
-			require.Contains(t, letters[0].Reason, "the process has died 3 times")
+			require.Equal(t, map[string]int{"n2/1: the process has died 3 times": 1},
+				b.db.Counts(t, `SELECT (metadata->>'order_id') || ': ' || left(reason, 28), attempts FROM %s`, "dead_letter"))
+			require.Equal(t, map[string]int{"exhausted": 1}, b.attempts())
 			require.Equal(t, killerAttempts, deaths())
-			var counted int
-			require.NoError(t, b.db.Pool.QueryRow(t.Context(), `SELECT count(*) FROM `+b.in("inbox_attempt")).Scan(&counted))
-			require.Equal(t, 1, counted)
 		})
 	}
 }

@@ -1,0 +1,142 @@
+package consumer_test
+
+import (
+	"context"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/internal/flow"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/memory"
+)
+
+// Suspects take turns in the whole process, so these tests don't run beside others.
+
+// crowd counts the handlers that run at once.
+type crowd struct{ now, most atomic.Int32 }
+
+func (c *crowd) handle(*message.Message) ([]*message.Message, error) {
+	now := c.now.Add(1)
+	defer c.now.Add(-1)
+	for most := c.most.Load(); now > most && !c.most.CompareAndSwap(most, now); most = c.most.Load() {
+	}
+	time.Sleep(50 * time.Millisecond)
+	return nil, nil
+}
+
+// redeliverAll delivers the messages "0" to "3" at once, as a broker does after a death.
+func redeliverAll(t *testing.T, handler message.HandlerFunc) {
+	t.Helper()
+	var all sync.WaitGroup
+	for i := range 4 {
+		all.Go(func() {
+			msg := message.NewMessage(strconv.Itoa(i), nil)
+			consumer.FeedbackFor(msg)
+			flow.NoteOf(msg).Again = true
+			_, err := handler(msg)
+			assert.NoError(t, err)
+		})
+	}
+	all.Wait()
+}
+
+func claimOfUUID(t *testing.T, i int) store.RecordClaim {
+	t.Helper()
+	key := dedup.Key{Scope: dedup.Global, ID: strconv.Itoa(i)}
+	id, err := dedup.NewClaimID("books", key)
+	require.NoError(t, err)
+	return store.RecordClaim{Claim: store.Claim{ID: id, Consumer: store.Consumer{Name: "books", Retention: time.Hour}}, Key: key, Lease: time.Second}
+}
+
+func TestDeaths_LeasedSuspectsRecoverOneAtATime(t *testing.T) {
+	for deaths, want := range map[int]int32{1: 4, 2: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			st := memory.New()
+			for i := range 4 {
+				lease, _, err := st.Take(t.Context(), claimOfUUID(t, i))
+				if st.Advance(time.Minute); err == nil && deaths == 2 {
+					_, err = st.Reclaim(t.Context(), claimOfUUID(t, i), lease.LockVersion)
+				}
+				require.NoError(t, err)
+			}
+			st.Advance(time.Minute)
+			books, err := consumer.NewLeased(st, consumer.LeasedConfig{
+				Config: consumer.Config{Name: "books", Key: consumer.MessageUUID()}, Recovery: consumer.SafeToRepeat(time.Hour),
+			})
+			require.NoError(t, err)
+			var running crowd
+			redeliverAll(t, books.Middleware(running.handle))
+			require.Equal(t, want, running.most.Load(), "after %d deaths", deaths)
+		})
+	}
+}
+
+// markCounter counts the marks of runs, and fails them if it has an error.
+type markCounter struct {
+	*memory.Store
+	marks atomic.Int32
+	err   error
+}
+
+func (m *markCounter) BeginRuns(ctx context.Context, of store.Consumer, claims []dedup.ClaimID, alone bool) ([]int, error) {
+	if m.marks.Add(1); m.err != nil {
+		return nil, m.err
+	}
+	return m.Store.BeginRuns(ctx, of, claims, alone)
+}
+
+func (m *markCounter) handler(t *testing.T, handle message.HandlerFunc) message.HandlerFunc {
+	t.Helper()
+	books, err := consumer.New(m, consumer.Config{Name: "books", Key: consumer.MessageUUID()})
+	require.NoError(t, err)
+	return books.Middleware(handle)
+}
+
+func TestDeaths_OnlyMessagesThatWereRunningAtADeathRunOneAtATime(t *testing.T) {
+	for died, want := range map[bool]int32{false: 4, true: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			st := &markCounter{Store: memory.New()}
+			for i := 0; i < 4 && died; i++ {
+				_, err := st.Store.BeginRuns(t.Context(), store.Consumer{}, []dedup.ClaimID{claimOfUUID(t, i).ID}, false)
+				require.NoError(t, err)
+			}
+			var running crowd
+			redeliverAll(t, st.handler(t, running.handle))
+			require.Equal(t, want, running.most.Load())
+			deaths, err := st.BeginRuns(t.Context(), store.Consumer{}, []dedup.ClaimID{claimOfUUID(t, 0).ID}, false)
+			require.NoError(t, err)
+			require.Equal(t, []int{0}, deaths, "its mark is gone")
+		})
+	}
+}
+
+func TestDeaths_FirstDeliveriesAndDuplicatesAreNotMarked(t *testing.T) {
+	st := &markCounter{Store: memory.New()}
+	handler := st.handler(t, func(*message.Message) ([]*message.Message, error) { return nil, nil })
+	for i := range 4 {
+		msg := message.NewMessage(strconv.Itoa(i), nil)
+		consumer.FeedbackFor(msg)
+		_, err := handler(msg)
+		require.NoError(t, err)
+	}
+	redeliverAll(t, handler)
+	require.Zero(t, st.marks.Load())
+}
+
+func TestDeaths_WithoutTheirTableMessagesRunAsBefore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var running crowd
+		redeliverAll(t, (&markCounter{Store: memory.New(), err: store.ErrNoTables}).handler(t, running.handle))
+		require.EqualValues(t, 4, running.most.Load())
+	})
+}
