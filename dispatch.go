@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer"
@@ -86,7 +87,7 @@ func (c *core) wireOne(sub *subscriber) (*wired, error) {
 	outlast(&settings.Config)
 	protector, err := w.protector(c.db.store)
 	if err == nil {
-		_, err = w.deferring(protector, new(feed))
+		_, err = w.deferring(protector, new(feed), nil)
 	}
 	return w, within(about(sub.name), wrong, reasons(err))
 }
@@ -114,12 +115,13 @@ type protector interface {
 func (w *wired) defers() bool { return !w.settings.NoDefer && w.settings.Mode != dedup.Observe }
 
 // deferring returns the subscriber through which the consumer reads sub.
-func (w *wired) deferring(by protector, sub message.Subscriber) (message.Subscriber, error) {
+func (w *wired) deferring(by protector, sub message.Subscriber, failures watermill.LoggerAdapter) (message.Subscriber, error) {
 	if !w.defers() {
 		return sub, nil
 	}
 	config := w.settings.Defer
 	config.Concurrency = cmp.Or(config.Concurrency, max(consumer.DefaultDeferConcurrency, w.settings.Concurrency/4))
+	config.Logger = cmp.Or(config.Logger, failures)
 	return by.Defer(sub, config)
 }
 
@@ -177,7 +179,7 @@ func (d *dispatcher) install(config *consumer.Config) {
 		config.Fingerprint = d.fingerprint // where what can't be decoded fails, before its key is claimed
 		return
 	}
-	config.Key = consumer.KeyFunc(d.key)
+	config.Key = typedKey{d.key}
 	if config.Fingerprint != nil || slices.ContainsFunc(d.routes, func(r *route) bool { return len(r.same) > 0 }) {
 		config.Fingerprint = d.fingerprint
 	}
@@ -198,6 +200,11 @@ func (d *dispatcher) decode(msg *message.Message) (*route, reflect.Value, error)
 func standIn(msg *message.Message) dedup.Key {
 	return dedup.Key{Scope: "oncebox: no handler", ID: fmt.Sprintf("%x", sha256.Sum256([]byte(dedup.JoinParts(msg.UUID, string(msg.Payload)))))}
 }
+
+// typedKey tells a consumer that a deferred message may have had another key, such as standIn.
+type typedKey struct{ consumer.KeyFunc }
+
+func (typedKey) ReadsOnlyMessages() {}
 
 // key makes the type a part of the intent.
 //

@@ -214,7 +214,7 @@ func (r *run) newRouter() (err error) {
 		}
 		from := &feed{of: one}
 		if err == nil {
-			from.source, err = one.deferring(protector, subscription{r, one})
+			from.source, err = one.deferring(protector, subscription{r, one}, logger)
 		}
 		from.handler = r.router.AddHandler(one.name, one.topic, from, "", nil, one.handle)
 		from.handler.AddMiddleware(chain...)

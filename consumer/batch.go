@@ -60,9 +60,9 @@ func (c *Consumer) receiveBatch(ctx context.Context, from *arrival, handler mess
 	ctx = c.apart(ctx)
 	first := make(map[dedup.ClaimID]*delivery, len(from.batch))
 	for _, msg := range from.batch {
-		came := original(msg)
-		arrive(msg).came, arrive(msg).deferral, arrive(msg).Brake = came, from.deferral, cmp.Or(from.Brake, arrive(msg).Brake)
-		arrive(msg).reached.Store(true)
+		came, said := original(msg), arrive(msg)
+		said.came, said.deferral, said.Brake = came, from.deferral, cmp.Or(from.Brake, said.Brake)
+		said.reached.Store(true)
 		d := c.newDelivery(func(ctx context.Context) error {
 			copyOnto(msg, came)
 			_, err := c.runMessage(ctx, msg, handler)

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer/internal/flow"
@@ -47,6 +48,9 @@ type DeferConfig struct {
 	Concurrency int
 	// PollEvery is how often a subscription looks for what others have deferred or redriven. Defaults to 2 s.
 	PollEvery time.Duration
+	// Logger gets the error of a failure that defers its message, which the router does not see. Give it the router's.
+	// Defaults to a line in the consumer's log, at most once a minute and without the error, whose text may hold data.
+	Logger watermill.LoggerAdapter
 }
 
 // DeadPolicy selects what happens to an ordering key when one of its messages becomes a dead letter.

@@ -11,6 +11,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer/internal/flow"
@@ -61,6 +62,13 @@ func (d *delivery) due() *store.Due {
 
 var errKeyChanged = errors.New("it is not the one with which the message was deferred: Key must depend only on UUID, metadata and payload; if Key was changed, redrive the letter")
 
+// readsOnlyMessages reports whether a key is known not to depend on a message's context, as that of a service's types. If
+// it changes, then a deployment has changed it, for the broker's messages too.
+func readsOnlyMessages(key Keyer) bool {
+	_, known := key.(interface{ ReadsOnlyMessages() })
+	return known
+}
+
 // askForTurn adds the questions about its turn to a message's claim.
 func (c *core) askForTurn(d *delivery, msg *message.Message) error {
 	if c.config.Version != nil && !c.identity.Shadow {
@@ -78,7 +86,7 @@ func (c *core) askForTurn(d *delivery, msg *message.Message) error {
 	case due == nil:
 		d.lane = c.laneOf(d, cmp.Or(d.origin.raw, msg))
 		d.claim.Lane = d.lane
-	case due.ClaimID != d.claim.ID && !due.Redriven: // a duplicate from the broker would run too
+	case due.ClaimID != d.claim.ID && !due.Redriven && !readsOnlyMessages(c.config.Key): // a duplicate from the broker would run too
 		return fmt.Errorf("key: %w", errKeyChanged)
 	default: // it is the first of its lane
 		d.lane = due.Lane
@@ -212,7 +220,16 @@ func (c *core) deferFailed(ctx context.Context, d *delivery, event Event, err er
 	if d.origin.Lanes == nil && d.deferral.brake.Ask(flow.New, d.deferral.interval()) > 0 {
 		return false
 	}
-	return c.putAside(ctx, d, c.deferred(d), delay) == nil
+	if c.putAside(ctx, d, c.deferred(d), delay) != nil {
+		return false
+	}
+	if to := d.deferral.config.Logger; to != nil { // with the router's fields
+		to.Error("Handler returned error; its message is deferred", fmt.Errorf("consumer %s: claim %s: %w", c.config.Name, d.claim.ID, err),
+			watermill.LogFields{"handler_name": message.HandlerNameFromCtx(ctx), "message_uuid": d.letter.MessageID})
+	} else {
+		c.logFault(ctx, slog.LevelInfo, "message has failed, and is deferred", "claim", d.claim.ID.String())
+	}
+	return true
 }
 
 // letterOfRun returns the dead letter of a message whose own run has failed.

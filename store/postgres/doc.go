@@ -16,6 +16,7 @@
 //
 //	relay     the outbox after COMMIT; a parked message is retried in parked.go, and by an operator in operator.go
 //	wake      tells relays in other processes of a COMMIT
+//	flow      deferred messages, versions, and the marks of runs that may kill their process
 //	records   leased intents and their provider calls
 //	sagas     instances, timers and logs
 //	sweep     deleting what has expired

@@ -56,8 +56,8 @@ func workInLanes(ctx context.Context, variable string) error {
 	if err != nil {
 		return err
 	}
-	billing, err := newBilling(pool, told.Schema, neverDead, func(config *consumer.Config) {
-		if told.Killer != "" {
+	billing, err := newBilling(pool, told.Schema, func(config *consumer.Config) {
+		if neverDead(config); told.Killer != "" {
 			config.MaxAttempts = killerAttempts
 		}
 		if told.Defers { // its leases are that much longer
