@@ -40,8 +40,8 @@ type Type[T any] struct {
 	NoFingerprint bool
 	// Order returns the ordering key, or "" for none. Defaults to the key that a message was sent with, and else to Key.
 	Order func(T) string
-	// Version returns the entity that a message is about, and its version; see consumer.Config.Version. The types of one
-	// consumer share their entities.
+	// Version returns the entity that a message is about, and its version; see consumer.Config.Version. These entities are
+	// shared by the types of one consumer, so say of what an ID is, as in "invoice/17".
 	Version func(T) (entity string, version int64)
 	// Decode and Encode convert between a payload and a value. They default to protobuf for a proto.Message, which is
 	// also read from JSON, and else to encoding/json. An error of Decode dead-letters the message; its text is stored
@@ -200,6 +200,7 @@ func newKind(t reflect.Type) *kind {
 	for _, field := range tagged.Version {
 		k.version = func(v reflect.Value) (said versioned, err error) {
 			if said.entity, err = tags.Join(tagged.Order, v, false); err == nil {
+				said.entity = dedup.JoinParts(cmp.Or(tagged.Entity, k.name), said.entity) // customer 17 is not invoice 17
 				said.version, err = tags.VersionOf(field, v)
 			}
 			return said, err

@@ -30,7 +30,7 @@ type Turns interface {
 //
 // A unit that takes a claim with an Entity waits for other units that have taken one with that entity, and raises the
 // version when it commits the claim. In a batch, the earlier claims that were taken count as applied. On the leased
-// path nothing waits: [Records.Take] compares, and a successful [Ending] raises.
+// path nothing waits: [Records.Take] compares, and an [Ending] raises if its effect has or may have happened.
 type Versioned interface {
 	// AppliedVersion returns the highest version applied to an entity, and whether there is one.
 	AppliedVersion(ctx context.Context, entity [16]byte) (version int64, has bool, err error)

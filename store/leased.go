@@ -132,7 +132,7 @@ type Ending struct {
 	// Who names who determined the outcome, if not the handler, and Why gives the evidence. They are recorded as a
 	// resolution; see [Resolver].
 	Who, Why string
-	// Entity and Version are those of the claim. A [Versioned] store raises the version with a success.
+	// Entity and Version are those of the claim. A [Versioned] store raises the version with a success, or if the outcome is unknown.
 	Entity  [16]byte
 	Version int64
 }

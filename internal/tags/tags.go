@@ -21,8 +21,9 @@ import (
 // renaming a field in Go changes a key.
 type Type struct {
 	Key, Same, Order []Field
-	// Version has one field at most, and then Order names its entity.
+	// Version has one field at most, and then Order identifies its entity. Entity is the name after "version=", if any.
 	Version []Field
+	Entity  string
 	// NoFingerprint means that the type goes without fields that must be the same.
 	NoFingerprint bool
 	// UnclearKey and UnclearSame are about tags of inner types that may or may not be meant for this one.
@@ -126,6 +127,9 @@ func (r *reader) refuseElements(of reflect.Type, at Field, above []reflect.Type)
 }
 
 func (r *reader) note(word string, field Field, of reflect.Type) error {
+	if name, has := strings.CutPrefix(word, "version="); has && name != "" {
+		word, r.Entity = "version", name
+	}
 	switch word {
 	case "key":
 		r.Key = append(r.Key, field)

@@ -276,7 +276,7 @@ func (s *Store) SettleRecord(ctx context.Context, lease store.RecordLease, endin
 		}
 		return err
 	}, func() {
-		if ending.Class == "" {
+		if ending.Class == "" || ending.Class == dedup.ClassIndeterminate {
 			raise(s.flow.versions, ending.Entity, ending.Version)
 		}
 		if ending.Letter != nil {

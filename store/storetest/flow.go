@@ -412,11 +412,11 @@ func versions() []fact {
 			b.applied("a", 5)
 			b.applied("b", 0)
 		}},
-		{"ARecordRaisesItsVersionOnlyWithASuccess", withVersioned | withRecords, func(t *testing.T, b bench) {
+		{"ARecordRaisesItsVersionUnlessItHadNoEffect", withVersioned | withRecords, func(t *testing.T, b bench) {
 			for _, one := range []struct {
 				version int64
 				class   dedup.Class
-			}{{9, dedup.ClassPermanent}, {5, ""}, {4, ""}} {
+			}{{9, dedup.ClassPermanent}, {5, ""}, {4, ""}, {7, dedup.ClassIndeterminate}} {
 				id := strconv.FormatInt(one.version, 10)
 				claim := store.RecordClaim{Claim: ofVersion(t, id, "a", one.version), Key: dedup.Key{Scope: dedup.Global, ID: id}, Lease: time.Minute}
 				lease, held, err := b.Records.Take(t.Context(), claim)
@@ -427,7 +427,7 @@ func versions() []fact {
 				}
 				require.NoError(t, b.Records.SettleRecord(t.Context(), lease, store.Ending{Class: one.class, Entity: claim.Entity, Version: claim.Version}, nil))
 			}
-			b.applied("a", 5)
+			b.applied("a", 7)
 		}},
 	}
 }

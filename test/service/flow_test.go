@@ -66,6 +66,40 @@ func TestService_DefersAFailureAndHoldsItsKeyUntilARedriveThatNeedsNoRelay(t *te
 	require.Equal(t, []string{"b1", "b2", "a1", "a2", "a3"}, b.book())
 }
 
+type revision struct {
+	Event   string `json:"event" once:"key,nofingerprint"`
+	ID      int    `json:"id" once:"order"`
+	Version int    `json:"version" once:"version"`
+}
+
+type sharedRevision struct {
+	Event   string `json:"event" once:"key,nofingerprint"`
+	ID      int    `json:"id" once:"order"`
+	Version int    `json:"version" once:"version=plan"`
+}
+
+func TestService_TypesShareVersionsOnlyByName(t *testing.T) {
+	type (
+		CustomerChanged revision
+		InvoiceChanged  revision
+		PlanClosed      sharedRevision
+		PlanChanged     sharedRevision
+	)
+	b := setup(t)
+	s := b.shop()
+	oncebox.Handle(s.Service, "all", "events", func(ctx context.Context, tx pgx.Tx, c CustomerChanged) error { return write(ctx, tx, c.Event) })
+	oncebox.Handle(s.Service, "all", "events", func(ctx context.Context, tx pgx.Tx, c InvoiceChanged) error { return write(ctx, tx, c.Event) })
+	oncebox.Handle(s.Service, "all", "events", func(ctx context.Context, tx pgx.Tx, c PlanClosed) error { return write(ctx, tx, c.Event) })
+	oncebox.Handle(s.Service, "all", "events", func(ctx context.Context, tx pgx.Tx, c PlanChanged) error { return write(ctx, tx, c.Event) })
+	s.start()
+	send(s, "events", CustomerChanged{"customer", 17, 9})
+	send(s, "events", InvoiceChanged{"invoice", 17, 1})
+	send(s, "events", PlanClosed{"closed", 17, 6})
+	send(s, "events", PlanChanged{"changed", 17, 5})
+	s.await("all stale", 1)
+	require.ElementsMatch(t, []string{"customer", "invoice", "closed"}, b.book())
+}
+
 func TestService_SkipsWhatIsOlderThanTheVersionApplied(t *testing.T) {
 	b := setup(t)
 	s := b.shop()

@@ -79,7 +79,7 @@ func ClaimCall(s *Store, claim store.Claim, insert string, args []any, taken *bo
 	}
 }
 
-// settleVersion stands around a statement that returns the column consumer if it has completed a record.
+// settleVersion stands around a statement that returns the column consumer if it has settled a record.
 const settleVersion = `
 WITH settled AS ($claim)
 INSERT INTO oncebox.inbox_version AS applied (entity, consumer, version)
@@ -87,9 +87,9 @@ SELECT $entity, consumer, $version
 FROM settled` + keepHigher + `
 RETURNING version`
 
-// RaisingCall returns a call that settles a record, and raises the version of the ending's entity if it has one.
+// RaisingCall returns a call that settles a record, and raises the version of its entity unless it had no effect.
 func RaisingCall(s *Store, settle db.Call, ending store.Ending) db.Call {
-	if ending.Entity == ([16]byte{}) || ending.Class != "" {
+	if ending.Entity == ([16]byte{}) || ending.Class != "" && ending.Class != dedup.ClassIndeterminate {
 		return settle
 	}
 	return db.Call{
