@@ -19,8 +19,9 @@
 //
 // Sagas (10): [Sagas], for package saga, which needs Appender too.
 //
-// Flow (10), each role by itself, with its contract at its type: [Deferring], for consumer.Defer, and [Versioned], for
-// Config.Version, whose units answer through [Turns]; [Marking], for messages that kill their process; [Drops], for lanes.
+// Flow (12), each role by itself, with its contract at its type: [Deferring], for consumer.Defer, and [Versioned], for
+// Config.Version, whose units answer through [Turns]; [Marking], for messages that kill their process; [Drops], for lanes;
+// [DeferralReader], for the commands, the console, metrics and the doctor.
 //
 // Operating (34), each role by itself: [Forgetting] and [Sweeping], for the sweeper; [Watched], for metrics, health and
 // jobs; [RecordLister], for jobs; [Resolver], for reconciliation; [DeadLetters], [Repairs], [Distrusting], [Operator],

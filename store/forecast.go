@@ -33,6 +33,12 @@ type Forecast struct {
 	// Topic is where the message would go, and Kept how long it would be delayed; see [Resending].
 	Topic string
 	Kept  time.Duration
+	// Direct means that a redrive to its own topic would go through [Deferring] to its consumer alone. Nothing is published
+	// then, so it needs no relay, is not kept back, and is never Unsendable.
+	Direct bool
+	// Holds means that the letter holds its ordering key. Behind counts the messages that wait for it, up to [MaxCount].
+	Holds  bool
+	Behind int64
 }
 
 // Prospect is the predicted result of redriving a letter.

@@ -34,7 +34,7 @@ func TestPort_IsAsSmallAsItsPageSays(t *testing.T) {
 		"Sagas":         methods(reflect.TypeFor[store.Sagas]()),
 		"Flow": methods(
 			reflect.TypeFor[store.Deferring](), reflect.TypeFor[store.Versioned](), reflect.TypeFor[store.Turns](),
-			reflect.TypeFor[store.Marking](), reflect.TypeFor[store.Drops]()),
+			reflect.TypeFor[store.Marking](), reflect.TypeFor[store.Drops](), reflect.TypeFor[store.DeferralReader]()),
 		"Operating": methods( // Sweeping embeds Forgetting, and Repairs embeds RecordLister
 			reflect.TypeFor[store.Sweeping](), reflect.TypeFor[store.Watched](), reflect.TypeFor[store.Resolver](),
 			reflect.TypeFor[store.DeadLetters](), reflect.TypeFor[store.Repairs](), reflect.TypeFor[store.Distrusting](),

@@ -82,6 +82,7 @@ func TestGrants_AreAllThatIsNeededAndNoMore(t *testing.T) {
 		})
 	})
 	seldom(t, db, all.cast(t, db))
+	flowing(t, all.cast(t, db))
 
 	// These are sent by commands, and by people.
 	for _, sql := range []string{`SELECT version FROM ` + table(db, "schema_version"), `SELECT FROM ` + table(db, "claims")} {

@@ -90,12 +90,12 @@ func (c Config) withDefaults() (Config, error) {
 //   - sagas and sweepers: [store.Sagas], [store.Sweeping]
 //   - operators: [store.Operator], [store.DeadLetters], [store.Repairs], [store.RecordLister], [store.Forecasting],
 //     [store.Auditing]
-//   - monitoring: [store.Watched], [store.Checking], [store.Probing]
+//   - monitoring: [store.Watched], [store.DeferralReader], [store.Checking], [store.Probing]
 //
 // What Postgres adds to their descriptions:
 //
 //   - TakeSagas, Forecast, Standings and Overview take one round trip. So does Take, unless it finds a lease much
-//     longer than the one requested.
+//     longer than the one requested, and Forecast takes another until it has found the tables of migration 10.
 //   - A page of Read never spans two slots (outbox tables). Tidy records the position of the message sequence, deletes
 //     old cursors and empties the slots that are fully published.
 //   - ResetOutbox rewrites the messages that are not published, in one transaction. It returns [ErrRelaysRun] while
@@ -151,6 +151,7 @@ type ports interface {
 	store.Versioned
 	store.Marking
 	store.Drops
+	store.DeferralReader
 }
 
 var (

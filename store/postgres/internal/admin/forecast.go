@@ -11,6 +11,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/flow"
 	"github.com/oncebox/oncebox/store/postgres/internal/records"
 )
 
@@ -39,9 +40,14 @@ func (s *Store) Forecast(ctx context.Context, letters []store.StoredLetter) ([]s
 	for i, one := range letters {
 		ids[i], claims[i] = one.ID, one.ClaimID
 	}
+	var routes flow.Routes
+	calls, err := routes.Ask(ctx, s.flow, ids)
+	if err != nil {
+		return nil, db.Unanswered("forecast", err)
+	}
 	found := make(map[[16]byte]agedLetter, len(letters))
 	var zeros []byte // stand for each payload
-	standings, err := s.standings(ctx, "forecast", claims, db.Call{SQL: s.sql.repair.forecast, Args: []any{db.UUIDArray(ids)}, Each: func(scan func(...any) error) error {
+	calls = append(calls, db.Call{SQL: s.sql.repair.forecast, Args: []any{db.UUIDArray(ids)}, Each: func(scan func(...any) error) error {
 		var size int
 		one, err := scanAged(func(into ...any) error { return scan(append(into, &size)...) })
 		size = min(size, s.db.Largest+1)
@@ -50,6 +56,7 @@ func (s *Store) Forecast(ctx context.Context, letters []store.StoredLetter) ([]s
 		found[one.ID] = one
 		return err
 	}})
+	standings, err := s.standings(ctx, "forecast", claims, calls...)
 	if err != nil {
 		return nil, err
 	}
@@ -61,16 +68,19 @@ func (s *Store) Forecast(ctx context.Context, letters []store.StoredLetter) ([]s
 		case letter.ClaimID != asked.ClaimID:
 			return nil, fmt.Errorf("forecast: ClaimID: is not that of letter %s", ids[i])
 		default:
-			forecasts[i] = s.forecast(letter, standings[i])
+			forecasts[i] = s.forecast(letter, standings[i], &routes)
 		}
 	}
 	return forecasts, nil
 }
 
-func (s *Store) forecast(letter agedLetter, known store.Standing) store.Forecast {
+func (s *Store) forecast(letter agedLetter, known store.Standing, routes *flow.Routes) store.Forecast {
 	known.Forgotten = letter.forgotten
 	message, err := s.resent(store.RedriveOrder{}, letter)
-	forecast := store.Forecast{Letter: letter.StoredLetter, Topic: message.Topic, Kept: message.Delay}
+	forecast := routes.Forecast(letter.StoredLetter)
+	if forecast.Topic, forecast.Kept = message.Topic, message.Delay; forecast.Direct {
+		forecast.Topic, forecast.Kept, err = letter.Topic, 0, nil
+	}
 	forecast.Letter.Metadata, forecast.Letter.Payload = nil, nil
 	if forecast.Prospect, forecast.Until = known.Prospect(letter.StoredLetter); err != nil && forecast.Prospect.Sent() {
 		forecast.Prospect, forecast.Until = store.Unsendable, time.Time{}

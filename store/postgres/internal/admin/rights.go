@@ -38,8 +38,8 @@ var needs = []struct{ on, service, relay, sweeper, reader, operator string }{
 
 	{"inbox_deferred", "arwd", "", "r", "r", "arwd"},
 	{"inbox_retrier", "arw", "", "", "r", "r"},
-	{"inbox_version", "arw", "", "", "r", "r"},
-	{"inbox_run", "arwd", "", "rd", "r", ""},
+	{"inbox_version", "arw", "", "", "", ""},
+	{"inbox_run", "arwd", "", "rd", "", ""},
 
 	{"idempotency_store", "arw", "", "rwd", "r", "rw"},
 	{"idempotency_scope", "arw", "", "rd", "r", "r"},

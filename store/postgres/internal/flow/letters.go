@@ -67,8 +67,9 @@ func Drop(ctx context.Context, s *Store, on db.Session, letter [16]byte) error {
 const retriedBy = `
 SELECT consumer
 FROM oncebox.inbox_retrier AS retrier
-WHERE source = $1
-  AND NOT EXISTS (SELECT FROM oncebox.report WHERE report.consumer = retrier.consumer AND report.at > retrier.at + interval '5 minutes')`
+WHERE source = $1 AND ` + stillTended
+
+const stillTended = `NOT EXISTS (SELECT FROM oncebox.report WHERE report.consumer = retrier.consumer AND report.at > retrier.at + interval '5 minutes')`
 
 // Route is how a letter can get back to its consumer without being published. The zero Route is none.
 type Route struct {

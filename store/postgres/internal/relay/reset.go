@@ -192,6 +192,9 @@ func (s *Store) resetOutbox(ctx context.Context, order store.Order, verb string,
 				return err
 			}
 		}
+		if err := s.passDeferred(ctx, on); err != nil {
+			return err
+		}
 		_, err := on.Exec(ctx, s.sql.parked.audit, []any{verb, order.Who, order.Why, nil, "", "", ""})
 		return err
 	})
@@ -199,4 +202,13 @@ func (s *Store) resetOutbox(ctx context.Context, order store.Order, verb string,
 		return fmt.Errorf("%s outbox: %w", verb, err)
 	}
 	return db.Unavailable(verb+" outbox", err)
+}
+
+// passDeferred is passRows for deferred messages, whose numbers are their order.
+func (s *Store) passDeferred(ctx context.Context, on db.Session) error {
+	has, err := s.db.HasFlow(ctx, on)
+	if has {
+		_, err = on.Exec(ctx, s.db.In(strings.NewReplacer("numbered", "inbox_deferred", "'id'", "'n'", "(id)", "(n)").Replace(passRows)), nil)
+	}
+	return err
 }
