@@ -73,7 +73,8 @@ func (c *Console) matches(ctx context.Context, key dedup.Key) (matches []match, 
 			return nil, err
 		}
 		for i, one := range some {
-			found, err := c.matchAt(ctx, one, key, claims[i], standings[i])
+			defers := slices.ContainsFunc(l.Deferrals, func(of store.Deferrals) bool { return of.Consumer == one.Name })
+			found, err := c.matchAt(ctx, one, key, claims[i], standings[i], defers)
 			if err != nil {
 				return nil, err
 			}
@@ -84,7 +85,7 @@ func (c *Console) matches(ctx context.Context, key dedup.Key) (matches []match, 
 }
 
 // matchAt is what one consumer or saga has under a key.
-func (c *Console) matchAt(ctx context.Context, at store.ConsumerState, key dedup.Key, claim dedup.ClaimID, known store.Standing) ([]match, error) {
+func (c *Console) matchAt(ctx context.Context, at store.ConsumerState, key dedup.Key, claim dedup.ClaimID, known store.Standing, defers bool) ([]match, error) {
 	story := link("story", "id", claim.String())
 	if known.Claim != nil || known.Record != nil {
 		return []match{{story, at.Name, stateOf(known)}}, nil
@@ -92,6 +93,11 @@ func (c *Console) matchAt(ctx context.Context, at store.ConsumerState, key dedup
 	if at.Letters > 0 { // a letter may be without a claim
 		if letters, err := c.store.ListLetters(ctx, store.LetterQuery{Consumer: at.Name, ClaimID: claim}, 1); err != nil || len(letters) > 0 {
 			return []match{{story, at.Name, "It is a dead letter"}}, err
+		}
+	}
+	if defers {
+		if deferred, err := triage.DeferredOf(ctx, c.store, claim); err != nil || len(deferred) > 0 {
+			return []match{{story, at.Name, "It is deferred"}}, err
 		}
 	}
 	if id, err := dedup.NewSagaID(at.Name, key); err == nil {

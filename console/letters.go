@@ -130,6 +130,9 @@ func (v *visit) list(ctx context.Context) error {
 	if f.check("class", which.Class == "" || which.Class.Final()); f.err != nil {
 		return f.err
 	}
+	if f.Has("holding") {
+		return v.holding(ctx, which)
+	}
 	letters, err := v.store.ListLetters(ctx, which, pageSize+1)
 	if err != nil {
 		return err
@@ -151,6 +154,22 @@ func (v *visit) list(ctx context.Context) error {
 	}
 	command := v.command(flags("dead list", append(filter, "until", f.Get("before"))...)...)
 	return v.show(ctx, "list", page{lookAge: 10 * time.Minute, Title: "Dead letters, the newest first", Commands: []string{command}, Body: body})
+}
+
+// holding is the page of the newest letters that hold their keys.
+func (v *visit) holding(ctx context.Context, which store.LetterQuery) error {
+	var body struct {
+		Rows []store.Forecast
+		More bool
+	}
+	selection := triage.Selection{Consumer: which.Consumer, Holding: true}
+	err := selection.Each(ctx, v.store, pageSize+1, func(one store.Forecast) { body.Rows = append(body.Rows, one) })
+	if err != nil {
+		return err
+	}
+	body.Rows, body.More = body.Rows[:min(len(body.Rows), pageSize)], len(body.Rows) > pageSize
+	command := v.command(append(flags("dead list"), selection.Flags()...)...)
+	return v.show(ctx, "holding", page{Title: "Dead letters that hold their key", Commands: []string{command}, Body: body})
 }
 
 // letter is the page of one letter.

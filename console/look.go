@@ -17,8 +17,10 @@ type look struct {
 	store.Overview
 	Outbox   store.OutboxState
 	Troubles []trouble
-	reports  []store.Reported
-	counts   map[triage.Kind]int64
+	// Deferrals has the consumers that have deferred messages.
+	Deferrals []store.Deferrals
+	reports   []store.Reported
+	counts    map[triage.Kind]int64
 	// mark is a digest of what needs attention. It does not include ages.
 	mark string
 }
@@ -36,12 +38,15 @@ func (c *Console) look(ctx context.Context) (look, error) {
 				down, outboxErr = c.optional.unavailableTopics(ctx, l.Outbox)
 			}
 		})
-		l.Overview, err = c.store.Overview(ctx)
+		if l.Overview, err = c.store.Overview(ctx); err == nil {
+			l.Deferrals, err = triage.DeferralsOf(ctx, c.store)
+		}
 		beside.Wait()
 		if err = cmp.Or(err, outboxErr); err != nil {
 			return l, err
 		}
-		needs := triage.Needs(l.Overview, l.Outbox, l.reports)
+		l.Deferrals = slices.DeleteFunc(l.Deferrals, func(one store.Deferrals) bool { return one.Messages == 0 })
+		needs := triage.Needs(l.Overview, l.Outbox, l.reports, l.Deferrals)
 		l.counts = make(map[triage.Kind]int64)
 		for _, one := range needs {
 			l.counts[one.Kind] += one.Count

@@ -19,6 +19,9 @@ type outlook struct {
 	Until   time.Time
 	Kept    time.Duration
 	NoRelay bool
+	// Held counts the letters that hold their key, and Behind what waits for them. Direct counts those that a redrive
+	// would not publish.
+	Held, Behind, Direct int64
 	// Resolve leads to where unknown outcomes are resolved.
 	Resolve string
 	Others  *others
@@ -29,6 +32,9 @@ type outlook struct {
 func (v *visit) outlook(ctx context.Context, share triage.Share, arguments []string, fields map[string]string) (outlook, error) {
 	o, first := outlook{Share: share}, share.Forecasts[0].Letter
 	for _, one := range share.Forecasts {
+		if one.Holds {
+			o.Held, o.Behind = o.Held+1, o.Behind+one.Behind
+		}
 		if o.Kept = max(o.Kept, one.Kept); !one.Until.IsZero() && (o.Until.IsZero() || one.Until.Before(o.Until)) {
 			o.Until = one.Until
 		}
@@ -63,15 +69,24 @@ func (v *visit) outlook(ctx context.Context, share triage.Share, arguments []str
 	case !share.Prospect.Sent():
 		return o, nil
 	}
+	sent := published(share.Forecasts)
+	if o.Direct = int64(len(share.Forecasts) - len(sent)); len(sent) == 0 {
+		return o, nil
+	}
 	l, err := v.look(ctx)
 	if err == nil {
 		o.NoRelay = l.Outbox.Relays == 0
-		o.Others, err = v.others(ctx, l, share.Forecasts)
+		o.Others, err = v.others(ctx, l, sent)
 	}
 	if err == nil && len(o.Others.Keyless) > 0 && share.Prospect.Sent() {
 		o.Others.Command = v.command(append(flags("dead redrive --dry-run"), arguments...)...)
 	}
 	return o, err
+}
+
+// published returns the letters whose redrive goes through the outbox.
+func published(forecasts []store.Forecast) []store.Forecast {
+	return slices.DeleteFunc(slices.Clone(forecasts), func(one store.Forecast) bool { return one.Direct })
 }
 
 // seen returns a digest of letters as shown: their IDs, last failure times and forecasts.
@@ -126,7 +141,7 @@ func (v *visit) changeLetters(ctx context.Context) error {
 	case v.form.Has("one"):
 		forecasts = forecasts[:1]
 	}
-	if err := v.relayFor(ctx, action); err != nil {
+	if err := v.relayFor(ctx, action, forecasts); err != nil {
 		return err
 	}
 	r := v.runOfLetters(action, v.who, why, forecasts)
@@ -135,8 +150,8 @@ func (v *visit) changeLetters(ctx context.Context) error {
 }
 
 // relayFor refuses an action whose messages no relay would publish.
-func (c *Console) relayFor(ctx context.Context, action Action) error {
-	if action == Drop {
+func (c *Console) relayFor(ctx context.Context, action Action, forecasts []store.Forecast) error {
+	if action == Drop || len(published(forecasts)) == 0 {
 		return nil
 	}
 	if err := c.optional.need("outbox"); err != nil {

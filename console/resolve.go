@@ -93,10 +93,8 @@ func (v *visit) resolve(ctx context.Context) error {
 	if record == nil || !record.Record.Unresolved(record.Now, 0) || seen(letters) != f.Get("seen") {
 		return errChanged
 	}
-	if len(letters) > 0 {
-		if err := v.relayFor(ctx, found.letters); err != nil {
-			return err
-		}
+	if err := v.relayFor(ctx, found.letters, letters); err != nil {
+		return err
 	}
 	// A second click cancels the request, which must not leave the record resolved and its letters untouched.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), v.config.Timeout)

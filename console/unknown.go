@@ -105,7 +105,11 @@ func (v *visit) storyOf(ctx context.Context, id dedup.ClaimID) error {
 			return err
 		}
 	}
-	return v.show(ctx, "story", page{Title: stateOf(story.Standing), Commands: []string{v.command("story", id.String())}, Body: body})
+	title := stateOf(story.Standing)
+	if len(story.Deferred) > 0 && story.Standing.Claim == nil && (story.Record == nil || story.Record.Record.Released) {
+		title, body.Consumer = "It is deferred", story.Deferred[0].Consumer
+	}
+	return v.show(ctx, "story", page{Title: title, Commands: []string{v.command("story", id.String())}, Body: body})
 }
 
 // stateOf describes an intent's state.

@@ -20,6 +20,8 @@ type Facts struct {
 	// Overview and Outbox are the state of the store and of its outbox.
 	Overview store.Overview
 	Outbox   store.OutboxState
+	// Deferrals are the consumers' deferred messages.
+	Deferrals []store.Deferrals
 	// Restored reports whether the outbox was copied from another server, in which case relays refuse it.
 	Restored bool
 	// Ungranted lists the roles that lack some of the privileges for their apparent use.

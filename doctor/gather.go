@@ -14,9 +14,9 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Store is the part of a store that [Gather] reads. It also asks for [store.Checking] and for the method Restored of
-// the Postgres stores: behind a wrapper that hides them, missing grants and a restored outbox are not found, and
-// [Diagnose] says so.
+// Store is the part of a store that [Gather] reads. It also asks for [store.Checking], [store.DeferralReader] and
+// the method Restored of the Postgres stores: behind a wrapper that hides them, missing grants, deferred messages and
+// a restored outbox are not found, and [Diagnose] says so.
 type Store interface {
 	store.Watched
 	// State is as in [store.Operator].
@@ -71,6 +71,11 @@ func (f *Facts) fromStore(ctx context.Context, st Store) (err error) {
 		}
 	} else {
 		f.leftOut = append(f.leftOut, leftOut{"outbox-restored", "the method Restored"})
+	}
+	if reader, can := st.(store.DeferralReader); !can {
+		f.leftOut = append(f.leftOut, leftOut{"deferred-unretried", "store.DeferralReader"})
+	} else if f.Deferrals, err = reader.Deferrals(ctx); err != nil {
+		return err
 	}
 	if checking, can := st.(store.Checking); can {
 		f.Ungranted, err = checking.Ungranted(ctx)

@@ -19,9 +19,10 @@ func TestDoctor_NamesTheChecksThatAWrapperKeepsFromRunning(t *testing.T) {
 		return subjects(doctor.Diagnose(facts), "check-left-out")
 	}
 	require.Empty(t, leftOut(b.st))
-	require.ElementsMatch(t, []string{"outbox-restored", "grants-missing"}, leftOut(struct{ doctor.Store }{b.st}))
+	require.ElementsMatch(t, []string{"outbox-restored", "grants-missing", "deferred-unretried"}, leftOut(struct{ doctor.Store }{b.st}))
 	require.Equal(t, []string{"outbox-restored"}, leftOut(struct {
 		doctor.Store
 		store.Checking
-	}{b.st, b.st}))
+		store.DeferralReader
+	}{b.st, b.st, b.st}))
 }

@@ -1,6 +1,10 @@
 package doctor
 
-import "time"
+import (
+	"time"
+
+	"github.com/oncebox/oncebox/internal/triage"
+)
 
 // troubleChecks returns the checks for things that need an operator.
 func troubleChecks() []check {
@@ -26,6 +30,18 @@ func troubleChecks() []check {
 			for _, one := range f.Overview.Consumers {
 				if ago := f.Now.Sub(one.LetterAt); one.Letters > 0 && ago >= day {
 					find(name(one), "dead letters: %d, the latest %s ago", one.Letters, span(ago))
+				}
+			}
+		}},
+		{Rule{
+			Name: "deferred-unretried", Severity: Risky,
+			Means:  "Deferred messages are due, and no process has retried them for 5 minutes",
+			Hurts:  "The database has their only copy, so they are not handled. A process that does not defer lets later messages overtake them",
+			Remedy: "Run the consumer with `Defer`, under the same name and on the same topic, until `oncebox top` shows none",
+		}, func(f Facts, find finder) {
+			for _, one := range f.Deferrals {
+				if triage.IsUnretried(one) {
+					find(one.Consumer, "%s deferred, and nobody has retried for %s", triage.Messages(one.Messages), span(one.Unretried))
 				}
 			}
 		}},

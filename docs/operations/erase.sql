@@ -30,6 +30,8 @@ DELETE FROM oncebox.outbox m USING oncebox.outbox_position p -- only messages th
 
 SELECT 'dead letter' AS remaining, id::text AS id FROM oncebox.dead_letter
   WHERE pg_temp.hit(message_id, topic, reason, metadata::text, encode(payload, 'escape'))
+UNION ALL SELECT 'deferred', id::text FROM oncebox.inbox_deferred
+  WHERE pg_temp.hit(message_id, topic, metadata::text, encode(payload, 'escape'))
 UNION ALL SELECT 'parked', id::text FROM oncebox.outbox_parked
   WHERE pg_temp.hit(message_id, topic, ordering_key, last_error, headers::text, encode(payload, 'escape'))
 UNION ALL SELECT 'unpublished', id::text FROM oncebox.outbox

@@ -83,6 +83,8 @@ type Selection struct {
 	Since, Until time.Time
 	// Prospect is the forecast result of a redrive.
 	Prospect store.Prospect
+	// Holding selects the letters that hold their ordering key.
+	Holding bool
 }
 
 // Flags returns the equivalent flags of `oncebox dead`.
@@ -101,16 +103,20 @@ func (s Selection) Flags() (flags []string) {
 			flags = append(flags, flag...)
 		}
 	}
+	if s.Holding {
+		flags = append(flags, "--holding")
+	}
 	return flags
 }
 
-// Each visits up to limit letters with their forecasts, newest first. Cause and Prospect are not indexed, so filtering
-// by them reads every letter that the other fields select.
+// Each visits up to limit letters with their forecasts, newest first. Cause, Prospect and Holding are not indexed, so
+// filtering by them reads every letter that the other fields select.
 func (s Selection) Each(ctx context.Context, st Letters, limit int, visit func(store.Forecast)) error {
 	query := store.LetterQuery{Consumer: s.Consumer, Class: s.Class, Topic: s.Topic, Before: s.Until} // each id comes after the zero BeforeID
+	byForecast := s.Prospect != "" || s.Holding
 	for more := true; more && limit > 0; {
 		page := 1000
-		if s.Cause == "" && s.Prospect == "" {
+		if s.Cause == "" && !byForecast {
 			page = min(page, limit)
 		}
 		letters, err := st.ListLetters(ctx, query, page)
@@ -122,7 +128,7 @@ func (s Selection) Each(ctx context.Context, st Letters, limit int, visit func(s
 		letters = slices.DeleteFunc(letters, func(one store.StoredLetter) bool {
 			return one.LastAt.Before(s.Since) || s.Cause != "" && CauseID(one) != s.Cause
 		})
-		if s.Prospect == "" {
+		if !byForecast {
 			letters = letters[:min(len(letters), limit)]
 		}
 		forecasts, err := st.Forecast(ctx, letters)
@@ -130,7 +136,7 @@ func (s Selection) Each(ctx context.Context, st Letters, limit int, visit func(s
 			return err
 		}
 		for i, one := range forecasts {
-			if limit > 0 && one.Prospect != store.Gone && (s.Prospect == "" || one.Prospect == s.Prospect) {
+			if limit > 0 && one.Prospect != store.Gone && (s.Prospect == "" || one.Prospect == s.Prospect) && (one.Holds || !s.Holding) {
 				one.Letter = letters[i] // as it was selected
 				visit(one)
 				limit--

@@ -1,5 +1,5 @@
-// Package triage holds the diagnostics that the command and the console share: what needs attention (needs.go), the
-// causes of dead letters (causes.go), errors without their data (pattern.go), the forecasts and results of redrives
+// Package triage holds the diagnostics that the command and the console share: what needs attention (needs.go and
+// deferrals.go), the causes of dead letters (causes.go), errors without their data (pattern.go), the forecasts and results of redrives
 // (prospects.go), the history of an intent (story.go), and commands as they are suggested (shell.go).
 package triage
 
@@ -37,6 +37,7 @@ const (
 	UntakenSagas    Kind = "sagas that no runner takes"
 	DeadMessages    Kind = "dead messages of the outbox"
 	DeadLetters     Kind = "dead letters"
+	HeldKeys        Kind = "keys held by a dead letter"
 )
 
 // The kinds that may end by themselves.
@@ -49,12 +50,14 @@ const (
 	BlockedMessages Kind = "blocked messages"
 	Unswept         Kind = "unswept"
 	LongTransaction Kind = "long transaction"
+	Unretried       Kind = "unretried"
+	LongDeferred    Kind = "long deferred"
 )
 
 // singulars are the kinds that need an operator, for one thing.
 var singulars = map[Kind]string{
 	UnknownOutcomes: "record with an unknown outcome", ParkedSagas: "parked saga", UntakenSagas: "saga that no runner takes",
-	DeadMessages: "dead message of the outbox", DeadLetters: "dead letter",
+	DeadMessages: "dead message of the outbox", DeadLetters: "dead letter", HeldKeys: "key held by a dead letter",
 }
 
 func (k Kind) counted(count int64) string {
@@ -66,7 +69,7 @@ func (k Kind) counted(count int64) string {
 
 // Urgent reports whether work piles up for as long as this lasts.
 func (k Kind) Urgent() bool {
-	return slices.Contains([]Kind{UntakenSagas, DeadMessages, Lagging, JobAbandoned, NoRelay, SlowOutbox, BlockedMessages}, k)
+	return slices.Contains([]Kind{UntakenSagas, DeadMessages, Lagging, JobAbandoned, NoRelay, SlowOutbox, BlockedMessages, HeldKeys, Unretried}, k)
 }
 
 // Need is something that needs attention.
@@ -117,8 +120,8 @@ func Waiting(whole store.Overview, outbox store.OutboxState) (needs []Need) {
 func Lags(behind, seenAgo time.Duration) bool { return behind > longBehind && seenAgo < longIdle }
 
 // Needs returns everything that needs attention, starting with [Waiting]. reports must be sorted newest first.
-func Needs(whole store.Overview, outbox store.OutboxState, reports []store.Reported) []Need {
-	needs := Waiting(whole, outbox)
+func Needs(whole store.Overview, outbox store.OutboxState, reports []store.Reported, deferrals []store.Deferrals) []Need {
+	needs := append(Waiting(whole, outbox), OfDeferrals(whole.Now, deferrals...)...)
 	add := func(kind Kind, whose, next, format string, args ...any) {
 		needs = append(needs, Need{Kind: kind, Whose: whose, What: fmt.Sprintf(format, args...), Next: strings.Fields(next)})
 	}

@@ -27,6 +27,8 @@ type Story struct {
 	// Letters and Trail are the newest 100 dead letters and audit trail entries.
 	Letters []store.Forecast
 	Trail   []store.TrailEntry
+	// Deferred are its messages that wait in the store, or hold their key there.
+	Deferred []store.DeferredState
 }
 
 // StoryOf returns the story of a claim; one without moments if nothing is stored.
@@ -52,6 +54,9 @@ func StoryOf(ctx context.Context, st Stories, claim dedup.ClaimID) (story Story,
 	}
 	if err == nil {
 		story.Trail, err = st.Trail(ctx, store.TrailQuery{ClaimID: claim}, most)
+	}
+	if err == nil {
+		story.Deferred, err = DeferredOf(ctx, st, claim)
 	}
 	return story, err
 }
@@ -102,6 +107,13 @@ func (s Story) Moments() (moments []Moment) {
 	}
 	for _, one := range slices.Backward(s.Letters) {
 		add(one.Letter.FirstAt, "Dead letter: %s", Pattern(one.Letter.Reason))
+	}
+	for _, one := range s.Deferred {
+		at := one.At
+		if one.HeldBy != [16]byte{} && one.Ahead == 0 { // it may have been deferred long before it became a letter
+			at = one.Now
+		}
+		add(at, "%s", deferredAs(one))
 	}
 	for _, entry := range slices.Backward(s.Trail) {
 		add(entry.At, "%s by %s: %s", entry.Verb, entry.Who, entry.Why)

@@ -17,6 +17,7 @@ import (
 // letterFlags select letters.
 type letterFlags struct {
 	consumer, class, topic, cause, forecast, since, until string
+	holding                                               bool
 }
 
 func (f *letterFlags) add(to *cobra.Command) {
@@ -28,12 +29,13 @@ func (f *letterFlags) add(to *cobra.Command) {
 	flags.StringVar(&f.forecast, "forecast", "", "only letters with this forecast, such as runs or done")
 	flags.StringVar(&f.since, "since", "", "only letters that last failed at or after this time, as in 2026-01-02T15:04:05Z")
 	flags.StringVar(&f.until, "until", "", "only letters that last failed at or before this time; use it to exclude new arrivals")
+	flags.BoolVar(&f.holding, "holding", false, "only letters that hold their ordering key, so that later messages wait")
 }
 
 var causeForm = regexp.MustCompile(`^([0-9a-f]{12})?$`)
 
 func (f letterFlags) selection() (which triage.Selection, err error) {
-	which = triage.Selection{Consumer: f.consumer, Topic: f.topic, Cause: strings.ToLower(f.cause)}
+	which = triage.Selection{Consumer: f.consumer, Topic: f.topic, Cause: strings.ToLower(f.cause), Holding: f.holding}
 	if !causeForm.MatchString(which.Cause) {
 		return which, cli.WrongUse("--cause is not 12 hexadecimal digits; see `oncebox dead causes`")
 	}
@@ -121,14 +123,14 @@ func causesCommand() *cobra.Command {
 		var views []causeView
 		var lines []any
 		for _, cause := range causes[:min(limit, len(causes))] {
-			view := viewOfCause(s, cause)
+			view := viewOfCause(s, cause, which.Holding)
 			views, lines = append(views, view), append(append(lines, ""), view.lines()...)
 		}
 		return s.Print(views, lines[1:]...)
 	})
 }
 
-func viewOfCause(s *cli.Session, cause triage.Cause) causeView {
+func viewOfCause(s *cli.Session, cause triage.Cause, holding bool) causeView {
 	view := causeView{
 		Cause: cause.ID, Consumer: cause.Consumer, Class: string(cause.Class), Topic: cause.Topic, Pattern: cause.Pattern,
 		Letters: len(cause.Forecasts), FirstAt: cli.Instant(cause.First), LastAt: cli.Instant(cause.Last),
@@ -141,7 +143,9 @@ func viewOfCause(s *cli.Session, cause triage.Cause) causeView {
 		case store.AlreadyDone:
 			verb, why = "drop", ` --why ""`
 		}
-		next := s.Here(triage.CommandOf(append([]string{"dead", verb}, cause.Selection(share.Prospect).Flags()...)...)) + why
+		which := cause.Selection(share.Prospect)
+		which.Holding = holding
+		next := s.Here(triage.CommandOf(append([]string{"dead", verb}, which.Flags()...)...)) + why
 		view.Forecasts = append(view.Forecasts, shareView{share.Prospect, len(share.Forecasts), next})
 	}
 	return view

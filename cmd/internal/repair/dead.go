@@ -44,12 +44,16 @@ type letterView struct {
 	// Cause is what --cause takes, and Forecast what a redrive would do.
 	Cause    string         `json:"cause"`
 	Forecast store.Prospect `json:"forecast"`
+	// Direct means that a redrive would publish nothing. Behind counts the messages that wait while it holds its key.
+	Direct bool  `json:"direct"`
+	Holds  bool  `json:"holds_key"`
+	Behind int64 `json:"behind"`
 }
 
 func viewOfLetter(one store.Forecast) letterView {
 	letter := one.Letter
 	view := letterView{
-		Cause: triage.CauseID(letter), Forecast: one.Prospect,
+		Cause: triage.CauseID(letter), Forecast: one.Prospect, Direct: one.Direct, Holds: one.Holds, Behind: one.Behind,
 		Letter: letterID(letter.ID), Consumer: letter.Consumer.Name, Class: string(letter.Class), Topic: letter.Topic,
 		MessageID: letter.MessageID, Attempts: letter.Attempts, Seen: letter.Seen, FirstAt: cli.Instant(letter.FirstAt), LastAt: cli.Instant(letter.LastAt),
 	}
@@ -68,7 +72,35 @@ func foretold(one store.Forecast) string {
 	if !one.Until.IsZero() {
 		words.Short += ", until " + cli.Instant(one.Until).String()
 	}
+	if one.Direct && one.Prospect.Sent() {
+		words.Why += " " + triage.DirectWay
+	}
 	return words.Short + ". " + words.Why
+}
+
+// tableOfLetters has the column BEHIND only if a letter holds its key.
+func tableOfLetters(views []letterView, reasons bool) cli.Table {
+	rows := cli.Table{{"LETTER", "CONSUMER", "CLASS", "TOPIC", "ATTEMPTS", "SEEN", "LAST", "FORECAST"}}
+	holding := slices.ContainsFunc(views, func(one letterView) bool { return one.Holds })
+	if holding {
+		rows[0] = append(rows[0], "BEHIND")
+	}
+	if reasons {
+		rows[0] = append(rows[0], "REASON")
+	}
+	for _, view := range views {
+		row := []any{view.Letter, view.Consumer, view.Class, view.Topic, view.Attempts, view.Seen, view.LastAt, view.Forecast}
+		if view.Holds {
+			row = append(row, view.Behind)
+		} else if holding {
+			row = append(row, "-")
+		}
+		if reasons {
+			row = append(row, view.Reason)
+		}
+		rows = append(rows, row)
+	}
+	return rows
 }
 
 func listLettersCommand() *cobra.Command {
@@ -83,10 +115,7 @@ func listLettersCommand() *cobra.Command {
 		if limit < 1 {
 			return cli.WrongUse("--limit is less than 1")
 		}
-		views, rows, more := []letterView{}, cli.Table{{"LETTER", "CONSUMER", "CLASS", "TOPIC", "ATTEMPTS", "SEEN", "LAST", "FORECAST"}}, false
-		if reasons {
-			rows[0] = append(rows[0], "REASON")
-		}
+		views, more := []letterView{}, false
 		selected, err := which.selection()
 		if err != nil {
 			return err
@@ -96,12 +125,10 @@ func listLettersCommand() *cobra.Command {
 				return
 			}
 			view := viewOfLetter(one)
-			row := []any{view.Letter, view.Consumer, view.Class, view.Topic, view.Attempts, view.Seen, view.LastAt, view.Forecast}
 			if reasons {
 				view.Reason = one.Letter.Reason
-				row = append(row, view.Reason)
 			}
-			views, rows = append(views, view), append(rows, row)
+			views = append(views, view)
 		})
 		if err != nil {
 			return err
@@ -109,7 +136,7 @@ func listLettersCommand() *cobra.Command {
 		if more {
 			s.Note("there are more; see --limit")
 		}
-		return s.Print(views, rows)
+		return s.Print(views, tableOfLetters(views, reasons))
 	})
 }
 
@@ -156,13 +183,16 @@ func showLetterCommand() *cobra.Command {
 			Next string `json:"next"`
 		}{viewOfLetter(forecast), append([]string{}, slices.Sorted(maps.Keys(letter.Metadata))...), cli.Size(len(letter.Payload)), nil, afterLetter(s, forecast)}
 		view.Reason = letter.Reason
-		parts := []any{cli.Table{
+		fields := cli.Table{
 			{"FIELD", "VALUE"},
 			{"letter", view.Letter}, {"consumer", view.Consumer}, {"class", view.Class}, {"reason", view.Reason},
 			{"claim", view.Claim}, {"topic", view.Topic}, {"message id", view.MessageID}, {"attempts", view.Attempts},
 			{"seen", view.Seen}, {"first", view.FirstAt}, {"last", view.LastAt}, {"metadata", view.Metadata}, {"payload", view.Size},
-			{"forecast", foretold(forecast)}, {"next", view.Next},
-		}}
+		}
+		if view.Holds {
+			fields = append(fields, []any{"holds its key", "with " + triage.Messages(view.Behind) + " behind, until it is redriven or dropped"})
+		}
+		parts := []any{append(fields, []any{"forecast", foretold(forecast)}, []any{"next", view.Next})}
 		if whole {
 			s.Note("this is the whole message, including any personal or secret data")
 			view.Message = viewOfMessage(letter)

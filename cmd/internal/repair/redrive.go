@@ -35,9 +35,12 @@ func redriveCommand() *cobra.Command {
 	var asNew, anyway bool
 	command := &cobra.Command{
 		Use:   "redrive [letter]...",
-		Short: "Publish dead letters again, oldest first",
-		Long: "Publish dead letters again, oldest first. Pass their ids, or select them with --consumer, --class,\n" +
-			"--topic and --cause. A relay publishes the messages, and every consumer of the topic gets them.\n" +
+		Short: "Send dead letters again, oldest first",
+		Long: "Send dead letters again, oldest first. Pass their ids, or select them with --consumer, --class,\n" +
+			"--topic, --cause and --holding.\n\n" +
+			"If a letter's consumer defers messages, it gets the letter through the database, and nothing is\n" +
+			"published. A letter that holds its key runs before the messages behind it.\n\n" +
+			"Otherwise a relay publishes the messages, and every consumer of the topic gets them.\n" +
 			"Other consumers of oncebox ack them without running. Those of an earlier release, and those of another\n" +
 			"topic named by --to, run them unless they have their claims; the output shows which do.\n\n" +
 			"A letter is refused if its intent has taken effect through another message, or may have. --as-new\n" +
@@ -48,23 +51,50 @@ func redriveCommand() *cobra.Command {
 	command.Flags().StringVar(&to, "to", "", "publish to this topic (default: each letter's original topic)")
 	command.Flags().BoolVar(&asNew, "as-new", false, "run intents again even if they have taken effect, or may have")
 	command.Flags().BoolVar(&anyway, "anyway", false, "continue even if no relay is running to publish the messages")
-	return lettersOrder(command, "redriven", &sent, func(ctx context.Context, s *cli.Session, st redriveStore) error {
-		return relayAlive(ctx, s, st, anyway)
+	return lettersOrder(command, "redriven", &sent, func(ctx context.Context, s *cli.Session, st redriveStore, ids [][16]byte) error {
+		if anyway {
+			return nil
+		}
+		return relayAlive(ctx, s, st, func(store.OutboxState) (bool, error) { return publishesAny(ctx, st, ids, to) })
 	}, func(ctx context.Context, st redriveStore, asked store.LetterOrder, dry bool) (kept time.Duration, err error) {
 		return sent.redrive(ctx, st, store.RedriveOrder{LetterOrder: asked, Topic: to, AsNew: asNew, Dry: dry})
 	})
 }
 
-// relayAlive returns an error if no relay is running, unless anyway is set.
-func relayAlive(ctx context.Context, s *cli.Session, st store.Operator, anyway bool) error {
-	if anyway {
-		return nil
-	}
+// relayAlive returns an error if no relay is running although one is needed.
+func relayAlive(ctx context.Context, s *cli.Session, st store.Operator, needed func(store.OutboxState) (bool, error)) error {
 	state, err := st.State(ctx)
-	if err == nil && state.Relays == 0 {
+	if err != nil || state.Relays > 0 {
+		return err
+	}
+	is, err := needed(state)
+	if err == nil && is {
 		err = fmt.Errorf("no relay is alive, so nothing would be sent: start one, or use --anyway and then `%s`", s.Here("oncebox relay"))
 	}
 	return err
+}
+
+// publishesAny reports whether redriving the letters to a topic, or to their own, would publish any of them.
+func publishesAny(ctx context.Context, st letterStore, ids [][16]byte, topic string) (bool, error) {
+	for _, id := range ids {
+		letter, err := st.FindLetter(ctx, id)
+		if errors.Is(err, store.ErrNoLetter) {
+			continue
+		}
+		if err != nil {
+			return false, err
+		}
+		if direct, err := goesDirectly(ctx, st, letter, topic); err != nil || !direct {
+			return true, err
+		}
+	}
+	return false, nil
+}
+
+// goesDirectly reports whether a whole letter would reach its consumer without being published.
+func goesDirectly(ctx context.Context, st letterStore, letter store.StoredLetter, topic string) (bool, error) {
+	forecasts, err := st.Forecast(ctx, []store.StoredLetter{letter})
+	return err == nil && forecasts[0].Direct && store.RedriveOrder{Topic: topic}.ToOwnTopic(letter), err
 }
 
 func dropLettersCommand() *cobra.Command {
@@ -72,10 +102,11 @@ func dropLettersCommand() *cobra.Command {
 		Use:   "drop [letter]...",
 		Short: "Permanently remove dead letters, with their messages",
 		Long: "Permanently remove dead letters, with their messages. Pass their ids, or select them with\n" +
-			"--consumer, --class, --topic and --cause. Their claims stay until their retention ends, so a\n" +
-			"redelivered message is dead-lettered again.",
+			"--consumer, --class, --topic, --cause and --holding. Their claims stay until their retention ends,\n" +
+			"so a redelivered message is dead-lettered again. If a letter holds its key, the messages behind it\n" +
+			"run without it.",
 	}
-	ready := func(context.Context, *cli.Session, letterStore) error { return nil }
+	ready := func(context.Context, *cli.Session, letterStore, [][16]byte) error { return nil }
 	return lettersOrder(command, "dropped", new(redriving), ready, func(ctx context.Context, st letterStore, asked store.LetterOrder, dry bool) (time.Duration, error) {
 		if !dry {
 			return 0, st.DropLetter(ctx, asked)
@@ -95,9 +126,9 @@ func dropLettersCommand() *cobra.Command {
 // chosenLetters returns the named letters, or the selected ones oldest first. It reads all before any is changed, so
 // that a letter that fails again is not processed twice.
 func chosenLetters(ctx context.Context, s *cli.Session, st triage.Letters, which triage.Selection, named []string) (ids [][16]byte, err error) {
-	switch selected := which.Consumer != "" || which.Class != "" || which.Topic != "" || which.Cause != ""; {
+	switch selected := which.Consumer != "" || which.Class != "" || which.Topic != "" || which.Cause != "" || which.Holding; {
 	case selected == (len(named) > 0):
-		return nil, cli.WrongUse("name letters, or select them with --consumer, --class, --topic or --cause")
+		return nil, cli.WrongUse("name letters, or select them with --consumer, --class, --topic, --cause or --holding")
 	case selected:
 		err = eachLetter(ctx, s, st, which, allLetters, func(one store.Forecast) { ids = append(ids, one.Letter.ID) })
 		slices.Reverse(ids)
@@ -117,9 +148,11 @@ func chosenLetters(ctx context.Context, s *cli.Session, st triage.Letters, which
 
 // lettersView is what became of letters.
 type lettersView struct {
-	DryRun  bool            `json:"dry_run"`
-	Done    int             `json:"done"`
-	Kept    int             `json:"kept_back"`
+	DryRun bool `json:"dry_run"`
+	Done   int  `json:"done"`
+	Kept   int  `json:"kept_back"`
+	// Direct counts those of Done that go through the database, to their own consumer.
+	Direct  int             `json:"direct"`
 	Gone    int             `json:"gone"`
 	Refused []refusedLetter `json:"refused"`
 	// Others is what other consumers do with messages that are sent again.
@@ -135,7 +168,7 @@ type refusedLetter struct {
 // run has noted in sent.
 func lettersOrder[R letterStore](
 	command *cobra.Command, done string, sent *redriving,
-	ready func(ctx context.Context, s *cli.Session, st R) error,
+	ready func(ctx context.Context, s *cli.Session, st R, ids [][16]byte) error,
 	run func(ctx context.Context, st R, asked store.LetterOrder, dry bool) (kept time.Duration, err error),
 ) *cobra.Command {
 	var flags letterFlags
@@ -158,7 +191,7 @@ func lettersOrder[R letterStore](
 		}
 		ids = ids[:min(len(ids), cmp.Or(limit, allLetters))]
 		if !o.Dry {
-			if err := ready(ctx, s, st); err != nil {
+			if err := ready(ctx, s, st, ids); err != nil {
 				return err
 			}
 		}
@@ -169,7 +202,7 @@ func lettersOrder[R letterStore](
 		if err != nil {
 			return err
 		}
-		view.Others = sent.othersOfTopics()
+		view.Others, view.Direct = sent.othersOfTopics(), sent.direct
 		return view.print(s, done, view)
 	})
 }
@@ -228,6 +261,9 @@ func (v *lettersView) print(s *cli.Session, done string, view any, more ...any) 
 	if v.Kept > 0 {
 		said += fmt.Sprintf(", %d of them kept back for up to %v: the broker would drop them as duplicates", v.Kept, store.Resending)
 	}
+	if v.Direct > 0 {
+		said += fmt.Sprintf("; %d through the database to their own consumer only, without a relay", v.Direct)
+	}
 	if v.Gone > 0 {
 		said += "; " + cli.Agreeing(v.Gone, "is gone: another operator has handled it", "are gone: another operator has handled them")
 	}
@@ -251,7 +287,7 @@ func (v *lettersView) print(s *cli.Session, done string, view any, more ...any) 
 	return nil
 }
 
-// A redriven letter reaches every consumer of its topic. Their claims show what they will do with it, provided that
+// A letter that is published again reaches every consumer of its topic. Their claims show what they will do with it, provided that
 // they use the same key as the consumer that dead-lettered it.
 
 // ReaderView is what another consumer of a topic does with the messages that are sent to it again.
@@ -304,6 +340,7 @@ type redriving struct {
 	others *readers // of topics to which letters were sent again; nil before
 	// renewed are the intents that were sent as new. A second letter of one would repeat its effect once more.
 	renewed map[dedup.ClaimID]bool
+	direct  int // letters that were not published
 }
 
 // redrive redrives a letter, or checks it in a dry run, and records what other consumers will do with it.
@@ -321,13 +358,22 @@ func (r *redriving) redrive(ctx context.Context, st redriveStore, order store.Re
 	if r.renewed[letter.ClaimID] {
 		return 0, fmt.Errorf("%w: another of its letters is sent as new; drop this one", store.ErrClaimTaken)
 	}
-	if kept, err = st.Redrive(ctx, order); err == nil {
-		if order.AsNew && !letter.ClaimID.IsZero() {
-			r.renewed[letter.ClaimID] = true
-		}
+	direct, err := goesDirectly(ctx, st, letter, order.Topic)
+	if err == nil {
+		kept, err = st.Redrive(ctx, order)
+	}
+	if err != nil {
+		return 0, err
+	}
+	if order.AsNew && !letter.ClaimID.IsZero() {
+		r.renewed[letter.ClaimID] = true
+	}
+	if direct {
+		r.direct++
+	} else {
 		r.others.note(ctx, letter, cmp.Or(order.Topic, letter.Topic))
 	}
-	return kept, err
+	return kept, nil
 }
 
 // othersOfTopics is nil when nothing was sent again.

@@ -41,7 +41,6 @@ type resendView struct {
 // ResendCommand returns `oncebox resend`.
 func ResendCommand() *cobra.Command {
 	r := resending{count: make(map[outageGroup]int)}
-	var anyway bool
 	command := &cobra.Command{
 		Use: "resend", Short: "Resend dead letters and dead messages caused by an outage", Args: cli.NoArguments,
 		Long: "Resend dead letters and dead messages caused by an outage: a missing grant, a locked table, a\n" +
@@ -49,24 +48,20 @@ func ResendCommand() *cobra.Command {
 			"counted these faults against messages.\n\n" +
 			"It selects dead letters of class exhausted, and dead outbox messages, by their stored errors. Start\n" +
 			"with --dry-run, and fix each CAUSE first.\n\n" +
-			"Letters are sent as by `oncebox dead redrive`: an intent that has taken effect is refused, and every\n" +
-			"consumer of the topic gets the message. Other consumers of oncebox ack it without running. Those of an\n" +
+			"Letters are sent as by `oncebox dead redrive`: an intent that has taken effect is refused. Unless its\n" +
+			"consumer defers messages, every consumer of the topic gets the message.\n" +
+			"Other consumers of oncebox ack it without running. Those of an\n" +
 			"earlier release run it unless they have its claim; the output shows which do. Outbox messages are sent as by\n" +
 			"`oncebox outbox retry`, with their original ids.",
 	}
 	flags := command.Flags()
 	flags.StringVar(&r.topic, "topic", "", "only messages of this topic")
 	flags.BoolVar(&r.skipped, "skipped", false, "also resend outbox messages that an operator or relay skipped; they arrive out of order")
-	flags.BoolVar(&anyway, "anyway", false, "continue even if no relay is running to publish the messages")
+	flags.BoolVar(&r.anyway, "anyway", false, "continue even if no relay is running to publish the messages")
 	flags.Float64Var(&r.rate, "rate", 50, "maximum letters per second")
 	return cli.Changes(command, func(ctx context.Context, s *cli.Session, st redriveStore, o cli.Order, _ []string) error {
 		r.Session, r.store, r.order = s, st, o
 		r.view = resendView{lettersView: lettersView{DryRun: o.Dry, Refused: []refusedLetter{}}, Groups: []groupView{}}
-		if !o.Dry {
-			if err := relayAlive(ctx, s, st, anyway); err != nil {
-				return err
-			}
-		}
 		if err := r.letters(ctx); err != nil {
 			return err
 		}
@@ -85,6 +80,7 @@ type resending struct {
 	order   cli.Order
 	topic   string
 	skipped bool
+	anyway  bool
 	rate    float64
 	count   map[outageGroup]int
 	view    resendView
@@ -115,6 +111,16 @@ func (r *resending) letters(ctx context.Context) error {
 	})
 	if err != nil {
 		return err
+	}
+	if !r.order.Dry && !r.anyway {
+		if err := relayAlive(ctx, r.Session, r.store, func(outbox store.OutboxState) (bool, error) {
+			if outbox.Dead > 0 || r.skipped {
+				return true, nil
+			}
+			return publishesAny(ctx, r.store, ids, "")
+		}); err != nil {
+			return err
+		}
 	}
 	slices.Reverse(ids)
 	return r.view.each(ctx, r.Session, r.rate, ids, func(id [16]byte) (time.Duration, error) {
@@ -179,6 +185,6 @@ func (r *resending) print() error {
 	if len(rows) > 1 {
 		parts = append(parts, rows)
 	}
-	r.view.lettersView.Others = r.othersOfTopics()
+	r.view.lettersView.Others, r.view.Direct = r.othersOfTopics(), r.direct
 	return r.view.print(r.Session, "sent again", r.view, parts...)
 }

@@ -110,7 +110,7 @@ func StoryCommand() *cobra.Command {
 	var of cli.KeyFlags
 	command := &cobra.Command{
 		Use: "story [claim id]", Short: "Show an intent's history: its claim, calls, dead letters and audit trail", Args: cli.OneClaim,
-		Long: "Show an intent's history: its claim, calls, dead letters and audit trail. Errors are masked as in\n`oncebox dead causes`.\n\n" + fmt.Sprintf(cli.ByKeyOrID, "story"),
+		Long: "Show an intent's history: its claim, calls, deferred messages, dead letters and audit trail. Errors\nare masked as in `oncebox dead causes`.\n\n" + fmt.Sprintf(cli.ByKeyOrID, "story"),
 	}
 	of.Add(command)
 	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st triage.Stories, args []string) error {

@@ -118,6 +118,9 @@ func (v View) text() string {
 		}
 		out.WriteString(tableOf(v.Jobs).String())
 	}
+	if len(v.Deferrals) > 0 {
+		out.WriteString("\n" + tableOfDeferrals(v.Deferrals).String())
+	}
 	fmt.Fprintf(&out, "\noutbox  oldest %v  parked %d  dead %d  delayed %d  relays %d  size %v\n",
 		v.Outbox.Oldest, v.Outbox.Parked, v.Outbox.Dead, v.Outbox.Delayed, v.Outbox.Relays, v.Outbox.Bytes)
 	out.WriteString("swept ")

@@ -36,7 +36,9 @@ func StuckCommand() *cobra.Command {
 			"does. That is what `oncebox top` marks, including a missing relay or sweeper.\n\n" +
 			"For dead letters, SINCE is the time of the latest one. Messages that the broker refuses are listed\n" +
 			"after a minute; until then, see `oncebox outbox parked`. Sagas without a runner are also listed\n" +
-			"after a minute: either no runner has their version, or there are too few runners.",
+			"after a minute: either no runner has their version, or there are too few runners.\n\n" +
+			"Deferred messages are listed if a dead letter holds their key, if nobody has retried them for 5\n" +
+			"minutes, if retries are 15 minutes behind, or if one has been deferred for an hour.",
 	}
 	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st watched, _ []string) error {
 		now, err := poll(ctx, st)
@@ -65,7 +67,7 @@ func StuckCommand() *cobra.Command {
 // caller lists once they have waited for a while.
 func waiting(now look) []waitingView {
 	views := []waitingView{}
-	for _, one := range triage.Needs(now.whole, now.outbox, now.reports) {
+	for _, one := range triage.Needs(now.whole, now.outbox, now.reports, now.deferrals) {
 		if one.Kind == triage.BlockedMessages {
 			continue
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -34,6 +35,8 @@ func Command() *cobra.Command {
 			"A consumer's CLAIMS/S comes from its processes, which report once a minute, and appears after two\n" +
 			"reports. SEEN is the time since its last report, and BEHIND is the age of its messages then. For\n" +
 			"jobs, FAILED counts failed runs since each process started, for the processes of about the last day.\n" +
+			"If messages are deferred, a table shows how many, of how many KEYS, how many keys a dead letter has\n" +
+			"HELD, and how many messages wait BEHIND those. Counts stop at 10,000.\n" +
 			"Press Ctrl-C to exit.",
 	}
 	command.Flags().DurationVar(&flags.every, "every", 2*time.Second, "refresh interval")
@@ -112,9 +115,10 @@ const lookTimeout = 10 * time.Second
 
 // look is the result of one poll.
 type look struct {
-	whole   store.Overview
-	outbox  store.OutboxState
-	reports []store.Reported
+	whole     store.Overview
+	outbox    store.OutboxState
+	reports   []store.Reported
+	deferrals []store.Deferrals
 }
 
 func lookAt(ctx context.Context, st watched) (look, error) {
@@ -129,6 +133,9 @@ func poll(ctx context.Context, st watched) (seen look, err error) {
 		return seen, err
 	}
 	if seen.outbox, err = st.State(ctx); err != nil {
+		return seen, err
+	}
+	if seen.deferrals, err = triage.DeferralsOf(ctx, st); err != nil {
 		return seen, err
 	}
 	seen.reports, err = st.Reports(ctx, 1000)

@@ -18,6 +18,7 @@ type View struct {
 	Messages          *cli.Rate            `json:"messages_per_second"`
 	Consumers         []topConsumerView    `json:"consumers"`
 	Jobs              []topJobView         `json:"jobs"`
+	Deferrals         []deferralsView      `json:"deferrals"`
 	Outbox            cli.OutboxView       `json:"outbox"`
 	Sweeps            []cli.SweepStateView `json:"sweeps"`
 	OldestTransaction cli.Age              `json:"oldest_transaction_seconds"`
@@ -87,9 +88,9 @@ func (w *watch) view(now look) View {
 		Outbox: cli.ViewOfOutbox(now.outbox), OldestTransaction: cli.Age(whole.OldestTransaction),
 		Connections: whole.Connections, MaxConnections: whole.MaxConnections,
 		Consumers: []topConsumerView{}, Sweeps: []cli.SweepStateView{}, Needs: []needView{},
-		Jobs: jobs,
+		Jobs: jobs, Deferrals: deferrals(now),
 	}
-	for _, one := range triage.Needs(whole, now.outbox, now.reports) {
+	for _, one := range triage.Needs(whole, now.outbox, now.reports, now.deferrals) {
 		view.Needs = append(view.Needs, needView{one.String(), cli.CommandIn(w.schema, triage.CommandOf(one.Next...))})
 	}
 	w.last = &whole

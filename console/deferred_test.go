@@ -1,0 +1,46 @@
+package console_test
+
+import (
+	"net/http"
+	"net/url"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/internal/testing/brokenshop"
+	"github.com/oncebox/oncebox/internal/testing/pgtest"
+	"github.com/oncebox/oncebox/store/postgres"
+)
+
+func TestDeferred_AHeldKeyIsFoundAndRedrivenWithoutARelay(t *testing.T) {
+	t.Parallel()
+	db := pgtest.Migrated(t)
+	st, err := postgres.New(db.Pool, postgres.Config{Schema: db.Schema})
+	require.NoError(t, err)
+	d := &desk{Shop: new(brokenshop.Shop), t: t, db: db, store: &hooked{st, func() error { return nil }}}
+	d.serve()
+	lane := brokenshop.Lane{Consumer: "billing", Key: "held"}
+	letter, err := lane.Hold(t.Context(), st, 2)
+	require.NoError(t, err)
+
+	now := d.get("")
+	require.Contains(t, text(now), "1 held key")
+	require.Regexp(t, `Deferred by Messages Oldest Held keys billing 3 \S+ 1 `, text(now))
+	require.Contains(t, text(d.get(link(now, "See the letters that hold them"))), "Holds its key: 2 behind it")
+	found := d.send(form{action: "find", Values: url.Values{"text": {"held-2"}}}, http.StatusSeeOther)
+	require.Contains(t, text(d.get(found)), "It is deferred")
+	require.Contains(t, text(d.get(found)), "its key is held by dead letter "+letter.String())
+	for address, page := range brokenshop.Crawl(d.get) {
+		require.NotContains(t, page, "secret", address)
+	}
+
+	page := d.get("letter?id=" + letter.String())
+	require.Contains(t, text(page), "1 key held, with 2 messages behind")
+	require.Contains(t, text(page), "no relay is needed")
+	require.NotRegexp(t, "No relay is alive|Readers of the topic", text(page))
+	d.press(d.form(page, "Redrive"), "1 of 1 letter redriven")
+	require.Contains(t, text(d.get("")), "Nothing needs attention")
+
+	d.exec(`UPDATE oncebox.inbox_deferred SET due = due - interval '6 minutes'`)
+	require.Contains(t, text(d.get("")), "Nobody retries deferred messages")
+}
