@@ -16,6 +16,9 @@ type consumerVectors struct {
 	unknownCommits, leasesLost, heartbeats, windows, flooded *prometheus.CounterVec
 	deliveries, failedRuns, dead, observed                   *prometheus.CounterVec
 	processing, claiming, committing, transaction, waited    *prometheus.HistogramVec
+
+	deferred *prometheus.CounterVec
+	lanes    *lanesCollector
 }
 
 func newConsumerVectors(add *maker) *consumerVectors {
@@ -38,6 +41,9 @@ func newConsumerVectors(add *maker) *consumerVectors {
 		windows:        count("oncebox_provider_window_blocks_total", "Deliveries whose call was not made because the provider window had expired."),
 		flooded:        count("oncebox_flooded_total", "Intents that were refused because their scope used too many new keys."),
 
+		deferred: count("oncebox_failures_deferred_total", "Messages that were deferred after a failure, and acked."),
+		lanes:    register(add, newLanesCollector()),
+
 		deliveries: count("oncebox_deliveries_total", "Deliveries, by outcome.", "outcome"),
 		failedRuns: count("oncebox_failed_runs_total", "Deliveries whose handler ran without a committed result, by the class of the failure.", "class"),
 		dead:       count("oncebox_dead_letters_total", "Messages that were dead-lettered, by the class of the failure.", "class"),
@@ -57,6 +63,9 @@ type consumerSeries struct {
 	unknownCommits, leasesLost, heartbeats, windows, flooded prometheus.Counter
 	deliveries, failedRuns, dead, observed                   *prometheus.CounterVec
 	processing, claiming, committing, transaction, waited    prometheus.Observer
+
+	deferred prometheus.Counter
+	lanes    *lanesState
 }
 
 func (v *consumerVectors) series(name string) *consumerSeries {
@@ -70,6 +79,14 @@ func (v *consumerVectors) series(name string) *consumerSeries {
 		dead: v.dead.MustCurryWith(of), observed: v.observed.MustCurryWith(of),
 		processing: v.processing.With(of), claiming: v.claiming.With(of), committing: v.committing.With(of),
 		transaction: v.transaction.With(of), waited: v.waited.With(of),
+		deferred: v.deferred.With(of), lanes: v.lanes.of(name),
+	}
+	for _, outcome := range []consumer.EventKind{
+		consumer.EventClaimed, consumer.EventDuplicate, consumer.EventIgnored, consumer.EventStale, consumer.EventDeferred, consumer.EventBusy,
+		consumer.EventFailed, consumer.EventDead, consumer.EventUnavailable, consumer.EventLeaseLost, consumer.EventReconciled,
+		consumer.EventAbandoned, consumer.EventFlooded,
+	} {
+		s.deliveries.WithLabelValues(string(outcome))
 	}
 	for _, class := range []dedup.Class{
 		dedup.ClassPermanent, dedup.ClassExhausted, dedup.ClassIndeterminate, dedup.ClassKeyReused, dedup.ClassInvalidKey, dedup.ClassExpired,
@@ -107,6 +124,7 @@ func (m *Metrics) Consumer(ctx context.Context, event consumer.Event) {
 	}
 	s.deliveries.WithLabelValues(string(event.Kind)).Inc()
 	s.count(event)
+	s.lanes.note(event.Lanes)
 	s.measure(ctx, event)
 }
 
@@ -117,6 +135,7 @@ func (s *consumerSeries) count(event consumer.Event) {
 		}
 	}
 	add(s.created, event.New)
+	add(s.deferred, event.Deferred)
 	add(s.duplicates, event.Kind == consumer.EventDuplicate)
 	add(s.lockTimeouts, event.Kind == consumer.EventBusy)
 	add(s.leasesLost, event.Kind == consumer.EventLeaseLost)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -31,7 +32,8 @@ type StoreConfig struct {
 	Outage time.Duration
 }
 
-// Store is the part of a store that [Metrics.WatchStore] reads. The stores of oncebox implement it.
+// Store is the part of a store that [Metrics.WatchStore] reads. The stores of oncebox implement it. The
+// metrics of deferred messages also need the role [store.DeferralReader].
 type Store interface {
 	store.Watched
 	// State is as in [store.Operator].
@@ -113,9 +115,14 @@ func (c *storeCollector) look() []prometheus.Metric {
 	if err != nil {
 		return []prometheus.Metric{gauge(c.descs.up, 0)}
 	}
+	deferrals, err := triage.DeferralsOf(ctx, c.store)
+	if err != nil {
+		return []prometheus.Metric{gauge(c.descs.up, 0)}
+	}
 	found := []prometheus.Metric{gauge(c.descs.up, 1)}
 	found = append(found, c.whole(view)...)
 	found = append(found, c.ofConsumers(view)...)
+	found = append(found, c.ofDeferrals(deferrals)...)
 	found = append(found, c.ofReports(reports)...)
 	return append(found, c.ofOutbox(outbox)...)
 }

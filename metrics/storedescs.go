@@ -12,6 +12,8 @@ type storeDescs struct {
 	letters, pending, processing, behind, reported, timeout *prometheus.Desc
 	sagas, parkedSagas, sagaParkedFor, sagaDueFor           *prometheus.Desc
 	oldest, parked, dead, delayed, relays, unowned, onDisk  *prometheus.Desc
+	deferred, deferredKeys, deferredFor, overdue, unretried *prometheus.Desc
+	held, behindHeld                                        *prometheus.Desc
 	cursorAge                                               *prometheus.Desc
 }
 
@@ -39,6 +41,14 @@ func newStoreDescs() *storeDescs {
 	d.behind = desc("oncebox_consumer_behind_seconds", "Age of the messages that a consumer received last.", "consumer")
 	d.reported = desc("oncebox_consumer_report_age_seconds", "Time since a consumer last reported. It reports only while messages arrive.", "consumer")
 	d.timeout = desc("oncebox_handler_timeout_seconds", "A consumer's HandlerTimeout, as last reported.", "consumer")
+
+	d.deferred = desc("oncebox_deferred_messages", "Messages that wait in the database, up to 10,000.", "consumer")
+	d.deferredKeys = desc("oncebox_deferred_keys", "Ordering keys that have deferred messages, up to 10,000.", "consumer")
+	d.deferredFor = desc("oncebox_deferred_oldest_age_seconds", "Time since the oldest deferred message was deferred; 0 for none.", "consumer")
+	d.overdue = desc("oncebox_deferred_overdue_seconds", "Longest time that a deferred message has been due; 0 for none.", "consumer")
+	d.unretried = desc("oncebox_deferred_unretried_seconds", "Longest time that a deferred message has been due while no process looked after its topic.", "consumer")
+	d.held = desc("oncebox_held_keys", "Ordering keys that a dead letter holds, up to 10,000.", "consumer")
+	d.behindHeld = desc("oncebox_held_messages", "Messages that wait behind a dead letter, up to 10,000.", "consumer")
 
 	d.sagas = desc("oncebox_sagas_live", "Instances that have not ended, up to 10,000.", "saga")
 	d.parkedSagas = desc("oncebox_sagas_parked", "Instances that need an operator, up to 10,000.", "saga")

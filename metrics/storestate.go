@@ -68,6 +68,26 @@ func (c *storeCollector) ofConsumers(view store.Overview) (found []prometheus.Me
 	return found
 }
 
+// ofDeferrals returns the metrics of the consumers that defer. Those beyond the limit share a name.
+func (c *storeCollector) ofDeferrals(all []store.Deferrals) (found []prometheus.Metric) {
+	merged := make(map[string]store.Deferrals)
+	for _, one := range all {
+		name := c.consumers.of(one.Consumer)
+		sum := merged[name]
+		merged[name] = store.Deferrals{
+			Messages: sum.Messages + one.Messages, Keys: sum.Keys + one.Keys, Held: sum.Held + one.Held, Behind: sum.Behind + one.Behind,
+			Oldest: max(sum.Oldest, one.Oldest), Overdue: max(sum.Overdue, one.Overdue), Unretried: max(sum.Unretried, one.Unretried),
+		}
+	}
+	d := c.descs
+	for name, one := range merged {
+		found = append(found, gauge(d.deferred, float64(one.Messages), name), gauge(d.deferredKeys, float64(one.Keys), name),
+			gauge(d.held, float64(one.Held), name), gauge(d.behindHeld, float64(one.Behind), name), gauge(d.deferredFor, one.Oldest.Seconds(), name),
+			gauge(d.overdue, one.Overdue.Seconds(), name), gauge(d.unretried, one.Unretried.Seconds(), name))
+	}
+	return found
+}
+
 // ofReports returns the metrics of consumers' settings. reports must be sorted newest first.
 func (c *storeCollector) ofReports(reports []store.Reported) (found []prometheus.Metric) {
 	told := make(map[string]bool)

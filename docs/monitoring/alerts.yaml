@@ -102,6 +102,40 @@ groups:
         labels: {severity: page}
         annotations: *deadLetters
 
+      - alert: OnceboxKeysHeldByLetters
+        expr: max without (instance, pod) (oncebox_held_keys) > 0
+        for: 10m
+        labels: {severity: warn}
+        annotations: &heldKeys
+          summary: 'Dead letters of {{ $labels.consumer }} hold their ordering keys, so later messages of those keys wait'
+          description: '`oncebox dead list --holding` shows how many wait behind each. Fix the cause and redrive the letter, or drop it.'
+          runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#held-keys
+      - alert: OnceboxKeysHeldByLetters
+        expr: max without (instance, pod) (oncebox_held_messages) > 1000
+        for: 10m
+        labels: {severity: page}
+        annotations: *heldKeys
+
+      - alert: OnceboxDeferredUnretried
+        expr: max without (instance, pod) (oncebox_deferred_unretried_seconds) > 5 * 60
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: 'Deferred messages of {{ $labels.consumer }} are due, and nobody has retried them for {{ $value | humanizeDuration }}'
+          description: 'The database has their only copy; `oncebox top` shows how many. Start a process in which this consumer defers their topic.'
+          runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#deferred-messages
+
+      - alert: OnceboxBraking
+        expr: >-
+          max without (instance, pod) (oncebox_lanes_braking) > 0
+          and sum without (instance, pod, outcome) (increase(oncebox_deliveries_total[5m])) > 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: 'All messages of a subscription of {{ $labels.consumer }} fail, so only few are tried'
+          description: 'Its log has the error, and `oncebox dead causes` those that were given up. Fix what the handler needs: the first success ends the brake.'
+          runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#all-messages-fail
+
       - alert: OnceboxConsumerBehind
         expr: >-
           max without (instance, pod) (oncebox_consumer_behind_seconds) > 15 * 60

@@ -365,3 +365,45 @@ tests:
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="OnceboxSilent", severity="page", alertstate="firing"})', eval_time: 20m, exp_samples: []}
       - {expr: 'count(ALERTS{alertname="OnceboxSilent", severity="page", alertstate="firing"})', eval_time: 30m, exp_samples: [{labels: '{}', value: 1}]}
+
+  # A key that stays held, or one whose letter is soon redriven.
+  - name: OnceboxKeysHeldByLetters, warn
+    interval: 1m
+    input_series:
+      - {series: 'oncebox_held_keys{job="over", consumer="shop"}', values: '1x30'}
+      - {series: 'oncebox_held_keys{job="below", consumer="shop"}', values: '1x8 0x21'}
+    promql_expr_test:
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxKeysHeldByLetters", severity="warn", alertstate="firing"})', eval_time: 9m, exp_samples: []}
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxKeysHeldByLetters", severity="warn", alertstate="firing"})', eval_time: 15m, exp_samples: [{labels: '{job="over"}', value: 1}]}
+
+  # Messages pile up behind it.
+  - name: OnceboxKeysHeldByLetters, page
+    interval: 1m
+    input_series:
+      - {series: 'oncebox_held_messages{job="over", consumer="shop"}', values: '1001x30'}
+      - {series: 'oncebox_held_messages{job="below", consumer="shop"}', values: '1000x30'}
+    promql_expr_test:
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxKeysHeldByLetters", severity="page", alertstate="firing"})', eval_time: 9m, exp_samples: []}
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxKeysHeldByLetters", severity="page", alertstate="firing"})', eval_time: 15m, exp_samples: [{labels: '{job="over"}', value: 1}]}
+
+  # No process, or one with the longest PollEvery.
+  - name: OnceboxDeferredUnretried, page
+    interval: 1m
+    input_series:
+      - {series: 'oncebox_deferred_unretried_seconds{job="over", consumer="shop"}', values: '0+60x30'}
+      - {series: 'oncebox_deferred_unretried_seconds{job="below", consumer="shop"}', values: '225x30'}
+    promql_expr_test:
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxDeferredUnretried", severity="page", alertstate="firing"})', eval_time: 9m, exp_samples: []}
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxDeferredUnretried", severity="page", alertstate="firing"})', eval_time: 15m, exp_samples: [{labels: '{job="over"}', value: 1}]}
+
+  # A brake that nothing waits for is left alone.
+  - name: OnceboxBraking, page
+    interval: 1m
+    input_series:
+      - {series: 'oncebox_lanes_braking{job="over", consumer="shop"}', values: '1x30'}
+      - {series: 'oncebox_deliveries_total{job="over", consumer="shop", outcome="failed"}', values: '32+60x30'}
+      - {series: 'oncebox_lanes_braking{job="below", consumer="shop"}', values: '1x30'}
+      - {series: 'oncebox_deliveries_total{job="below", consumer="shop", outcome="failed"}', values: '32x30'}
+    promql_expr_test:
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxBraking", severity="page", alertstate="firing"})', eval_time: 4m, exp_samples: []}
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxBraking", severity="page", alertstate="firing"})', eval_time: 15m, exp_samples: [{labels: '{job="over"}', value: 1}]}

@@ -57,6 +57,9 @@ func (s *services) causes() map[string]func() {
 		"OnceboxOrphansReclaimed":       shop.freezeOwners,
 		"OnceboxLeasesLost":             func() {}, // the owners that were frozen come back
 		"OnceboxDeadLettersGrowing":     shop.giveUp,
+		"OnceboxKeysHeldByLetters":      shop.holdAKey,
+		"OnceboxDeferredUnretried":      shop.deferForNobody,
+		"OnceboxBraking":                shop.brake,
 		"OnceboxConsumerBehind":         shop.fallBehind,
 		"OnceboxReconciliationsPending": func() {}, // calls that were not made wait for somebody
 		"OnceboxProviderWindowOver":     shop.waitTooLong,

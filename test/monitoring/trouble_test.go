@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/test/pgproxy"
 )
@@ -45,6 +46,27 @@ func (s *service) giveUp() {
 	imports := s.consumer(s.settings("imports"))
 	s.often(often, func(ctx context.Context) {
 		deliver(ctx, imports, news(), "{}", func(context.Context) error { return dedup.Permanent(errors.New("no such account")) })
+	})
+}
+
+// holdAKey leaves a dead letter with a message behind it.
+func (s *service) holdAKey() {
+	_, err := brokenshop.Lane{Consumer: "accounts", Key: "closed"}.Hold(s.t.Context(), s.store, 1)
+	require.NoError(s.t, err)
+}
+
+// deferForNobody leaves a deferred message whose process is gone.
+func (s *service) deferForNobody() {
+	require.NoError(s.t, brokenshop.Lane{Consumer: "accounts", Key: "open"}.Defer(s.t.Context(), s.store, 0, 0))
+}
+
+// brake reports what the deliveries of braking lanes do. The lanes themselves would need a broker.
+func (s *service) brake() {
+	s.often(often, func(ctx context.Context) {
+		s.metrics.Consumer(ctx, consumer.Event{
+			Kind: consumer.EventFailed, Consumer: "accounts", Class: dedup.ClassTransient, Deferred: true,
+			Lanes: consumer.Lanes{Oldest: time.Minute, Waiting: 32, Filled: 1, Braking: true},
+		})
 	})
 }
 
