@@ -19,6 +19,7 @@ import (
 type found struct {
 	billed     dedup.Key // of an intent that was handled
 	letter     string
+	holding    dedup.ClaimID // the claim of a letter that holds its key
 	parked     string
 	paid       store.RecordState // with a call to a provider
 	unresolved []store.RecordState
@@ -44,6 +45,7 @@ func (f found) lines(export string) []line {
 		{"dead causes", ""}, {"story " + f.paid.ClaimID.String(), ""}, {"records repeat --dry-run " + id(0) + version(0), ""},
 		{"resend --dry-run", ""}, {"dead list --reasons", ""}, {"dead show " + f.letter, ""}, {"dead redrive --dry-run --consumer billing", ""},
 		{"dead redrive --anyway --why mended --consumer billing", ""}, {"dead drop --why old --consumer payments", ""},
+		{"dead list --holding", ""}, {"story " + f.holding.String(), ""}, {"dead redrive --holding --why mended", ""},
 		{"outbox status", ""}, {"outbox parked", ""}, {"outbox edit-header --why wrong --set session=" + f.billed.ID + " " + f.parked, ""},
 		{"outbox retry --why mended " + f.parked, ""}, {"outbox skip --why old --dead", ""}, {"outbox drop --why old --dead", ""}, {"outbox audit", ""}, {"trail", ""},
 		{"outbox reset --dry-run", ""}, {"relay --dry-run --nats nats://broker", ""},
@@ -83,6 +85,9 @@ func (s *shop) find(t *testing.T) found {
 	letters, err := s.store.ListLetters(t.Context(), store.LetterQuery{Consumer: "billing", Class: dedup.ClassExhausted}, 1)
 	require.NoError(t, err)
 	f.letter = dedup.ClaimID(letters[0].ID).String()
+	letters, err = s.store.ListLetters(t.Context(), store.LetterQuery{Consumer: "shipping"}, 1)
+	require.NoError(t, err)
+	f.holding = letters[0].ClaimID
 	parked, err := s.store.ListParked(t.Context(), 0, 1, true)
 	require.NoError(t, err)
 	f.parked = fmt.Sprint(parked[0].Number)

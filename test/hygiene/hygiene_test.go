@@ -44,6 +44,7 @@ func TestOncebox_GivesNothingAway(t *testing.T) {
 		{"Outbox", s.append},
 		{"Relay", s.relay},
 		{"Sagas", s.sell},
+		{"Deferral", s.putOff},
 		{"Upkeep", s.keepUp},
 		{"Commands", s.command},
 	} {
@@ -52,6 +53,7 @@ func TestOncebox_GivesNothingAway(t *testing.T) {
 	for _, kind := range []consumer.EventKind{
 		consumer.EventClaimed, consumer.EventDuplicate, consumer.EventBusy, consumer.EventFailed, consumer.EventDead, consumer.EventUnavailable,
 		consumer.EventReclaimed, consumer.EventLeaseLost, consumer.EventReconciled, consumer.EventAbandoned, consumer.EventFlooded, consumer.EventObserved,
+		consumer.EventDeferred, consumer.EventStale,
 	} {
 		require.Positive(t, s.events[kind], "nothing was %s", kind)
 	}
