@@ -269,6 +269,9 @@ func TestGrants_RolesOfSchema9WorkBeforeAndAfterMigration10(t *testing.T) {
 	require.NoError(t, migrator.MigrateTo(ctx, 9))
 	all := newTroupe(t, db)
 	all.admitAsOfSchema9(t, db)
+	for _, role := range all.roles { // the doctor looks only at those
+		execIn(t, db, `ALTER ROLE `+pgx.Identifier{role}.Sanitize()+` LOGIN`)
+	}
 	st := all.cast(t, db)
 	check := func() {
 		t.Helper()
@@ -276,6 +279,12 @@ func TestGrants_RolesOfSchema9WorkBeforeAndAfterMigration10(t *testing.T) {
 			store.UseService: st.Store, store.UseRelay: st.relay, store.UseSweeper: st.sweeper, store.UseReader: st.reader, store.UseOperator: st.operator,
 		} {
 			require.NoError(t, as.Check(ctx, use))
+		}
+		ungranted, err := st.reader.Ungranted(ctx)
+		require.NoError(t, err)
+		for _, one := range ungranted { // an operator has most of a relay's rights
+			require.Equal(t, []store.Use{store.UseRelay}, one.Uses, one.Role)
+			require.Equal(t, all.roles[store.UseOperator], one.Role)
 		}
 	}
 

@@ -168,6 +168,9 @@ func granted(rights []right) (grants []grant) {
 // lacking are rights that a role has not got, as the server names them: "INSERT inbox_day_7".
 type lacking map[right]bool
 
+// notYet is in a lacking if the tables of migration 10 are missing. Nobody then has or lacks a right on them.
+var notYet = right{on: "migration 10"}
+
 // on returns how many parts of a name in needs lack a privilege, and the first of them.
 func (l lacking) on(one right) (count int, first string) {
 	for _, part := range parts(one.on) {
@@ -214,7 +217,7 @@ func (l lacking) uses() (seems []store.Use) {
 	for _, use := range []store.Use{store.UseService, store.UseRelay, store.UseSweeper, store.UseReader} {
 		all, has := 0, 0
 		for _, one := range rightsOf(use) {
-			if one.privilege == "EXECUTE" || one.privilege == "SELECT" && use != store.UseReader {
+			if one.privilege == "EXECUTE" || one.privilege == "SELECT" && use != store.UseReader || l[notYet] && slices.Contains(ofMigration10, one.on) {
 				continue
 			}
 			all++
@@ -284,6 +287,7 @@ func (s *Store) eachLacking(ctx context.Context, rights []right, own bool, see f
 			}
 			if early { // only what uses those tables needs it
 				delete(lacks, right{"claim_audit", "SELECT"})
+				lacks[notYet] = true
 			}
 			see(role, lacks, gone)
 			return nil
