@@ -42,5 +42,5 @@ func TestDeferred_AHeldKeyIsFoundAndRedrivenWithoutARelay(t *testing.T) {
 	require.Contains(t, text(d.get("")), "Nothing needs attention")
 
 	d.exec(`UPDATE oncebox.inbox_deferred SET due = due - interval '6 minutes'`)
-	require.Contains(t, text(d.get("")), "Nobody retries deferred messages")
+	require.Contains(t, text(d.get("")), "No process retries deferred messages")
 }

@@ -25,7 +25,7 @@ var advices = map[triage.Kind]advice{
 	triage.DeadMessages:    {"dead outbox message", "The relay's retries are exhausted. Unless skipped, a message holds up the later ones of its key.", "outbox", "See what blocks the outbox"},
 	triage.DeadLetters:     {"dead letter", "They are kept until you redrive or drop them.", "letters", "See the causes"},
 	triage.HeldKeys:        {"held key", "Later messages of these keys wait until their dead letter is redriven or dropped.", "list?holding=1", "See the letters that hold them"},
-	triage.Unretried:       {"Nobody retries deferred messages", "The database has their only copy. Start a process in which their consumer defers their topic.", "", ""},
+	triage.Unretried:       {"No process retries deferred messages", "The database has their only copy. Start a process in which their consumer defers their topic.", "", ""},
 	triage.LongDeferred:    {"Messages stay deferred", "Later messages of their keys wait too. The consumer's log says why they fail.", "", ""},
 	triage.Lagging:         {"Consumers are behind", "Look for a slow handler, or add workers.", "", ""},
 	triage.JobFailed:       {"A job has failed", "Its record has the error.", "", ""},

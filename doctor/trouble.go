@@ -41,7 +41,7 @@ func troubleChecks() []check {
 		}, func(f Facts, find finder) {
 			for _, one := range f.Deferrals {
 				if triage.IsUnretried(one) {
-					find(one.Consumer, "%s deferred, and nobody has retried for %s", triage.Messages(one.Messages), span(one.Unretried))
+					find(one.Consumer, "%s deferred, and no process has retried for %s", triage.Messages(one.Messages), span(one.Unretried))
 				}
 			}
 		}},

@@ -92,7 +92,7 @@ func TestDeferred_IsStuckOnlyIfNobodyRetriesOrItLasts(t *testing.T) {
 	require.Contains(t, out, "behind 1 message of its key; the first has claim "+first)
 
 	b.changeDeferred(`UPDATE oncebox.inbox_deferred SET due = due - interval '16 minutes'`)
-	require.Contains(t, b.followStuck("nobody has retried them"), "deferred-unretried")
+	require.Contains(t, b.followStuck("no process has retried them"), "deferred-unretried")
 	b.tend()
 	b.do(0, "stuck")
 	b.changeDeferred(`UPDATE oncebox.inbox_deferred SET due = due - interval '10 minutes'`)

@@ -121,7 +121,7 @@ groups:
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: 'Deferred messages of {{ $labels.consumer }} are due, and nobody has retried them for {{ $value | humanizeDuration }}'
+          summary: 'Deferred messages of {{ $labels.consumer }} are due, and no process has retried them for {{ $value | humanizeDuration }}'
           description: 'The database has their only copy; `oncebox top` shows how many. Start a process in which this consumer defers their topic.'
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#deferred-messages
 
@@ -133,7 +133,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: 'All messages of a subscription of {{ $labels.consumer }} fail, so only few are tried'
-          description: 'Its log has the error, and `oncebox dead causes` those that were given up. Fix what the handler needs: the first success ends the brake.'
+          description: 'Its log has the error, and `oncebox dead causes` those that were dead-lettered. Fix what the handler needs: the first success ends the brake.'
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#all-messages-fail
 
       - alert: OnceboxConsumerBehind

@@ -54,7 +54,7 @@ func OfDeferrals(now time.Time, all ...store.Deferrals) (needs []Need) {
 		}
 		switch {
 		case IsUnretried(one):
-			add(Unretried, 0, one.Unretried, "deferred messages are due, and nobody has retried them for "+Age(one.Unretried), "doctor")
+			add(Unretried, 0, one.Unretried, "deferred messages are due, and no process has retried them for "+Age(one.Unretried), "doctor")
 		case one.Overdue > longBehind:
 			add(LongDeferred, 0, one.Overdue, "retries of deferred messages are behind by "+Age(one.Overdue), story...)
 		case one.Retrying > longDeferred:

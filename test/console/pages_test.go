@@ -66,3 +66,18 @@ func TestPages_AreLegibleWithLongNamesAndMarkup(t *testing.T) {
 	require.Eventually(t, func() bool { return strings.Contains(strings.Join(o.takeFaults(), ""), "Content Security Policy") },
 		patience, 10*time.Millisecond, "a violation is heard")
 }
+
+func TestPages_OfAHeldKeyAreLegible(t *testing.T) {
+	t.Parallel()
+	n := setup(t, nil)
+	letter, err := brokenshop.Lane{Consumer: "billing<mark>" + strings.Repeat("long", 12), Key: "held"}.Hold(t.Context(), n.store, 2)
+	require.NoError(t, err)
+	o := sitDown(t, serve(t, "/", n.pages)+"/")
+	for _, address := range []string{"", "list?holding=1", "letter?id=" + letter.String()} {
+		o.open(address)
+		evaluate[any](o, `for (const one of document.querySelectorAll('details, code')) { one.open = true; one.style.maxHeight = 'none' }; 0`)
+		faults, err := browser.Shown(o.tab)
+		require.NoError(t, err)
+		assert.Empty(t, append(faults, evaluate[[]string](o, untold)...), address)
+	}
+}

@@ -37,7 +37,7 @@ func StuckCommand() *cobra.Command {
 			"For dead letters, SINCE is the time of the latest one. Messages that the broker refuses are listed\n" +
 			"after a minute; until then, see `oncebox outbox parked`. Sagas without a runner are also listed\n" +
 			"after a minute: either no runner has their version, or there are too few runners.\n\n" +
-			"Deferred messages are listed if a dead letter holds their key, if nobody has retried them for 5\n" +
+			"Deferred messages are listed if a dead letter holds their key, if no process has retried them for 5\n" +
 			"minutes, if retries are 15 minutes behind, or if one has been deferred for an hour.",
 	}
 	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st watched, _ []string) error {

@@ -168,7 +168,7 @@ func granted(rights []right) (grants []grant) {
 // lacking are rights that a role has not got, as the server names them: "INSERT inbox_day_7".
 type lacking map[right]bool
 
-// notYet is in a lacking if the tables of migration 10 are missing. Nobody then has or lacks a right on them.
+// notYet is in a lacking if the tables of migration 10 are missing. No role then has or lacks a right on them.
 var notYet = right{on: "migration 10"}
 
 // on returns how many parts of a name in needs lack a privilege, and the first of them.
