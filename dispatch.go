@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"sync"
@@ -57,6 +58,8 @@ type wired struct {
 	*subscriber
 	settings *Settings
 	handle   message.HandlerFunc // without its Middleware
+	// hasDeferred is known only if a consumer has NoDefer.
+	hasDeferred bool
 }
 
 // wireOne combines a consumer's handlers with its settings.
@@ -82,7 +85,7 @@ func (c *core) wireOne(sub *subscriber) (*wired, error) {
 	if settings.Defer.OrderingKey == nil {
 		settings.Defer.OrderingKey = orderingKey
 	}
-	w := &wired{sub, settings, func(msg *message.Message) ([]*message.Message, error) { return nil, handle(msg) }}
+	w := &wired{subscriber: sub, settings: settings, handle: func(msg *message.Message) ([]*message.Message, error) { return nil, handle(msg) }}
 	settings.OuterCodePassesThrough = true // the router is the service's own, and has nothing before the consumer
 	outlast(&settings.Config)
 	protector, err := w.protector(c.db.store)
@@ -111,8 +114,10 @@ type protector interface {
 	Defer(sub message.Subscriber, config consumer.DeferConfig) (message.Subscriber, error)
 }
 
-// defers reports whether the consumer defers its failures.
-func (w *wired) defers() bool { return !w.settings.NoDefer && w.settings.Mode != dedup.Observe }
+// defers reports whether the consumer reads deferred messages.
+func (w *wired) defers() bool {
+	return (!w.settings.NoDefer || w.hasDeferred) && w.settings.Mode != dedup.Observe
+}
 
 // deferring returns the subscriber through which the consumer reads sub.
 func (w *wired) deferring(by protector, sub message.Subscriber, failures watermill.LoggerAdapter) (message.Subscriber, error) {
@@ -122,6 +127,9 @@ func (w *wired) deferring(by protector, sub message.Subscriber, failures watermi
 	config := w.settings.Defer
 	config.Concurrency = cmp.Or(config.Concurrency, max(consumer.DefaultDeferConcurrency, w.settings.Concurrency/4))
 	config.Logger = cmp.Or(config.Logger, failures)
+	if w.settings.NoDefer { // no delay is longer
+		config.After = math.MaxInt64
+	}
 	return by.Defer(sub, config)
 }
 

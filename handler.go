@@ -94,7 +94,7 @@ func (c *core) subscribe(name, topic string, recovery *consumer.Recovery, missin
 		case to.topic != topic:
 			wrong = fmt.Errorf("reads both %q and %q: give each topic a consumer with a name of its own", to.topic, topic)
 		case len(to.handlers) > 0 && !reflect.DeepEqual(to.recovery, recovery):
-			wrong = errors.New("its handlers are not all transactional, or all leased with one recovery path: give each a consumer with a name of its own")
+			wrong = errors.New("its handlers are not all transactional, or all leased with one recovery path, and Reconcile serves only one handler: give each a consumer with a name of its own")
 		case slices.ContainsFunc(to.handlers, func(other handler) bool { return base(other.of) == base(h.of) || other.isRaw() || h.isRaw() }):
 			wrong = fmt.Errorf("two handlers take %v, and the second would see only duplicates: give each a consumer with a name of its own", h.of)
 		}
@@ -136,7 +136,7 @@ type Settings struct {
 	// at least 4.
 	Defer consumer.DeferConfig
 	// NoDefer leaves failed messages with the broker. Without Concurrency, a partition or a stream then keeps its whole
-	// order, and waits for them. Set it only while nothing is deferred, since no process would retry that.
+	// order, and waits for them. What an earlier deployment has deferred is still retried, with the later messages of its keys.
 	NoDefer bool
 	// TypeOf returns the name of a message's type, or "" if it has none. It must depend on nothing but the message.
 	// Defaults to the metadata of Watermill's package cqrs ("name"), of CloudEvents, of webhooks or of AMQP.

@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/spelling"
 	"github.com/oncebox/oncebox/outbox"
+	"github.com/oncebox/oncebox/store"
 )
 
 // startTimeout bounds each question to the database or the broker at the start. Migrations have no limit.
@@ -67,6 +68,7 @@ func (r *run) check(ctx context.Context) error {
 	sound := note(err)
 	if !r.unusable && note(within("database", r.db.prepare(ctx, r.config.Migrate, r.needsFlow()))) {
 		note(r.keepsClaims(ctx))
+		note(within("database", r.findFormerDeferrals(ctx)))
 	}
 	if note(within("Broker", r.connect(ctx))) && r.broker != nil {
 		for _, one := range r.wired {
@@ -86,6 +88,22 @@ func (r *run) check(ctx context.Context) error {
 // needsFlow reports whether a consumer needs the tables of deferred messages and versions.
 func (r *run) needsFlow() bool {
 	return slices.ContainsFunc(r.wired, func(one *wired) bool { return one.defers() || one.settings.Version != nil })
+}
+
+// findFormerDeferrals marks the consumers with NoDefer that have deferred before. What they have left must still be retried,
+// and a redrive may still come through the database.
+func (r *run) findFormerDeferrals(ctx context.Context) error {
+	reader, has := r.db.store.(store.DeferralReader)
+	if !has || !slices.ContainsFunc(r.wired, func(one *wired) bool { return one.settings.NoDefer }) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	all, err := reader.Deferrals(ctx)
+	for _, one := range r.wired {
+		one.hasDeferred = slices.ContainsFunc(all, func(of store.Deferrals) bool { return of.Consumer == one.name })
+	}
+	return err
 }
 
 func (r *run) connect(ctx context.Context) (err error) {

@@ -161,3 +161,29 @@ func inLanes(t *testing.T, s *shop[pgx.Tx], consumerName, topic string) {
 	s.await(consumerName+" claimed", 5)
 	require.Equal(t, []string{"a1", "a2", "a3"}, s.column(`SELECT line FROM public.book WHERE line LIKE 'a%' ORDER BY number`))
 }
+
+func TestService_WithNoDeferStillRetriesWhatWasDeferred(t *testing.T) {
+	b := setup(t)
+	before, table := b.shop(), pgx.Identifier{b.db.Schema, "inbox_deferred"}.Sanitize()
+	oncebox.Handle(before.Service, "books", "bookings", noteBooked(func(Booked) error { return dedup.RetryAfter(errors.New("closed"), time.Hour) }))
+	before.start()
+	send(before, "bookings", Booked{"a1", "a"})
+	b.until("it is deferred", func() bool { return len(b.column(`SELECT n::text FROM `+table)) == 1 })
+	require.NoError(t, before.stop())
+
+	s := b.shop()
+	var failed atomic.Bool
+	oncebox.Handle(s.Service, "books", "bookings", noteBooked(func(one Booked) error {
+		if one.ID == "b1" && !failed.Swap(true) {
+			return dedup.RetryAfter(errors.New("closed"), 100*time.Millisecond)
+		}
+		return nil
+	}))
+	s.Configure(func(c *oncebox.Settings) { c.NoDefer, c.Defer.PollEvery = true, 50*time.Millisecond })
+	s.start()
+	send(s, "bookings", Booked{"a2", "a"}, Booked{"b1", "b"}, Booked{"c1", "c"})
+	s.await("books claimed", 2)
+	b.exec(`UPDATE ` + table + ` SET due = now() WHERE due IS NOT NULL`)
+	s.await("books claimed", 4)
+	require.Equal(t, []string{"b1", "c1", "a1", "a2"}, b.book())
+}
