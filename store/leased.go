@@ -13,6 +13,7 @@ import (
 
 // Records is the role of a store on the leased path, where effects are outside the database. All methods are safe for
 // concurrent use. Except for SettleRecord, each runs one short transaction, so none is open while a handler runs.
+// Concurrent calls may share a transaction, if that changes the outcome of none.
 type Records interface {
 	// Take records the claim as PROCESSING, owned by the caller. If a record exists, held describes it and lease is
 	// zero, unless the claim's Holder owns it: then Take returns a new lease. A new key beyond the claim's NewKeys is
@@ -69,6 +70,8 @@ type RecordClaim struct {
 	// NewKeys is how many new keys the scope may claim per minute of the store's clock; zero means no limit.
 	// Concurrent claims may exceed it by their number.
 	NewKeys int
+	// AsksCutoffs asks Take for [RecordLease.Cutoffs], which saves a round trip. A store may ignore it.
+	AsksCutoffs bool
 }
 
 // Validate checks the fields that RecordClaim adds to [Claim]. The error omits the key.
@@ -104,6 +107,17 @@ type RecordLease struct {
 	IdleTimeout time.Duration
 	// Namespace is the consumer's, for its message IDs and provider keys; empty if it has none.
 	Namespace string
+	// Cutoffs answers [RecordClaim.AsksCutoffs].
+	Cutoffs Cutoffs
+}
+
+// Cutoffs are the answers of [Forgetting] and [Distrusting], read after a record was taken.
+type Cutoffs struct {
+	// Read is false if the store has not read them: those roles must be asked then. A wrapper that changes their
+	// answers must clear it.
+	Read bool
+	// Forgotten and Distrusted are the results of the methods of these names.
+	Forgotten, Distrusted time.Time
 }
 
 // Release describes a run that ended without settling its record, and needs a retry or recovery.

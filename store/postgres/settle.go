@@ -18,6 +18,9 @@ import (
 
 // settle ends an intent.
 func (l *ledger) settle(ctx context.Context, lease store.RecordLease, ending store.Ending, write func(ctx context.Context) error, open opener) error {
+	if write == nil && records.Plain(ending) {
+		return records.Settle(ctx, &l.recordPart, lease, ending)
+	}
 	first, err := records.SettleCall(&l.recordPart, lease, ending)
 	if err != nil {
 		return err

@@ -2,7 +2,7 @@
 //
 // Start with [DB] in db.go. It runs a [Call] (session.go) through the [Source] of a driver (pgx.go, sql.go), and knows
 // the consumers that this process has registered (registry.go). error.go says whose fault an error is; text.go and
-// values.go turn values into arguments and back.
+// values.go turn values into arguments and back. gather.go lets concurrent callers share a round trip.
 package db
 
 import (
@@ -29,7 +29,8 @@ type DB struct {
 	Largest int
 
 	source    Source
-	prefix    string // the schema quoted, with a dot
+	sharing   *PgxSource // nil if callers may not share a connection; see [Gatherer]
+	prefix    string     // the schema quoted, with a dot
 	consumers *registry
 	hasFlow   atomic.Bool
 }
@@ -38,6 +39,9 @@ type DB struct {
 // is asked for, and may refuse the database.
 func New(from Source, schema string, largest int, offer namespace.Offer, vet func(ctx context.Context, consumer int16) error) *DB {
 	d := &DB{Schema: schema, Largest: largest, source: from, prefix: pgx.Identifier{schema}.Sanitize() + "."}
+	if pool, is := from.(PgxSource); is && !pool.hooked() { // database/sql does not show whether it has hooks
+		d.sharing = &pool
+	}
 	d.consumers = &registry{
 		find: d.In(findConsumer), insert: d.In(registerConsumer), vet: vet, offer: offer, known: make(map[store.Consumer]*Registered),
 	}

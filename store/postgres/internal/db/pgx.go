@@ -20,6 +20,13 @@ type PgxSource struct {
 // NewPgxSource returns a source that has seen no server yet.
 func NewPgxSource(pool *pgxpool.Pool) PgxSource { return PgxSource{pool, new(timelines)} }
 
+// hooked reports whether the pool may prepare a connection for its caller, as with a tenant's role.
+func (s PgxSource) hooked() bool {
+	hooks := s.pool.Config()
+	old := hooks.BeforeAcquire //lint:ignore SA1019 programs may still use it
+	return hooks.PrepareConn != nil || old != nil || hooks.AfterRelease != nil
+}
+
 // Acquire returns a connection, unless its server is known to be an old primary.
 func (s PgxSource) Acquire(ctx context.Context) (*pgxpool.Conn, error) {
 	conn, err := s.pool.Acquire(ctx)
@@ -82,10 +89,15 @@ func closeUseless(ctx context.Context, conn *pgx.Conn, err error) {
 
 // Pipeline runs the calls in one transaction; see [Source].
 func (s PgxSource) Pipeline(ctx context.Context, calls ...Call) error {
+	return s.pipelineOf(ctx, func() []Call { return calls })
+}
+
+// pipelineOf asks for the calls once it has a connection.
+func (s PgxSource) pipelineOf(ctx context.Context, calls func() []Call) error {
 	return s.acquireFunc(ctx, func(pooled *pgxpool.Conn) error {
 		var batch pgx.Batch
 		batch.BeginTx(pgx.TxOptions{IsoLevel: pgx.ReadCommitted})
-		for _, one := range calls {
+		for _, one := range calls() {
 			one.Queue(&batch)
 		}
 		batch.Queue(`COMMIT`)

@@ -71,7 +71,7 @@ func ConsumerArgs(consumer store.Consumer) []any {
 
 // RegisterCall registers a consumer in a transaction of the caller's. The process does not remember that.
 func (d *DB) RegisterCall(consumer store.Consumer) Call {
-	return Call{d.consumers.insert, append(ConsumerArgs(consumer), d.consumers.offer.Name), SkipRow}
+	return Call{SQL: d.consumers.insert, Args: append(ConsumerArgs(consumer), d.consumers.offer.Name), Each: SkipRow}
 }
 
 // Register returns the consumer with its number, which it gets when it is new. The registered retention

@@ -38,6 +38,9 @@ type Call struct {
 	SQL  string
 	Args []any
 	Each func(scan func(into ...any) error) error // called for each row; nil if there are none
+	// Needless reports whether the answers so far make the call unnecessary. It is asked only if calls run one by one.
+	// Optional.
+	Needless func() bool
 }
 
 // Queue adds the call to a batch of pgx.
@@ -51,6 +54,9 @@ func (c Call) Queue(batch *pgx.Batch) {
 // Run runs the calls one by one.
 func Run(ctx context.Context, on Session, calls ...Call) error {
 	for _, one := range calls {
+		if one.Needless != nil && one.Needless() {
+			continue
+		}
 		var err error
 		if one.Each != nil {
 			err = on.Rows(ctx, one.SQL, one.Args, one.Each)

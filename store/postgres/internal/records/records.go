@@ -1,8 +1,8 @@
 // Package records keeps the records of leased intents and their provider calls; see [store.Records].
 //
 // Start with Take in records.go, where a lease is taken, extended and released. settle.go has the statements that end an
-// intent, which package postgres runs in the handler's transaction. provider.go has the calls, and operator.go what
-// people see and repair.
+// intent, which package postgres runs in the handler's transaction. takemany.go and settlemany.go serve concurrent
+// callers together. provider.go has the calls, and operator.go what people see and repair.
 package records
 
 import (
@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
@@ -23,16 +24,20 @@ import (
 type Store struct {
 	db  *db.DB
 	sql statements
+
+	takers   *sync.Map // of *takers, by takersKind
+	settlers *db.Gatherer[settling]
 }
 
 // New returns the records of a database.
 func New(on *db.DB) Store {
-	return Store{db: on, sql: newStatements(on.In)}
+	return Store{db: on, sql: newStatements(on.In), takers: new(sync.Map), settlers: new(db.Gatherer[settling])}
 }
 
 // statements are those on the leased path.
 type statements struct {
 	take, find, reclaim, renew, extend, release, settle string
+	cutoffs, settleMany                                 string
 	takeInTurn, shorten, namespace                      string
 	lock, readCall, saveCall, saveOpened                string
 	dismissCalls, calls                                 string
@@ -46,6 +51,7 @@ func newStatements(in func(string) string) statements {
 	return statements{
 		take: in(takeRecord), find: in(findRecord), reclaim: in(reclaimRecord), renew: in(renewRecord),
 		extend: in(extendLease), release: in(releaseLease), settle: in(settleRecord),
+		cutoffs: in(readCutoffs), settleMany: in(settleMany),
 		takeInTurn: in(takeInTurn), shorten: in(shortenLease), namespace: in(recordNamespace),
 		lock: in(lockRecord), readCall: in(readCall), saveCall: in(saveCall), saveOpened: in(saveOpened),
 		dismissCalls: in(dismissCalls), calls: in(madeCalls),
@@ -120,42 +126,91 @@ UPDATE oncebox.idempotency_store
 SET locked_until = least(locked_until, oncebox.clock() + make_interval(secs => CASE WHEN ended THEN 0 ELSE $2::float8 END))
 WHERE claim_id = $1 AND status = 'PROCESSING' AND (ended OR began_at > oncebox.clock() + interval '1 minute')`
 
-// Take records a claim as PROCESSING; see [store.Records]. On pgx it takes one round trip, unless it
-// finds a lease much longer than the one requested.
+// taking is a call of Take, with what the database has answered.
+type taking struct {
+	claim      store.RecordClaim
+	consumer   *db.Registered
+	scope, key string // as they are kept
+
+	lease   *store.RecordLease
+	held    *store.HeldRecord
+	turn    store.Turn
+	cutoffs store.Cutoffs
+}
+
+// Take records a claim as PROCESSING; see [store.Records]. On pgx it takes one round trip, which concurrent callers
+// share, unless it finds a lease much longer than the one requested.
 func (s *Store) Take(ctx context.Context, claim store.RecordClaim) (lease store.RecordLease, held *store.HeldRecord, err error) {
 	consumer, err := s.recordClaimant(ctx, claim)
 	if err != nil {
 		return lease, nil, err
 	}
 	scope, key := claim.KeptKey()
-	var taken *store.RecordLease
-	sql, args := s.sql.take, []any{
-		db.UUIDOf(claim.ID), consumer.ID, scope, key, claim.Fingerprint.Bytes(), db.Seconds(claim.Lease), claim.NewKeys, holderOf(claim), sagaOf(claim),
-	}
-	if claim.Lane != ([16]byte{}) || claim.Entity != ([16]byte{}) {
-		sql, args = s.sql.takeInTurn, append(args, db.UUIDOf(claim.Lane), db.UUIDOf(claim.Entity), claim.Version)
-	}
-	// The second statement sees what the first one has waited for; see findRecord.
-	err = s.db.Pipeline(ctx, leaseCall(claim, consumer, &taken, sql, args...), s.findCall(claim.ID, "", &held))
-	var turn store.Turn
-	if taken != nil && taken.LockVersion == 0 {
-		turn, taken = store.Turn{Behind: taken.Generation == 1, Stale: taken.Attempts == 1}, nil
-	}
-	if err == nil && taken == nil && held != nil && held.Record.LockedUntil.Sub(held.Now) > claim.Lease+time.Minute {
-		err = s.db.Pipeline(ctx, db.Call{SQL: s.sql.shorten, Args: []any{db.UUIDOf(claim.ID), db.Seconds(claim.Lease)}}, s.findCall(claim.ID, "", &held))
+	t, err := s.take(ctx, taking{claim: claim, consumer: consumer, scope: scope, key: key})
+	if err == nil && t.lease == nil && t.held != nil && t.held.Record.LockedUntil.Sub(t.held.Now) > claim.Lease+time.Minute {
+		err = s.db.Pipeline(ctx, db.Call{SQL: s.sql.shorten, Args: []any{db.UUIDOf(claim.ID), db.Seconds(claim.Lease)}}, s.findCall(claim.ID, "", &t.held))
 	}
 	switch {
 	case err != nil:
 		return lease, nil, db.Unavailable("take record", err)
-	case taken != nil:
-		return *taken, nil, nil
-	case held == nil && turn == (store.Turn{}):
+	case t.lease != nil:
+		t.lease.Cutoffs = t.cutoffs
+		return *t.lease, nil, nil
+	case t.held == nil && t.turn == (store.Turn{}):
 		return lease, nil, store.ErrFlooded
-	case held == nil:
-		held = new(store.HeldRecord)
+	case t.held == nil:
+		t.held = new(store.HeldRecord)
 	}
-	held.Turn = turn
-	return lease, held, nil
+	t.held.Turn = t.turn
+	return lease, t.held, nil
+}
+
+// takeAlone answers any claim, in a transaction of its own.
+func (s *Store) takeAlone(ctx context.Context, t *taking) error {
+	claim := &t.claim
+	sql, args := s.sql.take, []any{
+		db.UUIDOf(claim.ID), t.consumer.ID, t.scope, t.key, claim.Fingerprint.Bytes(), db.Seconds(claim.Lease), claim.NewKeys, holderOf(*claim), sagaOf(*claim),
+	}
+	if claim.Lane != ([16]byte{}) || claim.Entity != ([16]byte{}) {
+		sql, args = s.sql.takeInTurn, append(args, db.UUIDOf(claim.Lane), db.UUIDOf(claim.Entity), claim.Version)
+	}
+	taken := func() bool { return t.lease != nil && t.lease.LockVersion != 0 }
+	find := s.findCall(claim.ID, "", &t.held) // it sees what the first statement has waited for
+	find.Needless = taken
+	calls := []db.Call{leaseCall(*claim, t.consumer, &t.lease, sql, args...), find}
+	if claim.AsksCutoffs {
+		cutoffs := s.cutoffsCall(t)
+		cutoffs.Needless = func() bool { return !taken() }
+		calls = append(calls, cutoffs)
+	}
+	err := s.db.Pipeline(ctx, calls...)
+	if t.lease != nil && !taken() {
+		t.turn, t.lease = store.Turn{Behind: t.lease.Generation == 1, Stale: t.lease.Attempts == 1}, nil
+	}
+	return err
+}
+
+// readCutoffs follows the statement that takes records.
+//
+// Invariant: it is a statement of its own, with a later snapshot. A sweeper raises its cutoff before it deletes, so
+// whoever takes a deleted record then sees that cutoff.
+const readCutoffs = `
+SELECT nullif(greatest(forgotten, distrusted), '-infinity'), nullif(distrusted, '-infinity')
+FROM oncebox.consumer
+WHERE id = $1`
+
+// cutoffsCall answers those claims of one consumer that ask.
+func (s *Store) cutoffsCall(all ...*taking) db.Call {
+	return db.Call{SQL: s.sql.cutoffs, Args: []any{all[0].consumer.ID}, Each: func(scan func(...any) error) error {
+		var forgotten, distrusted *time.Time
+		err := scan(&forgotten, &distrusted)
+		for _, t := range all {
+			if t.claim.AsksCutoffs {
+				t.cutoffs = store.Cutoffs{Read: true, Forgotten: db.OrZero(forgotten), Distrusted: db.OrZero(distrusted)}
+			}
+		}
+		return err
+	}}
 }
 
 func sagaOf(claim store.RecordClaim) pgtype.UUID {
@@ -166,10 +221,17 @@ func holderOf(claim store.RecordClaim) pgtype.UUID {
 	return pgtype.UUID{Bytes: claim.Holder, Valid: claim.Holder != [16]byte{}}
 }
 
+// firstLease is the lease of a new record.
+func firstLease(claim store.RecordClaim, consumer *db.Registered) store.RecordLease {
+	return store.RecordLease{
+		ClaimID: claim.ID, Consumer: claim.Consumer, LockVersion: 1, Generation: 1, IdleTimeout: claim.IdleTimeout, Namespace: consumer.Use.Namespace,
+	}
+}
+
 // leaseCall is a statement that returns a lease if it has taken one.
 func leaseCall(claim store.RecordClaim, consumer *db.Registered, into **store.RecordLease, sql string, args ...any) db.Call {
 	return db.Call{SQL: sql, Args: args, Each: func(scan func(...any) error) error {
-		lease := store.RecordLease{ClaimID: claim.ID, Consumer: claim.Consumer, IdleTimeout: claim.IdleTimeout, Namespace: consumer.Use.Namespace}
+		lease := firstLease(claim, consumer)
 		var age float64
 		err := scan(&lease.LockVersion, &lease.Generation, &lease.Attempts, &age)
 		lease.Age = time.Duration(age * float64(time.Second))

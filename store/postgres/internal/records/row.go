@@ -27,7 +27,9 @@ const recordColumns = `
 const findRecord = `
 SELECT ` + recordColumns + `
 FROM oncebox.idempotency_store AS record
-WHERE record.claim_id = $1 AND ($2 = '' OR record.scope = $2)
+WHERE record.claim_id = $1 AND ($2 = '' OR record.scope = $2)` + replicated
+
+const replicated = `
   AND CASE WHEN record.status = 'PROCESSING' OR current_setting('synchronous_standby_names') = '' THEN true
       ELSE pg_logical_emit_message(true, 'oncebox', '') IS NOT NULL END`
 

@@ -34,17 +34,22 @@ func SettleCall(s *Store, lease store.RecordLease, ending store.Ending) (db.Call
 
 // answerArgs are an answer as columns, with how long it is kept.
 func answerArgs(ending store.Ending) []any {
-	answer := ending.Answer
+	answer := storedAnswer(ending.Answer)
 	var kept any
 	if ending.AnswerKept > 0 {
 		kept = db.Seconds(ending.AnswerKept)
 	}
-	if answer.Omitted != "" {
-		answer.Header, answer.Body, answer.Sealed = nil, nil, false
-	}
 	return []any{
 		answer.Code, encodeHeader(answer.Header), answer.Body, answer.Sealed, string(answer.Omitted), answer.Digest, kept,
 	}
+}
+
+// storedAnswer drops what an answer says is omitted.
+func storedAnswer(answer store.Answer) store.Answer {
+	if answer.Omitted != "" {
+		answer.Header, answer.Body, answer.Sealed = nil, nil, false
+	}
+	return answer
 }
 
 // outcomeUnknown selects the records that operators and reconcilers may change: those whose lease

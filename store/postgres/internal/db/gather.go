@@ -1,0 +1,169 @@
+package db
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// tripsAtOnce is how many round trips of one [Gatherer] may be in flight. Fewer make larger groups, which spares a
+	// busy server; more make shorter waits, which counts when the network is slow.
+	tripsAtOnce = 2
+
+	// tripPatience is how long a round trip keeps later ones waiting. It may hang on a lock or a dead connection.
+	tripPatience = 20 * time.Millisecond
+
+	// maxGroup bounds the callers of one round trip, and so the time for which it holds their rows.
+	maxGroup = 256
+)
+
+// Gatherer lets callers that arrive while round trips are in flight share the next one. Its zero value is ready.
+type Gatherer[T any] struct {
+	mu    sync.Mutex // guards the rest, the members of groups and the times of trips
+	trips [tripsAtOnce]*trip
+	open  *group[T] // the group that new callers join; nil if there is none
+}
+
+type trip struct {
+	began time.Time
+	over  chan struct{}
+}
+
+// group is the callers of one transaction.
+type group[T any] struct {
+	trip
+	members []*T // those that still wait
+	cancel  context.CancelFunc
+	err     error // set before over is closed
+}
+
+// Errand is what a caller wants of the database.
+type Errand[T any] struct {
+	// Item is what the caller brings to a group, and where it finds its answer. If Do fails, the group may still use it.
+	Item *T
+	// Together returns the calls that serve a group, in one transaction. They must not wait long for a lock.
+	Together func(items []*T) []Call
+	// Served reports whether these calls have answered the item.
+	Served func() bool
+	// Alone serves the caller by itself.
+	Alone func() error
+}
+
+// Do runs the errand at once and alone if few trips are in flight, and otherwise in a group. If the group leaves it
+// unserved, or the server refuses the group, it runs alone afterwards, so no caller gets the error of another's value.
+// If the connection is lost, all get that error, and the outcome is unknown.
+func (g *Gatherer[T]) Do(ctx context.Context, d *DB, errand Errand[T]) error {
+	if d.sharing == nil || ctx.Err() != nil {
+		return errand.Alone()
+	}
+	joined, own := g.join(ctx, d, errand)
+	if joined == nil {
+		defer close(own.over)
+		return errand.Alone()
+	}
+	select {
+	case <-joined.over:
+	case <-ctx.Done():
+		if !joined.isOver() {
+			g.leave(joined, errand.Item)
+			return ctx.Err()
+		}
+	}
+	if Refused(joined.err) || joined.err == nil && !errand.Served() {
+		return errand.Alone()
+	}
+	return joined.err
+}
+
+// join returns a group, or else the caller's own trip.
+func (g *Gatherer[T]) join(ctx context.Context, d *DB, errand Errand[T]) (*group[T], *trip) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.open == nil || len(g.open.members) == maxGroup {
+		next := trip{time.Now(), make(chan struct{})}
+		if free := slices.IndexFunc(g.trips[:], func(t *trip) bool { return t.yields(next.began) }); free >= 0 {
+			g.trips[free] = &next
+			return nil, &next
+		}
+		// The group outlives the caller that opens it, but not the last that waits for it: see leave.
+		shared, cancel := context.WithCancel(context.WithoutCancel(ctx))
+		g.open = &group[T]{trip: next, cancel: cancel}
+		go g.run(shared, d, g.open, g.trips, errand.Together)
+	}
+	g.open.members = append(g.open.members, errand.Item)
+	return g.open, nil
+}
+
+// yields reports whether another trip may take the place of t, which may be nil.
+func (t *trip) yields(now time.Time) bool {
+	return t == nil || t.isOver() || now.Sub(t.began) >= tripPatience
+}
+
+func (t *trip) isOver() bool {
+	select {
+	case <-t.over:
+		return true
+	default:
+		return false
+	}
+}
+
+// leave takes a caller out of its group. The last one ends the group.
+func (g *Gatherer[T]) leave(from *group[T], item *T) {
+	g.mu.Lock()
+	from.members = slices.DeleteFunc(from.members, func(member *T) bool { return member == item })
+	last := len(from.members) == 0
+	if last && g.open == from {
+		g.open = nil
+	}
+	g.mu.Unlock()
+	if last {
+		from.cancel()
+		<-from.over
+	}
+}
+
+// run takes the place of one of the trips ahead, and serves the group.
+//
+// Invariant: the members are read only once there is a connection. Nothing may be written for a caller that has given up
+// waiting for one: a record that nobody knows to own looks as if its handler had run.
+func (g *Gatherer[T]) run(ctx context.Context, d *DB, of *group[T], ahead [tripsAtOnce]*trip, together func([]*T) []Call) {
+	defer close(of.over)
+	defer of.cancel()
+	place := awaitPlace(ctx, ahead)
+	of.err = d.Explain(d.sharing.pipelineOf(ctx, func() []Call {
+		if members := g.depart(of, place); len(members) > 0 {
+			return together(members)
+		}
+		return nil
+	}))
+	if of.err != nil {
+		g.depart(of, place) // there may have been no connection
+	}
+}
+
+func awaitPlace(ctx context.Context, ahead [tripsAtOnce]*trip) int {
+	patience := time.NewTimer(tripPatience)
+	defer patience.Stop()
+	select {
+	case <-ahead[1].over:
+		return 1
+	case <-ahead[0].over:
+	case <-patience.C:
+	case <-ctx.Done():
+	}
+	return 0
+}
+
+// depart closes a group to new callers, and returns its members.
+func (g *Gatherer[T]) depart(of *group[T], place int) []*T {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.open == of {
+		g.open = nil
+		of.began, g.trips[place] = time.Now(), &of.trip
+	}
+	return slices.Clone(of.members)
+}
