@@ -50,13 +50,25 @@ func (c *Consumer) preventRerun(ctx context.Context, all []*delivery, tx store.B
 }
 
 // forgotten reports whether an earlier record of the message may have been swept, or is distrusted. It always asks
-// the store: one more round trip is little beside an outside effect, and that must not be repeated.
+// the store: an outside effect must not be repeated.
 func (l *Leased) forgotten(ctx context.Context, d *delivery) (bool, error) {
 	if !l.hasCutoff(d) {
 		return false, nil
 	}
 	until, err := l.roles.cutoff(ctx, l.identity)
 	return err == nil && l.before(d.stamp, until), err
+}
+
+// forgottenBefore is forgotten for a lease that was just taken, and may have come with the store's answer.
+func (l *Leased) forgottenBefore(ctx context.Context, o *owned) (bool, error) {
+	switch came := o.lease.Cutoffs; {
+	case !came.Read || !l.hasCutoff(o.of):
+		return l.forgotten(ctx, o.of)
+	case l.config.Expired == dedup.NewGeneration:
+		return l.before(o.of.stamp, came.Distrusted), nil
+	default:
+		return l.before(o.of.stamp, came.Forgotten), nil
+	}
 }
 
 // hasCutoff reports whether the store has a cutoff with which the delivery can be compared.

@@ -29,22 +29,29 @@ func (l *Leased) whileBeating(ctx context.Context, o *owned, lost context.Cancel
 		work()
 		return
 	}
+	// Most work ends before the first heartbeat, and needs no goroutine.
 	beating, end := context.WithCancel(context.WithoutCancel(ctx))
 	var heart sync.WaitGroup
-	heart.Go(func() {
+	heart.Add(1)
+	first := time.AfterFunc(l.config.Lease/3, func() {
+		defer heart.Done()
 		if err := l.beat(beating, ctx.Done(), o); err != nil {
 			lost(err)
 		}
 	})
-	defer heart.Wait()
-	defer end()
+	defer func() {
+		end()
+		if !first.Stop() {
+			heart.Wait()
+		}
+	}()
 	work()
 }
 
-// beat extends the lease until ctx is done or over is closed. It returns an error if the lease is lost.
+// beat extends the lease, at once and then until ctx is done or over is closed. It returns an error if the lease is lost.
 func (l *Leased) beat(ctx context.Context, over <-chan struct{}, o *owned) error {
 	length := l.config.Lease
-	for pause := length / 3; hold(ctx, pause) == nil; {
+	for pause := time.Duration(0); ctx.Err() == nil && hold(ctx, pause) == nil; {
 		err := l.extend(ctx, o)
 		left := length - time.Since(o.since)
 		switch {

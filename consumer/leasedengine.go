@@ -110,7 +110,7 @@ func (l *Leased) claim(ctx context.Context, e *effort) (o *owned, held *store.He
 		return nil, nil, err
 	}
 	claim := l.recordClaim(e)
-	claim.Saga = store.SagaOf(ctx)
+	claim.Saga, claim.AsksCutoffs = store.SagaOf(ctx), l.hasCutoff(e.delivery)
 	o = &owned{since: time.Now(), of: e.delivery}
 	err = l.askStore(ctx, func(ctx context.Context) (err error) {
 		o.lease, held, err = l.store.Take(ctx, claim)
@@ -279,7 +279,7 @@ func (l *Leased) own(ctx context.Context, e *effort, o *owned) error {
 		err = l.follow(ctx, e, o)
 	} else if e.repeats {
 		err = l.run(ctx, e, o, false)
-	} else if forgotten, failed := l.forgotten(ctx, e.delivery); forgotten || failed != nil {
+	} else if forgotten, failed := l.forgottenBefore(ctx, o); forgotten || failed != nil {
 		err = l.remember(ctx, e, o, failed)
 	} else {
 		err = l.run(ctx, e, o, true)
