@@ -8,9 +8,13 @@ import (
 )
 
 const (
-	// tripsAtOnce is how many round trips of one [Gatherer] may be in flight. Fewer make larger groups, which spares a
-	// busy server; more make shorter waits, which counts when the network is slow.
+	// tripsAtOnce is how many round trips of one [Gatherer] may be in flight, so that a few callers on a slow network
+	// don't wait for each other.
 	tripsAtOnce = 2
+
+	// crowd is the size of a group after which the next one waits for all trips in flight, and nobody goes ahead of it
+	// alone. With many callers the processor is the limit, and larger groups spare it.
+	crowd = 3
 
 	// tripPatience is how long a round trip keeps later ones waiting. It may hang on a lock or a dead connection.
 	tripPatience = 20 * time.Millisecond
@@ -21,9 +25,10 @@ const (
 
 // Gatherer lets callers that arrive while round trips are in flight share the next one. Its zero value is ready.
 type Gatherer[T any] struct {
-	mu    sync.Mutex // guards the rest, the members of groups and the times of trips
-	trips [tripsAtOnce]*trip
-	open  *group[T] // the group that new callers join; nil if there is none
+	mu      sync.Mutex // guards the rest, the members of groups and the times of trips
+	trips   [tripsAtOnce]*trip
+	open    *group[T] // the group that new callers join; nil if there is none
+	crowded bool      // the latest group was a crowd
 }
 
 type trip struct {
@@ -34,7 +39,9 @@ type trip struct {
 // group is the callers of one transaction.
 type group[T any] struct {
 	trip
-	members []*T // those that still wait
+	members []*T               // those that still wait
+	ahead   [tripsAtOnce]*trip // those in flight when it was opened; nil for a free place
+	crowded bool               // it waits for all of them
 	cancel  context.CancelFunc
 	err     error // set before over is closed
 }
@@ -83,14 +90,20 @@ func (g *Gatherer[T]) join(ctx context.Context, d *DB, errand Errand[T]) (*group
 	defer g.mu.Unlock()
 	if g.open == nil || len(g.open.members) == maxGroup {
 		next := trip{time.Now(), make(chan struct{})}
-		if free := slices.IndexFunc(g.trips[:], func(t *trip) bool { return t.yields(next.began) }); free >= 0 {
+		ahead := g.trips
+		for i, one := range ahead {
+			if one.yields(next.began) {
+				ahead[i] = nil
+			}
+		}
+		if free := slices.Index(ahead[:], nil); free >= 0 && !g.crowded {
 			g.trips[free] = &next
 			return nil, &next
 		}
 		// The group outlives the caller that opens it, but not the last that waits for it: see leave.
 		shared, cancel := context.WithCancel(context.WithoutCancel(ctx))
-		g.open = &group[T]{trip: next, cancel: cancel}
-		go g.run(shared, d, g.open, g.trips, errand.Together)
+		g.open = &group[T]{trip: next, cancel: cancel, ahead: ahead, crowded: g.crowded}
+		go g.run(shared, d, g.open, errand.Together)
 	}
 	g.open.members = append(g.open.members, errand.Item)
 	return g.open, nil
@@ -129,10 +142,10 @@ func (g *Gatherer[T]) leave(from *group[T], item *T) {
 //
 // Invariant: the members are read only once there is a connection. Nothing may be written for a caller that has given up
 // waiting for one: a record that nobody knows to own looks as if its handler had run.
-func (g *Gatherer[T]) run(ctx context.Context, d *DB, of *group[T], ahead [tripsAtOnce]*trip, together func([]*T) []Call) {
+func (g *Gatherer[T]) run(ctx context.Context, d *DB, of *group[T], together func([]*T) []Call) {
 	defer close(of.over)
 	defer of.cancel()
-	place := awaitPlace(ctx, ahead)
+	place := of.awaitPlace(ctx)
 	of.err = d.Explain(d.sharing.pipelineOf(ctx, func() []Call {
 		if members := g.depart(of, place); len(members) > 0 {
 			return together(members)
@@ -144,17 +157,33 @@ func (g *Gatherer[T]) run(ctx context.Context, d *DB, of *group[T], ahead [trips
 	}
 }
 
-func awaitPlace(ctx context.Context, ahead [tripsAtOnce]*trip) int {
+// awaitPlace returns the index of the trip whose place the group takes.
+func (g *group[T]) awaitPlace(ctx context.Context) (place int) {
+	var over [tripsAtOnce]chan struct{}
+	for i, one := range g.ahead {
+		if one != nil {
+			over[i] = one.over
+		}
+	}
+	g.ahead = [tripsAtOnce]*trip{} // or each group would keep all earlier ones in memory
 	patience := time.NewTimer(tripPatience)
 	defer patience.Stop()
-	select {
-	case <-ahead[1].over:
-		return 1
-	case <-ahead[0].over:
-	case <-patience.C:
-	case <-ctx.Done():
+	for over[0] != nil || over[1] != nil {
+		select {
+		case <-over[0]:
+			place = 0
+		case <-over[1]:
+			place = 1
+		case <-patience.C:
+			return place
+		case <-ctx.Done():
+			return place
+		}
+		if over[place] = nil; !g.crowded {
+			break
+		}
 	}
-	return 0
+	return place
 }
 
 // depart closes a group to new callers, and returns its members.
@@ -162,7 +191,7 @@ func (g *Gatherer[T]) depart(of *group[T], place int) []*T {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.open == of {
-		g.open = nil
+		g.open, g.crowded = nil, len(of.members) >= crowd
 		of.began, g.trips[place] = time.Now(), &of.trip
 	}
 	return slices.Clone(of.members)

@@ -28,8 +28,12 @@ func SettleCall(s *Store, lease store.RecordLease, ending store.Ending) (db.Call
 	if err := ending.Validate(lease.Consumer); err != nil {
 		return db.Call{}, fmt.Errorf("settle: %w", err)
 	}
+	return s.settleCall(lease, ending), nil
+}
+
+func (s *Store) settleCall(lease store.RecordLease, ending store.Ending) db.Call {
 	args := []any{db.UUIDOf(lease.ClaimID), lease.LockVersion, string(ending.Class), reasonText(ending.Reason), db.Seconds(lease.Consumer.Retention)}
-	return db.Call{SQL: s.sql.settle, Args: append(append(args, answerArgs(ending)...), db.Limit(lease.IdleTimeout))}, nil
+	return db.Call{SQL: s.sql.settle, Args: append(append(args, answerArgs(ending)...), db.Limit(lease.IdleTimeout))}
 }
 
 // answerArgs are an answer as columns, with how long it is kept.

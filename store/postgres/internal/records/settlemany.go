@@ -69,14 +69,14 @@ func newSettling(lease store.RecordLease, ending store.Ending) *settling {
 
 // Settle makes a record terminal with an ending that is [Plain]. On pgx concurrent callers share a round trip.
 func Settle(ctx context.Context, s *Store, lease store.RecordLease, ending store.Ending) error {
-	call, err := SettleCall(s, lease, ending)
-	if err != nil {
-		return err
+	if err := ending.Validate(lease.Consumer); err != nil {
+		return fmt.Errorf("settle: %w", err)
 	}
 	shared, owned := newSettling(lease, ending), true
-	err = s.settlers.Do(ctx, s.db, db.Errand[settling]{
+	err := s.settlers.Do(ctx, s.db, db.Errand[settling]{
 		Item: shared, Together: s.settleTogether, Served: func() bool { return shared.settled },
 		Alone: func() error {
+			call := s.settleCall(lease, ending)
 			owned, call.Each = false, db.NoteRow(&owned)
 			return s.db.Pipeline(ctx, call)
 		},
