@@ -21,7 +21,8 @@ import (
 const clients = 200
 
 // BenchmarkMiddleware has clients post orders to a real server on a real Postgres: without the
-// guard, each with a new key, and all with one of a thousand keys. A key must have one effect.
+// guard; each with a new key, whose order is written with the answer, or by the unguarded handler itself; and all with
+// one of a thousand keys. A key must have one effect.
 func BenchmarkMiddleware(b *testing.B) {
 	s := openShop(b)
 	guarded := s.Middleware(http.HandlerFunc(s.place))
@@ -33,6 +34,7 @@ func BenchmarkMiddleware(b *testing.B) {
 	}{
 		{"unguarded", http.HandlerFunc(s.placeUnguarded), crypto.Text},
 		{"new keys", guarded, crypto.Text},
+		{"same handler", s.Middleware(http.HandlerFunc(s.placeUnguarded)), crypto.Text},
 		{"repeated keys", guarded, repeated},
 	} {
 		b.Run(c.name, func(b *testing.B) {

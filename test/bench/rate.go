@@ -68,12 +68,12 @@ func (b *bed) runFor(ctx context.Context, v variant, d time.Duration) (int64, er
 // reportRates prints how many messages of each kind go through when there is nothing else.
 func reportRates(out io.Writer, b *bed, rates []float64) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintf(table, "\n%d connections, one kind at a time\tmessages a second\tover random keys\t\n", b.size)
+	fmt.Fprintf(table, "\n%d connections, one kind at a time\tmessages a second\tover bare\tover random keys\t\n", b.size)
 	for i, rate := range rates {
 		if b.variants[i].between != nil {
 			continue
 		}
-		fmt.Fprintf(table, "%s\t%.0f\t%.2f\t\n", b.variants[i].name, rate, rate/rates[random])
+		fmt.Fprintf(table, "%s\t%.0f\t%.2f\t%.2f\t\n", b.variants[i].name, rate, rate/rates[bare], rate/rates[random])
 	}
 	return table.Flush()
 }

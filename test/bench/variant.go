@@ -35,6 +35,7 @@ const (
 	random           // oncebox with random keys
 	sending          // the same, and the handler sends a message through the outbox
 	leased           // a leased consumer, whose write belongs to its settlement
+	calling          // a leased consumer, whose effect is outside the database and costs nothing
 	duplicate        // oncebox with keys that are claimed already, among new ones
 	replay           // oncebox with nothing but keys that are claimed already
 )
@@ -80,6 +81,7 @@ func newVariants(ctx context.Context, pool *pgxpool.Pool, st *postgres.Store, cl
 		random:    {name: "oncebox, random keys", handle: plain.Middleware(writeClaimed), next: randomMessage},
 		sending:   {name: "oncebox, random keys, one message sent", handle: plain.Middleware(writeAndSend(st)), next: randomMessage},
 		leased:    {name: "oncebox, leased", handle: payments.Middleware(writeSettled), next: randomMessage},
+		calling:   {name: "oncebox, leased, no writes", handle: payments.Middleware(writeNothing), next: randomMessage},
 		duplicate: {name: "oncebox, duplicate among new", handle: plain.Middleware(writeClaimed), next: claimedMessage, between: randomMessage},
 		replay:    {name: "oncebox, run of duplicates", handle: again.Middleware(writeClaimed), next: claimedMessage},
 	}, nil
@@ -120,6 +122,8 @@ func writeSettled(msg *message.Message) ([]*message.Message, error) {
 		return err
 	})
 }
+
+func writeNothing(*message.Message) ([]*message.Message, error) { return nil, nil }
 
 // writeAndSend is the same handler, which tells of its invoice.
 func writeAndSend(st *postgres.Store) message.HandlerFunc {
