@@ -12,7 +12,7 @@ const (
 	// don't wait for each other.
 	tripsAtOnce = 2
 
-	// crowd is the size of a group after which the next one waits for all trips in flight, and nobody goes ahead of it
+	// crowd is the size of a group after which the next one waits for all trips in flight, and no caller goes
 	// alone. With many callers the processor is the limit, and larger groups spare it.
 	crowd = 3
 
@@ -140,8 +140,8 @@ func (g *Gatherer[T]) leave(from *group[T], item *T) {
 
 // run takes the place of one of the trips ahead, and serves the group.
 //
-// Invariant: the members are read only once there is a connection. Nothing may be written for a caller that has given up
-// waiting for one: a record that nobody knows to own looks as if its handler had run.
+// Invariant: the members are read only once there is a connection. Nothing may be written for a caller that has stopped
+// waiting for one: a record without an owner looks as if its handler had run.
 func (g *Gatherer[T]) run(ctx context.Context, d *DB, of *group[T], together func([]*T) []Call) {
 	defer close(of.over)
 	defer of.cancel()

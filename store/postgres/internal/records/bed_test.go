@@ -105,8 +105,8 @@ func start(ctx context.Context, call func(context.Context)) <-chan struct{} {
 	return over
 }
 
-// together makes the calls one group, in their order. While the pool is empty, calls of opener open a group; they give
-// up once the others have joined it.
+// together makes the calls one group, in their order. While the pool is empty, calls of opener open a group; they are
+// cancelled once the others have joined it.
 func (b *bed) together(opener func(context.Context), calls ...func(context.Context)) (over []<-chan struct{}) {
 	b.t.Helper()
 	for range 2 {

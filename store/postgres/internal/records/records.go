@@ -193,7 +193,7 @@ func (s *Store) takeAlone(ctx context.Context, t *taking) error {
 // readCutoffs follows the statement that takes records.
 //
 // Invariant: it is a statement of its own, with a later snapshot. A sweeper raises its cutoff before it deletes, so
-// whoever takes a deleted record then sees that cutoff.
+// a caller that takes a deleted record then sees that cutoff.
 const readCutoffs = `
 SELECT nullif(greatest(forgotten, distrusted), '-infinity'), nullif(distrusted, '-infinity')
 FROM oncebox.consumer

@@ -63,7 +63,7 @@ func TestTake_AGroupTakesInOneTripWhatEachWouldAlone(t *testing.T) {
 		}
 		require.EqualValues(t, 1, b.trips.Load())
 		require.Equal(t, "0", b.text(`SELECT count(*)::text FROM oncebox.idempotency_store WHERE idempotency_key = 'opener'`),
-			"nothing is taken for a caller that has given up waiting for a connection")
+			"nothing is taken for a caller that has stopped waiting for a connection")
 	})
 }
 
