@@ -28,7 +28,8 @@ type crowd struct{ now, most atomic.Int32 }
 func (c *crowd) handle(*message.Message) ([]*message.Message, error) {
 	now := c.now.Add(1)
 	defer c.now.Add(-1)
-	for most := c.most.Load(); now > most && !c.most.CompareAndSwap(most, now); most = c.most.Load() {
+	for most := c.most.Load(); now > most && !c.most.CompareAndSwap(most, now); {
+		most = c.most.Load()
 	}
 	time.Sleep(50 * time.Millisecond)
 	return nil, nil

@@ -40,7 +40,8 @@ func (p *partition) Subscribe(ctx context.Context, _ string) (<-chan *message.Me
 		for {
 			select {
 			case id := <-p.sent:
-				for ctx.Err() == nil && !p.deliver(ctx, id, out) {
+				for acked := false; !acked && ctx.Err() == nil; {
+					acked = p.deliver(ctx, id, out)
 				}
 			case <-ctx.Done():
 				return

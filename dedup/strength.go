@@ -55,13 +55,15 @@ func VetStrength(id string) error {
 	}
 	// \b treats an underscore as part of a word. Replace it with a space, which id cannot contain here.
 	rest := strings.ReplaceAll(id, "_", " ")
+	var found []string
 	if uuid := uuidForm.FindStringSubmatch(rest); uuid != nil {
 		if uuid[1] != "4" && uuid[1] != "7" {
 			return refuse("is a UUID of version %s, which is not random", uuid[1])
 		}
-		rest = strings.ReplaceAll(uuid[0], "-", "")
+		rest = strings.ReplaceAll(uuid[0], "-", "") // one word of 32 characters, in which nothing is readable
+	} else {
+		rest, found = withoutReadable(rest)
 	}
-	rest, found := withoutReadable(rest)
 	bits := 6 // of a character
 	if strings.Trim(rest, "0123456789abcdef") == "" {
 		bits = 4 // not for ABCDEF: a ULID may have no other letters

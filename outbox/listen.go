@@ -31,7 +31,7 @@ func (s *session) listen(ctx context.Context) error {
 		})
 		switch {
 		case ctx.Err() != nil:
-			return nil
+			return nil //nolint:nilerr // the end of ctx is how it stops
 		case errors.Is(err, errors.ErrUnsupported):
 			s.logDeaf(ctx, err)
 			return nil
@@ -43,7 +43,7 @@ func (s *session) listen(ctx context.Context) error {
 			s.logListening(ctx, err)
 		}
 		if hold(ctx, wait) != nil {
-			return nil
+			return nil //nolint:nilerr // likewise
 		}
 	}
 }

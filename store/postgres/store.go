@@ -95,7 +95,8 @@ func (c Config) withDefaults() (Config, error) {
 // What Postgres adds to their descriptions:
 //
 //   - TakeSagas, Forecast, Standings and Overview take one round trip. So does Take, unless it finds a lease much
-//     longer than the one requested, and Forecast takes another until it has found the tables of migration 10.
+//     longer than the one requested; concurrent callers share it. Forecast takes another until it has found the tables
+//     of migration 10.
 //   - A page of Read never spans two slots (outbox tables). Tidy records the position of the message sequence, deletes
 //     old cursors and empties the slots that are fully published.
 //   - ResetOutbox rewrites the messages that are not published, in one transaction. It returns [ErrRelaysRun] while

@@ -289,7 +289,7 @@ func deferredLetters() []fact {
 			b.takeDue("2")
 			require.Equal(t, 1, b.tend())
 		}},
-		{"TheProcessThatBuriedAMessageCannotDeleteItsRedrive", needs, func(t *testing.T, b bench) {
+		{"TheProcessThatBuriedAMessageCannotDeleteItsRedrive", needs, func(_ *testing.T, b bench) {
 			b.putAside("1", "a", 0)
 			retry := b.takeDue("1")[0]
 			b.sendAgain(b.buryInLane("1", "a"))

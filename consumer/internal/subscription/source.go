@@ -17,7 +17,7 @@ import (
 // this process owns it without a gap; each takeover needs a new one.
 type Source[M any] struct {
 	lanes                   *Lanes[M]
-	ctx, stopping, patience context.Context // see [Run]
+	ctx, stopping, patience context.Context //nolint:containedctx // they last as long as the source; see [Run]
 	hooks                   Hooks[M]
 	freed                   chan struct{} // has a value when there may be room
 	running                 sync.WaitGroup
