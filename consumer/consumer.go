@@ -187,6 +187,7 @@ type core struct {
 
 	defers    sync.Map     // the topics that it defers now
 	unwatched atomic.Int64 // no run is marked until then, in Unix nanoseconds
+	leftovers leftovers
 
 	voice   voice
 	reports *reports

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -72,7 +75,12 @@ func (c *core) mark(ctx context.Context, alone bool, all ...*delivery) (deaths [
 	}
 	bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()
-	deaths, err = c.roles.runs.BeginRuns(bounded, c.identity, claims, alone)
+	if err = c.endRuns(bounded, nil); err == nil {
+		deaths, err = c.roles.runs.BeginRuns(bounded, c.identity, claims, alone)
+		if errors.Is(err, store.ErrUnavailable) { // only its answer may be lost
+			c.leftovers.add(claims)
+		}
+	}
 	unready := errors.Is(err, store.ErrNoTables) || errors.Is(err, store.ErrNoRights)
 	if unready {
 		c.unwatched.Store(time.Now().Add(time.Hour).UnixNano())
@@ -86,7 +94,7 @@ func (c *core) mark(ctx context.Context, alone bool, all ...*delivery) (deaths [
 	return deaths, err
 }
 
-// unmark is deferred. If it fails, the message runs alone next time.
+// unmark is deferred by every delivery.
 func (c *core) unmark(ctx context.Context, all ...*delivery) {
 	var claims []dedup.ClaimID
 	for _, d := range all {
@@ -94,11 +102,50 @@ func (c *core) unmark(ctx context.Context, all ...*delivery) {
 			claims, d.marked = append(claims, d.claim.ID), false
 		}
 	}
-	if len(claims) > 0 {
+	if len(claims) > 0 || c.leftovers.some.Load() {
 		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 		defer cancel()
-		_ = c.roles.runs.EndRuns(bounded, claims)
+		_ = c.endRuns(bounded, claims)
 	}
+}
+
+// endRuns removes the marks of claims, and the leftovers.
+func (c *core) endRuns(ctx context.Context, claims []dedup.ClaimID) (err error) {
+	if claims = append(claims, c.leftovers.take()...); len(claims) > 0 {
+		if err = c.roles.runs.EndRuns(ctx, claims); errors.Is(err, store.ErrUnavailable) {
+			c.leftovers.add(claims)
+		}
+	}
+	return err
+}
+
+// leftovers are the marks that an outage has left in the store. Each would count as a death.
+type leftovers struct {
+	some atomic.Bool
+
+	mu     sync.Mutex
+	claims map[dedup.ClaimID]bool
+}
+
+func (l *leftovers) add(claims []dedup.ClaimID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.claims == nil {
+		l.claims = make(map[dedup.ClaimID]bool)
+	}
+	for _, claim := range claims {
+		l.claims[claim] = true
+	}
+	l.some.Store(true)
+}
+
+func (l *leftovers) take() []dedup.ClaimID {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	claims := slices.Collect(maps.Keys(l.claims))
+	l.claims = nil
+	l.some.Store(false)
+	return claims
 }
 
 // watchForDeath marks the run of a single message. If ended is set, it must not run, and outcome is its result.

@@ -2,6 +2,7 @@ package consumer_test
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -139,5 +140,38 @@ func TestDeaths_WithoutTheirTableMessagesRunAsBefore(t *testing.T) {
 		var running crowd
 		redeliverAll(t, (&markCounter{Store: memory.New(), err: store.ErrNoTables}).handler(t, running.handle))
 		require.EqualValues(t, 4, running.most.Load())
+	})
+}
+
+// cutOff is a store whose database goes away while a handler runs.
+type cutOff struct {
+	*memory.Store
+	away atomic.Bool
+}
+
+func (c *cutOff) EndRuns(ctx context.Context, claims []dedup.ClaimID) error {
+	if c.away.Load() {
+		return store.ErrUnavailable
+	}
+	return c.Store.EndRuns(ctx, claims)
+}
+
+func TestDeaths_AnOutageIsNone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := &cutOff{Store: memory.New()}
+		books, err := consumer.New(st, consumer.Config{Name: "books", Key: consumer.MessageUUID(), MaxAttempts: 3})
+		require.NoError(t, err)
+		handler := books.Middleware(func(*message.Message) ([]*message.Message, error) {
+			st.away.Store(true)
+			return nil, dedup.NotNow(errors.New("the database has gone"))
+		})
+		for range 6 {
+			msg := message.NewMessage("0", nil)
+			consumer.FeedbackFor(msg)
+			flow.NoteOf(msg).Again = true
+			st.away.Store(false)
+			_, err := handler(msg)
+			require.ErrorContains(t, err, "the database has gone", "it is no dead letter")
+		}
 	})
 }
