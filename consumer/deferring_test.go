@@ -316,6 +316,19 @@ func TestDefer_BeyondItsLimitMessagesStayWithTheBrokerInOrder(t *testing.T) {
 	})
 }
 
+func TestDefer_TheBrakeDoesNotMakeAPartitionWaitForALongDelay(t *testing.T) {
+	eachLedger(t, func(t *testing.T, l *ledger) {
+		l.start()
+		for i := range 70 {
+			l.fail(strconv.Itoa(i)+"x1", dedup.RetryAfter(errNoAccount, time.Hour))
+			l.send(strconv.Itoa(i) + "x1")
+		}
+		l.send("a1")
+		require.Empty(t, l.after(20*time.Second))
+		require.Equal(t, []string{"a1"}, l.after(20*time.Second))
+	})
+}
+
 func TestDefer_AnOutageMakesNoMoreDeadLettersThanWithout(t *testing.T) {
 	eachLedger(t, func(t *testing.T, l *ledger) {
 		l.fail("*", errNoAccount)

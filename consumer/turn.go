@@ -216,10 +216,6 @@ func (c *core) deferFailed(ctx context.Context, d *delivery, event Event, err er
 	if after := d.deferral.config.After; after > 0 && delay <= after {
 		return false
 	}
-	// Lanes obey the brake themselves. Without them, a message that stays is what slows the subscription down.
-	if d.origin.Lanes == nil && d.deferral.brake.Ask(flow.New, d.deferral.interval()) > 0 {
-		return false
-	}
 	if c.putAside(ctx, d, c.deferred(d), delay) != nil {
 		return false
 	}
@@ -228,6 +224,9 @@ func (c *core) deferFailed(ctx context.Context, d *delivery, event Event, err er
 			watermill.LogFields{"handler_name": message.HandlerNameFromCtx(ctx), "message_uuid": d.letter.MessageID})
 	} else {
 		c.logFault(ctx, slog.LevelInfo, "message has failed, and is deferred", "claim", d.claim.ID.String())
+	}
+	if d.origin.Lanes == nil && d.deferral.brake.On() { // lanes obey it themselves; here a late ack slows the subscriber down
+		_ = hold(ctx, min(d.deferral.interval(), DefaultBusyHold))
 	}
 	return true
 }
