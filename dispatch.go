@@ -58,7 +58,7 @@ type wired struct {
 	*subscriber
 	settings *Settings
 	handle   message.HandlerFunc // without its Middleware
-	// hasDeferred is known only if a consumer has NoDefer.
+	// hasDeferred is known only if a consumer of the service does not defer.
 	hasDeferred bool
 }
 

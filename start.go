@@ -68,7 +68,7 @@ func (r *run) check(ctx context.Context) error {
 	sound := note(err)
 	if !r.unusable && note(within("database", r.db.prepare(ctx, r.config.Migrate, r.needsFlow()))) {
 		note(r.keepsClaims(ctx))
-		note(within("database", r.findFormerDeferrals(ctx)))
+		note(r.findFormerDeferrals(ctx))
 	}
 	if note(within("Broker", r.connect(ctx))) && r.broker != nil {
 		for _, one := range r.wired {
@@ -90,20 +90,24 @@ func (r *run) needsFlow() bool {
 	return slices.ContainsFunc(r.wired, func(one *wired) bool { return one.defers() || one.settings.Version != nil })
 }
 
-// findFormerDeferrals marks the consumers with NoDefer that have deferred before. What they have left must still be retried,
-// and a redrive may still come through the database.
+// findFormerDeferrals looks at the consumers that defer no longer. What they have left must still be retried, and a redrive
+// may still come through the database.
 func (r *run) findFormerDeferrals(ctx context.Context) error {
 	reader, has := r.db.store.(store.DeferralReader)
-	if !has || !slices.ContainsFunc(r.wired, func(one *wired) bool { return one.settings.NoDefer }) {
+	if !has || !slices.ContainsFunc(r.wired, func(one *wired) bool { return !one.defers() }) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	all, err := reader.Deferrals(ctx)
+	wrong := []error{within("database", err)}
 	for _, one := range r.wired {
-		one.hasDeferred = slices.ContainsFunc(all, func(of store.Deferrals) bool { return of.Consumer == one.name })
+		i := slices.IndexFunc(all, func(of store.Deferrals) bool { return of.Consumer == one.name })
+		if one.hasDeferred = i >= 0; one.hasDeferred && !one.defers() && all[i].Messages > 0 {
+			wrong = append(wrong, fmt.Errorf("%s: Mode: it has deferred messages, which Observe would not retry: first run it with NoDefer until they are gone", about(one.name)))
+		}
 	}
-	return err
+	return errors.Join(wrong...)
 }
 
 func (r *run) connect(ctx context.Context) (err error) {

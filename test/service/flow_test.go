@@ -171,6 +171,11 @@ func TestService_WithNoDeferStillRetriesWhatWasDeferred(t *testing.T) {
 	b.until("it is deferred", func() bool { return len(b.column(`SELECT n::text FROM `+table)) == 1 })
 	require.NoError(t, before.stop())
 
+	observer := b.shop()
+	oncebox.Handle(observer.Service, "books", "bookings", noteBooked(func(Booked) error { return nil }))
+	observer.Configure(func(c *oncebox.Settings) { c.Mode = dedup.Observe })
+	require.ErrorContains(t, observer.Run(t.Context()), "Mode: it has deferred messages")
+
 	s := b.shop()
 	var failed atomic.Bool
 	oncebox.Handle(s.Service, "books", "bookings", noteBooked(func(one Booked) error {
