@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"reflect"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -39,7 +41,8 @@ type DeferConfig struct {
 	// OnDead says what a dead letter means for the later messages of its ordering key. Defaults to ContinueKey.
 	OnDead DeadPolicy
 	// OrderingKey returns the ordering key of a message, or "" for none, if its subscriber has no lanes. The rules of
-	// [Keyer] apply to it. Defaults to the record's key with package kafka, and otherwise to none.
+	// [Keyer] apply to it. Required unless the subscriber is one of oncebox's, and not wrapped. There it defaults to the
+	// record's key on Kafka, to the outbox's on a Postgres stream, and otherwise to none.
 	OrderingKey func(*message.Message) string
 	// Limit is how many deferred messages the consumer may have; several processes can exceed it by what they defer in
 	// five polls. Beyond it, messages are nacked as without deferral. Defaults to 100,000.
@@ -110,6 +113,9 @@ func (c *core) Defer(sub message.Subscriber, config DeferConfig) (message.Subscr
 	if _, twice := sub.(*deferring); twice {
 		wrong = append(wrong, errors.New("subscriber: defers already; wrap the plain one for each consumer"))
 	}
+	if sub != nil && config.OrderingKey == nil && !isOwn(sub) {
+		wrong = append(wrong, fmt.Errorf(`OrderingKey: missing, and %T tells none: any message would pass a failing one; return "" if that is wanted`, sub))
+	}
 	if c.roles.deferring == nil {
 		wrong = append(wrong, errors.New("store: lacks the role store.Deferring; "+passOnAdvice))
 	}
@@ -120,6 +126,12 @@ func (c *core) Defer(sub message.Subscriber, config DeferConfig) (message.Subscr
 		return nil, fmt.Errorf("defer for consumer %s: %w", c.config.Name, err)
 	}
 	return &deferring{of: c, inner: sub, config: config, closing: make(chan struct{})}, nil
+}
+
+// isOwn reports whether a subscriber is of a package below this one. Those tell the ordering keys of their messages.
+func isOwn(sub message.Subscriber) bool {
+	of := reflect.TypeOf(sub)
+	return of.Kind() == reflect.Pointer && strings.HasPrefix(of.Elem().PkgPath(), reflect.TypeFor[core]().PkgPath()+"/")
 }
 
 // deferring is the subscriber that Defer returns.

@@ -302,6 +302,23 @@ func TestDefer_AReusedKeyDoesNotVanishBehindOthers(t *testing.T) {
 	})
 }
 
+func TestDefer_LettersFromBeforeAreRedrivenInTurn(t *testing.T) {
+	eachLedger(t, func(t *testing.T, l *ledger) {
+		l.defers.OnDead = consumer.HoldKey
+		l.start()
+		l.after(time.Second)
+		for _, id := range []string{"a1", "a2", "a3"} {
+			letter := store.DeadLetter{Consumer: store.Consumer{Name: "books", Retention: time.Hour}, Class: dedup.ClassInvalidKey, Topic: "bookings", MessageID: id, Payload: []byte(id)}
+			require.NoError(t, l.store.Quarantine(t.Context(), letter))
+			_, err := l.store.Redrive(t.Context(), store.RedriveOrder{LetterOrder: store.LetterOrder{Letter: letter.ID(), Who: "operator", Why: "fixed"}})
+			require.NoError(t, err)
+		}
+		l.fail("a1", errNoAccount)
+		require.Empty(t, l.after(30*time.Second))
+		require.Equal(t, []string{"a2", "a3"}, l.after(time.Hour), "and the new letter holds no other")
+	})
+}
+
 func TestDefer_BeyondItsLimitMessagesStayWithTheBrokerInOrder(t *testing.T) {
 	eachLedger(t, func(t *testing.T, l *ledger) {
 		l.defers.Limit = 2
@@ -429,6 +446,8 @@ func TestDefer_RefusesWhatCannotWork(t *testing.T) {
 		for _, field := range []string{"subscriber", "After", "OnDead", "Limit", "Concurrency", "PollEvery"} {
 			require.ErrorContains(t, err, field+":")
 		}
+		_, err = books.Defer(l.from, consumer.DeferConfig{})
+		require.ErrorContains(t, err, "OrderingKey: missing")
 		sub, err := books.Defer(l.from, l.defers)
 		require.NoError(t, err)
 		_, err = books.Defer(sub, l.defers)

@@ -235,8 +235,10 @@ func (c *core) deferFailed(ctx context.Context, d *delivery, event Event, err er
 func (c *core) letterOfRun(d *delivery) store.DeadLetter {
 	letter := d.letterInLane()
 	if d.deferral != nil && d.deferral.config.OnDead == HoldKey && d.lane != ([16]byte{}) {
-		held := c.deferred(d)
-		letter.Holds = &held
+		// The lane of redriven letters without one stands for no key.
+		if held := c.deferred(d); held.Lane != (store.DeadLetter{Consumer: c.identity, Topic: held.Topic}).AsDeferred().Lane {
+			letter.Holds = &held
+		}
 	}
 	return letter
 }

@@ -68,7 +68,7 @@ func (d Deferred) Validate() error {
 }
 
 // AsDeferred returns a letter as the message that redrives it through [Deferring]. It has the lane that the letter was
-// in, or one of its own.
+// in. Letters from none may have had any ordering key, so those of a consumer's topic share one, and run in turn.
 func (l DeadLetter) AsDeferred() Deferred {
 	letter := l.ID()
 	sum := sha256.Sum256(append([]byte("oncebox redriven 1"), letter[:]...))
@@ -76,7 +76,8 @@ func (l DeadLetter) AsDeferred() Deferred {
 		ID: [16]byte(sum[:16]), Consumer: l.Consumer, ClaimID: l.ClaimID,
 		Topic: l.Topic, MessageID: l.MessageID, Metadata: maps.Clone(l.Metadata), Payload: l.Payload,
 	}
-	message.Lane = message.ID
+	sum = sha256.Sum256([]byte(dedup.JoinParts("oncebox redriven lane 1", l.Consumer.Name, l.Topic)))
+	message.Lane = [16]byte(sum[:16])
 	if lane, err := hex.DecodeString(l.Metadata[headers.Lane]); err == nil && len(lane) == len(message.Lane) && [16]byte(lane) != [16]byte{} {
 		message.Lane = [16]byte(lane)
 	}

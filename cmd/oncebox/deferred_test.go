@@ -147,7 +147,9 @@ func TestErasure_ListsDeferredMessagesAndTheirKeysGoOn(t *testing.T) {
 
 	retrying, err := consumer.New(b.Store, consumer.Config{Name: "billing", Key: consumer.MessageUUID()})
 	require.NoError(t, err)
-	sub, err := retrying.Defer(gochannel.NewGoChannel(gochannel.Config{}, watermill.NopLogger{}), consumer.DeferConfig{PollEvery: 20 * time.Millisecond})
+	sub, err := retrying.Defer(gochannel.NewGoChannel(gochannel.Config{}, watermill.NopLogger{}), consumer.DeferConfig{
+		PollEvery: 20 * time.Millisecond, OrderingKey: func(*message.Message) string { return "" },
+	})
 	require.NoError(t, err)
 	messages, err := sub.Subscribe(t.Context(), "orders")
 	require.NoError(t, err)
