@@ -2,6 +2,8 @@ package store_test
 
 import (
 	"reflect"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -23,6 +25,8 @@ func TestLeasedPath_IsToldNoTimeOfTheProcess(t *testing.T) {
 			}
 		}
 	}
+	// A lease brings back the store's own times, which it does not read.
+	told = slices.DeleteFunc(told, func(path string) bool { return strings.Contains(path, ".Cutoffs.") })
 	require.Subset(t, []string{
 		"Take.Claim.At", "Take.Key.At", "Reclaim.Claim.At", "Reclaim.Key.At", "Renew.Claim.At", "Renew.Key.At", "SettleRecord.Letter.Holds.Stamp",
 	}, told, "these are the intent's, and take no part")

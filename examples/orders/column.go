@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/oncebox/oncebox/migrations"
+	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 	"github.com/oncebox/oncebox/test/brokers"
 )
@@ -72,6 +74,9 @@ func runColumn(ctx context.Context, at brokers.Addresses, s settings, column str
 		if err != nil {
 			return err
 		}
+		if err := awaitDeferred(ctx, st); err != nil {
+			return err
+		}
 		if err := awaitEvents(ctx, st); err != nil {
 			return err
 		}
@@ -107,6 +112,19 @@ func (c *crew) whileRunning(ctx context.Context, wait func(context.Context) erro
 	err := wait(ctx)
 	stop()
 	return errors.Join(err, <-ended)
+}
+
+// awaitDeferred waits for the orders that were acked after a failure, and are retried from the database.
+func awaitDeferred(ctx context.Context, st store.DeferralReader) error {
+	for {
+		all, err := st.Deferrals(ctx)
+		if err == nil && !slices.ContainsFunc(all, func(one store.Deferrals) bool { return one.Messages > 0 }) {
+			return nil
+		}
+		if waited := pretendToWork(ctx, 100*time.Millisecond); waited != nil {
+			return fmt.Errorf("orders are still deferred: %w", errors.Join(waited, err))
+		}
+	}
 }
 
 // watch waits until every message is acked.

@@ -29,6 +29,9 @@ func serve(ctx context.Context, told assignment, pool *pgxpool.Pool, b biller) e
 	s.Configure(func(c *oncebox.Settings) {
 		c.BusyHold, c.NackDelay, c.OnEvent = time.Second, nackDelay, tallyStopped
 		c.Horizon = 14 * 24 * time.Hour // most of the demo's topics have no time limit
+		// Workers die so often here that a slow order would look like the cause. A deferred one that was running at a death
+		// waits for HandlerTimeout.
+		c.MaxAttempts, c.HandlerTimeout, c.Defer.PollEvery = 100, 5*time.Second, 200*time.Millisecond
 	})
 	return s.Run(ctx)
 }

@@ -96,7 +96,7 @@ var (
 const (
 	nothingTested = "nothing was tested: the Backend lacks the roles"
 	// neverTested are the roles of package store that no fact is about.
-	neverTested = "Advising, Auditing, Checking, Forecasting, Leftovers, Limited, Listening, Probing, Watchful"
+	neverTested = "Advising, Auditing, Checking, DeferralReader, Forecasting, Leftovers, Limited, Listening, Probing, Watchful"
 )
 
 // runPart runs some of the tiers. Released programs call it on any store with transactions, whatever its other roles.

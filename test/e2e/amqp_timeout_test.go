@@ -133,7 +133,7 @@ func TestAMQP_ServerWantsAnAnswerInTime(t *testing.T) {
 func TestAMQP_WhoWaitsForTooLongIsPutBackWhileAHandlerIsAtWork(t *testing.T) {
 	t.Parallel()
 	eachAMQPKind(t, func(t *testing.T, queue *amqpQueue) {
-		queue.publish(30)
+		queue.publish(10) // all are prefetched, so no new one can come before those that were put back
 		config := queue.config()
 		config.AckTimeout = time.Second
 		messages := queue.read(config)

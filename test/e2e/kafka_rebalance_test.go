@@ -86,7 +86,7 @@ func TestKafka_HandlerThatOutlivesRevokeTimeoutMeetsItsRedelivery(t *testing.T) 
 	inWork[1-moving].Ack()
 	next(t, old).Ack()
 	g.reaches(1-moving, 2)
-	require.EqualValues(t, -1, g.offset(moving))
+	require.Zero(t, g.offset(moving), "it is where the partition was taken over")
 	again.Ack()
 	require.Equal(t, "2", string(next(t, heir).Payload))
 }
@@ -159,8 +159,8 @@ func TestKafka_MemberThatIsThoughtDeadCommitsNothingMore(t *testing.T) {
 	}
 	inWork[1].Ack()
 	require.NoError(t, dead.Close())
-	require.EqualValues(t, -1, g.offset(0))
-	require.EqualValues(t, -1, g.offset(1))
+	require.Zero(t, g.offset(0), "it is where the partition was taken over")
+	require.Zero(t, g.offset(1))
 	heir[0].Ack()
 	g.reaches(0, 1)
 }

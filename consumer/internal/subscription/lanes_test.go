@@ -194,13 +194,13 @@ func TestLanes_AFailingMessageDelaysOnlyItsKeyAndHoldsTheFloor(t *testing.T) {
 			pass(time.Minute)
 			require.Equal(t, 990, b.count(consumer.EventClaimed), "all but the ten of its key")
 			require.EqualValues(t, 7, r.floor.Load())
-			require.Equal(t, 1, b.events[len(b.events)-1].Lanes.Waiting)
+			require.Equal(t, 1, b.last().Lanes.Waiting)
 
 			mended.Store(true)
 			pass(9 * time.Minute)
-			require.Equal(t, []int{7, 107, 207, 307, 407, 507, 607, 707, 807, 907}, b.done[990:])
+			require.Equal(t, []int{7, 107, 207, 307, 407, 507, 607, 707, 807, 907}, b.committed()[990:])
 			require.EqualValues(t, 1000, r.floor.Load())
-			require.Equal(t, 10*time.Minute, b.events[len(b.events)-1].Lanes.Oldest)
+			require.Equal(t, 10*time.Minute, b.last().Lanes.Oldest)
 		})
 	}
 }
@@ -213,7 +213,7 @@ func TestLanes_MessagesWithoutAKeyWaitForNoOther(t *testing.T) {
 			return map[int]error{0: errDown}[offset]
 		}))
 		pass(0)
-		require.ElementsMatch(t, []int{1, 2}, b.done)
+		require.ElementsMatch(t, []int{1, 2}, b.committed())
 	})
 }
 
@@ -225,7 +225,7 @@ func TestLanes_AStuckKeyFillsNoMoreThanTheWindow(t *testing.T) {
 			return map[int]error{0: dedup.RetryAfter(errDown, time.Hour)}[offset]
 		}))
 		pass(time.Minute)
-		require.EqualValues(t, 50, r.read.Load()-int64(len(b.done)))
+		require.EqualValues(t, 50, r.read.Load()-int64(len(b.committed())))
 	})
 }
 
@@ -255,10 +255,10 @@ func TestLanes_AnOutageUsesUpNoMessagesAttempts(t *testing.T) {
 		pass(10*time.Minute - time.Millisecond)
 		require.Zero(t, b.count(consumer.EventDead))
 		require.Less(t, runs.Load(), int32(256+2*600/5))
-		require.True(t, b.events[len(b.events)-1].Lanes.Braking)
+		require.True(t, b.last().Lanes.Braking)
 
 		pass(time.Minute)
-		require.Len(t, b.done, 5000)
+		require.Len(t, b.committed(), 5000)
 	})
 }
 
@@ -279,7 +279,7 @@ func TestLanes_DuplicatesAndDeadLettersNeitherSetNorWaitForTheBrake(t *testing.T
 		(&reader{concurrency: 4, window: 256}).start(t, log, b.guard(t, func(int) error { return errDown }))
 		pass(10 * time.Second)
 		require.Equal(t, 500, b.count(consumer.EventDuplicate))
-		require.True(t, b.events[len(b.events)-1].Lanes.Braking)
+		require.True(t, b.last().Lanes.Braking)
 	})
 }
 
@@ -337,7 +337,7 @@ func threeOwners(t *testing.T, seed uint64) {
 	for _, owner := range owners {
 		require.EqualValues(t, records, owner.floor.Load())
 	}
-	require.Len(t, b.done, records)
+	require.Len(t, b.committed(), records)
 	slices.Reverse(ran)
 	seen, next := make(map[int]bool), make(map[int]int)
 	for _, offset := range ran { // the last run of each is the one that was committed
@@ -347,4 +347,16 @@ func threeOwners(t *testing.T, seed uint64) {
 		}
 	}
 	require.Len(t, seen, records)
+}
+
+func (b *books) last() consumer.Event {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.events[len(b.events)-1]
+}
+
+func (b *books) committed() []int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.Clone(b.done)
 }
