@@ -41,7 +41,10 @@ func work(ctx context.Context, schema, stripeURL string) error {
 	queue.Subscriber.Lease = lease
 	quiet := slog.New(slog.DiscardHandler) // the simulation says what happens
 	s := oncebox.New(oncebox.Pool(pool, postgres.Config{Schema: schema}), oncebox.Config{Broker: queue, Logger: quiet})
-	s.Configure(func(c *oncebox.Settings) { c.Lease, c.NackDelay, c.MaxAttempts = lease, nackDelay, attempts })
+	s.Configure(func(c *oncebox.Settings) {
+		c.Lease, c.NackDelay, c.MaxAttempts = lease, nackDelay, attempts
+		c.NoDefer = true // one order at a time, so that each kill hits only the order that it is meant for
+	})
 
 	client, err := newStripe("sk_test_dummy", fakeAt(stripeURL))
 	if err != nil {

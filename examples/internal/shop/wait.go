@@ -23,15 +23,17 @@ func Until(ctx context.Context, check func() error) error {
 	}
 }
 
-// AwaitAcks waits until a topic in Postgres has at least so many messages, and a consumer has acked all that it has.
+// AwaitAcks waits until a topic in Postgres has at least so many messages, a consumer has acked all that it has, and none
+// is deferred.
 func AwaitAcks(ctx context.Context, pool *pgxpool.Pool, consumer, topic string, atLeast int) error {
 	return Until(ctx, func() error {
-		var total, acked int
+		var total, acked, deferred int
 		err := pool.QueryRow(ctx, `
-SELECT count(*), count(*) FILTER (WHERE (transaction_id, "offset") <= (last_processed_transaction_id, offset_acked))
-FROM watermill_`+topic+` LEFT JOIN watermill_offsets_`+topic+` ON consumer_group = $1`, consumer).Scan(&total, &acked)
-		if err == nil && acked < max(total, atLeast) {
-			return fmt.Errorf("%d of %d messages of %s are acked", acked, max(total, atLeast), topic)
+SELECT count(*), count(*) FILTER (WHERE (transaction_id, "offset") <= (last_processed_transaction_id, offset_acked)),
+       (SELECT count(*) FROM inbox_deferred)
+FROM watermill_`+topic+` LEFT JOIN watermill_offsets_`+topic+` ON consumer_group = $1`, consumer).Scan(&total, &acked, &deferred)
+		if err == nil && (acked < max(total, atLeast) || deferred > 0) {
+			return fmt.Errorf("%d of %d messages of %s are acked, and %d deferred", acked, max(total, atLeast), topic, deferred)
 		}
 		return err
 	})
