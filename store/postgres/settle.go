@@ -6,6 +6,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -93,7 +94,27 @@ func (l *ledger) changeIn(ctx context.Context, doing string, first db.Call, mess
 
 // SettleRecord makes a record terminal, and runs write in the same transaction; see [store.Records].
 func (s *Store) SettleRecord(ctx context.Context, lease store.RecordLease, ending store.Ending, write func(ctx context.Context) error) error {
+	if write != nil {
+		defer s.leaveRoom(ctx)()
+	}
 	return s.settle(ctx, lease, ending, write, s.openChange)
+}
+
+// roomPatience bounds the wait in leaveRoom, so that slow writes, or those that wait for each other, get the whole pool.
+const roomPatience = 100 * time.Millisecond
+
+// leaveRoom keeps a burst of settlements from taking the last quarter of the pool. Leases that were taken together end
+// together; if the next ones queued behind them all, they would again start as one wave, with the processor idle between.
+func (s *Store) leaveRoom(ctx context.Context) (done func()) {
+	patience := time.NewTimer(roomPatience)
+	defer patience.Stop()
+	select {
+	case s.settlers <- struct{}{}:
+		return func() { <-s.settlers }
+	case <-patience.C:
+	case <-ctx.Done():
+	}
+	return func() {}
 }
 
 // openChange sends BEGIN and the statement in one round trip.

@@ -112,6 +112,8 @@ type Store struct {
 	// hooked means that the pool has acquire or release hooks, for example for row security. Each unit
 	// of work must then acquire its own connection.
 	hooked bool
+	// settlers has an entry for each settlement with writes that is running; see leaveRoom.
+	settlers chan struct{}
 
 	catalogs catalog.Cache // empty until a batch has asked
 }
@@ -178,6 +180,8 @@ func New(pool *pgxpool.Pool, config Config) (*Store, error) {
 		from:   db.NewPgxSource(pool),
 		end:    deadline.New(config.EndTimeout, errEndTimeout),
 		hooked: hooks.PrepareConn != nil || old != nil || hooks.AfterRelease != nil,
+
+		settlers: make(chan struct{}, hooks.MaxConns-hooks.MaxConns/4),
 	}
 	offer := namespace.Of(pool)
 	s.open(config, s.from, carriedOnPgx, namespace.Offer{Name: cmp.Or(config.Namespace, offer.Name), Tell: offer.Tell})

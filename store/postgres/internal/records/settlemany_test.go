@@ -1,11 +1,15 @@
 package records_test
 
 import (
+	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
@@ -83,4 +87,33 @@ func TestSettle_ALostAnswerIsNoLostLease(t *testing.T) {
 		require.ErrorIs(t, err, store.ErrUnavailable)
 	}
 	require.Equal(t, "2", b.text(`SELECT count(*)::text FROM oncebox.idempotency_store WHERE status = 'COMPLETED'`))
+}
+
+func TestSettle_WritesThatWaitForEachOtherGetTheWholePool(t *testing.T) {
+	t.Parallel()
+	const connections = 4
+	b := setup(t, pgtest.Migrated(t), func(config *pgxpool.Config) { config.MaxConns = connections })
+	var leases []store.RecordLease
+	for range connections {
+		leases = append(leases, b.lease(newClaim(t)))
+	}
+	var inside atomic.Int32
+	var all errgroup.Group
+	full := make(chan struct{})
+	for _, lease := range leases {
+		all.Go(func() error {
+			return b.st.SettleRecord(t.Context(), lease, store.Ending{}, func(context.Context) error {
+				if inside.Add(1) == connections {
+					close(full)
+				}
+				select {
+				case <-full:
+					return nil
+				case <-time.After(time.Minute):
+					return errors.New("a connection stays unused")
+				}
+			})
+		})
+	}
+	require.NoError(t, all.Wait())
 }
