@@ -212,7 +212,7 @@ func flowing(t *testing.T, st cast) {
 	dropped, err := failingLane.Hold(ctx, st, 1)
 	require.NoError(t, err)
 	must(st.TendDeferred(ctx, heldLane.Retrier(), 0, 10))
-	must(st.Store.Deferrals(ctx)) // for its metrics
+	must(st.Deferrals(ctx)) // for its metrics
 	must(st.reader.Deferrals(ctx))
 	must(st.reader.FindDeferred(ctx, heldLane.Message(1).ClaimID))
 	require.True(t, forecastOfLetter(t, st.reader, redriven).Direct)

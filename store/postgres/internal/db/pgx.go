@@ -23,7 +23,7 @@ func NewPgxSource(pool *pgxpool.Pool) PgxSource { return PgxSource{pool, new(tim
 // hooked reports whether the pool may prepare a connection for its caller, as with a tenant's role.
 func (s PgxSource) hooked() bool {
 	hooks := s.pool.Config()
-	old := hooks.BeforeAcquire //lint:ignore SA1019 programs may still use it
+	old := hooks.BeforeAcquire //nolint:staticcheck // programs may still use it
 	return hooks.PrepareConn != nil || old != nil || hooks.AfterRelease != nil
 }
 

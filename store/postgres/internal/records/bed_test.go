@@ -82,8 +82,8 @@ func (*bed) TraceBatchEnd(context.Context, *pgx.Conn, pgx.TraceBatchEndData)    
 
 // watched is a context that tells when its user begins to wait.
 type watched struct {
-	context.Context
-	waits func()
+	context.Context //nolint:containedctx // it is one
+	waits           func()
 }
 
 func (w *watched) Done() <-chan struct{} {
