@@ -149,7 +149,7 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 	config.Stream, config.Durable, config.FilterSubject = stream.CachedInfo().Config.Name, to.Group, to.Topic
 	config.Batch, config.Concurrency = cmp.Or(to.Batch, config.Batch), cmp.Or(to.Concurrency, config.Concurrency)
 	if to.Concurrency > 0 && config.OrderingKey == nil {
-		config.OrderingKey = to.OrderingKey
+		config.OrderingKey = nats.OrderBy(to.OrderingKey)
 	}
 	config.HandlerTimeout = cmp.Or(config.HandlerTimeout, max(2*cmp.Or(config.AckWait, nats.DefaultAckWait), 2*to.HandlerTimeout))
 	if readsAll(ctx, stream, to) {

@@ -62,11 +62,11 @@ type Config struct {
 	// Concurrency is how many messages this subscription has in flight at once. Above 1 the
 	// order of messages is lost, unless OrderingKey is set: then it is how many keys are in flight. Defaults to 1.
 	Concurrency int
-	// OrderingKey returns the key within which messages are handled in stream order, also after a nack. A message
+	// OrderingKey, from [OrderBy], gives the key within which messages are handled in stream order, also after a nack. A message
 	// whose key is "" waits for no other. It must be quick, and give the same key in every process. With it, one
 	// subscription at a time reads the durable and the others stand by; see "Order" in the package's documentation
 	// for what that needs of the server and the durable. Defaults to nil: no order, and all processes share the work.
-	OrderingKey func(*message.Message) string
+	OrderingKey *Order
 	// Batch is the maximum number of messages that share a transaction, for handlers wrapped by a consumer from
 	// consumer.New. A batch takes the available messages and never waits for more. Each worker has up to Batch
 	// messages in flight and in memory. Defaults to 1.
@@ -85,6 +85,19 @@ type Config struct {
 	// Logger receives the errors that cannot be returned. A broker outage logs one line when it begins and one when
 	// it ends. Defaults to slog.Default at the time of logging; watermill.NopLogger{} disables logging.
 	Logger watermill.LoggerAdapter
+}
+
+// Order holds the function of [Config.OrderingKey], so that a Config can be compared.
+type Order struct {
+	key func(*message.Message) string
+}
+
+// OrderBy returns the [Config.OrderingKey] that asks key for each message. It returns nil for nil.
+func OrderBy(key func(*message.Message) string) *Order {
+	if key == nil {
+		return nil
+	}
+	return &Order{key}
 }
 
 func (c Config) withDefaults() Config {
@@ -160,6 +173,9 @@ func (c Config) validate() error {
 	}
 	if c.MaxDeliver < Unlimited {
 		refuse("MaxDeliver: %d is neither positive nor Unlimited", c.MaxDeliver)
+	}
+	if c.OrderingKey != nil && c.OrderingKey.key == nil {
+		refuse("OrderingKey: is empty: make it with OrderBy")
 	}
 	if c.MaxDeliver > 0 && c.OrderingKey != nil {
 		refuse("MaxDeliver: %d is a limit, which OrderingKey does not allow: a waiting message could be dropped", c.MaxDeliver)

@@ -131,7 +131,7 @@ func (t *turn) feed(reading context.Context, from *pull, source *subscription.So
 				return err
 			}
 			if one != nil {
-				key := subscription.KeyOf(t.config.OrderingKey, one.build(0), t.log)
+				key := subscription.KeyOf(t.config.OrderingKey.key, one.build(0), t.log)
 				entries = append(entries, subscription.Entry[*delivery]{
 					One: one, Key: key, Stamp: one.at.Timestamp, Place: stream.At(one.at.Sequence.Stream),
 				})

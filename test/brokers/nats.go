@@ -54,7 +54,7 @@ func (b *natsBroker) Publish(ctx context.Context, topic string, messages ...Mess
 func (b *natsBroker) Subscriber(topic string, r Reading) (message.Subscriber, error) {
 	return nats.NewSubscriber(nats.Config{
 		Conn: b.conn, Stream: topic, Durable: Group, Concurrency: r.Concurrency, Batch: r.Batch, NackDelay: r.NackDelay, Logger: r.Logger,
-		OrderingKey: r.OrderingKey, AckWait: r.Back, HandlerTimeout: r.Back / 2, // not true of slow ones, which are to be overtaken
+		OrderingKey: nats.OrderBy(r.OrderingKey), AckWait: r.Back, HandlerTimeout: r.Back / 2, // not true of slow ones, which are to be overtaken
 	})
 }
 

@@ -29,7 +29,7 @@ const natsAccounts = 10
 func natsInOrder(conn *natsgo.Conn) nats.Config {
 	config := billing(conn)
 	config.Concurrency, config.NackDelay = 4, time.Millisecond
-	config.OrderingKey = func(msg *message.Message) string { return msg.Metadata.Get("account") }
+	config.OrderingKey = nats.OrderBy(func(msg *message.Message) string { return msg.Metadata.Get("account") })
 	return config
 }
 

@@ -80,7 +80,7 @@ func (t *turn) subscriber(broker string) (message.Subscriber, error) {
 	at := brokers.Environment()
 	switch broker {
 	case brokers.NATS:
-		return nats.NewSubscriber(nats.Config{URL: at.NATS, Stream: t.topic, Durable: consumerName, Concurrency: t.lanes, OrderingKey: keyOf, Logger: bed.Quiet})
+		return nats.NewSubscriber(nats.Config{URL: at.NATS, Stream: t.topic, Durable: consumerName, Concurrency: t.lanes, OrderingKey: nats.OrderBy(keyOf), Logger: bed.Quiet})
 	case brokers.RabbitMQ:
 		return amqp.NewSubscriber(amqp.Config{URL: at.RabbitMQ, Queue: t.topic, Concurrency: t.lanes, OrderingKey: keyOf, Logger: bed.Quiet})
 	case brokers.SQL:
