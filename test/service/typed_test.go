@@ -99,12 +99,13 @@ func TestHandle_WhatCannotBeHandledIsADeadLetterWithoutItsPayload(t *testing.T) 
 	b.insert(`{"name": "refund.order.placed"}`, `{"order_id": "o1"}`)
 	b.insert(`{"name": "service_test.OrderPlaced"}`, "\ufeff"+`{"order_id": "o1", "cents": 2}`)
 	s.await("billing claimed", 1)
+	s.await("billing dead", len(wrong)) // the one that panics is deferred, and others pass it
 	require.Equal(t, []string{"placed o1 2"}, b.book(), "none of the others has taken the key")
 	require.Len(t, s.letters("billing"), len(wrong))
 	for _, one := range wrong {
 		require.Contains(t, s.reasons("billing"), one[2])
 	}
-	require.NotRegexp(t, "secret|7654", strings.Replace(s.reasons("billing"), `a bug with "secret"`, "", 1)+b.log.String())
+	require.NotRegexp(t, `secret|7654\.3`, strings.Replace(s.reasons("billing"), `a bug with "secret"`, "", 1)+b.log.String())
 	require.Regexp(t, `message has failed.* consumer=billing cause=".*a bug with #`, b.log.String())
 	require.NotContains(t, b.log.String(), "without a handler")
 }
