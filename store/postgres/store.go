@@ -173,15 +173,13 @@ func New(pool *pgxpool.Pool, config Config) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open store: %w", err)
 	}
-	hooks := pool.Config()
-	old := hooks.BeforeAcquire //lint:ignore SA1019 programs may still use it
+	from, connections := db.NewPgxSource(pool), pool.Config().MaxConns
 	s := &Store{
-		pool:   pool,
-		from:   db.NewPgxSource(pool),
-		end:    deadline.New(config.EndTimeout, errEndTimeout),
-		hooked: hooks.PrepareConn != nil || old != nil || hooks.AfterRelease != nil,
-
-		settlers: make(chan struct{}, hooks.MaxConns-hooks.MaxConns/4),
+		pool:     pool,
+		from:     from,
+		end:      deadline.New(config.EndTimeout, errEndTimeout),
+		hooked:   from.Hooked(),
+		settlers: make(chan struct{}, connections-connections/4),
 	}
 	offer := namespace.Of(pool)
 	s.open(config, s.from, carriedOnPgx, namespace.Offer{Name: cmp.Or(config.Namespace, offer.Name), Tell: offer.Tell})

@@ -39,7 +39,7 @@ type DB struct {
 // is asked for, and may refuse the database.
 func New(from Source, schema string, largest int, offer namespace.Offer, vet func(ctx context.Context, consumer int16) error) *DB {
 	d := &DB{Schema: schema, Largest: largest, source: from, prefix: pgx.Identifier{schema}.Sanitize() + "."}
-	if pool, is := from.(PgxSource); is && !pool.hooked() { // database/sql does not show whether it has hooks
+	if pool, is := from.(PgxSource); is && !pool.Hooked() { // database/sql does not show whether it has hooks
 		d.sharing = &pool
 	}
 	d.consumers = &registry{

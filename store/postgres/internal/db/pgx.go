@@ -20,8 +20,8 @@ type PgxSource struct {
 // NewPgxSource returns a source that has seen no server yet.
 func NewPgxSource(pool *pgxpool.Pool) PgxSource { return PgxSource{pool, new(timelines)} }
 
-// hooked reports whether the pool may prepare a connection for its caller, as with a tenant's role.
-func (s PgxSource) hooked() bool {
+// Hooked reports whether the pool may prepare a connection for its caller, as with a tenant's role.
+func (s PgxSource) Hooked() bool {
 	hooks := s.pool.Config()
 	old := hooks.BeforeAcquire //nolint:staticcheck // programs may still use it
 	return hooks.PrepareConn != nil || old != nil || hooks.AfterRelease != nil
