@@ -25,8 +25,10 @@ func TestLeasedPath_IsToldNoTimeOfTheProcess(t *testing.T) {
 			}
 		}
 	}
-	// A lease brings back the store's own times, which it does not read.
-	told = slices.DeleteFunc(told, func(path string) bool { return strings.Contains(path, ".Cutoffs.") })
+	// A lease brings back two of the store's own times, which it does not read.
+	told = slices.DeleteFunc(told, func(path string) bool {
+		return strings.HasSuffix(path, ".Cutoffs.Forgotten") || strings.HasSuffix(path, ".Cutoffs.Distrusted")
+	})
 	require.Subset(t, []string{
 		"Take.Claim.At", "Take.Key.At", "Reclaim.Claim.At", "Reclaim.Key.At", "Renew.Claim.At", "Renew.Key.At", "SettleRecord.Letter.Holds.Stamp",
 	}, told, "these are the intent's, and take no part")

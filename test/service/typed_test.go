@@ -105,7 +105,7 @@ func TestHandle_WhatCannotBeHandledIsADeadLetterWithoutItsPayload(t *testing.T) 
 	for _, one := range wrong {
 		require.Contains(t, s.reasons("billing"), one[2])
 	}
-	require.NotRegexp(t, `secret|7654\.3`, strings.Replace(s.reasons("billing"), `a bug with "secret"`, "", 1)+b.log.String())
+	require.NotRegexp(t, `secret|\b7654\b[^-]`, strings.Replace(s.reasons("billing"), `a bug with "secret"`, "", 1)+b.log.String())
 	require.Regexp(t, `message has failed.* consumer=billing cause=".*a bug with #`, b.log.String())
 	require.NotContains(t, b.log.String(), "without a handler")
 }
