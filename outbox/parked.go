@@ -133,6 +133,8 @@ func (w *worker) publishParked(ctx context.Context) error {
 		if len(held.Keys) > 0 || before > 0 {
 			w.session.tell(ctx, Event{Kind: EventHeldUp, Bucket: w.bucket, Count: len(held.Keys)})
 		}
+		waiting := len(held.Due)+len(resting) > 0 || held.Next > 0 // a dead message was refused, and holds the rest of its key
+		w.inherits = waiting && (w.inherits || w.cursor.Ahead < 0)
 		due := w.tried(held.Due)
 		if len(due) == 0 {
 			next := w.session.topics.next(parkedEvery)

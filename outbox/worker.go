@@ -28,7 +28,9 @@ type worker struct {
 	left   int          // remaining messages that the former owner may have published; 0 if unknown
 	parked holdup
 	unsure bool // something is parked that may have been published
-	blame  blame
+	// inherits means that messages wait to be retried which a former owner may have published.
+	inherits bool
+	blame    blame
 }
 
 func newWorker(s *session, took store.LeasedBucket, origin string, at time.Time) *worker {
@@ -103,7 +105,7 @@ func (w *worker) publishAll(ctx context.Context) error {
 func (w *worker) pageOf(messages []store.Outgoing) Page {
 	return Page{
 		Origin: w.origin, Bucket: w.bucket, Epoch: w.epoch, Messages: messages, Round: w.round,
-		Inherited: w.cursor.Ahead < 0 || w.unsure,
+		Inherited: w.cursor.Ahead < 0 || w.unsure || w.inherits,
 	}
 }
 
@@ -198,6 +200,7 @@ func (w *worker) publishWindow(ctx context.Context, page *store.Page) error {
 			return err
 		}
 		failpoint.Hit(failpoint.RelayPublished)
+		w.inherits = w.inherits || w.cursor.Ahead < 0 && len(parked) > 0
 		w.cursor = w.marked(after)
 		if page, err = w.saveAndRead(ctx, parked); page == nil || err != nil {
 			return err
@@ -231,7 +234,7 @@ func (w *worker) after(page *store.Page) store.Cursor {
 
 // marked adds the sink's mark to the cursor, unless a parked message may have been published.
 func (w *worker) marked(cursor store.Cursor) store.Cursor {
-	if w.unsure {
+	if w.unsure || w.inherits {
 		cursor.Ahead = store.UnknownAhead
 	}
 	return w.session.marked(cursor)

@@ -10,7 +10,7 @@
 // seen that ID on another message, such as the one that a handler has passed on, the Nats-Msg-Id gets a suffix. Headers
 // that NATS would refuse or trim are encoded in the header Oncebox-Encoded. Package consumer/nats undoes both.
 //
-// A relay that takes over a bucket after that window first reads the tail of each stream, to find messages that the
+// A relay that takes over a bucket late in that window, or after it, first reads the tail of each stream, to find messages that the
 // former owner published without saving its cursor. It starts at the last message recorded with the cursor. If that
 // message is no longer at its sequence, because the stream was recreated or rolled back, it starts five minutes before
 // the cursor was saved. It also reads the tail before it retries a message whose confirmation was lost that long ago.
@@ -36,8 +36,8 @@
 //
 // # Not promised
 //
-//   - A process that is frozen mid-page for longer than both its lease and the duplicate window may
-//     duplicate its in-flight messages when it resumes.
+//   - A process that is frozen mid-page for longer than half the duplicate window may duplicate its in-flight
+//     messages when it resumes.
 //   - Two messages of an outbox with the same ID and topic count as one: the server keeps the first.
 //   - If the first message with an ID is deleted or can't be read, the sink can't tell whose it was. After a takeover
 //     or a lost answer it takes it for its own, unless the message is redriven or has the ID of its cause. At other

@@ -37,11 +37,12 @@ type place struct {
 }
 
 // window holds the deadlines within which the server is sure to remember an ID: one for starting a
-// page, and one for sending, however slow the page is.
+// page, and one for sending, however slow the page is. The second half of the duplicate window is left for a process
+// that freezes while it sends.
 type window struct{ lastBegin, lastSend time.Time }
 
 func windowOf(since time.Time, duplicates time.Duration) window {
-	return window{since.Add(duplicates * 3 / 4), since.Add(duplicates * 7 / 8)}
+	return window{since.Add(duplicates * 3 / 8), since.Add(duplicates / 2)}
 }
 
 // doubts tracks which messages of a bucket may already be published. Only its current page modifies it.
