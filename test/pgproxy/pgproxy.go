@@ -6,11 +6,14 @@ package pgproxy
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
+	"io"
 	"net"
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 )
@@ -132,8 +135,12 @@ type link struct {
 func (l *link) upstream() {
 	defer l.close()
 	buffer := make([]byte, 64<<10)
-	for {
+	for first := true; ; first = false {
 		n, err := l.client.Read(buffer)
+		if first && n >= 8 && binary.BigEndian.Uint32(buffer[4:]) == cancelRequest {
+			l.passCancel(buffer[:n])
+			return
+		}
 		if n > 0 && bytes.Contains(bytes.ToLower(buffer[:n]), []byte("commit\x00")) {
 			switch Cut(l.proxy.next.Swap(int32(Nowhere))) {
 			case Request:
@@ -151,6 +158,21 @@ func (l *link) upstream() {
 		if err != nil {
 			return
 		}
+	}
+}
+
+// cancelRequest is the code that a request to cancel a query has in place of a protocol version.
+const cancelRequest = 80877102
+
+// passCancel forwards a request to cancel, and spares its connection until the server closes it. PgBouncer 1.18 aborts
+// if that connection ends earlier (pgbouncer/pgbouncer issue 801).
+func (l *link) passCancel(request []byte) {
+	l.proxy.mu.Lock()
+	delete(l.proxy.conns, l.server)
+	l.proxy.mu.Unlock()
+	_ = l.server.SetDeadline(time.Now().Add(15 * time.Second))
+	if _, err := l.server.Write(request); err == nil {
+		_, _ = io.Copy(io.Discard, l.server)
 	}
 }
 
