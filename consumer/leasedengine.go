@@ -310,6 +310,9 @@ func (l *Leased) run(ctx context.Context, e *effort, o *owned, fresh bool) error
 	if err != nil {
 		return l.settleFailure(ctx, e, o, l.blame(handlerCtx, e.delivery, l.advise(handlerCtx, writes.explain(err)), nil), evidenceOf(handlerCtx, fresh))
 	}
+	if e.from != nil && e.from.Ran != nil && isOutermost(ctx) {
+		e.from.Ran()
+	}
 	return l.settleSuccess(ctx, e, o, "", write)
 }
 

@@ -27,6 +27,8 @@ type Note struct {
 	// Doubt stands in for Again where the broker does not count deliveries. It is how many new messages of the source
 	// may still be among those that its last owner was running when it died. Consumers count it down. Nil means 0.
 	Doubt *atomic.Int32
+	// Ran, if not nil, is for a leased consumer to call when its handler has succeeded and only the settlement is left.
+	Ran func()
 
 	outcome atomic.Int32
 }

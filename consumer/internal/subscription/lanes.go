@@ -41,6 +41,7 @@ type Lanes[M any] struct {
 	sources []*Source[M]
 	turn    int    // the source that was served last
 	busy    int    // workers
+	ending  int    // jobs that have given their workers back; see job.ran
 	count   uint64 // of all messages so far
 	quick   bool   // the latest deliveries were short
 	alarm   *time.Timer
@@ -63,6 +64,7 @@ type job[M any] struct {
 
 	since time.Time // when the last delivery ended, or the first began
 	slow  bool
+	left  bool // it has no worker any more; guarded by the mutex of lanes
 }
 
 // dispatch gives work to idle workers, from the sources in turn. Its caller holds the mutex.
@@ -151,7 +153,12 @@ func (l *Lanes[M]) work(j *job[M]) {
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.busy, l.quick = l.busy-1, !j.slow
+	if j.left {
+		l.ending--
+	} else {
+		l.busy--
+	}
+	j.left, l.quick = true, !j.slow
 	for _, one := range j.lanes {
 		j.of.giveBack(one)
 	}
@@ -166,8 +173,23 @@ func (j *job[M]) message(ctx context.Context, it *item[M]) *message.Message {
 		consumer.FeedbackFor(msg)
 		it.note = flow.NoteOf(msg)
 		it.note.Key, it.note.Place, it.note.Lanes, it.note.Brake = it.Key, it.Place, &j.state, l.brake
+		if len(j.items) == 1 {
+			it.note.Ran = j.ran
+		}
 	}
 	return msg
+}
+
+// ran gives a job's worker to the next key while its message is settled. Its own key waits for the ack as ever. Only a
+// quarter as many jobs as there are workers may do so, so that a slow database slows the calls down.
+func (j *job[M]) ran() {
+	l := j.of.lanes
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !j.left && l.ending < l.Concurrency/4 {
+		j.left, l.busy, l.ending = true, l.busy-1, l.ending+1
+		l.dispatch()
+	}
 }
 
 // settle takes the outcome of a message, and reports whether the job goes on.
