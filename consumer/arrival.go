@@ -44,6 +44,8 @@ type arrival struct {
 	due      *store.Due       // the deferred message that it retries, or nil
 	reached  atomic.Bool      // it has reached the consumer of deferral
 	putAside atomic.Bool      // that has deferred it
+	// first is its delivery to that consumer, until a consumer after that has looked at it.
+	first atomic.Pointer[delivery]
 
 	next  func() *message.Message // see WithNext
 	begun atomic.Pointer[begun]   // transaction opened for it in advance

@@ -439,6 +439,31 @@ func TestDefer_AConsumerAfterTheOneThatDefersWaitsForTheRetryAndSkipsARedrive(t 
 	})
 }
 
+func TestDefer_ADuplicateOfTheOneThatDefersDoesNotOvertakeInTheNextConsumer(t *testing.T) {
+	eachLedger(t, func(t *testing.T, l *ledger) {
+		l.config.Key = consumer.KeyFunc(func(msg *message.Message) (dedup.Key, error) {
+			return dedup.Key{Scope: dedup.Global, ID: msg.UUID[:2]}, nil
+		})
+		mailed := &ledger{t: t}
+		l.around = func(own, _ message.HandlerFunc) message.HandlerFunc {
+			mail := l.other(mailed.handle)
+			return func(msg *message.Message) ([]*message.Message, error) {
+				if _, err := own(msg); err != nil {
+					return nil, err
+				}
+				return mail(msg)
+			}
+		}
+		l.fail("a2", errNoAccount)
+		l.start()
+		l.send("a1", "a2", "a10", "b1")
+		require.Equal(t, []string{"a1", "b1"}, mailed.after(0))
+		l.fail("a2", nil)
+		require.Equal(t, []string{"a1", "b1", "a2", "a10"}, mailed.after(time.Minute))
+		require.Equal(t, []string{"a1", "b1", "a2"}, l.after(0))
+	})
+}
+
 func TestDefer_RefusesWhatCannotWork(t *testing.T) {
 	eachLedger(t, func(t *testing.T, l *ledger) {
 		books := l.consumer()

@@ -127,8 +127,13 @@ func (c *core) arrived(ctx context.Context, d *delivery, msg *message.Message, f
 	}
 	d.stamp, d.source = c.stampOf(msg, d.origin)
 	d.deferral, d.doubted = c.deferralOf(d.origin), c.mayHaveKilled(ctx, d)
-	if due := d.due(); due != nil { // the sweeper has kept its claim since
+	switch due := d.due(); {
+	case due != nil: // the sweeper has kept its claim since
 		d.stamp = due.Stamp
+	case d.deferral != nil:
+		d.origin.first.Store(d)
+	case d.origin != nil && d.origin.due != nil && d.stamp.IsZero(): // another consumer has deferred it
+		d.stamp = d.origin.due.Stamp
 	}
 	return c.traceMessage(ctx, d, msg)
 }

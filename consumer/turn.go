@@ -38,10 +38,28 @@ func (c *core) leaveToDeferral(ctx context.Context, msg *message.Message) (left 
 	case !said.reached.Load():
 		delayRedelivery(ctx, said, pace{first: c.config.NackDelay})
 		return true, fmt.Errorf("consumer %s: %w", c.config.Name, dedup.NotNow(errOtherDeferral))
-	case isOutermost(ctx):
-		return said.putAside.Load() || said.due != nil && said.due.Redriven, nil
+	case !isOutermost(ctx):
+	case said.putAside.Load() || said.due != nil && said.due.Redriven:
+		return true, nil
+	default:
+		if first := said.first.Swap(nil); first != nil && first.lane != ([16]byte{}) && first.verdict != dedup.Proceed {
+			return true, c.queueFor(ctx, first)
+		}
 	}
 	return false, nil
+}
+
+// queueFor defers a message that the consumer before c has not run, such as its duplicate. That one has not asked whether
+// it is the message's turn, and for c it may be new.
+func (c *core) queueFor(ctx context.Context, first *delivery) error {
+	of := first.deferral.of
+	message := of.deferred(first)
+	message.Stamp = first.stamp
+	if err := of.putAside(ctx, first, message, 0); err != nil {
+		delayRedelivery(ctx, first.origin, pace{first: c.config.NackDelay})
+		return fmt.Errorf("consumer %s: %w", c.config.Name, dedup.NotNow(err))
+	}
+	return nil
 }
 
 // deferralOf returns the subscription through which c may defer a message, or nil.
