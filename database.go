@@ -7,7 +7,6 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -25,7 +24,7 @@ import (
 // Database is where a service keeps its claims, and where its handlers write. Tx is the type of their transaction.
 // [Postgres], [Pool] and [SQL] return one.
 type Database[Tx any] struct {
-	open     func(*slog.Logger) (database, error)
+	open     func(Config) (database, error)
 	txFrom   func(context.Context) (Tx, error)
 	appender func(Store, Tx) store.Appender
 }
@@ -60,7 +59,7 @@ const defaultConnections = 16
 // connections, or of as many as pool_max_conns in dsn says, and closes it when Run returns. Each running handler holds
 // one. For another schema than "oncebox", or to use the pool yourself, see [Pool].
 func Postgres(dsn string) Database[pgx.Tx] {
-	return onPgx(func(logger *slog.Logger) (database, error) {
+	return onPgx(func(service Config) (database, error) {
 		if dsn == "" {
 			return database{}, errors.New("its address is empty; it is like postgres://localhost/shop")
 		}
@@ -75,7 +74,7 @@ func Postgres(dsn string) Database[pgx.Tx] {
 		if err != nil {
 			return database{}, err
 		}
-		opened, err := openPool(pool, postgres.Config{}, logger)
+		opened, err := openPool(pool, postgres.Config{}, service)
 		opened.owned = true
 		return opened, err
 	})
@@ -84,10 +83,10 @@ func Postgres(dsn string) Database[pgx.Tx] {
 // Pool is the database of a pool of yours, which the service leaves open. Handlers must write through their
 // transaction, and not through the pool.
 func Pool(pool *pgxpool.Pool, config postgres.Config) Database[pgx.Tx] {
-	return onPgx(func(logger *slog.Logger) (database, error) { return openPool(pool, config, logger) })
+	return onPgx(func(service Config) (database, error) { return openPool(pool, config, service) })
 }
 
-func onPgx(open func(*slog.Logger) (database, error)) Database[pgx.Tx] {
+func onPgx(open func(Config) (database, error)) Database[pgx.Tx] {
 	return Database[pgx.Tx]{open, postgres.TxFrom, func(st Store, tx pgx.Tx) store.Appender {
 		if on, is := st.(*postgres.Store); is {
 			return on.Tx(tx)
@@ -96,8 +95,16 @@ func onPgx(open func(*slog.Logger) (database, error)) Database[pgx.Tx] {
 	}}
 }
 
-func openPool(pool *pgxpool.Pool, config postgres.Config, logger *slog.Logger) (database, error) {
-	config.Logger = cmp.Or(config.Logger, logger)
+// forService adds what a service's Config says about its store.
+func forService(config postgres.Config, service Config) postgres.Config {
+	if config.Logger = cmp.Or(config.Logger, service.Logger); service.Encryption != nil {
+		config.Encryption = service.Encryption
+	}
+	return config
+}
+
+func openPool(pool *pgxpool.Pool, config postgres.Config, service Config) (database, error) {
+	config = forService(config, service)
 	st, err := postgres.New(pool, config)
 	return database{store: st, config: config, pool: pool, onConn: func(ctx context.Context, use func(*pgx.Conn) error) error {
 		return pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return use(conn.Conn()) })
@@ -107,7 +114,7 @@ func openPool(pool *pgxpool.Pool, config postgres.Config, logger *slog.Logger) (
 // SQL is Postgres through database/sql, and so through GORM, sqlx and others. The service leaves db open.
 // [Config].Migrate needs the driver of pgx.
 func SQL(db *sql.DB, config postgres.Config) Database[*sql.Tx] {
-	open := func(logger *slog.Logger) (database, error) { return openSQL(db, config, logger) }
+	open := func(service Config) (database, error) { return openSQL(db, config, service) }
 	return Database[*sql.Tx]{open, postgres.SQLTxFrom, func(st Store, tx *sql.Tx) store.Appender {
 		if on, is := st.(*postgres.SQLStore); is {
 			return on.Tx(tx)
@@ -116,8 +123,8 @@ func SQL(db *sql.DB, config postgres.Config) Database[*sql.Tx] {
 	}}
 }
 
-func openSQL(db *sql.DB, config postgres.Config, logger *slog.Logger) (database, error) {
-	config.Logger = cmp.Or(config.Logger, logger)
+func openSQL(db *sql.DB, config postgres.Config, service Config) (database, error) {
+	config = forService(config, service)
 	st, err := postgres.NewSQL(db, config)
 	return database{store: st, config: config, onConn: func(ctx context.Context, use func(*pgx.Conn) error) error {
 		conn, err := db.Conn(ctx)
@@ -136,7 +143,7 @@ func openSQL(db *sql.DB, config postgres.Config, logger *slog.Logger) (database,
 
 // unusable stands in for a database whose configuration is wrong, so that the rest of a service can be checked.
 func unusable(cause error) database {
-	opened, _ := openSQL(sql.OpenDB(refusing{cause}), postgres.Config{}, nil) // the zero Config is valid
+	opened, _ := openSQL(sql.OpenDB(refusing{cause}), postgres.Config{}, Config{}) // the zero Config is valid
 	return opened
 }
 

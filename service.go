@@ -34,6 +34,10 @@ type Config struct {
 	// That has no login, so keep it from the public. Defaults to none.
 	Listen string
 
+	// Encryption encrypts messages, dead letters, sagas' data and answers in the database; see [postgres.Config]. Package
+	// consumer/sealed has keys for it. Defaults to that of the database's own Config, if any.
+	Encryption store.AEAD
+
 	// NoRelay and NoSweeper are for services whose outbox is published, or whose claims are swept, by another process.
 	NoRelay, NoSweeper bool
 	// NoMetrics records no metrics, and NoSignals leaves SIGTERM and SIGINT to the program.
@@ -95,7 +99,7 @@ func New[Tx any](db Database[Tx], config Config) *Service[Tx] {
 	s.config, s.runner = config, sync.OnceValues(s.newRunner)
 	err := errors.New("missing; use Postgres, Pool or SQL")
 	if db.open != nil {
-		s.db, err = db.open(config.Logger)
+		s.db, err = db.open(config)
 	}
 	if err != nil {
 		s.db, s.unusable = unusable(err), true

@@ -1,14 +1,13 @@
 package consumer
 
 import (
-	"bytes"
 	"crypto/sha256"
-	"encoding/gob"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -17,12 +16,7 @@ const DefaultAnswerBytes = 1 << 20
 
 // AEAD encrypts and decrypts stored answers, with the claim ID as associated data. Package consumer/sealed
 // provides an implementation with key rotation.
-type AEAD interface {
-	// Encrypt returns plaintext encrypted, bound to associatedData.
-	Encrypt(plaintext, associatedData []byte) ([]byte, error)
-	// Decrypt reverses Encrypt; it fails with other associated data.
-	Decrypt(ciphertext, associatedData []byte) ([]byte, error)
-}
+type AEAD store.AEAD
 
 // AnswerPolicy selects how much of an answer is stored for replay to duplicates.
 type AnswerPolicy string
@@ -47,7 +41,7 @@ type AnswerConfig struct {
 	// For is how long duplicates get header and body. Defaults to the retention; it can't exceed
 	// it.
 	For time.Duration
-	// Encryption encrypts header and body. Defaults to none: they are stored in clear text.
+	// Encryption encrypts header and body. Defaults to that of the store, if it has any.
 	Encryption AEAD
 }
 
@@ -88,24 +82,14 @@ func (c AnswerConfig) keep(answer store.Answer, claim dedup.ClaimID) (store.Answ
 	case size > c.MaxBytes:
 		digest := sha256.Sum256(answer.Body)
 		return store.Answer{Code: answer.Code, Omitted: store.OmittedSize, Digest: digest[:]}, nil
-	case c.Encryption == nil || size == 0:
+	case !seal.Encrypts(c.Encryption) || size == 0:
 		return answer, nil
 	}
-	var plain bytes.Buffer
-	if err := gob.NewEncoder(&plain).Encode(sealedAnswer{answer.Header, answer.Body}); err != nil {
-		return store.Answer{}, fmt.Errorf("encode answer: %w", err)
-	}
-	sealed, err := c.Encryption.Encrypt(plain.Bytes(), claim[:])
+	sealed, err := seal.Answer(c.Encryption, claim, answer.Header, answer.Body)
 	if err != nil {
-		return store.Answer{}, fmt.Errorf("encrypt answer: %w", err)
+		return store.Answer{}, fmt.Errorf("answer: %w", err)
 	}
 	return store.Answer{Code: answer.Code, Body: sealed, Sealed: true}, nil
-}
-
-// sealedAnswer is the encrypted part of an answer.
-type sealedAnswer struct {
-	Header map[string][]string
-	Body   []byte
 }
 
 func orPolicy(omitted store.Omission) store.Omission {
@@ -133,17 +117,9 @@ func (c AnswerConfig) read(answer store.Answer, claim dedup.ClaimID) (store.Answ
 	if !answer.Sealed {
 		return answer, nil
 	}
-	unreadable := store.Answer{Code: answer.Code, Omitted: store.OmittedKey}
-	if c.Encryption == nil {
-		return unreadable, errNotReadable
-	}
-	plain, err := c.Encryption.Decrypt(answer.Body, claim[:])
+	header, body, err := seal.OpenAnswer(c.Encryption, claim, answer.Body)
 	if err != nil {
-		return unreadable, errNotReadable
+		return store.Answer{Code: answer.Code, Omitted: store.OmittedKey}, errNotReadable
 	}
-	var read sealedAnswer
-	if err := gob.NewDecoder(bytes.NewReader(plain)).Decode(&read); err != nil {
-		return unreadable, errNotReadable
-	}
-	return store.Answer{Code: answer.Code, Header: read.Header, Body: read.Body}, nil
+	return store.Answer{Code: answer.Code, Header: header, Body: body}, nil
 }

@@ -270,6 +270,10 @@ func (d *deferral) interval() time.Duration {
 
 // redeliver delivers a deferred message, as a subscriber does.
 func (d *deferral) redeliver(ctx, stopping context.Context, due store.Due) retrier.Answer {
+	if due.Unreadable != nil {
+		d.of.logFault(ctx, slog.LevelError, "deferred message waits for a process that has its key", "claim", due.ClaimID.String(), "error", due.Unreadable)
+		return retrier.Answer{Delay: d.config.PollEvery}
+	}
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	msg := message.NewMessage(due.MessageID, bytes.Clone(due.Payload))

@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"context"
+	"log/slog"
 	"strconv"
 	"time"
 
@@ -18,6 +19,7 @@ type voice struct {
 	ring     logs.Outage // it can't be emptied
 	listener logs.Outage // other processes can't wake the relay
 	deaf     bool        // and never will
+	keyless  logs.Tally  // messages can't be decrypted
 }
 
 // logOut logs an outage of the broker or a topic.
@@ -52,6 +54,12 @@ func (s *session) logWorking(ctx context.Context) {
 	if took, ends := s.voice.database.Worked(); ends {
 		s.config.Logger.InfoContext(ctx, "outbox: the relay can use its database again", "after", (took - lived).Round(time.Millisecond))
 	}
+}
+
+// logUnreadable logs, at most once a minute, that a parked message can't be decrypted.
+func (s *session) logUnreadable(ctx context.Context, one store.Outgoing) {
+	s.voice.keyless.Log(ctx, s.config.Logger, slog.LevelError, "", "outbox: message is parked until a relay has its key",
+		"topic", one.Topic, "message", one.Number, "error", one.Unreadable)
 }
 
 // logRing logs when emptying the ring starts and stops failing.

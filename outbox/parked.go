@@ -97,7 +97,7 @@ type diverted struct {
 
 // divert parks what has to wait for an earlier message of its key, or for its topic.
 func (w *worker) divert(messages []store.Outgoing) (d diverted) {
-	if len(w.parked.keys) == 0 && !w.session.topics.some.Load() {
+	if len(w.parked.keys) == 0 && !w.session.topics.some.Load() && !slices.ContainsFunc(messages, isUnreadable) {
 		d.free = messages
 		return d
 	}
@@ -105,6 +105,9 @@ func (w *worker) divert(messages []store.Outgoing) (d diverted) {
 		switch {
 		case one.Key != "" && w.parked.keys[one.Key]:
 			d.parked = append(d.parked, store.Parked{Outgoing: one, Error: "waits for an earlier message of its key"})
+		case isUnreadable(one):
+			w.parked.hold(one, keyWait(one), false)
+			d.parked = append(d.parked, store.Parked{Outgoing: one, Error: one.Unreadable.Error(), Wait: keyWait(one)})
 		case !w.session.topics.takes(one.Topic):
 			w.parked.hold(one, 0, false)
 			d.parked = append(d.parked, store.Parked{Outgoing: one, Error: "waits for its topic"})
@@ -147,11 +150,42 @@ func (w *worker) publishParked(ctx context.Context) error {
 			w.parked.lookAt = time.Now().Add(max(next, parkedShare*time.Since(began)))
 			return nil
 		}
-		if err := w.publishDue(ctx, due); err != nil {
+		if due, err = w.leaveUnreadable(ctx, due); err == nil && len(due) > 0 {
+			err = w.publishDue(ctx, due)
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func isUnreadable(one store.Outgoing) bool { return one.Unreadable != nil }
+
+// keyWait is how long a message that can't be decrypted waits for a relay that has its key. It grows with the
+// message's age, so that a backlog of them costs little.
+func keyWait(one store.Outgoing) time.Duration { return min(max(one.Age/2, time.Second), time.Minute) }
+
+// leaveUnreadable postpones the due messages that can't be decrypted, without counting an attempt. It returns those that
+// are not behind one.
+func (w *worker) leaveUnreadable(ctx context.Context, due []store.Parked) (readable []store.Parked, err error) {
+	var left []store.Outcome
+	stopped := make(map[string]bool)
+	for _, one := range due {
+		switch {
+		case stopped[one.Key]:
+		case isUnreadable(one.Outgoing):
+			stopped[one.Key] = one.Key != ""
+			left = append(left, store.Outcome{Number: one.Number, Attempts: one.Attempts, Error: one.Unreadable.Error(), Wait: keyWait(one.Outgoing)})
+			w.session.logUnreadable(ctx, one.Outgoing)
+		default:
+			readable = append(readable, one)
+		}
+	}
+	if len(left) > 0 {
+		err = w.session.store.Settle(ctx, w.cursor, left)
+	}
+	return readable, err
 }
 
 // tried returns the messages whose topics may be tried. A key stops at its first message that may not.

@@ -50,6 +50,9 @@ func (r *Runner) answer(ctx context.Context, msg *message.Message) error {
 		if !current.Sent || addressOf(current) != to {
 			return out, ErrNotAwaited
 		}
+		if out.what == succeeded && current.Unreadable != nil {
+			return out, dedup.NotNow(current.Unreadable)
+		}
 		if out.what == succeeded {
 			ctx = carry.Resume(store.ForSaga(ctx, current.ID), current.Headers) // the service may not have passed them on
 			out.data, err = d.action(current.SagaState).receive(ctx, current.Data, msg)

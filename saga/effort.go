@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
@@ -33,9 +34,10 @@ type outcome struct {
 
 // Timeouts and delays for the runner's own operations.
 const (
-	saveTimeout = 10 * time.Second
-	sendTimeout = 30 * time.Second
-	outageDelay = time.Second
+	saveTimeout  = 10 * time.Second
+	sendTimeout  = 30 * time.Second
+	outageDelay  = time.Second
+	keylessDelay = 2 * time.Second
 )
 
 // work advances an instance until it ends or has to wait.
@@ -54,6 +56,10 @@ func (r *Runner) work(ctx context.Context, taken atHand) {
 	switch deaths := taken.Vain - 1; {
 	case errors.Is(err, errNewer): // it was changed while it was taken
 		e.postpone(ctx, 0)
+	case taken.Unreadable != nil:
+		r.voice.keyless.Log(ctx, r.config.Logger, slog.LevelError, taken.Name, "saga waits for a process that has its key",
+			"saga", taken.Name, "instance", taken.ID.String(), "error", taken.Unreadable)
+		e.postpone(ctx, keylessDelay)
 	case err != nil:
 		e.save(ctx, outcome{what: condemned, err: err})
 	case deaths >= r.config.MaxDeaths:

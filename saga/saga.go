@@ -117,6 +117,9 @@ func (d *definition) identify(key dedup.Key) (dedup.ClaimID, dedup.Key, error) {
 
 func typed[T any](found store.Saga) (Instance[T], error) {
 	instance := Instance[T]{ID: found.ID, Status: found.Status, Step: found.Step, Reason: found.Reason}
+	if found.Unreadable != nil {
+		return instance, dedup.NotNow(found.Unreadable)
+	}
 	return instance, decode(found.Data, &instance.Data)
 }
 

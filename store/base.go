@@ -134,6 +134,8 @@ type StoredLetter struct {
 	Seen int
 	// FirstAt and LastAt are when it was first and last stored, by the store's clock.
 	FirstAt, LastAt time.Time
+	// Unreadable wraps [ErrUnreadable] if Metadata and Payload could not be decrypted, and are empty for that.
+	Unreadable error
 }
 
 // DeadLetters is the role of a store that keeps dead letters.

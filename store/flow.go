@@ -94,6 +94,9 @@ type Due struct {
 	At time.Time
 	// Again means that the lease before this one ran out, and Redriven that an operator has sent the message.
 	Again, Redriven bool
+	// Unreadable wraps [ErrUnreadable] if Metadata and Payload could not be decrypted. They are then empty, and the message
+	// must be returned.
+	Unreadable error
 }
 
 // Retrier names the deferred messages of one subscription.

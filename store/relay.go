@@ -187,6 +187,11 @@ type Outgoing struct {
 	// At is when it was stored, and Age its age when read, both by the store's clock.
 	At  time.Time
 	Age time.Duration
+	// Ciphertext is what the store keeps in place of Headers and Payload, if they are encrypted. Park stores it again.
+	Ciphertext []byte
+	// Unreadable wraps [ErrUnreadable] if they could not be decrypted. They are then empty, and the message must not be
+	// published: a relay parks it.
+	Unreadable error
 }
 
 // Page holds messages of one bucket, in order.

@@ -51,7 +51,7 @@ type Repairs interface {
 	// see [RedriveOrder.Message]. kept is how long the message is delayed so that the broker does not drop it as a
 	// duplicate; see [Resending]. If the consumer defers messages, nothing is published; see [Deferring].
 	//
-	// Errors: [ErrNoLetter], [ErrClaimTaken], [ErrKeyTaken], [ErrMessage], [ErrChanged].
+	// Errors: [ErrNoLetter], [ErrClaimTaken], [ErrKeyTaken], [ErrMessage], [ErrChanged], [ErrUnreadable].
 	Redrive(ctx context.Context, order RedriveOrder) (kept time.Duration, err error)
 
 	// DropLetter removes a letter permanently, or returns [ErrNoLetter] or [ErrChanged]. Its claim stays, until its

@@ -80,6 +80,8 @@ type Saga struct {
 	Version int64
 	// Data are its data, in JSON.
 	Data []byte
+	// Unreadable wraps [ErrUnreadable] if they could not be decrypted. Data is then the ciphertext, which a change must keep.
+	Unreadable error
 	// Reason is the text of the last failure, for operators.
 	Reason string
 	// CreatedAt, ChangedAt and EndedAt are times of the store's clock; EndedAt is zero before the end.

@@ -15,6 +15,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/cmd/internal/design"
 	"github.com/oncebox/oncebox/cmd/internal/design/running"
+	"github.com/oncebox/oncebox/cmd/internal/keys"
 	"github.com/oncebox/oncebox/cmd/internal/relay"
 	"github.com/oncebox/oncebox/cmd/internal/repair"
 	"github.com/oncebox/oncebox/cmd/internal/top"
@@ -57,7 +58,7 @@ func inDatabase(command *cobra.Command, connections int32, use func(*database) e
 		if err != nil {
 			return err
 		}
-		st, err := postgres.New(pool, postgres.Config{Schema: schema})
+		st, err := postgres.New(pool, postgres.Config{Schema: schema, Encryption: keys.OfEnvironment()})
 		if err != nil {
 			return err
 		}

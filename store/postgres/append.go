@@ -139,6 +139,16 @@ func (l *ledger) checkMessages(messages []store.Message) error {
 	return nil
 }
 
+// encrypt replaces messages, which have their IDs, with their encrypted form, if the store encrypts.
+func (l *ledger) encrypt(messages []store.Message) (err error) {
+	for i := 0; i < len(messages) && l.db.Encrypts(); i++ {
+		if messages[i], err = l.db.Seal(messages[i]); err != nil {
+			return fmt.Errorf("append to outbox: %w", err)
+		}
+	}
+	return nil
+}
+
 // Append stores messages in the handler's transaction in ctx; see [store.Appender]. They are sent to
 // the database with the COMMIT.
 func (s *Store) Append(ctx context.Context, messages ...store.Message) error {
@@ -182,7 +192,11 @@ func (a txAppender) Append(ctx context.Context, messages ...store.Message) error
 	if handlers, ok := a.tx.(*managedTx); ok {
 		return handlers.append(ctx, a.ledger, messages)
 	}
-	if err := sendSteps(ctx, a.tx, a.ledger.appendSteps(withIDs(messages))); err != nil {
+	messages = withIDs(messages)
+	if err := a.ledger.encrypt(messages); err != nil {
+		return err
+	}
+	if err := sendSteps(ctx, a.tx, a.ledger.appendSteps(messages)); err != nil {
 		return fmt.Errorf("append to outbox: %w", a.ledger.db.Explain(err))
 	}
 	return nil
@@ -240,6 +254,9 @@ func (a sqlTxAppender) Append(ctx context.Context, messages ...store.Message) er
 }
 
 func (s *SQLStore) appendNow(ctx context.Context, tx *sql.Tx, messages []store.Message) error {
+	if err := s.encrypt(messages); err != nil {
+		return err
+	}
 	for _, one := range s.appendSteps(messages) {
 		if _, err := tx.ExecContext(ctx, one.sql, one.args...); err != nil {
 			return fmt.Errorf("append to outbox: %w", s.db.Explain(err))
@@ -248,9 +265,15 @@ func (s *SQLStore) appendNow(ctx context.Context, tx *sql.Tx, messages []store.M
 	return nil
 }
 
-// appendOn stores a message in a transaction of the store's own.
-func (l *ledger) appendOn(ctx context.Context, on db.Session, message store.Message) error {
-	for _, one := range l.appendSteps(withIDs([]store.Message{message})) {
+// appendOn stores a message in a transaction of the store's own. One that was encrypted stays so.
+func (l *ledger) appendOn(ctx context.Context, on db.Session, message store.Message, wasSealed bool) (err error) {
+	messages := withIDs([]store.Message{message})
+	if wasSealed || l.db.Encrypts() {
+		if messages[0], err = l.db.Seal(messages[0]); err != nil {
+			return fmt.Errorf("append to outbox: %w", err)
+		}
+	}
+	for _, one := range l.appendSteps(messages) {
 		if _, err := on.Exec(ctx, one.sql, one.args); err != nil {
 			return fmt.Errorf("append to outbox: %w", err)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/flow"
@@ -104,15 +105,16 @@ func (l *ledger) storeLetterIn(ctx context.Context, s db.Session, letter store.D
 	if l.vetting.narrow.Load() {
 		encode = db.EncodeASCII
 	}
-	payload := letter.Payload
-	if payload == nil {
-		payload = []byte{}
+	id := letter.ID()
+	metadata, payload, err := l.db.Content(seal.Letter(id), letter.Metadata, letter.Payload, encode, false)
+	if err != nil {
+		return fmt.Errorf("store dead letter: %w", err)
 	}
-	_, err := s.Exec(ctx, l.sql.storeLetter, []any{
-		db.UUIDOf(letter.ID()),
+	_, err = s.Exec(ctx, l.sql.storeLetter, []any{
+		db.UUIDOf(id),
 		pgtype.UUID{Bytes: letter.ClaimID, Valid: !letter.ClaimID.IsZero()},
 		consumer, string(letter.Class), encode(db.Cut(letter.Reason, store.MaxReasonBytes)), letter.Attempts,
-		encode(letter.Topic), encode(letter.MessageID), db.EncodeMetadata(letter.Metadata, encode), payload,
+		encode(letter.Topic), encode(letter.MessageID), metadata, payload,
 	})
 	if err != nil {
 		return fmt.Errorf("store dead letter: %w", err)

@@ -61,6 +61,7 @@ type ledger struct {
 // open fills the ledger in place, since the database and the parts call back.
 func (l *ledger) open(config Config, from db.Source, carried func(context.Context) carried, offer namespace.Offer) {
 	l.db = db.New(from, config.Schema, config.MaxMessageBytes, offer, l.vet)
+	l.db.Keys = config.Encryption
 	l.sql, l.carried, l.nothingDistributed = newStatements(l.db.In), carried, config.NothingDistributed
 	l.gists, l.lookups, l.roles, l.setbacks = new(sqltext.Gists), newLookups(), new(roles), new(setbacks)
 	l.bell, l.sagaBell, l.unrelayed = bell.New(), bell.New(), newUnrelayed(config.Logger)

@@ -27,8 +27,11 @@ func (t *managedTx) append(ctx context.Context, l *ledger, messages []store.Mess
 	root := t.root()
 	return root.must(func() error {
 		added := root.outgoing.ids.Assign(messages)
+		if err := l.encrypt(added); err != nil {
+			return err
+		}
 		if !root.outgoing.direct {
-			for i := range added { // the handler may reuse their memory
+			for i := 0; i < len(added) && !l.db.Encrypts(); i++ { // the handler may reuse their memory
 				added[i].Payload, added[i].Headers = bytes.Clone(added[i].Payload), maps.Clone(added[i].Headers)
 			}
 			root.outgoing.waiting = append(root.outgoing.waiting, added...)

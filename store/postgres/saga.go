@@ -154,7 +154,10 @@ func (l *ledger) changeSaga(ctx context.Context, lock store.SagaLock, change fun
 		return none, fmt.Errorf("change saga: %w", err)
 	}
 	changed := sagas.Become(found, becomes)
-	save := sagas.SaveCall(&l.sagaPart, found, changed, becomes, &changed.ChangedAt)
+	save, err := sagas.SaveCall(&l.sagaPart, found, changed, becomes, &changed.ChangedAt)
+	if err != nil {
+		return none, db.Unavailable("change saga", err)
+	}
 	switch err := work.save(ctx, save, becomes.Timer.Set && becomes.Timer.After == 0); {
 	case db.SQLState(err) == db.NotNullViolation && !errors.Is(err, store.ErrAborted) && changed.ChangedAt.Equal(found.ChangedAt): // it has returned nothing
 		if lock.Seen != nil {

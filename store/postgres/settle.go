@@ -19,6 +19,9 @@ import (
 
 // settle ends an intent.
 func (l *ledger) settle(ctx context.Context, lease store.RecordLease, ending store.Ending, write func(ctx context.Context) error, open opener) error {
+	if err := records.Encrypt(&l.recordPart, lease.ClaimID, &ending.Answer); err != nil {
+		return db.Unavailable("settle", err)
+	}
 	if write == nil && records.Plain(ending) {
 		return records.Settle(ctx, &l.recordPart, lease, ending)
 	}
@@ -183,6 +186,9 @@ func (l *ledger) resolve(ctx context.Context, r store.Resolution, write func(ctx
 		if err := store.CheckRepeat(ctx, l, r); err != nil {
 			return fmt.Errorf("resolve record: %w", err)
 		}
+	}
+	if err := records.Encrypt(&l.recordPart, r.ClaimID, &r.Answer); err != nil {
+		return db.Unavailable("resolve record", err)
 	}
 	messages := dedup.GenerationID(r.ClaimID, r.Generation)
 	if write != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/namespace"
+	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/catalog"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
@@ -48,6 +49,11 @@ type Config struct {
 	// It is stored with each consumer and saga when that first runs on schema version 9 or later. One that has run
 	// before keeps the namespace it has, or none, so that no intent gets a second ID or provider key.
 	Namespace string
+	// Encryption encrypts the headers and payloads of outbox messages, deferred messages and dead letters, the data of sagas,
+	// and answers. Topics, IDs, keys and error texts stay in clear, and brokers get plain text. Rows in clear stay readable.
+	// A process without the key leaves encrypted rows to others; see [store.ErrUnreadable] and [store.DecryptOnly].
+	// Defaults to none.
+	Encryption store.AEAD
 }
 
 // maxMessageBytes ensures that pages fit in memory.
@@ -64,7 +70,7 @@ func (c Config) withDefaults() (Config, error) {
 	if strings.ContainsAny(c.Schema, "\x00\"'") {
 		wrong = append(wrong, errors.New("Schema: holds a quote or NUL"))
 	}
-	wrong = append(wrong, checkNamespace(c.Namespace))
+	wrong = append(wrong, checkNamespace(c.Namespace), seal.Check(c.Encryption))
 	if c.MaxMessageBytes == 0 {
 		c.MaxMessageBytes = store.DefaultMaxMessageBytes
 	}

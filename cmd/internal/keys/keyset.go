@@ -3,10 +3,13 @@ package keys
 import (
 	"errors"
 	"fmt"
+	"os"
+	"sync"
 
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/consumer/sealed"
+	"github.com/oncebox/oncebox/store"
 )
 
 // KeysetCommand returns `oncebox keyset`.
@@ -79,4 +82,37 @@ func printKeys(command *cobra.Command, keys func() (*sealed.Keys, error)) error 
 	}
 	_, err = fmt.Fprintln(command.OutOrStdout(), text)
 	return err
+}
+
+// OfEnvironment returns the keys with which commands open what is encrypted. They encrypt only what was so before. The
+// variable is read when it is first needed, and errors name it.
+func OfEnvironment() store.AEAD {
+	return store.DecryptOnly(lazyKeys(sync.OnceValues(func() (*sealed.Keys, error) {
+		if os.Getenv(sealed.DefaultVariable) == "" {
+			return nil, errors.New(sealed.DefaultVariable + " is not set; put the services' keyset there")
+		}
+		return sealed.FromEnvironment(sealed.DefaultVariable)
+	})))
+}
+
+type lazyKeys func() (*sealed.Keys, error)
+
+func (load lazyKeys) Encrypt(plaintext, associatedData []byte) ([]byte, error) {
+	keys, err := load()
+	if err != nil {
+		return nil, err
+	}
+	return keys.Encrypt(plaintext, associatedData)
+}
+
+func (load lazyKeys) Decrypt(ciphertext, associatedData []byte) ([]byte, error) {
+	keys, err := load()
+	if err != nil {
+		return nil, err
+	}
+	plaintext, err := keys.Decrypt(ciphertext, associatedData)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", sealed.DefaultVariable, err)
+	}
+	return plaintext, nil
 }

@@ -34,8 +34,8 @@ type statements struct {
 
 // Outbox is how a redrive sends a message.
 type Outbox struct {
-	// Append stores a message in the transaction of on.
-	Append func(ctx context.Context, on db.Session, message store.Message) error
+	// Append stores a message in the transaction of on. One that was encrypted stays so.
+	Append func(ctx context.Context, on db.Session, message store.Message, wasSealed bool) error
 	// Wake is called after its COMMIT.
 	Wake func(ctx context.Context) error
 }

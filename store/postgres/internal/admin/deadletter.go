@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/flow"
@@ -45,30 +46,34 @@ func (s *Store) Letters(ctx context.Context, consumer string, limit int) ([]stor
 	var letters []store.StoredLetter
 	err := s.db.Query(ctx, func(on db.Session) error {
 		return on.Rows(ctx, s.sql.listLetters, []any{consumer, limit}, func(scan func(...any) error) error {
-			letter, err := scanLetter(scan)
+			letter, _, err := s.scanLetter(scan)
 			letters = append(letters, letter)
-			return err
+			return cmp.Or(err, letter.Unreadable) // a caller may send it on
 		})
 	})
-	return letters, db.Unavailable("list dead letters", err)
+	return letters, db.RepairError("list dead letters", err)
 }
 
-func scanLetter(scan func(...any) error) (letter store.StoredLetter, err error) {
+// scanLetter also reports whether the letter is encrypted.
+func (s *Store) scanLetter(scan func(...any) error) (letter store.StoredLetter, sealed bool, err error) {
 	var id, claimID pgtype.UUID
 	var class, metadata string
 	err = scan(&id, &claimID, &class, &letter.Reason, &letter.Attempts, &letter.Topic, &letter.MessageID,
 		&metadata, &letter.Payload, &letter.Seen, &letter.FirstAt, &letter.LastAt,
 		&letter.Consumer.Name, &letter.Consumer.Shadow)
 	if err != nil {
-		return letter, err
+		return letter, false, err
 	}
 	letter.ID, letter.ClaimID, letter.Class = id.Bytes, claimID.Bytes, dedup.Class(class)
 	var texts [3]error
 	letter.Reason, texts[0] = db.DecodeText(letter.Reason)
 	letter.Topic, texts[1] = db.DecodeText(letter.Topic)
 	letter.MessageID, texts[2] = db.DecodeText(letter.MessageID)
-	letter.Metadata, err = db.DecodeMetadata([]byte(metadata))
-	return letter, errors.Join(append(texts[:], err)...)
+	letter.Metadata, letter.Payload, err = s.db.OpenContent(seal.Letter(letter.ID), metadata, letter.Payload)
+	if errors.Is(err, store.ErrUnreadable) {
+		letter.Unreadable, err = err, nil
+	}
+	return letter, db.IsSealed(metadata), errors.Join(append(texts[:], err)...)
 }
 
 // findLetters takes a page of each consumer from an index, and reads the newest of these.
@@ -99,7 +104,7 @@ func (s *Store) ListLetters(ctx context.Context, which store.LetterQuery, limit 
 	only.and(!which.Before.IsZero(), `last_at <= ? AND (last_at < ? OR id > ?)`, which.Before, which.Before, db.UUIDOf(which.BeforeID))
 	var letters []store.StoredLetter
 	err := s.db.Pipeline(ctx, db.Call{SQL: WatchSettings, Each: db.SkipRow}, db.Call{SQL: only.into(s.sql.repair.letters), Args: only.args, Each: func(scan func(...any) error) error {
-		letter, err := scanLetter(scan)
+		letter, _, err := s.scanLetter(scan)
 		letter.Metadata, letter.Payload = nil, nil
 		letters = append(letters, letter)
 		return err
@@ -112,16 +117,17 @@ type agedLetter struct {
 	store.StoredLetter
 	age       time.Duration
 	forgotten time.Time
+	sealed    bool
 }
 
 const letterTimes = `,
        extract(epoch FROM oncebox.clock() - letter.last_at)::float8, nullif(greatest(consumer.forgotten, consumer.distrusted), '-infinity')`
 
-func scanAged(scan func(...any) error) (agedLetter, error) {
+func (s *Store) scanAged(scan func(...any) error) (agedLetter, error) {
 	var age float64
 	var forgotten *time.Time
-	letter, err := scanLetter(func(into ...any) error { return scan(append(into, &age, &forgotten)...) })
-	return agedLetter{letter, db.Duration(age), db.OrZero(forgotten)}, err
+	letter, sealed, err := s.scanLetter(func(into ...any) error { return scan(append(into, &age, &forgotten)...) })
+	return agedLetter{letter, db.Duration(age), db.OrZero(forgotten), sealed}, err
 }
 
 // findLetter is followed by lockingLetter if the letter is to be changed.
@@ -146,7 +152,7 @@ func (s *Store) FindLetter(ctx context.Context, id [16]byte) (store.StoredLetter
 func (s *Store) findLetter(ctx context.Context, on db.Session, sql string, id [16]byte) (letter agedLetter, err error) {
 	err = store.ErrNoLetter
 	readErr := on.Rows(ctx, sql, []any{db.UUIDOf(id)}, func(scan func(...any) error) error {
-		letter, err = scanAged(scan)
+		letter, err = s.scanAged(scan)
 		return err
 	})
 	return letter, cmp.Or(readErr, err)
@@ -247,12 +253,15 @@ func (s *Store) redrive(ctx context.Context, on db.Session, order store.RedriveO
 	if err := order.Allows(letter.StoredLetter, known); err != nil {
 		return 0, err
 	}
+	if letter.Unreadable != nil {
+		return 0, letter.Unreadable
+	}
 	route, err := flow.RouteOf(ctx, s.flow, on, letter.StoredLetter)
 	if err != nil {
 		return 0, err
 	}
 	if route.Open() && order.ToOwnTopic(letter.StoredLetter) {
-		return 0, s.redriveDeferred(ctx, on, order, letter.StoredLetter, known, route)
+		return 0, s.redriveDeferred(ctx, on, order, letter, known, route)
 	}
 	message, err := s.resent(order, letter)
 	if err != nil || order.Dry {
@@ -261,21 +270,21 @@ func (s *Store) redrive(ctx context.Context, on db.Session, order store.RedriveO
 	if err := s.free(ctx, on, letter.ClaimID, known); err != nil {
 		return 0, err
 	}
-	if err := s.outbox.Append(ctx, on, message); err != nil {
+	if err := s.outbox.Append(ctx, on, message, letter.sealed); err != nil {
 		return 0, err
 	}
 	return message.Delay, s.dropLetter(ctx, on, order.LetterOrder, order.Verb())
 }
 
 // redriveDeferred gives a letter to its own consumer, without the broker.
-func (s *Store) redriveDeferred(ctx context.Context, on db.Session, order store.RedriveOrder, letter store.StoredLetter, known store.Standing, route flow.Route) error {
+func (s *Store) redriveDeferred(ctx context.Context, on db.Session, order store.RedriveOrder, letter agedLetter, known store.Standing, route flow.Route) error {
 	if order.Dry {
 		return nil
 	}
 	if err := s.free(ctx, on, letter.ClaimID, known); err != nil {
 		return err
 	}
-	if err := flow.Redrive(ctx, s.flow, on, letter, route); err != nil {
+	if err := flow.Redrive(ctx, s.flow, on, letter.StoredLetter, route, letter.sealed); err != nil {
 		return err
 	}
 	return s.dropLetter(ctx, on, order.LetterOrder, order.Verb())

@@ -18,8 +18,10 @@ import (
 // oneInstant gives all statements of a transaction one snapshot, so that no redrive commits between them.
 const oneInstant = `SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY`
 
-// forecastLetters reads only the size of a payload, to avoid fetching large ones.
-const forecastLetters = letterHead + `letter.metadata::text, ''::bytea` + letterTail + letterTimes + `, octet_length(letter.payload)
+// forecastLetters reads only the size of a payload, to avoid fetching large ones, unless it holds the metadata too and
+// can be decrypted ($2).
+const forecastLetters = letterHead + `letter.metadata::text,
+       CASE WHEN $2 AND jsonb_typeof(letter.metadata) <> 'object' THEN letter.payload ELSE '' END` + letterTail + letterTimes + `, octet_length(letter.payload)
 FROM oncebox.dead_letter AS letter
 JOIN oncebox.consumer ON consumer.id = letter.consumer
 WHERE letter.id = ANY ($1::uuid[])`
@@ -47,9 +49,12 @@ func (s *Store) Forecast(ctx context.Context, letters []store.StoredLetter) ([]s
 	}
 	found := make(map[[16]byte]agedLetter, len(letters))
 	var zeros []byte // stand for each payload
-	calls = append(calls, db.Call{SQL: s.sql.repair.forecast, Args: []any{db.UUIDArray(ids)}, Each: func(scan func(...any) error) error {
+	calls = append(calls, db.Call{SQL: s.sql.repair.forecast, Args: []any{db.UUIDArray(ids), s.db.Keys != nil}, Each: func(scan func(...any) error) error {
 		var size int
-		one, err := scanAged(func(into ...any) error { return scan(append(into, &size)...) })
+		one, err := s.scanAged(func(into ...any) error { return scan(append(into, &size)...) })
+		if one.sealed { // 0 if it is unreadable
+			size = len(one.Payload)
+		}
 		size = min(size, s.db.Largest+1)
 		zeros = slices.Grow(zeros, size)
 		one.Payload = zeros[:size]

@@ -2,7 +2,8 @@
 //
 // Start with [DB] in db.go. It runs a [Call] (session.go) through the [Source] of a driver (pgx.go, sql.go), and knows
 // the consumers that this process has registered (registry.go). error.go says whose fault an error is; text.go and
-// values.go turn values into arguments and back. gather.go lets concurrent callers share a round trip.
+// values.go turn values into arguments and back, and sealed.go encrypts them. gather.go
+// lets concurrent callers share a round trip.
 package db
 
 import (
@@ -27,6 +28,8 @@ type DB struct {
 	Schema string
 	// Largest is the most bytes that an outbox message may have.
 	Largest int
+	// Keys encrypt and decrypt content; nil for none. See sealed.go.
+	Keys store.AEAD
 
 	source    Source
 	sharing   *PgxSource // nil if callers may not share a connection; see [Gatherer]

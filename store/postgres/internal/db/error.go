@@ -192,7 +192,7 @@ func RepairError(doing string, err error) error {
 	if SQLState(err) == LockNotAvailable {
 		return fmt.Errorf("%s: %w: it is in progress", doing, store.ErrClaimTaken)
 	}
-	for _, refusal := range []error{store.ErrNoLetter, store.ErrNoClaim, store.ErrClaimTaken, store.ErrKeyTaken, store.ErrMessage, store.ErrChanged} {
+	for _, refusal := range []error{store.ErrNoLetter, store.ErrNoClaim, store.ErrClaimTaken, store.ErrKeyTaken, store.ErrMessage, store.ErrChanged, store.ErrUnreadable} {
 		if errors.Is(err, refusal) {
 			return fmt.Errorf("%s: %w", doing, err)
 		}

@@ -103,6 +103,9 @@ func EncodeHeaders(headers map[string]string) string {
 	if len(headers) == 0 {
 		return "{}"
 	}
+	if _, is := headers[""]; is { // see Sealed
+		return sealedMark
+	}
 	return EncodeObject(headers)
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
@@ -96,17 +97,17 @@ type row struct {
 	letter   [16]byte
 	redriven bool
 	delay    time.Duration
+	sealed   bool // it comes from an encrypted letter
 }
 
-func (s *Store) args(r row) []any {
-	if r.Payload == nil {
-		r.Payload = []byte{}
-	}
-	return []any{
+// insert returns a statement that begins with insertDeferred.
+func (s *Store) insert(text string, each func(func(...any) error) error, r row) (db.Call, error) {
+	metadata, payload, err := s.db.Content(seal.Deferred(r.ID), r.Metadata, r.Payload, s.encode, r.sealed)
+	return s.call(text, each,
 		db.UUIDOf(r.ID), db.UUIDOf(r.Lane), sourceOf(r.Consumer.Name, r.Topic), r.consumer, orNull(r.ClaimID),
 		pgtype.Timestamptz{Time: r.Stamp, Valid: !r.Stamp.IsZero()}, r.Place, s.encode(r.Broker), s.encode(r.Topic), s.encode(r.MessageID),
-		db.EncodeMetadata(r.Metadata, s.encode), r.Payload, orNull(r.letter), r.redriven, db.Seconds(max(r.delay, 0)),
-	}
+		metadata, payload, orNull(r.letter), r.redriven, db.Seconds(max(r.delay, 0)),
+	), err
 }
 
 // Defer stores a message at the end of its lane; see [store.Deferring].
@@ -118,8 +119,10 @@ func (s *Store) Defer(ctx context.Context, message store.Deferred, delay time.Du
 	if err != nil {
 		return false, err
 	}
-	err = s.db.Pipeline(ctx, s.lock(message.Lane), s.call(deferMessage, func(scan func(...any) error) error { return scan(&first) },
-		s.args(row{Deferred: message, consumer: consumer.ID, delay: delay})...))
+	insert, err := s.insert(deferMessage, func(scan func(...any) error) error { return scan(&first) }, row{Deferred: message, consumer: consumer.ID, delay: delay})
+	if err == nil {
+		err = s.db.Pipeline(ctx, s.lock(message.Lane), insert)
+	}
 	return first, db.Unavailable("defer message", err)
 }
 
@@ -167,7 +170,7 @@ func (s *Store) TakeDeferred(ctx context.Context, of store.Retrier, limit int, l
 	source, seconds := sourceOf(of.Consumer.Name, of.Topic), lease.Seconds()
 	err = s.db.Pipeline(ctx, db.Call{SQL: alongIndexes, Each: db.SkipRow},
 		s.call(takeDeferred, func(scan func(...any) error) error {
-			one, err := scanDue(scan)
+			one, err := s.scanDue(scan)
 			one.Consumer, one.Topic, one.Lease = of.Consumer, of.Topic, token
 			taken = append(taken, one)
 			return err
@@ -179,7 +182,7 @@ func (s *Store) TakeDeferred(ctx context.Context, of store.Retrier, limit int, l
 	return taken, db.Duration(min(max(seconds, 0), lease.Seconds())), nil
 }
 
-func scanDue(scan func(...any) error) (one store.Due, err error) {
+func (s *Store) scanDue(scan func(...any) error) (one store.Due, err error) {
 	var id, lane, claim pgtype.UUID
 	var stamp *time.Time
 	var metadata string
@@ -191,7 +194,10 @@ func scanDue(scan func(...any) error) (one store.Due, err error) {
 	var texts [2]error
 	one.Broker, texts[0] = db.DecodeText(one.Broker)
 	one.MessageID, texts[1] = db.DecodeText(one.MessageID)
-	one.Metadata, err = db.DecodeMetadata([]byte(metadata))
+	one.Metadata, one.Payload, err = s.db.OpenContent(seal.Deferred(one.ID), metadata, one.Payload)
+	if errors.Is(err, store.ErrUnreadable) {
+		one.Unreadable, err = err, nil
+	}
 	return one, errors.Join(append(texts[:], err)...)
 }
 

@@ -25,7 +25,15 @@ func Hold(ctx context.Context, s *Store, on db.Session, letter store.DeadLetter,
 	if err := letter.Holds.Validate(); err != nil {
 		return fmt.Errorf("hold lane: %w", err)
 	}
-	return db.Run(ctx, on, s.lock(letter.Holds.Lane), s.call(holdLane, nil, s.args(row{Deferred: *letter.Holds, consumer: consumer, letter: letter.ID()})...))
+	return s.insertIn(ctx, on, holdLane, row{Deferred: *letter.Holds, consumer: consumer, letter: letter.ID()})
+}
+
+func (s *Store) insertIn(ctx context.Context, on db.Session, text string, r row) error {
+	insert, err := s.insert(text, nil, r)
+	if err != nil {
+		return err
+	}
+	return db.Run(ctx, on, s.lock(r.Lane), insert)
 }
 
 const laneOfLetter = `SELECT lane FROM oncebox.inbox_deferred WHERE letter = $1`
@@ -109,16 +117,15 @@ WHERE letter = $1 AND lane = $2`
 const deferRedriven = insertDeferred + `
 DO UPDATE SET due = CASE WHEN deferred.due IS NOT NULL THEN oncebox.clock() END, lease = NULL, at = excluded.at`
 
-// Redrive sends a letter along an open route.
-func Redrive(ctx context.Context, s *Store, on db.Session, letter store.StoredLetter, route Route) error {
+// Redrive sends a letter along an open route. One that was encrypted stays so.
+func Redrive(ctx context.Context, s *Store, on db.Session, letter store.StoredLetter, route Route, wasSealed bool) error {
 	if held, err := s.changeHeld(ctx, on, letter.ID, freeHeld); held || err != nil {
 		return err
 	}
 	if !route.tended { // a retrier has freed its lane since
 		return store.ErrChanged
 	}
-	message := letter.AsDeferred()
-	return db.Run(ctx, on, s.lock(message.Lane), s.call(deferRedriven, nil, s.args(row{Deferred: message, consumer: route.consumer, redriven: true})...))
+	return s.insertIn(ctx, on, deferRedriven, row{Deferred: letter.AsDeferred(), consumer: route.consumer, redriven: true, sealed: wasSealed})
 }
 
 const lastDropped = `SELECT max(at) FROM oncebox.claim_audit WHERE letter = $1 AND verb = 'drop'`

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
@@ -39,10 +40,32 @@ func (s *Store) findCall(id dedup.ClaimID, scope string, into **store.HeldRecord
 		if err := scan(row.columns()...); err != nil {
 			return err
 		}
-		held, err := row.held()
+		held, err := s.opened(id, &row)
 		*into = held
 		return err
 	}}
+}
+
+// Encrypt replaces an answer with its encrypted form, if the store encrypts and its consumer has not.
+func Encrypt(s *Store, id dedup.ClaimID, answer *store.Answer) error {
+	if !s.db.Encrypts() || answer.Sealed || answer.Omitted != "" || len(answer.Header)+len(answer.Body) == 0 {
+		return nil
+	}
+	body, err := seal.Answer(s.db.Keys, id, answer.Header, answer.Body)
+	answer.Header, answer.Body, answer.Sealed = nil, body, true
+	return err
+}
+
+// opened returns a record with its answer decrypted. If the store lacks the key, the answer's consumer may have it.
+func (s *Store) opened(id dedup.ClaimID, row *recordRow) (*store.HeldRecord, error) {
+	held, err := row.held()
+	if err != nil || !held.Answer.Sealed {
+		return held, err
+	}
+	if header, body, err := seal.OpenAnswer(s.db.Keys, id, held.Answer.Body); err == nil {
+		held.Answer.Header, held.Answer.Body, held.Answer.Sealed = header, body, false
+	}
+	return held, nil
 }
 
 // recordRow is a row of idempotency_store.

@@ -88,7 +88,7 @@ func (s *Store) Unresolved(ctx context.Context, consumer string, grace time.Dura
 			if err := scan(append([]any{&id, &key, &namespace}, row.columns()...)...); err != nil {
 				return err
 			}
-			held, err := row.held()
+			held, err := s.opened(id.Bytes, &row)
 			if err != nil {
 				return err
 			}

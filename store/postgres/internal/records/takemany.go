@@ -141,7 +141,7 @@ func (s *Store) takeTogether(of *takers, all []*taking) []db.Call {
 		lanes,
 		// The most keys that the scope may have so far, if all of the group's are to fit.
 		column(all, func(t *taking) int64 { return int64(t.claim.NewKeys - inScope[t.scope]) }),
-	}}, {SQL: of.find, Each: noteHeld(byID), Args: []any{ids, holders, lanes}}}
+	}}, {SQL: of.find, Each: s.noteHeld(byID), Args: []any{ids, holders, lanes}}}
 	if slices.ContainsFunc(all, func(t *taking) bool { return t.claim.AsksCutoffs }) {
 		calls = append(calls, s.cutoffsCall(all...))
 	}
@@ -162,7 +162,7 @@ func noteTaken(byID map[dedup.ClaimID]*taking) func(func(...any) error) error {
 }
 
 // noteHeld reads the rows of findMany.
-func noteHeld(byID map[dedup.ClaimID]*taking) func(func(...any) error) error {
+func (s *Store) noteHeld(byID map[dedup.ClaimID]*taking) func(func(...any) error) error {
 	return func(scan func(...any) error) error {
 		var id pgtype.UUID
 		var behind bool
@@ -171,7 +171,7 @@ func noteHeld(byID map[dedup.ClaimID]*taking) func(func(...any) error) error {
 			return err
 		}
 		t := byID[id.Bytes]
-		t.held, _ = row.held() // if it can't be read, its caller alone meets that error
+		t.held, _ = s.opened(id.Bytes, &row) // if it can't be read, its caller alone meets that error
 		t.turn.Behind = behind
 		return nil
 	}

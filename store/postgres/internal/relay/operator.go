@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,7 +30,7 @@ func (s *Store) ListParked(ctx context.Context, after int64, limit int, dead boo
 	return db.List(ctx, s.db, "list parked messages", limit, s.sql.parked.list, args, func(scan func(...any) error) (one store.ParkedMessage, err error) {
 		var left float64
 		var textErr error
-		one.Outgoing, err = scanOutgoing(scan, &one.Bucket, &one.Attempts, &one.Error, &one.Dead, &one.Released, &one.ParkedAt, &left)
+		one.Outgoing, err = s.scanOutgoing(scan, &one.Bucket, &one.Attempts, &one.Error, &one.Dead, &one.Released, &one.ParkedAt, &left)
 		one.Error, textErr = db.DecodeText(one.Error)
 		one.Wait = max(0, time.Duration(left*float64(time.Second)))
 		return one, errors.Join(err, textErr)
@@ -57,9 +58,15 @@ RETURNING message_id, topic`
 
 	editParked = `
 UPDATE oncebox.outbox_parked
-SET headers = (headers || $2::jsonb) - string_to_array($3, ',')
+SET headers = $2::jsonb, payload = coalesce($3, payload)
 WHERE id = $1
 RETURNING message_id, topic`
+
+	readParked = `
+SELECT id, message_id, topic, coalesce(ordering_key, ''), headers::text, payload, at, 0::float8
+FROM oncebox.outbox_parked
+WHERE id = $1
+FOR UPDATE`
 
 	insertAudit = `
 INSERT INTO oncebox.outbox_audit (verb, who, why, parked, message_id, topic, detail)
@@ -68,17 +75,17 @@ VALUES ($1, $2, $3, $4, $5, $6, $7)`
 
 // RetryParked makes a message due; see [store.Operator].
 func (s *Store) RetryParked(ctx context.Context, order store.Order) error {
-	return s.order(ctx, "retry", order, "", s.sql.parked.retry)
+	return s.order(ctx, "retry", order, "", s.sql.parked.retry, nil)
 }
 
 // SkipParked unblocks the ordering key of a dead message; see [store.Operator].
 func (s *Store) SkipParked(ctx context.Context, order store.Order) error {
-	return s.order(ctx, "skip", order, "", s.sql.parked.skip)
+	return s.order(ctx, "skip", order, "", s.sql.parked.skip, nil)
 }
 
 // DropParked removes a message; see [store.Operator].
 func (s *Store) DropParked(ctx context.Context, order store.Order) error {
-	return s.order(ctx, "drop", order, "", s.sql.parked.drop)
+	return s.order(ctx, "drop", order, "", s.sql.parked.drop, nil)
 }
 
 // EditHeaders changes a parked message's headers; see [store.Operator]. The audit entry records their
@@ -91,18 +98,41 @@ func (s *Store) EditHeaders(ctx context.Context, order store.Order, set map[stri
 	if len(changed) == 0 || slices.ContainsFunc(unset, func(name string) bool { return name == "" || strings.Contains(name, ",") }) {
 		return errors.New("edit headers: nothing to change, or a name to remove is empty or holds a comma")
 	}
-	return s.order(ctx, "edit headers", order, strings.Join(changed, ", "),
-		s.sql.parked.edit, db.EncodeHeaders(set), strings.Join(unset, ","))
+	return s.order(ctx, "edit headers", order, strings.Join(changed, ", "), s.sql.parked.edit, func(on db.Session) ([]any, error) {
+		return s.edited(ctx, on, order.Number, set, unset)
+	})
 }
 
-// order runs a verb on one parked message and records it in the same transaction.
-func (s *Store) order(ctx context.Context, verb string, order store.Order, detail, sql string, args ...any) error {
+// edited locks a parked message, and returns the arguments of editParked.
+func (s *Store) edited(ctx context.Context, on db.Session, number int64, set map[string]string, unset []string) ([]any, error) {
+	one, err := s.scanOutgoing(func(into ...any) error { return on.Row(ctx, s.sql.parked.read, []any{number}, into...) })
+	if err = cmp.Or(err, one.Unreadable); err != nil {
+		return nil, err
+	}
+	headers := make(map[string]string)
+	maps.Copy(headers, one.Headers)
+	maps.Copy(headers, set)
+	maps.DeleteFunc(headers, func(name, _ string) bool { return slices.Contains(unset, name) })
+	if one.Headers = headers; one.Ciphertext == nil {
+		return []any{db.EncodeHeaders(headers), nil}, nil
+	}
+	sealed, err := s.db.Seal(one.Message)
+	return []any{db.EncodeHeaders(sealed.Headers), sealed.Payload}, err
+}
+
+// order runs a verb on one parked message and records it in the same transaction. more, if not nil, returns the
+// arguments of sql after the message's number.
+func (s *Store) order(ctx context.Context, verb string, order store.Order, detail, sql string, more func(db.Session) ([]any, error)) error {
 	if err := order.Validate(); err != nil {
 		return fmt.Errorf("%s: %w", verb, err)
 	}
 	err := s.db.Transaction(ctx, func(on db.Session) error {
 		var id, topic string
+		var args []any
 		err := s.holdParked(ctx, on, order)
+		if err == nil && more != nil {
+			args, err = more(on)
+		}
 		if err == nil {
 			err = on.Row(ctx, sql, append([]any{order.Number}, args...), &id, &topic)
 		}
@@ -115,7 +145,7 @@ func (s *Store) order(ctx context.Context, verb string, order store.Order, detai
 		_, err = on.Exec(ctx, s.sql.parked.audit, []any{verb, order.Who, order.Why, order.Number, id, topic, detail})
 		return err
 	})
-	if errors.Is(err, store.ErrNotParked) {
+	if errors.Is(err, store.ErrNotParked) || errors.Is(err, store.ErrUnreadable) {
 		return fmt.Errorf("%s: %w", verb, err)
 	}
 	return db.Unavailable(verb, err)

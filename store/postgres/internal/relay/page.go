@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
@@ -65,7 +66,7 @@ func (s *Store) page(c store.Cursor, limit store.Limit, into *store.Page) db.Cal
 	end := min(c.High, (block+1)*slotIDs-1)
 	into.Through = end
 	bytes := 0
-	row := newOutgoingRow()
+	row := s.newOutgoingRow()
 	return db.Call{
 		SQL:  s.sql.slot[block%slots].page,
 		Args: []any{c.Bucket, c.Last, end, c.Cur, c.Prev, limit.Messages},
@@ -78,7 +79,7 @@ func (s *Store) page(c store.Cursor, limit store.Limit, into *store.Page) db.Cal
 				into.Messages = make([]store.Outgoing, 0, min(int64(limit.Messages), (end-c.Last)/store.Buckets*5/4+1))
 			}
 			into.Messages = append(into.Messages, one)
-			bytes += len(one.Payload)
+			bytes += max(len(one.Payload), len(one.Ciphertext))
 			if len(into.Messages) == limit.Messages || bytes >= limit.Bytes {
 				into.Through = one.Number
 				return db.ErrEnough
@@ -88,8 +89,8 @@ func (s *Store) page(c store.Cursor, limit store.Limit, into *store.Page) db.Cal
 	}
 }
 
-func scanOutgoing(scan func(...any) error, more ...any) (store.Outgoing, error) {
-	return newOutgoingRow(more...).scan(scan)
+func (s *Store) scanOutgoing(scan func(...any) error, more ...any) (store.Outgoing, error) {
+	return s.newOutgoingRow(more...).scan(scan)
 }
 
 // outgoingRow is a reusable scan target for messages.
@@ -98,10 +99,11 @@ type outgoingRow struct {
 	headers string
 	age     float64
 	into    []any
+	keys    store.AEAD
 }
 
-func newOutgoingRow(more ...any) *outgoingRow {
-	r := new(outgoingRow)
+func (s *Store) newOutgoingRow(more ...any) *outgoingRow {
+	r := &outgoingRow{keys: s.db.Keys}
 	r.into = append([]any{&r.one.Number, &r.one.ID, &r.one.Topic, &r.one.Key, &r.headers, &r.one.Payload, &r.one.At, &r.age}, more...)
 	return r
 }
@@ -113,6 +115,11 @@ func (r *outgoingRow) scan(scan func(...any) error) (one store.Outgoing, err err
 	}
 	one = r.one
 	one.Age = time.Duration(r.age * float64(time.Second))
+	if db.IsSealed(r.headers) {
+		one.Ciphertext = one.Payload
+		one.Headers, one.Payload, one.Unreadable = seal.OpenMessage(r.keys, seal.Outbox(one.ID, one.Topic, one.Key), one.Ciphertext)
+		return one, nil
+	}
 	if one.Headers, err = readHeaders(r.headers); err != nil {
 		return one, fmt.Errorf("read headers: %w", err)
 	}

@@ -16,7 +16,7 @@ import (
 type parkedStatements struct {
 	hold, insert, keys, due, runs, remove, postpone string
 	list, retry, skip, drop, edit, audit            string
-	lock, log, state, unparked                      string
+	lock, read, log, state, unparked                string
 }
 
 func newParkedStatements(in func(string) string) parkedStatements {
@@ -24,7 +24,7 @@ func newParkedStatements(in func(string) string) parkedStatements {
 		hold: in(holdBucket), insert: in(insertParked), keys: in(heldKeys), due: in(dueParked), runs: in(parkedRuns),
 		remove: in(removeParked), postpone: in(postponeParked),
 		list: in(listParked), retry: in(retryParked), skip: in(skipParked), drop: in(dropParked), edit: in(editParked),
-		lock: in(lockParked), audit: in(insertAudit), log: in(listAudit), state: in(outboxState), unparked: in(unparkedBuckets),
+		lock: in(lockParked), read: in(readParked), audit: in(insertAudit), log: in(listAudit), state: in(outboxState), unparked: in(unparkedBuckets),
 	}
 }
 
@@ -54,6 +54,9 @@ func (s *Store) Park(ctx context.Context, cursor store.Cursor, parked []store.Pa
 		var key any
 		if one.Key != "" {
 			key = one.Key
+		}
+		if one.Ciphertext != nil {
+			one.Message = db.Sealed(one.Message, one.Ciphertext)
 		}
 		calls = append(calls, db.Call{SQL: s.sql.parked.insert, Args: append(leaseArgs(cursor),
 			one.Number, one.At, db.Seconds(one.Wait), one.Dead, one.Released, one.Attempts, one.ID, one.Topic, key,
@@ -188,7 +191,7 @@ func (s *Store) ReadHoldup(ctx context.Context, bucket int, limit store.Limit, e
 			var left float64
 			var ready bool
 			var err error
-			if one.Outgoing, err = scanOutgoing(scan, &one.Attempts, &one.Error, &left, &ready); err != nil {
+			if one.Outgoing, err = s.scanOutgoing(scan, &one.Attempts, &one.Error, &left, &ready); err != nil {
 				return err
 			}
 			switch wait := time.Duration(left * float64(time.Second)); {
@@ -224,7 +227,7 @@ func (s *Store) Parked(ctx context.Context, bucket, limit int) (held store.Holdu
 			var one store.Parked
 			var left float64
 			var err error
-			if one.Outgoing, err = scanOutgoing(scan, &one.Attempts, &one.Error, &left); err != nil {
+			if one.Outgoing, err = s.scanOutgoing(scan, &one.Attempts, &one.Error, &left); err != nil {
 				return err
 			}
 			wait := time.Duration(left * float64(time.Second))

@@ -2,6 +2,7 @@ package sagas
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
@@ -50,8 +52,12 @@ func Open(ctx context.Context, s *Store, run runner, opening store.SagaOpening) 
 	if err := opening.Validate(); err != nil {
 		return nil, fmt.Errorf("open saga: %w", err)
 	}
+	data, err := seal.Data(s.db.Keys, opening.ID, opening.Data)
+	if err != nil {
+		return nil, db.Unavailable("open saga", err)
+	}
 	opened := false
-	open := db.Call{SQL: s.sql.open, Args: openingArgs(opening), Each: func(func(...any) error) error { opened = true; return nil }}
+	open := db.Call{SQL: s.sql.open, Args: openingArgs(opening, data), Each: func(func(...any) error) error { opened = true; return nil }}
 	// find sees an instance that open waited for. If there is none, the saga is not registered yet. It
 	// is registered through run, since a handler may hold the last connection.
 	var found store.Saga
@@ -71,13 +77,13 @@ func Open(ctx context.Context, s *Store, run runner, opening store.SagaOpening) 
 	return nil, errors.New("open saga: it was there a moment ago and is gone; open it again")
 }
 
-func openingArgs(o store.SagaOpening) []any {
+func openingArgs(o store.SagaOpening, data string) []any {
 	key, _ := o.Key.Canonical() // it was validated
 	state := o.State
 	return append(db.ConsumerArgs(o.Saga),
 		db.UUIDOf(o.ID), state.Status.Parked(), state.Status.Ended(), o.Definition, state.Generation, state.Attempts,
 		state.Undoing, commandOf(state), string(state.Status), state.Step, encodeDone(state.Done),
-		key.Scope, key.ID, o.Fingerprint.Bytes(), string(o.Data), encodeHeaders(o.Headers))
+		key.Scope, key.ID, o.Fingerprint.Bytes(), data, encodeHeaders(o.Headers))
 }
 
 // lockSaga makes changes of an instance take turns, and limits how long its transaction may be
@@ -91,7 +97,7 @@ FOR NO KEY UPDATE`
 
 // LockCall locks an instance and reads it. idle is from [db.Limit]. It leaves into as it is when there is none.
 func LockCall(s *Store, id dedup.ClaimID, idle any, into *store.Saga) db.Call {
-	return db.Call{SQL: s.sql.lock, Args: []any{db.UUIDOf(id), idle}, Each: scanSaga(into, new(string))}
+	return db.Call{SQL: s.sql.lock, Args: []any{db.UUIDOf(id), idle}, Each: s.scanSaga(into, new(string))}
 }
 
 // saveSaga writes an instance, its timer and its log. It is sent with COMMIT, so it must fail if the instance
@@ -147,10 +153,12 @@ func Become(found store.Saga, change store.SagaChange) store.Saga {
 }
 
 // SaveCall writes a change, and reads its time into at. It violates NOT NULL if the instance is no longer as it was found.
-func SaveCall(s *Store, found, next store.Saga, change store.SagaChange, at *time.Time) db.Call {
+func SaveCall(s *Store, found, next store.Saga, change store.SagaChange, at *time.Time) (_ db.Call, err error) {
 	var data any
 	if !bytes.Equal(found.Data, next.Data) {
-		data = string(next.Data)
+		if data, err = seal.Data(s.db.Keys, found.ID, next.Data); err != nil || found.Unreadable != nil {
+			return db.Call{}, cmp.Or(found.Unreadable, err)
+		}
 	}
 	args := []any{
 		db.UUIDOf(found.ID), found.Version, next.Status.Parked(), next.Status.Ended(),
@@ -167,5 +175,5 @@ func SaveCall(s *Store, found, next store.Saga, change store.SagaChange, at *tim
 	case next.Definition != found.Definition:
 		timer = moveTimer
 	}
-	return db.Call{SQL: s.sql.save[timer], Args: args, Each: func(scan func(...any) error) error { return scan(at) }}
+	return db.Call{SQL: s.sql.save[timer], Args: args, Each: func(scan func(...any) error) error { return scan(at) }}, nil
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
@@ -20,7 +21,7 @@ const sagaColumns = `
        saga.created_at, saga.changed_at, saga.ended_at,` + sagaHeaders + `,` + sagaNamespace
 
 // scanSaga reads a row that begins with sagaColumns and goes on with more.
-func scanSaga(into *store.Saga, more ...any) func(scan func(...any) error) error {
+func (s *Store) scanSaga(into *store.Saga, more ...any) func(scan func(...any) error) error {
 	return func(scan func(...any) error) error {
 		var one store.Saga
 		var id pgtype.UUID
@@ -37,6 +38,11 @@ func scanSaga(into *store.Saga, more ...any) func(scan func(...any) error) error
 			return err
 		}
 		one.ID, one.EndedAt, one.Headers = id.Bytes, db.OrZero(endedAt), decodeHeaders(headers)
+		if data, err := seal.OpenData(s.db.Keys, one.ID, one.Data); err == nil {
+			one.Data = data
+		} else {
+			one.Unreadable = err
+		}
 		one.Sent, one.Awaiting = command != "", command == awaited
 		if one.Done, err = decodeDone(done); err != nil {
 			return err

@@ -68,7 +68,7 @@ func (s *Store) FindSaga(ctx context.Context, id dedup.ClaimID) (store.Saga, err
 
 // findSagaCall leaves into as it is when there is none.
 func (s *Store) findSagaCall(id dedup.ClaimID, into *store.Saga) db.Call {
-	return db.Call{SQL: s.sql.find, Args: []any{db.UUIDOf(id)}, Each: scanSaga(into)}
+	return db.Call{SQL: s.sql.find, Args: []any{db.UUIDOf(id)}, Each: s.scanSaga(into)}
 }
 
 const parkedSagas = `
@@ -99,7 +99,7 @@ func (s *Store) ListSagas(ctx context.Context, name string, which store.SagaSet,
 		return nil, fmt.Errorf("list sagas: skip: %d is negative", skip)
 	}
 	return db.List(ctx, s.db, "list sagas", limit, sql, []any{name, limit, skip}, func(scan func(...any) error) (one store.Saga, err error) {
-		err = scanSaga(&one)(scan)
+		err = s.scanSaga(&one)(scan)
 		return one, err
 	})
 }

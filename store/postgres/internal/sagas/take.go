@@ -68,7 +68,7 @@ func (s *Store) TakeSagas(ctx context.Context, wanted store.SagaWanted) ([]store
 	var due []inTurn
 	take := db.Call{SQL: sql, Args: []any{wanted.Name, wanted.Definition, wanted.Limit, db.Seconds(wanted.Lease), from}, Each: func(scan func(...any) error) error {
 		var one inTurn
-		err := scanSaga(&one.Saga, &one.TimerVersion, &one.Takes, &one.Vain, &one.dueAt)(scan)
+		err := s.scanSaga(&one.Saga, &one.TimerVersion, &one.Takes, &one.Vain, &one.dueAt)(scan)
 		due = append(due, one)
 		return err
 	}}
