@@ -200,7 +200,7 @@ func (v *visit) letter(ctx context.Context) error {
 		}
 		body.Moments = story.Moments()
 	}
-	texts := []secret{{"Error", letter.Reason}, {"Payload", string(letter.Payload)}, {"Message id", letter.MessageID}}
+	texts := []secret{{"Error", letter.Reason}, {"Payload", readable(letter.Payload, letter.Unreadable)}, {"Message id", letter.MessageID}}
 	for _, name := range slices.Sorted(maps.Keys(letter.Metadata)) {
 		texts = append(texts, secret{"Metadata " + name, letter.Metadata[name]})
 	}

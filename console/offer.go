@@ -85,3 +85,11 @@ func legible(text string) string {
 	}
 	return shown
 }
+
+// readable returns content, or else why it could not be decrypted.
+func readable(content []byte, unreadable error) string {
+	if unreadable != nil {
+		return "Not shown: " + unreadable.Error()
+	}
+	return string(content)
+}

@@ -40,7 +40,7 @@ func (c *Console) others(ctx context.Context, l look, forecasts []store.Forecast
 	claims, began := make([][]dedup.ClaimID, len(o.Readers)), time.Now()
 	for _, one := range forecasts[:min(len(forecasts), maxAsked)] {
 		letter, err := c.store.FindLetter(ctx, one.Letter.ID)
-		if errors.Is(err, store.ErrNoLetter) {
+		if errors.Is(err, store.ErrNoLetter) || letter.Unreadable != nil { // it counts as unchecked
 			continue
 		} else if err != nil {
 			return nil, err

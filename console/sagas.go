@@ -153,7 +153,7 @@ func (v *visit) saga(ctx context.Context) error {
 	if body.Log, err = v.optional.sagas.SagaLog(ctx, id, pageSize); err != nil {
 		return err
 	}
-	what, texts := store.Reveal{Consumer: found.Name, ClaimID: id, Why: "data and error"}, []secret{{"Data", string(found.Data)}, {"Last error", found.Reason}}
+	what, texts := store.Reveal{Consumer: found.Name, ClaimID: id, Why: "data and error"}, []secret{{"Data", readable(found.Data, found.Unreadable)}, {"Last error", found.Reason}}
 	if body.Hidden, err = v.hide(ctx, "saga", id.String(), v.command("saga", "show", id.String(), "--data"), what, texts); err != nil {
 		return err
 	}

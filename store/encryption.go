@@ -3,8 +3,8 @@ package store
 import "github.com/oncebox/oncebox/internal/seal"
 
 // AEAD encrypts and decrypts what a store keeps. Package consumer/sealed provides one with key rotation. It is called
-// for each message, also while a transaction is open, so it must be quick and safe for concurrent use. Its errors are
-// logged, and must show neither keys nor content.
+// for each answer and each change of a saga, and about once a minute for the key of messages, also while a transaction
+// is open. It must be safe for concurrent use. Its errors are logged, and must show neither keys nor content.
 type AEAD interface {
 	// Encrypt returns plaintext encrypted, bound to associatedData.
 	Encrypt(plaintext, associatedData []byte) ([]byte, error)

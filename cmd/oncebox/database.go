@@ -39,6 +39,7 @@ type database struct {
 }
 
 var (
+	_ keys.Store        = (*database)(nil)
 	_ relay.Store       = (*database)(nil)
 	_ repair.Splitter   = (*database)(nil)
 	_ top.ParkedCounter = (*database)(nil)

@@ -1,30 +1,31 @@
-// Package sealed encrypts the answers of handlers before they are stored: an HTTP response
-// may hold personal data, and a store has backups, replicas and readers.
+// Package sealed has the keys that encrypt what oncebox stores: messages, sagas' data and the answers of handlers may
+// hold personal data, and a store has backups, replicas and readers.
 //
 //	keys, err := sealed.FromEnvironment(sealed.DefaultVariable)
+//	st, err := postgres.New(pool, postgres.Config{Encryption: keys})
 //
-// `oncebox keyset new` prints a value for the variable. Each answer is encrypted (sealed) for its claim:
+// `oncebox keyset new` prints a value for the variable. Content is encrypted (sealed) for its row:
 //
-//	answer ──► Encrypt ──► store ──► Decrypt ──► answer
-//	              ▲                     ▲
-//	     primary key, claim id    the key that it names, same claim id
+//	content ──► Encrypt ──► store ──► Decrypt ──► content
+//	               ▲                     ▲
+//	      primary key, row's ID    the key that it names, same ID
 //
 // # Key rotation
 //
 // A keyset already contains the next key, so all processes have it before it is used. `oncebox keyset rotate` prints
-// a keyset with that key as the primary and a new next key. Older keys still decrypt their answers. Remove a key only
-// when those are gone: one answer retention period after the last process stopped encrypting with it.
+// a keyset with that key as the primary and a new next key. Older keys still decrypt what they have encrypted. Remove a
+// key only when that is gone.
 //
 // # Guarantees
 //
-//   - An answer decrypts only if it is unmodified, and only for its own claim.
-//   - One key can encrypt any number of answers.
+//   - Content decrypts only if it is unmodified, and only for its own row.
+//   - One key can encrypt any number of rows.
 //   - Errors and logs never contain a key, and formatting [Keys] shows only a count and a key ID.
 //
 // # Not guaranteed
 //
-//   - An answer's status code and length are not hidden. An attacker with write access to the store can
-//     restore an older answer of the same claim.
-//   - A process that has missed two rotations can't decrypt the others' new answers. It gets
+//   - Lengths and an answer's status code are not hidden. An attacker with write access to the store can
+//     restore older content of the same row, or write a row in clear.
+//   - A process that has missed two rotations can't decrypt the others' new rows. It gets
 //     [ErrUnknownKey], and the handler is not rerun.
 package sealed

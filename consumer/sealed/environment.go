@@ -23,7 +23,7 @@ func FromEnvironment(variable string) (*Keys, error) {
 	}
 	text := os.Getenv(variable)
 	if text == "" {
-		return nil, fmt.Errorf("%s is not set; it holds the keys for stored answers: put there what `oncebox keyset new` prints", variable)
+		return nil, fmt.Errorf("%s is not set; it holds the keys that encrypt what is stored: put there what `oncebox keyset new` prints", variable)
 	}
 	keys, err := Parse(text)
 	if err != nil {

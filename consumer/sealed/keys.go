@@ -58,7 +58,7 @@ func (k *Keys) Rotate() (*Keys, error) {
 }
 
 // Keep returns a copy of k that retains at most old former primary keys, the newest ones. It can't decrypt
-// answers that were encrypted with the removed keys.
+// what was encrypted with the removed keys.
 func (k *Keys) Keep(old int) (*Keys, error) {
 	if old < 0 {
 		return nil, fmt.Errorf("keep keys: %d is negative", old)
@@ -79,7 +79,7 @@ func withNextKey(manager *keyset.Manager) (*Keys, error) {
 	return finish(manager)
 }
 
-// addKey adds a key with 192-bit nonces. With the usual 96 bits it would have to be retired after 2^32 answers.
+// addKey adds a key with 192-bit nonces. With the usual 96 bits it would have to be retired after 2^32 uses.
 func addKey(manager *keyset.Manager) (uint32, error) {
 	return manager.Add(aead.XAES256GCM192BitNonceKeyTemplate())
 }
@@ -153,7 +153,7 @@ func (k *Keys) Reveal() (string, error) {
 	// JSON would have to be quoted, differently in a shell, a dotenv file and YAML.
 	text := base64.StdEncoding.EncodeToString(plain.Bytes())
 	if len(text) > MaxTextBytes {
-		return "", fmt.Errorf("keyset has %d bytes, more than %d; drop keys whose answers are gone (`oncebox keyset rotate --keep`)", len(text), MaxTextBytes)
+		return "", fmt.Errorf("keyset has %d bytes, more than %d; drop keys that are no longer needed (`oncebox keyset rotate --keep`)", len(text), MaxTextBytes)
 	}
 	return text, nil
 }

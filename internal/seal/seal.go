@@ -25,6 +25,9 @@ type DecryptOnly struct{ AEAD }
 
 // Encrypts reports whether new content is encrypted with keys, which may be nil.
 func Encrypts(keys AEAD) bool {
+	if is, ok := keys.(*cached); ok {
+		keys = is.AEAD
+	}
 	_, only := keys.(DecryptOnly)
 	return keys != nil && !only
 }
@@ -44,8 +47,8 @@ func Check(keys AEAD) error {
 var ErrUnreadable = errors.New("it is encrypted, and can't be decrypted")
 
 var (
-	errNoKeys = fmt.Errorf("%w: this process has no keys; set Encryption in the store's or the service's Config", ErrUnreadable)
-	errFormat = fmt.Errorf("%w: its format is unknown", ErrUnreadable)
+	errNoKeys  = fmt.Errorf("%w: this process has no keys; set Encryption in the store's or the service's Config", ErrUnreadable)
+	errAltered = fmt.Errorf("%w: it was changed, or belongs to another row; look for who else writes to the store", ErrUnreadable)
 )
 
 func encrypt(keys AEAD, plain, row []byte) ([]byte, error) {
@@ -87,7 +90,8 @@ func appendText(to []byte, text string) []byte {
 	return append(binary.AppendUvarint(to, uint64(len(text))), text...)
 }
 
-// Message encrypts a message's headers and payload together. The plaintext is the length of the headers, their names
+// Message encrypts a message's headers and payload together; see envelope.go. The plaintext
+// is the length of the headers, their names
 // and values, each after its length, and then the payload.
 func Message(keys AEAD, of Row, headers map[string]string, payload []byte) ([]byte, error) {
 	size := 0
@@ -99,19 +103,22 @@ func Message(keys AEAD, of Row, headers map[string]string, payload []byte) ([]by
 		plain = appendText(appendText(plain, name), value)
 	}
 	binary.BigEndian.PutUint64(plain, uint64(len(plain[headersAt:])))
-	return encrypt(keys, append(plain, payload...), of)
+	return cacheOf(keys).envelop(append(plain, payload...), of)
 }
 
 const headersAt = 8
 
 // OpenMessage is the inverse of [Message]. headers is nil if there are none. Errors wrap [ErrUnreadable].
 func OpenMessage(keys AEAD, of Row, sealed []byte) (headers map[string]string, payload []byte, err error) {
-	plain, err := decrypt(keys, sealed, of)
+	if keys == nil {
+		return nil, nil, errNoKeys
+	}
+	plain, err := cacheOf(keys).open(sealed, of)
 	if err != nil {
 		return nil, nil, err
 	}
 	if len(plain) < headersAt || binary.BigEndian.Uint64(plain) > uint64(len(plain[headersAt:])) {
-		return nil, nil, errFormat
+		return nil, nil, errAltered
 	}
 	end := headersAt + binary.BigEndian.Uint64(plain)
 	left := texts{raw: plain[headersAt:end], all: string(plain[headersAt:end])}
@@ -123,7 +130,7 @@ func OpenMessage(keys AEAD, of Row, sealed []byte) (headers map[string]string, p
 		headers[name] = left.next()
 	}
 	if left.broken {
-		return nil, nil, errFormat
+		return nil, nil, errAltered
 	}
 	return headers, plain[end:], nil
 }
@@ -175,7 +182,7 @@ func OpenData(keys AEAD, saga [16]byte, stored []byte) ([]byte, error) {
 	}
 	sealed, err := base64.StdEncoding.AppendDecode(nil, bytes.TrimSuffix(stored[len(DataPrefix):], []byte(dataSuffix)))
 	if err != nil {
-		return nil, errFormat
+		return nil, errAltered
 	}
 	return decrypt(keys, sealed, append([]byte{'s'}, saga[:]...))
 }
@@ -203,7 +210,7 @@ func OpenAnswer(keys AEAD, claim [16]byte, sealed []byte) (header map[string][]s
 	}
 	var read sealedAnswer
 	if gob.NewDecoder(bytes.NewReader(plain)).Decode(&read) != nil {
-		return nil, nil, errFormat
+		return nil, nil, errAltered
 	}
 	return read.Header, read.Body, nil
 }

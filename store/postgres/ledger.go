@@ -9,6 +9,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/namespace"
+	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store/postgres/internal/admin"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/flow"
@@ -61,7 +62,7 @@ type ledger struct {
 // open fills the ledger in place, since the database and the parts call back.
 func (l *ledger) open(config Config, from db.Source, carried func(context.Context) carried, offer namespace.Offer) {
 	l.db = db.New(from, config.Schema, config.MaxMessageBytes, offer, l.vet)
-	l.db.Keys = config.Encryption
+	l.db.Keys = seal.Cached(config.Encryption)
 	l.sql, l.carried, l.nothingDistributed = newStatements(l.db.In), carried, config.NothingDistributed
 	l.gists, l.lookups, l.roles, l.setbacks = new(sqltext.Gists), newLookups(), new(roles), new(setbacks)
 	l.bell, l.sagaBell, l.unrelayed = bell.New(), bell.New(), newUnrelayed(config.Logger)

@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/sealed"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
@@ -34,6 +35,7 @@ const (
 	ordered          // oncebox with a stable time: claims lie in time order
 	random           // oncebox with random keys
 	sending          // the same, and the handler sends a message through the outbox
+	sealing          // the same, with encryption at rest
 	leased           // a leased consumer, whose write belongs to its settlement
 	calling          // a leased consumer, whose effect is outside the database and costs nothing
 	duplicate        // oncebox with keys that are claimed already, among new ones
@@ -51,6 +53,18 @@ func newVariants(ctx context.Context, pool *pgxpool.Pool, st *postgres.Store, cl
 		return nil, err
 	}
 	plain, err := newConsumer(st, "random", consumer.Metadata(keyName))
+	if err != nil {
+		return nil, err
+	}
+	keys, err := sealed.New()
+	if err != nil {
+		return nil, err
+	}
+	encrypted, err := postgres.New(pool, postgres.Config{Schema: schema, Encryption: keys})
+	if err != nil {
+		return nil, err
+	}
+	secret, err := newConsumer(encrypted, "encrypted", consumer.Metadata(keyName))
 	if err != nil {
 		return nil, err
 	}
@@ -80,6 +94,7 @@ func newVariants(ctx context.Context, pool *pgxpool.Pool, st *postgres.Store, cl
 		ordered:   {name: "oncebox, time-ordered keys", handle: inTime.Middleware(writeClaimed), next: orderedMessage},
 		random:    {name: "oncebox, random keys", handle: plain.Middleware(writeClaimed), next: randomMessage},
 		sending:   {name: "oncebox, random keys, one message sent", handle: plain.Middleware(writeAndSend(st)), next: randomMessage},
+		sealing:   {name: "oncebox, one message sent, encrypted", handle: secret.Middleware(writeAndSend(encrypted)), next: randomMessage},
 		leased:    {name: "oncebox, leased", handle: payments.Middleware(writeSettled), next: randomMessage},
 		calling:   {name: "oncebox, leased, no writes", handle: payments.Middleware(writeNothing), next: randomMessage},
 		duplicate: {name: "oncebox, duplicate among new", handle: plain.Middleware(writeClaimed), next: claimedMessage, between: randomMessage},

@@ -96,6 +96,9 @@ func (s *server) close(ctx context.Context) (err error) {
 	return err
 }
 
+// operatorConfig is that of the store with which faults are repaired.
+var operatorConfig postgres.Config
+
 // bed is a database in which one program runs after another.
 type bed struct {
 	server   *server
@@ -120,7 +123,7 @@ func (s *server) openBed(ctx context.Context, number int) (b *bed, err error) {
 		b.pool.Close()
 		return nil, err
 	}
-	b.operator, err = postgres.New(b.pool, postgres.Config{})
+	b.operator, err = postgres.New(b.pool, operatorConfig)
 	return b, err
 }
 

@@ -102,6 +102,9 @@ func redrive(ctx context.Context, s *service) (err error) {
 		}
 	}
 	// This does the work of a relay.
+	if err := s.reveal(ctx, s.bed, topic); err != nil {
+		return err
+	}
 	return s.bed.exec(ctx, `
 INSERT INTO watermill_orders (uuid, payload, metadata, transaction_id)
 SELECT message_id, convert_from(payload, 'UTF8')::json, headers::json, '1' FROM oncebox.outbox WHERE topic = $1 ORDER BY id`, topic)

@@ -49,6 +49,8 @@ type wiring struct {
 	own []message.HandlerMiddleware
 	// mayFail means that any message may become a dead letter instead of taking effect.
 	mayFail bool
+	// reveal makes the outbox messages of a topic readable by SQL.
+	reveal func(ctx context.Context, b *bed, topic string) error
 
 	faulting
 	flowing
@@ -70,6 +72,7 @@ const maxAttempts = 4
 
 func (p program) wiring() *wiring {
 	w := &wiring{form: form{routes: billing, add: addMiddleware}, mode: pgx.QueryExecModeCacheStatement, connections: 4, batch: 1}
+	w.reveal = func(context.Context, *bed, string) error { return nil }
 	w.consumer = consumer.Config{
 		Key: consumer.Metadata("order_id"), MaxAttempts: maxAttempts, NackDelay: -1, StoreRetries: -1, HandlerTimeout: patience,
 	}

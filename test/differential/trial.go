@@ -61,6 +61,9 @@ func (b *bed) judge(ctx context.Context, p program) (_ result, err error) {
 	if ended != nil && !errors.Is(ended, errStalled) {
 		return result{}, ended
 	}
+	if err := t.reveal(ctx, b, eventTopic); err != nil {
+		t.oddities = append(t.oddities, err.Error())
+	}
 	got, err := b.booksOfTrial(ctx, t.forgets)
 	if err != nil {
 		return result{}, err

@@ -1,5 +1,6 @@
 // Command upgrade replaces the processes of a release by those of this tree, one after another and under load, and
-// goes a step back in between. Each order must have one invoice and one event at the end.
+// goes a step back in between. It then turns encryption on while a process of the release still runs, and rotates the
+// key. Each order must have one invoice and one event in plain text at the end.
 //
 // The release is a commit of this repository. Its service is built from the same file as ours, which uses what both
 // have. Run it by `make upgrade`.
@@ -19,6 +20,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/oncebox/oncebox/consumer/sealed"
 	"github.com/oncebox/oncebox/test/brokers"
 )
 
@@ -67,8 +69,11 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 		return err
 	}
 	fmt.Fprintln(out, found)
-	if found.lost+found.doubled+found.buried > 0 {
+	if found.lost+found.doubled+found.buried+found.ciphertext > 0 {
 		return errors.New("not each order has had its effect once")
+	}
+	if found.keys != 2 {
+		return errors.New("the outbox was not encrypted with two keys: the run proves nothing")
 	}
 	return nil
 }
@@ -162,8 +167,30 @@ func (s *shop) replace(ctx context.Context, before, after string) error {
 	time.Sleep(pause)
 	end(fresh[0], syscall.SIGKILL)
 	time.Sleep(pause)
+	running := []*exec.Cmd{fresh[1], fresh[2], old[processes]}
+	err := s.encrypt(after, running)
+	fresh = append(fresh, running...)
 	enough()
-	return errors.Join(<-ordered, s.settle(ctx))
+	return errors.Join(err, <-ordered, s.settle(ctx))
+}
+
+// encrypt restarts the running processes one by one with a keyset, and again with its rotation.
+func (s *shop) encrypt(program string, running []*exec.Cmd) error {
+	keys, err := sealed.New()
+	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
+		if err == nil {
+			s.keyset, err = keys.Reveal()
+		}
+		for i := 0; i < len(running) && err == nil; i++ {
+			end(running[i], signal)
+			running[i], err = s.start(program)
+			time.Sleep(pause)
+		}
+		if err == nil {
+			keys, err = keys.Rotate()
+		}
+	}
+	return err
 }
 
 // end ends a process, unless it has ended.

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"strconv"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/oncebox/oncebox/consumer/sealed"
 	"github.com/oncebox/oncebox/store/postgres"
 	"github.com/oncebox/oncebox/test/brokers"
 )
@@ -20,6 +22,7 @@ type shop struct {
 	pool   *pgxpool.Pool
 	broker brokers.Broker
 	orders int
+	keyset string // of the processes that are started next; empty for none
 }
 
 func open(ctx context.Context, name, program string) (*shop, error) {
@@ -53,7 +56,7 @@ func (s *shop) close(ctx context.Context) error {
 
 func (s *shop) command(program string, arguments ...string) *exec.Cmd {
 	one := exec.Command(program, arguments...)
-	one.Env = append(os.Environ(), "UPGRADE_NAME="+s.name)
+	one.Env = append(os.Environ(), "UPGRADE_NAME="+s.name, sealed.DefaultVariable+"="+s.keyset)
 	one.Stderr = os.Stderr
 	return one
 }
@@ -85,10 +88,14 @@ func (s *shop) settle(ctx context.Context) error {
 }
 
 // books is what has become of the orders.
-type books struct{ orders, lost, doubled, buried int }
+type books struct {
+	orders, lost, doubled, buried int
+	// ciphertext counts events at the broker that name no order, and keys those with which the outbox was encrypted.
+	ciphertext, keys int
+}
 
 func (b books) String() string {
-	return fmt.Sprintf("RESULT orders=%d lost=%d doubled=%d buried=%d", b.orders, b.lost, b.doubled, b.buried)
+	return fmt.Sprintf("RESULT orders=%d lost=%d doubled=%d buried=%d ciphertext=%d keys=%d", b.orders, b.lost, b.doubled, b.buried, b.ciphertext, b.keys)
 }
 
 // count counts invoices and events that are missing or too many, and what was given up.
@@ -117,6 +124,13 @@ func (s *shop) count(ctx context.Context) (found books, err error) {
 	told := make(map[string]bool)
 	for _, one := range events {
 		told[string(one)] = true
+		if _, err := strconv.Atoi(string(one)); err != nil {
+			found.ciphertext++
+		}
+	}
+	const countKeys = `SELECT count(DISTINCT substring(payload FOR 5)) FROM %s.outbox WHERE jsonb_typeof(headers) <> 'object'`
+	if err := s.pool.QueryRow(ctx, fmt.Sprintf(countKeys, s.name)).Scan(&found.keys); err != nil {
+		return found, err
 	}
 	found.lost = s.orders - orders + s.orders - len(told)
 	found.doubled = rows - orders + len(events) - len(told)

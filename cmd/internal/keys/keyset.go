@@ -1,20 +1,24 @@
 package keys
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
+	"strings"
 	"sync"
 
 	"github.com/spf13/cobra"
 
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/consumer/sealed"
 	"github.com/oncebox/oncebox/store"
 )
 
 // KeysetCommand returns `oncebox keyset`.
 func KeysetCommand() *cobra.Command {
-	set := &cobra.Command{Use: "keyset", Short: "Create and rotate the keys that encrypt stored answers"}
+	set := &cobra.Command{Use: "keyset", Short: "Create and rotate the keys that encrypt what is stored"}
 	set.AddCommand(newKeysetCommand(), rotateCommand())
 	return set
 }
@@ -25,7 +29,7 @@ func newKeysetCommand() *cobra.Command {
 		Short: "Print a new keyset for " + sealed.DefaultVariable,
 		Long: "Print a new keyset for " + sealed.DefaultVariable + ".\n\n" +
 			"The keyset is a secret: pipe it to your secret store, not to a terminal or a log. It cannot decrypt\n" +
-			"answers that another keyset encrypted. To change keys, use `oncebox keyset rotate`.",
+			"what another keyset has encrypted. To change keys, use `oncebox keyset rotate`.",
 		Args: noKeyset,
 		RunE: func(command *cobra.Command, _ []string) error {
 			return printKeys(command, sealed.New)
@@ -36,13 +40,16 @@ func newKeysetCommand() *cobra.Command {
 func rotateCommand() *cobra.Command {
 	var variable string
 	var keep int
+	var force bool
 	rotate := &cobra.Command{
 		Use:   "rotate",
 		Short: "Print the current keyset, rotated to its next encryption key",
 		Long: "Print the current keyset, rotated to its next encryption key, with a new key for the rotation after\n" +
 			"that.\n\n" +
-			"Older keys stay in the keyset to decrypt existing answers. The command only reads the environment\n" +
-			"variable: set it to the output, and restart every process that uses it. A rolling restart is safe.",
+			"Older keys stay in the keyset to decrypt what is stored. The command only reads the environment\n" +
+			"variable: set it to the output, and restart every process that uses it. A rolling restart is safe.\n\n" +
+			"--keep drops older keys. It first looks in the database of " + cli.DSNVariable + ", and refuses to drop\n" +
+			"a key that messages, dead letters or sagas still need.",
 		Args: noKeyset,
 		RunE: func(command *cobra.Command, _ []string) error {
 			keys, err := sealed.FromEnvironment(variable)
@@ -54,13 +61,63 @@ func rotateCommand() *cobra.Command {
 				if err != nil || !command.Flags().Changed("keep") {
 					return rotated, err
 				}
-				return rotated.Keep(keep)
+				kept, err := rotated.Keep(keep)
+				if err == nil && !force {
+					err = refuseLoss(command, keys, kept)
+				}
+				return kept, err
 			})
 		},
 	}
 	rotate.Flags().StringVar(&variable, "variable", sealed.DefaultVariable, "name of the environment variable that holds the keyset")
 	rotate.Flags().IntVar(&keep, "keep", 0, "number of former encryption keys to keep (default all)")
+	rotate.Flags().BoolVar(&force, "force", false, "drop keys even if what they have encrypted becomes unreadable")
+	cli.SchemaFlag(rotate)
 	return rotate
+}
+
+// Store is what `keyset rotate --keep` asks.
+type Store interface {
+	// Ciphertexts counts the encrypted rows that would be lost with their keys.
+	Ciphertexts(ctx context.Context) ([]Ciphertexts, error)
+}
+
+// Ciphertexts are rows of one kind and one key.
+type Ciphertexts struct {
+	// What is their kind, in the plural. Start is the five bytes with which each begins.
+	What  string
+	Start []byte
+	Count int64
+}
+
+// refuseLoss returns an error if the store has rows that the keys before could decrypt, and those kept can't. Without a
+// store it only warns, since keysets are also rotated where no database is at hand.
+func refuseLoss(command *cobra.Command, before, kept *sealed.Keys) error {
+	var stored []Ciphertexts
+	err := cli.InSession(command, func(_ *cli.Session, st Store) (err error) {
+		stored, err = st.Ciphertexts(command.Context())
+		return err
+	})
+	if err != nil {
+		command.PrintErrln("warning: not checked whether stored messages or sagas need a key that is dropped:", err)
+		return nil
+	}
+	var lost []string
+	for _, some := range stored {
+		if knows(before, some.Start) && !knows(kept, some.Start) {
+			lost = append(lost, fmt.Sprintf("%s: %d", some.What, some.Count))
+		}
+	}
+	if len(lost) > 0 {
+		return fmt.Errorf("--keep would drop keys that are still needed (%s); keep more, or add --force to lose these", strings.Join(lost, ", "))
+	}
+	return nil
+}
+
+// knows reports whether keys have the one that a ciphertext names in its first bytes.
+func knows(keys *sealed.Keys, start []byte) bool {
+	_, err := keys.Decrypt(append(slices.Clone(start), 0), nil)
+	return !errors.Is(err, sealed.ErrUnknownKey)
 }
 
 // noKeyset rejects arguments. Unlike cobra, it does not echo them: they may be a keyset.

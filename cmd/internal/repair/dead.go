@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"unicode/utf8"
@@ -168,6 +169,11 @@ func showLetterCommand() *cobra.Command {
 		}
 		if err != nil {
 			return err
+		}
+		if letter.Unreadable != nil && whole {
+			return fmt.Errorf("message: %w", letter.Unreadable)
+		} else if letter.Unreadable != nil {
+			s.Note("metadata and payload are left out: %v", letter.Unreadable)
 		}
 		forecasts, err := st.Forecast(ctx, []store.StoredLetter{letter})
 		if err != nil {

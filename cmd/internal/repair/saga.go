@@ -285,6 +285,9 @@ func printSaga(s *cli.Session, choices saga.Choices, unknown error, log []store.
 		}
 		parts = append(parts, "", can)
 	}
+	if data && now.Unreadable != nil {
+		return fmt.Errorf("data: %w", now.Unreadable)
+	}
 	if data {
 		view.Data = now.Data
 		parts = append(parts, "", string(now.Data))

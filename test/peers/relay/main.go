@@ -16,6 +16,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/oncebox/oncebox/consumer/sealed"
+	"github.com/oncebox/oncebox/store"
 )
 
 // schema holds everything that a run makes.
@@ -86,6 +89,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 type bed struct {
 	dsn  string
 	pool *pgxpool.Pool
+	keys store.AEAD // nil for messages in clear
 }
 
 func openBed(ctx context.Context) (*bed, error) {
@@ -132,6 +136,14 @@ func (b *bed) compare(ctx context.Context, backlogs, peers []int, rounds int, fo
 	held := backlogs[len(backlogs)/2]
 	kinds = append(kinds, &kind{name: fmt.Sprintf("oncebox, backlog %d, an old snapshot is held", held), once: func(ctx context.Context) (float64, error) {
 		return b.drain(ctx, held, true)
+	}})
+	keys, err := sealed.New()
+	if err != nil {
+		return err
+	}
+	encrypting := &bed{dsn: b.dsn, pool: b.pool, keys: keys}
+	kinds = append(kinds, &kind{name: fmt.Sprintf("oncebox, backlog %d, encrypted", held), once: func(ctx context.Context) (float64, error) {
+		return encrypting.drain(ctx, held, false)
 	}})
 	ours := len(kinds)
 	for _, size := range peers {

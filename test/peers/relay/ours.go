@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store/postgres"
@@ -42,7 +43,7 @@ func (b *bed) migrate(ctx context.Context) (*postgres.Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	return postgres.New(b.pool, postgres.Config{Schema: schema})
+	return postgres.New(b.pool, postgres.Config{Schema: schema, Encryption: b.keys})
 }
 
 // fillAtOnce is how many messages a transaction appends: a backlog comes of many.
@@ -51,15 +52,24 @@ const fillAtOnce = 10_000
 // fill appends messages as the library does, but many in a statement. Buckets are spread as
 // keys spread them.
 func (b *bed) fill(ctx context.Context, messages int) error {
+	row, content := `gen_random_uuid(), 'invoices.issued', 'account-' || drawn.id % 5000, '{"correlation_id":"0123456789"}'`, payload
+	if b.keys != nil { // all are copies of one, since the server can't encrypt
+		const id, key = "00000000-0000-0000-0000-000000000000", "account-1234"
+		var err error
+		if content, err = seal.Message(b.keys, seal.Outbox(id, "invoices.issued", key), map[string]string{"correlation_id": "0123456789"}, payload); err != nil {
+			return err
+		}
+		row = `'` + id + `', 'invoices.issued', '` + key + `', '"sealed"'`
+	}
 	for done := 0; done < messages; done += fillAtOnce {
 		_, err := b.pool.Exec(ctx, fmt.Sprintf(`
 INSERT INTO %[1]s.outbox (xid, id, slot, bucket, message_id, topic, ordering_key, headers, payload)
-SELECT drawn.xid, drawn.id, (drawn.id >> 20) & 63, hashint8(drawn.id) & 15, gen_random_uuid(), 'invoices.issued', 'account-' || drawn.id %% 5000, '{"correlation_id":"0123456789"}', $1
+SELECT drawn.xid, drawn.id, (drawn.id >> 20) & 63, hashint8(drawn.id) & 15, %[2]s, $1
 FROM (
   SELECT own.xid, nextval('%[1]s.outbox_id') AS id
   FROM (SELECT pg_current_xact_id() AS xid OFFSET 0) AS own, generate_series(1, $2::int)
   OFFSET 0
-) AS drawn`, schema), payload, min(fillAtOnce, messages-done))
+) AS drawn`, schema, row), content, min(fillAtOnce, messages-done))
 		if err != nil {
 			return fmt.Errorf("fill: %w", err)
 		}

@@ -26,6 +26,9 @@ import (
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
+// configure sets what releases don't have.
+var configure = func(*postgres.Config) error { return nil }
+
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	err := run(ctx, os.Getenv("UPGRADE_NAME"), len(os.Args) > 1 && os.Args[1] == "migrate")
@@ -57,7 +60,11 @@ func run(ctx context.Context, name string, migrate bool) error {
 	if err != nil {
 		return err
 	}
-	st, err := postgres.New(pool, postgres.Config{Schema: name})
+	config := postgres.Config{Schema: name}
+	if err := configure(&config); err != nil {
+		return err
+	}
+	st, err := postgres.New(pool, config)
 	if err != nil {
 		return err
 	}

@@ -101,6 +101,6 @@ func TestAnswer_OfAKeyThatIsGoneSaysSo(t *testing.T) {
 	for name, keys := range map[string]*sealed.Keys{"Removed": newKeys(t), "Disabled": disabled} {
 		_, err := keys.Decrypt(stored, claim)
 		require.ErrorIs(t, err, sealed.ErrUnknownKey, name)
-		require.ErrorContains(t, err, "keep a key as long as its answers", name)
+		require.ErrorContains(t, err, "keep a key as long as what it has sealed", name)
 	}
 }

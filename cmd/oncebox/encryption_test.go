@@ -1,0 +1,63 @@
+package main
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/consumer/sealed"
+	"github.com/oncebox/oncebox/store/postgres"
+)
+
+// encrypt makes the bed's store encrypt, and returns its keyset.
+func (b *bed) encrypt() (keyset string) {
+	b.t.Helper()
+	keys, err := sealed.New()
+	require.NoError(b.t, err)
+	b.Store, err = postgres.New(b.db.Pool, postgres.Config{Schema: b.db.Schema, Encryption: keys})
+	require.NoError(b.t, err)
+	keyset, err = keys.Reveal()
+	require.NoError(b.t, err)
+	return keyset
+}
+
+func TestEncryption_OnlyCommandsThatNeedTheContentAskForTheKeyset(t *testing.T) {
+	b := setup(t)
+	keyset := b.encrypt()
+	letter, dropped := b.bury("1"), b.bury("2")
+	t.Setenv(sealed.DefaultVariable, "")
+	out, _ := b.do(0, "dead", "list")
+	require.Contains(t, out, letter)
+	_, said := b.do(0, "dead", "show", letter)
+	require.Contains(t, said, sealed.DefaultVariable+" is not set")
+	b.do(0, "dead", "drop", dropped, "--why", "obsolete")
+	for _, args := range [][]string{{"dead", "show", letter, "--payload"}, {"dead", "redrive", letter, "--why", "fixed", "--anyway"}} {
+		status, out, said := execute(t, "", append(args, "--schema", b.db.Schema)...)
+		require.NotZero(t, status)
+		require.Contains(t, out+said, sealed.DefaultVariable+" is not set")
+	}
+
+	t.Setenv(sealed.DefaultVariable, keyset)
+	status, out, said := execute(t, "", "dead", "show", letter, "--payload", "--schema", b.db.Schema)
+	require.Zero(t, status, said)
+	require.Contains(t, out, "secret-payload")
+	b.do(0, "dead", "redrive", letter, "--why", "fixed", "--anyway")
+	var stored string
+	require.NoError(t, b.db.Pool.QueryRow(t.Context(), `SELECT headers::text || encode(payload, 'escape') FROM `+b.db.Schema+`.outbox`).Scan(&stored))
+	require.NotContains(t, stored, "secret", "what was encrypted stays so")
+}
+
+func TestKeyset_RotateKeepsAKeyThatIsStillNeeded(t *testing.T) {
+	b := setup(t)
+	t.Setenv(sealed.DefaultVariable, b.encrypt())
+	letter := b.bury("1")
+	out, said := b.do(1, "keyset", "rotate", "--keep", "0")
+	require.Empty(t, out)
+	require.Contains(t, said, "dead letters: 1")
+	b.do(0, "keyset", "rotate", "--keep", "1")
+	b.do(0, "keyset", "rotate", "--keep", "0", "--force")
+
+	b.do(0, "dead", "redrive", letter, "--why", "fixed", "--anyway")
+	_, said = b.do(1, "keyset", "rotate", "--keep", "0")
+	require.Contains(t, said, "(unpublished messages: 1)")
+}
