@@ -127,7 +127,7 @@ func NewLeased(st LeasedStore, config LeasedConfig) (*Leased, error) {
 	}
 	l := &Leased{store: st, config: config, core: newCore(st, rolesOf(st, config.Config), config.Config)}
 	l.ownerBound, l.places.Allowed = config.OwnerBound, true
-	l.reports.lease(config)
+	l.reports.lease(config, st)
 	l.typedHandlers = typedHandlers{l.wrap, l.core}
 	l.warnOfMissingRoles(true)
 	return l, nil

@@ -26,6 +26,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -517,10 +518,13 @@ func newReports(config Config) *reports {
 }
 
 // lease adds what only a leased consumer has.
-func (r *reports) lease(config LeasedConfig) {
+func (r *reports) lease(config LeasedConfig, of store.Inbox) {
 	r.settings.Path, r.settings.Lease, r.settings.NoHeartbeat = "leased", config.Lease, config.NoHeartbeat
 	r.settings.Recovery = string(config.Recovery.path)
-	r.settings.Answers, r.settings.Sealed = string(config.Answers.Policy), config.Answers.Encryption != nil
+	r.settings.Answers, r.settings.Sealed = string(config.Answers.Policy), seal.Encrypts(config.Answers.Encryption)
+	if st, tells := of.(interface{ Encrypts() bool }); tells && st.Encrypts() {
+		r.settings.Sealed = true
+	}
 }
 
 // report sends a report if one is due. It runs before a delivery claims, while that holds no connection. A

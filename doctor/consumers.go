@@ -33,7 +33,7 @@ func consumerChecks() []check {
 			Name: "answers-in-clear", Severity: Risky,
 			Means:  "Full answers are stored unencrypted",
 			Hurts:  "Any personal data in them is exposed in every backup and to every reader of the table",
-			Remedy: "Set Answers.Encryption (`oncebox keyset new`, consumer/sealed), or store less with Answers.Policy",
+			Remedy: "Set Encryption on the store or on Answers (`oncebox keyset new`, consumer/sealed), or store less with Answers.Policy",
 		}, func(f Facts, find finder) {
 			for _, one := range f.current() {
 				// No caller waits for the answer to a message.

@@ -4,11 +4,25 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/jackc/pgx/v5/pgxpool"
+
 	"github.com/oncebox/oncebox/consumer/sealed"
+	"github.com/oncebox/oncebox/store/postgres"
 )
 
-// An answer decrypts only for its own claim. A service loads its keys with FromEnvironment and sets them as
-// consumer.AnswerConfig.Encryption.
+// A store encrypts with the keyset that `oncebox keyset new` has printed.
+func ExampleFromEnvironment() {
+	open := func(pool *pgxpool.Pool) (*postgres.Store, error) {
+		keys, err := sealed.FromEnvironment(sealed.DefaultVariable)
+		if err != nil {
+			return nil, err
+		}
+		return postgres.New(pool, postgres.Config{Encryption: keys})
+	}
+	_ = open
+}
+
+// Content decrypts only for its own row.
 func ExampleNew() {
 	keys, err := sealed.New()
 	if err != nil {

@@ -147,6 +147,9 @@ const readClock = `SELECT oncebox.clock()`
 // MaxTimedRetention returns [RingRetention]; see [store.Limited].
 func (l *ledger) MaxTimedRetention() time.Duration { return RingRetention }
 
+// Encrypts reports whether new content is encrypted; see [Config].
+func (l *ledger) Encrypts() bool { return l.db.Encrypts() }
+
 // Classify returns the failure class of err; see [store.Inbox].
 func (l *ledger) Classify(err error) dedup.Class { return db.Classify(err) }
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -171,6 +172,10 @@ func passEveryPath[Tx any](t *testing.T, s *shop[Tx], keys store.AEAD, inClear [
 	require.ElementsMatch(t, []string{"a1! " + marker, "a2! " + marker, "b1! " + marker}, s.book())
 	require.Equal(t, inClear == nil, s.inClear() == nil)
 	require.NotContains(t, s.log.String(), marker)
+	reports, err := s.Store().Reports(t.Context(), 100)
+	require.NoError(t, err)
+	api := slices.IndexFunc(reports, func(one store.Reported) bool { return one.Consumer.Name == "api" })
+	require.Equal(t, inClear == nil, reports[api].Settings.Sealed, "the doctor knows")
 }
 
 func TestEncryption_AProcessWithoutTheKeyLeavesEverythingToOneThatHasIt(t *testing.T) {
