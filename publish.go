@@ -38,6 +38,24 @@ func (s *Service[Tx]) PublishTx(ctx context.Context, tx Tx, topic string, value 
 	return scope{of: &s.core}.publish(ctx, s.appender(s.db.store, tx), topic, value, edits)
 }
 
+// Cancel takes back delayed messages in the transaction of ctx, which is as for [Publish], and returns how many were
+// still waiting; see [outbox.Cancel]. Select them by their ordering key, or by an ID that an edit has given them.
+func Cancel(ctx context.Context, which outbox.Delayed) (canceled int, err error) {
+	inside, known := ctx.Value(scopeKey{}).(scope)
+	if !known {
+		return 0, fmt.Errorf("cancel delayed messages: the context is not from a service: %w", store.ErrNoTx)
+	}
+	return outbox.Cancel(ctx, inside.of.db.store, which)
+}
+
+// CancelTx is like [Cancel], in a transaction of your own on the service's database.
+func (s *Service[Tx]) CancelTx(ctx context.Context, tx Tx, which outbox.Delayed) (canceled int, err error) {
+	if s.unusable {
+		return 0, errors.New("cancel delayed messages: the configuration of the database is wrong; Run says how")
+	}
+	return outbox.Cancel(ctx, s.appender(s.db.store, tx), which)
+}
+
 func (s scope) publish(ctx context.Context, to store.Appender, topic string, value any, edits []func(*outbox.Message)) error {
 	msg, err := s.of.kinds.encode(value)
 	var encoded outbox.Message

@@ -14,8 +14,8 @@
 // Transactional (7): the rest of [Inbox] and the [Unit] that it opens, for consumer.New; [Appender], for handlers that
 // send messages, and for webhooks.
 //
-// Relay (13): the rest of [Outbox], for outbox.NewRelay. Its windows are snapshots of Postgres: a store without
-// transaction numbers has to imitate them.
+// Relay (14): the rest of [Outbox], for outbox.NewRelay. Its windows are snapshots of Postgres: a store without
+// transaction numbers has to imitate them. [Canceler] is a role by itself, for outbox.Cancel.
 //
 // Sagas (10): [Sagas], for package saga, which needs Appender too.
 //
@@ -122,6 +122,7 @@
 //     refused with an error that names the fields, and nothing is stored.
 //   - Messages of one unit and key are numbered in the order in which they were appended.
 //   - A delayed message becomes readable when it is due.
+//   - With [Canceler], a delayed message is either canceled by a unit that commits, or becomes readable, never both.
 //
 // Windows:
 //

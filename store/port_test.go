@@ -30,7 +30,7 @@ func TestPort_IsAsSmallAsItsPageSays(t *testing.T) {
 		"Base":          base,
 		"Leased":        methods(reflect.TypeFor[store.Records](), reflect.TypeFor[store.ProviderCalls]()),
 		"Transactional": methods(reflect.TypeFor[store.Inbox](), reflect.TypeFor[store.Unit]()) - base + appender,
-		"Relay":         methods(reflect.TypeFor[store.Outbox]()) - appender,
+		"Relay":         methods(reflect.TypeFor[store.Outbox](), reflect.TypeFor[store.Canceler]()) - appender,
 		"Sagas":         methods(reflect.TypeFor[store.Sagas]()),
 		"Flow": methods(
 			reflect.TypeFor[store.Deferring](), reflect.TypeFor[store.Versioned](), reflect.TypeFor[store.Turns](),

@@ -38,6 +38,7 @@ type stored struct {
 type delayed struct {
 	store.Message
 	dueAt time.Time
+	held  *cancellation // nil unless an open transaction has canceled it
 }
 
 func newOutbox(clock *clock) *outbox {
@@ -80,7 +81,7 @@ func (o *outbox) commit(messages []store.Message) {
 	o.commits++
 	for _, one := range messages {
 		if one.Delay > 0 {
-			o.delayed = append(o.delayed, delayed{one, o.clock.now().Add(one.Delay)})
+			o.delayed = append(o.delayed, delayed{Message: one, dueAt: o.clock.now().Add(one.Delay)})
 			continue
 		}
 		o.number++
@@ -105,7 +106,7 @@ func (s *Store) Open(_ context.Context, beginnings []string) (store.Opening, err
 	return opening, nil
 }
 
-func (o *outbox) due(one delayed) bool { return !o.clock.now().Before(one.dueAt) }
+func (o *outbox) due(one delayed) bool { return one.held == nil && !o.clock.now().Before(one.dueAt) }
 
 // Read returns the next messages of each window; see [store.Outbox].
 func (s *Store) Read(_ context.Context, cursors []store.Cursor, limit store.Limit) ([]store.Page, error) {
@@ -151,11 +152,14 @@ func (s *Store) MoveDue(_ context.Context, limit int) (moved int, err error) {
 	o := s.outbox
 	slices.SortStableFunc(o.delayed, func(a, b delayed) int { return a.dueAt.Compare(b.dueAt) })
 	var due []store.Message
-	for len(o.delayed) > 0 && len(due) < limit && o.due(o.delayed[0]) {
-		one := o.delayed[0].Message
+	o.delayed = slices.DeleteFunc(o.delayed, func(one delayed) bool {
+		if len(due) == limit || !o.due(one) {
+			return false
+		}
 		one.Delay = 0
-		due, o.delayed = append(due, one), o.delayed[1:]
-	}
+		due = append(due, one.Message)
+		return true
+	})
 	o.commit(due)
 	return len(due), nil
 }

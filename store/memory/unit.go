@@ -37,6 +37,7 @@ type work struct {
 	sent    []store.Message
 	aborted *Tx // the first Tx that aborted
 	ended   bool
+	cancels bool // it holds delayed messages; the store's mutex guards it
 
 	also   map[dedup.ClaimID]*claim // what ClaimAlso has taken; the store's mutex guards it
 	relied []*claim                 // what it has found failed; likewise
@@ -106,6 +107,7 @@ func (w *work) commit(settle func()) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer s.unlockEntities(w)
+	s.outbox.endCancellations(w, !aborted)
 	if aborted {
 		s.unlockSagas(w, false)
 		s.endAlso(w, false)
@@ -132,6 +134,7 @@ func (w *work) rollback() {
 	w.store.unlockSagas(w, false)
 	w.store.endAlso(w, false)
 	w.store.unlockEntities(w)
+	w.store.outbox.endCancellations(w, false)
 }
 
 // end closes the transaction to all handlers and returns what was written in it and sent.

@@ -3,11 +3,15 @@ package postgres
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/relay"
 )
 
 // outgoing holds the messages that a unit of work has appended. They are buffered and sent with COMMIT,
@@ -155,4 +159,92 @@ func sendSteps(ctx context.Context, tx pgx.Tx, steps []step) error {
 		batch.Queue(one.sql, one.args...)
 	}
 	return tx.SendBatch(ctx, &batch).Close()
+}
+
+var _, _, _, _ store.Canceler = (*Store)(nil), (*SQLStore)(nil), txAppender{}, sqlTxAppender{}
+
+// Cancel removes delayed messages in the handler's transaction in ctx; see [store.Canceler]. It takes a round trip, and
+// another if one of them is still buffered. The Appender of [Store.Tx] has this method too.
+func (s *Store) Cancel(ctx context.Context, which store.Delayed) (canceled int, err error) {
+	tx, ok := ctx.Value(txKey{}).(*managedTx)
+	if !ok {
+		return 0, store.ErrNoTx
+	}
+	return txAppender{&s.ledger, tx}.Cancel(ctx, which)
+}
+
+func (a txAppender) Cancel(ctx context.Context, which store.Delayed) (canceled int, err error) {
+	handlers, is := a.tx.(*managedTx)
+	if !is {
+		return a.ledger.cancelOn(ctx, db.PgxSession{On: a.tx}, which)
+	}
+	if err := which.Validate(); err != nil {
+		return 0, fmt.Errorf("cancel delayed messages: %w", err)
+	}
+	root := handlers.root()
+	err = root.must(func() error {
+		if err := root.sendSelected(ctx, which); err != nil {
+			return err
+		}
+		return root.asStore(ctx, func() (err error) {
+			canceled, err = a.ledger.cancelOn(ctx, db.PgxSession{On: root.inner}, which)
+			root.outgoing.ids.Repeats = root.outgoing.ids.Repeats || canceled > 0
+			return err
+		})
+	})
+	return canceled, err
+}
+
+// sendSelected sends the queued statements, and all buffered messages if which selects one of them. Otherwise they go
+// on waiting, and take their locks later. Its caller holds the mutex.
+func (t *managedTx) sendSelected(ctx context.Context, which store.Delayed) error {
+	for i := range t.handlers {
+		if slices.ContainsFunc(t.handlers[i].outgoing.waiting, which.Selects) {
+			return t.sendBut(ctx, nil)
+		}
+	}
+	return t.sendQueued(ctx)
+}
+
+// Cancel removes delayed messages in the handler's transaction in ctx; see [store.Canceler]. The Appender of
+// [SQLStore.Tx] has this method too.
+func (s *SQLStore) Cancel(ctx context.Context, which store.Delayed) (canceled int, err error) {
+	tx, ok := ctx.Value(sqlTxKey{}).(*handlerTx)
+	if !ok {
+		return 0, store.ErrNoTx
+	}
+	if err := which.Validate(); err != nil {
+		return 0, fmt.Errorf("cancel delayed messages: %w", err)
+	}
+	tx.used.Store(true)
+	tx.mu.Lock()
+	defer tx.mu.Unlock()
+	if tx.outgoing.closed {
+		return 0, store.ErrTxClosed
+	}
+	if err := tx.stillOpen(ctx); err != nil {
+		return 0, err
+	}
+	err = tx.mustHaveRun(tx.roles.asStore(ctx, tx, func() (err error) {
+		canceled, err = s.cancelOn(ctx, db.SQLSession{On: tx.Tx}, which)
+		return err
+	}))
+	return canceled, err
+}
+
+func (a sqlTxAppender) Cancel(ctx context.Context, which store.Delayed) (canceled int, err error) {
+	if handlers, ok := ctx.Value(sqlTxKey{}).(*handlerTx); ok && handlers.Tx == a.tx {
+		return a.store.Cancel(ctx, which)
+	}
+	return a.store.cancelOn(ctx, db.SQLSession{On: a.tx}, which)
+}
+
+func (l *ledger) cancelOn(ctx context.Context, on db.Session, which store.Delayed) (canceled int, err error) {
+	if err = which.Validate(); err == nil {
+		err = db.Run(ctx, on, relay.CancelCall(&l.relayPart, which, &canceled))
+	}
+	if err != nil {
+		return 0, fmt.Errorf("cancel delayed messages: %w", l.db.Explain(err))
+	}
+	return canceled, nil
 }

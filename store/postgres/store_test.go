@@ -17,6 +17,7 @@ import (
 // ofBothStores is all that both stores offer.
 type ofBothStores interface {
 	postgres.Ports
+	store.Canceler
 
 	Wake()
 	WakeNow(ctx context.Context) error

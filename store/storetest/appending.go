@@ -189,3 +189,112 @@ func lockKeys(t *testing.T, b bench) {
 	}
 	require.Len(t, reader.payloads(), 32)
 }
+
+// later is a message that waits for an hour, and has its id as its payload.
+func later(id, key string) store.Message {
+	return store.Message{ID: id, Topic: "notes", Key: key, Payload: []byte(id), Delay: time.Hour}
+}
+
+func (b bench) tryCancel(unit store.Unit, which store.Delayed) (int, error) {
+	canceler, _ := b.Outbox.(store.Canceler) // the facts ask for it
+	return canceler.Cancel(unit.Context(b.t.Context()), which)
+}
+
+// cancel cancels notes in the unit.
+func (b bench) cancel(unit store.Unit, id, key string) int {
+	b.t.Helper()
+	canceled, err := b.tryCancel(unit, store.Delayed{Topic: "notes", ID: id, Key: key})
+	require.NoError(b.t, err)
+	return canceled
+}
+
+// anHourLater moves the messages that are due then.
+func (b bench) anHourLater() (moved int) {
+	b.t.Helper()
+	b.advance(time.Hour + time.Minute)
+	moved, err := b.Outbox.MoveDue(b.t.Context(), 100)
+	require.NoError(b.t, err)
+	return moved
+}
+
+func canceling() []fact {
+	const needs = withUnits | withOutbox | withCanceler
+	return []fact{
+		{"the delayed messages of a topic are canceled by id, by key or by both, and no others", needs, cancelSelected},
+		{"a unit cancels what it has appended, and may append it again", needs, func(t *testing.T, b bench) {
+			reader, unit := b.reader(), b.take(claimOf(t, "1"))
+			b.send(unit, later("1", "a"), later("2", "a"), note("a", "now"))
+			require.Equal(t, 2, b.cancel(unit, "", "a"))
+			b.send(unit, later("2", "a"))
+			require.NoError(t, unit.Commit(t.Context()))
+			b.anHourLater()
+			require.Equal(t, []string{"now", "2"}, reader.payloads())
+		}},
+		{"a canceled message is not moved while its unit is open, and is after a rollback", needs, func(t *testing.T, b bench) {
+			reader := b.reader()
+			b.commit("1", later("1", "a"), later("2", "b"))
+			unit := b.take(claimOf(t, "2"))
+			require.Equal(t, 1, b.cancel(unit, "1", ""))
+			b.anHourLater()
+			require.Equal(t, []string{"2"}, reader.payloads())
+			require.NoError(t, unit.Rollback(t.Context()))
+			b.anHourLater()
+			require.Equal(t, []string{"1"}, reader.payloads())
+		}},
+		{"a message that was moved is not canceled", needs, func(t *testing.T, b bench) {
+			reader := b.reader()
+			b.commit("1", later("1", "a"))
+			b.anHourLater()
+			unit := b.take(claimOf(t, "2"))
+			require.Zero(t, b.cancel(unit, "1", ""))
+			require.NoError(t, unit.Commit(t.Context()))
+			require.Equal(t, []string{"1"}, reader.payloads())
+		}},
+		{"of two units that cancel a message, the second gets it only if the first rolls back", needs, cancelTwice},
+		{"canceling needs an open unit, a topic, and an id or a key", needs, func(t *testing.T, b bench) {
+			unit := b.take(claimOf(t, "1"))
+			for _, bad := range []store.Delayed{{Topic: "secret"}, {ID: "secret"}, {Topic: "notes", Key: "secret\x00"}} {
+				_, err := b.tryCancel(unit, bad)
+				require.ErrorIs(t, err, store.ErrMessage)
+				require.NotContains(t, err.Error(), "secret")
+			}
+			require.NoError(t, unit.Commit(t.Context()))
+			_, err := b.tryCancel(unit, store.Delayed{Topic: "notes", ID: "1"})
+			require.ErrorIs(t, err, store.ErrTxClosed)
+		}},
+	}
+}
+
+func cancelSelected(t *testing.T, b bench) {
+	elsewhere := later("copied", "c")
+	elsewhere.Topic, elsewhere.Payload = "other", []byte("other topic")
+	reader := b.reader()
+	b.commit("1", later("1", "a"), later("2", "a"), later("3", "b"), later("4", "b"), later("5", ""), elsewhere, later("copied", "d"))
+	unit := b.take(claimOf(t, "2"))
+	require.Zero(t, b.cancel(unit, "1", "b"))
+	require.Equal(t, 1, b.cancel(unit, "1", "a"))
+	require.Zero(t, b.cancel(unit, "1", ""), "it is counted once")
+	require.Equal(t, 2, b.cancel(unit, "", "b"))
+	require.Equal(t, 1, b.cancel(unit, "5", ""))
+	require.Zero(t, b.cancel(unit, "", "c"))
+	require.Equal(t, 1, b.cancel(unit, "copied", ""), "a copy is found by the id that it was given")
+	require.NoError(t, unit.Commit(t.Context()))
+	require.Equal(t, 2, b.anHourLater())
+	require.ElementsMatch(t, []string{"2", "other topic"}, reader.payloads())
+}
+
+func cancelTwice(t *testing.T, b bench) {
+	for id, commits := range map[string]bool{"committed": true, "rolled back": false} {
+		b.commit(id, later(id, "a"))
+		first, second := b.take(claimOf(t, id+" 1")), b.take(claimOf(t, id+" 2"))
+		require.Equal(t, 1, b.cancel(first, id, ""))
+		end, want, ended := first.Rollback, 1, make(chan error, 1)
+		if commits {
+			end, want = first.Commit, 0
+		}
+		go func() { ended <- end(t.Context()) }()
+		require.Equal(t, want, b.cancel(second, id, ""), id)
+		require.NoError(t, errors.Join(<-ended, second.Commit(t.Context())))
+	}
+	require.Zero(t, b.anHourLater())
+}

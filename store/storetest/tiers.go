@@ -76,8 +76,10 @@ var (
 		{"Claiming", claiming}, {"ClaimingAlso", claimingAlso}, {"StableTime", stableTime}, {"Committing", committing},
 		{"Failing", failing}, {"Sending", sending}, {"Forgetting", forgetting}, {"Histories", histories},
 	}}
-	relayTier = tier{"relay", []part{{"Appending", appending}, {"Windows", windows}, {"Leases", leases}, {"Parking", parking}}}
-	sagaTier  = tier{"sagas", []part{
+	relayTier = tier{"relay", []part{
+		{"Appending", appending}, {"Canceling", canceling}, {"Windows", windows}, {"Leases", leases}, {"Parking", parking},
+	}}
+	sagaTier = tier{"sagas", []part{
 		{"OpeningSagas", openingSagas}, {"ChangingSagas", changingSagas}, {"TakingSagas", takingSagas},
 		{"ListingSagas", listingSagas}, {"SagaHistories", sagaHistories},
 	}}
@@ -225,6 +227,7 @@ const (
 	withVersioned
 	withMarking
 	withDrops
+	withCanceler
 )
 
 // fields tells the author of a backend how to supply each role.
@@ -236,7 +239,7 @@ var fields = map[roles]string{
 	withBatches: "store.Batches in Inbox", withOnward: "store.Onward in its units", withHoldups: "store.HoldupReader in Outbox",
 	withAppender: "store.Appender in Inbox", withForgetting: "store.Forgetting in Inbox",
 	withDeferring: "store.Deferring in Inbox", withVersioned: "store.Versioned in Inbox", withMarking: "store.Marking in Inbox",
-	withDrops: "store.Drops in Inbox",
+	withDrops: "store.Drops in Inbox", withCanceler: "store.Canceler in Outbox",
 }
 
 func (r roles) String() string {
@@ -263,7 +266,7 @@ func rolesOf(t *testing.T, b Backend) (has roles) {
 		withOnward: is[store.Onward](unit), withHoldups: is[store.HoldupReader](b.Outbox),
 		withAppender: is[store.Appender](b.Inbox), withForgetting: is[store.Forgetting](b.Inbox),
 		withDeferring: is[store.Deferring](b.Inbox), withVersioned: is[store.Versioned](b.Inbox),
-		withMarking: is[store.Marking](b.Inbox), withDrops: is[store.Drops](b.Inbox),
+		withMarking: is[store.Marking](b.Inbox), withDrops: is[store.Drops](b.Inbox), withCanceler: is[store.Canceler](b.Outbox),
 	} {
 		if set {
 			has |= role

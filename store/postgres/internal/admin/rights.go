@@ -54,7 +54,7 @@ var needs = []struct{ on, service, relay, sweeper, reader, operator string }{
 	{"outbox_id", "rU", "rU", "", "r", "rw"},
 	{"outbox", "a", "a", "", "", "arD"},
 	{"outbox_slot_*", "r", "rD", "", "r", "r"},
-	{"outbox_delayed", "ar", "rwd", "", "r", "ar"},
+	{"outbox_delayed", "ard", "rwd", "", "r", "ar"},
 	{"outbox_parked", "r", "arwd", "", "r", "rwd"},
 	{"outbox_position", "r", "r", "", "r", "r"},
 	{"outbox_relay", "r", "arwd", "", "r", "r"},
@@ -67,6 +67,9 @@ var needs = []struct{ on, service, relay, sweeper, reader, operator string }{
 
 // ofMigration10 are the tables that may be missing: a program works without them unless it defers or has versions.
 var ofMigration10 = []string{"inbox_deferred", "inbox_retrier", "inbox_version", "inbox_run"}
+
+// toCancel is what a service needs only if it cancels messages. Grants of earlier releases lack it.
+var toCancel = right{"outbox_delayed", "DELETE"}
 
 // privileges are in the order in which grants name them.
 var privileges = []struct {
@@ -195,7 +198,7 @@ func (l lacking) of(uses ...store.Use) string {
 	for _, one := range rightsOf(uses...) {
 		count, first := l.on(one)
 		switch {
-		case count == 0:
+		case count == 0, one == toCancel && !slices.Contains(uses, store.UseRelay):
 			continue
 		case one.on == last:
 			names[len(names)-1] = one.privilege + ", " + names[len(names)-1]
