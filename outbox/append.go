@@ -16,7 +16,8 @@ type Message = store.Message
 // The trace context of ctx is added to the headers of messages that have none.
 //
 // Append returns [store.ErrNoTx] outside a transaction and [store.ErrTxClosed] after the handler has
-// returned. If a message is invalid, the error wraps [store.ErrMessage] and nothing is stored.
+// returned or your own transaction has ended. If a message is invalid, the error wraps [store.ErrMessage] and
+// nothing is stored.
 func Append(ctx context.Context, to store.Appender, messages ...Message) error {
 	if to == nil {
 		return errors.New("append: store: missing")

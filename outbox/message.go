@@ -22,7 +22,7 @@ type Config struct {
 	// Key returns a message's ordering key, empty for none. Defaults to the metadata
 	// [MetadataKey].
 	Key func(topic string, msg *message.Message) string
-	// LockKeys serializes transactions that append under the same key, from the append until COMMIT. Without
+	// LockKeys serializes transactions that append under the same key; see [store.Message].LockKey. Without
 	// it, order holds only for transactions that lock the same row before they append. Defaults to false.
 	LockKeys bool
 }

@@ -137,8 +137,8 @@ type Message struct {
 	// Key is the ordering key, at most 255 bytes. Messages with the same key are published in commit order. Empty
 	// means that order does not matter.
 	Key string
-	// LockKey makes the transaction lock Key until it commits. Set it unless all transactions that send with this key
-	// lock a common row first.
+	// LockKey makes the transaction lock Key from when the message is written, which may be with its COMMIT, until it
+	// commits. Set it unless all transactions that send with this key lock a common row first.
 	LockKey bool
 	// Headers are sent with the message. Names and values must be UTF-8 without control characters, and total at most
 	// [MaxHeaderBytes].
@@ -156,8 +156,9 @@ type Appender interface {
 	// are published if and only if it commits. Append returns [ErrNoTx] without a transaction, and [ErrTxClosed]
 	// after the handler has returned. If a message is invalid, the error wraps [ErrMessage] and none is stored.
 	//
-	// A repeated id and topic in one unit of work is stored once, if the store knows that no savepoint rollback
-	// discarded the first copy. The same id with another topic gets an id derived from both.
+	// A repeated id and topic in one call is stored once. So is one in a later call of the same unit of work, if the
+	// store knows that neither a savepoint rollback nor a [Canceler] has discarded the first copy. The same id with
+	// another topic gets an id derived from both. In the caller's own transaction, each call counts as a unit.
 	Append(ctx context.Context, messages ...Message) error
 }
 
@@ -234,32 +235,40 @@ type MessageIDs struct {
 	// Namespace is that of the claim's consumer; see [dedup.NamespacedID].
 	Namespace string
 
-	// Repeats keeps messages that are appended again, because a rollback to a savepoint may have discarded the first
-	// copy. A duplicate is better than a lost message.
+	// Repeats keeps messages that a later call appends again, because a rollback to a savepoint may have discarded the
+	// first copy. A duplicate is better than a lost message.
 	Repeats bool
 
 	derived int
-	topics  map[string]string // by id: its first topic
+	calls   int
+	seen    map[string]assigned // by id
+}
+
+// assigned is the first topic of an id, and the last call of Assign that has returned it.
+type assigned struct {
+	topic string
+	call  int
 }
 
 // Assign returns the messages that are new in the unit, with their ids; see
 // [Appender.Append].
 func (m *MessageIDs) Assign(messages []Message) (added []Message) {
-	if m.topics == nil {
-		m.topics = make(map[string]string, len(messages))
+	if m.seen == nil {
+		m.seen = make(map[string]assigned, len(messages))
 	}
+	m.calls++
 	for _, one := range messages {
 		if one.ID == "" {
 			one.ID = dedup.NewMessageID(dedup.NamespacedID(m.Claim, m.Namespace), m.derived)
 			m.derived++
 		}
-		if first, known := m.topics[one.ID]; known && first != one.Topic {
+		if first, known := m.seen[one.ID]; known && first.topic != one.Topic {
 			one.ID = dedup.CopyMessageID(one.ID, one.Topic)
 		}
-		if _, known := m.topics[one.ID]; known && !m.Repeats {
+		if last, known := m.seen[one.ID]; known && (!m.Repeats || last.call == m.calls) {
 			continue
 		}
-		m.topics[one.ID] = one.Topic
+		m.seen[one.ID] = assigned{one.Topic, m.calls}
 		added = append(added, one)
 	}
 	return added

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -197,18 +198,29 @@ func (a txAppender) Append(ctx context.Context, messages ...store.Message) error
 		return err
 	}
 	if err := sendSteps(ctx, a.tx, a.ledger.appendSteps(messages)); err != nil {
-		return fmt.Errorf("append to outbox: %w", a.ledger.db.Explain(err))
+		return fmt.Errorf("append to outbox: %w", a.ledger.explain(err))
 	}
 	return nil
 }
 
-// withIDs fills in random IDs, for messages that have no claim to derive one from.
+// withIDs fills in random IDs, for messages that have no claim to derive one from. Repeated IDs are treated as in a unit.
 func withIDs(messages []store.Message) []store.Message {
 	messages = slices.Clone(messages)
 	for i := range messages {
 		messages[i].ID = cmp.Or(messages[i].ID, dedup.RandomMessageID())
 	}
-	return messages
+	if len(messages) < 2 {
+		return messages
+	}
+	return new(store.MessageIDs).Assign(messages)
+}
+
+// explain translates the error of a statement in a transaction that may be the user's own.
+func (l *ledger) explain(err error) error {
+	if errors.Is(err, pgx.ErrTxClosed) || errors.Is(err, sql.ErrTxDone) {
+		return fmt.Errorf("%w: %w", store.ErrTxClosed, err)
+	}
+	return l.db.Explain(err)
 }
 
 // Append stores messages in the handler's transaction, which ctx carries; see
@@ -235,7 +247,8 @@ func (s *SQLStore) Append(ctx context.Context, messages ...store.Message) error 
 	return tx.mustHaveRun(tx.roles.asStore(ctx, tx, func() error { return s.appendNow(ctx, tx.Tx, added) }))
 }
 
-// Tx returns an Appender for tx, which may be your own transaction or a handler's; see [Store.Tx].
+// Tx returns an Appender for tx, which may be your own transaction or a handler's; see [Store.Tx]. A handler's is
+// recognized only with the handler's context. With another, it counts as your own, and empty IDs become random.
 func (s *SQLStore) Tx(tx *sql.Tx) store.Appender { return sqlTxAppender{s, tx} }
 
 type sqlTxAppender struct {
@@ -259,7 +272,7 @@ func (s *SQLStore) appendNow(ctx context.Context, tx *sql.Tx, messages []store.M
 	}
 	for _, one := range s.appendSteps(messages) {
 		if _, err := tx.ExecContext(ctx, one.sql, one.args...); err != nil {
-			return fmt.Errorf("append to outbox: %w", s.db.Explain(err))
+			return fmt.Errorf("append to outbox: %w", s.explain(err))
 		}
 	}
 	return nil

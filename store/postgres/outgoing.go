@@ -52,7 +52,7 @@ func (t *managedTx) append(ctx context.Context, l *ledger, messages []store.Mess
 		if len(added) == 0 {
 			return nil
 		}
-		return root.asStore(ctx, func() error { return sendSteps(ctx, root.inner, l.appendSteps(added)) })
+		return l.explain(root.asStore(ctx, func() error { return sendSteps(ctx, root.inner, l.appendSteps(added)) }))
 	})
 }
 
@@ -244,7 +244,7 @@ func (l *ledger) cancelOn(ctx context.Context, on db.Session, which store.Delaye
 		err = db.Run(ctx, on, relay.CancelCall(&l.relayPart, which, &canceled))
 	}
 	if err != nil {
-		return 0, fmt.Errorf("cancel delayed messages: %w", l.db.Explain(err))
+		return 0, fmt.Errorf("cancel delayed messages: %w", l.explain(err))
 	}
 	return canceled, nil
 }
