@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -195,15 +196,15 @@ func later(id, key string) store.Message {
 	return store.Message{ID: id, Topic: "notes", Key: key, Payload: []byte(id), Delay: time.Hour}
 }
 
-func (b bench) tryCancel(unit store.Unit, which store.Delayed) (int, error) {
+func (b bench) cancelIn(ctx context.Context, which store.Delayed) (int, error) {
 	canceler, _ := b.Outbox.(store.Canceler) // the facts ask for it
-	return canceler.Cancel(unit.Context(b.t.Context()), which)
+	return canceler.Cancel(ctx, which)
 }
 
 // cancel cancels notes in the unit.
 func (b bench) cancel(unit store.Unit, id, key string) int {
 	b.t.Helper()
-	canceled, err := b.tryCancel(unit, store.Delayed{Topic: "notes", ID: id, Key: key})
+	canceled, err := b.cancelIn(unit.Context(b.t.Context()), store.Delayed{Topic: "notes", ID: id, Key: key})
 	require.NoError(b.t, err)
 	return canceled
 }
@@ -250,16 +251,27 @@ func canceling() []fact {
 			require.NoError(t, unit.Commit(t.Context()))
 			require.Equal(t, []string{"1"}, reader.payloads())
 		}},
+		{"a handler of a batch cancels what an earlier one has appended", needs | withBatches, func(t *testing.T, b bench) {
+			reader, batch := b.reader(), b.takeAll(asked(t, "1", "2")...)
+			require.NoError(t, b.Outbox.Append(batch.Context(t.Context(), 0), later("1", "a"), later("2", "a")))
+			_, err := batch.Done(0)
+			require.NoError(t, err)
+			canceled, err := b.cancelIn(batch.Context(t.Context(), 1), store.Delayed{Topic: "notes", ID: "1"})
+			require.NoError(t, errors.Join(err, batch.Commit(t.Context())))
+			require.Equal(t, 1, canceled)
+			b.anHourLater()
+			require.Equal(t, []string{"2"}, reader.payloads())
+		}},
 		{"of two units that cancel a message, the second gets it only if the first rolls back", needs, cancelTwice},
 		{"canceling needs an open unit, a topic, and an id or a key", needs, func(t *testing.T, b bench) {
 			unit := b.take(claimOf(t, "1"))
 			for _, bad := range []store.Delayed{{Topic: "secret"}, {ID: "secret"}, {Topic: "notes", Key: "secret\x00"}} {
-				_, err := b.tryCancel(unit, bad)
+				_, err := b.cancelIn(unit.Context(b.t.Context()), bad)
 				require.ErrorIs(t, err, store.ErrMessage)
 				require.NotContains(t, err.Error(), "secret")
 			}
 			require.NoError(t, unit.Commit(t.Context()))
-			_, err := b.tryCancel(unit, store.Delayed{Topic: "notes", ID: "1"})
+			_, err := b.cancelIn(unit.Context(b.t.Context()), store.Delayed{Topic: "notes", ID: "1"})
 			require.ErrorIs(t, err, store.ErrTxClosed)
 		}},
 	}
