@@ -50,9 +50,11 @@ const (
 	manyBytes    = 1 << 20
 )
 
+// appendDelayed also passes the delay to the trigger of migration 11, which starts it anew at COMMIT.
 const appendDelayed = `
 INSERT INTO oncebox.outbox_delayed (bucket, message_id, topic, ordering_key, headers, payload, due_at)
-VALUES ($1, $2, $3, $4, $5, $6, oncebox.clock() + make_interval(secs => $7))`
+SELECT $1, $2, $3, $4, $5, $6, oncebox.clock() + make_interval(secs => delay.seconds)
+FROM (SELECT set_config('oncebox_outbox.delay', $7::float8::text, true)::float8 AS seconds OFFSET 0) AS delay`
 
 // lockOrderingKey serializes transactions that append under the same key.
 const lockOrderingKey = `SELECT pg_advisory_xact_lock($1)`

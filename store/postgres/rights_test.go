@@ -93,6 +93,8 @@ func TestGrants_AreAllThatIsNeededAndNoMore(t *testing.T) {
 			all.sent[store.UseOperator].note(sql, args)
 		}
 	}
+	// This is sent by a trigger.
+	all.sent[store.UseService].note(`UPDATE `+table(db, "outbox_delayed")+` SET due_at = now()`, nil)
 	// Some rights are needed only when there is something to do.
 	for _, sql := range []string{
 		`INSERT INTO ` + table(db, "outbox_delayed") + ` (due_at, bucket, message_id, topic, headers, payload) VALUES ('-infinity', 0, '1', 'topic', '{}', '')`,

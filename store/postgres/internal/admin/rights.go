@@ -54,7 +54,7 @@ var needs = []struct{ on, service, relay, sweeper, reader, operator string }{
 	{"outbox_id", "rU", "rU", "", "r", "rw"},
 	{"outbox", "a", "a", "", "", "arD"},
 	{"outbox_slot_*", "r", "rD", "", "r", "r"},
-	{"outbox_delayed", "ard", "rwd", "", "r", "ar"},
+	{"outbox_delayed", "arwd", "rwd", "", "r", "ar"},
 	{"outbox_parked", "r", "arwd", "", "r", "rwd"},
 	{"outbox_position", "r", "r", "", "r", "r"},
 	{"outbox_relay", "r", "arwd", "", "r", "r"},
@@ -68,8 +68,9 @@ var needs = []struct{ on, service, relay, sweeper, reader, operator string }{
 // ofMigration10 are the tables that may be missing: a program works without them unless it defers or has versions.
 var ofMigration10 = []string{"inbox_deferred", "inbox_retrier", "inbox_version", "inbox_run"}
 
-// toCancel is what a service needs only if it cancels messages. Grants of earlier releases lack it.
-var toCancel = right{"outbox_delayed", "DELETE"}
+// dispensable is what migration 11 grants to services. Without it they can't cancel messages, and delays count from
+// the append.
+var dispensable = []right{{"outbox_delayed", "DELETE"}, {"outbox_delayed", "UPDATE"}}
 
 // privileges are in the order in which grants name them.
 var privileges = []struct {
@@ -198,7 +199,7 @@ func (l lacking) of(uses ...store.Use) string {
 	for _, one := range rightsOf(uses...) {
 		count, first := l.on(one)
 		switch {
-		case count == 0, one == toCancel && !slices.Contains(uses, store.UseRelay):
+		case count == 0, slices.Contains(dispensable, one) && !slices.Contains(uses, store.UseRelay):
 			continue
 		case one.on == last:
 			names[len(names)-1] = one.privilege + ", " + names[len(names)-1]
