@@ -2,7 +2,6 @@ package postgres_test
 
 import (
 	"context"
-	"errors"
 	"testing"
 	"time"
 
@@ -44,14 +43,6 @@ func stored(t *testing.T, db *pgtest.DB) []string {
 
 func TestAppend_SavepointsTakeTheirMessagesBack(t *testing.T) {
 	t.Parallel()
-	rollBack := func(tx pgx.Tx, ctx context.Context, inside func(tx pgx.Tx)) error {
-		nested, err := tx.Begin(ctx)
-		if err != nil {
-			return err
-		}
-		inside(nested)
-		return nested.Rollback(ctx)
-	}
 	bySQL := func(tx pgx.Tx, ctx context.Context, inside func(tx pgx.Tx)) error {
 		if _, err := tx.Exec(ctx, "-- name: Save :exec\nsavepoint mine"); err != nil {
 			return err
@@ -82,7 +73,7 @@ func TestAppend_SavepointsTakeTheirMessagesBack(t *testing.T) {
 	}
 	again := store.Message{ID: "again", Topic: "notes", Key: "a", Payload: []byte("again")}
 	for name, way := range map[string]func(pgx.Tx, context.Context, func(pgx.Tx)) error{
-		"nested transaction": rollBack, "statement": bySQL, "batch": byBatch, "connection": byConnection,
+		"statement": bySQL, "batch": byBatch, "connection": byConnection,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -101,65 +92,6 @@ func TestAppend_SavepointsTakeTheirMessagesBack(t *testing.T) {
 			require.Equal(t, []string{"before", "after", "again"}, stored(t, db))
 		})
 	}
-}
-
-func TestAppend_OwnTransactions(t *testing.T) {
-	t.Parallel()
-	errNo := errors.New("no")
-	t.Run("pgx", func(t *testing.T) {
-		t.Parallel()
-		db := setup(t)
-		st := open(t, db)
-		for payload, end := range map[string]error{"committed": nil, "rolled back": errNo} {
-			err := pgx.BeginFunc(t.Context(), db.Pool, func(tx pgx.Tx) error {
-				require.NoError(t, st.Tx(tx).Append(t.Context(), note(payload)))
-				return end
-			})
-			require.ErrorIs(t, err, end)
-		}
-		require.Equal(t, []string{"committed"}, stored(t, db))
-	})
-	t.Run("database/sql", func(t *testing.T) {
-		t.Parallel()
-		db := setup(t)
-		st := openSQL(t, db)
-		for payload, end := range map[string]bool{"committed": true, "rolled back": false} {
-			tx, err := openSQLDB(t, db).BeginTx(t.Context(), nil)
-			require.NoError(t, err)
-			require.NoError(t, st.Tx(tx).Append(t.Context(), note(payload)))
-			if end {
-				require.NoError(t, tx.Commit())
-			} else {
-				require.NoError(t, tx.Rollback())
-			}
-		}
-		require.Equal(t, []string{"committed"}, stored(t, db))
-	})
-	t.Run("a handler's", func(t *testing.T) {
-		t.Parallel()
-		db := setup(t)
-		st := openSQL(t, db)
-		unit, ctx := take(t, st, "1")
-		tx, err := postgres.SQLTxFrom(ctx)
-		require.NoError(t, err)
-		require.NoError(t, st.Tx(tx).Append(ctx, note("1")))
-		require.NoError(t, unit.Commit(t.Context()))
-		require.ErrorIs(t, st.Tx(tx).Append(ctx, note("2")), store.ErrTxClosed)
-		require.Equal(t, []string{"1"}, stored(t, db))
-	})
-	t.Run("a handler's of database/sql", func(t *testing.T) {
-		t.Parallel()
-		db := setup(t)
-		st := open(t, db)
-		unit, ctx := take(t, st, "1")
-		tx, err := postgres.TxFrom(ctx)
-		require.NoError(t, err)
-		require.NoError(t, st.Tx(tx).Append(ctx, note("1")))
-		require.Empty(t, stored(t, db))
-		require.NoError(t, unit.Commit(t.Context()))
-		require.ErrorIs(t, st.Tx(tx).Append(ctx, note("2")), store.ErrTxClosed)
-		require.Equal(t, []string{"1"}, stored(t, db))
-	})
 }
 
 // What COMMIT takes along may fail before it.
