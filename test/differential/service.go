@@ -227,6 +227,12 @@ func (s *service) turn(ctx context.Context, book string, msg *message.Message) *
 		event.SetContext(ctx)
 		return s.publisher.Publish(eventTopic, event)
 	}
+	t.takeBack = func(ctx context.Context) (int, error) {
+		if err := outbox.Append(ctx, s.store, outbox.Message{Topic: "reminders", Key: book, Delay: time.Hour}); err != nil {
+			return 0, err
+		}
+		return outbox.Cancel(ctx, s.store, outbox.Delayed{Topic: "reminders", Key: book})
+	}
 	if s.sql {
 		t.sql, _ = postgres.SQLTxFrom(ctx)
 	}

@@ -125,6 +125,13 @@ var steps = []*step{
 	{part: part{name: "publish-reused-buffer"}, weight: 2, run: func(ctx context.Context, t *turn) error {
 		return t.publish(ctx, t.event(t.reused()))
 	}},
+	{part: part{name: "delay-and-cancel", has: waits}, weight: 2, run: func(ctx context.Context, t *turn) error {
+		canceled, err := t.takeBack(ctx)
+		if t.mayFail = t.mayFail || err != nil; err != nil {
+			return err
+		}
+		return t.exec(ctx, insertLine, t.row("delay-and-cancel", canceled)...)
+	}},
 	{part: part{name: "return"}, weight: 5, run: func(_ context.Context, t *turn) error {
 		t.returned = append(t.returned, t.event([]byte("returned")))
 		return nil

@@ -38,6 +38,8 @@ type turn struct {
 	mode    []any   // goes before the arguments of each statement
 	enqueue func(ctx context.Context, sql string, args ...any) error
 	send    func(ctx context.Context, event *message.Message) error
+	// takeBack delays a message, and cancels it.
+	takeBack func(ctx context.Context) (canceled int, err error)
 
 	returned   []*message.Message
 	deferred   []func()
