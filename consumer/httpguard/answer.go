@@ -2,27 +2,12 @@ package httpguard
 
 import (
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 )
-
-// omittedHeaders returns the headers that are never stored: cookies, which are session secrets, hop-by-hop headers,
-// Date, and a ReplayedHeader that the handler may have copied from a provider's response.
-func omittedHeaders(more []string) map[string]bool {
-	omitted := map[string]bool{
-		"Set-Cookie": true, "Date": true, ReplayedHeader: true,
-		"Connection": true, "Keep-Alive": true, "Proxy-Connection": true, "Transfer-Encoding": true, "Upgrade": true,
-	}
-	for _, name := range more {
-		omitted[http.CanonicalHeaderKey(name)] = true
-	}
-	return omitted
-}
 
 // codeNoAnswer reports a handler that has written nothing.
 const codeNoAnswer = "no_answer"
@@ -31,31 +16,30 @@ const codeNoAnswer = "no_answer"
 // the header under [http.TrailerPrefix], by which net/http knows them.
 func (m *recording) finish() {
 	if m.code == 0 { // net/http would take it for a success
+		replace(m.header, m.before)
 		refuse(http.StatusInternalServerError, codeNoAnswer, "The handler of this request has written no answer.").write(m)
 	}
-	for _, names := range m.final.Values("Trailer") {
-		for name := range strings.SplitSeq(names, ",") {
-			name = http.CanonicalHeaderKey(strings.TrimSpace(name))
-			m.final[http.TrailerPrefix+name] = m.header[name]
+	for name := range namesIn(m.final["Trailer"]) {
+		if values := m.header[name]; len(values) > 0 {
+			m.final[http.TrailerPrefix+name] = values
 		}
 	}
-	for name, values := range m.header {
-		if strings.HasPrefix(name, http.TrailerPrefix) {
-			m.final[name] = values
-		}
-	}
+	copyTrailers(m.final, m.header)
 }
 
-// answer returns the response to store: the status, the body, and the headers that the handler set.
+// answer returns the response to store: the status, the body, and the headers that the handler set. A header without
+// values is among them, since it keeps the server from adding its own.
 func (m *recording) answer(omitted map[string]bool) store.Answer {
-	if m.left() {
-		m.sent.Write(m.held)
-		return store.Answer{Code: m.code, Omitted: store.OmittedSize, Digest: m.sent.Sum(nil)}
+	if m.dropped != nil {
+		m.dropped.Write(m.held)
+		return store.Answer{Code: m.code, Omitted: store.OmittedSize, Digest: m.dropped.Sum(nil)}
 	}
-	kept := maps.Clone(m.final)
-	maps.DeleteFunc(kept, func(name string, values []string) bool {
-		return omitted[name] || slices.Equal(values, m.before[name])
-	})
+	kept := make(http.Header, len(m.final))
+	for name, values := range storable(m.final, omitted) {
+		if before, set := m.before[name]; !set || !slices.Equal(values, before) {
+			kept[name] = values
+		}
+	}
 	return store.Answer{Code: m.code, Header: kept, Body: m.held}
 }
 
@@ -69,7 +53,7 @@ func (g *Guard) meaning(code int) error {
 	switch {
 	case slices.Contains(g.config.NoEffect, code):
 		return dedup.NoEffect(failed(code))
-	case code >= 500, code == 0:
+	case code >= 500:
 		return failed(code)
 	case code >= 400:
 		return dedup.Permanent(failed(code))

@@ -38,9 +38,9 @@ type bed struct {
 // faultyStore fails the next calls with what is put into it.
 type faultyStore struct {
 	*memory.Store
-	mu             sync.Mutex
-	takes, settles []error
-	taken          store.RecordClaim // the last one
+	mu                    sync.Mutex
+	takes, settles, finds []error
+	taken                 store.RecordClaim // the last one
 }
 
 func (f *faultyStore) next(faults *[]error) error {
@@ -69,6 +69,13 @@ func (f *faultyStore) SettleRecord(ctx context.Context, lease store.RecordLease,
 		return err
 	}
 	return f.Store.SettleRecord(ctx, lease, ending, write)
+}
+
+func (f *faultyStore) Find(ctx context.Context, id dedup.ClaimID, scope string) (*store.HeldRecord, error) {
+	if err := f.next(&f.finds); err != nil {
+		return nil, err
+	}
+	return f.Store.Find(ctx, id, scope)
 }
 
 // userOf takes the user from a header, which stands for what authentication has found out.

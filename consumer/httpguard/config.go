@@ -69,8 +69,8 @@ type Config struct {
 	// responses are not stored, and a retry with the same key runs the handler again. Other 4xx are final. Defaults
 	// to 401, 403, 408, 409, 425 and 429.
 	NoEffect []int
-	// OmitHeaders lists response headers that are not stored, in addition to Set-Cookie, Date and hop-by-hop
-	// headers. Defaults to none.
+	// OmitHeaders lists response headers that are not stored, in addition to cookies, Authorization and other
+	// credentials, Date and hop-by-hop headers. Case is ignored, and trailers count too. Defaults to none.
 	OmitHeaders []string
 
 	// Retention is how long keys and responses are kept. Expired applies to later retries. Defaults to 7 days.
@@ -78,7 +78,8 @@ type Config struct {
 	// Expired sets whether a key past its retention is refused or may be reused. Defaults to dedup.RejectExpired.
 	Expired dedup.ExpiredPolicy
 	// HandlerTimeout is the timeout of the handler's context, which a client's disconnect does not cancel. The
-	// server's WriteTimeout must exceed it. Defaults to 30 s.
+	// server's WriteTimeout must exceed it. In Observe mode the context ends with the request's instead.
+	// Defaults to 30 s.
 	HandlerTimeout time.Duration
 	// Lease is how long retries must wait after a process has died. It is also the longest Retry-After for a retry
 	// that arrives while the handler runs. Defaults to 30 s.
@@ -177,7 +178,7 @@ func (c Config) leased() consumer.LeasedConfig {
 			// The context that Do gets ends early, and must not stop the handler: its timeout does.
 			ShutdownGrace: 2 * c.HandlerTimeout,
 			BusyHold:      -1, // the guard does the waiting, since it sees the client disconnect
-			Front:         "http", OnEvent: c.OnEvent, Tracer: c.Tracer, Logger: c.Logger,
+			Front:         "http", OnEvent: holdingReuse(c.OnEvent), Tracer: c.Tracer, Logger: c.Logger,
 		},
 		Recovery: c.Recovery, Lease: c.Lease, Answers: c.Answers,
 		NewKeys: c.NewKeys, WithholdKeys: c.WithholdKeys, OwnerBound: c.OwnerBound,

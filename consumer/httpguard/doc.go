@@ -31,15 +31,18 @@
 //     [Config.Recovery] or [Config.Expired] allows it.
 //   - A client never receives a complete success or final refusal from the handler unless it has been recorded.
 //   - A stored response is replayed byte for byte: the status, the body, and the headers that the handler set,
-//     except for cookies, Date and hop-by-hop headers.
+//     except for cookies, credentials, Date and hop-by-hop headers.
+//   - A 307 or 308 does not use up the key: the request that follows it takes effect once too.
 //   - If the client disconnects, the handler continues, and a retry gets its response.
 //   - The guard's own responses never reveal a key, a fingerprint or a stored response.
 //
 // # Not promised
 //
-//   - Streaming: a response is buffered until the handler returns. If it is too large to store, the first client
-//     gets all of it and duplicates get only the status.
-//   - Hijacked connections, and informational responses such as 103.
+//   - Streaming of any response: it is buffered until the handler returns. Flush sends only server-sent events and
+//     lines of JSON, whose end is held back. If a response is too large to store, the first client gets all of it
+//     and duplicates get only the status.
+//   - Hijacked connections: Hijack fails with [net/http.ErrNotSupported], except in Observe mode.
+//   - A dialogue within one request: the handler starts when the whole body has arrived.
 //
 // Middleware has the standard signature, so it works with net/http, chi, gin and echo. Put middleware that concerns
 // one connection or attempt, such as compression, CORS and request IDs, outside it.

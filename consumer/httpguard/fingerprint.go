@@ -2,7 +2,6 @@ package httpguard
 
 import (
 	"bytes"
-	"io"
 	"mime"
 	"net/http"
 	"net/url"
@@ -10,29 +9,6 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 )
-
-// readBody reads the request body, and replaces r.Body so that the handler can read it again.
-func (g *Guard) readBody(r *http.Request) ([]byte, *problem) {
-	body, err := io.ReadAll(io.LimitReader(r.Body, g.config.MaxBodyBytes+1))
-	r.Body = unread{io.MultiReader(bytes.NewReader(body), r.Body), r.Body}
-	switch {
-	case int64(len(body)) > g.config.MaxBodyBytes:
-		return nil, refuse(http.StatusRequestEntityTooLarge, "body_too_large", "The body of this request is too large.")
-	case err != nil:
-		return nil, refuse(http.StatusBadRequest, "body_incomplete", "The body of this request did not come whole.")
-	case len(body) == 0 && len(r.PostForm) > 0 && r.MultipartForm == nil:
-		return []byte(r.PostForm.Encode()), nil // earlier middleware, such as a CSRF check, parsed the form
-	case len(body) == 0 && (r.ContentLength > 0 || r.MultipartForm != nil):
-		return nil, refuse(http.StatusInternalServerError, "body_gone", "The body of this request was read before it could be compared.")
-	}
-	return body, nil
-}
-
-// unread is a body with the bytes already read put back in front.
-type unread struct {
-	io.Reader
-	io.Closer
-}
 
 // requestFields are compared between requests of one key.
 //
@@ -46,18 +22,22 @@ func newSchema(pepper []byte, fields ...dedup.Field) dedup.Schema {
 
 // fingerprint digests a request. Config.Fields apply to a body of up to fieldsUpTo bytes.
 func (g *Guard) fingerprint(r *http.Request, body []byte, fieldsUpTo int) (dedup.Fingerprint, error) {
-	query := r.URL.RawQuery
-	if values, err := url.ParseQuery(query); err == nil {
-		query = values.Encode() // in the order of names
-	}
 	media, parameters, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	return g.request.Fingerprint(map[string]dedup.Value{
 		"method": dedup.Bytes([]byte(r.Method)),
 		"path":   dedup.Bytes([]byte(pathOf(r))),
-		"query":  dedup.Bytes([]byte(query)),
+		"query":  dedup.Bytes([]byte(queryOf(r.URL))),
 		"media":  dedup.Bytes([]byte(media)),
 		"body":   g.content(media, parameters["boundary"], body, fieldsUpTo),
 	})
+}
+
+// queryOf returns a query in the order of its names.
+func queryOf(u *url.URL) string {
+	if values, err := url.ParseQuery(u.RawQuery); err == nil {
+		return values.Encode()
+	}
+	return u.RawQuery
 }
 
 // pathOf returns the path that the guard sees, preceded by the one that the client sent if they differ:

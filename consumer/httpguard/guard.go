@@ -69,24 +69,22 @@ func (g *Guard) serve(w http.ResponseWriter, r *http.Request, next http.Handler)
 	var made *recording
 	var failure error
 	work := func(ctx context.Context) (store.Answer, error) {
-		made = newRecording(w, g.config.Answers.MaxBytes)
-		next.ServeHTTP(made, r.WithContext(ctx))
+		inner := r.WithContext(ctx)
+		made = newRecording(w, inner, g.config.Answers.MaxBytes)
+		call(next, g.writerOf(made), inner, r)
 		made.finish()
 		failure = g.meaning(made.code)
 		return made.answer(g.omitted), failure
 	}
-	reply, err := g.do(r.Context(), request.Request, work)
-	if made == nil && errors.Is(err, consumer.ErrKeyReused) && request.former.Declared() {
-		reply, err = g.do(r.Context(), consumer.Request{Key: request.Key, Fingerprint: request.former}, work)
-	}
+	reply, err := g.follow(r, request, work)
 	switch {
 	case made == nil:
 		return AnsweredReplay, g.replay(w, reply.Answer, err)
 	case reply.Recorded || !final(failure):
 		made.send()
 		return AnsweredNew, nil
-	case made.left():
-		panic(http.ErrAbortHandler) // the client must not mistake the partial response for a complete one
+	case made.begun:
+		abort(r)
 	}
 	return "", g.problemOf(err)
 }

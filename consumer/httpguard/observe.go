@@ -1,10 +1,13 @@
 package httpguard
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
+	"io"
 	"log/slog"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/oncebox/oncebox/consumer"
@@ -14,31 +17,67 @@ import (
 
 // observe runs next regardless of the record, and does not buffer its response.
 func (g *Guard) observe(w http.ResponseWriter, r *http.Request, next http.Handler) {
-	request, refused := g.read(r)
+	request, refused := g.glance(r)
 	if refused != nil { // the handler may still call consumer.Settle
 		g.wouldRefuse(r, refused.Code)
-		request.Request = consumer.Request{Key: dedup.Key{Scope: dedup.Global, ID: rand.Text()}}
+		request = consumer.Request{Key: dedup.Key{Scope: dedup.Global, ID: rand.Text()}}
 	}
 	// The settlement needs the context after the handler, however long that takes.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(r.Context()))
 	defer cancel()
 	waiting := time.AfterFunc(storeTimeout, cancel)
-	seen := &observed{ResponseWriter: w}
+	seen := &observed{ResponseWriter: w, request: r}
 	ran := false
-	_, err := g.leased.Do(ctx, request.Request, func(ctx context.Context) (store.Answer, error) {
+	var failure error
+	_, err := g.leased.Do(ctx, request, func(ctx context.Context) (store.Answer, error) {
 		if ran = waiting.Stop(); !ran {
 			return store.Answer{}, store.ErrUnavailable
 		}
-		next.ServeHTTP(seen, r.WithContext(ctx))
-		return store.Answer{}, g.meaning(seen.code)
+		g.watch(seen, r.WithContext(withValues{r.Context(), context.WithoutCancel(ctx)}), next)
+		failure = g.meaning(cmp.Or(seen.code, http.StatusOK))
+		return store.Answer{}, failure
 	})
-	switch {
-	case !ran:
+	if !ran {
 		next.ServeHTTP(w, r)
-	case seen.code == 0:
+		return
+	}
+	if seen.code == 0 {
 		g.wouldRefuse(r, codeNoAnswer)
-	case err != nil && g.meaning(seen.code) == nil:
-		panic(http.ErrAbortHandler) // the settlement failed, so the client must not see a complete response
+	}
+	if seen.code == http.StatusSwitchingProtocols {
+		g.wouldRefuse(r, "hijack")
+	}
+	if err != nil && failure == nil {
+		abort(r) // the settlement failed
+	}
+}
+
+// glance is read for Observe. A body is left to the handler, and not compared, if its client may be waiting for an
+// answer before it sends the rest.
+func (g *Guard) glance(r *http.Request) (consumer.Request, *problem) {
+	if r.ContentLength >= 0 && r.ContentLength <= g.config.MaxBodyBytes && !expects(r) {
+		request, refused := g.read(r)
+		return request.Request, refused
+	}
+	key, refused := g.keyOf(r)
+	if refused == nil && r.ContentLength > g.config.MaxBodyBytes {
+		refused = tooLarge()
+	}
+	return consumer.Request{Key: key}, refused
+}
+
+// watch runs the handler, and reports a body of unknown length that has turned out too large.
+func (g *Guard) watch(seen *observed, inner *http.Request, next http.Handler) {
+	r := seen.request
+	if r.ContentLength >= 0 || r.Body == nil {
+		call(next, seen.writer(), inner, r)
+		return
+	}
+	body := &counted{ReadCloser: r.Body, inner: inner, outer: r}
+	inner.Body = body
+	call(next, seen.writer(), inner, r)
+	if body.bytes.Load() > g.config.MaxBodyBytes {
+		g.wouldRefuse(r, tooLarge().Code)
 	}
 }
 
@@ -47,27 +86,31 @@ func (g *Guard) wouldRefuse(r *http.Request, code string) {
 	g.tell(r.Context(), Answered{How: code, Observed: true})
 }
 
-// observed notes the status of an answer.
-type observed struct {
-	http.ResponseWriter
-	code int
+// counted is a body of unknown length that the handler reads from the connection.
+type counted struct {
+	io.ReadCloser
+	inner, outer *http.Request
+	bytes        atomic.Int64
 }
 
-func (o *observed) WriteHeader(code int) {
-	if o.code == 0 && code >= 200 {
-		o.code = code
+func (c *counted) Read(into []byte) (int, error) {
+	n, err := c.ReadCloser.Read(into)
+	c.bytes.Add(int64(n))
+	if err == io.EOF && c.inner.Trailer == nil && c.outer.Trailer != nil {
+		c.inner.Trailer = c.outer.Trailer // the server gives undeclared trailers only to its own request
 	}
-	o.ResponseWriter.WriteHeader(code)
+	return n, err
 }
 
-func (o *observed) Write(part []byte) (int, error) {
-	if o.code == 0 {
-		o.code = http.StatusOK
+// withValues ends with one context, and has the values of another too.
+type withValues struct {
+	context.Context
+	values context.Context
+}
+
+func (c withValues) Value(key any) any {
+	if value := c.values.Value(key); value != nil {
+		return value
 	}
-	return o.ResponseWriter.Write(part)
+	return c.Context.Value(key)
 }
-
-// Flush implements [http.Flusher]. Unwrap is for [http.ResponseController].
-func (o *observed) Flush() { _ = http.NewResponseController(o.ResponseWriter).Flush() }
-
-func (o *observed) Unwrap() http.ResponseWriter { return o.ResponseWriter }

@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"testing/synctest"
 	"time"
 
@@ -129,4 +130,41 @@ func TestObserve_TheHandlerGetsTheBodyWhole(t *testing.T) {
 		b.charges.Add(1)
 	})
 	b.charged(1)
+}
+
+func TestObserve_TheHandlerHasNoTimeout(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := setup(t, func(config *httpguard.Config) { config.Mode = dedup.Observe })
+		written := 0
+		b.send(order(key, nil), func(_ http.ResponseWriter, r *http.Request) {
+			time.Sleep(time.Hour)
+			require.NoError(t, r.Context().Err())
+			require.NoError(t, consumer.Settle(r.Context(), func(context.Context) error { written++; return nil }))
+		})
+		require.Equal(t, 1, written, "an answer without a status is 200")
+	})
+}
+
+func TestObserve_ABodyThatBreaksOffDoesNotLookComplete(t *testing.T) {
+	t.Parallel()
+	b := setup(t, func(config *httpguard.Config) { config.Mode = dedup.Observe })
+	var err error
+	b.send(order(key, func(r *http.Request) { r.Body = io.NopCloser(iotest.TimeoutReader(r.Body)) }), func(_ http.ResponseWriter, r *http.Request) {
+		_, err = io.ReadAll(r.Body)
+	})
+	require.ErrorIs(t, err, iotest.ErrTimeout)
+}
+
+func TestObserve_ALargeBodyIsReportedWithOrWithoutALength(t *testing.T) {
+	t.Parallel()
+	var told []string
+	b := setup(t, func(config *httpguard.Config) {
+		config.MaxBodyBytes, config.Mode = 10, dedup.Observe
+		config.OnAnswer = func(_ context.Context, answered httpguard.Answered) { told = append(told, answered.How) }
+	})
+	for _, change := range []func(*http.Request){nil, func(r *http.Request) { r.ContentLength = -1 }} {
+		b.send(order(key, change), func(w http.ResponseWriter, r *http.Request) { _, _ = io.Copy(w, r.Body) })
+	}
+	require.Equal(t, []string{"body_too_large", "body_too_large"}, told)
 }

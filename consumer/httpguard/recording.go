@@ -4,89 +4,155 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"hash"
+	"io"
 	"maps"
+	"mime"
 	"net/http"
-	"time"
+	"strconv"
 )
 
-// recording buffers a handler's response until its record is settled. A response too large to store is sent early
-// except for its last byte, so that no client considers it complete.
+// recording buffers a handler's response until its record is settled. Two kinds are sent early, but never so that a
+// client could consider them complete: a stream of events, and a response too large to store, except for its last byte.
+//
+// Invariant: it has no Unwrap, by which a handler could answer past the record.
 type recording struct {
-	to     http.ResponseWriter
-	before http.Header // what others had set when the handler began
-	header http.Header // the handler's
-	code   int         // zero until the handler has written it
-	final  http.Header // the header as it was then
-	held   []byte
-	limit  int
-	sent   hash.Hash // of the body bytes already sent; nil if there are none
+	to      http.ResponseWriter
+	request *http.Request // the handler's
+	before  http.Header   // what others had set when the handler began
+	header  http.Header   // the handler's
+	code    int           // zero until the handler has written it
+	final   http.Header   // the header as it was then
+	room    int64         // bytes that Content-Length still allows; negative without one
+	limit   int
+
+	held    []byte
+	passed  int       // bytes of held that the client has
+	dropped hash.Hash // of the bytes that were sent and are no longer held; nil if there are none
+
+	begun, flushed, live bool
 }
 
-func newRecording(to http.ResponseWriter, limit int) *recording {
-	return &recording{to: to, before: to.Header().Clone(), header: to.Header().Clone(), limit: limit}
+func newRecording(to http.ResponseWriter, request *http.Request, limit int) *recording {
+	return &recording{to: to, request: request, before: to.Header().Clone(), header: to.Header().Clone(), room: -1, limit: limit}
 }
 
 // Header is the header that will be sent.
 func (m *recording) Header() http.Header { return m.header }
 
-// WriteHeader keeps the status code. Interim answers are dropped.
+// WriteHeader keeps the status code. Interim answers promise nothing, and are sent at once.
 func (m *recording) WriteHeader(code int) {
 	if code < 100 || code > 999 {
 		panic(fmt.Sprintf("status code %d has not three digits", code)) // as net/http does, which would do it too late
 	}
-	if m.code == 0 && code >= 200 {
+	switch {
+	case m.code != 0:
+	case code == http.StatusContinue, code == http.StatusSwitchingProtocols: // the body is read, and Hijack refused
+	case code < http.StatusOK:
+		replace(m.to.Header(), m.header)
+		m.to.WriteHeader(code)
+		replace(m.to.Header(), m.before)
+	default:
 		m.code, m.final = code, m.header.Clone()
+		if length := m.final["Content-Length"]; len(length) > 0 {
+			if room, err := strconv.ParseInt(length[0], 10, 64); err == nil {
+				m.room = room
+			}
+		}
 	}
 }
 
-// Write buffers part of the body. It never fails: a disconnected client will retry.
+// Write buffers part of the body. It fails where net/http would refuse the part, but not for a disconnected client,
+// which will retry.
 func (m *recording) Write(part []byte) (int, error) {
-	if m.code == 0 {
-		m.WriteHeader(http.StatusOK)
+	m.WriteHeader(http.StatusOK)
+	switch {
+	case len(part) == 0:
+		return 0, nil
+	case !hasBody(m.code):
+		return 0, http.ErrBodyNotAllowed
+	case m.room >= 0 && int64(len(part)) > m.room:
+		return 0, http.ErrContentLength
 	}
+	m.room -= int64(len(part))
 	m.held = append(m.held, part...)
 	if len(m.held) > m.limit {
-		if !m.left() {
-			m.begin()
-			m.sent = sha256.New()
+		if m.dropped == nil {
+			m.dropped = sha256.New()
 		}
 		last := len(m.held) - 1
-		m.sent.Write(m.held[:last])
-		_, _ = m.to.Write(m.held[:last])
-		m.held = append(m.held[:0], m.held[last])
+		m.dropped.Write(m.held[:last])
+		m.pass(last)
+		m.held, m.passed = append(m.held[:0], m.held[last]), 0
 	}
 	return len(part), nil
 }
 
-// Flush does nothing. It exists because some handlers fail without an [http.Flusher].
-func (m *recording) Flush() {}
+func hasBody(code int) bool { return code != http.StatusNoContent && code != http.StatusNotModified }
 
-// SetReadDeadline is for [http.ResponseController], as is SetWriteDeadline.
-func (m *recording) SetReadDeadline(deadline time.Time) error {
-	return http.NewResponseController(m.to).SetReadDeadline(deadline)
+// WriteString implements [io.StringWriter].
+func (m *recording) WriteString(part string) (int, error) { return m.Write([]byte(part)) }
+
+// ReadFrom implements [io.ReaderFrom].
+func (m *recording) ReadFrom(from io.Reader) (int64, error) {
+	return io.Copy(struct{ io.Writer }{m}, from)
 }
 
-// SetWriteDeadline lets a slow handler extend the server's write deadline.
-func (m *recording) SetWriteDeadline(deadline time.Time) error {
-	return http.NewResponseController(m.to).SetWriteDeadline(deadline)
+// Flush fixes the status and the header, as in net/http. It sends only a stream of events.
+func (m *recording) Flush() {
+	m.WriteHeader(http.StatusOK)
+	if !m.flushed {
+		m.flushed, m.live = true, m.isStream()
+		m.sniff()
+	}
+	if m.live {
+		m.pass(len(m.held))
+		_ = http.NewResponseController(m.to).Flush() // a client that has gone will ask again
+	}
 }
 
-// left reports whether a part of the answer has been sent.
-func (m *recording) left() bool { return m.sent != nil }
+// isStream reports whether the response consists of events, and its client can tell its end from a lost connection.
+func (m *recording) isStream() bool {
+	switch media, _, _ := mime.ParseMediaType(m.final.Get("Content-Type")); media {
+	case "text/event-stream", "application/x-ndjson", "application/jsonl", "application/json-seq":
+		return m.room < 0 && hasBody(m.code) && m.request.Method != http.MethodHead && m.request.ProtoAtLeast(1, 1) &&
+			m.final.Get("Transfer-Encoding") != "identity"
+	}
+	return false
+}
 
-func (m *recording) begin() {
-	header := m.to.Header()
-	clear(header)
-	maps.Copy(header, m.final)
-	m.to.WriteHeader(m.code)
+// sniff settles a missing Content-Type by what precedes the first Flush. The server would look at the whole body.
+func (m *recording) sniff() {
+	if _, set := m.final["Content-Type"]; set || m.begun || !hasBody(m.code) || m.final.Get("Content-Encoding") != "" {
+		return
+	}
+	m.final["Content-Type"] = nil
+	if len(m.held) > 0 {
+		m.final.Set("Content-Type", http.DetectContentType(m.held))
+	}
+}
+
+// pass sends the header, and what the client lacks of held[:end].
+func (m *recording) pass(end int) {
+	if !m.begun {
+		m.begun = true
+		replace(m.to.Header(), m.final)
+		writeHeader(m.to, m.code)
+	}
+	if end > m.passed {
+		_, _ = m.to.Write(m.held[m.passed:end]) // a client that has gone will ask again
+		m.passed = end
+	}
 }
 
 // send writes the buffered rest of the response.
 func (m *recording) send() {
-	if m.left() {
-		maps.Copy(m.to.Header(), m.final) // only trailers can still leave
-	} else {
-		m.begin()
+	if m.begun {
+		copyTrailers(m.to.Header(), m.final)
 	}
-	_, _ = m.to.Write(m.held)
+	m.pass(len(m.held))
+}
+
+func replace(header, with http.Header) {
+	clear(header)
+	maps.Copy(header, with)
 }

@@ -3,10 +3,13 @@ package httpguard_test
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -38,7 +41,7 @@ func FuzzMiddleware_AnswersComeBackByteForByte(f *testing.F) {
 	f.Add(200, "X-Odd", "a\xff", "b", []byte("{\"a\": 1}\x00\r\n"))
 	f.Add(404, "Vary", "", "Accept", []byte(nil))
 	f.Fuzz(func(t *testing.T, code int, name, one, two string, body []byte) {
-		if code < 200 || code > 499 {
+		if code < 200 || code > 499 || code == http.StatusNoContent || code == http.StatusNotModified {
 			return
 		}
 		b := setup(t, func(config *httpguard.Config) { config.NoEffect = []int{} })
@@ -139,6 +142,66 @@ func TestMiddleware_ALargeAnswerThatIsNotRecordedNeverComesWhole(t *testing.T) {
 	}
 }
 
+func TestMiddleware_AStreamThatIsNotRecordedNeverEnds(t *testing.T) {
+	t.Parallel()
+	b := setup(t, nil)
+	b.store.settles = []error{store.ErrMessage}
+	answer := b.serve(flushing("text/event-stream", ""))()
+	body, err := io.ReadAll(answer.Body)
+	require.Equal(t, "data: 1\n\n", string(body))
+	require.ErrorIs(t, err, io.ErrUnexpectedEOF)
+}
+
+func TestMiddleware_FlushSendsNothingThatCouldLookComplete(t *testing.T) {
+	t.Parallel()
+	for _, endpoint := range []http.HandlerFunc{flushing("application/json", ""), flushing("text/event-stream", "9")} {
+		b := setup(t, nil)
+		b.store.settles = []error{store.ErrMessage}
+		require.Equal(t, http.StatusInternalServerError, b.serve(endpoint)().StatusCode)
+	}
+	b := setup(t, nil)
+	b.store.settles = []error{store.ErrMessage}
+	old := order(key, func(r *http.Request) { r.ProtoMinor = 0 })
+	refused(t, b.send(old, flushing("text/event-stream", "")), http.StatusInternalServerError, "outcome_unknown")
+}
+
+func TestMiddleware_CloseNotifyWaitsForTheTimeoutAndNotForTheClient(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		gone, leave := context.WithCancel(t.Context())
+		began := time.Now()
+		setup(t, nil).send(order(key, nil).WithContext(gone), func(w http.ResponseWriter, _ *http.Request) {
+			leave()
+			notifier, ok := w.(interface{ CloseNotify() <-chan bool })
+			require.True(t, ok)
+			<-notifier.CloseNotify()
+		})
+		require.InDelta(t, 31, time.Since(began).Seconds(), 1)
+	})
+}
+
+func TestMiddleware_AWriteBeyondTheLengthIsRefusedAlone(t *testing.T) {
+	t.Parallel()
+	w := setup(t, nil).send(order(key, nil), func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Length", "4")
+		_, _ = io.WriteString(w, "done")
+		_, err := io.WriteString(w, "\n")
+		require.ErrorIs(t, err, http.ErrContentLength)
+	})
+	require.Equal(t, "done", w.Body.String())
+}
+
+func flushing(media, length string) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", media)
+		if length != "" {
+			w.Header().Set("Content-Length", length)
+		}
+		_, _ = io.WriteString(w, "data: 1\n\n")
+		_ = http.NewResponseController(w).Flush()
+	}
+}
+
 func TestMiddleware_TrailersComeBack(t *testing.T) {
 	t.Parallel()
 	b := setup(t, nil)
@@ -164,10 +227,10 @@ func TestMiddleware_HandlersFindWhatTheyNeedOfAConnection(t *testing.T) {
 		connection := http.NewResponseController(w)
 		_, _, hijacked := connection.Hijack()
 		for _, ok := range []bool{
-			connection.Flush() == nil,
+			connection.EnableFullDuplex() == nil,
 			connection.SetWriteDeadline(time.Now().Add(time.Minute)) == nil,
 			connection.SetReadDeadline(time.Now().Add(time.Minute)) == nil,
-			hijacked != nil, // it would go past the record
+			errors.Is(hijacked, http.ErrNotSupported), // it would go past the record
 		} {
 			if !ok {
 				w.WriteHeader(http.StatusInternalServerError)

@@ -29,21 +29,22 @@ func (g *Guard) replay(w http.ResponseWriter, answer store.Answer, err error) *p
 			"This request is done, with this status. The rest of its answer was not kept.").write(w)
 		return nil
 	}
-	maps.Copy(header, answer.Header)
-	w.WriteHeader(answer.Code)
+	maps.Insert(header, storable(answer.Header, g.omitted)) // it may have been stored under other rules
+	writeHeader(w, answer.Code)
 	_, _ = w.Write(answer.Body) // a client that has gone will ask again
 	return nil
 }
 
 // Lookup is an HTTP handler that replays the stored response for the key in [Config.Header], and never runs the
 // guarded handler. Clients use it to learn a request's outcome without resending it. It responds with 404 if the
-// key is unused, or was used only by other scopes.
+// key is unused, or was used only by other scopes. After a 307 or 308 it replays the response to the request that
+// followed, if there was one.
 func (g *Guard) Lookup(w http.ResponseWriter, r *http.Request) {
 	key, refused := g.keyOf(r)
 	if refused == nil {
 		ctx, cancel := context.WithTimeout(r.Context(), storeTimeout)
 		defer cancel()
-		reply, err := g.leased.Lookup(ctx, key)
+		reply, err := g.lookUp(ctx, key)
 		refused = g.replay(uncached{w}, reply.Answer, err)
 	}
 	if refused != nil {

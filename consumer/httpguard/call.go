@@ -1,0 +1,50 @@
+package httpguard
+
+import (
+	"net/http"
+	"strings"
+)
+
+// call runs next with inner, a copy of r. What next leaves in the copy goes back to r, where middleware looks for the
+// route, and the server for temporary files to remove.
+func call(next http.Handler, w http.ResponseWriter, inner, r *http.Request) {
+	returned := false
+	defer func() {
+		copyRoute(r, inner)
+		if r.Form == nil && inner.Form != nil || r.MultipartForm != inner.MultipartForm {
+			r.Form, r.PostForm, r.MultipartForm = inner.Form, inner.PostForm, inner.MultipartForm
+		}
+		if !returned {
+			removeUploads(r)
+		}
+	}()
+	next.ServeHTTP(w, inner)
+	returned = true
+}
+
+// copyRoute copies the pattern that a router has matched, and the values of its wildcards.
+func copyRoute(to, from *http.Request) {
+	if to.Pattern == from.Pattern {
+		return
+	}
+	to.Pattern = from.Pattern
+	for segment := range strings.SplitSeq(from.Pattern, "/") {
+		if name, wild := strings.CutPrefix(segment, "{"); wild && name != "$}" {
+			name = strings.TrimRight(name, ".}")
+			to.SetPathValue(name, from.PathValue(name))
+		}
+	}
+}
+
+// abort cuts the response off, so that the client does not take it for complete.
+func abort(r *http.Request) {
+	removeUploads(r)
+	panic(http.ErrAbortHandler)
+}
+
+// removeUploads removes a form's temporary files, which the server of HTTP/1 leaves behind after a panic.
+func removeUploads(r *http.Request) {
+	if r.MultipartForm != nil {
+		_ = r.MultipartForm.RemoveAll() // as the server does
+	}
+}
