@@ -171,6 +171,7 @@ func Join(keyers ...Keyer) Keyer {
 
 // InScope places key in the scope given by the ID that scope extracts, such as a tenant or an account. It replaces the
 // scope that key has, so [New] rejects an InScope inside another. For a scope of two parts, pass a [Join] as scope.
+// A long ID is shortened by [dedup.ScopeOf].
 func InScope(scope, key Keyer) Keyer {
 	fault := faultOfAll([]Keyer{scope, key})
 	if isScoped(scope) || isScoped(key) {
@@ -183,7 +184,7 @@ func InScope(scope, key Keyer) Keyer {
 			return dedup.Key{}, fmt.Errorf("scope: %w", err)
 		}
 		found, err := key.Key(msg)
-		found.Scope = within.ID
+		found.Scope = dedup.ScopeOf(within.ID)
 		return found, err
 	}, fault, timed(key)}}
 }
@@ -233,7 +234,7 @@ func CloudEvent() Keyer {
 	return keyer{KeyFunc: func(msg *message.Message) (dedup.Key, error) {
 		source, id := eventAttribute(msg, "source"), eventAttribute(msg, "id")
 		if source == "" && id == "" && len(msg.Payload) > 0 && isStructured(msg) {
-			document, err := dedup.ParseJSON(msg.Payload)
+			document, err := dedup.ParseJSONFields(msg.Payload, "source", "id")
 			if err != nil {
 				return dedup.Key{}, fmt.Errorf("CloudEvent: %w", err)
 			}
@@ -293,7 +294,7 @@ func JSONFields(paths ...string) Keyer {
 		if len(msg.Payload) == 0 {
 			return dedup.Key{}, errNoPayload
 		}
-		document, err := dedup.ParseJSON(msg.Payload)
+		document, err := dedup.ParseJSONFields(msg.Payload, paths...)
 		if err != nil {
 			return dedup.Key{}, err
 		}

@@ -113,7 +113,7 @@ func TestFingerprint_BadInputIsAnErrorThatNamesTheField(t *testing.T) {
 		"invalid UTF-8":     {"{\"f\": \"\xff\"}", "UTF-8"},
 		"overflow":          {`{"f": 1e999}`, "more than 400 digits"},
 		"enormous exponent": {`{"f": 1e99999999999999999999}`, "more than 400 digits"},
-		"deep":              {strings.Repeat(`[`, 100) + strings.Repeat(`]`, 100), "nested deeper"},
+		"deep":              {`{"f":` + strings.Repeat(`[`, 100) + strings.Repeat(`]`, 100) + `}`, `field "f": nested deeper than 64`},
 		"too precise":       {`{"f": 1.001}`, `field "f": has 3 digits`},
 		"no amount":         {`{"f": true}`, `field "f": is of kind bool`},
 		"amount in words":   {`{"f": "secret"}`, `field "f": is not a number`},

@@ -2,21 +2,22 @@ package dedup
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"strconv"
+	"slices"
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/oncebox/oncebox/internal/jsontree"
 )
 
 // Limits of JSON input.
+//
+// Invariant: what [ParseJSON] refuses is compared byte for byte in stored fingerprints, so these never change.
 const (
-	// MaxJSONBytes is the longest document that is read.
+	// MaxJSONBytes is the longest document that [ParseJSON] reads.
 	MaxJSONBytes = 1 << 20
-	// MaxJSONDepth is how deep objects and lists may be nested.
+	// MaxJSONDepth is how deep objects and lists may be nested in what becomes a [Value].
 	MaxJSONDepth = 64
 )
 
@@ -26,154 +27,159 @@ const (
 // fingerprint, but not in a key. Errors never quote the document.
 func ParseJSON(document []byte) (Value, error) { return ParseJSONUpTo(document, MaxJSONBytes) }
 
-// ParseJSONUpTo is [ParseJSON] for a document of up to maxBytes instead of [MaxJSONBytes]. The value can take 70 times
+// ParseJSONUpTo is [ParseJSON] for a document of up to maxBytes instead of [MaxJSONBytes]. The value can take 50 times
 // as much memory as the document.
 func ParseJSONUpTo(document []byte, maxBytes int) (Value, error) {
 	if len(document) > maxBytes {
 		return Value{}, fmt.Errorf("parse JSON: %d bytes, more than %d", len(document), maxBytes)
 	}
+	return parseJSON(document, func(root jsontree.Node) (Value, error) { return valueOf(root, 0) })
+}
+
+// ParseJSONFields is [ParseJSON] for a document of any size, of which only the fields at the dotted paths are needed:
+// [Value.Lookup] finds those, and no others. The rest must be valid JSON in UTF-8 without duplicate members, but may
+// have numbers of any length, and the 10,000 levels that encoding/json allows.
+func ParseJSONFields(document []byte, paths ...string) (Value, error) {
+	return parseJSON(document, func(root jsontree.Node) (Value, error) {
+		if err := new(nameStack).checkDistinct(root); err != nil {
+			return Value{}, err
+		}
+		return fieldsOf(root, paths)
+	})
+}
+
+func parseJSON(document []byte, read func(root jsontree.Node) (Value, error)) (value Value, err error) {
 	if !utf8.Valid(document) {
 		return Value{}, errors.New("parse JSON: not valid UTF-8")
 	}
-	parser := jsonParser{json.NewDecoder(bytes.NewReader(document)), document}
-	parser.UseNumber()
-	value, err := parser.value(0)
+	root, err := jsontree.Parse(document)
+	if err == nil {
+		value, err = read(root)
+	}
 	if err != nil {
 		return Value{}, fmt.Errorf("parse JSON: %w", err)
-	}
-	if _, err := parser.Token(); !errors.Is(err, io.EOF) {
-		return Value{}, errors.New("parse JSON: something follows the document")
 	}
 	return value, nil
 }
 
-type jsonParser struct {
-	*json.Decoder
-	document []byte
-}
-
-// next is the next token. Its text is exact.
-func (p jsonParser) next() (json.Token, error) {
-	before := p.InputOffset()
-	token, err := p.Token()
-	if text, is := token.(string); is && strings.ContainsRune(text, utf8.RuneError) {
-		written := p.document[before:p.InputOffset()]
-		return exactText(written[bytes.IndexByte(written, '"')+1 : len(written)-1]), err
-	}
-	return token, err
-}
-
-// exactText unescapes the contents of a valid JSON string. Unpaired surrogates, which encoding/json replaces with
-// U+FFFD, are encoded as if UTF-8 allowed them.
-func exactText(written []byte) string {
-	var text []byte
-	for len(written) > 0 {
-		escape := bytes.IndexByte(written, '\\')
-		if escape < 0 {
-			escape = len(written)
-		}
-		text, written = append(text, written[:escape]...), written[escape:]
-		if len(written) == 0 {
-			break
-		}
-		if written[1] != 'u' {
-			text, written = append(text, unescaped[written[1]]), written[2:]
+// fieldsOf returns an object with only the members that the paths lead to, or through.
+func fieldsOf(object jsontree.Node, paths []string) (Value, error) {
+	var members []member
+	for name, node := range object.Members() {
+		text := name.ExactText()
+		whole, within := follow(paths, text)
+		if !whole && within == nil {
 			continue
 		}
-		unit := codeUnit(written)
-		written = written[6:]
-		switch pair := utf16.DecodeRune(unit, codeUnit(written)); {
-		case pair != utf8.RuneError:
-			text, written = utf8.AppendRune(text, pair), written[6:]
-		case utf16.IsSurrogate(unit):
-			text = append(text, 0xe0|byte(unit>>12), 0x80|byte(unit>>6)&0x3f, 0x80|byte(unit)&0x3f)
+		var value Value
+		var err error
+		if whole {
+			if value, err = valueOf(node, 0); err != nil {
+				err = fmt.Errorf("%w; name fields within it, or send it as a string", err)
+			}
+		} else {
+			value, err = fieldsOf(node, within)
+		}
+		if err != nil {
+			return Value{}, fmt.Errorf("field %q: %w", text, err) // the name is that of a path
+		}
+		members = append(members, member{string(text), value})
+	}
+	return objectOf(members), nil
+}
+
+// follow reports whether one of the paths ends at a member, and returns the rest of those that lead through it.
+func follow(paths []string, name []byte) (ends bool, within []string) {
+	for _, path := range paths {
+		switch first, rest, nested := strings.Cut(path, "."); {
+		case first != string(name):
+		case nested:
+			within = append(within, rest)
 		default:
-			text = utf8.AppendRune(text, unit)
+			ends = true
 		}
 	}
-	return string(text)
+	return ends, within
 }
 
-var unescaped = map[byte]byte{'"': '"', '\\': '\\', '/': '/', 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\r', 't': '\t'}
+// nameStack is room for the names of one object at a time.
+type nameStack [][]byte
 
-// codeUnit returns the value of a leading \uXXXX escape, or 0.
-func codeUnit(written []byte) rune {
-	if len(written) < 6 || written[0] != '\\' || written[1] != 'u' {
-		return 0
+// checkDistinct refuses duplicate members at any depth: parsers differ in which one they use.
+func (s *nameStack) checkDistinct(node jsontree.Node) error {
+	for item := range node.Items() {
+		if err := s.checkDistinct(item); err != nil {
+			return err
+		}
 	}
-	unit, _ := strconv.ParseUint(string(written[2:6]), 16, 16)
-	return rune(unit)
+	if !node.IsObject() {
+		return nil
+	}
+	names := slices.Grow((*s)[:0], node.Len())
+	for name := range node.Members() {
+		names = append(names, name.ExactText())
+	}
+	slices.SortFunc(names, bytes.Compare)
+	if *s = names; len(slices.CompactFunc(names, bytes.Equal)) < len(names) {
+		return fmt.Errorf("duplicate member in the object at byte %d", node.Offset())
+	}
+	for _, value := range node.Members() {
+		if err := s.checkDistinct(value); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-func (p jsonParser) value(depth int) (Value, error) {
+func valueOf(node jsontree.Node, depth int) (Value, error) {
 	if depth > MaxJSONDepth {
 		return Value{}, fmt.Errorf("nested deeper than %d", MaxJSONDepth)
 	}
-	token, err := p.next()
-	if err != nil {
-		// The decoder's own error quotes the input.
-		return Value{}, fmt.Errorf("malformed at byte %d", p.InputOffset())
-	}
-	switch token := token.(type) {
-	case nil:
+	switch written := node.Raw(); written[0] {
+	case '{':
+		return membersOf(node, depth)
+	case '[':
+		return itemsOf(node, depth)
+	case '"':
+		text := string(node.ExactText())
+		return Value{kind: StringKind, text: text, halves: !utf8.ValidString(text)}, nil
+	case 'n':
 		return NullValue(), nil
-	case bool:
-		return Bool(token), nil
-	case string:
-		return Value{kind: StringKind, text: token, halves: !utf8.ValidString(token)}, nil
-	case json.Number:
-		number, err := Number(token.String())
-		if err != nil {
-			return Value{}, fmt.Errorf("number at byte %d: %w", p.InputOffset(), err)
-		}
-		return number, nil
-	case json.Delim:
-		if token == '{' {
-			return p.object(depth)
-		}
-		if token == '[' {
-			return p.list(depth)
-		}
+	case 't', 'f':
+		return Bool(written[0] == 't'), nil
 	}
-	return Value{}, fmt.Errorf("malformed at byte %d", p.InputOffset())
+	number, err := Number(string(node.Raw()))
+	if err != nil {
+		return Value{}, fmt.Errorf("number at byte %d: %w", node.Offset()+len(node.Raw()), err)
+	}
+	return number, nil
 }
 
-func (p jsonParser) object(depth int) (Value, error) {
-	var members []member
-	names := make(map[string]bool)
-	for p.More() {
-		token, err := p.next()
-		name, isName := token.(string)
-		if err != nil || !isName {
-			return Value{}, fmt.Errorf("malformed at byte %d", p.InputOffset())
+func membersOf(object jsontree.Node, depth int) (Value, error) {
+	members := make([]member, 0, object.Len())
+	seen := make(map[string]bool, cap(members))
+	for name, node := range object.Members() {
+		text := string(name.ExactText())
+		if seen[text] {
+			return Value{}, fmt.Errorf("duplicate member at byte %d", name.Offset()+len(name.Raw()))
 		}
-		if names[name] {
-			return Value{}, fmt.Errorf("duplicate member at byte %d", p.InputOffset())
-		}
-		value, err := p.value(depth + 1)
+		value, err := valueOf(node, depth+1)
 		if err != nil {
 			return Value{}, err
 		}
-		members, names[name] = append(members, member{name, value}), true
+		members, seen[text] = append(members, member{text, value}), true
 	}
-	return objectOf(members), p.closing()
+	return objectOf(members), nil
 }
 
-func (p jsonParser) list(depth int) (Value, error) {
-	var items []Value
-	for p.More() {
-		item, err := p.value(depth + 1)
+func itemsOf(list jsontree.Node, depth int) (Value, error) {
+	items := make([]Value, 0, list.Len())
+	for node := range list.Items() {
+		item, err := valueOf(node, depth+1)
 		if err != nil {
 			return Value{}, err
 		}
 		items = append(items, item)
 	}
-	return sequenceOf(ListKind, items), p.closing()
-}
-
-func (p jsonParser) closing() error {
-	if _, err := p.next(); err != nil {
-		return fmt.Errorf("malformed at byte %d", p.InputOffset())
-	}
-	return nil
+	return sequenceOf(ListKind, items), nil
 }

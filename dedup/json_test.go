@@ -65,3 +65,42 @@ func TestLookup_FollowsDottedPaths(t *testing.T) {
 		require.ErrorContains(t, err, says, path)
 	}
 }
+
+// Fields that are read alone have the digest that they have in the whole document.
+func FuzzParseJSONFields(f *testing.F) {
+	f.Add([]byte(`{"a": {"b": [1.0, {"c": "\ud83d"}], "c": 2}, "a.b": 3, "\u0064": null}`), "a.b", "d")
+	f.Add([]byte(`{"a": {"b": 1, "": {"": 2}}}`), "a..", "a")
+	f.Add([]byte(`{"a": [{"b": 1}], "c": {"d": 1, "\u0064": 2}}`), "a.b", "")
+	f.Fuzz(func(t *testing.T, document []byte, first, second string) {
+		fields, err := dedup.ParseJSONFields(document, first, second)
+		require.True(t, err != nil || json.Valid(document))
+		whole, refused := dedup.ParseJSON(document)
+		if refused != nil {
+			require.False(t, err == nil && strings.Contains(refused.Error(), "duplicate"))
+			return
+		}
+		require.NoError(t, err)
+		for _, path := range []string{first, second} {
+			require.Equal(t, whole.Lookup(path), fields.Lookup(path))
+		}
+	})
+}
+
+func TestFromJSON_HasNoLimitsForFieldsThatNobodyReads(t *testing.T) {
+	t.Parallel()
+	field := dedup.Field{Name: "order.cents"}
+	want := of(t, field, `{"order": {"cents": 1250}}`)
+	for name, other := range map[string]string{
+		"size":   `"` + strings.Repeat("x", 3*dedup.MaxJSONBytes) + `"`,
+		"depth":  strings.Repeat("[", 5000) + strings.Repeat("]", 5000),
+		"digits": strings.Repeat("7", 617),
+	} {
+		require.True(t, want.Equal(of(t, field, `{"a": `+other+`, "order": {"b": `+other+`, "cents": 1250}}`)), name)
+	}
+}
+
+func TestFromJSON_ComparesAFieldOfAnySize(t *testing.T) {
+	t.Parallel()
+	document := `{"f": "` + strings.Repeat("x", dedup.MaxJSONBytes)
+	require.False(t, of(t, dedup.Field{Name: "f"}, document+`1"}`).Equal(of(t, dedup.Field{Name: "f"}, document+`2"}`)))
+}

@@ -47,7 +47,7 @@ func (e *KeyError) Unwrap() error { return ErrInvalidKey }
 // in any way shows a short digest, never its parts.
 type Key struct {
 	// Scope is the boundary inside which ID is unique: a tenant, an account, or [Global].
-	// Required, at most [MaxScopeBytes] bytes.
+	// Required, at most [MaxScopeBytes] bytes. Pass a name that users choose through [ScopeOf].
 	Scope string
 	// ID names the intent inside its scope. Required. One longer than [MaxIDBytes] bytes,
 	// up to [MaxLongIDBytes], is replaced by a digest with a readable prefix.
@@ -63,7 +63,7 @@ func (k Key) Canonical() (Key, error) {
 	if k.Scope == "" {
 		return Key{}, &KeyError{"Scope", "is empty; use dedup.Global if the ID is unique everywhere"}
 	}
-	if err := checkName("Scope", k.Scope, MaxScopeBytes); err != nil {
+	if err := checkScope(k.Scope); err != nil {
 		return Key{}, err
 	}
 	if err := checkName("ID", k.ID, MaxLongIDBytes); err != nil {
@@ -112,11 +112,11 @@ func checkName(field, s string, limit int) error {
 	case !utf8.ValidString(s):
 		return refuse("is not valid UTF-8")
 	}
-	for _, r := range s {
+	for at, r := range s {
 		if r == utf8.RuneError {
 			return refuse("holds U+FFFD, by which a decoder has replaced what was not valid Unicode")
 		}
-		if unicode.IsControl(r) || r == '\u2028' || r == '\u2029' || unicode.Is(unicode.Cf, r) {
+		if unicode.IsControl(r) || r == '\u2028' || r == '\u2029' || unicode.Is(unicode.Cf, r) && !joins(s, at) {
 			return refuse("holds the control character %U", r)
 		}
 	}
@@ -124,6 +124,14 @@ func checkName(field, s string, limit int) error {
 		return refuse("begins or ends with a space")
 	}
 	return nil
+}
+
+// joins reports whether s has a zero-width joiner or non-joiner at a byte, after a visible character that is not ASCII.
+// There it is a part of the spelling, as in Persian, Indic scripts and emoji.
+func joins(s string, at int) bool {
+	r, _ := utf8.DecodeRuneInString(s[at:])
+	before, size := utf8.DecodeLastRuneInString(s[:at])
+	return (r == '\u200c' || r == '\u200d') && size > 1 && unicode.IsPrint(before)
 }
 
 // isPlain reports whether s is of visible ASCII characters, with spaces only inside, as nearly all are.

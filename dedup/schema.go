@@ -80,9 +80,13 @@ func (s Schema) Validate() error {
 	return errors.Join(wrong...)
 }
 
-// FromJSON digests the fields of a JSON document; see [ParseJSON] for what it refuses.
+// FromJSON digests the fields of a JSON document of any size; see [ParseJSONFields] for what it refuses.
 func (s Schema) FromJSON(document []byte) (Fingerprint, error) {
-	value, err := ParseJSON(document)
+	paths := make([]string, len(s.Fields))
+	for i, field := range s.Fields {
+		paths[i] = field.Name
+	}
+	value, err := ParseJSONFields(document, paths...)
 	if err != nil {
 		return Fingerprint{}, err
 	}

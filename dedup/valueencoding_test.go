@@ -83,7 +83,12 @@ func TestFingerprint_OfRandomValuesIsAsReleased(t *testing.T) {
 				Decimal: rarely(), Scale: d.IntN(19), Default: d.value(1),
 			}
 			schema := dedup.Schema{Action: "draw", Fields: []dedup.Field{field}, Pepper: []byte(d.one("", "0123456789abcdef"))}
-			note(schema.FromJSON([]byte(`{"a":` + d.document(4) + "}")))
+			document := []byte(`{"a":` + d.document(4) + "}")
+			if _, err := dedup.ParseJSON(document); err != nil { // that release also refused what is beside the field, in these words
+				note(dedup.Fingerprint{}, err)
+			} else {
+				note(schema.FromJSON(document))
+			}
 			note(schema.Fingerprint(map[string]dedup.Value{field.Name: d.value(3)}))
 			number, err := dedup.Number(d.number())
 			text, _ := number.KeyText()

@@ -33,7 +33,7 @@ func (g *Guard) keyOf(r *http.Request) (dedup.Key, *problem) {
 	if err != nil {
 		return dedup.Key{}, g.unknownScope(r, err)
 	}
-	key, err := dedup.Key{Scope: scope, ID: id}.Canonical()
+	key, err := dedup.Key{Scope: dedup.ScopeOf(scope), ID: id}.Canonical()
 	if wrong, ok := errors.AsType[*dedup.KeyError](err); ok && wrong.Field == "Scope" {
 		return dedup.Key{}, g.unknownScope(r, err)
 	} else if err != nil {

@@ -124,7 +124,7 @@ func TestMiddleware_WithoutAScopeNothingRuns(t *testing.T) {
 	for name, scope := range map[string]struct {
 		name string
 		err  error
-	}{"refused": {"ada", errors.New("not signed in")}, "empty": {}, "too long": {name: strings.Repeat("a", dedup.MaxScopeBytes+1)}} {
+	}{"refused": {"ada", errors.New("not signed in")}, "empty": {}, "too long": {name: strings.Repeat("a", dedup.MaxLongIDBytes+1)}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t, func(config *httpguard.Config) {
