@@ -48,6 +48,9 @@ type AnswerConfig struct {
 // KeepsAnswers reports whether duplicates receive the handler's full answer.
 func (l *Leased) KeepsAnswers() bool { return l.config.Answers.Policy == KeepAnswer }
 
+// MaxAnswerBytes returns the size of the largest answer that is kept: [AnswerConfig].MaxBytes, or its default.
+func (l *Leased) MaxAnswerBytes() int { return l.config.Answers.MaxBytes }
+
 func (c AnswerConfig) withDefaults() AnswerConfig {
 	if c.Policy == "" {
 		c.Policy = KeepAnswer

@@ -3,6 +3,7 @@ package saga
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
@@ -63,6 +64,19 @@ func Command[T any](send func(ctx context.Context, data *T) (outbox.Message, err
 	return Action[T]{kind: commanded, send: send, receive: receive}
 }
 
+// answerRoom is what an answer needs beside the data.
+const answerRoom = len("Content-Type") + len(wholeData)
+
+// checkRoom refuses a leased action whose consumer would not keep an answer with data of a raised maxBytes.
+func (a Action[T]) checkRoom(maxBytes int) error {
+	keeper, is := a.by.(interface{ MaxAnswerBytes() int })
+	if !is || maxBytes <= store.MaxSagaDataBytes || keeper.MaxAnswerBytes() >= maxBytes+answerRoom {
+		return nil
+	}
+	return fmt.Errorf("its consumer keeps answers of %d bytes, and the data are in them: raise its Answers.MaxBytes to %d, for MaxDataBytes",
+		keeper.MaxAnswerBytes(), maxBytes+answerRoom)
+}
+
 func (a Action[T]) validate() error {
 	switch {
 	case a.kind == commanded && a.send == nil, a.kind != commanded && a.kind != "" && a.run == nil:
@@ -86,14 +100,14 @@ type action struct {
 	lay     func(data, answer []byte) ([]byte, error)
 }
 
-func (a Action[T]) untyped() action {
+func (a Action[T]) untyped(maxBytes int) action {
 	return action{
 		kind: a.kind, by: a.by,
 		run: func(ctx context.Context, data []byte) ([]byte, error) {
-			return edit(data, func(typed *T) error { return a.run(ctx, typed) })
+			return edit(data, maxBytes, func(typed *T) error { return a.run(ctx, typed) })
 		},
 		send: func(ctx context.Context, data []byte) (command outbox.Message, changed []byte, err error) {
-			changed, err = edit(data, func(typed *T) (err error) {
+			changed, err = edit(data, maxBytes, func(typed *T) (err error) {
 				command, err = a.send(ctx, typed)
 				return err
 			})
@@ -103,10 +117,10 @@ func (a Action[T]) untyped() action {
 			if a.receive == nil {
 				return data, nil
 			}
-			return edit(data, func(typed *T) error { return a.receive(ctx, typed, answer) })
+			return edit(data, maxBytes, func(typed *T) error { return a.receive(ctx, typed, answer) })
 		},
 		lay: func(data, answer []byte) ([]byte, error) {
-			return edit(data, func(typed *T) error { return decode(answer, typed) })
+			return edit(data, maxBytes, func(typed *T) error { return decode(answer, typed) })
 		},
 	}
 }

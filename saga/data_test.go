@@ -4,10 +4,14 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
 )
@@ -192,4 +196,57 @@ func TestData_AFieldThatCantBeEmptyIsSetByAStep(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, store.SagaCompleted, ended.Status, ended.Reason)
 	require.Equal(t, size("large"), ended.Data.Size)
+}
+
+func TestData_ItemsOfALongListKeepTheirFormWhenTheyMoveOrChange(t *testing.T) {
+	t.Parallel()
+	lines := func(pieces int, order ...int) string {
+		var all []string
+		for _, i := range order {
+			all = append(all, fmt.Sprintf(`{"ean":%d,"item":"i%d","pieces":%d}`, i, i, pieces))
+		}
+		return `"lines":[` + strings.Join(all, ",") + `]`
+	}
+	given := "{" + lines(1, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9) + "}"
+	require.Contains(t, afterStep(t, given, func(p *parcel) { slices.Reverse(p.Lines) }), lines(1, 9, 8, 7, 6, 5, 4, 3, 2, 1, 0))
+	require.Contains(t, afterStep(t, given, func(p *parcel) {
+		for i := range p.Lines {
+			p.Lines[i].Pieces++
+		}
+	}), lines(2, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9))
+}
+
+func TestData_MayBeAsLargeAsTheDefinitionSays(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	double := func(_ context.Context, text *string) error { *text += *text; return nil }
+	definition := saga.Definition[string]{Name: "large", Steps: []saga.Step[string]{{Name: "double", Do: saga.Local(double)}}}
+	usual, err := saga.New(b.store, definition)
+	require.NoError(t, err)
+	text := strings.Repeat("x", store.MaxSagaDataBytes)
+	_, err = usual.Start(t.Context(), key("1"), text)
+	require.ErrorContains(t, err, "more than 1000000: raise Definition.MaxDataBytes")
+
+	definition.MaxDataBytes = 2*len(text) + len(`""`)
+	large, err := saga.New(b.store, definition)
+	require.NoError(t, err)
+	_, err = large.Start(t.Context(), key("1"), text)
+	require.NoError(t, err)
+	b.start(large)
+	ended, err := large.Wait(t.Context(), key("1"))
+	require.NoError(t, err)
+	require.Equal(t, 2*len(text), len(ended.Data))
+
+	for room, says := range map[int]string{0: "raise its Answers.MaxBytes to 2000047", 2_000_047: ""} {
+		by, err := consumer.NewLeased(b.store, consumer.LeasedConfig{
+			Config: consumer.Config{Name: "calls", Key: consumer.NoMessages()}, Recovery: consumer.Manual(), Answers: consumer.AnswerConfig{MaxBytes: room},
+		})
+		require.NoError(t, err)
+		definition.Steps[0].Do = saga.Leased(by, double)
+		if _, err = saga.New(b.store, definition); says == "" {
+			require.NoError(t, err)
+		} else {
+			require.ErrorContains(t, err, says)
+		}
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
 )
 
 // Defaults of a [Definition].
@@ -36,6 +37,10 @@ type Definition[T any] struct {
 	// Fingerprint names the fields of the data, by JSON path, that must be equal when Start is repeated with the same
 	// key. Its Action defaults to Name. Without fields, a second Start joins the first even if its data differs.
 	Fingerprint dedup.Schema
+	// MaxDataBytes bounds the data in JSON, up to 64 MiB. Start refuses more, and a step that makes more parks the
+	// instance. Each step reads and writes all of the data. The consumer of a [Leased] action needs an Answers.MaxBytes
+	// above it. Defaults to 1,000,000.
+	MaxDataBytes int
 }
 
 // Step is a step of a saga. Set exactly one of Compensate, Pivot and NoCompensation. The last step needs none of them,
@@ -91,6 +96,9 @@ func (d Definition[T]) withDefaults() Definition[T] {
 	if d.Retention == 0 {
 		d.Retention = DefaultRetention
 	}
+	if d.MaxDataBytes == 0 {
+		d.MaxDataBytes = store.MaxSagaDataBytes
+	}
 	if d.Fingerprint.Action == "" {
 		d.Fingerprint.Action = d.Name
 	}
@@ -125,6 +133,9 @@ func (d Definition[T]) validate() error {
 	if d.Retention <= 0 {
 		wrong = append(wrong, fmt.Errorf("Retention: %v is not positive", d.Retention))
 	}
+	if d.MaxDataBytes < 1 || d.MaxDataBytes > store.LargestSagaDataBytes {
+		wrong = append(wrong, fmt.Errorf("MaxDataBytes: %d is not from 1 to %d", d.MaxDataBytes, store.LargestSagaDataBytes))
+	}
 	if err := d.Fingerprint.Validate(); len(d.Fingerprint.Fields) > 0 && err != nil {
 		wrong = append(wrong, fmt.Errorf("Fingerprint: %w", err))
 	}
@@ -133,7 +144,8 @@ func (d Definition[T]) validate() error {
 	}
 	names, committed := make(map[string]bool), false
 	for i, step := range d.Steps {
-		if err := errors.Join(step.validate(), step.checkWayBack(committed, i == len(d.Steps)-1)); err != nil {
+		room := errors.Join(step.Do.checkRoom(d.MaxDataBytes), step.Compensate.checkRoom(d.MaxDataBytes))
+		if err := errors.Join(step.validate(), room, step.checkWayBack(committed, i == len(d.Steps)-1)); err != nil {
 			wrong = append(wrong, fmt.Errorf("Steps[%d] %q: %w", i, step.Name, err))
 		}
 		if names[step.Name] {

@@ -77,12 +77,12 @@ func (s *Saga[T]) Start(ctx context.Context, key dedup.Key, data T) (Instance[T]
 func (s *Saga[T]) start(ctx context.Context, key dedup.Key, data T) (none Instance[T], err error) {
 	opening := store.SagaOpening{
 		Saga: store.Consumer{Name: s.name, Retention: s.retention}, Definition: s.version, State: s.plan.begin(),
-		Headers: carry.Headers(ctx, false),
+		Headers: carry.Headers(ctx, false), MaxDataBytes: s.maxBytes,
 	}
 	if opening.ID, opening.Key, err = s.identify(key); err != nil {
 		return none, err
 	}
-	if opening.Data, err = encode(data); err != nil {
+	if opening.Data, err = encode(data, s.maxBytes); err != nil {
 		return none, err
 	}
 	if len(s.fingerprint.Fields) > 0 {

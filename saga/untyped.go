@@ -11,6 +11,7 @@ type definition struct {
 	name      string
 	version   int
 	retention time.Duration
+	maxBytes  int // of the data
 	plan      plan
 	steps     []step
 }
@@ -23,10 +24,10 @@ type step struct {
 }
 
 func (d Definition[T]) untyped() definition {
-	made := definition{name: d.Name, version: d.Version, retention: d.Retention}
+	made := definition{name: d.Name, version: d.Version, retention: d.Retention, maxBytes: d.MaxDataBytes}
 	for i, s := range d.Steps {
 		last := i == len(d.Steps)-1
-		made.steps = append(made.steps, step{s.Do.untyped(), s.Compensate.untyped(), s.Retry, s.Timeout})
+		made.steps = append(made.steps, step{s.Do.untyped(d.MaxDataBytes), s.Compensate.untyped(d.MaxDataBytes), s.Retry, s.Timeout})
 		made.plan = append(made.plan, rule{
 			Name: s.Name, Kind: s.Do.kind, Undo: s.Compensate.kind, Harmless: s.NoCompensation != "", Attempts: s.Retry.MaxAttempts,
 			// Nothing comes after the last one that could fail.

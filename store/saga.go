@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -181,9 +182,12 @@ type DoneStep struct {
 	InDoubt bool `json:"in_doubt,omitempty"`
 }
 
-// MaxSagaDataBytes bounds an instance's data. It is slightly below a leased consumer's limit for answers, because a
-// leased step stores its updated data in an answer.
+// MaxSagaDataBytes is the default limit of an instance's data. It is slightly below a leased consumer's limit for
+// answers, because a leased step stores its updated data in an answer.
 const MaxSagaDataBytes = 1_000_000
+
+// LargestSagaDataBytes is how far a saga can raise [MaxSagaDataBytes]. A runner holds each instance in memory.
+const LargestSagaDataBytes = 64 << 20
 
 // SagaOpening is a new instance.
 type SagaOpening struct {
@@ -199,8 +203,10 @@ type SagaOpening struct {
 	Fingerprint dedup.Fingerprint
 	// State is the initial state. Required.
 	State SagaState
-	// Data are in JSON, at most [MaxSagaDataBytes]. Required.
+	// Data are in JSON, at most MaxDataBytes. Required.
 	Data []byte
+	// MaxDataBytes is the saga's limit, up to [LargestSagaDataBytes]. Defaults to [MaxSagaDataBytes].
+	MaxDataBytes int
 	// Headers are the trace context and correlation ID that its steps continue. A store that does not keep them still
 	// runs the saga correctly, outside that trace.
 	Headers map[string]string
@@ -219,10 +225,10 @@ func (o SagaOpening) Validate() error {
 	case o.Definition < 1:
 		return fmt.Errorf("Definition: %d is less than 1", o.Definition)
 	}
-	return checkSaga(o.State, o.Data)
+	return checkSaga(o.State, o.Data, min(cmp.Or(o.MaxDataBytes, MaxSagaDataBytes), LargestSagaDataBytes))
 }
 
-func checkSaga(state SagaState, data []byte) error {
+func checkSaga(state SagaState, data []byte, maxBytes int) error {
 	switch {
 	case state.Status == "":
 		return errors.New("State.Status: missing")
@@ -230,8 +236,8 @@ func checkSaga(state SagaState, data []byte) error {
 		return errors.New("State.Awaiting: no command was sent")
 	case (state.Step == "") != state.Status.Ended():
 		return errors.New("State.Step: is there at an end, or missing before")
-	case len(data) == 0 || len(data) > MaxSagaDataBytes:
-		return fmt.Errorf("Data: %d bytes, want 1 to %d", len(data), MaxSagaDataBytes)
+	case len(data) == 0 || len(data) > maxBytes:
+		return fmt.Errorf("Data: %d bytes, want 1 to %d", len(data), maxBytes)
 	}
 	return nil
 }
@@ -254,7 +260,7 @@ type SagaChange struct {
 	State SagaState
 	// Definition is the version of the definition that it follows now.
 	Definition int
-	// Data are in JSON, at most [MaxSagaDataBytes].
+	// Data are in JSON, at most [LargestSagaDataBytes].
 	Data []byte
 	// Reason is the text of a failure, for operators; cut to [MaxReasonBytes].
 	Reason string
@@ -281,7 +287,7 @@ func (c SagaChange) Validate() error {
 			return err
 		}
 	}
-	return checkSaga(c.State, c.Data)
+	return checkSaga(c.State, c.Data, LargestSagaDataBytes)
 }
 
 // SagaTimer sets when an instance is next due. The zero SagaTimer leaves the timer unchanged, so the current runner
