@@ -191,7 +191,7 @@ func (m Message) Validate(maxBytes int) error {
 		wrong = append(wrong, fmt.Errorf("Headers: %d bytes, more than the %d that every broker takes", headers, MaxHeaderBytes))
 	}
 	if size > maxBytes {
-		wrong = append(wrong, fmt.Errorf("Payload and the rest: %d bytes, more than %d", size, maxBytes))
+		wrong = append(wrong, fmt.Errorf("Payload and the rest: %d bytes, more than %d, the store's MaxMessageBytes", size, maxBytes))
 	}
 	if err := errors.Join(wrong...); err != nil {
 		return fmt.Errorf("%w: %w", ErrMessage, err)

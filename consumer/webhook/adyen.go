@@ -5,11 +5,11 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
+
+	"github.com/oncebox/oncebox/dedup"
 )
 
 // Adyen returns the Sender for Adyen's standard payment webhook. keys are the endpoint's HMAC keys, in hexadecimal.
@@ -54,8 +54,13 @@ var adyenSigned = []string{
 
 func (s adyenSignature) Verify(_ context.Context, r *Request) error {
 	items, err := r.list(adyenItems)
-	if err != nil || len(items) == 0 || slices.ContainsFunc(items, func(one json.RawMessage) bool { return !s.signed(one) }) {
+	if err != nil || items.Len() == 0 {
 		return ErrSignature
+	}
+	for item := range items.Items() {
+		if !s.signed(item.Raw()) {
+			return ErrSignature
+		}
 	}
 	return nil
 }
@@ -85,7 +90,7 @@ const adyenItems = "notificationItems"
 
 // readAdyen parses the whole item to reject duplicate members, such as a second amount next to the signed one.
 func readAdyen(r *Request) ([]Event, error) {
-	if _, err := r.JSON(); err != nil {
+	if _, err := dedup.ParseJSONFields(r.Body); err != nil {
 		return nil, err
 	}
 	field := func(name string) Place { return Place{Field: adyenItem + "." + name} }

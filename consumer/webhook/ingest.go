@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
@@ -81,7 +82,8 @@ func (i *Ingest) log(ctx context.Context, said answer) {
 		return
 	case said.status == http.StatusServiceUnavailable:
 		level, text = slog.LevelWarn, "webhook is not stored, and its sender is asked to try again"
-	case said.status == http.StatusBadRequest && !errors.Is(said.reason, errChallenge), errors.Is(said.reason, store.ErrMessage):
+	case said.status == http.StatusBadRequest && !errors.Is(said.reason, errChallenge), errors.Is(said.reason, store.ErrMessage),
+		errors.Is(said.reason, errTooMuch):
 		level = slog.LevelWarn
 	}
 	kind := level.String() + strconv.Itoa(said.status) // so that unsigned requests cannot suppress a warning
@@ -98,11 +100,11 @@ func (i *Ingest) receive(ctx context.Context, w http.ResponseWriter, r *http.Req
 	_ = http.NewResponseController(w).SetReadDeadline(until) // if unsupported, the server's ReadTimeout applies
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, i.config.MaxBodyBytes))
 	if _, large := errors.AsType[*http.MaxBytesError](err); large {
-		return answer{status: http.StatusRequestEntityTooLarge, reason: err}
+		return answer{status: http.StatusRequestEntityTooLarge, reason: fmt.Errorf("body has more than %d bytes: raise MaxBodyBytes", i.config.MaxBodyBytes)}
 	} else if err != nil { // it did not arrive whole
 		return answer{status: http.StatusServiceUnavailable, reason: err}
 	}
-	request := &Request{Header: r.Header, Query: r.URL.RawQuery, Body: body, At: i.config.Now()}
+	request := &Request{Header: r.Header, Query: r.URL.RawQuery, Body: body, At: i.config.Now(), most: i.mostEvents()}
 	if said, is := sender.Challenge.answer(ctx, r.Method, request); is {
 		return said
 	}
@@ -131,6 +133,12 @@ func (i *Ingest) take(ctx context.Context, r *Request) answer {
 		defer cancel()
 	}
 	events, unread := i.config.Sender.Events.Read(r)
+	if err := i.checkLabels(events); err != nil {
+		unread = err
+	}
+	if errors.Is(unread, errTooMuch) {
+		return answer{status: http.StatusRequestEntityTooLarge, reason: unread}
+	}
 	entries, unusable := i.entries(events)
 	tooLarge, err := i.storeAll(ctx, entries)
 	switch refused := errors.Join(unread, unusable); {

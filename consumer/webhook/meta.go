@@ -2,9 +2,11 @@ package webhook
 
 import (
 	"cmp"
-	"encoding/json"
 	"net/http"
+	"slices"
 	"time"
+
+	"github.com/oncebox/oncebox/internal/jsontree"
 )
 
 // HeaderMetaObject holds the object type of a [Meta] event: "whatsapp_business_account", "page", "instagram".
@@ -16,7 +18,8 @@ const HeaderMetaObject = "meta_object"
 //
 // Each element of an entry's changes, messaging or standby is an event, scoped to the entry's id. Its type is the
 // changed field, or the name of its list. A WhatsApp change with several messages or statuses is split into one
-// re-encoded change for each. WhatsApp messages are identified by their id, and all other events by their content.
+// re-encoded change for each, with only the contact that it is from or to. WhatsApp messages are identified by their
+// id, and all other events by their content.
 func Meta(verifyToken string, secrets ...string) Sender {
 	return Sender{
 		Name:      "meta",
@@ -41,55 +44,41 @@ func readMeta(r *Request) ([]Event, error) {
 	return events, err
 }
 
-func readMetaEntry(entry *Request) (events []Event, _ error) {
-	for _, list := range []string{"messaging", "standby"} {
-		elements, _ := entry.list(list)
-		for _, element := range elements { // each has a time of its own
-			events = append(events, Event{ID: []string{list, contentID(element)}, Type: list, Payload: element})
-		}
-	}
+func readMetaEntry(entry *Request) (events []Event, err error) {
+	messaging, _ := entry.list("messaging")
+	standby, _ := entry.list("standby")
 	changes, _ := entry.list("changes")
-	for _, change := range changes {
-		found := whatsAppEvents(entry.part(change))
+	if err := entry.roomFor(messaging.Len() + standby.Len() + changes.Len()); err != nil {
+		return nil, err
+	}
+	events = slices.Concat(listedEvents(entry, "messaging", messaging), listedEvents(entry, "standby", standby))
+	at := cmp.Or(entry.Field("time"), "0")
+	for node := range changes.Items() {
+		change := entry.element(node)
+		found, err := whatsAppEvents(change)
+		if err = cmp.Or(err, entry.roomFor(len(events)+len(found))); err != nil {
+			return nil, err
+		}
 		if len(found) == 0 {
 			// Only the entry's time distinguishes a change from an identical later one, such as a repeated like.
-			id := []string{"changes", cmp.Or(entry.Field("time"), "0"), contentID(change)}
-			found = []Event{{ID: id, Type: entry.part(change).Field("field"), Payload: change}}
+			found = []Event{{ID: []string{"changes", at, change.contentID()}, Type: change.Field("field"), Payload: change.Body}}
 		}
 		events = append(events, found...)
 	}
 	if len(events) == 0 { // it only names the fields that have changed
-		events = []Event{{ID: []string{"entry", contentID(entry.Body)}, Payload: entry.Body}}
+		events = []Event{{ID: []string{"entry", entry.contentID()}, Payload: entry.Body}}
 	}
+	scope := entry.Field("id")
 	for n := range events {
-		events[n].Scope = entry.Field("id")
+		events[n].Scope = scope
 	}
 	return events, nil
 }
 
-// whatsAppEvents are the messages and statuses of a change.
-func whatsAppEvents(change *Request) (events []Event) {
-	outer := membersOf(change.Body)
-	value := membersOf(outer["value"])
-	delete(value, "messages")
-	delete(value, "statuses")
-	for _, list := range []string{"messages", "statuses"} {
-		elements, _ := change.list("value." + list)
-		for _, element := range elements {
-			id := []string{list, contentID(element)} // a status has the id of its message
-			if message := change.part(element); list == "messages" && message.Field("id") != "" {
-				id = []string{list, message.Field("id"), cmp.Or(message.Field("type"), "unknown")}
-			}
-			// These values were parsed from JSON, so Marshal cannot fail.
-			value[list], _ = json.Marshal([]json.RawMessage{element})
-			outer["value"], _ = json.Marshal(value)
-			alone, _ := json.Marshal(outer)
-			events = append(events, Event{ID: id, Type: change.Field("field"), Payload: alone})
-		}
-		delete(value, list)
-	}
-	if len(events) == 1 {
-		events[0].Payload = change.Body
+// listedEvents are the elements of an entry's list. Each has a time of its own.
+func listedEvents(entry *Request, name string, list jsontree.Node) (events []Event) {
+	for element := range list.Items() {
+		events = append(events, Event{ID: []string{name, entry.element(element).contentID()}, Type: name, Payload: element.Raw()})
 	}
 	return events
 }

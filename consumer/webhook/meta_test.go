@@ -1,8 +1,10 @@
 package webhook_test
 
 import (
+	"encoding/json"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -56,4 +58,28 @@ func TestMeta_EntriesOfPagesAreTakenApart(t *testing.T) {
 	send(1, `{"id": "1", "time": 1, "changes": [{"field": "name", "value": "Ada"}]}`)
 	send(1, `{"id": "1", "time": 2, "changes": [{"field": "name", "value": "Ada"}]}`)
 	send(1, `{"id": "1", "time": 2, "changed_fields": ["name"]}`)
+}
+
+func TestMeta_EventOfWhatsAppHasOnlyItsOwnContact(t *testing.T) {
+	t.Parallel()
+	const ana, bo, cy = `{"wa_id": "1", "profile": {"name": "Ana"}}`, `{"wa_id": "2"}`, `{"user_id": "BR.3"}`
+	read := func(contacts, lists string) (found []string) {
+		events, err := peers()["meta"].sender.Events.Read(&webhook.Request{
+			Body: []byte(`{"entry": [{"changes": [{"value": {"contacts": [` + contacts + `], ` + lists + `}}]}]}`),
+		})
+		require.NoError(t, err)
+		for _, event := range events {
+			var change struct {
+				Value struct{ Contacts json.RawMessage }
+			}
+			require.NoError(t, json.Unmarshal(event.Payload, &change))
+			found = append(found, string(change.Value.Contacts))
+		}
+		return found
+	}
+	only := func(contact string) string { return "[" + strings.ReplaceAll(contact, " ", "") + "]" }
+	require.Equal(t, []string{only(bo), only(ana), only(cy), "", only(ana)}, read(ana+","+bo+","+cy,
+		`"messages": [{"from": "2"}, {"from": "1"}, {"from_user_id": "BR.3"}, {"from": "9"}], "statuses": [{"recipient_id": "1"}]`))
+	require.Equal(t, []string{only(ana), only(ana)}, read(ana, `"messages": [{"from": "01"}, {"from": "01"}]`), "the number is written otherwise")
+	require.Equal(t, []string{only(ana), ""}, read(ana, `"messages": [{"from": "1"}], "statuses": [{"recipient_id": "2"}]`))
 }

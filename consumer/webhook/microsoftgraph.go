@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
-	"slices"
 	"time"
 )
 
@@ -39,10 +38,13 @@ func (g graphStates) check() error { return g.Secrets.check() }
 
 // Verify accepts a request with one genuine notification; read refuses the others.
 func (g graphStates) Verify(_ context.Context, r *Request) error {
-	if notifications, _ := r.list("value"); !slices.ContainsFunc(notifications, g.genuine) {
-		return ErrSignature
+	notifications, _ := r.list("value")
+	for one := range notifications.Items() {
+		if g.genuine(one.Raw()) {
+			return nil
+		}
 	}
-	return nil
+	return ErrSignature
 }
 
 func (g graphStates) genuine(notification json.RawMessage) bool {
@@ -66,7 +68,7 @@ func (g graphStates) read(r *Request) ([]Event, error) {
 	id := rand.Text()
 	if r.Field("id") != "" || about.ResourceData.ETag != "" {
 		// A subscription may be renewed between two tries.
-		id = contentID(r.Body, "subscriptionExpirationDateTime", "clientState", "encryptedContent")
+		id = r.contentID("subscriptionExpirationDateTime", "clientState", "encryptedContent")
 	}
 	return []Event{{
 		ID: []string{r.Field("subscriptionId"), id}, Scope: r.Field("tenantId"),

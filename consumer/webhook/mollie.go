@@ -72,8 +72,8 @@ func readMollie(r *Request) ([]Event, error) {
 	var state []string
 	for _, list := range []string{"_embedded.refunds", "_embedded.chargebacks"} {
 		elements, _ := payment.list(list)
-		for _, element := range elements {
-			one := r.part(element)
+		for element := range elements.Items() {
+			one := r.element(element)
 			state = append(state, dedup.JoinParts(one.Field("id"), one.Field("status"), one.Field("reversedAt")))
 		}
 	}
@@ -82,7 +82,7 @@ func readMollie(r *Request) ([]Event, error) {
 		state = append(state, payment.Field(amount+".value"))
 	}
 	return []Event{{
-		ID:    []string{payment.Field("id"), payment.Field("status"), contentID([]byte(dedup.JoinParts(state...)))},
+		ID:    []string{payment.Field("id"), payment.Field("status"), r.part([]byte(dedup.JoinParts(state...))).contentID()},
 		Scope: payment.Field("profileId"), Type: payment.Field("status"), Payload: payment.Body,
 	}}, nil
 }

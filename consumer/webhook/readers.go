@@ -1,17 +1,13 @@
 package webhook
 
 import (
-	"bytes"
 	"cmp"
-	"crypto/sha256"
-	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
-	"strings"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/jsontree"
 )
 
 // Place locates a value in a request: in a header, a JSON field or the query.
@@ -69,7 +65,7 @@ func (o OneEvent) check() error {
 
 // Read returns the request's event.
 func (o OneEvent) Read(r *Request) ([]Event, error) {
-	if !o.AnyBody && !json.Valid(r.Body) {
+	if !o.AnyBody && !r.root().Exists() {
 		return nil, errNotJSON
 	}
 	event := Event{Payload: r.Body}
@@ -81,7 +77,7 @@ func (o OneEvent) Read(r *Request) ([]Event, error) {
 		event.ID = append(event.ID, part)
 	}
 	if o.ByContent {
-		event.ID = append(event.ID, contentID(r.Body, o.Except...))
+		event.ID = append(event.ID, r.contentID(o.Except...))
 	}
 	event.Scope, _ = o.Scope.find(r)
 	event.Type, _ = o.Type.find(r)
@@ -112,59 +108,42 @@ type List struct {
 
 func (l List) check() error { return checkPart("Each", l.Each) }
 
-// Read returns the events of all readable elements, and the first error among the others.
+// Read returns the events of all readable elements, and the first error among the others. It returns none if there are
+// more than [Config].MaxBodyBytes allows.
 func (l List) Read(r *Request) (events []Event, fault error) {
 	elements, err := r.list(l.Field)
 	if err != nil {
 		return nil, err
 	}
-	for n, element := range elements {
-		found, err := l.Each.Read(r.part(element))
+	count, n := elements.Len(), 0
+	if err := r.roomFor(count); err != nil {
+		return nil, err
+	}
+	for element := range elements.Items() {
+		found, err := l.Each.Read(r.element(element))
+		if errors.Is(err, errTooMuch) {
+			return nil, err
+		}
+		if err := r.roomFor(len(events) + len(found)); err != nil {
+			return nil, err
+		}
 		events = append(events, found...)
-		if err != nil && fault == nil {
-			fault = fmt.Errorf("element %d of %d: %w", n+1, len(elements), err)
+		if n++; err != nil && fault == nil {
+			fault = fmt.Errorf("element %d of %d: %w", n, count, err)
 		}
 	}
 	return events, fault
 }
 
-// list returns the elements at a dotted path, or those of the body, as they were received.
-func (r *Request) list(path string) (elements []json.RawMessage, err error) {
-	raw := r.Body
-	if path != "" {
-		if raw, err = r.raw(path); err != nil {
-			return nil, fmt.Errorf("list %s: %w", path, err)
+// list returns the list at a dotted path, or the body if that is one.
+func (r *Request) list(path string) (list jsontree.Node, err error) {
+	if list = r.root(); path != "" {
+		if list, err = r.at(path); err != nil {
+			return list, fmt.Errorf("list %s: %w", path, err)
 		}
 	}
-	if json.Unmarshal(raw, &elements) != nil || elements == nil {
-		return nil, errNotList // the decoder's own error may quote the body
+	if !list.IsList() {
+		return jsontree.Node{}, errNotList
 	}
-	return elements, nil
-}
-
-// contentID returns a digest of event, without the fields at the given dotted paths. For JSON it ignores
-// whitespace, escapes and member order; other content is hashed byte for byte.
-//
-// Invariant: claims store the result. If it changes, stored events count as new again.
-func contentID(event []byte, without ...string) string {
-	var document any
-	decoder := json.NewDecoder(bytes.NewReader(event))
-	decoder.UseNumber()
-	if json.Valid(event) && decoder.Decode(&document) == nil {
-		for _, path := range without {
-			remove(document, path)
-		}
-		event, _ = json.Marshal(document) // it was JSON
-	}
-	sum := sha256.Sum256(event)
-	return hex.EncodeToString(sum[:])
-}
-
-func remove(document any, path string) {
-	object, _ := document.(map[string]any)
-	if name, rest, nested := strings.Cut(path, "."); nested {
-		remove(object[name], rest)
-	} else {
-		delete(object, name)
-	}
+	return list, nil
 }

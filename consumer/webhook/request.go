@@ -1,7 +1,6 @@
 package webhook
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -9,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/jsontree"
 )
 
 // Request is a request as it was received. It is not safe for concurrent use.
@@ -25,8 +25,11 @@ type Request struct {
 	parsed   bool
 	document dedup.Value
 	fault    error
-	top      members // of the body, parsed on first use
-	fetched  []byte  // what a verifier got from the sender, for its reader
+	node     jsontree.Node            // the body, indexed on first use
+	top      map[string]jsontree.Node // its members
+	inner    map[string]*Request      // those of them that a path has led through
+	fetched  []byte                   // what a verifier got from the sender, for its reader
+	most     int                      // how many events it may have; 0 is any number
 }
 
 // Errors for a malformed body. They never quote it.
@@ -37,10 +40,10 @@ var (
 	errNotForm   = errors.New("body is not a form")
 )
 
-// JSON parses the body as one document of at most [dedup.MaxJSONBytes]. Errors never quote the body.
+// JSON parses the body as one document, as [dedup.ParseJSONUpTo] does. Errors never quote the body.
 func (r *Request) JSON() (dedup.Value, error) {
 	if !r.parsed {
-		r.document, r.fault = dedup.ParseJSON(r.Body)
+		r.document, r.fault = dedup.ParseJSONUpTo(r.Body, len(r.Body))
 		r.parsed = true
 	}
 	return r.document, r.fault
@@ -54,64 +57,78 @@ func (r *Request) Field(path string) string {
 }
 
 func (r *Request) text(path string) (string, error) {
-	raw, err := r.raw(path)
-	if err != nil {
+	node, err := r.at(path)
+	switch {
+	case err != nil:
 		return "", err
+	case node.IsObject(): // only its kind matters, and it may be large
+		return dedup.Object(nil).KeyText()
+	case node.IsList():
+		return dedup.List().KeyText()
 	}
-	value, err := dedup.ParseJSON(raw)
+	value, err := dedup.ParseJSON(node.Raw())
 	if err != nil {
 		return "", err
 	}
 	return value.KeyText()
 }
 
-// raw returns the unparsed value at a dotted path. Only the objects along the path are parsed, so that no other
-// part of an event can prevent storing it.
-func (r *Request) raw(path string) (_ json.RawMessage, err error) {
+// root returns the body, or an absent node if that is not JSON.
+func (r *Request) root() jsontree.Node {
+	if !r.node.Exists() {
+		r.node, _ = jsontree.Parse(r.Body)
+	}
+	return r.node
+}
+
+// at returns the value at a dotted path. Only the objects along the path are checked, so that no other part of an
+// event can prevent storing it.
+func (r *Request) at(path string) (_ jsontree.Node, err error) {
 	if r.top == nil {
-		if r.top, err = distinctMembers(r.Body); err != nil {
-			return nil, err
+		if r.top, err = distinctMembers(r.root()); err != nil {
+			return jsontree.Node{}, err
 		}
 	}
 	name, rest, nested := strings.Cut(path, ".")
 	value, found := r.top[name]
 	switch {
 	case !found:
-		return nil, errors.New("is missing")
-	case nested:
-		return r.part(value).raw(rest)
+		return value, errors.New("is missing")
+	case !nested:
+		return value, nil
+	case r.inner == nil:
+		r.inner = make(map[string]*Request)
 	}
-	return value, nil
+	if r.inner[name] == nil {
+		r.inner[name] = r.element(value)
+	}
+	return r.inner[name].at(rest)
 }
 
 // part returns a copy of the request with the given part as its body.
 func (r *Request) part(body []byte) *Request {
-	return &Request{Header: r.Header, Query: r.Query, Body: body, At: r.At}
+	return &Request{Header: r.Header, Query: r.Query, Body: body, At: r.At, most: r.most}
 }
 
-// distinctMembers parses an object and rejects duplicate names: parsers differ in which one they use.
-func distinctMembers(object []byte) (members, error) {
-	if !json.Valid(object) {
+// element is part for a value within the body.
+func (r *Request) element(node jsontree.Node) *Request {
+	part := r.part(node.Raw())
+	part.node = node
+	return part
+}
+
+// distinctMembers rejects duplicate names: parsers differ in which one they use.
+func distinctMembers(object jsontree.Node) (map[string]jsontree.Node, error) {
+	switch found := object.ByName(); {
+	case !object.Exists():
 		return nil, errNotJSON
-	}
-	decoder := json.NewDecoder(bytes.NewReader(object))
-	if first, _ := decoder.Token(); first != json.Delim('{') {
+	case !object.IsObject():
 		return nil, errNotObject
+	case len(found) < object.Len():
+		return nil, errors.New("object has a member twice")
+	default:
+		return found, nil
 	}
-	found := make(members)
-	for decoder.More() {
-		token, _ := decoder.Token()
-		name, _ := token.(string)
-		var value json.RawMessage
-		if decoder.Decode(&value) != nil {
-			return nil, errNotJSON
-		}
-		if found[name] != nil {
-			return nil, errors.New("object has a member twice")
-		}
-		found[name] = value
-	}
-	return found, nil
 }
 
 // members holds the raw members of a JSON object, some of which the sender signs. Parsing them is cheap enough to

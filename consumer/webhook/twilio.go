@@ -106,7 +106,13 @@ func twilioFields(r *Request) (signed []byte, covered bool) {
 
 // eventStream returns the reader for a request of Event Streams, and nil for any other.
 func eventStream(r *Request) Reader {
-	if elements, err := r.list(""); err == nil && (len(elements) == 0 || r.part(elements[0]).Field("specversion") != "") {
+	if elements, err := r.list(""); err == nil {
+		for first := range elements.Items() {
+			if r.element(first).Field("specversion") == "" {
+				return nil
+			}
+			break
+		}
 		return List{Each: ReaderFunc(readStructured)}
 	}
 	if r.Field("specversion") != "" {
