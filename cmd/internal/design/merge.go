@@ -62,15 +62,17 @@ func (f Facts) indexed() bool {
 // unique joins columns that are meant to be unique with the indexes that hold them. If the database's indexes are
 // known, those in the program's SQL are only meant.
 func unique(sources [][]Fact[Unique], indexed bool) (all []Fact[Unique]) {
+	ofTable := make(map[string][]int)
 	for _, one := range slices.Concat(sources...) {
 		one.Is.Held = one.Is.Held && (!indexed || weight(one.From) > 0)
-		at := slices.IndexFunc(all, func(held Fact[Unique]) bool {
-			return strings.EqualFold(held.Is.Table, one.Is.Table) && sameColumns(held.Is.Columns, one.Is.Columns)
-		})
-		if at < 0 {
+		table := strings.ToLower(one.Is.Table)
+		same := slices.IndexFunc(ofTable[table], func(at int) bool { return sameColumns(all[at].Is.Columns, one.Is.Columns) })
+		if same < 0 {
+			ofTable[table] = append(ofTable[table], len(all))
 			all = append(all, one)
 			continue
 		}
+		at := ofTable[table][same]
 		all[at].Is.Held = all[at].Is.Held || one.Is.Held
 		all[at].Why = cmp.Or(all[at].Why, one.Why)
 		all[at].From = sourcesOf(all[at].From, one.From)
@@ -91,9 +93,11 @@ func within(columns, others []string) bool {
 
 // union returns the facts of all sources, without duplicates.
 func union[T comparable](sources ...[]Fact[T]) (all []Fact[T]) {
+	places := make(map[T]int)
 	for _, one := range slices.Concat(sources...) {
-		at := slices.IndexFunc(all, func(held Fact[T]) bool { return held.Is == one.Is })
-		if at < 0 {
+		at, known := places[one.Is]
+		if !known {
+			places[one.Is] = len(all)
 			all = append(all, one)
 			continue
 		}
@@ -105,9 +109,10 @@ func union[T comparable](sources ...[]Fact[T]) (all []Fact[T]) {
 
 // sourcesOf are places, each once.
 func sourcesOf(places ...[]document.Source) (all []document.Source) {
+	seen := make(map[document.Source]bool)
 	for _, one := range slices.Concat(places...) {
-		if !slices.Contains(all, one) {
-			all = append(all, one)
+		if !seen[one] {
+			all, seen[one] = append(all, one), true
 		}
 	}
 	return all

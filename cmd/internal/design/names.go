@@ -9,12 +9,14 @@ import (
 	"github.com/oncebox/oncebox/internal/spelling"
 )
 
-// gather use yours
+// gather groups the entries that are about the same action.
 func gather(entries []Action, d *differences) (groups [][]Action) {
 	slices.SortStableFunc(entries, func(a, b Action) int { return cmp.Compare(weight(a.sources()), weight(b.sources())) })
+	index := groupIndex{map[string][]int{}, map[string][]int{}, map[string][]int{}}
 	for _, one := range entries {
-		at, alike := groupsOf(one, groups)
+		at, alike := index.groupsOf(one)
 		if len(at) == 0 {
+			index.add(one, len(groups))
 			groups = append(groups, []Action{one})
 		}
 		for _, i := range at {
@@ -32,24 +34,26 @@ func gather(entries []Action, d *differences) (groups [][]Action) {
 	return groups
 }
 
+// groupIndex has the positions of groups, by the names of their first entries.
+type groupIndex struct{ named, registered, plain map[string][]int }
+
+func (x groupIndex) add(first Action, at int) {
+	x.named[first.Name] = append(x.named[first.Name], at)
+	x.registered[first.Registered] = append(x.registered[first.Registered], at)
+	x.plain[plain(first.Name)] = append(x.plain[plain(first.Name)], at)
+}
+
 // groupsOf finds the actions that an entry is about, by their names or by those that only look alike. One
 // name can be that of several programs' actions.
-func groupsOf(one Action, groups [][]Action) (at []int, alike bool) {
-	find := func(same func(Action) bool) bool {
-		for i, group := range groups {
-			if same(group[0]) {
-				at = append(at, i)
-			}
-		}
-		return len(at) > 0
-	}
-	switch {
-	case find(func(first Action) bool { return first.Name == one.Name }),
-		find(func(first Action) bool { return first.Registered == one.Name }),
-		!one.onlyAnswered():
+func (x groupIndex) groupsOf(one Action) (at []int, alike bool) {
+	if at = x.named[one.Name]; len(at) > 0 {
 		return at, false
 	}
-	return at, find(func(first Action) bool { return plain(first.Name) == plain(one.Name) })
+	if at = x.registered[one.Name]; len(at) > 0 || !one.onlyAnswered() {
+		return at, false
+	}
+	at = x.plain[plain(one.Name)]
+	return at, len(at) > 0
 }
 
 // onlyAnswered reports whether only the answers mention the action.
@@ -144,5 +148,7 @@ func Nearest(written string, names []string) string {
 
 // plain returns name in lower case, without separators.
 func plain(name string) string {
-	return strings.NewReplacer("-", "", "_", "", " ", "").Replace(strings.ToLower(name))
+	return separators.Replace(strings.ToLower(name))
 }
+
+var separators = strings.NewReplacer("-", "", "_", "", " ", "")

@@ -38,27 +38,39 @@ func checks() []check {
 // minor are rules of [Merge] that change nothing of what runs.
 var minor = []string{"spelling", "never-ran"}
 
+// withNoted adds the findings of readers, unless a check already covers them.
+func withNoted(all, noted []Finding) []Finding {
+	checked, places := make(map[string]bool), make(map[string]int)
+	for at, one := range slices.Backward(all) {
+		checked[one.Rule], places[one.Text.String()] = true, at
+	}
+	for _, one := range noted {
+		switch at, said := places[one.Text.String()]; {
+		case checked[one.Rule] && !one.Differs:
+		case said:
+			all[at].From = sourcesOf(all[at].From, one.From)
+		default:
+			places[one.Text.String()] = len(all)
+			all = append(all, one)
+		}
+	}
+	return all
+}
+
 // open are all findings: first those that cost money, then what sources and readers have noted.
 func (f Facts) open() []Finding {
 	var all []Finding
 	gravity := make(map[string]int)
 	for i, one := range checks() {
-		all = append(all, one.look(f)...)
+		for _, found := range one.look(f) {
+			found.From = sourcesOf(found.From)
+			all = append(all, found)
+		}
 		for _, rule := range one.rules {
 			gravity[rule] = i - len(checks())/2 // what was noted is in the middle
 		}
 	}
-	own := slices.Clone(all)
-	for _, noted := range f.Noted { // a check above may already cover a reader's finding
-		if slices.ContainsFunc(own, func(one Finding) bool { return one.Rule == noted.Rule && !noted.Differs }) {
-			continue
-		}
-		if at := slices.IndexFunc(all, func(one Finding) bool { return one.Text.String() == noted.Text.String() }); at >= 0 {
-			all[at].From = sourcesOf(all[at].From, noted.From)
-			continue
-		}
-		all = append(all, noted)
-	}
+	all = withNoted(all, f.Noted)
 	for _, rule := range minor {
 		gravity[rule] = len(checks())
 	}

@@ -50,9 +50,9 @@ func (k Key) chosen() bool {
 
 // chosen is the same for an action. Sagas make a new key for each step that they have performed.
 func (f Facts) chosen(one Action) bool {
-	return one.Key.Is.chosen() && !slices.ContainsFunc(f.Actions, func(saga Action) bool {
-		return one.Kind == Call && slices.ContainsFunc(saga.Steps, func(step Step) bool { return step.By == one.Name })
-	})
+	return one.Key.Is.chosen() && (one.Kind != Call || !slices.ContainsFunc(f.Actions, func(saga Action) bool {
+		return slices.ContainsFunc(saga.Steps, func(step Step) bool { return step.By == one.Name })
+	}))
 }
 
 // excused reports whether a person, or a type of a service, has said that nothing need be compared.

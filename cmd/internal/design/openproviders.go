@@ -14,9 +14,9 @@ type way struct {
 	from []document.Source
 }
 
-// ways returns the entry points of caller: its own messages or requests, and the sagas that use it.
-func (f Facts) ways(caller Action, from []document.Source) (all []way) {
-	for _, one := range f.Actions {
+// waysOf returns the entry points of caller: its own messages or requests, and the sagas that use it.
+func waysOf(caller Action, sagas []Action, from []document.Source) (all []way) {
+	for _, one := range sagas {
 		if slices.ContainsFunc(one.Steps, func(step Step) bool { return step.By == caller.Name }) {
 			all = append(all, way{one.Name, one.Guard.From})
 		}
@@ -52,6 +52,7 @@ var paid = map[Purpose]string{Payment: "paid", Refund: "refunded", Payout: "paid
 func (f Facts) waysIn() (found []Finding) {
 	ways := make(map[Deal][]way)
 	var deals []Deal
+	sagas := slices.DeleteFunc(slices.Clone(f.Actions), func(one Action) bool { return len(one.Steps) == 0 })
 	for _, one := range f.Actions {
 		for _, call := range one.Calls {
 			if _, known := Profile(call.Is); !known || one.Damage.Is.Kind == None {
@@ -61,7 +62,7 @@ func (f Facts) waysIn() (found []Finding) {
 				if ways[deal.Is] == nil {
 					deals = append(deals, deal.Is)
 				}
-				ways[deal.Is] = append(ways[deal.Is], f.ways(one, deal.From)...)
+				ways[deal.Is] = append(ways[deal.Is], waysOf(one, sagas, deal.From)...)
 			}
 		}
 	}
@@ -72,7 +73,7 @@ func (f Facts) waysIn() (found []Finding) {
 		var from []document.Source
 		for _, one := range ways[deal] {
 			names = append(names, one.by)
-			from = sourcesOf(from, one.from)
+			from = append(from, one.from...)
 		}
 		if len(names) < 2 || slices.ContainsFunc(told, func(others []string) bool { return within(names, others) }) {
 			continue
@@ -139,7 +140,7 @@ func (f Facts) forgets(company string, window time.Duration, profile provider.Pr
 		from := a.Recovery.From
 		for _, call := range a.Calls {
 			if Company(call.Is) == company {
-				from = sourcesOf(from, call.From)
+				from = append(from, call.From...)
 			}
 		}
 		return from

@@ -103,7 +103,7 @@ func (f Facts) sharedTables() (found []Finding) {
 	var tables []string
 	var from []document.Source
 	for _, one := range unsaid {
-		tables, from = append(tables, one.table), sourcesOf(from, one.from)
+		tables, from = append(tables, one.table), append(from, one.from...)
 	}
 	who := document.Textf("Several handlers write to each of them")
 	if len(unsaid) == 1 {
@@ -117,11 +117,11 @@ func (f Facts) sharedTables() (found []Finding) {
 func (f Facts) missingIndexes() []Finding {
 	var missing []document.Text
 	var from []document.Source
-	shared := f.sharedNames()
+	shared, looked := f.sharedNames(), f.looked()
 	for _, one := range f.Once {
-		if !one.Is.Held && f.looked() && !slices.ContainsFunc(shared, func(table string) bool { return strings.EqualFold(table, one.Is.Table) }) {
+		if !one.Is.Held && looked && !slices.ContainsFunc(shared, func(table string) bool { return strings.EqualFold(table, one.Is.Table) }) {
 			missing = append(missing, document.Textf("`%s` (%s)", one.Is.Table, strings.Join(one.Is.Columns, ", ")))
-			from = sourcesOf(from, one.From)
+			from = append(from, one.From...)
 		}
 	}
 	if len(missing) == 0 {

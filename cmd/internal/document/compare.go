@@ -52,28 +52,69 @@ func whole(files []File, format Format) []spoken {
 func differ(was, now []spoken, origins map[string][]Source) []Change {
 	gone, fresh := missing(was, now), missing(now, was)
 	var changes []Change
+	told := make(map[[2]string]bool)
 	add := func(one Change) {
-		if !slices.ContainsFunc(changes, func(other Change) bool { return other.Was == one.Was && other.Now == one.Now }) {
-			changes = append(changes, one)
+		if key := [2]string{one.Was, one.Now}; !told[key] {
+			changes, told[key] = append(changes, one), true
 		}
 	}
+	left := indexOf(gone)
 	for _, one := range fresh {
 		from := origins[one.String()]
-		at := slices.IndexFunc(gone, func(old after) bool { return old.line == one.line && old.about == one.about })
-		if at < 0 && one.about != "" {
-			at = slices.IndexFunc(gone, func(old after) bool { return old.about == one.about })
-		}
-		if at < 0 {
+		if at, found := left.take(one); found {
+			add(Change{gone[at].without(one.spoken).String(), one.without(gone[at].spoken).String(), from})
+		} else {
 			add(Change{Now: one.String(), From: from})
-			continue
 		}
-		add(Change{gone[at].without(one.spoken).String(), one.without(gone[at].spoken).String(), from})
-		gone = slices.Delete(gone, at, at+1)
 	}
-	for _, old := range gone {
-		add(Change{Was: old.String()})
+	for at, old := range gone {
+		if !left.taken[at] {
+			add(Change{Was: old.String()})
+		}
 	}
 	return changes
+}
+
+// unpaired indexes what a document no longer says.
+type unpaired struct {
+	at    map[pairing][]int
+	taken []bool
+}
+
+// pairing is what something is about, and the line before it unless anywhere is set.
+type pairing struct {
+	about, line string
+	anywhere    bool
+}
+
+func (a after) pairings() []pairing {
+	if a.about == "" {
+		return []pairing{{line: a.line}}
+	}
+	return []pairing{{about: a.about, line: a.line}, {about: a.about, anywhere: true}}
+}
+
+func indexOf(gone []after) unpaired {
+	index := unpaired{make(map[pairing][]int), make([]bool, len(gone))}
+	for at, old := range gone {
+		for _, key := range old.pairings() {
+			index.at[key] = append(index.at[key], at)
+		}
+	}
+	return index
+}
+
+// take returns the position of the first that is left and pairs with fresh.
+func (u unpaired) take(fresh after) (at int, found bool) {
+	for _, key := range fresh.pairings() {
+		for len(u.at[key]) > 0 {
+			if at, u.at[key] = u.at[key][0], u.at[key][1:]; !u.taken[at] {
+				u.taken[at] = true
+				return at, true
+			}
+		}
+	}
+	return 0, false
 }
 
 // after is what only one of two documents says, with the line before it that both have.

@@ -16,58 +16,89 @@ type sourced struct {
 
 // sources are those of blocks, in their order.
 func sources(blocks []Block) []sourced {
-	var all []sourced
+	var n sourceList
 	for _, block := range blocks {
 		switch one := block.(type) {
 		case Paragraph:
-			all = note(all, one.Text, one.From)
+			n.note(one.Text, one.From)
 		case List:
-			all = append(all, paragraphs(one.Items)...)
+			n.add(paragraphs(one.Items)...)
 		case Table:
 			for _, row := range one.Rows {
-				all = note(all, name(row), row.From)
+				n.note(name(row), row.From)
 			}
 		case Figure:
-			all = append(all, sources(one.Beside)...)
+			n.add(sources(one.Beside)...)
 		}
 	}
-	return all
+	return n.list()
 }
 
 func paragraphs(items []Paragraph) []sourced {
-	var all []sourced
+	var n sourceList
 	for _, item := range items {
-		all = note(all, item.Text, item.From)
+		n.note(item.Text, item.From)
 	}
-	return all
+	return n.list()
+}
+
+// sourceList collects what is said, with where it is from.
+type sourceList struct {
+	all     []sourced
+	byAbout map[string]int // the first of each
+	// general is the first one that holds everywhere, and generals is all that it is about.
+	general  int
+	generals []string
+	told     map[string]bool
+}
+
+var everywhere = []Source{{By: Known}}
+
+func (n *sourceList) add(more ...sourced) {
+	if n.byAbout == nil {
+		n.byAbout, n.told = make(map[string]int), make(map[string]bool)
+	}
+	for _, one := range more {
+		if _, known := n.byAbout[one.about]; !known {
+			n.byAbout[one.about] = len(n.all)
+		}
+		if n.generals == nil && slices.Equal(one.from, everywhere) {
+			n.general, n.generals = len(n.all), strings.Split(one.about, "; ")
+			for _, about := range n.generals {
+				n.told[about] = true
+			}
+		}
+		n.all = append(n.all, one)
+	}
 }
 
 // note adds where something is from. What holds everywhere needs no place, and is told in one line.
-func note(all []sourced, text Text, from []Source) []sourced {
+func (n *sourceList) note(text Text, from []Source) {
 	if len(from) == 0 {
-		return all
+		return
 	}
 	about := opening(text)
-	same := slices.IndexFunc(all, func(one sourced) bool { return one.about == about })
+	same, known := n.byAbout[about]
 	from = slices.DeleteFunc(slices.Clone(from), func(one Source) bool { return one.By == Known })
-	if len(from) == 0 {
-		if same >= 0 {
-			return all
-		}
-		from = []Source{{By: Known}}
-		same = slices.IndexFunc(all, func(one sourced) bool { return slices.Equal(one.from, from) })
-		if same >= 0 {
-			if !slices.Contains(strings.Split(all[same].about, "; "), about) {
-				all[same].about += "; " + about
-			}
-			return all
-		}
+	switch general := n.generals != nil && same == n.general; {
+	case len(from) > 0 && known && !general:
+		n.all[same].from = append(n.all[same].from, from...)
+	case len(from) > 0:
+		delete(n.byAbout, about)
+		n.add(sourced{about, from})
+	case known, n.told[about]:
+	case n.generals == nil:
+		n.add(sourced{about, slices.Clone(everywhere)})
+	default:
+		n.generals, n.told[about] = append(n.generals, about), true
 	}
-	if same >= 0 {
-		all[same].from = append(all[same].from, from...)
-		return all
+}
+
+func (n *sourceList) list() []sourced {
+	if n.generals != nil {
+		n.all[n.general].about = strings.Join(n.generals, "; ")
 	}
-	return append(all, sourced{about, from})
+	return n.all
 }
 
 // name is the first cell that is more than a number.
@@ -112,13 +143,13 @@ func places(from []Source) string {
 		if _, known := lines[name]; !known {
 			names, lines[name] = append(names, name), nil
 		}
-		if one.Line > 0 && !slices.Contains(lines[name], one.Line) {
+		if one.Line > 0 {
 			lines[name] = append(lines[name], one.Line)
 		}
 	}
 	for i, name := range names {
 		slices.Sort(lines[name])
-		if at := lines[name]; len(at) > 0 {
+		if at := slices.Compact(lines[name]); len(at) > 0 {
 			names[i] += ":" + strings.ReplaceAll(strings.Trim(fmt.Sprint(at), "[]"), " ", ", ")
 		}
 	}

@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"io"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -94,6 +97,16 @@ func (r *reader) words(at *yaml.Node) string {
 // largest is how many bytes a file may have: a thousand actions have a third of it.
 const largest = 1 << 20
 
+// Load returns the content of a file for [Read]. Of one that is too large it reads only enough to be refused.
+func Load(name string) ([]byte, error) {
+	file, err := os.Open(name) //nolint:gosec // the user has named it
+	if err != nil {
+		return nil, err
+	}
+	content, err := io.ReadAll(io.LimitReader(file, largest+1))
+	return content, errors.Join(err, file.Close())
+}
+
 // hidden are spaces that look like others at the beginning of a line. Web pages have them.
 var hidden = regexp.MustCompile("(?m)^[ \u00a0\u2007\u2009\u202f\u3000]*[\u00a0\u2007\u2009\u202f\u3000]")
 
@@ -109,7 +122,7 @@ var ends = regexp.MustCompile(`\r\n?`)
 // decode gives a file as UTF-8 without a byte order mark and with plain line ends, however an editor has saved it.
 func decode(name string, content []byte) ([]byte, error) {
 	if len(content) > largest {
-		return nil, Mistake{name, 1, 1, fmt.Sprintf("the file has %d KB, and %d KB are read at most", len(content)>>10, largest>>10)}
+		return nil, Mistake{name, 1, 1, fmt.Sprintf("the file is too large, and %d KB are read at most: describe each part of the system by itself", largest>>10)}
 	}
 	content = ends.ReplaceAll(bytes.TrimPrefix(utf8Of(content), []byte("\ufeff")), []byte("\n"))
 	for i, line := range bytes.Split(content, []byte("\n")) {

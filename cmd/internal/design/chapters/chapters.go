@@ -161,7 +161,7 @@ func footer(plan design.Plan) document.Text {
 func says(plan design.Plan, by document.Origin) bool {
 	from := once(plan.System.From, plan.Language.From, plan.Runs.From, plan.Schema.From, plan.Sweeps.From)
 	for _, a := range plan.Actions {
-		from = once(from, a.Places, a.Guard.From, a.Damage.From, a.Does.From, a.Scope.From, a.Key.From, a.Retention.From)
+		from = append(from, slices.Concat(a.Places, a.Guard.From, a.Damage.From, a.Does.From, a.Scope.From, a.Key.From, a.Retention.From)...)
 	}
 	return slices.ContainsFunc(from, func(s document.Source) bool { return s.By == by })
 }

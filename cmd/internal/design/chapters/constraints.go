@@ -95,7 +95,7 @@ func refused(plan design.Plan, missing []design.Fact[design.Unique]) []document.
 			if at < 0 || w.Is.Conflict {
 				continue
 			}
-			from = once(from, w.From)
+			from = append(from, w.From...)
 			if last := len(writers) - 1; last < 0 || writers[last].Name != a.Name {
 				writers = append(writers, a)
 			}
@@ -145,7 +145,7 @@ func undecidedTables(plan design.Plan, open []design.Fact[design.Write]) []docum
 	var from []document.Source
 	var likely []design.Fact[design.Unique]
 	for _, one := range open {
-		tables, from = append(tables, mono(one.Is.Table)), once(from, one.From)
+		tables, from = append(tables, mono(one.Is.Table)), append(from, one.From...)
 		for _, column := range one.Is.Columns {
 			if slices.ContainsFunc(plan.Actions, func(a design.Action) bool {
 				return !proposed(a.Key.From) && a.Key.Is.How != "message id" && slices.Contains(strings.Fields(a.Key.Is.How), column)
@@ -193,7 +193,7 @@ func rowsOf(some []design.Fact[design.Unique]) (told []document.Text) {
 
 func fromOnce(some []design.Fact[design.Unique]) (from []document.Source) {
 	for _, one := range some {
-		from = once(from, one.From)
+		from = append(from, one.From...)
 	}
 	return from
 }

@@ -38,7 +38,7 @@ func effectsSection(plan design.Plan) (document.Section, bool) {
 
 func placesOf[T any](facts []design.Fact[T]) (from []document.Source) {
 	for _, one := range facts {
-		from = once(from, one.From)
+		from = append(from, one.From...)
 	}
 	return from
 }

@@ -98,7 +98,7 @@ func fingerprintFrom(a design.Action) []document.Source {
 	from := a.Fingerprint.From
 	for _, some := range [][]design.Fact[string]{a.Compared, a.Ignored} {
 		for _, one := range some {
-			from = once(from, one.From)
+			from = append(from, one.From...)
 		}
 	}
 	return from

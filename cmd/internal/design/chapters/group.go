@@ -1,7 +1,7 @@
 package chapters
 
 import (
-	"slices"
+	"fmt"
 
 	"github.com/oncebox/oncebox/cmd/internal/design"
 	"github.com/oncebox/oncebox/cmd/internal/document"
@@ -15,19 +15,33 @@ type group struct {
 
 // alike groups the actions for which say returns equal cells. It omits those without cells.
 func alike(actions []design.Action, say func(design.Action) []document.Text) (groups []group) {
+	places := make(map[string]int)
 	for _, one := range actions {
 		cells := say(one)
 		if cells == nil {
 			continue
 		}
-		same := func(g group) bool { return slices.EqualFunc(g.cells, cells, slices.Equal[document.Text]) }
-		if i := slices.IndexFunc(groups, same); i >= 0 {
+		key := groupKey(cells...)
+		if i, known := places[key]; known {
 			groups[i].actions = append(groups[i].actions, one)
 			continue
 		}
+		places[key] = len(groups)
 		groups = append(groups, group{[]design.Action{one}, cells})
 	}
 	return groups
+}
+
+// groupKey is equal for equal texts.
+func groupKey(texts ...document.Text) string {
+	var key []byte
+	for _, text := range texts {
+		for _, span := range text {
+			key = fmt.Appendf(key, "%q%q%v %v,", span.Text, span.To, span.Style, span.Tone)
+		}
+		key = append(key, ';')
+	}
+	return string(key)
 }
 
 // row names its actions, and says where it is from.
@@ -45,10 +59,11 @@ func sources(actions []design.Action, from func(design.Action) []document.Source
 
 // once leaves out duplicates.
 func once(all ...[]document.Source) (found []document.Source) {
+	seen := make(map[document.Source]bool)
 	for _, some := range all {
 		for _, one := range some {
-			if !slices.Contains(found, one) {
-				found = append(found, one)
+			if !seen[one] {
+				found, seen[one] = append(found, one), true
 			}
 		}
 	}

@@ -78,7 +78,7 @@ func payingMistakes(plan design.Plan) []mistake {
 	}
 	from := func(a design.Action) (from []document.Source) {
 		for _, one := range a.Calls {
-			from = once(from, one.From)
+			from = append(from, one.From...)
 		}
 		return from
 	}
@@ -117,7 +117,7 @@ func builtWith(plan design.Plan, name string) (from []document.Source) {
 	}
 	for _, one := range stack {
 		if strings.Contains(strings.ToLower(one.Is), name) {
-			from = once(from, one.From)
+			from = append(from, one.From...)
 		}
 	}
 	return from

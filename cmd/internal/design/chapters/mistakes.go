@@ -89,7 +89,7 @@ func number(count int) string {
 func imported(plan design.Plan, module string) (from []document.Source) {
 	for _, one := range plan.Imports {
 		if one.Is == module || strings.HasPrefix(one.Is, module+"/") {
-			from = once(from, one.From)
+			from = append(from, one.From...)
 		}
 	}
 	return from
@@ -160,7 +160,7 @@ func unique(plan design.Plan) (document.Text, []document.Source) {
 	for _, one := range plan.Once {
 		if one.Is.Held {
 			held = append(held, mono(one.Is.Table))
-			from = once(from, one.From)
+			from = append(from, one.From...)
 		}
 	}
 	if len(held) > 0 {

@@ -79,7 +79,7 @@ func unasked(plan design.Plan, others []call) document.Paragraph {
 		if one.name == design.AnotherService {
 			name = document.Textf("those that %s %s, at addresses known only at run time", called(callers), verb(len(callers), "calls", "call"))
 		}
-		names, from = append(names, name), once(from, one.from)
+		names, from = append(names, name), append(from, one.from...)
 	}
 	text := document.Textf("**It is unknown whether these services recognise a repeated call:** %s. Find out whether they accept an idempotency key, and how long they remember it. "+
 		"Until then, it is safest to let an operator decide after a crash. If a duplicate is harmless, as most mails are, allow retries", all(names))
@@ -94,7 +94,7 @@ func carried(plan design.Plan) document.Paragraph {
 	ours := func(path string) (from []document.Source) {
 		for _, one := range plan.Imports {
 			if strings.HasPrefix(one.Is, "github.com/oncebox/oncebox"+path) {
-				from = once(from, one.From)
+				from = append(from, one.From...)
 			}
 		}
 		return from
@@ -119,18 +119,20 @@ type call struct {
 }
 
 func calledBy(plan design.Plan) (called []call) {
+	places := make(map[string]int)
 	for _, a := range plan.Actions {
 		for _, one := range a.Calls {
 			name := one.Is
 			if profile, known := design.Profile(name); known {
 				name = profile.Name // people may have written it otherwise
 			}
-			i := slices.IndexFunc(called, func(c call) bool { return c.name == name })
-			if i < 0 {
+			i, known := places[name]
+			if !known {
 				i, called = len(called), append(called, call{name: name})
+				places[name] = i
 			}
 			called[i].by = append(called[i].by, a)
-			called[i].from = once(called[i].from, one.From)
+			called[i].from = append(called[i].from, one.From...)
 		}
 	}
 	return called

@@ -3,9 +3,9 @@ package designer
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"os"
 
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/cmd/internal/design"
 	"github.com/oncebox/oncebox/cmd/internal/design/answers"
 	"github.com/oncebox/oncebox/cmd/internal/document"
@@ -22,7 +22,7 @@ func (d *designer) list(questions []design.Question) error {
 	for _, one := range questions {
 		all = append(all, question{one, answers.Written(one)})
 	}
-	return json.NewEncoder(d.Out).Encode(all)
+	return cli.Page{Out: d.Out, JSON: true}.Print(all)
 }
 
 const (

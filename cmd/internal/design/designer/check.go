@@ -41,9 +41,13 @@ func (d *designer) compare(plan design.Plan) error {
 	if err != nil {
 		return err
 	}
+	said := make(map[string]bool)
+	for _, one := range differences {
+		said[one.True] = true
+	}
 	for _, one := range changes {
-		if !slices.ContainsFunc(differences, func(told difference) bool { return told.True == one.Now }) {
-			differences = append(differences, difference{one.Was, one.Now, places(one.From)})
+		if !said[one.Now] {
+			differences, said[one.Now] = append(differences, difference{one.Was, one.Now, places(one.From)}), true
 		}
 	}
 	if len(differences) == 0 {
@@ -78,10 +82,10 @@ func (d *designer) compare(plan design.Plan) error {
 }
 
 func places(from []document.Source) []string {
-	found := []string{}
+	found, seen := []string{}, make(map[string]bool)
 	for _, one := range from {
-		if one.By != document.Known && !slices.Contains(found, one.String()) {
-			found = append(found, one.String())
+		if place := one.String(); one.By != document.Known && !seen[place] {
+			found, seen[place] = append(found, place), true
 		}
 	}
 	return found

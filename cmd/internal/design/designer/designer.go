@@ -164,7 +164,7 @@ func (d *designer) gather() (err error) {
 	if err != nil {
 		return err
 	}
-	d.said, err = os.ReadFile(d.answersFile())
+	d.said, err = answers.Load(d.answersFile())
 	if d.answers == "" && errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
