@@ -23,6 +23,9 @@ func (v *visit) find(ctx context.Context) error {
 	if v.form.err != nil {
 		return v.form.err
 	}
+	if _, err := key.Canonical(); err != nil { // a user's name, and not yet its scope
+		key.Scope = dedup.ScopeOf(key.Scope)
+	}
 	if id, err := dedup.ParseClaimID(key.ID); err == nil && !id.IsZero() {
 		if page, err := v.pageOf(ctx, id); err != nil {
 			return err

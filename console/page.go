@@ -8,12 +8,14 @@ import (
 	"encoding/json"
 	"errors"
 	"html/template"
+	"io"
 	"net/http"
 	"regexp"
 	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/triage"
+	"github.com/oncebox/oncebox/internal/visible"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -91,7 +93,7 @@ func (v *visit) render(status int, name string, p page) error {
 	}
 	v.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	v.w.WriteHeader(status)
-	_, _ = whole.WriteTo(v.w) // fails when the browser has left
+	_, _ = io.WriteString(v.w, visible.Text(whole.String())) // fails when the browser has left
 	return nil
 }
 
@@ -120,7 +122,11 @@ func (v *visit) redirect(to string) error {
 // tell responds to the script with texts, keyed by element ID.
 func (v *visit) tell(texts map[string]string) error {
 	v.w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(v.w).Encode(texts) // fails when the browser has left
+	shown := make(map[string]string, len(texts))
+	for id, text := range texts {
+		shown[id] = visible.Text(text)
+	}
+	_ = json.NewEncoder(v.w).Encode(shown) // fails when the browser has left
 	return nil
 }
 

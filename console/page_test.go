@@ -88,3 +88,17 @@ func TestPages_NextLeadsThroughAllRowsOnce(t *testing.T) {
 	d.press(d.form(d.cause("address"), "Drop"), "51 of 51")
 	require.Equal(t, 51, count(link(d.get("trail"), "51"), id))
 }
+
+func TestPages_ShowControlCharactersInsteadOfObeyingThem(t *testing.T) {
+	t.Parallel()
+	const odd = "\u202e\u009b\x1b\x7f"
+	d := setup(t, brokenshop.Config{})
+	d.exec(`UPDATE oncebox.dead_letter SET topic = topic || '` + odd + `', reason = reason || '` + odd + `'`)
+	require.Contains(t, d.get("letters"), `\u202e\u009b\u001b\u007f`)
+	drop := d.form(d.cause("no tariff"), "Drop")
+	drop.Set("why", "done"+odd)
+	d.press(drop, `done\u202e\u009b\u001b\u007f`)
+	for address, page := range brokenshop.Crawl(d.get) {
+		require.False(t, strings.ContainsAny(page, odd), address)
+	}
+}

@@ -59,7 +59,11 @@ func inDatabase(command *cobra.Command, connections int32, use func(*database) e
 		if err != nil {
 			return err
 		}
-		st, err := postgres.New(pool, postgres.Config{Schema: schema, Encryption: keys.OfEnvironment()})
+		limit, err := cli.MessageBytesOf(command)
+		if err != nil {
+			return err
+		}
+		st, err := postgres.New(pool, postgres.Config{Schema: schema, MaxMessageBytes: limit, Encryption: keys.OfEnvironment()})
 		if err != nil {
 			return err
 		}

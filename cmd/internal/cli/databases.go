@@ -271,7 +271,7 @@ func Joined(answers []*Answer) ([]json.RawMessage, error) {
 	all := []json.RawMessage{}
 	for _, a := range answers {
 		for _, value := range a.Values {
-			text, err := json.Marshal(value)
+			text, err := JSON(value)
 			if err != nil {
 				return nil, err
 			}
@@ -286,7 +286,7 @@ func Joined(answers []*Answer) ([]json.RawMessage, error) {
 			}
 		}
 		if a.hasFailed() {
-			text, err := json.Marshal(map[string]string{"error": a.Err.Error()})
+			text, err := JSON(map[string]string{"error": a.Err.Error()})
 			if err != nil {
 				return nil, err
 			}

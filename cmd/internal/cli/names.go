@@ -115,6 +115,9 @@ func ReadKey(command *cobra.Command, scope, at string) (dedup.Key, error) {
 		return dedup.Key{}, fmt.Errorf("read key: %w", err)
 	}
 	key := dedup.Key{Scope: scope, ID: strings.TrimRight(line, "\r\n")}
+	if _, err := key.Canonical(); err != nil { // a user's name, and not yet its scope
+		key.Scope = dedup.ScopeOf(scope)
+	}
 	if key.ID == "" {
 		return dedup.Key{}, fmt.Errorf("no key on standard input; use: printf 'order-1' | %s --consumer billing", command.CommandPath())
 	}

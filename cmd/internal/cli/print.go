@@ -41,9 +41,11 @@ func (p Page) Print(value any, parts ...any) error {
 		return p.of.keep(value, parts)
 	}
 	if p.JSON {
-		encoder := json.NewEncoder(p.Out)
-		encoder.SetEscapeHTML(false)
-		return encoder.Encode(value)
+		line, err := JSON(value)
+		if err == nil {
+			_, err = p.Out.Write(append(line, '\n'))
+		}
+		return err
 	}
 	var text strings.Builder
 	for _, part := range parts {

@@ -32,6 +32,7 @@ func ConsoleCommand() *cobra.Command {
 		known = append(known, string(action))
 	}
 	cli.SchemaFlag(command)
+	cli.MessageBytesFlag(command)
 	command.Flags().Uint16Var(&port, "port", 0, "port to listen on (default: a free one)")
 	command.Flags().StringSliceVar(&allowed, "allow", nil, "actions to allow, separated by commas: "+strings.Join(known, ", "))
 	command.Flags().StringVar(&who, "who", "", "your name, for the audit trail (default $"+cli.OperatorVariable+", or your login name)")

@@ -21,6 +21,7 @@ import (
 func DeadCommand() *cobra.Command {
 	dead := &cobra.Command{Use: "dead", Short: "Manage dead letters: consumed messages that failed permanently or exhausted their retries"}
 	dead.AddCommand(causesCommand(), listLettersCommand(), showLetterCommand(), redriveCommand(), dropLettersCommand())
+	cli.MessageBytesFlag(dead)
 	return dead
 }
 

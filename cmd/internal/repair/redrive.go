@@ -240,7 +240,7 @@ func (v *lettersView) note(id [16]byte, kept time.Duration, err error) error {
 	case errors.Is(err, store.ErrNoLetter):
 		v.Gone++
 	case errors.Is(err, store.ErrClaimTaken), errors.Is(err, store.ErrKeyTaken), errors.Is(err, store.ErrMessage), errors.Is(err, store.ErrChanged):
-		v.Refused = append(v.Refused, refusedLetter{letterID(id), err.Error()})
+		v.Refused = append(v.Refused, refusedLetter{letterID(id), strings.Replace(err.Error(), "the store's MaxMessageBytes", "see --max-message-bytes", 1)})
 	case err != nil:
 		return err
 	default:
