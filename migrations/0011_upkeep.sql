@@ -54,3 +54,66 @@ BEGIN
     END LOOP;
 END
 $$;
+
+-- Columns with content get no statistics: pg_stats would keep samples of them after their rows are erased.
+-- Giving a column its own type again discards the samples that are there. That locks its table until the
+-- migration ends, and rewrites no rows. It builds the indexes on dead_letter.topic and saga_log.who anew,
+-- which takes some seconds for a million rows. Checks that hold for all rows are not verified again.
+SELECT pg_catalog.set_config('oncebox_new.schema', '{{.schema}}', false);
+DO $$
+DECLARE
+    home constant text := pg_catalog.current_setting('oncebox_new.schema');
+    one record;
+    part regclass;
+    changes text;
+    checks text;
+BEGIN
+    FOR one IN
+        SELECT name, pg_catalog.string_to_array(columns, ' ') AS columns FROM (VALUES
+            ('claim_audit', 'who why'), ('idempotency_audit', 'who why'), ('outbox_audit', 'who why message_id topic detail'),
+            ('report', 'settings link'), ('inbox_retrier', 'topic'),
+            ('dead_letter', 'reason topic message_id metadata payload'),
+            ('inbox_deferred', 'topic message_id metadata payload'),
+            ('saga_log', 'reason who why'), ('saga', 'last_error scope saga_key data'),
+            ('idempotency_scope', 'scope'), ('provider_key', 'step operation provider_key reference'),
+            ('idempotency_store', 'scope idempotency_key last_error response_header response_body'),
+            ('outbox_parked', 'message_id topic ordering_key last_error headers payload'),
+            ('outbox_delayed', 'message_id topic ordering_key headers payload'),
+            ('outbox', 'message_id topic ordering_key headers payload')
+        ) AS content (name, columns)
+    LOOP
+        part := (home || '.' || one.name)::regclass;
+        SELECT pg_catalog.string_agg(pg_catalog.format('ALTER %I SET STATISTICS 0', name), ', ') INTO changes
+        FROM pg_catalog.unnest(one.columns) AS name;
+        EXECUTE pg_catalog.format('ALTER TABLE %s %s', part, changes); -- waits for a running ANALYZE
+
+        SELECT pg_catalog.string_agg(pg_catalog.format('ALTER %I TYPE %s', attname, atttypid::regtype), ', ') INTO changes
+        FROM pg_catalog.pg_attribute AS own
+        WHERE attrelid = part AND attname = ANY (one.columns) AND attname IN (
+            SELECT attname FROM pg_catalog.pg_stats
+            WHERE schemaname = (pg_catalog.parse_ident(home))[1]
+              AND (tablename = one.name OR one.name = 'outbox' AND tablename ~ '^outbox_slot_')
+              AND (most_common_vals IS NOT NULL OR histogram_bounds IS NOT NULL));
+        CONTINUE WHEN changes IS NULL;
+
+        SELECT pg_catalog.format('DROP CONSTRAINT %1$I, ADD CONSTRAINT %1$I %2$s NOT VALID', conname, pg_catalog.pg_get_constraintdef(oid)) INTO checks
+        FROM pg_catalog.pg_constraint
+        WHERE conrelid = part AND conname IN ('saga_key_fits', 'idempotency_store_key_fits') AND convalidated;
+        BEGIN
+            IF checks IS NOT NULL THEN
+                EXECUTE pg_catalog.format('ALTER TABLE %s %s', part, checks);
+            END IF;
+            EXECUTE pg_catalog.format('ALTER TABLE %s %s', part, changes);
+        EXCEPTION WHEN feature_not_supported THEN -- a view, trigger or publication of yours names the column
+            RAISE WARNING 'pg_stats keeps its samples of %: %', part, SQLERRM;
+        END;
+    END LOOP;
+    FOR one IN -- an expression in an index has statistics of its own
+        SELECT indexrelid::regclass AS name, attnum
+        FROM pg_catalog.pg_index JOIN pg_catalog.pg_attribute ON attrelid = indexrelid AND indkey[attnum - 1] = 0
+        WHERE indrelid = (home || '.dead_letter')::regclass
+    LOOP
+        EXECUTE pg_catalog.format('ALTER INDEX %s ALTER COLUMN %s SET STATISTICS 0', one.name, one.attnum);
+    END LOOP;
+END
+$$;

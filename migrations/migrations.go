@@ -57,6 +57,7 @@ func (s State) Usable() bool { return s.Current >= oldestUsable }
 //
 // Up accepts an existing schema, even another role's, and tables created by the SQL of [Print]. A migration waits at
 // most 200 ms for a lock, because other sessions queue behind it. It then backs off, and retries until ctx ends.
+// The statement_timeout of the role or the database does not apply to a migration.
 func Up(ctx context.Context, conn *pgx.Conn, options Options) error {
 	state, err := Status(ctx, conn, options)
 	if err != nil || !state.Pending() {

@@ -35,7 +35,7 @@ func createSchema(ctx context.Context, conn *pgx.Conn, schema string) error {
 }
 
 // lastMade is the last object that each migration creates: a table, index, function or table.column.
-var lastMade = []string{"dead_letter", "outbox_audit", "idempotency_audit", "saga_log", "claim_audit", "empty_table", "provider_key.success_window", "saga_log_decided", "consumer.namespace", "claim_audit_dropped"}
+var lastMade = []string{"dead_letter", "outbox_audit", "idempotency_audit", "saga_log", "claim_audit", "empty_table", "provider_key.success_window", "saga_log_decided", "consumer.namespace", "claim_audit_dropped", "provider_key.currency"}
 
 // lastThere stops at the first that is missing: indexes may be made ahead of their migration.
 const lastThere = `
@@ -75,6 +75,10 @@ func noteVersion(schema string, version int) string {
 // lockTimeout is how long a migration may keep others waiting for each table that it locks.
 const lockTimeout = `SET LOCAL lock_timeout = '200ms'`
 
+// unhurried lifts the time limits of the role and the database for one migration. They are meant for a service's
+// statements, and would end the building of a large index each time.
+const unhurried = `SELECT set_config(name, '0', true) FROM pg_settings WHERE name IN ('statement_timeout', 'transaction_timeout')`
+
 // run runs the migrations that are missing. When one fails those before it are kept.
 func run(ctx context.Context, conn *pgx.Conn, migrator *migrate.Migrator, state State) error {
 	table := qualified(state.Schema, versionTable)
@@ -93,7 +97,7 @@ func run(ctx context.Context, conn *pgx.Conn, migrator *migrate.Migrator, state 
 		return err
 	}
 	var limited error
-	migrator.OnStart = func(int32, string, string, string) { _, limited = conn.Exec(ctx, lockTimeout) }
+	migrator.OnStart = func(int32, string, string, string) { _, limited = conn.Exec(ctx, lockTimeout+`; `+unhurried) }
 	return errors.Join(migrator.Migrate(ctx), limited)
 }
 
