@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
@@ -41,6 +42,15 @@ type SweeperConfig struct {
 	// Tombstones is how long a leased consumer's expired record is kept without its answer, so that its key
 	// is rejected as expired instead of treated as new. Defaults to 30 days; negative: not at all.
 	Tombstones time.Duration
+	// Letters is how long a dead letter is kept after it was last stored. It then goes as by `oncebox dead drop`: its
+	// message is never handled, and later ones of a key that it holds go on. A letter whose outcome is unknown stays.
+	// Defaults to for ever, since a letter is the only copy of its message.
+	Letters time.Duration
+	// Audit is how long an entry of the audit trail is kept. Defaults to for ever.
+	Audit time.Duration
+	// Published is as outbox.RelayConfig.KeepPublished, for an outbox whose relays don't run all the time. By default
+	// it is left to the relays. Letters, Audit and Published need [store.Expiring], and the rights of [store.UseEraser].
+	Published time.Duration
 	// Dry counts the rows that would be deleted, without deleting them.
 	Dry bool
 	// OnEvent is called after each chunk that is swept or fails. It must return quickly; a panic in it is
@@ -68,6 +78,7 @@ type SweepEvent struct {
 // consuming programs or elsewhere: only one at a time sweeps each part. A sweeper keeps running after errors.
 type Sweeper struct {
 	store    store.Sweeping
+	expiring store.Expiring // nil unless config has time limits
 	checker  checker
 	config   SweeperConfig
 	clock    steadyClock
@@ -86,10 +97,16 @@ func NewSweeper(st store.Sweeping, config SweeperConfig) (*Sweeper, error) {
 	config.Outage = cmp.Or(config.Outage, DefaultOutage)
 	config.Tombstones = cmp.Or(config.Tombstones, DefaultTombstones)
 	var wrong []error
-	for field, value := range map[string]time.Duration{"Every": config.Every, "Budget": config.Budget, "Outage": config.Outage} {
+	for field, value := range map[string]time.Duration{
+		"Every": config.Every, "Budget": config.Budget, "Outage": config.Outage, "Letters": config.Letters, "Audit": config.Audit, "Published": config.Published,
+	} {
 		if value < 0 {
 			wrong = append(wrong, fmt.Errorf("%s: %v is negative", field, value))
 		}
+	}
+	expiring, expires := st.(store.Expiring)
+	if !expires && max(config.Letters, config.Audit, config.Published) > 0 {
+		wrong = append(wrong, errors.New("Letters, Audit, Published: the store lacks the role store.Expiring"))
 	}
 	if err := errors.Join(wrong...); err != nil {
 		return nil, fmt.Errorf("new sweeper: %w", err)
@@ -99,7 +116,9 @@ func NewSweeper(st store.Sweeping, config SweeperConfig) (*Sweeper, error) {
 		config.OnEvent = func(context.Context, SweepEvent) {}
 	}
 	config.Logger = logs.Or(config.Logger)
-	return &Sweeper{store: st, checker: roleOr[checker](st, noHints{}), config: config, clock: steadyClock{since: time.Now()}, rows: firstPiece}, nil
+	return &Sweeper{
+		store: st, expiring: expiring, checker: roleOr[checker](st, noHints{}), config: config, clock: steadyClock{since: time.Now()}, rows: firstPiece,
+	}, nil
 }
 
 // Run sweeps until ctx is done, then returns nil. Failures are logged, passed to OnEvent and retried.
@@ -141,7 +160,7 @@ func (s *Sweeper) Once(ctx context.Context) (map[store.SweepPart]int64, error) {
 	end := time.Now().Add(s.config.Budget)
 	removed := make(map[store.SweepPart]int64)
 	var failed []error
-	for _, part := range store.SweepParts() {
+	for _, part := range s.parts() {
 		err := s.sweep(ctx, part, end, removed)
 		if ctx.Err() != nil {
 			return removed, errors.Join(append(failed, ctx.Err())...)
@@ -151,6 +170,21 @@ func (s *Sweeper) Once(ctx context.Context) (map[store.SweepPart]int64, error) {
 		}
 	}
 	return removed, errors.Join(failed...)
+}
+
+// limitOf returns the time limit of a part, or 0 if it has none.
+func (s *Sweeper) limitOf(part store.SweepPart) time.Duration {
+	return map[store.SweepPart]time.Duration{
+		store.SweepLetters: s.config.Letters, store.SweepAudit: s.config.Audit, store.SweepPublished: s.config.Published,
+	}[part]
+}
+
+// parts begins with the letters, so that the claims that they kept go in the same pass.
+func (s *Sweeper) parts() []store.SweepPart {
+	limited := func(parts ...store.SweepPart) []store.SweepPart {
+		return slices.DeleteFunc(parts, func(part store.SweepPart) bool { return s.limitOf(part) == 0 })
+	}
+	return slices.Concat(limited(store.SweepLetters), store.SweepParts(), limited(store.SweepAudit, store.SweepPublished))
 }
 
 // The chunk size adapts to the previous chunk's duration, because a slow chunk blocks duplicates of the
@@ -182,6 +216,7 @@ func (s *Sweeper) sweep(ctx context.Context, part store.SweepPart, end time.Time
 		removed[part] += done.Removed
 		s.tell(ctx, SweepEvent{Part: part, Removed: done.Removed, Done: done.Done})
 		switch took := time.Since(began); {
+		case s.limitOf(part) > 0: // its chunks have a fixed size
 		case took > 2*wantedDuration:
 			s.rows = max(s.rows/2, smallestPiece)
 		case took < wantedDuration/2:
@@ -202,6 +237,10 @@ const pieceTimeout = 5 * time.Minute
 func (s *Sweeper) piece(ctx context.Context, part store.SweepPart) (store.Swept, error) {
 	ctx, cancel := context.WithTimeout(ctx, pieceTimeout)
 	defer cancel()
+	if after := s.limitOf(part); after > 0 {
+		done, err := s.expiring.Expire(ctx, store.ExpiryOrder{Part: part, After: after, Clock: s.clock.now(), Dry: s.config.Dry})
+		return done.Swept, err
+	}
 	return s.store.Sweep(ctx, store.SweepOrder{
 		Part: part, Rows: s.rows, Outage: s.config.Outage, Tombstones: s.config.Tombstones, Dry: s.config.Dry, Clock: s.clock.now(),
 	})

@@ -53,6 +53,10 @@ type RelayConfig struct {
 	// OnDead is [HoldKey] or [ContinueKey]. Defaults to HoldKey, so that no message of a key
 	// overtakes one that was marked dead.
 	OnDead DeadPolicy
+	// KeepPublished is how long a published message stays in the store at most, counted from its append. It may go
+	// sooner, and stays longer while an unpublished one shares its slot. It needs [store.Expiring]. At least a minute;
+	// defaults to 24 h. Negative: until about a million more are published.
+	KeepPublished time.Duration
 	// ShutdownGrace is how long pages in flight may take to finish when Run's context ends. Defaults to 10 s.
 	ShutdownGrace time.Duration
 	// Tracer creates a span for each published message whose trace is sampled, as a child of the span
@@ -85,6 +89,7 @@ func (c RelayConfig) withDefaults() RelayConfig {
 	orDuration(&c.LeaseFor, max(15*time.Second, c.PollMax))
 	orDuration(&c.RetryMin, time.Second)
 	orDuration(&c.RetryMax, 5*time.Minute)
+	orDuration(&c.KeepPublished, DefaultKeepPublished)
 	orDuration(&c.ShutdownGrace, 10*time.Second)
 	if c.OnDead == "" {
 		c.OnDead = HoldKey
@@ -109,6 +114,7 @@ func (c RelayConfig) validate() error {
 	refuse(c.PollMax < minPoll || c.PollMax > time.Minute, "PollMax: %v is not from %v to 1m", c.PollMax, minPoll)
 	refuse(c.MaxAttempts < 1, "MaxAttempts: %d is less than 1", c.MaxAttempts)
 	refuse(c.RetryMin < 0 || c.RetryMax < c.RetryMin, "RetryMin, RetryMax: %v and %v are not in order", c.RetryMin, c.RetryMax)
+	refuse(c.KeepPublished > 0 && c.KeepPublished < leastKeepPublished, "KeepPublished: %v is less than 1m", c.KeepPublished)
 	refuse(c.ShutdownGrace < 0, "ShutdownGrace: %v is negative", c.ShutdownGrace)
 	refuse(c.OnDead != HoldKey && c.OnDead != ContinueKey, "OnDead: %q is neither %q nor %q", c.OnDead, HoldKey, ContinueKey)
 	return errors.Join(wrong...)

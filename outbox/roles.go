@@ -17,6 +17,9 @@ type roles struct {
 	// listening is nil if it is missing; the relay then only polls.
 	listening store.Listening
 
+	// expiring is nil if it is missing; published messages then stay until the store tidies them.
+	expiring store.Expiring
+
 	// The others only add speed or hints, and are never nil.
 	holdups store.HoldupReader
 	check   func(ctx context.Context, use store.Use) error
@@ -31,6 +34,7 @@ func rolesOf(st store.Outbox) roles {
 		next:    func(...string) []any { return nil },
 	}
 	r.operator, _ = st.(store.Operator)
+	r.expiring, _ = st.(store.Expiring)
 	r.listening, _ = st.(store.Listening)
 	if reader, is := st.(store.HoldupReader); is {
 		r.holdups = reader

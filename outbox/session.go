@@ -89,6 +89,7 @@ func (r *Relay) runSession(ctx context.Context, id store.RelayID, rung <-chan st
 	loops.Go(func() error { return s.openWindows(looping) })
 	loops.Go(func() error { return s.listen(looping) })
 	loops.Go(func() error { return s.tidy(looping) })
+	loops.Go(func() error { return s.expire(looping) })
 	loops.Go(func() error { return s.watch(looping) })
 	loops.Go(func() error {
 		select {

@@ -21,6 +21,9 @@ const (
 	UseReader Use = "reader"
 	// UseOperator is inspection and repair.
 	UseOperator Use = "operator"
+	// UseEraser is deleting content: a person's, and that which [Expiring] deletes. Unlike an operator it can change
+	// the audit trail.
+	UseEraser Use = "eraser"
 	// UseMigrator is creating the tables.
 	UseMigrator Use = "migrator"
 )

@@ -1,7 +1,9 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -33,6 +35,26 @@ func (l *ledger) SplitOutbox(ctx context.Context, order store.Order, promoted ti
 // Restored reports whether the outbox has messages and relays refuse it with [store.ErrRestored].
 func (l *ledger) Restored(ctx context.Context) (restored bool, err error) {
 	return relay.Restored(ctx, &l.relayPart)
+}
+
+// Expire deletes the next chunk of old messages, letters or entries of the trail; see [store.Expiring]. Published
+// messages need the privileges of [store.UseRelay] or [store.UseEraser], and the others those of the latter.
+func (l *ledger) Expire(ctx context.Context, order store.ExpiryOrder) (done store.Expired, err error) {
+	if err := order.Validate(); err != nil {
+		return done, fmt.Errorf("expire: %w", err)
+	}
+	if order.Part == store.SweepPublished {
+		done, err = relay.Expire(ctx, &l.relayPart, order)
+	} else {
+		done.Swept, err = admin.Expire(ctx, &l.adminPart, order)
+	}
+	if errors.Is(err, store.ErrNoRights) {
+		err = cmp.Or(l.Check(ctx, store.UseEraser), err)
+	}
+	if errors.Is(err, store.ErrRestored) || errors.Is(err, store.ErrNoRights) {
+		return done, fmt.Errorf("expire: %w", err)
+	}
+	return done, db.Unavailable("expire", err)
 }
 
 // Grants returns the GRANT statements that give role exactly the privileges needed for uses. Each is one line, to

@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -23,7 +25,7 @@ type SweptPartView struct {
 	Part    store.SweepPart `json:"part"`
 	Removed int64           `json:"removed"`
 	// Result is "done"; "more", when the budget was over first; "busy", when another is sweeping the
-	// part; or "failed".
+	// part, or unpublished messages are among the old ones; or "failed".
 	Result string `json:"result"`
 }
 
@@ -34,7 +36,9 @@ func SweepCommand() *cobra.Command {
 		Use: "sweep", Short: "Run one sweep: delete claims, records, answers and sagas past their retention", Args: cli.NoArguments,
 		Long: "Run one sweep: delete claims, records, answers and sagas past their retention.\n\n" +
 			"Run it every hour from cron if your programs have no consumer.Sweeper. It deletes in small batches,\n" +
-			"yields to consumers, and can run alongside other sweepers.",
+			"yields to consumers, and can run alongside other sweepers.\n\n" +
+			"It also deletes published messages after a day, as relays do. Dead letters and the audit trail are kept\n" +
+			"for ever unless --letters and --audit are set. These three need the grants for an eraser.",
 	}
 	flags := command.Flags()
 	flags.BoolVar(&config.Dry, "dry-run", false, "only count the rows that would be deleted")
@@ -42,16 +46,45 @@ func SweepCommand() *cobra.Command {
 		"keep the claims that a stopped or lagging consumer's backlog needs, for up to this long")
 	flags.DurationVar(&config.Tombstones, "tombstones", consumer.DefaultTombstones,
 		"refuse expired keys of leased consumers for this long, before they count as new")
+	flags.DurationVar(&config.Published, "published", outbox.DefaultKeepPublished, "delete published messages after this long; 0 leaves them to the relays")
+	flags.DurationVar(&config.Letters, "letters", 0, "drop dead letters after this long; their messages are never handled (default: never)")
+	flags.DurationVar(&config.Audit, "audit", 0, "delete entries of the audit trail after this long (default: never)")
 	flags.DurationVar(&config.Budget, "budget", consumer.DefaultSweepEvery, "stop after this long; the next sweep resumes there")
 	cli.SessionFlags(command)
 	command.RunE = func(command *cobra.Command, _ []string) error {
 		if config.Outage < 0 || config.Tombstones < 0 || config.Budget <= 0 {
 			return cli.WrongUse("--outage, --tombstones and --budget take lengths of time, such as 720h")
 		}
-		return cli.InSession(command, func(s *cli.Session, st store.Sweeping) error { return sweepOnce(command.Context(), s, st, config) })
+		if min(config.Published, config.Letters, config.Audit) < 0 {
+			return cli.WrongUse("--published, --letters and --audit take lengths of time, such as 720h")
+		}
+		return cli.InSession(command, func(s *cli.Session, st store.Sweeping) error {
+			config := config // each database has its own
+			if !flags.Changed("published") && !mayExpire(command.Context(), s, st) {
+				config.Published = 0
+			}
+			return sweepOnce(command.Context(), s, st, config)
+		})
 	}
 	command.AddCommand(sweepStatusCommand())
 	return cli.AsksAll(command)
+}
+
+// mayExpire reports whether published messages can be deleted. A sweep that has not asked for it works without.
+func mayExpire(ctx context.Context, s *cli.Session, st store.Sweeping) bool {
+	if _, can := st.(store.Expiring); !can {
+		return false
+	}
+	checking, can := st.(store.Checking)
+	if !can || checking.Check(ctx, store.UseRelay) == nil {
+		return true
+	}
+	err := checking.Check(ctx, store.UseEraser)
+	if errors.Is(err, store.ErrNoRights) {
+		s.Note("published messages are left to the relays, as with --published 0: %v", err)
+		return false
+	}
+	return true
 }
 
 func sweepOnce(ctx context.Context, s *cli.Session, st store.Sweeping, config consumer.SweeperConfig) error {
@@ -84,7 +117,11 @@ func sweepOnce(ctx context.Context, s *cli.Session, st store.Sweeping, config co
 	if config.Dry {
 		rows[0][1] = "WOULD BE FORGOTTEN"
 	}
-	for _, part := range store.SweepParts() {
+	limits := map[store.SweepPart]time.Duration{store.SweepLetters: config.Letters, store.SweepAudit: config.Audit, store.SweepPublished: config.Published}
+	for _, part := range append(store.SweepParts(), store.SweepLetters, store.SweepAudit, store.SweepPublished) {
+		if limit, has := limits[part]; has && limit == 0 {
+			continue
+		}
 		one := SweptPartView{part, swept[part], results[part]}
 		if one.Result == "" {
 			one.Result = "busy"
@@ -106,6 +143,10 @@ var plainParts = map[store.SweepPart]string{
 	store.SweepSagas:   "ended sagas",
 	store.SweepDays:    "claims with a stable time",
 	store.SweepRemains: "old counts and reports",
+
+	store.SweepLetters:   "dead letters",
+	store.SweepAudit:     "the audit trail",
+	store.SweepPublished: "published messages",
 }
 
 // sweepProgress says where a sweep is, and how many rows it has deleted in all parts.

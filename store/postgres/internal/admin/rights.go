@@ -65,6 +65,16 @@ var needs = []struct{ on, service, relay, sweeper, reader, operator string }{
 	{"outbox_audit", "", "", "", "r", "ar"},
 }
 
+// eraserNeeds is the column of needs for [store.UseEraser].
+var eraserNeeds = map[string]string{
+	"clock()": "X", "schema_version": "r", "consumer": "r", "report": "r", "sweep": "arw",
+	"dead_letter": "rwd", "claim_audit": "arwd", "inbox_deferred": "rwd", "inbox_retrier": "r",
+	"idempotency_store": "rw", "idempotency_scope": "rd", "idempotency_audit": "rwd", "provider_key": "rw",
+	"saga": "rw", "saga_log": "rw",
+	"outbox_id": "rU", "outbox_slot_*": "rD", "outbox_delayed": "rd", "outbox_parked": "rwd", "outbox_position": "r",
+	"outbox_tick": "r", "outbox_origin": "r", "outbox_audit": "arwd",
+}
+
 // ofMigration10 are the tables that may be missing: a program works without them unless it defers or has versions.
 var ofMigration10 = []string{"inbox_deferred", "inbox_retrier", "inbox_version", "inbox_run"}
 
@@ -88,7 +98,7 @@ func rightsOf(uses ...store.Use) (all []right) {
 		for _, use := range uses {
 			letters += map[store.Use]string{
 				store.UseService: one.service, store.UseRelay: one.relay, store.UseSweeper: one.sweeper,
-				store.UseReader: one.reader, store.UseOperator: one.operator,
+				store.UseReader: one.reader, store.UseOperator: one.operator, store.UseEraser: eraserNeeds[one.on],
 			}[use]
 		}
 		for _, privilege := range privileges {
@@ -123,7 +133,7 @@ func Grants(schema, role string, uses ...store.Use) ([]string, error) {
 	}
 	for _, use := range uses {
 		if len(rightsOf(use)) == 0 && use != store.UseMigrator {
-			return nil, fmt.Errorf("print grants: %q is no use of a store: want service, relay, sweeper, reader, operator or migrator", use)
+			return nil, fmt.Errorf("print grants: %q is no use of a store: want service, relay, sweeper, reader, operator, eraser or migrator", use)
 		}
 	}
 	of, to := pgx.Identifier{schema}.Sanitize(), " TO "+pgx.Identifier{role}.Sanitize()+";"

@@ -167,6 +167,13 @@ func (d *DB) Emptying(ctx context.Context, on Session, table string) (sql string
 // LockTimeout keeps the wait for a table's lock short: all who use the table queue up behind it.
 const LockTimeout = `SELECT set_config('lock_timeout', '50ms', true)`
 
+// Unhurried lifts the time limits of the role and the database until the transaction ends. They are meant for a
+// service's statements, and would end our long ones each time. The caller's context bounds those. Servers before
+// version 17 have no transaction_timeout.
+var Unhurried = Call{Each: SkipRow, SQL: `
+SELECT set_config('statement_timeout', '0', true),
+       CASE WHEN current_setting('transaction_timeout', true) IS NOT NULL THEN set_config('transaction_timeout', '0', true) END`}
+
 // RingDays is the number of tables in the ring of claims, which has one a day.
 const RingDays = 64
 

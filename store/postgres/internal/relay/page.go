@@ -13,10 +13,10 @@ import (
 )
 
 // slotStatements work on one table of the ring; "outbox_slot" in them stands for its name.
-type slotStatements struct{ page, passed, lock string }
+type slotStatements struct{ page, passed, lock, age, count string }
 
 func newSlotStatements(in func(string) string) slotStatements {
-	return slotStatements{page: in(ReadPage), passed: in(slotPassed), lock: in(lockSlot)}
+	return slotStatements{page: in(ReadPage), passed: in(slotPassed), lock: in(lockSlot), age: in(slotAge), count: in(countSlot)}
 }
 
 // ReadPage reads the next page of a window in index order. Any other plan would read the whole window

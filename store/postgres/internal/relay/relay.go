@@ -1,7 +1,7 @@
 // Package relay is the outbox after a message was committed: [store.Outbox] for relays, and [store.Operator] for people.
 //
 // Start with Lease in bucket.go. A relay then opens a window (window.go), reads its pages (page.go), and empties the
-// tables that are published (tidy.go).
+// tables that are published (tidy.go), or old (expiry.go).
 //
 // A message that can't be published is in parked.go: Park stores it, ReadHoldup returns it when its retry is due, and
 // Settle records the outcome. An operator makes it due at once with RetryParked in operator.go. reset.go is for a

@@ -75,33 +75,17 @@ func (s *Store) Tidy(ctx context.Context) (done store.Tidied, err error) {
 	if err != nil {
 		return done, db.Unavailable("note a tick", err)
 	}
-	var used []int
-	var current int
-	var many bool
-	err = s.db.Query(ctx, func(on db.Session) error {
-		if err := on.Row(ctx, s.sql.window.current, nil, &current, &many); err != nil {
-			return err
-		}
-		return on.Rows(ctx, s.sql.window.used, nil, func(scan func(...any) error) error {
-			var name string
-			if err := scan(&name); err != nil {
-				return err
-			}
-			slot, err := strconv.Atoi(name[strings.LastIndexByte(name, '_')+1:])
-			used = append(used, slot)
-			return err
-		})
-	})
+	ring, err := s.lookAtRing(ctx)
 	if err != nil {
 		return done, db.Unavailable("look for full slots", err)
 	}
-	if many {
+	if ring.manyCursors {
 		if err := s.forgetCursors(ctx); err != nil {
 			return done, db.Unavailable("forget old cursors", err)
 		}
 	}
-	for _, slot := range used {
-		if slot == current {
+	for _, slot := range ring.used {
+		if slot == ring.current {
 			continue
 		}
 		done.Full++
@@ -116,23 +100,52 @@ func (s *Store) Tidy(ctx context.Context) (done store.Tidied, err error) {
 	return done, nil
 }
 
+// ring says which slots are not empty, and which is being written.
+type ring struct {
+	used        []int
+	current     int
+	manyCursors bool
+}
+
+func (s *Store) lookAtRing(ctx context.Context) (r ring, err error) {
+	err = s.db.Query(ctx, func(on db.Session) error {
+		if err := on.Row(ctx, s.sql.window.current, nil, &r.current, &r.manyCursors); err != nil {
+			return err
+		}
+		return on.Rows(ctx, s.sql.window.used, nil, func(scan func(...any) error) error {
+			var name string
+			if err := scan(&name); err != nil {
+				return err
+			}
+			slot, err := strconv.Atoi(name[strings.LastIndexByte(name, '_')+1:])
+			r.used = append(r.used, slot)
+			return err
+		})
+	})
+	return r, err
+}
+
 // empty empties a slot once every bucket has passed it.
+func (s *Store) empty(ctx context.Context, slot int) (passed bool, err error) {
+	err = s.db.Pipeline(ctx, db.Unhurried, db.Call{SQL: s.sql.slot[slot].passed, Each: func(scan func(...any) error) error { return scan(&passed) }})
+	if err != nil || !passed {
+		return false, err
+	}
+	return s.emptyPassed(ctx, slot)
+}
+
+// emptyPassed empties a slot that was found to be passed.
 //
 // Invariant: the check is repeated under the lock. A running transaction's writes are invisible to the first
 // check, but prevent the lock until it ends. Writes after the lock are kept, and found like any other message.
-func (s *Store) empty(ctx context.Context, slot int) (emptied bool, err error) {
+func (s *Store) emptyPassed(ctx context.Context, slot int) (emptied bool, err error) {
 	sql := s.sql.slot[slot]
-	err = s.db.Query(ctx, func(on db.Session) error { return on.Row(ctx, sql.passed, nil, &emptied) })
-	if err != nil || !emptied {
-		return false, err
-	}
-	emptied = false
 	err = s.db.Transaction(ctx, func(on db.Session) error {
 		empty, err := s.db.Emptying(ctx, on, "outbox_slot_"+strconv.Itoa(slot))
 		if err != nil {
 			return err
 		}
-		if err := db.ExecAll(ctx, on, giveUpLock, sql.lock); err != nil {
+		if err := db.ExecAll(ctx, on, db.Unhurried.SQL, giveUpLock, sql.lock); err != nil {
 			return err
 		}
 		passed := false

@@ -88,12 +88,10 @@ func newStatements(inSchema func(string) string, hasFlow bool) *statements {
 // countDoomed counts what a sweeper would forget of a part, if it came now.
 func (s *Store) countDoomed(ctx context.Context, order store.SweepOrder) (doomed int64, err error) {
 	err = s.db.Transaction(ctx, func(on db.Session) error {
-		var set string
 		if _, err := s.db.HasFlow(ctx, on); err != nil {
 			return err
 		}
-		clock := setClock(order)
-		if err := on.Row(ctx, clock.SQL, clock.Args, &set); err != nil {
+		if err := db.Run(ctx, on, db.Unhurried, setClock(order)); err != nil {
 			return err
 		}
 		for _, one := range s.ready().parts[order.Part] {

@@ -116,7 +116,7 @@ func (s *Store) Sweep(ctx context.Context, order store.SweepOrder) (done store.S
 		done.Done = true
 		return done, db.Unavailable("sweep", err)
 	}
-	err = s.db.Pipeline(ctx, setClock(order), db.Call{SQL: s.ready().repair}, db.Call{SQL: s.ready().raise, Args: []any{db.Seconds(order.Outage)}})
+	err = s.db.Pipeline(ctx, db.Unhurried, setClock(order), db.Call{SQL: s.ready().repair}, db.Call{SQL: s.ready().raise, Args: []any{db.Seconds(order.Outage)}})
 	if err == nil {
 		err = s.db.Transaction(ctx, func(on db.Session) error { return s.sweepPiece(ctx, on, order, &done) })
 	}
@@ -133,8 +133,7 @@ func (s *Store) sweepPiece(ctx context.Context, on db.Session, order store.Sweep
 	if _, err := s.db.HasFlow(ctx, on); err != nil {
 		return err
 	}
-	clock := setClock(order)
-	if err := on.Row(ctx, clock.SQL, clock.Args, &set); err != nil {
+	if err := db.Run(ctx, on, db.Unhurried, setClock(order)); err != nil {
 		return err
 	}
 	err := on.Row(ctx, s.ready().lockPart, []any{string(order.Part)}, &position, &set, &set, &set)
