@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/mask"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/internal/visible"
 	"github.com/oncebox/oncebox/store"
@@ -64,7 +65,7 @@ type page struct {
 
 func (c *Console) parse() (*template.Template, error) {
 	return template.New("").Funcs(template.FuncMap{
-		"age": triage.Age, "pattern": triage.Pattern, "words": triage.WordsOf, "link": link, "order": c.order,
+		"age": triage.Age, "pattern": triage.Pattern, "masked": mask.Addresses, "words": triage.WordsOf, "link": link, "order": c.order,
 		"id": idOf, "short": short, "when": when, "number": number, "capped": capped, "plural": plural,
 		"split": strings.Split, "isFlag": regexp.MustCompile(`^--[a-z-]{1,20}$`).MatchString,
 		"sign": signOf, "path": func(sign string) string { return signs[sign] }, "place": place, "howToFind": howToFind,

@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/mask"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -97,7 +98,7 @@ func (v *visit) storyOf(ctx context.Context, id dedup.ClaimID) error {
 		}
 		var texts []secret
 		for _, call := range record.Calls {
-			texts = append(texts, secret{"Key at " + call.Provider + ", " + call.Operation + ", " + when(call.FirstAt), call.Key})
+			texts = append(texts, secret{"Key at " + call.Provider + ", " + mask.Addresses(call.Operation) + ", " + when(call.FirstAt), call.Key})
 		}
 		what := store.Reveal{Consumer: body.Consumer, ClaimID: id, Why: "provider keys and error"}
 		command := v.command("records", "show", id.String(), "--provider-keys")

@@ -104,6 +104,9 @@ func (l *Leased) Lookup(ctx context.Context, key dedup.Key) (Reply, error) {
 	}
 	scope, _ := l.recordClaim(e).KeptKey()
 	held, err := l.store.Find(ctx, e.claim.ID, scope)
+	if erased := erasedScope(e.key); err == nil && held == nil && erased != scope {
+		held, err = l.store.Find(ctx, e.claim.ID, erased)
+	}
 	if err != nil {
 		return Reply{}, err
 	}

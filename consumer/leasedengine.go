@@ -215,7 +215,13 @@ func (l *Leased) foreign(e *effort, held *store.HeldRecord) bool {
 		return false
 	}
 	scope, _ := l.recordClaim(e).KeptKey()
-	return subtle.ConstantTimeCompare([]byte(scope), []byte(held.Scope)) == 0
+	return subtle.ConstantTimeCompare([]byte(scope), []byte(held.Scope))|subtle.ConstantTimeCompare([]byte(erasedScope(e.key)), []byte(held.Scope)) == 0
+}
+
+// erasedScope is the scope of a key's record after an erasure, which withholds it.
+func erasedScope(key dedup.Key) string {
+	scope, _ := store.RecordClaim{Key: key, WithholdKey: true}.KeptKey()
+	return scope
 }
 
 // taking takes over a held record if its lock version still equals seen.

@@ -18,7 +18,7 @@ type finder func(subject, format string, args ...any)
 func checks() []check {
 	return slices.Concat(
 		schemaChecks(), retentionChecks(), transactionalChecks(), leaseChecks(), connectionChecks(),
-		consumerChecks(), cleanupChecks(), troubleChecks(), outboxChecks(), streamChecks(), serverChecks(), transactionChecks(),
+		consumerChecks(), cleanupChecks(), keptChecks(), troubleChecks(), outboxChecks(), streamChecks(), serverChecks(), transactionChecks(),
 	)
 }
 

@@ -26,6 +26,8 @@ type Facts struct {
 	Restored bool
 	// Ungranted lists the roles that lack some of the privileges for their apparent use.
 	Ungranted []store.Ungranted
+	// Kept lists the rows that no retention removes, by kind.
+	Kept []Kept
 	// Untimed is the estimated number of claims without a stable time.
 	Untimed int64
 	// Server describes the Postgres server.

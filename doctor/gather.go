@@ -101,6 +101,9 @@ func (f *Facts) fromServer(ctx context.Context, conn *pgx.Conn, options migratio
 	for _, now := range ask(ctx, q, pgx.RowTo[time.Time], `SELECT clock_timestamp()`) {
 		f.Now = now
 	}
+	if f.Readable {
+		f.Kept = keptIn(ctx, q, f.Schema.Schema)
+	}
 	if q.err == nil {
 		f.Server, q.err = examine(ctx, conn, f.Schema.Schema)
 	}

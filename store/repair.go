@@ -364,11 +364,13 @@ const (
 	AboutSaga Subject = "saga"
 	// AboutOutbox: a parked message was changed, or the outbox as a whole.
 	AboutOutbox Subject = "outbox"
+	// AboutErasure: a person's data was erased.
+	AboutErasure Subject = "erasure"
 )
 
 // Subjects returns all subjects.
 func Subjects() []Subject {
-	return []Subject{AboutLetter, AboutClaim, AboutRecord, AboutSaga, AboutOutbox}
+	return []Subject{AboutLetter, AboutClaim, AboutRecord, AboutSaga, AboutOutbox, AboutErasure}
 }
 
 // TrailQuery selects entries. Empty fields select all.
@@ -397,7 +399,7 @@ type TrailEntry struct {
 	Number  int64
 	// Verb, Who and Why are the action, its author and the reason.
 	Verb, Who, Why string
-	// Detail is the step of a saga, or the topic of a parked message.
+	// Detail is the step of a saga, the topic of a parked message, or the counts of an erasure.
 	Detail string
 }
 

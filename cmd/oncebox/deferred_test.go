@@ -136,13 +136,8 @@ func TestErasure_ListsDeferredMessagesAndTheirKeysGoOn(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, failingLane.Defer(t.Context(), b.Store, 1, 0))
 
-	remaining := b.erase()
-	require.Len(t, remaining["deferred"], 2)
-	b.do(0, "dead", "drop", remaining["dead letter"][0], "--why", "erasure")
-	remaining = b.erase()
-	require.Len(t, remaining["deferred"], 1)
-	b.changeDeferred(`DELETE FROM oncebox.inbox_deferred WHERE id = '` + remaining["deferred"][0] + `'`)
-	require.Empty(t, b.erase())
+	require.Equal(t, []string{"dead letter: undelivered", "deferred message: undelivered"}, b.erase())
+	require.Empty(t, b.erase("--drop"))
 	require.Empty(t, b.columnsWith(erasedCustomer))
 
 	retrying, err := consumer.New(b.Store, consumer.Config{Name: "billing", Key: consumer.MessageUUID()})

@@ -2,9 +2,12 @@ package main
 
 import (
 	"context"
+	"encoding/base64"
+	"encoding/json"
 	"errors"
-	"maps"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -15,16 +18,21 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/sealed"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres"
 )
 
-// docs/operations/erase.sql erases the first customer. The second one's id begins with the first one's.
+// The first customer is erased. The second one's id begins with the first one's.
 const (
 	erasedCustomer = "customer-4711"
+	erasedAddress  = "ana@example.com"
 	keptCustomer   = "customer-47110"
 )
 
@@ -32,26 +40,41 @@ var erasurePayments = consumer.LeasedConfig{
 	Config: consumer.Config{Name: "payments", Key: consumer.Metadata("order_id")}, Recovery: consumer.Manual(),
 }
 
-// erase runs the script, and returns the ids that it lists as remaining, by their kind.
-func (b *bed) erase() map[string][]string {
-	b.t.Helper()
-	script, err := os.ReadFile(operations + "/erase.sql")
-	require.NoError(b.t, err)
-	conn, err := b.db.Pool.Acquire(b.t.Context())
-	require.NoError(b.t, err)
-	defer conn.Release()
-	results, err := conn.Conn().PgConn().Exec(b.t.Context(), strings.ReplaceAll(string(script), "oncebox.", b.db.Schema+".")).ReadAll()
-	require.NoError(b.t, err)
-	remaining := make(map[string][]string)
-	for _, result := range results {
-		for _, row := range result.Rows {
-			remaining[string(row[0])] = append(remaining[string(row[0])], string(row[1]))
-		}
-	}
-	return remaining
+// erasureView is what `oncebox erase --json` prints.
+type erasureView struct {
+	Erased   int
+	Findings []struct{ Result, Kind, ID, Stays, Why string }
 }
 
-// columnsWith searches all text and bytes in the schema for a word, independently of the script.
+// of returns the kinds with a result, sorted, each with why it stays.
+func (v erasureView) of(result string) (kinds []string) {
+	for _, one := range v.Findings {
+		if one.Result == result {
+			kinds = append(kinds, strings.TrimSuffix(one.Kind+": "+one.Stays, ": "))
+		}
+	}
+	slices.Sort(kinds)
+	return slices.Compact(kinds)
+}
+
+// erasing erases the first customer, who is named on standard input and in the reason.
+func (b *bed) erasing(flags ...string) (view erasureView) {
+	b.t.Helper()
+	args := append([]string{"erase", "--json", "--schema", b.db.Schema, "--why", "request 7 of " + erasedCustomer}, flags...)
+	status, out, errOut := execute(b.t, erasedCustomer+"\r\n\n"+erasedAddress+"\n", args...)
+	require.NoError(b.t, json.Unmarshal([]byte(out), &view), errOut)
+	require.Equal(b.t, min(len(view.of("remains"))+len(view.of("unsearched")), 1)*cli.StatusFound, status, errOut)
+	require.NotRegexp(b.t, erasedCustomer+"|"+erasedAddress, out+errOut)
+	return view
+}
+
+// erase returns what remains.
+func (b *bed) erase(flags ...string) []string {
+	b.t.Helper()
+	return b.erasing(flags...).of("remains")
+}
+
+// columnsWith searches all text and bytes in the schema for a word, independently of the command.
 func (b *bed) columnsWith(word string) []string {
 	b.t.Helper()
 	var search string
@@ -97,8 +120,8 @@ func TestErasure_RemovesAnswersAndFreesNoKey(t *testing.T) {
 	}
 	before := b.columnsWith(keptCustomer)
 
-	require.Len(t, b.erase()["record"], 1, "the unknown outcome")
-	require.Equal(t, []string{"idempotency_scope.scope", "idempotency_store.idempotency_key", "idempotency_store.scope"}, b.columnsWith(erasedCustomer))
+	require.Equal(t, []string{"record: unresolved"}, b.erase())
+	require.Equal(t, []string{"idempotency_store.idempotency_key", "idempotency_store.scope"}, b.columnsWith(erasedCustomer))
 	require.Equal(t, before, b.columnsWith(keptCustomer))
 
 	reply, err := pay(erasedCustomer, "paid", nil)
@@ -128,7 +151,7 @@ func TestErasure_EmptiesEndedSagasAndStartsNoneAgain(t *testing.T) {
 		_, err = checkout.Start(t.Context(), keyOf(customer), purchase{customer})
 		require.NoError(t, err)
 	}
-	require.Len(t, b.erase()["saga"], 1)
+	require.Equal(t, []string{"saga: running"}, b.erase())
 
 	runner, err := saga.NewRunner(b.Store, saga.RunnerConfig{PollMax: 10 * time.Millisecond}, checkout)
 	require.NoError(t, err)
@@ -164,43 +187,246 @@ func (s *erasureSink) Publish(_ context.Context, page outbox.Page) []error {
 	})
 }
 
-func TestErasure_RemovesMessagesAndLosesNoneThatIsUnpublished(t *testing.T) {
-	b := setup(t)
-	send := func(message outbox.Message) {
-		require.NoError(t, pgx.BeginFunc(t.Context(), b.db.Pool, func(tx pgx.Tx) error { return outbox.Append(t.Context(), b.Tx(tx), message) }))
-	}
-	for _, customer := range []string{erasedCustomer, keptCustomer} {
-		send(outbox.Message{Topic: "invoices", Key: customer, Payload: []byte(customer)})
-		send(outbox.Message{Topic: "reminders", Delay: time.Hour, Payload: []byte(customer)})
-		claim := claimOn(t, customer)
-		letter := store.DeadLetter{Consumer: billing, ClaimID: claim.ID, Reason: "no account", Topic: "orders", MessageID: "m", Payload: []byte(customer)}
-		_, err := b.Fail(t.Context(), store.Failure{Claim: claim, Class: dedup.ClassPermanent, MaxAttempts: 1, Letter: letter})
+// plant sends a customer's identifiers through the outbox, dead letters, deferred messages, records, calls and the trail.
+func (b *bed) plant(customer, address string) {
+	b.t.Helper()
+	t, ctx := b.t, b.t.Context()
+	payload, err := json.Marshal(map[string]string{"to": "Ana <" + address + ">"})
+	require.NoError(t, err)
+	headers := map[string]string{"for": customer}
+	require.NoError(t, pgx.BeginFunc(ctx, b.db.Pool, func(tx pgx.Tx) error {
+		return outbox.Append(ctx, b.Tx(tx), outbox.Message{Topic: "invoices", Key: customer, Payload: payload},
+			outbox.Message{Topic: "reminders", Delay: time.Hour, Headers: headers}, outbox.Message{Topic: "refused", ID: customer, Payload: payload})
+	}))
+	claim := claimOn(t, customer)
+	letter := store.DeadLetter{Consumer: billing, ClaimID: claim.ID, Topic: "orders", MessageID: "m", Metadata: map[string]string{"to": "J\xfcrgen " + address}}
+	_, err = b.Fail(ctx, store.Failure{Claim: claim, Class: dedup.ClassPermanent, MaxAttempts: 1, Letter: letter})
+	require.NoError(t, err)
+	deferred := failingLane.Message(len(customer))
+	deferred.Payload = payload
+	_, err = b.Defer(ctx, deferred, time.Hour)
+	require.NoError(t, err)
+
+	lease := b.own("pay/"+customer, time.Minute)
+	for _, of := range []string{address, strings.ToUpper(address)} {
+		_, err = b.OpenCall(ctx, lease, provider.Call{Provider: "stripe", Operation: "POST /customers/" + of + "/charges", Key: "k", Window: time.Hour})
 		require.NoError(t, err)
 	}
-	send(outbox.Message{Topic: "refused", ID: erasedCustomer, Payload: []byte("{}")})
-	before := b.columnsWith(keptCustomer)
-	remaining := b.erase()
-	require.Len(t, remaining["unpublished"], 2)
+	require.NoError(t, b.SettleRecord(ctx, lease, store.Ending{Answer: store.Answer{Code: 201, Body: payload}}, nil))
+	require.NoError(t, b.NoteReveal(ctx, store.Reveal{Consumer: billing.Name, Who: "ann", Why: "call of " + customer}))
+}
 
+// publish runs a relay until so many messages are published, and as many parked.
+func (b *bed) publish(count int64) {
+	b.t.Helper()
 	var sink erasureSink
-	relay, err := outbox.NewRelay(b.Store, &sink, outbox.RelayConfig{PollMax: 10 * time.Millisecond})
-	require.NoError(t, err)
+	relay, err := outbox.NewRelay(b.Store, &sink, outbox.RelayConfig{PollMax: 10 * time.Millisecond, LeaseFor: time.Second})
+	require.NoError(b.t, err)
 	b.inBackground(relay.Run)
-	for end := time.Now().Add(time.Minute); len(remaining["unpublished"]) > 0 && time.Now().Before(end); {
-		remaining = b.erase()
-	}
-	require.Equal(t, []string{"dead letter", "delayed", "parked"}, slices.Sorted(maps.Keys(remaining)))
-	b.do(0, "dead", "drop", remaining["dead letter"][0], "--why", "asked by "+erasedCustomer)
-	b.do(0, "outbox", "drop", remaining["parked"][0], "--why", "erasure")
-	_, err = b.db.Pool.Exec(t.Context(), "DELETE FROM "+b.db.Schema+".outbox_delayed WHERE id = "+remaining["delayed"][0])
-	require.NoError(t, err)
+	require.Eventually(b.t, func() bool {
+		state, err := b.State(b.t.Context())
+		return err == nil && sink.published.Load() == count && state.Dead == count && state.Oldest() == 0
+	}, patience, 10*time.Millisecond)
+}
 
-	require.Empty(t, b.erase())
-	require.Empty(t, b.columnsWith(erasedCustomer))
+// actAs makes the program use a role with the grants for one use.
+func (b *bed) actAs(use store.Use) {
+	b.t.Helper()
+	role := b.db.Schema + "_" + string(use)
+	grants, err := postgres.Grants(b.db.Schema, role, use)
+	require.NoError(b.t, err)
+	b.changeDeferred("CREATE ROLE " + role + ";" + strings.Join(grants, "\n"))
+	b.t.Cleanup(func() {
+		_, err := b.db.Pool.Exec(context.WithoutCancel(b.t.Context()), "DROP OWNED BY "+role+"; DROP ROLE "+role)
+		require.NoError(b.t, err)
+	})
+	b.t.Setenv("PGOPTIONS", "-c role="+role)
+}
+
+// dumped returns the output of pg_dump and the samples in pg_stats, in lower case.
+func (b *bed) dumped() string {
+	b.t.Helper()
+	program := "pg_dump"
+	if folder := os.Getenv("POSTGRES_BIN"); folder != "" {
+		program = filepath.Join(folder, program)
+	}
+	command := exec.CommandContext(b.t.Context(), program, "--data-only", b.db.DSN)
+	command.Env = append(os.Environ(), "PGOPTIONS=-c bytea_output=escape")
+	dump, err := command.Output()
+	require.NoError(b.t, err)
+	var samples string
+	const read = `SELECT concat(string_agg(concat(most_common_vals, histogram_bounds), ' ')) FROM pg_stats WHERE schemaname = $1`
+	require.NoError(b.t, b.db.Pool.QueryRow(b.t.Context(), read, b.db.Schema).Scan(&samples))
+	return strings.ToLower(string(dump) + samples)
+}
+
+func TestErasure_LeavesNothingInADumpOrTheStatistics(t *testing.T) {
+	b := setup(t)
+	b.plant(erasedCustomer, erasedAddress)
+	b.plant(keptCustomer, "maria."+erasedAddress)
+	b.changeDeferred("ANALYZE")
+	untouched := b.columnsWith(erasedCustomer)
+	b.actAs(store.UseReader)
+	require.Equal(t, []string{"call", "entry of the trail", "record"}, b.erasing("--dry-run").of("erased"))
+	_, errOut := b.do(cli.StatusFailed, "erase", erasedCustomer, "--why", "request")
+	require.Contains(t, errOut, "--for eraser")
+	require.Equal(t, untouched, b.columnsWith(erasedCustomer))
+
+	b.actAs(store.UseEraser)
+	undelivered := []string{"dead letter: undelivered", "deferred message: undelivered", "delayed message: undelivered"}
+	require.Equal(t, append(undelivered, "outbox message: unpublished"), b.erase())
+	b.publish(2)
+	require.Equal(t, append(undelivered, "parked message: undelivered"), b.erase())
+	before := b.columnsWith(keptCustomer)
+	last := b.erasing("--drop")
+	require.Empty(t, last.of("remains"))
+	require.Contains(t, last.of("near"), "dead letter: undelivered")
+
+	dump := strings.NewReplacer(keptCustomer, "", "maria."+erasedAddress, "").Replace(b.dumped())
+	require.NotContains(t, dump, erasedCustomer)
+	require.NotContains(t, dump, erasedAddress)
+	require.NotContains(t, dump, strings.ToLower(base64.StdEncoding.EncodeToString([]byte("J\xfcrgen "+erasedAddress))))
+	require.Contains(t, dump, "post /customers/[erased]/charges")
 	require.Equal(t, before, b.columnsWith(keptCustomer))
 	_, held, err := b.Begin(t.Context(), claimOn(t, erasedCustomer))
 	require.NoError(t, err)
 	require.NotNil(t, held, "the dead letter's key is still taken")
-	send(outbox.Message{Topic: "invoices", Key: erasedCustomer, Payload: []byte("{}")})
-	require.Eventually(t, func() bool { return sink.published.Load() == 3 }, time.Minute, time.Millisecond)
+	entries, err := b.Trail(t.Context(), store.TrailQuery{About: store.AboutErasure}, 10)
+	require.NoError(t, err)
+	require.Len(t, entries, 3)
+	require.Equal(t, "request 7 of [erased]", entries[0].Why)
+	require.Contains(t, entries[0].Detail, " 0 remaining")
+
+	for _, one := range last.Findings {
+		if one.Result == "near" && one.Kind == "dead letter" {
+			require.Equal(t, []string{"dead letter"}, b.erasing("--drop", "--include", one.ID).of("erased"))
+		}
+	}
+}
+
+func TestErasure_SearchesWhatIsEncryptedOrSaysThatItCannot(t *testing.T) {
+	b := setup(t)
+	keys, err := sealed.New()
+	require.NoError(t, err)
+	b.Store, err = postgres.New(b.db.Pool, postgres.Config{Schema: b.db.Schema, Encryption: keys})
+	require.NoError(t, err)
+	b.plant("customer-1", erasedAddress)
+	config := erasurePayments
+	config.Answers.Encryption = keys
+	payments, err := consumer.NewLeased(b.Store, config)
+	require.NoError(t, err)
+	key := dedup.Key{Scope: dedup.Global, ID: "1"}
+	_, err = payments.Do(t.Context(), consumer.Request{Key: key}, func(context.Context) (store.Answer, error) {
+		return store.Answer{Code: 201, Header: map[string][]string{"For": {erasedAddress}}}, nil
+	})
+	require.NoError(t, err)
+	checkout, err := saga.New(b.Store, saga.Definition[string]{Name: "checkout", Steps: []saga.Step[string]{
+		{Name: "confirm", Do: saga.Local(func(context.Context, *string) error { return nil })},
+	}})
+	require.NoError(t, err)
+	_, err = checkout.Start(t.Context(), key, erasedAddress)
+	require.NoError(t, err)
+
+	t.Setenv(sealed.DefaultVariable, "")
+	blind := b.erasing()
+	require.Subset(t, blind.of("unsearched"), []string{"dead letter: undelivered", "outbox message: unpublished", "record", "saga: running"})
+	require.Contains(t, blind.Findings[len(blind.Findings)-1].Why, sealed.DefaultVariable)
+
+	text, err := keys.Reveal()
+	require.NoError(t, err)
+	t.Setenv(sealed.DefaultVariable, text)
+	seeing := b.erasing()
+	require.Empty(t, seeing.of("unsearched"))
+	require.Equal(t, []string{"dead letter: undelivered", "deferred message: undelivered", "outbox message: unpublished", "saga: running"}, seeing.of("remains"))
+	reply, err := payments.Lookup(t.Context(), key)
+	require.NoError(t, err)
+	require.Equal(t, store.Answer{Code: 201, Omitted: store.OmittedByPolicy}, reply.Answer)
+}
+
+func TestErasure_KeepsARecordItsOwnersAndGivesItsKeyToTheNextRun(t *testing.T) {
+	b := setup(t)
+	config := erasurePayments
+	config.OwnerBound = true
+	payments, err := consumer.NewLeased(b.Store, config)
+	require.NoError(t, err)
+	key, runs := dedup.Key{Scope: erasedCustomer, ID: "1"}, 0
+	pay := func(key dedup.Key) error {
+		_, err := payments.Do(t.Context(), consumer.Request{Key: key}, func(context.Context) (store.Answer, error) {
+			runs++
+			return store.Answer{Code: 201}, nil
+		})
+		return err
+	}
+	require.NoError(t, pay(key))
+	own := b.own(erasedCustomer, time.Minute)
+	b.settle(own, dedup.ClassPermanent)
+	require.Empty(t, b.erase())
+	require.Empty(t, b.columnsWith(erasedCustomer))
+
+	require.NoError(t, pay(key))
+	require.ErrorIs(t, pay(dedup.Key{Scope: keptCustomer, ID: "1"}), consumer.ErrForeignKey)
+	_, err = payments.Lookup(t.Context(), key)
+	require.NoError(t, err)
+	require.Equal(t, 1, runs)
+
+	held, err := b.Find(t.Context(), own.ClaimID, "")
+	require.NoError(t, err)
+	again := store.RecordClaim{Claim: claimOn(t, erasedCustomer), Key: dedup.Key{Scope: dedup.Global, ID: erasedCustomer}, Lease: time.Minute}
+	_, err = b.Renew(t.Context(), again, held.Record.LockVersion)
+	require.NoError(t, err)
+	require.Equal(t, []string{"idempotency_store.idempotency_key"}, b.columnsWith(erasedCustomer))
+}
+
+func TestErasure_ReadsEveryChunkAndNamesStreamsAndSamples(t *testing.T) {
+	b := setup(t)
+	b.changeDeferred(`
+INSERT INTO oncebox.outbox_audit (verb, who, why) SELECT 'retry', 'ann', CASE WHEN i % 500 < 2 THEN '` + erasedCustomer + `' ELSE '' END FROM generate_series(1, 2001) AS i;
+ALTER TABLE oncebox.outbox_audit ALTER why SET STATISTICS 100; ANALYZE oncebox.outbox_audit;
+CREATE TABLE public.watermill_orders ("offset" bigserial, uuid varchar(36), payload bytea, metadata json, transaction_id xid8, PRIMARY KEY (transaction_id, "offset"));
+INSERT INTO public.watermill_orders (uuid, payload, transaction_id)
+SELECT i, CASE i WHEN 1001 THEN '` + erasedCustomer + `'::bytea END, '5' FROM generate_series(1, 1001) AS i`)
+	view := b.erasing()
+	require.Equal(t, 9, view.Erased)
+	require.Equal(t, []string{"message in public.watermill_orders: foreign", "statistics: sampled"}, view.of("remains"))
+	b.actAs(store.UseEraser)
+	require.Equal(t, []string{"message in public.watermill_orders: foreign"}, b.erasing().of("unsearched"))
+}
+
+func TestReveals_AreInTheTrailAndOperationsAreMasked(t *testing.T) {
+	b := setup(t)
+	b.plant(erasedCustomer, erasedAddress)
+	checkout, err := saga.New(b.Store, saga.Definition[string]{Name: "checkout", Steps: []saga.Step[string]{
+		{Name: "confirm", Do: saga.Local(func(context.Context, *string) error { return nil })},
+	}})
+	require.NoError(t, err)
+	started, err := checkout.Start(t.Context(), dedup.Key{Scope: dedup.Global, ID: "1"}, "data")
+	require.NoError(t, err)
+	record := claimOn(t, "pay/"+erasedCustomer).ID.String()
+	for _, command := range [][]string{{"records", "show", record}, {"records", "list", "--status", "completed", "--json"}, {"story", record}} {
+		out, _ := b.do(0, command...)
+		require.Contains(t, out, "POST /customers/#/charges")
+		require.NotContains(t, strings.ToLower(out), erasedAddress)
+	}
+	reveal := func() (notes string, entries []store.TrailEntry) {
+		for _, command := range [][]string{
+			{"dead", "show", claimOn(t, erasedCustomer).ID.String(), "--payload"}, {"saga", "show", started.ID.String(), "--data"}, {"records", "show", record, "--provider-keys"},
+		} {
+			_, errOut := b.do(0, command...)
+			notes += errOut
+		}
+		entries, err := b.Trail(t.Context(), store.TrailQuery{Who: "bob"}, 10)
+		require.NoError(t, err)
+		return notes, entries
+	}
+	t.Setenv(cli.OperatorVariable, "bob")
+	b.actAs(store.UseReader)
+	notes, entries := reveal()
+	require.Equal(t, 3, strings.Count(notes, "not recorded"))
+	require.Empty(t, entries)
+	b.actAs(store.UseOperator)
+	_, entries = reveal()
+	require.Len(t, entries, 3)
+	t.Setenv("PGOPTIONS", "-c default_transaction_read_only=on")
+	notes, _ = reveal()
+	require.Equal(t, 3, strings.Count(notes, "not recorded"))
 }

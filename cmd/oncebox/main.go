@@ -24,6 +24,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/cmd/internal/design/designer"
+	"github.com/oncebox/oncebox/cmd/internal/erase"
 	"github.com/oncebox/oncebox/cmd/internal/keys"
 	"github.com/oncebox/oncebox/cmd/internal/reconcile"
 	"github.com/oncebox/oncebox/cmd/internal/relay"
@@ -76,7 +77,7 @@ func rootCommand() *cobra.Command {
 	group("Look",
 		repair.ConsoleCommand(), doctorCommand(), repair.StoryCommand(), top.StuckCommand(), top.Command(), repair.TrailCommand())
 	group("Repair",
-		repair.ClaimsCommand(), repair.DeadCommand(), repair.OutboxCommand(), reconcile.Command(), repair.RecordsCommand(),
+		repair.ClaimsCommand(), repair.DeadCommand(), erase.Command(), repair.OutboxCommand(), reconcile.Command(), repair.RecordsCommand(),
 		relay.Command(), repair.ResendCommand(), repair.SagaCommand())
 	group("Set up", keys.KeysetCommand(), migrateCommand(), repair.SweepCommand())
 	group("Develop", benchCommand(), designer.Command(factsOfDatabase), keys.Command())

@@ -107,6 +107,7 @@ func migrateGrantsCommand() *cobra.Command {
   sweeper   deletes expired rows
   reader    only reads, as ` + "`oncebox doctor` and `oncebox top`" + ` do
   operator  reads and repairs
+  eraser    erases personal data, and deletes old messages, dead letters and entries of the trail
   migrator  creates the tables in an existing schema; must own the tables of earlier migrations`,
 		Example: "  oncebox migrate grants --role billing\n  oncebox migrate grants --role watcher --for reader",
 		Args:    cli.NoArguments,

@@ -18,7 +18,7 @@ func (b *bed) sweep(args ...string) repair.SweptPartView {
 	out, _ := b.do(0, append([]string{"sweep", "--json"}, args...)...)
 	var view repair.SweepView
 	require.NoError(b.t, json.Unmarshal([]byte(out), &view))
-	require.Len(b.t, view.Parts, len(store.SweepParts()))
+	require.Len(b.t, view.Parts, len(store.SweepParts())+1, "and the published messages")
 	require.Equal(b.t, store.SweepClaims, view.Parts[0].Part)
 	return view.Parts[0]
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/oncebox/oncebox/internal/mask"
 )
 
 // ErrWindowOver means that an earlier call took effect, or may have, and that the provider may
@@ -97,12 +99,12 @@ func (c Call) WindowAfter(fate Outcome) time.Duration {
 // maxCallBytes bounds each text of a call.
 const maxCallBytes = 255
 
-// String returns the call's provider, step and operation.
+// String returns the call's provider, step and operation, in which addresses are masked.
 func (c Call) String() string {
 	if c.Step == "" {
-		return fmt.Sprintf("%s: %s", c.Provider, c.Operation)
+		return fmt.Sprintf("%s: %s", c.Provider, mask.Addresses(c.Operation))
 	}
-	return fmt.Sprintf("%s: %s: %s", c.Provider, c.Step, c.Operation)
+	return fmt.Sprintf("%s: %s: %s", c.Provider, c.Step, mask.Addresses(c.Operation))
 }
 
 // Format prints the result of String for every verb.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/mask"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -88,7 +89,7 @@ func (s Story) Moments() (moments []Moment) {
 			add(found.CreatedAt, "A step of saga %s", found.Saga)
 		}
 		for _, call := range found.Calls {
-			add(call.FirstAt, "Called %s: %s, %d×, outcome %s", call.Provider, call.Operation, call.Times, call.Fate())
+			add(call.FirstAt, "Called %s: %s, %d×, outcome %s", call.Provider, mask.Addresses(call.Operation), call.Times, call.Fate())
 		}
 		switch record := found.Record; {
 		case record.Status == dedup.Completed:

@@ -12,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store/postgres/internal/admin"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/erasure"
 	"github.com/oncebox/oncebox/store/postgres/internal/flow"
 	"github.com/oncebox/oncebox/store/postgres/internal/records"
 	"github.com/oncebox/oncebox/store/postgres/internal/relay"
@@ -25,12 +26,13 @@ import (
 // Invariant: an exported method of a part is a method of [Store] and [SQLStore], for ever. Whatever else this package
 // needs of a part is a function.
 type (
-	relayPart  = relay.Store
-	recordPart = records.Store
-	sagaPart   = sagas.Store
-	sweepPart  = sweep.Store
-	adminPart  = admin.Store
-	flowPart   = flow.Store
+	relayPart   = relay.Store
+	recordPart  = records.Store
+	sagaPart    = sagas.Store
+	sweepPart   = sweep.Store
+	adminPart   = admin.Store
+	flowPart    = flow.Store
+	erasurePart = erasure.Store
 )
 
 // ledger is what [Store] and [SQLStore] share: everything but the unit of work.
@@ -41,6 +43,7 @@ type ledger struct {
 	sweepPart
 	adminPart
 	flowPart
+	erasurePart
 
 	db  *db.DB
 	sql statements
@@ -73,6 +76,7 @@ func (l *ledger) open(config Config, from db.Source, carried func(context.Contex
 	l.sweepPart = sweep.New(l.db)
 	l.flowPart = flow.New(l.db, &l.vetting.narrow)
 	l.adminPart = admin.New(l.db, &l.recordPart, &l.flowPart, admin.Outbox{Append: l.appendOn, Wake: l.WakeNow})
+	l.erasurePart = erasure.New(l.db, erasure.Drops{Letter: l.DropLetter, Parked: l.DropParked, Deferred: flow.Dropping(&l.flowPart)})
 }
 
 // statements are the SQL texts of a message's transaction with the schema put in, once, when a store is opened. Each

@@ -47,6 +47,7 @@ var importers = map[string][]string{
 	module + "/internal/testing": {"internal/testing"},
 	// The parts of the Postgres store reach the database through db, and not each other.
 	module + "/store/postgres/internal/admin":   {"store/postgres/."},
+	module + "/store/postgres/internal/erasure": {"store/postgres/."},
 	module + "/store/postgres/internal/records": {"store/postgres/.", "store/postgres/internal/admin"},
 	module + "/store/postgres/internal/relay":   {"store/postgres/."},
 	module + "/store/postgres/internal/sagas":   {"store/postgres/."},

@@ -13,6 +13,7 @@ import (
 var roles = []reflect.Type{
 	reflect.TypeFor[store.Auditing](),
 	reflect.TypeFor[store.Expiring](),
+	reflect.TypeFor[store.Erasing](),
 	reflect.TypeFor[store.Forecasting](),
 	reflect.TypeFor[store.Operator](),
 	reflect.TypeFor[store.Outbox](),

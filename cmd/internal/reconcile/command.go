@@ -15,6 +15,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/cmd/internal/statement"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/mask"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -233,7 +234,7 @@ func (r *reconciliation) list(one Difference, state string, resolved bool) {
 	}
 	if r.view.Counts[one.What]++; r.view.Counts[one.What] <= maxDivergences {
 		r.view.Found = append(r.view.Found, divergenceView{
-			What: one.What, Claim: one.Claim.String(), Consumer: one.Consumer, State: state, Step: one.Step, Operation: one.Operation,
+			What: one.What, Claim: one.Claim.String(), Consumer: one.Consumer, State: state, Step: one.Step, Operation: mask.Addresses(one.Operation),
 			Reference: one.Reference, Objects: one.Objects, Resolved: resolved,
 		})
 	}

@@ -201,6 +201,10 @@ func showLetterCommand() *cobra.Command {
 		}
 		parts := []any{append(fields, []any{"forecast", foretold(forecast)}, []any{"next", view.Next})}
 		if whole {
+			what := store.Reveal{Consumer: letter.Consumer.Name, ClaimID: letter.ClaimID, Letter: letter.ID, Why: "dead show --payload"}
+			if err := noteReveal(ctx, s, what); err != nil {
+				return err
+			}
 			s.Note("this is the whole message, including any personal or secret data")
 			view.Message = viewOfMessage(letter)
 			metadata := cli.Table{{"METADATA", "VALUE"}}

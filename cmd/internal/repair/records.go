@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/mask"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -80,7 +81,7 @@ func viewOfRecord(one store.RecordState) recordView {
 	}
 	for _, made := range one.Calls {
 		view.Calls = append(view.Calls, callView{
-			Provider: made.Provider, Step: made.Step, Operation: made.Operation, Generation: made.Generation,
+			Provider: made.Provider, Step: made.Step, Operation: mask.Addresses(made.Operation), Generation: made.Generation,
 			Outcome: string(made.Fate()), Times: made.Times, FirstAt: cli.Instant(made.FirstAt), Reference: made.Reference,
 		})
 	}
@@ -144,6 +145,9 @@ func showRecordCommand() *cobra.Command {
 		}
 		calls := cli.Table{{"PROVIDER", "STEP", "OPERATION", "GENERATION", "OUTCOME", "TIMES", "FIRST", "REFERENCE"}}
 		if keys {
+			if err := noteReveal(ctx, s, store.Reveal{Consumer: one.Consumer.Name, ClaimID: id, Why: "records show --provider-keys"}); err != nil {
+				return err
+			}
 			s.Note("these keys can repeat a call or reveal its result: keep them to yourself")
 			calls[0] = append(calls[0], "KEY")
 		}

@@ -212,6 +212,11 @@ func showSagaCommand() *cobra.Command {
 		if logErr != nil {
 			return logErr
 		}
+		if data {
+			if err := noteReveal(ctx, s, store.Reveal{Consumer: choices.Now.Name, ClaimID: id, Why: "saga show --data"}); err != nil {
+				return err
+			}
+		}
 		return printSaga(s, choices, err, log, data)
 	})
 }

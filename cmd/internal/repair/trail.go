@@ -55,7 +55,7 @@ func TrailCommand() *cobra.Command {
 			"Decisions about a saga are deleted with its instance.",
 	}
 	flags := command.Flags()
-	flags.StringVar(&about, "about", "", "only entries of this kind: letter, claim, record, saga or outbox")
+	flags.StringVar(&about, "about", "", "only entries of this kind: letter, claim, record, saga, outbox or erasure")
 	flags.StringVar(&claim, "claim", "", "only entries of this claim, or instance of a saga")
 	flags.StringVar(&which.Consumer, "consumer", "", "only entries of this consumer or saga")
 	flags.StringVar(&which.Who, "who", "", "only entries of this operator")

@@ -23,8 +23,8 @@ SELECT at, 's' || saga_id || lpad(version::text, 19, '0'), 'saga'::text, (SELECT
        saga_id, NULL::uuid, 0::bigint, event, who, why, step
 FROM oncebox.saga_log AS log
 WHERE who <> ''`, `
-SELECT at, 'o' || lpad(id::text, 19, '0'), 'outbox'::text, NULL::smallint,
-       NULL::uuid, NULL::uuid, coalesce(parked, 0), verb, who, why, topic
+SELECT at, 'o' || lpad(id::text, 19, '0'), CASE verb WHEN 'erase' THEN 'erasure' ELSE 'outbox' END, NULL::smallint,
+       NULL::uuid, NULL::uuid, coalesce(parked, 0), verb, who, why, CASE verb WHEN 'erase' THEN detail ELSE topic END
 FROM oncebox.outbox_audit`,
 }
 

@@ -255,8 +255,12 @@ func (s *Store) recordClaimant(ctx context.Context, claim store.RecordClaim) (*d
 const reclaimRecord = `
 UPDATE oncebox.idempotency_store
 SET lock_version = lock_version + 1, locked_until = oncebox.clock() + make_interval(secs => $3), holder = $4,
-    attempts = attempts + CASE WHEN ended THEN 0 ELSE 1 END, ended = false, released = false
+    attempts = attempts + CASE WHEN ended THEN 0 ELSE 1 END, ended = false, released = false,` + keyAgain + `
 WHERE claim_id = $1 AND lock_version = $2 AND status = 'PROCESSING' AND locked_until <= oncebox.clock()` + leaseTaken
+
+// keyAgain puts back a key that an erasure has replaced by its digest, $5: a reconciler may have to ask for this run.
+const keyAgain = `
+    scope = CASE idempotency_key WHEN $5 THEN $6 ELSE scope END, idempotency_key = CASE idempotency_key WHEN $5 THEN $7 ELSE idempotency_key END`
 
 // nextGeneration resets a record as if it had never run.
 const nextGeneration = `
@@ -268,7 +272,7 @@ const nextGeneration = `
 // renewRecord opens the next generation.
 const renewRecord = `
 UPDATE oncebox.idempotency_store
-SET locked_until = oncebox.clock() + make_interval(secs => $3), holder = $4, fingerprint = $5, ended = false,` + nextGeneration + `
+SET locked_until = oncebox.clock() + make_interval(secs => $3), holder = $4, fingerprint = $8, ended = false,` + keyAgain + `,` + nextGeneration + `
 WHERE claim_id = $1 AND lock_version = $2 AND status <> 'PROCESSING' AND failure_class IS DISTINCT FROM 'indeterminate'` + leaseTaken
 
 // Reclaim takes over a lease that has run out; see [store.Records].
@@ -294,8 +298,10 @@ func (s *Store) retake(ctx context.Context, claim store.RecordClaim, seen int64,
 		return lease, nil, err
 	}
 	var taken *store.RecordLease
+	scope, key := claim.KeptKey()
+	args := []any{db.UUIDOf(claim.ID), seen, db.Seconds(claim.Lease), holderOf(claim), claim.Key.Digest(), scope, key}
 	err = s.db.Pipeline(ctx,
-		leaseCall(claim, consumer, &taken, sql, append([]any{db.UUIDOf(claim.ID), seen, db.Seconds(claim.Lease), holderOf(claim)}, more...)...),
+		leaseCall(claim, consumer, &taken, sql, append(args, more...)...),
 		s.findCall(claim.ID, "", &held),
 	)
 	switch {

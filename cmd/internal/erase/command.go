@@ -1,0 +1,181 @@
+package erase
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/store"
+)
+
+const help = `Erase one person's data from all tables, and list what remains.
+
+Pass each identifier of the person, such as a customer number, an address or a phone number. To keep them out
+of the process list and the shell's history, pass none, and give them on standard input, one on each line.
+They are found in any case and in the usual encodings; encrypted content needs the keyset in the environment.
+
+Answers, keys, error texts, the data of ended sagas and the reasons in the trail are erased. All published
+messages are deleted, whoever's they are. What keeps a duplicate from taking effect stays. So does unfinished
+work: the exit status is then 3, and each line says what to do. A near match, such as customer-47112 for
+customer-4711, is only listed.
+
+It needs the grants for an eraser; --dry-run works with those of a reader.`
+
+// Command returns `oncebox erase`.
+func Command() *cobra.Command {
+	var chosen options
+	command := &cobra.Command{
+		Use: "erase [identifier...]", Short: "Erase one person's data, and list what remains", Long: help, Args: cobra.ArbitraryArgs,
+		Example: "  oncebox erase customer-4711 c4711@example.com --dry-run\n  oncebox erase --why 'request 2291' < identifiers.txt",
+	}
+	flags := command.Flags()
+	flags.BoolVar(&chosen.drop, "drop", false, "also drop the person's dead, deferred, parked and delayed messages; they are never delivered")
+	flags.StringSliceVar(&chosen.include, "include", nil, "IDs of near or unsearched matches that are the person's, separated by commas")
+	flags.DurationVar(&chosen.wait, "wait", 10*time.Second, "how long to wait for relays, so that the person's published messages can go")
+	return cli.Changes(command, func(ctx context.Context, s *cli.Session, st store.Erasing, o cli.Order, args []string) error {
+		person, err := personOf(args, command.InOrStdin())
+		if err != nil {
+			return cli.WrongUse("%w", err)
+		}
+		if checking, can := st.(store.Checking); can && !o.Dry {
+			if err := checking.Check(ctx, store.UseEraser); err != nil {
+				return err
+			}
+		}
+		o.Who, o.Why = person.without(o.Who), person.without(o.Why)
+		return (&erasure{Order: o, options: chosen, store: st, person: person, note: s.Note}).report(ctx, s)
+	})
+}
+
+// personOf reads standard input if there are no arguments, or "-" is one of them.
+func personOf(args []string, in io.Reader) (*Person, error) {
+	identifiers := slices.DeleteFunc(slices.Clone(args), func(one string) bool { return one == "-" })
+	if len(identifiers) < len(args) || len(args) == 0 && !cli.IsTerminal(in) {
+		const most = mostIdentifiers * (mostBytes + 2)
+		text, err := io.ReadAll(io.LimitReader(in, most+1))
+		if err != nil || len(text) > most {
+			return nil, errors.Join(fmt.Errorf("standard input must have up to %d identifiers, one on each line", mostIdentifiers), err)
+		}
+		for line := range strings.Lines(strings.TrimPrefix(string(text), "\ufeff")) {
+			if strings.TrimSpace(line) != "" {
+				identifiers = append(identifiers, line)
+			}
+		}
+	}
+	return NewPerson(identifiers)
+}
+
+// without returns an operator's words as the trail may keep them.
+func (p *Person) without(words string) string {
+	if words = p.Redact(words, " "); len(words) > 255 { // the replacement is longer than some identifiers
+		return Redacted
+	}
+	return words
+}
+
+// noteTimeout bounds the entry of an erasure that was interrupted.
+const noteTimeout = 10 * time.Second
+
+// report runs the erasure, records it even if it has failed, and prints its findings.
+func (e *erasure) report(ctx context.Context, s *cli.Session) error {
+	failed := e.run(ctx)
+	summary := fmt.Sprintf("%d erased, %d remaining, %d unsearched, %d near", e.counts[erased], e.counts[remains], e.counts[unsearched], e.counts[near])
+	if failed != nil {
+		summary += ", interrupted"
+	}
+	if !e.Dry {
+		noting, cancel := context.WithTimeout(context.WithoutCancel(ctx), noteTimeout)
+		defer cancel()
+		failed = errors.Join(failed, e.store.NoteErasure(noting, e.Who, e.Why, summary))
+	}
+	if err := errors.Join(failed, e.print(s, summary)); err != nil {
+		return err
+	}
+	for i, id := range e.include {
+		if !e.included[id] {
+			s.Note("ID %d of --include names nothing", i+1)
+		}
+	}
+	if left := e.counts[remains] + e.counts[unsearched]; left > 0 {
+		return cli.Found("%s; see the list, then run this again", cli.Agreeing(left, "piece remains", "pieces remain"))
+	}
+	return nil
+}
+
+// view is the result of an erasure.
+type view struct {
+	DryRun     bool          `json:"dry_run"`
+	Erased     int64         `json:"erased"`
+	Remaining  int64         `json:"remaining"`
+	Unsearched int64         `json:"unsearched"`
+	Near       int64         `json:"near"`
+	Published  int64         `json:"published_deleted"`
+	Findings   []findingView `json:"findings"`
+}
+
+type findingView struct {
+	Result result     `json:"result"`
+	Kind   string     `json:"kind"`
+	ID     string     `json:"id"`
+	Fields []string   `json:"fields"`
+	Stays  store.Stay `json:"stays,omitempty"`
+	Why    string     `json:"why,omitempty"`
+}
+
+func (e *erasure) print(s *cli.Session, summary string) error {
+	whole := view{e.Dry, e.counts[erased], e.counts[remains], e.counts[unsearched], e.counts[near], e.emptied, []findingView{}}
+	rows := cli.Table{{"RESULT", "WHAT", "ID", "IN", "WHY"}}
+	for _, shown := range []result{erased, near, unsearched, remains} {
+		for _, one := range e.listed {
+			if one.result != shown {
+				continue
+			}
+			found := findingView{one.result, one.kind, one.id, append([]string{}, one.fields...), one.stays, why(one)}
+			whole.Findings = append(whole.Findings, found)
+			if rows = append(rows, []any{found.Result, found.Kind, found.ID, cli.OrDash(strings.Join(found.Fields, ",")), found.Why}); e.Dry && shown == erased {
+				rows[len(rows)-1][0] = "would erase"
+			}
+		}
+		if e.counts[shown] > mostListed {
+			s.Note("%s: only the first %d of %d are listed", shown, mostListed, e.counts[shown])
+		}
+	}
+	if e.Dry {
+		return s.Print(whole, rows, "a run would end with "+summary)
+	}
+	return s.Print(whole, rows, summary+"; "+cli.Counted(e.emptied, "published message")+" of anybody deleted")
+}
+
+var reasons = map[store.Stay]string{
+	"":                     "it has changed meanwhile",
+	store.StaysUndelivered: "it is the only copy: let it be delivered, or add --drop",
+	store.StaysUnpublished: "it is not published yet: wait for a relay",
+	store.StaysPublished:   "it shares a table with messages that are unpublished or in use: wait for a relay, or for a backup to end",
+	store.StaysRunning:     "its intent or saga has not ended: let it finish, or see `oncebox stuck`",
+	store.StaysUnresolved:  "its outcome is unknown: resolve that first, see `oncebox records list`",
+	store.StaysRedrivable:  "a redrive needs it: redrive or drop its dead letter",
+	store.StaysNeeded:      "services or reconcilers work with this field",
+	store.StaysForeign:     "the table is a broker's: delete the row once every group has read it",
+	store.StaysSampled:     "pg_stats has a sample: run `oncebox migrate up`, or see docs/security.md",
+}
+
+func why(one finding) string {
+	switch {
+	case one.result == near:
+		return "part of a longer identifier: if it is the person's, add its ID to --include"
+	case one.result == unsearched && one.cause != nil:
+		return one.cause.Error()
+	case one.result == unsearched:
+		return "compressed in another format than gzip or zlib, or too large or deep: if it is the person's, add its ID to --include"
+	case one.result == remains:
+		return reasons[one.stays]
+	}
+	return ""
+}

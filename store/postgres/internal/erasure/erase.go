@@ -1,0 +1,142 @@
+package erasure
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
+)
+
+// eraser erases a row of a place, and reports whether it has.
+type eraser func(ctx context.Context, s *Store, p place, order store.ErasureOrder) (bool, error)
+
+// Erase erases a row, or drops an undelivered message; see [store.Erasing].
+func (s *Store) Erase(ctx context.Context, order store.ErasureOrder) (erased bool, err error) {
+	if err := (store.Order{Who: order.Who, Why: order.Why}).Validate(); err != nil {
+		return false, fmt.Errorf("erase: %w", err)
+	}
+	p, _, err := s.placeNamed(ctx, order.Place)
+	if err != nil {
+		return false, db.Unavailable("erase", err)
+	}
+	if p.erase == nil || len(order.Key) != len(strings.Fields(p.key)) {
+		return false, errors.New("erase: Place, Key: name nothing that can be erased")
+	}
+	erased, err = p.erase(ctx, s, p, order)
+	if errors.Is(err, store.ErrNoLetter) || errors.Is(err, store.ErrNotParked) {
+		return false, nil
+	}
+	return erased, db.Unavailable("erase "+p.kind, err)
+}
+
+// change runs a statement that ends with RETURNING.
+func (s *Store) change(ctx context.Context, sql string, args []any) (changed bool, err error) {
+	err = s.db.Pipeline(ctx, db.Unhurried, db.Call{SQL: sql, Args: args, Each: db.NoteRow(&changed)})
+	return changed && err == nil, err
+}
+
+// update changes a row, unless it has to stay by now. The parameters in set follow those of the key.
+func (s *Store) update(ctx context.Context, p place, key []string, set string, args ...any) (bool, error) {
+	sql := "UPDATE " + p.from + " AS one SET " + s.db.In(set) + " WHERE " + p.compared("=") + " AND " + cmp.Or(p.stays, "NULL") + " IS NULL RETURNING 1"
+	return s.change(ctx, sql, arguments(key, args...))
+}
+
+func deleting(ctx context.Context, s *Store, p place, order store.ErasureOrder) (bool, error) {
+	return s.change(ctx, "DELETE FROM "+p.from+" AS one WHERE "+p.compared("=")+" RETURNING 1", arguments(order.Key))
+}
+
+func dropLetter(ctx context.Context, s *Store, _ place, order store.ErasureOrder) (bool, error) {
+	err := s.drops.Letter(ctx, store.LetterOrder{Letter: idOf(order.Key), Who: order.Who, Why: order.Why})
+	return err == nil, err
+}
+
+func dropParked(ctx context.Context, s *Store, _ place, order store.ErasureOrder) (bool, error) {
+	number, err := strconv.ParseInt(order.Key[0], 10, 64)
+	if err == nil {
+		err = s.drops.Parked(ctx, store.Order{Number: number, Who: order.Who, Why: order.Why})
+	}
+	return err == nil, err
+}
+
+func dropDeferred(ctx context.Context, s *Store, _ place, order store.ErasureOrder) (bool, error) {
+	return s.drops.Deferred(ctx, idOf(order.Key))
+}
+
+// eraseFields replaces the texts in which the person is.
+func eraseFields(ctx context.Context, s *Store, p place, order store.ErasureOrder) (bool, error) {
+	var set []string
+	for name := range strings.FieldsSeq(p.fields) {
+		if _, found := order.Fields[name]; found {
+			set = append(set, name+" = 'erased'")
+		}
+	}
+	if len(set) == 0 {
+		return false, nil
+	}
+	return s.update(ctx, p, order.Key, strings.Join(set, ", "))
+}
+
+const (
+	emptySaga = `data = 'null', scope = 'erased', saga_key = 'erased', last_error = ''`
+	// emptyLog keeps an operator's entry in the trail.
+	emptyLog = `reason = '', why = CASE WHEN why = '' THEN '' ELSE 'erased' END, who = CASE WHEN $3 THEN 'erased' ELSE who END`
+)
+
+func eraseSaga(ctx context.Context, s *Store, p place, order store.ErasureOrder) (bool, error) {
+	return s.update(ctx, p, order.Key, emptySaga)
+}
+
+func eraseLog(ctx context.Context, s *Store, p place, order store.ErasureOrder) (bool, error) {
+	_, who := order.Fields["who"]
+	return s.update(ctx, p, order.Key, emptyLog, who)
+}
+
+const (
+	readRecord = `SELECT scope, idempotency_key, last_error FROM oncebox.idempotency_store WHERE claim_id = $1::text::uuid`
+
+	// emptyRecord leaves claim ID, fingerprint, status and code, by which a duplicate is answered.
+	emptyRecord = `
+scope = $2, idempotency_key = $3, last_error = CASE WHEN last_error IN ('', $4) THEN last_error ELSE 'erased' END,
+response_omitted = CASE WHEN response_header IS NULL AND response_body IS NULL THEN response_omitted ELSE 'policy' END,
+response_header = NULL, response_body = NULL, response_digest = NULL, response_sealed = false`
+)
+
+// eraseRecord stores key and scope as if they had been withheld, if the person is in one of them. Consumers know the
+// record in that form too, and the next run of its intent puts them back for reconcilers.
+func eraseRecord(ctx context.Context, s *Store, p place, order store.ErasureOrder) (bool, error) {
+	var key dedup.Key
+	var state string
+	err := s.db.Query(ctx, func(on db.Session) error {
+		return on.Row(ctx, s.db.In(readRecord), arguments(order.Key), &key.Scope, &key.ID, &state)
+	})
+	if errors.Is(err, db.ErrNoRows) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	if !isState(state) {
+		state = ""
+	}
+	_, inScope := order.Fields["scope"]
+	_, inKey := order.Fields["idempotency_key"]
+	withhold := (inScope || inKey) && !isRun(key.Scope) && !(store.Unresolved{Key: key}).Withheld()
+	scope, id := store.RecordClaim{Key: key, WithholdKey: withhold}.KeptKey()
+	return s.update(ctx, p, order.Key, emptyRecord, scope, id, state)
+}
+
+// renameCall keeps two calls apart that differed only in what is erased.
+const renameCall = `
+step = $6, operation = $7 || CASE WHEN EXISTS (
+  SELECT FROM oncebox.provider_key WHERE (claim_id, generation, provider, step, operation) = (one.claim_id, one.generation, one.provider, $6, $7)
+) THEN ' ' || left(gen_random_uuid()::text, 8) ELSE '' END`
+
+func eraseCall(ctx context.Context, s *Store, p place, order store.ErasureOrder) (bool, error) {
+	step, operation := order.Key[3], order.Key[4]
+	return s.update(ctx, p, order.Key, renameCall, cmp.Or(order.Fields["step"], step), cmp.Or(order.Fields["operation"], operation))
+}
