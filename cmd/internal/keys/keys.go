@@ -4,12 +4,15 @@ package keys
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
@@ -90,9 +93,9 @@ func assessCommand() *cobra.Command {
 func vetCommand() *cobra.Command {
 	return vetting("vet", "Check for fields that vary between retries and can't be part of a key; exit status 3 if any do",
 		"A key must be the same on every attempt of an intent. Timestamps, attempt counters and the broker's\n"+
-			"delivery metadata are not.\n\n"+
+			"delivery metadata are not. Only names are judged: one that may be a business date, such as created_at, passes.\n\n"+
 			"The field names are read from standard input, one per line:\n"+
-			"  printf 'order_id\\ncreated_at\\n' | oncebox keys vet",
+			"  printf 'order_id\\ntimestamp\\n' | oncebox keys vet",
 		dedup.VetName)
 }
 
@@ -102,23 +105,39 @@ type refusedLine struct {
 	Why  string `json:"why"`
 }
 
-// vetting is a command that judges each line of its input.
+// anyLines splits at LF, CR LF and CR.
+func anyLines(data []byte, atEOF bool) (advance int, line []byte, err error) {
+	at := bytes.IndexAny(data, "\r\n")
+	if at >= 0 && at+1 < len(data) && data[at] == '\r' && data[at+1] != '\n' {
+		return at + 1, data[:at], nil
+	}
+	return bufio.ScanLines(data, atEOF)
+}
+
+// vetting is a command that judges each line of its input, without the blanks around it. It skips empty lines.
 func vetting(name, short, long string, judge func(line string) error) *cobra.Command {
 	command := &cobra.Command{Use: name, Short: short, Long: short + ".\n\n" + long, Args: cli.NoArguments}
 	cli.JSONFlag(command)
 	command.RunE = func(command *cobra.Command, _ []string) error {
-		lines := bufio.NewScanner(command.InOrStdin())
+		// A byte order mark selects UTF-16, as Windows writes it; other bytes pass unchanged.
+		lines := bufio.NewScanner(transform.NewReader(command.InOrStdin(), unicode.BOMOverride(transform.Nop)))
+		lines.Split(anyLines)
 		lines.Buffer(nil, dedup.MaxLongIDBytes+2)
-		read, refused := 0, []refusedLine{}
+		number, read, refused := 0, 0, []refusedLine{}
 		for lines.Scan() {
+			number++
+			line := strings.Trim(lines.Text(), " \t\ufeff\x1a")
+			if line == "" {
+				continue
+			}
 			read++
-			if err := judge(strings.TrimRight(lines.Text(), "\r")); err != nil {
-				refused = append(refused, refusedLine{read, err.Error()})
+			if err := judge(line); err != nil {
+				refused = append(refused, refusedLine{number, err.Error()})
 			}
 		}
 		switch {
 		case errors.Is(lines.Err(), bufio.ErrTooLong):
-			return fmt.Errorf("line %d is longer than %d bytes, and so is not a key", read+1, dedup.MaxLongIDBytes)
+			return fmt.Errorf("line %d is longer than %d bytes, and so is not a key", number+1, dedup.MaxLongIDBytes)
 		case lines.Err() != nil:
 			return fmt.Errorf("read standard input: %w", lines.Err())
 		case read == 0:
