@@ -16,8 +16,9 @@ import (
 // Each notification item is a separate event, scoped to its merchant account. Adyen signs eight fields of an item,
 // including its identity, amount and outcome; only the connection protects the rest. Adyen retries for 30 days.
 //
-// Only the first of several duplicates is stored, although Adyen may correct details in a later one. Webhooks
-// signed in the HmacSignature header are not supported. docs/webhooks.md has recipes for both cases.
+// Only the first of several duplicates is stored, although Adyen may correct details in a later one. A CAPTURE
+// whose reason says that it was recaptured is a new event. Webhooks signed in the HmacSignature header are not supported.
+// docs/webhooks.md has recipes for both cases.
 func Adyen(keys ...string) Sender {
 	return Sender{
 		Name: "adyen", Signature: newAdyenSignature(keys), Events: List{Field: adyenItems, Each: ReaderFunc(readAdyen)},
@@ -94,9 +95,15 @@ func readAdyen(r *Request) ([]Event, error) {
 		return nil, err
 	}
 	field := func(name string) Place { return Place{Field: adyenItem + "." + name} }
-	return OneEvent{
+	events, err := OneEvent{
 		// The time of the event may differ from try to try.
 		ID:    []Place{field("eventCode"), field("pspReference"), field("success")},
 		Scope: field("merchantAccountCode"), Type: field("eventCode"),
 	}.Read(r)
+	// A capture that Adyen repeats after CAPTURE_FAILED may differ from the first in its reason only. That is not
+	// signed, so it selects one further id and no more.
+	if err == nil && events[0].Type == "CAPTURE" && strings.Contains(strings.ToLower(r.Field(adyenItem+".reason")), "recaptured") {
+		events[0].ID = append(events[0].ID, "recaptured")
+	}
+	return events, err
 }

@@ -2,6 +2,8 @@ package webhook_test
 
 import (
 	"crypto/sha1"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -177,5 +179,26 @@ func TestOwnSender_IsCheckedWhenItIsMade(t *testing.T) {
 		sender.Name = "acme"
 		_, err := webhook.New(b.store, webhook.Config{Name: "endpoint", Topic: "events", Sender: sender})
 		require.ErrorContains(t, err, fault)
+	}
+}
+
+func TestAdyen_ACaptureThatIsMadeAgainIsNews(t *testing.T) {
+	t.Parallel()
+	p := peers()["adyen"]
+	b := setup(t, p.sender, nil)
+	key, err := hex.DecodeString(secrets[0])
+	require.NoError(t, err)
+	for _, one := range []struct {
+		code, reason string
+		stored       int
+	}{
+		{"CAPTURE", "", 1}, {"CAPTURE_FAILED", "technical", 2}, {"CAPTURE", "corrected", 2}, {"CAPTURE_FAILED", "not recaptured", 2},
+		{"CAPTURE", "Transaction Recaptured", 3}, {"CAPTURE", "Transaction Recaptured", 3}, {"CAPTURE", "Transaction Auto-recaptured", 3},
+	} {
+		signature := inBase64(mac(sha256.New, string(key), "c-1:p-1:Shop:order:1130:EUR:"+one.code+":true"))
+		b.status(http.StatusOK, p.with(fmt.Sprintf(`{"notificationItems": [{"NotificationRequestItem": {"additionalData": {"hmacSignature": %q},
+			"pspReference": "c-1", "originalReference": "p-1", "merchantAccountCode": "Shop", "merchantReference": "order",
+			"amount": {"value": 1130, "currency": "EUR"}, "eventCode": %q, "reason": %q, "success": "true"}}]}`, signature, one.code, one.reason), "", 0))
+		require.Len(t, b.stored(), one.stored, one)
 	}
 }
