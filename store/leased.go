@@ -268,6 +268,9 @@ type MadeCall struct {
 	// Window and SuccessWindow come from the most recently opened [provider.Call], to the microsecond, and start at
 	// FirstAt. Both are nil if the call was recorded by a release or schema that did not store them.
 	Window, SuccessWindow *time.Duration
+	// Amount is the last one that the call was opened with. It is zero if none was stated, or if the schema could not
+	// store it.
+	Amount provider.Amount
 }
 
 // DerivedReference recomputes the call's [provider.Reference] from the consumer's name and the record's key. It

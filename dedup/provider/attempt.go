@@ -55,7 +55,7 @@ type Attempt struct {
 //	}
 //	defer attempt.End(ctx, provider.Unknown) // counts if nothing else was said
 //
-// Errors are [ErrNoIntent], those of [Ledger], and validation errors of the profile or configuration.
+// Errors are [ErrNoIntent], those of [Ledger], and validation errors of the profile, the configuration or the amount.
 func Begin(ctx context.Context, profile Profile, config AttemptConfig) (*Attempt, error) {
 	holds := profile.rulesFor(config.Operation, nil)
 	attempt, err := begin(ctx, holds.Profile, opening{AttemptConfig: config, repeatable: holds.repeatable})
@@ -101,6 +101,10 @@ func begin(ctx context.Context, profile Profile, config opening) (*Attempt, erro
 	}
 	call := Call{Provider: profile.Name, Step: step, Operation: config.Operation, Key: derived, Parameters: parameters, Reference: reference}
 	call.Window, call.SuccessWindow = profile.windows(config.repeatable)
+	if call.Amount, err = amountFrom(ctx); err != nil {
+		found.tally.refuse(call, err)
+		return nil, err
+	}
 	if config.byPath {
 		if err := found.checkIDs(ctx, call); err != nil {
 			return nil, err

@@ -69,6 +69,8 @@ type Call struct {
 	// Reference is the result of [Reference] for the call's step. It identifies the payment in the provider's
 	// statements, if the handler sent it. At most 64 bytes. Optional.
 	Reference string
+	// Amount is the one from [WithAmount]. Optional.
+	Amount Amount
 }
 
 // Validate reports every invalid field, without the text that it holds.
@@ -84,6 +86,9 @@ func (c Call) Validate() error {
 	}
 	if c.Window < 0 || c.SuccessWindow < 0 {
 		wrong = append(wrong, fmt.Errorf("Window, SuccessWindow: %v or %v is negative", c.Window, c.SuccessWindow))
+	}
+	if c.Amount != (Amount{}) {
+		wrong = append(wrong, c.Amount.validate())
 	}
 	return errors.Join(wrong...)
 }

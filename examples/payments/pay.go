@@ -52,6 +52,7 @@ func (t till) charge(ctx context.Context, due PaymentDue) (*stripe.PaymentIntent
 	if err != nil {
 		return nil, err
 	}
+	ctx = provider.WithAmount(ctx, due.Cents, due.Currency) // for oncebox reconcile; Stripe counts ISK, UGX and MGA otherwise
 	payment, err := t.client.V1PaymentIntents.Create(ctx, &stripe.PaymentIntentCreateParams{
 		Amount:        stripe.Int64(due.Cents),
 		Currency:      stripe.String(due.Currency),

@@ -53,7 +53,7 @@ func TestStorage_IsTestedWithTheRolesThatItHas(t *testing.T) {
 
 func backend(st *memory.Store) storetest.Backend {
 	return storetest.Backend{
-		Inbox: st, Letters: st, Outbox: st, Operator: st, Records: st, Calls: st, References: true, Expects: true, Resolver: st, Sagas: st, Repairs: st, Watched: st, Sweeping: st,
+		Inbox: st, Letters: st, Outbox: st, Operator: st, Records: st, Calls: st, References: true, Amounts: true, Expects: true, Resolver: st, Sagas: st, Repairs: st, Watched: st, Sweeping: st,
 		Advance: func(_ context.Context, d time.Duration) error {
 			st.Advance(d)
 			return nil

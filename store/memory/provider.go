@@ -41,6 +41,7 @@ func (s *Store) OpenCall(ctx context.Context, lease store.RecordLease, asked pro
 		made.Provider, made.Step, made.Operation, made.Generation = asked.Provider, asked.Step, asked.Operation, lease.Generation
 		made.Times++
 		made.Reference = cmp.Or(made.Reference, asked.Reference)
+		made.Amount = cmp.Or(asked.Amount, made.Amount)
 		made.Window, made.SuccessWindow = &asked.Window, &asked.SuccessWindow
 		s.calls[nameOf(lease, asked)] = made
 		key = made.Key

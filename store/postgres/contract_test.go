@@ -99,7 +99,7 @@ func TestStore_KeepsTheContract(t *testing.T) {
 func backend(db *pgtest.DB, st *postgres.Store) storetest.Backend {
 	st.LookAtAllTimers()
 	return storetest.Backend{
-		Inbox: st, Letters: st, Outbox: st, Operator: st, Records: st, Calls: st, References: true, Expects: true, Resolver: st, Sagas: st, Repairs: st, Sweeping: st, Watched: st, Advance: advance(db),
+		Inbox: st, Letters: st, Outbox: st, Operator: st, Records: st, Calls: st, References: true, Amounts: true, Expects: true, Resolver: st, Sagas: st, Repairs: st, Sweeping: st, Watched: st, Advance: advance(db),
 		Read:  func(ctx context.Context) ([]string, error) { return effects(ctx, db) },
 		Write: func(ctx context.Context, value string) error { return write(ctx, db, value) },
 		Abort: func(ctx context.Context) error {
@@ -148,7 +148,7 @@ func TestSQLStore_KeepsTheContract(t *testing.T) {
 		st := openSQL(t, db)
 		st.LookAtAllTimers()
 		return storetest.Backend{
-			Inbox: st, Letters: st, Outbox: st, Operator: st, Records: st, Calls: st, References: true, Expects: true, Resolver: st, Sagas: st, Repairs: st, Sweeping: st, Watched: st, Advance: advance(db), Repeats: true,
+			Inbox: st, Letters: st, Outbox: st, Operator: st, Records: st, Calls: st, References: true, Amounts: true, Expects: true, Resolver: st, Sagas: st, Repairs: st, Sweeping: st, Watched: st, Advance: advance(db), Repeats: true,
 			Read:  func(ctx context.Context) ([]string, error) { return effects(ctx, db) },
 			Write: func(ctx context.Context, value string) error { return writeSQL(ctx, db, value) },
 			Abort: func(ctx context.Context) error {

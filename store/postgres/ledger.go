@@ -71,7 +71,7 @@ func (l *ledger) open(config Config, from db.Source, carried func(context.Contex
 	l.bell, l.sagaBell, l.unrelayed = bell.New(), bell.New(), newUnrelayed(config.Logger)
 
 	l.relayPart = relay.New(l.db)
-	l.recordPart = records.New(l.db)
+	l.recordPart = records.New(l.db, config.Logger)
 	l.sagaPart = sagas.New(l.db, sagas.ScanEvery)
 	l.sweepPart = sweep.New(l.db)
 	l.flowPart = flow.New(l.db, &l.vetting.narrow)

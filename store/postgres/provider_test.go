@@ -2,6 +2,7 @@ package postgres_test
 
 import (
 	"context"
+	"log/slog"
 	"strconv"
 	"strings"
 	"testing"
@@ -192,4 +193,35 @@ DROP TABLE `+table(db, "schema_version"))
 	_, err = st.OpenCall(t.Context(), lease, call)
 	require.NoError(t, err)
 	require.Equal(t, []any{"kept", &call.Window}, listed())
+}
+
+func TestOpenCall_OnASchemaWithoutAmountsGoesOnAndWarns(t *testing.T) {
+	t.Parallel()
+	db := pgtest.Migrated(t)
+	_, err := db.Pool.Exec(t.Context(), `ALTER TABLE `+table(db, "provider_key")+` DROP amount, DROP currency`)
+	require.NoError(t, err)
+	var logged strings.Builder
+	st, err := postgres.New(db.Pool, postgres.Config{Schema: db.Schema, Logger: slog.New(slog.NewTextHandler(&logged, nil))})
+	require.NoError(t, err)
+	claim, lease := own(t, st, "1", 0)
+	stored := func(call provider.Call) provider.Amount {
+		key, err := st.OpenCall(t.Context(), lease, call)
+		require.NoError(t, err)
+		require.Equal(t, call.Key, key)
+		made, err := st.Calls(t.Context(), claim.ID)
+		require.NoError(t, err)
+		return made[0].Amount
+	}
+	require.Zero(t, stored(charge))
+	require.Empty(t, logged.String())
+
+	call := charge
+	call.Amount = provider.Amount{Minor: 1250, Currency: "EUR"}
+	require.Zero(t, stored(call))
+	require.Zero(t, stored(call))
+	require.Equal(t, 1, strings.Count(logged.String(), "amounts are not stored"))
+
+	_, err = db.Pool.Exec(t.Context(), `ALTER TABLE `+table(db, "provider_key")+` ADD amount bigint, ADD currency text`)
+	require.NoError(t, err)
+	require.Equal(t, call.Amount, stored(call))
 }

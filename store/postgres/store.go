@@ -39,8 +39,9 @@ type Config struct {
 	// coordinator of a cluster with workers is refused with [ErrUnsafeDatabase], because in a crash it
 	// can lose the claim of an effect that a worker has committed. Other databases don't need it.
 	NothingDistributed bool
-	// Logger receives a warning when messages are appended while no relay is alive. Defaults to slog.Default at the
-	// time of logging; use slog.New(slog.DiscardHandler) to turn it off.
+	// Logger receives a warning when messages are appended while no relay is alive, and when the schema is too old
+	// to store the amount of a call. Defaults to slog.Default at the time of logging; use slog.New(slog.DiscardHandler)
+	// to turn it off.
 	Logger *slog.Logger
 	// Namespace keeps derived message IDs, provider keys and references apart from those of other databases or
 	// schemas that run the same consumers and may have the same keys. At most 128 bytes. Defaults to the database's

@@ -180,6 +180,19 @@ func references() []fact {
 			made := b.called(claim)[0]
 			require.Equal(t, []any{"first", &call.Window, &call.SuccessWindow}, []any{made.Reference, made.Window, made.SuccessWindow})
 		}},
+		{"a call keeps the last amount that it was opened with", withRecords | withCalls | withAmounts, func(t *testing.T, b bench) {
+			claim := recordOf(t, "1")
+			lease, call := b.own(claim), charge
+			b.call(lease, call)
+			require.Zero(t, b.called(claim)[0].Amount)
+			for _, call.Amount = range []provider.Amount{{Minor: 1<<62 + 1, Currency: "IDR"}, {Currency: "EUR"}} {
+				b.call(lease, call)
+				require.Equal(t, call.Amount, b.called(claim)[0].Amount)
+			}
+			b.call(lease, charge)
+			b.close(lease, provider.Completed)
+			require.Equal(t, call.Amount, b.called(claim)[0].Amount, "a try that states none leaves it")
+		}},
 		{"a call without a reference is listed with that of its intent and step", withRecords | withCalls | withReferences, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			b.call(b.own(claim), charge)

@@ -44,6 +44,8 @@ type Backend struct {
 	Resolver store.Resolver
 	// References declares that Calls stores the reference and windows of each call.
 	References bool
+	// Amounts declares that Calls stores the amount of each call.
+	Amounts bool
 	// Expects declares that Operator checks [store.Order].Expect, and that Repairs checks the Expect and Until of a
 	// [store.LetterOrder].
 	Expects bool

@@ -209,6 +209,7 @@ const (
 	withRecords
 	withCalls
 	withReferences
+	withAmounts
 	withOutbox
 	withSagas
 	withSweeping
@@ -234,7 +235,7 @@ const (
 var fields = map[roles]string{
 	withBase: "Inbox", withUnits: "an Inbox with transactions", withWrites: "Write, Read and Abort", withLetters: "Letters",
 	withRecords: "Records", withCalls: "Calls", withReferences: "References", withOutbox: "Outbox", withSagas: "Sagas",
-	withSweeping: "Sweeping", withWatched: "Watched", withResolver: "Resolver", withRepairs: "Repairs",
+	withAmounts: "Amounts", withSweeping: "Sweeping", withWatched: "Watched", withResolver: "Resolver", withRepairs: "Repairs",
 	withOperator: "Operator", withExpects: "Expects", withDistrusting: "store.Distrusting in Inbox",
 	withBatches: "store.Batches in Inbox", withOnward: "store.Onward in its units", withHoldups: "store.HoldupReader in Outbox",
 	withAppender: "store.Appender in Inbox", withForgetting: "store.Forgetting in Inbox",
@@ -259,7 +260,7 @@ func rolesOf(t *testing.T, b Backend) (has roles) {
 	require.True(t, unit == nil || writes, "a Backend with transactions needs Write, Read and Abort")
 	for role, set := range map[roles]bool{
 		withBase: b.Inbox != nil, withUnits: unit != nil, withWrites: writes, withLetters: b.Letters != nil,
-		withRecords: b.Records != nil, withCalls: b.Calls != nil, withReferences: b.References,
+		withRecords: b.Records != nil, withCalls: b.Calls != nil, withReferences: b.References, withAmounts: b.Amounts,
 		withOutbox: b.Outbox != nil, withSagas: b.Sagas != nil, withSweeping: b.Sweeping != nil, withWatched: b.Watched != nil,
 		withResolver: b.Resolver != nil, withRepairs: b.Repairs != nil, withOperator: b.Operator != nil, withExpects: b.Expects,
 		withDistrusting: is[store.Distrusting](b.Inbox), withBatches: unit != nil && is[store.Batches](b.Inbox),

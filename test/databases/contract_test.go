@@ -49,7 +49,7 @@ func TestPQ_KeepsTheContract(t *testing.T) {
 			return err
 		}
 		return storetest.Backend{
-			Inbox: st, Letters: st, Outbox: st, Operator: st, Records: st, Calls: st, References: true, Expects: true, Resolver: st, Sagas: allTimers{st, pool, db.Schema}, Repairs: st, Sweeping: st, Watched: st, Repeats: true,
+			Inbox: st, Letters: st, Outbox: st, Operator: st, Records: st, Calls: st, References: true, Amounts: true, Expects: true, Resolver: st, Sagas: allTimers{st, pool, db.Schema}, Repairs: st, Sweeping: st, Watched: st, Repeats: true,
 			Advance: advance(db),
 			Write: func(ctx context.Context, value string) error {
 				return exec(ctx, `INSERT INTO `+effect(db)+` (value) VALUES ($1)`, value)

@@ -64,6 +64,8 @@ type callView struct {
 	Times      int         `json:"times"`
 	FirstAt    cli.Instant `json:"first_at"`
 	Reference  string      `json:"reference"`
+	Amount     *int64      `json:"amount_minor,omitempty"`
+	Currency   string      `json:"currency,omitempty"`
 	Key        string      `json:"key,omitempty"`
 }
 
@@ -80,10 +82,14 @@ func viewOfRecord(one store.RecordState) recordView {
 		view.Saga = one.Saga.String()
 	}
 	for _, made := range one.Calls {
-		view.Calls = append(view.Calls, callView{
+		call := callView{
 			Provider: made.Provider, Step: made.Step, Operation: mask.Addresses(made.Operation), Generation: made.Generation,
 			Outcome: string(made.Fate()), Times: made.Times, FirstAt: cli.Instant(made.FirstAt), Reference: made.Reference,
-		})
+		}
+		if made.Amount.Currency != "" {
+			call.Amount, call.Currency = &made.Amount.Minor, made.Amount.Currency
+		}
+		view.Calls = append(view.Calls, call)
 	}
 	return view
 }
@@ -143,7 +149,7 @@ func showRecordCommand() *cobra.Command {
 		if one.Record.Status != dedup.Completed { // else it is why an earlier run had failed
 			view.Reason = one.Reason
 		}
-		calls := cli.Table{{"PROVIDER", "STEP", "OPERATION", "GENERATION", "OUTCOME", "TIMES", "FIRST", "REFERENCE"}}
+		calls := cli.Table{{"PROVIDER", "STEP", "OPERATION", "GENERATION", "OUTCOME", "TIMES", "FIRST", "REFERENCE", "AMOUNT"}}
 		if keys {
 			if err := noteReveal(ctx, s, store.Reveal{Consumer: one.Consumer.Name, ClaimID: id, Why: "records show --provider-keys"}); err != nil {
 				return err
@@ -153,7 +159,7 @@ func showRecordCommand() *cobra.Command {
 		}
 		for i, made := range one.Calls {
 			call := &view.Calls[i]
-			row := []any{call.Provider, call.Step, call.Operation, call.Generation, call.Outcome, call.Times, call.FirstAt, call.Reference}
+			row := []any{call.Provider, call.Step, call.Operation, call.Generation, call.Outcome, call.Times, call.FirstAt, call.Reference, made.Amount.String()}
 			if keys {
 				call.Key = made.Key
 				row = append(row, call.Key)

@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
@@ -27,11 +29,17 @@ type Store struct {
 
 	takers   *sync.Map // of *takers, by takersKind
 	settlers *db.Gatherer[settling]
+
+	logger   *slog.Logger
+	warnings *logs.Tally
 }
 
-// New returns the records of a database.
-func New(on *db.DB) Store {
-	return Store{db: on, sql: newStatements(on.In), takers: new(sync.Map), settlers: new(db.Gatherer[settling])}
+// New returns the records of a database. A nil logger is slog.Default.
+func New(on *db.DB, logger *slog.Logger) Store {
+	return Store{
+		db: on, sql: newStatements(on.In), takers: new(sync.Map), settlers: new(db.Gatherer[settling]),
+		logger: logs.Or(logger), warnings: new(logs.Tally),
+	}
 }
 
 // statements are those on the leased path.
@@ -39,7 +47,7 @@ type statements struct {
 	take, find, reclaim, renew, extend, release, settle string
 	cutoffs, settleMany                                 string
 	takeInTurn, shorten, namespace                      string
-	lock, readCall, saveCall, saveOpened                string
+	lock, readCall, saveCall, saveOpened, saveAmount    string
 	dismissCalls, calls                                 string
 	unresolved, resolve, note, resolutions              string
 	hold, reissue, states, called, scopes               string
@@ -53,7 +61,7 @@ func newStatements(in func(string) string) statements {
 		extend: in(extendLease), release: in(releaseLease), settle: in(settleRecord),
 		cutoffs: in(readCutoffs), settleMany: in(settleMany),
 		takeInTurn: in(takeInTurn), shorten: in(shortenLease), namespace: in(recordNamespace),
-		lock: in(lockRecord), readCall: in(readCall), saveCall: in(saveCall), saveOpened: in(saveOpened),
+		lock: in(lockRecord), readCall: in(readCall), saveCall: in(saveCall), saveOpened: in(saveOpened), saveAmount: in(saveAmount),
 		dismissCalls: in(dismissCalls), calls: in(madeCalls),
 		unresolved: in(strings.ReplaceAll(unresolvedRecords, "$grace", "$2")),
 		resolve:    in(strings.ReplaceAll(resolveRecord, "$grace", "0")), note: in(noteResolution), resolutions: in(listResolutions),
