@@ -253,3 +253,37 @@ func TestReconcile_SaysWhenTheProviderIsNoneThatWasCalled(t *testing.T) {
 	_, errOut := b.do(cli.StatusFound, "reconcile", "--provider", "strip", "--export", export)
 	require.Contains(t, errOut, "nothing was compared")
 }
+
+func TestReconcile_CompletesOnlyWhatHasItsStatedAmount(t *testing.T) {
+	b := setup(t)
+	var claim string
+	for _, name := range []string{"whole", "partial", "unknown"} {
+		lease := b.own(name, time.Hour)
+		_, err := b.OpenCall(t.Context(), lease, provider.Call{
+			Provider: "stripe", Operation: "POST /charges", Key: name, Amount: provider.Amount{Minor: 1250, Currency: "KWD"},
+		})
+		require.NoError(t, err)
+		b.settle(lease, dedup.ClassIndeterminate)
+		claim = lease.ClaimID.String()
+	}
+	out, _ := b.do(0, "records", "show", claim)
+	require.Contains(t, out, "1.250 KWD")
+	out, _ = b.do(0, "records", "show", claim, "--json")
+	require.Contains(t, out, `"amount_minor":1250,"currency":"KWD"`)
+
+	file := exportFile(t, "idempotency_key,status,fils\nwhole,paid,1250\npartial,paid,1000\nunknown,paid,\n")
+	args := []string{"reconcile", "--provider", "stripe", "--export", file, "--apply", "--why", "report", "--amount-column", "fils", "--currency", "kwd"}
+	resolved := func() int {
+		entries, err := b.Resolutions(t.Context(), 10)
+		require.NoError(t, err)
+		return len(entries)
+	}
+	b.do(cli.StatusWrongUse, append(args, "--amount-unit", "fils")...)
+	out, errOut := b.do(cli.StatusFound, append(args, "--amount-unit", "minor")...)
+	require.Regexp(t, `(?m)^unequal .* 1\.250 KWD +1\.000 KWD$`, out)
+	require.Contains(t, out, "1 unchecked: ")
+	require.Contains(t, errOut, "1 call has an amount that was not compared: the export has no amount")
+	require.Equal(t, 1, resolved())
+	b.do(0, append(args, "--ignore-amounts")...)
+	require.Equal(t, 3, resolved())
+}

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -15,6 +17,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/cmd/internal/statement"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/currency"
 	"github.com/oncebox/oncebox/internal/mask"
 	"github.com/oncebox/oncebox/store"
 )
@@ -27,11 +30,14 @@ type reconcileView struct {
 	Format  string `json:"format"`
 	Rows    int    `json:"rows"`
 	// Compared counts records. Unknown counts export rows whose key or reference matches none of them.
-	Compared int                `json:"compared"`
-	Unknown  int                `json:"unknown"`
-	Counts   map[Verdict]int    `json:"counts"`
-	Advice   map[Verdict]string `json:"advice"`
-	Found    []divergenceView   `json:"found"`
+	Compared int `json:"compared"`
+	Unknown  int `json:"unknown"`
+	// Amounts counts calls whose stated amount was compared. Unchecked counts the others that have an effect, by reason.
+	Amounts   int                        `json:"amounts_compared"`
+	Unchecked map[statement.Obstacle]int `json:"amounts_unchecked,omitempty"`
+	Counts    map[Verdict]int            `json:"counts"`
+	Advice    map[Verdict]string         `json:"advice"`
+	Found     []divergenceView           `json:"found"`
 }
 
 type divergenceView struct {
@@ -43,6 +49,8 @@ type divergenceView struct {
 	Operation string   `json:"operation"`
 	Reference string   `json:"reference"`
 	Objects   []string `json:"objects"`
+	Stated    string   `json:"stated,omitempty"`
+	Reported  string   `json:"reported,omitempty"`
 	Resolved  bool     `json:"resolved"`
 }
 
@@ -51,15 +59,18 @@ const reconcileHelp = `Compare records with a payment provider's export; exit st
 The export should reach back as far as --since. Its format is detected from its content:
   Stripe   events (JSON, JSON Lines, pages of the API), payments (CSV), itemized balance report
   Adyen    settlement details report, payment accounting report
-  PayPal   activity download, settlement report
-  banks    camt.053, camt.054, MT940
+  PayPal   activity download, monthly statement, settlement report
+  banks    camt.052, camt.053, camt.054, MT940
   others   a table or JSON objects, with idempotency_key, object, and took_effect or status;
            or with the columns given by the --*-column flags
 Payments are matched by provider key, or by the reference that the handler sent with the call.
+Amounts are compared where the handler has stated one by provider.WithAmount.
 
 The WHAT column classifies each difference, and the output says what to do about it:
   unrecorded  took effect at the provider, but is not completed here
   repeated    one call has several effects at the provider
+  unequal     another amount or currency than the handler has stated, as after a partial capture
+  unchecked   unrecorded, and the export does not tell the amount
   reversed    refunded, returned or charged back, but not by a call that was compared
   declined    completed here, declined or cancelled at the provider
   pending     in progress at the provider, or only authorized
@@ -83,7 +94,7 @@ type recordStore interface {
 func Command() *cobra.Command {
 	var provider, file, until string
 	var since time.Duration
-	var apply bool
+	var apply, ignoreAmounts bool
 	var columns statement.Columns
 	command := &cobra.Command{
 		Use: "reconcile", Short: "Compare records with a payment provider's export; exit status 3 if they differ", Args: cli.NoArguments,
@@ -93,21 +104,23 @@ func Command() *cobra.Command {
 	flags.StringVar(&provider, "provider", "", "name of the provider's profile, as printed by 'oncebox records show' (required)")
 	flags.StringVar(&file, "export", "", "file with the provider's export (required)")
 	flags.StringVar(&until, "until", "", "end of the export's data, as in 2026-01-02T15:04:05Z; later records do not count as missing")
-	flags.StringVar(&columns.Key, "key-column", "", "column with the idempotency keys (default idempotency_key)")
-	flags.StringVar(&columns.Reference, "reference-column", "", "column with the references; for Stripe events, the metadata field")
-	flags.StringVar(&columns.Object, "object-column", "", "column with the payment ids, for an unrecognised format (default object)")
-	flags.StringVar(&columns.Status, "status-column", "", "column with the payment status, for an unrecognised format (default took_effect, or status)")
+	columnFlags(command, &columns)
+	flags.BoolVar(&ignoreAmounts, "ignore-amounts", false, "compare no amounts, also for --apply")
 	flags.DurationVar(&since, "since", 7*24*time.Hour, "how far to look back")
 	flags.BoolVar(&apply, "apply", false, "complete records that the export proves")
 	cli.Changes(command, func(ctx context.Context, s *cli.Session, st recordStore, o cli.Order, _ []string) error {
 		if provider == "" || file == "" || since <= 0 {
 			return cli.WrongUse("--provider and --export are required, and --since must be positive")
 		}
+		if err := checkColumns(columns); err != nil {
+			return err
+		}
 		now, err := st.Now(ctx)
 		if err != nil {
 			return err
 		}
 		r := reconciliation{Page: s.Page, store: st, order: o, Comparison: Comparison{Provider: provider, Since: now.Add(-since), Sure: until != ""}}
+		r.IgnoreAmounts = ignoreAmounts
 		if r.Sure {
 			if r.Until, err = endOfData(until, now); err != nil {
 				return err
@@ -135,6 +148,28 @@ func Command() *cobra.Command {
 		return nil
 	}
 	return command
+}
+
+func columnFlags(command *cobra.Command, columns *statement.Columns) {
+	flags := command.Flags()
+	flags.StringVar(&columns.Key, "key-column", "", "column with the idempotency keys (default idempotency_key)")
+	flags.StringVar(&columns.Reference, "reference-column", "", "column with the references; for Stripe events, the metadata field")
+	flags.StringVar(&columns.Object, "object-column", "", "column with the payment ids, for an unrecognised format (default object)")
+	flags.StringVar(&columns.Status, "status-column", "", "column with the payment status, for an unrecognised format (default took_effect, or status)")
+	flags.StringVar(&columns.Amount, "amount-column", "", "column with the gross amounts (default that of the format, or amount_minor, or amount)")
+	flags.StringVar(&columns.Currency, "currency-column", "", "column with their ISO 4217 codes (default that of the format, or currency)")
+	flags.StringVar(&columns.Code, "currency", "", "ISO 4217 code for rows of a table that name none")
+	flags.StringVar((*string)(&columns.Unit), "amount-unit", "", "major (12.50) or minor (1250), for an unrecognised format (default major, if some amount has decimals)")
+}
+
+func checkColumns(columns statement.Columns) error {
+	switch {
+	case columns.Unit != "" && columns.Unit != statement.Major && columns.Unit != statement.Minor:
+		return cli.WrongUse("--amount-unit is major or minor")
+	case columns.Code != "" && currency.Code(columns.Code) == "":
+		return cli.WrongUse("--currency is an ISO 4217 code of three letters, such as EUR")
+	}
+	return nil
 }
 
 // endOfData parses --until. It rejects a bare date, which has no zone and may or may not include that day.
@@ -235,7 +270,7 @@ func (r *reconciliation) list(one Difference, state string, resolved bool) {
 	if r.view.Counts[one.What]++; r.view.Counts[one.What] <= maxDivergences {
 		r.view.Found = append(r.view.Found, divergenceView{
 			What: one.What, Claim: one.Claim.String(), Consumer: one.Consumer, State: state, Step: one.Step, Operation: mask.Addresses(one.Operation),
-			Reference: one.Reference, Objects: one.Objects, Resolved: resolved,
+			Reference: one.Reference, Objects: one.Objects, Stated: one.Stated, Reported: one.Reported, Resolved: resolved,
 		})
 	}
 }
@@ -252,6 +287,9 @@ func (r *reconciliation) noteLimits(matched int) {
 	counted(r.Export.Nameless, "row has", "rows have", "neither a key nor a reference")
 	counted(r.Indistinct, "row has", "rows have", "the key of another row and no object, which may mean a second payment; name the column by --object-column")
 	counted(r.Unlisted, "call was", "calls were", "not looked for: such an export has no row by which to find one")
+	for _, obstacle := range slices.Sorted(maps.Keys(r.Unweighed)) {
+		counted(r.Unweighed[obstacle], "call has", "calls have", "an amount that was not compared: "+string(obstacle))
+	}
 	if r.Export.Gap != "" {
 		r.Note("the export is incomplete: %s", r.Export.Gap)
 	}
@@ -261,21 +299,35 @@ func (r *reconciliation) noteLimits(matched int) {
 	}
 }
 
-func (r *reconciliation) print() error {
-	var matched int
-	matched, r.view.Unknown = r.Export.Matched()
-	r.noteLimits(matched)
+// table lists the differences. It has columns for amounts only if a call has stated one.
+func (r *reconciliation) table() cli.Table {
 	rows := cli.Table{{"WHAT", "CLAIM", "CONSUMER", "STATE", "STEP", "OPERATION", "OBJECTS", "RESOLVED", "REFERENCE"}}
+	amounts := slices.ContainsFunc(r.view.Found, func(one divergenceView) bool { return one.Stated != "" })
+	if amounts {
+		rows[0] = append(rows[0], "STATED", "REPORTED")
+	}
 	for _, one := range r.view.Found {
 		for i, object := range one.Objects {
 			one.Objects[i] = cli.Printable(object) // JSON would let some control characters pass
 		}
-		rows = append(rows, []any{one.What, one.Claim, one.Consumer, one.State, one.Step, one.Operation, strings.Join(one.Objects, " "), one.Resolved, one.Reference})
+		row := []any{one.What, one.Claim, one.Consumer, one.State, one.Step, one.Operation, strings.Join(one.Objects, " "), one.Resolved, one.Reference}
+		if amounts {
+			row = append(row, one.Stated, one.Reported)
+		}
+		rows = append(rows, row)
 	}
+	return rows
+}
+
+func (r *reconciliation) print() error {
+	var matched int
+	matched, r.view.Unknown = r.Export.Matched()
+	r.view.Amounts, r.view.Unchecked = r.Weighed, r.Unweighed
+	r.noteLimits(matched)
 	parts := []any{
 		fmt.Sprintf("%s compared; %s to none of them (read as %s, %s)", cli.Counted(r.view.Compared, "record"),
 			cli.Agreeing(r.view.Unknown, "key of the export belongs", "keys of the export belong"), r.view.Format, cli.Counted(r.view.Rows, "row")),
-		rows,
+		r.table(),
 	}
 	for _, what := range Verdicts() {
 		if count := r.view.Counts[what]; count > 0 {

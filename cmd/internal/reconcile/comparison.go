@@ -22,11 +22,16 @@ type Comparison struct {
 	Since, Until time.Time
 	// Sure is set if the operator gave Until. Otherwise Until is only an upper bound on the end of the data.
 	Sure bool
+	// IgnoreAmounts compares calls as if none had stated an amount.
+	IgnoreAmounts bool
 
 	// Unlisted counts calls that this format never lists, such as creating a customer.
 	Unlisted int
 	// Indistinct counts a call's additional rows without an object ID, which may or may not be second payments.
 	Indistinct int
+	// Weighed counts calls whose amount was compared, and Unweighed those for which the export does not tell it.
+	Weighed   int
+	Unweighed map[statement.Obstacle]int
 
 	undone []undone
 }
@@ -47,11 +52,12 @@ type label struct {
 }
 
 // Compare returns the differences between a record and the export. proven reports whether the export resolves an
-// unknown outcome as completed: each call of the generation took effect exactly once and was not reversed.
+// unknown outcome as completed: each call of the generation took effect exactly once, with the amount that it
+// has stated, and was not reversed.
 func (c *Comparison) Compare(record store.RecordState) (found []Difference, proven bool) {
 	calls := make([]call, len(record.Calls))
 	for i, made := range record.Calls {
-		calls[i] = call{MadeCall: made, purpose: purposeOf(made.Operation)}
+		calls[i] = call{MadeCall: made, nature: natureOf(made.Provider, made.Operation)}
 	}
 	slices.SortFunc(calls, func(a, b call) int { return cmp.Or(compareNames(a, b), cmp.Compare(a.Generation, b.Generation)) })
 	proven, shown := record.Record.Unresolved(record.Now, 0), false
@@ -70,7 +76,10 @@ func (c *Comparison) Compare(record store.RecordState) (found []Difference, prov
 		sum := c.tally(generations, calls)
 		for _, what := range c.judge(record, latest, sum) {
 			proven = proven && what == Unrecorded
-			one := Difference{what, record.ClaimID, record.Consumer.Name, latest.Step, latest.Operation, latest.Reference, sum.objects()}
+			one := Difference{
+				What: what, Claim: record.ClaimID, Consumer: record.Consumer.Name, Step: latest.Step, Operation: latest.Operation,
+				Reference: latest.Reference, Objects: sum.objects(), Stated: sum.amount.stated.String(), Reported: sum.amount.reported.String(),
+			}
 			if !slices.ContainsFunc(found, one.repeats) {
 				found = append(found, one)
 			}
@@ -126,8 +135,12 @@ func (c *Comparison) judge(record store.RecordState, latest *call, sum tally) (v
 	money := slices.ContainsFunc(sum.effects, func(one effect) bool { return one.kind != statement.Other })
 	doubtful := good && !completed && latest.purpose != prepares && !latest.Fate().Harmless() && (!money || !latest.own && !latest.tookEffect())
 	unclear := doubtful || sum.has(statement.Unclear)
+	unrecorded := good && money && !unclear && !reversed && (!completed || latest.Fate().Harmless())
+	c.countWeighing(sum.amount)
 
-	say(Unrecorded, good && money && !unclear && !reversed && (!completed || latest.Fate().Harmless()))
+	say(Unrecorded, unrecorded)
+	say(Unequal, sum.amount.differs() && (!repeated || sum.amount.reported.Value < sum.amount.stated.Value))
+	say(Unchecked, unrecorded && sum.amount.obstacle != "")
 	say(Reversed, reversed)
 	say(Declined, declined)
 	say(Pending, unpaid && (expected || !completed))
@@ -144,10 +157,22 @@ func (c *Comparison) judge(record store.RecordState, latest *call, sum tally) (v
 	return verdicts
 }
 
+func (c *Comparison) countWeighing(one weighing) {
+	switch {
+	case one.obstacle != "":
+		if c.Unweighed == nil {
+			c.Unweighed = make(map[statement.Obstacle]int)
+		}
+		c.Unweighed[one.obstacle]++
+	case one.made():
+		c.Weighed++
+	}
+}
+
 // lists reports whether such an export has a row by which the call can be found.
 func (c *Comparison) lists(one *call) bool {
 	switch {
-	case one.purpose == prepares, one.purpose == refunds && c.Export.NoRefunds:
+	case one.purpose == prepares, one.optional, (one.purpose == refunds || one.outgoing) && c.Export.NoRefunds:
 		return false
 	case c.Export.Keyed:
 		return true
@@ -178,7 +203,9 @@ func (c *Comparison) Rest() iter.Seq[Difference] {
 				continue
 			}
 			l, object := one.label.Value(), cmp.Or(c.Export.objectOf(one.payment), "?")
-			if !yield(Difference{l.what, one.claim, l.consumer, l.step, l.operation, one.reference, []string{object}}) {
+			if !yield(Difference{
+				What: l.what, Claim: one.claim, Consumer: l.consumer, Step: l.step, Operation: l.operation, Reference: one.reference, Objects: []string{object},
+			}) {
 				return
 			}
 		}

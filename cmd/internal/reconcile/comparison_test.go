@@ -3,6 +3,7 @@ package reconcile_test
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -22,7 +23,7 @@ var now = time.Date(2026, 1, 5, 12, 0, 0, 0, time.UTC)
 var references = strings.NewReplacer("$A", strings.Repeat("A", 26), "$B", strings.Repeat("B", 26), "$2", strings.Repeat("2", 26))
 
 // record makes one of "completed" or "unresolved" and its calls, such as "A payments completed": step, path and
-// outcome. The key of that call is A-payments.
+// outcome. The key of that call is A-payments. Another provider may follow, and an amount such as 1250_EUR.
 func record(text string) store.RecordState {
 	state, calls, _ := strings.Cut(text, ": ")
 	one := store.RecordState{Now: now, Record: dedup.Record{Status: dedup.Completed, Generation: 1, CompletedAt: now.Add(-time.Hour)}}
@@ -38,8 +39,13 @@ func record(text string) store.RecordState {
 		if words[0] == "2" {
 			made.Step, made.Generation, one.Record.Generation = "A", 2, 2
 		}
-		if len(words) > 3 {
-			made.Provider = words[3]
+		for _, word := range words[3:] {
+			if minor, code, is := strings.Cut(word, "_"); is {
+				made.Amount.Minor, _ = strconv.ParseInt(minor, 10, 64)
+				made.Amount.Currency = code
+			} else {
+				made.Provider = word
+			}
 		}
 		one.Calls = append(one.Calls, made)
 	}

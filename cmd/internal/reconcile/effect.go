@@ -31,12 +31,28 @@ func (e *Export) effects(rows []*row) []effect {
 		}
 		// Rows that follow a declined attempt belong to another attempt.
 		if one.rows[0].linked() && one.state != statement.Declined {
-			for other := range e.find(byObject, one.object) {
-				one.state = max(one.state, other.state)
-			}
+			one.state = max(one.state, e.stateOf(one.object))
 		}
 	}
 	return all
+}
+
+// stateOf returns the greatest state in the rows of an object. It remembers that of one with many rows, which each of
+// them may ask for.
+func (e *Export) stateOf(object string) statement.State {
+	const many = 16
+	state, remembered := e.states[object]
+	if remembered {
+		return state
+	}
+	rows := 0
+	for one := range e.find(byObject, object) {
+		state, rows = max(state, one.state), rows+1
+	}
+	if rows > many {
+		e.states[object] = state
+	}
+	return state
 }
 
 // joined merges the effects of each object, and sorts them by ID.

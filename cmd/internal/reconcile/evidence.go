@@ -11,7 +11,7 @@ import (
 // call is a call of a record, with what the export says of it.
 type call struct {
 	store.MadeCall
-	purpose purpose
+	nature
 	// effects have their states as the call's purpose sees them.
 	effects []effect
 	// own is set if no other call can have caused the effects. rivals counts other calls that may each have caused

@@ -12,8 +12,8 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/statement"
 )
 
-// Limits of an export, which is held in memory: 8 bytes and the id for each row, and 16 for each of its
-// keys, references and ids. A row of Adyen takes 16 more while the export is read.
+// Limits of an export, which is held in memory: 12 bytes and the id for each row, 24 for its amount, and 16 for each of
+// its keys, references and ids. A row of Adyen takes 16 more while the export is read.
 const (
 	// MaxRows bounds its rows.
 	MaxRows = 10_000_000
@@ -27,11 +27,13 @@ type Export struct {
 	// Unsaid counts payments without a status, Nameless those with neither key nor reference.
 	Unsaid, Nameless int
 
-	rows []row
+	rows    []row
+	amounts pieces[statement.Amount]
 	// objects are the ids, end to end. They and the index are in pieces, so that growing copies little.
 	objects [][]byte
 	index   [256][]link // by the first byte of the digest, sorted
 	links   int
+	states  map[string]statement.State // see stateOf
 }
 
 // pieceBytes is the size of a piece of ids.
@@ -39,6 +41,7 @@ const pieceBytes = 1 << 16
 
 type row struct {
 	object uint32 // where its id begins
+	number uint32 // its position
 	length uint8
 	kind   statement.Kind
 	state  statement.State
@@ -78,13 +81,14 @@ func compareLinks(a, b link) int { return bytes.Compare(a.digest[:], b.digest[:]
 // Load reads a statement. It returns the errors of [statement.Read] and ctx, or an error if the statement exceeds
 // [MaxRows] or [MaxNames].
 func Load(ctx context.Context, from io.Reader, columns statement.Columns) (e *Export, err error) {
-	e = &Export{}
-	var tried tries
+	e = &Export{states: make(map[string]statement.State)}
+	var tried pieces[statement.Try]
 	e.Summary, err = statement.Read(from, columns, func(one statement.Row) error {
 		if len(e.rows) == MaxRows || e.links > MaxNames {
 			return fmt.Errorf("it has more than %d rows, or %d keys, references and ids: export a shorter time", MaxRows, MaxNames)
 		}
 		tried.add(len(e.rows), one.Try)
+		e.amounts.add(len(e.rows), one.Amount)
 		e.add(one)
 		return ctx.Err()
 	})
@@ -103,7 +107,10 @@ func (e *Export) add(one statement.Row) {
 		e.objects = append(e.objects, make([]byte, 0, pieceBytes))
 	}
 	last := len(e.objects) - 1
-	added := row{object: uint32(last*pieceBytes + len(e.objects[last])), length: uint8(len(one.Object)), kind: one.Kind, state: one.State}
+	added := row{
+		object: uint32(last*pieceBytes + len(e.objects[last])), number: uint32(len(e.rows)), length: uint8(len(one.Object)),
+		kind: one.Kind, state: one.State,
+	}
 	e.objects[last] = append(e.objects[last], one.Object...)
 	key := statement.Name(one.Key)
 	if !slices.Contains(one.References, key) {

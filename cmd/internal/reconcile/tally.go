@@ -16,13 +16,16 @@ type tally struct {
 	returns int
 	// done says that the latest generation has had the effect that it was for.
 	done bool
+	// amount compares the amount of the latest generation.
+	amount weighing
 }
 
 // tally gathers the evidence on the generations of one of a record's calls.
 func (c *Comparison) tally(generations, all []call) (sum tally) {
-	counted := make(map[string]bool)
+	counted, paidBefore := make(map[string]bool), false
 	for i := range generations {
 		one := &generations[i]
+		paidBefore = sum.paid > 0
 		c.Export.gather(one, all)
 		if i < len(generations)-1 { // of a former generation only money counts
 			one.effects = slices.DeleteFunc(one.effects, func(its effect) bool { return its.kind == statement.Other })
@@ -62,6 +65,12 @@ func (c *Comparison) tally(generations, all []call) (sum tally) {
 			one.state = statement.Done
 		}
 		sum.done = sum.done || one.state == statement.Done
+	}
+	if !c.IgnoreAmounts {
+		sum.amount = c.Export.weigh(latest, sum.effects[len(sum.effects)-len(latest.effects):], all)
+	}
+	if sum.amount.agrees && sum.amount.parts == sum.paid && sum.given+sum.returns+latest.rivals == 0 && !paidBefore {
+		sum.paid = min(sum.paid, 1) // parts that add up are one payment
 	}
 	return sum
 }

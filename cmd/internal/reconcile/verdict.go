@@ -9,6 +9,8 @@ type Verdict string
 const (
 	Unrecorded Verdict = "unrecorded"
 	Repeated   Verdict = "repeated"
+	Unequal    Verdict = "unequal"
+	Unchecked  Verdict = "unchecked"
 	Reversed   Verdict = "reversed"
 	Declined   Verdict = "declined"
 	Pending    Verdict = "pending"
@@ -19,7 +21,7 @@ const (
 
 // Verdicts returns all verdicts.
 func Verdicts() []Verdict {
-	return []Verdict{Unrecorded, Repeated, Reversed, Declined, Pending, Unclear, Missing, Absent}
+	return []Verdict{Unrecorded, Repeated, Unequal, Unchecked, Reversed, Declined, Pending, Unclear, Missing, Absent}
 }
 
 // Advice explains the verdict and what to do about it.
@@ -29,10 +31,13 @@ func (v Verdict) Advice() string {
 	return map[Verdict]string{
 		Unrecorded: "took effect at the provider, but is not completed here. Book it, and do not release the record; --apply completes those that the export proves",
 		Repeated:   "one call has several effects at the provider. Check each; refund one only if it is a second payment that has not been refunded yet",
-		Reversed:   "was refunded, returned or charged back, in whole or in part, but not by a call that was compared. Find out why, and book it; do not pay or refund again",
-		Declined:   "completed here, declined or cancelled at the provider. Check whether your books have it as paid; do not pay again, since a later try may have succeeded",
-		Pending:    "is in progress at the provider, or only authorized. Compare again with a later export; do not release the record, or pay again",
-		Unclear:    "the export does not show the payment's status, or which call of a step made it. Check with the provider; do not release the record, or pay again",
+		Unequal: "has another amount or currency at the provider than the handler has stated. It may be captured in part, or the export may lack a part. " +
+			"Check with the provider, and book what has moved; do not pay again",
+		Unchecked: "states an amount that the export can't confirm, so --apply leaves it. Take an export with the amount, or give --ignore-amounts",
+		Reversed:  "was refunded, returned or charged back, in whole or in part, but not by a call that was compared. Find out why, and book it; do not pay or refund again",
+		Declined:  "completed here, declined or cancelled at the provider. Check whether your books have it as paid; do not pay again, since a later try may have succeeded",
+		Pending:   "is in progress at the provider, or only authorized. Compare again with a later export; do not release the record, or pay again",
+		Unclear:   "the export does not show the payment's status, or which call of a step made it. Check with the provider; do not release the record, or pay again",
 		Missing: "confirmed by the provider before --until, and not in the export. Its handler may not send the reference, or the export may begin later than --since. " +
 			"Check with the provider; do not pay again",
 		Absent: "confirmed by the provider, and not in the export, which may be too old or incomplete. Use --until to say where its data ends; do not pay again",
@@ -53,4 +58,6 @@ type Difference struct {
 	Step, Operation, Reference string
 	// Objects are the ids in the export, up to [MaxObjects]; "?" where it names none.
 	Objects []string
+	// Stated is the handler's amount and Reported the export's, as in "12.50 EUR". Each is empty if it is not known.
+	Stated, Reported string
 }

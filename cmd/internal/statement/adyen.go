@@ -26,9 +26,12 @@ var adyenStages = map[string]stage{
 	"refundedexternallywithinfo": settled, "refundfailed": failed,
 }
 
+// adyenRoles has none for instalments, of which a report may hold only some.
+var adyenRoles = map[stage]role{sent: partSent, settled: partPaid, failed: partLost}
+
 // adyenReport is the settlement details report or the payment accounting report. Each row of a payment
 // has its Psp Reference and Merchant Reference; those of captures and refunds have their own besides.
-func adyenReport(h *head) *layout {
+func (r *reader) adyenReport(h *head) *layout {
 	if !h.has("Psp Reference") && (!h.has("Merchant Account") || !h.has("Company Account")) {
 		return nil
 	}
@@ -37,6 +40,7 @@ func adyenReport(h *head) *layout {
 	ours := h.find("Modification Merchant Reference")
 	date := h.find("Booking Date", "Creation Date")
 	h.need("Merchant Reference")
+	amount := r.adyenAmount(h)
 	return &layout{
 		format: "Adyen's report", status: journal,
 		references: h.matching(func(name string) bool {
@@ -45,7 +49,13 @@ func adyenReport(h *head) *layout {
 		row: func(c cells) (Row, error) {
 			means := adyenTypes.of(c.at(journal))
 			row := Row{Kind: means.kind, State: means.state, Object: c.at(payment)}
-			row.Try = newTry(adyenStages[fold(c.at(journal))], c.at(modification), c.at(date))
+			reached := adyenStages[fold(c.at(journal))]
+			row.Try = newTry(reached, c.at(modification), c.at(date))
+			if as := adyenRoles[reached]; as != 0 {
+				row.Amount = amount(c, as).ofPart(c.at(modification), c.at(date))
+			} else if row.State == Authorized {
+				row.Amount = amount(c, reserved)
+			}
 			if row.Kind == Refund {
 				row.Payment, row.Object = row.Object, c.at(modification)
 				if row.Object == "" { // the report was made without that column
@@ -54,5 +64,26 @@ func adyenReport(h *head) *layout {
 			}
 			return row, nil
 		},
+	}
+}
+
+// adyenAmount returns the reader of amounts in the payment's currency. Reports are in major units, so the exponents of
+// Adyen's API do not matter.
+func (r *reader) adyenAmount(h *head) func(cells, role) Amount {
+	paid := r.money(h, []string{"Captured (PC)", "Gross Credit (GC)"}, []string{"Payment Currency", "Gross Currency"})
+	debit, authorised := money{h.optional("Gross Debit (GC)"), paid.currency}, money{h.optional("Authorised (PC)"), paid.currency}
+	main := money{h.optional("Main Amount"), h.optional("Main Currency")}
+	return func(c cells, as role) Amount {
+		columns := []money{paid, debit}
+		if as == reserved {
+			columns = []money{authorised}
+		}
+		for _, at := range columns {
+			if amount := r.amountIn(c, at, as); amount.value != 0 || amount.doubts != 0 {
+				return amount
+			}
+		}
+		// The main amount of a settlement may be the one that is paid out.
+		return r.amountIn(c, main, as).doubted(converted|rough, as == partPaid)
 	}
 }

@@ -47,3 +47,9 @@ func provided(reference string) string {
 	}
 	return reference
 }
+
+// maxFactBytes is ample for any field of a bank statement.
+const maxFactBytes = 1024
+
+// clip cuts a value that many transactions share, so that their cost does not grow with it.
+func clip(value string) string { return value[:min(len(value), maxFactBytes)] }

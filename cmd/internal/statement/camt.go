@@ -13,8 +13,11 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-// maxElements limits the nesting depth. camt needs a quarter of it.
-const maxElements = 64
+// Limits of the nesting depth and of an element's name. camt needs less than half of each.
+const (
+	maxElements  = 64
+	maxNameBytes = 128
+)
 
 // camtReader reads any version of ISO 20022 camt.052, .053 and .054. An entry (Ntry) is a booking; its common fields
 // precede its transactions (TxDtls).
@@ -29,6 +32,9 @@ type camtReader struct {
 	announced          int // transactions of the entry, if it is a batch
 	entry, transaction camtFacts
 	inTransaction      bool
+	// first is the entry's first transaction, until it is known whether the entry's amount is its own.
+	first *camtFacts
+	code  string // the attribute Ccy of the element
 }
 
 // camtStatement is what tells a statement from others, and is the same in each download.
@@ -47,6 +53,8 @@ type camtFacts struct {
 	key, uetr, id     string
 	amount, date, ref string // of the entry
 	text              []string
+	position          int // among the transactions of the entry
+	money             camtMoney
 }
 
 var errBrokenXML = errors.New("XML breaks off, or is not valid: download the file again")
@@ -69,6 +77,7 @@ func (r *reader) camt() error {
 		}
 		switch token := token.(type) {
 		case xml.StartElement:
+			c.code = currencyOf(token)
 			err = c.begin(token.Name.Local)
 		case xml.CharData:
 			c.value = append(c.value, token...)
@@ -83,16 +92,16 @@ func (r *reader) camt() error {
 }
 
 func (c *camtReader) begin(name string) error {
-	if len(c.path) == maxElements {
+	if len(c.path) == maxElements || len(name) > maxNameBytes {
 		return errBrokenXML
 	}
 	c.path, c.value = append(c.path, name), c.value[:0]
 	switch name {
-	case "BkToCstmrAcctRpt":
+	case "BkToCstmrAcctRpt", "BkToCstmrAcctRptV01":
 		c.Format = "camt.052"
-	case "BkToCstmrStmt":
+	case "BkToCstmrStmt", "BkToCstmrStmtV01":
 		c.Format = "camt.053"
-	case "BkToCstmrDbtCdtNtfctn":
+	case "BkToCstmrDbtCdtNtfctn", "BkToCstmrDbtCdtNtfctnV01":
 		c.Format = "camt.054"
 	case "GrpHdr":
 		c.page = ""
@@ -105,10 +114,15 @@ func (c *camtReader) begin(name string) error {
 		c.beginRow()
 		c.entry, c.details, c.announced = camtFacts{}, 0, 0
 		c.statement.entries++
+		if c.first != nil {
+			return errBrokenXML // an entry within an entry
+		}
 	case "TxDtls":
 		c.beginRow()
 		c.transaction, c.inTransaction = c.entry, true
 		c.details++
+		c.transaction.position, c.transaction.money = c.details, camtMoney{}
+		c.transaction.text = slices.Clone(c.entry.text[:min(len(c.entry.text), 1)])
 	}
 	return nil
 }
@@ -122,6 +136,13 @@ func (c *camtReader) end(name string) error {
 	switch {
 	case name == "TxDtls":
 		c.inTransaction = false
+		if c.details == 1 && c.first == nil && slices.Contains(c.path, "Ntry") {
+			c.first = new(c.transaction)
+			return nil
+		}
+		if err := c.bookFirst(); err != nil {
+			return err
+		}
 		return c.book(c.transaction)
 	case name == "Ntry":
 		if c.announced > c.details {
@@ -130,6 +151,7 @@ func (c *camtReader) end(name string) error {
 		if c.details == 0 {
 			return c.book(c.entry)
 		}
+		return c.bookFirst()
 	case name == "Bal":
 		// Only the opening balance: the others change while the day's report grows.
 		if b := c.balance; b.kind == "opbd" || b.kind == "prcd" {
@@ -138,6 +160,7 @@ func (c *camtReader) end(name string) error {
 	case last > 0:
 		c.note(c.path[last-1], name)
 		c.notePlace(name)
+		c.noteMoney(c.path[last-1], name)
 	}
 	c.value = c.value[:0]
 	return nil
@@ -145,7 +168,7 @@ func (c *camtReader) end(name string) error {
 
 // note stores the value of an element, if it is relevant.
 func (c *camtReader) note(parent, name string) {
-	facts, value := &c.entry, func() string { return tidy(string(c.value)) }
+	facts, value := &c.entry, func() string { return clip(tidy(string(c.value))) }
 	if c.inTransaction {
 		facts = &c.transaction
 	}
@@ -173,7 +196,7 @@ func (c *camtReader) note(parent, name string) {
 		facts.key = provided(value())
 	case "Refs/UETR":
 		facts.uetr = value()
-	case "RmtInf/Ustrd", "CdtrRefInf/Ref", "Ntry/AddtlNtryInf":
+	case "RmtInf/Ustrd", "CdtrRefInf/Ref", "CdtrRefInf/CdtrRef", "Ntry/AddtlNtryInf":
 		facts.text = append(facts.text, value())
 	case "Btch/NbOfTxs":
 		count, _ := strconv.Atoi(value())
@@ -194,13 +217,13 @@ func (c *camtReader) notePlace(name string) {
 		into = &c.page
 	case "StmtPgntn/PgNb", "NtfctnPgntn/PgNb", "RptPgntn/PgNb":
 		into = &c.statement.page
-	case "Id/IBAN", "Othr/Id":
+	case "Id/IBAN", "Othr/Id", "Id/BBAN", "PrtryAcct/Id":
 		if within("Acct") && !within("Ownr") && !within("Svcr") {
 			into = &c.statement.account
 		}
 	case "Acct/Ccy":
 		into = &c.statement.currency
-	case "CdOrPrtry/Cd":
+	case "CdOrPrtry/Cd", "Tp/Cd":
 		if within("Bal") {
 			c.balance.kind = fold(string(c.value))
 		}
@@ -218,21 +241,30 @@ func (c *camtReader) notePlace(name string) {
 		into = &c.entry.ref
 	}
 	if into != nil {
-		*into = tidy(string(c.value))
+		*into = clip(tidy(string(c.value)))
 	}
+}
+
+func (c *camtReader) bookFirst() error {
+	first := c.first
+	if first == nil {
+		return nil
+	}
+	c.first = nil
+	return c.book(*first)
 }
 
 func (c *camtReader) book(facts camtFacts) error {
 	if facts.credit = facts.direction == "crdt"; !facts.credit && facts.direction != "dbit" {
 		return errors.New("an entry does not say by CdtDbtInd whether it is a debit: download the file again")
 	}
-	row := Row{Key: cmp.Or(facts.key, facts.uetr), Object: facts.id, State: facts.state()}
+	row := Row{Key: cmp.Or(facts.key, facts.uetr), Object: facts.id, State: facts.state(), Amount: c.moneyOf(facts)}
 	if row.Object == "" {
 		s := c.statement
 		row.Object = placeID(s.id, s.entries, s.account, s.currency, s.number, s.page, s.opening, facts.ref, facts.date, facts.direction, facts.amount)
 	}
-	if c.details > 1 && facts.id == c.entry.id {
-		row.Object += "/" + strconv.Itoa(c.details)
+	if facts.position > 1 && facts.id == c.entry.id {
+		row.Object += "/" + strconv.Itoa(facts.position)
 	}
 	switch {
 	case row.State != Done, facts.status == "book":

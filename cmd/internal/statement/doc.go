@@ -2,9 +2,9 @@
 // state. It does not depend on records.
 //
 // [Read] detects the format from the content, and streams one row at a time. Files of one format may be concatenated.
-// Dates and amounts are not interpreted, so their notation can't be misread. An unknown status is [Unclear], never
-// [Done]. Errors give a line and a fix, but never quote a row, since rows contain keys.
+// An unknown status is [Unclear], never [Done]. An amount that can be read in two ways is an [Obstacle], never a
+// guess. Errors give a line and a fix, but never quote a row, since rows contain keys.
 //
-// text.go handles encodings and lines, and table.go and json.go the containers. Each family of formats has its own
-// file.
+// text.go handles encodings and lines, and table.go and json.go the containers. number.go and amount.go read
+// amounts, and total.go adds them up. Each family of formats has its own file.
 package statement

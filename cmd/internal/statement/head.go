@@ -59,6 +59,29 @@ func (h *head) chosen(named string, usual ...string) int {
 	return h.find(usual...)
 }
 
+// money is the columns of an amount and of its currency; -1 for one that is not there.
+type money struct{ amount, currency int }
+
+// money returns the columns that the user named, or else those with the usual names.
+func (r *reader) money(h *head, amounts, currencies []string) money {
+	column := func(named string, usual []string) int {
+		if named != "" {
+			return h.need(named)
+		}
+		return h.optional(usual...)
+	}
+	return money{column(r.named.Amount, amounts), column(r.named.Currency, currencies)}
+}
+
+// optional is find for a column without which the table can be read. One that is there twice counts as missing.
+func (h *head) optional(names ...string) int {
+	probe := head{names: h.names}
+	if at := probe.find(names...); probe.err == nil {
+		return at
+	}
+	return -1
+}
+
 // matching returns the columns whose folded names fit.
 func (h *head) matching(fits func(name string) bool) (columns []int) {
 	for at, name := range h.names {

@@ -29,7 +29,7 @@ type jsonReader struct {
 type jsonObject struct {
 	names, values cells // of members; non-scalar values are empty
 	event         stripeEvent
-	page          bool
+	page, keyed   bool // it has a list; it has the member idempotency_key
 }
 
 func (o *jsonObject) value(name string) string { return o.values.at(slices.Index(o.names, name)) }
@@ -37,7 +37,7 @@ func (o *jsonObject) value(name string) string { return o.values.at(slices.Index
 func (r *reader) json() error {
 	j := &jsonReader{reader: r, decoder: json.NewDecoder(r.in)}
 	j.decoder.UseNumber()
-	r.Format = "JSON"
+	r.Format, r.notation.international = "JSON", true
 	err := j.list(0)
 	if err != nil {
 		return fmt.Errorf("entry %d: %w", j.entries+1, err)
@@ -104,11 +104,12 @@ func (j *jsonReader) object(depth int) error {
 	o := jsonObject{names: make(cells, 0, 8), values: make(cells, 0, 8)}
 	err := j.members(func(name string) error {
 		switch {
-		case name == "data" && !slices.Contains(o.names, "idempotencykey"):
+		case name == "data" && !o.keyed:
 			return j.data(&o, depth)
 		case name == "request":
 			return j.decode(&o.event.request)
 		}
+		o.keyed = o.keyed || name == "idempotencykey"
 		var value any
 		err := j.decode(&value)
 		o.names, o.values = append(o.names, name), append(o.values, textOf(value))
@@ -117,7 +118,7 @@ func (j *jsonReader) object(depth int) error {
 	switch {
 	case err != nil:
 		return err
-	case o.page && !slices.Contains(o.names, "idempotencykey"):
+	case o.page && !o.keyed:
 		more := fold(o.value("hasmore")) == "true"
 		j.more, j.lastPage = j.more || more, j.lastPage || !more
 		return nil

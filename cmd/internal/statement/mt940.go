@@ -20,13 +20,20 @@ type mt940Reader struct {
 	entries   int      // of the statement
 	entry     string   // the first line of :61:
 	entryLine int      // where that is
+	more      []string // the other lines of :61:
 	details   []string // the lines of :86:
+	begun     int      // the last line of :86: that looks like a :20:
 }
 
 var (
 	mt940Tag = regexp.MustCompile(`^:(2[0158]|6[0-5]|86|13|34|90|NS)[A-Z]?:`)
-	// mt940Entry has the date, the mark of debit or credit, the type, and the references.
-	mt940Entry = regexp.MustCompile(`^(\d{6})(?:\d{4}| {4})?(R?[CD])[A-Z]?[\d,.]+[NFS](...)(.*)`)
+	// mt940Entry has the date, the mark of debit or credit, the amount, the type, and the references.
+	mt940Entry = regexp.MustCompile(`^(\d{6})\s*(?:\d{4})?\s*(R?\s*[CD])\s*[A-Z]?\s*([\d,.]+)\s*[NFS](.{0,3})(.*)`)
+	// mt940Balance has the currency.
+	mt940Balance = regexp.MustCompile(`^[CD]\s*\d{6}\s*([A-Z]{3})?`)
+	// mt940Original has the currency and the amount that were instructed.
+	mt940Original = regexp.MustCompile(`/OCMT/([A-Z]{3}) ?(\d+[,.]\d*)`)
+	seconds       = regexp.MustCompile(`^[0-5]\d(\D|$)`)
 )
 
 var errNoBalance = errors.New("a statement ends without its closing balance :62F:, so it is cut off or an interim report: download the MT940 again")
@@ -52,12 +59,17 @@ func (r *reader) mt940() error {
 
 func (m *mt940Reader) take(line string) error {
 	line = tidy(line)
-	tag := mt940Tag.FindString(line)
+	tag, err := m.tagOf(line)
+	if err != nil || line == "" {
+		return err
+	}
 	if tag != "" {
 		m.field, line = tag[1:3], strings.TrimSpace(line[len(tag):])
 	}
 	if m.field == "86" {
 		m.details = append(m.details, line)
+	} else if m.field == "61" && tag == "" {
+		m.more = append(m.more, line)
 	}
 	if tag == "" || m.field == "86" || m.field == "NS" {
 		return nil
@@ -68,7 +80,7 @@ func (m *mt940Reader) take(line string) error {
 		}
 	}
 	m.beginRow()
-	m.entryLine, m.details = 0, m.details[:0]
+	m.entryLine, m.begun, m.more, m.details = 0, 0, m.more[:0], m.details[:0]
 	switch m.field {
 	case "20":
 		if m.open {
@@ -76,9 +88,9 @@ func (m *mt940Reader) take(line string) error {
 		}
 		m.open, m.statement, m.account, m.opening, m.entries = true, "", "", "", 0
 	case "25":
-		m.account = line
+		m.account = clip(line)
 	case "60":
-		m.opening = line
+		m.opening = clip(line)
 	case "28":
 		m.statement, m.entries = line, 0
 	case "61":
@@ -90,14 +102,44 @@ func (m *mt940Reader) take(line string) error {
 	return nil
 }
 
+// tagOf returns the tag that a line begins with, or "". Banks wrap :86: anywhere, so a line of it may begin like a
+// tag, as the rest of the time 16:20:37 does.
+func (m *mt940Reader) tagOf(line string) (string, error) {
+	tag := mt940Tag.FindString(line)
+	if tag == "" || m.field != "86" {
+		return tag, nil
+	}
+	name, rest := strings.Trim(tag, ":"), strings.TrimSpace(line[len(tag):])
+	if !m.open { // the next statement may begin
+		before := m.details[len(m.details)-1]
+		if len(name) == 2 && name < "60" && strings.TrimRightFunc(before, isDigit) != before && seconds.MatchString(rest) {
+			return "", nil
+		}
+		return tag, nil
+	}
+	balance := mt940Balance.MatchString(strings.ToUpper(rest))
+	switch {
+	case m.begun > 0 && (name[:2] == "60" && balance || (name == "21" || name == "25" || name == "28C") && !seconds.MatchString(rest)):
+		return "", fmt.Errorf("line %d: %w", m.begun, errNoBalance)
+	case name == "20":
+		m.begun = m.number
+	case len(name) > 2, name == "61", name == "86", name == "NS", balance:
+		return tag, nil
+	}
+	return "", nil
+}
+
 // book emits the transaction. Its ID is its position, since banks may use one reference for many.
 func (m *mt940Reader) book() error {
 	parts := mt940Entry.FindStringSubmatch(strings.ToUpper(m.entry))
+	if parts == nil { // wrapped before its type
+		parts = mt940Entry.FindStringSubmatch(strings.ToUpper(m.entry + strings.Join(m.more, "")))
+	}
 	if parts == nil {
 		return errors.New("field :61: lacks its date, D or C, amount or type: download the file again")
 	}
-	date, mark, kind := parts[1], parts[2], parts[3]
-	ours, _, _ := strings.Cut(parts[4], "//")
+	date, mark, kind := parts[1], parts[2], parts[4]
+	ours, _, _ := strings.Cut(parts[5], "//")
 	code, purpose, structured := purposeOf(strings.ToUpper(strings.Join(m.details, "")))
 	isCode := func(codes ...string) bool { return slices.Contains(codes, code) }
 	id := placeID(date+":"+m.statement, m.entries, m.account, m.opening, m.entry)
@@ -106,7 +148,7 @@ func (m *mt940Reader) book() error {
 		collected: kind == "DDT" || isCode("171", "174"),
 		returned:  mark[0] == 'R' || kind == "RTI" || isCode("108", "109", "159") || strings.Contains(purpose, "/RTRN/"),
 		fee:       kind == "CHG" || kind == "COM" || isCode("808"),
-	}.state()}
+	}.state(), Amount: m.amount(parts[3])}
 	if row.Key == "" && (isCode("191", "192") || strings.Contains(purpose, "/PREF/")) {
 		m.Gap = batchGap
 	}
@@ -116,6 +158,19 @@ func (m *mt940Reader) book() error {
 		row.refer(strings.Join(m.details, " "))
 	}
 	return m.emit(row)
+}
+
+// amount returns the instructed amount if the bank gives it, and else the booked one.
+func (m *mt940Reader) amount(booked string) Amount {
+	text := strings.ToUpper(m.entry + strings.Join(m.more, "") + " " + strings.Join(m.details, ""))
+	if original := mt940Original.FindStringSubmatch(text); original != nil {
+		return bankAmountOf(original[2], original[1])
+	}
+	var code string
+	if balance := mt940Balance.FindStringSubmatch(strings.ToUpper(m.opening)); balance != nil {
+		code = balance[1]
+	}
+	return bankAmountOf(booked, code).doubted(converted, true).doubted(rough, strings.Contains(text, "/CHGS/"))
 }
 
 // sepaLabels sets the parts of a German purpose apart, as Dutch banks do.

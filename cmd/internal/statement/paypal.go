@@ -2,29 +2,8 @@ package statement
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 )
-
-// paypalTypes are transactions by their event codes (https://developer.paypal.com/reports/reference/t-codes),
-// the groups of these, and their names in English and German.
-var paypalTypes = newVocabulary(map[meaning]string{
-	{Payment, Done}: `T00, General Payment, Express Checkout Payment, Website Payment, Mobile Payment, Subscription Payment, Donation Payment,
-		Mass Pay Payment, PreApproved Payment Bill User Payment, Direct Credit Card Payment, Virtual Terminal Payment, eBay Auction Payment,
-		Allgemeine Zahlung, PayPal Express-Zahlung, Website-Zahlung, Handyzahlung`,
-	{Payment, Authorized}: "T1300, T1301, General Authorization, Reauthorization, Allgemeine Autorisierung",
-	{Payment, Cancelled}:  "T1302, Void of Authorization, Stornierung der Autorisierung",
-	{Payment, Reversed}:   "T1100, T1106, T1114, T1115, T1116, T1201, Payment Reversal, Chargeback, Instant Payment Review (IPR) reversal",
-	{Refund, Done}:        "T1107, Payment Refund, Rückzahlung",
-	{}: `T01, T02, T03, T04, T06, T07, T15, T20, T21, T1101, T1104, T1105, T1108, T1109,
-		Shopping Cart Item, Order, Invoice Sent, Invoice Received, Request Sent, Request Received,
-		Chargeback Fee, Dispute Fee, Partner Fee, Fee Reversal, General Currency Conversion, User Initiated Currency Conversion,
-		General Withdrawal, User Initiated Withdrawal, Bank Deposit to PP Account, General Credit Card Deposit, General Credit Card Withdrawal,
-		General Account Hold, Account Hold for Open Authorization, Hold on Available Balance, Reversal of General Account Hold,
-		Reserve Hold, Reserve Release, Payment Hold, Payment Release, Payment Review Hold, Payment Review Release,
-		Warenkorbartikel, Allgemeine Währungsumrechnung, Bankgutschrift auf PayPal-Konto, Allgemeine Gutschrift auf Kreditkarte,
-		Einbehaltung für offene Autorisierung, Rückbuchung allgemeiner Einbehaltung`,
-})
 
 // paypalRow reads a transaction of a code or name. related is the id of the one that it follows.
 func paypalRow(codeOrName string, status State, id, related string) Row {
@@ -48,23 +27,45 @@ func paypalRow(codeOrName string, status State, id, related string) Row {
 	return row
 }
 
-func isPayPalReference(name string) bool {
-	return slices.Contains([]string{"invoicenumber", "invoiceid", "customnumber", "customfield", "paymenttrackingid", "rechnungsnummer", "zollnummer"}, name)
-}
+func isPayPalReference(name string) bool { return paypalReferences[name] }
 
-// paypalActivity is the activity download.
-func paypalActivity(h *head) *layout {
-	if !h.has("Gross", "Brutto") || !h.has("TimeZone", "Zeitzone") && !h.has("Reference Txn ID") {
+var paypalReferences = func() map[string]bool {
+	folded := make(map[string]bool)
+	for _, name := range paypalColumns.references {
+		folded[fold(name)] = true
+	}
+	return folded
+}()
+
+// paypalActivity is the activity download, or the monthly statement. That has the type as its description, and no
+// status, since it lists only what has changed the balance.
+func (r *reader) paypalActivity(h *head) *layout {
+	names := paypalColumns
+	if !h.has(names.gross...) || !h.has(names.zone...) && !h.has("Reference Txn ID") {
 		return nil
 	}
-	id, related := h.need("Transaction ID", "Transaktionscode"), h.find("Reference Txn ID", "Zugehöriger Transaktionscode")
-	name, code, status := h.need("Type", "Typ"), h.find("Transaction Event Code", "Transaktionsereigniscode"), h.need("Status")
-	return &layout{
-		format: "PayPal's activity", status: status, wanted: "Invoice Number and Custom Number", references: h.matching(isPayPalReference),
-		row: func(c cells) (Row, error) {
-			return paypalRow(cmp.Or(c.at(code), c.at(name)), statuses.of(c.at(status)).state, c.at(id), c.at(related)), nil
-		},
+	id, related, code := h.need(names.id...), h.find(names.related...), h.find(names.code...)
+	gross := r.money(h, names.gross, names.currency)
+	form := &layout{format: "PayPal's activity", wanted: "Invoice Number and Custom Number", references: h.matching(isPayPalReference)}
+	var name int
+	status := -1
+	if h.has(names.description...) && !h.has(names.kind...) && !h.has(names.status...) {
+		name = h.need(names.description...)
+		form.format, form.wanted, form.status = "PayPal's monthly statement", "Invoice ID", name
+	} else {
+		name, status = h.need(names.kind...), h.need(names.status...)
+		form.status = status
 	}
+	form.row = func(c cells) (Row, error) {
+		state := Done
+		if status >= 0 {
+			state = statuses.of(c.at(status)).state
+		}
+		row := paypalRow(cmp.Or(c.at(code), c.at(name)), state, c.at(id), c.at(related))
+		row.Amount = r.amountIn(c, gross, roleIn(row.State))
+		return row, nil
+	}
+	return form
 }
 
 // paypalLetters are the statuses of the transaction detail report, which is framed like the settlement report.
@@ -78,6 +79,7 @@ func (r *reader) paypalSettlement(h *head) *layout {
 	}
 	line, id, related := h.need("CH"), h.need("Transaction ID"), h.find("PayPal Reference ID")
 	code, letter := h.need("Transaction Event Code"), h.find("Transactional Status")
+	gross := r.money(h, []string{"Gross Transaction Amount"}, []string{"Gross Transaction Currency"})
 	const noFooter = "the report ends without its footer RF: append its other files, or download it again"
 	r.Gap = noFooter
 	return &layout{
@@ -100,7 +102,10 @@ func (r *reader) paypalSettlement(h *head) *layout {
 			if letter >= 0 {
 				status = paypalLetters.of(c.at(letter)).state
 			}
-			return paypalRow(c.at(code), status, c.at(id), c.at(related)), nil
+			row, in := paypalRow(c.at(code), status, c.at(id), c.at(related)), strings.ToUpper(r.codeIn(c, gross))
+			// Amounts are in hundredths. That is not confirmed for the currencies that have no decimals at PayPal.
+			row.Amount = minorAmountOf(roleIn(row.State), c.at(gross.amount), in, 2).doubted(rough, in == "JPY" || in == "HUF" || in == "TWD")
+			return row, nil
 		},
 	}
 }

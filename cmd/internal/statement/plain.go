@@ -3,13 +3,18 @@ package statement
 import (
 	"errors"
 	"strings"
+
+	"github.com/oncebox/oncebox/internal/currency"
 )
+
+const plainFormat = "a table"
 
 // plain returns the layout of a generic table.
 func (r *reader) plain(h *head) *layout {
 	object, status := h.chosen(r.named.Object, "object"), h.chosen(r.named.Status, "took_effect", "status")
 	isTruth := status >= 0 && h.names[status] == "tookeffect"
-	return &layout{format: "a table", status: status, row: func(c cells) (Row, error) {
+	amount := r.plainAmount(h)
+	return &layout{format: plainFormat, status: status, row: func(c cells) (Row, error) {
 		row := Row{Object: c.at(object), State: Unsaid}
 		switch {
 		case isTruth:
@@ -19,8 +24,26 @@ func (r *reader) plain(h *head) *layout {
 		case status >= 0:
 			row.State = statuses.of(c.at(status)).state
 		}
+		row.Amount = amount(c, roleIn(row.State))
 		return row, nil
 	}}
+}
+
+// plainAmount returns the reader of a generic table's amounts.
+func (r *reader) plainAmount(h *head) func(cells, role) Amount {
+	at := r.money(h, []string{"amount_minor", "amount"}, []string{"currency", "currency_code"})
+	unit := r.named.Unit
+	if unit == "" && at.amount >= 0 && h.names[at.amount] == "amountminor" {
+		unit = Minor
+	}
+	return func(c cells, as role) Amount {
+		text := c.at(at.amount)
+		if unit == Minor {
+			code := r.codeIn(c, at)
+			return minorAmountOf(as, text, code, currency.Exponent(currency.Code(code)))
+		}
+		return r.amountIn(c, at, as).doubted(unitless, unit == "" && !strings.ContainsAny(text, ".,"))
+	}
 }
 
 // meaning is the interpretation of a status. It is zero for rows that are not about a payment, such as fees.
@@ -58,12 +81,12 @@ var truths = newVocabulary(map[meaning]string{
 
 // statuses are the words that mean the same at all providers. "Approved" and "processed" do not.
 var statuses = newVocabulary(map[meaning]string{
-	{state: Done}:       "succeeded, success, successful, paid, paid out, captured, settled, completed, booked, true, yes, abgeschlossen",
+	{state: Done}:       "succeeded, success, successful, paid, paid out, captured, settled, completed, booked, true, yes, abgeschlossen, terminé, completata, voltooid",
 	{state: Authorized}: "authorized, authorised, uncaptured, requires capture",
-	{state: Pending}: `pending, processing, in transit, incomplete, open, unclaimed, on hold, held, ausstehend,
+	{state: Pending}: `pending, processing, in transit, incomplete, open, unclaimed, on hold, held, ausstehend, en attente, in sospeso,
 		requires action, requires confirmation, requires payment method`,
-	{state: Declined}:  "failed, declined, denied, refused, rejected, blocked, false, no, abgelehnt",
-	{state: Cancelled}: "canceled, cancelled, voided, expired, storniert",
+	{state: Declined}:  "failed, declined, denied, refused, rejected, blocked, false, no, abgelehnt, refusé",
+	{state: Cancelled}: "canceled, cancelled, voided, expired, storniert, annulé",
 	{state: Refunded}:  "refunded, partially refunded, partial refund, refund pending",
 	{state: Reversed}:  "reversed, returned, chargeback, charged back, disputed, dispute lost",
 })

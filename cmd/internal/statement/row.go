@@ -18,6 +18,8 @@ type Row struct {
 	State State
 	// Try is set for a row about a capture or refund that may fail and be tried again. Optional.
 	Try Try
+	// Amount is what the row says of the object's money. Optional.
+	Amount Amount
 }
 
 // Kind is what a row is about.

@@ -28,7 +28,25 @@ type Columns struct {
 	// Object and Status are the columns of payment IDs and statuses. If either is set, the table is read as a generic
 	// one, even if it has a known format.
 	Object, Status string
+	// Amount and Currency are the columns of gross amounts and of their ISO 4217 codes.
+	Amount, Currency string
+	// Unit is that of the amounts in a generic table. If it is empty they are in major units,
+	// provided that one of them has decimals.
+	Unit Unit
+	// Code is the currency of rows that name none.
+	Code string
 }
+
+// Unit is what an amount counts.
+type Unit string
+
+// The units.
+const (
+	// Major units are euros, as in 12.50.
+	Major Unit = "major"
+	// Minor units are those of ISO 4217, such as cents.
+	Minor Unit = "minor"
+)
 
 // Summary describes a whole statement.
 type Summary struct {
@@ -40,10 +58,12 @@ type Summary struct {
 	Keyed bool
 	// Bank reports whether this is a bank statement, whose keys may be UETRs.
 	Bank bool
-	// NoRefunds reports whether the format omits rows for refunds.
+	// NoRefunds reports whether the format lists only payments that are taken: no refunds, payouts or transfers.
 	NoRefunds bool
 	// Gap explains why payments may be missing, and what to do. It is empty if the statement appears complete.
 	Gap string
+
+	notation notation
 }
 
 // reader holds the state of one call to [Read].
@@ -59,6 +79,9 @@ type reader struct {
 func Read(from io.Reader, named Columns, each func(Row) error) (Summary, error) {
 	r := &reader{text: newText(from), named: named, each: each}
 	err := r.read()
+	if err == nil && named.Unit != "" && r.Format != plainFormat && r.Rows > 0 {
+		err = fmt.Errorf("it is %s, whose unit is known: leave out --amount-unit", r.Format)
+	}
 	if r.source.err != nil {
 		err = r.source.err
 	}
@@ -87,7 +110,7 @@ func (r *reader) read() error {
 	case bytes.Count(begin, []byte{0}) > len(begin)/8:
 		return errors.New("it is no text, or in an encoding that it does not name: save it as UTF-8")
 	case bank && r.named != Columns{}:
-		return errors.New("XML and MT940 have no columns: leave out the flags that name some")
+		return errors.New("XML and MT940 have no columns: leave out the flags that describe some")
 	case has("<"):
 		return r.camt()
 	case bank:

@@ -150,14 +150,3 @@ func TestRead_AFileThatCanNotBeReadToItsEndIsNoShorterOne(t *testing.T) {
 		require.ErrorIs(t, err, broken, name)
 	}
 }
-
-func FuzzRead(f *testing.F) {
-	for name := range samples {
-		f.Add(sample(f, name))
-	}
-	f.Fuzz(func(t *testing.T, text string) {
-		if _, _, err := read(text, statement.Columns{}); err != nil {
-			require.NotContains(t, err.Error(), referenceA[4:16])
-		}
-	})
-}

@@ -3,6 +3,8 @@ package statement
 import (
 	"cmp"
 	"strings"
+
+	"github.com/oncebox/oncebox/internal/currency"
 )
 
 // A payment intent and its charges are one payment, identified by the intent's ID if the row has it.
@@ -13,14 +15,19 @@ type stripeEvent struct {
 		Key string `json:"idempotency_key"`
 	}
 	object *struct {
-		ID          string         `json:"id"`
-		Status      string         `json:"status"`
-		Intent      string         `json:"payment_intent"`
-		Charge      string         `json:"charge"`
-		Description string         `json:"description"`
-		Captured    any            `json:"captured"`
-		Refunded    any            `json:"amount_refunded"`
-		Metadata    map[string]any `json:"metadata"`
+		ID          string `json:"id"`
+		Status      string `json:"status"`
+		Intent      string `json:"payment_intent"`
+		Charge      string `json:"charge"`
+		Description string `json:"description"`
+		Captured    any    `json:"captured"`
+		Refunded    any    `json:"amount_refunded"`
+		Currency    string `json:"currency"`
+		Amount      any    `json:"amount"`
+		// Taken is the captured amount of a charge, and Received that of a payment intent.
+		Taken    any            `json:"amount_captured"`
+		Received any            `json:"amount_received"`
+		Metadata map[string]any `json:"metadata"`
 	}
 }
 
@@ -63,6 +70,7 @@ func (e stripeEvent) row(eventType, metadata string) Row {
 		row.Kind, row.State = Other, Unsaid
 		return row
 	}
+	row.Amount = e.amount(row.State)
 	for name, value := range about.Metadata {
 		if metadata == "" || fold(name) == fold(metadata) {
 			row.refer(textOf(value))
@@ -72,6 +80,28 @@ func (e stripeEvent) row(eventType, metadata string) Row {
 		row.refer(tidy(about.Description))
 	}
 	return row
+}
+
+// amount returns what the object has moved so far, or else what it has reserved.
+func (e stripeEvent) amount(state State) Amount {
+	about, as := e.object, roleIn(state)
+	text, code := textOf(about.Amount), currency.Code(about.Currency)
+	if as == entire {
+		as, text = running, cmp.Or(textOf(about.Taken), textOf(about.Received), text)
+	}
+	return minorAmountOf(as, text, code, stripeExponent(code))
+}
+
+// stripeExponent is the exponent of amounts in Stripe's API; see https://docs.stripe.com/currencies. Its reports are in
+// major units.
+func stripeExponent(code string) int {
+	switch code {
+	case "ISK", "UGX":
+		return 2
+	case "MGA":
+		return 0
+	}
+	return currency.Exponent(code)
 }
 
 // stripeCharge corrects the status of a charge, which has "succeeded" before it is captured, and after a refund.
@@ -97,6 +127,7 @@ func (r *reader) stripePayments(h *head) *layout {
 	}
 	id, intent, status := h.need("id"), h.find("PaymentIntent ID"), h.need("Status")
 	captured, refunded, dispute := h.find("Captured"), h.need("Amount Refunded"), h.find("Dispute Status")
+	gross := r.money(h, []string{"Amount Captured", "Amount"}, []string{"Currency"})
 	r.NoRefunds = h.err == nil
 	return &layout{
 		format: "Stripe's payments", status: status, wanted: "its metadata",
@@ -110,28 +141,29 @@ func (r *reader) stripePayments(h *head) *layout {
 			default:
 				state = Unclear
 			}
-			return Row{Kind: Payment, Object: cmp.Or(c.at(intent), c.at(id)), State: state}, nil
+			return Row{Kind: Payment, Object: cmp.Or(c.at(intent), c.at(id)), State: state, Amount: r.amountIn(c, gross, roleIn(state))}, nil
 		},
 	}
 }
 
 // stripeCategories are from https://docs.stripe.com/reports/reporting-categories.
 var stripeCategories = newVocabulary(map[meaning]string{
-	{Payment, Done}:     "charge, transfer, payout",
+	{Payment, Done}:     "charge, partial_capture_reversal, transfer, payout",
 	{Payment, Reversed}: "charge_failure, dispute, payout_reversal",
 	{Refund, Done}:      "refund, transfer_reversal",
 	{Refund, Reversed}:  "refund_failure",
-	{}: `fee, tax, network_cost, partial_capture_reversal, platform_earning, platform_earning_refund, topup, topup_reversal,
+	{}: `fee, tax, network_cost, platform_earning, platform_earning_refund, topup, topup_reversal,
 		risk_reserved_funds, connect_reserved_funds, contribution`,
 })
 
 // stripeBalance is an itemized report of the balance, or of payouts.
-func stripeBalance(h *head) *layout {
+func (r *reader) stripeBalance(h *head) *layout {
 	if !h.has("balance_transaction_id", "reporting_category") {
 		return nil
 	}
 	category, source := h.need("reporting_category"), h.need("source_id", "balance_transaction_id")
 	intent, charge := h.find("payment_intent_id"), h.find("charge_id")
+	amount := r.stripeBalanceAmount(h)
 	return &layout{
 		format: "Stripe's balance report", status: category, wanted: "payment_metadata and refund_metadata",
 		references: h.matching(func(name string) bool {
@@ -140,10 +172,34 @@ func stripeBalance(h *head) *layout {
 		}),
 		row: func(c cells) (Row, error) {
 			means, payment := stripeCategories.of(c.at(category)), cmp.Or(c.at(intent), c.at(charge))
+			row := Row{Kind: Payment, State: means.state, Object: cmp.Or(payment, c.at(source))}
 			if means.kind == Refund {
-				return Row{Kind: Refund, State: means.state, Object: c.at(source), Payment: payment}, nil
+				row.Kind, row.Object, row.Payment = Refund, c.at(source), payment
 			}
-			return Row{Kind: Payment, State: means.state, Object: cmp.Or(payment, c.at(source))}, nil
+			switch {
+			case fold(c.at(category)) == "partialcapturereversal": // the charge is listed as it was authorized
+				if row.Amount = amount(c, givenBack); payment == "" {
+					row.State = Unclear
+				}
+			case row.State == Done:
+				row.Amount = amount(c, partPaid)
+			}
+			return row, nil
 		},
+	}
+}
+
+// stripeBalanceAmount returns the reader of what the customer has paid, or else of the gross amount in the balance's
+// currency.
+func (r *reader) stripeBalanceAmount(h *head) func(cells, role) Amount {
+	gross := r.money(h, []string{"gross"}, []string{"currency"})
+	original := money{h.optional("customer_facing_amount"), h.optional("customer_facing_currency")}
+	id := h.optional("balance_transaction_id", "source_id")
+	return func(c cells, as role) Amount {
+		amount := r.amountIn(c, gross, as).doubted(converted, r.named.Amount == "")
+		if r.named.Amount == "" && c.at(original.amount) != "" && c.at(original.currency) != "" {
+			amount = r.amountIn(c, original, as)
+		}
+		return amount.ofPart(c.at(id), "")
 	}
 }

@@ -31,6 +31,7 @@ func (r *reader) table() error {
 	if err != nil {
 		return err
 	}
+	r.notation.international = separator == ','
 	for {
 		line := r.number + 1
 		row, err := r.cells(separator)
@@ -84,7 +85,7 @@ func (r *reader) findHead() (*head, byte, *layout, error) {
 			}
 		}
 		h := newHead(names)
-		if form := r.layoutOf(h, r.stripePayments, stripeBalance, adyenReport, r.paypalSettlement, paypalActivity); form != nil {
+		if form := r.layoutOf(h, r.stripePayments, r.stripeBalance, r.adyenReport, r.paypalSettlement, r.paypalActivity); form != nil {
 			if h.err != nil {
 				return nil, 0, nil, fmt.Errorf("line %d, the head of %s, %w", r.number, form.format, h.err)
 			}

@@ -1,0 +1,120 @@
+package reconcile
+
+import (
+	"slices"
+
+	"github.com/oncebox/oncebox/cmd/internal/statement"
+)
+
+// weighing is a call's stated amount beside the export's. It is zero if there is nothing to compare.
+type weighing struct {
+	stated, reported statement.Total
+	agrees           bool
+	// obstacle is set if the export does not tell.
+	obstacle statement.Obstacle
+	// parts counts the payments or refunds whose amounts make up the reported one.
+	parts int
+}
+
+func (w weighing) made() bool { return w.stated != statement.Total{} }
+
+func (w weighing) differs() bool { return w.made() && !w.agrees && w.obstacle == "" }
+
+// weigh compares a call's amount with that of its effects. all is the calls of its record.
+func (e *Export) weigh(one *call, effects []effect, all []call) weighing {
+	if one.Amount.Currency == "" || one.purpose == prepares || one.purpose == cancels {
+		return weighing{}
+	}
+	effects = slices.DeleteFunc(slices.Clone(effects), func(its effect) bool { return !one.purpose.weighs(its) })
+	if len(effects) == 0 {
+		return weighing{}
+	}
+	w := weighing{stated: statement.TotalOf(one.Amount.Minor, one.Amount.Currency)}
+	var whole statement.Total
+	whole, w.parts = e.totalOf(effects, one.purpose, false)
+	if w.reported = whole; one.purpose == captures {
+		w.reported, _ = e.totalOf(effects, one.purpose, true)
+	}
+	w.agrees, w.obstacle = w.reported.Is(w.stated)
+	// A payment is also right if it is what the record's captures have asked for together.
+	if asked, captured := capturesOf(one, all); !w.agrees && one.purpose.takes() && (one.purpose != captures && captured > 0 || captured > 1) {
+		if equal, _ := whole.Is(asked); equal {
+			w.agrees, w.obstacle = true, ""
+		}
+	}
+	if w.differs() && one.rivals > 0 && slices.ContainsFunc(one.sharers(all), func(other purpose) bool {
+		return other == one.purpose || other.undoes() != one.purpose.undoes()
+	}) {
+		w.obstacle = statement.Several
+	}
+	return w
+}
+
+// weighs reports whether an effect has money that a call with this purpose has moved or reserved.
+func (p purpose) weighs(one effect) bool {
+	if one.kind == statement.Other || one.rows[0].kind != one.kind { // the latter is known only by its refund
+		return false
+	}
+	return one.state == statement.Done || one.state == statement.Unsaid || one.state == statement.Refunded ||
+		one.state == statement.Authorized && p != captures
+}
+
+// capturesOf returns the sum and number of the stated captures in a call's generation.
+func capturesOf(one *call, all []call) (sum statement.Total, count int) {
+	for _, other := range all {
+		if other.purpose == captures && other.Provider == one.Provider && other.Generation == one.Generation &&
+			!other.Fate().Harmless() && other.Amount.Currency != "" {
+			sum, count = sum.Plus(statement.TotalOf(other.Amount.Minor, other.Amount.Currency)), count+1
+		}
+	}
+	return sum, count
+}
+
+// totalOf adds up effects, and counts those with money. With share, it takes only the captures by which they were
+// found.
+func (e *Export) totalOf(effects []effect, of purpose, share bool) (sum statement.Total, parts int) {
+	aliases := !e.Bank && count(effects) < len(effects) // such as pi_1 and ch_1 in a plain table
+	for _, one := range effects {
+		if of == refunds && one.kind == statement.Payment {
+			return statement.Total{Obstacle: statement.NoAmount}, 0
+		}
+		total := e.moneyOf(one, share)
+		switch {
+		case aliases && parts > 0 && total != sum:
+			return statement.Total{Obstacle: statement.Several}, 0
+		case aliases:
+			sum, parts = total, 1
+		case total.Value > 0:
+			sum, parts = sum.Plus(total), parts+1
+		default:
+			sum = sum.Plus(total)
+		}
+	}
+	return sum, parts
+}
+
+// maxRowsOfObject bounds the rows that are added up for one payment, since each of them may belong to another record.
+const maxRowsOfObject = 1000
+
+const tooManyRows statement.Obstacle = "the export has more than 1000 rows for its payment; export a shorter time, without overlaps"
+
+func (e *Export) moneyOf(one effect, share bool) statement.Total {
+	own := make([]statement.Amount, len(one.rows))
+	for i, its := range one.rows {
+		own[i] = e.amounts.of(int(its.number))
+	}
+	if !one.rows[0].linked() {
+		return e.Total(own)
+	}
+	var all []statement.Amount
+	for number := range e.numbers(byObject, one.object) {
+		if len(all) == maxRowsOfObject {
+			return statement.Total{Obstacle: tooManyRows}
+		}
+		all = append(all, e.amounts.of(number))
+	}
+	if share {
+		return e.Share(own, all)
+	}
+	return e.Total(all)
+}
