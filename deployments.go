@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -87,14 +88,13 @@ func (d deployment) follows(last deployment, ignored []string) error {
 	return nil
 }
 
-// history holds the reports of all consumers, newest first.
+// history holds the latest report of each deployment of all consumers, newest first.
 type history []store.Reported
 
 func readHistory(ctx context.Context, st Store) (history, error) {
-	const most = 1000 // the limit of store.Watched
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	return st.Reports(ctx, most)
+	return triage.ReportsOf(ctx, st, "", store.ReportsDistinct)
 }
 
 func (h history) of(name string) history {
@@ -136,7 +136,7 @@ func (r *run) announce(ctx context.Context) error {
 			continue
 		}
 		report := store.Report{Consumer: before[0].Consumer, Clock: time.Now(), Settings: before[0].Settings}
-		report.Settings.Types, announced = strings.Join(lines, "\n"), true
+		report.Settings.Types, report.Settings.Braking, announced = strings.Join(lines, "\n"), false, true
 		_, _ = rand.Read(report.Process[:]) // never fails
 		if err := r.db.store.ReportConsumer(ctx, report); err != nil {
 			return within("database", err)

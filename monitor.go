@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"net/http"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/common/expfmt"
@@ -15,9 +17,11 @@ import (
 	"github.com/oncebox/oncebox/consumer/httpguard"
 	"github.com/oncebox/oncebox/consumer/webhook"
 	"github.com/oncebox/oncebox/health"
+	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/metrics"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
+	"github.com/oncebox/oncebox/store"
 )
 
 // Handler returns what [Config].Listen serves, for a server of your own:
@@ -34,6 +38,8 @@ type monitor struct {
 	mux     *http.ServeMux
 	ready   atomic.Bool
 	closers []func()
+	// expect makes the counters of consumers exist; nil without metrics.
+	expect func(consumers ...string)
 
 	// The hooks of the metrics; nil without them.
 	consumer func(context.Context, consumer.Event)
@@ -65,11 +71,12 @@ func (m *monitor) addMetrics(db database, config Config) error {
 		return err
 	}
 	m.consumer, m.sweeper, m.outbox, m.saga, m.webhook, m.request = made.Consumer, made.Sweeper, made.Outbox, made.Saga, made.Webhook, made.Request
+	m.expect = made.Expect
 	m.mux.Handle("GET /metrics", expose(shown))
 	if db.pool != nil {
 		err = made.Pool(db.pool)
 	}
-	return errors.Join(err, made.WatchStore(db.store, metrics.StoreConfig{}))
+	return errors.Join(err, made.WatchStore(db.store, metrics.StoreConfig{Logger: slog.New(slog.DiscardHandler)})) // see logNeeds
 }
 
 // expose serves metrics in the format that the scraper asks for. Package promhttp does that too, but its tests make
@@ -135,5 +142,42 @@ func (m *monitor) addConsole(db database, config Config) error {
 func (m *monitor) close() {
 	for _, one := range m.closers {
 		one()
+	}
+}
+
+// expectEvents makes the counters of all parts exist at 0, before any of them runs.
+func (r *run) expectEvents() {
+	if r.monitor.expect == nil {
+		return
+	}
+	for _, one := range r.wired {
+		r.monitor.expect(one.name)
+	}
+	r.monitor.expect(r.performs...)
+	r.monitor.expect(r.others...)
+}
+
+// defaultLookEvery is half the shortest threshold of the rules.
+const defaultLookEvery = 30 * time.Second
+
+// logNeeds logs what begins and ends to need an operator, until ctx ends. It does not depend on anybody asking for metrics.
+// Its first look comes after an interval, since the other processes of a deployment may be starting too.
+func (r *run) logNeeds(ctx context.Context) {
+	if r.config.LookEvery < 0 {
+		return
+	}
+	journal := triage.NewJournal(r.db.store, r.config.Logger)
+	for {
+		if pause(ctx, cmp.Or(r.config.LookEvery, defaultLookEvery)); ctx.Err() != nil {
+			return
+		}
+		asking, cancel := context.WithTimeout(ctx, startTimeout)
+		facts, err := triage.Gather(asking, r.db.store, store.ReportsCurrent)
+		cancel()
+		if err != nil { // the parts that work on the database log its outages
+			r.config.Logger.DebugContext(ctx, "service can't look at what needs an operator", "error", err)
+			continue
+		}
+		journal.Note(ctx, facts.Whole.Now, facts.Needs())
 	}
 }

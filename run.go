@@ -56,6 +56,7 @@ func (s *Service[Tx]) Run(ctx context.Context) error {
 	}
 	err = errors.Join(err, r.check(ctx))
 	if err == nil {
+		r.expectEvents()
 		err = r.announce(ctx)
 	}
 	if err == nil {
@@ -131,6 +132,7 @@ func (r *run) work(ctx context.Context, stopReading func()) error {
 			return nil
 		})
 	}
+	parts.Go(func() error { r.logNeeds(ctx); return nil })
 	r.monitor.ready.Store(true)
 	r.config.Logger.InfoContext(ctx, "service has started", r.summary()...)
 	<-ctx.Done()

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
@@ -42,6 +43,9 @@ type Config struct {
 	NoRelay, NoSweeper bool
 	// NoMetrics records no metrics, and NoSignals leaves SIGTERM and SIGINT to the program.
 	NoMetrics, NoSignals bool
+	// LookEvery is how often the service looks for what `oncebox stuck` lists, to log when each thing begins and ends. A
+	// look takes four or five short queries. Defaults to 30 s; negative: never.
+	LookEvery time.Duration
 
 	// Console adds the web console to [Service.Handler]. The zero console.Config is read-only. Defaults to none.
 	Console *console.Config

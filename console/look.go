@@ -32,7 +32,7 @@ func (c *Console) look(ctx context.Context) (look, error) {
 		var down []string
 		beside.Go(func() { // on a second connection, while letters are counted
 			if l.Outbox, outboxErr = c.optional.outboxState(ctx); outboxErr == nil {
-				l.reports, outboxErr = c.store.Reports(ctx, maxAsked)
+				l.reports, outboxErr = triage.ReportsOf(ctx, c.store, "", store.ReportsCurrent)
 			}
 			if outboxErr == nil {
 				down, outboxErr = c.optional.unavailableTopics(ctx, l.Outbox)
@@ -46,7 +46,11 @@ func (c *Console) look(ctx context.Context) (look, error) {
 			return l, err
 		}
 		l.Deferrals = slices.DeleteFunc(l.Deferrals, func(one store.Deferrals) bool { return one.Messages == 0 })
-		needs := triage.Needs(l.Overview, l.Outbox, l.reports, l.Deferrals)
+		facts := triage.Facts{Whole: l.Overview, Outbox: l.Outbox, Deferrals: l.Deferrals, Reports: l.reports}
+		if err := facts.CountBlocked(ctx, c.store); err != nil {
+			return l, err
+		}
+		needs := facts.Needs()
 		l.counts = make(map[triage.Kind]int64)
 		for _, one := range needs {
 			l.counts[one.Kind] += one.Count

@@ -10,31 +10,35 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// advice is the Now page's text for one kind of need.
+// advice is what the Now page adds to a rule.
 type advice struct {
-	// Title is a noun if the needs have counts, and else a sentence.
-	Title, Then string
+	// Title is a noun if the needs are counted, and else a sentence.
+	Title string
 	// Link and Label lead to the page with the fix. They are empty if the console has none.
 	Link, Label string
 }
 
 var advices = map[triage.Kind]advice{
-	triage.UnknownOutcomes: {"unknown outcome", "A customer may have been charged. Providers remember a call only for a while.", "unknown", "Find out what happened"},
-	triage.ParkedSagas:     {"parked saga", "What they have done so far stays half done until you decide.", "sagas", "See where they stand"},
-	triage.UntakenSagas:    {"overdue saga", "No runner takes them. Start one that has their version.", "sagas?set=live", "See which are due"},
-	triage.DeadMessages:    {"dead outbox message", "The relay's retries are exhausted. Unless skipped, a message holds up the later ones of its key.", "outbox", "See what blocks the outbox"},
-	triage.DeadLetters:     {"dead letter", "They are kept until you redrive or drop them.", "letters", "See the causes"},
-	triage.HeldKeys:        {"held key", "Later messages of these keys wait until their dead letter is redriven or dropped.", "list?holding=1", "See the letters that hold them"},
-	triage.Unretried:       {"No process retries deferred messages", "The database has their only copy. Start a process in which their consumer defers their topic.", "", ""},
-	triage.LongDeferred:    {"Messages stay deferred", "Later messages of their keys wait too. The consumer's log says why they fail.", "", ""},
-	triage.Lagging:         {"Consumers are behind", "Look for a slow handler, or add workers.", "", ""},
-	triage.JobFailed:       {"A job has failed", "Its record has the error.", "", ""},
-	triage.JobAbandoned:    {"A job is not running", "Start the process that schedules it.", "", ""},
-	triage.NoRelay:         {"No relay is alive", "Nothing is published, and nothing is lost. Start the service that runs the relay.", "outbox", "See what waits"},
-	triage.SlowOutbox:      {"The outbox is slow", "Look at the broker, and at the relay's log.", "outbox", "See what waits"},
-	triage.BlockedMessages: {"Outbox messages are held up", "The broker has not accepted them, and later messages of their keys wait too. The relay keeps trying.", "outbox", "See what blocks the outbox"},
-	triage.Unswept:         {"Clean-up is not running", "Tables grow meanwhile. Start the service that runs the sweeper, or sweep once by this command.", "", ""},
-	triage.LongTransaction: {"A transaction stays open", "Find its session in pg_stat_activity, and end it.", "", ""},
+	triage.UnknownOutcomes: {"unknown outcome", "unknown", "Find out what happened"},
+	triage.ParkedSagas:     {"parked saga", "sagas", "See where they stand"},
+	triage.UntakenSagas:    {"overdue saga", "sagas?set=live", "See which are due"},
+	triage.DeadMessages:    {"dead outbox message", "outbox", "See what blocks the outbox"},
+	triage.DeadLetters:     {"dead letter", "letters", "See the causes"},
+	triage.HeldKeys:        {"held key", "list?holding=1", "See the letters that hold them"},
+	triage.Unretried:       {Title: "No process retries deferred messages"},
+	triage.RetriesBehind:   {Title: "Retries of deferred messages are behind"},
+	triage.LongDeferred:    {Title: "Messages stay deferred"},
+	triage.Braking:         {Title: "All messages of a consumer fail"},
+	triage.Lagging:         {Title: "Consumers are behind"},
+	triage.JobAbandoned:    {Title: "A job is not running"},
+	triage.JobHanging:      {Title: "A job hangs"},
+	triage.JobRetrying:     {Title: "A job keeps being retried"},
+	triage.JobFailed:       {Title: "A job has failed"},
+	triage.NoRelay:         {"No relay is alive", "outbox", "See what waits"},
+	triage.SlowOutbox:      {"The outbox is slow", "outbox", "See what waits"},
+	triage.BlockedMessages: {"Outbox messages are held up", "outbox", "See what blocks the outbox"},
+	triage.Unswept:         {Title: "Clean-up is not running"},
+	triage.LongTransaction: {Title: "A transaction stays open"},
 }
 
 // maxNamed keeps a trouble of 50 consumers to a line or two.
@@ -43,8 +47,9 @@ const maxNamed = 4
 // trouble is the needs of one kind.
 type trouble struct {
 	advice
-	Urgent         bool
-	Where, Command string
+	triage.Rule
+	// Command is the rule's. Beside is that of the page behind Link, if it is another.
+	Where, Command, Beside string
 }
 
 // troubles groups needs by kind, urgent ones first. down are the topics that are unavailable.
@@ -56,29 +61,26 @@ func (c *Console) troubles(needs []triage.Need, outbox store.OutboxState, down [
 		}
 		return string(one.Kind)
 	}) {
+		var sum int64
+		for i := range alike {
+			if alike[i].Kind == triage.BlockedMessages { // its title is a sentence
+				alike[i].Count = 0
+			}
+			sum += alike[i].Count
+		}
 		slices.SortStableFunc(alike, func(a, b triage.Need) int { return cmp.Compare(b.Count, a.Count) })
 		kind := alike[0].Kind
-		one := trouble{advices[kind], kind.Urgent(), where(alike), c.command(alike[0].Next...)}
-		var sum int64
-		for _, need := range alike {
-			sum += need.Count
-		}
-		if one.Title = cmp.Or(one.Title, strings.TrimSuffix(string(kind), "s")); sum > 0 {
+		one := trouble{advice: advices[kind], Rule: kind.Rule(), Where: where(alike), Command: c.command(alike[0].Next...)}
+		if sum > 0 {
 			one.Title = headline(sum, one.Title)
 		}
-		switch kind {
-		case triage.DeadMessages:
-			if len(down) == 0 {
-				one.Where = plural(outbox.Parked, "other message") + " held up"
-			}
-		case triage.BlockedMessages:
-			if len(down) > 0 {
-				one.Title, one.Then = outageOf(down), "Messages wait in the outbox, and none is lost. Fix this at the broker; the relay then publishes them by itself."
-			}
-		case triage.DeadLetters:
-			one.Command = c.command("dead", "causes")
-		case triage.Unswept:
-			one.Command = c.command("sweep")
+		switch {
+		case kind == triage.DeadMessages && len(down) == 0:
+			one.Where = plural(outbox.Parked, "other message") + " held up"
+		case kind == triage.BlockedMessages && len(down) > 0:
+			one.Title, one.Then = outageOf(down), "Messages wait in the outbox, and none is lost. Fix this at the broker; the relay then publishes them by itself."
+		case kind == triage.DeadLetters:
+			one.Beside = c.command("dead", "causes")
 		}
 		if one.Urgent {
 			urgent = append(urgent, one)

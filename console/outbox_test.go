@@ -54,7 +54,10 @@ func TestOutbox_AnUnavailableTopicIsNamedAndIsOneCause(t *testing.T) {
 	require.Contains(t, page, "2 waiting. Restore the topic")
 	require.Equal(t, 1, strings.Count(page, "A dropped message is deleted"))
 	require.NotContains(t, page, "waits for its topic")
-	require.Regexp(t, `Topic invoices is unavailable outbox: 2 messages .* Urgent\. Messages wait`, text(d.get("")))
+	_, err = db.Pool.Exec(ctx, `UPDATE `+db.Schema+`.outbox_parked SET parked_at = parked_at - interval '2 minutes'`)
+	require.NoError(t, err)
+	d.await("", "Topic invoices is unavailable")
+	require.Regexp(t, `Topic invoices is unavailable relay: 2 messages .* Urgent\. Messages wait`, text(d.get("")))
 }
 
 func TestNow_TheLinkToTheCausesHasTheirCommand(t *testing.T) {

@@ -23,7 +23,7 @@ type decision struct {
 }
 
 var decisions = []decision{
-	{"retry", "Retry %s", "retried", "The step runs again: with new provider keys if it had failed permanently, with the same if its outcome is unknown.",
+	{"retry", "Retry %s", "retried", "The step runs again now: with new provider keys if it had failed permanently, else with the same.",
 		func(c saga.Choices) saga.Choice { return c.Retry }, (*saga.Operator).Retry},
 	{"turn-back", "Turn %s back", "turned back", "What was done so far is compensated, the last step first.",
 		func(c saga.Choices) saga.Choice { return c.TurnBack }, (*saga.Operator).TurnBack},

@@ -16,6 +16,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/routercheck"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/greeting"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/repeats"
 	"github.com/oncebox/oncebox/outbox"
@@ -202,6 +203,9 @@ type core struct {
 
 // newCore expects a validated configuration with its defaults filled in.
 func newCore(st store.Inbox, can roles, config Config) *core {
+	if greeting.Accepts(config.OnEvent) {
+		config.OnEvent(context.Background(), Event{Consumer: config.Name})
+	}
 	return &core{
 		store:    st,
 		roles:    can,

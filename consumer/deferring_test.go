@@ -355,8 +355,15 @@ func TestDefer_AnOutageMakesNoMoreDeadLettersThanWithout(t *testing.T) {
 		}
 		l.after(170 * time.Second)
 		require.Zero(t, l.count(consumer.EventDead), "without deferral it is one")
+		braking := func() bool {
+			reports, err := l.store.Reports(t.Context(), 1)
+			require.NoError(t, err)
+			return reports[0].Settings.Braking
+		}
+		require.True(t, braking(), "operators are told")
 		l.fail("*", nil)
 		require.Len(t, l.after(time.Minute), 2000)
+		require.False(t, braking())
 	})
 }
 

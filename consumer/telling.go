@@ -251,12 +251,14 @@ func (c *core) tellSubscriber(ctx context.Context, d *delivery, event *Event) {
 	if from.Brake == nil {
 		return
 	}
-	if line := from.Brake.Note(d.claim.ID, outcome); line == flow.BrakeOn {
+	line := from.Brake.Note(d.claim.ID, outcome)
+	if line == flow.BrakeOn {
 		c.config.Logger.WarnContext(ctx, line, "consumer", c.config.Name)
 	} else if line != "" {
 		c.config.Logger.InfoContext(ctx, line, "consumer", c.config.Name)
 	}
 	event.Lanes.Braking = from.Brake.On()
+	c.reports.noteBrake(event.Lanes.Braking, line != "")
 	if lanes := from.Lanes; lanes != nil {
 		event.Lanes.Waiting, event.Lanes.Filled = lanes.Waiting, lanes.Filled
 		if !lanes.Floor.IsZero() {
@@ -500,6 +502,7 @@ type reports struct {
 	outlived atomic.Bool // it has warned that the topic keeps messages longer
 
 	next    atomic.Int64 // when the next is due, as time.Duration after since
+	braked  atomic.Int64 // when a delivery last found a brake on, likewise; 0 for not since one has ended
 	slowest atomic.Int64 // longest handler run since the last report, as time.Duration
 	oldest  atomic.Int64 // least stamp − (arrival − since) since the last report, in Unix microseconds; 0 for none
 }
@@ -515,6 +518,25 @@ func newReports(config Config) *reports {
 		StableTime: timed(config.Key), Fingerprint: config.Fingerprint != nil,
 		Types: strings.Join(types, "\n"),
 	}}
+}
+
+// noteBrake records the state of a subscription's brake. A change makes a report due.
+func (r *reports) noteBrake(on, changed bool) {
+	switch {
+	case on:
+		r.braked.Store(int64(max(time.Since(r.since), 1)))
+	case changed:
+		r.braked.Store(0)
+	}
+	if changed {
+		r.next.Store(0)
+	}
+}
+
+// braking reports whether a brake was on lately. A subscription that ends takes its brake with it.
+func (r *reports) braking() bool {
+	at := r.braked.Load()
+	return at != 0 && time.Since(r.since)-time.Duration(at) < 2*reportEvery
 }
 
 // lease adds what only a leased consumer has.
@@ -561,7 +583,7 @@ func (c *core) report(ctx context.Context, d *delivery) {
 		front = "messages"
 	}
 	report.Settings.Front, report.Settings.Broker = cmp.Or(report.Settings.Front, front), d.source
-	report.Settings.Topics = c.places.Topics()
+	report.Settings.Topics, report.Settings.Braking = c.places.Topics(), r.braking()
 	report.Settings.Fingerprint = report.Settings.Fingerprint || d.comparesContent()
 
 	bounded, cancel := context.WithTimeout(ctx, reportTimeout)

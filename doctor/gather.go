@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store"
 )
@@ -22,9 +23,6 @@ type Store interface {
 	// State is as in [store.Operator].
 	State(ctx context.Context) (store.OutboxState, error)
 }
-
-// mostReports is the largest limit that a store accepts for a list of reports.
-const mostReports = 1000
 
 // Gather collects the facts for [Diagnose]. It only reads. The tables of st must be in pool's database, in the schema
 // that options names. If they are missing or too old, st is not queried.
@@ -53,7 +51,7 @@ func addressOf(config *pgx.ConnConfig) Address {
 }
 
 func (f *Facts) fromStore(ctx context.Context, st Store) (err error) {
-	if f.Reports, err = st.Reports(ctx, mostReports); err != nil {
+	if f.Reports, err = triage.ReportsOf(ctx, st, "", store.ReportsCurrent); err != nil {
 		return err
 	}
 	if f.Overview, err = st.Overview(ctx); err != nil {

@@ -135,6 +135,9 @@ func (r *run) do(ctx context.Context) error {
 	r.note(func(now time.Time) {
 		r.says.Running = slices.DeleteFunc(r.says.Running, func(one store.JobRun) bool { return one.For.Equal(r.at) })
 		if !ended {
+			if r.says.Retrying.IsZero() { // for the last report of a process that stops
+				r.says.Retrying = now
+			}
 			return
 		}
 		r.says.Last = store.JobRun{For: r.at, Began: r.since, Ended: now, Failed: err != nil}
@@ -171,7 +174,7 @@ func (r *run) handle(ctx context.Context) error {
 	}
 	r.note(func(now time.Time) {
 		r.since = now
-		r.says.Running = append(r.says.Running, store.JobRun{For: r.at, Began: now})
+		r.says.Running = append(r.says.Running, store.JobRun{For: r.at, Began: now, Overdue: r.overdue(now)})
 	})
 	if r.passed > 0 {
 		r.say(ctx, slog.LevelInfo, "run of a job stands for earlier times that were missed", "missed", r.passed)

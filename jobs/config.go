@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/greeting"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/store"
 )
@@ -59,6 +60,9 @@ type Config struct {
 	// MaxAttempts limits the attempts of a run with dedup.SafeToRepeat. Errors and crashes count; shutdowns
 	// and database failures don't. An error marked by [dedup.Permanent] is not retried. Defaults to 3.
 	MaxAttempts int
+	// WarnAfter is how long a run may take before it counts as hanging: that is logged, and shown to operators. It cancels
+	// nothing. Defaults to 15 minutes past the next scheduled time, or with Overlap past the third; negative: never.
+	WarnAfter time.Duration
 	// Lease is how long a process owns a run without a heartbeat; it is extended during the run. At least a
 	// second. Defaults to a minute.
 	Lease time.Duration
@@ -136,6 +140,9 @@ func (c Config) leased() consumer.LeasedConfig {
 func (c Config) ownEvents() func(context.Context, consumer.Event) {
 	if c.OnEvent == nil {
 		return nil
+	}
+	if greeting.Accepts(c.OnEvent) {
+		c.OnEvent(context.Background(), consumer.Event{Consumer: c.Name})
 	}
 	return func(ctx context.Context, event consumer.Event) {
 		switch event.Verdict {

@@ -26,6 +26,7 @@ type watch struct {
 	// reported is the time of the last report.
 	reported time.Time
 	process  [16]byte
+	troubles troubles
 
 	running sync.WaitGroup
 	news    chan struct{} // a run here has begun or ended
@@ -67,6 +68,7 @@ func (w *watch) look(ctx context.Context) (pause time.Duration, err error) {
 	if err != nil {
 		return 0, err
 	}
+	w.logTroubles(ctx, now, waiting)
 	if changed {
 		if err := w.report(ctx, now); err != nil {
 			return 0, err
@@ -93,19 +95,45 @@ func ask[T any](ctx context.Context, question func(context.Context) (T, error)) 
 
 // start loads the job's progress from its last report. A new job or a changed schedule starts from now.
 func (w *watch) start(ctx context.Context, now time.Time) error {
-	reports, err := ask(ctx, func(ctx context.Context) ([]store.Reported, error) { return w.store.Reports(ctx, mostListed) })
+	reports, err := ask(ctx, w.ownReports)
 	if err != nil {
 		return err
 	}
 	w.through = now
-	last := slices.IndexFunc(reports, func(one store.Reported) bool { return one.Consumer.Name == w.config.Name && one.Settings.Job != nil })
-	if last < 0 { // the newest comes first
+	if len(reports) == 0 {
 		return nil
 	}
-	if says := reports[last].Settings.Job; says.Schedule == w.says.Schedule && !says.Through.IsZero() {
+	if says := reports[0].Settings.Job; says.Schedule == w.says.Schedule && !says.Through.IsZero() {
 		w.through = says.Through
 	}
+	last := slices.MaxFunc(reports, func(a, b store.Reported) int { return a.Settings.Job.Last.Ended.Compare(b.Settings.Job.Last.Ended) })
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.says.Last = last.Settings.Job.Last // a failure must outlive the report of its process
 	return nil
+}
+
+// ownReports returns the job's reports, newest first.
+func (w *watch) ownReports(ctx context.Context) ([]store.Reported, error) {
+	foreign := func(one store.Reported) bool { return one.Consumer.Name != w.config.Name || one.Settings.Job == nil }
+	if finder, has := w.store.(store.ReportFinder); has {
+		reports, err := finder.FindReports(ctx, w.config.Name, store.ReportsCurrent)
+		return slices.DeleteFunc(reports, foreign), err
+	}
+	page, err := w.store.Reports(ctx, mostListed)
+	full := len(page) == mostListed
+	if page = slices.DeleteFunc(page, foreign); err != nil || !full || len(page) > 0 {
+		return page, err
+	}
+	// Its report may be beyond the page. It had then come about as far as the time of that report.
+	whole, err := w.store.Overview(ctx)
+	for _, one := range whole.Consumers {
+		if one.Name == w.config.Name && !one.SeenAt.IsZero() {
+			says := &store.JobReport{Schedule: w.says.Schedule, Through: one.SeenAt}
+			return []store.Reported{{Report: store.Report{Settings: store.Settings{Job: says}}}}, err
+		}
+	}
+	return nil, err
 }
 
 // mostListed is the largest page that a store returns.
@@ -122,6 +150,9 @@ func (w *watch) processing(ctx context.Context) ([]store.RecordState, error) {
 // schedule. It returns the time of the next retry, or zero.
 func (w *watch) resume(ctx context.Context) (next time.Time, err error) {
 	records, err := w.processing(ctx)
+	if err == nil {
+		w.noteRefusals(records)
+	}
 	slices.SortFunc(records, func(a, b store.RecordState) int { return a.CreatedAt.Compare(b.CreatedAt) })
 	for i, one := range records {
 		replaced := w.config.CatchUp != All && !w.config.Overlap && refused(one) && slices.ContainsFunc(records[i+1:], refused)

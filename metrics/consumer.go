@@ -101,17 +101,28 @@ func (v *consumerVectors) series(name string) *consumerSeries {
 	for _, verdict := range []dedup.Verdict{dedup.Replay, dedup.Busy, dedup.KeyReused, dedup.FailedBefore, dedup.Expired} {
 		s.observed.WithLabelValues(string(verdict))
 	}
+	s.observed.WithLabelValues(string(dedup.ClassInvalidKey))
 	return s
 }
 
 // panicked is the class of a run that has ended in a panic.
 const panicked = "panic"
 
+// Expect makes the counters of consumers exist at 0, so that their first event shows as an increase. That happens by itself
+// if [Metrics.Consumer] is a consumer's OnEvent: use Expect if a function of yours calls it.
+func (m *Metrics) Expect(consumers ...string) {
+	for _, name := range consumers {
+		m.consumers.of(name)
+	}
+}
+
 // Consumer records the outcome of a delivery. Use it as OnEvent in [consumer.Config], and in the configurations of
 // webhook endpoints and HTTP guards.
 func (m *Metrics) Consumer(ctx context.Context, event consumer.Event) {
 	s := m.consumers.of(event.Consumer)
 	switch event.Kind {
+	case "": // the consumer was made
+		return
 	case consumer.EventReclaimed:
 		s.reclaims.Inc()
 		return

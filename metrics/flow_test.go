@@ -73,3 +73,14 @@ func TestStore_DeferralsOfNamesBeyondTheLimitAreMerged(t *testing.T) {
 		"oncebox_deferred_overdue_seconds{consumer=other}": 60, "oncebox_deferred_unretried_seconds{consumer=other}": 1,
 	})
 }
+
+func TestLanes_TheBrakeOfADeferralEnds(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m, registry := setup(t, metrics.Config{})
+		m.Consumer(t.Context(), consumer.Event{Kind: consumer.EventFailed, Consumer: "c", Lanes: consumer.Lanes{Braking: true}})
+		m.Consumer(t.Context(), consumer.Event{Kind: consumer.EventClaimed, Consumer: "c"})
+		time.Sleep(time.Minute)
+		require.Subset(t, gathered(t, registry), map[string]float64{"oncebox_lanes_braking{consumer=c}": 0})
+	})
+}

@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -15,6 +16,8 @@ const lanesPeriod = 15 * time.Second
 // lanesState is the worst that a consumer's recent deliveries have found. A consumer may have several subscriptions, and
 // the busy one must not hide one that is braking.
 type lanesState struct {
+	braking atomic.Bool // as of the latest
+
 	mu                    sync.Mutex // guards the rest
 	began                 time.Time  // of the current period; zero before the first delivery through lanes
 	latest, current, last consumer.Lanes
@@ -35,9 +38,10 @@ func (s *lanesState) advance(now time.Time) {
 }
 
 func (s *lanesState) note(found consumer.Lanes) {
-	if found == (consumer.Lanes{}) {
+	if found == (consumer.Lanes{}) && !s.braking.Load() { // without lanes, that is also how a brake ends
 		return
 	}
+	s.braking.Store(found.Braking)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.advance(time.Now())

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/oncebox/oncebox/internal/greeting"
 )
 
 // DefaultMaxNames is the default of [Config.MaxNames]. Most programs have fewer consumers.
@@ -59,6 +61,7 @@ func New(config Config) (*Metrics, error) {
 	if err := errors.Join(add.failed...); err != nil {
 		return nil, fmt.Errorf("new metrics: %w", err)
 	}
+	greeting.Accept(m.Consumer)
 	return m, nil
 }
 

@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -30,6 +33,9 @@ type StoreConfig struct {
 	// Outage is how long a consumer's lag and report age are exported after its last report. After that it counts as
 	// retired. Defaults to 30 days.
 	Outage time.Duration
+	// Logger receives a warning when a read finds that something needs an operator, and a line when that has ended.
+	// Defaults to the current slog.Default.
+	Logger *slog.Logger
 }
 
 // Store is the part of a store that [Metrics.WatchStore] reads. The stores of oncebox implement it. The
@@ -60,7 +66,7 @@ func (m *Metrics) WatchStore(st Store, config StoreConfig) error {
 	}
 	c := &storeCollector{
 		store: st, config: config, descs: newStoreDescs(), consumers: newNamed(m.maxNames, itself),
-		turn: make(chan struct{}, 1), sagas: map[string]bool{},
+		turn: make(chan struct{}, 1), sagas: map[string]bool{}, journal: triage.NewJournal(st, logs.Or(config.Logger)),
 	}
 	if err := m.registerer.Register(c); err != nil {
 		return fmt.Errorf("watch store: %w", err)
@@ -75,10 +81,11 @@ type storeCollector struct {
 	descs     *storeDescs
 	consumers *named[string]
 
-	turn  chan struct{} // guards the fields below; held during a read, which has a timeout
-	next  time.Time
-	seen  []prometheus.Metric
-	sagas map[string]bool // consumers that have had instances
+	turn    chan struct{} // guards the fields below; held during a read, which has a timeout
+	next    time.Time
+	seen    []prometheus.Metric
+	journal *triage.Journal
+	sagas   map[string]bool // consumers that have had instances
 }
 
 func (c *storeCollector) Describe(to chan<- *prometheus.Desc) {
@@ -103,32 +110,15 @@ func (c *storeCollector) Collect(to chan<- prometheus.Metric) {
 func (c *storeCollector) look() []prometheus.Metric {
 	ctx, cancel := context.WithTimeout(context.Background(), c.config.Timeout)
 	defer cancel()
-	view, err := c.store.Overview(ctx)
+	facts, err := triage.Gather(ctx, c.store, store.ReportsCurrent)
 	if err != nil {
 		return []prometheus.Metric{gauge(c.descs.up, 0)}
 	}
-	reports, err := c.store.Reports(ctx, maxReports)
-	if err != nil {
-		return []prometheus.Metric{gauge(c.descs.up, 0)}
-	}
-	outbox, err := c.store.State(ctx)
-	if err != nil {
-		return []prometheus.Metric{gauge(c.descs.up, 0)}
-	}
-	deferrals, err := triage.DeferralsOf(ctx, c.store)
-	if err != nil {
-		return []prometheus.Metric{gauge(c.descs.up, 0)}
-	}
-	found := []prometheus.Metric{gauge(c.descs.up, 1)}
-	found = append(found, c.whole(view)...)
-	found = append(found, c.ofConsumers(view)...)
-	found = append(found, c.ofDeferrals(deferrals)...)
-	found = append(found, c.ofReports(reports)...)
-	return append(found, c.ofOutbox(outbox)...)
+	needs := facts.Needs()
+	c.journal.Note(ctx, facts.Whole.Now, needs)
+	return slices.Concat([]prometheus.Metric{gauge(c.descs.up, 1)}, c.whole(facts.Whole), c.ofConsumers(facts.Whole),
+		c.ofDeferrals(facts.Deferrals), c.ofReports(facts.Reports), c.ofOutbox(facts.Outbox), c.ofNeeds(facts.Whole, needs))
 }
-
-// maxReports is the largest limit that a store accepts for a list of reports.
-const maxReports = 1000
 
 func gauge(desc *prometheus.Desc, value float64, labels ...string) prometheus.Metric {
 	return prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value, labels...)

@@ -6,7 +6,7 @@ import "github.com/prometheus/client_golang/prometheus"
 type storeDescs struct {
 	all []*prometheus.Desc
 
-	up                                                      *prometheus.Desc
+	up, needs                                               *prometheus.Desc
 	rows, bytes, deadRows, inserted                         *prometheus.Desc
 	transaction, connections, maxConnections, swept         *prometheus.Desc
 	letters, pending, processing, behind, reported, timeout *prometheus.Desc
@@ -25,6 +25,7 @@ func newStoreDescs() *storeDescs {
 		return made
 	}
 	d.up = desc("oncebox_store_up", "1 if the last read of the store succeeded.")
+	d.needs = desc("oncebox_needs_operator", "Things that need an operator, by rule; 1 for a state, and 0 if the rule does not hold.", "rule", "of")
 
 	d.rows = desc("idempotency_store_size", "Rows of a table, estimated.", "table")
 	d.bytes = desc("oncebox_table_bytes", "Size of a table on disk, with its indexes.", "table")

@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -123,4 +124,31 @@ func (c *storeCollector) ofOutbox(state store.OutboxState) []prometheus.Metric {
 		gauge(d.parked, float64(state.Parked)), gauge(d.dead, float64(state.Dead)), gauge(d.delayed, float64(state.Delayed)),
 		gauge(d.relays, float64(state.Relays)), gauge(d.unowned, float64(unowned)), gauge(d.onDisk, float64(state.Bytes)),
 	}
+}
+
+// ofNeeds returns a series for each rule and what it holds for, or else one at 0 that names nothing.
+func (c *storeCollector) ofNeeds(view store.Overview, needs []triage.Need) (found []prometheus.Metric) {
+	consumers := make(map[string]bool)
+	for _, one := range view.Consumers {
+		consumers[one.Name] = true
+	}
+	counts := make(map[triage.Kind]map[string]int64)
+	for _, one := range needs {
+		if consumers[one.Whose] {
+			one.Whose = c.consumers.of(one.Whose)
+		}
+		if counts[one.Kind] == nil {
+			counts[one.Kind] = make(map[string]int64)
+		}
+		counts[one.Kind][one.Whose] += max(one.Count, 1)
+	}
+	for _, rule := range triage.Rules {
+		if counts[rule.Kind] == nil {
+			found = append(found, gauge(c.descs.needs, 0, string(rule.Kind), ""))
+		}
+		for whose, count := range counts[rule.Kind] {
+			found = append(found, gauge(c.descs.needs, float64(count), string(rule.Kind), whose))
+		}
+	}
+	return found
 }

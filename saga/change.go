@@ -41,7 +41,7 @@ func (o *Operator) apply(ctx context.Context, id dedup.ClaimID, decide func(ctx 
 // changeBy returns the change that an outcome makes to an instance. Its timer is zero if the instance can continue
 // immediately.
 func (d *definition) changeBy(out outcome, current store.Saga) (store.SagaChange, error) {
-	next, err := d.plan.advance(current.SagaState, out.what)
+	next, err := d.plan.after(current.SagaState, out)
 	if err != nil {
 		return store.SagaChange{}, err
 	}
@@ -63,6 +63,15 @@ func (d *definition) changeBy(out outcome, current store.Saga) (store.SagaChange
 		change.Timer = store.SagaTimer{Set: true, After: max(d.step(next).retry.pause(next.Attempts), out.delay)}
 	}
 	return change, nil
+}
+
+// after is [plan.advance], except that a retry also ends a pause, which the state does not show.
+func (p plan) after(state store.SagaState, out outcome) (store.SagaState, error) {
+	if out.what == retried && out.pausing {
+		state.Attempts = 0
+		return state, nil
+	}
+	return p.advance(state, out.what)
 }
 
 // answerTimeout is how long an answer is waited for.

@@ -30,6 +30,7 @@ type outcome struct {
 	delay time.Duration // before the next run, at least
 
 	who, why string // of an operator's decision
+	pausing  bool   // the decision has found the instance between two tries of its step
 }
 
 // Timeouts and delays for the runner's own operations.

@@ -35,9 +35,12 @@ func (o *Operator) Expecting(version int64) *Operator {
 	return &expecting
 }
 
-// Retry runs a parked instance's current step or compensation again. A step that failed permanently gets new keys for
-// its effects; one with an unknown outcome keeps its keys. who and why are recorded in the audit trail, and must be 1
-// to 255 bytes each. Errors: [ErrNotParked], [store.ErrNoSaga].
+// Retry runs an instance's current step or compensation again now, with all its attempts. The instance must be parked,
+// or pause after a failure: one whose step is running, or that awaits an answer, is refused with [ErrNotParked]. So is
+// one that pauses, if the store lacks the role [store.SagaTimers].
+//
+// A step that failed permanently gets new keys for its effects; any other keeps its keys. who and why are recorded in
+// the audit trail, and must be 1 to 255 bytes each. Other errors: [store.ErrNoSaga].
 func (o *Operator) Retry(ctx context.Context, id dedup.ClaimID, who, why string) error {
 	return o.operate(ctx, id, retried, who, why)
 }
@@ -57,17 +60,29 @@ func (o *Operator) MarkDone(ctx context.Context, id dedup.ClaimID, who, why stri
 func (o *Operator) operate(ctx context.Context, id dedup.ClaimID, what event, who, why string) error {
 	err := errors.New("who, why: one is missing")
 	if who != "" && why != "" {
-		err = o.apply(ctx, id, func(_ context.Context, _ *definition, current store.Saga) (outcome, error) {
+		err = o.apply(ctx, id, func(ctx context.Context, _ *definition, current store.Saga) (out outcome, err error) {
 			if o.expected != nil && current.Version != *o.expected {
 				return outcome{}, store.ErrSagaMoved
 			}
-			return outcome{what: what, who: who, why: why}, nil
+			if out = (outcome{what: what, who: who, why: why}); what == retried {
+				out.pausing, err = o.pauses(ctx, current)
+			}
+			return out, err
 		})
 	}
 	if err != nil {
 		return fmt.Errorf("saga %s: %s: %w", id, what, err)
 	}
 	return nil
+}
+
+// pauses reports whether an instance only waits for the next try of its step.
+func (o *Operator) pauses(ctx context.Context, current store.Saga) (bool, error) {
+	timers, has := o.sagas.(store.SagaTimers)
+	if !has || current.Status.Parked() || current.Status.Ended() || current.Awaiting {
+		return false, nil
+	}
+	return timers.SagaPauses(ctx, current.ID)
 }
 
 // Choices previews the decisions that an operator can make about an instance.
@@ -93,11 +108,15 @@ func (o *Operator) Choices(ctx context.Context, id dedup.ClaimID) (choices Choic
 	if choices.Now, err = o.sagas.FindSaga(ctx, id); err == nil {
 		d, err = o.by(ctx, choices.Now)
 	}
+	pausing := false
+	if err == nil {
+		pausing, err = o.pauses(ctx, choices.Now)
+	}
 	if err != nil {
 		return choices, fmt.Errorf("saga %s: %w", id, err)
 	}
 	for what, choice := range map[event]*Choice{retried: &choices.Retry, turned: &choices.TurnBack, marked: &choices.MarkDone} {
-		choice.State, choice.Err = d.plan.advance(choices.Now.SagaState, what)
+		choice.State, choice.Err = d.plan.after(choices.Now.SagaState, outcome{what: what, pausing: pausing})
 	}
 	return choices, nil
 }

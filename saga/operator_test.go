@@ -1,10 +1,14 @@
 package saga_test
 
 import (
+	"context"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
@@ -153,4 +157,45 @@ func TestOperator_NeedsTheRulesOfTheInstancesVersion(t *testing.T) {
 	require.ErrorIs(t, err, store.ErrNoSagaRules)
 	require.Equal(t, started.ID, choices.Now.ID)
 	require.NoError(t, b.desk(newer).TurnBack(t.Context(), started.ID, "ada", "its runner has them"))
+}
+
+func TestOperator_EndsAPauseButDoublesNoStep(t *testing.T) {
+	t.Parallel()
+	for name, fault := range map[string]error{
+		"after a failure":            dedup.RetryAfter(errDown, 3*time.Hour),
+		"after one that uses no try": dedup.RetryAfter(dedup.NotNow(errDown), 3*time.Hour),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				b, goOn := newBed(t), make(chan struct{})
+				d := b.threeSteps()
+				d.Steps[1].Do = saga.Leased(b.payments(consumer.Manual()), func(ctx context.Context, o *order) error {
+					if err := b.note("charge")(ctx, o); err != nil {
+						return dedup.NoEffect(err)
+					}
+					<-goOn
+					return nil
+				})
+				checkout := b.saga(d)
+				b.fail("charge", fault)
+				b.start(checkout)
+				began, err := checkout.Start(t.Context(), key("order-1"), order{})
+				require.NoError(t, err)
+				time.Sleep(time.Second)
+				require.Equal(t, 1, b.ran("charge"))
+
+				choices, err := b.operator().Choices(t.Context(), began.ID)
+				require.NoError(t, err)
+				require.NoError(t, choices.Retry.Err)
+				require.ErrorIs(t, choices.MarkDone.Err, saga.ErrNotParked)
+				require.NoError(t, b.operator().Retry(t.Context(), began.ID, "ada", "it is back"))
+				time.Sleep(time.Second)
+				require.ErrorIs(t, b.operator().Retry(t.Context(), began.ID, "ada", "once more"), saga.ErrNotParked, "the step is running")
+				close(goOn)
+				require.Equal(t, store.SagaCompleted, b.wait(checkout, "order-1").Status)
+				require.Equal(t, 2, b.ran("charge"))
+			})
+		})
+	}
 }

@@ -19,6 +19,29 @@ type DeferralReader interface {
 	FindDeferred(ctx context.Context, claim dedup.ClaimID) ([]DeferredState, error)
 }
 
+// DeferralOperator is the role of a store in which an operator can end the pause of deferred messages.
+type DeferralOperator interface {
+	// RetryDeferred makes the chosen messages due now, and returns how many. It leaves those alone that are due, taken,
+	// held by a dead letter or behind another of their lane, and changes no count of attempts. If it has changed any, that
+	// is recorded in the audit trail, if the store has one.
+	RetryDeferred(ctx context.Context, order DeferralOrder) (count int64, err error)
+}
+
+// DeferralOrder chooses deferred messages.
+type DeferralOrder struct {
+	// Consumer is their consumer's name. Required.
+	Consumer string
+	// ClaimID, unless zero, chooses only the messages of that claim.
+	ClaimID dedup.ClaimID
+	// Who and Why are as in [Order]. Required, unless Dry is set.
+	Who, Why string
+	// Dry only counts.
+	Dry bool
+}
+
+// VerbRetryDeferred is the verb of [DeferralOperator].RetryDeferred in the audit trail.
+const VerbRetryDeferred = "retry deferred"
+
 // Deferrals summarizes the deferred messages of a consumer. Durations are by the store's clock, and zero for none.
 type Deferrals struct {
 	// Consumer is the consumer's name.

@@ -27,6 +27,9 @@
 // jobs; [RecordLister], for jobs; [Resolver], for reconciliation; [DeadLetters], [Repairs], [Distrusting], [Operator],
 // [Forecasting] and [Auditing], for the commands and the console.
 //
+// Attention (5), each role by itself: [ReportFinder], for whatever reads reports; [ParkedCounter], for the rules of what
+// needs an operator; [Retiring], [SagaTimers] and [DeferralOperator], to retire a job and to end a pause.
+//
 // Speed and hints (19): [Batches] with its [Batch], [Onward] and [HoldupReader] save round trips. [Checking],
 // [Watchful] and [Advising] find mistakes early, or say what to do about them. [Limited], [Leftovers] and [Probing]
 // are explained below. [Listening] wakes a relay when another process commits.
@@ -42,6 +45,8 @@
 //     distrusted its claim.
 //   - Without Watched, the sweeper takes a consumer for down, and keeps its claims longer by [SweepOrder.Outage]. A
 //     saga runner does not log instances whose version no runner has.
+//   - Without ReportFinder, only the newest 1000 reports are seen: trouble of a job beyond them is not shown, and the job
+//     resumes from the time of its last report. That is not logged.
 //   - Without Appender, a handler that returns messages fails; a leased one after its effect, which is not repeated.
 //   - Without Limited, a consumer's Concurrency and Retention are not checked. A store without limits returns 0.
 //   - Without Checking, the doctor does not look for missing grants, and says so.

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"time"
 )
 
@@ -22,6 +23,49 @@ type Watched interface {
 	// BusiestScopes returns up to limit (1 to 1000) scopes of the leased path, those with the most new keys in a
 	// minute first. It covers only consumers that limit new keys.
 	BusiestScopes(ctx context.Context, limit int) ([]BusyScope, error)
+}
+
+// ReportFinder is the role of a [Watched] store that returns all reports of a kind. Without it, callers see only the
+// newest 1000. It is safe for concurrent use.
+type ReportFinder interface {
+	// FindReports returns the reports in a set, newest first: those of the named consumer, or of all if the name is
+	// empty. An unknown set is an error.
+	FindReports(ctx context.Context, consumer string, which ReportSet) ([]Reported, error)
+}
+
+// ReportSet is a part of the reports that [Watched].Reports describes. Each set has every consumer's last report.
+type ReportSet string
+
+// The sets of reports.
+const (
+	// ReportsAll are all of them. Their number grows with each start of a process, for a day.
+	ReportsAll ReportSet = "all"
+	// ReportsCurrent are those within 10 minutes of their consumer's last, and for a job the one whose
+	// [JobReport].Last has ended last.
+	ReportsCurrent ReportSet = "current"
+	// ReportsDistinct are the newest for each consumer and [Settings], whatever their Job and Braking.
+	ReportsDistinct ReportSet = "distinct"
+)
+
+// Retiring is the role of a [Watched] store in which an operator can declare that a job is no longer meant to run.
+type Retiring interface {
+	// RetireJob sets [JobReport].Retired in the stored reports of a job, and records that in the audit trail, if the
+	// store has one. A later report is stored as it comes. who and why are as in [Order]. Errors: [ErrNoJob].
+	RetireJob(ctx context.Context, name, who, why string) error
+}
+
+// VerbRetire is the verb of [Retiring].RetireJob in the audit trail.
+const VerbRetire = "retire"
+
+// ErrNoJob means that no process has reported a job of that name.
+var ErrNoJob = errors.New("no such job")
+
+// ParkedCounter is the role of a store that can tell how long its parked outbox messages have waited. Without it, they
+// need an operator from the moment they are parked.
+type ParkedCounter interface {
+	// CountParkedUntil counts the messages that were parked up to a time and are still retried, except those behind a
+	// dead one. since is when the first was parked; zero for none.
+	CountParkedUntil(ctx context.Context, until time.Time) (count int64, since time.Time, err error)
 }
 
 // MaxCount caps the counts of an [Overview]. It means that many or more.
@@ -76,6 +120,8 @@ type Settings struct {
 	Sealed  bool   `json:"sealed,omitempty"`
 	// Fingerprint means that it compares fingerprints.
 	Fingerprint bool `json:"fingerprint,omitempty"`
+	// Braking means that all recent messages of a subscription have failed, so that only few are tried.
+	Braking bool `json:"braking,omitempty"`
 	// Job is the state of a scheduled job; nil for other consumers.
 	Job *JobReport `json:"job,omitempty"`
 }
@@ -186,11 +232,15 @@ type JobReport struct {
 	Host string `json:"host"`
 	// Running are its runs in this process, the earliest first.
 	Running []JobRun `json:"running,omitempty"`
-	// Last is the latest finished run in this process; zero if there is none.
+	// Last is the latest finished run in this process, or else the latest that was reported at its start; zero if there is none.
 	Last JobRun `json:"last"`
 	// Runs counts the finished runs in this process, and Failed the failures among them.
 	Runs   int `json:"runs"`
 	Failed int `json:"failed"`
+	// Retrying is since when a run has been retried after failures that use no attempts; zero if none is.
+	Retrying time.Time `json:"retrying,omitzero"`
+	// Retired means that an operator has declared the job out of use since this report; see [Retiring].
+	Retired bool `json:"retired,omitempty"`
 }
 
 // JobRun is a run of a job.
@@ -200,6 +250,8 @@ type JobRun struct {
 	// Began is when it began, and Ended when it ended; zero while it runs.
 	Began time.Time `json:"began"`
 	Ended time.Time `json:"ended"`
+	// Overdue is from when on it needs an operator if it still runs; zero for never, and in reports of earlier releases.
+	Overdue time.Time `json:"overdue,omitzero"`
 	// Failed means that it has failed.
 	Failed bool `json:"failed,omitempty"`
 }

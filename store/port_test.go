@@ -39,6 +39,9 @@ func TestPort_IsAsSmallAsItsPageSays(t *testing.T) {
 			reflect.TypeFor[store.Sweeping](), reflect.TypeFor[store.Watched](), reflect.TypeFor[store.Resolver](),
 			reflect.TypeFor[store.DeadLetters](), reflect.TypeFor[store.Repairs](), reflect.TypeFor[store.Distrusting](),
 			reflect.TypeFor[store.Operator](), reflect.TypeFor[store.Forecasting](), reflect.TypeFor[store.Auditing]()),
+		"Attention": methods(
+			reflect.TypeFor[store.ReportFinder](), reflect.TypeFor[store.ParkedCounter](), reflect.TypeFor[store.Retiring](),
+			reflect.TypeFor[store.SagaTimers](), reflect.TypeFor[store.DeferralOperator]()),
 		"Speed and hints": methods(
 			reflect.TypeFor[store.Batches](), reflect.TypeFor[store.Batch](), reflect.TypeFor[store.Onward](),
 			reflect.TypeFor[store.HoldupReader](), reflect.TypeFor[store.Limited](), reflect.TypeFor[store.Checking](),

@@ -52,6 +52,15 @@ type Sagas interface {
 	SagasDue() (rung <-chan struct{}, stop func())
 }
 
+// SagaTimers is the role of a store of [Sagas] that can tell an instance that pauses from one that a runner has. Without
+// it, operators can retry only parked instances.
+type SagaTimers interface {
+	// SagaPauses reports whether an instance waits for its step's next try: no runner has taken it since a change left
+	// it with failed attempts, or since PostponeSaga. In doubt it reports false, as for an instance that is missing. In
+	// the context of ChangeSaga without SagaLock.Seen, the answer holds until the change ends.
+	SagaPauses(ctx context.Context, id dedup.ClaimID) (bool, error)
+}
+
 // ErrSagaMoved means that another caller has changed an instance since it was read.
 var ErrSagaMoved = errors.New("instance of a saga was changed by another")
 

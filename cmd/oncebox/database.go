@@ -18,7 +18,6 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/keys"
 	"github.com/oncebox/oncebox/cmd/internal/relay"
 	"github.com/oncebox/oncebox/cmd/internal/repair"
-	"github.com/oncebox/oncebox/cmd/internal/top"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
@@ -39,10 +38,9 @@ type database struct {
 }
 
 var (
-	_ keys.Store        = (*database)(nil)
-	_ relay.Store       = (*database)(nil)
-	_ repair.Splitter   = (*database)(nil)
-	_ top.ParkedCounter = (*database)(nil)
+	_ keys.Store      = (*database)(nil)
+	_ relay.Store     = (*database)(nil)
+	_ repair.Splitter = (*database)(nil)
 )
 
 // openPostgres is the program's [cli.Backend].
@@ -177,10 +175,10 @@ func (d *database) CountOverdue(ctx context.Context, until time.Time) (count int
 	return count, now, err
 }
 
-// countHeldUp lacks the end of its last condition. It omits messages behind a dead one, since it is the dead message that needs
+// countHeldUp omits messages behind a dead one, since it is the dead message that needs
 // attention.
 const countHeldUp = `
-SELECT count(*), coalesce(min(parked_at), now())
+SELECT count(*)
 FROM oncebox.outbox_parked AS waiting
 WHERE dead_at IS NULL
   AND NOT EXISTS (
@@ -188,16 +186,10 @@ WHERE dead_at IS NULL
     WHERE dead.bucket = waiting.bucket AND dead.ordering_key = waiting.ordering_key AND dead.id < waiting.id
       AND dead.dead_at IS NOT NULL AND NOT dead.released
   )
-  AND waiting.`
+  AND waiting.at <= $1`
 
 // CountStoredUntil is as in [relay.Store].
 func (d *database) CountStoredUntil(ctx context.Context, until time.Time) (count int64, err error) {
-	err = d.pool.QueryRow(ctx, d.in(countHeldUp+`at <= $1`), until).Scan(&count, nil)
+	err = d.pool.QueryRow(ctx, d.in(countHeldUp), until).Scan(&count)
 	return count, err
-}
-
-// CountParkedUntil is as in [top.ParkedCounter].
-func (d *database) CountParkedUntil(ctx context.Context, until time.Time) (count int64, since time.Time, err error) {
-	err = d.pool.QueryRow(ctx, d.in(countHeldUp+`parked_at <= $1`), until).Scan(&count, &since)
-	return count, since, err
 }

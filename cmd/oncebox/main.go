@@ -77,7 +77,8 @@ func rootCommand() *cobra.Command {
 	group("Look",
 		repair.ConsoleCommand(), doctorCommand(), repair.StoryCommand(), top.StuckCommand(), top.Command(), repair.TrailCommand())
 	group("Repair",
-		repair.ClaimsCommand(), repair.DeadCommand(), erase.Command(), repair.OutboxCommand(), reconcile.Command(), repair.RecordsCommand(),
+		repair.ClaimsCommand(), repair.DeadCommand(), repair.DeferredCommand(), erase.Command(), repair.JobsCommand(),
+		repair.OutboxCommand(), reconcile.Command(), repair.RecordsCommand(),
 		relay.Command(), repair.ResendCommand(), repair.SagaCommand())
 	group("Set up", keys.KeysetCommand(), migrateCommand(), repair.SweepCommand())
 	group("Develop", benchCommand(), designer.Command(factsOfDatabase), keys.Command())

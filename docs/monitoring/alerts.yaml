@@ -218,8 +218,8 @@ groups:
       - alert: OnceboxRelayMissing
         expr: >-
           max without (instance, pod) (oncebox_outbox_relays) == 0
-          and max without (instance, pod) (oncebox_outbox_oldest_age_seconds) > 1 * 60
-        for: 2m
+          and max without (instance, pod) (oncebox_outbox_oldest_age_seconds) > 0
+        for: 3m
         labels: {severity: page}
         annotations:
           summary: 'No relay is running, and messages are waiting in the outbox'
@@ -271,13 +271,34 @@ groups:
           description: *sagas
           runbook_url: *sagasURL
       - alert: OnceboxSagaRunnerMissing
-        expr: max without (instance, pod) (oncebox_saga_due_age_seconds) > 5 * 60
-        for: 2m
+        expr: max without (instance, pod) (oncebox_saga_due_age_seconds) > 1 * 60
+        for: 6m
         labels: {severity: page}
         annotations:
           summary: 'No runner takes instances of {{ $labels.saga }}; the oldest has waited for {{ $value | humanizeDuration }}'
           description: '`oncebox saga list {{ $labels.saga }} --live` shows their VERSION, which may be one that was rolled back. Start a saga.Runner of that version, or more if one is running.'
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#sagas-without-a-runner
+
+  # oncebox_needs_operator is what `oncebox stuck` lists. Its other rules have alerts of their own.
+  - name: oncebox-rules
+    rules:
+      - alert: OnceboxJobNotRunning
+        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"job_failed|job_hanging|job_no_process|job_retrying"}) > 0
+        for: 1m
+        labels: {severity: warn}
+        annotations:
+          summary: 'Job {{ $labels.of }} does not run as it should: {{ $labels.rule }}'
+          description: '`oncebox stuck` says since when, and `oncebox top` on which host. If the job was removed on purpose, run `oncebox jobs retire {{ $labels.of }}`.'
+          runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#jobs
+
+      - alert: OnceboxNeedsOperator
+        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"dead_letters|deferred_behind|deferred_long|parked_messages"}) > 0
+        for: 15m
+        labels: {severity: warn}
+        annotations:
+          summary: '{{ $labels.of }} needs an operator: {{ $labels.rule }}'
+          description: '`oncebox stuck` says what is wrong, and names the next command.'
+          runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#what-needs-an-operator
 
   - name: oncebox-store
     rules:
@@ -299,8 +320,11 @@ groups:
           description: 'Check that the services are running and that Prometheus scrapes them. `oncebox top` reads the database directly.'
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#no-metrics
 
-      - alert: OnceboxCleanupStopped
-        expr: time() - max without (instance, pod) (oncebox_sweep_last_success_timestamp_seconds) > 1 * 3600
+      - alert: OnceboxCleanupStopped # "unless" spares a store that is new, or has no consumer
+        expr: >-
+          time() - max without (instance, pod) (oncebox_sweep_last_success_timestamp_seconds) > 1 * 3600
+          unless (max without (instance, pod) (oncebox_sweep_last_success_timestamp_seconds) == 0
+          and ignoring (part) max without (instance, pod, rule, of) (oncebox_needs_operator{rule="no_sweeper"}) == 0)
         for: 15m
         labels: {severity: warn}
         annotations: &cleanup
@@ -308,7 +332,10 @@ groups:
           description: 'Start a program with a consumer.Sweeper, or run `oncebox sweep`, which shows any error.'
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#clean-up
       - alert: OnceboxCleanupStopped
-        expr: time() - max without (instance, pod) (oncebox_sweep_last_success_timestamp_seconds) > 2 * 24 * 3600
+        expr: >-
+          time() - max without (instance, pod) (oncebox_sweep_last_success_timestamp_seconds) > 2 * 24 * 3600
+          unless (max without (instance, pod) (oncebox_sweep_last_success_timestamp_seconds) == 0
+          and ignoring (part) max without (instance, pod, rule, of) (oncebox_needs_operator{rule="no_sweeper"}) == 0)
         for: 1h
         labels: {severity: page}
         annotations: *cleanup

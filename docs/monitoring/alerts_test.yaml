@@ -242,7 +242,7 @@ tests:
       - {series: 'oncebox_outbox_oldest_age_seconds{job="below"}', values: '61x120'}
     promql_expr_test:
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxRelayMissing", severity="page", alertstate="firing"})', eval_time: 1m, exp_samples: []}
-      - {expr: 'count by (job) (ALERTS{alertname="OnceboxRelayMissing", severity="page", alertstate="firing"})', eval_time: 3m, exp_samples: [{labels: '{job="over"}', value: 1}]}
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxRelayMissing", severity="page", alertstate="firing"})', eval_time: 4m, exp_samples: [{labels: '{job="over"}', value: 1}]}
 
   - name: OnceboxBrokerAway, page
     interval: 1m
@@ -293,7 +293,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'oncebox_saga_due_age_seconds{job="over", saga="checkout"}', values: '0+60x20'}
-      - {series: 'oncebox_saga_due_age_seconds{job="below", saga="checkout"}', values: '300x20'}
+      - {series: 'oncebox_saga_due_age_seconds{job="below", saga="checkout"}', values: '60x20'}
     promql_expr_test:
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxSagaRunnerMissing", severity="page", alertstate="firing"})', eval_time: 7m, exp_samples: []}
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxSagaRunnerMissing", severity="page", alertstate="firing"})', eval_time: 9m, exp_samples: [{labels: '{job="over"}', value: 1}]}
@@ -316,6 +316,9 @@ tests:
     input_series:
       - {series: 'oncebox_sweep_last_success_timestamp_seconds{job="over", part="claims"}', values: '0x120'}
       - {series: 'oncebox_sweep_last_success_timestamp_seconds{job="below", part="claims"}', values: '0x60 3600x60'}
+      - {series: 'oncebox_sweep_last_success_timestamp_seconds{job="unused", part="claims"}', values: '0x120'}
+      - {series: 'oncebox_needs_operator{job="unused", rule="no_sweeper"}', values: '0x120'}
+      - {series: 'oncebox_needs_operator{job="over", rule="no_sweeper", of="clean-up"}', values: '1x120'}
     promql_expr_test:
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxCleanupStopped", severity="warn", alertstate="firing"})', eval_time: 70m, exp_samples: []}
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxCleanupStopped", severity="warn", alertstate="firing"})', eval_time: 80m, exp_samples: [{labels: '{job="over"}', value: 1}]}
@@ -407,3 +410,23 @@ tests:
     promql_expr_test:
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxBraking", severity="page", alertstate="firing"})', eval_time: 4m, exp_samples: []}
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxBraking", severity="page", alertstate="firing"})', eval_time: 15m, exp_samples: [{labels: '{job="over"}', value: 1}]}
+
+  - name: OnceboxJobNotRunning, warn
+    interval: 1m
+    input_series:
+      - {series: 'oncebox_needs_operator{job="over", rule="job_hanging", of="shop"}', values: '0x9 1x30'}
+      - {series: 'oncebox_needs_operator{job="below", rule="job_hanging"}', values: '0x40'}
+      - {series: 'oncebox_needs_operator{job="below", rule="dead_letters", of="shop"}', values: '1x40'}
+    promql_expr_test:
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxJobNotRunning", severity="warn", alertstate="firing"})', eval_time: 10m, exp_samples: []}
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxJobNotRunning", severity="warn", alertstate="firing"})', eval_time: 12m, exp_samples: [{labels: '{job="over"}', value: 1}]}
+
+  - name: OnceboxNeedsOperator, warn
+    interval: 1m
+    input_series:
+      - {series: 'oncebox_needs_operator{job="over", rule="dead_letters", of="shop"}', values: '0x9 1x30'}
+      - {series: 'oncebox_needs_operator{job="below", rule="dead_letters"}', values: '0x40'}
+      - {series: 'oncebox_needs_operator{job="below", rule="job_hanging", of="shop"}', values: '1x40'}
+    promql_expr_test:
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxNeedsOperator", severity="warn", alertstate="firing"})', eval_time: 24m, exp_samples: []}
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxNeedsOperator", severity="warn", alertstate="firing"})', eval_time: 26m, exp_samples: [{labels: '{job="over"}', value: 1}]}

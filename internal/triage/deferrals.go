@@ -9,13 +9,6 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-const (
-	// longUnretried is well above the time in which a running process tends its deferred messages.
-	longUnretried = 5 * time.Minute
-	// longDeferred is far beyond the default attempts, which are over in minutes.
-	longDeferred = time.Hour
-)
-
 // DeferralsOf returns what the consumers of a store have deferred; nothing if it lacks the role [store.DeferralReader].
 func DeferralsOf(ctx context.Context, st any) ([]store.Deferrals, error) {
 	if reader, has := st.(store.DeferralReader); has {
@@ -33,32 +26,29 @@ func DeferredOf(ctx context.Context, st any, claim dedup.ClaimID) ([]store.Defer
 }
 
 // IsUnretried reports whether a consumer has due messages that no process retries.
-func IsUnretried(of store.Deferrals) bool { return of.Unretried > longUnretried }
+func IsUnretried(of store.Deferrals) bool { return Unretried.exceeded(of.Unretried) }
 
 // OfDeferrals returns the needs of deferred messages and held keys.
 func OfDeferrals(now time.Time, all ...store.Deferrals) (needs []Need) {
 	for _, one := range all {
-		add := func(kind Kind, count int64, ago time.Duration, what string, next ...string) {
-			need := Need{Kind: kind, Whose: one.Consumer, What: what, Count: count, Next: next}
-			if ago > 0 {
-				need.Since = now.Add(-ago)
+		for _, held := range HeldKeys.counted(one.Consumer, one.Held, time.Time{}) {
+			held.What += ", with " + Messages(one.Behind) + " behind"
+			needs = append(needs, held)
+		}
+		add := func(kind Kind, age time.Duration) {
+			need := kind.state(one.Consumer, now.Add(-age), Age(age))
+			if need.Next = kind.next(one.RetryingClaim.String()); one.RetryingClaim.IsZero() { // a redriven letter without a key
+				need.Next = Unretried.next("")
 			}
 			needs = append(needs, need)
 		}
-		if one.Held > 0 {
-			add(HeldKeys, one.Held, 0, HeldKeys.counted(one.Held)+", with "+Messages(one.Behind)+" behind", "dead", "list", "--holding", "--consumer", one.Consumer)
-		}
-		story := []string{"story", one.RetryingClaim.String()}
-		if one.RetryingClaim.IsZero() { // a redriven letter without a key
-			story = []string{"doctor"}
-		}
 		switch {
 		case IsUnretried(one):
-			add(Unretried, 0, one.Unretried, "deferred messages are due, and no process has retried them for "+Age(one.Unretried), "doctor")
-		case one.Overdue > longBehind:
-			add(LongDeferred, 0, one.Overdue, "retries of deferred messages are behind by "+Age(one.Overdue), story...)
-		case one.Retrying > longDeferred:
-			add(LongDeferred, 0, one.Retrying, "a message has been deferred for "+Age(one.Retrying), story...)
+			add(Unretried, one.Unretried)
+		case RetriesBehind.exceeded(one.Overdue):
+			add(RetriesBehind, one.Overdue)
+		case LongDeferred.exceeded(one.Retrying):
+			add(LongDeferred, one.Retrying)
 		}
 	}
 	return needs

@@ -320,3 +320,24 @@ func (s *Store) Dropped(_ context.Context, letter [16]byte) (at time.Time, err e
 	}
 	return at, nil
 }
+
+// RetryDeferred makes deferred messages due now; see [store.DeferralOperator].
+func (s *Store) RetryDeferred(_ context.Context, order store.DeferralOrder) (count int64, err error) {
+	if err := (store.Order{Who: order.Who, Why: order.Why}).Validate(); err != nil && !order.Dry {
+		return 0, fmt.Errorf("retry deferred messages: %w", err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := s.clock.now()
+	for _, lane := range s.flow.lanes {
+		first := lane[0]
+		chosen := first.Consumer.Name == order.Consumer && (order.ClaimID.IsZero() || first.ClaimID == order.ClaimID)
+		if !chosen || !first.due.After(now) || first.Lease != [16]byte{} || first.letter != [16]byte{} {
+			continue
+		}
+		if count++; !order.Dry {
+			first.due = now
+		}
+	}
+	return count, nil
+}

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/oncebox/oncebox/store"
 )
@@ -139,4 +140,22 @@ func (s *Store) Audit(_ context.Context, limit int) ([]store.AuditEntry, error) 
 	entries := slices.Clone(s.outbox.audit)
 	slices.Reverse(entries)
 	return entries[:min(limit, len(entries))], nil
+}
+
+// CountParkedUntil counts the messages that have been parked for a while; see [store.ParkedCounter].
+func (s *Store) CountParkedUntil(_ context.Context, until time.Time) (count int64, since time.Time, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	blocked := make(map[string]bool)
+	for _, one := range s.outbox.sorted() {
+		switch {
+		case one.Dead:
+			blocked[one.Key] = blocked[one.Key] || !one.Released && one.Key != ""
+		case !blocked[one.Key] && !one.ParkedAt.After(until):
+			if count++; since.IsZero() || one.ParkedAt.Before(since) {
+				since = one.ParkedAt
+			}
+		}
+	}
+	return count, since, nil
 }

@@ -126,6 +126,12 @@ func (s *Store) Reports(_ context.Context, limit int) ([]store.Reported, error) 
 	if limit < 1 || limit > 1000 {
 		return nil, fmt.Errorf("list reports: limit: %d is not from 1 to 1000", limit)
 	}
+	listed := s.keptReports()
+	return listed[:min(limit, len(listed))], nil
+}
+
+// keptReports returns all that have not expired, newest first.
+func (s *Store) keptReports() []store.Reported {
 	w := s.watched
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -140,5 +146,70 @@ func (s *Store) Reports(_ context.Context, limit int) ([]store.Reported, error) 
 			listed = append(listed, one.Reported)
 		}
 	}
-	return listed[:min(limit, len(listed))], nil
+	return listed
+}
+
+// FindReports returns a set of reports; see [store.ReportFinder].
+func (s *Store) FindReports(_ context.Context, consumer string, which store.ReportSet) ([]store.Reported, error) {
+	all := slices.DeleteFunc(s.keptReports(), func(one store.Reported) bool { return consumer != "" && one.Consumer.Name != consumer })
+	switch which {
+	case store.ReportsAll:
+		return all, nil
+	case store.ReportsCurrent:
+		return currentOf(all), nil
+	case store.ReportsDistinct:
+		return distinctOf(all), nil
+	}
+	return nil, fmt.Errorf("list reports: unknown set of %d bytes", len(which))
+}
+
+func currentOf(all []store.Reported) []store.Reported {
+	latest, ranLast := make(map[consumerName]time.Time), make(map[consumerName]*store.JobReport)
+	for _, one := range all {
+		name := named(one.Consumer)
+		if one.At.After(latest[name]) {
+			latest[name] = one.At
+		}
+		if job := one.Settings.Job; job != nil && (ranLast[name] == nil || job.Last.Ended.After(ranLast[name].Last.Ended)) {
+			ranLast[name] = job
+		}
+	}
+	return slices.DeleteFunc(all, func(one store.Reported) bool {
+		name, job := named(one.Consumer), one.Settings.Job
+		return latest[name].Sub(one.At) >= 10*time.Minute && (job == nil || job != ranLast[name])
+	})
+}
+
+func distinctOf(all []store.Reported) (distinct []store.Reported) {
+	type alike struct {
+		consumer consumerName
+		settings store.Settings
+	}
+	seen := make(map[alike]bool)
+	for _, one := range all {
+		key := alike{named(one.Consumer), one.Settings}
+		if key.settings.Job, key.settings.Braking = nil, false; !seen[key] {
+			seen[key], distinct = true, append(distinct, one)
+		}
+	}
+	return distinct
+}
+
+// RetireJob declares a job out of use; see [store.Retiring].
+func (s *Store) RetireJob(_ context.Context, name, who, why string) error {
+	if err := (store.Order{Who: who, Why: why}).Validate(); err != nil {
+		return fmt.Errorf("retire job: %w", err)
+	}
+	w := s.watched
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	err := fmt.Errorf("retire job: %w", store.ErrNoJob)
+	for by, one := range w.reports {
+		if by.consumer.name == name && one.Settings.Job != nil {
+			job := *one.Settings.Job // readers share the original
+			job.Retired, one.Settings.Job = true, &job
+			w.reports[by], err = one, nil
+		}
+	}
+	return err
 }

@@ -21,6 +21,7 @@ type saga struct {
 	timer int64     // the version for which the timer was set
 	takes int       // since then
 	vain  int       // takes without any change
+	pause bool      // it waits for its next try
 	log   []store.SagaEntry
 }
 
@@ -174,7 +175,7 @@ func (i *saga) become(change store.SagaChange, now time.Time) *saga {
 	next.Done, next.Data = slices.Clone(change.State.Done), bytes.Clone(change.Data)
 	next.Reason, next.ChangedAt, next.EndedAt = cut(change.Reason), now, time.Time{}
 	next.Version++
-	next.vain = 0
+	next.vain, next.pause = 0, change.Timer.Set && next.Attempts > 0
 	switch {
 	case next.Status.Ended():
 		next.EndedAt, next.dueAt = now, time.Time{}
@@ -297,6 +298,7 @@ func (s *Store) TakeSagas(ctx context.Context, wanted store.SagaWanted) ([]store
 		next.dueAt = now.Add(wanted.Lease)
 		next.takes++
 		next.vain++
+		next.pause = false
 		s.sagas[next.ID] = &next
 		taken[i] = store.TakenSaga{Saga: *next.copy(), TimerVersion: next.timer, Takes: next.takes, Vain: next.vain}
 	}
@@ -319,11 +321,19 @@ func (s *Store) PostponeSaga(ctx context.Context, taken store.TakenSaga, after t
 			return nil
 		}
 		next := *found
-		next.dueAt = s.clock.now().Add(after)
+		next.dueAt, next.pause = s.clock.now().Add(after), true
 		next.takes, next.vain = max(0, next.takes-1), max(0, next.vain-1)
 		lock.next = &next
 		return nil
 	})
+}
+
+// SagaPauses reports whether an instance waits for its next try; see [store.SagaTimers].
+func (s *Store) SagaPauses(_ context.Context, id dedup.ClaimID) (bool, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	found := s.sagas[id]
+	return found != nil && found.pause, nil
 }
 
 // SagasDue returns a channel that is signalled when a commit makes an instance due; see [store.Sagas].

@@ -214,6 +214,8 @@ func flowing(t *testing.T, st cast) {
 	must(st.TendDeferred(ctx, heldLane.Retrier(), 0, 10))
 	must(st.Deferrals(ctx)) // for its metrics
 	must(st.reader.Deferrals(ctx))
+	must(st.operator.RetryDeferred(ctx, store.DeferralOrder{Consumer: "billing", Who: "ann", Why: "test"}))
+	require.ErrorIs(t, st.operator.RetireJob(ctx, "billing", "ann", "test"), store.ErrNoJob)
 	must(st.reader.FindDeferred(ctx, heldLane.Message(1).ClaimID))
 	require.True(t, forecastOfLetter(t, st.reader, redriven).Direct)
 	must(st.Redrive(ctx, store.RedriveOrder{LetterOrder: order(redriven)}))

@@ -120,6 +120,15 @@ func (l *ledger) SagaRules(ctx context.Context, name string, definition int) ([]
 	return sagas.Rules(ctx, &l.sagaPart, run, name, definition)
 }
 
+// SagaPauses reports whether an instance waits for its next try; see [store.SagaTimers].
+func (l *ledger) SagaPauses(ctx context.Context, id dedup.ClaimID) (bool, error) {
+	run := l.db.Pipeline
+	if under := l.carried(ctx); under != nil {
+		run = under.run
+	}
+	return sagas.Pauses(ctx, &l.sagaPart, run, id)
+}
+
 func (l *ledger) changeSaga(ctx context.Context, lock store.SagaLock, change func(ctx context.Context, found store.Saga) (store.SagaChange, error), open sagaOpener) (store.Saga, error) {
 	var none, found store.Saga
 	idle := db.Limit(lock.IdleTimeout)

@@ -98,7 +98,8 @@ var (
 const (
 	nothingTested = "nothing was tested: the Backend lacks the roles"
 	// neverTested are the roles of package store that no fact is about.
-	neverTested = "Advising, Auditing, Checking, DeferralReader, Forecasting, Leftovers, Limited, Listening, Probing, Watchful"
+	neverTested = "Advising, Auditing, Checking, DeferralOperator, DeferralReader, Forecasting, Leftovers, Limited, Listening, " +
+		"ParkedCounter, Probing, ReportFinder, Retiring, SagaTimers, Watchful"
 )
 
 // runPart runs some of the tiers. Released programs call it on any store with transactions, whatever its other roles.

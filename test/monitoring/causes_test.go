@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/jobs"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/test/pgproxy"
@@ -72,6 +74,8 @@ func (s *services) causes() map[string]func() {
 		"OnceboxMessagesDead":           s.sender.sendPoison,
 		"OnceboxSagasParked":            shop.strand,
 		"OnceboxSagaRunnerMissing":      shop.forsake,
+		"OnceboxJobNotRunning":          shop.failAJob,
+		"OnceboxNeedsOperator":          func() {}, // dead letters stay
 		"OnceboxStoreDown":              func() { s.cable().GoAway() },
 		"OnceboxSweeperFailing":         func() {}, // it has lost its database
 		"OnceboxCleanupStopped":         s.stopSweep,
@@ -149,4 +153,14 @@ func (s *service) append(topic string) {
 			return outbox.Append(ctx, s.store, outbox.Message{Topic: topic, Key: "account-7", Payload: []byte("{}")})
 		})
 	})
+}
+
+// failAJob has a job whose runs fail.
+func (s *service) failAJob() {
+	job, err := jobs.New(s.store, jobs.Config{
+		Name: "export", Every: time.Second, Recovery: dedup.Manual, Logger: slog.New(slog.DiscardHandler),
+		Do: func(context.Context, time.Time) error { return errors.New("disk is full") },
+	})
+	require.NoError(s.t, err)
+	s.run(job.Run)
 }

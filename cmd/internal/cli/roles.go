@@ -12,6 +12,7 @@ import (
 // roles are those of package store that commands ask for. A role comes before any that embeds it.
 var roles = []reflect.Type{
 	reflect.TypeFor[store.Auditing](),
+	reflect.TypeFor[store.DeferralOperator](),
 	reflect.TypeFor[store.Expiring](),
 	reflect.TypeFor[store.Erasing](),
 	reflect.TypeFor[store.Forecasting](),
@@ -20,7 +21,9 @@ var roles = []reflect.Type{
 	reflect.TypeFor[store.RecordLister](),
 	reflect.TypeFor[store.Records](),
 	reflect.TypeFor[store.Repairs](),
+	reflect.TypeFor[store.ReportFinder](),
 	reflect.TypeFor[store.Resolver](),
+	reflect.TypeFor[store.Retiring](),
 	reflect.TypeFor[store.Sagas](),
 	reflect.TypeFor[store.Sweeping](),
 	reflect.TypeFor[store.Watched](),

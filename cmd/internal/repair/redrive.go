@@ -312,7 +312,7 @@ type readers struct {
 
 func readersOf(ctx context.Context, st redriveStore) (*readers, error) {
 	r := &readers{store: st, of: make(map[string][]string), told: make(map[[2]string]*ReaderView), alone: make(map[string]bool)}
-	reports, err := st.Reports(ctx, 1000)
+	reports, err := triage.ReportsOf(ctx, st, "", store.ReportsDistinct)
 	for _, one := range reports {
 		name, settings := one.Consumer.Name, one.Settings
 		switch {

@@ -21,9 +21,9 @@ type deferralsView struct {
 // deferrals returns the consumers that have deferred messages.
 func deferrals(now look) []deferralsView {
 	views := []deferralsView{}
-	for _, one := range now.deferrals {
+	for _, one := range now.Deferrals {
 		if one.Messages > 0 {
-			needy := len(triage.OfDeferrals(now.whole.Now, one)) > 0
+			needy := len(triage.OfDeferrals(now.Whole.Now, one)) > 0
 			views = append(views, deferralsView{one.Consumer, one.Messages, one.Keys, one.Held, one.Behind, cli.Age(one.Oldest), cli.Age(one.Overdue), needy})
 		}
 	}

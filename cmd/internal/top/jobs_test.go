@@ -23,8 +23,8 @@ func nightly(host string, ago time.Duration, change func(*store.JobReport)) stor
 func TestTop_JobsShowWhereTheyRunAndHowOftenTheyHaveFailed(t *testing.T) {
 	t.Parallel()
 	seen := calm()
-	seen.whole.Consumers = append(seen.whole.Consumers, store.ConsumerState{Consumer: store.Consumer{Name: "nightly"}, Processing: 1})
-	seen.reports = append(seen.reports,
+	seen.Whole.Consumers = append(seen.Whole.Consumers, store.ConsumerState{Consumer: store.Consumer{Name: "nightly"}, Processing: 1})
+	seen.Reports = append(seen.Reports,
 		nightly("worker-1", time.Second, func(says *store.JobReport) {
 			says.Running = []store.JobRun{{For: noon.Add(-time.Hour), Began: noon.Add(-time.Hour)}}
 			says.Runs, says.Failed = 30, 1
@@ -56,8 +56,8 @@ func TestTop_MarksJobsThatNeedAttention(t *testing.T) {
 		}),
 	} {
 		seen := calm()
-		seen.reports = append(seen.reports, report)
-		seen.whole.Consumers = append(seen.whole.Consumers, store.ConsumerState{
+		seen.Reports = append(seen.Reports, report)
+		seen.Whole.Consumers = append(seen.Whole.Consumers, store.ConsumerState{
 			Consumer: store.Consumer{Name: "nightly"}, SeenAt: report.At,
 		})
 		var w watch

@@ -91,7 +91,7 @@ func (v View) text() string {
 	}
 	for _, one := range consumers[:min(len(consumers), mostConsumers)] {
 		mark, name := "", one.Name
-		if one.waiting() > 0 {
+		if !one.Observes && slices.ContainsFunc(v.Needs, func(need needView) bool { return need.whose == one.Name }) || one.waiting() > 0 {
 			mark = attention
 		}
 		if one.Observes {

@@ -1,31 +1,26 @@
 package top
 
 import (
+	"cmp"
 	"context"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/internal/triage"
+	"github.com/oncebox/oncebox/store"
 )
 
 // waitingView is something that needs an operator.
 type waitingView struct {
+	Rule  string      `json:"rule"`
 	What  string      `json:"what"`
 	Whose string      `json:"whose"`
 	Count int64       `json:"count"`
 	Since cli.Instant `json:"since"`
 	// Next is the command that shows it, or how it can be fixed.
-	Next string `json:"next"`
-}
-
-// ParkedCounter is a store that can tell how long its parked messages have waited. On any other, `oncebox stuck` lists
-// them at once.
-type ParkedCounter interface {
-	// CountParkedUntil counts the messages that were parked up to a time and are still retried, except those behind a
-	// dead one. since is when the first was parked.
-	CountParkedUntil(ctx context.Context, until time.Time) (count int64, since time.Time, err error)
+	Next    string `json:"next"`
+	Runbook string `json:"runbook"`
 }
 
 // StuckCommand returns `oncebox stuck`.
@@ -33,7 +28,8 @@ func StuckCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use: "stuck", Short: "List everything that needs an operator; exit status 3 if anything does", Args: cli.NoArguments,
 		Long: "List everything that needs an operator, with the next command to run; exit status 3 if anything\n" +
-			"does. That is what `oncebox top` marks, including a missing relay or sweeper.\n\n" +
+			"does. That is what `oncebox top` marks, including a missing relay or sweeper, and jobs that hang,\n" +
+			"fail or have no process. --json adds the name of each rule, and its entry in the runbook.\n\n" +
 			"For dead letters, SINCE is the time of the latest one. Messages that the broker refuses are listed\n" +
 			"after a minute; until then, see `oncebox outbox parked`. Sagas without a runner are also listed\n" +
 			"after a minute: either no runner has their version, or there are too few runners.\n\n" +
@@ -41,15 +37,11 @@ func StuckCommand() *cobra.Command {
 			"minutes, if retries are 15 minutes behind, or if one has been deferred for an hour.",
 	}
 	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st watched, _ []string) error {
-		now, err := poll(ctx, st)
+		now, err := triage.Gather(ctx, st, store.ReportsCurrent)
 		if err != nil {
 			return err
 		}
-		held, err := heldUp(ctx, st, now)
-		if err != nil {
-			return err
-		}
-		views := append(waiting(now), held...)
+		views := waiting(now)
 		rows := cli.Table{{"WHAT", "WHOSE", "COUNT", "SINCE", "NEXT"}}
 		for i := range views {
 			one := &views[i]
@@ -63,31 +55,14 @@ func StuckCommand() *cobra.Command {
 	})
 }
 
-// waiting returns what top marks, starting with what may cost money. It leaves out parked messages, which its
-// caller lists once they have waited for a while.
+// waiting returns what top marks, starting with what may cost money.
 func waiting(now look) []waitingView {
 	views := []waitingView{}
-	for _, one := range triage.Needs(now.whole, now.outbox, now.reports, now.deferrals) {
-		if one.Kind == triage.BlockedMessages {
-			continue
-		}
-		what := string(one.Kind)
-		if one.Count == 0 { // it is a state, such as a missing relay, and not a number of things
-			what = one.What
-		}
-		views = append(views, waitingView{what, one.Whose, max(one.Count, 1), cli.Instant(one.Since), triage.CommandOf(one.Next...)})
+	for _, one := range now.Needs() {
+		rule := one.Kind.Rule()
+		views = append(views, waitingView{
+			string(one.Kind), cmp.Or(rule.Noun, one.What), one.Whose, max(one.Count, 1), cli.Instant(one.Since), triage.CommandOf(one.Next...), rule.URL(),
+		})
 	}
 	return views
-}
-
-// heldUp returns an entry for the parked messages that have waited for a while, if there are any.
-func heldUp(ctx context.Context, st watched, now look) (views []waitingView, err error) {
-	count, since := now.outbox.Parked, time.Time{}
-	if counter, can := st.(ParkedCounter); can {
-		count, since, err = counter.CountParkedUntil(ctx, now.whole.Now.Add(-triage.LongWaiting))
-	}
-	if err != nil || count == 0 {
-		return nil, err
-	}
-	return []waitingView{{"messages that can't be published", "relay", count, cli.Instant(since), "oncebox outbox parked"}}, nil
 }

@@ -62,10 +62,7 @@ func Command() *cobra.Command {
 }
 
 // watched is what top needs of a store.
-type watched interface {
-	store.Watched
-	State(ctx context.Context) (store.OutboxState, error)
-}
+type watched = triage.Store
 
 // top draws a frame after each poll. A failed poll is shown and retried, since operators watch top precisely when the
 // database is in trouble.
@@ -114,30 +111,10 @@ func top(ctx context.Context, st watched, on screen, flags topFlags) error {
 const lookTimeout = 10 * time.Second
 
 // look is the result of one poll.
-type look struct {
-	whole     store.Overview
-	outbox    store.OutboxState
-	reports   []store.Reported
-	deferrals []store.Deferrals
-}
+type look = triage.Facts
 
 func lookAt(ctx context.Context, st watched) (look, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
-	return poll(ctx, st)
-}
-
-// poll is lookAt without a time limit of its own.
-func poll(ctx context.Context, st watched) (seen look, err error) {
-	if seen.whole, err = st.Overview(ctx); err != nil {
-		return seen, err
-	}
-	if seen.outbox, err = st.State(ctx); err != nil {
-		return seen, err
-	}
-	if seen.deferrals, err = triage.DeferralsOf(ctx, st); err != nil {
-		return seen, err
-	}
-	seen.reports, err = st.Reports(ctx, 1000)
-	return seen, err
+	return triage.Gather(ctx, st, store.ReportsAll)
 }

@@ -57,8 +57,11 @@ func (c topConsumerView) waiting() int64 {
 
 // needView is something that needs attention, and the command that shows more.
 type needView struct {
+	Rule string `json:"rule"`
 	What string `json:"what"`
 	Next string `json:"next"`
+
+	whose string
 }
 
 // watch holds the previous samples, for computing rates.
@@ -82,16 +85,16 @@ type processSeen struct {
 
 // view builds a frame from a poll and the previous samples.
 func (w *watch) view(now look) View {
-	whole, jobs := now.whole, jobs(now)
+	whole, jobs := now.Whole, jobs(now)
 	view := View{
 		At: cli.Instant(whole.Now), Claims: w.inserted(whole, "claims", "records"), Messages: w.inserted(whole, "outbox"),
-		Outbox: cli.ViewOfOutbox(now.outbox), OldestTransaction: cli.Age(whole.OldestTransaction),
+		Outbox: cli.ViewOfOutbox(now.Outbox), OldestTransaction: cli.Age(whole.OldestTransaction),
 		Connections: whole.Connections, MaxConnections: whole.MaxConnections,
 		Consumers: []topConsumerView{}, Sweeps: []cli.SweepStateView{}, Needs: []needView{},
 		Jobs: jobs, Deferrals: deferrals(now),
 	}
-	for _, one := range triage.Needs(whole, now.outbox, now.reports, now.deferrals) {
-		view.Needs = append(view.Needs, needView{one.String(), cli.CommandIn(w.schema, triage.CommandOf(one.Next...))})
+	for _, one := range now.Needs() {
+		view.Needs = append(view.Needs, needView{string(one.Kind), one.String(), cli.CommandIn(w.schema, triage.CommandOf(one.Next...)), one.Whose})
 	}
 	w.last = &whole
 	rates := w.reported(now)
@@ -128,8 +131,8 @@ func (w *watch) inserted(now store.Overview, tables ...string) *cli.Rate {
 // processes. Those that are silent don't count.
 func (w *watch) reported(now look) map[processOf]*cli.Rate {
 	processes, rates := make(map[processOf]processSeen), make(map[processOf]*cli.Rate)
-	for _, one := range now.reports {
-		if now.whole.Now.Sub(one.At) > triage.Silent || one.Settings.Path == "leased" {
+	for _, one := range now.Reports {
+		if now.Whole.Now.Sub(one.At) > triage.Silent || one.Settings.Path == "leased" {
 			continue
 		}
 		of := processOf{one.Process, one.Consumer.Name, one.Consumer.Shadow}
@@ -179,6 +182,8 @@ type topJobView struct {
 	Runs    int          `json:"runs"`
 	Failed  int          `json:"failed"`
 	Running []topRunView `json:"running"`
+	// Retired means that it is no longer meant to run.
+	Retired bool `json:"retired,omitempty"`
 
 	ended time.Time
 	needy bool
@@ -192,8 +197,8 @@ type topRunView struct {
 
 // jobs puts together what the processes of each job have reported. The latest report comes first.
 func jobs(now look) []topJobView {
-	views, needs := []topJobView{}, triage.OfJobs(now.whole.Now, now.reports)
-	for _, one := range now.reports {
+	views, needs := []topJobView{}, triage.OfJobs(now.Whole.Now, now.Reports)
+	for _, one := range now.Reports {
 		says := one.Settings.Job
 		if says == nil {
 			continue
@@ -202,22 +207,22 @@ func jobs(now look) []topJobView {
 		if at < 0 {
 			at = len(views)
 			views = append(views, topJobView{
-				Name: one.Consumer.Name, Schedule: says.Schedule, Next: cli.Instant(says.Next), NextIn: cli.Age(says.Next.Sub(now.whole.Now)),
-				SeenAgo: cli.Since(now.whole.Now, one.At), Running: []topRunView{},
+				Name: one.Consumer.Name, Schedule: says.Schedule, Next: cli.Instant(says.Next), NextIn: cli.Age(says.Next.Sub(now.Whole.Now)),
+				SeenAgo: cli.Since(now.Whole.Now, one.At), Running: []topRunView{}, Retired: triage.Retired(now.Whole.Now, one),
 				needy: slices.ContainsFunc(needs, func(need triage.Need) bool { return need.Whose == one.Consumer.Name }),
 			})
 		}
 		view := &views[at]
 		view.Runs, view.Failed = view.Runs+says.Runs, view.Failed+says.Failed
 		if last := says.Last; last.Ended.After(view.ended) {
-			view.ended, view.LastAgo, view.LastFailed, view.Took = last.Ended, cli.Since(now.whole.Now, last.Ended), last.Failed, 0
+			view.ended, view.LastAgo, view.LastFailed, view.Took = last.Ended, cli.Since(now.Whole.Now, last.Ended), last.Failed, 0
 			if !last.Began.IsZero() { // zero for a missed run
 				view.Took = cli.Age(last.Ended.Sub(last.Began))
 			}
 		}
-		if now.whole.Now.Sub(one.At) < triage.Silent {
+		if now.Whole.Now.Sub(one.At) < triage.Silent {
 			for _, run := range says.Running {
-				view.Running = append(view.Running, topRunView{cli.Instant(run.For), says.Host, cli.Since(now.whole.Now, run.Began)})
+				view.Running = append(view.Running, topRunView{cli.Instant(run.For), says.Host, cli.Since(now.Whole.Now, run.Began)})
 			}
 		}
 	}
@@ -234,6 +239,8 @@ func tableOf(jobs []topJobView) cli.Table {
 			mark = attention
 		}
 		switch {
+		case one.Retired:
+			next = "retired"
 		case one.SeenAgo >= cli.Age(triage.Silent):
 			next = "no process"
 		case one.NextIn < 0:

@@ -9,11 +9,15 @@ import (
 )
 
 // watchStatements are about the store as a whole.
-type watchStatements struct{ report, reports, server, tables, sweeps, consumers string }
+type watchStatements struct {
+	report, reports, retire, server, tables, sweeps, consumers string
+
+	findReports map[store.ReportSet]string
+}
 
 func newWatchStatements(in func(string) string) watchStatements {
 	return watchStatements{
-		report: in(saveReport), reports: in(listReports),
+		report: in(saveReport), reports: in(listReports), findReports: findReportsBySet(in), retire: in(retireJob),
 		server: in(serverState), tables: in(tableStates), sweeps: in(sweepStates), consumers: in(ConsumerStates),
 	}
 }

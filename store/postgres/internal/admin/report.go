@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
@@ -70,12 +71,15 @@ func (s *Store) ReportConsumer(ctx context.Context, report store.Report) error {
 	return db.Unavailable("report consumer", err)
 }
 
-// listReports leaves out those of processes that have been silent for a day, except for the last one of each consumer.
-const listReports = `
+// selectReports is followed by a set of reports.
+const selectReports = `
 SELECT report.process, consumer.name, consumer.shadow, extract(epoch FROM consumer.retention)::float8,
        report.stamp, report.clock, extract(epoch FROM report.slowest)::float8, report.settings::text, report.link::text,
        report.at, extract(epoch FROM report.clock - report.at)::float8
-FROM oncebox.report
+FROM `
+
+// listReports leaves out those of processes that have been silent for a day, except for the last one of each consumer.
+const listReports = selectReports + `oncebox.report
 JOIN oncebox.consumer ON consumer.id = report.consumer
 WHERE report.at > oncebox.clock() - interval '1 day'
    OR NOT EXISTS (
@@ -85,14 +89,51 @@ WHERE report.at > oncebox.clock() - interval '1 day'
 ORDER BY report.at DESC, report.process
 LIMIT $1`
 
+// findReports is listReports without a limit. $rank numbers the reports that are alike, and $chosen is about that number.
+const findReports = selectReports + `(
+  SELECT ranked.consumer, ranked.process, row_number() OVER ($rank) AS rank, max(ranked.at) OVER (PARTITION BY ranked.consumer) AS latest
+  FROM oncebox.report AS ranked
+  WHERE $1::text = '' OR ranked.consumer IN (SELECT id FROM oncebox.consumer WHERE name = $1::text)
+) AS alike
+JOIN oncebox.report USING (consumer, process)
+JOIN oncebox.consumer ON consumer.id = report.consumer
+WHERE (report.at > (SELECT oncebox.clock()) - interval '1 day' OR report.at = alike.latest) AND ($chosen)
+ORDER BY report.at DESC, report.process`
+
+func findReportsBySet(in func(string) string) map[store.ReportSet]string {
+	of := func(rank, chosen string) string {
+		return in(strings.NewReplacer("$rank", rank, "$chosen", chosen).Replace(findReports))
+	}
+	return map[store.ReportSet]string{
+		store.ReportsAll: of(``, `true`),
+		store.ReportsCurrent: of(
+			`PARTITION BY ranked.consumer ORDER BY (ranked.settings #>> '{job,last,ended}')::timestamptz DESC NULLS LAST, ranked.at DESC`,
+			`alike.rank = 1 OR report.at > alike.latest - interval '10 minutes'`),
+		store.ReportsDistinct: of(`PARTITION BY ranked.consumer, ranked.settings - 'job' - 'braking' ORDER BY ranked.at DESC`, `alike.rank = 1`),
+	}
+}
+
+// FindReports returns a set of reports; see [store.ReportFinder].
+func (s *Store) FindReports(ctx context.Context, consumer string, which store.ReportSet) ([]store.Reported, error) {
+	find, known := s.sql.watch.findReports[which]
+	if !known {
+		return nil, fmt.Errorf("list reports: unknown set of %d bytes", len(which))
+	}
+	return s.reports(ctx, find, consumer)
+}
+
 // Reports returns the latest reports; see [store.Watched].
 func (s *Store) Reports(ctx context.Context, limit int) ([]store.Reported, error) {
 	if limit < 1 || limit > db.MaxListed {
 		return nil, fmt.Errorf("list reports: limit: %d is not from 1 to %d", limit, db.MaxListed)
 	}
+	return s.reports(ctx, s.sql.watch.reports, limit)
+}
+
+func (s *Store) reports(ctx context.Context, sql string, arg any) ([]store.Reported, error) {
 	var listed []store.Reported
 	err := s.db.Query(ctx, func(on db.Session) error {
-		return on.Rows(ctx, s.sql.watch.reports, []any{limit}, func(scan func(...any) error) error {
+		return on.Rows(ctx, sql, []any{arg}, func(scan func(...any) error) error {
 			one, err := scanReported(scan)
 			listed = append(listed, one)
 			return err
@@ -114,6 +155,34 @@ func scanReported(scan func(...any) error) (one store.Reported, err error) {
 	one.Process, one.Stamp = process.Bytes, db.OrZero(stamp)
 	one.Consumer.Retention, one.Slowest, one.Skew = db.Duration(retention), db.Duration(slowest), db.Duration(skew)
 	return one, errors.Join(json.Unmarshal([]byte(settings), &one.Settings), json.Unmarshal([]byte(link), &one.Link))
+}
+
+const retireJob = `
+WITH retired AS (
+  UPDATE oncebox.report
+  SET settings = jsonb_set(settings, '{job,retired}', 'true')
+  WHERE consumer IN (SELECT id FROM oncebox.consumer WHERE name = $1) AND settings -> 'job' IS NOT NULL
+  RETURNING consumer
+)
+INSERT INTO oncebox.claim_audit (at, consumer, verb, who, why)
+SELECT oncebox.clock(), consumer, $2, $3, $4
+FROM retired
+LIMIT 1`
+
+// RetireJob declares a job out of use; see [store.Retiring].
+func (s *Store) RetireJob(ctx context.Context, name, who, why string) error {
+	if err := (store.Order{Who: who, Why: why}).Validate(); err != nil {
+		return fmt.Errorf("retire job: %w", err)
+	}
+	var noted int64
+	err := s.db.Transaction(ctx, func(on db.Session) (err error) {
+		noted, err = on.Exec(ctx, s.sql.watch.retire, []any{name, store.VerbRetire, who, why})
+		return err
+	})
+	if err == nil && noted == 0 {
+		return fmt.Errorf("retire job: %w", store.ErrNoJob)
+	}
+	return db.Unavailable("retire job", err)
 }
 
 // Probe reads a little of the store's tables, to find out whether a session can.

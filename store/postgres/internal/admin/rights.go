@@ -33,7 +33,7 @@ var needs = []struct{ on, service, relay, sweeper, reader, operator string }{
 	{"inbox_attempt", "arw", "", "rd", "r", "rd"},
 	{"dead_letter", "arw", "", "r", "r", "rwd"},
 	{"claim_audit", "r", "", "", "r", "ar"},
-	{"report", "arw", "", "rd", "r", "r"},
+	{"report", "arw", "", "rd", "r", "rw"},
 	{"sweep", "r", "", "rw", "r", "r"},
 
 	{"inbox_deferred", "arwd", "", "r", "r", "arwd"},

@@ -33,15 +33,15 @@ type runner func(ctx context.Context, calls ...db.Call) error
 
 // statements are about instances of sagas.
 type statements struct {
-	open, find, parked, live, log string
-	take, takeSuspect, postpone   string
-	lock, rules, saveRules        string
-	save                          map[timerWrite]string
+	open, find, parked, live, log  string
+	take, takeSuspect, postpone    string
+	lock, rules, saveRules, pauses string
+	save                           map[timerWrite]string
 }
 
 func newStatements(in func(string) string) statements {
 	ready := statements{
-		open: in(openSaga), find: in(findSaga), parked: in(parkedSagas), live: in(liveSagas), log: in(sagaLog),
+		open: in(openSaga), find: in(findSaga), parked: in(parkedSagas), live: in(liveSagas), log: in(sagaLog), pauses: in(sagaPauses),
 		take: in(TakeUnsuspected()), takeSuspect: in(strings.ReplaceAll(takeSagas, "$suspect", suspected)),
 		postpone: in(postponeSaga), lock: in(lockSaga), rules: in(sagaRules), saveRules: in(saveSagaRules), save: make(map[timerWrite]string),
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
@@ -87,9 +88,11 @@ func (s *Store) TakeSagas(ctx context.Context, wanted store.SagaWanted) ([]store
 	return taken, nil
 }
 
+// postponeSaga marks the timer for sagaPauses by a version that no instance has, unless seen still counts deaths.
 const postponeSaga = `
 UPDATE oncebox.saga_timer
-SET due_at = oncebox.clock() + make_interval(secs => $4), takes = greatest(takes - 1, 0), vain = greatest(vain - 1, 0)
+SET due_at = oncebox.clock() + make_interval(secs => $4), takes = greatest(takes - 1, 0), vain = greatest(vain - 1, 0),
+    seen = CASE WHEN vain <= 1 THEN -1 ELSE seen END
 WHERE saga_id = $1 AND generation = $2 AND takes = $3`
 
 // PostponeSaga makes an instance due after the given delay; see [store.Sagas].
@@ -99,6 +102,20 @@ func (s *Store) PostponeSaga(ctx context.Context, taken store.TakenSaga, after t
 	}
 	err := s.db.Pipeline(ctx, db.Call{SQL: s.sql.postpone, Args: []any{db.UUIDOf(taken.ID), taken.TimerVersion, taken.Takes, db.Seconds(after)}})
 	return db.Unavailable("postpone saga", err)
+}
+
+// sagaPauses finds a timer that postponeSaga has marked, or that has no take. A runner that extends its lease also leaves
+// no take, but only between two steps: seen and attempts are then 0.
+const sagaPauses = `
+SELECT
+FROM oncebox.saga_timer AS timer
+JOIN oncebox.saga ON saga.id = timer.saga_id
+WHERE timer.saga_id = $1 AND (timer.seen = -1 OR timer.takes = 0 AND (timer.seen > 0 OR saga.attempts > 0))`
+
+// Pauses reports whether an instance waits for its next try; see [store.SagaTimers].
+func Pauses(ctx context.Context, s *Store, run runner, id dedup.ClaimID) (pauses bool, err error) {
+	err = run(ctx, db.Call{SQL: s.sql.pauses, Args: []any{db.UUIDOf(id)}, Each: db.NoteRow(&pauses)})
+	return pauses, db.Unavailable("look at timer of saga", err)
 }
 
 // floors remembers up to when each saga's timers were taken. Deleted timers stay in the index while an

@@ -1,0 +1,66 @@
+package triage
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/oncebox/oncebox/store"
+)
+
+// Facts are what the rules are applied to.
+type Facts struct {
+	Whole     store.Overview
+	Outbox    store.OutboxState
+	Deferrals []store.Deferrals
+	// Reports are sorted newest first, and include [store.ReportsCurrent].
+	Reports []store.Reported
+	// Blocked counts the outbox messages that have been parked for long, and BlockedAt is when the first was, if known.
+	Blocked   int64
+	BlockedAt time.Time
+}
+
+// Store is what [Gather] needs. It also asks for [store.DeferralReader], [store.ReportFinder] and [store.ParkedCounter].
+type Store interface {
+	store.Watched
+	// State is as in [store.Operator].
+	State(ctx context.Context) (store.OutboxState, error)
+}
+
+// Gather reads the facts, with the given set of reports, in four or five short queries.
+func Gather(ctx context.Context, st Store, reports store.ReportSet) (f Facts, err error) {
+	if f.Whole, err = st.Overview(ctx); err != nil {
+		return f, err
+	}
+	if f.Outbox, err = st.State(ctx); err != nil {
+		return f, err
+	}
+	if f.Deferrals, err = DeferralsOf(ctx, st); err != nil {
+		return f, err
+	}
+	if f.Reports, err = ReportsOf(ctx, st, "", reports); err != nil {
+		return f, err
+	}
+	return f, f.CountBlocked(ctx, st)
+}
+
+// CountBlocked sets Blocked and BlockedAt, once Whole and Outbox are set.
+func (f *Facts) CountBlocked(ctx context.Context, st any) (err error) {
+	f.Blocked = f.Outbox.Parked
+	if counter, has := st.(store.ParkedCounter); has && f.Blocked > 0 {
+		f.Blocked, f.BlockedAt, err = counter.CountParkedUntil(ctx, f.Whole.Now.Add(-BlockedMessages.Rule().After))
+	}
+	return err
+}
+
+// mostReports is the largest page of [store.Watched].Reports.
+const mostReports = 1000
+
+// ReportsOf is [store.ReportFinder].FindReports. On a store without that role it searches the newest page of reports.
+func ReportsOf(ctx context.Context, st store.Watched, consumer string, which store.ReportSet) ([]store.Reported, error) {
+	if finder, has := st.(store.ReportFinder); has {
+		return finder.FindReports(ctx, consumer, which)
+	}
+	page, err := st.Reports(ctx, mostReports)
+	return slices.DeleteFunc(page, func(one store.Reported) bool { return consumer != "" && one.Consumer.Name != consumer }), err
+}

@@ -1,0 +1,81 @@
+package triage
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/oncebox/oncebox/store"
+)
+
+// longGone is how long a job can be due without a process before it counts as retired, as a consumer does.
+const longGone = 30 * day
+
+// OfJobs returns the needs of scheduled jobs, sorted by name. reports must be sorted newest first.
+func OfJobs(now time.Time, reports []store.Reported) (needs []Need) {
+	jobs := make(map[string][]store.Reported)
+	for _, one := range reports {
+		if one.Settings.Job != nil {
+			jobs[one.Consumer.Name] = append(jobs[one.Consumer.Name], one)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(jobs)) {
+		if said := jobs[name]; !Retired(now, said[0]) {
+			needs = append(needs, ofJob(now, name, said)...)
+		}
+	}
+	return needs
+}
+
+// Retired reports whether a job is out of use, given its latest report.
+func Retired(now time.Time, latest store.Reported) bool {
+	says := latest.Settings.Job
+	return says.Retired || now.Sub(latest.At) > longGone && now.Sub(says.Next) > longGone
+}
+
+func ofJob(now time.Time, name string, said []store.Reported) (needs []Need) {
+	latest, silent := said[0].Settings.Job, now.Sub(said[0].At)
+	unfinished := len(latest.Running) > 0 || !latest.Retrying.IsZero()
+	if JobAbandoned.exceeded(silent) && (latest.Next.Before(now) || unfinished) {
+		needs = append(needs, JobAbandoned.state(name, said[0].At, Age(silent)))
+	}
+	var hanging, retrying time.Time
+	var last store.JobRun
+	for _, one := range said {
+		says := one.Settings.Job
+		if says.Last.Ended.After(last.Ended) {
+			last = says.Last
+		}
+		if alive(now, one) {
+			hanging, retrying = earlier(hanging, overdue(now, says.Running)), earlier(retrying, says.Retrying)
+		}
+	}
+	if !hanging.IsZero() {
+		needs = append(needs, JobHanging.state(name, hanging, Age(now.Sub(hanging))))
+	}
+	if !retrying.IsZero() && JobRetrying.exceeded(now.Sub(retrying)) {
+		needs = append(needs, JobRetrying.state(name, retrying, Age(now.Sub(retrying))))
+	}
+	if last.Failed {
+		needs = append(needs, JobFailed.state(name, last.Ended))
+	}
+	return needs
+}
+
+// overdue returns when the first of the runs that take too long began, or zero.
+func overdue(now time.Time, running []store.JobRun) (began time.Time) {
+	for _, one := range running {
+		if !one.Overdue.IsZero() && now.After(one.Overdue) {
+			began = earlier(began, one.Began)
+		}
+	}
+	return began
+}
+
+// earlier returns the earlier of two times, where zero stands for none.
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}
