@@ -23,9 +23,9 @@
 // Config.Version, whose units answer through [Turns]; [Marking], for messages that kill their process; [Drops], for lanes;
 // [DeferralReader], for the commands, the console, metrics and the doctor.
 //
-// Operating (34), each role by itself: [Forgetting] and [Sweeping], for the sweeper; [Watched], for metrics, health and
+// Operating (39), each role by itself: [Forgetting], [Sweeping] and [Expiring], for the sweeper; [Watched], for metrics, health and
 // jobs; [RecordLister], for jobs; [Resolver], for reconciliation; [DeadLetters], [Repairs], [Distrusting], [Operator],
-// [Forecasting] and [Auditing], for the commands and the console.
+// [Forecasting], [Auditing] and [Erasing], for the commands and the console.
 //
 // Attention (5), each role by itself: [ReportFinder], for whatever reads reports; [ParkedCounter], for the rules of what
 // needs an operator; [Retiring], [SagaTimers] and [DeferralOperator], to retire a job and to end a pause.
@@ -33,6 +33,8 @@
 // Speed and hints (19): [Batches] with its [Batch], [Onward] and [HoldupReader] save round trips. [Checking],
 // [Watchful] and [Advising] find mistakes early, or say what to do about them. [Limited], [Leftovers] and [Probing]
 // are explained below. [Listening] wakes a relay when another process commits.
+//
+// An [AEAD] is no role: it holds the keys of a store that encrypts.
 //
 // storetest tests all that a backend's roles allow, and logs what it has left out, and which roles it never tests.
 //

@@ -35,10 +35,11 @@ func TestPort_IsAsSmallAsItsPageSays(t *testing.T) {
 		"Flow": methods(
 			reflect.TypeFor[store.Deferring](), reflect.TypeFor[store.Versioned](), reflect.TypeFor[store.Turns](),
 			reflect.TypeFor[store.Marking](), reflect.TypeFor[store.Drops](), reflect.TypeFor[store.DeferralReader]()),
-		"Operating": methods( // Sweeping embeds Forgetting, and Repairs embeds RecordLister
+		"Operating": methods( // Sweeping embeds Forgetting, Repairs embeds RecordLister, and Erasing embeds Expiring
 			reflect.TypeFor[store.Sweeping](), reflect.TypeFor[store.Watched](), reflect.TypeFor[store.Resolver](),
 			reflect.TypeFor[store.DeadLetters](), reflect.TypeFor[store.Repairs](), reflect.TypeFor[store.Distrusting](),
-			reflect.TypeFor[store.Operator](), reflect.TypeFor[store.Forecasting](), reflect.TypeFor[store.Auditing]()),
+			reflect.TypeFor[store.Operator](), reflect.TypeFor[store.Forecasting](), reflect.TypeFor[store.Auditing](),
+			reflect.TypeFor[store.Erasing]()),
 		"Attention": methods(
 			reflect.TypeFor[store.ReportFinder](), reflect.TypeFor[store.ParkedCounter](), reflect.TypeFor[store.Retiring](),
 			reflect.TypeFor[store.SagaTimers](), reflect.TypeFor[store.DeferralOperator]()),

@@ -229,11 +229,11 @@ func (b *bed) publish(count int64) {
 	}, patience, 10*time.Millisecond)
 }
 
-// actAs makes the program use a role with the grants for one use.
-func (b *bed) actAs(use store.Use) {
+// actAs makes the program use a role with the grants for some uses.
+func (b *bed) actAs(uses ...store.Use) {
 	b.t.Helper()
-	role := b.db.Schema + "_" + string(use)
-	grants, err := postgres.Grants(b.db.Schema, role, use)
+	role := b.db.Schema + "_" + string(uses[0])
+	grants, err := postgres.Grants(b.db.Schema, role, uses...)
 	require.NoError(b.t, err)
 	b.changeDeferred("CREATE ROLE " + role + ";" + strings.Join(grants, "\n"))
 	b.t.Cleanup(func() {

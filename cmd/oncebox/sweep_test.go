@@ -66,3 +66,25 @@ func TestSweep_WrongLengthsAreRefused(t *testing.T) {
 	b.do(cli.StatusWrongUse, "sweep", "--budget", "0")
 	b.do(cli.StatusWrongUse, "sweep", "--budget", "soon")
 }
+
+func TestSweep_DropsLettersAndTheTrailOnlyWhenAskedTo(t *testing.T) {
+	b := setup(t)
+	b.bury("old")
+	b.do(0, "claims", "forget", b.finish("forgotten").String(), "--why", "test")
+	b.changeDeferred(`UPDATE oncebox.dead_letter SET last_at = last_at - interval '400 days'; UPDATE oncebox.claim_audit SET at = at - interval '400 days'`)
+	young := b.bury("young")
+	b.actAs(store.UseSweeper, store.UseReader)
+	out, _ := b.do(0, "sweep")
+	require.NotContains(t, out, "letters")
+	_, errOut := b.do(cli.StatusFailed, "sweep", "--letters", "720h")
+	require.Contains(t, errOut, "--for eraser")
+
+	t.Setenv("PGOPTIONS", "")
+	b.actAs(store.UseEraser, store.UseSweeper)
+	out, _ = b.do(0, "sweep", "--letters", "720h", "--audit", "8760h")
+	require.Regexp(t, `(?s)\nletters +1 +done.*\naudit +1 +done`, out)
+	letters, err := b.ListLetters(t.Context(), store.LetterQuery{}, 10)
+	require.NoError(t, err)
+	require.Len(t, letters, 1)
+	require.Equal(t, young, idText(letters[0].ID))
+}

@@ -50,7 +50,7 @@ const (
 	manyBytes    = 1 << 20
 )
 
-// appendDelayed also passes the delay to the trigger of migration 11, which starts it anew at COMMIT.
+// appendDelayed also passes the delay to the trigger of migration 11, which restarts it at COMMIT.
 const appendDelayed = `
 INSERT INTO oncebox.outbox_delayed (bucket, message_id, topic, ordering_key, headers, payload, due_at)
 SELECT $1, $2, $3, $4, $5, $6, oncebox.clock() + make_interval(secs => delay.seconds)

@@ -18,7 +18,14 @@ import (
 type ofBothStores interface {
 	postgres.Ports
 	store.Canceler
+	store.Erasing
+	store.ReportFinder
+	store.ParkedCounter
+	store.Retiring
+	store.SagaTimers
+	store.DeferralOperator
 
+	Encrypts() bool
 	Wake()
 	WakeNow(ctx context.Context) error
 	Restored(ctx context.Context) (bool, error)

@@ -51,7 +51,7 @@ type Backend struct {
 	Expects bool
 	// Sagas is the store's role for sagas.
 	Sagas store.Sagas
-	// Sweeping and Watched are its roles for retention and monitoring.
+	// Sweeping and Watched are its roles for retention and monitoring. [store.Expiring] is looked for in Sweeping.
 	Sweeping store.Sweeping
 	Watched  store.Watched
 	// Repairs is its role for managing dead letters and claims.

@@ -246,3 +246,85 @@ func (b bench) undone(claim store.Claim) store.StoredLetter {
 	require.NoError(b.t, unit.Commit(b.t.Context()))
 	return letter
 }
+
+// expire deletes what is older than a day, and returns how many rows that were. A dry run must count the same.
+func (b bench) expire(part store.SweepPart) (removed int64) {
+	b.t.Helper()
+	role, _ := b.Sweeping.(store.Expiring)
+	counted, err := role.Expire(b.t.Context(), store.ExpiryOrder{Part: part, After: 24 * time.Hour, Dry: true})
+	require.NoError(b.t, err)
+	for {
+		done, err := role.Expire(b.t.Context(), store.ExpiryOrder{Part: part, After: 24 * time.Hour})
+		require.NoError(b.t, err)
+		if removed += done.Removed; done.Done || done.Busy {
+			require.Equal(b.t, counted.Removed, removed)
+			return removed
+		}
+	}
+}
+
+func expiring() []fact {
+	const needs = withExpiring | withUnits
+	return []fact{
+		{"a message goes when it is old and published, and a delayed one waits on", needs | withOutbox, func(t *testing.T, b bench) {
+			reader := b.reader()
+			b.commit("1", note("a", "1"), store.Message{Topic: "notes", Payload: []byte("late"), Delay: 72 * time.Hour})
+			require.Equal(t, []string{"1"}, reader.payloads())
+			require.Zero(t, b.expire(store.SweepPublished), "it is not old")
+			b.advance(25 * time.Hour)
+			require.EqualValues(t, 1, b.expire(store.SweepPublished))
+			b.commit("2", note("a", "2"))
+			b.advance(48 * time.Hour)
+			require.Zero(t, b.expire(store.SweepPublished), "it is not published")
+			require.Equal(t, []string{"2"}, reader.payloads())
+			require.EqualValues(t, 1, b.expire(store.SweepPublished))
+			b.anHourLater()
+			require.Equal(t, []string{"late"}, reader.payloads())
+		}},
+		{"an old letter is dropped with an entry in the trail, and its claim stays", needs | withRepairs | withLetters, func(t *testing.T, b bench) {
+			b.bury(claimOf(t, "old"))
+			b.advance(23 * time.Hour)
+			require.Zero(t, b.expire(store.SweepLetters))
+			b.advance(2 * time.Hour)
+			require.EqualValues(t, 1, b.expire(store.SweepLetters))
+			require.Empty(t, b.letters())
+			require.NotNil(t, b.meet(claimOf(t, "old")))
+			entries, err := b.Repairs.Repaired(t.Context(), 10)
+			require.NoError(t, err)
+			require.Len(t, entries, 1)
+			require.Equal(t, []string{store.VerbDrop, "sweeper"}, []string{entries[0].Verb, entries[0].Who})
+		}},
+		{"the key of a letter that has expired goes on", needs | withDeferring, func(_ *testing.T, b bench) {
+			b.buryInLane("1", "a")
+			b.putAside("2", "a", 0)
+			b.advance(25 * time.Hour)
+			b.tend()
+			b.takeDue()
+			b.expire(store.SweepLetters)
+			b.tend()
+			b.takeDue("2")
+		}},
+		{"the letter of an unknown outcome stays", withExpiring | withRecords | withRepairs, func(t *testing.T, b bench) {
+			claim := store.RecordClaim{Claim: claimOf(t, "1"), Key: dedup.Key{Scope: dedup.Global, ID: "1"}, Lease: time.Minute}
+			letter := b.buryRecord(b.own(claim), dedup.ClassIndeterminate)
+			b.advance(25 * time.Hour)
+			require.Zero(t, b.expire(store.SweepLetters))
+			b.letter(letter.ID)
+		}},
+		{"old entries of the trail go, but that of a drop not before the claims of its time", needs | withRepairs, func(t *testing.T, b bench) {
+			forget := func(id string) {
+				b.finish(claimOf(t, id), id)
+				require.NoError(t, b.Repairs.ForgetClaim(t.Context(), store.ClaimOrder{ClaimID: claimOf(t, id).ID, Who: "ann", Why: "bug is fixed"}))
+			}
+			forget("old")
+			require.NoError(t, b.Repairs.DropLetter(t.Context(), store.LetterOrder{Letter: b.bury(claimOf(t, "dead")).ID, Who: "ann", Why: "bug is fixed"}))
+			b.advance(25 * time.Hour)
+			forget("young")
+			require.EqualValues(t, 1, b.expire(store.SweepAudit))
+			require.ElementsMatch(t, []string{store.VerbForget, store.VerbDrop}, b.repaired())
+			b.advance(3 * outage)
+			b.sweep(store.SweepClaims)
+			require.EqualValues(t, 2, b.expire(store.SweepAudit))
+		}},
+	}
+}

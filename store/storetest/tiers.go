@@ -88,8 +88,8 @@ var (
 	speedTier     = tier{"speed", slices.Concat(batchParts, []part{{"GoingOn", goingOn}})}
 
 	upkeepParts = []part{
-		{"Reporting", reporting}, {"Overviews", overviews}, {"Sweeping", sweeping}, {"Repairing", repairing},
-		{"Distrusting", distrusting}, {"Redriving", redriving},
+		{"Reporting", reporting}, {"Overviews", overviews}, {"Sweeping", sweeping}, {"Expiring", expiring},
+		{"Repairing", repairing}, {"Distrusting", distrusting}, {"Redriving", redriving},
 	}
 	recordRepairParts = []part{{"Resolving", resolving}, {"RedrivingRecords", redrivingRecords}, {"ListingRecords", listingRecords}}
 	batchParts        = []part{{"Batching", batching}, {"BatchingMessages", batchingMessages}}
@@ -98,8 +98,8 @@ var (
 const (
 	nothingTested = "nothing was tested: the Backend lacks the roles"
 	// neverTested are the roles of package store that no fact is about.
-	neverTested = "Advising, Auditing, Checking, DeferralOperator, DeferralReader, Forecasting, Leftovers, Limited, Listening, " +
-		"ParkedCounter, Probing, ReportFinder, Retiring, SagaTimers, Watchful"
+	neverTested = "Advising, Auditing, Checking, DeferralOperator, DeferralReader, Erasing, Forecasting, Leftovers, Limited, " +
+		"Listening, ParkedCounter, Probing, ReportFinder, Retiring, SagaTimers, Watchful"
 )
 
 // runPart runs some of the tiers. Released programs call it on any store with transactions, whatever its other roles.
@@ -230,6 +230,7 @@ const (
 	withMarking
 	withDrops
 	withCanceler
+	withExpiring // implies withSweeping
 )
 
 // fields tells the author of a backend how to supply each role.
@@ -241,7 +242,7 @@ var fields = map[roles]string{
 	withBatches: "store.Batches in Inbox", withOnward: "store.Onward in its units", withHoldups: "store.HoldupReader in Outbox",
 	withAppender: "store.Appender in Inbox", withForgetting: "store.Forgetting in Inbox",
 	withDeferring: "store.Deferring in Inbox", withVersioned: "store.Versioned in Inbox", withMarking: "store.Marking in Inbox",
-	withDrops: "store.Drops in Inbox", withCanceler: "store.Canceler in Outbox",
+	withDrops: "store.Drops in Inbox", withCanceler: "store.Canceler in Outbox", withExpiring: "store.Expiring in Sweeping",
 }
 
 func (r roles) String() string {
@@ -269,6 +270,7 @@ func rolesOf(t *testing.T, b Backend) (has roles) {
 		withAppender: is[store.Appender](b.Inbox), withForgetting: is[store.Forgetting](b.Inbox),
 		withDeferring: is[store.Deferring](b.Inbox), withVersioned: is[store.Versioned](b.Inbox),
 		withMarking: is[store.Marking](b.Inbox), withDrops: is[store.Drops](b.Inbox), withCanceler: is[store.Canceler](b.Outbox),
+		withExpiring: is[store.Expiring](b.Sweeping),
 	} {
 		if set {
 			has |= role

@@ -44,7 +44,7 @@ func only(has roles) (b Backend) {
 	}
 	for role, set := range map[roles]func(){
 		withLetters: func() { b.Letters = st }, withRecords: func() { b.Records = st }, withCalls: func() { b.Calls = st },
-		withOutbox | withCanceler: func() { b.Outbox = st }, withSagas: func() { b.Sagas = st }, withSweeping: func() { b.Sweeping = st },
+		withOutbox | withCanceler: func() { b.Outbox = st }, withSagas: func() { b.Sagas = st }, withSweeping | withExpiring: func() { b.Sweeping = st },
 		withWatched: func() { b.Watched = st }, withResolver: func() { b.Resolver = st }, withRepairs: func() { b.Repairs = st },
 		withOperator: func() { b.Operator = st }, withWrites: func() { addWrites(&b, st) },
 	} {
@@ -292,7 +292,8 @@ func TestRun_CountsOnlyTheFactsThatWereSelected(t *testing.T) {
 func TestReport_AccountsForEveryRoleOfThePort(t *testing.T) {
 	t.Parallel()
 	tested := strings.Fields(`Base Inbox Unit Appender Forgetting Records ProviderCalls DeadLetters Outbox HoldupReader Operator Sagas
-		Sweeping Watched Resolver Repairs RecordLister Distrusting Batches Batch Onward Deferring Versioned Turns Marking Drops Canceler`)
+		Sweeping Watched Resolver Repairs RecordLister Distrusting Batches Batch Onward Deferring Versioned Turns Marking Drops Canceler
+		Expiring AEAD`) // the last is no role
 	files, err := filepath.Glob("../*.go")
 	require.NoError(t, err)
 	var declared []string
