@@ -160,7 +160,7 @@ func (r *run) expectEvents() {
 // defaultLookEvery is half the shortest threshold of the rules.
 const defaultLookEvery = 30 * time.Second
 
-// logNeeds logs what begins and ends to need an operator, until ctx ends. It does not depend on anybody asking for metrics.
+// logNeeds logs what begins and ends to need an operator, until ctx ends. It does not depend on scrapes of the metrics.
 // Its first look comes after an interval, since the other processes of a deployment may be starting too.
 func (r *run) logNeeds(ctx context.Context) {
 	if r.config.LookEvery < 0 {

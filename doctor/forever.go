@@ -22,7 +22,7 @@ type Kept struct {
 
 const (
 	keptLetters = "dead letters"
-	// oldLetter is longer than it takes to mend a handler.
+	// oldLetter is longer than it takes to fix a handler.
 	oldLetter = 30 * day
 )
 

@@ -22,7 +22,7 @@ of the process list and the shell's history, pass none, and give them on standar
 They are found in any case and in the usual encodings; encrypted content needs the keyset in the environment.
 
 Answers, keys, error texts, the data of ended sagas and the reasons in the trail are erased. All published
-messages are deleted, whoever's they are. What keeps a duplicate from taking effect stays. So does unfinished
+messages are deleted, those of other people too. What keeps a duplicate from taking effect stays. So does unfinished
 work: the exit status is then 3, and each line says what to do. A near match, such as customer-47112 for
 customer-4711, is only listed.
 
@@ -150,7 +150,7 @@ func (e *erasure) print(s *cli.Session, summary string) error {
 	if e.Dry {
 		return s.Print(whole, rows, "a run would end with "+summary)
 	}
-	return s.Print(whole, rows, summary+"; "+cli.Counted(e.emptied, "published message")+" of anybody deleted")
+	return s.Print(whole, rows, summary+"; "+cli.Counted(e.emptied, "published message")+" deleted, including those of other people")
 }
 
 var reasons = map[store.Stay]string{

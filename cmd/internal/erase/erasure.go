@@ -74,7 +74,7 @@ type erasure struct {
 
 	sagas    map[string]bool // that were erased, by ID
 	included map[string]bool // IDs of --include that were met
-	emptied  int64           // published messages of anybody
+	emptied  int64           // published messages, of all people
 	tally
 }
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// nature is what the name of an operation tells of a call.
+// nature is what the name of an operation says about a call.
 type nature struct {
 	purpose purpose
 	// optional is set if the call may succeed without a payment, or with one that does not bear its reference.
