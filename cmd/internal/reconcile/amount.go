@@ -25,6 +25,9 @@ func (e *Export) weigh(one *call, effects []effect, all []call) weighing {
 	if one.Amount.Currency == "" || one.purpose == prepares || one.purpose == cancels {
 		return weighing{}
 	}
+	if one.purpose == refunds && e.NoRefunds && !one.Fate().Harmless() {
+		return weighing{obstacle: noRefunds}
+	}
 	effects = slices.DeleteFunc(slices.Clone(effects), func(its effect) bool { return !one.purpose.weighs(its) })
 	if len(effects) == 0 {
 		return weighing{}
@@ -38,7 +41,8 @@ func (e *Export) weigh(one *call, effects []effect, all []call) weighing {
 	w.agrees, w.obstacle = w.reported.Is(w.stated)
 	// A payment is also right if it is what the record's captures have asked for together.
 	if asked, captured := capturesOf(one, all); !w.agrees && one.purpose.takes() && (one.purpose != captures && captured > 0 || captured > 1) {
-		if equal, _ := whole.Is(asked); equal {
+		covered := asked.Currency == w.stated.Currency && (one.purpose == captures || asked.Value <= w.stated.Value)
+		if equal, _ := whole.Is(asked); equal && covered {
 			w.agrees, w.obstacle = true, ""
 		}
 	}
@@ -96,7 +100,10 @@ func (e *Export) totalOf(effects []effect, of purpose, share bool) (sum statemen
 // maxRowsOfObject bounds the rows that are added up for one payment, since each of them may belong to another record.
 const maxRowsOfObject = 1000
 
-const tooManyRows statement.Obstacle = "the export has more than 1000 rows for its payment; export a shorter time, without overlaps"
+const (
+	tooManyRows statement.Obstacle = "the export has more than 1000 rows for its payment; export a shorter time, without overlaps"
+	noRefunds   statement.Obstacle = "the export has no rows for refunds, so more may have been refunded; compare the events or the balance report"
+)
 
 func (e *Export) moneyOf(one effect, share bool) statement.Total {
 	own := make([]statement.Amount, len(one.rows))

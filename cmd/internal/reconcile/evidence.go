@@ -18,6 +18,8 @@ type call struct {
 	// one.
 	own    bool
 	rivals int
+	// indistinct is set if rows without an id may be about a second payment.
+	indistinct bool
 	// undoings has a row for each refund of its payments, or else for each that is refunded or cancelled.
 	undoings []*row
 }
@@ -69,7 +71,9 @@ func (e *Export) gather(c *call, all []call) {
 		c.see(byReference, len(sharers) == 0)
 		c.own, c.rivals = !shared, rivals
 	}
-	c.effects = essential(joined(c.effects))
+	c.effects = joined(c.effects)
+	c.indistinct = mayBeSeveral(c.effects)
+	c.effects = essential(c.effects)
 	for _, one := range c.effects {
 		if c.purpose.undoes() && c.own {
 			for _, its := range one.rows {
@@ -89,6 +93,19 @@ func (c *call) see(effects []effect, alone bool) {
 			c.effects = append(c.effects, one)
 		}
 	}
+}
+
+// mayBeSeveral reports whether more than one row says that money has moved, and one of those has no id.
+func mayBeSeveral(effects []effect) bool {
+	paid, nameless := make(map[*row]bool), false
+	for _, one := range effects {
+		for _, its := range one.rows {
+			if one.kind != statement.Other && one.kind == effects[0].kind && (its.state == statement.Done || its.state == statement.Unsaid) {
+				paid[its], nameless = true, nameless || one.object == ""
+			}
+		}
+	}
+	return nameless && len(paid) > 1
 }
 
 // essential drops redundant effects: an invoice next to a payment, a payment next to its refund, and an effect without

@@ -12,7 +12,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/statement"
 )
 
-// Limits of an export, which is held in memory: 12 bytes and the id for each row, 24 for its amount, and 16 for each of
+// Limits of an export, which is held in memory: 12 bytes and the id for each row, 32 for its amount, and 16 for each of
 // its keys, references and ids. A row of Adyen takes 16 more while the export is read.
 const (
 	// MaxRows bounds its rows.

@@ -16,6 +16,8 @@ const Decimals = currency.MaxExponent
 // amounts of an object together. The zero Amount says nothing.
 type Amount struct {
 	value int64
+	// before is what a running amount was before its row, if the row says so.
+	before int64
 	// part is a checksum of the id of a capture or refund, and at one of the row's date.
 	part, at uint32
 	currency [3]byte
@@ -46,6 +48,8 @@ const (
 	converted         // it is in the account's currency, which need not be the payment's
 	rough             // it may be net of charges, or in another unit
 	unitless          // it has no decimal mark, and may be in minor units
+	plus              // it has no sign, in a table whose signs may tell payments from refunds
+	minus             // it has one there
 )
 
 // amountIn reads the amount of a table's row, in major units.
@@ -61,7 +65,7 @@ func (r *reader) amountOf(as role, text, code string) Amount {
 		return Amount{}
 	}
 	n, ok := numberOf(text)
-	a := newAmount(as, n.value, cmp.Or(code, n.code), ok && (code == "" || n.code == "" || strings.EqualFold(code, n.code)))
+	a := newAmount(as, n.value, cmp.Or(code, n.code), ok && n.fits(code))
 	switch {
 	case !ok:
 	case n.ambiguous:
@@ -86,7 +90,7 @@ func minorAmountOf(as role, text, code string, exponent int) Amount {
 	}
 	units, whole := shifted(n.value, places)
 	value, fits := shifted(units, Decimals-exponent)
-	return newAmount(as, value, code, ok && whole && fits)
+	return newAmount(as, value, code, ok && whole && fits && n.fits(code))
 }
 
 // bankAmountOf reads an amount whose only separator is the decimal mark.
@@ -97,6 +101,19 @@ func bankAmountOf(text, code string) Amount {
 	whole, fraction, _ := strings.Cut(strings.Replace(strings.TrimLeft(text, "+-"), ",", ".", 1), ".")
 	value, ok := scaled(whole, fraction)
 	return newAmount(entire, value, code, ok && whole+fraction != "")
+}
+
+// ordered returns the amount that the payer has ordered, if the bank gives it. One in the booked currency is trusted only
+// as far as charges explain the difference.
+func ordered(instructed, booked Amount, charged bool) Amount {
+	booked = booked.doubted(converted, true).doubted(rough, charged)
+	switch {
+	case instructed.role == 0:
+		return booked
+	case instructed.currency == booked.currency && instructed.value != booked.value && !charged:
+		return booked.doubted(rough, true)
+	}
+	return instructed
 }
 
 func newAmount(as role, value int64, code string, readable bool) Amount {
@@ -140,6 +157,8 @@ type notation struct {
 	point, comma bool
 	// international is set for JSON, and for a table that is separated by commas.
 	international bool
+	// json has no separators of thousands.
+	json bool
 }
 
 // valueOf settles what a row alone could not.
@@ -153,7 +172,7 @@ func (n notation) valueOf(a Amount) (int64, Obstacle) {
 		return 0, NoCurrency
 	case a.doubts&unitless != 0 && exponent > 0 && !n.point && !n.comma:
 		return 0, NoUnit
-	case a.mark == 0:
+	case a.mark == 0, n.json && a.mark == '.':
 		return a.value, ""
 	case n.point != n.comma:
 		if n.point == (a.mark == '.') {

@@ -55,5 +55,5 @@ func (c *camtReader) moneyOf(facts camtFacts) Amount {
 		}
 	}
 	later := cmp.Or(own.moved, own.booked, entry.moved, entry.booked)
-	return cmp.Or(own.instructed, entry.instructed, later.doubted(converted, true).doubted(rough, own.charged || entry.charged))
+	return ordered(cmp.Or(own.instructed, entry.instructed), later, own.charged || entry.charged)
 }

@@ -37,7 +37,7 @@ func (o *jsonObject) value(name string) string { return o.values.at(slices.Index
 func (r *reader) json() error {
 	j := &jsonReader{reader: r, decoder: json.NewDecoder(r.in)}
 	j.decoder.UseNumber()
-	r.Format, r.notation.international = "JSON", true
+	r.Format, r.notation.international, r.notation.json = "JSON", true, true
 	err := j.list(0)
 	if err != nil {
 		return fmt.Errorf("entry %d: %w", j.entries+1, err)
@@ -144,8 +144,11 @@ func (j *jsonReader) data(o *jsonObject, depth int) error {
 		return j.list(depth + 1)
 	case token == json.Delim('{'):
 		return j.members(func(name string) error {
-			if name == "object" {
+			switch name {
+			case "object":
 				return j.decode(&o.event.object)
+			case "previousattributes":
+				return j.decode(&o.event.previous)
 			}
 			return j.decode(new(struct{}))
 		})

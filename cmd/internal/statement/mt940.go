@@ -163,14 +163,15 @@ func (m *mt940Reader) book() error {
 // amount returns the instructed amount if the bank gives it, and else the booked one.
 func (m *mt940Reader) amount(booked string) Amount {
 	text := strings.ToUpper(m.entry + strings.Join(m.more, "") + " " + strings.Join(m.details, ""))
+	var instructed Amount
 	if original := mt940Original.FindStringSubmatch(text); original != nil {
-		return bankAmountOf(original[2], original[1])
+		instructed = bankAmountOf(original[2], original[1])
 	}
 	var code string
 	if balance := mt940Balance.FindStringSubmatch(strings.ToUpper(m.opening)); balance != nil {
 		code = balance[1]
 	}
-	return bankAmountOf(booked, code).doubted(converted, true).doubted(rough, strings.Contains(text, "/CHGS/"))
+	return ordered(instructed, bankAmountOf(booked, code), strings.Contains(text, "/CHGS/"))
 }
 
 // sepaLabels sets the parts of a German purpose apart, as Dutch banks do.

@@ -2,6 +2,7 @@ package statement
 
 import (
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -15,6 +16,8 @@ type number struct {
 	value int64
 	// code is the currency, if the text names it.
 	code string
+	// around is the text before and after the digits.
+	around string
 	// mark is the decimal mark that the text shows or implies, or zero.
 	mark byte
 	// ambiguous means that mark may also separate thousands, as in 1,250.
@@ -33,7 +36,8 @@ func numberOf(text string) (n number, ok bool) {
 	if first > 0 && isMark(text[first-1]) {
 		first--
 	}
-	if n.code, ok = codeAround(text[:first] + " " + strings.TrimLeft(text[last+1:], ".,")); !ok {
+	n.around = text[:first] + " " + strings.TrimLeft(text[last+1:], ".,")
+	if n.code, ok = codeAround(n.around); !ok {
 		return n, false
 	}
 	whole, fraction := strings.ReplaceAll(text[first:last+1], "’", "'"), ""
@@ -47,6 +51,28 @@ func numberOf(text string) (n number, ok bool) {
 		n.value, ok = scaled(whole, fraction)
 	}
 	return n, ok
+}
+
+func (n number) negative() bool { return strings.ContainsAny(n.around, "-−–(") }
+
+// fits reports whether the code or the symbol in the text can stand for a currency. Few symbols name only one.
+func (n number) fits(code string) bool {
+	code = strings.ToUpper(code)
+	switch {
+	case code == "":
+		return true
+	case n.code != "":
+		return n.code == code
+	case strings.Contains(n.around, "€"):
+		return code == "EUR"
+	case strings.Contains(n.around, "£"):
+		return strings.HasSuffix(code, "P") || code == "SDG"
+	case strings.Contains(n.around, "¥"):
+		return code == "JPY" || code == "CNY"
+	case strings.Contains(n.around, "$"):
+		return !slices.Contains([]string{"EUR", "GBP", "JPY", "CNY", "CHF", "INR", "SEK", "NOK", "DKK", "PLN", "CZK"}, code)
+	}
+	return true
 }
 
 func isDigit(r rune) bool  { return r >= '0' && r <= '9' }

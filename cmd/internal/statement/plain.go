@@ -37,12 +37,15 @@ func (r *reader) plainAmount(h *head) func(cells, role) Amount {
 		unit = Minor
 	}
 	return func(c cells, as role) Amount {
-		text := c.at(at.amount)
+		text, sign := c.at(at.amount), plus
+		if n, _ := numberOf(text); n.negative() {
+			sign = minus
+		}
 		if unit == Minor {
 			code := r.codeIn(c, at)
-			return minorAmountOf(as, text, code, currency.Exponent(currency.Code(code)))
+			return minorAmountOf(as, text, code, currency.Exponent(currency.Code(code))).doubted(sign, true)
 		}
-		return r.amountIn(c, at, as).doubted(unitless, unit == "" && !strings.ContainsAny(text, ".,"))
+		return r.amountIn(c, at, as).doubted(sign, true).doubted(unitless, unit == "" && !strings.ContainsAny(text, ".,"))
 	}
 }
 

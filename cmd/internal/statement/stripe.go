@@ -14,6 +14,9 @@ type stripeEvent struct {
 	request struct {
 		Key string `json:"idempotency_key"`
 	}
+	previous struct {
+		Taken any `json:"amount_captured"`
+	}
 	object *struct {
 		ID          string `json:"id"`
 		Status      string `json:"status"`
@@ -89,7 +92,9 @@ func (e stripeEvent) amount(state State) Amount {
 	if as == entire {
 		as, text = running, cmp.Or(textOf(about.Taken), textOf(about.Received), text)
 	}
-	return minorAmountOf(as, text, code, stripeExponent(code))
+	amount := minorAmountOf(as, text, code, stripeExponent(code))
+	amount.before = minorAmountOf(as, textOf(e.previous.Taken), code, stripeExponent(code)).value
+	return amount
 }
 
 // stripeExponent is the exponent of amounts in Stripe's API; see https://docs.stripe.com/currencies. Its reports are in

@@ -17,7 +17,7 @@ const (
 	NoCurrency Obstacle = "the export names no currency code; name the column by --currency-column, or give --currency"
 	NoUnit     Obstacle = "no amount in the export has decimals, so 1200 may be 12.00; give --amount-unit major or minor"
 	NoMark     Obstacle = "the export does not show whether 1,250 or 1.250 has decimals or thousands; take the file as it was downloaded"
-	Unreadable Obstacle = "the export's amount is no exact number; take the file as it was downloaded"
+	Unreadable Obstacle = "the export's amount is no exact number, or names another currency than its column or --currency; take the file as it was downloaded"
 	Converted  Obstacle = "the export has only the amount in the account's currency; export the original amount and currency too"
 	Rough      Obstacle = "the export's amount differs, but may be net of charges or in another unit; export the original gross amount"
 	Several    Obstacle = "the export has several amounts that may be its own; give each call its own step, and each payment its id"
@@ -72,6 +72,8 @@ func (t Total) Is(stated Total) (bool, Obstacle) {
 	switch same := t.Currency == stated.Currency; {
 	case t.Obstacle != "":
 		return false, t.Obstacle
+	case t.doubts&(plus|minus) == plus|minus:
+		return false, Several
 	case t.Value == stated.Value: // no conversion leaves the number as it is
 		return same, ""
 	case !same && t.doubts&converted != 0:
@@ -104,7 +106,7 @@ func (s Summary) Total(amounts []Amount) Total {
 		if obstacle != "" {
 			return Total{Obstacle: obstacle}
 		}
-		bound, total.doubts = bound+value, total.doubts|one.doubts&(converted|rough)
+		bound, total.doubts = bound+value, total.doubts|one.doubts&(converted|rough|plus|minus)
 		*one = Amount{value: value, part: one.part, at: one.at, role: one.role}
 	}
 	total.Value, total.Obstacle = sum(distinct(amounts))
@@ -129,6 +131,9 @@ func (s Summary) Share(own, all []Amount) Total {
 	for _, one := range all {
 		if one.role == running && one.value < share.Value {
 			before = max(before, one.value)
+		}
+		if one.role == running && one.value == share.Value && one.before < one.value {
+			before = max(before, one.before)
 		}
 	}
 	share.Value -= before
