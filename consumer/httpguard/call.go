@@ -3,6 +3,7 @@ package httpguard
 import (
 	"net/http"
 	"strings"
+	"time"
 )
 
 // call runs next with inner, a copy of r. What next leaves in the copy goes back to r, where middleware looks for the
@@ -37,9 +38,15 @@ func copyRoute(to, from *http.Request) {
 }
 
 // abort cuts the response off, so that the client does not take it for complete.
-func abort(r *http.Request) {
+func abort(w http.ResponseWriter, r *http.Request) {
+	cut(w)
 	removeUploads(r)
 	panic(http.ErrAbortHandler)
+}
+
+// cut makes the server fail to end the response, also if middleware recovers from the panic that follows.
+func cut(w http.ResponseWriter) {
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Unix(1, 0)) // a writer that hides it leaves only the panic
 }
 
 // removeUploads removes a form's temporary files, which the server of HTTP/1 leaves behind after a panic.

@@ -3,6 +3,7 @@ package httpguard
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -50,7 +51,18 @@ func (u unhijackable) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 
 // CloseNotify reports the end of the handler's context, and not a disconnect: a handler that stopped for that would
 // leave half an answer for the retry.
-func (m *recording) CloseNotify() <-chan bool { return notifyAfter(m.request.Context()) }
+func (m *recording) CloseNotify() <-chan bool {
+	m.listening.Store(true)
+	return notifyAfter(m.request.Context())
+}
+
+// errStopped makes the outcome of an answer that may be incomplete unknown.
+var errStopped = errors.New("handler was stopped by HandlerTimeout while it was answering")
+
+// stopped reports whether a success may be only a part, because CloseNotify has told the handler to stop.
+func (m *recording) stopped() bool {
+	return m.listening.Load() && m.request.Context().Err() != nil && m.code < http.StatusMultipleChoices
+}
 
 func notifyAfter(ctx context.Context) <-chan bool {
 	over := make(chan bool, 1)

@@ -68,23 +68,35 @@ func (g *Guard) serve(w http.ResponseWriter, r *http.Request, next http.Handler)
 	}
 	var made *recording
 	var failure error
+	returned := false
+	defer func() {
+		if !returned && made != nil && made.begun { // the handler has panicked
+			cut(w)
+		}
+	}()
 	work := func(ctx context.Context) (store.Answer, error) {
 		inner := r.WithContext(ctx)
 		made = newRecording(w, inner, g.config.Answers.MaxBytes)
 		call(next, g.writerOf(made), inner, r)
 		made.finish()
-		failure = g.meaning(made.code)
+		if failure = g.meaning(made.code); made.stopped() {
+			failure = errStopped
+		}
 		return made.answer(g.omitted), failure
 	}
 	reply, err := g.follow(r, request, work)
+	returned = true
 	switch {
 	case made == nil:
 		return AnsweredReplay, g.replay(w, reply.Answer, err)
+	case errors.Is(failure, errStopped) && made.begun:
+		abort(w, r)
+	case errors.Is(failure, errStopped):
 	case reply.Recorded || !final(failure):
 		made.send()
 		return AnsweredNew, nil
 	case made.begun:
-		abort(r)
+		abort(w, r)
 	}
 	return "", g.problemOf(err)
 }

@@ -48,7 +48,7 @@ func (g *Guard) observe(w http.ResponseWriter, r *http.Request, next http.Handle
 		g.wouldRefuse(r, "hijack")
 	}
 	if err != nil && failure == nil {
-		abort(r) // the settlement failed
+		abort(w, r) // the settlement failed
 	}
 }
 

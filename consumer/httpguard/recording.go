@@ -9,6 +9,7 @@ import (
 	"mime"
 	"net/http"
 	"strconv"
+	"sync/atomic"
 )
 
 // recording buffers a handler's response until its record is settled. Two kinds are sent early, but never so that a
@@ -30,6 +31,7 @@ type recording struct {
 	dropped hash.Hash // of the bytes that were sent and are no longer held; nil if there are none
 
 	begun, flushed, live bool
+	listening            atomic.Bool // the handler has called CloseNotify
 }
 
 func newRecording(to http.ResponseWriter, request *http.Request, limit int) *recording {

@@ -23,7 +23,12 @@ import (
 // serve is a real server with the endpoint on it, and a client's post to it.
 func (b *bed) serve(endpoint http.HandlerFunc) (post func() *http.Response) {
 	b.t.Helper()
-	server := httptest.NewServer(b.Middleware(endpoint))
+	return b.serveAll(b.Middleware(endpoint))
+}
+
+func (b *bed) serveAll(handler http.Handler) (post func() *http.Response) {
+	b.t.Helper()
+	server := httptest.NewServer(handler)
 	b.t.Cleanup(server.Close)
 	return func() *http.Response {
 		r := order(key, nil)
@@ -150,6 +155,45 @@ func TestMiddleware_AStreamThatIsNotRecordedNeverEnds(t *testing.T) {
 	body, err := io.ReadAll(answer.Body)
 	require.Equal(t, "data: 1\n\n", string(body))
 	require.ErrorIs(t, err, io.ErrUnexpectedEOF)
+}
+
+func TestMiddleware_AStreamThatFailsIsCutAlsoBehindARecoverer(t *testing.T) {
+	t.Parallel()
+	stream := flushing("text/event-stream", "")
+	for name, endpoint := range map[string]http.HandlerFunc{
+		"it is not recorded": stream,
+		"it panics":          func(w http.ResponseWriter, r *http.Request) { stream(w, r); panic("bug") },
+	} {
+		b := setup(t, nil)
+		b.store.settles = []error{store.ErrMessage}
+		_, err := io.ReadAll(b.serveAll(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			defer func() { _ = recover() }()
+			b.Middleware(endpoint).ServeHTTP(w, r)
+		}))().Body)
+		require.ErrorIs(t, err, io.ErrUnexpectedEOF, name)
+	}
+}
+
+func TestMiddleware_AStreamThatItsTimeoutHasStoppedIsNoSuccess(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := setup(t, nil)
+		endless := func(w http.ResponseWriter, r *http.Request) {
+			flushing("text/event-stream", "")(w, r)
+			notifier, _ := w.(interface{ CloseNotify() <-chan bool })
+			<-notifier.CloseNotify()
+		}
+		require.PanicsWithError(t, http.ErrAbortHandler.Error(), func() { b.send(order(key, nil), endless) })
+		require.Empty(t, b.send(order(key, nil), flushing("text/event-stream", "")).Header().Get(httpguard.ReplayedHeader))
+	})
+}
+
+func TestMiddleware_ARedirectMayGainASlashOutsideTheGuard(t *testing.T) {
+	t.Parallel()
+	b := setup(t, nil)
+	b.send(order(key, nil), http.RedirectHandler("/orders", http.StatusTemporaryRedirect).ServeHTTP)
+	arrived := order(key, func(r *http.Request) { r.URL.Path, r.RequestURI = "/orders/", "/orders/" })
+	require.Equal(t, http.StatusCreated, b.send(arrived, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusCreated) }).Code)
 }
 
 func TestMiddleware_FlushSendsNothingThatCouldLookComplete(t *testing.T) {

@@ -124,8 +124,8 @@ func mayLeadTo(to *url.URL, r *http.Request) bool {
 		return false
 	}
 	if to.Host != "" || strings.HasPrefix(to.Path, "/") {
-		path := cmp.Or(to.Path, "/")
-		return path == sent.Path || path == strings.TrimSuffix(r.Header.Get("X-Forwarded-Prefix"), "/")+sent.Path
+		path, arrived := strings.TrimSuffix(to.Path, "/"), strings.TrimSuffix(sent.Path, "/") // a router may redirect once more
+		return path == arrived || path == strings.TrimSuffix(r.Header.Get("X-Forwarded-Prefix"), "/")+arrived
 	}
 	return to.Path == "" || strings.HasSuffix(sent.Path, (&url.URL{Path: "/"}).ResolveReference(to).Path)
 }

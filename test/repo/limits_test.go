@@ -38,6 +38,7 @@ var limits = map[string]string{
 	"request to a provider":           "dedup/provider.DefaultMaxRequestBytes",
 	"step and operation of a call":    "dedup/provider.maxStepBytes dedup/provider.maxOperationBytes",
 	"keyset":                          "consumer/sealed.MaxTextBytes",
+	"`Idempotency-Key`":               "dedup.MaxIDBytes",
 	"body of a request":               "consumer/httpguard.DefaultMaxBodyBytes",
 	"JSON that is compared by value":  "dedup.MaxJSONBytes dedup.MaxJSONDepth dedup.maxDigits",
 	"body of a webhook":               "consumer/webhook.DefaultMaxBodyBytes",
