@@ -67,6 +67,7 @@ DECLARE
     part regclass;
     changes text;
     checks text;
+    retypings text[];
 BEGIN
     FOR one IN
         SELECT name, pg_catalog.string_to_array(columns, ' ') AS columns FROM (VALUES
@@ -87,26 +88,28 @@ BEGIN
         FROM pg_catalog.unnest(one.columns) AS name;
         EXECUTE pg_catalog.format('ALTER TABLE %s %s', part, changes); -- waits for a running ANALYZE
 
-        SELECT pg_catalog.string_agg(pg_catalog.format('ALTER %I TYPE %s', attname, atttypid::regtype), ', ') INTO changes
+        SELECT pg_catalog.array_agg(pg_catalog.format('ALTER %I TYPE %s', attname, atttypid::regtype)) INTO retypings
         FROM pg_catalog.pg_attribute AS own
         WHERE attrelid = part AND attname = ANY (one.columns) AND attname IN (
             SELECT attname FROM pg_catalog.pg_stats
             WHERE schemaname = (pg_catalog.parse_ident(home))[1]
               AND (tablename = one.name OR one.name = 'outbox' AND tablename ~ '^outbox_slot_')
               AND (most_common_vals IS NOT NULL OR histogram_bounds IS NOT NULL));
-        CONTINUE WHEN changes IS NULL;
+        CONTINUE WHEN retypings IS NULL;
 
         SELECT pg_catalog.format('DROP CONSTRAINT %1$I, ADD CONSTRAINT %1$I %2$s NOT VALID', conname, pg_catalog.pg_get_constraintdef(oid)) INTO checks
         FROM pg_catalog.pg_constraint
         WHERE conrelid = part AND conname IN ('saga_key_fits', 'idempotency_store_key_fits') AND convalidated;
-        BEGIN
-            IF checks IS NOT NULL THEN
-                EXECUTE pg_catalog.format('ALTER TABLE %s %s', part, checks);
-            END IF;
-            EXECUTE pg_catalog.format('ALTER TABLE %s %s', part, changes);
-        EXCEPTION WHEN feature_not_supported THEN -- a view, trigger or publication of yours names the column
-            RAISE WARNING 'pg_stats keeps its samples of %: %', part, SQLERRM;
-        END;
+        IF checks IS NOT NULL THEN
+            EXECUTE pg_catalog.format('ALTER TABLE %s %s', part, checks);
+        END IF;
+        FOREACH changes IN ARRAY retypings LOOP
+            BEGIN
+                EXECUTE pg_catalog.format('ALTER TABLE %s %s', part, changes);
+            EXCEPTION WHEN feature_not_supported THEN -- a view, trigger or publication of yours names the column
+                RAISE WARNING 'pg_stats keeps samples of a column until you run ALTER TABLE % %: %', part, changes, SQLERRM;
+            END;
+        END LOOP;
     END LOOP;
     FOR one IN -- an expression in an index has statistics of its own
         SELECT indexrelid::regclass AS name, attnum

@@ -91,11 +91,11 @@ func Status(ctx context.Context, conn *pgx.Conn, options Options) (State, error)
 	}
 	state := State{Schema: schema, Latest: len(names)}
 	table := qualified(schema, versionTable)
-	var exists bool
-	if err := conn.QueryRow(ctx, `SELECT to_regclass($1) IS NOT NULL`, table).Scan(&exists); err != nil {
+	var readable bool // the grants of a service leave it out
+	if err := conn.QueryRow(ctx, `SELECT has_table_privilege(to_regclass($1), 'SELECT') IS TRUE`, table).Scan(&readable); err != nil {
 		return State{}, fmt.Errorf("look for version table: %w", err)
 	}
-	if !exists {
+	if !readable {
 		state.Current, err = made(ctx, conn, schema)
 		return state, err
 	}

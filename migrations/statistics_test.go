@@ -60,14 +60,18 @@ WHERE relnamespace = 'oncebox'::regnamespace AND relkind IN ('r', 'p') AND attty
 
 func TestUp_OutlastsTheStatementTimeoutAndAViewOfContent(t *testing.T) {
 	t.Parallel()
-	conn := dial(t, pgtest.Empty(t))
+	database := pgtest.Empty(t)
+	conn := dial(t, database)
 	upTo(t, conn, 10)
 	exec(t, conn, sampledRows+`;
 CREATE VIEW public.reasons AS SELECT reason FROM oncebox.dead_letter;
 CREATE FUNCTION public.hurried() RETURNS event_trigger LANGUAGE plpgsql AS $$
 BEGIN ASSERT current_query() !~ 'SET STATISTICS' OR current_setting('statement_timeout') = '0'; END $$;
 CREATE EVENT TRIGGER hurried ON ddl_command_start EXECUTE FUNCTION public.hurried();
-SET statement_timeout = '1min'`)
+DO $$ BEGIN EXECUTE format('ALTER DATABASE %I SET statement_timeout = 60000', current_database()); END $$`)
+	conn = dial(t, database)
 	require.NoError(t, migrations.Up(t.Context(), conn, migrations.Options{}))
 	require.Equal(t, []string{"1min"}, texts(t, conn, `SHOW statement_timeout`))
+	require.Equal(t, []string{"reason"}, texts(t, conn, `
+SELECT attname::text FROM pg_stats WHERE tablename = 'dead_letter' AND attname IN ('reason', 'topic', 'message_id', 'metadata', 'payload')`))
 }

@@ -20,7 +20,7 @@ const (
 )
 
 // Definition describes a saga as a sequence of steps with their compensations. T is the saga's data. It is stored as
-// unencrypted JSON, so it should hold references instead of secrets.
+// JSON, in clear unless the store encrypts, so it should hold references instead of secrets.
 type Definition[T any] struct {
 	// Name is the saga's stable name, at most 128 bytes. It is part of each instance's identity.
 	// Required.

@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"strconv"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
@@ -22,7 +24,7 @@ FROM (
   SELECT 'delayed messages', substring(payload FOR 5) FROM oncebox.outbox_delayed WHERE jsonb_typeof(headers) <> 'object'
   UNION ALL
   SELECT 'unpublished messages', substring(payload FOR 5)
-  FROM oncebox.outbox
+  FROM ($slots) AS outbox
   JOIN oncebox.outbox_position AS position USING (bucket)
   WHERE jsonb_typeof(headers) <> 'object' AND NOT pg_visible_in_snapshot(xid, position.prev)
   UNION ALL
@@ -45,6 +47,11 @@ func (d *database) Ciphertexts(ctx context.Context) ([]keys.Ciphertexts, error) 
 	if defers {
 		query += countDeferredCiphertexts
 	}
+	var slots []string // a reader has no right on their parent
+	for slot := range 64 {
+		slots = append(slots, "TABLE oncebox.outbox_slot_"+strconv.Itoa(slot))
+	}
+	query = strings.Replace(query, "$slots", strings.Join(slots, " UNION ALL "), 1)
 	rows, _ := d.pool.Query(ctx, d.in(query+groupCiphertexts), seal.DataPrefix) // its error comes with the rows
 	return pgx.CollectRows(rows, pgx.RowToStructByPos[keys.Ciphertexts])
 }

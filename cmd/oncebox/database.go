@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/spf13/cobra"
 
@@ -28,6 +29,8 @@ const (
 	connections = 4
 	// reachedWithin is the default connect timeout when there are several databases.
 	reachedWithin = 5 * time.Second
+	// raisedWarning is the SQLSTATE of a migration's RAISE WARNING.
+	raisedWarning = "01000"
 )
 
 // database is the store on Postgres, with what commands ask of it beyond the roles of package store.
@@ -80,8 +83,8 @@ func migrated(command *cobra.Command, pool *pgxpool.Pool) (schema string, err er
 	case err != nil:
 		return "", fmt.Errorf("look at schema: %w", err)
 	case state.Current == 0:
-		return "", fmt.Errorf("schema %s has no tables of oncebox: name that of your services with --schema, or make them with `%s`",
-			state.Schema, cli.CommandIn(state.Schema, "oncebox migrate up"))
+		return "", fmt.Errorf("%w: schema %s has no tables of oncebox: name that of your services with --schema, or make them with `%s`",
+			store.ErrNoTables, state.Schema, cli.CommandIn(state.Schema, "oncebox migrate up"))
 	case !state.Usable():
 		return "", fmt.Errorf("schema %s is at migration %d of %d; run `%s`",
 			state.Schema, state.Current, state.Latest, cli.CommandIn(state.Schema, "oncebox migrate up"))
@@ -114,6 +117,11 @@ func connected(command *cobra.Command, connections int32, use func(*pgxpool.Pool
 	}
 	if one.Name != "" && config.ConnConfig.ConnectTimeout == 0 {
 		config.ConnConfig.ConnectTimeout = reachedWithin
+	}
+	config.ConnConfig.OnNotice = func(_ *pgconn.PgConn, notice *pgconn.Notice) {
+		if notice.Code == raisedWarning && command.Name() == "up" {
+			cli.PageOf(command).Note("%s", notice.Message)
+		}
 	}
 	pool, err := pgxpool.NewWithConfig(command.Context(), config)
 	if err != nil {

@@ -34,7 +34,8 @@ func TestDead_ShowsTextsInJSONWithoutObeyingOrLosingThem(t *testing.T) {
 	}
 	_, err := b.Fail(t.Context(), store.Failure{Claim: claim, Class: dedup.ClassPermanent, MaxAttempts: 1, Letter: letter})
 	require.NoError(t, err)
-	out, _ := b.do(0, "dead", "show", idText(letter.ID()), "--payload", "--json")
+	status, out, errOut := execute(t, "", "dead", "show", idText(letter.ID()), "--payload", "--json", "--schema", b.db.Schema)
+	require.Zero(t, status, errOut)
 	for _, part := range []string{`"topic":"orders\u202e"`, `"reason":"\u009b2J"`, `"name_base64":"TfxsbGVy"`} {
 		require.Contains(t, out, part)
 	}

@@ -5,7 +5,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/consumer/sealed"
+	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
@@ -58,6 +60,21 @@ func TestKeyset_RotateKeepsAKeyThatIsStillNeeded(t *testing.T) {
 	b.do(0, "keyset", "rotate", "--keep", "0", "--force")
 
 	b.do(0, "dead", "redrive", letter, "--why", "fixed", "--anyway")
+	_, said = b.do(1, "keyset", "rotate", "--keep", "0")
+	require.Contains(t, said, "(unpublished messages: 1)")
+
+	b.actAs(store.UseReader)
+	_, said = b.do(1, "keyset", "rotate", "--keep", "0")
+	require.Contains(t, said, "(unpublished messages: 1)")
+	b.actAs(store.UseSweeper)
+	_, said = b.do(1, "keyset", "rotate", "--keep", "1")
+	require.Contains(t, said, "can't check")
+
+	t.Setenv("PGOPTIONS", "")
+	t.Setenv(cli.DSNVariable, "")
+	_, said = b.do(0, "keyset", "rotate", "--keep", "0")
+	require.Contains(t, said, "not checked")
+	t.Setenv(cli.DatabasesVariable, "eu="+b.db.DSN)
 	_, said = b.do(1, "keyset", "rotate", "--keep", "0")
 	require.Contains(t, said, "(unpublished messages: 1)")
 }

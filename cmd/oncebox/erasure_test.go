@@ -250,7 +250,7 @@ func (b *bed) dumped() string {
 	if folder := os.Getenv("POSTGRES_BIN"); folder != "" {
 		program = filepath.Join(folder, program)
 	}
-	command := exec.CommandContext(b.t.Context(), program, "--data-only", b.db.DSN)
+	command := exec.CommandContext(b.t.Context(), program, "--data-only", "--schema", b.db.Schema, strings.Split(b.db.DSN, "?")[0])
 	command.Env = append(os.Environ(), "PGOPTIONS=-c bytea_output=escape")
 	dump, err := command.Output()
 	require.NoError(b.t, err)
@@ -377,6 +377,43 @@ func TestErasure_KeepsARecordItsOwnersAndGivesItsKeyToTheNextRun(t *testing.T) {
 	require.Equal(t, []string{"idempotency_store.idempotency_key"}, b.columnsWith(erasedCustomer))
 }
 
+func TestErasure_TakesAReleasedRecordAndSparesTheMessageOfAnUnknownOutcome(t *testing.T) {
+	b := setup(t)
+	payments, err := consumer.NewLeased(b.Store, erasurePayments)
+	require.NoError(t, err)
+	pay := func(id string, fails error) error {
+		_, err := payments.Do(t.Context(), consumer.Request{Key: dedup.Key{Scope: erasedCustomer, ID: id}}, func(context.Context) (store.Answer, error) {
+			return store.Answer{Code: 201}, fails
+		})
+		return err
+	}
+	require.Error(t, pay("refused", dedup.NoEffect(errors.New("too many requests"))))
+	require.Empty(t, b.erase())
+	require.Empty(t, b.columnsWith(erasedCustomer))
+	require.NoError(t, pay("refused", nil))
+
+	require.Error(t, pay("unknown", errors.New("timeout")))
+	deferred := failingLane.Message(1)
+	deferred.Payload = []byte(erasedAddress)
+	deferred.ClaimID, err = dedup.NewClaimID("payments", dedup.Key{Scope: erasedCustomer, ID: "unknown"})
+	require.NoError(t, err)
+	_, err = b.Defer(t.Context(), deferred, time.Hour)
+	require.NoError(t, err)
+	require.Equal(t, []string{"deferred message: unresolved", "record: unresolved"}, b.erase("--drop"))
+}
+
+func TestRoles_ThatHaveExactlyTheirGrantsWorkAndLackNothing(t *testing.T) {
+	b := setup(t)
+	for _, use := range []store.Use{store.UseEraser, store.UseOperator, store.UseSweeper} {
+		b.actAs(use)
+		b.changeDeferred("ALTER ROLE " + b.db.Schema + "_" + string(use) + " LOGIN")
+	}
+	b.do(0, "sweep") // it reads the schema's version as a service does
+	lacking, err := b.Ungranted(t.Context())
+	require.NoError(t, err)
+	require.Empty(t, lacking)
+}
+
 func TestErasure_ReadsEveryChunkAndNamesStreamsAndSamples(t *testing.T) {
 	b := setup(t)
 	b.changeDeferred(`
@@ -411,7 +448,8 @@ func TestReveals_AreInTheTrailAndOperationsAreMasked(t *testing.T) {
 		for _, command := range [][]string{
 			{"dead", "show", claimOn(t, erasedCustomer).ID.String(), "--payload"}, {"saga", "show", started.ID.String(), "--data"}, {"records", "show", record, "--provider-keys"},
 		} {
-			_, errOut := b.do(0, command...)
+			status, _, errOut := execute(t, "", append(command, "--schema", b.db.Schema)...)
+			require.Zero(t, status, errOut)
 			notes += errOut
 		}
 		entries, err := b.Trail(t.Context(), store.TrailQuery{Who: "bob"}, 10)

@@ -30,7 +30,7 @@ var routine = []string{"bench", "migrate up", "sweep"}
 
 // changing is what a command that changes something is called after.
 var changing = []string{
-	"answer", "cancel", "complete", "distrust", "drop", "edit-header", "fail", "forget", "mark-done", "reconcile", "redrive", "relay", "release", "repeat", "resend", "reset", "retry", "skip", "turn-back", "up",
+	"answer", "cancel", "complete", "distrust", "drop", "edit-header", "erase", "fail", "forget", "mark-done", "reconcile", "redrive", "relay", "release", "repeat", "resend", "reset", "retire", "retry", "skip", "turn-back", "up",
 	"bench", "sweep",
 }
 
@@ -105,7 +105,7 @@ func TestSession_TablesMustBeUpToDate(t *testing.T) {
 	_, err = b.db.Pool.Exec(t.Context(), `CREATE TABLE `+version+` AS SELECT 4 AS version`)
 	require.NoError(t, err)
 	_, errOut := b.do(cli.StatusFailed, "stuck")
-	require.Contains(t, errOut, "at migration 4 of 10; run `oncebox migrate up --schema "+b.db.Schema+"`")
+	require.Contains(t, errOut, "at migration 4 of 11; run `oncebox migrate up --schema "+b.db.Schema+"`")
 	status, _, errOut := execute(t, "", "stuck", "--schema", "no_such")
 	require.Equal(t, cli.StatusFailed, status)
 	require.Contains(t, errOut, "name that of your services with --schema")

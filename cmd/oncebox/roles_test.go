@@ -94,7 +94,7 @@ func TestRoles_ACommandNamesThoseThatItsStoreLacks(t *testing.T) {
 func TestRoles_EachCommandRefusesAStoreWithoutAny(t *testing.T) {
 	t.Parallel()
 	bare := struct{ store.Base }{memory.New()}
-	ownBackend := []string{"bench", "design", "doctor", "migrate"}
+	ownBackend := []string{"bench", "design", "doctor", "keyset", "migrate"}
 	leaves(rootCommand(), func(path string, command *cobra.Command) {
 		args := strings.Fields(path)
 		if command.Flag("schema") == nil || contains(ownBackend, args[0]) {

@@ -2,17 +2,43 @@ package erase
 
 import (
 	"bytes"
+	"strings"
 	"unicode"
 	"unicode/utf8"
 )
 
-// standsAlone reports whether text[from:to] is a whole identifier, and not part of a longer one.
+// standsAlone reports whether text[from:to] is a whole identifier, and not part of a longer one. A short number never
+// is: it may as well be an amount, or a part of a time.
 func standsAlone(text []byte, from, to int, binary bool) bool {
+	const leastDigits = 8
+	identifier := text[from:to]
+	if len(identifier) < leastDigits && isNumber(identifier) {
+		return false
+	}
 	if binary && from > 0 && announces(text[from-1], to-from) {
 		return true
 	}
-	address := bytes.IndexByte(text[from:to], '@') > 0
-	return !continuesBefore(text, from, address) && (!continuesAfter(text, to, address) || binary && endsString(text, from, to))
+	before, after := linksOf(identifier)
+	if bytes.HasPrefix(text[to:], []byte("'")) { // it is quoted
+		before = strings.ReplaceAll(before, "'", "")
+	}
+	return !continuesBefore(text, from, before) && (!continuesAfter(text, to, after) || binary && endsString(text, from, to))
+}
+
+func isNumber(text []byte) bool { return len(bytes.Trim(text, "0123456789")) == 0 }
+
+// linksOf returns the marks that make an identifier part of another, if a letter or a digit is beyond them. Other
+// identifiers have none: keys are often made of one, a mark and a word.
+func linksOf(identifier []byte) (before, after string) {
+	switch {
+	case bytes.IndexByte(identifier, '@') > 0: // maria.ana@, o'ana@, example.com.au
+		return ".-_+'", ".-"
+	case isNumber(identifier):
+		return ".", "."
+	case bytes.IndexByte(identifier, ' ') > 0 && !bytes.ContainsAny(identifier, "0123456789"): // a double name
+		return "-", "-"
+	}
+	return "", ""
 }
 
 // joins reports whether a character belongs to the word beside it. Scripts without case often have no spaces either.
@@ -20,19 +46,19 @@ func joins(r rune) bool {
 	return unicode.IsDigit(r) || unicode.IsLower(r) || unicode.IsUpper(r) || unicode.IsMark(r)
 }
 
-func continuesBefore(text []byte, from int, address bool) bool {
+func continuesBefore(text []byte, from int, links string) bool {
 	first, _ := utf8.DecodeRune(text[from:])
 	before, size := utf8.DecodeLastRune(text[:from])
-	if address && (before == '.' || before == '-' || before == '_') { // maria.ana@ is not ana@
+	if strings.ContainsRune(links, before) {
 		before, _ = utf8.DecodeLastRune(text[:from-size])
 	}
 	return joins(first) && joins(before)
 }
 
-func continuesAfter(text []byte, to int, address bool) bool {
+func continuesAfter(text []byte, to int, links string) bool {
 	last, _ := utf8.DecodeLastRune(text[:to])
 	after, size := utf8.DecodeRune(text[to:])
-	if address && after == '.' { // example.com.au is not example.com
+	if strings.ContainsRune(links, after) {
 		after, _ = utf8.DecodeRune(text[to+size:])
 	}
 	return joins(last) && joins(after)

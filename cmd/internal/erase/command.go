@@ -148,7 +148,7 @@ func (e *erasure) print(s *cli.Session, summary string) error {
 		}
 	}
 	if e.Dry {
-		return s.Print(whole, rows, "a run would end with "+summary)
+		return s.Print(whole, rows, "a run would delete all published messages, and end with "+summary)
 	}
 	return s.Print(whole, rows, summary+"; "+cli.Counted(e.emptied, "published message")+" deleted, including those of other people")
 }
@@ -159,7 +159,7 @@ var reasons = map[store.Stay]string{
 	store.StaysUnpublished: "it is not published yet: wait for a relay",
 	store.StaysPublished:   "it shares a table with messages that are unpublished or in use: wait for a relay, or for a backup to end",
 	store.StaysRunning:     "its intent or saga has not ended: let it finish, or see `oncebox stuck`",
-	store.StaysUnresolved:  "its outcome is unknown: resolve that first, see `oncebox records list`",
+	store.StaysUnresolved:  "its outcome is unknown: let its retry finish, or resolve it; see `oncebox records list`",
 	store.StaysRedrivable:  "a redrive needs it: redrive or drop its dead letter",
 	store.StaysNeeded:      "services or reconcilers work with this field",
 	store.StaysForeign:     "the table is a broker's: delete the row once every group has read it",
@@ -169,7 +169,7 @@ var reasons = map[store.Stay]string{
 func why(one finding) string {
 	switch {
 	case one.result == near:
-		return "part of a longer identifier: if it is the person's, add its ID to --include"
+		return "part of a longer identifier, or a short number: if it is the person's, add its ID to --include"
 	case one.result == unsearched && one.cause != nil:
 		return one.cause.Error()
 	case one.result == unsearched:

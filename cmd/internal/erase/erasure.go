@@ -189,7 +189,7 @@ func (e *erasure) verdicts(one store.Content) (verdict Verdict, fields []store.C
 // judge decides what to do with a piece. It keeps none of its content.
 func (e *erasure) judge(place string, one store.Content) (hit finding, is bool) {
 	verdict, fields := e.verdicts(one)
-	if verdict == Absent {
+	if verdict == Absent || e.Dry && one.Stays == store.StaysPublished { // a run deletes those before it searches
 		return hit, false
 	}
 	hit = finding{result: remains, kind: one.Kind, id: one.ID, stays: one.Stays, cause: one.Unreadable}
@@ -207,8 +207,6 @@ func (e *erasure) judge(place string, one store.Content) (hit finding, is bool) 
 		hit.result = near
 	case verdict == Unsearched:
 		hit.result = unsearched
-	case one.Stays == store.StaysPublished && e.Dry:
-		hit.result = erased
 	case one.Stays == "" && needed:
 		if hit.stays = store.StaysNeeded; len(order.Fields) > 0 {
 			hit.order = &order

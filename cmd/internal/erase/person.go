@@ -67,11 +67,11 @@ func NewPerson(identifiers []string) (*Person, error) {
 	return p, nil
 }
 
-// add also knows ß as SS, both normal forms, and a space as a form writes it.
+// add also knows ß as SS, both normal forms, and a space as a form or the header of a mail writes it.
 func (p *Person) add(identifier string) {
 	for _, cased := range []string{identifier, cases.Upper(language.Und).String(identifier)} {
 		for _, normal := range []string{norm.NFC.String(cased), norm.NFD.String(cased)} {
-			for _, spelling := range []string{normal, strings.ReplaceAll(normal, " ", "+")} {
+			for _, spelling := range []string{normal, strings.ReplaceAll(normal, " ", "+"), strings.ReplaceAll(normal, " ", "_")} {
 				folded := fold([]byte(spelling))
 				if !slices.ContainsFunc(p.spellings, func(known []byte) bool { return bytes.Equal(known, folded) }) {
 					p.spellings = append(p.spellings, folded)

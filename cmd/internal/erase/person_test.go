@@ -122,7 +122,7 @@ func TestPerson_IsFoundInEveryEncodingAndIsToldFromOthers(t *testing.T) {
 
 func TestPerson_IsToldByItsNeighbours(t *testing.T) {
 	t.Parallel()
-	sought := person(t, "customer-4711", "ana@example.com", "José", "山田")
+	sought := person(t, "customer-4711", "ana@example.com", "José", "山田", "Jörg Müller", "5823", "20261226")
 	for text, want := range map[string]erase.Verdict{
 		"inv_customer-4711":                   erase.Found,
 		"„customer-4711“":                     erase.Found,
@@ -137,6 +137,15 @@ func TestPerson_IsToldByItsNeighbours(t *testing.T) {
 		"\x1acustomer-4711\x32":               erase.Found, // Avro
 		"customer-47112 and customer-4711":    erase.Found,
 		"\x0a\x0ecustomer-47112\x30\x01":      erase.Near,
+		"b'ana@example.com'":                  erase.Found,
+		"=?UTF-8?Q?J=C3=B6rg_M=C3=BCller?=":   erase.Found,
+		"customer-20261226":                   erase.Found,
+		"0.20261226":                          erase.Near,
+		`{"cents":5823}`:                      erase.Near,
+		"o'ana@example.com":                   erase.Near,
+		"x+ana@example.com":                   erase.Near,
+		"ana@example.com-mail.de":             erase.Near,
+		"Jörg Müller-Lüdenscheid":             erase.Near,
 		"mcustomer-4711":                      erase.Near,
 		"maria.ana@example.com":               erase.Near,
 		"ana@example.com.au":                  erase.Near,

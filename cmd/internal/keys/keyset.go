@@ -93,14 +93,13 @@ type Ciphertexts struct {
 // refuseLoss returns an error if the store has rows that the keys before could decrypt, and those kept can't. Without a
 // store it only warns, since keysets are also rotated where no database is at hand.
 func refuseLoss(command *cobra.Command, before, kept *sealed.Keys) error {
-	var stored []Ciphertexts
-	err := cli.InSession(command, func(_ *cli.Session, st Store) (err error) {
-		stored, err = st.Ciphertexts(command.Context())
-		return err
-	})
-	if err != nil {
+	stored, err := ciphertexts(command)
+	switch {
+	case err == nil:
+	case os.Getenv(cli.DatabasesVariable) == "" && (os.Getenv(cli.DSNVariable) == "" || errors.Is(err, store.ErrNoTables)):
 		command.PrintErrln("warning: not checked whether stored messages or sagas need a key that is dropped:", err)
-		return nil
+	default:
+		return fmt.Errorf("can't check whether a key that --keep drops is still needed; --force goes on without: %w", err)
 	}
 	var lost []string
 	for _, some := range stored {
@@ -112,6 +111,23 @@ func refuseLoss(command *cobra.Command, before, kept *sealed.Keys) error {
 		return fmt.Errorf("--keep would drop keys that are still needed (%s); keep more, or add --force to lose these", strings.Join(lost, ", "))
 	}
 	return nil
+}
+
+// ciphertexts asks the database, or each of those that are listed.
+func ciphertexts(command *cobra.Command) (all []Ciphertexts, err error) {
+	ask := func(_ *cli.Session, st Store) error {
+		some, err := st.Ciphertexts(command.Context())
+		all = append(all, some...)
+		return err
+	}
+	listed, err := cli.Listed(command)
+	if err == nil && listed == nil {
+		err = cli.InSession(command, ask)
+	}
+	for _, one := range listed {
+		err = errors.Join(err, cli.InSession(cli.On(command.Context(), command, one), ask))
+	}
+	return all, err
 }
 
 // knows reports whether keys have the one that a ciphertext names in its first bytes.

@@ -226,12 +226,22 @@ func (l lacking) of(uses ...store.Use) string {
 }
 
 // uses guesses what a role is used for: each use for which it has more than half of the write
-// privileges. A role with no such use is a reader if it has more than half of the read privileges.
+// privileges. A role with no such use is a reader if it has more than half of the read privileges. The privileges of a
+// complete operator or eraser are no hint.
 func (l lacking) uses() (seems []store.Use) {
+	var explained []right
+	for _, use := range []store.Use{store.UseOperator, store.UseEraser} {
+		if l.of(use) == "" {
+			explained = append(explained, rightsOf(use)...)
+		}
+	}
 	for _, use := range []store.Use{store.UseService, store.UseRelay, store.UseSweeper, store.UseReader} {
 		all, has := 0, 0
 		for _, one := range rightsOf(use) {
 			if one.privilege == "EXECUTE" || one.privilege == "SELECT" && use != store.UseReader || l[notYet] && slices.Contains(ofMigration10, one.on) {
+				continue
+			}
+			if slices.Contains(explained, one) {
 				continue
 			}
 			all++
@@ -350,7 +360,7 @@ func (s *Store) grantsFor(role string, uses ...store.Use) string {
 
 // Ungranted returns the roles that lack privileges they need; see [store.Checking].
 func (s *Store) Ungranted(ctx context.Context) (found []store.Ungranted, err error) {
-	uses := []store.Use{store.UseService, store.UseRelay, store.UseSweeper, store.UseReader}
+	uses := []store.Use{store.UseService, store.UseRelay, store.UseSweeper, store.UseReader, store.UseOperator, store.UseEraser}
 	err = s.eachLacking(ctx, rightsOf(uses...), !ownRights, func(role string, lacks lacking, _ string) {
 		seems := lacks.uses()
 		if names := lacks.of(seems...); names != "" {

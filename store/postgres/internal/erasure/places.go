@@ -27,10 +27,15 @@ type place struct {
 func stay(why store.Stay) string { return `'` + string(why) + `'` }
 
 var (
-	// recordStays is about the row called record.
+	// doubtful says that the row called record may have had an effect that no run has booked.
+	doubtful = `(record.failure_class = 'indeterminate' OR record.status = 'PROCESSING' AND
+  CASE WHEN record.released THEN record.last_error = '` + store.Repeated + `' ELSE record.locked_until <= oncebox.clock() END)`
+
+	// recordStays lets a released record go: it has had no effect, and no retry may ever come.
 	recordStays = `
-CASE WHEN record.failure_class = 'indeterminate' THEN ` + stay(store.StaysUnresolved) + `
-     WHEN record.status = 'PROCESSING' OR EXISTS (SELECT FROM oncebox.saga WHERE id = record.saga AND ended_at IS NULL) THEN ` + stay(store.StaysRunning) + `
+CASE WHEN ` + doubtful + ` THEN ` + stay(store.StaysUnresolved) + `
+     WHEN record.status = 'PROCESSING' AND NOT record.released OR EXISTS (SELECT FROM oncebox.saga WHERE id = record.saga AND ended_at IS NULL)
+     THEN ` + stay(store.StaysRunning) + `
 END`
 
 	callStays = `(
@@ -39,8 +44,9 @@ SELECT coalesce(` + recordStays + `,
 FROM oncebox.idempotency_store AS record
 WHERE record.claim_id = one.claim_id)`
 
-	letterStays = `
-CASE WHEN EXISTS (SELECT FROM oncebox.idempotency_store WHERE claim_id = one.claim_id AND failure_class = 'indeterminate')
+	// incomingStays keeps the message by which an unknown outcome may still be booked.
+	incomingStays = `
+CASE WHEN EXISTS (SELECT FROM oncebox.idempotency_store AS record WHERE record.claim_id = one.claim_id AND ` + doubtful + `)
      THEN ` + stay(store.StaysUnresolved) + ` ELSE ` + stay(store.StaysUndelivered) + `
 END`
 
@@ -89,10 +95,10 @@ func undelivered() []place {
 	}, {
 		name: "inbox_deferred", kind: "deferred message", key: "id:uuid", fields: incomingFields, needsFlow: true,
 		only:  `NOT EXISTS (SELECT FROM oncebox.dead_letter WHERE id = one.letter)`, // a letter's copy goes with it
-		stays: stay(store.StaysUndelivered), open: openDeferred, erase: dropDeferred,
+		stays: incomingStays, open: openDeferred, erase: dropDeferred,
 	}, {
 		name: "dead_letter", kind: "dead letter", key: "id:uuid", fields: incomingFields + " reason",
-		stays: letterStays, open: openLetter, erase: dropLetter,
+		stays: incomingStays, open: openLetter, erase: dropLetter,
 	}}
 }
 
