@@ -84,12 +84,15 @@ func (b *bed) ownFindings(settle ...func(*pgxpool.Config)) []doctor.Finding {
 	return slices.DeleteFunc(b.examine(settle...), func(one doctor.Finding) bool { return slices.Contains(ofTheServer, one.Rule) })
 }
 
-// finds runs the whole doctor and expects the rule to find the subject, and no other rule anything.
+// finds runs the whole doctor and expects the rule to find the subject, and no other rule anything. What is planted may be
+// kept for ever, too.
 func (b *bed) finds(rule, subject string) {
 	b.Helper()
 	var found []string
 	for _, one := range b.ownFindings() {
-		if found = append(found, one.Subject); one.Rule != rule {
+		if one.Rule == rule {
+			found = append(found, one.Subject)
+		} else if one.Rule != "kept-for-ever" {
 			require.Fail(b, "another rule finds something", "%+v", one)
 		}
 	}

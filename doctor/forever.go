@@ -20,16 +20,10 @@ type Kept struct {
 	Limited bool
 }
 
-const (
-	keptLetters = "dead letters"
-	// oldLetter is longer than it takes to fix a handler.
-	oldLetter = 30 * day
-)
-
 // keptKinds are the rows that no retention removes. Each query has one row, with the time of the oldest, if there are
 // any, and reads an index or few rows. part is the one that a sweeper may limit.
 var keptKinds = []struct{ what, part, until, query string }{
-	{keptLetters, "letters", "they are redriven or dropped", `
+	{"dead letters", "letters", "they are redriven or dropped", `
 SELECT (SELECT min(last_at) FROM oncebox.dead_letter WHERE consumer = consumer.id) AS at FROM oncebox.consumer`},
 	{"audit trail", "audit", "", `
 SELECT min(at) AS at FROM oncebox.claim_audit
@@ -53,18 +47,6 @@ func keptChecks() []check {
 			Hurts:  "They take space, and any personal data in them stays",
 			Remedy: "Set Letters and Audit of the sweeper, or --letters and --audit of `oncebox sweep`, and KeepPublished of the relay. The others need an operator, or are digests",
 		}, keptForEver},
-		{Rule{
-			Name: "old-letters", Severity: Advice,
-			Means:  "A dead letter is older than 30 days",
-			Hurts:  "Its message was never handled, and it keeps its payload and its claim",
-			Remedy: "See `oncebox dead causes`, then redrive or drop the letters",
-		}, func(f Facts, find finder) {
-			for _, one := range f.Kept {
-				if age := f.Now.Sub(one.Since); one.What == keptLetters && age > oldLetter {
-					find("", "the oldest was stored %s ago", span(age))
-				}
-			}
-		}},
 	}
 }
 

@@ -27,7 +27,6 @@ func TestDoctor_ListsWhatIsKeptForEverUntilItHasALimit(t *testing.T) {
 	b.exec(`INSERT INTO ` + b.table("inbox_version") + ` VALUES (1, 1, gen_random_uuid())`)
 	b.exec(`INSERT INTO ` + b.table("outbox") + ` (id, slot, bucket, message_id, topic, headers, payload) VALUES (1, 0, 0, '1', 'mail', '{}', '')`)
 	require.Equal(t, []string{"dead letters", "audit trail", "versions of entities"}, found("kept-for-ever"))
-	require.Empty(t, found("old-letters"))
 
 	b.later(31 * day)
 	sweeper, err := consumer.NewSweeper(b.st, consumer.SweeperConfig{Pause: -1, Letters: 90 * day, Audit: 90 * day})
@@ -35,5 +34,5 @@ func TestDoctor_ListsWhatIsKeptForEverUntilItHasALimit(t *testing.T) {
 	_, err = sweeper.Once(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, []string{"versions of entities", "outbox messages"}, found("kept-for-ever"))
-	require.Len(t, found("old-letters"), 1)
+	require.Len(t, found("dead-letters-left"), 1)
 }

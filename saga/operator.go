@@ -66,6 +66,9 @@ func (o *Operator) operate(ctx context.Context, id dedup.ClaimID, what event, wh
 			}
 			if out = (outcome{what: what, who: who, why: why}); what == retried {
 				out.pausing, err = o.pauses(ctx, current)
+				if err == nil && !out.pausing && !current.Status.Parked() {
+					err = fmt.Errorf("it is %s, and does not pause after a failure: %w", current.Status, ErrNotParked)
+				}
 			}
 			return out, err
 		})

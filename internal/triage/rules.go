@@ -116,7 +116,7 @@ var Rules = []Rule{{
 	Then: "Look for a slow handler, or add workers.",
 }, {
 	Kind: JobAbandoned, After: Silent, says: "no process has looked after this job for %s, and a run is due", Urgent: true,
-	Next: "records list --status processing --consumer …", Alert: jobAlert, Runbook: "jobs",
+	Next: "top", Alert: jobAlert, Runbook: "jobs",
 	Then: "Start the process that schedules it. If it was removed on purpose, say so with oncebox jobs retire.",
 }, {
 	// Its threshold is the job's own: jobs.Config.WarnAfter.
