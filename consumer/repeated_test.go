@@ -28,11 +28,10 @@ func TestRepeatedRun_ItsFailureWithoutEffectDoesNotSpeakForTheFirst(t *testing.T
 	b.dead(dedup.ClassIndeterminate)
 }
 
+// It is not parallel: its recoveries are suspects, of which a process runs one at a time.
 func TestRepeatedRun_NoNewGenerationAfterItGaveUp(t *testing.T) {
-	t.Parallel()
 	for name, failure := range map[string]error{"without effect": dedup.NoEffect(errDown), "for good": dedup.Permanent(errors.New("order was cancelled"))} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			b := setupLeased(t, func(config *consumer.LeasedConfig) {
 				config.Recovery, config.AfterFailure, config.MaxAttempts = consumer.SafeToRepeat(time.Hour), consumer.RetryFailure, 2
 			})

@@ -46,6 +46,9 @@ func startScripted(t *testing.T, header string, script ...string) *scripted {
 		var status int
 		answer := m.next(r.Header.Get(header), string(body))
 		if _, err := fmt.Sscan(answer, &status); err == nil {
+			if status == http.StatusInternalServerError { // as Stripe marks one that it has stored
+				w.Header().Set("Stripe-Should-Retry", "false")
+			}
 			http.Error(w, answer[len("200"):], status)
 			return
 		}
@@ -124,11 +127,11 @@ func TestStripeGo_SendsOneKeyThroughItsRetriesAndRedeliveries(t *testing.T) {
 		calls   int
 		ends    dedup.Class
 	}{
-		"the SDK retries":   {[]string{"drop"}, 1, 2, completed},
-		"lost answers":      {[]string{"drop", "cut", gateway}, 0, 4, completed},
-		"a rate limit":      {[]string{limited}, 0, 2, completed},
-		"a declined card":   {[]string{"402 " + declined}, 1, 1, dedup.ClassPermanent},
-		"an error is final": {[]string{`500 {"error": {"type": "api_error"}}`}, 0, 1, dedup.ClassIndeterminate},
+		"the SDK retries": {[]string{"drop"}, 1, 2, completed},
+		"lost answers":    {[]string{"drop", "cut", gateway}, 0, 4, completed},
+		"a rate limit":    {[]string{limited}, 0, 2, completed},
+		"a declined card": {[]string{"402 " + declined}, 1, 1, dedup.ClassPermanent},
+		"a stored error":  {[]string{`500 {"error": {"type": "api_error"}}`}, 0, 1, dedup.ClassIndeterminate},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -22,8 +22,8 @@ var keys = sync.OnceValue(func() *sealed.Keys {
 
 // To run the test on a release without encryption, empty this file.
 func init() {
-	encrypted := &option{part: part{name: "encrypted"}, percent: 25, wire: func(w *wiring) { w.store.Encryption, w.reveal = keys(), decryptOutbox }}
-	options, allOptions = append(options, encrypted), append(allOptions, encrypted)
+	encrypted := []*option{{part: part{name: "encrypted"}, percent: 25, wire: func(w *wiring) { w.store.Encryption, w.reveal = keys(), decryptOutbox }}}
+	options, allOptions = append(options, encrypted...), append(allOptions, encrypted...)
 	operatorConfig.Encryption = store.DecryptOnly(keys())
 }
 

@@ -201,7 +201,7 @@ func (r *reference) attempt(msg *message.Message, book string, failedInTrial boo
 	}
 	t := &turn{memory: r.memories[book], book: book, msg: msg, role: r.role, mode: []any{r.mode}, mayFail: r.mayFail}
 	t.enqueue = t.exec
-	t.takeBack = func(context.Context) (int, error) { return 1, nil }
+	t.takeBack = func(ctx context.Context) (int, error) { return 1, ctx.Err() }
 	t.send = func(ctx context.Context, event *message.Message) error {
 		return t.exec(ctx, `INSERT INTO public.event VALUES ($1, $2, $3)`, event.Metadata.Get("key"), event.Metadata.Get("cause"), []byte(event.Payload))
 	}

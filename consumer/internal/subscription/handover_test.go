@@ -433,7 +433,7 @@ func TestHandover_AKeyThatPanicsConcernsItsMessageAlone(t *testing.T) {
 				}()
 				return handle(msg)
 			}, numbered(100))
-			require.Equal(t, []string{"37", "37"}, blamed)
+			require.Equal(t, []string{"37"}, slices.Compact(blamed)) // how often depends on whether the claim was begun ahead
 			require.Equal(t, 101, p.count(consumer.EventClaimed))
 		})
 	}

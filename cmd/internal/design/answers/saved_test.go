@@ -49,7 +49,7 @@ func TestRead_NamesWhyAFileIsUnreadable(t *testing.T) {
 	for content, says := range map[string]string{
 		"system: Shop\nactions:\n  caf\xe9:\n":                    "line 3, column 6: this letter is not in UTF-8: save the file with that encoding",
 		"system: Shop\x00\n":                                      "line 1, column 13: there is a control character: is this a text file?",
-		"# " + strings.Repeat("x", 1<<20):                         "line 1, column 1: the file is too large, and 1024 KB are read at most",
+		"# " + strings.Repeat("x", 1<<20):                         "line 1, column 1: the file is too large, and 1024 KB are read at most: describe each part of the system by itself",
 		"system: `Shop`\n":                                        "line 1, column 9: a text can't begin with this sign: put quotes around the whole text: \"…\"",
 		"system: Shop\nactions:\n  billing:\n  money:no\n":        "line 4, column 3: a space is missing after the colon",
 		"actions:\n  billing\n    money: no\n":                    "line 2, column 3: a colon is missing after this",

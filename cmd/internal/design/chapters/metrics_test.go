@@ -61,7 +61,8 @@ func TestMetrics_ThresholdsAreThoseOfTheAlerts(t *testing.T) {
 				continue
 			}
 			var above []float64
-			for _, one := range compared.FindAllStringSubmatch(rule.Expr, -1) {
+			fires, _, _ := strings.Cut(rule.Expr, "unless")
+			for _, one := range compared.FindAllStringSubmatch(fires, -1) {
 				above = append(above, product(t, one[1]))
 			}
 			var within time.Duration
