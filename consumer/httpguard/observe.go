@@ -104,8 +104,8 @@ func (c *counted) Read(into []byte) (int, error) {
 
 // withValues ends with one context, and has the values of another too.
 type withValues struct {
-	context.Context
-	values context.Context
+	context.Context                 //nolint:containedctx // it is a context
+	values          context.Context //nolint:containedctx // a part of it
 }
 
 func (c withValues) Value(key any) any {
