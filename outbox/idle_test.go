@@ -20,7 +20,7 @@ import (
 
 // inFakeTime runs a relay that polls once a minute on a real database. Time passes only while nothing waits for the
 // server, which a listener would do for ever.
-func inFakeTime(t *testing.T, test func(t *testing.T, b *bed, trips *roundtrips.Counter)) {
+func inFakeTime(t *testing.T, leaseFor time.Duration, test func(t *testing.T, b *bed, trips *roundtrips.Counter)) {
 	t.Helper()
 	db := pgtest.Migrated(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -35,7 +35,7 @@ func inFakeTime(t *testing.T, test func(t *testing.T, b *bed, trips *roundtrips.
 		require.NoError(t, err)
 		b := &bed{t: t, db: &pgtest.DB{Pool: pool, Schema: db.Schema}, st: st, sink: newMemorySink()}
 		b.run(func(c *outbox.RelayConfig) {
-			*c = outbox.RelayConfig{PollMax: time.Minute, NoListen: true, OnDead: outbox.ContinueKey}
+			*c = outbox.RelayConfig{PollMax: time.Minute, LeaseFor: leaseFor, NoListen: true, OnDead: outbox.ContinueKey}
 		})
 		test(t, b, trips)
 	})
@@ -43,7 +43,7 @@ func inFakeTime(t *testing.T, test func(t *testing.T, b *bed, trips *roundtrips.
 
 func TestRelay_WhenIdleMakesTenRoundTripsAMinuteAtMost(t *testing.T) {
 	t.Parallel()
-	inFakeTime(t, func(t *testing.T, b *bed, trips *roundtrips.Counter) {
+	inFakeTime(t, 0, func(t *testing.T, b *bed, trips *roundtrips.Counter) {
 		b.append(text("a", "1"))
 		b.published("1")
 		time.Sleep(3 * time.Minute)
@@ -62,9 +62,19 @@ func TestRelay_WhenIdleMakesTenRoundTripsAMinuteAtMost(t *testing.T) {
 	})
 }
 
+func TestRelay_WhenIdleAsksNoMoreOftenWithALongLease(t *testing.T) {
+	t.Parallel()
+	inFakeTime(t, time.Hour, func(t *testing.T, _ *bed, trips *roundtrips.Counter) {
+		time.Sleep(3 * time.Minute)
+		before := trips.Count()
+		time.Sleep(10 * time.Minute)
+		require.LessOrEqual(t, float64(trips.Count()-before)/10, 10.0)
+	})
+}
+
 func TestRelay_WhenIdleFindsASkippedMessageThatIsRetried(t *testing.T) {
 	t.Parallel()
-	inFakeTime(t, func(t *testing.T, b *bed, _ *roundtrips.Counter) {
+	inFakeTime(t, 0, func(t *testing.T, b *bed, _ *roundtrips.Counter) {
 		b.sink.failWith(func(store.Outgoing) error { return dedup.Permanent(errors.New("too large")) })
 		b.append(text("a", "1"))
 		time.Sleep(3 * time.Minute)

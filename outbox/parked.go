@@ -45,10 +45,8 @@ func newHoldup() holdup {
 
 func (h *holdup) due() bool { return !h.rests.Load() && !time.Now().Before(h.lookAt) }
 
-// mayRest reports whether renewals are frequent enough to stand in for a poll that began at began, and are not held up by it.
-func (s *session) mayRest(began time.Time) bool {
-	return s.config.LeaseFor/renewals <= max(parkedEvery, s.config.PollMax) && time.Since(began) < parkedQuick
-}
+// mayRest reports whether renewals can stand in for a poll that began at began, without being held up by it.
+func mayRest(began time.Time) bool { return time.Since(began) < parkedQuick }
 
 // unparked returns the buckets for a renewal to confirm. Its caller holds turn.
 func (s *session) unparked() (buckets []int) {
@@ -145,7 +143,7 @@ func (w *worker) publishParked(ctx context.Context) error {
 				next = min(next, held.Next)
 			} else if len(held.Keys)+len(held.Due)+len(resting) == 0 {
 				w.unsure = false
-				w.parked.rests.Store(w.session.mayRest(began))
+				w.parked.rests.Store(mayRest(began))
 			}
 			w.parked.lookAt = time.Now().Add(max(next, parkedShare*time.Since(began)))
 			return nil

@@ -135,11 +135,12 @@ func (s *session) keepLeases(ctx, working context.Context) error {
 	return nil
 }
 
-// untilRenewal is shorter while the relay holds less than its share.
+// untilRenewal is shorter while the relay holds less than its share. However long a lease is, renewals are frequent enough
+// to look for parked messages.
 func (s *session) untilRenewal() time.Duration {
 	s.turn.Lock()
 	defer s.turn.Unlock()
-	wait := s.config.LeaseFor / renewals
+	wait := min(s.config.LeaseFor/renewals, max(parkedEvery, s.config.PollMax))
 	if len(s.buckets) < s.share {
 		wait = min(wait, 500*time.Millisecond)
 	}
