@@ -31,7 +31,7 @@ func (v Value) size() int64 {
 
 // count is the length or number that follows the kind.
 func (v Value) count() int {
-	return len(v.text) + int(v.zeros) + len(v.within().items) + len(v.within().members)
+	return len(v.text) + int(v.zeros) + len(v.within().items) + len(v.within().members())
 }
 
 // invalid reports whether the value is or holds a string that can't be encoded.
@@ -53,7 +53,7 @@ func compareEncoded(a, b Value) int {
 			return compareEncoded(a, b)
 		})
 	case JSONKind:
-		return slices.CompareFunc(a.within().members, b.within().members, func(a, b member) int {
+		return slices.CompareFunc(a.within().members(), b.within().members(), func(a, b member) int {
 			if order := cmp.Or(cmp.Compare(len(a.name), len(b.name)), strings.Compare(a.name, b.name)); order != 0 {
 				return order
 			}
@@ -113,7 +113,7 @@ func (e *encoder) value(v Value) {
 		for _, item := range v.within().items {
 			e.sized(item)
 		}
-		for _, one := range v.within().members {
+		for _, one := range v.within().members() {
 			e.part(one.name)
 			e.value(one.value)
 		}

@@ -14,8 +14,11 @@ import (
 
 // merge applies the difference between before and after to stored. Both are encodings of the typed value.
 func merge(stored, before, after []byte) []byte {
-	if bytes.Equal(before, after) {
+	switch {
+	case bytes.Equal(before, after):
 		return stored
+	case bytes.Equal(stored, before): // the type has kept all of it
+		return after
 	}
 	var trees [3]jsontree.Node
 	for i, data := range [][]byte{stored, before, after} {

@@ -104,7 +104,7 @@ func (i *Ingest) receive(ctx context.Context, w http.ResponseWriter, r *http.Req
 	} else if err != nil { // it did not arrive whole
 		return answer{status: http.StatusServiceUnavailable, reason: err}
 	}
-	request := &Request{Header: r.Header, Query: r.URL.RawQuery, Body: body, At: i.config.Now(), most: i.mostEvents()}
+	request := &Request{Header: r.Header, Query: r.URL.RawQuery, Body: body, At: i.config.Now(), most: i.mostEvents(body)}
 	if said, is := sender.Challenge.answer(ctx, r.Method, request); is {
 		return said
 	}
@@ -133,7 +133,7 @@ func (i *Ingest) take(ctx context.Context, r *Request) answer {
 		defer cancel()
 	}
 	events, unread := i.config.Sender.Events.Read(r)
-	if err := i.checkLabels(events); err != nil {
+	if err := r.checkLabels(events); err != nil {
 		unread = err
 	}
 	if errors.Is(unread, errTooMuch) {

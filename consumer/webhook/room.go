@@ -18,8 +18,13 @@ const (
 // errTooMuch refuses a whole request, before any of its events is stored.
 var errTooMuch = errors.New("request is too large to be split")
 
-func (i *Ingest) mostEvents() int {
-	return int(min(max(i.config.MaxBodyBytes, DefaultMaxBodyBytes)/bytesPerEvent, 1<<30))
+// mostEvents counts the larger default of a sender only as far as the body uses it.
+func (i *Ingest) mostEvents(body []byte) int {
+	room := i.config.MaxBodyBytes
+	if room == i.config.Sender.MaxBodyBytes {
+		room = int64(len(body))
+	}
+	return int(min(max(room, DefaultMaxBodyBytes)/bytesPerEvent, 1<<30))
 }
 
 // roomFor returns an error if the request may not have so many events.
@@ -31,7 +36,7 @@ func (r *Request) roomFor(events int) error {
 }
 
 // checkLabels bounds what events have beside their payloads.
-func (i *Ingest) checkLabels(events []Event) error {
+func (r *Request) checkLabels(events []Event) error {
 	var size int64
 	for _, event := range events {
 		size += int64(len(event.Scope) + len(event.Type))
@@ -42,7 +47,7 @@ func (i *Ingest) checkLabels(events []Event) error {
 			size += int64(len(name) + len(value))
 		}
 	}
-	if most := int64(i.mostEvents()) * labelBytesPerEvent; size > most {
+	if most := int64(r.most) * labelBytesPerEvent; size > most {
 		return fmt.Errorf("%w: the IDs, scopes, types and headers of its events have %d bytes, more than %d: raise MaxBodyBytes", errTooMuch, size, most)
 	}
 	return nil

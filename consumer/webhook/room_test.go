@@ -25,7 +25,7 @@ func TestIngest_RefusesWhatGrowsManyTimesWhenItIsSplit(t *testing.T) {
 	for name, c := range map[string]struct{ sender, body string }{
 		"elements":        {"sendgrid", times(10_001, `{"event": "open"}`)},
 		"nested elements": {"meta", `{"entry": ` + times(4, `{"messaging": `+times(10_000, "1")+`}`) + `}`},
-		"messages":        {"meta", change(`"messages": ` + times(40_000, "1"))},
+		"messages":        {"meta", change(`"messages": ` + times(10_001, "1"))},
 		"an object":       {"meta", `{"object": ` + long + `, "entry": ` + times(1000, "{}") + `}`},
 		"a time":          {"meta", `{"entry": [{"time": ` + long + `, "changes": ` + times(1000, "{}") + `}]}`},
 		"metadata":        {"meta", change(`"metadata": ` + long + `, "messages": ` + times(1000, "{}"))},

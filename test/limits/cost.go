@@ -21,6 +21,8 @@ type work func(ctx context.Context) error
 type input struct {
 	name  string
 	usual int
+	// control marks work without oncebox, which is there to compare with.
+	control bool
 	// of prepares the work for a size.
 	of func(size int) work
 	// elsewhere is used instead if the work is another process's.

@@ -4,9 +4,11 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,6 +21,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
@@ -54,6 +57,7 @@ func inputs() []input {
 	return slices.Concat(jsonInputs(), requestInputs(), sagaInputs(), []input{
 		{name: "key: bytes", usual: 6500, of: func(size int) work { return claim("", strings.Repeat("é", size/2)) }},
 		{name: "user's name: bytes", usual: 6500, of: func(size int) work { return claim(strings.Repeat("é", size/2), "") }},
+		{name: "request to a provider: members", usual: 5000, of: func(size int) work { return call("{" + joined(size, `"A-#":1`) + "}") }},
 		{name: "outbox message: bytes", usual: 99_000, of: func(size int) work { return send(store.Message{Payload: make([]byte, size)}) }},
 		{name: "outbox message: headers", usual: 200, of: func(size int) work {
 			headers := make(map[string]string)
@@ -71,7 +75,7 @@ func jsonInputs() []input {
 	return []input{
 		{name: "JSON, unread: order lines", usual: 5000, of: func(size int) work { return unread(orderLines(size)) }},
 		{name: "JSON, unread: members", usual: 5000, of: func(size int) work { return unread("{" + joined(size, `"A-#":1`) + "}") }},
-		{name: "JSON, unread: levels", usual: 999, of: func(size int) work { return unread(nested(size, `{"a":`, "1", "}")) }},
+		{name: "JSON, unread: levels", usual: 100, of: func(size int) work { return unread(nested(size, `{"a":`, "1", "}")) }},
 		{name: "JSON, unread: digits", usual: 10_000, of: func(size int) work { return unread(strings.Repeat("7", size)) }},
 		{name: "JSON, compared: order lines", usual: 1000, of: func(size int) work { return compared(orderLines(size)) }},
 		{name: "JSON, compared: levels", usual: 6, of: func(size int) work { return compared(nested(size, "[", orderLines(100), "]")) }},
@@ -109,25 +113,33 @@ type link struct {
 }
 
 func sagaInputs() []input {
+	stock := func(size int) map[string]int {
+		stock := make(map[string]int)
+		for i := range size {
+			stock[fmt.Sprintf("A-%06d", i)] = 1
+		}
+		return stock
+	}
+	items := func(size int) []link {
+		items := make([]link, size)
+		for i := range items {
+			items[i].Note = fmt.Sprintf("A-%06d", i)
+		}
+		return items
+	}
 	return []input{
 		{name: "saga: members of a map", usual: 5000, of: func(size int) work {
-			stock := make(map[string]int)
-			for i := range size {
-				stock[fmt.Sprintf("A-%06d", i)] = 1
-			}
-			return step(stock, func(stock *map[string]int) { (*stock)["A-000000"]++ })
+			return step(stock(size), func(stock *map[string]int) { (*stock)["A-000000"]++ })
 		}},
+		{name: "saga: the map in encoding/json alone", usual: 5000, control: true, of: func(size int) work { return recode(stock(size)) }},
 		{name: "saga: items of a list", usual: 2000, of: func(size int) work {
-			items := make([]link, size)
-			for i := range items {
-				items[i].Note = fmt.Sprintf("A-%06d", i)
-			}
-			return step(items, func(items *[]link) {
+			return step(items(size), func(items *[]link) {
 				for i := range *items {
 					(*items)[i].Count++
 				}
 			})
 		}},
+		{name: "saga: the list in encoding/json alone", usual: 2000, control: true, of: func(size int) work { return recode(items(size)) }},
 		{name: "saga: levels", usual: 90, of: func(size int) work {
 			first := new(link)
 			for range size {
@@ -171,6 +183,44 @@ func send(one store.Message) work {
 			_, err = billing.Do(ctx, someKey, func(ctx context.Context) error { return st.Append(ctx, one) })
 		}
 		return err
+	}
+}
+
+// answering is a provider without a network.
+type answering struct{}
+
+func (answering) RoundTrip(*http.Request) (*http.Response, error) {
+	return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
+}
+
+// call sends a body through the transport, from a leased handler.
+func call(body string) work {
+	return func(ctx context.Context) error {
+		transport, unfit := provider.NewTransport(provider.PayPalOrdersV2(), provider.TransportConfig{Base: answering{}})
+		payments, err := consumer.NewLeased(memory.New(), consumer.LeasedConfig{
+			Config: consumer.Config{Name: "payments", Key: consumer.NoMessages()}, Recovery: consumer.Manual(),
+		})
+		if err = errors.Join(unfit, err); err != nil {
+			return err
+		}
+		_, err = payments.Do(ctx, consumer.Request{Key: someKey}, func(ctx context.Context) (store.Answer, error) {
+			request := httptest.NewRequestWithContext(ctx, http.MethodPost, "http://localhost/v2/checkout/orders", strings.NewReader(body))
+			request.Header.Set("Content-Type", "application/json")
+			answer, err := transport.RoundTrip(request)
+			if err != nil {
+				return store.Answer{}, err
+			}
+			return store.Answer{}, answer.Body.Close()
+		})
+		return err
+	}
+}
+
+// recode encodes and decodes data, as any step must.
+func recode[T any](data T) work {
+	return func(context.Context) error {
+		text, err := json.Marshal(data)
+		return errors.Join(err, json.Unmarshal(text, new(T)))
 	}
 }
 

@@ -40,6 +40,7 @@ func report(ctx context.Context, binary, only string) error {
 		all = append([]input{designInput(binary)}, all...) // first: the peak memory of a child includes its parent's
 	}
 	lines := []string{"input\tusual\tms\tMB\tten times: ms\tMB\ttime ×\tmemory ×"}
+	var measured int
 	var worstTime, worstMemory, largest float64
 	for _, one := range all {
 		if !strings.Contains(one.name, only) {
@@ -50,11 +51,12 @@ func report(ctx context.Context, binary, only string) error {
 			return fmt.Errorf("%s: %w", one.name, err)
 		}
 		timeRatio, memoryRatio := large.seconds/usual.seconds, large.bytes/usual.bytes
-		worstTime, worstMemory = max(worstTime, timeRatio), max(worstMemory, memoryRatio)
+		if !one.control {
+			measured, worstTime, worstMemory = measured+1, max(worstTime, timeRatio), max(worstMemory, memoryRatio)
+		}
 		lines = append(lines, fmt.Sprintf("%s\t%d\t%.3f\t%.2f\t%.3f\t%.2f\t%.1f\t%.1f",
 			one.name, one.usual, usual.seconds*1e3, usual.bytes/1e6, large.seconds*1e3, large.bytes/1e6, timeRatio, memoryRatio))
 	}
-	measured := len(lines) - 1
 	for _, door := range doorNames() {
 		if !strings.Contains(door, only) {
 			continue
