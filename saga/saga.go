@@ -125,15 +125,22 @@ func typed[T any](found store.Saga) (Instance[T], error) {
 
 // Find returns the instance that key has started, or [store.ErrNoSaga].
 func (s *Saga[T]) Find(ctx context.Context, key dedup.Key) (Instance[T], error) {
-	id, _, err := s.identify(key)
+	found, err := s.stored(ctx, key)
 	if err != nil {
-		return Instance[T]{}, fmt.Errorf("find saga %s: %w", s.name, err)
-	}
-	found, err := s.store.FindSaga(ctx, id)
-	if err != nil {
-		return Instance[T]{}, fmt.Errorf("find saga %s: %w", s.name, err)
+		return Instance[T]{}, err
 	}
 	return typed[T](found)
+}
+
+func (s *Saga[T]) stored(ctx context.Context, key dedup.Key) (found store.Saga, err error) {
+	id, _, err := s.identify(key)
+	if err == nil {
+		found, err = s.store.FindSaga(ctx, id)
+	}
+	if err != nil {
+		return found, fmt.Errorf("find saga %s: %w", s.name, err)
+	}
+	return found, nil
 }
 
 // Wait polls the instance that key has started, and returns it once it has ended or is parked. If ctx ends first, Wait
@@ -142,11 +149,15 @@ func (s *Saga[T]) Wait(ctx context.Context, key dedup.Key) (Instance[T], error) 
 	pause := backoff.NewExponentialBackOff()
 	pause.InitialInterval, pause.MaxInterval = 5*time.Millisecond, 250*time.Millisecond
 	for {
-		instance, err := s.Find(ctx, key)
-		if err != nil || instance.Status.Ended() || instance.Status.Parked() {
-			return instance, err
+		found, err := s.stored(ctx, key) // its data may be large, and is decoded only once
+		switch {
+		case err != nil:
+			return Instance[T]{}, err
+		case found.Status.Ended() || found.Status.Parked():
+			return typed[T](found)
 		}
 		if err := rest(ctx, pause.NextBackOff(), nil); err != nil {
+			instance, _ := typed[T](found)
 			return instance, fmt.Errorf("wait for saga %s: %w", s.name, err)
 		}
 	}

@@ -13,6 +13,9 @@ import (
 
 func TestInputs_TenTimesAsMuchAllocatesAboutTenTimesAsMuch(t *testing.T) {
 	for _, one := range inputs() {
+		if one.control {
+			continue
+		}
 		size := max(one.usual/4, 1)
 		usual, err := one.costAt(t.Context(), size, 0)
 		require.NoError(t, err, one.name)
