@@ -24,6 +24,8 @@ import (
 type cast struct {
 	*postgres.Store
 	relay, sweeper, reader, operator *postgres.Store
+	// owner stands in for an eraser, whose rights the tests of the command try.
+	owner *postgres.Store
 }
 
 func (c cast) Lease(ctx context.Context, request store.LeaseRequest) (store.Lease, error) {
@@ -62,6 +64,13 @@ func (c cast) MoveDue(ctx context.Context, limit int) (int, error) {
 
 func (c cast) Sweep(ctx context.Context, order store.SweepOrder) (store.Swept, error) {
 	return c.sweeper.Sweep(ctx, order)
+}
+
+func (c cast) Expire(ctx context.Context, order store.ExpiryOrder) (store.Expired, error) {
+	if order.Part == store.SweepPublished {
+		return c.relay.Expire(ctx, order)
+	}
+	return c.owner.Expire(ctx, order)
 }
 
 func (c cast) Letters(ctx context.Context, consumer string, limit int) ([]store.StoredLetter, error) {

@@ -57,7 +57,7 @@ func (all troupe) admit(t testing.TB, db *pgtest.DB) {
 func (all troupe) cast(t *testing.T, db *pgtest.DB) cast {
 	t.Helper()
 	play := func(use store.Use) *postgres.Store { return playing(t, db, all.roles[use], all.sent[use]) }
-	st := cast{play(store.UseService), play(store.UseRelay), play(store.UseSweeper), play(store.UseReader), play(store.UseOperator)}
+	st := cast{play(store.UseService), play(store.UseRelay), play(store.UseSweeper), play(store.UseReader), play(store.UseOperator), open(t, db)}
 	st.Store.ListenTo(st.operator)
 	return st
 }
