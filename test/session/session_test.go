@@ -47,6 +47,7 @@ var varying = []struct {
 	{regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`), "ID"},
 	{regexp.MustCompile(`claims \S+  messages .*`), "RATES"},
 	{regexp.MustCompile(`size .*`), "SIZE"},
+	{regexp.MustCompile(`sweeping .* so far\n`), ""},
 	{regexp.MustCompile(`\b\d+(\.\d+)?(µs|ms|s|m|h|d)[\dhms]*( \d+s)?\b`), "AGE"},
 	{regexp.MustCompile(` +`), " "},
 }
