@@ -411,30 +411,32 @@ func TestHandover_AKeyThatPanicsConcernsItsMessageAlone(t *testing.T) {
 	for _, batch := range []int{1, 100} {
 		t.Run(fmt.Sprint(batch), func(t *testing.T) {
 			t.Parallel()
-			panics := 0
-			p := newPost(t, func(config *consumer.Config) {
-				config.Key = consumer.KeyFunc(func(msg *message.Message) (dedup.Key, error) {
-					if msg.UUID == "37" && panics < 3 {
-						panics++
-						panic("poison")
-					}
-					return dedup.Key{Scope: dedup.Global, ID: msg.UUID}, nil
+			synctest.Test(t, func(t *testing.T) { // no claim is begun ahead of a handler that seems slow
+				panics := 0
+				p := newPost(t, func(config *consumer.Config) {
+					config.Key = consumer.KeyFunc(func(msg *message.Message) (dedup.Key, error) {
+						if msg.UUID == "37" && panics < 3 {
+							panics++
+							panic("poison")
+						}
+						return dedup.Key{Scope: dedup.Global, ID: msg.UUID}, nil
+					})
 				})
+				p.batch = batch
+				handle := p.billing.Middleware(func(msg *message.Message) ([]*message.Message, error) { return nil, note(msg) })
+				var blamed []string
+				p.deliver(func(msg *message.Message) (_ []*message.Message, err error) {
+					defer func() {
+						if recover() != nil { // as the router does
+							blamed = append(blamed, msg.UUID)
+							err = errors.New("panic")
+						}
+					}()
+					return handle(msg)
+				}, numbered(100))
+				require.Equal(t, []string{"37", "37"}, blamed)
+				require.Equal(t, 101, p.count(consumer.EventClaimed))
 			})
-			p.batch = batch
-			handle := p.billing.Middleware(func(msg *message.Message) ([]*message.Message, error) { return nil, note(msg) })
-			var blamed []string
-			p.deliver(func(msg *message.Message) (_ []*message.Message, err error) {
-				defer func() {
-					if recover() != nil { // as the router does
-						blamed = append(blamed, msg.UUID)
-						err = errors.New("panic")
-					}
-				}()
-				return handle(msg)
-			}, numbered(100))
-			require.Equal(t, []string{"37"}, slices.Compact(blamed)) // how often depends on whether the claim was begun ahead
-			require.Equal(t, 101, p.count(consumer.EventClaimed))
 		})
 	}
 }
