@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
@@ -54,6 +55,7 @@ func (c *Consumer) HandleAll(handle func(ctx context.Context, messages []*messag
 // receive handles a message or a batch. It returns messages only in observe mode, which behaves as if
 // oncebox were absent.
 func (c *Consumer) receive(msg *message.Message, at *routercheck.Place, handler message.HandlerFunc, all func(context.Context, []*message.Message) error) ([]*message.Message, error) {
+	growStack(false)
 	ctx := msg.Context()
 	defer msg.SetContext(ctx) // an outer retry must not see a closed transaction
 	from := arrivalOf(msg)
@@ -178,4 +180,16 @@ func (c *core) send(ctx context.Context, produced []*message.Message) error {
 		return fmt.Errorf("send: %w", err)
 	}
 	return c.roles.appender.Append(ctx, encoded...)
+}
+
+// growStack grows the goroutine's stack to what a message needs, while it has few frames to copy. The router starts a
+// goroutine for each message, and growing its stack on the way costs a twentieth of the consumer's processor time.
+// The frame counts even though it is never used.
+//
+//go:noinline
+func growStack(use bool) {
+	if use {
+		var frame [10 << 10]byte
+		runtime.KeepAlive(&frame)
+	}
 }

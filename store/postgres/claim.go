@@ -164,7 +164,7 @@ func checkClaim(claim store.Claim) error {
 
 // claimEnd ends every claim statement. The claim is taken if a row is returned.
 //
-// Invariant: the server's count of inserted rows is never used. On a Citus table it is 1 even if the row existed
+// Invariant: with it, the server's count of inserted rows is never used. On a Citus table it is 1 even if the row existed
 // (citusdata/citus#3377). RETURNING must not contain a function or a parameter, which Citus refuses there.
 const claimEnd = `
 ON CONFLICT DO NOTHING

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
@@ -16,7 +17,7 @@ var _ store.Onward = (*unit)(nil)
 // trip costs both sides several times as much as a claim does.
 type claimAhead struct {
 	unit  *unit
-	claim db.Call
+	claim db.Call // without Each if its rows are only counted
 	taken bool
 }
 
@@ -52,7 +53,11 @@ func (u *unit) goOn(claim store.Claim) *claimAhead {
 	next := &unit{conn: u.conn, end: u.end, store: s, strayWrites: strayWrites{use: &consumer.Use}, patience: claim.IdleTimeout}
 	next.begin(u.inner, claim.ID)
 	ahead, insert := &claimAhead{unit: next}, s.oneStep(claim, consumer.ID, session).inserts[0]
-	ahead.claim = flow.ClaimCall(&s.flowPart, claim, insert.sql, insert.args, &ahead.taken, &next.turn)
+	if consumer.Streak.Long() && !flow.Asks(claim) {
+		ahead.claim = db.Call{SQL: forAllNew(insert.sql), Args: insert.args}
+	} else {
+		ahead.claim = flow.ClaimCall(&s.flowPart, claim, insert.sql, insert.args, &ahead.taken, &next.turn)
+	}
 	return ahead
 }
 
@@ -71,6 +76,12 @@ func (a *claimAhead) end(last *trip) {
 	}
 	last.put(ofStore, step{sql: `COMMIT AND CHAIN`})
 	a.claim.Queue(&last.Batch)
+	if a.claim.Each == nil {
+		last.QueuedQueries[last.Len()-1].Exec(func(done pgconn.CommandTag) error {
+			a.taken = done.RowsAffected() == 1
+			return nil
+		})
+	}
 	last.by = append(last.by, ofStore)
 	last.after = 1
 }

@@ -2,6 +2,7 @@ package postgres_test
 
 import (
 	"context"
+	"slices"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -42,6 +43,47 @@ func TestCommitAndBegin_LeavesNoHookOfThePoolOut(t *testing.T) {
 				require.NoError(t, next.Rollback(t.Context()))
 			}
 			require.Equal(t, hook == nil, next != nil, "else it asks the pool for a connection")
+		})
+	}
+}
+
+// After many new claims, the one that goes with a COMMIT is a plain INSERT, which a duplicate makes fail.
+func TestCommitAndBegin_KnowsADuplicateAfterManyNewClaims(t *testing.T) {
+	t.Parallel()
+	for name, taken := range map[string]func(store.Unit, context.Context) error{
+		"committed": store.Unit.Commit,
+		"in flight": func(store.Unit, context.Context) error { return nil },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ctx, db := t.Context(), setup(t)
+			st := connect(t, db, func(config *pgxpool.Config) { config.MaxConns = 4 })
+			claims := claimsOf(t, 2003)
+			rival := begin(t, open(t, db), claims[2])
+			defer func() { require.NoError(t, rival.Rollback(ctx)) }()
+			require.NoError(t, taken(rival, ctx))
+			for some := range slices.Chunk(claims[3:], 250) {
+				require.NoError(t, beginAll(t, st, some).Commit(ctx))
+			}
+
+			next, err := begin(t, st, claims[0]).(store.Onward).CommitAndBegin(ctx, claims[1])
+			require.NoError(t, err)
+			require.NotNil(t, next)
+			var plain bool
+			require.NoError(t, db.Pool.QueryRow(ctx, `
+				SELECT EXISTS (SELECT FROM pg_stat_activity WHERE state = 'idle in transaction' AND strpos(query, $1) > 0 AND query NOT LIKE '%CONFLICT%')`,
+				db.Schema).Scan(&plain))
+			require.True(t, plain)
+
+			next, err = next.(store.Onward).CommitAndBegin(ctx, claims[2])
+			require.NoError(t, err, "the COMMIT before it stands")
+			require.Nil(t, next)
+			for _, claim := range claims[:3] {
+				unit, held, err := st.Begin(ctx, claim)
+				require.NoError(t, err)
+				require.Nil(t, unit)
+				require.Equal(t, name == "committed" || claim != claims[2], held.Record.Status == dedup.Completed)
+			}
 		})
 	}
 }

@@ -42,11 +42,11 @@ WHERE asked.at <= (SELECT oncebox.clock() + interval '24 hours')
 ON CONFLICT DO NOTHING
 RETURNING claim_id`
 
-// forAllNew adapts such a statement to claims that are probably all new, which saves two fifths of a
-// claim's cost: ON CONFLICT searches the index twice and adds a WAL write, and the rows need only be
+// forAllNew adapts such a statement, or one with claimEnd, to claims that are probably all new, which saves two
+// fifths of a claim's cost: ON CONFLICT searches the index twice and adds a WAL write, and the rows need only be
 // counted. An existing claim makes it fail with db.UniqueViolation.
 func forAllNew(sql string) string {
-	return strings.TrimSuffix(sql, "ON CONFLICT DO NOTHING\nRETURNING claim_id")
+	return sql[:strings.LastIndex(sql, "ON CONFLICT DO NOTHING")]
 }
 
 // errNotAllNew means that a forAllNew statement skipped a claim; which one is unknown.

@@ -15,8 +15,8 @@ func (r *Registered) Met(held *store.Held, err error) {
 	}
 }
 
-// streak counts consecutive new messages. After a long streak a batch expects no duplicate, and takes its
-// claims by a cheaper statement.
+// streak counts consecutive new messages. After a long streak no duplicate is expected, and a batch or a claim
+// that goes with a COMMIT uses a cheaper statement.
 type streak struct{ length atomic.Int64 }
 
 const (
