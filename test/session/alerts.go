@@ -56,21 +56,27 @@ scrape_configs: [{job_name: shop, static_configs: [{targets: ['127.0.0.1:%[2]d']
 	return &alerts{server, prometheus.NewAPI(client)}, nil
 }
 
-// firing waits until the rules know what is true now, and says which alerts fire.
-func (a *alerts) firing(ctx context.Context) (string, error) {
-	asked := time.Now()
-	scraped, err := a.scraped(ctx, asked.Add(scrapeEvery)) // the worker's answer may be half as old
-	if err != nil {
-		return "", err
-	}
-	if err := until(ctx, "rules are evaluated", func() (bool, error) { return a.evaluated(ctx, scraped) }); err != nil {
-		return "", err
-	}
-	known, err := a.api.Alerts(ctx)
-	if err != nil {
-		return "", err
-	}
-	return describe(known.Alerts), nil
+// firing waits until the rules know what is true now, and says which alerts fire. It starts over if a scrape has
+// timed out meanwhile, since the rules have then seen no metrics.
+func (a *alerts) firing(ctx context.Context) (said string, err error) {
+	err = until(ctx, "rules have seen the metrics", func() (bool, error) {
+		scraped, err := a.scraped(ctx, time.Now().Add(scrapeEvery)) // the worker's answer may be half as old
+		if err != nil {
+			return false, err
+		}
+		if err := until(ctx, "rules are evaluated", func() (bool, error) { return a.evaluated(ctx, scraped) }); err != nil {
+			return false, err
+		}
+		known, err := a.api.Alerts(ctx)
+		if err != nil {
+			return false, err
+		}
+		said = describe(known.Alerts)
+		now := time.Now()
+		missed, _, err := a.api.Query(ctx, fmt.Sprintf("min_over_time(up[%dms]) == 0", (now.Sub(scraped)+scrapeEvery).Milliseconds()), now)
+		return err == nil && missed.String() == "" && !strings.Contains(said, "OnceboxSilent"), err
+	})
+	return said, err
 }
 
 // describe lists alerts that fire, each as severe as it is, and what is to be done below those of a name.
