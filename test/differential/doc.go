@@ -1,7 +1,7 @@
 // Command differential writes programs at random, and checks that oncebox does not change their books.
 //
 // A program is a handler (steps.go, wrappers.go), a wiring (options.go, forms.go, whole.go, flow.go, encrypted.go),
-// messages and faults (faults.go), all drawn from one seed. It runs twice on a real Postgres:
+// messages and faults (faults.go, expiry.go), all drawn from one seed. It runs twice on a real Postgres:
 //
 //	trial      the SQL subscriber → Watermill's router → oncebox → the handler
 //	reference  the same handler on plain pgx, in one transaction for each distinct message

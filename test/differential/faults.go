@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -33,6 +35,7 @@ var faults = []*option{
 	fault("restart", 6, func(w *wiring) { w.strikes = append(w.strikes, func(s *service) { s.stop() }) }),
 	// More than the hundred transactions after which a store may trust what it has seen.
 	{part: part{name: "long-run"}, percent: 1, wire: func(w *wiring) { w.warmUp = 220 }},
+	fault("many-new", 5, func(w *wiring) { w.strikes = append(w.strikes, claimMany) }),
 	fault("redrive", 8, func(w *wiring) { w.redrives, w.afterwards = true, append(w.afterwards, redrive) }),
 	fault("sweep", 2, func(w *wiring) { w.forgets, w.afterwards = true, append(w.afterwards, sweep, replay) }),
 	fault("replay", 6, func(w *wiring) { w.afterwards = append(w.afterwards, replay) }),
@@ -46,6 +49,25 @@ func cut(name string, percent int, how func(proxy *pgproxy.Proxy)) *option {
 	return fault(name, percent, func(w *wiring) {
 		w.proxied, w.strikes = true, append(w.strikes, func(s *service) { how(s.proxy) })
 	})
+}
+
+// claimMany shows the store so many new claims that it expects no duplicate from then on. It commits none.
+func claimMany(s *service) {
+	ctx, billing := context.Background(), store.Consumer{Name: "billing", Retention: cmp.Or(s.wiring.consumer.Retention, consumer.DefaultRetention)}
+	claims := make([]store.Claim, 2000)
+	for i := range claims {
+		claims[i].Consumer = billing
+		_, _ = rand.Read(claims[i].ID[:]) // it never fails
+	}
+	batches, can := s.store.(store.Batches)
+	if !can || s.connections < 4 || s.pooler { // handlers may have all connections
+		return
+	}
+	for some := range slices.Chunk(claims, 250) {
+		if batch, _, err := batches.BeginBatch(ctx, some); err == nil {
+			_ = batch.Rollback(ctx)
+		}
+	}
 }
 
 // replay publishes all messages again, with the times that they had.

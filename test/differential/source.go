@@ -13,7 +13,7 @@ import (
 	"sync"
 )
 
-//go:embed steps.go wrappers.go options.go forms.go whole.go schemas.go faults.go flow.go encrypted.go
+//go:embed steps.go wrappers.go options.go forms.go whole.go schemas.go faults.go flow.go encrypted.go expiry.go
 var tableFiles embed.FS
 
 // entry is the text of an entry in a table, and the body of its field run, if it has one.

@@ -21,6 +21,8 @@ type trial struct {
 	struck   atomic.Bool
 	// failedFirst are the dead letters before a redrive.
 	failedFirst []delivery
+	// expired are the dead letters that a time limit has removed, with their reasons.
+	expired map[delivery]string
 	// oddities are differences that the books don't show.
 	oddities []string
 }
@@ -67,6 +69,9 @@ func (b *bed) judge(ctx context.Context, p program) (_ result, err error) {
 	got, err := b.booksOfTrial(ctx, t.forgets)
 	if err != nil {
 		return result{}, err
+	}
+	for one, reason := range t.expired {
+		got.failed, got.reasons[one] = append(got.failed, one), reason
 	}
 	if ended != nil {
 		if got.untouched() && t.refusedBy(t.watch.lastError()) {
