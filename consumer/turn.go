@@ -41,6 +41,7 @@ func (c *core) leaveToDeferral(ctx context.Context, msg *message.Message) (left 
 	case !isOutermost(ctx):
 	case said.putAside.Load() || said.due != nil && said.due.Redriven:
 		return true, nil
+	case closed(said.of.Acked()): // it won't be redelivered, so c has to handle it or keep it as a dead letter
 	default:
 		if first := said.first.Swap(nil); first != nil && first.lane != ([16]byte{}) && first.verdict != dedup.Proceed {
 			return true, c.queueFor(ctx, first)
