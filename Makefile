@@ -117,7 +117,7 @@ bench/reconcile: ## Measure oncebox reconcile with a million rows and calls, in 
 .PHONY: bench/limits
 bench/limits: ## Measure each input of docs/limits.md at its usual size and at ten times that, and the worst requests of 1 MiB
 	@go build -o .bin/oncebox ./cmd/oncebox
-	@go run ./test/limits -oncebox .bin/oncebox $(ARGS)
+	@$(ENV) -postgres -- go run ./test/limits -oncebox .bin/oncebox $(ARGS)
 
 # The documents say nothing of a database: none is asked.
 .PHONY: design

@@ -9,13 +9,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
@@ -54,12 +49,10 @@ func whatsApp(people int) string {
 }
 
 func inputs() []input {
-	return slices.Concat(jsonInputs(), requestInputs(), sagaInputs(), []input{
-		{name: "key: bytes", usual: 6500, of: func(size int) work { return claim("", strings.Repeat("é", size/2)) }},
-		{name: "user's name: bytes", usual: 6500, of: func(size int) work { return claim(strings.Repeat("é", size/2), "") }},
-		{name: "request to a provider: members", usual: 5000, of: func(size int) work { return call("{" + joined(size, `"A-#":1`) + "}") }},
-		{name: "outbox message: bytes", usual: 99_000, of: func(size int) work { return send(store.Message{Payload: make([]byte, size)}) }},
-		{name: "outbox message: headers", usual: 200, of: func(size int) work {
+	return slices.Concat(textInputs(), jsonInputs(), requestInputs(), sagaInputs(), []input{
+		{row: "request to a provider", name: "members", usual: 5000, of: func(size int) work { return call("", "{"+joined(size, `"A-#":1`)+"}") }},
+		{row: "message", name: "bytes", usual: 99_000, of: func(size int) work { return send(store.Message{Payload: make([]byte, size)}) }},
+		{row: "headers of a message", name: "count", usual: 200, of: func(size int) work {
 			headers := make(map[string]string)
 			for i := range size {
 				headers[fmt.Sprintf("name-%06d", i)] = "some value"
@@ -73,13 +66,13 @@ func jsonInputs() []input {
 	unread := func(other string) work { return identify(`{"id":"o1","same":1250,"other":` + other + `}`) }
 	compared := func(same string) work { return identify(`{"id":"o1","same":` + same + `}`) }
 	return []input{
-		{name: "JSON, unread: order lines", usual: 5000, of: func(size int) work { return unread(orderLines(size)) }},
-		{name: "JSON, unread: members", usual: 5000, of: func(size int) work { return unread("{" + joined(size, `"A-#":1`) + "}") }},
-		{name: "JSON, unread: levels", usual: 100, of: func(size int) work { return unread(nested(size, `{"a":`, "1", "}")) }},
-		{name: "JSON, unread: digits", usual: 10_000, of: func(size int) work { return unread(strings.Repeat("7", size)) }},
-		{name: "JSON, compared: order lines", usual: 1000, of: func(size int) work { return compared(orderLines(size)) }},
-		{name: "JSON, compared: levels", usual: 6, of: func(size int) work { return compared(nested(size, "[", orderLines(100), "]")) }},
-		{name: "JSON, compared: digits", usual: 40, of: func(size int) work { return compared("[" + joined(100, strings.Repeat("7", size)) + "]") }},
+		{row: "nesting of a payload", name: "none, but unread order lines", usual: 5000, of: func(size int) work { return unread(orderLines(size)) }},
+		{row: "nesting of a payload", name: "none, but unread members", usual: 5000, of: func(size int) work { return unread("{" + joined(size, `"A-#":1`) + "}") }},
+		{row: "nesting of a payload", name: "levels", usual: 100, of: func(size int) work { return unread(nested(size, `{"a":`, "1", "}")) }},
+		{row: "nesting of a payload", name: "none, but unread digits", usual: 10_000, of: func(size int) work { return unread(strings.Repeat("7", size)) }},
+		{row: "nesting within a compared field", name: "none, but order lines", usual: 1000, of: func(size int) work { return compared(orderLines(size)) }},
+		{row: "nesting within a compared field", name: "levels", usual: 6, of: func(size int) work { return compared(nested(size, "[", orderLines(100), "]")) }},
+		{row: "number in a compared field", name: "digits", usual: 40, of: func(size int) work { return compared("[" + joined(100, strings.Repeat("7", size)) + "]") }},
 	}
 }
 
@@ -88,8 +81,9 @@ func requestInputs() []input {
 		return func(size int) work { return accepted(door, body(size)) }
 	}
 	return []input{
-		{name: "guard: order lines", usual: 1000, of: post("guard", orderLines)},
-		{name: "guard: bytes of an answer", usual: 100_000, of: func(size int) work {
+		{row: "JSON that is compared by value", name: "order lines", usual: 1000, of: post("guard", orderLines)},
+		{row: "body of a request", name: "bytes that are no JSON", usual: 100_000, of: post("guard", func(size int) string { return strings.Repeat("x", size) })},
+		{row: "stored answer", name: "bytes", usual: 100_000, of: func(size int) work {
 			answer := make([]byte, size)
 			return func(ctx context.Context) error {
 				guard, err := guarded(nil, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(answer) })
@@ -99,9 +93,9 @@ func requestInputs() []input {
 				return err
 			}
 		}},
-		{name: "webhook: order lines", usual: 1000, of: post("Stripe", func(size int) string { return `{"id":"e1","data":` + orderLines(size) + `}` })},
-		{name: "webhook: events", usual: 1000, of: post("SendGrid", func(size int) string { return "[" + joined(size, `{"event":"open","email":"#@example.com"}`) + "]" })},
-		{name: "webhook: people on WhatsApp", usual: 500, of: post("Meta", whatsApp)},
+		{row: "body of a webhook", name: "order lines", usual: 1000, of: post("Stripe", func(size int) string { return `{"id":"e1","data":` + orderLines(size) + `}` })},
+		{row: "events in a request", name: "count", usual: 1000, of: post("SendGrid", func(size int) string { return "[" + joined(size, `{"event":"open","email":"#@example.com"}`) + "]" })},
+		{row: "what the events of a WhatsApp change repeat of it", name: "people", usual: 500, of: post("Meta", whatsApp)},
 	}
 }
 
@@ -128,19 +122,19 @@ func sagaInputs() []input {
 		return items
 	}
 	return []input{
-		{name: "saga: members of a map", usual: 5000, of: func(size int) work {
+		{row: "saga data", name: "members of a map", usual: 5000, of: func(size int) work {
 			return step(stock(size), func(stock *map[string]int) { (*stock)["A-000000"]++ })
 		}},
-		{name: "saga: the map in encoding/json alone", usual: 5000, control: true, of: func(size int) work { return recode(stock(size)) }},
-		{name: "saga: items of a list", usual: 2000, of: func(size int) work {
+		{row: "saga data", name: "the map in encoding/json alone", usual: 5000, control: true, of: func(size int) work { return recode(stock(size)) }},
+		{row: "saga data", name: "items of a list", usual: 2000, of: func(size int) work {
 			return step(items(size), func(items *[]link) {
 				for i := range *items {
 					(*items)[i].Count++
 				}
 			})
 		}},
-		{name: "saga: the list in encoding/json alone", usual: 2000, control: true, of: func(size int) work { return recode(items(size)) }},
-		{name: "saga: levels", usual: 90, of: func(size int) work {
+		{row: "saga data", name: "the list in encoding/json alone", usual: 2000, control: true, of: func(size int) work { return recode(items(size)) }},
+		{row: "saga data", name: "levels", usual: 90, of: func(size int) work {
 			first := new(link)
 			for range size {
 				first = &link{Next: first, Note: strings.Repeat("x", 100)}
@@ -165,13 +159,6 @@ func identify(payload string) work {
 	}
 }
 
-func claim(user, id string) work {
-	return func(context.Context) error {
-		_, err := dedup.NewClaimID("billing", dedup.Key{Scope: dedup.ScopeOf("u" + user), ID: "k" + id})
-		return err
-	}
-}
-
 var someKey = dedup.Key{Scope: dedup.Global, ID: "1"}
 
 func send(one store.Message) work {
@@ -193,8 +180,8 @@ func (answering) RoundTrip(*http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
 }
 
-// call sends a body through the transport, from a leased handler.
-func call(body string) work {
+// call sends a body through the transport, from a leased handler. step is in its path, too.
+func call(step, body string) work {
 	return func(ctx context.Context) error {
 		transport, unfit := provider.NewTransport(provider.PayPalOrdersV2(), provider.TransportConfig{Base: answering{}})
 		payments, err := consumer.NewLeased(memory.New(), consumer.LeasedConfig{
@@ -204,7 +191,7 @@ func call(body string) work {
 			return err
 		}
 		_, err = payments.Do(ctx, consumer.Request{Key: someKey}, func(ctx context.Context) (store.Answer, error) {
-			request := httptest.NewRequestWithContext(ctx, http.MethodPost, "http://localhost/v2/checkout/orders", strings.NewReader(body))
+			request := httptest.NewRequestWithContext(provider.WithStep(ctx, "s"+step), http.MethodPost, "http://localhost/v2/checkout/orders"+step, strings.NewReader(body))
 			request.Header.Set("Content-Type", "application/json")
 			answer, err := transport.RoundTrip(request)
 			if err != nil {
@@ -251,34 +238,4 @@ func step[T any](data T, change func(*T)) work {
 		}
 		return err
 	}
-}
-
-// designInput runs `oncebox design`. Its memory is the peak of that process.
-func designInput(binary string) input {
-	return input{name: "oncebox.yaml: actions", usual: 200, elsewhere: func(ctx context.Context, size int) (_ cost, err error) {
-		dir, err := os.MkdirTemp("", "limits")
-		if err != nil {
-			return cost{}, err
-		}
-		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-		actions := strings.ReplaceAll(joined(size, "  charge-#:\n    money: customer # is charged twice\n    key: order #\n    calls: stripe\n"), ",", "")
-		if err := os.WriteFile(filepath.Join(dir, "oncebox.yaml"), []byte("actions:\n"+actions), 0o600); err != nil {
-			return cost{}, err
-		}
-		path, err := filepath.Abs(binary)
-		if err != nil {
-			return cost{}, err
-		}
-		command := exec.CommandContext(ctx, path, "design", "--allow-unmet") //nolint:gosec // the user has named it
-		command.Dir, command.Env = dir, append(os.Environ(), "ONCEBOX_POSTGRES_DSN=", "GOGC=100")
-		if out, err := command.CombinedOutput(); err != nil {
-			return cost{}, fmt.Errorf("%w: %s", err, out)
-		}
-		state := command.ProcessState
-		peak := float64(state.SysUsage().(*syscall.Rusage).Maxrss)
-		if runtime.GOOS != "darwin" { // only that counts in bytes
-			peak *= 1024
-		}
-		return cost{(state.UserTime() + state.SystemTime()).Seconds(), peak}, nil
-	}}
 }

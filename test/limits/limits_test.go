@@ -4,6 +4,9 @@ package main
 
 import (
 	"context"
+	"os"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -18,10 +21,10 @@ func TestInputs_TenTimesAsMuchAllocatesAboutTenTimesAsMuch(t *testing.T) {
 		}
 		size := max(one.usual/4, 1)
 		usual, err := one.costAt(t.Context(), size, 0)
-		require.NoError(t, err, one.name)
+		require.NoError(t, err, one.String())
 		large, err := one.costAt(t.Context(), 10*size, 0)
-		require.NoError(t, err, one.name)
-		require.Less(t, large.bytes/usual.bytes, 20.0, "%s: slices and maps grow in steps, but what is quadratic gives 100", one.name)
+		require.NoError(t, err, one.String())
+		require.Less(t, large.allocated, 20*usual.allocated+1, "%s: slices and maps grow in steps, but what is quadratic gives 100", one.String())
 	}
 }
 
@@ -39,7 +42,25 @@ func TestRequests_OfOneMebibyteAllocateLessThan64MB(t *testing.T) {
 			}}
 			spent, err := request.costAt(t.Context(), 0, 0)
 			require.NoError(t, err)
-			require.Less(t, spent.bytes, 64e6, "%s to %s", name, door)
+			require.Less(t, spent.allocated, 64e6, "%s to %s", name, door)
 		}
 	}
+}
+
+func TestInputs_CoverEachRowOfTheManual(t *testing.T) {
+	page, err := os.ReadFile("../../docs/limits.md")
+	require.NoError(t, err)
+	var stated, measured []string
+	for line := range strings.Lines(string(page)) {
+		if cells := strings.Split(line, "|"); len(cells) == 6 && strings.ContainsAny(cells[2], "0123456789") {
+			row, _, _ := strings.Cut(strings.TrimSpace(cells[1]), ",")
+			stated = append(stated, row)
+		}
+	}
+	for _, one := range append(inputs(), inputsElsewhere("")...) {
+		if !slices.Contains(measured, one.row) {
+			measured = append(measured, one.row)
+		}
+	}
+	require.ElementsMatch(t, stated, measured)
 }

@@ -9,11 +9,7 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"os/exec"
-	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -171,39 +167,28 @@ func shapes(door string) map[string]func() string {
 	return all
 }
 
-// printHeap sends one request, and prints the most memory that the heap and the stacks of this process have had.
-func printHeap(ctx context.Context, door, shape string) error {
+// sendShape sends one request.
+func sendShape(ctx context.Context, door, shape string) error {
 	body, known := shapes(door)[shape]
 	if !known {
 		return fmt.Errorf("no shape %q", shape)
 	}
 	handler, err := open(door)
-	if err != nil {
-		return err
+	if err == nil {
+		serve(ctx, handler, body())
 	}
-	serve(ctx, handler, body())
-	var memory runtime.MemStats
-	runtime.ReadMemStats(&memory)
-	_, err = fmt.Print(memory.HeapSys + memory.StackSys)
 	return err
 }
 
 // worstRequest returns the shape that takes most memory, and its cost.
 func worstRequest(ctx context.Context, door string) (name string, worst cost, _ error) {
-	self, err := os.Executable()
-	if err != nil {
-		return "", worst, err
-	}
 	for _, shape := range slices.Sorted(maps.Keys(shapes(door))) {
-		command := exec.CommandContext(ctx, self, "-request", door+"/"+shape) //nolint:gosec // it is this program
-		command.Env, command.Stderr = append(os.Environ(), "GOGC=100"), os.Stderr
-		out, err := command.Output()
-		heap, unread := strconv.ParseFloat(string(out), 64)
-		if err = errors.Join(err, unread); err != nil {
-			return "", worst, fmt.Errorf("%s: %w", shape, err)
+		one, err := inOwnProcess(ctx, "-request", door+"/"+shape)
+		if err != nil {
+			return "", worst, err
 		}
-		if heap > worst.bytes {
-			name, worst = shape, cost{(command.ProcessState.UserTime() + command.ProcessState.SystemTime()).Seconds(), heap}
+		if one.peak > worst.peak {
+			name, worst = shape, one
 		}
 	}
 	return name, worst, nil
