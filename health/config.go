@@ -86,7 +86,7 @@ func New(st Store, config Config) (*Health, error) {
 		wrong = append(wrong, fmt.Errorf("Every, Timeout: %v, %v: one is negative", config.Every, config.Timeout))
 	}
 	for _, kind := range config.Unready {
-		if !slices.Contains(kinds, kind) {
+		if !slices.Contains(kinds, kind) && !slices.Contains(ruled, kind) {
 			wrong = append(wrong, fmt.Errorf("Unready: unknown kind %q", kind))
 		}
 	}

@@ -234,6 +234,34 @@ func TestDetails_NameWhatNeedsAttention(t *testing.T) {
 	require.Equal(t, http.StatusOK, status)
 }
 
+// deferringStore has a consumer whose deferred messages no process retries.
+type deferringStore struct {
+	*memory.Store
+	store.DeferralReader
+	unretried time.Duration
+}
+
+func (s *deferringStore) Deferrals(context.Context) ([]store.Deferrals, error) {
+	return []store.Deferrals{{Consumer: "billing", Messages: 1, Keys: 1, Unretried: s.unretried}}, nil
+}
+
+func TestDetails_NameWhatTheRulesOfStuckFind(t *testing.T) {
+	t.Parallel()
+	st, config := &deferringStore{Store: memory.New(), unretried: time.Minute}, always
+	config.Unready = []health.Kind{"deferred_unretried"}
+	h := open(t, st, config)
+	status, _ := probe(t, h.Ready)
+	require.Equal(t, http.StatusOK, status)
+
+	st.unretried = 10 * time.Minute
+	status, _ = probe(t, h.Ready)
+	require.Equal(t, http.StatusServiceUnavailable, status)
+	_, report := probe(t, h.Details)
+	require.Equal(t, []health.Trouble{{
+		Kind: "deferred_unretried", Of: "billing", Detail: "deferred messages are due, and no process has retried them for 10m0s",
+	}}, report.Degraded)
+}
+
 func TestNew_NamesWhatIsWrong(t *testing.T) {
 	t.Parallel()
 	_, err := health.New(nil, health.Config{})

@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
 
-// Kind classifies a [Trouble].
+// Kind classifies a [Trouble]. Besides the constants, the rules of `oncebox stuck` on jobs, deferred and parked messages
+// and slow consumers are kinds, under the names that docs/operations.md gives them, such as "job_hanging".
 type Kind string
 
 // The kinds of trouble. The first two always make a process unready.
@@ -42,6 +45,20 @@ const (
 )
 
 var kinds = []Kind{StoreUnavailable, StoreUnusable, StateUnknown, OutboxBehind, NoRelay, OutboxDead, OutcomesUnknown, NotSwept, DeadLetters, SagasParked, SagasWaiting, LongTransaction}
+
+// ruled are the kinds that are taken as they are from the rules of `oncebox stuck`. [Config] has thresholds for the others.
+var ruled = func() (kinds []Kind) {
+	own := []triage.Kind{
+		triage.UnknownOutcomes, triage.ParkedSagas, triage.UntakenSagas, triage.DeadMessages, triage.DeadLetters,
+		triage.NoRelay, triage.SlowOutbox, triage.Unswept, triage.LongTransaction,
+	}
+	for _, rule := range triage.Rules {
+		if !slices.Contains(own, rule.Kind) {
+			kinds = append(kinds, Kind(rule.Kind))
+		}
+	}
+	return kinds
+}()
 
 // Trouble is a problem that needs an operator's attention.
 type Trouble struct {
@@ -87,22 +104,23 @@ func (h *Health) probe(ctx context.Context) error {
 
 // look returns the troubles of a usable store.
 func (h *Health) look(ctx context.Context) []Trouble {
-	view, err := h.store.Overview(ctx)
-	var outbox store.OutboxState
-	if err == nil {
-		outbox, err = h.store.State(ctx)
-	}
+	facts, err := triage.Gather(ctx, h.store, store.ReportsCurrent)
 	h.silent.Log(ctx, h.config.Logger, err, "store's state can't be read", "store's state can be read again")
 	if err != nil {
 		return []Trouble{{Kind: StateUnknown}}
 	}
-	found := h.ofOutbox(outbox)
+	view, found := facts.Whole, h.ofOutbox(facts.Outbox)
 	found = append(found, h.ofSweeper(view)...)
 	for _, one := range view.Consumers {
 		found = append(found, h.ofConsumer(view.Now, one)...)
 	}
 	if over(view.OldestTransaction, h.config.TransactionAge) {
 		found = append(found, Trouble{LongTransaction, "", fmt.Sprintf("open for %v", rounded(view.OldestTransaction))})
+	}
+	for _, need := range facts.Needs() {
+		if slices.Contains(ruled, Kind(need.Kind)) {
+			found = append(found, Trouble{Kind(need.Kind), need.Whose, need.What})
+		}
 	}
 	return found
 }
