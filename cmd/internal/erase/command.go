@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -52,24 +50,6 @@ func Command() *cobra.Command {
 		o.Who, o.Why = person.without(o.Who), person.without(o.Why)
 		return (&erasure{Order: o, options: chosen, store: st, person: person, note: s.Note}).report(ctx, s)
 	})
-}
-
-// personOf reads standard input if there are no arguments, or "-" is one of them.
-func personOf(args []string, in io.Reader) (*Person, error) {
-	identifiers := slices.DeleteFunc(slices.Clone(args), func(one string) bool { return one == "-" })
-	if len(identifiers) < len(args) || len(args) == 0 && !cli.IsTerminal(in) {
-		const most = mostIdentifiers * (mostBytes + 2)
-		text, err := io.ReadAll(io.LimitReader(in, most+1))
-		if err != nil || len(text) > most {
-			return nil, errors.Join(fmt.Errorf("standard input must have up to %d identifiers, one on each line", mostIdentifiers), err)
-		}
-		for line := range strings.Lines(strings.TrimPrefix(string(text), "\ufeff")) {
-			if strings.TrimSpace(line) != "" {
-				identifiers = append(identifiers, line)
-			}
-		}
-	}
-	return NewPerson(identifiers)
 }
 
 // without returns an operator's words as the trail may keep them.

@@ -54,6 +54,8 @@ func NewPerson(identifiers []string) (*Person, error) {
 		switch {
 		case !utf8.ValidString(one):
 			return nil, fmt.Errorf("identifier %d is not in UTF-8", i+1)
+		case strings.ContainsFunc(one, isHidden):
+			return nil, fmt.Errorf("identifier %d has a control or invisible character, as if pasted or saved in UTF-16: type it, or save it as UTF-8", i+1)
 		case len(one) > mostBytes:
 			return nil, fmt.Errorf("identifier %d has more than %d bytes", i+1, mostBytes)
 		case runes < leastRunes && len(one) < 2*3, !strings.ContainsFunc(one, isAlphanumeric): // two ideographs are a name
@@ -159,4 +161,9 @@ func (p *Person) Redact(text, separator string) string {
 		return rest
 	}
 	return Redacted
+}
+
+// isHidden excepts the joiners, which Persian names and emoji have.
+func isHidden(r rune) bool {
+	return unicode.In(r, unicode.Cc, unicode.Cf) && r != '\u200c' && r != '\u200d'
 }

@@ -1,0 +1,64 @@
+package erase
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
+	"github.com/oncebox/oncebox/cmd/internal/cli"
+)
+
+// personOf reads standard input if there are no arguments, or "-" is one of them.
+func personOf(args []string, in io.Reader) (*Person, error) {
+	identifiers := slices.DeleteFunc(slices.Clone(args), func(one string) bool { return one == "-" })
+	if len(identifiers) < len(args) || len(args) == 0 && !cli.IsTerminal(in) {
+		listed, err := readIdentifiers(in)
+		if err != nil {
+			return nil, err
+		}
+		identifiers = append(identifiers, listed...)
+	}
+	return NewPerson(identifiers)
+}
+
+// severalCells matches a line of a table. A comma before a space is part of a name, as in "Müller, Jürgen".
+var severalCells = regexp.MustCompile(`[;\t]|,\S`)
+
+// readIdentifiers reads a list as editors and spreadsheets save it. It refuses a line with several cells: searching
+// for that as a whole would find nothing, and pass for an erasure.
+func readIdentifiers(in io.Reader) (identifiers []string, _ error) {
+	const most = mostIdentifiers * (mostBytes + 2)
+	text, err := io.ReadAll(io.LimitReader(transform.NewReader(in, unicode.BOMOverride(transform.Nop)), most+1))
+	if err != nil || len(text) > most {
+		return nil, errors.Join(fmt.Errorf("standard input must have up to %d identifiers, one on each line", mostIdentifiers), err)
+	}
+	for i, line := range strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)), "\n") {
+		line = strings.Trim(strings.TrimSpace(line), ",;\t \ufeff")
+		inner, quoted := cellOf(line)
+		if !quoted && severalCells.MatchString(line) {
+			return nil, fmt.Errorf("line %d has several cells: put one identifier on each line, in double quotes if it has a comma or a semicolon", i+1)
+		}
+		if strings.TrimSpace(inner) != "" {
+			identifiers = append(identifiers, inner)
+		}
+	}
+	return identifiers, nil
+}
+
+// cellOf returns the content of a line that is one cell in quotes, and any other line as it is.
+func cellOf(line string) (_ string, quoted bool) {
+	for _, quote := range []string{`"`, `'`} {
+		inner, opens := strings.CutPrefix(line, quote)
+		inner, closes := strings.CutSuffix(inner, quote)
+		if opens && closes && !strings.Contains(strings.ReplaceAll(inner, quote+quote, ""), quote) {
+			return strings.ReplaceAll(inner, quote+quote, quote), true
+		}
+	}
+	return line, false
+}

@@ -1,0 +1,40 @@
+package erase
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/text/encoding/unicode"
+)
+
+func TestIdentifiers_AreReadAsEditorsAndSpreadsheetsSaveThem(t *testing.T) {
+	t.Parallel()
+	const plain = "customer-4711\nMüller, Jürgen\n"
+	wide, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(plain)
+	require.NoError(t, err)
+	for _, text := range []string{
+		plain, wide, "\ufeffcustomer-4711\r\nMüller, Jürgen", "customer-4711\rMüller, Jürgen\r", "\n customer-4711\u00a0\n\n\tMüller, Jürgen\n",
+		"\"customer-4711\"\n'Müller, Jürgen'\n\"\"\n", "customer-4711;;\n;;\n\"Müller, Jürgen\",\n",
+	} {
+		got, err := readIdentifiers(strings.NewReader(text))
+		require.NoError(t, err)
+		require.Equal(t, []string{"customer-4711", "Müller, Jürgen"}, got, "%q", text)
+	}
+}
+
+func TestIdentifiers_ThatWouldFindNothingAreRefused(t *testing.T) {
+	t.Parallel()
+	for text, why := range map[string]string{
+		"ana-4711\nana-4711;ana@example.com": "line 2 has several cells",
+		`"ana-4711","ana@example.com"`:       "line 1 has several cells",
+		"ana-4711\tana@example.com":          "line 1 has several cells",
+		"a\x00n\x00a\x00-\x004\x007\x00":     "identifier 1 has a control or invisible character",
+		"\u202a+49 170 1234567\u202c":        "identifier 1 has a control or invisible character",
+		"ana\u200b-4711":                     "identifier 1 has a control or invisible character",
+		"J\xfcrgen":                          "identifier 1 is not in UTF-8",
+	} {
+		_, err := personOf(nil, strings.NewReader(text))
+		require.ErrorContains(t, err, why, "%q", text)
+	}
+}
