@@ -46,6 +46,10 @@ func (e *Export) weigh(one *call, effects []effect, all []call) weighing {
 			w.agrees, w.obstacle = true, ""
 		}
 	}
+	// Such a file has the amount that was authorized, of which a capture may take a part.
+	if w.differs() && e.NoRefunds && one.purpose == captures && w.reported.Currency == w.stated.Currency && w.reported.Value > w.stated.Value {
+		w.obstacle = onlyAuthorized
+	}
 	if w.differs() && one.rivals > 0 && slices.ContainsFunc(one.sharers(all), func(other purpose) bool {
 		return other == one.purpose || other.undoes() != one.purpose.undoes()
 	}) {
@@ -101,8 +105,9 @@ func (e *Export) totalOf(effects []effect, of purpose, share bool) (sum statemen
 const maxRowsOfObject = 1000
 
 const (
-	tooManyRows statement.Obstacle = "the export has more than 1000 rows for its payment; export a shorter time, without overlaps"
-	noRefunds   statement.Obstacle = "the export has no rows for refunds, so more may have been refunded; compare the events or the balance report"
+	tooManyRows    statement.Obstacle = "the export has more than 1000 rows for its payment; export a shorter time, without overlaps"
+	onlyAuthorized statement.Obstacle = "the export may have the authorized amount instead of the captured one; compare the events or the balance report"
+	noRefunds      statement.Obstacle = "the export has no rows for refunds, so more may have been refunded; compare the events or the balance report"
 )
 
 func (e *Export) moneyOf(one effect, share bool) statement.Total {

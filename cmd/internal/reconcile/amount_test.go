@@ -142,6 +142,8 @@ func TestCompare_WeighsAmountsAlikeInAnyOrderAndTwice(t *testing.T) {
 		"Adyen: nor more than was paid":        {"completed: A payments completed 1000_EUR, A captures completed 6000_EUR", accounting(sent + "60.00,M1"), "60.00 EUR"},
 		"Stripe: a second capture alone":       {"completed: B captures completed 6000_EUR", lines(strings.Replace(event("charge.captured", "B-captures", taken+"10000"), `"data": {`, `"data": {"previous_attributes": {"amount_captured": 4000}, `, 1)), ""},
 		"Stripe: payments lack refunds":        {paid + ", B refunds completed 3000_EUR", dashboard("ch_1,$A,Refunded,eur,100.00,100.00"), "the export has no rows for refunds, so more may have been refunded; compare the events or the balance report"},
+		"Stripe: payments lack captures":       {paid + ", A captures completed 6000_EUR", dashboard("ch_1,$A,Paid,eur,100.00,0.00"), "the export may have the authorized amount instead of the captured one; compare the events or the balance report"},
+		"Stripe: but none exceeds its payment": {"completed: A captures completed 16000_EUR", dashboard("ch_1,$A,Paid,eur,100.00,0.00"), "100.00 EUR"},
 		"MT940: not as instructed":             {lost, transfer940("EUR", "1000,00", "\n/OCMT/EUR100,/"), unchecked(statement.Rough)},
 		"camt: not as instructed":              {lost, entry(amt("EUR", "60"), "<AmtDtls><InstdAmt>"+amt("EUR", "100.00")+"</InstdAmt></AmtDtls>"), unchecked(statement.Rough)},
 		"Adyen: sent and settled are one":      {lost, accounting("P1,$A,Authorised,EUR,,,,,100.00", sent+"100.00,M1", settled+"100.00,M1"), proven},
