@@ -244,6 +244,10 @@ SELECT at, progress, clock, slowest, consumer, gen_random_uuid(), settings, link
 	require.Regexp(t, `nightly +retired`, out)
 	out, _ = b.do(0, "trail")
 	require.Regexp(t, `(?s)retire.*replaced`, out)
+
+	b.reportJob("hourly", store.JobReport{Next: time.Now().Add(time.Hour)})
+	_, errOut = b.do(0, "jobs", "retire", "hourly", "--dry-run")
+	require.Contains(t, errOut, "a process had this job moments ago")
 }
 
 func TestDeferred_AnOperatorEndsTheirPause(t *testing.T) {

@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -36,8 +38,12 @@ func retireJobCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if !slices.ContainsFunc(reports, func(one store.Reported) bool { return one.Settings.Job != nil && one.Consumer.Name == args[0] }) {
+		latest := slices.IndexFunc(reports, func(one store.Reported) bool { return one.Settings.Job != nil && one.Consumer.Name == args[0] })
+		if latest < 0 {
 			return fmt.Errorf("%w; `oncebox top` lists the jobs", store.ErrNoJob)
+		}
+		if last := reports[latest]; !last.Settings.Job.Retired && time.Since(last.At) < triage.Silent {
+			s.Note("a process had this job moments ago. If it still runs, the job goes on and is no longer retired")
 		}
 		said := "is retired"
 		if o.Dry {
