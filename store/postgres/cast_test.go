@@ -23,9 +23,7 @@ import (
 // embedded store works, a relay, a sweeper, and people who read or repair.
 type cast struct {
 	*postgres.Store
-	relay, sweeper, reader, operator *postgres.Store
-	// owner stands in for an eraser, whose rights the tests of the command try.
-	owner *postgres.Store
+	relay, sweeper, reader, operator, eraser *postgres.Store
 }
 
 func (c cast) Lease(ctx context.Context, request store.LeaseRequest) (store.Lease, error) {
@@ -70,7 +68,7 @@ func (c cast) Expire(ctx context.Context, order store.ExpiryOrder) (store.Expire
 	if order.Part == store.SweepPublished {
 		return c.relay.Expire(ctx, order)
 	}
-	return c.owner.Expire(ctx, order)
+	return c.eraser.Expire(ctx, order)
 }
 
 func (c cast) Letters(ctx context.Context, consumer string, limit int) ([]store.StoredLetter, error) {

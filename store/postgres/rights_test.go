@@ -27,7 +27,7 @@ type troupe struct {
 func newTroupe(t *testing.T, db *pgtest.DB) troupe {
 	t.Helper()
 	all := troupe{make(map[store.Use]string), make(map[store.Use]*recorder)}
-	for _, use := range allUses {
+	for _, use := range append([]store.Use{store.UseEraser}, allUses...) {
 		role := `The "` + string(use) + `" of ` + db.Schema[:20]
 		quoted := pgx.Identifier{role}.Sanitize()
 		_, err := db.Pool.Exec(t.Context(), `CREATE ROLE `+quoted)
@@ -57,7 +57,7 @@ func (all troupe) admit(t testing.TB, db *pgtest.DB) {
 func (all troupe) cast(t *testing.T, db *pgtest.DB) cast {
 	t.Helper()
 	play := func(use store.Use) *postgres.Store { return playing(t, db, all.roles[use], all.sent[use]) }
-	st := cast{play(store.UseService), play(store.UseRelay), play(store.UseSweeper), play(store.UseReader), play(store.UseOperator), open(t, db)}
+	st := cast{play(store.UseService), play(store.UseRelay), play(store.UseSweeper), play(store.UseReader), play(store.UseOperator), play(store.UseEraser)}
 	st.Store.ListenTo(st.operator)
 	return st
 }
