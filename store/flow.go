@@ -16,7 +16,7 @@ import (
 type Turn struct {
 	// Behind means that its lane has deferred messages.
 	Behind bool
-	// Stale means that a higher version of its entity was applied.
+	// Stale means that a higher version of its entity was applied, or that [Erasing] has dropped its deferred message.
 	Stale bool
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/consumer"
@@ -132,6 +134,67 @@ func TestErasure_RemovesAnswersAndFreesNoKey(t *testing.T) {
 	_, err = pay(erasedCustomer, "unknown", nil)
 	require.ErrorIs(t, err, consumer.ErrUnresolved)
 	require.Equal(t, 6, runs)
+}
+
+// Lanes read again what they have deferred, and a producer may send it again.
+func TestErasure_ADroppedDeferredMessageIsStaleWhenItComesAgain(t *testing.T) {
+	b := setup(t)
+	ctx, lane, entity := t.Context(), [16]byte{1}, [16]byte{2}
+	claims := make([]store.Claim, 9)
+	for i := range claims {
+		claims[i] = claimOn(t, fmt.Sprint("order-", i))
+		claims[i].Lane, claims[i].Version = lane, 5
+		if i == len(claims)-1 { // this one is not dropped
+			break
+		}
+		_, err := b.Defer(ctx, store.Deferred{
+			ID: claims[i].ID, ClaimID: claims[i].ID, Lane: lane, Consumer: billing, Topic: "orders", Payload: []byte(erasedCustomer),
+		}, time.Hour)
+		require.NoError(t, err)
+	}
+	claims[1].Entity, claims[3].Entity = entity, entity
+	b.actAs(store.UseEraser)
+	require.Empty(t, b.erase("--drop"))
+	t.Setenv("PGOPTIONS", "")
+	out, _ := b.do(0, "trail")
+	require.Contains(t, out, "drop")
+
+	alone := func(claim store.Claim) store.Turn {
+		unit, _, err := b.Begin(ctx, claim)
+		require.NoError(t, err)
+		defer func() { require.NoError(t, unit.Commit(ctx)) }()
+		return unit.(store.Turns).Turn(0)
+	}
+	stale := store.Turn{Stale: true}
+	require.Equal(t, stale, alone(claims[0]))
+	require.Equal(t, stale, alone(claims[1]))
+	batch, _, err := b.BeginBatch(ctx, []store.Claim{claims[2], claims[3], claims[8]})
+	require.NoError(t, err)
+	turns := batch.(store.Turns)
+	require.Equal(t, []store.Turn{stale, stale, {}}, []store.Turn{turns.Turn(0), turns.Turn(1), turns.Turn(2)})
+	require.NoError(t, batch.Commit(ctx))
+	_, applied, err := b.AppliedVersion(ctx, entity)
+	require.NoError(t, err)
+	require.False(t, applied, "what has not run makes no other message stale")
+
+	var takers errgroup.Group // they share a statement
+	for i := range 40 {
+		takers.Go(func() error {
+			_, held, err := b.Take(ctx, store.RecordClaim{
+				Claim: claims[4+i%2], Key: dedup.Key{Scope: dedup.Global, ID: "1"}, Holder: [16]byte{byte(i), 1}, Lease: time.Minute,
+			})
+			if err == nil && (held == nil || held.Turn != stale) {
+				err = errors.New("a leased consumer would run it")
+			}
+			return err
+		})
+	}
+	require.NoError(t, takers.Wait())
+
+	b.changeDeferred(`INSERT INTO oncebox.claim_audit (claim_id, consumer, verb, who, why) SELECT '` + claims[6].ID.String() + `', id, 'redrive', 'ann', 'meant' FROM oncebox.consumer`)
+	require.Zero(t, alone(claims[6]), "an operator has sent it since")
+	b.changeDeferred(`UPDATE oncebox.consumer SET forgotten = now()`)
+	require.Zero(t, alone(claims[7]), "its claim would be swept by now")
 }
 
 func TestErasure_EmptiesEndedSagasAndStartsNoneAgain(t *testing.T) {

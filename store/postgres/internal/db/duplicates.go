@@ -64,3 +64,11 @@ func (r *Registered) MetAll(held []*store.Held) {
 		r.Met(one, nil)
 	}
 }
+
+// WasDropped is true if an operator has dropped a deferred message of the claim $id. That message has no claim, so the
+// trail's entry keeps a redelivery from running: for as long as a claim would, or until a redrive or the like.
+const WasDropped = `(
+  SELECT coalesce(max(id) FILTER (WHERE verb = 'drop' AND letter IS NULL AND at >= (SELECT forgotten FROM oncebox.consumer WHERE id = entry.consumer)), 0)
+       > coalesce(max(id) FILTER (WHERE verb IN ('redrive', 'redrive as new', 'forget')), 0)
+  FROM oncebox.claim_audit AS entry
+  WHERE entry.claim_id = $id)`

@@ -65,7 +65,7 @@ func dropParked(ctx context.Context, s *Store, _ place, order store.ErasureOrder
 }
 
 func dropDeferred(ctx context.Context, s *Store, _ place, order store.ErasureOrder) (bool, error) {
-	return s.drops.Deferred(ctx, idOf(order.Key))
+	return s.drops.Deferred(ctx, idOf(order.Key), order.Who, order.Why)
 }
 
 // eraseFields replaces the texts in which the person is.

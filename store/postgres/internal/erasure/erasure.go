@@ -22,7 +22,7 @@ type Store struct {
 type Drops struct {
 	Letter   func(ctx context.Context, order store.LetterOrder) error
 	Parked   func(ctx context.Context, order store.Order) error
-	Deferred func(ctx context.Context, id [16]byte) (dropped bool, err error)
+	Deferred func(ctx context.Context, id [16]byte, who, why string) (dropped bool, err error)
 }
 
 // New returns the erasure of a database.

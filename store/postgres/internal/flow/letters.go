@@ -73,20 +73,27 @@ func Drop(ctx context.Context, s *Store, on db.Session, letter [16]byte) error {
 
 const (
 	laneOfDeferred = `SELECT lane FROM oncebox.inbox_deferred WHERE id = $1`
-	// dropDeferred spares a message that a process is running.
-	dropDeferred = `DELETE FROM oncebox.inbox_deferred WHERE id = $1 AND NOT (lease IS NOT NULL AND due > oncebox.clock()) RETURNING 1`
+	// dropDeferred spares a message that a process is running. Its entry is for [db.WasDropped].
+	dropDeferred = `
+WITH dropped AS (
+  DELETE FROM oncebox.inbox_deferred WHERE id = $1 AND NOT (lease IS NOT NULL AND due > oncebox.clock()) RETURNING claim_id, consumer
+)
+INSERT INTO oncebox.claim_audit (at, claim_id, consumer, verb, who, why)
+SELECT oncebox.clock(), claim_id, consumer, 'drop', $2, $3
+FROM dropped
+RETURNING 1`
 )
 
 // Dropping returns the function that deletes a deferred message, and lets its lane go on. It has its own transaction.
-func Dropping(s *Store) func(ctx context.Context, id [16]byte) (bool, error) {
-	return func(ctx context.Context, id [16]byte) (dropped bool, err error) {
+func Dropping(s *Store) func(ctx context.Context, id [16]byte, who, why string) (bool, error) {
+	return func(ctx context.Context, id [16]byte, who, why string) (dropped bool, err error) {
 		err = s.db.Transaction(ctx, func(on db.Session) error {
 			var lane pgtype.UUID
 			err := db.Run(ctx, on, s.call(laneOfDeferred, func(scan func(...any) error) error { return scan(&lane) }, db.UUIDOf(id)))
 			if err != nil || !lane.Valid {
 				return err
 			}
-			return db.Run(ctx, on, s.lock(lane.Bytes), s.call(dropDeferred, db.NoteRow(&dropped), db.UUIDOf(id)), s.call(wakeLane, nil, lane))
+			return db.Run(ctx, on, s.lock(lane.Bytes), s.call(dropDeferred, db.NoteRow(&dropped), db.UUIDOf(id), who, why), s.call(wakeLane, nil, lane))
 		})
 		return dropped && err == nil, err
 	}

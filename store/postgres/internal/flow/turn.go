@@ -18,12 +18,12 @@ import (
 // Asks reports whether a claim has a question about its turn.
 func Asks(claim store.Claim) bool { return claim.Lane != [16]byte{} || claim.Entity != [16]byte{} }
 
-// Statements around the insert of a claim. They answer only if it was taken. $lane, $entity and $version follow its own
-// parameters.
+// Statements around the insert of a claim. They answer only if it was taken. $id, $lane, $entity and $version follow its
+// own parameters.
 const (
 	claimInLane = `
 WITH claimed AS ($claim)
-SELECT EXISTS (SELECT FROM oncebox.inbox_deferred WHERE lane = $lane), false
+SELECT EXISTS (SELECT FROM oncebox.inbox_deferred WHERE lane = $lane), ` + db.WasDropped + `
 FROM claimed`
 
 	// claimVersion locks the entity's row, also if the version is stale, so that it stays so.
@@ -31,11 +31,12 @@ FROM claimed`
 WITH claimed AS ($claim), raised AS (
   INSERT INTO oncebox.inbox_version AS applied (entity, consumer, version)
   SELECT $entity, consumer, $version
-  FROM claimed` + keepHigher + `
+  FROM claimed
+  WHERE NOT ` + db.WasDropped + keepHigher + `
   RETURNING version
 )
-SELECT EXISTS (SELECT FROM oncebox.inbox_deferred WHERE lane = $lane), version > $version
-FROM raised`
+SELECT EXISTS (SELECT FROM oncebox.inbox_deferred WHERE lane = $lane), coalesce((SELECT version > $version FROM raised), true)
+FROM claimed`
 
 	keepHigher = `
   ON CONFLICT ON CONSTRAINT inbox_version_once
@@ -71,11 +72,11 @@ func ClaimCall(s *Store, claim store.Claim, insert string, args []any, taken *bo
 		return scan(&turn.Behind, &turn.Stale)
 	}
 	if claim.Entity == ([16]byte{}) {
-		return db.Call{SQL: s.wrap(claimInLane, insert, len(args), "$lane"), Args: append(slices.Clip(args), orNull(claim.Lane)), Each: each}
+		return db.Call{SQL: s.wrap(claimInLane, insert, len(args), "$id", "$lane"), Args: append(slices.Clip(args), db.UUIDOf(claim.ID), orNull(claim.Lane)), Each: each}
 	}
 	return db.Call{
-		SQL:  s.wrap(claimVersion, insert, len(args), "$lane", "$entity", "$version"),
-		Args: append(slices.Clip(args), orNull(claim.Lane), db.UUIDOf(claim.Entity), claim.Version), Each: each,
+		SQL:  s.wrap(claimVersion, insert, len(args), "$id", "$lane", "$entity", "$version"),
+		Args: append(slices.Clip(args), db.UUIDOf(claim.ID), orNull(claim.Lane), db.UUIDOf(claim.Entity), claim.Version), Each: each,
 	}
 }
 
@@ -103,6 +104,7 @@ type Batch struct {
 	of      *Store
 	claims  []store.Claim
 	behind  map[[16]byte]bool
+	dropped map[[16]byte]bool // by claim
 	applied map[[16]byte]int64
 	turns   []store.Turn
 	raises  map[int]bool // the claims that were taken, and have an entity
@@ -115,6 +117,11 @@ const lanesInUse = `
 SELECT asked
 FROM unnest($1::uuid[]) AS asked
 WHERE EXISTS (SELECT FROM oncebox.inbox_deferred WHERE lane = asked OFFSET 0)`
+
+var droppedAmong = `
+SELECT asked
+FROM unnest($1::uuid[]) AS asked
+WHERE ` + strings.ReplaceAll(db.WasDropped, "$id", "asked")
 
 // lockVersions takes the rows in one order, so that batches can't deadlock on them. The lowest version stands for none.
 const lockVersions = `
@@ -131,12 +138,12 @@ func (b *Batch) Ask(s *Store, claims []store.Claim, consumer int16) (calls []db.
 	}
 	*b = Batch{
 		of: s, claims: claims, consumer: consumer,
-		behind: make(map[[16]byte]bool), applied: make(map[[16]byte]int64), raises: make(map[int]bool),
+		behind: make(map[[16]byte]bool), dropped: make(map[[16]byte]bool), applied: make(map[[16]byte]int64), raises: make(map[int]bool),
 	}
-	var lanes, entities []dedup.ClaimID
+	var inLanes, lanes, entities []dedup.ClaimID
 	for _, one := range claims {
 		if one.Lane != ([16]byte{}) {
-			lanes = append(lanes, one.Lane)
+			inLanes, lanes = append(inLanes, one.ID), append(lanes, one.Lane)
 		}
 		if one.Entity != ([16]byte{}) {
 			entities = append(entities, one.Entity)
@@ -148,7 +155,11 @@ func (b *Batch) Ask(s *Store, claims []store.Claim, consumer int16) (calls []db.
 			err := scan(&id)
 			b.behind[id.Bytes] = true
 			return err
-		}, db.UUIDArray(lanes)))
+		}, db.UUIDArray(lanes)), s.call(droppedAmong, func(scan func(...any) error) error {
+			err := scan(&id)
+			b.dropped[id.Bytes] = true
+			return err
+		}, db.UUIDArray(inLanes)))
 	}
 	if len(entities) > 0 {
 		calls = append(calls, s.call(lockVersions, func(scan func(...any) error) error {
@@ -168,8 +179,8 @@ func (b *Batch) Decide(held []*store.Held) {
 		if held[number] != nil {
 			continue
 		}
-		b.turns[number].Behind = b.behind[one.Lane]
-		if one.Entity != ([16]byte{}) {
+		b.turns[number] = store.Turn{Behind: b.behind[one.Lane], Stale: b.dropped[one.ID]}
+		if one.Entity != ([16]byte{}) && !b.dropped[one.ID] {
 			b.turns[number].Stale = b.applied[one.Entity] > one.Version
 			b.applied[one.Entity], b.raises[number] = max(b.applied[one.Entity], one.Version), true
 		}

@@ -113,7 +113,8 @@ FROM owned`
 // and the answers in place of generation and attempts.
 var takeInTurn = strings.NewReplacer("WITH flooded AS (", `WITH turn AS (
   SELECT EXISTS (SELECT FROM oncebox.inbox_deferred WHERE lane = $10) AS behind,
-         EXISTS (SELECT FROM oncebox.inbox_version WHERE entity = $11 AND version > $12) AS stale
+         EXISTS (SELECT FROM oncebox.inbox_version WHERE entity = $11 AND version > $12)
+           OR `+strings.ReplaceAll(db.WasDropped, "$id", "$1")+` AS stale
 ), flooded AS (`, "WHERE NOT EXISTS (SELECT FROM flooded)", `WHERE NOT EXISTS (SELECT FROM flooded)
     AND NOT EXISTS (SELECT FROM turn WHERE behind OR stale)`).Replace(takeRecord) + `
 UNION ALL

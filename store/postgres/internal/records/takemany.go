@@ -32,7 +32,7 @@ WITH taken AS (
   FROM unnest($2::uuid[], $3::text[], $4::text[], $5::bytea[], $6::float8[], $7::uuid[], $8::uuid[], $9::uuid[], $10::bigint[])
     AS asked (claim_id, scope, key, fingerprint, lease, holder, saga, lane, most)
   WHERE NOT EXISTS (SELECT FROM oncebox.idempotency_store WHERE claim_id = asked.claim_id OFFSET 0)
-    AND NOT $behind AND NOT $flooded
+    AND NOT $behind AND NOT $dropped AND NOT $flooded
   ORDER BY claim_id
   ON CONFLICT ON CONSTRAINT idempotency_store_claim_once DO NOTHING
   RETURNING claim_id, scope
@@ -69,7 +69,8 @@ CROSS JOIN LATERAL (
   FROM oncebox.idempotency_store AS record
   WHERE record.claim_id = asked.claim_id AND (record.holder = asked.holder) IS NOT TRUE` + replicated + `
   OFFSET 0
-) AS held`
+) AS held
+WHERE NOT $dropped`
 
 // takersKind is what the claims of a group have in common. Only schemas from version 10 on have lanes.
 type takersKind struct {
@@ -86,14 +87,14 @@ type takers struct {
 func (s *Store) takersOf(kind takersKind) *takers {
 	found, known := s.takers.Load(kind)
 	if !known {
-		behind, flooded, counted := "false", "false", ""
+		behind, dropped, flooded, counted := "false", "false", "false", ""
 		if kind.inLane {
-			behind = askedBehind
+			behind, dropped = askedBehind, strings.ReplaceAll(db.WasDropped, "$id", "asked.claim_id")
 		}
 		if kind.limited {
 			flooded, counted = askedFlooded, countTaken
 		}
-		parts := strings.NewReplacer("$behind", behind, "$flooded", flooded, "$counted", counted)
+		parts := strings.NewReplacer("$behind", behind, "$dropped", dropped, "$flooded", flooded, "$counted", counted)
 		found, _ = s.takers.LoadOrStore(kind, &takers{take: s.db.In(parts.Replace(takeMany)), find: s.db.In(parts.Replace(findMany))})
 	}
 	of, _ := found.(*takers)
