@@ -74,7 +74,16 @@ func TestKeyset_RotateKeepsAKeyThatIsStillNeeded(t *testing.T) {
 	t.Setenv(cli.DSNVariable, "")
 	_, said = b.do(0, "keyset", "rotate", "--keep", "0")
 	require.Contains(t, said, "not checked")
+	require.Contains(t, said, "stop them all before you deploy this")
 	t.Setenv(cli.DatabasesVariable, "eu="+b.db.DSN)
 	_, said = b.do(1, "keyset", "rotate", "--keep", "0")
 	require.Contains(t, said, "(unpublished messages: 1)")
+	t.Setenv(cli.DSNVariable, b.db.DSN)
+	_, said = b.do(1, "keyset", "rotate", "--keep", "0")
+	require.Contains(t, said, "(unpublished messages: 1, unpublished messages: 1)", "both variables count")
+
+	t.Setenv(cli.DatabasesVariable, "")
+	status, _, said := execute(t, "", "keyset", "rotate", "--keep", "1", "--schema", "mistyped")
+	require.Equal(t, cli.StatusFailed, status)
+	require.Contains(t, said, "can't check")
 }

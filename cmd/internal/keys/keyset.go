@@ -65,6 +65,9 @@ func rotateCommand() *cobra.Command {
 				if err == nil && !force {
 					err = refuseLoss(command, keys, kept)
 				}
+				if err == nil && keep == 0 {
+					command.PrintErrln("warning: --keep 0 drops the key that running processes encrypt with: stop them all before you deploy this")
+				}
 				return kept, err
 			})
 		},
@@ -96,7 +99,7 @@ func refuseLoss(command *cobra.Command, before, kept *sealed.Keys) error {
 	stored, err := ciphertexts(command)
 	switch {
 	case err == nil:
-	case os.Getenv(cli.DatabasesVariable) == "" && (os.Getenv(cli.DSNVariable) == "" || errors.Is(err, store.ErrNoTables)):
+	case os.Getenv(cli.DatabasesVariable) == "" && (os.Getenv(cli.DSNVariable) == "" || errors.Is(err, store.ErrNoTables) && !command.Flags().Changed("schema")):
 		command.PrintErrln("warning: not checked whether stored messages or sagas need a key that is dropped:", err)
 	default:
 		return fmt.Errorf("can't check whether a key that --keep drops is still needed; --force goes on without: %w", err)
@@ -113,7 +116,7 @@ func refuseLoss(command *cobra.Command, before, kept *sealed.Keys) error {
 	return nil
 }
 
-// ciphertexts asks the database, or each of those that are listed.
+// ciphertexts asks the database, and each of those that are listed.
 func ciphertexts(command *cobra.Command) (all []Ciphertexts, err error) {
 	ask := func(_ *cli.Session, st Store) error {
 		some, err := st.Ciphertexts(command.Context())
@@ -121,7 +124,7 @@ func ciphertexts(command *cobra.Command) (all []Ciphertexts, err error) {
 		return err
 	}
 	listed, err := cli.Listed(command)
-	if err == nil && listed == nil {
+	if err == nil && (listed == nil || os.Getenv(cli.DSNVariable) != "") {
 		err = cli.InSession(command, ask)
 	}
 	for _, one := range listed {
