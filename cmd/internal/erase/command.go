@@ -118,6 +118,9 @@ func (e *erasure) print(s *cli.Session, summary string) error {
 				continue
 			}
 			found := findingView{one.result, one.kind, one.id, append([]string{}, one.fields...), one.stays, why(one)}
+			if e.restored && (one.stays == store.StaysPublished || one.stays == store.StaysUnpublished) {
+				found.Why = "the outbox was restored: run `oncebox outbox reset`, and wait for a relay"
+			}
 			whole.Findings = append(whole.Findings, found)
 			if rows = append(rows, []any{found.Result, found.Kind, found.ID, cli.OrDash(strings.Join(found.Fields, ",")), found.Why}); e.Dry && shown == erased {
 				rows[len(rows)-1][0] = "would erase"

@@ -76,6 +76,8 @@ type erasure struct {
 	included map[string]bool // IDs of --include that were met
 	emptied  int64           // published messages, of all people
 	tally
+
+	restored bool // the outbox waits for its reset
 }
 
 // options are the command's own flags.
@@ -130,7 +132,10 @@ func (e *erasure) expire(ctx context.Context) error {
 	}
 	done, err := e.store.Expire(ctx, store.ExpiryOrder{Part: store.SweepPublished})
 	if e.emptied += done.Removed; errors.Is(err, store.ErrRestored) {
-		e.note("published messages stay until `oncebox outbox reset`: %v", err)
+		if !e.restored {
+			e.note("published messages stay until `oncebox outbox reset`: %v", err)
+		}
+		e.restored = true
 		return nil
 	}
 	return err

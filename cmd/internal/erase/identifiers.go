@@ -53,6 +53,9 @@ func readIdentifiers(in io.Reader) (identifiers []string, _ error) {
 
 // cellOf returns the content of a line that is one cell in quotes, and any other line as it is.
 func cellOf(line string) (_ string, quoted bool) {
+	if inner, opens := strings.CutPrefix(line, "<"); opens && strings.HasSuffix(inner, ">") { // an address, as in a mail's header
+		return inner[:len(inner)-1], true
+	}
 	for _, quote := range []string{`"`, `'`} {
 		inner, opens := strings.CutPrefix(line, quote)
 		inner, closes := strings.CutSuffix(inner, quote)

@@ -15,7 +15,7 @@ func TestIdentifiers_AreReadAsEditorsAndSpreadsheetsSaveThem(t *testing.T) {
 	require.NoError(t, err)
 	for _, text := range []string{
 		plain, wide, "\ufeffcustomer-4711\r\nMüller, Jürgen", "customer-4711\rMüller, Jürgen\r", "\n customer-4711\u00a0\n\n\tMüller, Jürgen\n",
-		"\"customer-4711\"\n'Müller, Jürgen'\n\"\"\n", "customer-4711;;\n;;\n\"Müller, Jürgen\",\n",
+		"\"customer-4711\"\n'Müller, Jürgen'\n\"\"\n", "customer-4711;;\n;;\n\"Müller, Jürgen\",\n", "<customer-4711>\n\ufeffMüller, Jürgen",
 	} {
 		got, err := readIdentifiers(strings.NewReader(text))
 		require.NoError(t, err)
