@@ -12,11 +12,11 @@ import (
 
 // To run the test on a release without time limits, empty this file.
 func init() {
-	limits := fault("time-limits", 6, func(w *wiring) {
+	limits := []*option{fault("time-limits", 6, func(w *wiring) {
 		w.strikes = append(w.strikes, func(s *service) { _ = expire(context.Background(), s) }) // nothing is old yet
 		w.afterwards = append(w.afterwards, ageAndExpire, replay)
-	})
-	faults, allOptions = append(faults, limits), append(allOptions, limits)
+	})}
+	faults, allOptions = append(faults, limits...), append(allOptions, limits...)
 	emptyRest += `; DELETE FROM oncebox.claim_audit`
 }
 

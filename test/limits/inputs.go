@@ -66,11 +66,11 @@ func jsonInputs() []input {
 	unread := func(other string) work { return identify(`{"id":"o1","same":1250,"other":` + other + `}`) }
 	compared := func(same string) work { return identify(`{"id":"o1","same":` + same + `}`) }
 	return []input{
-		{row: "nesting of a payload", name: "none, but unread order lines", usual: 5000, of: func(size int) work { return unread(orderLines(size)) }},
-		{row: "nesting of a payload", name: "none, but unread members", usual: 5000, of: func(size int) work { return unread("{" + joined(size, `"A-#":1`) + "}") }},
+		{row: "nesting of a payload", name: "flat, with order lines", usual: 5000, of: func(size int) work { return unread(orderLines(size)) }},
+		{row: "nesting of a payload", name: "flat, with members", usual: 5000, of: func(size int) work { return unread("{" + joined(size, `"A-#":1`) + "}") }},
 		{row: "nesting of a payload", name: "levels", usual: 100, of: func(size int) work { return unread(nested(size, `{"a":`, "1", "}")) }},
-		{row: "nesting of a payload", name: "none, but unread digits", usual: 10_000, of: func(size int) work { return unread(strings.Repeat("7", size)) }},
-		{row: "nesting within a compared field", name: "none, but order lines", usual: 1000, of: func(size int) work { return compared(orderLines(size)) }},
+		{row: "nesting of a payload", name: "flat, with digits", usual: 10_000, of: func(size int) work { return unread(strings.Repeat("7", size)) }},
+		{row: "nesting within a compared field", name: "flat, with order lines", usual: 1000, of: func(size int) work { return compared(orderLines(size)) }},
 		{row: "nesting within a compared field", name: "levels", usual: 6, of: func(size int) work { return compared(nested(size, "[", orderLines(100), "]")) }},
 		{row: "number in a compared field", name: "digits", usual: 40, of: func(size int) work { return compared("[" + joined(100, strings.Repeat("7", size)) + "]") }},
 	}

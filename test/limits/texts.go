@@ -41,7 +41,7 @@ func textInputs() []input {
 		{row: "operator's name and reason", name: "bytes", usual: 25, of: text(func(who string) work { return redrive("", who) })},
 		{row: "error text of a letter or saga", name: "bytes", usual: 2000, of: text(failWith)},
 		{row: "step and operation of a call", name: "bytes", usual: 12, of: text(func(step string) work { return call(step, "{}") })},
-		{row: "keyset", name: "keys", usual: 25, of: openKeyset},
+		{row: "keyset", name: "keys", usual: 20, of: openKeyset},
 		{row: "`Idempotency-Key`", name: "bytes", usual: 25, of: withKey},
 		{row: "challenge", name: "bytes", usual: 100, of: text(challenge)},
 	}

@@ -73,7 +73,7 @@ func (a *alerts) firing(ctx context.Context) (said string, err error) {
 		}
 		said = describe(known.Alerts)
 		now := time.Now()
-		missed, _, err := a.api.Query(ctx, fmt.Sprintf("min_over_time(up[%dms]) == 0", (now.Sub(scraped)+scrapeEvery).Milliseconds()), now)
+		missed, _, _, err := a.api.Query(ctx, fmt.Sprintf("min_over_time(up[%dms]) == 0", (now.Sub(scraped)+scrapeEvery).Milliseconds()), now)
 		return err == nil && missed.String() == "" && !strings.Contains(said, "OnceboxSilent"), err
 	})
 	return said, err
