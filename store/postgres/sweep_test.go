@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/dedup"
@@ -69,6 +71,35 @@ func TestSweep_ExpiredRecordsAreFoundByTheirIndex(t *testing.T) {
 	_, err = db.Pool.Exec(t.Context(), `ANALYZE `+table(db, "idempotency_store"))
 	require.NoError(t, err)
 	require.Contains(t, planOf(t, db, postgres.DeleteRecords(db.Schema), 1000, 0.0), "idempotency_store_expired")
+}
+
+// Few records are in progress when statistics are taken, so their index looks cheaper than the primary key. Under load
+// it is not: each statement would read all of them.
+func TestRecords_OneIsFoundByItsKeyHoweverFewWereInProgress(t *testing.T) {
+	t.Parallel()
+	ctx, db, sent := t.Context(), setup(t), &recorder{sent: make(map[string][]any)}
+	st := connect(t, db, func(config *pgxpool.Config) { config.ConnConfig.Tracer = sent })
+	claim, lease := own(t, st, "1", time.Hour)
+	require.NoError(t, st.Extend(ctx, lease, time.Hour))
+	require.NoError(t, st.DismissCalls(ctx, lease, "ann", "none was made"))
+	require.NoError(t, st.ReleaseRecord(ctx, lease, store.Release{Repeatable: true}))
+	lease, err := st.Reclaim(ctx, claim, lease.LockVersion+1)
+	require.NoError(t, err)
+	require.NoError(t, st.SettleRecord(ctx, lease, store.Ending{}, func(context.Context) error { return nil }))
+	_, lease = own(t, st, "2", time.Hour)
+	require.NoError(t, st.SettleRecord(ctx, lease, store.Ending{}, nil))
+	_, err = db.Pool.Exec(ctx, `INSERT INTO `+table(db, "idempotency_store")+` (claim_id, consumer, scope, idempotency_key, status, completed_at, expires_at)
+		SELECT gen_random_uuid(), consumer, scope, idempotency_key, 'COMPLETED', now(), now() + interval '1 day'
+		FROM `+table(db, "idempotency_store")+`, generate_series(1, 5000); ANALYZE `+table(db, "idempotency_store"))
+	require.NoError(t, err)
+	planned := 0
+	for sql, args := range sent.all() {
+		if strings.Contains(sql, "idempotency_store") && strings.Contains(sql, "UPDATE") {
+			planned++
+			assert.NotContains(t, planOf(t, db, sql, args...), "idempotency_store_orphaned", sql)
+		}
+	}
+	require.GreaterOrEqual(t, planned, 6)
 }
 
 func planOf(t *testing.T, db *pgtest.DB, sql string, args ...any) string {

@@ -178,7 +178,7 @@ func Hold(ctx context.Context, s *Store, on db.Session, claim dedup.ClaimID) (he
 const reissueRecord = `
 UPDATE oncebox.idempotency_store
 SET locked_until = oncebox.clock(), holder = NULL, ended = true, released = true,` + nextGeneration + `
-WHERE claim_id = $1 AND status <> 'PROCESSING'`
+WHERE claim_id = $1 AND NOT ` + inProgress
 
 // Reissue lets the intent of a terminal record run again.
 func Reissue(ctx context.Context, s *Store, on db.Session, claim dedup.ClaimID) error {

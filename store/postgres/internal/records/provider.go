@@ -157,7 +157,7 @@ const dismissCalls = `
 UPDATE oncebox.provider_key AS made
 SET pending = 0, known = 'rejected'
 FROM oncebox.idempotency_store AS record
-WHERE record.claim_id = $1 AND record.lock_version = $2 AND record.status = 'PROCESSING'
+WHERE record.claim_id = $1 AND record.lock_version = $2 AND record.` + inProgress + `
   AND made.claim_id = record.claim_id AND made.generation = record.generation`
 
 // DismissCalls records that none of the provider calls had an effect; see [store.ProviderCalls].

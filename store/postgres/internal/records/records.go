@@ -101,7 +101,7 @@ WITH flooded AS (
 ), owned AS (
   UPDATE oncebox.idempotency_store
   SET locked_until = oncebox.clock() + make_interval(secs => $6)
-  WHERE claim_id = $1 AND holder = $8 AND status = 'PROCESSING' AND NOT ended` + leaseTaken + `
+  WHERE claim_id = $1 AND holder = $8 AND ` + inProgress + ` AND NOT ended` + leaseTaken + `
 )
 SELECT lock_version, generation, attempts, age
 FROM taken
@@ -122,6 +122,12 @@ SELECT 0, behind::integer, stale::integer, 0
 FROM turn
 WHERE (behind OR stale) AND NOT EXISTS (SELECT FROM owned)`
 
+// inProgress is status = 'PROCESSING', by a constraint of the table.
+//
+// Invariant: a statement on one record does not name the status. The planner would prefer that status's partial index to
+// the primary key whenever it was small at the last ANALYZE, and read all of it for each record.
+const inProgress = `completed_at IS NULL`
+
 const leaseTaken = `
 RETURNING lock_version, generation, attempts, extract(epoch FROM oncebox.clock() - began_at)::float8 AS age`
 
@@ -133,7 +139,7 @@ RETURNING lock_version, generation, attempts, extract(epoch FROM oncebox.clock()
 const shortenLease = `
 UPDATE oncebox.idempotency_store
 SET locked_until = least(locked_until, oncebox.clock() + make_interval(secs => CASE WHEN ended THEN 0 ELSE $2::float8 END))
-WHERE claim_id = $1 AND status = 'PROCESSING' AND (ended OR began_at > oncebox.clock() + interval '1 minute')`
+WHERE claim_id = $1 AND ` + inProgress + ` AND (ended OR began_at > oncebox.clock() + interval '1 minute')`
 
 // taking is a call of Take, with what the database has answered.
 type taking struct {
@@ -265,7 +271,7 @@ const reclaimRecord = `
 UPDATE oncebox.idempotency_store
 SET lock_version = lock_version + 1, locked_until = oncebox.clock() + make_interval(secs => $3), holder = $4,
     attempts = attempts + CASE WHEN ended THEN 0 ELSE 1 END, ended = false, released = false,` + keyAgain + `
-WHERE claim_id = $1 AND lock_version = $2 AND status = 'PROCESSING' AND locked_until <= oncebox.clock()` + leaseTaken
+WHERE claim_id = $1 AND lock_version = $2 AND ` + inProgress + ` AND locked_until <= oncebox.clock()` + leaseTaken
 
 // keyAgain puts back a key that an erasure has replaced by its digest, $5: a reconciler may have to ask for this run.
 const keyAgain = `
@@ -282,7 +288,7 @@ const nextGeneration = `
 const renewRecord = `
 UPDATE oncebox.idempotency_store
 SET locked_until = oncebox.clock() + make_interval(secs => $3), holder = $4, fingerprint = $8, ended = false,` + keyAgain + `,` + nextGeneration + `
-WHERE claim_id = $1 AND lock_version = $2 AND status <> 'PROCESSING' AND failure_class IS DISTINCT FROM 'indeterminate'` + leaseTaken
+WHERE claim_id = $1 AND lock_version = $2 AND NOT ` + inProgress + ` AND failure_class IS DISTINCT FROM 'indeterminate'` + leaseTaken
 
 // Reclaim takes over a lease that has run out; see [store.Records].
 func (s *Store) Reclaim(ctx context.Context, claim store.RecordClaim, seen int64) (store.RecordLease, error) {
@@ -325,7 +331,7 @@ func (s *Store) retake(ctx context.Context, claim store.RecordClaim, seen int64,
 const extendLease = `
 UPDATE oncebox.idempotency_store
 SET locked_until = oncebox.clock() + make_interval(secs => $3)
-WHERE claim_id = $1 AND lock_version = $2 AND status = 'PROCESSING'
+WHERE claim_id = $1 AND lock_version = $2 AND ` + inProgress + `
 RETURNING lock_version`
 
 // Extend makes the lease expire after length from now; see [store.Records].
@@ -341,7 +347,7 @@ const releaseLease = `
 UPDATE oncebox.idempotency_store
 SET lock_version = lock_version + 1, locked_until = oncebox.clock(), ended = true, released = $3,
     attempts = attempts + CASE WHEN $4 THEN 1 ELSE 0 END, last_error = $5
-WHERE claim_id = $1 AND lock_version = $2 AND status = 'PROCESSING'
+WHERE claim_id = $1 AND lock_version = $2 AND ` + inProgress + `
 RETURNING lock_version`
 
 // ReleaseRecord releases the lease; see [store.Records].
