@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"os"
 	"os/exec"
@@ -128,15 +129,19 @@ func (p *Process) Kill() {
 // killGroup ends the server and what it has left behind.
 func (p *Process) killGroup() { _ = syscall.Kill(-p.command.Process.Pid, syscall.SIGKILL) }
 
-// FreePort returns a loopback port that is free now. Another process may take it before it is used.
-func FreePort(ctx context.Context) (int, error) {
+// FreePort returns a loopback port that is free now. It is below those that the kernel gives to outgoing connections,
+// one of which would take it while a slow server starts.
+func FreePort(ctx context.Context) (port int, err error) {
+	const lowest, firstOutgoing, tries = 10_000, 32_768, 100
 	var config net.ListenConfig
-	listener, err := config.Listen(ctx, "tcp", "127.0.0.1:0")
-	if err != nil {
-		return 0, fmt.Errorf("find a free port: %w", err)
+	for range tries {
+		var listener net.Listener
+		port = lowest + rand.IntN(firstOutgoing-lowest) //nolint:gosec // it is no secret
+		if listener, err = config.Listen(ctx, "tcp", fmt.Sprint("127.0.0.1:", port)); err == nil {
+			return port, listener.Close()
+		}
 	}
-	defer listener.Close()
-	return listener.Addr().(*net.TCPAddr).Port, nil
+	return 0, fmt.Errorf("find a free port: %w", err)
 }
 
 // Dial returns a readiness check that only connects to the loopback port.
