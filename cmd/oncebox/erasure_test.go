@@ -137,7 +137,7 @@ func TestErasure_RemovesAnswersAndFreesNoKey(t *testing.T) {
 }
 
 // Lanes read again what they have deferred, and a producer may send it again.
-func TestErasure_ADroppedDeferredMessageIsStaleWhenItComesAgain(t *testing.T) {
+func TestErasure_ADroppedDeferredMessageIsStaleWhenItIsRedelivered(t *testing.T) {
 	b := setup(t)
 	ctx, lane, entity := t.Context(), [16]byte{1}, [16]byte{2}
 	claims := make([]store.Claim, 9)
@@ -195,6 +195,17 @@ func TestErasure_ADroppedDeferredMessageIsStaleWhenItComesAgain(t *testing.T) {
 	require.Zero(t, alone(claims[6]), "an operator has sent it since")
 	b.changeDeferred(`UPDATE oncebox.consumer SET forgotten = now()`)
 	require.Zero(t, alone(claims[7]), "its claim would be swept by now")
+}
+
+func TestErasure_AdvisesTheResetOfARestoredOutboxOnce(t *testing.T) {
+	b := setup(t)
+	require.NoError(t, pgx.BeginFunc(t.Context(), b.db.Pool, func(tx pgx.Tx) error {
+		return outbox.Append(t.Context(), b.Tx(tx), outbox.Message{Topic: "invoices", Payload: []byte(erasedCustomer)})
+	}))
+	b.changeDeferred(`UPDATE oncebox.outbox_origin SET system_identifier = 1`)
+	out, said := b.do(cli.StatusFound, "erase", erasedCustomer, "--why", "request 7", "--wait", "500ms")
+	require.Contains(t, out, "the outbox was restored: run `oncebox outbox reset`")
+	require.Equal(t, 1, strings.Count(said, "published messages stay until"), said)
 }
 
 func TestErasure_EmptiesEndedSagasAndStartsNoneAgain(t *testing.T) {
