@@ -17,6 +17,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/httpguard"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
+	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store/memory"
 )
 
@@ -71,7 +72,11 @@ func TestRequests_ATakeoverIsWhatTheStoreDoes(t *testing.T) {
 	source, err := os.ReadFile("../../../../store/postgres/internal/records/records.go")
 	require.NoError(t, err)
 	inOneLine := strings.Join(strings.Fields(string(source)), " ")
-	inOneLine = strings.ReplaceAll(inOneLine, "` + inProgress + `", "status = 'PROCESSING'") // a constraint makes them the same
+	var tables strings.Builder
+	require.NoError(t, migrations.Print(&tables, migrations.Options{}))
+	require.Contains(t, tables.String(), "CHECK ((status = 'PROCESSING') = (completed_at IS NULL))")
+	require.Contains(t, inOneLine, "const inProgress = `completed_at IS NULL`")
+	inOneLine = strings.ReplaceAll(inOneLine, "` + inProgress + `", "status = 'PROCESSING'")
 	for _, part := range strings.Split(code(section(t, shop(nil), "requests"), "sql")[0], "…") {
 		require.Contains(t, inOneLine, strings.Join(strings.Fields(part), " "))
 	}
