@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
@@ -140,7 +141,7 @@ func TestErasure_RemovesAnswersAndFreesNoKey(t *testing.T) {
 func TestErasure_ADroppedDeferredMessageIsStaleWhenItIsRedelivered(t *testing.T) {
 	b := setup(t)
 	ctx, lane, entity := t.Context(), [16]byte{1}, [16]byte{2}
-	claims := make([]store.Claim, 9)
+	claims := make([]store.Claim, 11)
 	for i := range claims {
 		claims[i] = claimOn(t, fmt.Sprint("order-", i))
 		claims[i].Lane, claims[i].Version = lane, 5
@@ -168,10 +169,23 @@ func TestErasure_ADroppedDeferredMessageIsStaleWhenItIsRedelivered(t *testing.T)
 	stale := store.Turn{Stale: true}
 	require.Equal(t, stale, alone(claims[0]))
 	require.Equal(t, stale, alone(claims[1]))
-	batch, _, err := b.BeginBatch(ctx, []store.Claim{claims[2], claims[3], claims[8]})
+	batch, _, err := b.BeginBatch(ctx, []store.Claim{claims[2], claims[3], claims[10]})
 	require.NoError(t, err)
 	turns := batch.(store.Turns)
 	require.Equal(t, []store.Turn{stale, stale, {}}, []store.Turn{turns.Turn(0), turns.Turn(1), turns.Turn(2)})
+	require.NoError(t, batch.Commit(ctx))
+
+	plain := stdlib.OpenDBFromPool(b.db.Pool)
+	defer plain.Close()
+	onSQL, err := postgres.NewSQL(plain, postgres.Config{Schema: b.db.Schema})
+	require.NoError(t, err)
+	unit, _, err := onSQL.Begin(ctx, claims[8])
+	require.NoError(t, err)
+	require.Equal(t, stale, unit.(store.Turns).Turn(0))
+	require.NoError(t, unit.Commit(ctx))
+	batch, _, err = onSQL.BeginBatch(ctx, claims[9:10])
+	require.NoError(t, err)
+	require.Equal(t, stale, batch.(store.Turns).Turn(0))
 	require.NoError(t, batch.Commit(ctx))
 	_, applied, err := b.AppliedVersion(ctx, entity)
 	require.NoError(t, err)
