@@ -42,7 +42,8 @@ const (
 	EventDuplicate EventKind = "duplicate"
 	// EventIgnored: [Config].Wants has declined the message; acked.
 	EventIgnored EventKind = "ignored"
-	// EventStale: a higher version of its entity was applied before, see [Config].Version; acked.
+	// EventStale: a higher version of its entity was applied before, see [Config].Version, or an erasure has dropped the
+	// message while it was deferred; acked.
 	EventStale EventKind = "stale"
 	// EventDeferred: earlier messages of its ordering key are deferred, so it was stored behind them; acked.
 	EventDeferred EventKind = "deferred"
