@@ -48,6 +48,14 @@ type AnswerConfig struct {
 // KeepsAnswers reports whether duplicates receive the handler's full answer.
 func (l *Leased) KeepsAnswers() bool { return l.config.Answers.Policy == KeepAnswer }
 
+// keeps refuses answers that the store could not hold.
+func (c AnswerConfig) keeps(bounds store.Bounds) error {
+	if bounds.ValueBytes > 0 && c.MaxBytes > bounds.ValueBytes {
+		return fmt.Errorf("Answers.MaxBytes: %d is more than %d, the store's limit", c.MaxBytes, bounds.ValueBytes)
+	}
+	return nil
+}
+
 // MaxAnswerBytes returns the size of the largest answer that is kept: [AnswerConfig].MaxBytes, or its default.
 func (l *Leased) MaxAnswerBytes() int { return l.config.Answers.MaxBytes }
 

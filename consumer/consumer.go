@@ -161,7 +161,7 @@ func New(st store.Inbox, config Config) (*Consumer, error) {
 	}
 	config = config.withDefaults()
 	can := rolesOf(st, config)
-	if err := errors.Join(needTransactions(st, adviseLeased), config.validate(nil), config.fits(can.limited), config.needs(st)); err != nil {
+	if err := errors.Join(needTransactions(st, adviseLeased), config.validate(nil), config.fits(can.limited), config.keeps(can.bounds), config.needs(st)); err != nil {
 		return nil, fmt.Errorf("new consumer: %w", err)
 	}
 	c := &Consumer{core: newCore(st, can, config), claimAhead: claimAhead{wait: deadline.New(longestWait, nil)}}
@@ -260,6 +260,14 @@ func (c Config) validate(leased *dedup.LeasePolicy) error {
 func (c Config) needs(st store.Inbox) error {
 	if _, has := st.(store.Versioned); c.Version != nil && c.Mode != dedup.Observe && !has {
 		return errors.New("Version: the store lacks the role store.Versioned; " + passOnAdvice)
+	}
+	return nil
+}
+
+// keeps refuses a timeout that the store's transactions would not last.
+func (c Config) keeps(bounds store.Bounds) error {
+	if bounds.Handler > 0 && c.HandlerTimeout > bounds.Handler {
+		return fmt.Errorf("HandlerTimeout: %v is longer than %v, the store's limit for a transaction; use NewLeased for slow work", c.HandlerTimeout, bounds.Handler)
 	}
 	return nil
 }

@@ -86,11 +86,12 @@ type batch struct {
 }
 
 // handle takes one delivery to its outcome, and so to the last step: nil acks it, an error nacks it. It repeats the
-// attempt while the database fails or the claim is in flight, each for a limited time.
+// attempt while the database fails, other transactions are faster or the claim is in flight, each for a limited time.
 func (c *Consumer) handle(ctx context.Context, d *delivery) (outcome error) {
 	c.report(ctx, d)
 	busy := busyWait{hold: c.config.BusyHold}
 	retries := retries{left: c.config.StoreRetries}
+	conflicts := conflicts{within: c.config.HandlerTimeout}
 	attempting := false
 	defer c.unmark(ctx, d)
 	defer c.countPanic(ctx, d, &attempting, &outcome)
@@ -111,7 +112,7 @@ func (c *Consumer) handle(ctx context.Context, d *delivery) (outcome error) {
 			}
 		case err != nil:
 			class := c.classOf(err)
-			if worthRetrying(class, err) && retries.again(ctx) {
+			if worthRetrying(class, err) && (conflicts.again(ctx, err) || retries.again(ctx)) {
 				continue
 			}
 			return c.ackOrNack(ctx, d, class, err)
@@ -354,7 +355,7 @@ func (c *Consumer) within(ctx, handlerCtx context.Context, d *delivery, tx store
 }
 
 // faultIn asks an open transaction whether its handler has caused err there, although err looks like an outage. If so,
-// the result wraps [store.ErrAborted]. It is nil otherwise, and if the store can't tell.
+// the result wraps [store.ErrAborted]; if another transaction has, [store.ErrConflict]. It is nil if the store can't tell.
 func faultIn(ctx context.Context, tx store.Batch, err error) error {
 	var unit any = tx
 	if one, is := tx.(batchOfOne); is {

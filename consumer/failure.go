@@ -206,6 +206,8 @@ func (c *core) blame(handlerCtx context.Context, d *delivery, err, undone error)
 		return &classedError{class, fmt.Errorf("%w after %v: %w", errHandlerTimeout, c.config.HandlerTimeout, err)}
 	case errors.Is(undone, store.ErrAborted):
 		return &classedError{dedup.ClassTransient, errors.Join(err, undone)}
+	case errors.Is(undone, store.ErrConflict):
+		return &classedError{dedup.ClassInfrastructure, errors.Join(err, undone)}
 	case errors.Is(undone, store.ErrUnavailable) && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled):
 		return &classedError{dedup.ClassInfrastructure, errors.Join(err, undone)}
 	case isMessage && undone == nil && c.blocksOwnConnection(d, err):

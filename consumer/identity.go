@@ -41,7 +41,7 @@ func (c *core) identifyMessage(d *delivery, msg *message.Message) error {
 		return err
 	}
 	if d.letter != nil {
-		d.letter.ClaimID = d.claim.ID
+		d.letter.ClaimID, d.letter.Scope = d.claim.ID, d.claim.Scope
 	}
 	c.renewRedriven(d, msg)
 	return nil
@@ -70,6 +70,7 @@ func (c *core) identify(d *delivery, key dedup.Key) (err error) {
 		key.Scope = dedup.Global
 	}
 	d.claim.ID, err = name(c.config.Name, key)
+	d.claim.Scope = key.Scope
 	if !c.identity.Shadow { // a time that is refused would block a message
 		d.claim.At = key.At
 	}

@@ -118,14 +118,15 @@ func NewLeased(st LeasedStore, config LeasedConfig) (*Leased, error) {
 		return nil, errors.New("new leased consumer: store: missing")
 	}
 	config = config.withDefaults()
-	wrong := errors.Join(config.validate(), config.needs(st))
+	can := rolesOf(st, config.Config)
+	wrong := errors.Join(config.validate(), config.needs(st), config.Answers.keeps(can.bounds))
 	if config.Mode == dedup.Observe {
-		wrong = errors.Join(needTransactions(st, adviseEnforce), wrong)
+		wrong = errors.Join(needTransactions(st, adviseEnforce), config.keeps(can.bounds), wrong)
 	}
 	if wrong != nil {
 		return nil, fmt.Errorf("new leased consumer: %w", wrong)
 	}
-	l := &Leased{store: st, config: config, core: newCore(st, rolesOf(st, config.Config), config.Config)}
+	l := &Leased{store: st, config: config, core: newCore(st, can, config.Config)}
 	l.ownerBound, l.places.Allowed = config.OwnerBound, true
 	l.reports.lease(config, st)
 	l.typedHandlers = typedHandlers{l.wrap, l.core}

@@ -181,6 +181,26 @@ func (r *retries) again(ctx context.Context) bool {
 	return hold(ctx, r.growth.NextBackOff()) == nil
 }
 
+// conflicts paces fresh runs after [store.ErrConflict]. The pauses are random, so that rivals don't meet again.
+type conflicts struct {
+	within time.Duration
+	end    time.Time
+	most   time.Duration // of the next pause
+}
+
+// again waits before the next run. It reports false for another error, and when the time is over or ctx ended.
+func (c *conflicts) again(ctx context.Context, err error) bool {
+	const first, longest = 4 * time.Millisecond, 250 * time.Millisecond
+	if !errors.Is(err, store.ErrConflict) {
+		return false
+	}
+	if c.end.IsZero() {
+		c.end = time.Now().Add(c.within)
+	}
+	c.most = min(max(2*c.most, first), longest)
+	return time.Now().Before(c.end) && hold(ctx, 1+rand.N(c.most)) == nil
+}
+
 // hold waits for d, or for the end of ctx.
 func hold(ctx context.Context, d time.Duration) error {
 	if d <= 0 {
@@ -254,7 +274,7 @@ func (c *core) notLetIn(err error) bool {
 	if fault := unavailable.ConnectionFault(err); fault != nil {
 		return fault.Op == "dial"
 	}
-	own := errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknownOutcome)
+	own := errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknownOutcome) || errors.Is(err, store.ErrConflict)
 	return !own && c.store.Classify(err) == dedup.ClassInfrastructure
 }
 

@@ -25,6 +25,8 @@ type roles struct {
 	limited    store.Limited
 	appender   store.Appender
 	resolver   store.Resolver
+	// bounds are zero if the store states none.
+	bounds store.Bounds
 	// cutoff returns the time up to which a missing claim proves nothing. The policy NewGeneration accepts that of
 	// swept claims, but not of distrusted ones.
 	cutoff func(ctx context.Context, consumer store.Consumer) (time.Time, error)
@@ -79,6 +81,10 @@ func rolesOf(st store.Inbox, config Config) roles {
 		drops:      roleOr[store.Drops](st, nil),
 		advising:   roleOr[store.Advising](st, noHints{}),
 		checker:    roleOr[checker](st, noHints{}),
+	}
+	behind, _ := wrapper.Behind(st)
+	if bounded, is := behind.(store.Bounded); is {
+		r.bounds = bounded.Bounds()
 	}
 	r.noTransactions = new(atomic.Bool)
 	r.noTransactions.Store(!hasTransactions(st))

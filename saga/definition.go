@@ -156,6 +156,25 @@ func (d Definition[T]) validate() error {
 	return errors.Join(wrong...)
 }
 
+// keeps refuses what exceeds the limits of the store, if it states any.
+func (d Definition[T]) keeps(st Store) error {
+	bounded, is := st.(store.Bounded)
+	if !is {
+		return nil
+	}
+	var wrong []error
+	bounds := bounded.Bounds()
+	if bounds.ValueBytes > 0 && d.MaxDataBytes > bounds.ValueBytes {
+		wrong = append(wrong, fmt.Errorf("MaxDataBytes: %d is more than %d, the store's limit", d.MaxDataBytes, bounds.ValueBytes))
+	}
+	for i, step := range d.Steps {
+		if bounds.Handler > 0 && step.Timeout > bounds.Handler && (step.Do.kind == local || step.Compensate.kind == local) {
+			wrong = append(wrong, fmt.Errorf("Steps[%d] %q: Timeout: %v is longer than %v, the store's limit for a transaction", i, step.Name, step.Timeout, bounds.Handler))
+		}
+	}
+	return errors.Join(wrong...)
+}
+
 func (s Step[T]) validate() error {
 	var wrong []error
 	refuse := func(is bool, format string, args ...any) {

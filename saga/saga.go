@@ -34,7 +34,7 @@ func New[T any](st Store, d Definition[T]) (*Saga[T], error) {
 		return nil, errors.New("new saga: store: missing")
 	}
 	d = d.withDefaults()
-	if err := d.validate(); err != nil {
+	if err := errors.Join(d.validate(), d.keeps(st)); err != nil {
 		return nil, fmt.Errorf("new saga: %w", err)
 	}
 	return &Saga[T]{definition: d.untyped(), store: st, fingerprint: d.Fingerprint}, nil

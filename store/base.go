@@ -82,6 +82,9 @@ var (
 	// ErrAborted means that a statement inside the transaction failed, so that it could not
 	// be committed although the handler reported success.
 	ErrAborted = errors.New("transaction is aborted: a statement failed and its error was not returned")
+	// ErrConflict means that another transaction was faster, on a store that does not wait for it. Nothing was committed,
+	// and it is neither the message's fault nor an outage: a consumer runs the handler again after a short pause.
+	ErrConflict = errors.New("another transaction has changed the same data: run again")
 	// ErrUnknownOutcome means that the answer to COMMIT was lost.
 	ErrUnknownOutcome = errors.New("commit outcome is unknown: the connection was lost before the answer")
 	// ErrUnavailable means that the store is unreachable, is shutting down, or refuses a request for a reason
@@ -104,6 +107,8 @@ type DeadLetter struct {
 	Consumer Consumer
 	// ClaimID is the message's claim; zero if the message had no usable key.
 	ClaimID dedup.ClaimID
+	// Scope is [Claim].Scope, by which a sharded store finds the claim in flight. Stores don't return it.
+	Scope string `json:"-"`
 	// Class is the class of the final failure.
 	Class dedup.Class
 	// Reason is the error's text, cut to [MaxReasonBytes]. It is for operators with access

@@ -1,5 +1,5 @@
 // Package store defines what a backend must implement for oncebox, as small interfaces called roles. The backends are
-// store/postgres and store/memory. Every backend runs store/storetest, which tests the contract below.
+// store/postgres, store/mongodb and store/memory. Every backend runs store/storetest, which tests the contract below.
 //
 // # The tiers
 //
@@ -15,7 +15,7 @@
 // send messages, and for webhooks.
 //
 // Relay (14): the rest of [Outbox], for outbox.NewRelay. Its windows are snapshots of Postgres: a store without
-// transaction numbers has to imitate them. [Canceler] is a role by itself, for outbox.Cancel.
+// transaction numbers keeps a queue instead; see below. [Canceler] is a role by itself, for outbox.Cancel.
 //
 // Sagas (10): [Sagas], for package saga, which needs Appender too.
 //
@@ -30,9 +30,9 @@
 // Attention (5), each role by itself: [ReportFinder], for whatever reads reports; [ParkedCounter], for the rules of what
 // needs an operator; [Retiring], [SagaTimers] and [DeferralOperator], to retire a job and to end a pause.
 //
-// Speed and hints (19): [Batches] with its [Batch], [Onward] and [HoldupReader] save round trips. [Checking],
-// [Watchful] and [Advising] find mistakes early, or say what to do about them. [Limited], [Leftovers] and [Probing]
-// are explained below. [Listening] wakes a relay when another process commits.
+// Speed and hints (20): [Batches] with its [Batch], [Onward] and [HoldupReader] save round trips. [Checking],
+// [Watchful] and [Advising] find mistakes early, or say what to do about them. [Limited], [Bounded], [Leftovers] and
+// [Probing] are explained below. [Listening] wakes a relay when another process commits.
 //
 // An [AEAD] is no role: it holds the keys of a store that encrypts.
 //
@@ -51,6 +51,8 @@
 //     resumes from the time of its last report. That is not logged.
 //   - Without Appender, a handler that returns messages fails; a leased one after its effect, which is not repeated.
 //   - Without Limited, a consumer's Concurrency and Retention are not checked. A store without limits returns 0.
+//   - Without Bounded, timeouts and sizes are not checked against the store's limits. That is not logged: most stores
+//     have none.
 //   - Without Checking, the doctor does not look for missing grants, and says so.
 //   - Without Operator, a relay's RunAround does not wait for the last messages.
 //   - Without Probing or Advising, a process whose connections are all in use is not ready.
@@ -61,6 +63,18 @@
 //
 // A wrapper that embeds a store as an interface hides all its other roles, so it must pass them on; embedding the
 // store's own type does that. Whatever misses another such role logs a warning when it starts.
+//
+// # Stores that don't wait, and outboxes that are queues
+//
+// The contract below says in some places that one transaction waits for another. A store whose transactions read a snapshot
+// and never wait may end the unit with [ErrConflict] there: for [Message].LockKey, in [Canceler], and for a saga that is
+// opened or changed in a unit. [Inbox.ClaimAlso] reports a claim as in flight if the unit's snapshot lacks its effect. Such
+// a store may not know which handler has aborted a batch.
+//
+// An outbox may delete the messages that a saved cursor has passed. A window is then all that remains up to its High. A unit
+// that commits late can put messages in front of published ones, so Lease answers [UnknownAhead] within a window.
+//
+// A backend declares both to storetest.
 //
 // # The contract of an Inbox
 //

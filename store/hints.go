@@ -83,3 +83,17 @@ type Limited interface {
 	// time; 0 for no limit.
 	MaxTimedRetention() time.Duration
 }
+
+// Bounded is the role of a store that limits time or size. Constructors refuse a configuration that would exceed them.
+type Bounded interface {
+	// Bounds returns the limits, without I/O.
+	Bounds() Bounds
+}
+
+// Bounds are the limits of a [Bounded] store. Zero means none.
+type Bounds struct {
+	// Handler is the longest that a handler, or a saga's local step, can run in a transaction.
+	Handler time.Duration
+	// ValueBytes bounds a stored answer, and a saga's data.
+	ValueBytes int
+}

@@ -97,6 +97,9 @@ type RecordLease struct {
 	Consumer Consumer
 	// LockVersion is the fencing token.
 	LockVersion int64
+	// Holder is that of the claim, if the store compares it in each write of the owner. One that can lose a record must:
+	// the next record of the claim has the same LockVersion.
+	Holder [16]byte
 	// Generation counts the permitted executions, from 1.
 	Generation int
 	// Attempts counts the failed runs of this generation, including those whose process died.

@@ -182,7 +182,7 @@ type Limit struct {
 // Outgoing is a message read from the outbox.
 type Outgoing struct {
 	Message
-	// Number is the message's place in the order of its bucket.
+	// Number is the message's place in the order of its bucket. It may exceed 2^53.
 	Number int64
 	// At is when it was stored, and Age its age when read, both by the store's clock.
 	At  time.Time
@@ -198,7 +198,8 @@ type Outgoing struct {
 type Page struct {
 	// Messages are those that were read.
 	Messages []Outgoing
-	// Through is the id up to which the window has been read completely.
+	// Through is the id up to which the window has been read completely. A store that deletes what a saved cursor has
+	// passed may count pages instead. At the end of the window it is the cursor's High.
 	Through int64
 }
 

@@ -50,7 +50,8 @@ type Unit interface {
 
 	// Rollback closes the transaction to the handler and undoes it. After Commit it does nothing. A connection that
 	// cannot be cleaned is closed instead of reused. [ErrUnavailable] means that the connection was already lost,
-	// which may be what caused the handler's error. [ErrAborted] means that the handler has caused that loss itself.
+	// which may be what caused the handler's error. [ErrAborted] means that the handler has caused that loss itself,
+	// and [ErrConflict] that another transaction has.
 	Rollback(ctx context.Context) error
 }
 
@@ -60,6 +61,9 @@ type Claim struct {
 	ID dedup.ClaimID
 	// Consumer is the logical handler that the claim belongs to.
 	Consumer Consumer
+	// Scope is that of the key from which ID was derived, so that a sharded store can keep the claim with its tenant's data.
+	// Claims with one ID must have one Scope.
+	Scope string
 	// At is the stable time of the intent; zero when its key has none. A shadow claim has
 	// none.
 	At time.Time

@@ -27,7 +27,7 @@ type Handler interface {
 	~func(*message.Message) error | ~func(*message.Message) ([]*message.Message, error)
 }
 
-// Store is the store that [New] needs. Packages store/postgres and store/memory implement it.
+// Store is the store that [New] needs. Packages store/postgres, store/mongodb and store/memory implement it.
 type Store interface {
 	store.Inbox
 	store.DeadLetters
@@ -45,6 +45,7 @@ type Harness struct {
 	handler  message.HandlerFunc
 	start    func(config consumer.Config, life *process) (message.HandlerMiddleware, error)
 	since    string // where its part of the outbox begins
+	earlier  []store.Outgoing
 	past     []Delivery
 
 	ofService bool
@@ -109,11 +110,9 @@ func (h *Harness) checked() *Harness {
 	if _, err := h.start(h.config, newProcess()); err != nil {
 		h.t.Fatalf("consumertest: %v", err)
 	}
-	opening, err := h.store.Open(context.Background(), nil)
-	if err != nil {
+	if err := h.begin(context.Background()); err != nil {
 		h.t.Fatalf("consumertest: %v", err)
 	}
-	h.since = opening.Cur
 	return h
 }
 

@@ -11,8 +11,31 @@ import (
 // page is more than the messages of a test take.
 var page = store.Limit{Messages: 1000, Bytes: 1 << 20}
 
-// sent reads the outbox as a relay does: everything committed between two snapshots.
+// begin notes where the harness's part of the outbox begins. An outbox that is a queue also shows what is there already.
+func (h *Harness) begin(ctx context.Context) error {
+	opening, err := h.store.Open(ctx, nil)
+	if err != nil {
+		return err
+	}
+	h.since = opening.Cur
+	h.earlier, err = h.window(ctx)
+	return err
+}
+
+// sent returns the messages that were committed since the harness was made.
 func (h *Harness) sent(ctx context.Context) ([]store.Message, error) {
+	found, err := h.window(ctx)
+	var messages []store.Message
+	for _, one := range found {
+		if !slices.ContainsFunc(h.earlier, func(other store.Outgoing) bool { return other.Number == one.Number && other.ID == one.ID }) {
+			messages = append(messages, one.Message)
+		}
+	}
+	return messages, err
+}
+
+// window reads the outbox as a relay does: everything committed between two snapshots.
+func (h *Harness) window(ctx context.Context) ([]store.Outgoing, error) {
 	opening, err := h.store.Open(ctx, []string{h.since})
 	if err != nil || opening.Cur == h.since {
 		return nil, err
@@ -32,9 +55,5 @@ func (h *Harness) sent(ctx context.Context) ([]store.Message, error) {
 		}
 	}
 	slices.SortFunc(found, func(a, b store.Outgoing) int { return cmp.Compare(a.Number, b.Number) })
-	messages := make([]store.Message, len(found))
-	for i, one := range found {
-		messages[i] = one.Message
-	}
-	return messages, nil
+	return found, nil
 }

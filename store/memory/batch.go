@@ -2,12 +2,12 @@ package memory
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 )
 
 // maxBatch matches the limit of a database backend.
@@ -20,14 +20,11 @@ func (s *Store) MaxBatch() int { return maxBatch }
 
 // BeginBatch opens one unit of work and takes the claims that are free; see [store.Batches].
 func (s *Store) BeginBatch(ctx context.Context, claims []store.Claim) (store.Batch, []*store.Held, error) {
-	for number, asked := range claims {
-		err := s.check(asked)
-		if asked.Consumer.Shadow {
-			err = errors.New("claim: Consumer.Shadow: a shadow consumer takes no batches")
-		}
-		if err != nil {
-			return nil, nil, &store.ClaimError{Claim: number, Err: err}
-		}
+	if err := rules.CheckBatch(claims, s.clock.now()); err != nil {
+		return nil, nil, err
+	}
+	for _, asked := range claims {
+		s.watched.meet(asked.Consumer, s.clock.now())
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, nil, fmt.Errorf("begin: %w", err)

@@ -1,13 +1,12 @@
 package memory
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 )
 
 // bucket is a bucket's position and lease. The cursor's relay, if not zero, owns it.
@@ -23,8 +22,8 @@ func (b *bucket) free(now time.Time) bool {
 
 // Lease renews what a relay holds and takes its share; see [store.Outbox].
 func (s *Store) Lease(_ context.Context, request store.LeaseRequest) (lease store.Lease, err error) {
-	if request.For < time.Second {
-		return lease, fmt.Errorf("lease buckets: For: %v is less than a second", request.For)
+	if err := rules.CheckLease(request); err != nil {
+		return lease, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -62,18 +61,13 @@ func (s *Store) Lease(_ context.Context, request store.LeaseRequest) (lease stor
 
 // share is how many buckets a relay should hold.
 func (o *outbox) share(relay store.RelayID, now time.Time) int {
-	var alive []store.RelayID
+	var others []store.RelayID
 	for one, until := range o.relays {
-		if until.After(now) {
-			alive = append(alive, one)
+		if one != relay && until.After(now) {
+			others = append(others, one)
 		}
 	}
-	slices.SortFunc(alive, func(a, b store.RelayID) int { return bytes.Compare(a[:], b[:]) })
-	share := store.Buckets / len(alive)
-	if slices.Index(alive, relay) < store.Buckets%len(alive) {
-		share++
-	}
-	return share
+	return rules.Share(relay, others)
 }
 
 // save writes a cursor under its lease.

@@ -4,18 +4,17 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
-	"unicode/utf8"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 )
 
 // Quarantine stores a dead letter without a claim; see [store.Inbox].
 func (s *Store) Quarantine(_ context.Context, letter store.DeadLetter) error {
-	if !letter.Class.Final() {
-		return fmt.Errorf("quarantine: Class: %q does not end a message's way", letter.Class)
+	if err := rules.CheckQuarantine(letter); err != nil {
+		return err
 	}
 	s.watched.meet(letter.Consumer, s.clock.now())
 	s.mu.Lock()
@@ -36,27 +35,16 @@ func (s *Store) keep(letter store.DeadLetter) {
 		kept.LastAt = now
 		return
 	}
-	letter.Reason = cut(letter.Reason)
+	letter.Scope, letter.Reason = "", rules.Cut(letter.Reason)
 	letter.Metadata = maps.Clone(letter.Metadata)
 	letter.Payload = bytes.Clone(letter.Payload)
 	s.letters[letter.ID()] = &store.StoredLetter{DeadLetter: letter, ID: letter.ID(), Seen: 1, FirstAt: now, LastAt: now}
 }
 
-func cut(reason string) string {
-	if len(reason) <= store.MaxReasonBytes {
-		return reason
-	}
-	end := store.MaxReasonBytes
-	for !utf8.RuneStart(reason[end]) {
-		end--
-	}
-	return reason[:end]
-}
-
 // Letters returns dead letters, newest first; see [store.DeadLetters].
 func (s *Store) Letters(_ context.Context, consumer string, limit int) ([]store.StoredLetter, error) {
-	if limit < 1 || limit > 1000 {
-		return nil, fmt.Errorf("list dead letters: limit: %d is not from 1 to 1000", limit)
+	if err := rules.CheckLimit("list dead letters", limit); err != nil {
+		return nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

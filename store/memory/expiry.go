@@ -8,6 +8,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 )
 
 var _ store.Expiring = (*Store)(nil)
@@ -64,8 +65,8 @@ func (s *Store) expireEntries(order store.ExpiryOrder, before time.Time) int64 {
 	s.watched.mu.Lock()
 	defer s.watched.mu.Unlock()
 	oldRepair := func(one store.RepairEntry) bool {
-		of := s.watched.consumers[consumerName{name: one.Consumer}]
-		return one.At.Before(before) && (one.Verb != store.VerbDrop || of == nil || one.At.Before(of.forgotten))
+		of := s.watched.consumers[rules.Name{Name: one.Consumer}]
+		return one.At.Before(before) && (one.Verb != store.VerbDrop || of == nil || one.At.Before(of.Forgotten))
 	}
 	return expire(&s.repairs, order, oldRepair) +
 		expire(&s.resolutions, order, func(one store.ResolvedEntry) bool { return one.At.Before(before) }) +

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 )
 
 var (
@@ -200,11 +201,11 @@ func (s *Store) heldBy(letter [16]byte) (held []*deferred) {
 
 // goesDeferred reports whether the redrive of a letter publishes nothing.
 func (s *Store) goesDeferred(letter *store.StoredLetter) bool {
-	tended, was := s.flow.tended[source{letter.Consumer.Name, letter.Topic}]
 	s.watched.mu.Lock()
 	defer s.watched.mu.Unlock()
-	reported, _ := s.watched.seen(named(letter.Consumer))
-	return len(s.heldBy(letter.ID)) > 0 || was && !letter.Consumer.Shadow && !reported.After(tended.Add(5*time.Minute))
+	reported := rules.Consumer{Consumer: letter.Consumer}.State(s.watched.all()).SeenAt
+	tended := s.flow.tended[source{letter.Consumer.Name, letter.Topic}]
+	return len(s.heldBy(letter.ID)) > 0 || !letter.Consumer.Shadow && rules.StillTended(tended, reported)
 }
 
 // redriveDeferred gives a letter to its own consumer.

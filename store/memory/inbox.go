@@ -8,6 +8,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 )
 
 // Begin opens a unit of work and takes the claim in it; see [store.Inbox].
@@ -81,13 +82,8 @@ func (s *Store) waitFor(ctx context.Context, asked store.Claim) {
 
 // Fail counts a failed run, and dead-letters the message after the last one; see [store.Inbox].
 func (s *Store) Fail(_ context.Context, failure store.Failure) (store.Settlement, error) {
-	switch {
-	case !failure.Class.Counted() && !failure.Class.Final():
-		return store.Settlement{}, fmt.Errorf("record failure: Class: %q is not the message's fault", failure.Class)
-	case failure.MaxAttempts < 1:
-		return store.Settlement{}, fmt.Errorf("record failure: MaxAttempts: %d is less than 1", failure.MaxAttempts)
-	case failure.Claim.Consumer.Shadow:
-		return store.Settlement{}, errors.New("record failure: Claim.Consumer: a shadow consumer records no failures")
+	if err := rules.CheckFailure(failure); err != nil {
+		return store.Settlement{}, err
 	}
 	if err := s.check(failure.Claim); err != nil {
 		return store.Settlement{}, err
@@ -97,10 +93,8 @@ func (s *Store) Fail(_ context.Context, failure store.Failure) (store.Settlement
 	s.attempts[failure.Claim.ID] = failures{result.Attempts, failure.Claim.Consumer, s.clock.now()}
 	s.mu.Unlock()
 
-	letter := failure.Letter
-	letter.Class = failure.Class.After(result.Attempts, failure.MaxAttempts)
-	letter.Attempts = result.Attempts
-	if !letter.Class.Final() {
+	letter, final := rules.LetterAfter(failure, result.Attempts)
+	if !final {
 		return result, nil
 	}
 	taken, held := s.take(failure.Claim, true)
@@ -119,24 +113,15 @@ func (s *Store) Fail(_ context.Context, failure store.Failure) (store.Settlement
 // Classify returns the class of err; see [store.Inbox].
 func (s *Store) Classify(err error) dedup.Class {
 	class := dedup.ClassOf(err)
-	if class != dedup.ClassPermanent && (errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknownOutcome)) {
+	if class != dedup.ClassPermanent && (errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrConflict) || errors.Is(err, store.ErrUnknownOutcome)) {
 		return dedup.ClassInfrastructure
 	}
 	return class
 }
 
 func (s *Store) check(asked store.Claim) error {
-	switch {
-	case asked.ID.IsZero():
-		return errors.New("claim: ID: missing")
-	case asked.Consumer.Name == "":
-		return errors.New("claim: Consumer.Name: missing")
-	case asked.Consumer.Retention <= 0:
-		return fmt.Errorf("claim: Consumer.Retention: %v is not positive", asked.Consumer.Retention)
-	case asked.Wait < 0:
-		return fmt.Errorf("claim: Wait: %v is negative", asked.Wait)
-	case !asked.At.IsZero() && asked.At.Sub(s.clock.now()) > 24*time.Hour:
-		return fmt.Errorf("claim: %w", store.ErrFutureTime)
+	if err := rules.CheckClaim(asked, s.clock.now()); err != nil {
+		return err
 	}
 	s.watched.meet(asked.Consumer, s.clock.now())
 	return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 )
 
 // Store keeps claims in memory. It implements [store.Inbox], [store.DeadLetters], [store.Outbox], [store.Operator],
@@ -35,7 +36,7 @@ type Store struct {
 	records     map[dedup.ClaimID]*record
 	settling    map[dedup.ClaimID]chan struct{} // closed when it is over
 	floods      map[scopeName]flood
-	calls       map[callName]store.MadeCall
+	calls       map[dedup.ClaimID]rules.Calls
 	resolutions []store.ResolvedEntry
 
 	sagas     map[dedup.ClaimID]*saga
@@ -99,7 +100,7 @@ func New() *Store {
 		records:  make(map[dedup.ClaimID]*record),
 		settling: make(map[dedup.ClaimID]chan struct{}),
 		floods:   make(map[scopeName]flood),
-		calls:    make(map[callName]store.MadeCall),
+		calls:    make(map[dedup.ClaimID]rules.Calls),
 
 		sagas:     make(map[dedup.ClaimID]*saga),
 		sagaLocks: make(map[dedup.ClaimID]*sagaLock),

@@ -2,20 +2,18 @@ package memory
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 )
 
 // ListParked returns parked messages; see [store.Operator].
 func (s *Store) ListParked(_ context.Context, after int64, limit int, dead bool) ([]store.ParkedMessage, error) {
-	if limit < 1 || limit > 1000 {
-		return nil, fmt.Errorf("list parked messages: limit: %d is not from 1 to 1000", limit)
+	if err := rules.CheckLimit("list parked messages", limit); err != nil {
+		return nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -76,20 +74,12 @@ func (s *Store) DropParked(_ context.Context, order store.Order) error {
 
 // EditHeaders changes headers; see [store.Operator].
 func (s *Store) EditHeaders(_ context.Context, order store.Order, set map[string]string, unset []string) error {
-	if len(set)+len(unset) == 0 {
-		return errors.New("edit headers: nothing to change")
+	detail, err := rules.EditDetail(set, unset)
+	if err != nil {
+		return err
 	}
-	changed := slices.Concat(slices.Sorted(maps.Keys(set)), unset)
-	return s.order("edit headers", order, strings.Join(changed, ", "), func(one *store.ParkedMessage) bool {
-		headers := maps.Clone(one.Headers)
-		if headers == nil {
-			headers = make(map[string]string)
-		}
-		maps.Copy(headers, set)
-		for _, name := range unset {
-			delete(headers, name)
-		}
-		one.Headers = headers
+	return s.order("edit headers", order, detail, func(one *store.ParkedMessage) bool {
+		one.Headers = rules.Edited(one.Headers, set, unset)
 		return true
 	})
 }
@@ -146,15 +136,10 @@ func (s *Store) Audit(_ context.Context, limit int) ([]store.AuditEntry, error) 
 func (s *Store) CountParkedUntil(_ context.Context, until time.Time) (count int64, since time.Time, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	blocked := make(map[string]bool)
+	retried := make(rules.Retried)
 	for _, one := range s.outbox.sorted() {
-		switch {
-		case one.Dead:
-			blocked[one.Key] = blocked[one.Key] || !one.Released && one.Key != ""
-		case !blocked[one.Key] && !one.ParkedAt.After(until):
-			if count++; since.IsZero() || one.ParkedAt.Before(since) {
-				since = one.ParkedAt
-			}
+		if retried.See(one.Parked) && !one.ParkedAt.After(until) {
+			count, since = count+1, rules.Earliest(since, one.ParkedAt)
 		}
 	}
 	return count, since, nil

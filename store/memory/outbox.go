@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 )
 
 // outbox are the messages of committed transactions. The store's mutex guards it. A snapshot
@@ -60,10 +61,8 @@ func (s *Store) Append(ctx context.Context, messages ...store.Message) error {
 	if err != nil {
 		return err
 	}
-	for i, one := range messages {
-		if err := one.Validate(store.DefaultMaxMessageBytes); err != nil {
-			return fmt.Errorf("append message %d of %d: %w", i+1, len(messages), err)
-		}
+	if err := rules.CheckMessages(messages, store.DefaultMaxMessageBytes); err != nil {
+		return err
 	}
 	return tx.use(func() {
 		for _, one := range tx.ids.Assign(messages) {

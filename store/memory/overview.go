@@ -1,14 +1,13 @@
 package memory
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
 	"time"
 
-	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 )
 
 // Overview returns a summary of the store; see [store.Watched].
@@ -20,9 +19,9 @@ func (s *Store) Overview(context.Context) (store.Overview, error) {
 	states := s.consumerStates()
 	s.countRecords(states, now)
 	for _, letter := range s.letters {
-		if one := states[named(letter.Consumer)]; one != nil {
+		if one := states[rules.NameOf(letter.Consumer)]; one != nil {
 			one.Letters++
-			one.LetterAt = latest(one.LetterAt, letter.LastAt)
+			one.LetterAt = rules.Latest(one.LetterAt, letter.LastAt)
 		}
 	}
 	s.countSagas(states, now)
@@ -32,12 +31,7 @@ func (s *Store) Overview(context.Context) (store.Overview, error) {
 		}
 		view.Consumers = append(view.Consumers, *one)
 	}
-	slices.SortFunc(view.Consumers, func(a, b store.ConsumerState) int {
-		if a.Name == b.Name && a.Shadow != b.Shadow {
-			return map[bool]int{false: -1, true: 1}[a.Shadow]
-		}
-		return cmp.Compare(a.Name, b.Name)
-	})
+	rules.SortConsumers(view.Consumers)
 	s.watched.mu.Lock()
 	defer s.watched.mu.Unlock()
 	for _, part := range store.SweepParts() {
@@ -48,65 +42,40 @@ func (s *Store) Overview(context.Context) (store.Overview, error) {
 	return view, nil
 }
 
-func latest(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
-}
-
 // consumerStates are all consumers, as they have reported.
-func (s *Store) consumerStates() map[consumerName]*store.ConsumerState {
+func (s *Store) consumerStates() map[rules.Name]*store.ConsumerState {
 	w := s.watched
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	states := make(map[consumerName]*store.ConsumerState)
+	states := make(map[rules.Name]*store.ConsumerState)
+	all := w.all()
 	for name, one := range w.consumers {
-		at, progress := w.seen(name)
-		var behind time.Duration
-		for _, one := range w.reports {
-			if named(one.Consumer) == name && one.At.After(at.Add(-10*time.Minute)) && !one.Stamp.IsZero() {
-				behind = max(behind, one.At.Sub(one.Stamp))
-			}
-		}
-		states[name] = &store.ConsumerState{
-			Consumer: one.Consumer, Since: one.since, Forgotten: latest(one.forgotten, one.distrusted), SeenAt: at, Behind: behind, Progress: progress,
-		}
+		states[name] = new(one.State(all))
 	}
 	return states
 }
 
 // countRecords counts those whose outcome is open. The store is locked.
-func (s *Store) countRecords(states map[consumerName]*store.ConsumerState, now time.Time) {
+func (s *Store) countRecords(states map[rules.Name]*store.ConsumerState, now time.Time) {
 	for _, one := range s.records {
-		state := states[named(one.consumer)]
-		switch {
-		case state == nil:
-		case one.Failure == dedup.ClassIndeterminate:
-			state.Unresolved++
-		case one.Status == dedup.Processing && !one.Released:
-			if !one.ended {
-				state.Processing++
-			}
-			if !one.LockedUntil.After(now.Add(-time.Minute)) {
-				state.Stuck++
-			}
+		if state := states[rules.NameOf(one.Consumer)]; state != nil {
+			one.CountIn(state, now)
 		}
 	}
 }
 
 // countSagas counts instances that live, or need an operator. The store is locked.
-func (s *Store) countSagas(states map[consumerName]*store.ConsumerState, now time.Time) {
+func (s *Store) countSagas(states map[rules.Name]*store.ConsumerState, now time.Time) {
 	for _, one := range s.sagas {
-		state := states[consumerName{name: one.Name}]
+		state := states[rules.Name{Name: one.Name}]
 		if state == nil {
 			continue
 		}
-		if !one.dueAt.IsZero() {
+		if !one.DueAt.IsZero() {
 			state.Sagas++
-			if !one.dueAt.After(now) {
-				if state.Due++; state.DueAt.IsZero() || one.dueAt.Before(state.DueAt) {
-					state.DueAt = one.dueAt
+			if !one.DueAt.After(now) {
+				if state.Due++; state.DueAt.IsZero() || one.DueAt.Before(state.DueAt) {
+					state.DueAt = one.DueAt
 				}
 			}
 		}
@@ -121,13 +90,16 @@ func (s *Store) countSagas(states map[consumerName]*store.ConsumerState, now tim
 
 // tables are what a database would have as tables. The store is locked.
 func (s *Store) tables() (tables []store.TableState) {
-	logged := 0
+	logged, called := 0, 0
+	for _, calls := range s.calls {
+		called += len(calls)
+	}
 	for _, one := range s.sagas {
 		logged += len(one.log)
 	}
 	rows := map[string]int{
 		"attempts": len(s.attempts), "claims": len(s.claims), "dead_letters": len(s.letters), "outbox": len(s.outbox.messages),
-		"provider_keys": len(s.calls), "records": len(s.records), "saga_log": logged, "sagas": len(s.sagas),
+		"provider_keys": called, "records": len(s.records), "saga_log": logged, "sagas": len(s.sagas),
 	}
 	for _, name := range slices.Sorted(maps.Keys(rows)) {
 		tables = append(tables, store.TableState{Name: name, Rows: int64(rows[name])})

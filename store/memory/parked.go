@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 )
 
 // Park stores messages that can't be published now; see [store.Outbox].
@@ -49,35 +50,16 @@ func (s *Store) ReadHoldup(_ context.Context, bucket int, limit store.Limit, exc
 	return s.outbox.holdup(bucket, limit, except, true), nil
 }
 
-func (o *outbox) holdup(bucket int, limit store.Limit, except []string, runs bool) (held store.Holdup) {
-	seen, stopped := make(map[string]bool), make(map[string]bool)
-	size := 0
+func (o *outbox) holdup(bucket int, limit store.Limit, except []string, runs bool) store.Holdup {
+	held := rules.Holdup{Limit: limit, Except: except, Runs: runs}
 	for _, one := range o.sorted() {
-		if one.Bucket != bucket || one.Released {
-			continue
+		if one.Bucket == bucket && !one.Released {
+			parked := one.Parked
+			parked.Wait = o.retryAt[one.Number].Sub(o.clock.now())
+			held.See(parked, len(one.Payload))
 		}
-		first := one.Key == "" || !seen[one.Key]
-		if one.Key != "" && first {
-			seen[one.Key] = true
-			held.Keys = append(held.Keys, one.Key)
-		}
-		if !first && (!runs || stopped[one.Key]) {
-			continue
-		}
-		wait := o.retryAt[one.Number].Sub(o.clock.now())
-		waits := wait > 0 && !one.Dead
-		if waits && first && (held.Next == 0 || wait < held.Next) {
-			held.Next = wait
-		}
-		full := len(held.Due) >= limit.Messages || runs && size >= limit.Bytes
-		if one.Dead || waits || full || slices.Contains(except, one.Topic) {
-			stopped[one.Key] = true
-			continue
-		}
-		size += len(one.Payload)
-		held.Due = append(held.Due, one.Parked)
 	}
-	return held
+	return held.Holdup
 }
 
 // Settle records the outcomes of parked messages; see [store.Outbox].

@@ -1,36 +1,20 @@
 package memory
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 )
 
-// record is an intent of the leased path. It follows the transitions of [dedup.Record]. A stored record is replaced,
-// never modified.
-type record struct {
-	dedup.Record
-	id        dedup.ClaimID
-	consumer  store.Consumer
-	key       dedup.Key // as it is kept
-	holder    [16]byte  // the owner, if it identified itself
-	createdAt time.Time
-	beganAt   time.Time     // this generation
-	saga      dedup.ClaimID // on whose behalf it was taken
-	attempts  int
-	ended     bool // the owner has said how its run ended
-	reason    string
-	answer    store.Answer
-	answerEnd time.Time // zero: as long as the record
-}
+// record is an intent of the leased path. A stored one is replaced, never modified.
+type record = rules.Record
 
 // Take records a claim as PROCESSING; see [store.Records].
 func (s *Store) Take(ctx context.Context, claim store.RecordClaim) (lease store.RecordLease, held *store.HeldRecord, err error) {
@@ -41,56 +25,36 @@ func (s *Store) Take(ctx context.Context, claim store.RecordClaim) (lease store.
 	defer s.mu.Unlock()
 	now, turn := s.clock.now(), s.turnOf(claim.Claim)
 	if found := s.records[claim.ID]; found != nil {
-		if found.ownedBy(claim.Holder) {
-			next := *found
-			next.LockedUntil = now.Add(claim.Lease)
+		if next := *found; next.TakeAgain(claim, now) {
 			s.records[claim.ID] = &next
-			return next.lease(claim, now), nil, nil
+			return next.Lease(claim, now), nil, nil
 		}
-		held = found.held(now)
+		held = found.Held(now)
 		held.Turn = turn
 		return lease, held, nil
 	}
 	if turn != (store.Turn{}) {
 		return lease, &store.HeldRecord{Turn: turn}, nil
 	}
-	scope, key := claim.KeptKey()
-	if !s.mayTake(scopeName{claim.Consumer.Name, claim.Consumer.Shadow, scope}, claim.NewKeys, now) {
-		return lease, nil, store.ErrFlooded
-	}
-	begun, err := dedup.Begin(claim.Fingerprint, now, claim.Lease)
+	taken, err := rules.NewRecord(claim, now)
 	if err != nil {
 		return lease, nil, err
 	}
-	taken := &record{
-		Record: begun, id: claim.ID, consumer: claim.Consumer,
-		key: dedup.Key{Scope: scope, ID: key}, holder: claim.Holder, saga: claim.Saga, createdAt: now, beganAt: now,
+	if !s.mayTake(scopeName{claim.Consumer.Name, claim.Consumer.Shadow, taken.Key.Scope}, claim.NewKeys, now) {
+		return lease, nil, store.ErrFlooded
 	}
-	s.records[claim.ID] = taken
-	return taken.lease(claim, now), nil, nil
+	s.records[claim.ID] = &taken
+	return taken.Lease(claim, now), nil, nil
 }
 
 // Reclaim takes over a lease that has run out; see [store.Records].
 func (s *Store) Reclaim(ctx context.Context, claim store.RecordClaim, seen int64) (store.RecordLease, error) {
-	return s.retake(ctx, claim, func(r *record, now time.Time) (err error) {
-		if !r.ended {
-			r.attempts++
-		}
-		r.Record, err = r.Reclaim(seen, now, claim.Lease)
-		return err
-	})
+	return s.retake(ctx, claim, func(r *record, now time.Time) error { return r.TakeOver(claim, seen, now) })
 }
 
 // Renew opens the next generation; see [store.Records].
 func (s *Store) Renew(ctx context.Context, claim store.RecordClaim, seen int64) (store.RecordLease, error) {
-	return s.retake(ctx, claim, func(r *record, now time.Time) error {
-		next, err := r.Renew(claim.Fingerprint, now, claim.Lease)
-		if err != nil || r.LockVersion != seen {
-			return dedup.ErrLeaseLost
-		}
-		*r = record{Record: next, id: r.id, consumer: r.consumer, key: r.key, saga: r.saga, createdAt: r.createdAt, beganAt: now}
-		return nil
-	})
+	return s.retake(ctx, claim, func(r *record, now time.Time) error { return r.NextGeneration(claim, seen, now) })
 }
 
 func (s *Store) retake(ctx context.Context, claim store.RecordClaim, run func(*record, time.Time) error) (lease store.RecordLease, err error) {
@@ -101,8 +65,7 @@ func (s *Store) retake(ctx context.Context, claim store.RecordClaim, run func(*r
 		if err := run(r, now); err != nil {
 			return err
 		}
-		r.ended, r.holder = false, claim.Holder
-		lease = r.lease(claim, now)
+		lease = r.Lease(claim, now)
 		return nil
 	})
 	return lease, err
@@ -110,27 +73,12 @@ func (s *Store) retake(ctx context.Context, claim store.RecordClaim, run func(*r
 
 // Extend moves the end of the lease; see [store.Records].
 func (s *Store) Extend(ctx context.Context, lease store.RecordLease, length time.Duration) error {
-	return s.change(ctx, lease.ClaimID, func(r *record, now time.Time) (err error) {
-		r.Record, err = r.Extend(lease.LockVersion, now, length)
-		return err
-	})
+	return s.change(ctx, lease.ClaimID, func(r *record, now time.Time) error { return r.Prolong(lease, length, now) })
 }
 
 // ReleaseRecord gives the lease up; see [store.Records].
 func (s *Store) ReleaseRecord(ctx context.Context, lease store.RecordLease, ended store.Release) error {
-	return s.change(ctx, lease.ClaimID, func(r *record, now time.Time) (err error) {
-		r.Record, err = r.Release(lease.LockVersion, now, ended.Repeatable)
-		r.ended, r.reason = true, cut(ended.Reason)
-		if ended.Counted {
-			r.attempts++
-		}
-		return err
-	})
-}
-
-// ownedBy reports whether this holder owns the record, and has not ended its run.
-func (r *record) ownedBy(holder [16]byte) bool {
-	return holder != [16]byte{} && r.holder == holder && r.Status == dedup.Processing && !r.ended
+	return s.change(ctx, lease.ClaimID, func(r *record, now time.Time) error { return r.EndRun(lease, ended, now) })
 }
 
 // Find returns the record of a claim; see [store.Records].
@@ -141,10 +89,10 @@ func (s *Store) Find(_ context.Context, id dedup.ClaimID, scope string) (*store.
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	found := s.records[id]
-	if found == nil || scope != "" && scope != found.key.Scope {
+	if found == nil || scope != "" && scope != found.Key.Scope {
 		return nil, nil
 	}
-	return found.held(s.clock.now()), nil
+	return found.Held(s.clock.now()), nil
 }
 
 // change replaces the record with the copy that run modifies, unless run fails.
@@ -165,50 +113,12 @@ func (s *Store) change(ctx context.Context, id dedup.ClaimID, run func(r *record
 	return nil
 }
 
-func (r *record) lease(claim store.RecordClaim, now time.Time) store.RecordLease {
-	return store.RecordLease{
-		ClaimID: r.id, Consumer: claim.Consumer, LockVersion: r.LockVersion, Generation: r.Generation,
-		Attempts: r.attempts, Age: now.Sub(r.beganAt), IdleTimeout: claim.IdleTimeout,
-	}
-}
-
 func (s *Store) checkRecord(claim store.RecordClaim) error {
-	claim.At, claim.Wait = time.Time{}, 0 // ignored on the leased path
-	if err := s.check(claim.Claim); err != nil {
+	if err := rules.CheckRecordClaim(claim); err != nil {
 		return err
 	}
-	if err := claim.Validate(); err != nil {
-		return fmt.Errorf("claim: %w", err)
-	}
+	s.watched.meet(claim.Consumer, s.clock.now())
 	return nil
-}
-
-// held returns the record as other callers see it at now.
-func (r *record) held(now time.Time) *store.HeldRecord {
-	answer := copyAnswer(r.answer)
-	if !r.answerEnd.IsZero() && !r.answerEnd.After(now) && answer.Omitted == "" {
-		answer = store.Answer{Code: answer.Code, Omitted: store.OmittedAge}
-	}
-	return &store.HeldRecord{
-		Held:  store.Held{Record: r.Record, Now: now},
-		Scope: r.key.Scope, Attempts: r.attempts, Reason: r.reason, Answer: answer,
-		Holder: r.holder, Silent: r.Status == dedup.Processing && !r.ended,
-	}
-}
-
-// copyAnswer returns a deep copy without the omitted parts.
-func copyAnswer(answer store.Answer) store.Answer {
-	answer.Digest = bytes.Clone(answer.Digest)
-	if answer.Omitted != "" {
-		answer.Header, answer.Body, answer.Sealed = nil, nil, false
-		return answer
-	}
-	answer.Body = bytes.Clone(answer.Body)
-	answer.Header = maps.Clone(answer.Header)
-	for name, values := range answer.Header {
-		answer.Header[name] = slices.Clone(values)
-	}
-	return answer
 }
 
 // flood counts the new keys of a scope in the latest minute that had any.
@@ -242,8 +152,8 @@ func (s *Store) mayTake(scope scopeName, newKeys int, now time.Time) bool {
 
 // BusiestScopes returns the scopes with the most new keys; see [store.Watched].
 func (s *Store) BusiestScopes(_ context.Context, limit int) ([]store.BusyScope, error) {
-	if limit < 1 || limit > 1000 {
-		return nil, fmt.Errorf("list scopes: limit: %d is not from 1 to 1000", limit)
+	if err := rules.CheckLimit("list scopes", limit); err != nil {
+		return nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -264,19 +174,9 @@ func (s *Store) SettleRecord(ctx context.Context, lease store.RecordLease, endin
 	if err := ending.Validate(lease.Consumer); err != nil {
 		return fmt.Errorf("settle: %w", err)
 	}
-	err := s.changeWith(ctx, lease.ClaimID, lease.Generation, write, func(r *record, now time.Time) (err error) {
-		if ending.Class == "" {
-			r.Record, err = r.Complete(lease.LockVersion, now, lease.Consumer.Retention)
-		} else {
-			r.Record, err = r.Fail(lease.LockVersion, ending.Class, now, lease.Consumer.Retention)
-		}
-		r.reason, r.answer, r.answerEnd = cut(ending.Reason), copyAnswer(ending.Answer), time.Time{}
-		if ending.AnswerKept > 0 {
-			r.answerEnd = now.Add(ending.AnswerKept)
-		}
-		return err
-	}, func() {
-		if ending.Class == "" || ending.Class == dedup.ClassIndeterminate {
+	settle := func(r *record, now time.Time) error { return r.Settle(lease, ending, now) }
+	return s.changeWith(ctx, lease.ClaimID, lease.Generation, write, settle, func() {
+		if rules.Raises(ending) {
 			raise(s.flow.versions, ending.Entity, ending.Version)
 		}
 		if ending.Letter != nil {
@@ -286,10 +186,6 @@ func (s *Store) SettleRecord(ctx context.Context, lease store.RecordLease, endin
 			s.note(s.clock.now(), lease.ClaimID, ending.Verb(), ending.Who, ending.Why)
 		}
 	})
-	if errors.Is(err, dedup.ErrLeaseLost) {
-		return fmt.Errorf("settle: %w", err)
-	}
-	return err
 }
 
 // changeWith changes a record in one transaction with what write does. committed runs inside

@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 )
 
 // FindClaim returns a claim of the transactional path; see [store.Repairs]. Timed is always false, because this store
@@ -35,8 +36,6 @@ func (s *Store) foundClaim(id dedup.ClaimID) *store.FoundClaim {
 	}
 }
 
-var errAtWork = fmt.Errorf("%w: it is in progress", store.ErrClaimTaken)
-
 // ForgetClaim removes a claim; see [store.Repairs].
 func (s *Store) ForgetClaim(_ context.Context, order store.ClaimOrder) error {
 	if err := (store.Order{Who: order.Who, Why: order.Why}).Validate(); err != nil {
@@ -46,13 +45,13 @@ func (s *Store) ForgetClaim(_ context.Context, order store.ClaimOrder) error {
 	defer s.mu.Unlock()
 	for _, letter := range s.letters {
 		if letter.ClaimID == order.ClaimID && letter.Class != dedup.ClassKeyReused {
-			return fmt.Errorf("forget claim: %w: a dead letter stands for it; redrive or drop that", store.ErrClaimTaken)
+			return fmt.Errorf("forget claim: %w", rules.ErrHasLetter)
 		}
 	}
 	found := s.foundClaim(order.ClaimID)
 	switch {
 	case found == nil && s.claims[order.ClaimID] != nil, found != nil && s.claims[order.ClaimID].relying > 0:
-		return fmt.Errorf("forget claim: %w", errAtWork)
+		return fmt.Errorf("forget claim: %w", rules.ErrInProgress)
 	case found == nil:
 		return fmt.Errorf("forget claim: %w", store.ErrNoClaim)
 	case found.Forgettable() != nil:
@@ -77,8 +76,8 @@ func (s *Store) noteRepair(entry store.RepairEntry) {
 
 // Repaired returns the latest changes; see [store.Repairs].
 func (s *Store) Repaired(_ context.Context, limit int) ([]store.RepairEntry, error) {
-	if limit < 1 || limit > 1000 {
-		return nil, fmt.Errorf("list repairs: limit: %d is not from 1 to 1000", limit)
+	if err := rules.CheckLimit("list repairs", limit); err != nil {
+		return nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -89,8 +88,8 @@ func (s *Store) Repaired(_ context.Context, limit int) ([]store.RepairEntry, err
 
 // ListLetters returns dead letters without metadata and payload; see [store.Repairs].
 func (s *Store) ListLetters(_ context.Context, which store.LetterQuery, limit int) ([]store.StoredLetter, error) {
-	if limit < 1 || limit > 1000 {
-		return nil, fmt.Errorf("list dead letters: limit: %d is not from 1 to 1000", limit)
+	if err := rules.CheckLimit("list dead letters", limit); err != nil {
+		return nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -181,7 +180,7 @@ func (s *Store) redrive(ctx context.Context, order store.RedriveOrder) (time.Dur
 	now := s.clock.now()
 	known := s.standing(ctx, letter)
 	if held := s.claims[letter.ClaimID]; held != nil && (known.Claim == nil || held.relying > 0) {
-		return 0, errAtWork
+		return 0, rules.ErrInProgress
 	}
 	if err := order.Allows(*letter, known); err != nil {
 		return 0, err
@@ -215,7 +214,7 @@ func (s *Store) standing(ctx context.Context, letter *store.StoredLetter) store.
 	known := store.Standing{Claim: s.foundClaim(letter.ClaimID), Calls: s.callsOf(letter.ClaimID)}
 	known.Forgotten, _ = s.Forgotten(ctx, letter.Consumer) // never fails
 	if record := s.records[letter.ClaimID]; record != nil {
-		known.Record = record.held(s.clock.now())
+		known.Record = record.Held(s.clock.now())
 	}
 	return known
 }
@@ -223,17 +222,14 @@ func (s *Store) standing(ctx context.Context, letter *store.StoredLetter) store.
 // reissue opens the next generation of a terminal record and releases it for the next delivery.
 func (s *Store) reissue(id dedup.ClaimID, now time.Time) error {
 	held := s.records[id]
-	if held == nil || !held.Status.Terminal() {
+	if held == nil {
 		return nil
 	}
-	next, err := held.Renew(held.Fingerprint, now, time.Second)
-	if err == nil {
-		next, err = next.Release(next.LockVersion, now, true)
-	}
-	if err != nil {
+	next := *held
+	if err := next.Reissue(now); err != nil {
 		return err
 	}
-	s.records[id] = &record{Record: next, id: id, consumer: held.consumer, key: held.key, holder: held.holder, saga: held.saga, createdAt: held.createdAt, beganAt: now, ended: true}
+	s.records[id] = &next
 	return nil
 }
 
@@ -250,12 +246,7 @@ func (s *Store) FindRecord(_ context.Context, id dedup.ClaimID) (store.RecordSta
 
 // stateOf returns the operator's view of a record. The store is locked.
 func (s *Store) stateOf(one *record) store.RecordState {
-	state := store.RecordState{
-		ClaimID: one.id, Consumer: one.consumer, CreatedAt: one.createdAt, Now: s.clock.now(),
-		Record: one.Record, Attempts: one.attempts, Reason: one.reason, Saga: one.saga, Calls: s.callsOf(one.id),
-	}
-	state.Record.Fingerprint = dedup.Fingerprint{}
-	return state
+	return one.State(s.calls[one.ID], s.clock.now())
 }
 
 // ListRecords returns records; see [store.RecordLister].
@@ -264,18 +255,18 @@ func (s *Store) ListRecords(_ context.Context, which store.RecordQuery, limit in
 		return nil, fmt.Errorf("list records: %w", err)
 	}
 	at := map[store.RecordChoice]func(a, b *record) int{
-		store.ChooseUnresolved: func(a, b *record) int { return a.createdAt.Compare(b.createdAt) },
+		store.ChooseUnresolved: func(a, b *record) int { return a.CreatedAt.Compare(b.CreatedAt) },
 		store.ChooseProcessing: func(a, b *record) int { return a.LockedUntil.Compare(b.LockedUntil) },
 		store.ChooseCompleted:  func(a, b *record) int { return b.CompletedAt.Compare(a.CompletedAt) },
 		store.ChooseFailed:     func(a, b *record) int { return b.CompletedAt.Compare(a.CompletedAt) },
 	}
 	return s.listRecords(limit, at[which.Which], func(one *record, now time.Time) bool {
-		if which.Consumer != "" && one.consumer.Name != which.Consumer {
+		if which.Consumer != "" && one.Consumer.Name != which.Consumer {
 			return false
 		}
 		switch which.Which {
 		case store.ChooseUnresolved:
-			return !one.consumer.Shadow && one.Unresolved(now, 0)
+			return !one.Consumer.Shadow && one.Unresolved(now, 0)
 		case store.ChooseProcessing:
 			return one.Status == dedup.Processing
 		case store.ChooseCompleted:
@@ -288,15 +279,15 @@ func (s *Store) ListRecords(_ context.Context, which store.RecordQuery, limit in
 // ListCalled returns records for which a provider was called; see [store.RecordLister].
 func (s *Store) ListCalled(_ context.Context, which store.CallQuery, limit int) ([]store.RecordState, error) {
 	return s.listRecords(limit, func(_, _ *record) int { return 0 }, func(one *record, _ time.Time) bool {
-		return bytes.Compare(one.id[:], which.After[:]) > 0 && slices.ContainsFunc(s.callsOf(one.id), func(made store.MadeCall) bool {
+		return bytes.Compare(one.ID[:], which.After[:]) > 0 && slices.ContainsFunc(s.callsOf(one.ID), func(made store.MadeCall) bool {
 			return made.Provider == which.Provider && !made.FirstAt.Before(which.Since)
 		})
 	})
 }
 
 func (s *Store) listRecords(limit int, order func(a, b *record) int, chosen func(one *record, now time.Time) bool) ([]store.RecordState, error) {
-	if limit < 1 || limit > 1000 {
-		return nil, fmt.Errorf("list records: limit: %d is not from 1 to 1000", limit)
+	if err := rules.CheckLimit("list records", limit); err != nil {
+		return nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -306,7 +297,7 @@ func (s *Store) listRecords(limit int, order func(a, b *record) int, chosen func
 			found = append(found, one)
 		}
 	}
-	slices.SortFunc(found, func(a, b *record) int { return cmp.Or(order(a, b), bytes.Compare(a.id[:], b.id[:])) })
+	slices.SortFunc(found, func(a, b *record) int { return cmp.Or(order(a, b), bytes.Compare(a.ID[:], b.ID[:])) })
 	listed := make([]store.RecordState, min(limit, len(found)))
 	for i := range listed {
 		listed[i] = s.stateOf(found[i])

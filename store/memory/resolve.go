@@ -4,40 +4,36 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 )
 
 // Unresolved returns records whose outcome is unknown; see [store.Resolver].
 func (s *Store) Unresolved(_ context.Context, consumer string, grace time.Duration, skip, limit int) ([]store.Unresolved, error) {
-	if limit < 1 || limit > 1000 {
-		return nil, fmt.Errorf("list unresolved records: limit: %d is not from 1 to 1000", limit)
-	}
-	if grace < 0 || skip < 0 {
-		return nil, fmt.Errorf("list unresolved records: grace, skip: %v, %d: one is negative", grace, skip)
+	if err := rules.CheckUnresolved(grace, skip, limit); err != nil {
+		return nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.clock.now()
 	var found []*record
 	for _, one := range s.records {
-		if one.consumer.Name == consumer && !one.consumer.Shadow && one.Unresolved(now, grace) {
+		if one.Consumer.Name == consumer && !one.Consumer.Shadow && one.Unresolved(now, grace) {
 			found = append(found, one)
 		}
 	}
 	slices.SortFunc(found, func(a, b *record) int {
-		return cmp.Or(a.createdAt.Compare(b.createdAt), bytes.Compare(a.id[:], b.id[:]))
+		return cmp.Or(a.CreatedAt.Compare(b.CreatedAt), bytes.Compare(a.ID[:], b.ID[:]))
 	})
 	found = found[min(skip, len(found)):]
 	listed := make([]store.Unresolved, min(limit, len(found)))
 	for i := range listed {
-		one := found[i]
-		listed[i] = store.Unresolved{HeldRecord: *one.held(now), ClaimID: one.id, Key: one.key, Calls: s.callsOf(one.id)}
+		listed[i] = found[i].AsUnresolved(s.calls[found[i].ID], now)
 	}
 	return listed, nil
 }
@@ -52,35 +48,13 @@ func (s *Store) Resolve(ctx context.Context, asked store.Resolution, write func(
 			return fmt.Errorf("resolve record: %w", err)
 		}
 	}
-	reopened := asked.Verb == store.ResolveReopened
-	err := s.changeWith(ctx, asked.ClaimID, asked.Generation, write, func(r *record, now time.Time) (err error) {
-		r.ended, r.answer, r.answerEnd = true, copyAnswer(asked.Answer), time.Time{}
-		if r.reason == store.Repeated {
-			r.reason = ""
-		}
-		switch asked.Verb {
-		case store.ResolveCompleted:
-			r.Record, err = r.Resolve(asked.Seen, "", now, asked.Retention)
-		case store.ResolveFailed:
-			r.Record, err = r.Resolve(asked.Seen, dedup.ClassPermanent, now, asked.Retention)
-		case store.ResolveReopened:
-			r.Record, err = r.Reopen(asked.Seen, now)
-			r.answer, r.attempts, r.beganAt = store.Answer{}, 0, now
-		case store.ResolveRepeated:
-			r.Record, err = r.Reopen(asked.Seen, now)
-			r.answer, r.attempts, r.reason = store.Answer{}, 0, store.Repeated
-		}
-		return err
-	}, func() {
-		if reopened {
-			s.dismiss(asked.ClaimID, s.records[asked.ClaimID].Generation)
+	decide := func(r *record, now time.Time) error { return r.Decide(asked, now) }
+	return s.changeWith(ctx, asked.ClaimID, asked.Generation, write, decide, func() {
+		if asked.Verb == store.ResolveReopened {
+			s.calls[asked.ClaimID] = s.calls[asked.ClaimID].Dismiss(s.records[asked.ClaimID].Generation)
 		}
 		s.note(s.clock.now(), asked.ClaimID, asked.Verb, asked.Who, asked.Why)
 	})
-	if errors.Is(err, dedup.ErrLeaseLost) {
-		return fmt.Errorf("resolve record: %w", err)
-	}
-	return err
 }
 
 // note records a resolution. The store's mutex is held.
@@ -90,8 +64,8 @@ func (s *Store) note(at time.Time, claim dedup.ClaimID, verb store.Verb, who, wh
 
 // Resolutions returns the latest changes; see [store.Resolver].
 func (s *Store) Resolutions(_ context.Context, limit int) ([]store.ResolvedEntry, error) {
-	if limit < 1 || limit > 1000 {
-		return nil, fmt.Errorf("list resolutions: limit: %d is not from 1 to 1000", limit)
+	if err := rules.CheckLimit("list resolutions", limit); err != nil {
+		return nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

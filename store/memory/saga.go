@@ -4,25 +4,19 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 )
 
 // saga is a saga instance. A stored instance is replaced, never modified.
 type saga struct {
-	store.Saga
-	dueAt time.Time // when it can be taken; zero: never
-	timer int64     // the version for which the timer was set
-	takes int       // since then
-	vain  int       // takes without any change
-	pause bool      // it waits for its next try
-	log   []store.SagaEntry
+	rules.Saga
+	log []store.SagaEntry
 }
 
 // OpenSaga stores a new instance; see [store.Sagas].
@@ -44,32 +38,15 @@ func (s *Store) OpenSaga(ctx context.Context, opening store.SagaOpening) (found 
 			found = lock.next.copy()
 			return nil
 		}
-		lock.next = begun(opening, s.clock.now())
+		lock.next = &saga{Saga: rules.NewSaga(opening, s.clock.now())}
 		return nil
 	})
 	return found, err
 }
 
-func begun(opening store.SagaOpening, now time.Time) *saga {
-	one := &saga{dueAt: now, timer: 1, Saga: store.Saga{
-		SagaState: opening.State, ID: opening.ID, Name: opening.Saga.Name, Definition: opening.Definition,
-		Key: opening.Key, Fingerprint: opening.Fingerprint, Version: 1, Data: opening.Data, CreatedAt: now, ChangedAt: now,
-	}}
-	if len(opening.Headers) > 0 {
-		one.Headers = opening.Headers
-	}
-	if one.Status.Ended() {
-		one.EndedAt, one.dueAt = now, time.Time{}
-	}
-	one.Saga = *one.copy()
-	return one
-}
-
 // copy returns a deep copy for callers.
 func (i *saga) copy() *store.Saga {
-	one := i.Saga
-	one.Data, one.Done, one.Headers = bytes.Clone(one.Data), slices.Clone(one.Done), maps.Clone(one.Headers)
-	return &one
+	return new(i.Copy())
 }
 
 // FindSaga returns an instance; see [store.Sagas].
@@ -84,23 +61,18 @@ func (s *Store) FindSaga(_ context.Context, id dedup.ClaimID) (store.Saga, error
 
 // ListSagas returns instances, in the order of their set; see [store.Sagas].
 func (s *Store) ListSagas(_ context.Context, name string, which store.SagaSet, skip, limit int) ([]store.Saga, error) {
-	switch {
-	case which != store.SagasParked && which != store.SagasLive:
-		return nil, fmt.Errorf("list sagas: unknown set of %d bytes", len(which))
-	case skip < 0:
-		return nil, errors.New("list sagas: skip: is negative")
-	case limit < 1 || limit > 1000:
-		return nil, fmt.Errorf("list sagas: limit: %d is not from 1 to 1000", limit)
+	if err := rules.CheckSagaList(which, skip, limit); err != nil {
+		return nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	since := func(one *saga) time.Time { return one.dueAt }
+	since := func(one *saga) time.Time { return one.DueAt }
 	if which == store.SagasParked {
 		since = func(one *saga) time.Time { return one.ChangedAt }
 	}
 	var found []*saga
 	for _, one := range s.sagas {
-		if one.Name == name && (which == store.SagasParked && one.Status.Parked() || which == store.SagasLive && !one.dueAt.IsZero()) {
+		if one.Name == name && (which == store.SagasParked && one.Status.Parked() || which == store.SagasLive && !one.DueAt.IsZero()) {
 			found = append(found, one)
 		}
 	}
@@ -117,8 +89,8 @@ func (s *Store) ListSagas(_ context.Context, name string, which store.SagaSet, s
 
 // SagaLog returns what has happened to an instance; see [store.Sagas].
 func (s *Store) SagaLog(_ context.Context, id dedup.ClaimID, limit int) ([]store.SagaEntry, error) {
-	if limit < 1 || limit > 1000 {
-		return nil, fmt.Errorf("list log of saga: limit: %d is not from 1 to 1000", limit)
+	if err := rules.CheckLimit("list log of saga", limit); err != nil {
+		return nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -144,8 +116,7 @@ func (s *Store) ChangeSaga(ctx context.Context, asked store.SagaLock, change fun
 		if asked.Seen != nil && asked.Seen.Version != found.Version {
 			return fmt.Errorf("change saga: %w", store.ErrSagaMoved)
 		}
-		// Version 1 is skipped: the unit that opened the instance may have used its message ids.
-		tx.nameMessages(dedup.GenerationID(asked.ID, int(found.Version)+1))
+		tx.nameMessages(found.Messages())
 		becomes, err := change(ctx, *found.copy())
 		if err != nil {
 			return err
@@ -171,23 +142,8 @@ func (s *Store) ChangeSaga(ctx context.Context, asked store.SagaLock, change fun
 // become is the instance after a change.
 func (i *saga) become(change store.SagaChange, now time.Time) *saga {
 	next := *i
-	next.SagaState, next.Definition = change.State, change.Definition
-	next.Done, next.Data = slices.Clone(change.State.Done), bytes.Clone(change.Data)
-	next.Reason, next.ChangedAt, next.EndedAt = cut(change.Reason), now, time.Time{}
-	next.Version++
-	next.vain, next.pause = 0, change.Timer.Set && next.Attempts > 0
-	switch {
-	case next.Status.Ended():
-		next.EndedAt, next.dueAt = now, time.Time{}
-	case change.Timer.Remove:
-		next.dueAt = time.Time{}
-	case change.Timer.Set:
-		next.dueAt, next.timer, next.takes = now.Add(change.Timer.After), next.Version, 0
-	}
-	next.log = append(slices.Clip(i.log), store.SagaEntry{
-		Version: next.Version, At: now, Event: change.Event, Step: i.Step, Undoing: i.Undoing, Attempts: i.Attempts,
-		Status: next.Status, Reason: next.Reason, Who: change.Who, Why: change.Why,
-	})
+	entry := next.Become(change, now)
+	next.log = append(slices.Clip(i.log), entry)
 	return &next
 }
 
@@ -260,7 +216,7 @@ func (s *Store) unlockSagas(w *work, committed bool) {
 		}
 		if committed && lock.next != s.sagas[id] {
 			s.sagas[id] = lock.next
-			if lock.next.due(s.clock.now()) {
+			if lock.next.IsDue(s.clock.now()) {
 				s.sagasDue.Ring()
 			}
 		}
@@ -268,8 +224,6 @@ func (s *Store) unlockSagas(w *work, committed bool) {
 		close(lock.done)
 	}
 }
-
-func (i *saga) due(now time.Time) bool { return !i.dueAt.IsZero() && !i.dueAt.After(now) }
 
 // TakeSagas leases and returns due instances; see [store.Sagas].
 func (s *Store) TakeSagas(ctx context.Context, wanted store.SagaWanted) ([]store.TakenSaga, error) {
@@ -284,23 +238,18 @@ func (s *Store) TakeSagas(ctx context.Context, wanted store.SagaWanted) ([]store
 	now := s.clock.now()
 	var due []*saga
 	for id, one := range s.sagas {
-		if one.Name == wanted.Name && one.Definition <= wanted.Definition && one.due(now) &&
-			(one.vain >= 2) == wanted.Suspect && s.sagaLocks[id] == nil {
+		if one.Name == wanted.Name && one.Definition <= wanted.Definition && one.IsDue(now) &&
+			(one.Vain >= rules.SuspectAfter) == wanted.Suspect && s.sagaLocks[id] == nil {
 			due = append(due, one)
 		}
 	}
 	slices.SortFunc(due, func(a, b *saga) int {
-		return cmp.Or(a.dueAt.Compare(b.dueAt), bytes.Compare(a.ID[:], b.ID[:]))
+		return cmp.Or(a.DueAt.Compare(b.DueAt), bytes.Compare(a.ID[:], b.ID[:]))
 	})
 	taken := make([]store.TakenSaga, min(wanted.Limit, len(due)))
 	for i := range taken {
 		next := *due[i]
-		next.dueAt = now.Add(wanted.Lease)
-		next.takes++
-		next.vain++
-		next.pause = false
-		s.sagas[next.ID] = &next
-		taken[i] = store.TakenSaga{Saga: *next.copy(), TimerVersion: next.timer, Takes: next.takes, Vain: next.vain}
+		taken[i], s.sagas[next.ID] = next.Take(wanted.Lease, now), &next
 	}
 	return taken, nil
 }
@@ -316,14 +265,12 @@ func (s *Store) PostponeSaga(ctx context.Context, taken store.TakenSaga, after t
 			return err
 		}
 		defer s.mu.Unlock()
-		found := lock.next
-		if found == nil || found.dueAt.IsZero() || found.timer != taken.TimerVersion || found.takes != taken.Takes {
+		if lock.next == nil {
 			return nil
 		}
-		next := *found
-		next.dueAt, next.pause = s.clock.now().Add(after), true
-		next.takes, next.vain = max(0, next.takes-1), max(0, next.vain-1)
-		lock.next = &next
+		if next := *lock.next; next.Postpone(taken, after, s.clock.now()) {
+			lock.next = &next
+		}
 		return nil
 	})
 }
@@ -333,7 +280,7 @@ func (s *Store) SagaPauses(_ context.Context, id dedup.ClaimID) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	found := s.sagas[id]
-	return found != nil && found.pause, nil
+	return found != nil && found.Pauses, nil
 }
 
 // SagasDue returns a channel that is signalled when a commit makes an instance due; see [store.Sagas].

@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 )
 
 // Sweep sweeps a whole part, regardless of order.Rows; see [store.Sweeping].
@@ -35,22 +36,15 @@ func (s *Store) Sweep(ctx context.Context, order store.SweepOrder) (store.Swept,
 }
 
 // forgetUntil returns each consumer's new cutoff for deleting claims, and saves it unless the order is dry.
-func (s *Store) forgetUntil(order store.SweepOrder) map[consumerName]time.Time {
+func (s *Store) forgetUntil(order store.SweepOrder) map[rules.Name]time.Time {
 	now, w := s.clock.now(), s.watched
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	until := make(map[consumerName]time.Time, len(w.consumers))
+	until := make(map[rules.Name]time.Time, len(w.consumers))
+	all := w.all()
 	for name, one := range w.consumers {
-		_, progress := w.seen(name)
-		if progress.After(now) {
-			progress = now
-		}
-		until[name] = one.forgotten
-		if due := latest(progress, now.Add(-order.Outage)).Add(-one.Retention); due.After(one.since) && due.After(one.forgotten) {
-			until[name] = due
-		}
-		if !order.Dry {
-			one.forgotten = until[name]
+		if until[name] = one.ForgetUntil(all, order.Outage, now); !order.Dry {
+			one.Forgotten = until[name]
 		}
 	}
 	return until
@@ -60,8 +54,8 @@ func (s *Store) forgetUntil(order store.SweepOrder) map[consumerName]time.Time {
 func (s *Store) Forgotten(_ context.Context, consumer store.Consumer) (time.Time, error) {
 	s.watched.mu.Lock()
 	defer s.watched.mu.Unlock()
-	if found := s.watched.consumers[named(consumer)]; found != nil {
-		return latest(found.forgotten, found.distrusted), nil
+	if found := s.watched.consumers[rules.NameOf(consumer)]; found != nil {
+		return found.Cutoff(), nil
 	}
 	return time.Time{}, nil
 }
@@ -71,7 +65,7 @@ type sweep struct {
 	*Store
 	order store.SweepOrder
 	now   time.Time
-	until map[consumerName]time.Time
+	until map[rules.Name]time.Time
 }
 
 // drop deletes the expired entries of all, or only counts them in a dry run.
@@ -98,41 +92,37 @@ func (s sweep) hasLetter(id dedup.ClaimID) bool {
 
 // sagaLives reports whether a record was taken on behalf of a saga that may ask for it.
 func (s sweep) sagaLives(one *record) bool {
-	saga := s.Store.sagas[one.saga]
+	saga := s.Store.sagas[one.Saga]
 	return saga != nil && saga.EndedAt.IsZero()
 }
 
 func (s sweep) claims(timed bool) int64 {
 	return drop(s, s.Store.claims, func(id dedup.ClaimID, one *claim) bool {
-		return one.timed == timed && one.record.Status.Terminal() && one.record.CompletedAt.Before(s.until[named(one.consumer)]) &&
+		return one.timed == timed && one.record.Status.Terminal() && one.record.CompletedAt.Before(s.until[rules.NameOf(one.consumer)]) &&
 			(one.record.Status != dedup.Failed || !s.hasLetter(id)) && !s.isDeferred(id)
 	})
 }
 
 func (s sweep) records() int64 {
 	return drop(s, s.Store.records, func(id dedup.ClaimID, one *record) bool {
-		due := s.until[named(one.consumer)]
-		if s.hasLetter(id) || s.isDeferred(id) || s.sagaLives(one) || s.settling[id] != nil {
-			return false
+		over := one.IsOver(s.until[rules.NameOf(one.Consumer)], s.order.Tombstones, s.now) &&
+			!s.hasLetter(id) && !s.isDeferred(id) && !s.sagaLives(one) && s.settling[id] == nil
+		if over && !s.order.Dry {
+			delete(s.calls, id)
 		}
-		if one.Status == dedup.Processing {
-			return (one.Released && one.reason != store.Repeated || one.consumer.Shadow) && one.LockedUntil.Before(due)
-		}
-		return (one.consumer.Shadow || one.Failure != dedup.ClassIndeterminate) &&
-			!one.ExpiresAt.After(s.now.Add(-s.order.Tombstones)) && one.CompletedAt.Before(due)
+		return over
 	})
 }
 
 func (s sweep) answers() (dropped int64) {
 	for id, one := range s.Store.records {
-		over := !one.answerEnd.IsZero() && !one.answerEnd.After(s.now) || !one.ExpiresAt.IsZero() && !one.ExpiresAt.After(s.now)
-		if !one.Status.Terminal() || !over || s.sagaLives(one) || one.answer.Body == nil && one.answer.Header == nil {
+		if until := one.AnswerUntil(); until.IsZero() || until.After(s.now) || s.sagaLives(one) {
 			continue
 		}
 		dropped++
 		if !s.order.Dry {
 			next := *one
-			next.answer = store.Answer{Code: one.answer.Code, Omitted: store.OmittedAge}
+			next.OmitAnswer(store.OmittedAge)
 			s.Store.records[id] = &next
 		}
 	}
@@ -143,14 +133,14 @@ func (s sweep) sagas() int64 {
 	return drop(s, s.Store.sagas, func(_ dedup.ClaimID, one *saga) bool {
 		s.watched.mu.Lock()
 		defer s.watched.mu.Unlock()
-		kept := s.watched.consumers[consumerName{name: one.Name}]
+		kept := s.watched.consumers[rules.Name{Name: one.Name}]
 		return !one.EndedAt.IsZero() && kept != nil && one.EndedAt.Before(s.now.Add(-kept.Retention))
 	})
 }
 
 func (s sweep) remains() int64 {
 	return drop(s, s.attempts, func(id dedup.ClaimID, one failures) bool {
-		return one.last.Before(s.until[named(one.consumer)]) && !s.isDeferred(id)
+		return one.last.Before(s.until[rules.NameOf(one.consumer)]) && !s.isDeferred(id)
 	})
 }
 
@@ -160,8 +150,8 @@ var _ store.Distrusting = (*Store)(nil)
 func (s *Store) Distrusted(_ context.Context, consumer store.Consumer) (time.Time, error) {
 	s.watched.mu.Lock()
 	defer s.watched.mu.Unlock()
-	if found := s.watched.consumers[named(consumer)]; found != nil {
-		return found.distrusted, nil
+	if found := s.watched.consumers[rules.NameOf(consumer)]; found != nil {
+		return found.Distrusted, nil
 	}
 	return time.Time{}, nil
 }
@@ -175,7 +165,7 @@ func (s *Store) Distrust(_ context.Context, order store.DistrustOrder) error {
 	defer s.mu.Unlock()
 	s.watched.mu.Lock()
 	defer s.watched.mu.Unlock()
-	found := s.watched.consumers[consumerName{name: order.Consumer}]
+	found := s.watched.consumers[rules.Name{Name: order.Consumer}]
 	if found == nil {
 		return fmt.Errorf("distrust claims: %w", store.ErrNoConsumer)
 	}
@@ -183,7 +173,7 @@ func (s *Store) Distrust(_ context.Context, order store.DistrustOrder) error {
 	if !order.Until.IsZero() && order.Until.Before(until) {
 		until = order.Until
 	}
-	found.distrusted = latest(found.distrusted, until)
+	found.Distrusted = rules.Latest(found.Distrusted, until)
 	s.noteRepair(store.RepairEntry{Consumer: order.Consumer, Verb: store.VerbDistrust, Who: order.Who, Why: order.Why})
 	return nil
 }

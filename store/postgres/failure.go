@@ -2,13 +2,13 @@ package postgres
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/flow"
 )
@@ -24,8 +24,8 @@ RETURNING attempts`
 
 // Fail counts a failed run of the handler, and dead-letters the message if it was the last attempt; see [store.Inbox].
 func (l *ledger) Fail(ctx context.Context, failure store.Failure) (store.Settlement, error) {
-	if err := checkFailure(failure); err != nil {
-		return store.Settlement{}, fmt.Errorf("record failure: %w", err)
+	if err := rules.CheckFailure(failure); err != nil {
+		return store.Settlement{}, err
 	}
 	// The handler's time limits don't apply to these writes.
 	failure.Claim.Wait, failure.Claim.IdleTimeout = 0, 0
@@ -46,10 +46,8 @@ func (l *ledger) fail(ctx context.Context, s db.Session, failure store.Failure, 
 	if err != nil {
 		return fmt.Errorf("count: %w", err)
 	}
-	letter := failure.Letter
-	letter.Class = failure.Class.After(settled.Attempts, failure.MaxAttempts)
-	letter.Attempts = settled.Attempts
-	if !letter.Class.Final() {
+	letter, final := rules.LetterAfter(failure, settled.Attempts)
+	if !final {
 		return nil
 	}
 	taken, err := runSteps(ctx, s, l.claimSteps(failure.Claim, consumer, true))
@@ -67,18 +65,6 @@ func (l *ledger) fail(ctx context.Context, s db.Session, failure store.Failure, 
 	return nil
 }
 
-func checkFailure(failure store.Failure) error {
-	switch {
-	case !failure.Class.Counted() && !failure.Class.Final():
-		return fmt.Errorf("Class: %q is not the message's fault", failure.Class)
-	case failure.MaxAttempts < 1:
-		return fmt.Errorf("MaxAttempts: %d is less than 1", failure.MaxAttempts)
-	case failure.Claim.Consumer.Shadow:
-		return errors.New("Claim.Consumer: a shadow consumer records no failures")
-	}
-	return nil
-}
-
 // storeLetter stores a letter once and counts it after that.
 const storeLetter = `
 INSERT INTO oncebox.dead_letter AS letter
@@ -89,8 +75,8 @@ DO UPDATE SET seen = letter.seen + 1, last_at = clock_timestamp()`
 
 // Quarantine stores a dead letter without a claim; see [store.Inbox].
 func (l *ledger) Quarantine(ctx context.Context, letter store.DeadLetter) error {
-	if !letter.Class.Final() {
-		return fmt.Errorf("quarantine: Class: %q does not end a message's way", letter.Class)
+	if err := rules.CheckQuarantine(letter); err != nil {
+		return err
 	}
 	consumer, err := l.db.Register(ctx, letter.Consumer)
 	if err != nil {

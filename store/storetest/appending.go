@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -170,17 +171,9 @@ func lockKeys(t *testing.T, b bench) {
 	failures := make(chan error, 16)
 	for i := range 16 {
 		go func() {
-			unit, held, err := b.Inbox.Begin(t.Context(), claimOf(t, string(rune('a'+i))))
-			if err == nil && held != nil {
-				err = errors.New("held")
-			}
-			if err == nil {
-				one, two := note("x", "1"), note("y", "2")
-				one.LockKey, two.LockKey = true, true
-				if i%2 == 0 {
-					one, two = two, one
-				}
-				err = errors.Join(b.Outbox.Append(unit.Context(t.Context()), one, two), unit.Commit(t.Context()))
+			err := sendLocked(t, b, i)
+			for b.Conflicts && errors.Is(err, store.ErrConflict) {
+				err = sendLocked(t, b, i)
 			}
 			failures <- err
 		}()
@@ -189,6 +182,20 @@ func lockKeys(t *testing.T, b bench) {
 		require.NoError(t, <-failures)
 	}
 	require.Len(t, reader.payloads(), 32)
+}
+
+// sendLocked commits a unit that locks two keys, in an order that depends on its number.
+func sendLocked(t *testing.T, b bench, number int) error {
+	unit, held, err := b.Inbox.Begin(t.Context(), claimOf(t, string(rune('a'+number))))
+	if err != nil || held != nil {
+		return cmp.Or(err, errors.New("held"))
+	}
+	one, two := note("x", "1"), note("y", "2")
+	one.LockKey, two.LockKey = true, true
+	if number%2 == 0 {
+		one, two = two, one
+	}
+	return errors.Join(b.Outbox.Append(unit.Context(t.Context()), one, two), unit.Commit(t.Context()))
 }
 
 // later is a message that waits for an hour, and has its id as its payload.
@@ -304,7 +311,15 @@ func cancelTwice(t *testing.T, b bench) {
 		if commits {
 			end, want = first.Commit, 0
 		}
-		go func() { ended <- end(t.Context()) }()
+		if b.Conflicts {
+			_, err := b.cancelIn(second.Context(t.Context()), store.Delayed{Topic: "notes", ID: id})
+			require.ErrorIs(t, err, store.ErrConflict)
+			require.ErrorIs(t, second.Commit(t.Context()), store.ErrConflict)
+			ended <- end(t.Context())
+			second = b.take(claimOf(t, id+" 2"))
+		} else {
+			go func() { ended <- end(t.Context()) }()
+		}
 		require.Equal(t, want, b.cancel(second, id, ""), id)
 		require.NoError(t, errors.Join(<-ended, second.Commit(t.Context())))
 	}

@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"sync"
 	"testing"
@@ -214,9 +215,10 @@ func batching() []fact {
 			} else {
 				err := batch.Commit(t.Context())
 				require.ErrorIs(t, err, store.ErrAborted)
-				var fault *store.ClaimError
-				require.ErrorAs(t, err, &fault)
-				require.Equal(t, 1, fault.Claim)
+				if fault, named := errors.AsType[*store.ClaimError](err); named || !b.Conflicts {
+					require.ErrorAs(t, err, &fault)
+					require.Equal(t, 1, fault.Claim)
+				}
 			}
 			b.written()
 			require.NoError(t, b.takeAll(asked(t, "1", "2", "3")...).Rollback(t.Context()))

@@ -15,7 +15,7 @@ import (
 // letterOf is the letter of a message that stood for claim.
 func letterOf(claim store.Claim) store.DeadLetter {
 	return store.DeadLetter{
-		Consumer: claim.Consumer, ClaimID: claim.ID, Reason: "no such account", Topic: "orders", MessageID: "m-1",
+		Consumer: claim.Consumer, ClaimID: claim.ID, Scope: claim.Scope, Reason: "no such account", Topic: "orders", MessageID: "m-1",
 		Metadata: map[string]string{"order_id": "1"}, Payload: []byte(`{}`),
 	}
 }
@@ -99,7 +99,7 @@ func deadLetters() []fact {
 			require.Len(t, letters, 1)
 			got := letters[0]
 			require.Equal(t, letter.ID(), got.ID)
-			letter.Consumer.Retention, got.Consumer.Retention = 0, 0
+			letter.Consumer.Retention, got.Consumer.Retention, letter.Scope = 0, 0, ""
 			require.Equal(t, letter, got.DeadLetter)
 			require.False(t, got.FirstAt.IsZero())
 		}},

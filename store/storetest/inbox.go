@@ -215,7 +215,11 @@ func claimingAlso() []fact {
 			b.write(first, "first")
 			b.write(second, "second")
 			require.NoError(t, first.Commit(t.Context()))
-			require.Equal(t, dedup.Completed, b.also(second, claimOf(t, "do")).Record.Status)
+			seen := dedup.Completed
+			if b.Conflicts {
+				seen = dedup.Processing // its snapshot lacks the effect
+			}
+			require.Equal(t, seen, b.also(second, claimOf(t, "do")).Record.Status)
 			require.NoError(t, second.Commit(t.Context()))
 			b.written("first", "second")
 		}},

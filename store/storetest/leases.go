@@ -59,7 +59,9 @@ func leases() []fact {
 			require.NoError(t, b.Outbox.Leave(t.Context(), one))
 			found := b.lease(two, time.Minute).Buckets[3].Cursor
 			require.Greater(t, found.Epoch, cursor.Epoch)
-			cursor.Relay, cursor.Epoch = two, found.Epoch
+			if cursor.Relay, cursor.Epoch = two, found.Epoch; b.Queue {
+				cursor.Ahead = store.UnknownAhead
+			}
 			require.Equal(t, cursor, found)
 		}},
 		{"the age of a cursor counts from when what is ahead of it was known last", withOutbox, func(t *testing.T, b bench) {
@@ -69,8 +71,10 @@ func leases() []fact {
 			require.NoError(t, b.Outbox.Save(t.Context(), cursor))
 			require.Greater(t, b.lease(one, time.Minute).Buckets[0].SavedAgo, 200*time.Millisecond)
 			cursor.Ahead = 1
+			saving := time.Now()
 			require.NoError(t, b.Outbox.Save(t.Context(), cursor))
-			require.Less(t, b.lease(one, time.Minute).Buckets[0].SavedAgo, 200*time.Millisecond)
+			age := b.lease(one, time.Minute).Buckets[0].SavedAgo
+			require.Less(t, age, time.Since(saving)+100*time.Millisecond)
 		}},
 		{"a fresh relay fences its former life off", withOutbox, func(t *testing.T, b bench) {
 			old := b.lease(one, time.Minute).Buckets[0].Cursor

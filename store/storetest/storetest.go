@@ -35,6 +35,9 @@ type Backend struct {
 	Letters store.DeadLetters
 	// Repeats declares that the store cannot detect savepoints, and so stores repeated messages again.
 	Repeats bool
+	// Conflicts declares that its transactions read a snapshot and don't wait for each other, and Queue that its outbox
+	// deletes what a cursor has passed; see package store.
+	Conflicts, Queue bool
 	// Outbox and Operator are the store's outbox roles. [store.HoldupReader] is looked for in Outbox.
 	Outbox   store.Outbox
 	Operator store.Operator
@@ -83,7 +86,7 @@ func claimFor(t testing.TB, consumer store.Consumer, key dedup.Key) store.Claim 
 	}
 	id, err := identify(consumer.Name, key)
 	require.NoError(t, err)
-	return store.Claim{ID: id, Consumer: consumer, At: key.At}
+	return store.Claim{ID: id, Consumer: consumer, Scope: key.Scope, At: key.At}
 }
 
 // bench is a backend with the steps that tests repeat.

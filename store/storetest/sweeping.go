@@ -272,12 +272,16 @@ func expiring() []fact {
 			require.Equal(t, []string{"1"}, reader.payloads())
 			require.Zero(t, b.expire(store.SweepPublished), "it is not old")
 			b.advance(25 * time.Hour)
-			require.EqualValues(t, 1, b.expire(store.SweepPublished))
+			kept := 1
+			if b.Queue {
+				kept = 0
+			}
+			require.EqualValues(t, kept, b.expire(store.SweepPublished))
 			b.commit("2", note("a", "2"))
 			b.advance(48 * time.Hour)
 			require.Zero(t, b.expire(store.SweepPublished), "it is not published")
 			require.Equal(t, []string{"2"}, reader.payloads())
-			require.EqualValues(t, 1, b.expire(store.SweepPublished))
+			require.EqualValues(t, kept, b.expire(store.SweepPublished))
 			b.anHourLater()
 			require.Equal(t, []string{"late"}, reader.payloads())
 		}},

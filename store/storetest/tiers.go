@@ -98,7 +98,7 @@ var (
 const (
 	nothingTested = "nothing was tested: the Backend lacks the roles"
 	// neverTested are the roles of package store that no fact is about.
-	neverTested = "Advising, Auditing, Checking, DeferralOperator, DeferralReader, Erasing, Forecasting, Leftovers, Limited, " +
+	neverTested = "Advising, Auditing, Bounded, Checking, DeferralOperator, DeferralReader, Erasing, Forecasting, Leftovers, Limited, " +
 		"Listening, ParkedCounter, Probing, ReportFinder, Retiring, SagaTimers, Watchful"
 )
 

@@ -234,9 +234,11 @@ func overviews() []fact {
 			require.WithinDuration(t, b.now(), view.Now, time.Minute)
 			var names []string
 			for _, one := range view.Tables {
-				names = append(names, one.Name)
+				if one.Name != "provider_keys" { // a store may keep them in their records
+					names = append(names, one.Name)
+				}
 			}
-			require.Equal(t, strings.Fields("attempts claims dead_letters outbox provider_keys records saga_log sagas"), names)
+			require.Equal(t, strings.Fields("attempts claims dead_letters outbox records saga_log sagas"), names)
 			require.Len(t, view.Sweeps, len(store.SweepParts()))
 			for i, part := range store.SweepParts() {
 				require.Equal(t, store.SweepState{Part: part}, view.Sweeps[i])

@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
@@ -107,8 +108,7 @@ response_omitted = CASE WHEN response_header IS NULL AND response_body IS NULL T
 response_header = NULL, response_body = NULL, response_digest = NULL, response_sealed = false`
 )
 
-// eraseRecord stores key and scope as if they had been withheld, if the person is in one of them. Consumers know the
-// record in that form too, and the next run of its intent puts them back for reconcilers.
+// eraseRecord withholds key and scope, if the person is in one of them.
 func eraseRecord(ctx context.Context, s *Store, p place, order store.ErasureOrder) (bool, error) {
 	var key dedup.Key
 	var state string
@@ -120,14 +120,15 @@ func eraseRecord(ctx context.Context, s *Store, p place, order store.ErasureOrde
 	} else if err != nil {
 		return false, err
 	}
-	if !isState(state) {
+	if !rules.IsState(state) {
 		state = ""
 	}
 	_, inScope := order.Fields["scope"]
 	_, inKey := order.Fields["idempotency_key"]
-	withhold := (inScope || inKey) && !isRun(key.Scope) && !(store.Unresolved{Key: key}).Withheld()
-	scope, id := store.RecordClaim{Key: key, WithholdKey: withhold}.KeptKey()
-	return s.update(ctx, p, order.Key, emptyRecord, scope, id, state)
+	if inScope || inKey {
+		key = rules.ErasedKey(key)
+	}
+	return s.update(ctx, p, order.Key, emptyRecord, key.Scope, key.ID, state)
 }
 
 // renameCall keeps two calls apart that differed only in what is erased.

@@ -7,12 +7,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
@@ -138,22 +138,11 @@ func openSaga(keys seal.AEAD, one *store.Content) (err error) {
 	return err
 }
 
-// isState reports whether a record's last_error is no error, but state that consumers read. Package consumer has the last.
-func isState(reason string) bool {
-	return reason == store.Forestalled || reason == store.Repeated || reason == "handed over: it had no effect, and another handler is to run it"
-}
-
-// isRun reports whether a scope may be that of a job's run, from which the job reads the run's time.
-func isRun(scope string) bool {
-	_, err := time.Parse(time.RFC3339, scope)
-	return err == nil
-}
-
 func openRecord(keys seal.AEAD, one *store.Content) error {
-	if isState(text(one, "last_error")) {
+	if rules.IsState(text(one, "last_error")) {
 		field(one, "last_error").Value = nil
 	}
-	if isRun(text(one, "scope")) {
+	if rules.IsRun(text(one, "scope")) {
 		field(one, "scope").Needed, field(one, "idempotency_key").Needed = true, true
 	}
 	sealed := text(one, "response_sealed") == "true"

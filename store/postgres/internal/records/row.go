@@ -8,8 +8,8 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
@@ -47,25 +47,18 @@ func (s *Store) findCall(id dedup.ClaimID, scope string, into **store.HeldRecord
 }
 
 // Encrypt replaces an answer with its encrypted form, if the store encrypts and its consumer has not.
-func Encrypt(s *Store, id dedup.ClaimID, answer *store.Answer) error {
-	if !s.db.Encrypts() || answer.Sealed || answer.Omitted != "" || len(answer.Header)+len(answer.Body) == 0 {
-		return nil
-	}
-	body, err := seal.Answer(s.db.Keys, id, answer.Header, answer.Body)
-	answer.Header, answer.Body, answer.Sealed = nil, body, true
+func Encrypt(s *Store, id dedup.ClaimID, answer *store.Answer) (err error) {
+	*answer, err = rules.Encrypted(s.db.Keys, id, *answer)
 	return err
 }
 
-// opened returns a record with its answer decrypted. If the store lacks the key, the answer's consumer may have it.
+// opened returns a record with its answer decrypted.
 func (s *Store) opened(id dedup.ClaimID, row *recordRow) (*store.HeldRecord, error) {
 	held, err := row.held()
-	if err != nil || !held.Answer.Sealed {
-		return held, err
+	if err == nil {
+		held.Answer = rules.Decrypted(s.db.Keys, id, held.Answer)
 	}
-	if header, body, err := seal.OpenAnswer(s.db.Keys, id, held.Answer.Body); err == nil {
-		held.Answer.Header, held.Answer.Body, held.Answer.Sealed = header, body, false
-	}
-	return held, nil
+	return held, err
 }
 
 // recordRow is a row of idempotency_store.
