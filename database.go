@@ -7,6 +7,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -22,7 +23,7 @@ import (
 )
 
 // Database is where a service keeps its claims, and where its handlers write. Tx is the type of their transaction.
-// [Postgres], [Pool] and [SQL] return one.
+// [Postgres], [Pool], [SQL] and [On] return one.
 type Database[Tx any] struct {
 	open     func(Config) (database, error)
 	txFrom   func(context.Context) (Tx, error)
@@ -46,6 +47,8 @@ type database struct {
 	config postgres.Config
 	pool   *pgxpool.Pool // nil on database/sql
 	owned  bool          // the service closes the pool
+	// backend is set instead of the others for a store that is not Postgres.
+	backend preparer
 	// onConn calls use with a connection of pgx, or fails with errNoPgx.
 	onConn func(ctx context.Context, use func(*pgx.Conn) error) error
 }
@@ -141,6 +144,52 @@ func openSQL(db *sql.DB, config postgres.Config, service Config) (database, erro
 	}}, err
 }
 
+// Backend is a store other than Postgres, such as that of package store/mongodb. Tx is what its handlers write with.
+type Backend[Tx any] interface {
+	Store
+	store.Checking
+	// Prepare creates or upgrades what the store needs, for [Config].Migrate.
+	Prepare(ctx context.Context) error
+	// TxFrom returns what the handler of ctx writes with, or [store.ErrNoTx].
+	TxFrom(ctx context.Context) (Tx, error)
+}
+
+// preparer is the part of a [Backend] that does not depend on Tx.
+type preparer interface {
+	store.Checking
+	Prepare(ctx context.Context) error
+}
+
+// On is the database of a backend, which the service leaves open. Its Append must find a transaction of the program's own
+// in the context, for [Service.PublishTx]. Keys for encryption belong in the backend's own configuration.
+func On[Tx any](backend Backend[Tx]) Database[Tx] {
+	open := func(service Config) (database, error) {
+		switch value := reflect.ValueOf(backend); {
+		case backend == nil, value.Kind() == reflect.Pointer && value.IsNil():
+			return database{}, errors.New("its store is nil; check the error of what has returned it")
+		case service.Encryption != nil:
+			return database{}, errors.New("Config.Encryption does not reach a store that is given to On: set it in the store's own Config")
+		}
+		return database{store: backend, backend: backend}, nil
+	}
+	txFrom := func(ctx context.Context) (Tx, error) { return backend.TxFrom(ctx) }
+	return Database[Tx]{open, txFrom, func(st Store, _ Tx) store.Appender { return st }}
+}
+
+// prepareBackend is prepare for a [Backend].
+func (d database) prepareBackend(ctx context.Context, migrate bool) error {
+	asking, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	err := d.backend.Check(asking, store.UseService)
+	switch {
+	case !errors.Is(err, store.ErrNoTables):
+		return err
+	case !migrate:
+		return fmt.Errorf("%w, or set Config.Migrate", err)
+	}
+	return d.backend.Prepare(ctx)
+}
+
 // unusable stands in for a database whose configuration is wrong, so that the rest of a service can be checked.
 func unusable(cause error) database {
 	opened, _ := openSQL(sql.OpenDB(refusing{cause}), postgres.Config{}, Config{}) // the zero Config is valid
@@ -156,6 +205,9 @@ func (r refusing) Driver() driver.Driver                        { return r }
 
 // prepare migrates if asked to, and fails unless this release works on the tables.
 func (d database) prepare(ctx context.Context, migrate, needsFlow bool) error {
+	if d.backend != nil {
+		return d.prepareBackend(ctx, migrate)
+	}
 	options, command := migrations.Options{Schema: d.config.Schema}, "oncebox migrate up"
 	if d.config.Schema != "" && d.config.Schema != postgres.DefaultSchema {
 		command += fmt.Sprintf(" --schema %q", d.config.Schema)

@@ -226,6 +226,9 @@ func (d *dispatcher) key(msg *message.Message) (dedup.Key, error) {
 		return standIn(msg), nil
 	}
 	id, err := r.key(value)
+	if r.tenant != nil {
+		return dedup.Key{Scope: r.tenant(value), ID: dedup.JoinParts(r.name, id)}, err
+	}
 	return dedup.Key{Scope: r.name, ID: id}, err
 }
 

@@ -33,6 +33,9 @@ type Type[T any] struct {
 	// Key returns what identifies the intent, or "" if the message lacks it, which dead-letters the message. Combine
 	// several parts with [dedup.JoinParts].
 	Key func(T) string
+	// Tenant returns whose the intent is, in 1 to 128 bytes: the same key in two tenants is two intents. It becomes the scope of
+	// the key, by which a sharded store keeps the claim with the tenant's data. Adding or removing it changes the keys.
+	Tenant func(T) string
 	// Same returns what must be equal in all messages with one key, such as []any{o.GetCents(), o.GetCurrency()}. It is
 	// compared as JSON. A message that reuses a key with other values is dead-lettered.
 	Same func(T) any
@@ -75,6 +78,10 @@ func (t Type[T]) apply(k *kind) {
 			return "", errors.New("is missing or empty")
 		}
 	}
+	if t.Tenant != nil {
+		k.keyedBy += " within a Tenant"
+		k.tenant = func(v reflect.Value) string { return t.Tenant(as[T](v)) }
+	}
 	if t.Same != nil {
 		k.same, k.unclearSame = []compared{{"same", func(v reflect.Value) (any, error) { return tags.Comparable(t.Same(as[T](v))) }}}, nil
 	}
@@ -114,6 +121,7 @@ type kind struct {
 	aliases       []string
 	key, order    func(reflect.Value) (string, error)    // nil if it has none
 	version       func(reflect.Value) (versioned, error) // likewise
+	tenant        func(reflect.Value) string             // likewise
 	same          []compared
 	noFingerprint bool
 	decode        func([]byte) (reflect.Value, error)

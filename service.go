@@ -101,7 +101,7 @@ func New[Tx any](db Database[Tx], config Config) *Service[Tx] {
 	s := &Service[Tx]{txFrom: db.txFrom, appender: db.appender}
 	config.Logger = logs.Or(config.Logger)
 	s.config, s.runner = config, sync.OnceValues(s.newRunner)
-	err := errors.New("missing; use Postgres, Pool or SQL")
+	err := errors.New("missing; use Postgres, Pool, SQL or On")
 	if db.open != nil {
 		s.db, err = db.open(config)
 	}

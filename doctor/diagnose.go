@@ -16,9 +16,14 @@ type finder func(subject, format string, args ...any)
 
 // checks returns all checks. Findings of equal severity are reported in this order.
 func checks() []check {
+	return slices.Concat(storeChecks(), streamChecks(), serverChecks(), transactionChecks())
+}
+
+// storeChecks find nothing in the facts that a store without a Postgres server leaves empty.
+func storeChecks() []check {
 	return slices.Concat(
 		schemaChecks(), retentionChecks(), transactionalChecks(), leaseChecks(), connectionChecks(),
-		consumerChecks(), cleanupChecks(), keptChecks(), troubleChecks(), outboxChecks(), streamChecks(), serverChecks(), transactionChecks(),
+		consumerChecks(), cleanupChecks(), keptChecks(), troubleChecks(), outboxChecks(),
 	)
 }
 
@@ -36,7 +41,11 @@ func Rules() []Rule {
 // Diagnose checks facts against all rules and returns the findings, most severe first, or nil if there are none.
 func Diagnose(facts Facts) []Finding {
 	var findings []Finding
-	for _, one := range checks() {
+	all := checks()
+	if facts.noServer {
+		all = storeChecks()
+	}
+	for _, one := range all {
 		seen := make(map[string]bool) // processes of one consumer have the same fault
 		one.look(facts, func(subject, format string, args ...any) {
 			if !seen[subject] {

@@ -35,7 +35,8 @@ type Facts struct {
 	// Address describes the doctor's connection string. Services usually have the same one.
 	Address Address
 
-	leftOut []leftOut
+	leftOut  []leftOut
+	noServer bool // they are from GatherStore
 }
 
 // leftOut is a rule that can't be checked, with what the store lacks for it.

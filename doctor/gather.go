@@ -41,6 +41,15 @@ func Gather(ctx context.Context, pool *pgxpool.Pool, st Store, options migration
 	return facts, nil
 }
 
+// GatherStore is [Gather] for a store that is not on Postgres. It leaves out the facts about a server.
+func GatherStore(ctx context.Context, st Store) (Facts, error) {
+	facts := Facts{Readable: true, noServer: true}
+	if err := facts.fromStore(ctx, st); err != nil {
+		return Facts{}, fmt.Errorf("gather facts: %w", err)
+	}
+	return facts, nil
+}
+
 // addressOf counts each server once, even if it is tried both with and without TLS.
 func addressOf(config *pgx.ConnConfig) Address {
 	servers := map[string]bool{net.JoinHostPort(config.Host, strconv.Itoa(int(config.Port))): true}
@@ -67,7 +76,7 @@ func (f *Facts) fromStore(ctx context.Context, st Store) (err error) {
 		if f.Restored, err = outbox.Restored(ctx); err != nil {
 			return err
 		}
-	} else {
+	} else if !f.noServer {
 		f.leftOut = append(f.leftOut, leftOut{"outbox-restored", "the method Restored"})
 	}
 	if reader, can := st.(store.DeferralReader); !can {

@@ -9,7 +9,7 @@ func transactionalChecks() []check {
 			Name: "writes-elsewhere", Severity: Wrong,
 			Means:  "A handler has never used its claim's transaction: it writes through the pool, or to another database",
 			Hurts:  "A crash between the two commits either repeats the write or loses it",
-			Remedy: "Write through postgres.TxFrom (or SQLTxFrom), and keep the store in the same database as the business tables. For outside effects, use a leased consumer",
+			Remedy: "Write through postgres.TxFrom (or SQLTxFrom), on MongoDB with the handler's context and no session of its own, and keep the store in the same database as the business tables. For outside effects, use a leased consumer",
 		},
 		func(f Facts, find finder) {
 			for _, one := range f.current() {

@@ -19,6 +19,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/keys"
 	"github.com/oncebox/oncebox/cmd/internal/relay"
 	"github.com/oncebox/oncebox/cmd/internal/repair"
+	"github.com/oncebox/oncebox/doctor"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
@@ -132,6 +133,21 @@ func connected(command *cobra.Command, connections int32, use func(*pgxpool.Pool
 		return fmt.Errorf("connect to %s: %w", called, err)
 	}
 	return use(pool)
+}
+
+// examineStore does not refuse tables that are missing: that is a finding.
+func examineStore(command *cobra.Command) (findings []doctor.Finding, err error) {
+	options := cli.SchemaOf(command)
+	err = connected(command, connections, func(pool *pgxpool.Pool) error {
+		st, err := postgres.New(pool, postgres.Config{Schema: options.Schema})
+		if err != nil {
+			return err
+		}
+		facts, err := doctor.Gather(command.Context(), pool, st, options)
+		findings = doctor.Diagnose(facts)
+		return err
+	})
+	return findings, err
 }
 
 // factsOfDatabase reads what a design document says about the database. The tables need not exist.

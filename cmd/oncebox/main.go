@@ -17,19 +17,14 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
-	"runtime/debug"
 	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/cmd/internal/commands"
 	"github.com/oncebox/oncebox/cmd/internal/design/designer"
-	"github.com/oncebox/oncebox/cmd/internal/erase"
-	"github.com/oncebox/oncebox/cmd/internal/keys"
-	"github.com/oncebox/oncebox/cmd/internal/reconcile"
-	"github.com/oncebox/oncebox/cmd/internal/relay"
-	"github.com/oncebox/oncebox/cmd/internal/repair"
-	"github.com/oncebox/oncebox/cmd/internal/top"
+	"github.com/oncebox/oncebox/cmd/internal/examine"
 )
 
 func main() {
@@ -50,39 +45,9 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	return cli.Run(ctx, root, openPostgres)
 }
 
-// version returns the module version from the build information.
-func version() string {
-	if built, ok := debug.ReadBuildInfo(); ok && built.Main.Version != "" {
-		return built.Main.Version
-	}
-	return "(devel)"
-}
-
 func rootCommand() *cobra.Command {
-	root := &cobra.Command{
-		Use: "oncebox", Short: "Message consumers that take effect once",
-		Long: "Inspect, clean up and repair oncebox's tables. Set " + cli.DSNVariable + " to your database.\n\n" +
-			"Exit status: 0 success, 1 failure, 2 usage error, 3 something is pending or needs attention.\n" +
-			"For shell completion, see `oncebox completion --help`.",
-		SilenceUsage: true, SilenceErrors: true, Version: version(),
-	}
-	root.SetVersionTemplate("{{.Version}}\n")
-	group := func(title string, commands ...*cobra.Command) {
-		root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
-		for _, one := range commands {
-			one.GroupID = title
-		}
-		root.AddCommand(commands...)
-	}
-	group("Look",
-		repair.ConsoleCommand(), doctorCommand(), repair.StoryCommand(), top.StuckCommand(), top.Command(), repair.TrailCommand())
-	group("Repair",
-		repair.ClaimsCommand(), repair.DeadCommand(), repair.DeferredCommand(), erase.Command(), repair.JobsCommand(),
-		repair.OutboxCommand(), reconcile.Command(), repair.RecordsCommand(),
-		relay.Command(), repair.ResendCommand(), repair.SagaCommand())
-	group("Set up", keys.KeysetCommand(), migrateCommand(), repair.SweepCommand())
-	group("Develop", benchCommand(), designer.Command(factsOfDatabase), keys.Command())
-	root.SetHelpCommandGroupID("Look")
-	root.SetCompletionCommandGroupID("Set up")
-	return root
+	return commands.Root(commands.Own{
+		Variable: cli.DSNVariable, Keeps: "tables", Doctor: examine.Command(examineStore), Migrate: migrateCommand(),
+		Develop: []*cobra.Command{benchCommand(), designer.Command(factsOfDatabase)},
+	})
 }

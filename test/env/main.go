@@ -1,10 +1,10 @@
 // Command env starts the real servers that tests and demos need, tells a command where they
 // are, runs it, and cleans up:
 //
-//	go run ./test/env [-postgres] [-nats] [-kafka] [-rabbitmq] [-redis] [-prometheus] [-pgbouncer] [-chromium] [-durable] -- command arguments…
+//	go run ./test/env [-postgres] [-mongodb] [-mongodb-sharded] [-nats] [-kafka] [-rabbitmq] [-redis] [-prometheus] [-pgbouncer] [-chromium] [-durable] -- command arguments…
 //
 // Without a choice it starts them all. The command finds their addresses in
-// ONCEBOX_POSTGRES_DSN, ONCEBOX_NATS_URL, ONCEBOX_KAFKA_BROKERS, ONCEBOX_AMQP_URL with
+// ONCEBOX_POSTGRES_DSN, ONCEBOX_MONGODB_URL, ONCEBOX_MONGODB_SHARDED_URL, ONCEBOX_NATS_URL, ONCEBOX_KAFKA_BROKERS, ONCEBOX_AMQP_URL with
 // ONCEBOX_AMQP_MANAGEMENT_URL, and ONCEBOX_REDIS_URL; a server that these name already is used
 // as it is. Prometheus, PgBouncer and Chromium are installed and not started, since each test has one of its own.
 // The exit status is the command's.
@@ -41,10 +41,12 @@ func run(args []string) (status int, err error) {
 	flags := flag.NewFlagSet("env", flag.ContinueOnError)
 	var started servers
 	defer started.stop()
-	durable := flags.Bool("durable", false, "run Postgres with fsync, as in production")
+	durable := flags.Bool("durable", false, "as in production: run Postgres with fsync, and MongoDB with three members")
 	starters := map[string]func(context.Context) error{
-		"postgres": func(ctx context.Context) error { return started.postgres(ctx, *durable) },
-		"nats":     started.nats, "kafka": started.kafka, "rabbitmq": started.rabbitmq, "redis": started.redis,
+		"postgres":        func(ctx context.Context) error { return started.postgres(ctx, *durable) },
+		"mongodb":         func(ctx context.Context) error { return started.mongodb(ctx, false, *durable) },
+		"mongodb-sharded": func(ctx context.Context) error { return started.mongodb(ctx, true, *durable) },
+		"nats":            started.nats, "kafka": started.kafka, "rabbitmq": started.rabbitmq, "redis": started.redis,
 		"prometheus": providePrometheus, "pgbouncer": pgbouncer.provide, "chromium": browser.provide,
 	}
 	wanted := make(map[string]*bool)

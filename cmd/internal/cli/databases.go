@@ -91,9 +91,9 @@ func AsksOne(command *cobra.Command) *cobra.Command {
 			return run(command, args)
 		case len(all) > 1:
 			return WrongUse("--database is missing: this command runs on one database; there are: %s", namesOf(all))
-		case os.Getenv(DSNVariable) != "" && !command.Flags().Changed("database"):
+		case os.Getenv(Variable(command)) != "" && !command.Flags().Changed("database"):
 			return WrongUse("--database is missing: $%s and $%s are both set, and may name different ones; --database %s is that of $%s, or unset that",
-				DatabasesVariable, DSNVariable, all[0].Name, DatabasesVariable)
+				DatabasesVariable, Variable(command), all[0].Name, DatabasesVariable)
 		}
 		return run(on(command, &Answer{Database: all[0]}, false), args)
 	}

@@ -13,6 +13,17 @@ import (
 // DSNVariable names the database, unless there are several.
 const DSNVariable = "ONCEBOX_POSTGRES_DSN"
 
+// MongoVariable is the same for the command on MongoDB.
+const MongoVariable = "ONCEBOX_MONGODB_URL"
+
+// Variable returns the one of these that the running command reads.
+func Variable(command *cobra.Command) string {
+	return cmp.Or(command.Root().Annotations[VariableNote], DSNVariable)
+}
+
+// VariableNote is the annotation of the root command that [Variable] returns.
+const VariableNote = "variable"
+
 // Opened is a store that is open.
 type Opened struct {
 	// Store has the roles that its backend offers. Commands ask for theirs by [Role].

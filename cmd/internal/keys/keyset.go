@@ -48,7 +48,7 @@ func rotateCommand() *cobra.Command {
 			"that.\n\n" +
 			"Older keys stay in the keyset to decrypt what is stored. The command only reads the environment\n" +
 			"variable: set it to the output, and restart every process that uses it. A rolling restart is safe.\n\n" +
-			"--keep drops older keys. It first looks in the database of " + cli.DSNVariable + ", and refuses to drop\n" +
+			"--keep drops older keys. It first looks in the database, and refuses to drop\n" +
 			"a key that messages, dead letters or sagas still need.",
 		Args: noKeyset,
 		RunE: func(command *cobra.Command, _ []string) error {
@@ -99,7 +99,7 @@ func refuseLoss(command *cobra.Command, before, kept *sealed.Keys) error {
 	stored, err := ciphertexts(command)
 	switch {
 	case err == nil:
-	case os.Getenv(cli.DatabasesVariable) == "" && (os.Getenv(cli.DSNVariable) == "" || errors.Is(err, store.ErrNoTables) && !command.Flags().Changed("schema")):
+	case os.Getenv(cli.DatabasesVariable) == "" && (os.Getenv(cli.Variable(command)) == "" || errors.Is(err, store.ErrNoTables) && !command.Flags().Changed("schema")):
 		command.PrintErrln("warning: not checked whether stored messages or sagas need a key that is dropped:", err)
 	default:
 		return fmt.Errorf("can't check whether a key that --keep drops is still needed; --force goes on without: %w", err)
@@ -124,7 +124,7 @@ func ciphertexts(command *cobra.Command) (all []Ciphertexts, err error) {
 		return err
 	}
 	listed, err := cli.Listed(command)
-	if err == nil && (listed == nil || os.Getenv(cli.DSNVariable) != "") {
+	if err == nil && (listed == nil || os.Getenv(cli.Variable(command)) != "") {
 		err = cli.InSession(command, ask)
 	}
 	for _, one := range listed {

@@ -1,4 +1,5 @@
-package main
+// Package examine has `oncebox doctor`.
+package examine
 
 import (
 	"fmt"
@@ -7,16 +8,15 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/doctor"
 	"github.com/oncebox/oncebox/doctor/source"
-	"github.com/oncebox/oncebox/store/postgres"
 )
 
-func doctorCommand() *cobra.Command {
+// Command returns the command. ofStore examines the database that the environment variable names, or the chosen one.
+func Command(ofStore func(*cobra.Command) ([]doctor.Finding, error)) *cobra.Command {
 	var folders []string
 	command := &cobra.Command{
 		Use:   "doctor [folder]...",
@@ -36,12 +36,12 @@ func doctorCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if len(folders) == 0 || os.Getenv(cli.DSNVariable) != "" || cli.Chosen(command).Name != "" {
-				ofStore, err := examineStore(command)
+			if len(folders) == 0 || os.Getenv(cli.Variable(command)) != "" || cli.Chosen(command).Name != "" {
+				found, err := ofStore(command)
 				if err != nil {
 					return err
 				}
-				findings = append(ofStore, findings...)
+				findings = append(found, findings...)
 				doctor.Sort(findings)
 			}
 			return tellFindings(cli.PageOf(command), findings)
@@ -60,21 +60,6 @@ func onlyFolders(command *cobra.Command, args []string) error {
 		}
 	}
 	return nil
-}
-
-// examineStore does not refuse tables that are missing: that is a finding.
-func examineStore(command *cobra.Command) (findings []doctor.Finding, err error) {
-	options := cli.SchemaOf(command)
-	err = connected(command, connections, func(pool *pgxpool.Pool) error {
-		st, err := postgres.New(pool, postgres.Config{Schema: options.Schema})
-		if err != nil {
-			return err
-		}
-		facts, err := doctor.Gather(command.Context(), pool, st, options)
-		findings = doctor.Diagnose(facts)
-		return err
-	})
-	return findings, err
 }
 
 // tellFindings prints the findings of a rule together, the worst first.

@@ -1,0 +1,234 @@
+package mongodb
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/event"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
+)
+
+// member is a handler's share of a transaction.
+type member struct {
+	*work
+	claim store.Claim // zero for a settlement or a saga's change
+	taken bool        // the transaction has the claim
+	turn  store.Turn
+	ids   store.MessageIDs
+	also  []store.Claim // what ClaimAlso has taken
+
+	done, dropped bool
+	closed, used  atomic.Bool
+}
+
+type memberKey struct{}
+
+// lend adds a member without a claim, whose messages derive their ids from the given one.
+func (w *work) lend(messages dedup.ClaimID) *member {
+	one := &member{work: w, ids: store.MessageIDs{Claim: messages}}
+	w.members = append(w.members, one)
+	return one
+}
+
+func (w *work) closeMembers() {
+	for _, one := range w.members {
+		one.closed.Store(true)
+	}
+}
+
+// context returns parent with the transaction in it.
+func (h *member) context(parent context.Context) context.Context {
+	h.usedAt.Store(time.Now().UnixNano())
+	ctx := &handlerContext{of: h}
+	if h.s.guarded.Load() {
+		parent, ctx.stop = context.WithCancelCause(parent)
+	}
+	ctx.Context = mongo.NewSessionContext(parent, h.lent)
+	return ctx
+}
+
+// handlerContext gives the driver the session while its handler may use it. After that it gives one that has ended, which
+// the driver refuses: without any, a late write would commit by itself.
+type handlerContext struct {
+	context.Context //nolint:containedctx // it is one
+	of              *member
+	stop            context.CancelCauseFunc // nil without a Guard
+}
+
+func (c *handlerContext) Value(key any) any {
+	if key == (memberKey{}) {
+		return c
+	}
+	value := c.Context.Value(key)
+	if session, is := value.(*mongo.Session); !is || session != c.of.lent {
+		return value
+	}
+	if !c.of.closed.Load() && c.of.lent.TransactionRunning() {
+		c.of.use()
+		return value
+	}
+	ended, err := c.of.s.db.Client().StartSession()
+	if err != nil { // the client is closed, and refuses everything
+		return value
+	}
+	ended.EndSession(context.Background())
+	return ended
+}
+
+func (h *member) use() {
+	h.used.Store(true)
+	h.usedAt.Store(time.Now().UnixNano())
+}
+
+var (
+	errNoTx = fmt.Errorf("%w; on MongoDB, pass the handler's context or that of your own transaction", store.ErrNoTx)
+	// errOwnSession keeps a handler's transaction from committing.
+	errOwnSession = fmt.Errorf("%w: the handler has used a session of its own, as by WithTransaction, whose writes would be repeated with the message: "+
+		"pass its context to the driver, and start no session or transaction", store.ErrAborted)
+)
+
+// handlerOf returns the share of the handler whose context this is.
+func (s *Store) handlerOf(ctx context.Context) (*member, error) {
+	handler, _ := ctx.Value(memberKey{}).(*handlerContext)
+	switch {
+	case handler == nil || handler.of.s.db.Client() != s.db.Client() || handler.of.s.db.Name() != s.db.Name():
+		return nil, errNoTx
+	case handler.of.closed.Load():
+		return nil, store.ErrTxClosed
+	case !handler.of.lent.TransactionRunning():
+		return nil, store.ErrManagedTx
+	}
+	return handler.of, nil
+}
+
+// memberOf is handlerOf for the store's own use of the transaction.
+func (s *Store) memberOf(ctx context.Context) (*member, error) {
+	h, err := s.handlerOf(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if session := mongo.SessionFromContext(ctx); session != nil && session != h.lent {
+		return nil, h.doom(errOwnSession)
+	}
+	h.use()
+	return h, nil
+}
+
+// joined is memberOf that also takes a transaction of the program's own. Its member has no claim, and must be flushed.
+func (s *Store) joined(ctx context.Context) (h *member, borrowed bool, err error) {
+	h, err = s.memberOf(ctx)
+	if !errors.Is(err, store.ErrNoTx) {
+		return h, false, err
+	}
+	session := mongo.SessionFromContext(ctx)
+	if session == nil || session.Client() != s.db.Client() || !session.TransactionRunning() {
+		return nil, false, err
+	}
+	scope, _ := ctx.Value(scopeKey{}).(string)
+	return &member{work: &work{s: s, session: session, lent: session, scope: scope}}, true, failed("join transaction", s.ready(ctx))
+}
+
+type scopeKey struct{}
+
+// WithScope returns a context in which a transaction of your own stores its messages on the shard of a tenant; see
+// [Store.Shard]. Without it, such a transaction may span two shards, which is slower. Handlers don't need it.
+func WithScope(ctx context.Context, scope string) context.Context {
+	return context.WithValue(ctx, scopeKey{}, scope)
+}
+
+// Outside returns a context for writes that a handler means to make outside its transaction. They commit at once, and are
+// repeated if the handler runs again.
+func Outside(ctx context.Context) context.Context { return apart(ctx) }
+
+// guardedKey marks a command by which a store finds out whether its client has a Guard.
+type guardedKey struct{}
+
+// commitsKey holds a counter of the commands that one commit takes.
+type commitsKey struct{}
+
+// Guard makes a client stop a write that a handler sends with its context but in a session of its own, as WithTransaction
+// does. Such a write would commit by itself, and again with each retry. The run fails instead, with an error that says so.
+// Call it last, since it adds to the command monitor that the options have:
+//
+//	client, err := mongo.Connect(mongodb.Guard(options.Client().ApplyURI(url)))
+func Guard(client *options.ClientOptions) *options.ClientOptions {
+	var monitor event.CommandMonitor
+	if client.Monitor != nil {
+		monitor = *client.Monitor
+	}
+	next := monitor.Started
+	monitor.Started = func(ctx context.Context, command *event.CommandStartedEvent) {
+		switch command.CommandName {
+		case "insert", "update", "delete", "findAndModify", "bulkWrite":
+			stopIfStray(ctx)
+		case "hello":
+			if s, asks := ctx.Value(guardedKey{}).(*Store); asks {
+				s.guarded.Store(true)
+			}
+		case "commitTransaction":
+			if sent, counts := ctx.Value(commitsKey{}).(*int); counts {
+				*sent++
+			}
+		}
+		if next != nil {
+			next(ctx, command)
+		}
+	}
+	return client.SetMonitor(&monitor)
+}
+
+// stopIfStray ends the handler's context, which the driver looks at between telling a monitor and sending.
+func stopIfStray(ctx context.Context) {
+	handler, _ := ctx.Value(memberKey{}).(*handlerContext)
+	if handler == nil || handler.stop == nil || handler.of.closed.Load() || mongo.SessionFromContext(ctx) == handler.of.lent {
+		return
+	}
+	if session := mongo.SessionFromContext(ctx); session == nil || session.Client() == handler.of.s.db.Client() {
+		handler.stop(handler.of.doom(errOwnSession))
+	}
+}
+
+// usage counts the committed runs of a consumer's handler, and those that did not use their transaction.
+type usage struct {
+	units, unused atomic.Int64
+	told          atomic.Bool
+}
+
+func (s *Store) usageOf(consumer string) *usage {
+	found, is := s.usage.Load(consumer)
+	if !is {
+		found, _ = s.usage.LoadOrStore(consumer, new(usage))
+	}
+	counts, _ := found.(*usage)
+	return counts
+}
+
+func (w *work) countUse() {
+	for _, one := range w.members {
+		if one.done {
+			counts := w.s.usageOf(one.claim.Consumer.Name)
+			if counts.units.Add(1); !one.used.Load() {
+				counts.unused.Add(1)
+			}
+		}
+	}
+}
+
+// Aside reports, once for each consumer, a handler that has not used its transaction, unless the client has a [Guard]; see
+// [store.Watchful].
+func (w *work) Aside() (seen, remedy string) {
+	unused := slices.ContainsFunc(w.members, func(one *member) bool { return one.done && !one.used.Load() })
+	if !unused || w.s.guarded.Load() || w.s.usageOf(w.members[0].claim.Consumer.Name).told.Swap(true) {
+		return "", ""
+	}
+	return "it has not passed its context to the driver, or has started a session of its own",
+		"pass the handler's context to each operation, without WithTransaction; mongodb.Guard makes the client check that"
+}

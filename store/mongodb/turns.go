@@ -1,0 +1,141 @@
+package mongodb
+
+import (
+	"context"
+	"slices"
+
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
+)
+
+// versionDoc has the highest version applied to an entity. A transaction locks the entity by changing Locks.
+type versionDoc struct {
+	ID      id     `bson:"_id"`
+	Version *int64 `bson:"version"`
+}
+
+func raising(entity id, version int64) mongo.WriteModel {
+	return updateOf(m{"_id": entity}, m{"$max": m{"version": version}}).SetUpsert(true)
+}
+
+// Turn returns what was found with a claim; see [store.Turns].
+func (w *work) Turn(claim int) store.Turn { return w.members[claim].turn }
+
+// askTurns locks the entities of the claims that the transaction has taken, and answers their questions.
+func (w *work) askTurns(ctx context.Context) error {
+	taken := slices.DeleteFunc(slices.Clone(w.members), func(one *member) bool { return !one.taken })
+	claims := mapped(taken, func(one *member) store.Claim { return one.claim })
+	locks := mapped(entitiesOf(claims), func(entity id) mongo.WriteModel {
+		return updateOf(m{"_id": entity}, m{"$inc": m{"locks": 1}}).SetUpsert(true)
+	})
+	if _, err := writeAll(ctx, w.s.c.versions, locks); err != nil {
+		return err
+	}
+	turns, err := w.s.turnsOf(ctx, claims)
+	for i, turn := range turns {
+		taken[i].turn = turn
+	}
+	return err
+}
+
+func entitiesOf(claims []store.Claim) (entities []id) {
+	for _, claim := range claims {
+		if claim.Entity != [16]byte{} {
+			entities = append(entities, claim.Entity)
+		}
+	}
+	return entities
+}
+
+// turnsOf answers the questions of claims as if they came one after another. It reads the versions in the session of ctx, and
+// the lanes outside, so that a transaction stays on its tenant's shard.
+func (s *Store) turnsOf(ctx context.Context, claims []store.Claim) ([]store.Turn, error) {
+	var asked []id
+	for _, claim := range claims {
+		if claim.Lane != [16]byte{} || claim.Entity != [16]byte{} {
+			asked = append(asked, claim.Lane, id(claim.ID)) // see dropDeferred for the second
+		}
+	}
+	turns := make([]store.Turn, len(claims))
+	if len(asked) == 0 {
+		return turns, nil
+	}
+	var lanes map[id]bool
+	err := s.outside(ctx, func(ctx context.Context) (err error) {
+		lanes, err = present(ctx, s.c.deferred, "lane", asked, m{})
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	applied, err := s.appliedVersions(ctx, entitiesOf(claims))
+	for i, claim := range claims {
+		version, has := applied[claim.Entity]
+		turns[i] = store.Turn{Behind: lanes[claim.Lane], Stale: has && version > claim.Version || lanes[id(claim.ID)]}
+		if claim.Entity != [16]byte{} && (!has || version < claim.Version) {
+			applied[claim.Entity] = claim.Version
+		}
+	}
+	return turns, err
+}
+
+func (s *Store) appliedVersions(ctx context.Context, entities []id) (map[id]int64, error) {
+	applied := make(map[id]int64)
+	if len(entities) == 0 {
+		return applied, nil
+	}
+	return applied, findEach(ctx, s.c.versions, m{"_id": in(entities)}, options.Find(), func(one versionDoc) bool {
+		if one.Version != nil {
+			applied[one.ID] = *one.Version
+		}
+		return true
+	})
+}
+
+// AppliedVersion returns the highest version applied to an entity; see [store.Versioned].
+func (s *Store) AppliedVersion(ctx context.Context, entity [16]byte) (version int64, has bool, err error) {
+	err = s.do(ctx, "read version", func(ctx context.Context) error {
+		applied, err := s.appliedVersions(ctx, []id{entity})
+		version, has = applied[entity]
+		return err
+	})
+	return version, has, err
+}
+
+// runDoc marks a claim whose handler runs.
+type runDoc struct {
+	ID     id  `bson:"_id"`
+	Deaths int `bson:"deaths"`
+}
+
+// BeginRuns marks claims whose handlers are about to run; see [store.Marking].
+func (s *Store) BeginRuns(ctx context.Context, consumer store.Consumer, claims []dedup.ClaimID, alone bool) (deaths []int, err error) {
+	ids := mapped(claims, func(claim dedup.ClaimID) id { return id(claim) })
+	deaths = make([]int, len(claims))
+	err = s.do(ctx, "mark runs", func(ctx context.Context) error {
+		mark := []m{{"$set": m{
+			"consumer": m{"$literal": consumer.Name}, "at": instantOf(s.clock.now()),
+			"deaths":  m{"$add": []any{m{"$ifNull": []any{"$deaths", 0}}, m{"$cond": []any{"$running", 1, 0}}}},
+			"running": m{"$or": []any{alone, m{"$eq": []any{m{"$type": "$running"}, "missing"}}}},
+		}}}
+		marks := mapped(ids, func(claim id) mongo.WriteModel { return updateOf(m{"_id": claim}, mark).SetUpsert(true) })
+		if _, err := writeAll(ctx, s.c.runs, marks); err != nil {
+			return err
+		}
+		return findEach(ctx, s.c.runs, m{"_id": in(ids), "deaths": m{"$gt": 0}}, options.Find(), func(one runDoc) bool {
+			deaths[slices.Index(ids, one.ID)] = one.Deaths
+			return true
+		})
+	})
+	return deaths, err
+}
+
+// EndRuns removes the marks of claims; see [store.Marking].
+func (s *Store) EndRuns(ctx context.Context, claims []dedup.ClaimID) error {
+	return s.do(ctx, "end runs", func(ctx context.Context) error {
+		return only(deleteEach(ctx, s.c.runs, mapped(claims, func(claim dedup.ClaimID) m { return m{"_id": id(claim)} })))
+	})
+}

@@ -1,0 +1,208 @@
+package mongodb
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+
+	"github.com/oncebox/oncebox/store"
+)
+
+// wireOf7 is the wire version of MongoDB 7.0.
+const wireOf7 = 21
+
+// server is what vetting has found.
+type server struct {
+	sharded bool
+	origin  string
+}
+
+// unfitError refuses servers that can't keep the promises. Messages wait, as in an outage, and no attempt is counted.
+type unfitError struct{ error }
+
+func (e unfitError) Unwrap() []error { return []error{e.error, store.ErrUnavailable} }
+
+func unfit(format string, args ...any) error { return unfitError{fmt.Errorf(format, args...)} }
+
+// ready vets the servers once, and keeps the clock current.
+func (s *Store) ready(ctx context.Context) error {
+	if s.server.Load() != nil && !s.clock.isStale() {
+		return nil
+	}
+	select {
+	case s.vetting <- struct{}{}:
+		defer func() { <-s.vetting }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	switch {
+	case s.server.Load() == nil:
+		return s.vet(ctx)
+	case s.clock.isStale():
+		return only(s.greet(ctx))
+	}
+	return nil
+}
+
+func (s *Store) vet(ctx context.Context) error {
+	found, err := s.vetServer(ctx)
+	if err != nil {
+		return err
+	}
+	err = s.outside(ctx, func(ctx context.Context) error {
+		layout, err := findOne[layoutDoc](ctx, s.c.meta, layoutID)
+		switch {
+		case err != nil:
+			return err
+		case layout == nil:
+			return unfit("%w: database %s has no collections of oncebox: run `%s`, or call Prepare", store.ErrNoTables, s.db.Name(), s.Command("migrate", "up"))
+		case layout.Version > layoutVersion:
+			return unfit("database %s has layout %d of oncebox, and this release knows %d: upgrade the program", s.db.Name(), layout.Version, layoutVersion)
+		}
+		found.origin = layout.Origin
+		s.floor.raise(mongo.SessionFromContext(ctx))
+		if found.sharded {
+			return s.vetShardKeys(ctx)
+		}
+		return nil
+	})
+	if err == nil {
+		err = s.vetDriver(ctx)
+	}
+	if err == nil {
+		s.server.Store(&found)
+	}
+	return err
+}
+
+func (s *Store) vetServer(ctx context.Context) (server, error) {
+	hello, err := s.greet(context.WithValue(ctx, guardedKey{}, s))
+	found := server{sharded: hello.Message == "isdbgrid"}
+	switch {
+	case err != nil:
+		return found, err
+	case hello.SetName == "" && !found.sharded:
+		return found, unfit("this MongoDB is a standalone server, which has no transactions: make it a replica set, which may have one member")
+	case hello.Wire < wireOf7:
+		return found, unfit("this server is older than MongoDB 7.0: upgrade it")
+	}
+	return found, nil
+}
+
+// shardedDoc is an entry of config.collections.
+type shardedDoc struct {
+	Namespace string `bson:"_id"`
+	Key       bson.D `bson:"key"`
+}
+
+// shardKeys returns the keys of the database's sharded collections, by their names.
+func (s *Store) shardKeys(ctx context.Context) (map[string]bson.D, error) {
+	// "/" follows "." in the order of bytes. An unsplittable collection is an unsharded one that was moved.
+	own := m{"_id": m{"$gt": s.db.Name() + ".", "$lt": s.db.Name() + "/"}, "unsplittable": flag(false)}
+	keys := make(map[string]bson.D)
+	return keys, findEach(ctx, s.sibling("config").Collection("collections"), own, sorted("_id"), func(one shardedDoc) bool {
+		keys[strings.TrimPrefix(one.Namespace, s.db.Name()+".")] = one.Key
+		return true
+	})
+}
+
+// vetShardKeys refuses a key with a field that the store's writes don't name, or that an _id does not determine: an _id is
+// unique only within a shard. A user who may not read the keys is not refused; the doctor says so.
+func (s *Store) vetShardKeys(ctx context.Context) error {
+	keys, err := s.shardKeys(ctx)
+	if hasCode(err, codeUnauthorized) {
+		return nil
+	}
+	for _, one := range s.c.all {
+		for _, field := range keys[one.Name()] {
+			if !slices.Contains(one.shardKey, field.Key) {
+				return unfit("%s is sharded by %s, which would lose or repeat effects: unshard it, and use Store.Shard", one.Name(), field.Key)
+			}
+		}
+	}
+	return err
+}
+
+// vetDriver checks what [work] relies on: that a commit through the handler's copy of a session sends nothing.
+func (s *Store) vetDriver(ctx context.Context) error {
+	w, err := s.start()
+	if err != nil {
+		return err
+	}
+	defer w.Rollback(ctx) //nolint:errcheck // it has only read
+	if _, err := findOne[layoutDoc](w.in(ctx), s.c.meta, layoutID); err != nil {
+		return err
+	}
+	ended, end := context.WithCancel(ctx)
+	end()
+	running := *w.session // a copy that sends
+	if w.lent.CommitTransaction(ended) != nil {
+		return unfit("this version of the driver would let a handler commit its claim: use the one in the go.mod of this store")
+	}
+	// A later transaction of the session ends this one on the server, without a wait for all shards.
+	if err := running.StartTransaction(transactionOptions); err != nil {
+		return err
+	}
+	return only(findOne[layoutDoc](w.in(ctx), s.c.meta, layoutID))
+}
+
+// probeTransactions refuses servers that speak MongoDB's protocol, but behave otherwise where the promises rest on it.
+func (s *Store) probeTransactions(ctx context.Context) error {
+	probe := m{"_id": bson.NewObjectID(), "stamp": bson.Timestamp{}}
+	var both [2]*work
+	for i := range both {
+		w, err := s.start()
+		if err != nil {
+			return err
+		}
+		defer w.Rollback(ctx) //nolint:errcheck // nothing is to stay
+		both[i] = w
+	}
+	if _, err := s.c.locks.InsertOne(both[0].in(ctx), probe); err != nil {
+		return err
+	}
+	stamped, err := findOne[outboxDoc](both[0].in(ctx), s.c.locks, m{"_id": probe["_id"]})
+	if err != nil {
+		return err
+	}
+	_, rival := s.c.locks.InsertOne(both[1].in(ctx), probe)
+	_, again := s.c.locks.InsertOne(both[0].in(ctx), probe)
+	switch {
+	case isDown(rival) || isDown(again):
+		return errors.Join(rival, again)
+	case stamped == nil || stamped.Stamp.IsZero() || !hasCode(rival, codeWriteConflict) || !hasCode(again, codeDuplicateKey):
+		return unfit("this server does not treat conflicts, duplicates or empty timestamps as MongoDB does: it is not supported")
+	}
+	return nil
+}
+
+// Check returns nil if the servers and the collections are fit for any use; see [store.Checking].
+func (s *Store) Check(ctx context.Context, _ store.Use) error {
+	err := s.vet(ctx)
+	if refusal, is := errors.AsType[unfitError](err); is {
+		return refusal.error // it is no outage
+	}
+	if hasCode(err, codeUnauthorized) {
+		return fmt.Errorf("%w: the user needs the role readWrite on database %s", store.ErrNoRights, s.db.Name())
+	}
+	return failed("check", err)
+}
+
+// Ungranted returns nothing, since the role readWrite covers every use; see [store.Checking].
+func (*Store) Ungranted(context.Context) ([]store.Ungranted, error) { return nil, nil }
+
+// Probe returns nil if a primary answers and has the collections; see [store.Probing].
+func (s *Store) Probe(ctx context.Context) error {
+	return s.do(ctx, "probe", func(ctx context.Context) error {
+		layout, err := findOne[layoutDoc](ctx, s.c.meta, layoutID)
+		if layout == nil && err == nil {
+			return unfit("%w: database %s has lost the collections of oncebox", store.ErrNoTables, s.db.Name())
+		}
+		return err
+	})
+}
