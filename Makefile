@@ -2,12 +2,12 @@
 # or downloaded by ./test/env.
 
 ENV      := go run ./test/env
-MODULES  := ./... ./cmd/test/... ./test/... ./test/brokers/... ./test/databases/... ./test/peers/... ./examples/...
+MODULES  := ./... ./store/mongodb/... ./cmd/mongodb/... ./cmd/test/... ./test/... ./test/brokers/... ./test/databases/... ./test/peers/... ./examples/...
 # What runs the library's goroutines is tested under the race detector. Here and in SLOW, what takes minutes comes first, so
 # that no core is idle at the end.
 RACED    := ./test/e2e ./store/postgres/... ./cmd/oncebox ./test/service ./consumer/... ./outbox/... ./shards ./console ./jobs ./saga ./store/... \
             ./metrics ./health ./internal/...
-SLOW     := ./test/order ./test/monitoring ./test/crash ./test/env ./test/session ./examples/orders ./test/failover ./test/differential \
+SLOW     := ./test/cluster ./test/order ./test/monitoring ./test/crash ./test/env ./test/session ./examples/orders ./test/failover ./test/differential \
             ./examples ./cmd/test/design ./test/console ./test/peers/...
 TAGS     := -tags failpoint
 FUZZTIME ?= 10s
@@ -41,9 +41,9 @@ demo: ## Kill workers and check the results (BROKER=kafka, nats, rabbitmq or sql
 	@.bin/env $(SERVERS) -- .bin/orders --broker $(BROKER) $(ARGS)
 
 .PHONY: example
-example: ## Run a small program: BROKER=kafka, nats, rabbitmq, redis or sql, or FOR=checkout, payments, webhook or http
+example: ## Run a small program: BROKER=kafka, nats, rabbitmq, redis or sql, or FOR=checkout, payments, webhook, http or mongodb
 	@$(call BUILD,./test/env ./examples/$(EXAMPLE),the example)
-	@.bin/env $(if $(filter-out checkout,$(FOR)),-postgres,$(SERVERS)) -- .bin/$(EXAMPLE) $(if $(filter checkout,$(FOR)),--broker $(BROKER)) $(ARGS)
+	@.bin/env $(if $(filter mongodb,$(FOR)),-mongodb -nats,$(if $(filter-out checkout,$(FOR)),-postgres,$(SERVERS))) -- .bin/$(EXAMPLE) $(if $(filter checkout,$(FOR)),--broker $(BROKER)) $(ARGS)
 
 .PHONY: test
 test: $(if $(FLAKY),.bin/gotestsum) ## Run every test once, against real servers
@@ -97,6 +97,11 @@ bench/saga: ## Measure sagas, beside workflows of DBOS with the same steps
 bench/console: ## Measure the console, with a million dead letters of 50 consumers (ARGS='-letters 100000')
 	@$(ENV) -postgres -- go run ./test/console/bench $(ARGS)
 
+.PHONY: bench/stores
+bench/stores: ## Measure consumers on MongoDB, beside a plain write: on a replica set of three, and sharded by tenant
+	@$(ENV) -mongodb -durable -- go run ./test/stores $(ARGS)
+	@$(ENV) -mongodb-sharded -durable -- go run ./test/stores $(ARGS)
+
 .PHONY: picture
 picture: ## Draw docs/monitoring/dashboard.png, with chromium, in 12 minutes
 	$(ENV) -postgres -prometheus -- go test -tags picture -count=1 -timeout 1h -run TestPicture ./test/monitoring
@@ -137,6 +142,10 @@ session: ## Break a small shop and repair it by the runbook (ARGS=-write puts th
 .PHONY: order
 order: ## Try to make the outbox lose, double or reorder (ARGS='-broker kafka -messages 1000000')
 	@go run $(TAGS) ./test/order $(ARGS)
+
+.PHONY: cluster
+cluster: ## Break a sharded MongoDB under load, and check the books (ARGS='-only chunks,primary -messages 2000')
+	@$(ENV) -nats -kafka -- go run $(TAGS) ./test/cluster $(ARGS)
 
 .PHONY: differential
 differential: ## Write programs at random, and compare their books with plain pgx (ARGS='-programs 20000')
@@ -182,5 +191,5 @@ fmt: ## Format the code
 
 .PHONY: tidy
 tidy: ## Tidy every module
-	@for module in . test/brokers test cmd/test test/databases test/peers test/containers examples tools; do (cd $$module && echo "tidy $$module" && GOWORK=off go mod tidy) || exit 1; done
+	@for module in . store/mongodb cmd/mongodb test/brokers test cmd/test test/databases test/peers test/containers examples tools; do (cd $$module && echo "tidy $$module" && GOWORK=off go mod tidy) || exit 1; done
 	go work sync

@@ -28,6 +28,7 @@ require (
 	github.com/nats-io/nats.go v1.55.0
 	github.com/nats-io/nkeys v0.4.17
 	github.com/oncebox/oncebox v0.0.0
+	github.com/oncebox/oncebox/store/mongodb v0.0.0
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.72.0
 	github.com/rabbitmq/amqp091-go v1.17.0
@@ -152,3 +153,5 @@ require (
 replace github.com/oncebox/oncebox => ../
 
 replace github.com/oncebox/oncebox/test/brokers => ./brokers
+
+replace github.com/oncebox/oncebox/store/mongodb => ../store/mongodb

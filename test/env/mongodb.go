@@ -30,22 +30,22 @@ func (s *servers) mongodb(ctx context.Context, sharded, durable bool) error {
 	if known, err := named(ctx, server, variable, mongod.Answers); known {
 		return err
 	}
-	start := func(ctx context.Context, dir string) (started, error) {
-		config.Dir = dir
-		cluster, err := mongod.Start(ctx, config)
-		if err != nil {
-			return started{}, err
+	from := func(programs func(context.Context) (string, error)) func(context.Context, string) (started, error) {
+		return func(ctx context.Context, dir string) (_ started, err error) {
+			config.Dir = dir
+			if config.Bin, err = programs(ctx); err != nil {
+				return started{}, err
+			}
+			cluster, err := mongod.Start(ctx, config)
+			if err != nil {
+				return started{}, err
+			}
+			return started{cluster.Kill, []string{variable + "=" + cluster.URL()}}, nil
 		}
-		return started{cluster.Kill, []string{variable + "=" + cluster.URL()}}, nil
 	}
-	install := func(ctx context.Context, dir string) (_ started, err error) {
-		if config.Bin, err = mongod.Install(ctx); err != nil {
-			return started{}, err
-		}
-		return start(ctx, dir)
-	}
+	find := func(context.Context) (string, error) { return mongod.Find() }
 	return s.start(ctx, server, variable, "Install micromamba, or put mongod and mongos into PATH",
-		source{"its programs", start}, source{"Docker", docker}, source{"conda-forge, version " + mongod.Version, install})
+		source{"its programs", from(find)}, source{"Docker", docker}, source{"conda-forge, version " + mongod.Version, from(mongod.Install)})
 }
 
 func mongoContainer(ctx context.Context, dir string) (started, error) {

@@ -90,3 +90,5 @@ require (
 replace github.com/oncebox/oncebox/test => ../
 
 replace github.com/oncebox/oncebox/test/brokers => ../brokers
+
+replace github.com/oncebox/oncebox/store/mongodb => ../../store/mongodb

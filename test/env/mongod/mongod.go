@@ -30,6 +30,8 @@ const (
 	BinVariable = "MONGODB_BIN"
 
 	startTimeout = 3 * time.Minute
+	// complete is the file that marks the end of an installation.
+	complete = "complete"
 )
 
 // installed is where Install puts the package.
@@ -47,28 +49,34 @@ func Find() (string, error) {
 		_, err := exec.LookPath(filepath.Join(dir, "mongod"))
 		return dir, err
 	}
-	for _, name := range []string{"mongod", filepath.Join(installed(), "bin", "mongod")} {
-		if program, err := exec.LookPath(name); err == nil {
-			return filepath.Dir(program), nil
-		}
+	if program, err := exec.LookPath("mongod"); err == nil {
+		return filepath.Dir(program), nil
+	}
+	if _, err := os.Stat(filepath.Join(installed(), complete)); err == nil {
+		return filepath.Join(installed(), "bin"), nil
 	}
 	return "", errors.New("mongod is not in PATH, and " + BinVariable + " is not set")
 }
 
-// Install gets conda-forge's package, about 100 MB, into the user's cache, and returns the folder with mongod.
+// Install is [Find], which if need be gets conda-forge's package, about 100 MB, into the user's cache first.
 func Install(ctx context.Context) (string, error) {
+	if dir, err := Find(); err == nil {
+		return dir, nil
+	}
 	next, err := daemon.Turn(ctx, "the download of MongoDB")
 	if err != nil {
 		return "", err
 	}
 	defer next()
-	if dir, err := Find(); err == nil {
+	if dir, err := Find(); err == nil { // another process was faster
 		return dir, nil
 	}
 	install := exec.CommandContext(ctx, "micromamba", "create", "-q", "-y", "-p", installed(), "--override-channels", "-c", "conda-forge", "mongodb="+Version)
 	if output, err := install.CombinedOutput(); err != nil {
-		_ = os.RemoveAll(installed()) // or Find would take a part for the whole
 		return "", fmt.Errorf("%w\n%s", err, daemon.Tail(output))
+	}
+	if err := os.WriteFile(filepath.Join(installed(), complete), nil, 0o644); err != nil {
+		return "", err
 	}
 	return Find()
 }
@@ -77,7 +85,7 @@ func Install(ctx context.Context) (string, error) {
 type Config struct {
 	// Dir is the folder for the data. Required.
 	Dir string
-	// Bin is the folder with the programs. Defaults to that of [Find].
+	// Bin is the folder with the programs. Defaults to that of [Install].
 	Bin string
 	// Sets has the number of members of each replica set. Required.
 	Sets []int
@@ -120,7 +128,7 @@ type Member struct {
 // Start starts all members, and waits until they take writes.
 func Start(ctx context.Context, config Config) (_ *Cluster, err error) {
 	if config.Bin == "" {
-		if config.Bin, err = Find(); err != nil {
+		if config.Bin, err = Install(ctx); err != nil {
 			return nil, fmt.Errorf("start MongoDB: %w", err)
 		}
 	}
