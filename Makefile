@@ -13,6 +13,7 @@ TAGS     := -tags failpoint
 FUZZTIME ?= 10s
 ARGS     ?=
 BROKER   ?= nats
+STORE    ?=
 # The commits that are released, oldest first.
 RELEASES := 1bfadef 1f313ed
 # BUILD compiles the commands $(1) into .bin, in one go so that no core is idle, and says that it goes on.
@@ -148,8 +149,8 @@ cluster: ## Break a sharded MongoDB under load, and check the books (ARGS='-only
 	@$(ENV) -nats -kafka -- go run $(TAGS) ./test/cluster $(ARGS)
 
 .PHONY: differential
-differential: ## Write programs at random, and compare their books with plain pgx (ARGS='-programs 20000')
-	@$(ENV) -postgres -pgbouncer -- go run ./test/differential $(ARGS)
+differential: ## Write programs at random, and compare their books with the plain driver (ARGS='-programs 20000', STORE=mongodb)
+	@$(ENV) $(if $(STORE),-mongodb -mongodb-sharded -nats,-postgres -pgbouncer) -- go run ./test/differential$(if $(STORE),/$(STORE)) $(ARGS)
 
 .PHONY: surroundings
 surroundings: ## Inject database and broker faults into a small shop, and count its effects (ARGS='-only failover')

@@ -3,6 +3,7 @@ package mongodb_test
 import (
 	"context"
 	"crypto/rand"
+	"fmt"
 	"os"
 	"strings"
 	"sync"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/event"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
@@ -29,6 +31,7 @@ type servers struct {
 	mu     sync.Mutex
 	free   []string
 	made   []string
+	ranges []string // see noteRanges
 }
 
 var (
@@ -39,11 +42,35 @@ var (
 func TestMain(m *testing.M) {
 	status := m.Run()
 	for _, on := range []*servers{replicaSet, cluster} {
+		if len(on.ranges) > 0 {
+			fmt.Println("FAIL: the store has changed many documents by one statement outside a transaction:", on.ranges)
+			status = 1
+		}
 		for _, name := range on.made {
 			_ = on.client.Database(name).Drop(context.Background())
 		}
 	}
 	os.Exit(status)
+}
+
+// wiping marks the statements of the tests themselves.
+type wiping struct{}
+
+// noteRanges watches all tests for deleteMany and updateMany, which outside a transaction can miss a chunk that moves.
+func (s *servers) noteRanges(ctx context.Context, sent *event.CommandStartedEvent) {
+	statements, is := sent.Command.Lookup(sent.CommandName + "s").ArrayOK()
+	if !is || ctx.Value(wiping{}) != nil || !sent.Command.Lookup("autocommit").IsZero() {
+		return
+	}
+	all, _ := statements.Values()
+	for _, one := range all {
+		limit, limits := one.Document().Lookup("limit").AsInt64OK()
+		if many, _ := one.Document().Lookup("multi").BooleanOK(); many || limits && limit == 0 {
+			s.mu.Lock()
+			s.ranges = append(s.ranges, sent.Command.Lookup(sent.CommandName).StringValue())
+			s.mu.Unlock()
+		}
+	}
 }
 
 // onBoth runs a test on the replica set and on the cluster.
@@ -71,7 +98,7 @@ func connect(t *testing.T, with *options.ClientOptions) *mongo.Client {
 	return client
 }
 
-// shards returns the names of a cluster's shards.
+// shardsOf returns the names of a cluster's shards.
 func shardsOf(t *testing.T, client *mongo.Client) []string {
 	var names []string
 	require.NoError(t, client.Database("config").Collection("shards").Distinct(t.Context(), "_id", bson.M{}).Decode(&names))
@@ -82,7 +109,9 @@ func shardsOf(t *testing.T, client *mongo.Client) []string {
 // unprepared returns a database that does not exist yet.
 func (s *servers) unprepared(t *testing.T) *mongo.Database {
 	with := s.options(t)
-	s.once.Do(func() { s.client, _ = mongo.Connect(mongodb.Guard(with)) })
+	s.once.Do(func() {
+		s.client, _ = mongo.Connect(mongodb.Guard(with.SetMonitor(&event.CommandMonitor{Started: s.noteRanges})))
+	})
 	require.NotNil(t, s.client)
 	name := "test_" + strings.ToLower(rand.Text()[:10])
 	s.mu.Lock()
@@ -121,13 +150,14 @@ func (s *servers) database(t *testing.T) (db *mongo.Database) {
 }
 
 func wipe(t *testing.T, db *mongo.Database) {
-	names, err := db.ListCollectionNames(t.Context(), bson.M{})
+	ctx := context.WithValue(t.Context(), wiping{}, true)
+	names, err := db.ListCollectionNames(ctx, bson.M{})
 	require.NoError(t, err)
 	for _, name := range names {
 		if c := db.Collection(name); name == "oncebox_buckets" {
-			_, err = c.UpdateMany(t.Context(), bson.M{}, []bson.M{{"$replaceWith": bson.M{"_id": "$_id", "prev": "0", "saved_at": time.Now().UnixMicro()}}})
+			_, err = c.UpdateMany(ctx, bson.M{}, []bson.M{{"$replaceWith": bson.M{"_id": "$_id", "prev": "0", "saved_at": time.Now().UnixMicro()}}})
 		} else {
-			_, err = c.DeleteMany(t.Context(), bson.M{"_id": bson.M{"$ne": "layout"}})
+			_, err = c.DeleteMany(ctx, bson.M{"_id": bson.M{"$ne": "layout"}})
 		}
 		require.NoError(t, err)
 	}

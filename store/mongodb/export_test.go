@@ -1,6 +1,7 @@
 package mongodb
 
 import (
+	"context"
 	"time"
 )
 
@@ -9,4 +10,10 @@ func (s *Store) Advance(d time.Duration) {
 	s.clock.mu.Lock()
 	defer s.clock.mu.Unlock()
 	s.clock.shift += d
+}
+
+// StoreMessages writes the messages of the transaction in ctx, as its commit would.
+func StoreMessages(ctx context.Context) error {
+	w := ctx.Value(memberKey{}).(*handlerContext).of.work
+	return w.s.storeMessages(w.in(ctx), w.scope, w.sent)
 }

@@ -70,7 +70,7 @@ func (s *Store) start() (*work, error) {
 	// A handler can get the session from its context. If it committed, the claims of its batch would stand without their
 	// effects. A session remembers that its last transaction was empty, and then sends no commit or abort: handlers get a
 	// copy in that state. vetDriver checks that the driver still works so.
-	err = errors.Join(session.StartTransaction(), session.CommitTransaction(context.Background()))
+	err = errors.Join(session.StartTransaction(transactionOptions), session.CommitTransaction(context.Background()))
 	lent := *session
 	if err = errors.Join(err, session.StartTransaction(transactionOptions)); err != nil {
 		session.EndSession(context.Background())

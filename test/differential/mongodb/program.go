@@ -1,0 +1,174 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
+)
+
+// program is a handler, its wiring and faults, and the messages that it gets.
+type program struct {
+	seed    uint64
+	lines   []line
+	options []string
+	orders  []order
+}
+
+// line is a step, for the orders with a mark or for all.
+type line struct{ step, only string }
+
+// order is a message. Two equal ones are duplicates. The accounts "a" and "z" are on different shards.
+type order struct{ id, account, marks string }
+
+func (p program) has(option string) bool { return slices.Contains(p.options, option) }
+
+func (p program) String() string {
+	return fmt.Sprintf("seed %d: %v | %s | %v", p.seed, p.lines, strings.Join(p.options, " "), p.orders)
+}
+
+// wirings are the options, with their likelihood in percent. The trial knows them by name.
+var wirings = map[string]int{
+	"batch": 50, "lanes": 50, "leased": 20, "defer": 40, "encrypted": 30, "sharded": 40, "unguarded": 30, "versioned": 20, "cut": 30,
+}
+
+// turn is one run of the handler.
+type turn struct {
+	order
+	// tenant is that of the account, apart from all other runs of programs.
+	tenant string
+	books  *mongo.Collection
+	send   func(ctx context.Context, one store.Message) error
+	cancel func(ctx context.Context, id string) (int, error)
+	// first means that this order has not reached the step "fail-once" before.
+	first func() bool
+}
+
+// note adds to the account's entries, whose order counts.
+func (t turn) note(ctx context.Context, format string, args ...any) error {
+	entry := t.id + " " + fmt.Sprintf(format, args...)
+	_, err := t.books.UpdateOne(ctx, bson.M{"tenant": t.tenant, "_id": t.tenant}, bson.M{"$push": bson.M{"entries": entry}}, options.UpdateOne().SetUpsert(true))
+	return err
+}
+
+func (t turn) failStatement(ctx context.Context) error {
+	twice := bson.M{"tenant": t.tenant, "_id": bson.NewObjectID()}
+	_, err := t.books.InsertMany(ctx, []any{twice, twice})
+	return err
+}
+
+// steps are what handlers do. Those in mishaps are only drawn for marked orders.
+var steps = map[string]func(ctx context.Context, t turn) error{
+	"note": func(ctx context.Context, t turn) error { return t.note(ctx, "noted") },
+	"insert-and-count": func(ctx context.Context, t turn) error {
+		if _, err := t.books.InsertOne(ctx, bson.M{"tenant": t.tenant, "row": true}); err != nil {
+			return err
+		}
+		count, err := t.books.CountDocuments(ctx, bson.M{"tenant": t.tenant, "row": true})
+		if err != nil {
+			return err
+		}
+		return t.note(ctx, "%d rows", count)
+	},
+	"open-cursor": func(ctx context.Context, t turn) error {
+		_, err := t.books.Find(ctx, bson.M{"tenant": t.tenant}, options.Find().SetBatchSize(1))
+		return err
+	},
+	// All accounts of a run share this document, so lanes conflict.
+	"hot": func(ctx context.Context, t turn) error {
+		hot := bson.M{"tenant": "h" + t.tenant[1:], "_id": "h" + t.tenant[1:]}
+		_, err := t.books.UpdateOne(ctx, hot, bson.M{"$push": bson.M{"entries": "hot"}}, options.UpdateOne().SetUpsert(true))
+		return err
+	},
+	"missing": func(ctx context.Context, t turn) error {
+		if err := t.books.FindOne(ctx, bson.M{"tenant": t.tenant, "_id": 0}).Err(); !errors.Is(err, mongo.ErrNoDocuments) {
+			return err
+		}
+		return nil
+	},
+	"too-late": func(ctx context.Context, t turn) error {
+		ended, end := context.WithDeadline(ctx, time.Unix(0, 0))
+		defer end()
+		_ = t.note(ended, "too late")
+		return nil
+	},
+	"publish": func(ctx context.Context, t turn) error {
+		reused := []byte(t.id)
+		defer clear(reused)
+		return t.send(ctx, store.Message{Key: t.tenant, Payload: reused})
+	},
+	"publish-locked": func(ctx context.Context, t turn) error {
+		return t.send(ctx, store.Message{Key: t.tenant, LockKey: true, Payload: []byte(t.id + " locked")})
+	},
+	"remind": func(ctx context.Context, t turn) error {
+		canceled, err := t.cancel(ctx, t.tenant)
+		if err == nil {
+			err = t.send(ctx, store.Message{Key: t.tenant, Delay: time.Hour})
+		}
+		if err != nil {
+			return err
+		}
+		return t.note(ctx, "canceled %d", canceled)
+	},
+	"ignored-error": func(ctx context.Context, t turn) error { _ = t.failStatement(ctx); return nil },
+	"error":         func(ctx context.Context, t turn) error { return t.failStatement(ctx) },
+	"permanent":     func(context.Context, turn) error { return dedup.Permanent(errors.New("never")) },
+	"panic":         func(context.Context, turn) error { panic("boom") },
+	"fail-once": func(_ context.Context, t turn) error {
+		if t.first() {
+			return errors.New("not yet")
+		}
+		return nil
+	},
+}
+
+var mishaps = []string{"ignored-error", "error", "permanent", "panic", "fail-once"}
+
+func (p program) handle(ctx context.Context, t turn) error {
+	for _, one := range p.lines {
+		if strings.Contains(t.marks, one.only) {
+			if err := steps[one.step](ctx, t); err != nil {
+				return fmt.Errorf("%s: %w", one.step, err)
+			}
+		}
+	}
+	return nil
+}
+
+// draw returns the program of a seed.
+func draw(seed uint64) program {
+	random, p := rand.New(rand.NewPCG(seed, 0)), program{seed: seed}
+	pick := func(among ...string) string { return among[random.IntN(len(among))] }
+	for _, name := range slices.Sorted(maps.Keys(wirings)) {
+		if random.IntN(100) < wirings[name] {
+			p.options = append(p.options, name)
+		}
+	}
+	for range 1 + random.IntN(5) {
+		one := line{step: pick(slices.Sorted(maps.Keys(steps))...), only: pick("", "", "x", "y")}
+		if slices.Contains(mishaps, one.step) {
+			one.only = pick("x", "y")
+		}
+		p.lines = append(p.lines, one)
+	}
+	p.lines = append(p.lines, line{step: pick("note", "publish")})
+	for number := range 4 + random.IntN(6) {
+		p.orders = append(p.orders, order{fmt.Sprint("o", number), pick("a", "b", "z"), pick("", "", "", "x", "y")})
+	}
+	for range random.IntN(4) {
+		first := random.IntN(len(p.orders))
+		p.orders = slices.Insert(p.orders, first+1+random.IntN(len(p.orders)-first), p.orders[first])
+	}
+	return p
+}

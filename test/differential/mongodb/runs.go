@@ -1,0 +1,243 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill"
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/mongodb"
+	"github.com/oncebox/oncebox/test/brokers"
+)
+
+const (
+	// attempts leaves room for the one that "fail-once" takes, and for those that cut connections can.
+	attempts = 4
+	// patience is the time after which a trial has stalled.
+	patience = 2 * time.Minute
+)
+
+// books are what a run has left, by account.
+type books struct {
+	Entries, Events map[string][]string
+	Failed          []string
+}
+
+var accounts = []string{"a", "b", "h", "z"}
+
+// play is one run of a program, whose tenants are its accounts followed by its name.
+type play struct {
+	program
+	name string
+	db   *mongo.Database
+	met  sync.Map // the orders that "fail-once" has failed
+}
+
+func (p *play) turnOf(of order) turn {
+	return turn{order: of, tenant: of.account + p.name, books: p.db.Collection("books"), first: func() bool {
+		_, again := p.met.LoadOrStore(of.id, true)
+		return !again
+	}}
+}
+
+// entries reads in a transaction, which waits for others that are still being applied.
+func (p *play) entries(ctx context.Context) (map[string][]string, error) {
+	found := make(map[string][]string)
+	return found, p.db.Client().UseSession(ctx, func(ctx context.Context) error {
+		_, err := mongo.SessionFromContext(ctx).WithTransaction(ctx, func(ctx context.Context) (any, error) {
+			for _, account := range accounts {
+				var doc struct{ Entries []string }
+				err := p.db.Collection("books").FindOne(ctx, bson.M{"tenant": account + p.name, "_id": account + p.name}).Decode(&doc)
+				if found[account] = doc.Entries; err != nil && !errors.Is(err, mongo.ErrNoDocuments) {
+					return nil, err
+				}
+			}
+			return nil, nil
+		})
+		return err
+	})
+}
+
+// reference runs no code of oncebox.
+func (b *bed) reference(ctx context.Context, of program) (left books, err error) {
+	p := &play{program: of, name: fmt.Sprint("reference", of.seed), db: b.sides[false].plain}
+	left.Events = make(map[string][]string)
+	seen, waiting := make(map[string]bool), make(map[string]int)
+	for _, one := range of.orders {
+		if seen[one.id] {
+			continue
+		}
+		seen[one.id] = true
+		var failure error
+		for range 2 {
+			var events []string
+			delayed, t := waiting[one.account], p.turnOf(one)
+			t.send = func(_ context.Context, sent store.Message) error {
+				if sent.Delay > 0 {
+					delayed++
+				} else {
+					events = append(events, string(sent.Payload))
+				}
+				return nil
+			}
+			t.cancel = func(context.Context, string) (canceled int, _ error) {
+				canceled, delayed = delayed, 0
+				return canceled, nil
+			}
+			if failure = p.transact(ctx, t); failure == nil {
+				if waiting[one.account] = delayed; len(events) > 0 {
+					left.Events[one.account] = append(left.Events[one.account], events...)
+				}
+				break
+			}
+		}
+		if failure != nil {
+			left.Failed = append(left.Failed, one.id)
+		}
+	}
+	slices.Sort(left.Failed)
+	left.Entries, err = p.entries(ctx)
+	return left, err
+}
+
+func (p *play) transact(ctx context.Context, t turn) error {
+	return p.db.Client().UseSession(ctx, func(ctx context.Context) (err error) {
+		defer func() {
+			if fault := recover(); fault != nil {
+				err = fmt.Errorf("panic: %v", fault)
+			}
+		}()
+		session := mongo.SessionFromContext(ctx)
+		// The read begins the transaction on the server, as a claim would.
+		if err := errors.Join(session.StartTransaction(), steps["missing"](ctx, t)); err != nil {
+			return err
+		}
+		if err := p.handle(ctx, t); err != nil {
+			return err
+		}
+		return session.CommitTransaction(ctx)
+	})
+}
+
+// trial reports whether every message has come to an end in time.
+func (b *bed) trial(ctx context.Context, of program) (left books, ended bool, err error) {
+	on := b.sides[of.has("sharded")]
+	st, err := b.storeFor(on, of)
+	if err != nil {
+		return left, false, err
+	}
+	defer st.Database().Client().Disconnect(ctx)
+	p := &play{program: of, name: fmt.Sprint(on.plain.Name(), "_", of.seed), db: st.Database()}
+	if err := b.broker.Make(ctx, p.name); err != nil {
+		return left, false, err
+	}
+	defer b.broker.Remove(ctx, p.name)
+	for _, one := range of.orders {
+		headers := map[string]string{"id": one.id, "account": one.account, "marks": one.marks}
+		if err := b.broker.Publish(ctx, p.name, brokers.Message{Headers: headers}); err != nil {
+			return left, false, err
+		}
+	}
+	router, err := p.wire(st, b.broker)
+	if err != nil {
+		return left, false, err
+	}
+	running, stop := context.WithTimeout(ctx, patience)
+	defer stop()
+	stopped := make(chan error, 1)
+	go func() { stopped <- router.Run(running) }()
+	for again := time.Tick(20 * time.Millisecond); !ended && running.Err() == nil; <-again {
+		ended = b.hasEnded(running, on, p.name)
+	}
+	if stop(); <-stopped != nil {
+		return left, false, errors.New("the router has failed")
+	}
+	letters, err := on.store.Letters(ctx, p.name, 100)
+	if err != nil {
+		return left, false, err
+	}
+	for _, one := range letters {
+		left.Failed = append(left.Failed, one.Metadata["id"])
+	}
+	left.Failed, left.Events = slices.Compact(slices.Sorted(slices.Values(left.Failed))), b.sink.take(p.name)
+	p.db = on.plain
+	left.Entries, err = p.entries(ctx)
+	return left, ended, err
+}
+
+func (p *play) wire(st *mongodb.Store, broker brokers.Broker) (*message.Router, error) {
+	orderOf := func(msg *message.Message) order {
+		return order{msg.Metadata.Get("id"), msg.Metadata.Get("account"), msg.Metadata.Get("marks")}
+	}
+	handle := func(ctx context.Context, msg *message.Message) error {
+		t := p.turnOf(orderOf(msg))
+		t.send = func(ctx context.Context, one store.Message) error {
+			one.Topic = p.name
+			return st.Append(ctx, one)
+		}
+		t.cancel = func(ctx context.Context, key string) (int, error) {
+			return st.Cancel(ctx, store.Delayed{Topic: p.name, Key: key})
+		}
+		return p.handle(ctx, t)
+	}
+	config := consumer.Config{
+		Name: p.name, MaxAttempts: attempts, NackDelay: time.Millisecond, OuterCodePassesThrough: true,
+		Key: consumer.KeyFunc(func(msg *message.Message) (dedup.Key, error) {
+			return dedup.Key{Scope: p.turnOf(orderOf(msg)).tenant, ID: orderOf(msg).id}, nil
+		}),
+	}
+	if p.has("versioned") { // they only grow, so none is stale
+		config.Version = func(msg *message.Message) (string, int64, error) {
+			number, err := strconv.ParseInt(orderOf(msg).id[1:], 10, 64)
+			return orderOf(msg).account, number, err
+		}
+	}
+	var protector interface {
+		consumer.Protector
+		Defer(sub message.Subscriber, config consumer.DeferConfig) (message.Subscriber, error)
+	}
+	var err error
+	handler := func(msg *message.Message) error { return handle(msg.Context(), msg) }
+	if p.has("leased") {
+		protector, err = consumer.NewLeased(st, consumer.LeasedConfig{Config: config, Recovery: consumer.SafeToRepeat(time.Hour)})
+		handler = func(msg *message.Message) error {
+			return consumer.Settle(msg.Context(), func(ctx context.Context) error { return handle(ctx, msg) })
+		}
+	} else {
+		protector, err = consumer.New(st, config)
+	}
+	if err != nil {
+		return nil, err
+	}
+	reading := brokers.Reading{Concurrency: 1, NackDelay: time.Millisecond, Back: 10 * time.Second, OrderingKey: func(msg *message.Message) string { return orderOf(msg).account }}
+	if p.has("lanes") {
+		reading.Concurrency = 3
+	}
+	if p.has("batch") {
+		reading.Batch = 10
+	}
+	sub, err := broker.Subscriber(p.name, reading)
+	if err == nil && p.has("defer") {
+		sub, err = protector.Defer(sub, consumer.DeferConfig{})
+	}
+	if err != nil {
+		return nil, err
+	}
+	router, err := message.NewRouter(message.RouterConfig{}, watermill.NopLogger{})
+	if err == nil {
+		router.AddConsumerHandler(p.name, p.name, sub, handler).AddMiddleware(protector.Middleware, middleware.Recoverer)
+	}
+	return router, err
+}
