@@ -87,6 +87,12 @@ func TestExamples_TheDoctorFindsNothingOutsideOfTheDemo(t *testing.T) {
 	}
 }
 
+func TestMongoDB_EachOrderIsBilledOnce(t *testing.T) {
+	t.Parallel()
+	out := output(t, []string{"ONCEBOX_MONGODB_URL", "ONCEBOX_NATS_URL"}, "go", "run", "./mongodb")
+	require.Regexp(t, `(?:^|\n)RESULT store=mongodb deliveries=[2-9]\d invoices=10 events=\d\d\n$`, out)
+}
+
 func TestWebhook_EachEventIsStoredOnceAndBilled(t *testing.T) {
 	t.Parallel()
 	out := output(t, []string{"ONCEBOX_POSTGRES_DSN"}, "go", "run", "./webhook")

@@ -4,8 +4,25 @@ import (
 	"context"
 	"log"
 
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
 	"github.com/oncebox/oncebox/store/mongodb"
 )
+
+func ExampleNew() {
+	client, err := mongo.Connect(mongodb.Guard(options.Client().ApplyURI("mongodb://localhost")))
+	if err != nil {
+		log.Fatal(err)
+	}
+	st, err := mongodb.New(client.Database("shop"), mongodb.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	if err := st.Prepare(context.Background()); err != nil {
+		log.Fatal(err)
+	}
+}
 
 func ExampleStore_Shard() {
 	st, err := mongodb.Connect("mongodb://localhost/shop", mongodb.Config{})

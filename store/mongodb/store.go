@@ -198,7 +198,7 @@ func (*Store) AllInUse() int { return 0 }
 
 // Command returns the shell command for this kind of store; see [store.Advising].
 func (*Store) Command(arguments ...string) string {
-	return strings.Join(append([]string{"oncebox-mongodb"}, arguments...), " ")
+	return strings.Join(append([]string{"oncebox"}, arguments...), " ")
 }
 
 // do runs operations that are outside of any transaction, also of one that ctx carries.

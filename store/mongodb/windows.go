@@ -198,7 +198,7 @@ func (s *Store) pageOf(cursor store.Cursor, rows []outboxDoc, whole bool) store.
 	return read
 }
 
-// deletePassed finishes the saves that this process has not seen to their end.
+// deletePassed finishes the saves whose outcome this process does not know.
 func (s *Store) deletePassed(ctx context.Context, cursors []store.Cursor) error {
 	var unsure []int
 	for _, cursor := range cursors {

@@ -44,6 +44,7 @@ var importers = map[string][]string{
 	// Features know the ports, and no backend.
 	module + "/store/memory":     {"store/memory", "consumer/consumertest"},
 	module + "/store/postgres":   {".", "store/postgres", "consumer/consumertest", "cmd/oncebox", "internal/testing"},
+	module + "/store/mongodb":    {"store/mongodb", "cmd/mongodb"},
 	module + "/internal/testing": {"internal/testing"},
 	// The parts of the Postgres store reach the database through db, and not each other.
 	module + "/store/postgres/internal/admin":   {"store/postgres/."},
@@ -75,6 +76,7 @@ var importers = map[string][]string{
 	"github.com/cenkalti/backoff/v5":                           {"consumer", "outbox", "saga", "shards"},
 	"github.com/google/uuid":                                   {"dedup/provider", "consumer/sqlqueue"},
 	"github.com/spf13":                                         {"cmd"},
+	"go.mongodb.org/mongo-driver/v2":                           {"store/mongodb", "cmd/mongodb"},
 	"go.opentelemetry.io/otel":                                 {".", "consumer", "outbox", "jobs", "metrics", "internal/carry"},
 	"go.yaml.in/yaml/v3":                                       {"cmd"},
 	"golang.org/x/sync":                                        {".", "consumer", "outbox", "saga"},
@@ -99,7 +101,7 @@ func floorOf(dir string) int {
 	return found
 }
 
-// inLibrary reports whether a folder is part of the module that users require.
+// inLibrary reports whether a folder is part of a module that users require.
 func inLibrary(dir string) bool {
 	return !slices.ContainsFunc([]string{"test", "cmd/test", "examples", "tools"}, func(other string) bool { return within(dir, other) })
 }
@@ -211,7 +213,7 @@ func TestLayout_RootModuleHasNoServers(t *testing.T) {
 	modules, err := list.Output()
 	require.NoError(t, err)
 	for _, server := range []string{
-		"nats-server", "testcontainers", "docker", "moby", "embedded-postgres", "kfake", "toxiproxy", "miniredis", "containerd",
+		"nats-server", "testcontainers", "docker", "moby", "embedded-postgres", "kfake", "toxiproxy", "miniredis", "containerd", "mongo-driver",
 	} {
 		require.NotContains(t, string(modules), server, "servers, fakes and test infrastructure live in the modules test and examples")
 	}

@@ -4,6 +4,7 @@ package mongod
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -93,6 +94,8 @@ type Config struct {
 	Routers int
 	// ConfigMembers is the number of configuration servers of a cluster. Defaults to 1.
 	ConfigMembers int
+	// Locked makes a replica set check rights. The Client of its primary may create the first user, and then nothing else.
+	Locked bool
 }
 
 // Cluster is a running replica set or sharded cluster.
@@ -144,6 +147,12 @@ func Start(ctx context.Context, config Config) (_ *Cluster, err error) {
 
 func (c *Cluster) start(ctx context.Context) error {
 	var role []string
+	if c.config.Locked {
+		role = []string{"--keyFile", filepath.Join(c.config.Dir, "key")}
+		if err := os.WriteFile(role[1], []byte(rand.Text()), 0o600); err != nil {
+			return err
+		}
+	}
 	starting, until := errgroup.WithContext(ctx)
 	if c.config.Routers > 0 {
 		role = []string{"--shardsvr"}
@@ -172,6 +181,12 @@ func (c *Cluster) startRouters(ctx context.Context) (err error) {
 	}
 	c.Routers, err = c.startMembers(ctx, "mongos", "router", c.config.Routers, "--configdb", c.Settings.seeds())
 	return err
+}
+
+// AddStandalone starts a server that belongs to no replica set, and that ends with the cluster.
+func (c *Cluster) AddStandalone(ctx context.Context) (*Member, error) {
+	started, err := c.startMembers(ctx, "mongod", "standalone", 1, "--dbpath", ".", "--wiredTigerCacheSizeGB", "0.25")
+	return started[0], err
 }
 
 // AddShard starts another shard of one member, and adds it to the cluster.
