@@ -1,6 +1,6 @@
 // Package oncebox makes message consumers take effect once per intent.
 //
-// Brokers deliver at least once. oncebox claims each message in the same Postgres transaction as the handler's writes,
+// Brokers deliver at least once. oncebox claims each message in the same database transaction as the handler's writes,
 // so that no redelivery, no duplicate from the producer and no crash repeats an effect or loses one.
 //
 // This package is a whole service in one value. [New] takes the database and a broker, [Handle] adds a handler, and

@@ -24,7 +24,7 @@ import (
 // have chosen. Each field that is set replaces what the tags say. Its functions are called concurrently, and must
 // depend on nothing but their argument.
 type Type[T any] struct {
-	// Name is the type's name in the metadata of messages. It is the scope of its keys, so it must be stable, and at most 128
+	// Name is the type's name in the metadata of messages. It is part of its keys, so it must be stable, and at most 128
 	// bytes. Defaults to the name of the Go type, as in "OrderPlaced", or the full name of a protobuf message.
 	Name string
 	// Aliases are further names of the type in messages that come in. The names that Watermill's package cqrs gives
