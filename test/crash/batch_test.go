@@ -17,7 +17,6 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/sqlqueue"
 	"github.com/oncebox/oncebox/internal/failpoint"
-	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/test/brokers"
 )
 
@@ -60,9 +59,10 @@ type queue struct {
 
 func setupQueue(t *testing.T) *bed {
 	t.Helper()
-	bed := setup(t, brokers.SQL)
+	on := onPostgres(t)
+	bed := setupOn(t, on, brokers.SQL)
 	require.NoError(t, bed.broker.Remove(t.Context(), bed.job.Topic))
-	bed.broker, bed.job.Queue = queue{bed.broker, bed.db.Pool}, true
+	bed.broker, bed.job.Queue = queue{bed.broker, on.db.Pool}, true
 	return bed
 }
 
@@ -100,31 +100,30 @@ func killInBatches(t *testing.T, setup func(*testing.T) *bed, inOrder bool) {
 	for point, death := range dieInBatches {
 		t.Run(point, func(t *testing.T) {
 			t.Parallel()
-			bed := setup(t)
-			bed.job.Batch = batchSize
-			effect := pgx.Identifier{bed.db.Schema, "effect"}.Sanitize()
-			_, err := bed.db.Pool.Exec(t.Context(), `ALTER TABLE `+effect+` ADD COLUMN place bigint GENERATED ALWAYS AS IDENTITY`)
-			require.NoError(t, err)
-			require.NoError(t, bed.broker.Publish(t.Context(), bed.job.Topic, ordersOfAccounts()...))
-
-			bed.killed(bed.start(death))
-			bed.start("")
-			bed.drained()
-
-			effects := bed.effects()
-			require.Len(t, effects, accounts*(ordersOfAccount-1), "lost")
-			for order, count := range effects {
-				require.Equal(t, 1, count, "doubled: %s", order)
-			}
-			require.Equal(t, map[string]int{"permanent": accounts}, bed.letters())
-			attempts := bed.db.Counts(t, `SELECT class, sum(attempts)::int FROM %s GROUP BY 1`, "inbox_attempt")
-			require.Equal(t, map[string]int{"permanent": accounts}, attempts, "neighbours have an attempt counted")
-			transactions := bed.db.Counts(t, `SELECT 'all', count(DISTINCT xmin::text)::int FROM %s`, "effect")["all"]
-			require.Less(t, transactions, len(effects)/2, "messages don't share transactions")
-			if inOrder {
-				requireOrder(t, bed.db)
-			}
+			killInBatch(t, setup(t), death, inOrder)
 		})
+	}
+}
+
+func killInBatch(t *testing.T, bed *bed, death string, inOrder bool) {
+	t.Helper()
+	bed.job.Batch = batchSize
+	require.NoError(t, bed.broker.Publish(t.Context(), bed.job.Topic, ordersOfAccounts()...))
+
+	bed.killed(bed.start(death))
+	bed.start("")
+	bed.drained()
+
+	effects := bed.effects()
+	require.Len(t, effects, accounts*(ordersOfAccount-1), "lost")
+	for order, count := range effects {
+		require.Equal(t, 1, count, "doubled: %s", order)
+	}
+	require.Equal(t, map[string]int{"permanent": accounts}, bed.letters())
+	require.Equal(t, map[string]int{"permanent": accounts}, bed.ledger.attempts(t), "neighbours have an attempt counted")
+	require.Less(t, bed.ledger.transactions(t), len(effects)/2, "messages don't share transactions")
+	if inOrder {
+		requireOrder(t, bed.ledger.written(t))
 	}
 }
 
@@ -149,13 +148,9 @@ func ordersOfAccounts() (messages []brokers.Message) {
 }
 
 // requireOrder checks that the effects of each account were written in the order of its messages.
-func requireOrder(t *testing.T, db *pgtest.DB) {
+func requireOrder(t *testing.T, written []string) {
 	t.Helper()
 	last := make(map[string]string)
-	rows, err := db.Pool.Query(t.Context(), `SELECT order_id FROM `+pgx.Identifier{db.Schema, "effect"}.Sanitize()+` ORDER BY place`)
-	require.NoError(t, err)
-	written, err := pgx.CollectRows(rows, pgx.RowTo[string])
-	require.NoError(t, err)
 	for _, order := range written {
 		account, _, _ := strings.Cut(order, "/")
 		require.Less(t, last[account], order, "out of order")

@@ -10,10 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/test/brokers"
 	"github.com/oncebox/oncebox/test/brokers/every"
 )
@@ -24,25 +22,27 @@ const back = 2 * time.Second
 // patience bounds every wait for a fact.
 const patience = 3 * time.Minute
 
-// bed is one topic and one schema, for workers that die.
+// bed is one topic and one site, for workers that die.
 type bed struct {
 	t      *testing.T
-	db     *pgtest.DB
+	ledger ledger
 	broker brokers.Broker
 	job    job
 }
 
 func setup(t *testing.T, name string) *bed {
 	t.Helper()
-	db := pgtest.Migrated(t)
-	_, err := db.Pool.Exec(t.Context(), `CREATE TABLE `+pgx.Identifier{db.Schema, "effect"}.Sanitize()+` (order_id text NOT NULL)`)
-	require.NoError(t, err)
+	return setupOn(t, onPostgres(t), name)
+}
+
+func setupOn(t *testing.T, on ledger, name string) *bed {
+	t.Helper()
 	broker, err := every.Open(t.Context(), name, brokers.Environment())
 	require.NoError(t, err)
 	t.Cleanup(broker.Close)
-	topic := "crash_" + db.Schema
+	topic := "crash_" + on.site().Schema
 	require.NoError(t, broker.Make(t.Context(), topic))
-	return &bed{t, db, broker, job{Broker: name, Topic: topic, Schema: db.Schema, DSN: db.DSN}}
+	return &bed{t, on, broker, job{site: on.site(), Broker: name, Topic: topic}}
 }
 
 // publish sends an order; each call makes a message of its own.
@@ -97,10 +97,10 @@ func (b *bed) drained() {
 
 // effects counts the rows of each order.
 func (b *bed) effects() map[string]int {
-	return b.db.Counts(b.t, `SELECT order_id, count(*)::int FROM %s GROUP BY 1`, "effect")
+	return tally(b.ledger.written(b.t))
 }
 
 // letters counts the dead letters of each class.
 func (b *bed) letters() map[string]int {
-	return b.db.Counts(b.t, `SELECT class, count(*)::int FROM %s GROUP BY 1`, "dead_letter")
+	return b.ledger.letters(b.t)
 }

@@ -4,4 +4,6 @@
 // oncebox middleware in front of a handler that writes one row. ONCEBOX_FAILPOINT names the
 // point at which the worker dies by SIGKILL. Run it by `make crash`; the build tag
 // "failpoint" compiles the points in.
+//
+// The store is Postgres, except in the tests that have MongoDB in their names.
 package crash

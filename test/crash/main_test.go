@@ -23,7 +23,10 @@ func TestMain(m *testing.M) {
 	case os.Getenv(crowdVariable) != "":
 		worker = attend
 	case os.Getenv(workerVariable) == "":
-		os.Exit(shown.Run(m, "crash"))
+		status := shown.Run(m, "crash")
+		replicaSet.drop()
+		cluster.drop()
+		os.Exit(status)
 	}
 	if err := worker(context.Background()); err != nil {
 		fmt.Fprintln(os.Stderr, "worker:", err)

@@ -37,17 +37,21 @@ func TestPay_KilledAnywhereChargesOnceOrIsParked(t *testing.T) {
 	for _, profile := range payProfiles {
 		for _, path := range paths {
 			for at, point := range payPoints {
-				t.Run(profile.Name+"/"+path+"/"+point, func(t *testing.T) {
-					b.t = t
-					order := t.Name() + " 0" // which goes where the key is looked at
-					require.True(t, b.run(profile, path, point, order))
-					b.advance(leaseOver)
-					require.False(t, b.run(profile, path, "", order))
-					require.Equal(t, wanted(profile, path, at), b.books(profile, order), b.reason(order))
-				})
+				t.Run(profile.Name+"/"+path+"/"+point, func(t *testing.T) { killPaying(t, b, profile, path, at) })
 			}
 		}
 	}
+}
+
+// killPaying kills a worker at one of payPoints, and lets another take over.
+func killPaying(t *testing.T, b *till, profile provider.Profile, path string, at int) {
+	t.Helper()
+	b.t = t
+	order := t.Name() + " 0" // which goes where the key is looked at
+	require.True(t, b.run(profile, path, payPoints[at], order))
+	b.advance(leaseOver)
+	require.False(t, b.run(profile, path, "", order))
+	require.Equal(t, wanted(profile, path, at), b.books(profile, order), b.reason(order))
 }
 
 // wanted is what must become of an order whose worker was killed at a point.

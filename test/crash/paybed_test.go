@@ -5,37 +5,36 @@ package crash_test
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/testing/fakeprovider"
-	"github.com/oncebox/oncebox/internal/testing/pgtest"
 )
 
-// till is a schema and the providers that its workers pay at. Clocks of both are moved, so
+// till is a site and the providers that its workers pay at. Clocks of both are moved, so
 // that nobody waits for a lease or a window.
 type till struct {
-	t     *testing.T
-	db    *pgtest.DB
-	fakes map[string]*fakeprovider.Server
-	ahead time.Duration
-	saga  bool // its workers pay in a saga
+	t      *testing.T
+	ledger ledger
+	fakes  map[string]*fakeprovider.Server
+	lease  time.Duration // of its workers; zero for the default
+	saga   bool          // its workers pay in a saga
 }
 
 func openTill(t *testing.T) *till {
 	t.Helper()
-	db := pgtest.Migrated(t)
-	_, err := db.Pool.Exec(t.Context(), `CREATE TABLE `+pgx.Identifier{db.Schema, "effect"}.Sanitize()+` (order_id text NOT NULL)`)
-	require.NoError(t, err)
-	b := &till{t: t, db: db, fakes: make(map[string]*fakeprovider.Server)}
+	return openTillOn(t, onPostgres(t))
+}
+
+func openTillOn(t *testing.T, on ledger) *till {
+	t.Helper()
+	b := &till{t: t, ledger: on, fakes: make(map[string]*fakeprovider.Server)}
 	for _, profile := range provider.Profiles() {
 		fake, err := fakeprovider.Start(profile, fakeprovider.Config{})
 		require.NoError(t, err)
@@ -48,11 +47,7 @@ func openTill(t *testing.T) *till {
 // advance moves all clocks.
 func (b *till) advance(by time.Duration) {
 	b.t.Helper()
-	b.ahead += by
-	_, err := b.db.Pool.Exec(b.t.Context(), fmt.Sprintf(
-		`CREATE OR REPLACE FUNCTION %s() RETURNS timestamptz LANGUAGE sql VOLATILE AS 'SELECT pg_catalog.clock_timestamp() + interval ''%d seconds'''`,
-		pgx.Identifier{b.db.Schema, "clock"}.Sanitize(), int(b.ahead.Seconds())))
-	require.NoError(b.t, err)
+	b.ledger.advance(b.t, by)
 	for _, fake := range b.fakes {
 		fake.Advance(by)
 	}
@@ -60,7 +55,7 @@ func (b *till) advance(by time.Duration) {
 
 // payment is what a worker is told.
 func (b *till) payment(profile provider.Profile, path string, orders ...string) payment {
-	return payment{b.db.DSN, b.db.Schema, b.fakes[profile.Name].URL, profile.Name, path, orders, b.saga}
+	return payment{b.ledger.site(), b.fakes[profile.Name].URL, profile.Name, path, orders, b.lease, b.saga}
 }
 
 // worker is a process that pays the orders, and dies at its failpoint if it has one.
@@ -101,17 +96,14 @@ type books struct {
 
 // reason is the last error of an order's record.
 func (b *till) reason(order string) (text string) {
-	_ = b.db.Pool.QueryRow(b.t.Context(), `SELECT last_error FROM `+pgx.Identifier{b.db.Schema}.Sanitize()+`.idempotency_store WHERE idempotency_key = $1`, order).Scan(&text)
+	_, text = b.ledger.record(b.t, order)
 	return text
 }
 
 func (b *till) books(profile provider.Profile, order string) (found books) {
 	b.t.Helper()
 	found.charged = b.fakes[profile.Name].Charges()[order]
-	schema := pgx.Identifier{b.db.Schema}.Sanitize()
-	err := b.db.Pool.QueryRow(b.t.Context(), `
-SELECT (SELECT count(*) FROM `+schema+`.effect WHERE order_id = $1),
-       (SELECT coalesce(failure_class, '') FROM `+schema+`.idempotency_store WHERE idempotency_key = $1)`, order).Scan(&found.paid, &found.class)
-	require.NoError(b.t, err)
+	found.paid = tally(b.ledger.written(b.t))[order]
+	found.class, _ = b.ledger.record(b.t, order)
 	return found
 }

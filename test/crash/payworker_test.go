@@ -16,8 +16,6 @@ import (
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
@@ -25,7 +23,6 @@ import (
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/internal/testing/fakeprovider"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/store/postgres"
 )
 
 // payVariable holds the job of a worker that pays.
@@ -33,8 +30,10 @@ const payVariable = "ONCEBOX_PAY_WORKER"
 
 // payment is what a worker that pays is told.
 type payment struct {
-	DSN, Schema, URL, Profile, Path string
-	Orders                          []string
+	site
+	URL, Profile, Path string
+	Orders             []string
+	Lease              time.Duration
 	// Saga says that the orders go through a saga, of which the payment is a step.
 	Saga bool
 }
@@ -60,17 +59,7 @@ func pay(ctx context.Context) error {
 	if err := json.Unmarshal([]byte(os.Getenv(payVariable)), &told); err != nil {
 		return err
 	}
-	config, err := pgxpool.ParseConfig(told.DSN)
-	if err != nil {
-		return err
-	}
-	config.MaxConns = 8
-	pool, err := pgxpool.NewWithConfig(ctx, config)
-	if err != nil {
-		return err
-	}
-	defer pool.Close()
-	st, err := postgres.New(pool, postgres.Config{Schema: told.Schema})
+	st, in, err := told.open(ctx)
 	if err != nil {
 		return err
 	}
@@ -80,19 +69,22 @@ func pay(ctx context.Context) error {
 	}
 	client := &http.Client{Transport: transport}
 	if told.Saga {
-		return seller{told, st, client}.sell(ctx)
+		return seller{told, in, st, client}.sell(ctx)
 	}
-	return told.deliver(st, client)
+	return told.deliver(st, in, client)
 }
 
 // deliver delivers each order until it is acked, as a broker does.
-func (p payment) deliver(st *postgres.Store, client *http.Client) error {
+func (p payment) deliver(st storage, in tables, client *http.Client) error {
 	payments, err := consumer.NewLeased(st, consumer.LeasedConfig{
 		Config: consumer.Config{
-			Name: "payments", Key: consumer.Metadata("order_id"), MaxAttempts: 20, BusyHold: -1,
+			Name: p.name("payments"), Key: consumer.Metadata("order_id"), MaxAttempts: 20, BusyHold: -1,
 			OnEvent: func(_ context.Context, event consumer.Event) { fmt.Println(event.Kind) },
 		},
-		Recovery: p.recovery(p.reconcile),
+		Lease: p.Lease,
+		Recovery: p.recovery(func(ctx context.Context, pending consumer.Pending) (consumer.Finding, error) {
+			return p.reconcile(ctx, in, pending)
+		}),
 	})
 	if err != nil {
 		return err
@@ -102,7 +94,7 @@ func (p payment) deliver(st *postgres.Store, client *http.Client) error {
 		if _, err := p.post(ctx, client, order); err != nil {
 			return nil, err
 		}
-		return nil, p.book(ctx, order)
+		return nil, book(ctx, in, order)
 	})
 	for _, order := range p.Orders {
 		for tries := 0; ; tries++ {
@@ -164,19 +156,16 @@ func (p payment) post(ctx context.Context, client *http.Client, intent string) (
 }
 
 // book notes the order as paid when its success is recorded.
-func (p payment) book(ctx context.Context, order string) error {
+func book(ctx context.Context, in tables, order string) error {
 	return consumer.Settle(ctx, func(ctx context.Context) error {
-		tx, err := postgres.TxFrom(ctx)
-		if err != nil {
-			return err
-		}
-		_, err = tx.Exec(ctx, `INSERT INTO `+pgx.Identifier{p.Schema, "effect"}.Sanitize()+` (order_id) VALUES ($1)`, order)
+		err := in.note(ctx, order)
+		failpoint.Hit(failpoint.Written)
 		return err
 	})
 }
 
 // reconcile asks the provider for the order's charge, and books it.
-func (p payment) reconcile(ctx context.Context, pending consumer.Pending) (consumer.Finding, error) {
+func (p payment) reconcile(ctx context.Context, in tables, pending consumer.Pending) (consumer.Finding, error) {
 	reference, err := p.find(ctx)
 	switch {
 	case err != nil:
@@ -184,7 +173,7 @@ func (p payment) reconcile(ctx context.Context, pending consumer.Pending) (consu
 	case reference == "":
 		return consumer.NothingHappened("the provider has no charge"), nil
 	}
-	return consumer.TookEffect(store.Answer{}, "the provider has "+reference), p.book(ctx, pending.Key.ID)
+	return consumer.TookEffect(store.Answer{}, "the provider has "+reference), book(ctx, in, pending.Key.ID)
 }
 
 // find returns the reference of an intent's charge in the provider's books; none if it is not there.

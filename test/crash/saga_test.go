@@ -48,7 +48,7 @@ func TestSaga_KilledAnywhereDoesAndUndoesEachStepOnce(t *testing.T) {
 				}
 			}
 			require.GreaterOrEqual(t, kills, passes)
-			require.Empty(t, b.db.Counts(t, `SELECT class, count(*)::int FROM %s GROUP BY 1`, "dead_letter"))
+			require.Empty(t, b.ledger.letters(t))
 		})
 	}
 }

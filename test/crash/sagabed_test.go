@@ -19,6 +19,7 @@ import (
 // shop is a till with a shelf, whose workers sell by a saga.
 type shop struct {
 	*till
+	pg *pgLedger // nil on MongoDB; the random cases need it
 	// meanwhile is called every tick while workers are at work. It moves the clocks, so that who has to
 	// wait need not do so in real time.
 	meanwhile func()
@@ -27,11 +28,17 @@ type shop struct {
 
 func openShop(t *testing.T) *shop {
 	t.Helper()
-	b := &shop{till: openTill(t)}
+	on := onPostgres(t)
+	b := openShopOn(t, on)
+	b.pg = on
+	return b
+}
+
+func openShopOn(t *testing.T, on ledger) *shop {
+	t.Helper()
+	b := &shop{till: openTillOn(t, on)}
 	b.saga = true
 	b.calm()
-	_, err := b.db.Pool.Exec(t.Context(), `CREATE TABLE `+b.table("shelf")+` AS SELECT 0 AS pieces`)
-	require.NoError(t, err)
 	return b
 }
 
@@ -41,20 +48,10 @@ func (b *shop) calm() {
 }
 
 // stock puts so many pieces on the shelf.
-func (b *shop) stock(pieces int) {
-	b.t.Helper()
-	_, err := b.db.Pool.Exec(b.t.Context(), `UPDATE `+b.table("shelf")+` SET pieces = $1`, pieces)
-	require.NoError(b.t, err)
-}
+func (b *shop) stock(pieces int) { b.ledger.stock(b.t, pieces) }
 
 // shelf is how many are there.
-func (b *shop) shelf() (pieces int) {
-	b.t.Helper()
-	require.NoError(b.t, b.db.Pool.QueryRow(b.t.Context(), `SELECT pieces FROM `+b.table("shelf")).Scan(&pieces))
-	return pieces
-}
-
-func (b *shop) table(name string) string { return pgx.Identifier{b.db.Schema, name}.Sanitize() }
+func (b *shop) shelf() int { return b.ledger.shelf(b.t) }
 
 // sell lets workers sell the orders, one for each failpoint, and returns how many were killed there.
 func (b *shop) sell(profile provider.Profile, path string, failpoints []string, orders ...string) (killed int) {
@@ -96,7 +93,7 @@ func (b *shop) finish(profile provider.Profile, path string, orders ...string) {
 // all reports whether the instances of all orders are there, and as is.
 func (b *shop) all(orders []string, is func(status store.SagaStatus) bool) bool {
 	b.t.Helper()
-	rows, err := b.db.Pool.Query(b.t.Context(), `SELECT status FROM `+b.table("saga")+` WHERE saga_key = ANY ($1)`, orders)
+	rows, err := b.pg.db.Pool.Query(b.t.Context(), `SELECT status FROM `+b.pg.table("saga")+` WHERE saga_key = ANY ($1)`, orders)
 	require.NoError(b.t, err)
 	found, err := pgx.CollectRows(rows, pgx.RowTo[store.SagaStatus])
 	require.NoError(b.t, err)
@@ -120,15 +117,11 @@ func (a account) held() int { return a.effects[reserved] - a.effects[released] }
 
 func (b *shop) account(profile provider.Profile, order string) account {
 	b.t.Helper()
-	found := account{effects: make(map[string]int)}
-	err := b.db.Pool.QueryRow(b.t.Context(), `SELECT status FROM `+b.table("saga")+` WHERE saga_key = $1`, order).Scan(&found.status)
-	require.NoError(b.t, err)
-	rows, err := b.db.Pool.Query(b.t.Context(), `SELECT order_id FROM `+b.table("effect")+` WHERE starts_with(order_id, $1)`, order+" ")
-	require.NoError(b.t, err)
-	effects, err := pgx.CollectRows(rows, pgx.RowTo[string])
-	require.NoError(b.t, err)
-	for _, effect := range effects {
-		found.effects[strings.TrimPrefix(effect, order)]++
+	found := account{b.ledger.status(b.t, order), make(map[string]int)}
+	for _, effect := range b.ledger.written(b.t) {
+		if strings.HasPrefix(effect, order+" ") {
+			found.effects[strings.TrimPrefix(effect, order)]++
+		}
 	}
 	charges := b.fakes[profile.Name].Charges()
 	for _, effect := range []string{charged, refunded} {
@@ -168,10 +161,10 @@ func (a account) wrong() string {
 // histories are what has happened to the orders' instances.
 func (b *shop) histories(orders ...string) string {
 	b.t.Helper()
-	rows, err := b.db.Pool.Query(b.t.Context(), `
+	rows, err := b.pg.db.Pool.Query(b.t.Context(), `
 SELECT format('%s: %s %s %s, undoing %s, after %s: %s %s', saga_key, log.version, event, log.step, log.undoing, log.attempts, log.status, reason)
-FROM `+b.table("saga_log")+` AS log
-JOIN `+b.table("saga")+` AS saga ON id = saga_id
+FROM `+b.pg.table("saga_log")+` AS log
+JOIN `+b.pg.table("saga")+` AS saga ON id = saga_id
 WHERE saga_key = ANY ($1)
 ORDER BY saga_key, log.version`, orders)
 	require.NoError(b.t, err)

@@ -20,9 +20,9 @@ import (
 // desk is where people work on instances.
 func (b *shop) desk(profile provider.Profile) (seller, *saga.Runner) {
 	b.t.Helper()
-	st, err := postgres.New(b.db.Pool, postgres.Config{Schema: b.db.Schema})
+	st, err := postgres.New(b.pg.db.Pool, postgres.Config{Schema: b.pg.db.Schema})
 	require.NoError(b.t, err)
-	operator := seller{payment: b.payment(profile, "manual"), store: st}
+	operator := seller{payment: b.payment(profile, "manual"), tables: b.pg.pgTables, store: st}
 	checkout, err := operator.checkout()
 	require.NoError(b.t, err)
 	runner, err := saga.NewRunner(st, saga.RunnerConfig{}, checkout)

@@ -14,7 +14,6 @@ import (
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/store/postgres"
 )
 
 // services are handlers by topic. As a sink they confirm what is acked: after a crash the relay
@@ -38,7 +37,7 @@ func (s services) Publish(_ context.Context, page outbox.Page) []error {
 // services are the inventory, and the runner itself for the answers.
 func (s seller) services(runner *saga.Runner) (services, error) {
 	of := func(name string, by consumer.Keyer) (*consumer.Consumer, error) {
-		return consumer.New(s.store, consumer.Config{Name: name, Key: by, NackDelay: time.Millisecond, BusyHold: -1, MaxAttempts: 1000})
+		return consumer.New(s.store, consumer.Config{Name: s.name(name), Key: by, NackDelay: time.Millisecond, BusyHold: -1, MaxAttempts: 1000})
 	}
 	reserving, err := of("reserve", consumer.KeyFunc(saga.CommandKey))
 	if err != nil {
@@ -79,11 +78,11 @@ func (s seller) answers(handle message.HandlerFunc) message.HandlerFunc {
 
 // reserve takes a piece from the shelf, if there is one.
 func (s seller) reserve(command *message.Message) ([]*message.Message, error) {
-	pieces, err := s.move(command.Context(), `SET pieces = pieces - 1 WHERE pieces > 0`)
+	taken, err := s.take(command.Context())
 	switch {
 	case err != nil:
 		return nil, err
-	case pieces == 0:
+	case !taken:
 		return []*message.Message{saga.Refused(command, "sold out")}, nil
 	}
 	return []*message.Message{saga.Done(command, nil)}, s.note(command.Context(), string(command.Payload)+reserved)
@@ -92,19 +91,9 @@ func (s seller) reserve(command *message.Message) ([]*message.Message, error) {
 // release puts it back, if it was there.
 func (s seller) release(command *message.Message) ([]*message.Message, error) {
 	done, order := []*message.Message{saga.Done(command, nil)}, string(command.Payload)
-	pieces, err := s.move(command.Context(), `SET pieces = pieces + 1 WHERE EXISTS (SELECT FROM `+s.table("effect")+` WHERE order_id = $1)`, order+reserved)
-	if err != nil || pieces == 0 {
+	moved, err := s.putBack(command.Context(), order+reserved)
+	if err != nil || !moved {
 		return done, err
 	}
 	return done, s.note(command.Context(), order+released)
-}
-
-// move changes the shelf, and returns how many rows that were.
-func (s seller) move(ctx context.Context, pieces string, args ...any) (int64, error) {
-	tx, err := postgres.TxFrom(ctx)
-	if err != nil {
-		return 0, err
-	}
-	moved, err := tx.Exec(ctx, `UPDATE `+s.table("shelf")+` `+pieces, args...)
-	return moved.RowsAffected(), err
 }

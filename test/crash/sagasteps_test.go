@@ -8,14 +8,11 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/store/postgres"
 )
 
 // purchase is the data of the saga under test.
@@ -41,7 +38,7 @@ const (
 
 func (s seller) payments() (*consumer.Leased, error) {
 	return consumer.NewLeased(s.store, consumer.LeasedConfig{
-		Config:   consumer.Config{Name: "payments", Key: consumer.NoMessages(), BusyHold: -1},
+		Config:   consumer.Config{Name: s.name("payments"), Key: consumer.NoMessages(), BusyHold: -1},
 		Recovery: s.recovery(s.reconcilePayment),
 	})
 }
@@ -53,7 +50,7 @@ func (s seller) checkout() (*saga.Saga[purchase], error) {
 		return nil, err
 	}
 	return saga.New(s.store, saga.Definition[purchase]{
-		Name: "checkout",
+		Name: s.name("checkout"),
 		Steps: []saga.Step[purchase]{
 			{Name: "place", Do: saga.Local(s.notes(placed)), Compensate: saga.Local(s.notes(withdrawn))},
 			{Name: "reserve", Do: saga.Command(sends("reserve"), nil), Compensate: saga.Command(sends("release"), nil)},
@@ -62,18 +59,6 @@ func (s seller) checkout() (*saga.Saga[purchase], error) {
 		},
 	})
 }
-
-// note writes down an effect, in the transaction that ctx carries.
-func (s seller) note(ctx context.Context, effect string) error {
-	tx, err := postgres.TxFrom(ctx)
-	if err != nil {
-		return err
-	}
-	_, err = tx.Exec(ctx, `INSERT INTO `+s.table("effect")+` (order_id) VALUES ($1)`, effect)
-	return err
-}
-
-func (s seller) table(name string) string { return pgx.Identifier{s.Schema, name}.Sanitize() }
 
 func (s seller) notes(effect string) func(context.Context, *purchase) error {
 	return func(ctx context.Context, bought *purchase) error { return s.note(ctx, bought.Order+effect) }

@@ -14,14 +14,14 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
-	"github.com/oncebox/oncebox/store/postgres"
 )
 
 // seller is a worker that sells: it works on the saga's instances, and relays their commands to the
 // services, which are in the same process.
 type seller struct {
 	payment
-	store  *postgres.Store
+	tables
+	store  storage
 	client *http.Client
 }
 

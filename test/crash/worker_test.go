@@ -12,13 +12,11 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/failpoint"
-	"github.com/oncebox/oncebox/store/postgres"
 	"github.com/oncebox/oncebox/test/brokers"
 	"github.com/oncebox/oncebox/test/brokers/every"
 )
@@ -28,9 +26,10 @@ const workerVariable = "ONCEBOX_CRASH_WORKER"
 
 // job is what a worker is told.
 type job struct {
-	Broker, Topic, Schema, DSN string
-	Batch                      int
-	Queue                      bool // the table of Postgres is one
+	site
+	Broker, Topic string
+	Batch         int
+	Queue         bool // the table of Postgres is one
 }
 
 // A message with this payload fails its first run for a transient reason.
@@ -45,19 +44,18 @@ func work(ctx context.Context) error {
 	if err := json.Unmarshal([]byte(os.Getenv(workerVariable)), &told); err != nil {
 		return err
 	}
-	pool, err := pgxpool.New(ctx, told.DSN)
+	st, in, err := told.open(ctx)
 	if err != nil {
 		return err
 	}
-	defer pool.Close()
-	st, err := postgres.New(pool, postgres.Config{Schema: told.Schema})
-	if err != nil {
-		return err
+	timeout := back / 2
+	if told.onMongoDB() { // many workers run at once there, and a slow one must not count as failed
+		timeout = 30 * time.Second
 	}
 	billing, err := consumer.New(st, consumer.Config{
-		Name:           "billing",
+		Name:           told.name("billing"),
 		Key:            consumer.Metadata("order_id"),
-		HandlerTimeout: back / 2,
+		HandlerTimeout: timeout,
 		NackDelay:      10 * time.Millisecond,
 		BusyHold:       back,
 	})
@@ -69,6 +67,11 @@ func work(ctx context.Context) error {
 		return err
 	}
 	if told.Queue {
+		pool, err := pgxpool.New(ctx, told.DSN)
+		if err != nil {
+			return err
+		}
+		defer pool.Close()
 		broker = queue{broker, pool}
 	}
 	sub, err := broker.Subscriber(told.Topic, brokers.Reading{Concurrency: 4, Batch: told.Batch, Back: back, NackDelay: 10 * time.Millisecond})
@@ -79,21 +82,15 @@ func work(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	router.AddConsumerHandler("billing", told.Topic, sub, handler(told.Schema)).AddMiddleware(billing.Middleware)
+	router.AddConsumerHandler("billing", told.Topic, sub, handler(in)).AddMiddleware(billing.Middleware)
 	return router.Run(ctx)
 }
 
 // handler writes one effect for each order.
-func handler(schema string) message.NoPublishHandlerFunc {
-	effect := pgx.Identifier{schema, "effect"}.Sanitize()
-	attempt := pgx.Identifier{schema, "inbox_attempt"}.Sanitize()
+func handler(in tables) message.NoPublishHandlerFunc {
 	return func(msg *message.Message) error {
 		ctx, order := msg.Context(), msg.Metadata.Get("order_id")
-		tx, err := postgres.TxFrom(ctx)
-		if err != nil {
-			return err
-		}
-		if _, err := tx.Exec(ctx, `INSERT INTO `+effect+` (order_id) VALUES ($1)`, order); err != nil {
+		if err := in.note(ctx, order); err != nil {
 			return fmt.Errorf("insert effect: %w", err)
 		}
 		failpoint.Hit(failpoint.Written)
@@ -101,8 +98,8 @@ func handler(schema string) message.NoPublishHandlerFunc {
 		case failsForGood:
 			return dedup.Permanent(errors.New("this order can't be billed"))
 		case failsFirst:
-			var failed bool
-			if err := tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM `+attempt+`)`).Scan(&failed); err != nil {
+			failed, err := in.hasFailed(ctx)
+			if err != nil {
 				return err
 			}
 			if !failed {
