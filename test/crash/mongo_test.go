@@ -113,13 +113,15 @@ func TestSaga_OnMongoDBKilledAtItsPointsDoesAndUndoesEachStepOnce(t *testing.T) 
 		{failpoint.SagaWritten, "", 2},          // with a command
 		{failpoint.SagaPerformed, "", 1},        // charged
 		{failpoint.SagaPerformed, cancelled, 2}, // refunded
-		{failpoint.SagaWritten, cancelled, 4},   // withdrawing
+		{failpoint.SagaWritten, cancelled, 5},   // withdrawing
 		{failpoint.SagaAnswered, cancelled, 2},  // released
 	} {
 		point := fmt.Sprint(death.point, ":", death.hit)
 		order := point + death.kind
 		orders, want[order] = append(orders, order), map[string]account{"": sold, cancelled: takenBack}[death.kind]
 		require.True(t, b.run(stripe, "repeat", point, order), order)
+		require.False(t, on.status(t, order).Ended(), "%s: right after the kill", order)
+		// The next worker gets the outbox at once, and leaves this instance to its lease.
 		on.hasten(t, "oncebox_buckets", bson.M{}, "until", leaseOver)
 		on.hasten(t, "oncebox_relays", bson.M{}, "until", leaseOver)
 	}

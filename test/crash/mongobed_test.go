@@ -229,7 +229,7 @@ func (l mongoLedger) letters(t *testing.T) map[string]int {
 }
 
 // attempts have no class in MongoDB, so those without a dead letter count as transient. Those with one count once: the
-// store writes the count before the letter, and a worker may be killed between the two.
+// store writes the count before the letter, and counts again if it has not got as far as the letter.
 func (l mongoLedger) attempts(t *testing.T) map[string]int {
 	type attemptDoc struct {
 		Claim    [16]byte `bson:"_id"`
