@@ -34,7 +34,9 @@ type Type[T any] struct {
 	// several parts with [dedup.JoinParts].
 	Key func(T) string
 	// Tenant returns whose the intent is, in 1 to 128 bytes: the same key in two tenants is two intents. It becomes the scope of
-	// the key, by which a sharded store keeps the claim with the tenant's data. Adding or removing it changes the keys.
+	// the key, by which a sharded store keeps the claim with the tenant's data. Adding or removing it changes the keys. Entities
+	// and ordering keys are the tenant's own too: to [Cancel] by one, pass dedup.JoinParts(tenant, key). So either all types of a
+	// consumer have it, or none.
 	Tenant func(T) string
 	// Same returns what must be equal in all messages with one key, such as []any{o.GetCents(), o.GetCurrency()}. It is
 	// compared as JSON. A message that reuses a key with other values is dead-lettered.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/store"
 )
@@ -36,11 +37,26 @@ func (d *dispatcher) orderingKey(msg *message.Message) string {
 	if from == nil {
 		return sent
 	}
-	key, err := through(r, msg, from)
+	key, err := through(r, msg, r.inTenant(from))
 	if err != nil { // it becomes a dead letter, or has only its sender's order
 		return sent
 	}
 	return sendable(key)
+}
+
+// inTenant keeps equal ordering keys of two tenants apart.
+func (k *kind) inTenant(order func(reflect.Value) (string, error)) func(reflect.Value) (string, error) {
+	return func(v reflect.Value) (string, error) {
+		key, err := order(v)
+		return k.ofTenant(v, key), err
+	}
+}
+
+func (k *kind) ofTenant(v reflect.Value, name string) string {
+	if k.tenant == nil || name == "" {
+		return name
+	}
+	return dedup.JoinParts(k.tenant(v), name)
 }
 
 // routeOf returns the route of a message that has a handler here, and otherwise nil.
@@ -70,6 +86,9 @@ func (d *dispatcher) version(msg *message.Message) (entity string, version int64
 	if r == nil || r.version == nil {
 		return "", 0, nil
 	}
-	said, err := through(r, msg, r.version)
+	said, err := through(r, msg, func(v reflect.Value) (versioned, error) {
+		said, err := r.version(v)
+		return versioned{r.ofTenant(v, said.entity), said.version}, err
+	})
 	return said.entity, said.version, err
 }

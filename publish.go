@@ -120,7 +120,7 @@ func (all *kinds) encode(value any) (*message.Message, error) {
 	if order == nil {
 		return msg, nil
 	}
-	key, err := order(pointer)
+	key, err := k.inTenant(order)(pointer)
 	if err != nil {
 		return nil, fmt.Errorf("ordering key: %w", err)
 	}

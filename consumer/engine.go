@@ -112,6 +112,9 @@ func (c *Consumer) handle(ctx context.Context, d *delivery) (outcome error) {
 			}
 		case err != nil:
 			class := c.classOf(err)
+			if class == dedup.ClassInfrastructure && conflicts.haveLasted(err) { // like a wait for a lock that times out
+				class, err = dedup.ClassTransient, fmt.Errorf("conflicts have lasted %v: %w", conflicts.within, err)
+			}
 			if worthRetrying(class, err) && (conflicts.again(ctx, err) || retries.again(ctx)) {
 				continue
 			}

@@ -193,6 +193,8 @@ func (c *core) blame(handlerCtx context.Context, d *delivery, err, undone error)
 	switch {
 	case c.store.Classify(err) == dedup.ClassPermanent:
 		return err
+	case undone != nil && dedup.ClassOf(undone) == dedup.ClassPermanent:
+		return errors.Join(undone, err)
 	case errors.Is(cause, errShutdown), errors.Is(cause, errDeadline) && !isMessage:
 		return &classedError{dedup.ClassCanceled, err}
 	case errors.Is(cause, errHandlerTimeout), errors.Is(cause, errDeadline):

@@ -188,7 +188,12 @@ type conflicts struct {
 	most   time.Duration // of the next pause
 }
 
-// again waits before the next run. It reports false for another error, and when the time is over or ctx ended.
+// haveLasted reports whether err is a conflict, and the time for those is over.
+func (c *conflicts) haveLasted(err error) bool {
+	return !c.end.IsZero() && time.Now().After(c.end) && errors.Is(err, store.ErrConflict)
+}
+
+// again waits before the next run. It reports false for another error, and when ctx has ended.
 func (c *conflicts) again(ctx context.Context, err error) bool {
 	const first, longest = 4 * time.Millisecond, 250 * time.Millisecond
 	if !errors.Is(err, store.ErrConflict) {
@@ -198,7 +203,7 @@ func (c *conflicts) again(ctx context.Context, err error) bool {
 		c.end = time.Now().Add(c.within)
 	}
 	c.most = min(max(2*c.most, first), longest)
-	return time.Now().Before(c.end) && hold(ctx, 1+rand.N(c.most)) == nil
+	return hold(ctx, 1+rand.N(c.most)) == nil
 }
 
 // hold waits for d, or for the end of ctx.

@@ -83,7 +83,8 @@ var (
 	// be committed although the handler reported success.
 	ErrAborted = errors.New("transaction is aborted: a statement failed and its error was not returned")
 	// ErrConflict means that another transaction was faster, on a store that does not wait for it. Nothing was committed,
-	// and it is neither the message's fault nor an outage: a consumer runs the handler again after a short pause.
+	// and it is neither the message's fault nor an outage: a consumer runs the handler again after a short pause. It counts an
+	// attempt only when conflicts have lasted for its HandlerTimeout.
 	ErrConflict = errors.New("another transaction has changed the same data: run again")
 	// ErrUnknownOutcome means that the answer to COMMIT was lost.
 	ErrUnknownOutcome = errors.New("commit outcome is unknown: the connection was lost before the answer")

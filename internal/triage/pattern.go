@@ -43,6 +43,10 @@ func (p *pattern) add(text string, seek bool) {
 				p.addFault(fault)
 				return
 			}
+			if (part == "write" || part == "(") && mongoFault.MatchString(text) {
+				p.addMongoFault(text)
+				return
+			}
 			if known := ownMessages[part]; known != nil {
 				if found := known.FindString(text); found != "" {
 					part = found
@@ -82,6 +86,26 @@ func (p *pattern) addFault(f fault) {
 		return
 	}
 	p.add(f.rest, false)
+}
+
+var (
+	// mongoFault begins an error of MongoDB, as its driver writes it.
+	mongoFault = regexp.MustCompile(`^(write exception: |\([A-Z][a-z]+([A-Z]+[a-z]*)+\) |\((Unauthorized|Location\d+|Overflow)\) )`)
+	mongoIndex = regexp.MustCompile(`E11000 duplicate key error collection: [\w.-]+ index: [\w.-]+`)
+	mongoValue = regexp.MustCompile(`["{]|\B'`)
+)
+
+// addMongoFault masks all from the first value on, since MongoDB does not escape the quotation marks in one.
+func (p *pattern) addMongoFault(text string) {
+	if value := mongoValue.FindStringIndex(text); value != nil {
+		text = text[:value[0]] + "#"
+	}
+	if names := mongoIndex.FindStringIndex(text); names != nil {
+		p.add(text[:names[0]], false)
+		p.keep(text[names[0]:names[1]])
+		text = text[names[1]:]
+	}
+	p.add(text, false)
 }
 
 // ownMessages are the errors of oncebox that quote only what a program has configured, by their first word. The names

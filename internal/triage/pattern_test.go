@@ -101,3 +101,16 @@ func TestPattern_KeepsConfiguredNames(t *testing.T) {
 		require.Equal(t, reason, triage.Pattern(reason))
 	}
 }
+
+// The texts are those of MongoDB 8.0.
+func TestPattern_KeepsTheIndexOfMongoDBAndNoValue(t *testing.T) {
+	t.Parallel()
+	const duplicate = "bill: write exception: write errors: [E11000 duplicate key error collection: shop.users2 index: email_1 dup key: "
+	for text, want := range map[string]string{
+		duplicate + `{ name: "Secret O"Brien" }]`:                                  duplicate + "#",
+		`(ConversionFailure) Failed to parse number 'Secret O' Brien' in $convert`: "(ConversionFailure) Failed to parse number #",
+		`(BadValue) can't use {name: "Secret O"Brien"}`:                            "(BadValue) can't use #",
+	} {
+		require.Equal(t, want, triage.Pattern(text))
+	}
+}

@@ -31,12 +31,23 @@ const (
 
 var (
 	// codesDown say that a server is unreachable, stopping, no primary, full or overloaded, or that the user lacks a right.
-	codesDown = []int{6, 7, codeUnauthorized, 18, 64, 70, 89, 91, 133, 134, 146, 189, 262, 365, 9001, 10107, 11600, 11601, 11602, 13435, 13436, 14031}
+	codesDown = []int{6, 7, codeUnauthorized, 18, 64, 70, 89, 91, 133, 134, 189, 262, 365, 9001, 10107, 11600, 11601, 11602, 13435, 13436, 14031}
 	// codesNoSnapshot say that a shard can't read at a time in the past.
 	codesNoSnapshot = []int{239, 246, 250}
 	// codesTooLarge say that a transaction can never commit.
 	codesTooLarge = []int{257, 290, 388}
+	// codesUnconfirmed say that a primary has committed, and can't have that confirmed.
+	codesUnconfirmed = []int{79, 100}
 )
+
+// abortedError is a [store.ErrAborted] with a cause other than the one that its text names.
+type abortedError struct{ error }
+
+func (e abortedError) Unwrap() []error { return []error{e.error, store.ErrAborted} }
+
+func aborted(format string, args ...any) error {
+	return abortedError{fmt.Errorf("transaction is aborted: "+format, args...)}
+}
 
 func hasCode(err error, codes ...int) bool {
 	server, is := errors.AsType[mongo.ServerError](err)
@@ -85,6 +96,12 @@ func isDown(err error) bool {
 func isConflict(err error) bool {
 	return errors.Is(err, store.ErrConflict) || hasCode(err, codeWriteConflict) ||
 		hasLabel(err, labelTransient) && !hasCode(err, codeNoSuchTransaction) && !hasCode(err, codesTooLarge...) && !isDown(err) && !isOver(err)
+}
+
+// isRefusal reports whether a healthy server has answered a commit with a definite no.
+func isRefusal(err error) bool {
+	refusal, is := errors.AsType[mongo.CommandError](err)
+	return is && refusal.Code != 0 && !hasLabel(err, labelUnknown) && !isDown(err) && !hasCode(err, codesUnconfirmed...)
 }
 
 // wasAbortedHere reports whether the servers know the transaction, and have aborted it: after a failed statement, or for its

@@ -1,13 +1,17 @@
 package mongodb
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/event"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
@@ -61,6 +65,8 @@ type handlerContext struct {
 	context.Context //nolint:containedctx // it is one
 	of              *member
 	stop            context.CancelCauseFunc // nil without a Guard
+	ending          sync.Once
+	ended           *mongo.Session
 }
 
 func (c *handlerContext) Value(key any) any {
@@ -71,15 +77,32 @@ func (c *handlerContext) Value(key any) any {
 	if session, is := value.(*mongo.Session); !is || session != c.of.lent {
 		return value
 	}
-	if !c.of.closed.Load() && c.of.lent.TransactionRunning() {
+	if !c.of.closed.Load() && c.of.isIntact() {
 		c.of.use()
 		return value
 	}
-	ended, err := c.of.s.db.Client().StartSession()
-	if err != nil { // the client is closed, and refuses everything
-		return value
+	if c.ending.Do(func() { c.ended = endedSession(c.of.s.db.Client()) }); c.ended == nil {
+		return value // the client is closed, and refuses everything
 	}
-	ended.EndSession(context.Background())
+	return c.ended
+}
+
+// endedSession returns a session that the driver refuses, or nil. Before it refuses a write, the driver raises the transaction
+// number of the session's ID (Operation.Execute), which another transaction may have by then. So a second session takes the ID
+// from the pool, and keeps it.
+func endedSession(client *mongo.Client) (ended *mongo.Session) {
+	for range 100 { // after that, the pool does not take IDs back
+		var err error
+		if ended, err = client.StartSession(); err != nil {
+			return nil
+		}
+		ended.EndSession(context.Background())
+		heir, err := client.StartSession()
+		if err != nil || bytes.Equal(heir.ID(), ended.ID()) {
+			break
+		}
+		heir.EndSession(context.Background())
+	}
 	return ended
 }
 
@@ -91,8 +114,11 @@ func (h *member) use() {
 var (
 	errNoTx = fmt.Errorf("%w; on MongoDB, pass the handler's context or that of your own transaction", store.ErrNoTx)
 	// errOwnSession keeps a handler's transaction from committing.
-	errOwnSession = fmt.Errorf("%w: the handler has used a session of its own, as by WithTransaction, whose writes would be repeated with the message: "+
-		"pass its context to the driver, and start no session or transaction", store.ErrAborted)
+	errOwnSession = aborted("the handler has used a session of its own, as by WithTransaction, whose writes would be repeated with the message: " +
+		"pass its context to the driver, and start no session or transaction")
+	// errStrayWrite allows no retry, which would repeat the write.
+	errStrayWrite = dedup.Permanent(fmt.Errorf("a write could not be stopped, and may have committed: %w", errOwnSession))
+	errEnded      = aborted("the handler has ended it: %w", store.ErrManagedTx)
 )
 
 // handlerOf returns the share of the handler whose context this is.
@@ -103,7 +129,7 @@ func (s *Store) handlerOf(ctx context.Context) (*member, error) {
 		return nil, errNoTx
 	case handler.of.closed.Load():
 		return nil, store.ErrTxClosed
-	case !handler.of.lent.TransactionRunning():
+	case !handler.of.isIntact():
 		return nil, store.ErrManagedTx
 	}
 	return handler.of, nil
@@ -156,7 +182,7 @@ type commitsKey struct{}
 
 // Guard makes a client stop a write that a handler sends with its context but in a session of its own, as WithTransaction
 // does. Such a write would commit by itself, and again with each retry. The run fails instead, with an error that says so.
-// Call it last, since it adds to the command monitor that the options have:
+// It also recognises a conflict whose error the handler has flattened or ignored. Call it last, since it adds to the command monitor that the options have:
 //
 //	client, err := mongo.Connect(mongodb.Guard(options.Client().ApplyURI(url)))
 func Guard(client *options.ClientOptions) *options.ClientOptions {
@@ -164,11 +190,20 @@ func Guard(client *options.ClientOptions) *options.ClientOptions {
 	if client.Monitor != nil {
 		monitor = *client.Monitor
 	}
-	next := monitor.Started
+	next, nextFailed := monitor.Started, monitor.Failed
+	monitor.Failed = func(ctx context.Context, command *event.CommandFailedEvent) {
+		if noteConflict(ctx, command.Failure); nextFailed != nil {
+			nextFailed(ctx, command)
+		}
+	}
 	monitor.Started = func(ctx context.Context, command *event.CommandStartedEvent) {
 		switch command.CommandName {
 		case "insert", "update", "delete", "findAndModify", "bulkWrite":
 			stopIfStray(ctx)
+		case "aggregate":
+			if writesItsResult(command.Command) {
+				stopIfStray(ctx)
+			}
 		case "hello":
 			if s, asks := ctx.Value(guardedKey{}).(*Store); asks {
 				s.guarded.Store(true)
@@ -185,14 +220,48 @@ func Guard(client *options.ClientOptions) *options.ClientOptions {
 	return client.SetMonitor(&monitor)
 }
 
+func writesItsResult(aggregate bson.Raw) bool {
+	pipeline, _ := aggregate.Lookup("pipeline").ArrayOK()
+	stages, _ := pipeline.Values()
+	return slices.ContainsFunc(stages, func(value bson.RawValue) bool {
+		stage, is := value.DocumentOK()
+		return is && (!stage.Lookup("$merge").IsZero() || !stage.Lookup("$out").IsZero())
+	})
+}
+
+// guardedHandler returns the context of the running handler that ctx is derived from, or nil.
+func guardedHandler(ctx context.Context) *handlerContext {
+	handler, _ := ctx.Value(memberKey{}).(*handlerContext)
+	if handler == nil || handler.stop == nil || handler.of.closed.Load() {
+		return nil
+	}
+	return handler
+}
+
 // stopIfStray ends the handler's context, which the driver looks at between telling a monitor and sending.
 func stopIfStray(ctx context.Context) {
-	handler, _ := ctx.Value(memberKey{}).(*handlerContext)
-	if handler == nil || handler.stop == nil || handler.of.closed.Load() || mongo.SessionFromContext(ctx) == handler.of.lent {
+	handler := guardedHandler(ctx)
+	if handler == nil {
 		return
 	}
-	if session := mongo.SessionFromContext(ctx); session == nil || session.Client() == handler.of.s.db.Client() {
-		handler.stop(handler.of.doom(errOwnSession))
+	session := mongo.SessionFromContext(ctx)
+	if session == handler.of.lent && handler.of.isIntact() || session != nil && session.Client() != handler.of.s.db.Client() {
+		return
+	}
+	cause := errOwnSession
+	if handler.stop(cause); ctx.Err() == nil { // as after context.WithoutCancel
+		cause = errStrayWrite
+	}
+	_ = handler.of.doom(cause)
+}
+
+// noteConflict remembers that the server has aborted a handler's transaction for another. The type of failure is experimental.
+func noteConflict(ctx context.Context, failure error) {
+	if failure == nil || !strings.HasPrefix(failure.Error(), "(WriteConflict)") {
+		return
+	}
+	if handler := guardedHandler(ctx); handler != nil && mongo.SessionFromContext(ctx) == handler.of.lent {
+		_ = handler.of.doom(store.ErrConflict)
 	}
 }
 

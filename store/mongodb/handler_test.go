@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -16,6 +17,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/event"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
@@ -89,6 +91,31 @@ func TestHandler_ItsOwnFaultsAreCountedAndHaveNoEffect(t *testing.T) {
 				_ = errors.Join(session(ctx).AbortTransaction(ctx), b.book(ctx, "after"))
 				return nil
 			}, "managed"},
+			"it starts afresh": {func(ctx context.Context, b bed) error {
+				own := session(ctx)
+				_ = errors.Join(own.AbortTransaction(ctx), own.StartTransaction(), b.book(ctx, "after"))
+				return nil
+			}, "managed"},
+			"it commits, and starts afresh": {func(ctx context.Context, b bed) error {
+				own := session(ctx)
+				return errors.Join(b.book(ctx, "before"), own.CommitTransaction(ctx), own.StartTransaction())
+			}, "managed"},
+			"it aborts, and lets the driver start afresh": {func(ctx context.Context, b bed) error {
+				own := session(ctx)
+				_ = own.AbortTransaction(ctx)
+				_, err := own.WithTransaction(ctx, func(ctx context.Context) (any, error) { return nil, b.book(ctx, "after") })
+				return err
+			}, "session of its own"},
+			"it merges in a session of its own": {func(ctx context.Context, b bed) error {
+				return b.db.Client().UseSession(ctx, func(ctx context.Context) error {
+					_, err := b.db.Aggregate(ctx, []bson.M{{"$documents": []entry{{"zenith", "merged"}}}, {"$merge": "books"}})
+					return err
+				})
+			}, "session of its own"},
+			"its query needs too much memory": {func(ctx context.Context, b bed) error {
+				_, err := b.db.Collection("oncebox_meta").Aggregate(ctx, []bson.M{{"$project": bson.M{"all": bson.M{"$range": bson.A{0, 1 << 30}}}}})
+				return err
+			}, "ExceededMemoryLimit"},
 			"it has a transaction of its own": {func(ctx context.Context, b bed) error {
 				return b.inOwnTransaction(ctx, func(ctx context.Context) error { return b.book(ctx, "own") })
 			}, "session of its own"},
@@ -130,6 +157,57 @@ func TestHandler_WithoutAGuardItsOwnSessionIsStillTold(t *testing.T) {
 		return b.inOwnTransaction(ctx, func(ctx context.Context) error { return b.book(ctx, "own") })
 	})("3"))
 	require.Contains(t, logged.String(), "session of its own")
+}
+
+func TestHandler_IsNotRepeatedAfterAWriteThatCouldNotBeStopped(t *testing.T) {
+	t.Parallel()
+	b := replicaSet.bed(t)
+	for key, result := range map[string]error{"1": nil, "2": errors.New("it fails too")} {
+		require.NoError(t, b.deliverer(consumer.Config{}, func(ctx context.Context) error {
+			return errors.Join(b.inOwnTransaction(context.WithoutCancel(ctx), func(ctx context.Context) error { return b.book(ctx, key) }), result)
+		})(key))
+	}
+	require.ElementsMatch(t, []string{"1", "2"}, b.books())
+	letters, err := b.Letters(t.Context(), billing.Name, 10)
+	require.NoError(t, err)
+	require.Len(t, letters, 2)
+	for _, one := range letters {
+		require.Contains(t, one.Reason, "may have committed")
+	}
+}
+
+func TestHandler_ACommitThatTheClusterRefusesIsCounted(t *testing.T) {
+	t.Parallel()
+	b := cluster.bed(t)
+	require.Contains(t, b.buries(consumer.Config{}, func(ctx context.Context) error {
+		_, err := b.db.Collection("new").InsertOne(ctx, bson.M{})
+		return errors.Join(err, b.book(ctx, "on the second shard"))
+	}), "OperationNotSupportedInTransaction")
+}
+
+func TestHandler_ALateWriteDoesNotDisturbAnotherTransaction(t *testing.T) {
+	t.Parallel()
+	b := replicaSet.bed(t).on(replicaSet.options(t))
+	first, late := b.take("1")
+	require.NoError(t, first.Commit(t.Context()))
+	late = mongo.NewSessionContext(t.Context(), mongo.SessionFromContext(late)) // as when the driver has looked it up
+	second, ctx := b.take("2")
+	require.ErrorContains(t, b.book(late, "late"), "ended session")
+	require.NoError(t, errors.Join(b.book(ctx, "two"), second.Commit(t.Context())))
+	require.Equal(t, []string{"two"}, b.books())
+}
+
+func TestConflicts_ThatNeverEndAreCounted(t *testing.T) {
+	t.Parallel()
+	b := replicaSet.bed(t)
+	count := func(ctx context.Context) error {
+		_, err := b.db.Collection("counts").UpdateOne(ctx, bson.M{"_id": 1}, bson.M{"$inc": bson.M{"n": 1}}, options.UpdateOne().SetUpsert(true))
+		return err
+	}
+	require.NoError(t, count(t.Context()))
+	b.buries(consumer.Config{HandlerTimeout: 2 * time.Second}, func(ctx context.Context) error {
+		return errors.Join(count(mongodb.Outside(ctx)), count(ctx))
+	})
 }
 
 func TestHandler_CanWriteOutsideOnPurpose(t *testing.T) {
@@ -176,6 +254,9 @@ func TestConflicts_AreRepeatedAndNotCounted(t *testing.T) {
 				assert.NoError(t, held.Commit(t.Context()))
 			}
 			_, err := b.db.Collection("books").UpdateOne(ctx, account, bson.M{"$inc": bson.M{"count": 1}}, options.UpdateOne().SetUpsert(true))
+			if err != nil && runs.Load()%2 == 0 {
+				return errors.New("its error is flattened")
+			}
 			return err
 		})
 		var team sync.WaitGroup
@@ -248,6 +329,39 @@ func TestTransactions_OfTheDeadAndTheHungAreEndedAndThoseOfTheSlowAreNot(t *test
 		require.NoError(t, errors.Join(err, slow.Commit(t.Context())))
 		require.Equal(t, []string{"slow"}, b.books())
 	})
+}
+
+func TestHeartbeat_KeepsASessionThatIsAddedWhileItIsOnItsWay(t *testing.T) {
+	t.Parallel()
+	var once sync.Once
+	var beat atomic.Int64
+	sending, added, arrived := make(chan struct{}), make(chan struct{}), make(chan struct{})
+	reader := replicaSet.bed(t)
+	b := reader.on(replicaSet.options(t).SetMonitor(&event.CommandMonitor{
+		Started: func(_ context.Context, sent *event.CommandStartedEvent) {
+			if text := sent.Command.String(); strings.Contains(text, `"update": "oncebox_processes"`) && !strings.Contains(text, "addToSet") {
+				once.Do(func() {
+					beat.Store(sent.RequestID)
+					close(sending)
+					select {
+					case <-added:
+					case <-time.After(500 * time.Millisecond): // the store rightly lets the new session wait
+					}
+				})
+			}
+		},
+		Succeeded: func(_ context.Context, done *event.CommandSucceededEvent) {
+			if done.RequestID == beat.Load() {
+				close(arrived)
+			}
+		},
+	}))
+	b.take("first")
+	<-sending
+	_, second := b.take("second")
+	close(added)
+	<-arrived
+	require.NoError(t, reader.db.Collection("oncebox_processes").FindOne(t.Context(), bson.M{"sessions": mongo.SessionFromContext(second).ID()}).Err())
 }
 
 func TestStore_IgnoresTheSettingsOfItsClient(t *testing.T) {

@@ -2,7 +2,6 @@ package mongodb
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -11,8 +10,6 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
-
-	"github.com/oncebox/oncebox/store"
 )
 
 // MongoDB ties a transaction to a session, and not to a connection. That of a dead process holds its claim and its documents
@@ -30,6 +27,9 @@ const (
 // pulse is a process's heartbeat. It runs on a timer, and stops when there is nothing to do.
 type pulse struct {
 	process bson.ObjectID
+
+	// adding is shared by those who add a session to the document. A beat removes sessions only if it has it alone.
+	adding sync.RWMutex
 
 	mu        sync.Mutex // guards the next four
 	beating   bool
@@ -68,7 +68,14 @@ func (s *Store) watch(ctx context.Context, w *work) error {
 	if listed {
 		return nil
 	}
-	return only(s.c.processes.UpdateOne(apart(ctx), m{"_id": p.process}, m{"$addToSet": m{"sessions": session}, "$set": m{"beat": rand.Int64()}}, upsert()))
+	p.adding.RLock()
+	defer p.adding.RUnlock()
+	return s.addToList(apart(ctx), []bson.Raw{session})
+}
+
+func (s *Store) addToList(ctx context.Context, sessions []bson.Raw) error {
+	change := m{"$addToSet": m{"sessions": m{"$each": append([]bson.Raw{}, sessions...)}}, "$set": m{"beat": rand.Int64()}}
+	return only(s.c.processes.UpdateOne(ctx, m{"_id": s.pulse.process}, change, upsert()))
 }
 
 // unwatch leaves a transaction that could not be ended to the next beats.
@@ -96,8 +103,12 @@ func (s *Store) beat() {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*beatEvery)
 	defer cancel()
 	p := &s.pulse
+	alone := p.adding.TryLock()
 	sessions, idle, abandoned := p.takeStock()
-	suspects, err := false, s.list(ctx, sessions)
+	suspects, err := false, s.list(ctx, sessions, alone)
+	if alone {
+		p.adding.Unlock()
+	}
 	if err == nil {
 		suspects, err = s.endTheDead(ctx)
 	}
@@ -105,7 +116,7 @@ func (s *Store) beat() {
 		p.others = nil
 	}
 	for w, session := range idle {
-		_ = w.doom(fmt.Errorf("%w: it was idle for more than %v", store.ErrAborted, w.idle))
+		_ = w.doom(aborted("it was idle for more than %v", w.idle))
 		_ = s.kill(ctx, session) // the next beat tries again
 	}
 	if len(abandoned) > 0 && (s.kill(ctx, mapped(abandoned, (*mongo.Session).ID)...) == nil || len(sessions) == 0) {
@@ -141,9 +152,12 @@ func (p *pulse) takeStock() (sessions []bson.Raw, idle map[*work]bson.Raw, aband
 
 // list changes the process's document. It deletes one without sessions, since the program may use them for its own
 // transactions from then on.
-func (s *Store) list(ctx context.Context, sessions []bson.Raw) (err error) {
+func (s *Store) list(ctx context.Context, sessions []bson.Raw, alone bool) (err error) {
 	own := m{"_id": s.pulse.process}
 	switch {
+	case !alone:
+		s.pulse.listed = true
+		err = s.addToList(ctx, sessions)
 	case len(sessions) > 0:
 		s.pulse.listed = true
 		_, err = s.c.processes.UpdateOne(ctx, own, m{"$set": m{"sessions": sessions, "beat": rand.Int64()}}, upsert())

@@ -195,12 +195,18 @@ func (w *work) doom(err error) error {
 	return err
 }
 
+// isIntact reports whether no handler has ended the transaction. One that has then started another has made its copy of the
+// session equal to the original again.
+func (w *work) isIntact() bool {
+	return w.lent.TransactionRunning() && (w.lent == w.session || *w.lent != *w.session)
+}
+
 // obstacle returns why the transaction can't commit, as far as that is known without the server.
 func (w *work) obstacle() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.doomed == nil && !w.session.TransactionRunning() {
-		w.doomed = fmt.Errorf("%w: %w", store.ErrAborted, store.ErrManagedTx)
+	if w.doomed == nil && !w.isIntact() {
+		w.doomed = errEnded
 	}
 	return w.doomed
 }
@@ -279,6 +285,9 @@ func (w *work) commit(ctx context.Context) error {
 			err = w.blamed("commit", err)
 			w.unsure = errors.Is(err, store.ErrUnavailable)
 			return err
+		case !w.unsure && isRefusal(err): // as after a new collection in a transaction of two shards
+			w.unsure = true
+			return aborted("the server has refused to commit: %w", err)
 		}
 		if w.unsure = true; !hasLabel(err, labelUnknown) && !isDown(err) || pause(ctx, 100*time.Millisecond) != nil {
 			return fmt.Errorf("commit: %w: %w", store.ErrUnknownOutcome, err)
@@ -312,7 +321,7 @@ func (w *work) discard(ctx context.Context, cause error) {
 	switch {
 	case hasCode(cause, codeWriteConflict, codeDuplicateKey): // the server has aborted it
 		w.end(ctx, true)
-	case !w.session.TransactionRunning(), w.unsure, isDown(cause):
+	case !w.isIntact(), w.unsure, isDown(cause):
 		w.end(ctx, false)
 	default:
 		// The driver's own abort hides its error, and waits for a majority.

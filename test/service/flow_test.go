@@ -14,6 +14,7 @@ import (
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -98,6 +99,30 @@ func TestService_TypesShareVersionsOnlyByName(t *testing.T) {
 	send(s, "events", PlanChanged{"changed", 17, 5})
 	s.await("all stale", 1)
 	require.ElementsMatch(t, []string{"customer", "invoice", "closed"}, b.book())
+}
+
+func TestService_EachTenantHasVersionsAndOrderingKeysOfItsOwn(t *testing.T) {
+	type changed revision
+	inTenants := oncebox.Type[changed]{Tenant: func(c changed) string { return c.Event[:1] }}
+	note := func(ctx context.Context, tx pgx.Tx, c changed) error { return write(ctx, tx, c.Event) }
+	b := setup(t)
+	s := b.shop()
+	oncebox.Describe(s.Service, inTenants)
+	oncebox.Handle(s.Service, "all", "events", note)
+	s.start()
+	send(s, "events", changed{"a7", 17, 7}, changed{"z1", 17, 1}, changed{"a6", 17, 6})
+	s.await("all claimed", 2)
+	s.await("all stale", 1)
+	require.ElementsMatch(t, []string{"a7", "z1"}, b.book())
+	sent, err := s.Encode(changed{"a8", 17, 8})
+	require.NoError(t, err)
+	require.Equal(t, dedup.JoinParts("a", "17"), sent.Metadata.Get(outbox.MetadataKey))
+
+	mixed := b.shop()
+	oncebox.Describe(mixed.Service, inTenants)
+	oncebox.Handle(mixed.Service, "mixed", "events", note)
+	oncebox.Handle(mixed.Service, "mixed", "events", noteBooked(nil))
+	require.ErrorContains(t, mixed.Run(t.Context()), "has a Tenant")
 }
 
 func TestService_SkipsWhatIsOlderThanTheVersionApplied(t *testing.T) {
