@@ -45,7 +45,7 @@ func (f Facts) tablesMove() []Move {
 		is = Unseen // the program needs the tables, but the database was not read
 	}
 	return []Move{{is,
-		f.either(document.Textf("Create the tables: `oncebox migrate up`."), document.Textf("Create the table for keys: [files](#files).")),
+		f.either(f.Textf("Create the tables: `oncebox migrate up`."), document.Textf("Create the table for keys: [files](#files).")),
 		f.either(document.Textf("They are new. Nothing else is touched."), document.Textf("It is new. Nothing else is touched.")),
 		f.either(document.Textf("Drop them."), document.Textf("Drop it.")), f.Schema.From}}
 }
@@ -135,7 +135,7 @@ func (f Facts) careMoves() []Move {
 	return []Move{
 		{state(f.Sweeps.Known()),
 			f.either(document.Textf("Clean up: run a `consumer.Sweeper`, or `oncebox sweep` on a schedule."), document.Textf("Clean up: delete expired rows on a schedule.")),
-			document.Textf("It removes only expired rows."),
+			f.Textf("It removes only expired rows."),
 			document.Textf("Stop it."), f.Sweeps.From},
 		{Unseen, seen, document.Textf("They change nothing."), document.Textf("Remove them."), nil},
 	}
@@ -166,7 +166,8 @@ func (f Facts) otherMoves() (moves []Move) {
 
 func (f Facts) lastMoves() []Move {
 	moves := []Move{{Unseen,
-		f.either(document.Textf("Test concurrent duplicates: `oncebox bench`, on a copy of the database."), document.Textf("Send the same request fifty times at once, to a copy of the system: [tests](#tests).")),
+		f.either(document.Textf(f.ByStore("Test concurrent duplicates: `oncebox bench`, on a copy of the database.",
+			"Send the same intent fifty times at once, to a copy of the system: [tests](#tests).")), document.Textf("Send the same request fifty times at once, to a copy of the system: [tests](#tests).")),
 		document.Textf("It runs on a copy."), document.Textf("None needed."), nil}}
 	var missing []string
 	var from []document.Source
@@ -184,9 +185,9 @@ func (f Facts) lastMoves() []Move {
 	if len(missing)+len(f.Once) == 0 {
 		return moves
 	}
-	text := document.Textf("Unique indexes prevent duplicate rows from any writer.")
+	text := f.Textf("Unique indexes prevent duplicate rows from any writer.")
 	if len(missing) > 0 {
-		text = document.Textf("Check for duplicate rows, then add the missing [unique indexes](#constraints): %s.", these(missing...))
+		text = f.Textf("Check for duplicate rows, then add the missing [unique indexes](#constraints): %s.", these(missing...))
 	}
 	is := state(len(missing) == 0)
 	if len(missing) > 0 && !f.looked() {

@@ -34,6 +34,8 @@ type Facts struct {
 	// Language, Framework and Database are what it is built of: "Go", "Watermill", "PostgreSQL".
 	// Another stack than these gets the reference schema, pseudocode, and what to adapt.
 	Language, Framework, Database Fact[string] `json:",omitzero"`
+	// MongoStore is known if the program uses store/mongodb, and true if that is its only store.
+	MongoStore Fact[bool] `json:",omitzero"`
 	// Broker is the broker of actions that do not name their own.
 	Broker Fact[string] `json:",omitzero"`
 	// Runs says where its processes are.
@@ -173,6 +175,7 @@ const (
 	WithClaim     Commit = "with the claim"
 	WithOffset    Commit = "with the offset" // in the transaction of watermill-sql's subscriber
 	Apart         Commit = "apart"           // through a pool
+	OtherContext  Commit = "other context"   // on MongoDB, with a context that lacks the transaction
 	Unfollowed    Commit = "unfollowed"      // by something that could not be followed
 	NoTransaction Commit = "no transaction"  // neither a write nor a use of the transaction was found
 )
@@ -336,6 +339,8 @@ type Write struct {
 	Fresh []string
 	// Tx reports whether the row is known to be written in the claim's transaction.
 	Tx bool
+	// Document reports whether Table is a collection of MongoDB.
+	Document bool `json:",omitzero"`
 }
 
 // SomeColumn stands for a column that is not known.

@@ -13,20 +13,21 @@ import (
 func Merge(sources ...Facts) Facts {
 	var d differences
 	all := Facts{
-		System:    favourite(each(sources, func(f Facts) Fact[string] { return f.System })),
-		Language:  settle(&d, says("language", "is written", "in %s", alike), each(sources, func(f Facts) Fact[string] { return f.Language })),
-		Framework: settle(&d, says("framework", "is built", "with %s", alike), each(sources, func(f Facts) Fact[string] { return f.Framework })),
-		Database:  settle(&d, says("database", "stores", "in %s", alike), each(sources, func(f Facts) Fact[string] { return f.Database })),
-		Broker:    favourite(each(sources, func(f Facts) Fact[string] { return f.Broker })),
-		Runs:      settle(&d, says("runs", "runs", "on %s", moreThanSeen), each(sources, func(f Facts) Fact[Runs] { return f.Runs })),
-		SecondTry: settle(&d, contended, each(sources, func(f Facts) Fact[Contended] { return f.SecondTry })),
-		Sweeps:    favourite(each(sources, func(f Facts) Fact[string] { return f.Sweeps })),
-		Metrics:   favourite(each(sources, func(f Facts) Fact[bool] { return f.Metrics })),
-		Schema:    favourite(each(sources, func(f Facts) Fact[int] { return f.Schema })),
-		Once:      unique(each(sources, func(f Facts) []Fact[Unique] { return f.Once }), slices.ContainsFunc(sources, Facts.indexed)),
-		Relays:    union(each(sources, func(f Facts) []Fact[string] { return f.Relays })...),
-		Imports:   union(each(sources, func(f Facts) []Fact[string] { return f.Imports })...),
-		Noted:     slices.Concat(each(sources, func(f Facts) []Finding { return f.Noted })...),
+		System:     favourite(each(sources, func(f Facts) Fact[string] { return f.System })),
+		Language:   settle(&d, says("language", "is written", "in %s", alike), each(sources, func(f Facts) Fact[string] { return f.Language })),
+		Framework:  settle(&d, says("framework", "is built", "with %s", alike), each(sources, func(f Facts) Fact[string] { return f.Framework })),
+		Database:   settle(&d, says("database", "stores", "in %s", alike), each(sources, func(f Facts) Fact[string] { return f.Database })),
+		MongoStore: favourite(each(sources, func(f Facts) Fact[bool] { return f.MongoStore })),
+		Broker:     favourite(each(sources, func(f Facts) Fact[string] { return f.Broker })),
+		Runs:       settle(&d, says("runs", "runs", "on %s", moreThanSeen), each(sources, func(f Facts) Fact[Runs] { return f.Runs })),
+		SecondTry:  settle(&d, contended, each(sources, func(f Facts) Fact[Contended] { return f.SecondTry })),
+		Sweeps:     favourite(each(sources, func(f Facts) Fact[string] { return f.Sweeps })),
+		Metrics:    favourite(each(sources, func(f Facts) Fact[bool] { return f.Metrics })),
+		Schema:     favourite(each(sources, func(f Facts) Fact[int] { return f.Schema })),
+		Once:       unique(each(sources, func(f Facts) []Fact[Unique] { return f.Once }), slices.ContainsFunc(sources, Facts.indexed)),
+		Relays:     union(each(sources, func(f Facts) []Fact[string] { return f.Relays })...),
+		Imports:    union(each(sources, func(f Facts) []Fact[string] { return f.Imports })...),
+		Noted:      slices.Concat(each(sources, func(f Facts) []Finding { return f.Noted })...),
 	}
 	groups := gather(slices.Concat(each(sources, func(f Facts) []Action { return f.Actions })...), &d)
 	for _, group := range groups {

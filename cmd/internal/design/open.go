@@ -20,7 +20,7 @@ func checks() []check {
 		{Facts.forgetful, []string{"provider-forgets"}},
 		{Facts.foreignRegions, []string{"provider-regional"}},
 		{Facts.unprotected, []string{"unprotected"}},
-		{Facts.outside, []string{"pool-in-handler", "publishes-directly"}},
+		{Facts.outside, []string{"pool-in-handler", "other-context", "publishes-directly"}},
 		{func(f Facts) []Finding { return f.perProgram(Facts.sharedTables) }, []string{"shared-table"}},
 		{Facts.missingIndexes, []string{"missing-index"}},
 		{Facts.shortMemory, []string{"retention-below-horizon", "retention-below-provider"}},
@@ -107,7 +107,7 @@ func (f Facts) unswept() []Finding {
 		return nil
 	}
 	return []Finding{{Rule: "no-clean-up", From: where(ours, guard),
-		Text: document.Textf("**No clean-up was found.** Expired rows are never deleted, so the tables grow. Run a `consumer.Sweeper` in a process, or `oncebox sweep` on a schedule.")}}
+		Text: f.Textf("**No clean-up was found.** Expired rows are never deleted, so the tables grow. Run a `consumer.Sweeper` in a process, or `oncebox sweep` on a schedule.")}}
 }
 
 // leases finds leases that are no longer than a run. It skips those of oncebox, which are renewed while a handler runs.

@@ -82,9 +82,9 @@ func (f Facts) sharedNames() (names []string) {
 }
 
 func (f Facts) sharedTables() (found []Finding) {
-	unseen := "no unique index stops the second row"
+	unseen := "no unique index stops the second " + f.ByStore("row", "document")
 	if !f.looked() {
-		unseen = "no known unique index stops the second row"
+		unseen = "no known unique index stops the second " + f.ByStore("row", "document")
 	}
 	var unsaid []inserts
 	for _, one := range f.shared() {
@@ -93,7 +93,7 @@ func (f Facts) sharedTables() (found []Finding) {
 			unsaid = append(unsaid, one)
 			continue
 		}
-		found = append(found, Finding{Rule: "shared-table", From: sourcesOf(one.from, once.From), Text: document.Textf(
+		found = append(found, Finding{Rule: "shared-table", From: sourcesOf(one.from, once.From), Text: f.Textf(
 			"**%s can get two rows for one %s.** %s write to it, and %s. Add [the missing index](#constraints).",
 			these(one.table), these(once.Is.Columns...), these(called(one.writers)...), unseen)})
 	}
@@ -109,7 +109,7 @@ func (f Facts) sharedTables() (found []Finding) {
 	if len(unsaid) == 1 {
 		who = document.Textf("%s write to it", these(called(unsaid[0].writers)...))
 	}
-	return append(found, Finding{Rule: "shared-table", From: from, Text: document.Textf(
+	return append(found, Finding{Rule: "shared-table", From: from, Text: f.Textf(
 		"**%s can get the same row twice.** %s, and %s. Specify which columns must be unique, and add [an index](#constraints).", these(tables...), who, unseen)})
 }
 
@@ -128,5 +128,5 @@ func (f Facts) missingIndexes() []Finding {
 		return nil
 	}
 	return []Finding{{Rule: "missing-index", From: from,
-		Text: document.Textf("**Columns that must be unique have no unique index:** %s. A script or a second handler can insert duplicates. [Add the index](#constraints).", and(missing...))}}
+		Text: f.Textf("**Columns that must be unique have no unique index:** %s. A script or a second handler can insert duplicates. [Add the index](#constraints).", and(missing...))}}
 }

@@ -91,7 +91,7 @@ func (a Action) damage() Question {
 	case len(a.Changes) > 0:
 		one.Assumed = "data: " + a.Changes[0].Is + " is changed twice"
 	case len(a.Writes) > 0:
-		one.Assumed = "data: there is a second row in " + a.Writes[0].Is.Table
+		one.Assumed = "data: there is a second " + a.Writes[0].Is.Noun() + " in " + a.Writes[0].Is.Table
 	}
 	return one
 }
@@ -137,8 +137,8 @@ func (f Facts) once() []Question {
 		return nil
 	}
 	return []Question{{ID: "once", Example: shared[0] + ": order_id",
-		Text:    fmt.Sprintf("Several handlers write to %s. Which columns must be unique?", strings.Join(shared[:min(len(shared), few)], ", ")),
-		Assumed: "any number of rows"}}
+		Text:    fmt.Sprintf("Several handlers write to %s. Which %s must be unique?", strings.Join(shared[:min(len(shared), few)], ", "), f.ByStore("columns", "fields")),
+		Assumed: "any number of " + f.ByStore("rows", "documents")}}
 }
 
 // stack asks what a system is built of that has no program here.

@@ -84,7 +84,8 @@ func (f Facts) unverified() (all []document.Paragraph) {
 		format string
 	}{
 		{commits(NoTransaction), commit, "**That the effects of %s commit with the claim.** No write was found, and no use of its transaction."},
-		{commits(Unfollowed), commit, "**That the writes of %s commit with the claim.** They could not be followed to its transaction. `postgres.GuardPool` checks this in tests."},
+		{commits(Unfollowed), commit, "**That the writes of %s commit with the claim.** They could not be followed to its transaction. " +
+			f.ByStore("`postgres.GuardPool` checks this in tests.", "Each must be given the handler’s context.")},
 		{wired(ByName), wiring, "**That the consumer protects the handler in %s.** They have the same name, but no link between them was found."},
 		{wired(SomeConsumer), wiring, "**Which consumer protects %s.** `OnHandle` selects it at run time."},
 		{wired(NoHandler), wiring, "**What is protected by %s.** No handler was found."},
@@ -94,7 +95,7 @@ func (f Facts) unverified() (all []document.Paragraph) {
 			all = append(all, sentence(some, doubt.from, doubt.format, these(called(some)...)))
 		}
 	}
-	return append(all, f.partly()...)
+	return slices.Concat(f.twoStores(), all, f.partly())
 }
 
 // rejected reports whether the action relies on a constraint that fails its insert.
@@ -122,9 +123,11 @@ func (f Facts) reliesOn() document.Paragraph {
 // outside finds effects of transactional consumers that do not commit with the claim.
 func (f Facts) outside() []Finding {
 	apart := f.which(func(one Action) bool { return one.Guard.Is == Transaction && one.Commit.Is == Apart })
+	stray := f.which(func(one Action) bool { return one.Guard.Is == Transaction && one.Commit.Is == OtherContext })
 	direct := f.which(func(one Action) bool { return one.Guard.Is == Transaction && one.Sends(Directly) })
 	return slices.Concat(
 		about("pool-in-handler", apart, commit, "**Writes go through a pool in %s.** They commit without the claim, and a redelivery repeats them. Write through the claim’s transaction."),
+		about("other-context", stray, commit, "**Writes lack the handler’s context in %s.** They commit without the claim, and a redelivery repeats them. Unless that is meant, pass its context to the driver."),
 		about("publishes-directly", direct, sent(Directly), "**Messages are published outside the transaction in %s.** If COMMIT fails, they announce what has not happened, and are sent again. Publish through the outbox."),
 	)
 }

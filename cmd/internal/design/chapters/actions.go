@@ -23,9 +23,9 @@ func actionsSection(plan design.Plan) (document.Section, bool) {
 	}
 	intro := document.Textf("These operations can be triggered twice. The costliest come first.")
 	if !elsewhere(plan) && len(those(plan, protectedHere)) > 0 {
-		intro = append(intro, document.Textf(" The Go library [oncebox]("+home+") records completed operations in PostgreSQL to recognise duplicates.")...)
+		intro = append(intro, plan.Textf(" The Go library [oncebox]("+home+") records completed operations in PostgreSQL to recognise duplicates.")...)
 	} else if !elsewhere(plan) {
-		intro = append(intro, document.Textf(" [oncebox]("+home+") is a Go library that blocks duplicates by recording completed operations in PostgreSQL.")...)
+		intro = append(intro, plan.Textf(" [oncebox]("+home+") is a Go library that blocks duplicates by recording completed operations in PostgreSQL.")...)
 	}
 	section.Blocks = append(section.Blocks, document.Paragraph{Text: intro})
 	rows := alike(plan.Actions, func(a design.Action) []document.Text {
@@ -131,7 +131,7 @@ func doubled(plan design.Plan, a design.Action) document.Text {
 		return !stopped && (!one.Conflict || random(one))
 	})
 	if len(rows) > 0 {
-		twice = append(twice, document.Textf("a second row in %s", all(rows)))
+		twice = append(twice, document.Textf(plan.ByStore("a second row in %s", "a second document in %s (unless a unique index refuses it)"), all(rows)))
 	}
 	if rows := tablesOf(a, func(one design.Write) bool {
 		_, stopped := plan.Stops(design.Fact[design.Write]{Is: one})

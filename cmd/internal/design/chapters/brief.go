@@ -38,11 +38,12 @@ func ownFacts(plan design.Plan, id string) bool {
 // shorten removes the general sections, and leads the links to them into the manual.
 func shorten(plan design.Plan, written *document.Document) {
 	written.Sections = slices.DeleteFunc(written.Sections, func(one document.Section) bool { return !ownFacts(plan, one.ID) })
+	store := plan.ByStore("", "Its page on [MongoDB]("+manual+"mongodb.md) says what differs on this store. ")
 	written.Sections = append(written.Sections, document.Section{
 		ID: "general", Title: "What holds for every system", Page: testsPage, Unnumbered: true, Summary: "Links to the manual of oncebox",
 		Blocks: []document.Block{document.Paragraph{Text: document.Textf(
 			"The manual has the [guarantees](" + manual + "guarantees.md), [terms](" + manual + "glossary.md), [security](" + manual + "security.md), " +
-				"[common mistakes](" + manual + "doctor.md), [alerts](#metrics), [tests](#tests) and the [runbook](#runbook). " +
+				"[common mistakes](" + manual + "doctor.md), [alerts](#metrics), [tests](#tests) and the [runbook](#runbook). " + store +
 				"`oncebox design --detail full` writes them out for this system.")}},
 	})
 	var there []string

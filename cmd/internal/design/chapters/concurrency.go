@@ -14,7 +14,7 @@ const recoveryPage = "03-concurrency-and-recovery"
 func concurrencySection(plan design.Plan) (document.Section, bool) {
 	section := document.Section{
 		ID: "concurrency", Title: "Concurrency", Page: recoveryPage,
-		Summary: "Time limits and retention, and the constraints that prevent duplicate rows",
+		Summary: "Time limits and retention, and the constraints that prevent duplicate " + plan.ByStore("rows", "documents"),
 	}
 	whole := plan
 	plan, section.Blocks = built(plan)
@@ -62,7 +62,10 @@ func concurrencySection(plan design.Plan) (document.Section, bool) {
 		if len(those(plan, leased)) > 0 {
 			clock = "Leases and keys expire by PostgreSQL’s clock. A process with a wrong clock can neither take a lease early nor keep it too long."
 		}
-		section.Blocks = append(section.Blocks, document.Paragraph{Text: document.Textf(clock)})
+		section.Blocks = append(section.Blocks, document.Paragraph{Text: plan.Textf(clock)})
+	}
+	if plan.OnMongoDB() {
+		section.Blocks = append(section.Blocks, mongoConcurrency(plan)...)
 	}
 	if plan.Runs.Is == design.SeveralRegions {
 		section.Blocks = append(section.Blocks, document.Paragraph{From: plan.Runs.From, Text: because(document.Textf(

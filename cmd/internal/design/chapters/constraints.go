@@ -26,7 +26,7 @@ func constraints(plan design.Plan) []document.Block {
 		}
 	}
 	if len(there) > 0 {
-		blocks = append(blocks, document.Paragraph{Text: document.Textf("A unique index allows only %s.", all(rowsOf(there))), From: fromOnce(there)})
+		blocks = append(blocks, document.Paragraph{Text: document.Textf("A unique index allows only %s.", all(rowsOf(plan, there))), From: fromOnce(there)})
 	}
 	if len(missing) > 0 {
 		blocks = append(blocks, missingIndexes(plan, missing)...)
@@ -50,23 +50,24 @@ func concerns(plan design.Plan, index design.Fact[design.Unique]) bool {
 func ownConstraints(plan design.Plan, others bool) []document.Block {
 	var used []document.Text
 	for _, one := range []struct {
-		name string
-		by   func(design.Action) bool
+		name, collection string
+		by               func(design.Action) bool
 	}{
-		{"inbox_claim_once", goes(design.RollBack)},
-		{"idempotency_store_claim_once", leased},
-		{"saga_once", goes(design.Resume)},
+		{"inbox_claim_once", "oncebox_claims", goes(design.RollBack)},
+		{"idempotency_store_claim_once", "oncebox_records", leased},
+		{"saga_once", "oncebox_sagas", goes(design.Resume)},
 	} {
 		if len(those(plan, one.by)) > 0 {
-			used = append(used, mono(one.name))
+			used = append(used, mono(plan.ByStore(one.name, one.collection)))
 		}
 	}
 	if len(used) == 0 {
 		return nil
 	}
-	text := document.Textf(verb(len(used), "The primary key %s allows", "The primary keys %s allow")+" one row per intent, for all work that goes through oncebox.", all(used))
+	text := plan.Textf(plan.ByStore(verb(len(used), "The primary key %s allows", "The primary keys %s allow"), "The `_id` of %s allows")+
+		" one row per intent, for all work that goes through oncebox.", all(used))
 	if others {
-		text = append(text, document.Textf(" To stop other writers, such as scripts or manual changes, the system’s own tables need unique indexes.")...)
+		text = append(text, plan.Textf(" To stop other writers, such as scripts or manual changes, the system’s own tables need unique indexes.")...)
 	}
 	return []document.Block{document.Paragraph{Text: text}}
 }
@@ -76,10 +77,10 @@ func missingIndexes(plan design.Plan, missing []design.Fact[design.Unique]) []do
 	look, create := indexes(plan, missing)
 	blocks := []document.Block{
 		document.Paragraph{From: fromOnce(missing), Text: document.Textf(
-			"There must be only %s, but no unique index is known to enforce that. First look for duplicates, which would make the index build fail:", all(rowsOf(missing)))},
-		document.Code{Language: "sql", Text: look},
+			"There must be only %s, but no unique index is known to enforce that. First look for duplicates, which would make the index build fail:", all(rowsOf(plan, missing)))},
+		document.Code{Language: plan.ByStore("sql", "js"), Text: look},
 		document.Paragraph{Text: document.Textf("Resolve them, then run:")},
-		document.Code{Language: "sql", Text: create},
+		document.Code{Language: plan.ByStore("sql", "js"), Text: create},
 	}
 	return append(blocks, refused(plan, missing)...)
 }
@@ -108,7 +109,8 @@ func refused(plan design.Plan, missing []design.Fact[design.Unique]) []document.
 	if len(writers) == 0 {
 		return nil
 	}
-	text := document.Textf("From then on a second row is an error in %s. Where the row may already exist, handle the conflict in the `INSERT`", called(writers))
+	text := plan.Textf("From then on a second row is an error in %s. Where the row may already exist, "+
+		plan.ByStore("handle the conflict in the `INSERT`", "use an upsert"), called(writers))
 	if onPostgres(plan) {
 		text = append(text, document.Textf(": %s", either(conflicts))...)
 	}
@@ -117,6 +119,9 @@ func refused(plan design.Plan, missing []design.Fact[design.Unique]) []document.
 
 // indexes returns the SQL that finds duplicate rows, and the SQL that creates the unique indexes.
 func indexes(plan design.Plan, missing []design.Fact[design.Unique]) (looks, creates string) {
+	if plan.OnMongoDB() {
+		return mongoIndexes(missing)
+	}
 	concurrently := ""
 	if onPostgres(plan) {
 		concurrently = " CONCURRENTLY"
@@ -155,14 +160,14 @@ func undecidedTables(plan design.Plan, open []design.Fact[design.Write]) []docum
 			}
 		}
 	}
-	text := document.Textf("It is not specified which columns must be unique in %s.", all(tables))
+	text := plan.Textf("It is not specified which columns must be unique in %s.", all(tables))
 	if len(likely) == 0 {
 		return []document.Block{document.Paragraph{From: from, Text: document.Textf("%s If any must be, add a unique index on them.", text)}}
 	}
 	_, create := indexes(plan, likely)
 	return []document.Block{
-		document.Paragraph{From: from, Text: document.Textf("%s To allow only %s, run:", text, all(rowsOf(likely)))},
-		document.Code{Language: "sql", Text: create},
+		document.Paragraph{From: from, Text: document.Textf("%s To allow only %s, run:", text, all(rowsOf(plan, likely)))},
+		document.Code{Language: plan.ByStore("sql", "js"), Text: create},
 	}
 }
 
@@ -180,13 +185,13 @@ func undecided(plan design.Plan) (found []design.Fact[design.Write]) {
 }
 
 // rowsOf says which rows are meant: "one row in invoice for each order_id".
-func rowsOf(some []design.Fact[design.Unique]) (told []document.Text) {
+func rowsOf(plan design.Plan, some []design.Fact[design.Unique]) (told []document.Text) {
 	for _, one := range some {
 		columns := make([]document.Text, len(one.Is.Columns))
 		for i, column := range one.Is.Columns {
 			columns[i] = mono(column)
 		}
-		told = append(told, document.Textf("one row in `%s` for each %s", one.Is.Table, all(columns)))
+		told = append(told, plan.Textf("one row in `%s` for each %s", one.Is.Table, all(columns)))
 	}
 	return told
 }

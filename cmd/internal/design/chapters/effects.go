@@ -78,6 +78,10 @@ func commits(a design.Action) document.Text {
 		return plain("on their own, through a pool")
 	case how == design.Apart:
 		return plain("without the claim, through a pool").Toned(document.Bad)
+	case how == design.OtherContext && a.Guard.Is == design.Lease:
+		return plain("on their own, with another context")
+	case how == design.OtherContext:
+		return plain("without the claim, with another context").Toned(document.Bad)
 	}
 	return notVerified
 }
@@ -113,7 +117,8 @@ func published(plan design.Plan) []document.Block {
 		text = document.Textf("No relay was found in the program.").Toned(document.Risky)
 	}
 	if ordered {
-		text = document.Textf("%s Messages with the same ordering key keep [the order of their commits]("+manual+"outbox.md#order), if their transactions lock the same row or key.", text)
+		text = document.Textf("%s Messages with the same ordering key keep [the order of their commits]("+manual+"outbox.md#order), if their transactions %s.",
+			text, plan.ByStore("lock the same row or key", "change the same document or lock the same key"))
 	}
 	return append(blocks, document.Paragraph{Text: text, From: placesOf(plan.Relays)})
 }

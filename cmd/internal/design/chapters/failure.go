@@ -58,12 +58,20 @@ func failureSection(plan design.Plan) (document.Section, bool) {
 		section.Blocks = append(section.Blocks, document.Paragraph{Text: document.Textf(
 			"**A slow process keeps its lease** by renewing it. A process that resumes after another has taken over is fenced: its writes are rejected.")})
 	}
+	if plan.OnMongoDB() {
+		section.Blocks = append(section.Blocks, document.Paragraph{From: plan.MongoStore.From, Text: document.Textf(
+			"**A transaction outlives its process,** and holds its claim and its documents. " + mongoDeaths)})
+	}
 	if happens(plan, unknownEnd) {
 		section.Blocks = append(section.Blocks, document.Paragraph{Text: document.Textf(
 			"The %s explains how to resolve parked intents.", leads(plan, unknownEnd, "runbook"))})
 	}
 	if len(those(plan, design.Action.SelfGuarded)) < len(plan.Actions) {
 		section.Blocks = append(section.Blocks, cleanup(plan))
+	}
+	if plan.OnMongoDB() {
+		section.Blocks = append(section.Blocks, document.Paragraph{Text: document.Textf(
+			"**Never add a TTL index.** It would delete claims that a backlog or a dead letter still needs.")})
 	}
 	return section, true
 }
@@ -131,6 +139,8 @@ func doubted(a design.Action) document.Text {
 		return nil
 	case a.Commit.Is == design.Apart:
 		return plain("its writes through the pool stay").Toned(document.Bad)
+	case a.Commit.Is == design.OtherContext:
+		return plain("its writes with another context stay").Toned(document.Bad)
 	}
 	return plain("whether its writes are rolled back is not verified").Toned(document.Risky)
 }

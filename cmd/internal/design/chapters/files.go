@@ -18,11 +18,15 @@ func filesSection(plan design.Plan) (document.Section, bool) {
 	if !elsewhere(plan) && len(those(plan, protectedHere)) == 0 {
 		intro = append(intro, document.Textf(" First `go get github.com/oncebox/oncebox`.")...)
 	}
-	if !elsewhere(plan) {
+	summary := "Generated files: the protection of each action, fingerprints, tests, tables, alerts and clean-up"
+	if plan.OnMongoDB() {
+		summary = "Generated files: alerts and clean-up"
+		intro = append(intro, document.Textf(" Go code, tests and a schema are not generated for MongoDB.")...)
+	} else if !elsewhere(plan) {
 		intro = append(intro, document.Textf(" They compile, and their tests pass on a real PostgreSQL. Put your handlers into `handlers_test.go`.")...)
 	}
 	section := document.Section{
-		ID: "files", Title: "Files", Page: testsPage, Unnumbered: true, Summary: "Generated files: the protection of each action, fingerprints, tests, tables, alerts and clean-up",
+		ID: "files", Title: "Files", Page: testsPage, Unnumbered: true, Summary: summary,
 		Blocks: []document.Block{document.Paragraph{Text: intro}},
 	}
 	for _, one := range made {

@@ -57,11 +57,14 @@ func invitedMistakes(plan design.Plan) (invited []mistake) {
 		if len(from) == 0 {
 			from = builtWith(plan, path.Base(one.module))
 		}
-		if len(from) > 0 {
+		if len(from) > 0 && (one.rule != "pool-in-handler" || !plan.OnMongoDB()) {
 			invited = append(invited, mistake{document.Textf(one.name), document.Textf(one.then), document.Textf(one.here), from, one.rule})
 		}
 	}
 	invited = append(invited, payingMistakes(plan)...)
+	if plan.OnMongoDB() {
+		return append(invited, mongoMistakes(plan)...)
+	}
 	return append(invited, mistake{
 		name: document.Textf("Catching a unique violation"),
 		then: document.Textf("PostgreSQL has already aborted the transaction, and its COMMIT becomes a ROLLBACK."),

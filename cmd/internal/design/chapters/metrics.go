@@ -100,7 +100,7 @@ func effectMetrics(plan design.Plan, actions []design.Action) []metric {
 		name: "idempotency_store_size", kind: "gauge", is: true, then: partitions,
 		tell:  document.Textf("no clean-up for %s", kept.seconds()),
 		wake:  document.Textf("none for %s", grown.seconds()),
-		means: document.Textf("the tables grow"),
+		means: plan.Textf("the tables grow"),
 	}
 	if elsewhere(plan) {
 		grows.tell, grows.wake = document.Textf("the row count grows by half within a day"), nil

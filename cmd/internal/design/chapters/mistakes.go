@@ -113,6 +113,12 @@ func commonMistakes(plan design.Plan) (common []mistake) {
 	if len(those(plan, owned)) > 0 {
 		ends = "Leases expire and idle transactions time out, by the database’s clock."
 	}
+	if plan.OnMongoDB() {
+		ends = "The transaction of a dead process is [ended](#partial-failure) without comparing clocks."
+		if len(those(plan, owned)) > 0 {
+			ends += " Leases expire by the database’s clock."
+		}
+	}
 	rest := document.Textf("The key identifies only the intent.")
 	if len(those(plan, func(a design.Action) bool { return a.Fingerprint.Is })) > 0 {
 		rest = document.Textf("The key identifies the intent. [Fingerprints](#fingerprints) compare the rest.")
@@ -143,7 +149,9 @@ func commonMistakes(plan design.Plan) (common []mistake) {
 		either("Check what they contain: [security](#security).", "Encrypt them, or store only their status."),
 		sources(unsealed, func(a design.Action) []document.Source { return a.Answers.From }))
 	grown := document.Textf("The table and its indexes grow without limit, and lookups slow down.")
-	if ours {
+	if plan.OnMongoDB() {
+		grown = document.Textf("The collections and their indexes grow without limit.")
+	} else if ours {
 		grown = document.Textf("A million keys a day take %d GB a year.", claimBytes*365/1000)
 	}
 	add(true, "Keys that are kept forever", grown, swept(plan), plan.Sweeps.From)
@@ -155,6 +163,7 @@ func unique(plan design.Plan) (document.Text, []document.Source) {
 	if elsewhere(plan) {
 		return document.Textf("Insert the key first, and let the primary key reject the duplicate."), nil
 	}
+	key := plan.ByStore("The primary key", "The `_id`")
 	var held []document.Text
 	var from []document.Source
 	for _, one := range plan.Once {
@@ -164,9 +173,9 @@ func unique(plan design.Plan) (document.Text, []document.Source) {
 		}
 	}
 	if len(held) > 0 {
-		return document.Textf("The primary key of the claims rejects the duplicate, as does a unique index of %s.", all(held)), from
+		return document.Textf(key+" of the claims rejects the duplicate, as does a unique index of %s.", all(held)), from
 	}
-	return document.Textf("The primary key of the claims rejects the duplicate."), nil
+	return document.Textf(key + " of the claims rejects the duplicate."), nil
 }
 
 // exampleKey is one of this system.
@@ -184,6 +193,8 @@ func swept(plan design.Plan) document.Text {
 	switch {
 	case elsewhere(plan):
 		return document.Textf("Delete expired rows every hour, in small batches. Above a million a day, use daily tables and truncate them.")
+	case plan.OnMongoDB() && plan.Sweeps.Known():
+		return document.Textf("[Clean-up](#partial-failure) deletes them in batches, without a TTL index.")
 	case plan.Sweeps.Is == "sweeper":
 		return document.Textf("Clean-up runs every %s. Claims with a stable time are stored in daily tables, each emptied at once.", span(sweptEvery))
 	case plan.Sweeps.Known():

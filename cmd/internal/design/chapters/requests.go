@@ -52,7 +52,8 @@ func requestsSection(plan design.Plan) (document.Section, bool) {
 // requests is the way of a request, or a message, with oncebox.
 func requests(plan design.Plan, within, outside []design.Action) []document.Block {
 	said := []document.Block{document.Paragraph{Text: document.Textf(
-		"**The database picks one winner.** Each attempt inserts a claim, a row whose primary key identifies the intent, with `INSERT … ON CONFLICT DO NOTHING`. " +
+		"**The database picks one winner.** Each attempt inserts a claim, " +
+			plan.ByStore("a row whose primary key identifies the intent, with `INSERT … ON CONFLICT DO NOTHING`. ", "a document whose `_id` identifies the intent. ") +
 			"However many attempts arrive at once, only one insert succeeds.")}}
 	if len(those(plan, func(a design.Action) bool { return a.Fingerprint.Is })) > 0 {
 		said = append(said, document.Paragraph{Text: document.Textf(
@@ -66,7 +67,14 @@ func requests(plan design.Plan, within, outside []design.Action) []document.Bloc
 			From: sources(within, func(a design.Action) []document.Source { return a.Guard.From }),
 		})
 	}
-	if len(outside) > 0 {
+	if len(outside) > 0 && plan.OnMongoDB() {
+		said = append(said, document.Paragraph{
+			Text: document.Textf("**A lease keeps other processes out** while %s %s running. Once it expires, another process may take over with a write "+
+				"that succeeds only if the record is unchanged. Only one can win, and the previous owner’s writes are rejected.",
+				called(outside), verb(len(outside), "is", "are")),
+			From: sources(outside, func(a design.Action) []document.Source { return a.Guard.From }),
+		})
+	} else if len(outside) > 0 {
 		said = append(said, document.Paragraph{
 			Text: document.Textf("**A lease keeps other processes out** while %s %s running. "+
 				"Once it expires, another process may take over with a single `UPDATE` that checks and changes status, version and expiry. Only one can win, and a lease that was just renewed is not taken:",

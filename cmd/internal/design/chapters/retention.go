@@ -33,7 +33,7 @@ func removed(plan design.Plan) (text document.Text) {
 	runAgain := some(messages, func(a design.Action) bool { return undated(plan, a) })
 	if len(runAgain) < len(messages) {
 		text = document.Textf("A message whose key may have been removed is dead-lettered without being handled, " +
-			"if its subscriber reports when it was sent, as oncebox’s Kafka, NATS and SQL subscribers do.")
+			"if its subscriber reports when it was sent, as oncebox’s " + plan.ByStore("Kafka, NATS and SQL", "Kafka and NATS") + " subscribers do.")
 	}
 	if len(runAgain) == 0 {
 		return text
@@ -70,14 +70,14 @@ func cleanup(plan design.Plan) document.Paragraph {
 		said.Text = document.Textf("**Clean-up.** Every hour, delete the rows that are past `expires_at` and not PROCESSING, a thousand at a time. PROCESSING rows must stay until they are recovered.")
 		return said
 	case plan.Sweeps.Is == "sweeper":
-		said.Text = document.Textf("**Clean-up.** A `Sweeper` in the program removes expired rows, in batches.")
+		said.Text = plan.Textf("**Clean-up.** A `Sweeper` in the program removes expired rows, in batches.")
 	case plan.Sweeps.Known():
-		said.Text = document.Textf("**Clean-up.** `oncebox sweep` removes expired rows, in batches.")
+		said.Text = plan.Textf("**Clean-up.** `oncebox sweep` removes expired rows, in batches.")
 	case len(those(plan, bare)) == len(plan.Actions):
-		said.Text = document.Textf("**Clean-up** is required, too, or the tables grow forever. Run a `consumer.Sweeper` in the program, or `oncebox sweep` every hour.")
+		said.Text = plan.Textf("**Clean-up** is required, too, or the tables grow forever. Run a `consumer.Sweeper` in the program, or `oncebox sweep` every hour.")
 		return said
 	default:
-		said.Text = document.Textf("**Clean-up is not set up,** as far as the program and the database show. Without it the tables grow forever: run a `consumer.Sweeper`, or `oncebox sweep` every hour.")
+		said.Text = plan.Textf("**Clean-up is not set up,** as far as the program and the database show. Without it the tables grow forever: run a `consumer.Sweeper`, or `oncebox sweep` every hour.")
 		return said
 	}
 	if len(those(plan, of(design.Message))) > 0 {

@@ -39,6 +39,10 @@ func runbookSection(plan design.Plan) (document.Section, bool) {
 			"`oncebox top` shows current activity, and `oncebox stuck` lists what needs an operator. Commands that change data record who ran them and why; " +
 				"`--dry-run` only previews the change. For details, see [operations](" + guide + ").")})
 	}
+	if plan.OnMongoDB() {
+		section.Blocks = append(section.Blocks, document.Paragraph{Text: document.Textf(
+			"Use [the command for MongoDB](" + manual + "mongodb.md#operating), which reads `ONCEBOX_MONGODB_URL`.")})
+	}
 	for _, one := range entries {
 		if !happens(plan, one.id) {
 			continue
@@ -112,7 +116,12 @@ func stuckEntry(plan design.Plan) entry {
 		do:   after("The next attempt takes it over automatically.", plan),
 		over: document.Textf("`oncebox stuck` prints `none`."),
 	}
-	if !happens(plan, unknownEnd) {
+	if !happens(plan, unknownEnd) && plan.OnMongoDB() {
+		one.sign = document.Textf("A transaction holds its claim, and its messages wait. A process ends its own once it is idle for 1.25 times `HandlerTimeout`. " + mongoDeaths)
+		one.look = "oncebox top\noncebox doctor"
+		one.do = document.Textf("Nothing has to be ended by hand: the work is rolled back and retried. Find out why handlers hang or processes die.")
+		one.over = document.Textf("`idempotency_lock_timeouts_total` stops increasing.")
+	} else if !happens(plan, unknownEnd) {
 		one.sign = document.Textf("A process holds its transaction open. The database ends it after 1.25 times `HandlerTimeout`. Until then its messages wait.")
 		one.look, one.query = openTransactions, true
 		one.do = document.Textf("You can safely end it with `SELECT pg_terminate_backend(pid)`: its work is rolled back and retried.")
@@ -172,10 +181,12 @@ func seldom(plan design.Plan) []entry {
 			over: document.Textf("`OLDEST` is `-`."),
 		},
 		{
-			id: partitions, title: "The tables grow",
-			sign: document.Textf("There are no partitions to create or drop: 64 daily tables are used in rotation, and clean-up empties the oldest."),
+			id: partitions, title: plan.ByStore("The tables grow", "The collections grow"),
+			sign: document.Textf(plan.ByStore("There are no partitions to create or drop: 64 daily tables are used in rotation, and clean-up empties the oldest.",
+				"Only clean-up deletes expired documents. Don’t add a TTL index instead.")),
 			look: "oncebox sweep status\noncebox sweep",
-			do:   document.Textf("`oncebox sweep` cleans up now and reports what blocks it, usually a transaction that was left open."),
+			do: document.Textf(plan.ByStore("`oncebox sweep` cleans up now and reports what blocks it, usually a transaction that was left open.",
+				"`oncebox sweep` cleans up now. What a backlog or a dead letter still needs is kept.")),
 			over: document.Textf("`oncebox sweep status` shows that each part was swept minutes ago."),
 		},
 	}

@@ -20,7 +20,7 @@ func sagasSection(plan design.Plan) (document.Section, bool) {
 	section := document.Section{
 		ID: "sagas", Title: "Sagas", Page: paymentsPage,
 		Summary: "Operations with several steps, and how they are compensated when a step fails",
-		Blocks: []document.Block{document.Paragraph{Text: document.Textf(
+		Blocks: []document.Block{document.Paragraph{Text: plan.Textf(
 			"A saga runs steps that cannot share a transaction. Its progress is stored in a row, so after a crash another process resumes where the last one stopped.")}},
 	}
 	for _, one := range sagas {

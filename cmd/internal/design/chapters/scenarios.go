@@ -39,7 +39,7 @@ func testsSection(plan design.Plan) (document.Section, bool) {
 		})
 	}
 	text := document.Textf("These tests run against a real PostgreSQL: a fake cannot reproduce races. `oncebox design --code DIR` writes such tests for each action.")
-	if elsewhere(plan) {
+	if elsewhere(plan) || plan.OnMongoDB() {
 		text = document.Textf("Run these tests against the real database: a fake cannot reproduce races.")
 	}
 	return document.Section{
@@ -67,7 +67,10 @@ func foremost(actions []design.Action) design.Action {
 // effect describes the effect that must happen only once.
 func effect(a design.Action) document.Text {
 	tables := tablesOf(a, func(design.Write) bool { return true })
-	row := verb(len(tables), "one row", "one row each")
+	var row string
+	if len(tables) > 0 {
+		row = "one " + a.Writes[0].Is.Noun() + verb(len(tables), "", " each")
+	}
 	switch {
 	case len(tables) > 0 && len(a.Calls) > 0:
 		return document.Textf("one effect at the provider, and %s in %s", row, all(tables))

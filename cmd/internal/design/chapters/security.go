@@ -51,6 +51,12 @@ func securitySection(plan design.Plan) (document.Section, bool) {
 		add(storedPrivately, stored(actions))
 		add("Keys get into logs", logged(actions))
 	}
+	if plan.OnMongoDB() {
+		add("The database user has too many rights", []document.Paragraph{{From: plan.MongoStore.From, Text: document.Textf(
+			"The store needs only the role `readWrite` on its database; `Shard` also needs `clusterManager`. The user’s roles are not verified.")}})
+		add("An attacker reads the database", []document.Paragraph{{Text: document.Textf(
+			"Stored messages are encrypted only if `mongodb.Config` has keys, which is not verified. A claim keeps its scope in clear.")}})
+	}
 	return document.Section{
 		ID: "security", Title: "Security", Page: securityPage, Blocks: append(intro, table),
 		Summary: "The scope of keys, what an attacker can learn, and how answers are stored",

@@ -7,9 +7,9 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/document"
 )
 
-// elsewhere reports whether the stack is other than Go and PostgreSQL, so that it cannot use oncebox.
+// elsewhere reports whether the stack is other than Go and a store of oncebox, so that it cannot use oncebox.
 func elsewhere(plan design.Plan) bool {
-	return !strings.EqualFold(plan.Language.Is, "Go") || !onPostgres(plan)
+	return !strings.EqualFold(plan.Language.Is, "Go") || !onPostgres(plan) && !plan.OnMongoDB()
 }
 
 // onPostgres reports whether the database is PostgreSQL or unspecified.

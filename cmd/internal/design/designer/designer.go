@@ -38,15 +38,19 @@ type designFlags struct {
 // Database reads the facts of the database that a command names. It is called only if one is named.
 type Database func(command *cobra.Command) (design.Facts, error)
 
-// Command returns `oncebox design`.
+// Command returns `oncebox design`. If database is nil, it reads only source and answers.
 func Command(database Database) *cobra.Command {
 	var flags designFlags
 	var source []string
+	short, reads := "your code and database", " the database if\n"+cli.DSNVariable+" is set, and "
+	if database == nil {
+		short, reads = "your code", "\nand "
+	}
 	command := &cobra.Command{
-		Use: "design [folder]...", Short: "Generate an idempotency design document from your code and database",
+		Use: "design [folder]...", Short: "Generate an idempotency design document from " + short,
 		Long: "Write a document for reviewers, auditors and colleagues: where duplicates can occur, what they would\n" +
-			"cost, and how they are handled. Its sources are the Go programs in the folders, the database if\n" +
-			cli.DSNVariable + " is set, and " + answers.File + ", which holds your answers to questions that code cannot\n" +
+			"cost, and how they are handled. Its sources are the Go programs in the folders," +
+			reads + answers.File + ", which holds your answers to questions that code cannot\n" +
 			"settle. On a terminal, the command asks those questions.\n" +
 			"  oncebox design ./...\n" +
 			"  oncebox design --check ./...     in CI: fails if code, database, answers and document disagree\n\n" +
@@ -156,9 +160,11 @@ func (d *designer) gather() (err error) {
 	if d.code, err = program.Read(d.folders...); err != nil {
 		return err
 	}
-	if os.Getenv(cli.DSNVariable) != "" {
+	switch {
+	case d.code.OnMongoDB(): // facts of PostgreSQL are those of another system
+	case d.looks():
 		d.database, err = d.readDatabase(d.command)
-	} else {
+	default:
 		d.database = d.kept.Database
 	}
 	if err != nil {
@@ -170,6 +176,9 @@ func (d *designer) gather() (err error) {
 	}
 	return err
 }
+
+// looks reports whether there is a database to read.
+func (d *designer) looks() bool { return d.readDatabase != nil && os.Getenv(cli.DSNVariable) != "" }
 
 // answersFile returns the path of the answers file: in the working directory, or beside the only program read.
 func (d *designer) answersFile() string {
@@ -192,7 +201,7 @@ func (d *designer) plan(said []byte) (design.Plan, error) {
 		return design.Plan{}, err
 	}
 	database := d.database
-	if os.Getenv(cli.DSNVariable) == "" {
+	if !d.looks() {
 		database = database.Besides(d.code)
 	}
 	return design.New(design.Merge(d.code, database, people)), nil

@@ -30,7 +30,14 @@ type File struct {
 // empty.
 func Make(plan design.Plan, folder string) (made []File, err error) {
 	plan.Actions = asSaid(plan.Actions)
-	if runsOncebox(plan) {
+	switch {
+	case plan.OnMongoDB():
+		made = []File{alerts(plan, true), sweep(plan)}
+		for i, one := range made {
+			made[i].Shown = []string{one.Content}
+		}
+		return made, nil
+	case runsOncebox(plan):
 		if made, err = goFiles(plan, folder); err != nil {
 			return nil, err
 		}
@@ -39,7 +46,7 @@ func Make(plan design.Plan, folder string) (made []File, err error) {
 			return nil, err
 		}
 		made = append(made, tables)
-	} else {
+	default:
 		made = append(made, pseudocode(plan), referenceSchema(plan))
 	}
 	if indexes, missing := unique(plan); missing {

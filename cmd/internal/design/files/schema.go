@@ -184,9 +184,14 @@ func sweep(plan design.Plan) File {
 	if plan.Sweeps.Is == "sweeper" {
 		intro += " This system runs one, so you need this job only if you remove it."
 	}
+	job := text("templates/sweep.yaml")
+	if plan.OnMongoDB() {
+		intro += " Its image must have the command for MongoDB."
+		job = strings.ReplaceAll(job, "ONCEBOX_POSTGRES_DSN", "ONCEBOX_MONGODB_URL")
+	}
 	return File{
 		Name: "sweep.yaml", Language: "yaml", Summary: "A clean-up job, for use if no process runs a sweeper.",
-		Content: comment("#", intro) + strings.ReplaceAll(text("templates/sweep.yaml"), "SYSTEM", hostName(plan.System.Or("shop"))),
+		Content: comment("#", intro) + strings.ReplaceAll(job, "SYSTEM", hostName(plan.System.Or("shop"))),
 	}
 }
 

@@ -115,7 +115,11 @@ func (w *walk) run(function syntax.Function) {
 			w.delegates = true
 			return
 		}
-		w.takes(call)
+		if w.facts.OnMongoDB() {
+			w.documents(call, function.In)
+		} else {
+			w.takes(call)
+		}
 		w.random = w.random || randomID.MatchString(w.shortName(call))
 		w.provider(call, function.In)
 		w.posted(call, function.In)

@@ -141,6 +141,11 @@ func join(to *design.Fact[string], more design.Fact[string]) {
 
 // finish looks at what an action does.
 func (r *reader) finish(one *guard) {
+	if one.Guard.Is == design.Transaction {
+		for _, does := range one.does {
+			r.givesContext(does.run)
+		}
+	}
 	found, runs := r.effects(one.does)
 	one.Publishes, one.Commit = r.publications(one, found), found.commit()
 	if !one.Commit.Known() && one.Guard.Is == design.Transaction && len(runs) > 0 && !found.delegates && !one.Sends(design.Outbox) {

@@ -26,6 +26,9 @@ func (r *reader) note(one doctor.Finding) {
 			return
 		}
 	}
+	if one.Rule == "pool-in-handler" && r.facts.OnMongoDB() { // its remedy is for the other store
+		return
+	}
 	means := one.Found
 	if i := slices.IndexFunc(source.Rules(), func(rule doctor.Rule) bool { return rule.Name == one.Rule }); i >= 0 {
 		means = source.Rules()[i].Means

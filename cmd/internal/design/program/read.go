@@ -33,9 +33,10 @@ func Read(folders ...string) (design.Facts, error) {
 	r := &reader{
 		Program: read, programs: make(map[*syntax.Package]string), idle: make(map[*syntax.Package]bool), guards: make(map[guardID]*guard), visited: make(map[ast.Node]bool), done: make(map[*ast.CallExpr]ast.Node),
 		processors: make(map[string][]*ast.CallExpr), added: make(map[ast.Node]*ast.CallExpr),
-		txs: make(map[any]bool), inside: make(map[step]bool), configured: make(map[ast.Expr]*guard),
+		txs: make(map[any]bool), contexts: make(map[any]bool), inside: make(map[step]bool), configured: make(map[ast.Expr]*guard),
 	}
 	r.findPrograms()
+	r.findStore()
 	r.findDescriptions()
 	r.findGuards()
 	r.findCovers()
@@ -77,8 +78,10 @@ type reader struct {
 	// configured has the consumers of services by the stand-ins for their settings.
 	configured map[ast.Expr]*guard
 	// txs are the parameters in which services give handlers their transactions.
-	txs    map[any]bool
-	inside map[step]bool // see descend
+	txs map[any]bool
+	// contexts are the parameters that carry a transaction of MongoDB.
+	contexts map[any]bool
+	inside   map[step]bool // see descend
 	// done are the calls by which guards run something, with what they run.
 	done map[*ast.CallExpr]ast.Node
 	// steps are what leased consumers do for sagas.

@@ -75,6 +75,7 @@ func (r *reader) handled(call *ast.CallExpr) func(*syntax.Frame) way {
 
 // givesTx notes that the second parameter of a handler is the transaction of its claim.
 func (r *reader) givesTx(handler syntax.Value) {
+	r.givesContext(handler)
 	for _, one := range r.Functions(handler) {
 		if tx := r.Parameter(one, 1); tx != nil {
 			r.txs[tx] = true
@@ -191,7 +192,7 @@ func (r *reader) service(call *ast.CallExpr) {
 		off, _ := r.option(syntax.Value{Expr: call.Args[1]}, unless)
 		return off == "" || off == "false"
 	}
-	if !r.facts.Database.Known() {
+	if !r.facts.Database.Known() && !r.onBackend(call) {
 		r.facts.Database = fact("PostgreSQL", r.at(call))
 	}
 	if runs("NoSweeper") && !r.facts.Sweeps.Known() {
