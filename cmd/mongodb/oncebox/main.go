@@ -1,5 +1,5 @@
-// Command oncebox is the command for operators of a store on MongoDB. It has the commands of cmd/oncebox, except bench and
-// design, and reads the address of the database from ONCEBOX_MONGODB_URL, as in mongodb://localhost/shop. It is a module of its
+// Command oncebox is the command for operators of a store on MongoDB. It has the commands of cmd/oncebox, except bench,
+// and reads the address of the database from ONCEBOX_MONGODB_URL, as in mongodb://localhost/shop. It is a module of its
 // own, so that the other links no driver of MongoDB.
 //
 // Exit status: 0 success, 1 failure, 2 usage error, 3 something is pending or needs attention.
@@ -18,6 +18,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/cmd/internal/commands"
+	"github.com/oncebox/oncebox/cmd/internal/design/designer"
 	"github.com/oncebox/oncebox/cmd/internal/examine"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/mongodb"
@@ -35,6 +36,7 @@ func main() {
 func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer) int {
 	root := commands.Root(commands.Own{
 		Variable: cli.MongoVariable, Keeps: "collections", Doctor: examine.Command(examineStore), Migrate: migrateCommand(),
+		Develop: []*cobra.Command{designer.Command(nil)},
 	})
 	root.SetArgs(args)
 	root.SetIn(in)
