@@ -38,11 +38,20 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 		Variable: cli.MongoVariable, Keeps: "collections", Doctor: examine.Command(examineStore), Migrate: migrateCommand(),
 		Develop: []*cobra.Command{designer.Command(nil)},
 	})
+	hideSchema(root)
 	root.SetArgs(args)
 	root.SetIn(in)
 	root.SetOut(out)
 	root.SetErr(errOut)
 	return cli.Run(ctx, root, openMongo)
+}
+
+// hideSchema takes a flag for Postgres out of the help.
+func hideSchema(command *cobra.Command) {
+	_ = command.Flags().MarkHidden("schema") // some have none
+	for _, below := range command.Commands() {
+		hideSchema(below)
+	}
 }
 
 type layoutView struct {

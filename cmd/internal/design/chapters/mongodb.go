@@ -22,7 +22,7 @@ func mongoConcurrency(plan design.Plan) (said []document.Block) {
 		say("**The claim is inserted first,** before the handler runs. A rival with the same key gets a write conflict at once: MongoDB does not wait for another transaction.")
 		say("**A duplicate is acknowledged only when a majority has its claim.** A failover can undo what only the primary has.")
 	}
-	say("**Of two handlers that change one document, the second runs again** after a short pause, for up to its timeout. No attempt is counted. " +
+	say("**Of two handlers that change one document, the second runs again** after a short pause. An attempt is counted only if that goes on until its timeout. " +
 		"A handler reads a snapshot, so it must change the document that its decision rests on.")
 	say("**The server ends a transaction after its lifetime,** a minute by default. `HandlerTimeout` is then at most 45 s.")
 	return said
