@@ -24,6 +24,7 @@ BUILD = echo "make: building $(2); the first time this takes a minute or two"; \
 SERVERS   = -postgres $(addprefix -,$(filter-out sql sql-queue,$(BROKER)))
 # Kafka's client is a third of the download.
 LEAN      = $(if $(filter kafka,$(BROKER)),,-tags nokafka)
+DEMO_STORE = $(or $(STORE),postgres)
 EXAMPLE   = $(or $(FOR),$(patsubst sql,sql-queue,$(BROKER)))
 
 # The checks share what they compile, also with other clones, and trade memory for less garbage collection.
@@ -37,9 +38,12 @@ help: ## Show what there is to make
 	@grep -E '^[a-z/]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-12s %s\n", $$1, $$2}'
 
 .PHONY: demo
-demo: ## Kill workers and check the results (BROKER=kafka, nats, rabbitmq or sql; ARGS='--seed 2', ARGS=--console)
+# The demo has MongoDB's driver only if it is asked for.
+demo: LEAN = -tags '$(if $(filter kafka,$(BROKER)),,nokafka) $(if $(filter postgres,$(DEMO_STORE)),nomongodb)'
+demo: ## Kill workers and check the results (BROKER=kafka, nats, rabbitmq or sql; STORE=mongodb or mongodb-sharded; ARGS='--seed 2', ARGS=--console)
+	@case '$(DEMO_STORE)' in postgres|mongodb|mongodb-sharded) ;; *) echo 'make: STORE: "$(STORE)" is not postgres, mongodb or mongodb-sharded' >&2; exit 1;; esac
 	@$(call BUILD,./test/env ./examples/orders,the demo)
-	@.bin/env $(SERVERS) -- .bin/orders --broker $(BROKER) $(ARGS)
+	@.bin/env $(patsubst -postgres,-$(DEMO_STORE),$(SERVERS)) -- .bin/orders --store $(DEMO_STORE) --broker $(BROKER) $(ARGS)
 
 .PHONY: example
 example: ## Run a small program: BROKER=kafka, nats, rabbitmq, redis or sql, or FOR=checkout, payments, webhook, http or mongodb

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/jackc/pgx/v5/pgxpool"
-
 	"github.com/oncebox/oncebox/test/brokers"
 )
 
@@ -36,20 +34,7 @@ type books struct {
 	PerSecondInBatches int `json:"messages_per_second_in_batches,omitempty"`
 }
 
-const readBooks = `
-WITH per_order AS (
-  SELECT order_id, count(*) AS effects FROM %[1]s.invoice GROUP BY order_id
-), per_account AS (
-  SELECT account, sum(cents) AS invoiced FROM %[1]s.invoice GROUP BY account
-)
-SELECT
-  coalesce((SELECT sum(effects) FROM per_order), 0)::int,
-  (SELECT count(*) FROM per_order)::int,
-  (SELECT count(*) FROM per_order WHERE effects > 1)::int,
-  NOT EXISTS (SELECT FROM %[1]s.account LEFT JOIN per_account ON account = id WHERE balance <> coalesce(invoiced, 0)),
-  (SELECT sum(balance) FROM %[1]s.account)::bigint`
-
-func doBooks(ctx context.Context, pool *pgxpool.Pool, crew *crew) (books, error) {
+func doBooks(ctx context.Context, db database, crew *crew, invoices []InvoiceIssued) (books, error) {
 	s := crew.assignment.Settings
 	b := books{
 		Consumer: crew.assignment.Column, Broker: s.Broker, Messages: s.Messages, Deliveries: crew.deliveries.Load(),
@@ -58,13 +43,22 @@ func doBooks(ctx context.Context, pool *pgxpool.Pool, crew *crew) (books, error)
 	for number := range s.Messages {
 		b.DueCents += makeOrder(s, number).Cents
 	}
-	var orders int
-	err := pool.QueryRow(ctx, fmt.Sprintf(readBooks, crew.assignment.Schema)).
-		Scan(&b.Effects, &orders, &b.Doubled, &b.Balanced, &b.Cents)
+	balances, err := db.balances(ctx)
 	if err != nil {
-		return books{}, fmt.Errorf("count the results: %w", err)
+		return books{}, fmt.Errorf("read balances: %w", err)
 	}
-	b.Lost = b.Messages - orders
+	effects, invoiced := make(map[string]int), make(map[int]int64)
+	for _, one := range invoices {
+		invoiced[one.Account] += one.Cents
+		if effects[one.Order]++; effects[one.Order] == 2 {
+			b.Doubled++
+		}
+	}
+	b.Effects, b.Lost, b.Balanced = len(invoices), b.Messages-len(effects), true
+	for account, cents := range balances {
+		b.Cents += cents
+		b.Balanced = b.Balanced && cents == invoiced[account]
+	}
 	return b, nil
 }
 

@@ -7,11 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgxpool"
-
-	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/store/postgres"
 	"github.com/oncebox/oncebox/test/brokers"
 )
 
@@ -33,24 +29,21 @@ func runColumn(ctx context.Context, at brokers.Addresses, s settings, column str
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	name := fmt.Sprintf("orders_%s_%d", column, time.Now().UnixNano())
-	pool, err := pgxpool.New(ctx, at.Postgres)
+	db, err := openDatabase(ctx, at, s, name, 0)
 	if err != nil {
-		return books{}, fmt.Errorf("connect to Postgres: %w", err)
-	}
-	defer pool.Close()
-	if err := prepare(ctx, pool, name); err != nil {
 		return books{}, err
 	}
-	defer func() {
-		_, dropErr := pool.Exec(context.WithoutCancel(ctx), `DROP SCHEMA `+name+` CASCADE`)
-		err = errors.Join(err, dropErr)
-	}()
+	defer db.close()
+	defer func() { err = errors.Join(err, db.drop(context.WithoutCancel(ctx))) }()
+	if err := db.prepare(ctx); err != nil {
+		return books{}, err
+	}
 	broker, err := openBroker(ctx, s.Broker, at)
 	if err != nil {
 		return books{}, err
 	}
 	defer broker.Close()
-	told := assignment{Column: column, Schema: name, Orders: name, Events: name + "_events", At: at, Settings: s}
+	told := assignment{Column: column, Database: name, Orders: name, Events: name + "_events", At: at, Settings: s}
 	for _, topic := range []string{told.Orders, told.Events} {
 		if err := broker.Make(ctx, topic); err != nil {
 			return books{}, fmt.Errorf("make topic: %w", err)
@@ -70,38 +63,28 @@ func runColumn(ctx context.Context, at brokers.Addresses, s settings, column str
 		if column != columnOncebox {
 			return nil // they publish before they ack
 		}
-		st, err := postgres.New(pool, postgres.Config{Schema: name})
-		if err != nil {
+		if err := awaitDeferred(ctx, db.store()); err != nil {
 			return err
 		}
-		if err := awaitDeferred(ctx, st); err != nil {
+		if err := awaitEvents(ctx, db.store()); err != nil {
 			return err
 		}
-		if err := awaitEvents(ctx, st); err != nil {
-			return err
-		}
-		findings, err = examine(ctx, pool, st, name)
+		findings, err = examine(ctx, db)
 		return err
 	})
 	if err != nil {
 		return books{}, err
 	}
-	b, err := doBooks(ctx, pool, crew)
+	invoices, err := db.invoices(ctx)
+	if err != nil {
+		return books{}, fmt.Errorf("read invoices: %w", err)
+	}
+	b, err := doBooks(ctx, db, crew, invoices)
 	if err == nil {
 		b.Findings = findings
-		b.Published, err = readBack(ctx, pool, broker, told)
+		b.Published, err = readBack(ctx, broker, told.Events, invoices)
 	}
 	return b, err
-}
-
-// prepare makes the column's tables, and oncebox's beside them.
-func prepare(ctx context.Context, pool *pgxpool.Pool, name string) error {
-	return pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error {
-		if _, err := conn.Exec(ctx, fmt.Sprintf(schemaSQL, name, accounts)); err != nil {
-			return fmt.Errorf("make tables: %w", err)
-		}
-		return migrations.Up(ctx, conn.Conn(), migrations.Options{Schema: name})
-	})
 }
 
 // whileRunning keeps the crew going until wait returns.

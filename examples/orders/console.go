@@ -8,35 +8,25 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgxpool"
-
 	"github.com/oncebox/oncebox/console"
 	"github.com/oncebox/oncebox/internal/loopback"
 	"github.com/oncebox/oncebox/internal/testing/brokenshop"
-	"github.com/oncebox/oncebox/store/postgres"
 )
 
 // showConsole serves a console until ctx ends. The demo leaves nothing to repair, so the console shows a separate shop.
 // Its consumers and relay are running and most causes are fixed, so a redrive takes effect.
 func showConsole(ctx context.Context, dsn string, out io.Writer) (err error) {
 	fmt.Fprintln(out, "\nconsole: a small shop has a bad night …")
-	pool, err := pgxpool.New(ctx, dsn)
-	if err != nil {
-		return fmt.Errorf("connect to Postgres: %w", err)
-	}
-	defer pool.Close()
-	schema := fmt.Sprint("shop_", time.Now().UnixMilli())
-	if err := prepare(ctx, pool, schema); err != nil {
-		return err
-	}
-	defer func() {
-		_, dropErr := pool.Exec(context.WithoutCancel(ctx), `DROP SCHEMA `+schema+` CASCADE`)
-		err = errors.Join(err, dropErr)
-	}()
-	st, err := postgres.New(pool, postgres.Config{Schema: schema})
+	db, err := openPostgres(ctx, dsn, fmt.Sprint("shop_", time.Now().UnixMilli()), 0)
 	if err != nil {
 		return err
 	}
+	defer db.close()
+	if err := db.prepare(ctx); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, db.drop(context.WithoutCancel(ctx))) }()
+	st := db.st
 	shop, err := brokenshop.Open(ctx, st, brokenshop.Config{Letters: 365})
 	if err != nil {
 		return err

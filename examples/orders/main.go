@@ -16,6 +16,7 @@ import (
 
 // settings are the same for all columns.
 type settings struct {
+	Store      string
 	Broker     string
 	Messages   int
 	Duplicates float64
@@ -45,32 +46,35 @@ func run(ctx context.Context, args []string) error {
 	}
 	var s settings
 	flags := flag.NewFlagSet("orders", flag.ContinueOnError)
+	flags.StringVar(&s.Store, "store", storePostgres, "where the books are: postgres, mongodb or mongodb-sharded")
 	flags.StringVar(&s.Broker, "broker", brokers.NATS, "where the orders come from: kafka, nats, rabbitmq or sql")
-	flags.IntVar(&s.Messages, "messages", 0, "orders to publish (default 1000; with sql, which has one in flight at a time, 300)")
+	flags.IntVar(&s.Messages, "messages", 0, "orders to publish (default 1000; with sql, which has one in flight at a time, and on MongoDB, 300)")
 	flags.Float64Var(&s.Duplicates, "duplicates", 0.2, "share of orders that the producer publishes twice, from 0 to 1")
 	flags.IntVar(&s.Workers, "workers", 4, "worker processes")
 	flags.IntVar(&s.Relays, "relays", 2, "relay processes, in the column of oncebox")
-	flags.DurationVar(&s.KillEvery, "kill-every", 300*time.Millisecond, "time between two kills; 0 disables them")
+	flags.DurationVar(&s.KillEvery, "kill-every", 300*time.Millisecond, "time between two kills, on MongoDB 1s unless it is set; 0 disables them")
 	flags.Uint64Var(&s.Seed, "seed", 1, "seed that assigns failures to orders")
-	flags.DurationVar(&s.Measure, "measure", 5*time.Second, "time limit for measuring throughput without kills; 0 skips it")
+	flags.DurationVar(&s.Measure, "measure", 5*time.Second, "time limit for measuring throughput without kills, on MongoDB 1m unless it is set; 0 skips it")
 	asJSON := flags.Bool("json", false, "print the results as JSON")
-	withConsole := flags.Bool("console", false, "afterwards, serve the console of a shop with sample failures, until Ctrl-C")
+	withConsole := flags.Bool("console", false, "afterwards, serve the console of a shop with sample failures, until Ctrl-C; only on Postgres")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	if s.Messages == 0 {
-		s.Messages = 1000
-		if s.Broker == brokers.SQL {
-			s.Messages = 300
-		}
-	}
+	s.fillIn(flags)
 	if err := s.validate(); err != nil {
 		return err
 	}
-	at := brokers.Environment()
-	if at.Postgres == "" {
-		return errors.New("ONCEBOX_POSTGRES_DSN is not set; run `make demo`, which starts the servers")
+	if *withConsole && s.onMongoDB() {
+		return fmt.Errorf("--console: its shop is on Postgres, and the store is %s", s.Store)
 	}
+	if variable := addressVariables[s.Store]; os.Getenv(variable) == "" {
+		command := "make demo"
+		if s.onMongoDB() {
+			command += " STORE=" + s.Store
+		}
+		return fmt.Errorf("%s is not set; run `%s`, which starts the servers", variable, command)
+	}
+	at := brokers.Environment()
 
 	var all []books
 	for _, column := range columns {
@@ -95,8 +99,35 @@ func run(ctx context.Context, args []string) error {
 	return showConsole(ctx, at.Postgres, os.Stderr)
 }
 
+func (s settings) onMongoDB() bool { return s.Store == storeMongoDB || s.Store == storeSharded }
+
+// fillIn sets the defaults that depend on the store or the broker.
+func (s *settings) fillIn(flags *flag.FlagSet) {
+	if s.Messages == 0 {
+		s.Messages = 1000
+		if s.Broker == brokers.SQL || s.onMongoDB() {
+			s.Messages = 300
+		}
+	}
+	if !s.onMongoDB() {
+		return
+	}
+	given := make(map[string]bool)
+	flags.Visit(func(f *flag.Flag) { given[f.Name] = true })
+	if !given["kill-every"] {
+		s.KillEvery = time.Second // some worker must live for 7 s, to end the transactions of the killed
+	}
+	if !given["measure"] {
+		s.Measure = time.Minute
+	}
+}
+
 func (s settings) validate() error {
 	switch {
+	case addressVariables[s.Store] == "":
+		return fmt.Errorf("--store: %q is not postgres, mongodb or mongodb-sharded", s.Store)
+	case s.Broker == brokers.SQL && s.onMongoDB():
+		return fmt.Errorf("--broker: sql is Postgres as the broker, and the store is %s; use kafka, nats or rabbitmq", s.Store)
 	case !slices.Contains([]string{brokers.Kafka, brokers.NATS, brokers.RabbitMQ, brokers.SQL}, s.Broker):
 		return fmt.Errorf("--broker: %q is not kafka, nats, rabbitmq or sql", s.Broker)
 	case s.Messages < 1:

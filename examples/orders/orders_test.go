@@ -55,8 +55,14 @@ func TestDemo_BooksOfOnceboxBalance(t *testing.T) {
 }
 
 func TestDemo_WrongFlagsAreNamed(t *testing.T) {
-	for flag, value := range map[string]string{"--broker": "mqtt", "--messages": "-1", "--duplicates": "2", "--workers": "0", "--relays": "0", "--kill-every": "-1s", "--measure": "-1s"} {
+	for flag, value := range map[string]string{"--store": "redis", "--broker": "mqtt", "--messages": "-1", "--duplicates": "2", "--workers": "0", "--relays": "0", "--kill-every": "-1s", "--measure": "-1s"} {
 		require.ErrorContains(t, run(t.Context(), []string{flag, value}), flag+": ")
+	}
+	for _, store := range []string{storeMongoDB, storeSharded} {
+		t.Setenv(addressVariables[store], "")
+		require.ErrorContains(t, run(t.Context(), []string{"--store", store, "--broker", "sql"}), "--broker: sql")
+		require.ErrorContains(t, run(t.Context(), []string{"--store", store, "--console"}), "--console: ")
+		require.ErrorContains(t, run(t.Context(), []string{"--store", store}), "`make demo STORE="+store+"`")
 	}
 	t.Setenv("ONCEBOX_POSTGRES_DSN", "")
 	require.ErrorContains(t, run(t.Context(), nil), "make demo")

@@ -20,6 +20,9 @@ const (
 // accounts share the orders, so that balances are contended for.
 const accounts = 50
 
+// tenantOf returns whose an account is. A tenant has five, and tenants sort as their accounts do.
+func tenantOf(account int) string { return fmt.Sprintf("tenant-%02d", (account-1)/5) }
+
 // order is one order and its fate, which only the seed and its number decide.
 type order struct {
 	OrderPlaced

@@ -7,11 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
-
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/store/postgres"
 	"github.com/oncebox/oncebox/test/brokers"
 )
 
@@ -24,7 +20,7 @@ type published struct {
 }
 
 // awaitEvents waits until the relays have published all that is in the outbox.
-func awaitEvents(ctx context.Context, st *postgres.Store) error {
+func awaitEvents(ctx context.Context, st onceStore) error {
 	for {
 		state, err := st.State(ctx)
 		if err != nil {
@@ -40,12 +36,12 @@ func awaitEvents(ctx context.Context, st *postgres.Store) error {
 }
 
 // readBack compares the events in their topic with the invoices.
-func readBack(ctx context.Context, pool *pgxpool.Pool, broker brokers.Broker, told assignment) (p published, err error) {
-	missing, err := invoicesOf(ctx, pool, told.Schema)
-	if err != nil {
-		return p, err
+func readBack(ctx context.Context, broker brokers.Broker, topic string, invoices []InvoiceIssued) (p published, err error) {
+	missing := make(map[string]bool)
+	for _, i := range invoices {
+		missing[fmt.Sprint(i.Account, "/", i.Number)] = true
 	}
-	payloads, err := broker.Read(ctx, told.Events)
+	payloads, err := broker.Read(ctx, topic)
 	if err != nil {
 		return p, fmt.Errorf("read events: %w", err)
 	}
@@ -69,19 +65,4 @@ func readBack(ctx context.Context, pool *pgxpool.Pool, broker brokers.Broker, to
 	}
 	p.Lost = len(missing)
 	return p, err
-}
-
-func invoicesOf(ctx context.Context, pool *pgxpool.Pool, schema string) (map[string]bool, error) {
-	rows, err := pool.Query(ctx, `SELECT account, number FROM `+schema+`.invoice`)
-	if err != nil {
-		return nil, err
-	}
-	all := make(map[string]bool)
-	var account int
-	var number int64
-	_, err = pgx.ForEachRow(rows, []any{&account, &number}, func() error {
-		all[fmt.Sprint(account, "/", number)] = true
-		return nil
-	})
-	return all, err
 }

@@ -9,14 +9,12 @@ import (
 	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/oncebox/oncebox/test/brokers"
 )
 
 // route is a worker of the columns without oncebox.
-func route(ctx context.Context, told assignment, pool *pgxpool.Pool, b biller) error {
+func route(ctx context.Context, told assignment, b biller) error {
 	broker, err := openBroker(ctx, told.Settings.Broker, told.At)
 	if err != nil {
 		return err
@@ -31,7 +29,7 @@ func route(ctx context.Context, told assignment, pool *pgxpool.Pool, b biller) e
 	if err != nil {
 		return err
 	}
-	handler := router.AddConsumerHandler("billing", told.Orders, sub, ownTransaction(pool, b, broker, told.Events))
+	handler := router.AddConsumerHandler("billing", told.Orders, sub, unprotected(b, broker, told.Events))
 	handler.AddMiddleware(tally)
 	if told.Column == columnDeduplicator {
 		deduplicator, err := rememberOrders()
@@ -44,16 +42,16 @@ func route(ctx context.Context, told assignment, pool *pgxpool.Pool, b biller) e
 	return router.Run(ctx)
 }
 
-// ownTransaction is the naive handler. It publishes its event after COMMIT.
-func ownTransaction(pool *pgxpool.Pool, b biller, broker brokers.Broker, events string) message.NoPublishHandlerFunc {
+// unprotected is the naive handler. It publishes its event after its writes are committed.
+func unprotected(b biller, broker brokers.Broker, events string) message.NoPublishHandlerFunc {
 	return func(msg *message.Message) error {
 		var o OrderPlaced
 		if err := json.Unmarshal(msg.Payload, &o); err != nil {
 			return fmt.Errorf("read order: %w", err)
 		}
 		var issued InvoiceIssued
-		err := pgx.BeginFunc(msg.Context(), pool, func(tx pgx.Tx) (err error) {
-			issued, err = b.bill(msg.Context(), tx, o)
+		err := b.db.unclaimed(msg.Context(), func(l ledger) (err error) {
+			issued, err = b.bill(msg.Context(), l, o)
 			return err
 		})
 		if err != nil {

@@ -3,24 +3,28 @@ package main
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
-
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/outbox"
-	"github.com/oncebox/oncebox/store/postgres"
 )
 
-// serve is a worker of the column of oncebox. The claim, the invoice and the event commit together.
-func serve(ctx context.Context, told assignment, pool *pgxpool.Pool, b biller) error {
+// serve is a worker of the column of oncebox. The claim, the invoice and the event commit together. Tx is pgx.Tx
+// or *mongo.Database.
+func serve[Tx any](ctx context.Context, told assignment, db oncebox.Database[Tx], ledgerIn func(Tx) ledger, b biller) error {
 	broker, billing := serviceBroker(told)
-	s := oncebox.New(oncebox.Pool(pool, postgres.Config{Schema: told.Schema}), oncebox.Config{Broker: broker, NoRelay: true, NoSweeper: true})
-	oncebox.Handle(s, billing, told.Orders, func(ctx context.Context, tx pgx.Tx, o OrderPlaced) error {
-		fmt.Println(saidDelivered)
-		issued, err := b.bill(ctx, tx, o)
+	s := oncebox.New(db, oncebox.Config{Broker: broker, NoRelay: true, NoSweeper: true})
+	if told.Settings.Store == storeSharded { // the claim and the event go to the shard of the account
+		oncebox.Describe(s, oncebox.Type[OrderPlaced]{Tenant: func(o OrderPlaced) string { return tenantOf(o.Account) }})
+	}
+	var seen sync.Map // after a write conflict on MongoDB, the handler runs again for the same delivery
+	oncebox.Handle(s, billing, told.Orders, func(ctx context.Context, tx Tx, o OrderPlaced) error {
+		if _, again := seen.LoadOrStore(oncebox.MessageFrom(ctx), true); !again || !told.Settings.onMongoDB() {
+			fmt.Println(saidDelivered)
+		}
+		issued, err := b.bill(ctx, ledgerIn(tx), o)
 		if err != nil {
 			return err
 		}
@@ -38,9 +42,9 @@ func serve(ctx context.Context, told assignment, pool *pgxpool.Pool, b biller) e
 
 // relay is a service without handlers: it publishes what the workers have stored, and sweeps. A real service does that
 // itself; the demo has separate processes, to kill them separately.
-func relay(ctx context.Context, told assignment, pool *pgxpool.Pool) error {
+func relay[Tx any](ctx context.Context, told assignment, db oncebox.Database[Tx]) error {
 	broker, _ := serviceBroker(told)
-	return oncebox.New(oncebox.Pool(pool, postgres.Config{Schema: told.Schema}), oncebox.Config{
+	return oncebox.New(db, oncebox.Config{
 		Broker: broker,
 		// A lease of a second is too short for a real system; here relays die all the time.
 		Relay: outbox.RelayConfig{LeaseFor: time.Second, PollMax: 50 * time.Millisecond},

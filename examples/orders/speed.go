@@ -12,18 +12,18 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/store/postgres"
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/test/brokers"
 )
 
 const (
 	// timedFor is how long each variant is timed, unless it finishes earlier.
 	timedFor = 600 * time.Millisecond
+	// timedOnMongoDB is longer, so that it spans several rounds of batches.
+	timedOnMongoDB = 3 * time.Second
 	// untimed is the number of warm-up messages, during which connections are opened.
 	untimed = 200
 	// atOnce is how many messages, or batches, are in flight, where the broker lets one have several.
@@ -53,7 +53,7 @@ var ways = []way{
 func addSpeed(ctx context.Context, at brokers.Addresses, s settings, all []books) {
 	ctx, cancel := context.WithTimeout(ctx, s.Measure)
 	defer cancel()
-	rates, err := measure(ctx, at, s.Broker)
+	rates, err := measure(ctx, at, s)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "messages a second are not known:", err)
 		return
@@ -69,32 +69,24 @@ func addSpeed(ctx context.Context, at brokers.Addresses, s settings, all []books
 }
 
 // measure returns the messages a second of each way.
-func measure(ctx context.Context, at brokers.Addresses, name string) (rates map[string]int, err error) {
-	config, err := pgxpool.ParseConfig(at.Postgres)
-	if err != nil {
-		return nil, errors.New("the address of Postgres can't be read") // the error may show a password
-	}
-	config.MaxConns = 2 * atOnce
-	pool, err := pgxpool.NewWithConfig(ctx, config)
+func measure(ctx context.Context, at brokers.Addresses, s settings) (rates map[string]int, err error) {
+	name := fmt.Sprintf("orders_speed_%d", time.Now().UnixNano())
+	db, err := openDatabase(ctx, at, s, name, 2*atOnce)
 	if err != nil {
 		return nil, err
 	}
-	defer pool.Close()
-	broker, err := openBroker(ctx, name, at)
+	defer db.close()
+	broker, err := openBroker(ctx, s.Broker, at)
 	if err != nil {
 		return nil, err
 	}
 	defer broker.Close()
-	schema := fmt.Sprintf("orders_speed_%d", time.Now().UnixNano())
-	defer func() {
-		_, dropErr := pool.Exec(context.WithoutCancel(ctx), `DROP SCHEMA IF EXISTS `+schema+` CASCADE`)
-		err = errors.Join(err, dropErr)
-	}()
+	defer func() { err = errors.Join(err, db.drop(context.WithoutCancel(ctx))) }()
 	making, makingCtx := errgroup.WithContext(ctx)
-	making.Go(func() error { return prepare(makingCtx, pool, schema) })
+	making.Go(func() error { return db.prepare(makingCtx) })
 	all := make([]*timing, len(ways))
 	for i, one := range ways {
-		t := &timing{way: one, pool: pool, schema: schema, topic: schema + "_" + one.name, account: i, begun: make(chan struct{}), through: make(chan struct{})}
+		t := &timing{way: one, settings: s, db: db, topic: name + "_" + one.name, account: i, begun: make(chan struct{}), through: make(chan struct{})}
 		all[i] = t
 		if err := broker.Make(ctx, t.topic); err != nil {
 			return nil, errors.Join(fmt.Errorf("make topic: %w", err), making.Wait())
@@ -117,10 +109,10 @@ func measure(ctx context.Context, at brokers.Addresses, name string) (rates map[
 // timing is one way while it is measured.
 type timing struct {
 	way
-	pool    *pgxpool.Pool
-	schema  string
-	topic   string
-	account int // has the invoices of this way
+	settings settings
+	db       database
+	topic    string
+	account  int // has the invoices of this way
 
 	mu             sync.Mutex // guards the rest
 	done           int
@@ -174,9 +166,13 @@ func (t *timing) wait(ctx context.Context) error {
 	case <-ctx.Done():
 		return fmt.Errorf("it took too long to begin: %w", ctx.Err())
 	}
+	length := timedFor
+	if t.settings.onMongoDB() {
+		length = timedOnMongoDB
+	}
 	select {
 	case <-t.through:
-	case <-time.After(timedFor):
+	case <-time.After(length):
 	case <-ctx.Done():
 	}
 	return nil
@@ -209,10 +205,10 @@ func (t *timing) rate() int {
 	return int(math.Round(rate/unit) * unit)
 }
 
-// addPlain adds a handler without protection: BEGIN, INSERT, COMMIT.
+// addPlain adds a handler without protection: BEGIN, INSERT, COMMIT, or on MongoDB one insert.
 func (t *timing) addPlain(router *message.Router, sub message.Subscriber) error {
 	router.AddConsumerHandler("billing", t.topic, sub, func(msg *message.Message) error {
-		err := pgx.BeginFunc(msg.Context(), t.pool, func(tx pgx.Tx) error { return t.bill(msg, tx) })
+		err := t.db.unclaimed(msg.Context(), func(l ledger) error { return t.bill(msg, l) })
 		if err == nil {
 			t.count()
 		}
@@ -223,12 +219,14 @@ func (t *timing) addPlain(router *message.Router, sub message.Subscriber) error 
 
 // addClaimed adds the same in the transaction of the claim.
 func (t *timing) addClaimed(router *message.Router, sub message.Subscriber) error {
-	st, err := postgres.New(t.pool, postgres.Config{Schema: t.schema})
-	if err != nil {
-		return err
+	key := consumer.Metadata(headerOrder)
+	if t.settings.Store == storeSharded {
+		key = consumer.KeyFunc(func(msg *message.Message) (dedup.Key, error) {
+			return dedup.Key{Scope: tenantOf(t.account), ID: msg.Metadata.Get(headerOrder)}, nil
+		})
 	}
-	billing, err := consumer.New(st, consumer.Config{
-		Name: "billing", Key: consumer.Metadata(headerOrder),
+	billing, err := consumer.New(t.db.store(), consumer.Config{
+		Name: "billing", Key: key,
 		OnEvent: func(_ context.Context, event consumer.Event) {
 			if event.Kind == consumer.EventClaimed {
 				t.count()
@@ -239,22 +237,20 @@ func (t *timing) addClaimed(router *message.Router, sub message.Subscriber) erro
 		return err
 	}
 	router.AddConsumerHandler("billing", t.topic, sub, func(msg *message.Message) error {
-		tx, err := postgres.TxFrom(msg.Context())
+		l, err := t.db.claimed(msg.Context())
 		if err != nil {
 			return err
 		}
-		return t.bill(msg, tx)
+		return t.bill(msg, l)
 	}).AddMiddleware(billing.Middleware)
 	return nil
 }
 
 // bill writes an invoice. It leaves the balance out, for which messages would wait for one another.
-func (t *timing) bill(msg *message.Message, tx pgx.Tx) error {
+func (t *timing) bill(msg *message.Message, l ledger) error {
 	number, err := strconv.Atoi(msg.Metadata.Get(headerNumber))
 	if err != nil {
 		return fmt.Errorf("read order: %w", err)
 	}
-	_, err = tx.Exec(msg.Context(), `INSERT INTO `+t.schema+`.invoice (account, number, order_id, cents) VALUES ($1, $2, $3, $4)`,
-		t.account, number, msg.Metadata.Get(headerOrder), 100)
-	return err
+	return l.addInvoice(msg.Context(), InvoiceIssued{Order: msg.Metadata.Get(headerOrder), Account: t.account, Number: int64(number), Cents: 100})
 }

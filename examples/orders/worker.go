@@ -8,8 +8,6 @@ import (
 	"os"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgxpool"
-
 	"github.com/oncebox/oncebox/test/brokers"
 )
 
@@ -37,7 +35,7 @@ const (
 type assignment struct {
 	Process  string // names the process and its replacements
 	Column   string
-	Schema   string
+	Database string // the name of the schema or database
 	Orders   string // the topic that they come from
 	Events   string // the topic of the events
 	At       brokers.Addresses
@@ -51,22 +49,17 @@ func work(ctx context.Context, role string) error {
 	if err := json.Unmarshal([]byte(os.Getenv(workerVariable)), &told); err != nil {
 		return fmt.Errorf("read assignment: %w", err)
 	}
-	pool, err := pgxpool.New(ctx, told.At.Postgres)
+	db, err := openDatabase(ctx, told.At, told.Settings, told.Database, 0)
 	if err != nil {
-		return fmt.Errorf("open pool: %w", err)
+		return err
 	}
-	defer pool.Close()
+	defer db.close()
 	if role == relayArgument {
-		return relay(ctx, told, pool)
+		return db.relay(ctx, told)
 	}
-	tries, err := pgxpool.New(ctx, told.At.Postgres)
-	if err != nil {
-		return fmt.Errorf("open pool: %w", err)
-	}
-	defer tries.Close()
-	b := biller{told.Settings, told.Schema, tries}
+	b := biller{told.Settings, db}
 	if told.Column == columnOncebox {
-		return serve(ctx, told, pool, b)
+		return db.serve(ctx, told, b)
 	}
-	return route(ctx, told, pool, b)
+	return route(ctx, told, b)
 }
