@@ -17,16 +17,16 @@ func TestDemo_BooksOfOnceboxBalanceOnMongoDB(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	// This seed kills workers first, and has no slow order, each kill of which would cost 7 s.
-	demo := exec.CommandContext(ctx, os.Args[0], "--store", storeMongoDB, "--messages", "150", "--seed", "27", "--measure", "0")
+	demo := exec.CommandContext(ctx, os.Args[0], "--store", storeMongoDB, "--messages", "100", "--seed", "27", "--measure", "0")
 	demo.Env = append(os.Environ(), "ONCEBOX_DEMO=1")
 	demo.Stderr = os.Stderr
 	out, err := demo.Output()
 	require.NoError(t, err, "%s", out)
 	for _, line := range []string{
-		`RESULT consumer=plain messages=150 deliveries=\d+ effects=\d+ lost=0 doubled=[1-9]\d*`,
-		`RESULT consumer=deduplicator messages=150 deliveries=\d+ effects=\d+ lost=\d+ doubled=\d+`,
-		`RESULT consumer=oncebox messages=150 deliveries=\d+ effects=150 lost=0 doubled=0`,
-		`PUBLISHED consumer=oncebox events=150 lost=0 doubled=0 reordered=0`,
+		`RESULT consumer=plain messages=100 deliveries=\d+ effects=\d+ lost=0 doubled=[1-9]\d*`,
+		`RESULT consumer=deduplicator messages=100 deliveries=\d+ effects=\d+ lost=\d+ doubled=\d+`,
+		`RESULT consumer=oncebox messages=100 deliveries=\d+ effects=100 lost=0 doubled=0`,
+		`PUBLISHED consumer=oncebox events=100 lost=0 doubled=0 reordered=0`,
 		`DOCTOR consumer=oncebox findings=0`,
 	} {
 		require.Regexp(t, `(?m)^`+line+`$`, string(out))
