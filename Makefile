@@ -5,7 +5,7 @@ ENV      := go run ./test/env
 MODULES  := ./... ./store/mongodb/... ./cmd/mongodb/... ./cmd/test/... ./test/... ./test/brokers/... ./test/databases/... ./test/peers/... ./examples/...
 # What runs the library's goroutines is tested under the race detector. Here and in SLOW, what takes minutes comes first, so
 # that no core is idle at the end.
-RACED    := ./test/e2e ./store/postgres/... ./cmd/oncebox ./test/service ./consumer/... ./outbox/... ./shards ./console ./jobs ./saga ./store/... \
+RACED    := ./store/mongodb ./test/e2e ./store/postgres/... ./cmd/oncebox ./test/service ./consumer/... ./outbox/... ./shards ./console ./jobs ./saga ./store/... \
             ./metrics ./health ./internal/...
 SLOW     := ./test/cluster ./test/order ./test/monitoring ./test/crash ./test/env ./test/session ./examples/orders ./test/failover ./test/differential \
             ./examples ./cmd/test/design ./test/console ./test/peers/...
@@ -22,8 +22,8 @@ BUILD = echo "make: building $(2); the first time this takes a minute or two"; \
 	go build $(LEAN) -ldflags='-s -w' -o .bin/ $(1); built=$$?; kill $$telling; exit $$built
 # What a broker takes: Postgres is the broker of sql itself.
 SERVERS   = -postgres $(addprefix -,$(filter-out sql sql-queue,$(BROKER)))
-# Kafka's client is a third of the download.
-LEAN      = $(if $(filter kafka,$(BROKER)),,-tags nokafka)
+# Kafka's client and MongoDB's driver are much of the download.
+LEAN      = -tags '$(if $(filter kafka,$(BROKER)),,nokafka) $(if $(filter mongodb%,$(STORE) $(FOR)),,nomongodb)'
 DEMO_STORE = $(or $(STORE),postgres)
 EXAMPLE   = $(or $(FOR),$(patsubst sql,sql-queue,$(BROKER)))
 
@@ -38,8 +38,6 @@ help: ## Show what there is to make
 	@grep -E '^[a-z/]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-12s %s\n", $$1, $$2}'
 
 .PHONY: demo
-# The demo has MongoDB's driver only if it is asked for.
-demo: LEAN = -tags '$(if $(filter kafka,$(BROKER)),,nokafka) $(if $(filter postgres,$(DEMO_STORE)),nomongodb)'
 demo: ## Kill workers and check the results (BROKER=kafka, nats, rabbitmq or sql; STORE=mongodb or mongodb-sharded; ARGS='--seed 2', ARGS=--console)
 	@case '$(DEMO_STORE)' in postgres|mongodb|mongodb-sharded) ;; *) echo 'make: STORE: "$(STORE)" is not postgres, mongodb or mongodb-sharded' >&2; exit 1;; esac
 	@$(call BUILD,./test/env ./examples/orders,the demo)

@@ -75,6 +75,11 @@ func TestDemo_HasNoClientOfKafkaUnlessItIsAskedFor(t *testing.T) {
 	require.NotContains(t, output(t, nil, "go", "list", "-tags", "nokafka", "-deps", "./orders"), "franz-go")
 }
 
+func TestDemo_HasNoDriverOfMongoDBUnlessItIsAskedFor(t *testing.T) {
+	t.Parallel()
+	require.NotContains(t, output(t, nil, "go", "list", "-tags", "nomongodb", "-deps", "./orders", "../test/env"), "mongo-driver")
+}
+
 // The demo has handlers that are wrong, to compare with.
 func TestExamples_TheDoctorFindsNothingOutsideOfTheDemo(t *testing.T) {
 	t.Parallel()

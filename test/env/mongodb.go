@@ -1,3 +1,5 @@
+//go:build !nomongodb
+
 package main
 
 import (
