@@ -85,7 +85,7 @@ func run(ctx context.Context, s settings) (result outcome, err error) {
 	ordeal := newOrdeal(bed, crew)
 	spare := ordeal.begin(ctx)
 
-	err = write(ctx, bed, func() bool { return bed.committed.Load() >= int64(s.Messages) && (!s.All || ordeal.complete()) })
+	err = write(ctx, bed, func() bool { return bed.committed.Load() >= int64(s.Messages) && ordeal.complete() })
 	if err = errors.Join(err, spare()); err != nil {
 		return result, err
 	}

@@ -51,11 +51,11 @@ func newOrdeal(b *bed, c *crew) *ordeal {
 	return o
 }
 
-// complete reports whether each trouble has come, or some never will.
+// complete reports whether the failover has come, and each other trouble if all are wanted; or whether some never will.
 func (o *ordeal) complete() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return len(o.ended) > 0 || len(o.seen) == len(o.ofDatabase)+len(o.ofBroker)+1
+	return len(o.ended) > 0 || !o.bed.All && o.seen["failover"] > 0 || len(o.seen) == len(o.ofDatabase)+len(o.ofBroker)+1
 }
 
 // lasts is how long a trouble does.
