@@ -34,7 +34,7 @@ func (d messageDoc) head() store.Message {
 }
 
 func (s *Store) outgoing(d messageDoc, number int64) store.Outgoing {
-	out := store.Outgoing{Message: d.head(), Number: number, At: d.At.time(), Age: d.At.age(s.clock.now())}
+	out := store.Outgoing{Message: d.head(), Number: number, At: d.At.time(), Age: d.At.age(s.clock.Now())}
 	if out.Headers, out.Payload, out.Unreadable = s.reveal(d.row(), d.Content); d.Content.Sealed {
 		out.Ciphertext = d.Content.Payload
 	}
@@ -114,7 +114,7 @@ func (s *Store) storeMessages(ctx context.Context, scope string, messages []pend
 	if len(messages) == 0 {
 		return nil
 	}
-	now := s.clock.now()
+	now := s.clock.Now()
 	var keys []id
 	var waiting []outboxDoc
 	var delayed []delayedDoc
@@ -214,7 +214,7 @@ func (s *Store) MoveDue(ctx context.Context, limit int) (moved int, err error) {
 	err = s.do(ctx, "move delayed messages", func(ctx context.Context) error {
 		var due []delayedDoc
 		size := 0
-		err := findEach(ctx, s.c.delayed, m{"due": m{"$lte": instantOf(s.clock.now())}}, sorted("due", "_id").SetLimit(int64(limit)), func(one delayedDoc) bool {
+		err := findEach(ctx, s.c.delayed, m{"due": m{"$lte": instantOf(s.clock.Now())}}, sorted("due", "_id").SetLimit(int64(limit)), func(one delayedDoc) bool {
 			due, size = append(due, one), size+len(one.Message.Content.Payload)
 			return size < moveBytes
 		})

@@ -56,7 +56,7 @@ func fenceOf(cursor store.Cursor) m {
 func (s *Store) fieldsOf(cursor store.Cursor) m {
 	fields := m{"prev": cursor.Prev, "cur": cursor.Cur, "last": cursor.Last, "high": cursor.High, "mark": text(cursor.Mark), "ahead": cursor.Ahead}
 	if cursor.Ahead >= 0 {
-		fields["saved_at"] = instantOf(s.clock.now())
+		fields["saved_at"] = instantOf(s.clock.Now())
 	}
 	return fields
 }
@@ -69,7 +69,7 @@ func (s *Store) Save(ctx context.Context, cursor store.Cursor) error {
 
 // save runs more, unless it is nil, in one transaction with the cursor. It is given the bucket as it was.
 func (s *Store) save(ctx context.Context, doing string, cursor store.Cursor, more func(ctx context.Context, was bucketDoc, passes bool) error) (err error) {
-	passed := s.pages.passedBy(cursor)
+	passed := s.pages.PassedBy(cursor)
 	write := func(ctx context.Context, _ *work) error {
 		fields := s.fieldsOf(cursor)
 		if len(passed) > 0 {
@@ -96,11 +96,7 @@ func (s *Store) save(ctx context.Context, doing string, cursor store.Cursor, mor
 	if err == nil {
 		err = s.do(ctx, doing, func(ctx context.Context) error { return s.deleteRows(ctx, passed) })
 	}
-	if err == nil {
-		s.pages.set(cursor, page{})
-	} else if _, has := s.pages.of(cursor); has {
-		s.pages.forget(cursor.Relay, cursor.Bucket, 0)
-	}
+	s.pages.Saved(cursor, err)
 	return err
 }
 
@@ -112,7 +108,7 @@ func (s *Store) Lease(ctx context.Context, request store.LeaseRequest) (lease st
 	}
 	err = s.do(ctx, "lease buckets", func(ctx context.Context) (err error) {
 		s.wake()
-		until := instantOf(s.clock.now().Add(request.For))
+		until := instantOf(s.clock.Now().Add(request.For))
 		lease.Origin = s.server.Load().origin
 		if lease.Share, err = s.enlist(ctx, request.Relay, until); err != nil {
 			return err
@@ -130,7 +126,7 @@ func (s *Store) Lease(ctx context.Context, request store.LeaseRequest) (lease st
 
 // enlist registers a relay, forgets those that have been silent for long, and returns its share.
 func (s *Store) enlist(ctx context.Context, relay store.RelayID, until instant) (share int, err error) {
-	now := s.clock.now()
+	now := s.clock.Now()
 	_, err = writeAll(ctx, s.c.relays, []mongo.WriteModel{updateOf(m{"_id": id(relay)}, m{"$set": m{"until": until}}).SetUpsert(true)})
 	if err != nil {
 		return 0, err
@@ -169,7 +165,7 @@ func (s *Store) holdShare(ctx context.Context, request store.LeaseRequest, share
 			share, writes = share-1, append(writes, updateOf(m{"_id": one.Bucket, "relay": relay}, renew))
 		}
 	}
-	now := s.clock.now()
+	now := s.clock.Now()
 	for _, one := range all {
 		if one.Relay != relay && share > 0 && one.isFree(now) {
 			free := m{"_id": one.Bucket, "until": m{"$not": m{"$gte": instantOf(now)}}}
@@ -180,8 +176,8 @@ func (s *Store) holdShare(ctx context.Context, request store.LeaseRequest, share
 		return nil, err
 	}
 	err = findEach(ctx, s.c.buckets, m{"relay": relay, "until": m{"$gte": until}}, how, func(one bucketDoc) bool {
-		s.pages.forget(request.Relay, one.Bucket, one.Epoch)
-		held = append(held, one.leased(s.clock.now()))
+		s.pages.Forget(request.Relay, one.Bucket, one.Epoch)
+		held = append(held, one.leased(s.clock.Now()))
 		return true
 	})
 	return held, err
@@ -194,7 +190,7 @@ func (s *Store) Release(ctx context.Context, cursor store.Cursor) error {
 	if err := s.Save(ctx, cursor); err != nil {
 		return err
 	}
-	s.pages.forget(cursor.Relay, cursor.Bucket, 0)
+	s.pages.Forget(cursor.Relay, cursor.Bucket, 0)
 	return s.do(ctx, "release bucket", func(ctx context.Context) error { return only(s.c.buckets.UpdateOne(ctx, fenceOf(cursor), unowned)) })
 }
 
@@ -202,7 +198,7 @@ func (s *Store) Release(ctx context.Context, cursor store.Cursor) error {
 func (s *Store) Leave(ctx context.Context, relay store.RelayID) error {
 	var writes []mongo.WriteModel
 	for bucket := range store.Buckets {
-		s.pages.forget(relay, bucket, 0)
+		s.pages.Forget(relay, bucket, 0)
 		writes = append(writes, updateOf(m{"_id": bucket, "relay": id(relay)}, unowned))
 	}
 	return s.do(ctx, "leave", func(ctx context.Context) error {
@@ -226,7 +222,7 @@ func (s *Store) State(ctx context.Context) (state store.OutboxState, err error) 
 			if err != nil {
 				return err
 			}
-			now := s.clock.now()
+			now := s.clock.Now()
 			bucket := store.BucketState{Bucket: one.Bucket, Owned: !one.isFree(now), Epoch: one.Epoch, SavedAgo: one.SavedAt.age(now)}
 			if first != nil {
 				bucket.Oldest = max(first.Message.At.age(now), time.Microsecond)
@@ -239,7 +235,7 @@ func (s *Store) State(ctx context.Context) (state store.OutboxState, err error) 
 }
 
 func (s *Store) countMessages(ctx context.Context, state *store.OutboxState) error {
-	relays, err := s.c.relays.CountDocuments(ctx, m{"until": m{"$gt": instantOf(s.clock.now())}})
+	relays, err := s.c.relays.CountDocuments(ctx, m{"until": m{"$gt": instantOf(s.clock.Now())}})
 	if state.Relays = int(relays); err != nil {
 		return err
 	}

@@ -39,7 +39,7 @@ type claimDoc struct {
 func (s *Store) claimDocOf(claim store.Claim) claimDoc {
 	return claimDoc{
 		ID: id(claim.ID), Scope: text(claim.Scope), Consumer: claim.Consumer.Name, Shadow: claim.Consumer.Shadow,
-		At: instantOf(s.clock.now()), Fingerprint: claim.Fingerprint.Bytes(), Timed: !claim.At.IsZero(),
+		At: instantOf(s.clock.Now()), Fingerprint: claim.Fingerprint.Bytes(), Timed: !claim.At.IsZero(),
 	}
 }
 
@@ -62,7 +62,7 @@ func fingerprintOf(stored []byte) dedup.Fingerprint {
 }
 
 func (s *Store) inFlight() *store.Held {
-	return &store.Held{Record: dedup.InFlight(), Now: s.clock.now()}
+	return &store.Held{Record: dedup.InFlight(), Now: s.clock.Now()}
 }
 
 // admit checks a claim, and registers its consumer.
@@ -70,7 +70,7 @@ func (s *Store) admit(ctx context.Context, claim store.Claim) error {
 	if err := s.ready(ctx); err != nil {
 		return failed("claim", err)
 	}
-	if err := rules.CheckClaim(claim, s.clock.now()); err != nil {
+	if err := rules.CheckClaim(claim, s.clock.Now()); err != nil {
 		return err
 	}
 	return s.register(ctx, claim.Consumer)
@@ -114,7 +114,7 @@ func (s *Store) BeginBatch(ctx context.Context, claims []store.Claim) (store.Bat
 	if err := s.ready(ctx); err != nil || len(claims) == 0 {
 		return nil, nil, failed("claim", err)
 	}
-	if err := rules.CheckBatch(claims, s.clock.now()); err != nil {
+	if err := rules.CheckBatch(claims, s.clock.Now()); err != nil {
 		return nil, nil, err
 	}
 	if err := s.register(ctx, claims[0].Consumer); err != nil {
@@ -187,7 +187,7 @@ func (s *Store) findHeld(ctx context.Context, claims []store.Claim, held []*stor
 	found := false
 	err := s.outside(ctx, func(ctx context.Context) error {
 		return findEach(ctx, s.c.claims, filter, options.Find().SetBatchSize(maxBatch+1), func(one claimDoc) bool {
-			held[open[slices.Index(ids, one.ID)]], found = one.held(s.clock.now()), true
+			held[open[slices.Index(ids, one.ID)]], found = one.held(s.clock.Now()), true
 			return true
 		})
 	})
@@ -297,9 +297,9 @@ func (h *member) findInside(claim dedup.ClaimID) (held *store.Held, has bool) {
 		case at >= 0 && other == h:
 			return nil, true
 		case at >= 0:
-			return h.s.claimDocOf(other.also[at]).held(h.s.clock.now()), true
+			return h.s.claimDocOf(other.also[at]).held(h.s.clock.Now()), true
 		case own && other.done:
-			return h.s.claimDocOf(other.claim).held(h.s.clock.now()), true
+			return h.s.claimDocOf(other.claim).held(h.s.clock.Now()), true
 		case own:
 			return h.s.inFlight(), true
 		}
@@ -318,9 +318,9 @@ func (h *member) claimAlso(ctx context.Context, claim store.Claim) (*store.Held,
 		if err == nil && marked.MatchedCount == 0 {
 			err = store.ErrConflict
 		}
-		return found.held(s.clock.now()), err
+		return found.held(s.clock.Now()), err
 	case found != nil:
-		return found.held(s.clock.now()), nil
+		return found.held(s.clock.Now()), nil
 	}
 	// A refused insert would abort the handler's transaction.
 	if free, err := s.areFree(ctx, claim); !free {
@@ -377,7 +377,7 @@ func (s *Store) Fail(ctx context.Context, failure store.Failure) (settled store.
 		return settled, err
 	}
 	err = s.do(ctx, "record failure", func(ctx context.Context) error {
-		count := m{"$inc": m{"attempts": 1}, "$set": m{"consumer": claim.Consumer.Name, "at": instantOf(s.clock.now())}}
+		count := m{"$inc": m{"attempts": 1}, "$set": m{"consumer": claim.Consumer.Name, "at": instantOf(s.clock.Now())}}
 		var counted attemptDoc
 		err := s.c.attempts.FindOneAndUpdate(ctx, m{"_id": id(claim.ID)}, count, options.FindOneAndUpdate().SetUpsert(true).SetReturnDocument(options.After)).Decode(&counted)
 		settled.Attempts = counted.Attempts

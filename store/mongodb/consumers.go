@@ -42,7 +42,7 @@ func (s *Store) register(ctx context.Context, consumer store.Consumer) error {
 	return s.do(ctx, "register consumer", func(ctx context.Context) error {
 		_, err := s.c.consumers.UpdateOne(ctx, consumerID(consumer), m{
 			"$max":         m{"retention": consumer.Retention},
-			"$setOnInsert": m{"name": consumer.Name, "shadow": consumer.Shadow, "since": instantOf(s.clock.now())},
+			"$setOnInsert": m{"name": consumer.Name, "shadow": consumer.Shadow, "since": instantOf(s.clock.Now())},
 		}, upsert())
 		if err == nil {
 			s.registered.Store(consumer, true)
@@ -85,7 +85,7 @@ func (s *Store) Distrust(ctx context.Context, order store.DistrustOrder) error {
 		return err
 	}
 	return s.transact(ctx, "distrust claims", func(ctx context.Context, _ *work) error {
-		until := instantOf(rules.Earliest(order.Until, s.clock.now()))
+		until := instantOf(rules.Earliest(order.Until, s.clock.Now()))
 		found, err := s.c.consumers.UpdateOne(ctx, consumerID(store.Consumer{Name: order.Consumer}), m{"$max": m{"distrusted": until}})
 		if err != nil || found.MatchedCount == 0 {
 			return cmp.Or(err, store.ErrNoConsumer)
@@ -159,7 +159,7 @@ func (s *Store) ReportConsumer(ctx context.Context, told store.Report) error {
 		if err != nil {
 			return err
 		}
-		next, counts := rules.NewReport(told, last, s.clock.now()), s.usageOf(told.Consumer.Name)
+		next, counts := rules.NewReport(told, last, s.clock.Now()), s.usageOf(told.Consumer.Name)
 		doc := reportDoc{
 			ID: reportID(told), Consumer: told.Consumer.Name, Shadow: told.Consumer.Shadow, Retention: told.Consumer.Retention, Process: told.Process,
 			At: instantOf(next.At), Stamp: instantOf(told.Stamp), Clock: instantOf(told.Clock), Progress: instantOf(next.Progress), Slowest: told.Slowest,
@@ -183,7 +183,7 @@ func (s *Store) FindReports(ctx context.Context, consumer string, which store.Re
 	err = s.do(ctx, "read reports", func(ctx context.Context) error {
 		all, err := s.reports(ctx, matching(m{"consumer": consumer}))
 		if err == nil {
-			found, err = all.Find(consumer, which, s.clock.now())
+			found, err = all.Find(consumer, which, s.clock.Now())
 		}
 		return err
 	})

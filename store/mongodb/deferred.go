@@ -52,7 +52,7 @@ func (s *Store) endOfLane(ctx context.Context, lane id, order string) (*deferred
 
 // put appends a message to its lane unless it is there, and returns the lane's first.
 func (w *work) put(ctx context.Context, message store.Deferred, delay time.Duration, wasSealed bool) (first deferredDoc, err error) {
-	s, now := w.s, w.s.clock.now()
+	s, now := w.s, w.s.clock.Now()
 	doc := deferredDoc{
 		ID: message.ID, Lane: message.Lane, Consumer: message.Consumer.Name, Claim: id(message.ClaimID), Topic: text(message.Topic),
 		MessageID: text(message.MessageID), Broker: message.Broker, Place: message.Place, Stamp: instantOf(message.Stamp), At: instantOf(now),
@@ -128,7 +128,7 @@ func (w *work) moveLaneOn(ctx context.Context, lane id) error {
 	if first == nil || first.Due != 0 || !first.Letter.IsZero() {
 		return err
 	}
-	return only(w.s.c.deferred.UpdateOne(ctx, m{"_id": first.ID}, m{"$set": m{"due": instantOf(w.s.clock.now())}}))
+	return only(w.s.c.deferred.UpdateOne(ctx, m{"_id": first.ID}, m{"$set": m{"due": instantOf(w.s.clock.Now())}}))
 }
 
 // redriveDeferred gives a letter to its own consumer: by the messages that hold lanes for it, if there are any.
@@ -140,7 +140,7 @@ func (w *work) redriveDeferred(ctx context.Context, letter store.StoredLetter, h
 		}
 		holds = []deferredDoc{{ID: message.ID, Lane: message.Lane}}
 	}
-	again := m{"$set": m{"redriven": true, "at": instantOf(w.s.clock.now())}, "$unset": m{"letter": "", "lease": "", "stamp": "", "due": ""}}
+	again := m{"$set": m{"redriven": true, "at": instantOf(w.s.clock.Now())}, "$unset": m{"letter": "", "lease": "", "stamp": "", "due": ""}}
 	for _, one := range holds {
 		if _, err := w.s.c.deferred.UpdateOne(ctx, m{"_id": one.ID}, again); err != nil {
 			return err
@@ -161,7 +161,7 @@ func (s *Store) TakeDeferred(ctx context.Context, of store.Retrier, limit int, l
 	err = s.do(ctx, "take deferred messages", func(ctx context.Context) error {
 		own := m{"consumer": of.Consumer.Name, "topic": text(of.Topic), "due": m{"$gt": 0}}
 		var due []id
-		now := s.clock.now()
+		now := s.clock.Now()
 		err := findEach(ctx, s.c.deferred, own, sorted("due").SetLimit(int64(limit)+1).SetProjection(m{"due": 1}), func(one deferredDoc) bool {
 			if wait := one.Due.time().Sub(now); wait > 0 || len(due) == limit {
 				next = min(max(wait, 0), lease)
@@ -185,7 +185,7 @@ func (s *Store) leaseDeferred(ctx context.Context, consumer store.Consumer, due 
 		return nil, err
 	}
 	return exceptLocked(ctx, s, due, func(ctx context.Context, _ *work, some []id) (taken []store.Due, err error) {
-		now := s.clock.now()
+		now := s.clock.Now()
 		docs, err := findAll[deferredDoc](ctx, s.c.deferred, m{"_id": in(some), "due": m{"$lte": instantOf(now)}}, sorted("due"))
 		var leases []mongo.WriteModel
 		for i := 0; i < len(docs) && err == nil; i++ {
@@ -220,7 +220,7 @@ func leasedAs(message store.Due) m { return m{"_id": id(message.ID), "lease": id
 // ReturnDeferred makes a message due again later; see [store.Deferring].
 func (s *Store) ReturnDeferred(ctx context.Context, message store.Due, delay time.Duration) error {
 	return s.do(ctx, "return deferred message", func(ctx context.Context) error {
-		return only(s.c.deferred.UpdateOne(ctx, leasedAs(message), m{"$set": m{"due": instantOf(s.clock.now().Add(delay))}, "$unset": m{"lease": ""}}))
+		return only(s.c.deferred.UpdateOne(ctx, leasedAs(message), m{"$set": m{"due": instantOf(s.clock.Now().Add(delay))}, "$unset": m{"lease": ""}}))
 	})
 }
 
@@ -246,7 +246,7 @@ func (s *Store) TendDeferred(ctx context.Context, of store.Retrier, every time.D
 		return 0, err
 	}
 	err = s.do(ctx, "tend deferred messages", func(ctx context.Context) error {
-		now, own := s.clock.now(), retrierID(of.Consumer.Name, of.Topic)
+		now, own := s.clock.Now(), retrierID(of.Consumer.Name, of.Topic)
 		last, err := findOne[retrierDoc](ctx, s.c.retriers, own)
 		if err == nil && (last == nil || now.Sub(last.At.time()).Abs() >= every) {
 			if _, err = s.c.retriers.UpdateOne(ctx, own, m{"$set": retrierDoc{of.Consumer.Name, text(of.Topic), instantOf(now)}}, upsert()); err == nil {

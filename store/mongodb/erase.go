@@ -83,7 +83,7 @@ func dropDeferred(ctx context.Context, w *work, own m, order store.ErasureOrder)
 	}
 	s, one := w.s, removed[0]
 	if !one.Claim.IsZero() {
-		mark := m{"lane": one.Claim, "dropped_of": one.Consumer, "at": instantOf(s.clock.now())}
+		mark := m{"lane": one.Claim, "dropped_of": one.Consumer, "at": instantOf(s.clock.Now())}
 		if _, err := s.c.deferred.UpdateOne(ctx, m{"_id": one.Claim}, m{"$set": mark}, upsert()); err != nil {
 			return false, err
 		}

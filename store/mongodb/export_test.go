@@ -6,11 +6,7 @@ import (
 )
 
 // Advance moves the store's clock.
-func (s *Store) Advance(d time.Duration) {
-	s.clock.mu.Lock()
-	defer s.clock.mu.Unlock()
-	s.clock.shift += d
-}
+func (s *Store) Advance(d time.Duration) { s.clock.Advance(d) }
 
 // StoreMessages writes the messages of the transaction in ctx, as its commit would.
 func StoreMessages(ctx context.Context) error {

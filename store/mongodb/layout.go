@@ -141,7 +141,7 @@ func (s *Store) create(ctx context.Context) error {
 	}
 	var buckets []mongo.WriteModel
 	for number := range store.Buckets {
-		buckets = append(buckets, updateOf(m{"_id": number}, m{"$setOnInsert": m{"prev": nothingLeft, "saved_at": instantOf(s.clock.now())}}).SetUpsert(true))
+		buckets = append(buckets, updateOf(m{"_id": number}, m{"$setOnInsert": m{"prev": nothingLeft, "saved_at": instantOf(s.clock.Now())}}).SetUpsert(true))
 	}
 	return only(writeAll(ctx, s.c.buckets, buckets))
 }

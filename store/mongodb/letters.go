@@ -59,7 +59,7 @@ func (s *Store) Quarantine(ctx context.Context, letter store.DeadLetter) error {
 
 // storeLetter stores a letter once and counts it after that.
 func (w *work) storeLetter(ctx context.Context, letter store.DeadLetter) error {
-	s, now := w.s, instantOf(w.s.clock.now())
+	s, now := w.s, instantOf(w.s.clock.Now())
 	doc := letterDoc{
 		ID: letter.ID(), Consumer: letter.Consumer.Name, Shadow: letter.Consumer.Shadow, Retention: letter.Consumer.Retention, Claim: id(letter.ClaimID),
 		Scope: text(letter.Scope), Class: letter.Class, Reason: text(rules.Cut(letter.Reason)), Attempts: letter.Attempts, Topic: text(letter.Topic), MessageID: text(letter.MessageID),

@@ -19,7 +19,7 @@ import (
 // Overview returns a summary of the store; see [store.Watched]. It says nothing of connections and open transactions.
 func (s *Store) Overview(ctx context.Context) (view store.Overview, err error) {
 	err = s.do(ctx, "look at store", func(ctx context.Context) (err error) {
-		view.Now = s.clock.now()
+		view.Now = s.clock.Now()
 		c := s.c
 		if view.Tables, err = s.tables(ctx, c.attempts, c.claims, c.letters, c.outbox, c.records, c.sagaLog, c.sagas); err != nil {
 			return err
@@ -73,7 +73,7 @@ func (s *Store) consumerStates(ctx context.Context) ([]store.ConsumerState, erro
 			return nil, err
 		}
 	}
-	now := s.clock.now()
+	now := s.clock.Now()
 	open := options.Find().SetLimit(store.MaxCount).SetProjection(without("answer", "calls", "reason"))
 	return states, findEach(ctx, s.c.records, m{"open": true, "released": flag(false)}, open, func(doc recordDoc) bool {
 		if r := doc.record(); named[rules.NameOf(r.Consumer)] != nil {
@@ -109,7 +109,7 @@ func (s *Store) countWaiting(ctx context.Context, state *store.ConsumerState) (e
 		return err
 	}
 	if state.Sagas, _ = first(s.c.sagas, m{"name": state.Name, "due": m{"$gt": 0}}, "due"); state.Sagas > 0 {
-		state.Due, state.DueAt = first(s.c.sagas, m{"name": state.Name, "due": m{"$lte": instantOf(s.clock.now())}}, "due")
+		state.Due, state.DueAt = first(s.c.sagas, m{"name": state.Name, "due": m{"$lte": instantOf(s.clock.Now())}}, "due")
 	}
 	state.Parked, state.ParkedAt = first(s.c.sagas, m{"name": state.Name, "parked": true}, "changed_at")
 	return err
@@ -136,7 +136,7 @@ func (s *Store) Deferrals(ctx context.Context) (all []store.Deferrals, err error
 }
 
 func (s *Store) countDeferred(ctx context.Context, of *store.Deferrals, retriers []retrierDoc) (err error) {
-	own, now := m{"consumer": of.Consumer}, s.clock.now()
+	own, now := m{"consumer": of.Consumer}, s.clock.Now()
 	if of.Messages, err = countUpTo(ctx, s.c.deferred, own, store.MaxCount); err != nil || of.Messages == 0 {
 		return err
 	}
@@ -191,7 +191,7 @@ func (s *Store) FindDeferred(ctx context.Context, claim dedup.ClaimID) (all []st
 }
 
 func (s *Store) deferredState(ctx context.Context, one deferredDoc) (state store.DeferredState, err error) {
-	state = store.DeferredState{Consumer: one.Consumer, At: one.At.time(), Now: s.clock.now(), Due: one.Due.time(), Taken: !one.Lease.IsZero(), Redriven: one.Redriven}
+	state = store.DeferredState{Consumer: one.Consumer, At: one.At.time(), Now: s.clock.Now(), Due: one.Due.time(), Taken: !one.Lease.IsZero(), Redriven: one.Redriven}
 	if state.Ahead, err = countUpTo(ctx, s.c.deferred, m{"lane": one.Lane, "n": m{"$lt": one.N}}, store.MaxCount); err != nil {
 		return state, err
 	}
@@ -212,7 +212,7 @@ func (s *Store) RetryDeferred(ctx context.Context, order store.DeferralOrder) (c
 		return 0, err
 	}
 	err = s.transact(ctx, doing, func(ctx context.Context, _ *work) (err error) {
-		now := instantOf(s.clock.now())
+		now := instantOf(s.clock.Now())
 		pausing := matching(m{"claim": id(order.ClaimID)})
 		pausing["consumer"], pausing["due"], pausing["lease"] = order.Consumer, m{"$gt": now}, nil
 		if order.Dry {

@@ -37,7 +37,7 @@ func (d parkedDoc) head(now time.Time) store.Parked {
 }
 
 func (s *Store) parkedOf(d parkedDoc) store.Parked {
-	one := d.head(s.clock.now())
+	one := d.head(s.clock.Now())
 	one.Outgoing = s.outgoing(d.Message, d.Number)
 	return one
 }
@@ -86,7 +86,7 @@ func (s *Store) takenNumbers(ctx context.Context, numbers []int64) (map[int64]bo
 }
 
 func (s *Store) parkedDocOf(one store.Parked) (doc parkedDoc, err error) {
-	now := s.clock.now()
+	now := s.clock.Now()
 	doc = parkedDoc{
 		Number: one.Number, Message: messageDoc{MessageID: one.ID, Topic: one.Topic, Key: one.Key, At: instantOf(rules.Earliest(one.At, now))},
 		ParkedAt: instantOf(now), RetryAt: instantOf(now.Add(one.Wait)),
@@ -112,7 +112,7 @@ func (s *Store) ReadHoldup(ctx context.Context, bucket int, limit store.Limit, e
 
 func (s *Store) holdup(ctx context.Context, bucket int, held rules.Holdup) (store.Holdup, error) {
 	err := s.do(ctx, "read parked messages", func(ctx context.Context) error {
-		now := s.clock.now()
+		now := s.clock.Now()
 		err := findEach(ctx, s.c.parked, m{"bucket": bucket, "released": flag(false)}, sorted("place").SetProjection(withoutContent), func(one parkedDoc) bool {
 			held.See(one.head(now), one.Message.Content.Size)
 			return true
@@ -130,7 +130,7 @@ func (s *Store) holdup(ctx context.Context, bucket int, held rules.Holdup) (stor
 
 // verdict is the update that gives a parked message its new state.
 func (s *Store) verdict(outcome store.Outcome, more m) m {
-	set, unset := m{"attempts": outcome.Attempts, "retry_at": instantOf(s.clock.now().Add(outcome.Wait))}, m{}
+	set, unset := m{"attempts": outcome.Attempts, "retry_at": instantOf(s.clock.Now().Add(outcome.Wait))}, m{}
 	for field, is := range map[string]bool{"dead": outcome.Dead, "released": outcome.Released} {
 		if is {
 			set[field] = true

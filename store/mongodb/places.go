@@ -32,33 +32,7 @@ type place struct {
 	erase func(ctx context.Context, w *work, own m, order store.ErasureOrder) (bool, error)
 }
 
-// piece is a [store.Content] that is being filled in.
-type piece struct{ store.Content }
-
-func (p *piece) add(name string, values ...string) {
-	for _, value := range values {
-		if value != "" {
-			p.Fields = append(p.Fields, store.ContentField{Name: name, Value: []byte(value)})
-		}
-	}
-}
-
-// mark changes the fields of that name.
-func (p *piece) mark(change func(*store.ContentField), names ...string) {
-	for i := range p.Fields {
-		if slices.Contains(names, p.Fields[i].Name) {
-			change(&p.Fields[i])
-		}
-	}
-}
-
-func needed(field *store.ContentField) { field.Needed = true }
-
-func (p *piece) addHeaders(name string, headers map[string]string) {
-	for header, value := range headers {
-		p.add(name, header, value)
-	}
-}
+type piece = rules.Piece
 
 func nameOf(of id) string { return dedup.ClaimID(of).String() }
 
@@ -81,11 +55,11 @@ func showing[T any](fill func(ctx context.Context, doc T, p *piece) error) func(
 // texts shows fields as they are.
 func texts(stays store.Stay, fields ...string) func(context.Context, bson.Raw, func(piece)) error {
 	return func(_ context.Context, doc bson.Raw, see func(piece)) error {
-		p := piece{store.Content{Stays: stays}}
+		p := piece{Content: store.Content{Stays: stays}}
 		for _, name := range fields {
 			var value text
 			if stored := doc.Lookup(name); value.UnmarshalBSONValue(byte(stored.Type), stored.Value) == nil {
-				p.add(name, string(value))
+				p.Add(name, string(value))
 			}
 		}
 		see(p)
@@ -106,20 +80,20 @@ func (s *Store) places() []place {
 			return s.showMessage(p, d.Message, store.StaysUnpublished, d.Scope)
 		}), nil},
 		{"parked", "parked message", c.parked, nil, showing(func(_ context.Context, d parkedDoc, p *piece) error {
-			p.add("last_error", string(d.Error))
+			p.Add("last_error", string(d.Error))
 			return s.showMessage(p, d.Message, store.StaysUndelivered, "")
 		}), dropParked},
 		// The message that holds a lane for a letter goes with that.
 		{"deferred", "deferred message", c.deferred, m{"consumer": exists, "letter": nil}, showing(func(ctx context.Context, d deferredDoc, p *piece) error {
-			p.add("message_id", string(d.MessageID))
-			p.add("topic", string(d.Topic))
+			p.Add("message_id", string(d.MessageID))
+			p.Add("topic", string(d.Topic))
 			return s.showIncoming(ctx, p, seal.Deferred(d.ID), d.ID, d.Claim, d.Content)
 		}), dropDeferred},
 		{"letters", "dead letter", c.letters, nil, showing(func(ctx context.Context, d letterDoc, p *piece) error {
-			p.add("message_id", string(d.MessageID))
-			p.add("topic", string(d.Topic))
-			p.add("reason", string(d.Reason))
-			p.add("scope", string(d.Scope))
+			p.Add("message_id", string(d.MessageID))
+			p.Add("topic", string(d.Topic))
+			p.Add("reason", string(d.Reason))
+			p.Add("scope", string(d.Scope))
 			return s.showIncoming(ctx, p, seal.Letter(d.ID), d.ID, d.Claim, d.Content)
 		}), dropLetter},
 		{"sagas", "saga", c.sagas, nil, showing(s.showSaga), eraseSaga},
@@ -138,14 +112,9 @@ func (s *Store) places() []place {
 var trailTexts = []string{"who", "why", "message_id", "topic", "detail"}
 
 func (s *Store) showMessage(p *piece, d messageDoc, stays store.Stay, scope text) error {
-	one := s.outgoing(d, 0)
-	p.Stays, p.Unreadable = stays, one.Unreadable
-	p.add("message_id", one.ID)
-	p.add("topic", one.Topic)
-	p.add("ordering_key", one.Key)
-	p.add("scope", string(scope))
-	p.addHeaders("headers", one.Headers)
-	p.add("payload", string(one.Payload))
+	p.Stays = stays
+	p.AddMessage(s.outgoing(d, 0))
+	p.Add("scope", string(scope))
 	return nil
 }
 
@@ -156,10 +125,10 @@ func (s *Store) showIncoming(ctx context.Context, p *piece, row seal.Row, owner,
 		return err
 	}
 	metadata, payload, unreadable := s.reveal(row, whole)
-	p.addHeaders("metadata", metadata)
-	p.add("payload", string(payload))
+	p.AddHeaders("metadata", metadata)
+	p.Add("payload", string(payload))
 	r, err := s.loadRecord(ctx, dedup.ClaimID(claim))
-	if p.Stays, p.Unreadable = store.StaysUndelivered, unreadable; r != nil && r.IsDoubtful(s.clock.now()) {
+	if p.Stays, p.Unreadable = store.StaysUndelivered, unreadable; r != nil && r.IsDoubtful(s.clock.Now()) {
 		p.Stays = store.StaysUnresolved
 	}
 	return err
@@ -170,26 +139,26 @@ func (s *Store) showSaga(_ context.Context, d sagaDoc, p *piece) error {
 	if p.Saga, p.Unreadable = nameOf(d.ID), saga.Unreadable; d.EndedAt == 0 {
 		p.Stays = store.StaysRunning
 	}
-	p.add("scope", saga.Key.Scope)
-	p.add("saga_key", saga.Key.ID)
-	p.add("last_error", saga.Reason)
-	if p.addHeaders("headers", saga.Headers); saga.Unreadable == nil {
-		p.add("data", string(saga.Data))
+	p.Add("scope", saga.Key.Scope)
+	p.Add("saga_key", saga.Key.ID)
+	p.Add("last_error", saga.Reason)
+	if p.AddHeaders("headers", saga.Headers); saga.Unreadable == nil {
+		p.Add("data", string(saga.Data))
 	}
 	return nil
 }
 
 func showLog(_ context.Context, d logDoc, p *piece) error {
 	p.ID, p.Saga = fmt.Sprint(nameOf(d.Saga), "/", d.Version), nameOf(d.Saga)
-	p.add("reason", string(d.Reason))
-	p.add("who", d.Who)
-	p.add("why", d.Why)
+	p.Add("reason", string(d.Reason))
+	p.Add("who", d.Who)
+	p.Add("why", d.Why)
 	return nil
 }
 
 // stayOf returns why a record can't be erased now; with calls, why those can't.
 func (s *Store) stayOf(ctx context.Context, r *record, calls bool) (store.Stay, error) {
-	if stays := r.Stays(s.clock.now()); stays != "" {
+	if stays := r.Stays(s.clock.Now()); stays != "" {
 		return stays, nil
 	}
 	if !r.Saga.IsZero() {
@@ -207,28 +176,13 @@ func (s *Store) stayOf(ctx context.Context, r *record, calls bool) (store.Stay, 
 
 func (s *Store) showRecord(ctx context.Context, d recordDoc, p *piece) (err error) {
 	r := d.record()
-	p.add("scope", r.Key.Scope)
-	if p.add("idempotency_key", r.Key.ID); rules.IsRun(r.Key.Scope) {
-		p.mark(needed, "scope", "idempotency_key")
-	}
-	if !rules.IsState(r.Reason) {
-		p.add("last_error", r.Reason)
-	}
-	header, body := r.Answer.Header, r.Answer.Body
-	if r.Answer.Sealed {
-		header, body, p.Unreadable = seal.OpenAnswer(s.keys, d.ID, body)
-	}
-	for name, values := range header {
-		p.add("response_header", append(values, name)...)
-	}
-	if p.add("response_body", string(body)); !d.Saga.IsZero() {
+	if p.AddRecord(&r.Record, s.keys); !d.Saga.IsZero() {
 		p.Saga = nameOf(d.Saga)
 	}
 	p.Stays, err = s.stayOf(ctx, r, false)
 	return err
 }
 
-// showCalls keeps what reconcilers find a call by, and the words of its path that say what it was for.
 func (s *Store) showCalls(ctx context.Context, raw bson.Raw, see func(piece)) error {
 	var d recordDoc
 	if err := bson.Unmarshal(raw, &d); err != nil {
@@ -238,14 +192,9 @@ func (s *Store) showCalls(ctx context.Context, raw bson.Raw, see func(piece)) er
 	if err != nil {
 		return err
 	}
-	for number, call := range d.Calls {
-		p := piece{store.Content{Stays: stays, Key: []string{fmt.Sprint(number)}}}
-		p.add("step", string(call.Step))
-		p.add("operation", string(call.Operation))
-		p.add("provider_key", string(call.Key))
-		p.add("reference", string(call.Reference))
-		p.mark(needed, "provider_key", "reference")
-		p.mark(func(field *store.ContentField) { field.Separator = "/" }, "step", "operation")
+	for number, call := range d.record().calls {
+		p := piece{Content: store.Content{Stays: stays, Key: []string{fmt.Sprint(number)}}}
+		p.AddCall(call)
 		see(p)
 	}
 	return nil

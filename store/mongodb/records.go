@@ -27,7 +27,7 @@ func (s *Store) loadRecord(ctx context.Context, claim dedup.ClaimID) (*record, e
 }
 
 func (s *Store) heldOf(r *record) *store.HeldRecord {
-	held := r.Held(s.clock.now())
+	held := r.Held(s.clock.Now())
 	held.Answer = rules.Decrypted(s.keys, r.ID, held.Answer)
 	return held
 }
@@ -51,7 +51,7 @@ func (s *Store) applyToRecord(ctx context.Context, claim dedup.ClaimID, rule fun
 	if r == nil {
 		return dedup.ErrLeaseLost
 	}
-	if err := rule(r, s.clock.now()); err != nil {
+	if err := rule(r, s.clock.Now()); err != nil {
 		return err
 	}
 	return s.replaceRecord(ctx, r)
@@ -100,7 +100,7 @@ func (s *Store) takeRecord(ctx context.Context, claim store.RecordClaim) (lease 
 		}
 	}
 	found, err := s.loadRecord(ctx, claim.ID)
-	switch now := s.clock.now(); {
+	switch now := s.clock.Now(); {
 	case err != nil:
 		return lease, nil, err
 	case found != nil && found.TakeAgain(claim, now):
@@ -118,7 +118,7 @@ func (s *Store) takeRecord(ctx context.Context, claim store.RecordClaim) (lease 
 }
 
 func (s *Store) insertRecord(ctx context.Context, claim store.RecordClaim) (store.RecordLease, error) {
-	now := s.clock.now()
+	now := s.clock.Now()
 	begun, err := rules.NewRecord(claim, now)
 	if err == nil {
 		_, err = s.c.records.InsertOne(ctx, (&record{Record: begun}).doc(rand.Int64()))
@@ -156,7 +156,7 @@ func (s *Store) isFlooded(ctx context.Context, claim store.RecordClaim) (bool, e
 	if claim.NewKeys == 0 {
 		return false, nil
 	}
-	count, err := findOne[scopeDoc](ctx, s.c.scopes, m{"_id": scopeOf(claim, s.clock.now()).ID})
+	count, err := findOne[scopeDoc](ctx, s.c.scopes, m{"_id": scopeOf(claim, s.clock.Now()).ID})
 	return count != nil && count.Keys >= claim.NewKeys, err
 }
 
@@ -167,7 +167,7 @@ func (s *Store) BusiestScopes(ctx context.Context, limit int) (busy []store.Busy
 	}
 	err = s.do(ctx, "list scopes", func(ctx context.Context) error {
 		latest, err := aggregate[scopeDoc](ctx, s.c.scopes,
-			m{"$match": m{"shadow": flag(false), "at": m{"$gt": instantOf(s.clock.now().Add(-time.Hour))}}},
+			m{"$match": m{"shadow": flag(false), "at": m{"$gt": instantOf(s.clock.Now().Add(-time.Hour))}}},
 			m{"$group": m{"_id": []string{"$consumer", "$scope"}, "last": m{"$bottom": m{"sortBy": by("at"), "output": "$$ROOT"}}}},
 			m{"$replaceWith": "$last"}, m{"$sort": by("-keys", "consumer", "scope")}, m{"$limit": limit})
 		busy = mapped(latest, func(one scopeDoc) store.BusyScope {

@@ -37,7 +37,7 @@ func (s *Store) intents(ctx context.Context, claims []id) (map[id]intent, error)
 	}
 	return all, findEach(ctx, s.c.records, filter, options.Find().SetProjection(withoutAnswer), func(doc recordDoc) bool {
 		one, r := all[doc.ID], doc.record()
-		one.record, one.Record, one.Calls = r, r.Held(s.clock.now()), r.calls.Listed(&r.Record)
+		one.record, one.Record, one.Calls = r, r.Held(s.clock.Now()), r.calls.Listed(&r.Record)
 		one.Record.Answer, all[doc.ID] = store.Answer{}, one
 		return true
 	})
@@ -159,7 +159,7 @@ func (w *work) redrive(ctx context.Context, order store.RedriveOrder) (kept time
 // reissue lets the next delivery of an intent run.
 func (w *work) reissue(ctx context.Context, letter letterDoc, known intent) error {
 	if known.record != nil && known.record.Status.Terminal() {
-		if err := known.record.Reissue(w.s.clock.now()); err != nil {
+		if err := known.record.Reissue(w.s.clock.Now()); err != nil {
 			return err
 		}
 		if err := w.s.replaceRecord(ctx, known.record); err != nil {
@@ -196,7 +196,7 @@ func (s *Store) wayOf(ctx context.Context, order store.RedriveOrder, letter stor
 		}
 	}
 	if !found.direct && found.refusal == nil {
-		if found.message, found.refusal = order.Message(letter, s.clock.now().Sub(letter.LastAt)); found.refusal == nil {
+		if found.message, found.refusal = order.Message(letter, s.clock.Now().Sub(letter.LastAt)); found.refusal == nil {
 			found.refusal = found.message.Validate(s.config.MaxMessageBytes)
 		}
 	}

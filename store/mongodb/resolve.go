@@ -26,7 +26,7 @@ func (s *Store) Unresolved(ctx context.Context, consumer string, grace time.Dura
 		return nil, err
 	}
 	err = s.do(ctx, "list unresolved records", func(ctx context.Context) error {
-		now := s.clock.now()
+		now := s.clock.Now()
 		filter := unresolvedSince(now.Add(-grace))
 		filter["consumer"] = consumer
 		return findEach(ctx, s.c.records, filter, sorted("created_at", "_id").SetSkip(int64(skip)).SetLimit(int64(limit)), func(doc recordDoc) bool {
@@ -65,7 +65,7 @@ func (s *Store) Resolve(ctx context.Context, asked store.Resolution, write func(
 
 func (s *Store) stateOf(doc recordDoc) store.RecordState {
 	r := doc.record()
-	return r.State(r.calls, s.clock.now())
+	return r.State(r.calls, s.clock.Now())
 }
 
 // FindRecord returns a record without its key and answer; see [store.RecordLister].
@@ -100,7 +100,7 @@ func (s *Store) ListRecords(ctx context.Context, which store.RecordQuery, limit 
 		status := dedup.Completed
 		switch which.Which {
 		case store.ChooseUnresolved:
-			return []m{own, {"$match": unresolvedSince(s.clock.now())}, {"$sort": by("created_at", "_id")}}, nil
+			return []m{own, {"$match": unresolvedSince(s.clock.Now())}, {"$sort": by("created_at", "_id")}}, nil
 		case store.ChooseProcessing:
 			return []m{own, {"$match": m{"open": true, "status": dedup.Processing}}, {"$sort": by("locked_until", "_id")}}, nil
 		case store.ChooseFailed:

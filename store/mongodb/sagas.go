@@ -58,7 +58,7 @@ func (s *Store) insertSaga(ctx context.Context, opening store.SagaOpening) (*sto
 	if err != nil {
 		return nil, err
 	}
-	begun, err := s.sagaDocOf(new(rules.NewSaga(opening, s.clock.now())))
+	begun, err := s.sagaDocOf(new(rules.NewSaga(opening, s.clock.Now())))
 	if err == nil {
 		_, err = s.c.sagas.InsertOne(ctx, begun)
 	}
@@ -148,14 +148,14 @@ func (h *member) changeSaga(ctx context.Context, saga *rules.Saga, change func(c
 	if err := h.obstacle(); err != nil {
 		return store.Saga{}, err
 	}
-	entry := saga.Become(becomes, s.clock.now())
+	entry := saga.Become(becomes, s.clock.Now())
 	// The step has run, so its result is saved even if its context has ended.
 	saving, cancel := context.WithTimeout(context.WithoutCancel(ctx), commitTimeout)
 	defer cancel()
 	if err := s.saveSaga(h.in(saving), saga, was, entry); err != nil {
 		return store.Saga{}, h.doom(h.blamed("change saga", err))
 	}
-	h.noteDue(saga.IsDue(s.clock.now()))
+	h.noteDue(saga.IsDue(s.clock.Now()))
 	return saga.Copy(), nil
 }
 
@@ -181,13 +181,13 @@ func (s *Store) TakeSagas(ctx context.Context, wanted store.SagaWanted) (taken [
 	}
 	vain := m{map[bool]string{false: "$lt", true: "$gte"}[wanted.Suspect]: rules.SuspectAfter}
 	due := func(ids m) m {
-		return m{"_id": ids, "name": wanted.Name, "due": m{"$lte": instantOf(s.clock.now())}, "definition": m{"$lte": wanted.Definition}, "vain": vain}
+		return m{"_id": ids, "name": wanted.Name, "due": m{"$lte": instantOf(s.clock.Now())}, "definition": m{"$lte": wanted.Definition}, "vain": vain}
 	}
 	take := func(ctx context.Context, _ *work, some []id) (taken []store.TakenSaga, err error) {
 		var timers []mongo.WriteModel
 		err = findEach(ctx, s.c.sagas, due(in(some)), sorted("due", "_id"), func(doc sagaDoc) bool {
 			saga := s.sagaOf(doc)
-			taken = append(taken, saga.Take(wanted.Lease, s.clock.now()))
+			taken = append(taken, saga.Take(wanted.Lease, s.clock.Now()))
 			timers = append(timers, updateOf(m{"_id": doc.ID}, timerOf(saga)))
 			return true
 		})
@@ -231,7 +231,7 @@ func (s *Store) PostponeSaga(ctx context.Context, taken store.TakenSaga, after t
 			return err
 		}
 		saga := s.sagaOf(*doc)
-		if !saga.Postpone(taken, after, s.clock.now()) {
+		if !saga.Postpone(taken, after, s.clock.Now()) {
 			return nil
 		}
 		w.noteDue(after == 0)

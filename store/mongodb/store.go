@@ -25,6 +25,8 @@ import (
 	"github.com/oncebox/oncebox/internal/repeats"
 	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/clock"
+	"github.com/oncebox/oncebox/store/internal/rules"
 )
 
 const (
@@ -72,7 +74,7 @@ type Store struct {
 
 	server  atomic.Pointer[server] // nil until it was vetted
 	vetting chan struct{}          // has room for the one caller that vets
-	clock   clock
+	clock   *clock.Clock
 	// floor is a cluster time that reads outside transactions wait for, and latest the latest that this process has seen.
 	floor, latest clusterTime
 	guarded       atomic.Bool // the client has a [Guard]
@@ -81,7 +83,7 @@ type Store struct {
 	usage      sync.Map // of *usage, by the consumer's name
 	doubtful   repeats.Counts[dedup.ClaimID]
 	pulse      pulse
-	pages      pages
+	pages      rules.Pages[rowKey]
 
 	appended, sagasDue *bell.Bell
 }
@@ -140,7 +142,7 @@ func New(db *mongo.Database, config Config) (*Store, error) {
 		SetRegistry(registry()).SetBSONOptions(new(options.BSONOptions)))
 	return &Store{
 		users: db, db: own, c: collectionsOf(own), config: config, keys: seal.Cached(config.Encryption),
-		vetting: make(chan struct{}, 1), pulse: newPulse(), appended: bell.New(), sagasDue: bell.New(),
+		clock: &clock.Clock{Step: time.Millisecond, Lasts: time.Second}, vetting: make(chan struct{}, 1), pulse: newPulse(), appended: bell.New(), sagasDue: bell.New(),
 	}, nil
 }
 
@@ -250,48 +252,6 @@ func (c *clusterTime) raise(session *mongo.Session) {
 	}
 }
 
-// readingLasts is how long the server's time is carried forward by this machine's.
-const readingLasts = time.Second
-
-// clock follows the server's, so that the rules of the port can be applied in Go. It uses this machine's only to measure
-// the time since the last reading.
-type clock struct {
-	mu     sync.Mutex // guards the rest
-	server time.Time  // at the last reading
-	read   time.Time  // this machine's time then
-	shift  time.Duration
-}
-
-// now returns the server's time, to the microsecond. The clock must have been read.
-func (c *clock) now() time.Time {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return instantOf(c.server.Add(time.Since(c.read) + c.shift)).time()
-}
-
-// isStale looks at the wall clock too, since the monotonic one stands still while a machine sleeps.
-func (c *clock) isStale() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return time.Since(c.read) > readingLasts || time.Since(c.read.Round(0)).Abs() > readingLasts
-}
-
-// set takes a reading in whole milliseconds that was asked for at asked. It moves the clock no further than the reading
-// demands, so a slow answer does not set it back.
-func (c *clock) set(reading, asked time.Time) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	now := time.Now()
-	estimate, latest := c.server.Add(now.Sub(c.read)), reading.Add(now.Sub(asked)+time.Millisecond)
-	switch {
-	case c.read.IsZero(), estimate.Before(reading):
-		estimate = reading
-	case estimate.After(latest):
-		estimate = latest
-	}
-	c.server, c.read = estimate, now
-}
-
 // greeting is the answer to the command hello.
 type greeting struct {
 	LocalTime time.Time `bson:"localTime"`
@@ -304,7 +264,7 @@ type greeting struct {
 func (s *Store) greet(ctx context.Context) (hello greeting, err error) {
 	asked := time.Now()
 	if err = s.db.RunCommand(apart(ctx), bson.D{{Key: "hello", Value: 1}}).Decode(&hello); err == nil {
-		s.clock.set(hello.LocalTime, asked)
+		s.clock.Set(hello.LocalTime, asked)
 	}
 	return hello, err
 }
@@ -314,5 +274,5 @@ func (s *Store) Now(ctx context.Context) (time.Time, error) {
 	if err := s.ready(ctx); err != nil {
 		return time.Time{}, failed("read clock", err)
 	}
-	return s.clock.now(), nil
+	return s.clock.Now(), nil
 }

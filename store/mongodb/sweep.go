@@ -62,7 +62,7 @@ func (s *Store) Sweep(ctx context.Context, order store.SweepOrder) (done store.S
 	}
 	err = s.do(ctx, "sweep", func(ctx context.Context) error {
 		s.wake()
-		now, part := s.clock.now(), m{"_id": "sweep " + order.Part}
+		now, part := s.clock.Now(), m{"_id": "sweep " + order.Part}
 		if !order.Dry {
 			free := m{"_id": part["_id"], "until": m{"$not": m{"$gt": instantOf(now), "$lte": instantOf(now.Add(2 * sweepLease))}}}
 			_, err := s.c.meta.UpdateOne(ctx, free, m{"$set": m{"part": order.Part, "until": instantOf(now.Add(sweepLease))}}, upsert())
@@ -79,7 +79,7 @@ func (s *Store) Sweep(ctx context.Context, order store.SweepOrder) (done store.S
 		}
 		state := m{"until": 0}
 		if done.Done {
-			state["done_at"] = instantOf(s.clock.now())
+			state["done_at"] = instantOf(s.clock.Now())
 		}
 		return cmp.Or(err, only(s.c.meta.UpdateOne(ctx, part, m{"$set": state, "$inc": m{"removed": w.removed}})))
 	})
@@ -120,7 +120,7 @@ func (w *sweep) run(ctx context.Context) error {
 // Invariant: a cutoff is stored before any claim is deleted, and only if the retention is still the same. A consumer that has
 // registered a longer one relies on it from then on.
 func (w *sweep) forget(ctx context.Context) (consumers []rules.Consumer, reports rules.Reports, err error) {
-	if reports, err = w.reports(ctx, m{"at": m{"$lte": instantOf(w.clock.now().Add(time.Minute))}}); err != nil {
+	if reports, err = w.reports(ctx, m{"at": m{"$lte": instantOf(w.clock.Now().Add(time.Minute))}}); err != nil {
 		return nil, nil, err
 	}
 	if consumers, err = w.consumers(ctx); err != nil {
@@ -317,7 +317,7 @@ func (s *Store) Expire(ctx context.Context, order store.ExpiryOrder) (done store
 		return done, fmt.Errorf("expire: %w", err)
 	}
 	err = s.do(ctx, "expire", func(ctx context.Context) (err error) {
-		w := &sweep{Store: s, order: store.SweepOrder{Rows: sweptAtOnce, Dry: order.Dry}, now: rules.Earliest(order.Clock, s.clock.now())}
+		w := &sweep{Store: s, order: store.SweepOrder{Rows: sweptAtOnce, Dry: order.Dry}, now: rules.Earliest(order.Clock, s.clock.Now())}
 		switch before := (m{"$lt": instantOf(w.now.Add(-order.After))}); order.Part {
 		case store.SweepLetters:
 			err = w.letters(ctx, before, order.Drop())

@@ -30,7 +30,7 @@ type trailDoc struct {
 
 // note adds an entry in the transaction of its change.
 func (s *Store) note(ctx context.Context, entry trailDoc) error {
-	entry.ID, entry.At = bson.NewObjectID(), instantOf(s.clock.now())
+	entry.ID, entry.At = bson.NewObjectID(), instantOf(s.clock.Now())
 	return only(s.c.trail.InsertOne(ctx, entry))
 }
 

@@ -117,7 +117,7 @@ func (s *Store) BeginRuns(ctx context.Context, consumer store.Consumer, claims [
 	deaths = make([]int, len(claims))
 	err = s.do(ctx, "mark runs", func(ctx context.Context) error {
 		mark := []m{{"$set": m{
-			"consumer": m{"$literal": consumer.Name}, "at": instantOf(s.clock.now()),
+			"consumer": m{"$literal": consumer.Name}, "at": instantOf(s.clock.Now()),
 			"deaths":  m{"$add": []any{m{"$ifNull": []any{"$deaths", 0}}, m{"$cond": []any{"$running", 1, 0}}}},
 			"running": m{"$or": []any{alone, m{"$eq": []any{m{"$type": "$running"}, "missing"}}}},
 		}}}

@@ -31,7 +31,7 @@ func unfit(format string, args ...any) error { return unfitError{fmt.Errorf(form
 
 // ready vets the servers once, and keeps the clock current.
 func (s *Store) ready(ctx context.Context) error {
-	if s.server.Load() != nil && !s.clock.isStale() {
+	if s.server.Load() != nil && !s.clock.IsStale() {
 		return nil
 	}
 	select {
@@ -43,7 +43,7 @@ func (s *Store) ready(ctx context.Context) error {
 	switch {
 	case s.server.Load() == nil:
 		return s.vet(ctx)
-	case s.clock.isStale():
+	case s.clock.IsStale():
 		return only(s.greet(ctx))
 	}
 	return nil

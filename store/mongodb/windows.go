@@ -3,7 +3,6 @@ package mongodb
 import (
 	"context"
 	"slices"
-	"sync"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
@@ -34,65 +33,6 @@ type rowKey struct {
 
 func (r rowKey) id() bson.ObjectID { return r.ID }
 
-// pages remembers the last page that each relay of this process has read in each bucket.
-type pages struct {
-	mu   sync.Mutex
-	last map[owner]page
-}
-
-type owner struct {
-	relay  store.RelayID
-	bucket int
-}
-
-// page is there only while the messages that its bucket's cursor has passed are known to be deleted.
-type page struct {
-	epoch   int64
-	cur     string
-	through int64
-	final   bool
-	rows    []rowKey
-}
-
-func (p *pages) of(cursor store.Cursor) (last page, has bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	last, has = p.last[owner{cursor.Relay, cursor.Bucket}]
-	return last, has && last.epoch == cursor.Epoch
-}
-
-// set ignores a former life of the relay, whose cursor is refused anyway.
-func (p *pages) set(cursor store.Cursor, last page) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.last == nil {
-		p.last = make(map[owner]page)
-	}
-	if by := (owner{cursor.Relay, cursor.Bucket}); p.last[by].epoch <= cursor.Epoch {
-		last.epoch = cursor.Epoch
-		p.last[by] = last
-	}
-}
-
-// forget drops a relay's page of a bucket, unless it is of the given epoch.
-func (p *pages) forget(relay store.RelayID, bucket int, except int64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if by := (owner{relay, bucket}); p.last[by].epoch != except {
-		delete(p.last, by)
-	}
-}
-
-// passedBy returns the messages that a cursor has passed since it was last saved.
-func (p *pages) passedBy(cursor store.Cursor) []rowKey {
-	last, has := p.of(cursor)
-	within := cursor.Cur == last.cur && cursor.Last == last.through
-	if has && (within || cursor.Between() && cursor.Prev == last.cur && last.final) {
-		return last.rows
-	}
-	return nil
-}
-
 func allBuckets() []int {
 	all := make([]int, store.Buckets)
 	for i := range all {
@@ -117,7 +57,7 @@ func (s *Store) Open(ctx context.Context, beginnings []string) (store.Opening, e
 		}
 		first, err := findOne[delayedDoc](ctx, s.c.delayed, m{}, options.FindOne().SetSort(by("due")).SetProjection(m{"due": 1}))
 		if first != nil {
-			opening.NextDue = max(first.Due.time().Sub(s.clock.now()), 0)
+			opening.NextDue = max(first.Due.time().Sub(s.clock.Now()), 0)
 			opening.Due = opening.NextDue == 0
 		}
 		return err
@@ -159,7 +99,7 @@ func (s *Store) read(ctx context.Context, cursors []store.Cursor, limit store.Li
 func (s *Store) lowest(ctx context.Context, cursors []store.Cursor, limit store.Limit) (rows []outboxDoc, whole bool, err error) {
 	high := slices.Max(mapped(cursors, func(cursor store.Cursor) int64 { return cursor.High }))
 	filter := m{"bucket": in(mapped(cursors, func(cursor store.Cursor) int { return cursor.Bucket })), "stamp": m{"$lte": stampOf(high)}}
-	if unsaved := slices.Concat(mapped(cursors, s.pages.passedBy)...); len(unsaved) > 0 {
+	if unsaved := slices.Concat(mapped(cursors, s.pages.PassedBy)...); len(unsaved) > 0 {
 		filter["_id"] = m{"$not": in(mapped(unsaved, rowKey.id))}
 	}
 	snapshot := s.c.outbox.Clone(options.Collection().SetReadConcern(readconcern.Snapshot()))
@@ -178,23 +118,19 @@ func (s *Store) lowest(ctx context.Context, cursors []store.Cursor, limit store.
 // page's messages apart by their numbers, so the page ends before the second.
 func (s *Store) pageOf(cursor store.Cursor, rows []outboxDoc, whole bool) store.Page {
 	var read store.Page
-	last := page{cur: cursor.Cur, final: whole, rows: slices.Clip(s.pages.passedBy(cursor))}
+	var picked []rowKey
 	for _, one := range rows {
 		number := numberOf(one.Stamp)
 		if one.Bucket != cursor.Bucket || number > cursor.High {
 			continue
 		}
 		if len(read.Messages) > 0 && read.Messages[len(read.Messages)-1].Number == number {
-			last.final = false
+			whole = false
 			break
 		}
-		read.Messages, last.rows = append(read.Messages, s.outgoing(one.Message, number)), append(last.rows, rowKey{one.ID, one.Scope})
+		read.Messages, picked = append(read.Messages, s.outgoing(one.Message, number)), append(picked, rowKey{one.ID, one.Scope})
 	}
-	if read.Through = cursor.Last + 1; last.final {
-		read.Through = cursor.High
-	}
-	last.through = read.Through
-	s.pages.set(cursor, last)
+	read.Through = s.pages.Read(cursor, picked, whole)
 	return read
 }
 
@@ -202,7 +138,7 @@ func (s *Store) pageOf(cursor store.Cursor, rows []outboxDoc, whole bool) store.
 func (s *Store) deletePassed(ctx context.Context, cursors []store.Cursor) error {
 	var unsure []int
 	for _, cursor := range cursors {
-		if _, has := s.pages.of(cursor); !has {
+		if !s.pages.IsClean(cursor) {
 			unsure = append(unsure, cursor.Bucket)
 		}
 	}

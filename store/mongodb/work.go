@@ -181,7 +181,7 @@ func pause(ctx context.Context, d time.Duration) error {
 
 // lock makes the transaction conflict with any other that locks one of the names while it is open.
 func (s *Store) lock(ctx context.Context, names ...id) error {
-	change := m{"$inc": m{"n": 1}, "$set": m{"at": instantOf(s.clock.now())}}
+	change := m{"$inc": m{"n": 1}, "$set": m{"at": instantOf(s.clock.Now())}}
 	return only(writeAll(ctx, s.c.locks, mapped(names, func(name id) mongo.WriteModel { return updateOf(m{"_id": name}, change).SetUpsert(true) })))
 }
 

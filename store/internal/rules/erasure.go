@@ -1,9 +1,11 @@
 package rules
 
 import (
+	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -59,4 +61,73 @@ func (r *Record) Erase(key bool) {
 		why = store.OmittedByPolicy
 	}
 	r.OmitAnswer(why)
+}
+
+// Piece is a [store.Content] that is being filled in.
+type Piece struct{ store.Content }
+
+// Add adds a field for each value that is not empty.
+func (p *Piece) Add(name string, values ...string) {
+	for _, value := range values {
+		if value != "" {
+			p.Fields = append(p.Fields, store.ContentField{Name: name, Value: []byte(value)})
+		}
+	}
+}
+
+// AddHeaders adds their names and values.
+func (p *Piece) AddHeaders(name string, headers map[string]string) {
+	for header, value := range headers {
+		p.Add(name, header, value)
+	}
+}
+
+// mark changes the fields of those names.
+func (p *Piece) mark(change func(*store.ContentField), names ...string) {
+	for i := range p.Fields {
+		if slices.Contains(names, p.Fields[i].Name) {
+			change(&p.Fields[i])
+		}
+	}
+}
+
+func needed(field *store.ContentField) { field.Needed = true }
+
+// AddMessage adds an outbox message.
+func (p *Piece) AddMessage(one store.Outgoing) {
+	p.Unreadable = one.Unreadable
+	p.Add("message_id", one.ID)
+	p.Add("topic", one.Topic)
+	p.Add("ordering_key", one.Key)
+	p.AddHeaders("headers", one.Headers)
+	p.Add("payload", string(one.Payload))
+}
+
+// AddRecord adds a record, whose answer is as it is stored.
+func (p *Piece) AddRecord(r *Record, keys seal.AEAD) {
+	p.Add("scope", r.Key.Scope)
+	if p.Add("idempotency_key", r.Key.ID); IsRun(r.Key.Scope) {
+		p.mark(needed, "scope", "idempotency_key")
+	}
+	if !IsState(r.Reason) {
+		p.Add("last_error", r.Reason)
+	}
+	header, body := r.Answer.Header, r.Answer.Body
+	if r.Answer.Sealed {
+		header, body, p.Unreadable = seal.OpenAnswer(keys, r.ID, body)
+	}
+	for name, values := range header {
+		p.Add("response_header", append(values, name)...)
+	}
+	p.Add("response_body", string(body))
+}
+
+// AddCall keeps what reconcilers find a call by, and the words of its path that say what it was for.
+func (p *Piece) AddCall(call store.MadeCall) {
+	p.Add("step", call.Step)
+	p.Add("operation", call.Operation)
+	p.Add("provider_key", call.Key)
+	p.Add("reference", call.Reference)
+	p.mark(needed, "provider_key", "reference")
+	p.mark(func(field *store.ContentField) { field.Separator = "/" }, "step", "operation")
 }
