@@ -2,10 +2,10 @@
 # or downloaded by ./test/env.
 
 ENV      := go run ./test/env
-MODULES  := ./... ./store/mongodb/... ./cmd/mongodb/... ./cmd/test/... ./test/... ./test/brokers/... ./test/databases/... ./test/peers/... ./examples/...
+MODULES  := ./... ./store/mongodb/... ./store/redis/... ./store/dynamodb/... ./cmd/mongodb/... ./cmd/test/... ./test/... ./test/brokers/... ./test/databases/... ./test/peers/... ./examples/...
 # What runs the library's goroutines is tested under the race detector. Here and in SLOW, what takes minutes comes first, so
 # that no core is idle at the end.
-RACED    := ./store/mongodb ./test/e2e ./store/postgres/... ./cmd/oncebox ./test/service ./consumer/... ./outbox/... ./shards ./console ./jobs ./saga ./store/... \
+RACED    := ./store/mongodb ./store/dynamodb ./store/redis ./test/e2e ./store/postgres/... ./cmd/oncebox ./test/service ./consumer/... ./outbox/... ./shards ./console ./jobs ./saga ./store/... \
             ./metrics ./health ./internal/...
 SLOW     := ./test/cluster ./test/order ./test/monitoring ./test/crash ./test/env ./test/session ./examples/orders ./test/failover ./test/differential \
             ./examples ./cmd/test/design ./test/console ./test/peers/...
@@ -22,8 +22,8 @@ BUILD = echo "make: building $(2); the first time this takes a minute or two"; \
 	go build $(LEAN) -ldflags='-s -w' -o .bin/ $(1); built=$$?; kill $$telling; exit $$built
 # What a broker takes: Postgres is the broker of sql itself.
 SERVERS   = -postgres $(addprefix -,$(filter-out sql sql-queue,$(BROKER)))
-# Kafka's client and MongoDB's driver are much of the download.
-LEAN      = -tags '$(if $(filter kafka,$(BROKER)),,nokafka) $(if $(filter mongodb%,$(STORE) $(FOR)),,nomongodb)'
+# Kafka's client, MongoDB's driver and the AWS SDK are much of the download.
+LEAN      = -tags '$(if $(filter kafka,$(BROKER)),,nokafka) $(if $(filter mongodb%,$(STORE) $(FOR)),,nomongodb) $(if $(filter dynamodb,$(STORE)),,nodynamodb)'
 DEMO_STORE = $(or $(STORE),postgres)
 EXAMPLE   = $(or $(FOR),$(patsubst sql,sql-queue,$(BROKER)))
 
@@ -194,5 +194,5 @@ fmt: ## Format the code
 
 .PHONY: tidy
 tidy: ## Tidy every module
-	@for module in . store/mongodb cmd/mongodb test/brokers test cmd/test test/databases test/peers test/containers examples tools; do (cd $$module && echo "tidy $$module" && GOWORK=off go mod tidy) || exit 1; done
+	@for module in . store/mongodb store/redis store/dynamodb cmd/mongodb test/brokers test cmd/test test/databases test/peers test/containers examples tools; do (cd $$module && echo "tidy $$module" && GOWORK=off go mod tidy) || exit 1; done
 	go work sync

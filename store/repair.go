@@ -66,6 +66,14 @@ type Repairs interface {
 	Repaired(ctx context.Context, limit int) ([]RepairEntry, error)
 }
 
+// Releasing is the role of a store that has no outbox, and so refuses [Repairs].Redrive with [errors.ErrUnsupported]. An
+// operator sends a letter's message again by other means.
+type Releasing interface {
+	// ReleaseLetter allows a letter's intent to run with its next delivery, under the conditions of a redrive and with its
+	// errors. It ignores the order's Topic. The letter stays until it is dropped, since it may be the only copy.
+	ReleaseLetter(ctx context.Context, order RedriveOrder) error
+}
+
 // FoundClaim is a claim of the transactional path.
 type FoundClaim struct {
 	// ClaimID is its id, Consumer the consumer's name.
@@ -150,6 +158,8 @@ type RepairEntry struct {
 const (
 	VerbRedrive      = "redrive"
 	VerbRedriveAsNew = "redrive as new"
+	VerbRelease      = "release"
+	VerbReleaseAsNew = "release as new"
 	VerbDrop         = "drop"
 	VerbForget       = "forget"
 	VerbDistrust     = "distrust"

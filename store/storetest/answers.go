@@ -23,6 +23,9 @@ func answers() []fact {
 	return []fact{
 		{"an answer comes back byte for byte", withRecords, func(t *testing.T, b bench) {
 			large := bytes.Repeat([]byte("\x00\xff{}\u20ac"), 1<<17)
+			if bounded, is := b.Records.(store.Bounded); is && bounded.Bounds().ValueBytes > 0 {
+				large = large[:min(len(large), bounded.Bounds().ValueBytes)]
+			}
 			for name, answer := range map[string]store.Answer{
 				"nothing":      {},
 				"code alone":   {Code: 204},

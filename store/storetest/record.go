@@ -99,7 +99,7 @@ func owning() []fact {
 			_, err = b.Records.Reclaim(t.Context(), claim, lease.LockVersion)
 			require.ErrorIs(t, err, dedup.ErrLeaseLive, "an extension moved its end")
 			require.NoError(t, b.Records.Extend(t.Context(), lease, time.Millisecond), "an extension may bring it closer")
-			b.advance(time.Second)
+			b.advance(time.Second + b.Skew)
 			b.reclaim(claim)
 		}},
 		{"of many who reclaim a lease that has run out exactly one owns it", withRecords, oneReclaims},

@@ -38,6 +38,10 @@ type Backend struct {
 	// Conflicts declares that its transactions read a snapshot and don't wait for each other, and Queue that its outbox
 	// deletes what a cursor has passed; see package store.
 	Conflicts, Queue bool
+	// Expires declares that its server deletes claims and records when their time is over, so that Sweeping does not.
+	Expires bool
+	// Skew declares how much longer than asked for its leases last, since its processes' clocks may differ.
+	Skew time.Duration
 	// Outbox and Operator are the store's outbox roles. [store.HoldupReader] is looked for in Outbox.
 	Outbox   store.Outbox
 	Operator store.Operator

@@ -230,7 +230,7 @@ const (
 	withMarking
 	withDrops
 	withCanceler
-	withExpiring // implies withSweeping
+	withExpiring
 )
 
 // fields tells the author of a backend how to supply each role.
@@ -263,7 +263,7 @@ func rolesOf(t *testing.T, b Backend) (has roles) {
 	for role, set := range map[roles]bool{
 		withBase: b.Inbox != nil, withUnits: unit != nil, withWrites: writes, withLetters: b.Letters != nil,
 		withRecords: b.Records != nil, withCalls: b.Calls != nil, withReferences: b.References, withAmounts: b.Amounts,
-		withOutbox: b.Outbox != nil, withSagas: b.Sagas != nil, withSweeping: b.Sweeping != nil, withWatched: b.Watched != nil,
+		withOutbox: b.Outbox != nil, withSagas: b.Sagas != nil, withSweeping: b.Sweeping != nil && !b.Expires, withWatched: b.Watched != nil,
 		withResolver: b.Resolver != nil, withRepairs: b.Repairs != nil, withOperator: b.Operator != nil, withExpects: b.Expects,
 		withDistrusting: is[store.Distrusting](b.Inbox), withBatches: unit != nil && is[store.Batches](b.Inbox),
 		withOnward: is[store.Onward](unit), withHoldups: is[store.HoldupReader](b.Outbox),

@@ -14,11 +14,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
+	"github.com/oncebox/oncebox/internal/testing/redisd"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store/postgres"
 	"github.com/oncebox/oncebox/test/brokers"
 	"github.com/oncebox/oncebox/test/brokers/every"
-	"github.com/oncebox/oncebox/test/env/redisd"
 )
 
 // told counts what a relay tells.

@@ -13,11 +13,11 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/internal/testing/redisd"
 	"github.com/oncebox/oncebox/test/brokers"
 	"github.com/oncebox/oncebox/test/env/kafkad"
 	"github.com/oncebox/oncebox/test/env/natsd"
 	"github.com/oncebox/oncebox/test/env/rabbitd"
-	"github.com/oncebox/oncebox/test/env/redisd"
 	"github.com/oncebox/oncebox/test/pgproxy"
 )
 

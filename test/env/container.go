@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/testing/daemon"
+	"github.com/oncebox/oncebox/internal/testing/redisd"
 	"github.com/oncebox/oncebox/test/env/kafkad"
 	"github.com/oncebox/oncebox/test/env/rabbitd"
-	"github.com/oncebox/oncebox/test/env/redisd"
 )
 
 // dockerTimeout bounds an engine that is there and can't pull.

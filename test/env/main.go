@@ -1,11 +1,11 @@
 // Command env starts the real servers that tests and demos need, tells a command where they
 // are, runs it, and cleans up:
 //
-//	go run ./test/env [-postgres] [-mongodb] [-mongodb-sharded] [-nats] [-kafka] [-rabbitmq] [-redis] [-prometheus] [-pgbouncer] [-chromium] [-durable] -- command arguments…
+//	go run ./test/env [-postgres] [-mongodb] [-mongodb-sharded] [-nats] [-kafka] [-rabbitmq] [-redis] [-dynamodb] [-prometheus] [-pgbouncer] [-chromium] [-durable] -- command arguments…
 //
 // Without a choice it starts them all. The command finds their addresses in
 // ONCEBOX_POSTGRES_DSN, ONCEBOX_MONGODB_URL, ONCEBOX_MONGODB_SHARDED_URL, ONCEBOX_NATS_URL, ONCEBOX_KAFKA_BROKERS, ONCEBOX_AMQP_URL with
-// ONCEBOX_AMQP_MANAGEMENT_URL, and ONCEBOX_REDIS_URL; a server that these name already is used
+// ONCEBOX_AMQP_MANAGEMENT_URL, ONCEBOX_REDIS_URL and ONCEBOX_DYNAMODB_URL; a server that these name already is used
 // as it is. Prometheus, PgBouncer and Chromium are installed and not started, since each test has one of its own.
 // The exit status is the command's.
 package main
@@ -46,7 +46,7 @@ func run(args []string) (status int, err error) {
 		"postgres":        func(ctx context.Context) error { return started.postgres(ctx, *durable) },
 		"mongodb":         func(ctx context.Context) error { return started.mongodb(ctx, false, *durable) },
 		"mongodb-sharded": func(ctx context.Context) error { return started.mongodb(ctx, true, *durable) },
-		"nats":            started.nats, "kafka": started.kafka, "rabbitmq": started.rabbitmq, "redis": started.redis,
+		"nats":            started.nats, "kafka": started.kafka, "rabbitmq": started.rabbitmq, "redis": started.redis, "dynamodb": started.dynamodb,
 		"prometheus": providePrometheus, "pgbouncer": pgbouncer.provide, "chromium": browser.provide,
 	}
 	wanted := make(map[string]*bool)

@@ -14,10 +14,10 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/oncebox/oncebox/internal/testing/embedpg"
+	"github.com/oncebox/oncebox/internal/testing/redisd"
 	"github.com/oncebox/oncebox/test/env/kafkad"
 	"github.com/oncebox/oncebox/test/env/natsd"
 	"github.com/oncebox/oncebox/test/env/rabbitd"
-	"github.com/oncebox/oncebox/test/env/redisd"
 )
 
 // Environment variables with the addresses of servers, beside that of Postgres.

@@ -46,6 +46,8 @@ var importers = map[string][]string{
 	module + "/store/memory":     {"store/memory", "consumer/consumertest"},
 	module + "/store/postgres":   {".", "store/postgres", "consumer/consumertest", "cmd/oncebox", "internal/testing"},
 	module + "/store/mongodb":    {"store/mongodb", "cmd/mongodb"},
+	module + "/store/redis":      {"store/redis", "cmd/redis"},
+	module + "/store/dynamodb":   {"store/dynamodb", "cmd/dynamodb"},
 	module + "/internal/testing": {"internal/testing"},
 	// The parts of the Postgres store reach the database through db, and not each other.
 	module + "/store/postgres/internal/admin":   {"store/postgres/."},
@@ -78,6 +80,8 @@ var importers = map[string][]string{
 	"github.com/google/uuid":                                   {"dedup/provider", "consumer/sqlqueue"},
 	"github.com/spf13":                                         {"cmd"},
 	"go.mongodb.org/mongo-driver/v2":                           {"store/mongodb", "cmd/mongodb"},
+	"github.com/redis/go-redis/v9":                             {"store/redis", "cmd/redis"},
+	"github.com/aws":                                           {"store/dynamodb", "cmd/dynamodb"},
 	"go.opentelemetry.io/otel":                                 {".", "consumer", "outbox", "jobs", "metrics", "internal/carry"},
 	"go.yaml.in/yaml/v3":                                       {"cmd"},
 	"golang.org/x/sync":                                        {".", "consumer", "outbox", "saga"},
@@ -214,7 +218,7 @@ func TestLayout_RootModuleHasNoServers(t *testing.T) {
 	modules, err := list.Output()
 	require.NoError(t, err)
 	for _, server := range []string{
-		"nats-server", "testcontainers", "docker", "moby", "embedded-postgres", "kfake", "toxiproxy", "miniredis", "containerd", "mongo-driver",
+		"nats-server", "testcontainers", "docker", "moby", "embedded-postgres", "kfake", "toxiproxy", "miniredis", "containerd", "mongo-driver", "go-redis", "aws-sdk", "minidyn",
 	} {
 		require.NotContains(t, string(modules), server, "servers, fakes and test infrastructure live in the modules test and examples")
 	}

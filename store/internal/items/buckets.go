@@ -1,0 +1,282 @@
+package items
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
+)
+
+// bucketDoc is a bucket's owner and cursor.
+type bucketDoc struct {
+	stored
+	store.Cursor
+	SavedAt time.Time
+	// Passed are the messages of the last page. They are published or parked, and perhaps not deleted yet.
+	Passed []int64
+}
+
+func bucketKey(bucket int) Key { return Key{Name: fmt.Sprintf("q%x", bucket)} }
+
+func (d *bucketDoc) key() Key { return bucketKey(d.Bucket) }
+
+func (d *bucketDoc) fields(c *codec) {
+	number(c, &d.Bucket)
+	c.id((*[16]byte)(&d.Relay))
+	number(c, &d.Epoch)
+	c.texts(&d.Prev, &d.Cur, &d.Mark)
+	number(c, &d.Last)
+	number(c, &d.High)
+	number(c, &d.Ahead)
+	c.times(&d.SavedAt)
+	each(c, &d.Passed, func(one *int64, c *codec) { number(c, one) })
+}
+
+func (d *bucketDoc) isHeldBy(cursor store.Cursor) bool {
+	return d != nil && d.Relay == cursor.Relay && d.Epoch == cursor.Epoch
+}
+
+func (d *bucketDoc) take(cursor store.Cursor, now time.Time) {
+	if d.Cursor = cursor; cursor.Ahead >= 0 {
+		d.SavedAt = now
+	}
+}
+
+func (d *bucketDoc) savedAgo(now time.Time) time.Duration { return max(now.Sub(d.SavedAt), 0) }
+
+func (d *bucketDoc) leased(now time.Time) store.LeasedBucket {
+	cursor := d.Cursor
+	if !cursor.Between() { // late messages may have come in front of the published ones
+		cursor.Ahead = store.UnknownAhead
+	}
+	return store.LeasedBucket{Cursor: cursor, SavedAgo: d.savedAgo(now)}
+}
+
+// relaysDoc has the leases: a relay holds all its buckets until one time. Each takeover replaces it too.
+type relaysDoc struct {
+	stored
+	Origin [16]byte
+	Relays []relay
+}
+
+type relay struct {
+	ID    store.RelayID
+	Until time.Time
+}
+
+func (*relaysDoc) key() Key { return Key{Name: "relays"} }
+
+func (d *relaysDoc) fields(c *codec) {
+	c.id(&d.Origin)
+	each(c, &d.Relays, func(one *relay, c *codec) {
+		c.id((*[16]byte)(&one.ID))
+		c.times(&one.Until)
+	})
+}
+
+// keepLive forgets one relay, and those whose leases are over. It returns the others.
+func (d *relaysDoc) keepLive(except store.RelayID, now time.Time) []store.RelayID {
+	d.Relays = slices.DeleteFunc(d.Relays, func(one relay) bool { return one.ID == except || !one.Until.After(now) })
+	return mapped(d.Relays, func(one relay) store.RelayID { return one.ID })
+}
+
+// leases returns new docs for those that don't exist yet.
+func (t *Transactions) leases(ctx context.Context) (relays *relaysDoc, buckets []*bucketDoc, err error) {
+	keys := []Key{relays.key()}
+	for bucket := range store.Buckets {
+		keys = append(keys, bucketKey(bucket))
+	}
+	found, err := t.table.Get(ctx, keys...)
+	if err == nil {
+		relays, err = decoded[relaysDoc](found[0])
+	}
+	for bucket := 0; bucket < store.Buckets && err == nil; bucket++ {
+		var d *bucketDoc
+		d, err = decoded[bucketDoc](found[1+bucket])
+		buckets = append(buckets, cmp.Or(d, &bucketDoc{Cursor: store.Cursor{Bucket: bucket, Prev: nothingLeft}, SavedAt: t.now()}))
+	}
+	return cmp.Or(relays, &relaysDoc{Origin: randomID()}), buckets, err
+}
+
+// Lease renews what a relay holds and takes its share; see [store.Outbox].
+func (t *Transactions) Lease(ctx context.Context, request store.LeaseRequest) (lease store.Lease, err error) {
+	if err := rules.CheckLease(request); err != nil {
+		return lease, err
+	}
+	if err := t.vet(ctx); err != nil {
+		return lease, failed("lease buckets", err)
+	}
+	err = t.change(ctx, "lease buckets", func(e *edit) error {
+		relays, buckets, err := t.leases(ctx)
+		if err != nil {
+			return err
+		}
+		others := relays.keepLive(request.Relay, e.at)
+		relays.Relays = append(relays.Relays, relay{request.Relay, t.now().Add(request.For + t.config.Skew)})
+		e.put(relays)
+		lease = store.Lease{Origin: hexOf(relays.Origin), Share: rules.Share(request.Relay, others)}
+		lease.Buckets = t.holdShare(e, request, lease.Share, buckets, others)
+		return nil
+	})
+	if err != nil {
+		return store.Lease{}, err
+	}
+	for _, one := range lease.Buckets {
+		t.pages.Forget(request.Relay, one.Cursor.Bucket, one.Cursor.Epoch)
+	}
+	lease.Unparked, err = t.unparked(ctx, request.Unparked)
+	return lease, failed("lease buckets", err)
+}
+
+func (t *Transactions) holdShare(e *edit, request store.LeaseRequest, share int, buckets []*bucketDoc, others []store.RelayID) (held []store.LeasedBucket) {
+	for _, d := range buckets {
+		if d.Relay == request.Relay {
+			share--
+		}
+	}
+	for _, d := range buckets {
+		idle := slices.IndexFunc(request.Idle, func(one store.Cursor) bool { return one.Bucket == d.Bucket && d.isHeldBy(one) })
+		if idle >= 0 {
+			if d.take(request.Idle[idle], e.at); t.pages.IsClean(d.Cursor) {
+				d.Passed = nil
+			}
+		}
+		takes := d.Relay == request.Relay && request.Fresh
+		if d.Relay != request.Relay && share > 0 && !slices.Contains(others, d.Relay) {
+			takes, share = true, share-1
+		}
+		if takes {
+			d.Relay, d.Epoch = request.Relay, d.Epoch+1
+		}
+		if takes || idle >= 0 {
+			e.own(e.put(d))
+		}
+		if d.Relay == request.Relay {
+			held = append(held, d.leased(e.at))
+		}
+	}
+	return held
+}
+
+// fenced changes a bucket that the cursor's relay holds. passed replaces its passed messages, unless there are none.
+func (t *Transactions) fenced(ctx context.Context, doing string, cursor store.Cursor, passed []int64, change func(e *edit, d *bucketDoc) error) error {
+	key := bucketKey(cursor.Bucket)
+	return t.change(ctx, doing, func(e *edit) error {
+		d, err := load[bucketDoc](ctx, e, key)
+		if !d.isHeldBy(cursor) {
+			return cmp.Or(err, store.ErrLeaseLost)
+		}
+		if len(passed) > 0 || t.pages.IsClean(cursor) {
+			d.Passed = passed
+		}
+		err = change(e, d)
+		e.own(e.put(d))
+		return err
+	}, t.owned.take(key)...)
+}
+
+// save stores a cursor with the changes of more, and deletes the messages that it has passed.
+func (t *Transactions) save(ctx context.Context, doing string, cursor store.Cursor, more func(e *edit, d *bucketDoc) error) error {
+	passed := t.pages.PassedBy(cursor)
+	err := t.fenced(ctx, doing, cursor, passed, func(e *edit, d *bucketDoc) error {
+		d.take(cursor, e.at)
+		return more(e, d)
+	})
+	if len(passed) == 0 {
+		return err
+	}
+	if err == nil {
+		err = failed(doing, t.queues.Remove(ctx, mapped(passed, rowKey)...))
+	}
+	t.pages.Saved(cursor, err)
+	return err
+}
+
+// Save stores a cursor, and deletes the messages that it has passed; see [store.Outbox].
+func (t *Transactions) Save(ctx context.Context, cursor store.Cursor) error {
+	return t.save(ctx, "save cursor", cursor, func(*edit, *bucketDoc) error { return nil })
+}
+
+// Release saves a cursor and gives its bucket back; see [store.Outbox].
+func (t *Transactions) Release(ctx context.Context, cursor store.Cursor) error {
+	defer t.pages.Forget(cursor.Relay, cursor.Bucket, 0)
+	return t.save(ctx, "release bucket", cursor, func(_ *edit, d *bucketDoc) error {
+		d.Relay = store.RelayID{}
+		return nil
+	})
+}
+
+// Leave releases a relay's buckets and unregisters it; see [store.Outbox].
+func (t *Transactions) Leave(ctx context.Context, id store.RelayID) error {
+	return t.change(ctx, "leave", func(e *edit) error {
+		relays, buckets, err := t.leases(ctx)
+		relays.keepLive(id, e.at)
+		e.put(relays)
+		for _, d := range buckets {
+			if t.pages.Forget(id, d.Bucket, 0); d.Relay == id {
+				d.Relay = store.RelayID{}
+				e.put(d)
+			}
+		}
+		return err
+	})
+}
+
+// State returns a summary of the outbox, without its size; see [store.Operator]. It reads up to [store.MaxCount] delayed
+// messages.
+func (t *Transactions) State(ctx context.Context) (state store.OutboxState, err error) {
+	err = t.do(ctx, "look at outbox", func() error {
+		relays, buckets, err := t.leases(ctx)
+		if err != nil {
+			return err
+		}
+		live := relays.keepLive(store.RelayID{}, t.now())
+		state.Relays, state.Buckets = len(live), make([]store.BucketState, store.Buckets)
+		return Together(store.Buckets+1, func(i int) (err error) {
+			if i == store.Buckets {
+				return t.countWaiting(ctx, &state)
+			}
+			d := buckets[i]
+			state.Buckets[i] = store.BucketState{Bucket: i, Owned: slices.Contains(live, d.Relay), Epoch: d.Epoch, SavedAgo: d.savedAgo(t.now())}
+			state.Buckets[i].Oldest, err = t.oldest(ctx, d)
+			return err
+		})
+	})
+	return state, err
+}
+
+// oldest returns the age of the first message that is not passed.
+func (t *Transactions) oldest(ctx context.Context, d *bucketDoc) (time.Duration, error) {
+	for span := (Span{To: last, Limit: 1}); ; span.Limit = len(d.Passed) + 1 {
+		rows, err := queued[rowDoc](ctx, t, queueOf(d.Bucket), span)
+		if at := slices.IndexFunc(rows, func(row *rowDoc) bool { return !slices.Contains(d.Passed, row.Number) }); at >= 0 {
+			return max(t.now().Sub(rows[at].head.At), time.Microsecond), nil
+		}
+		if err != nil || len(rows) < span.Limit {
+			return 0, err
+		}
+		span = span.after(rows[len(rows)-1].key().Place)
+	}
+}
+
+func (t *Transactions) countWaiting(ctx context.Context, state *store.OutboxState) error {
+	parked, err := t.parked(ctx, "")
+	if err != nil {
+		return err
+	}
+	for _, d := range parked {
+		if d.Dead {
+			state.Dead++
+		} else {
+			state.Parked++
+		}
+	}
+	return eachQueued(ctx, t, delayedQueue, Span{To: last, Limit: store.MaxCount}, func(*delayedDoc) error {
+		state.Delayed++
+		return nil
+	})
+}

@@ -1,0 +1,221 @@
+package items
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
+)
+
+// reportDoc is the latest report of a process, which expires, or a copy of its consumer's last, which stays.
+type reportDoc struct {
+	stored
+	rules.Report
+	IsLast bool
+}
+
+func (d *reportDoc) key() Key {
+	of := "last"
+	if !d.IsLast {
+		of = hexOf(d.Process)
+	}
+	return Key{Name: "w" + hexOf(digest(d.Consumer.Name, fmt.Sprint(d.Consumer.Shadow), of))}
+}
+
+func (d *reportDoc) entries() []Entry { return []Entry{allReports.entry(d, rankOf(d.Consumer.Name))} }
+
+func (d *reportDoc) until() time.Time {
+	if d.IsLast {
+		return time.Time{}
+	}
+	return d.At.Add(rules.ReportsKept)
+}
+
+func (d *reportDoc) fields(c *codec) {
+	c.consumer(&d.Consumer)
+	c.id(&d.Process)
+	c.flags(&d.IsLast)
+	c.times(&d.At, &d.Stamp, &d.Clock, &d.Progress)
+	number(c, &d.Slowest)
+	number(c, &d.Skew)
+	number(c, &d.Link.Units)
+	number(c, &d.Link.Unused)
+	settings, _ := json.Marshal(d.Settings) // ReportConsumer has tried it
+	if c.blob(&settings); c.reading {
+		c.broken = json.Unmarshal(settings, &d.Settings) != nil || c.broken
+	}
+}
+
+// usage counts a consumer's units in this process; see [store.Link].
+type usage struct {
+	units, unused atomic.Int64
+	told          atomic.Bool
+}
+
+func (s *Store) usageOf(consumer string) *usage {
+	found, has := s.usage.Load(consumer)
+	if !has {
+		found, _ = s.usage.LoadOrStore(consumer, new(usage))
+	}
+	counts, _ := found.(*usage)
+	return counts
+}
+
+// ReportConsumer stores a report; see [store.Watched].
+func (s *Store) ReportConsumer(ctx context.Context, told store.Report) error {
+	_, err := json.Marshal(told.Settings)
+	if err = cmp.Or(rules.CheckReport(told), err); err != nil {
+		return err
+	}
+	if _, err := s.register(ctx, told.Consumer); err != nil {
+		return err
+	}
+	return s.change(ctx, "report consumer", func(e *edit) error {
+		next := &reportDoc{Report: rules.NewReport(told, nil, e.at), IsLast: true}
+		before, err := load[reportDoc](ctx, e, next.key())
+		if before != nil {
+			next.Report = rules.NewReport(told, &before.Report, e.at)
+		}
+		counts := s.usageOf(told.Consumer.Name)
+		next.Link = store.Link{Units: counts.units.Load(), Unused: counts.unused.Load()}
+		e.set(next)
+		e.set(&reportDoc{Report: next.Report})
+		e.write.Hasty = true
+		return err
+	})
+}
+
+func (s *Store) reportDocs(ctx context.Context, consumer string) ([]*reportDoc, error) {
+	span := under("")
+	if consumer != "" {
+		span = under(rankOf(consumer))
+	}
+	return all[reportDoc](ctx, s, allReports, span)
+}
+
+// reports returns those of a consumer, or of all, without the copies.
+func (s *Store) reports(ctx context.Context, consumer string) (reports rules.Reports, err error) {
+	docs, err := s.reportDocs(ctx, consumer)
+	slices.SortFunc(docs, func(a, b *reportDoc) int { return b.At.Compare(a.At) })
+	seen := make(map[Key]bool)
+	for _, d := range docs {
+		if d.IsLast = false; !seen[d.key()] {
+			seen[d.key()], reports = true, append(reports, d.Report)
+		}
+	}
+	return reports, err
+}
+
+// Reports returns the latest reports; see [store.Watched].
+func (s *Store) Reports(ctx context.Context, limit int) ([]store.Reported, error) {
+	if err := rules.CheckLimit("list reports", limit); err != nil {
+		return nil, err
+	}
+	listed, err := s.FindReports(ctx, "", store.ReportsAll)
+	return cut(listed, limit), err
+}
+
+// FindReports returns a set of reports; see [store.ReportFinder].
+func (s *Store) FindReports(ctx context.Context, consumer string, which store.ReportSet) (found []store.Reported, err error) {
+	err = s.do(ctx, "read reports", func() error {
+		reports, err := s.reports(ctx, consumer)
+		if err == nil {
+			found, err = reports.Find(consumer, which, s.now())
+		}
+		return err
+	})
+	return found, err
+}
+
+// RetireJob declares a job out of use; see [store.Retiring]. It changes the reports one by one.
+func (s *Store) RetireJob(ctx context.Context, name, who, why string) error {
+	const doing = "retire job"
+	if err := rules.CheckAuthor(doing, who, why); err != nil {
+		return err
+	}
+	docs, err := s.reportDocs(ctx, name)
+	docs = slices.DeleteFunc(docs, func(d *reportDoc) bool { return d.Consumer.Name != name || d.Settings.Job == nil })
+	if err != nil || len(docs) == 0 {
+		return failed(doing, cmp.Or(err, store.ErrNoJob))
+	}
+	for _, seen := range docs {
+		err := s.change(ctx, doing, func(e *edit) error {
+			d, err := load[reportDoc](ctx, e, seen.key())
+			if d != nil && d.At.Equal(seen.At) {
+				d.Settings.Job.Retired = true
+				e.put(d)
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return s.record(ctx, doing, store.TrailEntry{About: store.AboutClaim, Consumer: name, Verb: store.VerbRetire, Who: who, Why: why})
+}
+
+// Overview returns the state of the consumers; see [store.Watched]. It has no tables, sweeps and connections.
+func (s *Store) Overview(ctx context.Context) (view store.Overview, err error) {
+	err = s.do(ctx, "look at store", func() error {
+		view.Now = s.now()
+		consumers, err := all[consumerDoc](ctx, s, allConsumers, under(""))
+		if err != nil {
+			return err
+		}
+		reports, err := s.reports(ctx, "")
+		view.Consumers = mapped(consumers, func(d *consumerDoc) store.ConsumerState { return d.at(view.Now).State(reports) })
+		rules.SortConsumers(view.Consumers)
+		if err == nil {
+			err = s.countLetters(ctx, view.Consumers)
+		}
+		if err != nil {
+			return err
+		}
+		return s.countRecords(ctx, view.Consumers)
+	})
+	return view, err
+}
+
+// countLetters gives those of a shadow to its real consumer, if there is one.
+func (s *Store) countLetters(ctx context.Context, states []store.ConsumerState) error {
+	if _, some, err := s.count(ctx, lettersByConsumer, under("")); err != nil || some == 0 {
+		return err
+	}
+	for i := range states {
+		if i > 0 && states[i].Name == states[i-1].Name {
+			continue
+		}
+		head, count, err := s.count(ctx, lettersByConsumer, under(rankOf(states[i].Name)))
+		if err != nil {
+			return err
+		}
+		if states[i].Letters = count; count > 0 {
+			states[i].LetterAt = timeOfFalling(head.text[len(rankOf("")):])
+		}
+	}
+	return nil
+}
+
+func (s *Store) countRecords(ctx context.Context, states []store.ConsumerState) error {
+	named := make(map[rules.Name]*store.ConsumerState)
+	for i := range states {
+		named[rules.NameOf(states[i].Consumer)] = &states[i]
+	}
+	open, err := first[intent](ctx, s, openRecords, under(""), store.MaxCount, nil)
+	now := s.now()
+	for _, d := range open {
+		if state := named[rules.NameOf(d.Record.Consumer)]; state != nil {
+			d.Record.CountIn(state, now)
+		}
+	}
+	return err
+}
+
+// State returns an outbox without anything in it, for what monitors any store; see [store.Operator].
+func (*Store) State(context.Context) (store.OutboxState, error) { return store.OutboxState{}, nil }

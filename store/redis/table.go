@@ -1,0 +1,306 @@
+package redis
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/clock"
+	"github.com/oncebox/oncebox/store/internal/items"
+)
+
+// groups is how many hash tags the keys have. A script's keys share one, so it runs on a cluster.
+//
+// Invariant: it is part of what is stored.
+const groups = 64
+
+// revisionBytes begin each value.
+const revisionBytes = 8
+
+// trimming defines a function for scripts whose first keys are a group's index, and when its entries expire.
+const trimming = `
+local function trim(now, most)
+  local over = redis.call('ZRANGE', KEYS[2], '-inf', now[1] .. '000', 'BYSCORE', 'LIMIT', 0, most)
+  if #over > 0 then
+    redis.call('ZREM', KEYS[1], unpack(over))
+    redis.call('ZREM', KEYS[2], unpack(over))
+  end
+  return #over
+end
+`
+
+//go:embed write.lua
+var writing string
+
+// A script with a first line like these is refused as a whole when the server is full, unless it has the flag allow-oom; see
+// https://redis.io/docs/latest/develop/programmability/lua-api/#script_flags
+var (
+	opening = newScript("#!lua\n" + trimming + writing)
+	ending  = newScript("#!lua flags=allow-oom\n" + trimming + writing)
+	tidying = newScript("#!lua flags=allow-oom\n" + trimming + "return trim(redis.call('TIME'), ARGV[1])")
+	// counting has the value, when it expires, and its entry.
+	counting = newScript("#!lua\n" + trimming + `
+if redis.call('SET', KEYS[3], ARGV[1], 'NX', 'PXAT', ARGV[2]) then
+  redis.call('ZADD', KEYS[1], 0, ARGV[3])
+  redis.call('ZADD', KEYS[2], ARGV[2], ARGV[3])
+  trim(redis.call('TIME'), 2)
+end
+if redis.call('EXISTS', KEYS[3]) == 0 then return 0 end
+return redis.call('BITFIELD', KEYS[3], 'INCRBY', 'i64', 0, 1)[1]`)
+)
+
+type script struct{ text, hash string }
+
+func newScript(text string) script { return script{text, goredis.NewScript(text).Hash()} }
+
+// table is an [items.Table]. An item is a string, and the entries of a group are in one sorted set.
+type table struct {
+	primaries
+	config Config
+	clock  *clock.Clock
+	tags   [groups]string
+	warned atomic.Bool
+}
+
+func newTable(on primaries, config Config, clock *clock.Clock) *table {
+	t := &table{primaries: on, config: config, clock: clock}
+	for group := range t.tags {
+		t.tags[group] = fmt.Sprintf("{%s:%02x}", config.Prefix, group)
+	}
+	return t
+}
+
+func (t *table) keyOf(key items.Key) string { return t.tags[key.Group] + key.Name }
+
+// indexOf and the key of its expiries begin with a sign that no item's name has.
+func (t *table) indexOf(group int) string { return t.tags[group] + ":index" }
+
+// call returns the arguments of a script's command that follow the script.
+func (t *table) call(group int, keys ...string) []any {
+	words := append(make([]any, 0, 24), len(keys)+2, t.indexOf(group), t.tags[group]+":expiring")
+	for _, key := range keys {
+		words = append(words, key)
+	}
+	return words
+}
+
+// run runs a script on the primary of a group. With replicas, confirmed is how many have what it has written.
+func (t *table) run(ctx context.Context, group int, s script, call []any, replicas int) (reply *goredis.Cmd, confirmed int64, err error) {
+	err = t.on(ctx, t.tags[group], func(primary *goredis.Client) (err error) {
+		for _, start := range [][]any{{"evalsha", s.hash}, {"eval", s.text}} {
+			if replicas == 0 {
+				reply = primary.Do(ctx, append(start, call...)...)
+				err = reply.Err()
+			} else { // WAIT counts only what its own connection has written: https://redis.io/docs/latest/commands/wait/
+				both := primary.Pipeline()
+				reply = both.Do(ctx, append(start, call...)...)
+				waited := both.Do(ctx, "wait", replicas, t.config.Confirm.Milliseconds())
+				if _, err = both.Exec(ctx); err == nil {
+					confirmed, err = waited.Int64()
+				}
+			}
+			if !goredis.HasErrorPrefix(err, "NOSCRIPT") {
+				break
+			}
+		}
+		return err
+	})
+	return reply, confirmed, err
+}
+
+func revisionOf(revision int64) []byte {
+	if revision == 0 {
+		return []byte{}
+	}
+	return binary.BigEndian.AppendUint64(nil, uint64(revision))
+}
+
+func itemOf(key items.Key, value string) items.Item {
+	if len(value) < revisionBytes {
+		return items.Item{Key: key}
+	}
+	return items.Item{Key: key, Revision: int64(binary.BigEndian.Uint64([]byte(value[:revisionBytes]))), Value: []byte(value[revisionBytes:])}
+}
+
+func expiryOf(item items.Item) string {
+	if item.Until.IsZero() {
+		return ""
+	}
+	return strconv.FormatInt(max(item.Until.UnixMilli(), 1), 10)
+}
+
+func memberOf(entry items.Entry) string { return entry.List.Name + entry.Text }
+
+// argumentsOf is as write.lua takes them.
+func (t *table) argumentsOf(changes []items.Change) []any {
+	keys := make([]string, len(changes))
+	for i, one := range changes {
+		keys[i] = t.keyOf(one.Key)
+	}
+	call := t.call(changes[0].Group, keys...)
+	for _, one := range changes {
+		seen := []byte("*")
+		if one.IsConditional() {
+			seen = revisionOf(one.Seen)
+		}
+		call = append(call, seen, append(revisionOf(one.Revision), one.Value...), expiryOf(one.Item))
+	}
+	for _, one := range changes {
+		for _, entry := range one.Was {
+			if !slices.Contains(one.Entries, entry) {
+				call = append(call, memberOf(entry), "-")
+			}
+		}
+		for _, entry := range one.Entries {
+			call = append(call, memberOf(entry), expiryOf(one.Item))
+		}
+	}
+	return call
+}
+
+// Write is as in [items.Table].
+func (t *table) Write(ctx context.Context, write items.Write) error {
+	s, replicas, first := ending, t.config.Keeps.replicas, write.Changes[0]
+	if write.Opens {
+		s = opening
+	}
+	if write.Hasty {
+		replicas = 0
+	}
+	asked := time.Now()
+	reply, confirmed, err := t.run(ctx, first.Group, s, t.argumentsOf(write.Changes), replicas)
+	if goredis.IsOOMError(err) && first.Seen == 0 { // a duplicate is still answered
+		if found, _ := t.Get(ctx, first.Key); len(found) > 0 && found[0].Revision != 0 {
+			return &items.ChangedError{Current: found}
+		}
+	}
+	var said []string
+	if err == nil {
+		said, err = reply.StringSlice()
+	}
+	if err != nil || len(said) < 2 {
+		return fmt.Errorf("%w: %w", store.ErrUnknownOutcome, unavailable(cmp.Or(err, errStrangeReply)))
+	}
+	seconds, _ := strconv.ParseInt(said[0], 10, 64) // they are from TIME
+	micros, _ := strconv.ParseInt(said[1], 10, 64)
+	t.clock.Set(time.Unix(seconds, micros*1000), asked)
+	switch {
+	case len(said) == 4:
+		number, _ := strconv.Atoi(said[2]) // it is from the script
+		return &items.ChangedError{Current: []items.Item{itemOf(write.Changes[number-1].Key, said[3])}}
+	case confirmed < int64(replicas):
+		return fmt.Errorf("%w: %w", store.ErrUnknownOutcome,
+			unavailable(fmt.Errorf("%w: %d of %d within %v", items.ErrUnconfirmed, confirmed, replicas, t.config.Confirm)))
+	}
+	return nil
+}
+
+var errStrangeReply = errors.New("the server's reply is not that of the store's script")
+
+// Increment is as in [items.Table], for an item that expires and has one entry.
+func (t *table) Increment(ctx context.Context, item items.Item) (int64, error) {
+	call := append(t.call(item.Group, t.keyOf(item.Key)), append(make([]byte, revisionBytes), item.Value...), expiryOf(item), memberOf(item.Entries[0]))
+	reply, _, err := t.run(ctx, item.Group, counting, call, 0)
+	if err != nil {
+		return 0, unavailable(err)
+	}
+	return reply.Int64()
+}
+
+// Get is as in [items.Table].
+func (t *table) Get(ctx context.Context, keys ...items.Key) ([]items.Item, error) {
+	names := make([]string, len(keys))
+	for i, key := range keys {
+		names[i] = t.keyOf(key)
+	}
+	replies := make([]*goredis.StringCmd, len(keys))
+	if err := t.onEach(ctx, names, func(pipe goredis.Pipeliner, i int) { replies[i] = pipe.Get(ctx, names[i]) }); err != nil {
+		return nil, unavailable(err)
+	}
+	found := make([]items.Item, len(keys))
+	for i, reply := range replies {
+		found[i] = itemOf(keys[i], reply.Val())
+	}
+	return found, nil
+}
+
+// List is as in [items.Table].
+func (t *table) List(ctx context.Context, list items.List, span items.Span) ([][]string, error) {
+	indexes := make([]string, groups)
+	if list.Small {
+		indexes = indexes[:1]
+	}
+	for group := range indexes {
+		indexes[group] = t.indexOf(group)
+	}
+	replies := make([]*goredis.StringSliceCmd, len(indexes))
+	err := t.onEach(ctx, indexes, func(pipe goredis.Pipeliner, i int) {
+		replies[i] = pipe.ZRangeArgs(ctx, goredis.ZRangeArgs{
+			Key: indexes[i], ByLex: true, Start: "[" + list.Name + span.From, Stop: "[" + list.Name + span.To, Count: int64(span.Limit),
+		})
+	})
+	if err != nil {
+		return nil, unavailable(err)
+	}
+	all := make([][]string, len(indexes))
+	for group, reply := range replies {
+		for _, member := range reply.Val() {
+			all[group] = append(all[group], member[len(list.Name):])
+		}
+	}
+	return all, nil
+}
+
+// ReadClock is as in [items.Table]. On a cluster, any primary answers.
+func (t *table) ReadClock(ctx context.Context) (err error) {
+	for group := 0; group < t.triesForAny(); group++ {
+		err = t.on(ctx, t.tags[group], func(primary *goredis.Client) error {
+			asked := time.Now()
+			now, err := primary.Time(ctx).Result()
+			if err == nil {
+				t.clock.Set(now, asked)
+			}
+			return err
+		})
+		if err == nil {
+			break
+		}
+	}
+	return unavailable(err)
+}
+
+// trim removes about so many entries that have expired.
+func (t *table) trim(ctx context.Context, most int) (done store.Swept, err error) {
+	each := min(most/groups+1, 1000) // Lua's unpack takes no more than 8,000
+	done.Done = true
+	for group := range groups {
+		reply, _, err := t.run(ctx, group, tidying, append(t.call(group), each), 0)
+		if err != nil {
+			return store.Swept{Removed: done.Removed}, unavailable(err)
+		}
+		removed, _ := reply.Int64() // it is a count
+		done.Removed, done.Done = done.Removed+removed, done.Done && removed < int64(each)
+	}
+	return done, nil
+}
+
+// unavailable marks an error of the client. What a server says of the store's own commands is never a message's fault.
+func unavailable(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case goredis.IsPermissionError(err), goredis.IsAuthError(err):
+		return fmt.Errorf("%w: %w: %w", store.ErrUnavailable, store.ErrNoRights, err)
+	}
+	return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
+}

@@ -1,0 +1,52 @@
+-- Makes all changes or none. A value is a revision of 8 bytes, and the item.
+--
+-- KEYS: the group's index, when its entries expire, and the items.
+-- ARGV: for each item the revision that it must have ('' for none, '*' for any), its value ('' deletes it), and when it expires
+-- in ms ('' for never). Then for each entry its text, and when it expires ('-' removes it).
+--
+-- Returns the time. If an item has changed, its number and value follow.
+local count = #KEYS - 2
+local now = redis.call('TIME')
+
+local function revision(i) return redis.call('GETRANGE', KEYS[i + 2], 0, 7) end
+
+for i = 1, count do
+  local seen = ARGV[3 * i - 2]
+  if seen ~= '*' and revision(i) ~= seen then
+    for j = 1, count do
+      local value = ARGV[3 * j - 1]
+      if ARGV[3 * j - 2] ~= '*' and value ~= '' and revision(j) == string.sub(value, 1, 8) then
+        -- The client has sent it twice. WAIT only covers what its own connection has written, so write it again.
+        redis.call('SET', KEYS[j + 2], value, 'KEEPTTL')
+        return now
+      end
+    end
+    return {now[1], now[2], tostring(i), redis.call('GET', KEYS[i + 2]) or ''}
+  end
+end
+
+for i = 1, count do
+  local key, value, expires = KEYS[i + 2], ARGV[3 * i - 1], ARGV[3 * i]
+  if value == '' then
+    redis.call('DEL', key)
+  elseif expires == '' then
+    redis.call('SET', key, value)
+  else
+    redis.call('SET', key, value, 'PXAT', expires)
+  end
+end
+
+local expiring = 0
+for i = 3 * count + 1, #ARGV, 2 do
+  local entry, expires = ARGV[i], ARGV[i + 1]
+  if expires == '-' then redis.call('ZREM', KEYS[1], entry) else redis.call('ZADD', KEYS[1], 0, entry) end
+  if expires == '-' or expires == '' then
+    redis.call('ZREM', KEYS[2], entry)
+  else
+    expiring = expiring + redis.call('ZADD', KEYS[2], expires, entry)
+  end
+end
+
+-- Each entry that will expire takes two with it that have, so the index needs no sweeper.
+if expiring > 0 then trim(now, 2 * expiring) end
+return now
