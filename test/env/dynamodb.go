@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -62,23 +63,36 @@ func inProcess(ctx context.Context, _ string) (started, error) {
 type mended struct {
 	http.Handler
 	attributes sync.Map
+	one        sync.Mutex // its queries take no lock
 }
 
 func (e *mended) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	switch target := r.Header.Get("X-Amz-Target"); {
-	case strings.HasSuffix(target, "TimeToLive"):
+	if strings.HasSuffix(r.Header.Get("X-Amz-Target"), "TimeToLive") {
 		e.serveTTL(w, r)
 		return
-	case strings.HasSuffix(target, ".UpdateItem"):
-		e.putIntoIndex(r)
 	}
-	e.Handler.ServeHTTP(w, r)
+	body, _ := io.ReadAll(r.Body) // minidyn refuses what is cut short
+	answer := e.serveAlone(r, body)
+	maps.Copy(w.Header(), answer.Header())
+	w.WriteHeader(answer.Code)
+	_, _ = answer.Body.WriteTo(w) // the client has left
+}
+
+// serveAlone does not wait for a client, which may be frozen.
+func (e *mended) serveAlone(r *http.Request, body []byte) *httptest.ResponseRecorder {
+	e.one.Lock()
+	defer e.one.Unlock()
+	if strings.HasSuffix(r.Header.Get("X-Amz-Target"), ".UpdateItem") {
+		e.putIntoIndex(r, body)
+	}
+	answer := httptest.NewRecorder()
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	e.Handler.ServeHTTP(answer, r)
+	return answer
 }
 
 // putIntoIndex puts a new item into the store's first index before an update would, which overwrites another's entry there.
-func (e *mended) putIntoIndex(update *http.Request) {
-	body, _ := io.ReadAll(update.Body) // minidyn refuses what is cut short
-	update.Body = io.NopCloser(bytes.NewReader(body))
+func (e *mended) putIntoIndex(update *http.Request, body []byte) {
 	var asked struct {
 		TableName                      string
 		Key, ExpressionAttributeValues map[string]json.RawMessage
