@@ -79,7 +79,9 @@ func (c *Consumer) recordFailure(ctx context.Context, d *delivery, event Event, 
 		event.Kind, event.Class = EventUnavailable, c.classOf(recordErr)
 		return c.nack(ctx, d, event, errors.Join(err, recordErr))
 	}
-	failpoint.Hit(failpoint.Failed)
+	if settled.Held == nil { // otherwise the failure is left to another delivery
+		failpoint.Hit(failpoint.Failed)
+	}
 	event.Attempts = settled.Attempts
 	if settled.Buried {
 		d.created = true
