@@ -54,19 +54,19 @@ func inProcess(ctx context.Context, _ string) (started, error) {
 	if err != nil {
 		return started{}, err
 	}
-	server := &http.Server{Handler: &mended{Handler: minidyn.NewServer()}, ReadHeaderTimeout: time.Minute}
+	server := &http.Server{Handler: &completed{Handler: minidyn.NewServer()}, ReadHeaderTimeout: time.Minute}
 	go server.Serve(listener) //nolint:errcheck // it ends with Close
 	return started{func() { _ = server.Close() }, []string{dynamotest.Variable + "=http://" + listener.Addr().String()}}, nil
 }
 
-// mended is minidyn with what the store needs and it lacks.
-type mended struct {
+// completed is minidyn with what the store needs and it lacks.
+type completed struct {
 	http.Handler
 	attributes sync.Map
 	one        sync.Mutex // its queries take no lock
 }
 
-func (e *mended) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (e *completed) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if strings.HasSuffix(r.Header.Get("X-Amz-Target"), "TimeToLive") {
 		e.serveTTL(w, r)
 		return
@@ -79,7 +79,7 @@ func (e *mended) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // serveAlone does not wait for a client, which may be frozen.
-func (e *mended) serveAlone(r *http.Request, body []byte) *httptest.ResponseRecorder {
+func (e *completed) serveAlone(r *http.Request, body []byte) *httptest.ResponseRecorder {
 	e.one.Lock()
 	defer e.one.Unlock()
 	if strings.HasSuffix(r.Header.Get("X-Amz-Target"), ".UpdateItem") {
@@ -92,7 +92,7 @@ func (e *mended) serveAlone(r *http.Request, body []byte) *httptest.ResponseReco
 }
 
 // putIntoIndex puts a new item into the store's first index before an update would, which overwrites another's entry there.
-func (e *mended) putIntoIndex(update *http.Request, body []byte) {
+func (e *completed) putIntoIndex(update *http.Request, body []byte) {
 	var asked struct {
 		TableName                      string
 		Key, ExpressionAttributeValues map[string]json.RawMessage
@@ -108,7 +108,7 @@ func (e *mended) putIntoIndex(update *http.Request, body []byte) {
 }
 
 // serveTTL keeps the setting of each table's TTL. It deletes nothing.
-func (e *mended) serveTTL(w http.ResponseWriter, r *http.Request) {
+func (e *completed) serveTTL(w http.ResponseWriter, r *http.Request) {
 	var asked struct {
 		TableName               string
 		TimeToLiveSpecification *struct{ AttributeName string }

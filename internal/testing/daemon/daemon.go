@@ -127,6 +127,14 @@ func (p *Process) Kill() {
 }
 
 // killGroup ends the server and what it has left behind.
+// Freeze stops the process, or lets it go on.
+func (p *Process) Freeze(frozen bool) error {
+	if frozen {
+		return p.command.Process.Signal(syscall.SIGSTOP)
+	}
+	return p.command.Process.Signal(syscall.SIGCONT)
+}
+
 func (p *Process) killGroup() { _ = syscall.Kill(-p.command.Process.Pid, syscall.SIGKILL) }
 
 // FreePort returns a loopback port that is free now. It is below those that the kernel gives to outgoing connections,

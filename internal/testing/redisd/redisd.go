@@ -155,3 +155,6 @@ func (s *Server) Stop() { s.process.Stop() }
 
 // Kill ends the server as a power cut would.
 func (s *Server) Kill() { s.process.Kill() }
+
+// Freeze stops the server's process, or lets it go on.
+func (s *Server) Freeze(frozen bool) error { return s.process.Freeze(frozen) }

@@ -75,8 +75,8 @@ func (s *Server) Follow(ctx context.Context, port int) error {
 const SentinelName = "shop"
 
 // StartSentinel starts a Sentinel that fails over by itself when the primary has been silent for a second. It waits until that
-// knows of a replica. config.Port and config.Settings are ignored.
-func StartSentinel(ctx context.Context, config Config, primary *Server) (*Server, error) {
+// knows of its replicas. config.Port and config.Settings are ignored.
+func StartSentinel(ctx context.Context, config Config, primary *Server, replicas int) (*Server, error) {
 	port, err := daemon.FreePort(ctx)
 	if err != nil {
 		return nil, err
@@ -94,7 +94,7 @@ func StartSentinel(ctx context.Context, config Config, primary *Server) (*Server
 		return nil, fmt.Errorf("start Sentinel: %w", err)
 	}
 	sentinel := &Server{process, port}
-	if err := sentinel.Await(ctx, "slaves=1", "INFO", "sentinel"); err != nil {
+	if err := sentinel.Await(ctx, fmt.Sprint("slaves=", replicas), "INFO", "sentinel"); err != nil {
 		sentinel.Kill()
 		return nil, err
 	}
