@@ -167,7 +167,7 @@ func TestStore_AWriteThatTheClientSendsTwiceIsMadeOnce(t *testing.T) {
 	require.Equal(t, 1, letters[0].Seen)
 }
 
-func TestByReplicas_AClaimThatNoReplicaHasIsNotGiven(t *testing.T) {
+func TestByReplicas_WhatNoReplicaHasDoesNotCount(t *testing.T) {
 	t.Parallel()
 	for name, program := range map[string]func(*testing.T) string{"Redis": func(*testing.T) string { return "" }, "Valkey": valkey} {
 		t.Run(name, func(t *testing.T) {
@@ -192,11 +192,19 @@ func TestByReplicas_AClaimThatNoReplicaHasIsNotGiven(t *testing.T) {
 			require.ErrorContains(t, err, "0 of 1")
 			require.NoError(t, replica.Freeze(false))
 
-			own(t, patient, claimOf(t, "1")) // it does not pass for the claim of a process that has died
+			lease := own(t, patient, claimOf(t, "1")) // it does not pass for the claim of a process that has died
 			after, err := st.Find(t.Context(), silent.ID, "")
 			require.NoError(t, err)
 			after.Now = before.Now
 			require.Equal(t, before, after)
+
+			// A consumer that hears that its lease is lost would find the record ended, and ack.
+			require.NoError(t, replica.Freeze(true))
+			for range 2 {
+				require.ErrorContains(t, st.SettleRecord(t.Context(), lease, store.Ending{}, nil), "0 of 1")
+			}
+			require.NoError(t, replica.Freeze(false))
+			require.NoError(t, persist(t, st, func() error { return st.SettleRecord(t.Context(), lease, store.Ending{}, nil) }))
 		})
 	}
 }

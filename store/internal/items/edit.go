@@ -213,17 +213,16 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// mostGuesses bounds the items that a process remembers.
-const mostGuesses = 10_000
+const mostRemembered = 10_000
 
-// guesses are the items that this process owns, as it has last written them.
-type guesses struct {
+// remembered are items that a process keeps in mind, unless they get too many.
+type remembered struct {
 	mu    sync.Mutex
 	items map[Key]Item
 }
 
 // take returns the item, if it is there, and forgets it.
-func (g *guesses) take(key Key) []Item {
+func (g *remembered) take(key Key) []Item {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	item, has := g.items[key]
@@ -233,15 +232,16 @@ func (g *guesses) take(key Key) []Item {
 	return []Item{item}
 }
 
+func (g *remembered) add(item Item) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.items == nil || len(g.items) >= mostRemembered {
+		g.items = make(map[Key]Item)
+	}
+	g.items[item.Key] = item
+}
+
 // own remembers an item once it is written.
 func (e *edit) own(item Item) {
-	e.then = append(e.then, func(context.Context) {
-		g := &e.owned
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		if g.items == nil || len(g.items) >= mostGuesses {
-			g.items = make(map[Key]Item)
-		}
-		g.items[item.Key] = item
-	})
+	e.then = append(e.then, func(context.Context) { e.owned.add(item) })
 }

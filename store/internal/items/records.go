@@ -153,7 +153,24 @@ func (s *Store) SettleRecord(ctx context.Context, lease store.RecordLease, endin
 	if err != nil {
 		return err
 	}
-	return s.changeRecord(ctx, "save record", lease.ClaimID, settle)
+	key := s.intentKey(lease.ClaimID)
+	unsure := len(s.unsure.take(key)) > 0
+	err = s.changeRecord(ctx, "save record", lease.ClaimID, func(e *edit, d *intent) error {
+		if !unsure || !d.isSettledBy(lease, ending) {
+			return settle(e, d)
+		}
+		e.save(d) // to have it confirmed: the ack that follows may leave a dead letter as the only copy
+		return nil
+	})
+	if errors.Is(err, store.ErrUnknownOutcome) || unsure && errors.Is(err, store.ErrUnavailable) {
+		s.unsure.add(Item{Key: key})
+	}
+	return err
+}
+
+func (d *intent) isSettledBy(lease store.RecordLease, ending store.Ending) bool {
+	r := d.Record
+	return r.Status.Terminal() && r.LockVersion == lease.LockVersion && r.Holder == lease.Holder && r.Failure == ending.Class
 }
 
 // settling returns the rule of an ending.
@@ -164,11 +181,10 @@ func (s *Store) settling(ctx context.Context, lease store.RecordLease, ending st
 	}
 	life, err := s.lifeOf(ctx, lease)
 	return func(e *edit, d *intent) error {
-		r := d.Record
-		if e.hasWritten && r.Status.Terminal() && r.LockVersion == lease.LockVersion && r.Holder == lease.Holder && r.Failure == ending.Class {
+		if e.hasWritten && d.isSettledBy(lease, ending) {
 			return nil
 		}
-		if err := r.Settle(lease, ending, e.at); err != nil {
+		if err := d.Record.Settle(lease, ending, e.at); err != nil {
 			return err
 		}
 		e.setAnswer(d)

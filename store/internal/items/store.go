@@ -58,7 +58,9 @@ type Store struct {
 	vetted  atomic.Pointer[time.Time] // by this machine's clock
 	vetting chan struct{}             // has room for the one caller that vets
 
-	owned     guesses
+	// owned are the items that this process owns, as it has last written them. unsure are the records that it may have settled.
+	owned, unsure remembered
+
 	consumers sync.Map // of known, by rules.Name
 	usage     sync.Map // of *usage, by the consumer's name
 	floods    floods
@@ -73,7 +75,7 @@ func New(table Table, config Config) *Store {
 
 func (s *Store) now() time.Time { return s.config.Clock.Now() }
 
-// do names an operation in its error, and sees to it that the clock can be used.
+// do names an operation in its error, and reads the clock if need be.
 func (s *Store) do(ctx context.Context, doing string, run func() error) (err error) {
 	if s.config.Clock.IsStale() {
 		err = s.table.ReadClock(ctx)
