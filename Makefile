@@ -151,8 +151,12 @@ cluster: ## Break a sharded MongoDB under load, and check the books (ARGS='-only
 	@$(ENV) -nats -kafka -- go run $(TAGS) ./test/cluster $(ARGS)
 
 .PHONY: differential
-differential: ## Write programs at random, and compare their books with the plain driver (ARGS='-programs 20000', STORE=mongodb)
+differential: ## Write programs at random, and compare their books with the plain driver (ARGS='-programs 20000', STORE=mongodb, redis or dynamodb)
+ifneq ($(filter redis dynamodb,$(STORE)),)
+	@$(ENV) -$(STORE) -- go run ./test/differential/items -store $(STORE) $(ARGS)
+else
 	@$(ENV) $(if $(STORE),-mongodb -mongodb-sharded -nats,-postgres -pgbouncer) -- go run ./test/differential$(if $(STORE),/$(STORE)) $(ARGS)
+endif
 
 .PHONY: surroundings
 surroundings: ## Inject database and broker faults into a small shop, and count its effects (ARGS='-only failover')

@@ -1,0 +1,34 @@
+package main
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// fixedSeeds is how many programs the test runs on each store.
+const fixedSeeds = 25
+
+func TestDifferential_NoOptionChangesTheBooksOnRedisAndDynamoDB(t *testing.T) {
+	for kind := range beds {
+		t.Run(kind, func(t *testing.T) {
+			var out strings.Builder
+			wrong, err := run(t.Context(), kind, 1, fixedSeeds, &out)
+			require.NoError(t, err)
+			require.Zero(t, wrong, out.String())
+
+			var used []string
+			for seed := range uint64(fixedSeeds) {
+				p := draw(kind, 1+seed)
+				used = append(used, p.options...)
+				for _, one := range p.lines {
+					used = append(used, one.step)
+				}
+			}
+			require.Subset(t, used, slices.Concat(slices.Collect(maps.Keys(steps)), options[kind]))
+		})
+	}
+}
