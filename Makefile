@@ -23,9 +23,13 @@ BUILD = echo "make: building $(2); the first time this takes a minute or two"; \
 # What a broker takes: Postgres is the broker of sql itself.
 SERVERS   = -postgres $(addprefix -,$(filter-out sql sql-queue,$(BROKER)))
 # Kafka's client, MongoDB's driver and the AWS SDK are much of the download.
-LEAN      = -tags '$(if $(filter kafka,$(BROKER)),,nokafka) $(if $(filter mongodb%,$(STORE) $(FOR)),,nomongodb) $(if $(filter dynamodb,$(STORE)),,nodynamodb)'
+LEAN      = -tags '$(if $(filter kafka,$(BROKER)),,nokafka) $(if $(filter mongodb%,$(STORE) $(FOR)),,nomongodb) $(if $(filter dynamodb,$(STORE) $(FOR)),,nodynamodb)'
 DEMO_STORE = $(or $(STORE),postgres)
-EXAMPLE   = $(or $(FOR),$(patsubst sql,sql-queue,$(BROKER)))
+EXAMPLE   = $(or $(FOR),$(patsubst redis,redis-store,$(filter-out postgres,$(STORE))),$(patsubst sql,sql-queue,$(BROKER)))
+# The servers of the examples that need no Postgres.
+SERVERS_mongodb     = -mongodb -nats
+SERVERS_redis-store = -redis
+SERVERS_dynamodb    = -dynamodb
 
 # The checks share what they compile, also with other clones, and trade memory for less garbage collection.
 vet lint api test race: export GOFLAGS += -trimpath -gcflags=all=-dwarf=false
@@ -44,9 +48,10 @@ demo: ## Kill workers and check the results (BROKER=kafka, nats, rabbitmq or sql
 	@.bin/env $(patsubst -postgres,-$(DEMO_STORE),$(SERVERS)) -- .bin/orders --store $(DEMO_STORE) --broker $(BROKER) $(ARGS)
 
 .PHONY: example
-example: ## Run a small program: BROKER=kafka, nats, rabbitmq, redis or sql, or FOR=checkout, payments, webhook, http or mongodb
+example: ## Run a small program: BROKER=kafka, nats, rabbitmq, redis or sql; STORE=mongodb, redis or dynamodb; or FOR=checkout, payments, webhook or http
+	@case '$(STORE)' in ''|postgres|mongodb|redis|dynamodb) ;; *) echo 'make: STORE: "$(STORE)" is not postgres, mongodb, redis or dynamodb' >&2; exit 1;; esac
 	@$(call BUILD,./test/env ./examples/$(EXAMPLE),the example)
-	@.bin/env $(if $(filter mongodb,$(FOR)),-mongodb -nats,$(if $(filter-out checkout,$(FOR)),-postgres,$(SERVERS))) -- .bin/$(EXAMPLE) $(if $(filter checkout,$(FOR)),--broker $(BROKER)) $(ARGS)
+	@.bin/env $(or $(SERVERS_$(EXAMPLE)),$(if $(filter-out checkout,$(FOR)),-postgres,$(SERVERS))) -- .bin/$(EXAMPLE) $(if $(filter checkout,$(FOR)),--broker $(BROKER)) $(ARGS)
 
 .PHONY: test
 test: $(if $(FLAKY),.bin/gotestsum) ## Run every test once, against real servers

@@ -63,7 +63,7 @@ func TestExamples_AreOneFileEachAndNeedNothingInternal(t *testing.T) {
 
 func TestExamples_ThePartsToCopyNeedNothingInternal(t *testing.T) {
 	t.Parallel()
-	for _, file := range []string{"payments/pay.go", "webhook/service.go"} {
+	for _, file := range []string{"payments/pay.go", "webhook/service.go", "redis-store/main.go", "dynamodb/main.go"} {
 		code, err := os.ReadFile(file)
 		require.NoError(t, err)
 		require.NotRegexp(t, `"github.com/oncebox/oncebox/.*(internal|examples)`, string(code), file)
@@ -96,6 +96,18 @@ func TestMongoDB_EachOrderIsBilledOnce(t *testing.T) {
 	t.Parallel()
 	out := output(t, []string{"ONCEBOX_MONGODB_URL", "ONCEBOX_NATS_URL"}, "go", "run", "./mongodb")
 	require.Regexp(t, `(?:^|\n)RESULT store=mongodb deliveries=[2-9]\d invoices=10 events=\d\d\n$`, out)
+}
+
+func TestRedisStore_EachPaymentIsChargedOnce(t *testing.T) {
+	t.Parallel()
+	out := output(t, []string{"ONCEBOX_REDIS_URL"}, "go", "run", "./redis-store")
+	require.Equal(t, "RESULT store=redis requests=50 lost=0 doubled=0\n", out)
+}
+
+func TestDynamoDB_EachOrderIsBilledAndAnnouncedOnce(t *testing.T) {
+	t.Parallel()
+	out := output(t, []string{"ONCEBOX_DYNAMODB_URL"}, "go", "run", "./dynamodb")
+	require.Regexp(t, `\nRESULT store=dynamodb orders=10 lost=0 doubled=0\n$`, out)
 }
 
 func TestWebhook_EachEventIsStoredOnceAndBilled(t *testing.T) {
