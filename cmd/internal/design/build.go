@@ -40,6 +40,14 @@ func (f Facts) either(ours, others document.Text) document.Text {
 }
 
 func (f Facts) tablesMove() []Move {
+	switch {
+	case f.On(Redis):
+		return []Move{{Unseen, document.Textf("Set up Redis as [the store needs it](#store)."),
+			document.Textf("The store writes only keys with its prefix."), document.Textf("Delete those keys."), f.Store.From}}
+	case f.On(DynamoDB):
+		return []Move{{Unseen, document.Textf("Create [the store’s table](#store), with its TTL: `Prepare`."),
+			document.Textf("It is new. Nothing else is touched."), document.Textf("Delete it."), f.Store.From}}
+	}
 	is := state(f.Schema.Known())
 	if !f.Schema.Known() && !f.looked() && len(f.which(Action.ours)) > 0 {
 		is = Unseen // the program needs the tables, but the database was not read
@@ -132,12 +140,16 @@ func (f Facts) careMoves() []Move {
 	if f.Metrics.Is || f.imports("oncebox/metrics") {
 		seen = document.Textf("Route the alerts to an operator. The program already has the [metrics](#metrics).")
 	}
+	watch := Move{Unseen, seen, document.Textf("They change nothing."), document.Textf("Remove them."), nil}
+	if f.Expires() {
+		return []Move{watch}
+	}
 	return []Move{
 		{state(f.Sweeps.Known()),
 			f.either(document.Textf("Clean up: run a `consumer.Sweeper`, or `oncebox sweep` on a schedule."), document.Textf("Clean up: delete expired rows on a schedule.")),
 			f.Textf("It removes only expired rows."),
 			document.Textf("Stop it."), f.Sweeps.From},
-		{Unseen, seen, document.Textf("They change nothing."), document.Textf("Remove them."), nil},
+		watch,
 	}
 }
 
@@ -182,7 +194,7 @@ func (f Facts) lastMoves() []Move {
 			missing = append(missing, table)
 		}
 	}
-	if len(missing)+len(f.Once) == 0 {
+	if len(missing)+len(f.Once) == 0 || !f.HasIndexes() {
 		return moves
 	}
 	text := f.Textf("Unique indexes prevent duplicate rows from any writer.")

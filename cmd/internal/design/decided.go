@@ -60,7 +60,7 @@ func (f Facts) commits() document.Paragraph {
 	some := f.recovered(RollBack, Action.Atomic)
 	return sentence(some, recovery,
 		"**A write commits with its claim,** the %s that marks it as done. In %s they share [one transaction](#partial-failure): both commit, or neither.",
-		f.ByStore("row", "document"), these(called(some)...))
+		f.ByStore("row", "document", "item"), these(called(some)...))
 }
 
 // repeatsPayments tells for how long a call to a provider is made again. Of several providers it names the one

@@ -34,8 +34,9 @@ type Facts struct {
 	// Language, Framework and Database are what it is built of: "Go", "Watermill", "PostgreSQL".
 	// Another stack than these gets the reference schema, pseudocode, and what to adapt.
 	Language, Framework, Database Fact[string] `json:",omitzero"`
-	// MongoStore is known if the program uses store/mongodb, and true if that is its only store.
-	MongoStore Fact[bool] `json:",omitzero"`
+	// Store is the store that is described; unknown for PostgreSQL. OtherStore names one that the programs use beside it.
+	Store      Fact[Store]  `json:",omitzero"`
+	OtherStore Fact[string] `json:",omitzero"`
 	// Broker is the broker of actions that do not name their own.
 	Broker Fact[string] `json:",omitzero"`
 	// Runs says where its processes are.
@@ -46,8 +47,8 @@ type Facts struct {
 	Actions []Action `json:",omitzero"`
 	// Once are columns of the system's own tables that are unique, or are meant to be; see [Unique].
 	Once []Fact[Unique] `json:",omitzero"`
-	// Sweeps is how clean-up runs: "sweeper" in a process, or "command" for oncebox sweep. It is unknown if none was
-	// found.
+	// Sweeps is how clean-up runs: "sweeper" in a process, "command" for oncebox sweep, or "expiry" in the store's server.
+	// It is unknown if none was found.
 	Sweeps Fact[string] `json:",omitzero"`
 	// Relays lists the sinks that the outbox is published to: "kafka", "jetstream", "amqp", "watermill", or a service's broker.
 	Relays []Fact[string] `json:",omitzero"`
@@ -176,6 +177,7 @@ const (
 	WithOffset    Commit = "with the offset" // in the transaction of watermill-sql's subscriber
 	Apart         Commit = "apart"           // through a pool
 	OtherContext  Commit = "other context"   // on MongoDB, with a context that lacks the transaction
+	ByClient      Commit = "by the client"   // on DynamoDB, not by dynamodb.Add
 	Unfollowed    Commit = "unfollowed"      // by something that could not be followed
 	NoTransaction Commit = "no transaction"  // neither a write nor a use of the transaction was found
 )
@@ -339,8 +341,8 @@ type Write struct {
 	Fresh []string
 	// Tx reports whether the row is known to be written in the claim's transaction.
 	Tx bool
-	// Document reports whether Table is a collection of MongoDB.
-	Document bool `json:",omitzero"`
+	// Inserts is "document" if Table is a collection of MongoDB, [Item] on DynamoDB, and empty for a row.
+	Inserts string `json:",omitzero"`
 }
 
 // SomeColumn stands for a column that is not known.

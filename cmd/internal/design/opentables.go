@@ -20,6 +20,9 @@ type inserts struct {
 func (f Facts) tables() (all []inserts) {
 	for _, one := range f.Actions {
 		for _, write := range one.Writes {
+			if write.Is.Inserts == Item { // no index can stop a second
+				continue
+			}
 			at := slices.IndexFunc(all, func(held inserts) bool { return strings.EqualFold(held.table, write.Is.Table) })
 			if at < 0 {
 				at, all = len(all), append(all, inserts{table: write.Is.Table, careful: true})
@@ -82,9 +85,9 @@ func (f Facts) sharedNames() (names []string) {
 }
 
 func (f Facts) sharedTables() (found []Finding) {
-	unseen := "no unique index stops the second " + f.ByStore("row", "document")
+	unseen := "no unique index stops the second " + f.ByData("row", "document")
 	if !f.looked() {
-		unseen = "no known unique index stops the second " + f.ByStore("row", "document")
+		unseen = "no known unique index stops the second " + f.ByData("row", "document")
 	}
 	var unsaid []inserts
 	for _, one := range f.shared() {

@@ -137,8 +137,8 @@ func (f Facts) once() []Question {
 		return nil
 	}
 	return []Question{{ID: "once", Example: shared[0] + ": order_id",
-		Text:    fmt.Sprintf("Several handlers write to %s. Which %s must be unique?", strings.Join(shared[:min(len(shared), few)], ", "), f.ByStore("columns", "fields")),
-		Assumed: "any number of " + f.ByStore("rows", "documents")}}
+		Text:    fmt.Sprintf("Several handlers write to %s. Which %s must be unique?", strings.Join(shared[:min(len(shared), few)], ", "), f.ByData("columns", "fields")),
+		Assumed: "any number of " + f.ByData("rows", "documents")}}
 }
 
 // stack asks what a system is built of that has no program here.

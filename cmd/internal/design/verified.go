@@ -85,7 +85,7 @@ func (f Facts) unverified() (all []document.Paragraph) {
 	}{
 		{commits(NoTransaction), commit, "**That the effects of %s commit with the claim.** No write was found, and no use of its transaction."},
 		{commits(Unfollowed), commit, "**That the writes of %s commit with the claim.** They could not be followed to its transaction. " +
-			f.ByStore("`postgres.GuardPool` checks this in tests.", "Each must be given the handler’s context.")},
+			f.ByStore("`postgres.GuardPool` checks this in tests.", "Each must be given the handler’s context.", "Each must be given to `dynamodb.Add`.")},
 		{wired(ByName), wiring, "**That the consumer protects the handler in %s.** They have the same name, but no link between them was found."},
 		{wired(SomeConsumer), wiring, "**Which consumer protects %s.** `OnHandle` selects it at run time."},
 		{wired(NoHandler), wiring, "**What is protected by %s.** No handler was found."},
@@ -124,11 +124,13 @@ func (f Facts) reliesOn() document.Paragraph {
 func (f Facts) outside() []Finding {
 	apart := f.which(func(one Action) bool { return one.Guard.Is == Transaction && one.Commit.Is == Apart })
 	stray := f.which(func(one Action) bool { return one.Guard.Is == Transaction && one.Commit.Is == OtherContext })
+	sentBy := f.which(func(one Action) bool { return one.Guard.Is == Transaction && one.Commit.Is == ByClient })
 	direct := f.which(func(one Action) bool { return one.Guard.Is == Transaction && one.Sends(Directly) })
 	return slices.Concat(
 		about("pool-in-handler", apart, commit, "**Writes go through a pool in %s.** They commit without the claim, and a redelivery repeats them. Write through the claim’s transaction."),
 		about("other-context", stray, commit, "**Writes lack the handler’s context in %s.** They commit without the claim, and a redelivery repeats them. Unless that is meant, pass its context to the driver."),
-		about("publishes-directly", direct, sent(Directly), "**Messages are published outside the transaction in %s.** If COMMIT fails, they announce what has not happened, and are sent again. Publish through the outbox."),
+		about("by-client", sentBy, commit, "**Writes go through the client in %s.** A redelivery repeats them, unless `dynamodb.Guard` refuses them. Give them to `dynamodb.Add`."),
+		about("publishes-directly", direct, sent(Directly), f.Worded("**Messages are published outside the transaction in %s.** If COMMIT fails, they announce what has not happened, and are sent again. Publish through the outbox.")),
 	)
 }
 
@@ -151,7 +153,7 @@ func (f Facts) unrelayed() []Finding {
 
 func (f Facts) publishes() document.Paragraph {
 	some := f.which(func(one Action) bool { return one.Sends(Outbox) })
-	return sentence(some, sent(Outbox), "**Messages are published only after COMMIT.** Those of %s go [through the outbox](#effects).", these(called(some)...))
+	return sentence(some, sent(Outbox), f.Worded("**Messages are published only after COMMIT.** Those of %s go [through the outbox](#effects)."), these(called(some)...))
 }
 
 // unguarded says that nothing protects some actions: as a fact if a person has said so, and otherwise as all that

@@ -27,12 +27,18 @@ import (
 // mongoShop has every kind of action, on MongoDB.
 func mongoShop() design.Plan {
 	facts := designtest.Shop()
-	facts.Database.Is, facts.MongoStore = design.MongoDB, design.Fact[bool]{Is: true, From: facts.Database.From}
+	facts.Database.Is, facts.Store = design.MongoDB, design.Fact[design.Store]{Is: design.Store{Name: design.MongoDB}, From: facts.Database.From}
 	for _, one := range facts.Actions {
 		for i := range one.Writes {
-			one.Writes[i].Is.Document, one.Writes[i].Is.Conflict = true, false
+			one.Writes[i].Is.Inserts, one.Writes[i].Is.Conflict = "document", false
 		}
 	}
+	return design.New(design.Merge(facts))
+}
+
+func planOf(t *testing.T, folder string) design.Plan {
+	facts, err := program.Read(folder)
+	require.NoError(t, err)
 	return design.New(design.Merge(facts))
 }
 
@@ -44,9 +50,7 @@ func markdownOf(t *testing.T, plan design.Plan) string {
 
 func TestMongoDB_TheDocumentHasNoWordOfPostgres(t *testing.T) {
 	t.Parallel()
-	facts, err := program.Read("../../../examples/mongodb")
-	require.NoError(t, err)
-	example := design.New(design.Merge(facts))
+	example := planOf(t, "../../../examples/mongodb")
 	foreign := regexp.MustCompile(`(?i).*(postgres|sql|pgx|pg_|on conflict|oncebox bench|\b(ddl|tables?|rows?|pool|primary keys?)\b).*`)
 	for _, plan := range []design.Plan{example, mongoShop()} {
 		for _, plan.Brief = range []bool{true, false} {
@@ -69,10 +73,15 @@ const fieldsColumn, indexesColumn, shardKeyColumn = 2, 3, 4
 
 // described returns the lines of a column, by collection.
 func described(t *testing.T, column int) map[string][]string {
+	return listed(t, mongoShop(), "collections", column)
+}
+
+// listed returns the lines of a column in a section's table, by the first column.
+func listed(t *testing.T, plan design.Plan, id string, column int) map[string][]string {
 	found := make(map[string][]string)
-	for _, section := range chapters.Write(mongoShop(), time.Time{}).Sections {
+	for _, section := range chapters.Write(plan, time.Time{}).Sections {
 		for _, block := range section.Blocks {
-			if table, is := block.(document.Table); is && section.ID == "collections" {
+			if table, is := block.(document.Table); is && section.ID == id {
 				for _, row := range table.Rows {
 					found[row.Cells[0].String()] = strings.FieldsFunc(row.Cells[column].String(), func(r rune) bool { return r == '\n' })
 				}

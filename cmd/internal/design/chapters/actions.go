@@ -131,7 +131,8 @@ func doubled(plan design.Plan, a design.Action) document.Text {
 		return !stopped && (!one.Conflict || random(one))
 	})
 	if len(rows) > 0 {
-		twice = append(twice, document.Textf(plan.ByStore("a second row in %s", "a second document in %s (unless a unique index refuses it)"), all(rows)))
+		unless := map[string]string{"document": " (unless a unique index refuses it)", design.Item: " (unless it has the key of the first)"}
+		twice = append(twice, document.Textf("a second %s in %s%s", a.Writes[0].Is.Noun(), all(rows), unless[a.Writes[0].Is.Noun()]))
 	}
 	if rows := tablesOf(a, func(one design.Write) bool {
 		_, stopped := plan.Stops(design.Fact[design.Write]{Is: one})
@@ -219,7 +220,7 @@ func afterCrash(a design.Action) document.Text {
 		if a.SelfGuarded() {
 			return plain(comesAgain(a))
 		}
-		return document.Textf("nothing was written; %s", comesAgain(a))
+		return document.Textf("nothing was committed; %s", comesAgain(a))
 	case design.Repeat:
 		if a.Recovery.Is.Window > 0 {
 			return document.Textf("runs again under the same key, for %s; after that an operator decides", span(a.Recovery.Is.Window))

@@ -2,6 +2,7 @@ package chapters
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/oncebox/oncebox/cmd/internal/design"
 	"github.com/oncebox/oncebox/cmd/internal/document"
@@ -35,10 +36,15 @@ func ownFacts(plan design.Plan, id string) bool {
 	return !slices.Contains([]string{"metrics", "tests", "runbook", "files"}, id)
 }
 
+// storePage links to the manual's page on a store other than PostgreSQL.
+func storePage(plan design.Plan) string {
+	return "[" + plan.Store.Is.Name + "](" + manual + strings.ToLower(plan.Store.Is.Name) + ".md)"
+}
+
 // shorten removes the general sections, and leads the links to them into the manual.
 func shorten(plan design.Plan, written *document.Document) {
 	written.Sections = slices.DeleteFunc(written.Sections, func(one document.Section) bool { return !ownFacts(plan, one.ID) })
-	store := plan.ByStore("", "Its page on [MongoDB]("+manual+"mongodb.md) says what differs on this store. ")
+	store := plan.ByStore("", "Its page on "+storePage(plan)+" says what differs on this store. ")
 	written.Sections = append(written.Sections, document.Section{
 		ID: "general", Title: "What holds for every system", Page: testsPage, Unnumbered: true, Summary: "Links to the manual of oncebox",
 		Blocks: []document.Block{document.Paragraph{Text: document.Textf(

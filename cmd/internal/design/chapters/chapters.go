@@ -24,7 +24,7 @@ func Write(plan design.Plan, date time.Time) document.Document {
 	written.Points = open
 	for _, section := range []func(design.Plan) (document.Section, bool){
 		actionsSection, effectsSection, keysSection, fingerprintsSection, requestsSection, concurrencySection, failureSection,
-		collectionsSection, providersSection, sagasSection, securitySection, mistakesSection, metricsSection, testsSection, buildOrderSection,
+		collectionsSection, itemsSection, providersSection, sagasSection, securitySection, mistakesSection, metricsSection, testsSection, buildOrderSection,
 		func(design.Plan) (document.Section, bool) { return more, len(more.Blocks) > 0 },
 		runbookSection, filesSection,
 	} {

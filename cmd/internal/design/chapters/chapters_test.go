@@ -191,7 +191,7 @@ func TestWrite_AProgramThatUsesNothingYetGetsWhatShouldBe(t *testing.T) {
 		"No oncebox consumer was found.",
 		"planned: the header Idempotency-Key", "planned: the event’s id",
 		"planned: runs again under the same key, for 5 h 30 min", // PayPal's memory is the shortest
-		"planned: an operator decides", "planned: nothing was written; the message is redelivered", "planned: another process resumes",
+		"planned: an operator decides", "planned: nothing was committed; the message is redelivered", "planned: another process resumes",
 		"to be chosen according to its effects", // of what does nothing that can be seen
 		"when a process dies, the next attempt may repeat all the work", "Clean-up is required, too",
 	} {

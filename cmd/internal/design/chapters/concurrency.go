@@ -14,7 +14,7 @@ const recoveryPage = "03-concurrency-and-recovery"
 func concurrencySection(plan design.Plan) (document.Section, bool) {
 	section := document.Section{
 		ID: "concurrency", Title: "Concurrency", Page: recoveryPage,
-		Summary: "Time limits and retention, and the constraints that prevent duplicate " + plan.ByStore("rows", "documents"),
+		Summary: "Time limits and retention, and the constraints that prevent duplicate " + plan.ByStore("rows", "documents", "claims"),
 	}
 	whole := plan
 	plan, section.Blocks = built(plan)
@@ -57,15 +57,17 @@ func concurrencySection(plan design.Plan) (document.Section, bool) {
 	if len(table.Rows) > 0 {
 		section.Blocks = slices.Concat(section.Blocks, general(plan, document.Paragraph{Text: document.Textf("The timeout limits one run. The retention is how long a key is kept.")}), []document.Block{table})
 	}
-	if len(table.Rows) > 0 && !elsewhere(plan) && !plan.Brief {
+	if len(table.Rows) > 0 && !elsewhere(plan) && !plan.Brief && !plan.Expires() {
 		clock := "The age of a key is measured by PostgreSQL’s clock, not by the clocks of the processes."
 		if len(those(plan, leased)) > 0 {
 			clock = "Leases and keys expire by PostgreSQL’s clock. A process with a wrong clock can neither take a lease early nor keep it too long."
 		}
 		section.Blocks = append(section.Blocks, document.Paragraph{Text: plan.Textf(clock)})
 	}
-	if plan.OnMongoDB() {
+	if plan.On(design.MongoDB) {
 		section.Blocks = append(section.Blocks, mongoConcurrency(plan)...)
+	} else if plan.Expires() {
+		section.Blocks = append(section.Blocks, itemsConcurrency(plan)...)
 	}
 	if plan.Runs.Is == design.SeveralRegions {
 		section.Blocks = append(section.Blocks, document.Paragraph{From: plan.Runs.From, Text: because(document.Textf(

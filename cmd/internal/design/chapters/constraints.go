@@ -16,6 +16,9 @@ func constraints(plan design.Plan) []document.Block {
 	if elsewhere(plan) {
 		blocks = elsewhereConstraints(plan)
 	}
+	if !plan.HasIndexes() {
+		return append(blocks, withoutIndexes(plan)...)
+	}
 	var missing, there []design.Fact[design.Unique]
 	for _, one := range plan.Once {
 		switch {
@@ -61,7 +64,7 @@ func ownConstraints(plan design.Plan, others bool) []document.Block {
 			used = append(used, mono(plan.ByStore(one.name, one.collection)))
 		}
 	}
-	if len(used) == 0 {
+	if len(used) == 0 || plan.Expires() {
 		return nil
 	}
 	text := plan.Textf(plan.ByStore(verb(len(used), "The primary key %s allows", "The primary keys %s allow"), "The `_id` of %s allows")+
@@ -78,9 +81,9 @@ func missingIndexes(plan design.Plan, missing []design.Fact[design.Unique]) []do
 	blocks := []document.Block{
 		document.Paragraph{From: fromOnce(missing), Text: document.Textf(
 			"There must be only %s, but no unique index is known to enforce that. First look for duplicates, which would make the index build fail:", all(rowsOf(plan, missing)))},
-		document.Code{Language: plan.ByStore("sql", "js"), Text: look},
+		document.Code{Language: plan.ByData("sql", "js"), Text: look},
 		document.Paragraph{Text: document.Textf("Resolve them, then run:")},
-		document.Code{Language: plan.ByStore("sql", "js"), Text: create},
+		document.Code{Language: plan.ByData("sql", "js"), Text: create},
 	}
 	return append(blocks, refused(plan, missing)...)
 }
@@ -110,7 +113,7 @@ func refused(plan design.Plan, missing []design.Fact[design.Unique]) []document.
 		return nil
 	}
 	text := plan.Textf("From then on a second row is an error in %s. Where the row may already exist, "+
-		plan.ByStore("handle the conflict in the `INSERT`", "use an upsert"), called(writers))
+		plan.ByData("handle the conflict in the `INSERT`", "use an upsert"), called(writers))
 	if onPostgres(plan) {
 		text = append(text, document.Textf(": %s", either(conflicts))...)
 	}
@@ -119,7 +122,7 @@ func refused(plan design.Plan, missing []design.Fact[design.Unique]) []document.
 
 // indexes returns the SQL that finds duplicate rows, and the SQL that creates the unique indexes.
 func indexes(plan design.Plan, missing []design.Fact[design.Unique]) (looks, creates string) {
-	if plan.OnMongoDB() {
+	if plan.On(design.MongoDB) {
 		return mongoIndexes(missing)
 	}
 	concurrently := ""
@@ -167,7 +170,7 @@ func undecidedTables(plan design.Plan, open []design.Fact[design.Write]) []docum
 	_, create := indexes(plan, likely)
 	return []document.Block{
 		document.Paragraph{From: from, Text: document.Textf("%s To allow only %s, run:", text, all(rowsOf(plan, likely)))},
-		document.Code{Language: plan.ByStore("sql", "js"), Text: create},
+		document.Code{Language: plan.ByData("sql", "js"), Text: create},
 	}
 }
 
@@ -175,7 +178,7 @@ func undecidedTables(plan design.Plan, open []design.Fact[design.Write]) []docum
 func undecided(plan design.Plan) (found []design.Fact[design.Write]) {
 	for _, a := range plan.Actions {
 		for _, one := range a.Writes {
-			if _, stopped := plan.Stops(one); !stopped && !slices.ContainsFunc(plan.Once, func(u design.Fact[design.Unique]) bool { return u.Is.Table == one.Is.Table }) &&
+			if _, stopped := plan.Stops(one); !stopped && one.Is.Inserts != design.Item && !slices.ContainsFunc(plan.Once, func(u design.Fact[design.Unique]) bool { return u.Is.Table == one.Is.Table }) &&
 				!slices.ContainsFunc(found, func(w design.Fact[design.Write]) bool { return w.Is.Table == one.Is.Table }) {
 				found = append(found, one)
 			}

@@ -82,6 +82,10 @@ func commits(a design.Action) document.Text {
 		return plain("on their own, with another context")
 	case how == design.OtherContext:
 		return plain("without the claim, with another context").Toned(document.Bad)
+	case how == design.ByClient && a.Guard.Is == design.Lease:
+		return plain("on their own, through the client")
+	case how == design.ByClient:
+		return plain("without the claim, through the client").Toned(document.Bad)
 	}
 	return notVerified
 }
@@ -102,7 +106,7 @@ func published(plan design.Plan) []document.Block {
 				kind = mono(one.Is.Type)
 			}
 			ordered = ordered || one.Is.Order != "" && one.Is.Order != design.Unordered
-			table.Rows = append(table.Rows, document.Row{From: one.From, Cells: []document.Text{mono(a.Name), topic, kind, way(one.Is), order(one.Is)}})
+			table.Rows = append(table.Rows, document.Row{From: one.From, Cells: []document.Text{mono(a.Name), topic, kind, way(plan, one.Is), order(one.Is)}})
 		}
 	}
 	if len(table.Rows) == 0 {
@@ -117,16 +121,16 @@ func published(plan design.Plan) []document.Block {
 		text = document.Textf("No relay was found in the program.").Toned(document.Risky)
 	}
 	if ordered {
-		text = document.Textf("%s Messages with the same ordering key keep [the order of their commits]("+manual+"outbox.md#order), if their transactions %s.",
-			text, plan.ByStore("lock the same row or key", "change the same document or lock the same key"))
+		text = document.Textf("%s Messages with the same ordering key keep [the order of their commits]("+manual+"outbox.md#order)%s.",
+			text, plan.ByStore(", if their transactions lock the same row or key", ", if their transactions change the same document or lock the same key", ""))
 	}
 	return append(blocks, document.Paragraph{Text: text, From: placesOf(plan.Relays)})
 }
 
-func way(of design.Publication) document.Text {
+func way(plan design.Plan, of design.Publication) document.Text {
 	switch of.Via {
 	case design.Outbox:
-		return plain("after COMMIT, through the outbox")
+		return plan.Textf("after COMMIT, through the outbox")
 	case design.Forwarder:
 		return plain("through the outbox of Watermill’s Forwarder")
 	case design.Directly:

@@ -17,7 +17,7 @@ func failureSection(plan design.Plan) (document.Section, bool) {
 	mixed := len(those(plan, bare)) < len(plan.Actions)
 	table := document.Table{Columns: []string{"Action", "Point of failure", "What is left", "Recovery"}}
 	for _, one := range alike(plan.Actions, func(a design.Action) (cells []document.Text) {
-		all := fates(a)
+		all := fates(plan, a)
 		for i, one := range all {
 			if i == len(all)-1 && slices.ContainsFunc(a.Recovery.From, func(s document.Source) bool { return s.By == document.Person }) {
 				one.then = because(one.then, a.Recovery.Why)
@@ -58,8 +58,8 @@ func failureSection(plan design.Plan) (document.Section, bool) {
 		section.Blocks = append(section.Blocks, document.Paragraph{Text: document.Textf(
 			"**A slow process keeps its lease** by renewing it. A process that resumes after another has taken over is fenced: its writes are rejected.")})
 	}
-	if plan.OnMongoDB() {
-		section.Blocks = append(section.Blocks, document.Paragraph{From: plan.MongoStore.From, Text: document.Textf(
+	if plan.On(design.MongoDB) {
+		section.Blocks = append(section.Blocks, document.Paragraph{From: plan.Store.From, Text: document.Textf(
 			"**A transaction outlives its process,** and holds its claim and its documents. " + mongoDeaths)})
 	}
 	if happens(plan, unknownEnd) {
@@ -69,7 +69,7 @@ func failureSection(plan design.Plan) (document.Section, bool) {
 	if len(those(plan, design.Action.SelfGuarded)) < len(plan.Actions) {
 		section.Blocks = append(section.Blocks, cleanup(plan))
 	}
-	if plan.OnMongoDB() {
+	if plan.On(design.MongoDB) {
 		section.Blocks = append(section.Blocks, document.Paragraph{Text: document.Textf(
 			"**Never add a TTL index.** It would delete claims that a backlog or a dead letter still needs.")})
 	}
@@ -77,7 +77,11 @@ func failureSection(plan design.Plan) (document.Section, bool) {
 }
 
 // fates are the places in which an action's process can die.
-func fates(a design.Action) []fate {
+func fates(plan design.Plan, a design.Action) []fate {
+	skew := plan.Store.Is.SkewBuffer
+	if a.Lease.Is += skew.Is; plan.On(design.DynamoDB) && !skew.Known() {
+		a.Lease.From = nil
+	}
 	lease := plain("When its lease has expired")
 	if a.Lease.Known() {
 		lease = document.Textf("After %s", span(a.Lease.Is))
@@ -105,10 +109,12 @@ func fates(a design.Action) []fate {
 			}
 			again = append(again, plain(".")...)
 		}
-		return []fate{
-			{plain("before COMMIT"), plain("nothing"), document.Textf("%s. Then it takes effect.", upperFirst(comesAgain(a)))},
-			{plain("after COMMIT"), left, again},
+		before := fate{plan.Textf("before COMMIT"), plain("nothing"), document.Textf("%s. Then it takes effect.", upperFirst(comesAgain(a)))}
+		if plan.On(design.DynamoDB) && a.Guard.Is != design.Own {
+			before.left = plain("a marker on its claim")
+			before.then = document.Textf("%s. It takes effect once the marker has [run out](#concurrency).", upperFirst(comesAgain(a)))
 		}
+		return []fate{before, {plan.Textf("after COMMIT"), left, again}}
 	case design.Repeat:
 		return repeated(a, lease, record)
 	case design.Ask:
@@ -141,6 +147,8 @@ func doubted(a design.Action) document.Text {
 		return plain("its writes through the pool stay").Toned(document.Bad)
 	case a.Commit.Is == design.OtherContext:
 		return plain("its writes with another context stay").Toned(document.Bad)
+	case a.Commit.Is == design.ByClient:
+		return plain("its writes through the client stay").Toned(document.Bad)
 	}
 	return plain("whether its writes are rolled back is not verified").Toned(document.Risky)
 }

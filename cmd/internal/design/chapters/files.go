@@ -19,9 +19,9 @@ func filesSection(plan design.Plan) (document.Section, bool) {
 		intro = append(intro, document.Textf(" First `go get github.com/oncebox/oncebox`.")...)
 	}
 	summary := "Generated files: the protection of each action, fingerprints, tests, tables, alerts and clean-up"
-	if plan.OnMongoDB() {
-		summary = "Generated files: alerts and clean-up"
-		intro = append(intro, document.Textf(" Go code, tests and a schema are not generated for MongoDB.")...)
+	if plan.Store.Known() {
+		summary = plan.ByStore("", "Generated files: alerts and clean-up", "Generated files: alerts")
+		intro = append(intro, document.Textf(" Go code, tests and a schema are not generated for %s.", plan.Store.Is.Name)...)
 	} else if !elsewhere(plan) {
 		intro = append(intro, document.Textf(" They compile, and their tests pass on a real PostgreSQL. Put your handlers into `handlers_test.go`.")...)
 	}

@@ -151,7 +151,7 @@ func flowWordsOf(action design.Action) flowWords {
 			},
 		}
 	case action.Kind != design.Message: // the program asks, and gets errors
-		return flowWords{
+		said := flowWords{
 			start: "a call with a key", run: "run the function",
 			reused: "error: key reused", replay: "replay: the first answer", refusal: "error: failed before",
 			unknown: "error: unresolved", expired: "error: expired", busy: "error: busy", asked: "error: unresolved",
@@ -160,6 +160,10 @@ func flowWordsOf(action design.Action) flowWords {
 				{"no effect", "released", drawing.Plain}, {"else, crash", "next attempt takes over", drawing.Plain},
 			},
 		}
+		if action.Guard.Is == design.Transaction {
+			said.replay, said.ends = "replay: not run again", []flowEnd{{"success", "COMPLETED", drawing.Good}, {"error, crash", "rolled back", drawing.Plain}}
+		}
+		return said
 	}
 	said := flowWords{
 		start: "a message with a key", run: "run the handler",

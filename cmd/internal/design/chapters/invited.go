@@ -57,13 +57,16 @@ func invitedMistakes(plan design.Plan) (invited []mistake) {
 		if len(from) == 0 {
 			from = builtWith(plan, path.Base(one.module))
 		}
-		if len(from) > 0 && (one.rule != "pool-in-handler" || !plan.OnMongoDB()) {
-			invited = append(invited, mistake{document.Textf(one.name), document.Textf(one.then), document.Textf(one.here), from, one.rule})
+		if len(from) > 0 && (one.rule != "pool-in-handler" || !plan.Store.Known()) {
+			invited = append(invited, mistake{document.Textf(one.name), document.Textf(one.then), plan.Textf(one.here), from, one.rule})
 		}
 	}
 	invited = append(invited, payingMistakes(plan)...)
-	if plan.OnMongoDB() {
+	switch plan.Store.Is.Name {
+	case design.MongoDB:
 		return append(invited, mongoMistakes(plan)...)
+	case design.Redis, design.DynamoDB:
+		return append(invited, storeMistakes(plan, itemsMistakes[plan.Store.Is.Name])...)
 	}
 	return append(invited, mistake{
 		name: document.Textf("Catching a unique violation"),
@@ -71,6 +74,14 @@ func invitedMistakes(plan design.Plan) (invited []mistake) {
 		here: document.Textf("Write `ON CONFLICT DO NOTHING`. A handler that hides such an error fails before COMMIT."),
 		from: plan.Database.From,
 	})
+}
+
+// storeMistakes takes for each its name, its consequence, and what to do.
+func storeMistakes(plan design.Plan, all [][3]string) (invited []mistake) {
+	for _, one := range all {
+		invited = append(invited, mistake{name: plain(one[0]), then: document.Textf(one[1]), here: document.Textf(one[2]), from: plan.Store.From})
+	}
+	return invited
 }
 
 // payingMistakes are about calls to providers.
@@ -89,7 +100,7 @@ func payingMistakes(plan design.Plan) []mistake {
 	outside := some(calls, func(a design.Action) bool { return a.Guard.Is == design.Lease })
 	call := mistake{
 		name: document.Textf("A call to a provider inside a transaction"),
-		then: document.Textf("The card is charged, COMMIT fails, and the next attempt charges it again."),
+		then: plan.Textf("The card is charged, COMMIT fails, and the next attempt charges it again."),
 		here: document.Textf("Protect %s with a lease instead of a transaction.", called(calls)),
 		from: sources(calls, from),
 	}

@@ -21,7 +21,7 @@ func keysSection(plan design.Plan) (document.Section, bool) {
 	}) {
 		table.Rows = append(table.Rows, one.row(func(a design.Action) []document.Source { return once(a.Key.From, a.Scope.From) }))
 	}
-	primary := "A digest of key, action and scope is the " + plan.ByStore("primary key of its row.", "`_id` of its document.")
+	primary := "A digest of key, action and scope is the " + plan.ByStore("primary key of its row.", "`_id` of its document.", "name of its entry in Redis.", "partition key of its item.")
 	if elsewhere(plan) {
 		primary = "Key, action and scope are the primary key of its row."
 	}

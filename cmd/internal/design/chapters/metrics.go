@@ -97,7 +97,7 @@ func effectMetrics(plan design.Plan, actions []design.Action) []metric {
 	})
 	timed := func(a design.Action) []document.Source { return a.Timeout.From }
 	grows := metric{
-		name: "idempotency_store_size", kind: "gauge", is: true, then: partitions,
+		name: "idempotency_store_size", kind: "gauge", is: !plan.Expires(), then: partitions,
 		tell:  document.Textf("no clean-up for %s", kept.seconds()),
 		wake:  document.Textf("none for %s", grown.seconds()),
 		means: plan.Textf("the tables grow"),

@@ -113,7 +113,9 @@ func commonMistakes(plan design.Plan) (common []mistake) {
 	if len(those(plan, owned)) > 0 {
 		ends = "Leases expire and idle transactions time out, by the database’s clock."
 	}
-	if plan.OnMongoDB() {
+	if plan.Expires() {
+		ends = plan.Worded("What a dead process holds runs out, by [PostgreSQL’s clock](#concurrency).")
+	} else if plan.On(design.MongoDB) {
 		ends = "The transaction of a dead process is [ended](#partial-failure) without comparing clocks."
 		if len(those(plan, owned)) > 0 {
 			ends += " Leases expire by the database’s clock."
@@ -149,8 +151,8 @@ func commonMistakes(plan design.Plan) (common []mistake) {
 		either("Check what they contain: [security](#security).", "Encrypt them, or store only their status."),
 		sources(unsealed, func(a design.Action) []document.Source { return a.Answers.From }))
 	grown := document.Textf("The table and its indexes grow without limit, and lookups slow down.")
-	if plan.OnMongoDB() {
-		grown = document.Textf("The collections and their indexes grow without limit.")
+	if plan.Store.Known() {
+		grown = plain(plan.ByStore("", "The collections and their indexes grow without limit.", "The server’s memory fills up.", "The table grows without limit."))
 	} else if ours {
 		grown = document.Textf("A million keys a day take %d GB a year.", claimBytes*365/1000)
 	}
@@ -162,6 +164,9 @@ func commonMistakes(plan design.Plan) (common []mistake) {
 func unique(plan design.Plan) (document.Text, []document.Source) {
 	if elsewhere(plan) {
 		return document.Textf("Insert the key first, and let the primary key reject the duplicate."), nil
+	}
+	if plan.Expires() {
+		return document.Textf("A claim is written only if there is none, in one step."), nil
 	}
 	key := plan.ByStore("The primary key", "The `_id`")
 	var held []document.Text
@@ -193,7 +198,9 @@ func swept(plan design.Plan) document.Text {
 	switch {
 	case elsewhere(plan):
 		return document.Textf("Delete expired rows every hour, in small batches. Above a million a day, use daily tables and truncate them.")
-	case plan.OnMongoDB() && plan.Sweeps.Known():
+	case plan.Expires():
+		return document.Textf("They [expire](#partial-failure) by themselves.")
+	case plan.On(design.MongoDB) && plan.Sweeps.Known():
 		return document.Textf("[Clean-up](#partial-failure) deletes them in batches, without a TTL index.")
 	case plan.Sweeps.Is == "sweeper":
 		return document.Textf("Clean-up runs every %s. Claims with a stable time are stored in daily tables, each emptied at once.", span(sweptEvery))

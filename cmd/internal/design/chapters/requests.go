@@ -53,7 +53,9 @@ func requestsSection(plan design.Plan) (document.Section, bool) {
 func requests(plan design.Plan, within, outside []design.Action) []document.Block {
 	said := []document.Block{document.Paragraph{Text: document.Textf(
 		"**The database picks one winner.** Each attempt inserts a claim, " +
-			plan.ByStore("a row whose primary key identifies the intent, with `INSERT … ON CONFLICT DO NOTHING`. ", "a document whose `_id` identifies the intent. ") +
+			plan.ByStore("a row whose primary key identifies the intent, with `INSERT … ON CONFLICT DO NOTHING`. ", "a document whose `_id` identifies the intent. ",
+				"an entry whose name identifies the intent, by a script that writes only if there is none. ",
+				"an item whose key identifies the intent, on the condition `attribute_not_exists`. ") +
 			"However many attempts arrive at once, only one insert succeeds.")}}
 	if len(those(plan, func(a design.Action) bool { return a.Fingerprint.Is })) > 0 {
 		said = append(said, document.Paragraph{Text: document.Textf(
@@ -67,7 +69,7 @@ func requests(plan design.Plan, within, outside []design.Action) []document.Bloc
 			From: sources(within, func(a design.Action) []document.Source { return a.Guard.From }),
 		})
 	}
-	if len(outside) > 0 && plan.OnMongoDB() {
+	if len(outside) > 0 && plan.Store.Known() {
 		said = append(said, document.Paragraph{
 			Text: document.Textf("**A lease keeps other processes out** while %s %s running. Once it expires, another process may take over with a write "+
 				"that succeeds only if the record is unchanged. Only one can win, and the previous owner’s writes are rejected.",

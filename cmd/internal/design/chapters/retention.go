@@ -16,7 +16,7 @@ func tooLate(plan design.Plan) (text document.Text) {
 		return len(those(plan, func(a design.Action) bool { return of(kinds...)(a) && a.Retention.Known() })) > 0
 	}
 	if kept(design.Request) {
-		text = append(text, document.Textf("A request whose key has expired does not run again: for another %s it is refused with status 410.", span(refusedFor))...)
+		text = append(text, document.Textf("A request whose key has expired does not run again: for %s it is refused with status 410.", refusal(plan))...)
 	}
 	if kept(design.Message) {
 		if len(text) > 0 {
@@ -25,6 +25,17 @@ func tooLate(plan design.Plan) (text document.Text) {
 		text = append(text, removed(plan)...)
 	}
 	return text
+}
+
+// refusal says for how long an expired key is refused.
+func refusal(plan design.Plan) string {
+	switch grace := plan.Store.Is.Grace; {
+	case grace.Known():
+		return "another " + span(grace.Is)
+	case plan.Expires():
+		return "the store’s grace period"
+	}
+	return "another " + span(refusedFor)
 }
 
 // removed says what becomes of messages whose keys may have been removed.
@@ -68,6 +79,11 @@ func cleanup(plan design.Plan) document.Paragraph {
 	switch {
 	case elsewhere(plan):
 		said.Text = document.Textf("**Clean-up.** Every hour, delete the rows that are past `expires_at` and not PROCESSING, a thousand at a time. PROCESSING rows must stay until they are recovered.")
+		return said
+	case plan.Expires():
+		said.Text = document.Textf("**Clean-up needs no sweeper.** A key is kept for its retention and %s. Then %s "+
+			"Unless its outcome is open or it has a dead letter, that happens even while a consumer is down.", refusal(plan),
+			plan.ByStore("", "", "Redis deletes it.", "the table’s TTL deletes it, which may take days."))
 		return said
 	case plan.Sweeps.Is == "sweeper":
 		said.Text = plan.Textf("**Clean-up.** A `Sweeper` in the program removes expired rows, in batches.")

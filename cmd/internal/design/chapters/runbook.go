@@ -39,9 +39,11 @@ func runbookSection(plan design.Plan) (document.Section, bool) {
 			"`oncebox top` shows current activity, and `oncebox stuck` lists what needs an operator. Commands that change data record who ran them and why; " +
 				"`--dry-run` only previews the change. For details, see [operations](" + guide + ").")})
 	}
-	if plan.OnMongoDB() {
+	if plan.On(design.MongoDB) {
 		section.Blocks = append(section.Blocks, document.Paragraph{Text: document.Textf(
 			"Use [the command for MongoDB](" + manual + "mongodb.md#operating), which reads `ONCEBOX_MONGODB_URL`.")})
+	} else if plan.Store.Known() {
+		section.Blocks = append(section.Blocks, document.Paragraph{Text: document.Textf("The page on " + storePage(plan) + " says how to run the commands on this store.")})
 	}
 	for _, one := range entries {
 		if !happens(plan, one.id) {
@@ -107,6 +109,8 @@ func nightly(plan design.Plan) []entry {
 	}
 }
 
+const heldOpen = "a transaction is held open, which the database ends automatically"
+
 // stuckEntry is about leases, or about transactions where there are no leases.
 func stuckEntry(plan design.Plan) entry {
 	one := entry{
@@ -116,9 +120,11 @@ func stuckEntry(plan design.Plan) entry {
 		do:   after("The next attempt takes it over automatically.", plan),
 		over: document.Textf("`oncebox stuck` prints `none`."),
 	}
-	if !happens(plan, unknownEnd) && plan.OnMongoDB() {
-		one.sign = document.Textf("A transaction holds its claim, and its messages wait. A process ends its own once it is idle for 1.25 times `HandlerTimeout`. " + mongoDeaths)
-		one.look = "oncebox top\noncebox doctor"
+	if !happens(plan, unknownEnd) && plan.Store.Known() {
+		one.sign = document.Textf(plan.ByStore("",
+			"A transaction holds its claim, and its messages wait. A process ends its own once it is idle for 1.25 times `HandlerTimeout`. "+mongoDeaths,
+			"A claim has a marker, and its duplicates wait. "+markerLasts))
+		one.look = plan.ByStore("", "oncebox top\noncebox doctor", "oncebox top")
 		one.do = document.Textf("Nothing has to be ended by hand: the work is rolled back and retried. Find out why handlers hang or processes die.")
 		one.over = document.Textf("`idempotency_lock_timeouts_total` stops increasing.")
 	} else if !happens(plan, unknownEnd) {
@@ -128,7 +134,8 @@ func stuckEntry(plan design.Plan) entry {
 		one.over = document.Textf("the query finds nothing.")
 	}
 	if actions, _ := protected(plan); happens(plan, unknownEnd) && len(some(actions, goes(design.RollBack))) > 0 {
-		one.do = append(one.do, document.Textf(" If no record is listed, a transaction is held open, which the database ends automatically.")...)
+		one.do = append(one.do, document.Textf(" If no record is listed, %s.",
+			plan.ByStore(heldOpen, heldOpen, "a claim has a marker, which runs out by itself"))...)
 	}
 	return one
 }
@@ -153,6 +160,10 @@ func seldom(plan design.Plan) []entry {
 	if sagas := those(plan, of(design.Saga)); len(sagas) == 1 {
 		saga = " " + shellWord(registered(sagas[0]))
 	}
+	redrive, again := "\noncebox dead redrive --consumer "+shellWord(consumerOf(plan))+" --why \"the cause is fixed\"", "A redrive runs nothing twice."
+	if plan.On(design.Redis) {
+		redrive, again = "", "Redis has no outbox for a redrive: `release` each other letter, send what `show --payload` prints, and `drop` it."
+	}
 	return []entry{
 		{
 			id: parkedSagas, title: "A saga needs an operator",
@@ -166,10 +177,8 @@ func seldom(plan design.Plan) []entry {
 		{
 			id: deadLetters, title: "Messages were dead-lettered",
 			sign: document.Textf("They are stored in full, and no longer block the queue."),
-			look: "oncebox dead list --reasons\n" +
-				"oncebox dead redrive --consumer " + shellWord(consumerOf(plan)) + " --why \"the cause is fixed\"",
-			do: document.Textf("Fix the cause first. Dead letters of the class `key_reused` would be rejected again: have their sender use new keys, then `drop` them. " +
-				"A redrive runs nothing twice."),
+			look: "oncebox dead list --reasons" + redrive,
+			do:   document.Textf("Fix the cause first. Dead letters of the class `key_reused` would be rejected again: have their sender use new keys, then `drop` them. " + again),
 			over: document.Textf("`oncebox dead list` prints `none`."),
 		},
 		{
@@ -180,15 +189,22 @@ func seldom(plan design.Plan) []entry {
 				"A dead message blocks later ones with its ordering key: fix the cause shown under `ERROR`, then run `oncebox outbox retry --dead`."),
 			over: document.Textf("`OLDEST` is `-`."),
 		},
-		{
-			id: partitions, title: plan.ByStore("The tables grow", "The collections grow"),
-			sign: document.Textf(plan.ByStore("There are no partitions to create or drop: 64 daily tables are used in rotation, and clean-up empties the oldest.",
-				"Only clean-up deletes expired documents. Don’t add a TTL index instead.")),
-			look: "oncebox sweep status\noncebox sweep",
-			do: document.Textf(plan.ByStore("`oncebox sweep` cleans up now and reports what blocks it, usually a transaction that was left open.",
-				"`oncebox sweep` cleans up now. What a backlog or a dead letter still needs is kept.")),
-			over: document.Textf("`oncebox sweep status` shows that each part was swept minutes ago."),
-		},
+		growthEntry(plan),
+	}
+}
+
+func growthEntry(plan design.Plan) entry {
+	if plan.Expires() {
+		return itemsGrowth(plan)
+	}
+	return entry{
+		id: partitions, title: plan.ByStore("The tables grow", "The collections grow"),
+		sign: document.Textf(plan.ByStore("There are no partitions to create or drop: 64 daily tables are used in rotation, and clean-up empties the oldest.",
+			"Only clean-up deletes expired documents. Don’t add a TTL index instead.")),
+		look: "oncebox sweep status\noncebox sweep",
+		do: document.Textf(plan.ByStore("`oncebox sweep` cleans up now and reports what blocks it, usually a transaction that was left open.",
+			"`oncebox sweep` cleans up now. What a backlog or a dead letter still needs is kept.")),
+		over: document.Textf("`oncebox sweep status` shows that each part was swept minutes ago."),
 	}
 }
 

@@ -39,7 +39,7 @@ func testsSection(plan design.Plan) (document.Section, bool) {
 		})
 	}
 	text := document.Textf("These tests run against a real PostgreSQL: a fake cannot reproduce races. `oncebox design --code DIR` writes such tests for each action.")
-	if elsewhere(plan) || plan.OnMongoDB() {
+	if elsewhere(plan) || plan.Store.Known() {
 		text = document.Textf("Run these tests against the real database: a fake cannot reproduce races.")
 	}
 	return document.Section{
@@ -145,13 +145,17 @@ func requestScenarios(plan design.Plan, a design.Action) []scenario {
 		stranger.gets, stranger.always = document.Textf("the stored answer: all clients share one scope"), document.Textf("the answer holds no private data")
 	case design.User:
 	}
+	late := later(a)
+	if plan.Expires() && plan.Store.Is.Grace.Is <= day {
+		late = "a duplicate, after its retention and within `Grace`"
+	}
 	return []scenario{
 		first,
 		test("Duplicate", "a duplicate", "the same answer, marked `Idempotent-Replayed`", one, a.Answers.From),
 		test("Different content", "different content with the same key", strconv.Itoa(reusedStatus(a))+", revealing nothing of the first request", one, a.Fingerprint.From),
 		test("Concurrent", crowd(), meanwhile, one, plan.SecondTry.From),
 		stranger,
-		test("Late", later(a), "410", document.Textf("nothing runs"), a.Retention.From),
+		test("Late", late, "410", document.Textf("nothing runs"), a.Retention.From),
 	}
 }
 
@@ -282,7 +286,7 @@ func death(a design.Action) scenario {
 	case design.Resume:
 		one.gets = document.Textf("another process resumes at the same step")
 	default: // it is in a transaction, or will be
-		one.gets = document.Textf("nothing was written, so it runs")
+		one.gets = document.Textf("nothing was committed, so it runs")
 	}
 	return one
 }

@@ -45,17 +45,21 @@ func securitySection(plan design.Plan) (document.Section, bool) {
 		add("An attacker guesses keys", guessed(actions))
 		add("A client floods the system with keys", endless(actions))
 		add("An attacker forges messages", forged(actions))
-		add("An old key is sent again", late(actions))
+		add("An old key is sent again", late(plan, actions))
 		add("An attacker hijacks a session", stolen(actions))
 		add("A rejection leaks information", revealed(actions))
 		add(storedPrivately, stored(actions))
 		add("Keys get into logs", logged(actions))
 	}
-	if plan.OnMongoDB() {
-		add("The database user has too many rights", []document.Paragraph{{From: plan.MongoStore.From, Text: document.Textf(
-			"The store needs only the role `readWrite` on its database; `Shard` also needs `clusterManager`. The user’s roles are not verified.")}})
+	if plan.Store.Known() {
+		add("The database user has too many rights", []document.Paragraph{{From: plan.Store.From, Text: document.Textf(plan.ByStore("",
+			"The store needs only the role `readWrite` on its database; `Shard` also needs `clusterManager`. The user’s roles are not verified.",
+			"The store uses only [keys with its prefix](#store). It needs scripts and `INFO`. The user’s ACL is not verified.",
+			"The store needs only [its own table](#store) with its indexes, and the tables that handlers add to. "+
+				"`Prepare` also creates the table and sets its TTL. The role’s policy is not verified."))}})
 		add("An attacker reads the database", []document.Paragraph{{Text: document.Textf(
-			"Stored messages are encrypted only if `mongodb.Config` has keys, which is not verified. A claim keeps its scope in clear.")}})
+			"Stored messages are encrypted only if `%s.Config` has keys, which is not verified. %s keeps its scope in clear.",
+			strings.ToLower(plan.Store.Is.Name), plan.ByStore("", "A claim", "A leased intent"))}})
 	}
 	return document.Section{
 		ID: "security", Title: "Security", Page: securityPage, Blocks: append(intro, table),
@@ -164,14 +168,14 @@ func forged(actions []design.Action) []document.Paragraph {
 }
 
 // late describes how a replay of an old key is handled.
-func late(actions []design.Action) []document.Paragraph {
+func late(plan design.Plan, actions []design.Action) []document.Paragraph {
 	from := func(a design.Action) []document.Source { return a.Retention.From }
 	said := told(actions, func(a design.Action) string {
 		switch {
 		case a.Kind == design.Request && a.Retention.Known():
-			return fmt.Sprintf("A key of %%s expires after %s, and is refused for another %s (410).", span(a.Retention.Is), span(refusedFor))
+			return fmt.Sprintf("A key of %%s expires after %s, and is refused for %s (410).", span(a.Retention.Is), refusal(plan))
 		case a.Kind == design.Request:
-			return fmt.Sprintf("A key of %%s that has expired is refused for another %s (410).", span(refusedFor))
+			return fmt.Sprintf("A key of %%s that has expired is refused for %s (410).", refusal(plan))
 		case a.Kind != design.Webhook:
 			return ""
 		}

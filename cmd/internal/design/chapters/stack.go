@@ -1,6 +1,7 @@
 package chapters
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/oncebox/oncebox/cmd/internal/design"
@@ -9,7 +10,7 @@ import (
 
 // elsewhere reports whether the stack is other than Go and a store of oncebox, so that it cannot use oncebox.
 func elsewhere(plan design.Plan) bool {
-	return !strings.EqualFold(plan.Language.Is, "Go") || !onPostgres(plan) && !plan.OnMongoDB()
+	return !strings.EqualFold(plan.Language.Is, "Go") || !onPostgres(plan) && !plan.Store.Known()
 }
 
 // onPostgres reports whether the database is PostgreSQL or unspecified.
@@ -52,6 +53,27 @@ func of(kinds ...design.Kind) func(design.Action) bool {
 		return false
 	}
 }
+
+// anyAction returns a predicate for systems in which oncebox protects such an action.
+func anyAction(such ...func(design.Action) bool) func(design.Plan) bool {
+	return func(plan design.Plan) bool {
+		return slices.ContainsFunc(such, func(holds func(design.Action) bool) bool { return len(some(those(plan, protectedHere), holds)) > 0 })
+	}
+}
+
+var (
+	hasClaims   = anyAction(goes(design.RollBack, design.Resume))
+	hasMessages = anyAction(of(design.Message))
+	hasRecords  = anyAction(leased)
+	hasRequests = anyAction(of(design.Request))
+	hasSagas    = anyAction(of(design.Saga))
+)
+
+func hasOutbox(plan design.Plan) bool {
+	return len(plan.Relays) > 0 || anyAction(of(design.Webhook), func(a design.Action) bool { return a.Sends(design.Outbox) })(plan)
+}
+
+func always(design.Plan) bool { return true }
 
 // brokers maps brokers to their display names.
 var brokers = map[string]string{

@@ -161,7 +161,7 @@ func (d *designer) gather() (err error) {
 		return err
 	}
 	switch {
-	case d.code.OnMongoDB(): // facts of PostgreSQL are those of another system
+	case d.code.Store.Known(): // facts of PostgreSQL are those of another system
 	case d.looks():
 		d.database, err = d.readDatabase(d.command)
 	default:

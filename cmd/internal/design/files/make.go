@@ -31,8 +31,10 @@ type File struct {
 func Make(plan design.Plan, folder string) (made []File, err error) {
 	plan.Actions = asSaid(plan.Actions)
 	switch {
-	case plan.OnMongoDB():
-		made = []File{alerts(plan, true), sweep(plan)}
+	case plan.Store.Known():
+		if made = []File{alerts(plan, true)}; !plan.Expires() {
+			made = append(made, sweep(plan))
+		}
 		for i, one := range made {
 			made[i].Shown = []string{one.Content}
 		}

@@ -185,7 +185,7 @@ func sweep(plan design.Plan) File {
 		intro += " This system runs one, so you need this job only if you remove it."
 	}
 	job := text("templates/sweep.yaml")
-	if plan.OnMongoDB() {
+	if plan.On(design.MongoDB) {
 		intro += " Its image must have the command for MongoDB."
 		job = strings.ReplaceAll(job, "ONCEBOX_POSTGRES_DSN", "ONCEBOX_MONGODB_URL")
 	}

@@ -23,7 +23,7 @@ func (r *reader) transactional(g *guard, config syntax.Value) {
 }
 
 func (r *reader) common(g *guard, config syntax.Value) {
-	g.Retention = r.length(config, "Retention", known(consumer.DefaultRetention, whyRetention))
+	g.Retention = r.length(config, "Retention", known(consumer.DefaultRetention, r.facts.Worded(whyRetention)))
 	g.Timeout = r.length(config, "HandlerTimeout", known(consumer.DefaultHandlerTimeout, whyTimeout))
 	g.Horizon = r.length(config, "Horizon", design.Fact[time.Duration]{})
 	r.observes(g, config)

@@ -16,7 +16,7 @@ import (
 // httpGuard reads a guard of HTTP endpoints.
 func (r *reader) httpGuard(g *guard, config syntax.Value) {
 	g.Kind, g.Guard = design.Request, fact(design.Lease, r.at(g.made))
-	g.Retention = r.length(config, "Retention", known(consumer.DefaultRetention, whyRetention))
+	g.Retention = r.length(config, "Retention", known(consumer.DefaultRetention, r.facts.Worded(whyRetention)))
 	g.Timeout = r.length(config, "HandlerTimeout", known(consumer.DefaultHandlerTimeout, ""))
 	g.creates = r.unset(config, "Applies")
 	r.observes(g, config)

@@ -115,9 +115,12 @@ func (w *walk) run(function syntax.Function) {
 			w.delegates = true
 			return
 		}
-		if w.facts.OnMongoDB() {
+		switch w.facts.Store.Is.Name {
+		case design.MongoDB:
 			w.documents(call, function.In)
-		} else {
+		case design.DynamoDB:
+			w.items(call, function.In)
+		default:
 			w.takes(call)
 		}
 		w.random = w.random || randomID.MatchString(w.shortName(call))

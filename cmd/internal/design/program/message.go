@@ -90,7 +90,7 @@ func (r *reader) once(call *ast.CallExpr) func(*syntax.Frame) way {
 // scheduled reads a job of package jobs, which has a run for each time of its schedule.
 func (r *reader) scheduled(g *guard, config syntax.Value) {
 	g.Kind, g.Guard = design.Job, fact(design.Lease, r.at(g.made))
-	g.Retention = known(consumer.DefaultRetention, whyRetention)
+	g.Retention = known(consumer.DefaultRetention, r.facts.Worded(whyRetention))
 	g.Lease = r.length(config, "Lease", known(jobs.DefaultLease, "it outlasts a database failover"))
 	g.Key, g.Scope = fact(design.Key{How: "the time of its schedule", By: design.Derived}, r.at(g.made)), fact(design.Everyone, r.at(g.made))
 	paths := map[string]design.Path{"SafeToRepeat": design.Repeat, "Manual": design.Decide}

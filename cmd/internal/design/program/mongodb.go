@@ -14,43 +14,6 @@ const (
 	mongoDriver = "go.mongodb.org/mongo-driver"
 )
 
-// findStore looks for the store of package mongodb, and for one on PostgreSQL beside it.
-func (r *reader) findStore() {
-	postgres := false
-	r.each(func(in *syntax.Package, node ast.Node) {
-		call, is := node.(*ast.CallExpr)
-		if !is || len(call.Args) == 0 || r.idle[in] {
-			return
-		}
-		switch from, name := r.Outside(call.Fun); {
-		case from == inPostgres, from == oncebox && (name == "Postgres" || name == "Pool" || name == "SQL"):
-			postgres = true
-		case r.facts.MongoStore.Known():
-		case from == inMongo && (name == "New" || name == "Connect"),
-			(from == oncebox && name == "On" || from == inConsumer) && slices.Contains(r.madeBy(syntax.Value{Expr: call.Args[0]}), inMongo):
-			r.facts.MongoStore = fact(true, r.at(call))
-		}
-	})
-	if postgres {
-		r.facts.MongoStore.Is = false
-	}
-	if r.facts.OnMongoDB() {
-		r.facts.Database = fact(design.MongoDB, r.facts.MongoStore.From...)
-	}
-}
-
-// onBackend reports whether a service gets its store from oncebox.On.
-func (r *reader) onBackend(service *ast.CallExpr) bool {
-	return slices.ContainsFunc(r.Origins(syntax.Value{Expr: service.Args[0]}), func(one syntax.Value) bool {
-		call, is := one.Expr.(*ast.CallExpr)
-		if !is {
-			return false
-		}
-		from, name := r.Outside(call.Fun)
-		return from == oncebox && name == "On"
-	})
-}
-
 // givesContext notes that the first parameter of a handler, a context or a message, has the transaction of its claim.
 func (r *reader) givesContext(handler syntax.Value) {
 	for _, one := range r.Functions(handler) {
@@ -85,7 +48,7 @@ func (w *walk) documents(call *ast.CallExpr, in *syntax.Frame) {
 	}
 	w.commits = append(w.commits, fact(how, w.at(call)))
 	if name := w.collection(syntax.Value{Expr: on, In: in}); name != "" && strings.HasPrefix(method, "Insert") {
-		w.write(fact(design.Write{Table: name, Document: true, Tx: how == design.WithClaim}, w.at(call)))
+		w.write(fact(design.Write{Table: name, Inserts: "document", Tx: how == design.WithClaim}, w.at(call)))
 	} else {
 		w.otherWrites = true
 	}
@@ -95,9 +58,7 @@ func (w *walk) documents(call *ast.CallExpr, in *syntax.Frame) {
 func (r *reader) collection(of syntax.Value) string {
 	one, _ := r.made(of)
 	if call, is := one.Expr.(*ast.CallExpr); is && syntax.Method(call) == "Collection" && len(call.Args) > 0 {
-		if name := r.text(syntax.Value{Expr: call.Args[0], In: one.In}); !strings.Contains(name, "…") {
-			return name
-		}
+		return r.whole(syntax.Value{Expr: call.Args[0], In: one.In})
 	}
 	return ""
 }

@@ -43,7 +43,7 @@ func TestRead_TheStoreIsMongoDBOnlyIfTheSourceShowsIt(t *testing.T) {
 	} {
 		facts := withMongo(t, main, "")
 		require.Equal(t, database, facts.Database.Is, main)
-		require.Equal(t, database == design.MongoDB, facts.OnMongoDB(), main)
+		require.Equal(t, database == design.MongoDB, facts.On(design.MongoDB), main)
 	}
 	both := design.New(withMongo(t, `mongodb.New(shop, nil); oncebox.Postgres("")`, ""))
 	require.Contains(t, both.Unverified[0].Text.String(), "Two stores were found")
@@ -70,5 +70,5 @@ func TestRead_TheContextOfAWriteDecidesHowItCommits(t *testing.T) {
 	plain := withMongo(t, `billing, _ := consumer.New(given, consumer.Config{Name: "billing", Key: consumer.Metadata("id")})
 		router := &message.Router{}
 		router.AddConsumerHandler("bills", "orders", nil, plain).AddMiddleware(billing.Middleware)`, "").Actions[0]
-	require.Equal(t, design.Write{Table: "bills", Tx: true, Document: true}, plain.Writes[0].Is)
+	require.Equal(t, design.Write{Table: "bills", Tx: true, Inserts: "document"}, plain.Writes[0].Is)
 }

@@ -26,7 +26,7 @@ func (r *reader) note(one doctor.Finding) {
 			return
 		}
 	}
-	if one.Rule == "pool-in-handler" && r.facts.OnMongoDB() { // its remedy is for the other store
+	if one.Rule == "pool-in-handler" && r.facts.Store.Known() { // its remedy is for PostgreSQL
 		return
 	}
 	means := one.Found

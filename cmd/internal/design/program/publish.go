@@ -55,7 +55,7 @@ func (w *walk) published(call *ast.CallExpr, in *syntax.Frame) {
 		}
 	case name == "Append" && from == inOutbox && len(call.Args) > 2:
 		w.appended(call, call.Args[2:], in)
-	case name == "Append" && (slices.Contains(w.madeBy(to), inPostgres) || slices.Contains(w.madeBy(to), inMongo) || slices.Contains(w.madeBy(to), oncebox)):
+	case name == "Append" && (slices.Contains(w.madeBy(to), inPostgres) || w.storeOf(to) != "" || slices.Contains(w.madeBy(to), oncebox)):
 		w.appended(call, call.Args[1:], in)
 	case slices.Contains(publishing, name) && slices.ContainsFunc(w.madeBy(to), publishesFrom):
 		one := w.through(to)

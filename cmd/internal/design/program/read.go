@@ -46,6 +46,7 @@ func Read(folders ...string) (design.Facts, error) {
 	r.join()
 	r.findConstraints(folders)
 	r.findSurroundings()
+	r.keepsData()
 	r.facts.System = system(folders)
 	scanning.Wait()
 	if err == nil {

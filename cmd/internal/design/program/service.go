@@ -198,7 +198,7 @@ func (r *reader) service(call *ast.CallExpr) {
 	if runs("NoSweeper") && !r.facts.Sweeps.Known() {
 		r.facts.Sweeps = fact("sweeper", r.at(call))
 	}
-	if runs("NoRelay") {
+	if runs("NoRelay") && !r.facts.On(design.Redis) {
 		r.relays(strings.Replace(r.brokerOf(syntax.Value{Expr: call}).Is, "nats", "jetstream", 1), call)
 	}
 	if runs("NoMetrics") {

@@ -121,6 +121,14 @@ func (r *reader) text(of syntax.Value) string {
 	return ""
 }
 
+// whole is the text of a value, or "" if only the running program knows a part of it.
+func (r *reader) whole(of syntax.Value) string {
+	if text := r.text(of); !strings.Contains(text, "…") {
+		return text
+	}
+	return ""
+}
+
 // textOf is the text of a setting that is made for sure, or "".
 func (r *reader) textOf(config syntax.Value, name string) string {
 	value, set := r.set(config, name)

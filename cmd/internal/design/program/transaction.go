@@ -19,7 +19,7 @@ var writing = regexp.MustCompile(`(?is)\b(insert\s+(or\s+\w+\s+|ignore\s+)?into|
 // commit sums up how the writes of a handler commit: the worst of its statements decides. It is unknown if the handler
 // neither writes nor takes a transaction.
 func (e *effect) commit() (found design.Fact[design.Commit]) {
-	for _, how := range []design.Commit{design.Apart, design.OtherContext, design.Unfollowed, design.NoTransaction, design.WithClaim, design.WithOffset} {
+	for _, how := range []design.Commit{design.Apart, design.OtherContext, design.ByClient, design.Unfollowed, design.NoTransaction, design.WithClaim, design.WithOffset} {
 		for _, one := range e.commits {
 			if one.Is == how && !slices.Contains(found.From, one.From[0]) {
 				found.Is, found.From = how, append(found.From, one.From...)
