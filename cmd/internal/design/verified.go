@@ -85,7 +85,7 @@ func (f Facts) unverified() (all []document.Paragraph) {
 	}{
 		{commits(NoTransaction), commit, "**That the effects of %s commit with the claim.** No write was found, and no use of its transaction."},
 		{commits(Unfollowed), commit, "**That the writes of %s commit with the claim.** They could not be followed to its transaction. " +
-			f.ByStore("`postgres.GuardPool` checks this in tests.", "Each must be given the handler’s context.", "Each must be given to `dynamodb.Add`.")},
+			f.ByStore("`postgres.GuardPool` checks this in tests.", "Each must be given the handler’s context.", "", "Each must be given to `dynamodb.Add`.")},
 		{wired(ByName), wiring, "**That the consumer protects the handler in %s.** They have the same name, but no link between them was found."},
 		{wired(SomeConsumer), wiring, "**Which consumer protects %s.** `OnHandle` selects it at run time."},
 		{wired(NoHandler), wiring, "**What is protected by %s.** No handler was found."},

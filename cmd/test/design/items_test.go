@@ -71,7 +71,9 @@ func TestItems_TheDocumentHasNoWordOfAnotherStore(t *testing.T) {
 		}
 	}
 	require.Contains(t, markdownOf(t, planOf(t, examples[design.DynamoDB])), "| `example-invoices` | with the claim |")
-	require.Contains(t, markdownOf(t, itemsShop(t, design.DynamoDB)), "After 35 s", "a lease with its buffer")
+	shop := markdownOf(t, itemsShop(t, design.DynamoDB))
+	require.Contains(t, shop, "After 35 s", "a lease with its buffer")
+	require.Contains(t, shop, "until 35 s have passed")
 }
 
 func TestItems_DefaultsAreThoseOfTheStores(t *testing.T) {

@@ -78,10 +78,7 @@ func failureSection(plan design.Plan) (document.Section, bool) {
 
 // fates are the places in which an action's process can die.
 func fates(plan design.Plan, a design.Action) []fate {
-	skew := plan.Store.Is.SkewBuffer
-	if a.Lease.Is += skew.Is; plan.On(design.DynamoDB) && !skew.Known() {
-		a.Lease.From = nil
-	}
+	a = buffered(plan, a)
 	lease := plain("When its lease has expired")
 	if a.Lease.Known() {
 		lease = document.Textf("After %s", span(a.Lease.Is))

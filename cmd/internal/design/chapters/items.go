@@ -112,6 +112,15 @@ func dynamoStore(plan design.Plan, layout document.Table) []document.Block {
 	}
 }
 
+// buffered returns an action with the lease that others wait for: on DynamoDB it is longer by SkewBuffer.
+func buffered(plan design.Plan, a design.Action) design.Action {
+	skew := plan.Store.Is.SkewBuffer
+	if a.Lease.Is += skew.Is; plan.On(design.DynamoDB) && !skew.Known() {
+		a.Lease.From = nil
+	}
+	return a
+}
+
 const markerLasts = "A marker runs out after 1.25 times `HandlerTimeout`, plus `SkewBuffer`."
 
 // itemsConcurrency says whose clock counts, and how transactions meet on DynamoDB.

@@ -142,8 +142,12 @@ func commonMistakes(plan design.Plan) (common []mistake) {
 	add(true, "The whole message as the key", document.Textf("A deliberate second, identical order is dropped, while a retry with a new trace id runs again."),
 		rest, nil)
 	calls := those(plan, func(a design.Action) bool { return len(a.Calls) > 0 })
+	own := "Our own writes are protected by claims."
+	if onRedis(plan) {
+		own = "Our own writes run under the lease. They don’t commit with its record, so a recovery can repeat them."
+	}
 	add(len(calls) > 0, "Trusting the provider alone", document.Textf("It prevents a second charge, but not our second invoice or parcel."),
-		either("Our own writes are protected by claims.", "Protect your own writes with a claim, too."), sources(calls, placed))
+		either(own, "Protect your own writes with a claim, too."), sources(calls, placed))
 	add(true, "A lock that never expires, or uses the process’s clock", document.Textf("A crash blocks the intent forever; a wrong clock frees it too early."),
 		either(ends, "Give each lock an expiry, and compare it with the database’s clock."), nil)
 	unsealed := those(plan, func(a design.Action) bool { return a.Answers.Is == "full" && !a.Sealed.Is })

@@ -23,7 +23,7 @@ func testsSection(plan design.Plan) (document.Section, bool) {
 	}
 	first := foremost(actions)
 	found := append(scenariosOf(plan, first), repeats(actions, first)...)
-	found = append(found, deaths(actions, first)...)
+	found = append(found, deaths(plan, actions, first)...)
 	if sagas := some(actions, func(a design.Action) bool { return len(a.Steps) > 1 }); len(sagas) > 0 {
 		found = append(found, sagaScenarios(sagas[0])...)
 	}
@@ -107,7 +107,7 @@ func scenariosOf(plan design.Plan, a design.Action) []scenario {
 	case design.Message, design.Saga, design.Job, design.Call:
 		found = innerScenarios(plan, a)
 	}
-	return append(found, death(a))
+	return append(found, death(plan, a))
 }
 
 // test is a scenario whose texts are formats without arguments.
@@ -253,7 +253,8 @@ func otherContent(a design.Action, refused string) scenario {
 }
 
 // death returns the scenario in which an action's process is killed mid-run.
-func death(a design.Action) scenario {
+func death(plan design.Plan, a design.Action) scenario {
+	a = buffered(plan, a)
 	lease := "its lease has expired"
 	if a.Lease.Known() {
 		lease = span(a.Lease.Is) + " have passed"
@@ -326,18 +327,18 @@ func repeats(actions []design.Action, first design.Action) (found []scenario) {
 }
 
 // deaths returns the crash scenarios of the other actions, one for each distinct result.
-func deaths(actions []design.Action, first design.Action) (all []scenario) {
+func deaths(plan design.Plan, actions []design.Action, first design.Action) (all []scenario) {
 	others := some(actions, func(a design.Action) bool {
 		return a.Name != first.Name && a.Kind != design.Saga && a.Recovery.Known()
 	})
-	known := death(first)
+	known := death(plan, first)
 	for _, one := range alike(others, func(a design.Action) []document.Text {
-		if way := death(a); way.gets.String() != known.gets.String() {
+		if way := death(plan, a); way.gets.String() != known.gets.String() {
 			return []document.Text{way.gets}
 		}
 		return nil
 	}) {
-		all = append(all, death(one.actions[0]))
+		all = append(all, death(plan, one.actions[0]))
 	}
 	return all
 }
