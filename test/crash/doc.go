@@ -5,5 +5,5 @@
 // point at which the worker dies by SIGKILL. Run it by `make crash`; the build tag
 // "failpoint" compiles the points in.
 //
-// The store is Postgres, except in the tests that have MongoDB in their names.
+// The store is Postgres, except in the tests that have MongoDB, Redis or DynamoDB in their names.
 package crash

@@ -83,27 +83,43 @@ func repeatable(profile provider.Profile, at int) bool {
 // A process that was frozen for longer than its lease finds everything refused.
 func TestPay_AZombieWritesNothing(t *testing.T) {
 	t.Parallel()
-	b := openTill(t)
+	freezePaying(t, openTill(t), "repeat", books{charged: 1, paid: 1})
+}
+
+// freezePaying freezes a worker while the provider has its call, and lets it go on when another has taken over.
+func freezePaying(t *testing.T, b *till, path string, want books) {
+	t.Helper()
+	told := outlast(t, b, path, want, func(zombie *os.Process) (resume func()) {
+		require.NoError(t, zombie.Signal(syscall.SIGSTOP))
+		_, err := syscall.Wait4(zombie.Pid, nil, syscall.WUNTRACED, nil) // it may do more before it stops
+		require.NoError(t, err)
+		return func() { require.NoError(t, zombie.Signal(syscall.SIGCONT)) }
+	})
+	redelivery := map[bool]string{true: "duplicate", false: "dead"}[want.class == ""]
+	require.Equal(t, "lease_lost\n"+redelivery+"\n", told, "its success is dropped, and the redelivery finds the other's outcome")
+}
+
+// outlast hinders a worker that is charging for longer than its lease, and returns its events. It must change nothing afterwards.
+func outlast(t *testing.T, b *till, path string, want books, hinder func(*os.Process) (resume func())) string {
+	t.Helper()
 	stripe, order := provider.StripeV1(), "order"
 	call := b.fakes[stripe.Name].Hold(order)
-	zombie := b.worker(stripe, "repeat", "", order)
+	zombie := b.worker(stripe, path, "", order)
 	var told bytes.Buffer
 	zombie.Stdout = &told
 	require.NoError(t, zombie.Start())
 	<-call.Reached
-	require.NoError(t, zombie.Process.Signal(syscall.SIGSTOP))
-	_, err := syscall.Wait4(zombie.Process.Pid, nil, syscall.WUNTRACED, nil) // it may do more before it stops
-	require.NoError(t, err)
+	resume := hinder(zombie.Process)
 	call.Release()
 	b.advance(leaseOver)
 	require.Eventually(t, func() bool { return b.fakes[stripe.Name].Charges()[order] == 1 }, patience, time.Millisecond)
-	require.False(t, b.run(stripe, "repeat", "", order))
-	require.Equal(t, books{charged: 1, paid: 1}, b.books(stripe, order))
+	require.False(t, b.run(stripe, path, "", order))
+	require.Equal(t, want, b.books(stripe, order))
 
-	require.NoError(t, zombie.Process.Signal(syscall.SIGCONT))
+	resume()
 	require.NoError(t, zombie.Wait())
-	require.Equal(t, "lease_lost\nduplicate\n", told.String(), "its success is dropped, and the redelivery finds the other's")
-	require.Equal(t, books{charged: 1, paid: 1}, b.books(stripe, order))
+	require.Equal(t, want, b.books(stripe, order))
+	return told.String()
 }
 
 // seedsVariable says how many random cases there are; each takes about a tenth of a second.

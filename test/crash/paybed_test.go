@@ -3,6 +3,7 @@
 package crash_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"os"
@@ -25,6 +26,7 @@ type till struct {
 	fakes  map[string]*fakeprovider.Server
 	lease  time.Duration // of its workers; zero for the default
 	saga   bool          // its workers pay in a saga
+	detour string        // where its workers connect instead, if anywhere
 }
 
 func openTill(t *testing.T) *till {
@@ -55,7 +57,9 @@ func (b *till) advance(by time.Duration) {
 
 // payment is what a worker is told.
 func (b *till) payment(profile provider.Profile, path string, orders ...string) payment {
-	return payment{b.ledger.site(), b.fakes[profile.Name].URL, profile.Name, path, orders, b.lease, b.saga}
+	at := b.ledger.site()
+	at.DSN = cmp.Or(b.detour, at.DSN)
+	return payment{at, b.fakes[profile.Name].URL, profile.Name, path, orders, b.lease, b.saga}
 }
 
 // worker is a process that pays the orders, and dies at its failpoint if it has one.
@@ -103,7 +107,11 @@ func (b *till) reason(order string) (text string) {
 func (b *till) books(profile provider.Profile, order string) (found books) {
 	b.t.Helper()
 	found.charged = b.fakes[profile.Name].Charges()[order]
-	found.paid = tally(b.ledger.written(b.t))[order]
+	if on, is := b.ledger.(redisLedger); is {
+		found.paid = on.completed(b.t, order)
+	} else {
+		found.paid = tally(b.ledger.written(b.t))[order]
+	}
 	found.class, _ = b.ledger.record(b.t, order)
 	return found
 }

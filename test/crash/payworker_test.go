@@ -69,13 +69,13 @@ func pay(ctx context.Context) error {
 	}
 	client := &http.Client{Transport: transport}
 	if told.Saga {
-		return seller{told, in, st, client}.sell(ctx)
+		return seller{told, in, st.(storage), client}.sell(ctx)
 	}
 	return told.deliver(st, in, client)
 }
 
 // deliver delivers each order until it is acked, as a broker does.
-func (p payment) deliver(st storage, in tables, client *http.Client) error {
+func (p payment) deliver(st consumer.LeasedStore, in tables, client *http.Client) error {
 	payments, err := consumer.NewLeased(st, consumer.LeasedConfig{
 		Config: consumer.Config{
 			Name: p.name("payments"), Key: consumer.Metadata("order_id"), MaxAttempts: 20, BusyHold: -1,
@@ -157,6 +157,9 @@ func (p payment) post(ctx context.Context, client *http.Client, intent string) (
 
 // book notes the order as paid when its success is recorded.
 func book(ctx context.Context, in tables, order string) error {
+	if in == nil {
+		return nil
+	}
 	return consumer.Settle(ctx, func(ctx context.Context) error {
 		err := in.note(ctx, order)
 		failpoint.Hit(failpoint.Written)

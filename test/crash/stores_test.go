@@ -10,16 +10,22 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/test/races/rig"
 )
 
 // site is where the workers of a test keep their data.
 type site struct {
 	// DSN is the address of the server.
 	DSN string
-	// Schema is the test's own in Postgres. In MongoDB it marks the test's consumers and documents.
+	// Schema is the test's own in Postgres, its prefix in Redis, and its table in DynamoDB. In
+	// MongoDB it marks the test's consumers and documents.
 	Schema string
-	// Database is that of MongoDB, which tests share. It is empty for Postgres.
+	// Database is that of MongoDB, which tests share. It is empty for other stores.
 	Database string
+	// Kind is onRedis, onDynamoDB or empty.
+	Kind string
+	// Ahead is by how much the clock of DynamoDB is moved.
+	Ahead time.Duration
 }
 
 func (s site) onMongoDB() bool { return s.Database != "" }
@@ -32,15 +38,22 @@ func (s site) name(consumer string) string {
 	return consumer
 }
 
-// open connects a worker, for as long as it lives.
-func (s site) open(ctx context.Context) (storage, tables, error) {
-	if s.onMongoDB() {
+// open connects a worker, for as long as it lives. Redis has no tables.
+func (s site) open(ctx context.Context) (consumer.LeasedStore, tables, error) {
+	switch {
+	case s.Kind == onRedis:
+		st, err := rig.OpenRedis(s.DSN, s.Schema)
+		return st, nil, err
+	case s.Kind == onDynamoDB:
+		st, err := s.openDynamoDB()
+		return st, dynamoTables{db: st}, err
+	case s.onMongoDB():
 		return s.openMongoDB()
 	}
 	return s.openPostgres(ctx)
 }
 
-// storage is what workers need of a store.
+// storage is what sagas need of a store.
 type storage interface {
 	consumer.LeasedStore
 	saga.Store
