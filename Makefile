@@ -106,9 +106,11 @@ bench/console: ## Measure the console, with a million dead letters of 50 consume
 	@$(ENV) -postgres -- go run ./test/console/bench $(ARGS)
 
 .PHONY: bench/stores
-bench/stores: ## Measure consumers on MongoDB, beside a plain write: on a replica set of three, and sharded by tenant
+bench/stores: ## Measure consumers on MongoDB beside a plain write, the guard on Redis beside Postgres, and the requests to DynamoDB
 	@$(ENV) -mongodb -durable -- go run ./test/stores $(ARGS)
 	@$(ENV) -mongodb-sharded -durable -- go run ./test/stores $(ARGS)
+	@$(ENV) -postgres -redis -durable -- go run ./test/stores $(ARGS)
+	@$(ENV) -dynamodb -- go run ./test/stores $(ARGS)
 
 .PHONY: picture
 picture: ## Draw docs/monitoring/dashboard.png, with chromium, in 12 minutes
@@ -154,6 +156,10 @@ order: ## Try to make the outbox lose, double or reorder (ARGS='-broker kafka -m
 .PHONY: cluster
 cluster: ## Break a sharded MongoDB under load, and check the books (ARGS='-only chunks,primary -messages 2000')
 	@$(ENV) -nats -kafka -- go run $(TAGS) ./test/cluster $(ARGS)
+
+.PHONY: races
+races: ## Race deliveries on Redis and DynamoDB, also in failovers (ARGS='-only crowd,failover'; credits is slow on minidyn)
+	@$(ENV) -redis -dynamodb -- go run ./test/races $(ARGS)
 
 .PHONY: differential
 differential: ## Write programs at random, and compare their books with the plain driver (ARGS='-programs 20000', STORE=mongodb, redis or dynamodb)

@@ -1,7 +1,9 @@
-// Command stores measures what oncebox costs on MongoDB: on a replica set, and on a cluster that is sharded by tenant.
+// Command stores measures what oncebox costs on each store that the environment names: on MongoDB, as a replica set and as a
+// cluster that is sharded by tenant; on Redis beside Postgres (guard.go); and on DynamoDB (units.go).
 //
-// Each variant inserts one document for each message, eight at once, and runs for a moment in each round. A result is the
-// median, over the rounds, of its rate divided by that of a plain write with the concern "majority" in the same round.
+// Each variant handles eight messages at once, and runs for a moment in each round. A result is the median, over the rounds,
+// of its rate divided by that of its base in the same round. On MongoDB each message inserts one document, and the base is a
+// plain write with the concern "majority".
 package main
 
 import (
@@ -26,8 +28,10 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/testing/dynamotest"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store/mongodb"
+	"github.com/oncebox/oncebox/test/races/rig"
 )
 
 const batchSize = 25
@@ -46,7 +50,9 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("stores", flag.ContinueOnError)
 	rounds := flags.Int("rounds", 9, "rounds")
 	length := flags.Duration("for", time.Second, "time of each variant in a round")
-	if err := flags.Parse(args); err != nil || *rounds < 1 {
+	records := flags.Int("records", 20_000, "records by which the memory of Redis is divided")
+	messages := flags.Int("messages", 200, "messages by which the requests to DynamoDB are divided")
+	if err := flags.Parse(args); err != nil || min(*rounds, *records, *messages) < 1 {
 		return errors.Join(err, errors.New("see -help"))
 	}
 	line := "STORES"
@@ -60,6 +66,20 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 			return fmt.Errorf("%s: %w", on[0], err)
 		}
 		line += fmt.Sprintf(" %s_single=%.2f %[1]s_batch=%.2[3]f", on[0], ratios["single"], ratios["batch"])
+	}
+	if url := os.Getenv(rig.RedisVariable); url != "" {
+		result, err := measureGuards(ctx, url, *records, *rounds, *length, out)
+		if err != nil {
+			return fmt.Errorf("redis: %w", err)
+		}
+		line += result
+	}
+	if os.Getenv(dynamotest.Variable) != "" {
+		result, err := measureUnits(ctx, *messages, out)
+		if err != nil {
+			return fmt.Errorf("dynamodb: %w", err)
+		}
+		line += result
 	}
 	fmt.Fprintln(out, line)
 	return nil
@@ -83,6 +103,12 @@ func measure(ctx context.Context, url string, sharded bool, rounds int, length t
 	if err != nil {
 		return nil, err
 	}
+	title := map[bool]string{false: "replica set", true: "sharded"}[sharded]
+	return compare(ctx, title, all, rounds, length, out)
+}
+
+// compare returns the ratio of each variant to the first.
+func compare(ctx context.Context, title string, all []variant, rounds int, length time.Duration, out io.Writer) (_ map[string]float64, err error) {
 	rates, ratios := make(map[string][]float64), make(map[string][]float64)
 	for round := range rounds + 1 { // the first warms up
 		now := make(map[string]float64)
@@ -94,12 +120,12 @@ func measure(ctx context.Context, url string, sharded bool, rounds int, length t
 		}
 		for name, rate := range now {
 			if round > 0 {
-				rates[name], ratios[name] = append(rates[name], rate), append(ratios[name], rate/now["plain"])
+				rates[name], ratios[name] = append(rates[name], rate), append(ratios[name], rate/now[all[0].name])
 			}
 		}
 	}
 	medians := make(map[string]float64)
-	fmt.Fprintf(out, "%-12s %10s %6s\n", map[bool]string{false: "replica set", true: "sharded"}[sharded], "a second", "ratio")
+	fmt.Fprintf(out, "%-12s %10s %6s\n", title, "a second", "ratio")
 	for _, one := range all {
 		medians[one.name] = median(ratios[one.name])
 		fmt.Fprintf(out, "%-12s %10.0f %6.2f\n", one.name, median(rates[one.name]), medians[one.name])
