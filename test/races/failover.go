@@ -192,14 +192,14 @@ func (s *succession) round(ctx context.Context, id string) (err error) {
 		s.refused++
 		s.afterEffect, err = nil, s.failOver(ctx)
 	}
-	if err == nil && s.state != healthy && line.Hindered() == 0 {
-		err = errors.New("the line has hindered nothing")
-	}
 	if err == nil {
 		err = rig.DeliverUntilAcked(ctx, s.handle, id)
 	}
 	if err != nil {
 		return err
+	}
+	if s.state == lagging && s.effects[id] == 1 && line.Hindered() == 0 { // a claim that is lost may never have reached it
+		return errors.New("a claim has passed the line without a lag")
 	}
 	return s.count(ctx, id)
 }
