@@ -31,7 +31,8 @@ type workload struct {
 	run  func(ctx context.Context, messages int) error
 }
 
-// measureUnits counts what each message asks of DynamoDB, with its handler's item. All items are below 1 KB.
+// measureUnits counts what each message asks of DynamoDB, with its handler's item. All items are below 1 KB. minidyn does not
+// return the item that fails a condition, so there a duplicate takes one more request.
 func measureUnits(ctx context.Context, messages int, out io.Writer) (result string, err error) {
 	db, err := rig.OpenDynamoDB("", dynamodb.Config{Table: rig.Name()})
 	if err != nil {
