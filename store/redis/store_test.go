@@ -397,7 +397,7 @@ func TestStore_ListsLongerThanAPageAreWhole(t *testing.T) {
 func TestStore_WorksWithTheRightsThatTheManualNames(t *testing.T) {
 	t.Parallel()
 	server := start(t, "")
-	rights := "~{oncebox:* +@connection +@scripting +get +set +getrange +del +exists +bitfield +zadd +zrem +zrange +time +info +wait"
+	rights := "~{oncebox:* +@connection +@scripting +get +set +getrange +del +bitfield +zadd +zrem +zrange +time +info +wait"
 	do(t, server, append([]string{"ACL", "SETUSER", "shop", "on", ">secret"}, strings.Fields(rights)...)...)
 	client := closing(t, goredis.NewClient(&goredis.Options{Addr: server.Address(), Username: "shop", Password: "secret", ReadTimeout: patience}))
 	st, claim := open(t, client, redis.Config{Prefix: redis.DefaultPrefix, Keeps: redis.ByService}), claimOf(t, "1")

@@ -27,36 +27,20 @@ const groups = 64
 // revisionBytes begin each value.
 const revisionBytes = 8
 
-// trimming defines a function for scripts whose first keys are a group's index, and when its entries expire.
-const trimming = `
-local function trim(now, most)
-  local over = redis.call('ZRANGE', KEYS[2], '-inf', now[1] .. '000', 'BYSCORE', 'LIMIT', 0, most)
-  if #over > 0 then
-    redis.call('ZREM', KEYS[1], unpack(over))
-    redis.call('ZREM', KEYS[2], unpack(over))
-  end
-  return #over
-end
-`
-
-//go:embed write.lua
-var writing string
+var (
+	//go:embed lists.lua
+	listing string
+	//go:embed write.lua
+	writing string
+)
 
 // A script with a first line like these is refused as a whole when the server is full, unless it has the flag allow-oom; see
 // https://redis.io/docs/latest/develop/programmability/lua-api/#script_flags
 var (
-	opening = newScript("#!lua\n" + trimming + writing)
-	ending  = newScript("#!lua flags=allow-oom\n" + trimming + writing)
-	tidying = newScript("#!lua flags=allow-oom\n" + trimming + "return trim(redis.call('TIME'), ARGV[1])")
-	// counting has the value, when it expires, and its entry.
-	counting = newScript("#!lua\n" + trimming + `
-if redis.call('SET', KEYS[3], ARGV[1], 'NX', 'PXAT', ARGV[2]) then
-  redis.call('ZADD', KEYS[1], 0, ARGV[3])
-  redis.call('ZADD', KEYS[2], ARGV[2], ARGV[3])
-  trim(redis.call('TIME'), 2)
-end
-if redis.call('EXISTS', KEYS[3]) == 0 then return 0 end
-return redis.call('BITFIELD', KEYS[3], 'INCRBY', 'i64', 0, 1)[1]`)
+	opening  = newScript("#!lua\n" + listing + writing)
+	ending   = newScript("#!lua flags=allow-oom\n" + listing + writing)
+	tidying  = newScript("#!lua flags=allow-oom\n" + listing + "return trim(KEYS[1], KEYS[2], redis.call('TIME'), ARGV[1])")
+	counting = newScript("#!lua\n" + listing + "return increment(1, 1, redis.call('TIME'))")
 )
 
 type script struct{ text, hash string }
@@ -70,6 +54,8 @@ type table struct {
 	clock  *clock.Clock
 	tags   [groups]string
 	warned atomic.Bool
+	// apart means that a script can have the keys of one group only.
+	apart atomic.Bool
 }
 
 func newTable(on primaries, config Config, clock *clock.Clock) *table {
@@ -77,6 +63,7 @@ func newTable(on primaries, config Config, clock *clock.Clock) *table {
 	for group := range t.tags {
 		t.tags[group] = fmt.Sprintf("{%s:%02x}", config.Prefix, group)
 	}
+	t.apart.Store(on.cluster != nil)
 	return t
 }
 
@@ -85,13 +72,18 @@ func (t *table) keyOf(key items.Key) string { return t.tags[key.Group] + key.Nam
 // indexOf and the key of its expiries begin with a sign that no item's name has.
 func (t *table) indexOf(group int) string { return t.tags[group] + ":index" }
 
-// call returns the arguments of a script's command that follow the script.
-func (t *table) call(group int, keys ...string) []any {
-	words := append(make([]any, 0, 24), len(keys)+2, t.indexOf(group), t.tags[group]+":expiring")
+// keysOf returns a group's index and set, and the keys of some of its items.
+func (t *table) keysOf(group int, keys ...items.Key) []any {
+	all := append(make([]any, 0, 8), t.indexOf(group), t.tags[group]+":expiring")
 	for _, key := range keys {
-		words = append(words, key)
+		all = append(all, t.keyOf(key))
 	}
-	return words
+	return all
+}
+
+// callOf returns the words of a command that follow its script.
+func callOf(keys []any, arguments ...any) []any {
+	return slices.Concat([]any{len(keys)}, keys, arguments)
 }
 
 // run runs a script on the primary of a group. With replicas, confirmed is how many have what it has written.
@@ -141,13 +133,17 @@ func expiryOf(item items.Item) string {
 
 func memberOf(entry items.Entry) string { return entry.List.Name + entry.Text }
 
+func countOf(item items.Item) []any {
+	return []any{append(make([]byte, revisionBytes), item.Value...), expiryOf(item), memberOf(item.Entries[0])}
+}
+
 // argumentsOf is as write.lua takes them.
-func (t *table) argumentsOf(changes []items.Change) []any {
-	keys := make([]string, len(changes))
-	for i, one := range changes {
-		keys[i] = t.keyOf(one.Key)
+func (t *table) argumentsOf(write items.Write) []any {
+	changes, call := write.Changes, make([]any, 0, 16)
+	keys := t.keysOf(changes[0].Group)
+	for _, one := range changes {
+		keys = append(keys, t.keyOf(one.Key))
 	}
-	call := t.call(changes[0].Group, keys...)
 	for _, one := range changes {
 		seen := []byte("*")
 		if one.IsConditional() {
@@ -165,7 +161,14 @@ func (t *table) argumentsOf(changes []items.Change) []any {
 			call = append(call, memberOf(entry), expiryOf(one.Item))
 		}
 	}
-	return call
+	if write.Along != nil {
+		keys = append(keys, t.keyOf(write.Along.Wanted))
+	}
+	if write.Along != nil && write.Along.Count != nil && !t.apart.Load() {
+		counted := *write.Along.Count
+		keys, call = append(keys, t.keysOf(counted.Group, counted.Key)...), append(call, countOf(counted)...)
+	}
+	return callOf(keys, append(call, len(changes))...)
 }
 
 // Write is as in [items.Table].
@@ -178,7 +181,11 @@ func (t *table) Write(ctx context.Context, write items.Write) error {
 		replicas = 0
 	}
 	asked := time.Now()
-	reply, confirmed, err := t.run(ctx, first.Group, s, t.argumentsOf(write.Changes), replicas)
+	reply, confirmed, err := t.run(ctx, first.Group, s, t.argumentsOf(write), replicas)
+	if goredis.HasErrorPrefix(err, "CROSSSLOT") { // a service may have shards behind one address
+		t.apart.Store(true)
+		reply, confirmed, err = t.run(ctx, first.Group, s, t.argumentsOf(write), replicas)
+	}
 	if goredis.IsOOMError(err) && first.Seen == 0 { // a duplicate is still answered
 		if found, _ := t.Get(ctx, first.Key); len(found) > 0 && found[0].Revision != 0 {
 			return &items.ChangedError{Current: found}
@@ -195,12 +202,18 @@ func (t *table) Write(ctx context.Context, write items.Write) error {
 	micros, _ := strconv.ParseInt(said[1], 10, 64)
 	t.clock.Set(time.Unix(seconds, micros*1000), asked)
 	switch {
-	case len(said) == 4:
+	case len(said) == 5:
 		number, _ := strconv.Atoi(said[2]) // it is from the script
-		return &items.ChangedError{Current: []items.Item{itemOf(write.Changes[number-1].Key, said[3])}}
+		changed := &items.ChangedError{Current: []items.Item{itemOf(write.Changes[number-1].Key, said[3])}}
+		if write.Along != nil {
+			changed.Current = append(changed.Current, itemOf(write.Along.Wanted, said[4]))
+		}
+		return changed
 	case confirmed < int64(replicas):
 		return fmt.Errorf("%w: %w", store.ErrUnknownOutcome,
 			unavailable(fmt.Errorf("%w: %d of %d within %v", items.ErrUnconfirmed, confirmed, replicas, t.config.Confirm)))
+	case len(said) == 3:
+		write.Along.Counted, _ = strconv.ParseInt(said[2], 10, 64) // it is from the script
 	}
 	return nil
 }
@@ -209,8 +222,7 @@ var errStrangeReply = errors.New("the server's reply is not that of the store's 
 
 // Increment is as in [items.Table], for an item that expires and has one entry.
 func (t *table) Increment(ctx context.Context, item items.Item) (int64, error) {
-	call := append(t.call(item.Group, t.keyOf(item.Key)), append(make([]byte, revisionBytes), item.Value...), expiryOf(item), memberOf(item.Entries[0]))
-	reply, _, err := t.run(ctx, item.Group, counting, call, 0)
+	reply, _, err := t.run(ctx, item.Group, counting, callOf(t.keysOf(item.Group, item.Key), countOf(item)...), 0)
 	if err != nil {
 		return 0, unavailable(err)
 	}
@@ -284,7 +296,7 @@ func (t *table) trim(ctx context.Context, most int) (done store.Swept, err error
 	each := min(most/groups+1, 1000) // Lua's unpack takes no more than 8,000
 	done.Done = true
 	for group := range groups {
-		reply, _, err := t.run(ctx, group, tidying, append(t.call(group), each), 0)
+		reply, _, err := t.run(ctx, group, tidying, callOf(t.keysOf(group), each), 0)
 		if err != nil {
 			return store.Swept{Removed: done.Removed}, unavailable(err)
 		}

@@ -1,11 +1,14 @@
 -- Makes all changes or none. A value is a revision of 8 bytes, and the item.
 --
--- KEYS: the group's index, when its entries expire, and the items.
+-- KEYS: the group's index and set, and the items. One more may follow, which a refusal returns too, and then three for increment.
 -- ARGV: for each item the revision that it must have ('' for none, '*' for any), its value ('' deletes it), and when it expires
--- in ms ('' for never). Then for each entry its text, and when it expires ('-' removes it).
+-- in ms ('' for never). Then for each entry its text, and when it expires ('-' removes it). Then three for increment, if it has
+-- keys, and last the number of items.
 --
--- Returns the time. If an item has changed, its number and value follow.
-local count = #KEYS - 2
+-- Returns the time, and the result of increment. If an item has changed, it returns the time, that item's number, and values.
+local count = tonumber(ARGV[#ARGV])
+local counts = #KEYS == count + 6
+local entriesEnd = #ARGV - (counts and 4 or 1)
 local now = redis.call('TIME')
 
 local function revision(i) return redis.call('GETRANGE', KEYS[i + 2], 0, 7) end
@@ -21,7 +24,7 @@ for i = 1, count do
         return now
       end
     end
-    return {now[1], now[2], tostring(i), redis.call('GET', KEYS[i + 2]) or ''}
+    return {now[1], now[2], tostring(i), redis.call('GET', KEYS[i + 2]) or '', KEYS[count + 3] and redis.call('GET', KEYS[count + 3]) or ''}
   end
 end
 
@@ -37,7 +40,7 @@ for i = 1, count do
 end
 
 local expiring = 0
-for i = 3 * count + 1, #ARGV, 2 do
+for i = 3 * count + 1, entriesEnd, 2 do
   local entry, expires = ARGV[i], ARGV[i + 1]
   if expires == '-' then redis.call('ZREM', KEYS[1], entry) else redis.call('ZADD', KEYS[1], 0, entry) end
   if expires == '-' or expires == '' then
@@ -48,5 +51,6 @@ for i = 3 * count + 1, #ARGV, 2 do
 end
 
 -- Each entry that will expire takes two with it that have, so the index needs no sweeper.
-if expiring > 0 then trim(now, 2 * expiring) end
+if expiring > 0 then trim(KEYS[1], KEYS[2], now, 2 * expiring) end
+if counts then now[3] = tostring(increment(count + 4, entriesEnd + 1, now)) end
 return now

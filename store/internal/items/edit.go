@@ -107,7 +107,7 @@ func itemOf(d doc) Item {
 	return Item{Key: d.key(), Revision: 1 + rand.Int64N(1<<62), Value: encode(d.fields), Until: d.until(), Entries: d.entries()}
 }
 
-// put stores a doc, if its item is as it was read. Revisions are random, since an item may expire or be lost, and come again.
+// put stores a doc, if its item is as it was read. Revisions are random, since an item may expire or be lost, and be made again.
 func (e *edit) put(d doc) Item {
 	item := itemOf(d)
 	e.write.Changes = append(e.write.Changes, Change{item, d.base().revision, d.base().was})

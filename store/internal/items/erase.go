@@ -234,7 +234,7 @@ func (s *Store) eraseCall(ctx context.Context, key Key, order store.ErasureOrder
 }
 
 func showScope(_ context.Context, d *scopeDoc, see func(piece)) error {
-	p := pieceOf("count of new keys", dedup.ClaimID(d.id()).String(), d.key(), "")
+	p := pieceOf("count of new keys", dedup.ClaimID(d.ID).String(), d.key(), "")
 	p.Add("scope", d.Scope)
 	see(p)
 	return nil

@@ -249,13 +249,13 @@ func (s *Store) storable(id dedup.ClaimID, answer store.Answer) (store.Answer, e
 	return kept, err
 }
 
-// withAnswer returns a copy of the record that has its answer, as it is stored.
-func (s *Store) withAnswer(ctx context.Context, d *intent) (*rules.Record, error) {
+// withAnswer returns a copy of the record that has its answer, as it is stored. known are items that were read with it.
+func (s *Store) withAnswer(ctx context.Context, d *intent, known ...Item) (*rules.Record, error) {
 	r := *d.Record
 	if !d.Apart || !r.Status.Terminal() { // that of the last generation goes with the end of this one
 		return &r, nil
 	}
-	apart, err := get[answerDoc](ctx, s, answerKey(d.key()))
+	apart, err := load[answerDoc](ctx, &edit{Store: s, known: known}, answerKey(d.key()))
 	if r.OmitAnswer(store.OmittedAge); apart != nil && apart.LockVersion == r.LockVersion {
 		r.Answer = apart.Answer
 	}
@@ -263,8 +263,8 @@ func (s *Store) withAnswer(ctx context.Context, d *intent) (*rules.Record, error
 }
 
 // heldRecord returns the record as other callers see it.
-func (s *Store) heldRecord(ctx context.Context, d *intent) (*store.HeldRecord, error) {
-	r, err := s.withAnswer(ctx, d)
+func (s *Store) heldRecord(ctx context.Context, d *intent, known ...Item) (*store.HeldRecord, error) {
+	r, err := s.withAnswer(ctx, d, known...)
 	if err != nil {
 		return nil, err
 	}

@@ -39,20 +39,25 @@ func (s *Store) Take(ctx context.Context, claim store.RecordClaim) (lease store.
 	if err != nil {
 		return lease, nil, err
 	}
-	var isNew bool
+	var count *scopeDoc // of a new key
+	along := &Along{Wanted: answerKey(s.intentKey(claim.ID))}
 	err = s.change(ctx, "take record", func(e *edit) error {
 		d, err := e.intent(ctx, claim.ID)
 		if err != nil {
 			return err
 		}
-		switch held, isNew = nil, d.Record == nil; {
-		case isNew && s.floods.has(claim, e.at):
+		held, count, along.Count, e.write.Along = nil, nil, nil, along
+		switch isNew := d.Record == nil; {
+		case isNew && s.isFlooded(claim, e.at):
 			return store.ErrFlooded
 		case isNew:
-			d.Record = new(rules.Record)
+			if d.Record = new(rules.Record); claim.NewKeys > 0 {
+				count = s.scopeOf(claim, e.at)
+				along.Count = new(itemOf(count))
+			}
 			*d.Record, err = rules.NewRecord(claim, e.at)
 		case !d.Record.TakeAgain(claim, e.at):
-			held, err = s.heldRecord(ctx, d)
+			held, err = s.heldRecord(ctx, d, e.known...)
 			return err
 		}
 		lease = e.open(d, claim, life)
@@ -61,8 +66,8 @@ func (s *Store) Take(ctx context.Context, claim store.RecordClaim) (lease store.
 	if err != nil || held != nil {
 		return store.RecordLease{}, held, err
 	}
-	if isNew {
-		s.countNewKey(ctx, claim)
+	if count != nil {
+		s.countNewKey(ctx, count, along, claim.NewKeys)
 	}
 	return lease, nil, nil
 }

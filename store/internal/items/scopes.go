@@ -3,8 +3,8 @@ package items
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -12,36 +12,37 @@ import (
 	"github.com/oncebox/oncebox/store/internal/rules"
 )
 
-// A new key is counted after it is taken, and a process refuses further ones when its count has reached the limit. So each
+// A new key is counted when it is taken, and a process refuses further ones when its count has reached the limit. So each
 // process may take one more in that minute.
 
 // scopeDoc counts the new keys of a scope in one minute, by its revision.
 type scopeDoc struct {
 	stored
 	Group    int
+	ID       [16]byte
 	Consumer rules.Name
 	Scope    string
 	Minute   time.Time
 }
 
-func (d *scopeDoc) id() [16]byte {
-	return digest(d.Consumer.Name, fmt.Sprint(d.Consumer.Shadow, d.Minute.Unix()), d.Scope)
-}
-
-func (d *scopeDoc) key() Key         { return Key{Group: d.Group, Name: "s" + hexOf(d.id())} }
+func (d *scopeDoc) key() Key         { return Key{Group: d.Group, Name: "s" + hexOf(d.ID)} }
 func (d *scopeDoc) entries() []Entry { return []Entry{scopeCounts.entry(d, falling(d.Minute))} }
 func (d *scopeDoc) until() time.Time { return d.Minute.Add(time.Hour) }
 
 func (d *scopeDoc) fields(c *codec) {
 	number(c, &d.Group)
+	c.id(&d.ID)
 	c.texts(&d.Consumer.Name, &d.Scope)
 	c.flags(&d.Consumer.Shadow)
 	c.times(&d.Minute)
 }
 
-func scopeOf(claim store.RecordClaim, now time.Time) *scopeDoc {
+func (s *Store) scopeOf(claim store.RecordClaim, now time.Time) *scopeDoc {
 	scope, _ := claim.KeptKey()
-	return &scopeDoc{Consumer: rules.NameOf(claim.Consumer), Scope: scope, Minute: now.Truncate(time.Minute)}
+	d := &scopeDoc{Consumer: rules.NameOf(claim.Consumer), Scope: scope, Minute: now.Truncate(time.Minute)}
+	d.ID = digest(d.Consumer.Name, strconv.FormatBool(d.Consumer.Shadow), rising(d.Minute), d.Scope)
+	d.Group = s.groupOf(d.ID)
+	return d
 }
 
 // floods are the counts that have reached their limit in the current minute.
@@ -51,10 +52,11 @@ type floods struct {
 	counts map[[16]byte]int64
 }
 
-func (f *floods) has(claim store.RecordClaim, now time.Time) bool {
+func (s *Store) isFlooded(claim store.RecordClaim, now time.Time) bool {
+	f := &s.floods
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return claim.NewKeys > 0 && len(f.counts) > 0 && f.counts[scopeOf(claim, now).id()] >= int64(claim.NewKeys)
+	return claim.NewKeys > 0 && len(f.counts) > 0 && f.counts[s.scopeOf(claim, now).ID] >= int64(claim.NewKeys)
 }
 
 func (f *floods) add(d *scopeDoc, count int64) {
@@ -63,17 +65,15 @@ func (f *floods) add(d *scopeDoc, count int64) {
 	if !f.minute.Equal(d.Minute) {
 		f.minute, f.counts = d.Minute, make(map[[16]byte]int64)
 	}
-	f.counts[d.id()] = count
+	f.counts[d.ID] = count
 }
 
-func (s *Store) countNewKey(ctx context.Context, claim store.RecordClaim) {
-	if claim.NewKeys == 0 {
-		return
+func (s *Store) countNewKey(ctx context.Context, d *scopeDoc, taken *Along, limit int) {
+	count := taken.Counted
+	if count == 0 {
+		count, _ = s.table.Increment(ctx, *taken.Count) // the record is taken, so a count that fails is left out
 	}
-	d := scopeOf(claim, s.now())
-	d.Group = s.groupOf(d.id())
-	// The record is taken, so a count that fails is left out.
-	if count, _ := s.table.Increment(ctx, itemOf(d)); count >= int64(claim.NewKeys) {
+	if count >= int64(limit) {
 		s.floods.add(d, count)
 	}
 }

@@ -113,6 +113,17 @@ type Write struct {
 	Opens bool
 	// Hasty means that it need not be confirmed.
 	Hasty bool
+	// Along may be set, and a table may ignore it.
+	Along *Along
+}
+
+// Along is what saves a request of its own if it goes with a write.
+type Along struct {
+	// Wanted is an item of the write's group that a [ChangedError] should have too.
+	Wanted Key
+	// Count, unless nil, is for [Table].Increment once the write is made. A table that has done so sets Counted.
+	Count   *Item
+	Counted int64
 }
 
 // ChangedError refuses a write because an item is not as it was seen.
