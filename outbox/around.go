@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -52,6 +53,10 @@ func (r *Relay) drain(ctx context.Context) {
 			return
 		}
 		if hold(ctx, drainEvery) != nil {
+			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+				r.config.Logger.WarnContext(ctx, "outbox: the relay stops before all is published; the rest waits for the next relay",
+					"shutdown_grace", r.config.ShutdownGrace.String())
+			}
 			return
 		}
 	}

@@ -1,8 +1,10 @@
 package outbox_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"log/slog"
 	"testing"
 	"time"
 
@@ -38,10 +40,14 @@ func TestRunAround_DoesNotWaitForABrokerThatIsDown(t *testing.T) {
 	b := setup(t)
 	b.sink.failWith(func(store.Outgoing) error { return errors.New("connection refused") })
 	failure := errors.New("router has failed")
-	require.ErrorIs(t, b.relay(100*time.Millisecond).RunAround(t.Context(), func(context.Context) error {
+	var log bytes.Buffer
+	relay, err := outbox.NewRelay(b.store, b.sink, outbox.RelayConfig{ShutdownGrace: 100 * time.Millisecond, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	require.NoError(t, err)
+	require.ErrorIs(t, relay.RunAround(t.Context(), func(context.Context) error {
 		b.append(text("a", "waits"))
 		return failure
 	}), failure)
+	require.Contains(t, log.String(), "the rest waits for the next relay")
 	require.Empty(t, b.sink.payloads())
 }
 
