@@ -49,8 +49,8 @@ func run(ctx context.Context) error {
 	}
 	client := goredis.NewClient(options)
 	defer client.Close()
-	// This server has no replica. For money, choose ByReplicas(n) or ByService: a claim that is lost is charged again.
-	st, err := redis.New(client, redis.Config{Keeps: redis.MayForget, Prefix: "example"})
+	// This server has no replica, and flushes each write. With replicas, choose ByReplicas(n).
+	st, err := redis.New(client, redis.Config{Keeps: redis.ByService, Prefix: "example"})
 	if err != nil {
 		return err
 	}

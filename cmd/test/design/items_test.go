@@ -55,7 +55,7 @@ func TestItems_TheDocumentHasNoWordOfAnotherStore(t *testing.T) {
 		foreign string
 		said    []string
 	}{
-		design.Redis:    {`dynamo|\btables?\b|skew|redriven|dead redrive`, []string{"`{example:3f}`", "`MayForget`", "noeviction", "another 7 days", "Redis’s clock"}},
+		design.Redis:    {`dynamo|\btables?\b|skew|redriven|dead redrive`, []string{"`{example:3f}`", "`ByService`", "noeviction", "another 7 days", "Redis’s clock"}},
 		design.DynamoDB: {`redis|\btables grow`, []string{"`example-oncebox`", "`SkewBuffer`: 5 s", "`TransactWriteItems`", "another 30 days", "global table"}},
 	} {
 		foreign := regexp.MustCompile(`(?i).*(` + others + `|` + want.foreign + `).*`)

@@ -103,7 +103,7 @@ func (p program) handlers(b *bed) (all []message.HandlerFunc, err error) {
 			Middleware(message.HandlerFunc) message.HandlerFunc
 		}
 		if isLeased {
-			made, err = consumer.NewLeased(b.stores[i], consumer.LeasedConfig{Config: config, Recovery: consumer.Manual(), Answers: consumer.AnswerConfig{MaxBytes: 1000}, WithholdKeys: p.has(withheld)})
+			made, err = consumer.NewLeased(b.stores[i], consumer.LeasedConfig{Config: config, Recovery: consumer.Manual(), WithholdKeys: p.has(withheld)})
 		} else {
 			made, err = consumer.New(b.stores[i], config)
 		}
