@@ -36,7 +36,7 @@ type AnswerConfig struct {
 	// Policy is KeepAnswer, KeepCode or KeepNothing. Defaults to KeepAnswer.
 	Policy AnswerPolicy
 	// MaxBytes limits the combined size of header and body. For a larger answer, only the code and a digest
-	// of the body are stored; the intent still completes. Defaults to 1 MiB.
+	// of the body are stored; the intent still completes. Defaults to 1 MiB, or to the store's limit if that is less.
 	MaxBytes int
 	// For is how long duplicates get header and body. Defaults to the retention; it can't exceed
 	// it.

@@ -117,8 +117,12 @@ func NewLeased(st LeasedStore, config LeasedConfig) (*Leased, error) {
 	if st == nil {
 		return nil, errors.New("new leased consumer: store: missing")
 	}
+	chosen := config.Answers.MaxBytes != 0
 	config = config.withDefaults()
 	can := rolesOf(st, config.Config)
+	if !chosen && can.bounds.ValueBytes > 0 {
+		config.Answers.MaxBytes = min(config.Answers.MaxBytes, can.bounds.ValueBytes)
+	}
 	wrong := errors.Join(config.validate(), config.needs(st), config.Answers.keeps(can.bounds))
 	if config.Mode == dedup.Observe {
 		wrong = errors.Join(needTransactions(st, adviseEnforce), config.keeps(can.bounds), wrong)

@@ -129,7 +129,6 @@ func (c Config) withDefaults() Config {
 	c.KeyReusedStatus = cmp.Or(c.KeyReusedStatus, http.StatusUnprocessableEntity)
 	c.HandlerTimeout = cmp.Or(c.HandlerTimeout, consumer.DefaultHandlerTimeout)
 	c.BusyHold = cmp.Or(c.BusyHold, max(c.HandlerTimeout, cmp.Or(c.Lease, consumer.DefaultLease))+time.Second)
-	c.Answers.MaxBytes = cmp.Or(c.Answers.MaxBytes, consumer.DefaultAnswerBytes)
 	if c.OnAnswer == nil {
 		c.OnAnswer = func(context.Context, Answered) {}
 	}

@@ -76,7 +76,7 @@ func (g *Guard) serve(w http.ResponseWriter, r *http.Request, next http.Handler)
 	}()
 	work := func(ctx context.Context) (store.Answer, error) {
 		inner := r.WithContext(ctx)
-		made = newRecording(w, inner, g.config.Answers.MaxBytes)
+		made = newRecording(w, inner, g.leased.MaxAnswerBytes())
 		call(next, g.writerOf(made), inner, r)
 		made.finish()
 		if failure = g.meaning(made.code); made.stopped() {
