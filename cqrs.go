@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
 )
 
 // Events returns the OnHandle that protects all handlers of an event processor of Watermill's package cqrs:
@@ -64,6 +65,9 @@ func (c *core) hook() *hooks {
 	c.add(func() error {
 		if c.hooks == nil {
 			c.hooks = &hooks{of: c, byName: make(map[string]*hookedConsumer)}
+			if !store.HasTransactions(c.db.store) {
+				return within("Events, EventGroups and Commands", noTransactions("add the handlers with HandleLeased"))
+			}
 		}
 		return nil
 	})
@@ -87,6 +91,9 @@ func (h *hooks) handle(name string, msg *message.Message, value any, protect fun
 	by, err := h.consumerOf(msg.Context(), name)
 	if err == nil {
 		err = k.fitForHandler(&by.settings)
+	}
+	if err == nil && k.version != nil && by.settings.Mode != dedup.Observe && !has[store.Versioned](h.of.db.store) {
+		err = within("Version", errNoVersions)
 	}
 	if err != nil {
 		pause(msg.Context(), consumer.DefaultNackDelay) // many subscribers redeliver at once
@@ -122,7 +129,7 @@ func (h *hooks) consumerOf(ctx context.Context, name string) (*hookedConsumer, e
 	if settings.Types = nil; settings.Key == nil {
 		settings.Types = map[string]string{"": cqrsKey}
 	}
-	keyByType(&settings.Config)
+	keyByType(&settings.Config, has[store.Versioned](h.of.db.store))
 	if err := running.history.admits(settings, false); err != nil {
 		return nil, err
 	}
@@ -137,7 +144,7 @@ func (h *hooks) consumerOf(ctx context.Context, name string) (*hookedConsumer, e
 }
 
 // keyByType takes the key, the version and the fingerprint from the decoded value, unless the program has set its own.
-func keyByType(config *consumer.Config) {
+func keyByType(config *consumer.Config, versions bool) {
 	name := config.Name
 	if config.Key == nil {
 		config.Key = consumer.KeyFunc(func(msg *message.Message) (dedup.Key, error) {
@@ -146,7 +153,7 @@ func keyByType(config *consumer.Config) {
 			return dedup.Key{Scope: dedup.Global, ID: id}, err
 		})
 	}
-	if config.Version == nil {
+	if config.Version == nil && versions {
 		config.Version = func(msg *message.Message) (entity string, version int64, err error) {
 			var said versioned
 			if found, _ := msg.Context().Value(decodedKey{}).(decoded); found.version != nil {

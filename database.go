@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncebox/oncebox/console"
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/health"
 	"github.com/oncebox/oncebox/jobs"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/saga"
@@ -27,7 +28,7 @@ import (
 type Database[Tx any] struct {
 	open     func(Config) (database, error)
 	txFrom   func(context.Context) (Tx, error)
-	appender func(Store, Tx) store.Appender
+	appender func(roles, Tx) store.Appender
 }
 
 // Store is the store of a service, with the roles that the packages of oncebox ask for.
@@ -41,9 +42,17 @@ type Store interface {
 	store.DeadLetters
 }
 
+// roles are those that every store of a service has.
+type roles interface {
+	jobs.Store
+	console.Roles
+	health.Store
+	store.Sweeping
+}
+
 // database is an opened [Database].
 type database struct {
-	store  Store
+	store  roles
 	config postgres.Config
 	pool   *pgxpool.Pool // nil on database/sql
 	owned  bool          // the service closes the pool
@@ -90,7 +99,7 @@ func Pool(pool *pgxpool.Pool, config postgres.Config) Database[pgx.Tx] {
 }
 
 func onPgx(open func(Config) (database, error)) Database[pgx.Tx] {
-	return Database[pgx.Tx]{open, postgres.TxFrom, func(st Store, tx pgx.Tx) store.Appender {
+	return Database[pgx.Tx]{open, postgres.TxFrom, func(st roles, tx pgx.Tx) store.Appender {
 		if on, is := st.(*postgres.Store); is {
 			return on.Tx(tx)
 		}
@@ -118,7 +127,7 @@ func openPool(pool *pgxpool.Pool, config postgres.Config, service Config) (datab
 // [Config].Migrate needs the driver of pgx.
 func SQL(db *sql.DB, config postgres.Config) Database[*sql.Tx] {
 	open := func(service Config) (database, error) { return openSQL(db, config, service) }
-	return Database[*sql.Tx]{open, postgres.SQLTxFrom, func(st Store, tx *sql.Tx) store.Appender {
+	return Database[*sql.Tx]{open, postgres.SQLTxFrom, func(st roles, tx *sql.Tx) store.Appender {
 		if on, is := st.(*postgres.SQLStore); is {
 			return on.Tx(tx)
 		}
@@ -144,9 +153,17 @@ func openSQL(db *sql.DB, config postgres.Config, service Config) (database, erro
 	}}, err
 }
 
-// Backend is a store other than Postgres, such as that of package store/mongodb. Tx is what its handlers write with.
+// Backend is a store other than Postgres, such as those of the packages store/mongodb, store/dynamodb and store/redis. Tx is
+// what its handlers write with.
+//
+// It need not have all roles of [Store]. [Service.Run] refuses by name what would need the others, with an error that wraps
+// [errors.ErrUnsupported]. Without [store.Deferring], failed messages stay with the broker, as with [Settings].NoDefer. Without
+// [store.Outbox] no relay runs, and [Publish] fails.
 type Backend[Tx any] interface {
-	Store
+	jobs.Store
+	console.Roles
+	health.Store
+	store.Sweeping
 	store.Checking
 	// Prepare creates or upgrades what the store needs, for [Config].Migrate.
 	Prepare(ctx context.Context) error
@@ -173,7 +190,7 @@ func On[Tx any](backend Backend[Tx]) Database[Tx] {
 		return database{store: backend, backend: backend}, nil
 	}
 	txFrom := func(ctx context.Context) (Tx, error) { return backend.TxFrom(ctx) }
-	return Database[Tx]{open, txFrom, func(st Store, _ Tx) store.Appender { return st }}
+	return Database[Tx]{open, txFrom, func(st roles, _ Tx) store.Appender { return appenderOf(st) }}
 }
 
 // prepareBackend is prepare for a [Backend].
@@ -241,7 +258,7 @@ const flowVersion = 10
 const apartConnections = 2
 
 // apart returns a store whose queries take no connection from handlers, where the driver allows that.
-func (d database) apart() (_ Store, release func(), err error) {
+func (d database) apart() (_ roles, release func(), err error) {
 	if d.pool == nil {
 		return d.store, func() {}, nil
 	}

@@ -91,7 +91,7 @@ func (d deployment) follows(last deployment, ignored []string) error {
 // history holds the latest report of each deployment of all consumers, newest first.
 type history []store.Reported
 
-func readHistory(ctx context.Context, st Store) (history, error) {
+func readHistory(ctx context.Context, st roles) (history, error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	return triage.ReportsOf(ctx, st, "", store.ReportsDistinct)
@@ -150,7 +150,7 @@ func (r *run) announce(ctx context.Context) error {
 
 // peers knows the types that other deployments handle.
 type peers struct {
-	store Store // on connections of its own, since a message that is looked at in advance holds one
+	store roles // on connections of its own, since a message that is looked at in advance holds one
 
 	mu     sync.Mutex // guards the rest, and is held while they are read
 	readAt time.Time

@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
 )
 
 // dispatcher leads the messages of one consumer to the handlers of their types. It keeps nothing of a message: each
@@ -60,6 +61,7 @@ type wired struct {
 	handle   message.HandlerFunc // without its Middleware
 	// hasDeferred is known only if a consumer of the service does not defer.
 	hasDeferred bool
+	mayDefer    bool // its store can
 }
 
 // wireOne combines a consumer's handlers with its settings.
@@ -88,6 +90,10 @@ func (c *core) wireOne(sub *subscriber) (*wired, error) {
 	w := &wired{subscriber: sub, settings: settings, handle: func(msg *message.Message) ([]*message.Message, error) { return nil, handle(msg) }}
 	settings.OuterCodePassesThrough = true // the router is the service's own, and has nothing before the consumer
 	outlast(&settings.Config)
+	w.mayDefer = has[store.Deferring](c.db.store)
+	if err := w.unmet(c.db.store); err != nil {
+		return w, within(about(sub.name), wrong, err)
+	}
 	protector, err := w.protector(c.db.store)
 	if err == nil {
 		_, err = w.deferring(protector, new(feed), nil)
@@ -116,7 +122,7 @@ type protector interface {
 
 // defers reports whether the consumer reads deferred messages.
 func (w *wired) defers() bool {
-	return (!w.settings.NoDefer || w.hasDeferred) && w.settings.Mode != dedup.Observe
+	return w.mayDefer && (!w.settings.NoDefer || w.hasDeferred) && w.settings.Mode != dedup.Observe
 }
 
 // deferring returns the subscriber through which the consumer reads sub.
@@ -134,7 +140,7 @@ func (w *wired) deferring(by protector, sub message.Subscriber, failures watermi
 }
 
 // protector builds the consumer.
-func (w *wired) protector(st Store) (protector, error) {
+func (w *wired) protector(st roles) (protector, error) {
 	if w.recovery != nil {
 		return consumer.NewLeased(st, w.settings.LeasedConfig)
 	}

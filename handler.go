@@ -38,14 +38,15 @@ func Handle[T, Tx any](s *Service[Tx], name, topic string, handle func(ctx conte
 
 // HandleLeased is like [Handle], for an effect that a transaction can't roll back, such as a payment. call runs under a
 // lease, with no transaction open; package dedup/provider gives its requests their idempotency keys. If it succeeds,
-// book gets its result, in the transaction that records the success. Only book may write and [Publish]; it may be nil.
+// book gets its result, in the transaction that records the success. Only book may write and [Publish]; it may be nil,
+// and must be on a store without transactions.
 //
 // recovery says what happens when the outcome of call is unknown, as after a crash, or when book has failed. The
 // handlers of one consumer must have the same recovery, and only one may have a reconciler.
 func HandleLeased[T, R, Tx any](s *Service[Tx], name, topic string, recovery consumer.Recovery,
 	call func(ctx context.Context, message T) (R, error), book func(ctx context.Context, tx Tx, message T, result R) error,
 ) {
-	s.subscribe(name, topic, &recovery, call == nil, handler{of: reflect.TypeFor[T](), run: func(ctx context.Context, value reflect.Value) error {
+	s.subscribe(name, topic, &recovery, call == nil, handler{of: reflect.TypeFor[T](), books: book != nil, run: func(ctx context.Context, value reflect.Value) error {
 		result, err := call(ctx, as[T](value))
 		if err != nil || book == nil {
 			return err
@@ -65,6 +66,8 @@ func HandleLeased[T, R, Tx any](s *Service[Tx], name, topic string, recovery con
 type handler struct {
 	of  reflect.Type
 	run func(ctx context.Context, value reflect.Value) error
+	// books means that it is leased, and writes in a transaction too.
+	books bool
 }
 
 // isRaw reports whether it takes messages as they came.
@@ -76,6 +79,10 @@ type subscriber struct {
 	recovery    *consumer.Recovery // nil unless it is leased
 	handlers    []handler
 	key         consumer.Keyer // the default, for a handler of the service's own
+}
+
+func (s *subscriber) books() bool {
+	return slices.ContainsFunc(s.handlers, func(one handler) bool { return one.books })
 }
 
 func (c *core) subscribe(name, topic string, recovery *consumer.Recovery, missing bool, h handler) {

@@ -130,7 +130,7 @@ func (m *monitor) addConsole(db database, config Config) error {
 		return within("Console", err)
 	}
 	m.closers = append(m.closers, release)
-	pages, err := console.New(st, settings)
+	pages, err := console.NewFor(st, settings)
 	if err != nil {
 		return err
 	}

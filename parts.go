@@ -22,7 +22,12 @@ import (
 // definition is wrong, the result is nil, and Run says why.
 func AddSaga[T, Tx any](s *Service[Tx], definition saga.Definition[T]) (added *saga.Saga[T]) {
 	s.add(func() (err error) {
-		if added, err = saga.New(s.db.store, definition); err == nil {
+		st, can := s.db.store.(saga.Store)
+		if !can {
+			s.wrongSaga = true
+			return within(fmt.Sprintf("saga %q", definition.Name), errNoSagas)
+		}
+		if added, err = saga.New(st, definition); err == nil {
 			s.sagas = append(s.sagas, added)
 		}
 		s.wrongSaga = s.wrongSaga || err != nil
@@ -66,9 +71,13 @@ func (s *Service[Tx]) SagaAnswers(name, topic string) {
 }
 
 func (c *core) newRunner() (*saga.Runner, error) {
+	st, can := c.db.store.(saga.Store)
+	if !can {
+		return nil, errNoSagas
+	}
 	config := c.config.Sagas
 	config.Logger, config.OnEvent = cmp.Or(config.Logger, c.config.Logger), both(c.monitor.saga, config.OnEvent)
-	return saga.NewRunner(c.db.store, config, c.sagas...)
+	return saga.NewRunner(st, config, c.sagas...)
 }
 
 // Job adds a function that runs on a schedule, once for each time, in one of the processes that have it.
@@ -93,7 +102,11 @@ func (s *Service[Tx]) Webhook(config webhook.Config) http.Handler {
 		config.Logger, config.Tracer = cmp.Or(config.Logger, s.config.Logger), cmp.Or(config.Tracer, s.config.Tracer)
 		config.OnEvent, config.OnAnswer = both(s.monitor.consumer, config.OnEvent), both(s.monitor.webhook, config.OnAnswer)
 		s.others = append(s.others, config.Name)
-		ingest, err := webhook.New(s.db.store, config)
+		st, can := s.db.store.(webhook.Store)
+		if !can {
+			return within(fmt.Sprintf("webhook %q", config.Name), lack{errNoOutbox.what, "an event commits with its claim, so use a store that has one"})
+		}
+		ingest, err := webhook.New(st, config)
 		if err == nil {
 			endpoint = ingest
 		}

@@ -23,14 +23,15 @@ func Publish(ctx context.Context, topic string, value any, edits ...func(*outbox
 	if !known {
 		return fmt.Errorf("publish: the context is not from a service: %w", store.ErrNoTx)
 	}
-	err := inside.publish(ctx, inside.of.db.store, topic, value, edits)
+	err := inside.publish(ctx, appenderOf(inside.of.db.store), topic, value, edits)
 	if errors.Is(err, store.ErrNoTx) {
 		return fmt.Errorf("%w; a leased handler publishes where it books, a job in consumer.Settle, and other code with PublishTx", err)
 	}
 	return err
 }
 
-// PublishTx is like [Publish], in a transaction of your own on the service's database. The message's ID is random.
+// PublishTx is like [Publish], in a transaction of your own on the service's database. The message's ID is random. On
+// DynamoDB, call it within the store's Transact, with the ctx and tx of that.
 func (s *Service[Tx]) PublishTx(ctx context.Context, tx Tx, topic string, value any, edits ...func(*outbox.Message)) error {
 	if s.unusable {
 		return errors.New("publish: the configuration of the database is wrong; Run says how")
@@ -45,7 +46,7 @@ func Cancel(ctx context.Context, which outbox.Delayed) (canceled int, err error)
 	if !known {
 		return 0, fmt.Errorf("cancel delayed messages: the context is not from a service: %w", store.ErrNoTx)
 	}
-	return outbox.Cancel(ctx, inside.of.db.store, which)
+	return takeBack(ctx, appenderOf(inside.of.db.store), which)
 }
 
 // CancelTx is like [Cancel], in a transaction of your own on the service's database.
@@ -53,7 +54,7 @@ func (s *Service[Tx]) CancelTx(ctx context.Context, tx Tx, which outbox.Delayed)
 	if s.unusable {
 		return 0, errors.New("cancel delayed messages: the configuration of the database is wrong; Run says how")
 	}
-	return outbox.Cancel(ctx, s.appender(s.db.store, tx), which)
+	return takeBack(ctx, s.appender(s.db.store, tx), which)
 }
 
 func (s scope) publish(ctx context.Context, to store.Appender, topic string, value any, edits []func(*outbox.Message)) error {

@@ -133,6 +133,9 @@ func (r *run) work(ctx context.Context, stopReading func()) error {
 		})
 	}
 	parts.Go(func() error { r.logNeeds(ctx); return nil })
+	if slices.ContainsFunc(r.wired, func(one *wired) bool { return !one.mayDefer && !one.settings.NoDefer }) {
+		r.config.Logger.InfoContext(ctx, "failed messages stay with the broker, since the store has no deferral")
+	}
 	r.monitor.ready.Store(true)
 	r.config.Logger.InfoContext(ctx, "service has started", r.summary()...)
 	<-ctx.Done()

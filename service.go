@@ -26,7 +26,7 @@ import (
 // Config is the configuration of a service.
 type Config struct {
 	// Broker delivers the messages of handlers, and takes those of the outbox; see package broker. Required, unless the
-	// service has no handlers and NoRelay is set.
+	// service has no handlers and no relay: NoRelay is set, or its store has no outbox.
 	Broker broker.Broker
 	// Migrate creates or upgrades the tables of oncebox at the start. That takes a role that may, and a connection
 	// without a pooler in transaction mode. Otherwise Run names the command if the tables are missing or too old.
@@ -69,7 +69,7 @@ type Config struct {
 type Service[Tx any] struct {
 	core
 	txFrom   func(context.Context) (Tx, error)
-	appender func(Store, Tx) store.Appender
+	appender func(roles, Tx) store.Appender
 }
 
 // core is the part of a service that does not depend on the type of its transaction.
@@ -114,8 +114,18 @@ func New[Tx any](db Database[Tx], config Config) *Service[Tx] {
 	return s
 }
 
-// Store returns the service's store, for the parts of oncebox that a program builds itself.
-func (s *Service[Tx]) Store() Store { return s.db.store }
+// Store returns the service's store, for the parts of oncebox that a program builds itself. It returns nil for a
+// [Backend] that lacks a role of [Store]; see [Service.Backend].
+func (s *Service[Tx]) Store() Store {
+	whole, _ := s.db.store.(Store)
+	return whole
+}
+
+// Backend returns the store that was given to [On], or nil.
+func (s *Service[Tx]) Backend() Backend[Tx] {
+	given, _ := s.db.backend.(Backend[Tx])
+	return given
+}
 
 // add changes the service, and keeps the mistake that it returns for Run.
 func (c *core) add(change func() error) {

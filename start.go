@@ -112,8 +112,10 @@ func (r *run) findFormerDeferrals(ctx context.Context) error {
 
 func (r *run) connect(ctx context.Context) (err error) {
 	switch {
-	case r.config.Broker == nil && len(r.consumers) == 0 && r.config.NoRelay:
+	case r.config.Broker == nil && len(r.consumers) == 0 && (r.config.NoRelay || !has[store.Outbox](r.db.store)):
 		return nil
+	case r.config.Broker == nil && !has[store.Outbox](r.db.store):
+		return errors.New("missing; see package broker")
 	case r.config.Broker == nil:
 		return errors.New("missing; see package broker. All services of a database share its outbox, so they need the same; one without handlers may set NoRelay instead")
 	}
@@ -170,7 +172,8 @@ func (r *run) keepsClaims(ctx context.Context) (err error) {
 }
 
 func (r *run) newRelay(ctx context.Context) error {
-	if r.config.NoRelay {
+	st, can := r.db.store.(store.Outbox)
+	if !can || r.config.NoRelay {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
@@ -182,7 +185,7 @@ func (r *run) newRelay(ctx context.Context) error {
 	config := r.config.Relay
 	config.Logger, config.Tracer = cmp.Or(config.Logger, r.config.Logger), cmp.Or(config.Tracer, r.config.Tracer)
 	config.OnEvent = both(r.monitor.outbox, config.OnEvent)
-	r.relay, err = outbox.NewRelay(r.db.store, sink, config)
+	r.relay, err = outbox.NewRelay(st, sink, config)
 	return err
 }
 

@@ -18,7 +18,7 @@
 //
 // [Survives] runs all scenarios. [Harness.Deliver] makes one delivery, with a [Fault] of your choice. Use
 // [New] for handlers of consumer.New, and [NewLeased] with a [Provider] for those of consumer.NewLeased.
-// Take the store from [Postgres], from package store/mongodb, or from store/memory, which needs no server.
+// Take the store from [Postgres], from package store/mongodb or store/dynamodb, or from store/memory, which needs no server.
 //
 // # Limits
 //

@@ -27,7 +27,7 @@ type Handler interface {
 	~func(*message.Message) error | ~func(*message.Message) ([]*message.Message, error)
 }
 
-// Store is the store that [New] needs. Packages store/postgres, store/mongodb and store/memory implement it.
+// Store is the store that [New] needs. Packages store/postgres, store/mongodb, store/dynamodb and store/memory implement it.
 type Store interface {
 	store.Inbox
 	store.DeadLetters

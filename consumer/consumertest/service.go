@@ -20,11 +20,18 @@ func Service[Tx any](t testing.TB, s *oncebox.Service[Tx], name string, to *Prov
 	case !leased && to != nil:
 		t.Fatalf("consumertest: consumer %q is transactional, and a rollback does not undo a call to a provider: add it with HandleLeased", name)
 	}
+	var st LeasedStore = s.Store()
+	if st == nil {
+		st, _ = s.Backend().(LeasedStore)
+	}
+	if st == nil {
+		t.Fatalf("consumertest: a %T is no LeasedStore: test the handler with a service on another store, or with NewLeased on store/memory", s.Backend())
+	}
 	var h *Harness
 	if leased {
-		h = NewLeased(t, s.Store(), config, to, handler)
+		h = NewLeased(t, st, config, to, handler)
 	} else {
-		h = New(t, s.Store(), config.Config, handler)
+		h = New(t, st, config.Config, handler)
 	}
 	h.ofService = true
 	return h

@@ -1,0 +1,78 @@
+package oncebox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/outbox"
+	"github.com/oncebox/oncebox/store"
+)
+
+// A backend need not have every tier of package store. What a service would need of the others is refused here.
+
+// has reports whether a store has a role.
+func has[Role any](st roles) bool {
+	_, is := st.(Role)
+	return is
+}
+
+// lack is the error for what a store can't do. It wraps [errors.ErrUnsupported].
+type lack struct{ what, instead string }
+
+func (l lack) Error() string { return fmt.Sprintf("the store has no %s: %s", l.what, l.instead) }
+func (lack) Unwrap() error   { return errors.ErrUnsupported }
+
+var (
+	errNoSagas    = lack{"sagas (store.Sagas)", "use a store that has them"}
+	errNoVersions = lack{"versions (store.Versioned)", "compare them in the handler"}
+	errNoOutbox   = lack{"outbox (store.Outbox)", "send the message in a leased handler, or use a store that has one"}
+)
+
+func noTransactions(instead string) error {
+	return lack{"transactions (store.NoTransactions)", instead + ", or use a store that has them"}
+}
+
+// unmet returns what a consumer asks for, and the store lacks.
+func (w *wired) unmet(st roles) error {
+	var wrong []error
+	set := w.settings
+	switch transactional := w.recovery == nil; {
+	case transactional && !store.HasTransactions(st):
+		wrong = append(wrong, within("Handle", noTransactions("add the handler with HandleLeased")))
+	case w.books() && !store.HasTransactions(st):
+		wrong = append(wrong, within("book", noTransactions("pass nil and write in call")))
+	case transactional && set.Batch > 1 && !has[store.Batches](st):
+		wrong = append(wrong, within("Batch", lack{"batches (store.Batches)", "leave it at 1, and raise Concurrency"}))
+	}
+	if set.Version != nil && set.Mode != dedup.Observe && !has[store.Versioned](st) {
+		wrong = append(wrong, within("Version", errNoVersions))
+	}
+	d := set.Defer
+	if asked := d.OnDead == consumer.HoldKey || d.After != 0 || d.Limit != 0 || d.Concurrency != 0 || d.PollEvery != 0; asked && !w.mayDefer {
+		wrong = append(wrong, within("Defer", lack{"deferral (store.Deferring)", "failed messages stay with the broker, so set only its OrderingKey"}))
+	}
+	return errors.Join(wrong...)
+}
+
+// appenderOf returns the store's outbox, or one that refuses everything.
+func appenderOf(st roles) store.Appender {
+	if appender, is := st.(store.Appender); is {
+		return appender
+	}
+	return noOutbox{}
+}
+
+type noOutbox struct{}
+
+func (noOutbox) Append(context.Context, ...store.Message) error { return errNoOutbox }
+
+// takeBack is [outbox.Cancel] with an error that says what to do.
+func takeBack(ctx context.Context, from store.Appender, which outbox.Delayed) (int, error) {
+	if _, can := from.(store.Canceler); !can {
+		return 0, within("cancel delayed messages", lack{"way to take messages back (store.Canceler)", "let their handler check whether they still apply"})
+	}
+	return outbox.Cancel(ctx, from, which)
+}
