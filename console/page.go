@@ -69,6 +69,7 @@ func (c *Console) parse() (*template.Template, error) {
 		"id": idOf, "short": short, "when": when, "number": number, "capped": capped, "plural": plural,
 		"split": strings.Split, "isFlag": regexp.MustCompile(`^--[a-z-]{1,20}$`).MatchString,
 		"sign": signOf, "path": func(sign string) string { return signs[sign] }, "place": place, "howToFind": howToFind,
+		"releases": func() bool { return c.optional.releases },
 	}).ParseFS(files, "pages/*.html")
 }
 

@@ -24,6 +24,8 @@ type outlook struct {
 	Held, Behind, Direct int64
 	// Resolve leads to where unknown outcomes are resolved.
 	Resolve string
+	// Release is the command that takes the place of a redrive on a store without an outbox.
+	Release string
 	Others  *others
 	Offers  []offer
 }
@@ -45,7 +47,9 @@ func (v *visit) outlook(ctx context.Context, share triage.Share, arguments []str
 		o.Offers = append(o.Offers, v.offer(one))
 	}
 	these := plural(len(share.Forecasts), "letter")
-	if share.Prospect.Sent() {
+	if share.Prospect.Sent() && v.optional.releases {
+		o.Release = v.order(append(flags("dead release"), arguments...)...)
+	} else if share.Prospect.Sent() {
 		add("dead redrive", offer{
 			Action: Redrive, Label: "Redrive " + these, Open: signOf(share.Prospect) == "go", TryOne: len(share.Forecasts) > 1,
 			Then: "Fix the cause first: what fails again comes back. Only what this page has counted is sent.",
@@ -56,6 +60,9 @@ func (v *visit) outlook(ctx context.Context, share triage.Share, arguments []str
 		Then: "What is dropped is deleted, and can't be redriven later. Claims stay as they are.",
 	})
 	switch {
+	case share.Prospect.OnlyAsNew() && v.optional.releases:
+		o.Release = v.order(append(flags("dead release --as-new"), arguments...)...)
+		return o, nil
 	case share.Prospect.OnlyAsNew():
 		add("dead redrive --as-new", offer{
 			Action: RedriveAsNew, Label: "Run " + these + " as new", Grave: true, Confirm: first.Consumer.Name,
@@ -66,7 +73,7 @@ func (v *visit) outlook(ctx context.Context, share triage.Share, arguments []str
 			o.Resolve = link("story", "id", first.ClaimID.String())
 		}
 		return o, nil
-	case !share.Prospect.Sent():
+	case !share.Prospect.Sent(), v.optional.releases:
 		return o, nil
 	}
 	sent := published(share.Forecasts)

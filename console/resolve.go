@@ -40,6 +40,9 @@ var findings = []finding{
 
 // settled returns the letters to drop or redrive with a finding: those of unknown outcome, if the operator may.
 func (v *visit) settled(story triage.Story, found finding) []store.Forecast {
+	if found.letters == Redrive && v.optional.releases {
+		return nil
+	}
 	return slices.DeleteFunc(slices.Clone(story.Letters), func(one store.Forecast) bool {
 		return one.Prospect != store.OutcomeUnknown || v.may(Resolve) && !v.may(found.letters)
 	})

@@ -11,13 +11,14 @@ import (
 
 // optional holds the roles that a store may lack. sagas and outbox are then nil.
 type optional struct {
-	sagas   store.Sagas
-	outbox  store.Operator
-	command func(arguments ...string) string
+	sagas    store.Sagas
+	outbox   store.Operator
+	command  func(arguments ...string) string
+	releases bool // see [triage.Releases]
 }
 
 func optionalOf(st Roles) optional {
-	o := optional{command: triage.CommandOf}
+	o := optional{command: triage.CommandOf, releases: triage.Releases(st)}
 	o.sagas, _ = st.(store.Sagas)
 	o.outbox, _ = st.(store.Operator)
 	if advising, has := st.(store.Advising); has {

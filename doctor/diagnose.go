@@ -3,6 +3,7 @@ package doctor
 import (
 	"cmp"
 	"slices"
+	"strings"
 )
 
 // check is a rule and the function that detects it.
@@ -46,6 +47,9 @@ func Diagnose(facts Facts) []Finding {
 		all = storeChecks()
 	}
 	for _, one := range all {
+		if facts.releases {
+			one.Remedy = strings.ReplaceAll(one.Remedy, "`oncebox dead redrive`", "`oncebox dead release` and send the messages again")
+		}
 		seen := make(map[string]bool) // processes of one consumer have the same fault
 		one.look(facts, func(subject, format string, args ...any) {
 			if !seen[subject] {

@@ -37,6 +37,7 @@ type Facts struct {
 
 	leftOut  []leftOut
 	noServer bool // they are from GatherStore
+	releases bool // see [triage.Releases]
 }
 
 // leftOut is a rule that can't be checked, with what the store lacks for it.

@@ -79,10 +79,15 @@ func (f *Facts) fromStore(ctx context.Context, st Store) (err error) {
 	} else if !f.noServer {
 		f.leftOut = append(f.leftOut, leftOut{"outbox-restored", "the method Restored"})
 	}
-	if reader, can := st.(store.DeferralReader); !can {
+	f.releases = triage.Releases(st)
+	_, unwrapped := st.(store.Inbox)
+	_, defers := st.(store.Deferring)
+	if reader, can := st.(store.DeferralReader); can {
+		if f.Deferrals, err = reader.Deferrals(ctx); err != nil {
+			return err
+		}
+	} else if defers || !unwrapped || !f.noServer {
 		f.leftOut = append(f.leftOut, leftOut{"deferred-unretried", "store.DeferralReader"})
-	} else if f.Deferrals, err = reader.Deferrals(ctx); err != nil {
-		return err
 	}
 	if checking, can := st.(store.Checking); can {
 		f.Ungranted, err = checking.Ungranted(ctx)
