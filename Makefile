@@ -2,7 +2,7 @@
 # or downloaded by ./test/env.
 
 ENV      := go run ./test/env
-MODULES  := ./... ./store/mongodb/... ./store/redis/... ./store/dynamodb/... ./cmd/mongodb/... ./cmd/test/... ./test/... ./test/brokers/... ./test/databases/... ./test/peers/... ./examples/...
+MODULES  := ./... ./store/mongodb/... ./store/redis/... ./store/dynamodb/... ./cmd/mongodb/... ./cmd/redis/... ./cmd/dynamodb/... ./cmd/test/... ./test/... ./test/brokers/... ./test/databases/... ./test/peers/... ./examples/...
 # What runs the library's goroutines is tested under the race detector. Here and in SLOW, what takes minutes comes first, so
 # that no core is idle at the end.
 RACED    := ./store/mongodb ./store/dynamodb ./store/redis ./test/e2e ./store/postgres/... ./cmd/oncebox ./test/service ./consumer/... ./outbox/... ./shards ./console ./jobs ./saga ./store/... \
@@ -209,5 +209,5 @@ fmt: ## Format the code
 
 .PHONY: tidy
 tidy: ## Tidy every module
-	@for module in . store/mongodb store/redis store/dynamodb cmd/mongodb test/brokers test cmd/test test/databases test/peers test/containers examples tools; do (cd $$module && echo "tidy $$module" && GOWORK=off go mod tidy) || exit 1; done
+	@for module in . store/mongodb store/redis store/dynamodb cmd/mongodb cmd/redis cmd/dynamodb test/brokers test cmd/test test/databases test/peers test/containers examples tools; do (cd $$module && echo "tidy $$module" && GOWORK=off go mod tidy) || exit 1; done
 	go work sync

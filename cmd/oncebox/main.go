@@ -12,13 +12,6 @@
 package main
 
 import (
-	"context"
-	"io"
-	"log/slog"
-	"os"
-	"os/signal"
-	"syscall"
-
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
@@ -27,23 +20,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/examine"
 )
 
-func main() {
-	slog.SetDefault(slog.New(slog.DiscardHandler)) // commands print their own diagnostics
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	status := run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr)
-	stop()
-	os.Exit(status)
-}
-
-// run returns the exit status.
-func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer) int {
-	root := rootCommand()
-	root.SetArgs(args)
-	root.SetIn(in)
-	root.SetOut(out)
-	root.SetErr(errOut)
-	return cli.Run(ctx, root, openPostgres)
-}
+func main() { commands.Main(rootCommand(), openPostgres) }
 
 func rootCommand() *cobra.Command {
 	return commands.Root(commands.Own{

@@ -20,6 +20,7 @@ var roles = []reflect.Type{
 	reflect.TypeFor[store.Outbox](),
 	reflect.TypeFor[store.RecordLister](),
 	reflect.TypeFor[store.Records](),
+	reflect.TypeFor[store.Releasing](),
 	reflect.TypeFor[store.Repairs](),
 	reflect.TypeFor[store.ReportFinder](),
 	reflect.TypeFor[store.Resolver](),

@@ -60,3 +60,20 @@ func statusOf(err error, began bool) int {
 	}
 	return StatusFailed
 }
+
+// Withheld returns err without the addresses of st, if that has the method Withhold(text string) string.
+func Withheld(st any, err error) error {
+	if knows, is := st.(interface{ Withhold(text string) string }); is && err != nil {
+		return reworded{knows.Withhold(err.Error()), err}
+	}
+	return err
+}
+
+// reworded is an error with another text.
+type reworded struct {
+	text  string
+	cause error
+}
+
+func (e reworded) Error() string { return e.text }
+func (e reworded) Unwrap() error { return e.cause }

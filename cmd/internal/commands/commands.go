@@ -2,7 +2,14 @@
 package commands
 
 import (
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/signal"
 	"runtime/debug"
+	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -30,6 +37,8 @@ type Own struct {
 	// Doctor and Migrate are the commands of those names. Develop are further ones for that group.
 	Doctor, Migrate *cobra.Command
 	Develop         []*cobra.Command
+	// Refused has the commands that do not apply, such as "dead redrive", each with why, and what to do instead.
+	Refused map[string]string
 }
 
 // Root returns the command with all its subcommands.
@@ -59,5 +68,40 @@ func Root(own Own) *cobra.Command {
 	group("Develop", append(own.Develop, keys.Command())...)
 	root.SetHelpCommandGroupID("Look")
 	root.SetCompletionCommandGroupID("Set up")
+	for path, why := range own.Refused {
+		refuse(find(root, path), why)
+	}
+	if !find(root, "dead redrive").Hidden {
+		refuse(find(root, "dead release"), "this store has an outbox: `oncebox dead redrive` lets the intent run again, and sends its message too")
+	}
 	return root
+}
+
+func find(root *cobra.Command, path string) *cobra.Command {
+	found, rest, err := root.Find(strings.Fields(path))
+	if err != nil || len(rest) > 0 {
+		panic("there is no command " + path)
+	}
+	return found
+}
+
+// refuse takes a command and those below it out of the help, and makes them fail whatever their arguments are.
+func refuse(command *cobra.Command, why string) {
+	command.Hidden, command.DisableFlagParsing, command.Args = true, true, cobra.ArbitraryArgs
+	command.RunE = func(*cobra.Command, []string) error {
+		return fmt.Errorf("`%s` does not apply: %s", command.CommandPath(), why)
+	}
+	for _, below := range command.Commands() {
+		refuse(below, why)
+	}
+}
+
+// Main runs root on the backend with the arguments of the process, and ends that with the exit status.
+func Main(root *cobra.Command, backend cli.Backend) {
+	slog.SetDefault(slog.New(slog.DiscardHandler)) // commands print their own diagnostics
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	root.SetOut(os.Stdout)
+	status := cli.Run(ctx, root, backend)
+	stop()
+	os.Exit(status)
 }

@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -91,6 +92,22 @@ type Ciphertexts struct {
 	What  string
 	Start []byte
 	Count int64
+}
+
+// keyBytes is how many bytes at the start of a ciphertext name its key.
+const keyBytes = 5
+
+// Count is [Store].Ciphertexts for a store that shows them one by one.
+func Count(ctx context.Context, each func(context.Context, func(what string, ciphertext []byte)) error) (all []Ciphertexts, err error) {
+	err = each(ctx, func(what string, ciphertext []byte) {
+		start := ciphertext[:min(keyBytes, len(ciphertext))]
+		at := slices.IndexFunc(all, func(one Ciphertexts) bool { return one.What == what && bytes.Equal(one.Start, start) })
+		if at < 0 {
+			at, all = len(all), append(all, Ciphertexts{What: what, Start: bytes.Clone(start)})
+		}
+		all[at].Count++
+	})
+	return all, err
 }
 
 // refuseLoss returns an error if the store has rows that the keys before could decrypt, and those kept can't. Without a

@@ -139,7 +139,7 @@ func viewOfCause(s *cli.Session, cause triage.Cause, holding bool) causeView {
 		verb, why := "list", ""
 		switch share.Prospect {
 		case store.Runs, store.RunsWithSameKeys:
-			verb, why = "redrive", ` --why ""`
+			verb, why = runAgain(s), ` --why ""`
 		case store.AlreadyDone:
 			verb, why = "drop", ` --why ""`
 		}

@@ -54,6 +54,8 @@ func serveConsole(command *cobra.Command, s *cli.Session, st console.Roles, port
 	withhold := func(_ []string, attr slog.Attr) slog.Attr {
 		if err, is := attr.Value.Any().(error); is && s.Database != "" {
 			return slog.Any(attr.Key, cli.Chosen(command).Withhold(err))
+		} else if is {
+			return slog.Any(attr.Key, cli.Withheld(st, err))
 		}
 		return attr
 	}

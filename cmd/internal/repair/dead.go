@@ -20,7 +20,7 @@ import (
 // DeadCommand returns `oncebox dead`.
 func DeadCommand() *cobra.Command {
 	dead := &cobra.Command{Use: "dead", Short: "Manage dead letters: consumed messages that failed permanently or exhausted their retries"}
-	dead.AddCommand(causesCommand(), listLettersCommand(), showLetterCommand(), redriveCommand(), dropLettersCommand())
+	dead.AddCommand(causesCommand(), listLettersCommand(), showLetterCommand(), redriveCommand(), releaseCommand(), dropLettersCommand())
 	cli.MessageBytesFlag(dead)
 	return dead
 }
@@ -221,7 +221,7 @@ func showLetterCommand() *cobra.Command {
 func afterLetter(s *cli.Session, forecast store.Forecast) string {
 	letter := forecast.Letter
 	id := letterID(letter.ID)
-	redrive, drop := "oncebox dead redrive "+id, "oncebox dead drop "+id
+	redrive, drop := "oncebox dead "+runAgain(s)+" "+id, "oncebox dead drop "+id
 	switch forecast.Prospect {
 	case store.AlreadyDone, store.Undone:
 		return s.Here(drop + ` --why "nothing is left to do"`)

@@ -24,11 +24,11 @@ func RecordsCommand() *cobra.Command {
 			"Duplicates get the failure from now on."),
 		resolveCommand("release", store.ResolveReopened, "Let an intent that has not taken effect run again",
 			"First confirm with the provider that nothing happened. The next delivery runs with the same provider\n"+
-				"keys. If the message is a dead letter, redrive it: see `oncebox dead list`."),
+				"keys. If the message is a dead letter, `oncebox dead show` says how to send it again."),
 		resolveCommand("repeat", store.ResolveRepeated, "Let an intent run again with the same keys, although its outcome is unknown",
 			"Providers recognise the repeated calls. Each provider window still counts from the first call, and\n"+
 				"no call is made after it expires. Other effects of the handler, such as a mail, are repeated. If the\n"+
-				"message is a dead letter, redrive it: see `oncebox dead list`."),
+				"message is a dead letter, `oncebox dead show` says how to send it again."),
 	)
 	return records
 }

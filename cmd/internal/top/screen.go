@@ -77,8 +77,12 @@ func (v View) text() string {
 	if v.Error != "" {
 		fmt.Fprintf(&out, "%s the last refresh failed: %s\n", attention, cli.Printable(v.Error))
 	}
-	fmt.Fprintf(&out, "%v  claims %v/s  messages %v/s  connections %d of %d  oldest transaction %v\n\n",
-		v.At, v.Claims, v.Messages, v.Connections, v.MaxConnections, v.OldestTransaction)
+	fmt.Fprint(&out, v.At)
+	if len(v.Sweeps) > 0 { // a store whose items expire has none of these figures
+		fmt.Fprintf(&out, "  claims %v/s  messages %v/s  connections %d of %d  oldest transaction %v",
+			v.Claims, v.Messages, v.Connections, v.MaxConnections, v.OldestTransaction)
+	}
+	out.WriteString("\n\n")
 
 	consumers := slices.DeleteFunc(slices.Clone(v.Consumers), func(one topConsumerView) bool {
 		return slices.ContainsFunc(v.Jobs, func(job topJobView) bool { return job.Name == one.Name })
@@ -123,7 +127,11 @@ func (v View) text() string {
 	}
 	fmt.Fprintf(&out, "\noutbox  oldest %v  parked %d  dead %d  delayed %d  relays %d  size %v\n",
 		v.Outbox.Oldest, v.Outbox.Parked, v.Outbox.Dead, v.Outbox.Delayed, v.Outbox.Relays, v.Outbox.Bytes)
-	out.WriteString("swept ")
+	if len(v.Sweeps) > 0 {
+		out.WriteString("swept ")
+	} else {
+		out.WriteString("what is old expires by itself")
+	}
 	for _, one := range v.Sweeps {
 		ago := "never"
 		if one.Ago != 0 {

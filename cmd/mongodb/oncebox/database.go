@@ -1,14 +1,10 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"encoding/base64"
-	"errors"
 	"fmt"
-	"os"
 	"regexp"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -31,41 +27,17 @@ const reachedWithin = 10 * time.Second
 // database is the store on MongoDB, with what commands ask of it beyond the roles of package store.
 type database struct{ *mongodb.Store }
 
-var (
-	_ keys.Store  = database{}
-	_ relay.Store = database{}
-)
+var _ relay.Store = database{}
 
-// openMongo is the program's [cli.Backend].
-func openMongo(command *cobra.Command, use func(cli.Opened) error) error {
-	return connected(command, func(st *mongodb.Store) error {
-		if err := st.Check(command.Context(), store.UseReader); err != nil {
-			return err
-		}
-		return use(cli.Opened{Store: database{st}, Name: st.Database().Name()})
-	})
-}
-
-// connected calls use with the store of the chosen database, or of ONCEBOX_MONGODB_URL. Errors omit the address.
-func connected(command *cobra.Command, use func(*mongodb.Store) error) (err error) {
-	if command.Flags().Changed("schema") {
-		return cli.WrongUse("--schema is for Postgres: name the database in $%s", cli.MongoVariable)
-	}
-	called, url := cli.MongoVariable, os.Getenv(cli.MongoVariable)
-	if one := cli.Chosen(command); one.Name != "" {
-		called, url = one.Name, one.Address
-		defer func() { err = one.Withhold(err) }()
-	}
-	if url == "" {
-		return errors.New(cli.MongoVariable + " is not set; it names the database, as in mongodb://host/shop")
-	}
+// connect omits the address from its errors.
+func connect(command *cobra.Command, url string, use func(database) error) error {
 	limit, err := cli.MessageBytesOf(command)
 	if err != nil {
 		return err
 	}
 	st, err := mongodb.Connect(url, mongodb.Config{MaxMessageBytes: limit, Encryption: keys.OfEnvironment()})
 	if err != nil {
-		return fmt.Errorf("%s: %w", called, err)
+		return fmt.Errorf("%s: %w", cli.MongoVariable, err)
 	}
 	client := st.Database().Client()
 	defer func() {
@@ -76,10 +48,13 @@ func connected(command *cobra.Command, use func(*mongodb.Store) error) (err erro
 	reaching, cancel := context.WithTimeout(command.Context(), reachedWithin)
 	defer cancel()
 	if err := client.Ping(reaching, readpref.Primary()); err != nil {
-		return fmt.Errorf("connect to %s: %w", called, err)
+		return fmt.Errorf("connect to %s: %w", cli.MongoVariable, err)
 	}
-	return use(st)
+	return use(database{st})
 }
+
+// Name is that of the database.
+func (d database) Name() string { return d.Database().Name() }
 
 // collection returns one of the store's.
 func (d database) collection(name string) *mongo.Collection {
@@ -140,32 +115,24 @@ func (d database) CountStoredUntil(ctx context.Context, until time.Time) (count 
 	return count, err
 }
 
-// keyBytes is how many bytes at the start of a ciphertext name its key.
-const keyBytes = 5
-
 // Ciphertexts is as in [keys.Store].
-func (d database) Ciphertexts(ctx context.Context) (all []keys.Ciphertexts, err error) {
-	count := func(what string, ciphertext []byte) {
-		start := ciphertext[:min(keyBytes, len(ciphertext))]
-		at := slices.IndexFunc(all, func(one keys.Ciphertexts) bool { return one.What == what && bytes.Equal(one.Start, start) })
-		if at < 0 {
-			at, all = len(all), append(all, keys.Ciphertexts{What: what, Start: bytes.Clone(start)})
-		}
-		all[at].Count++
-	}
+func (d database) Ciphertexts(ctx context.Context) ([]keys.Ciphertexts, error) {
+	return keys.Count(ctx, d.eachCiphertext)
+}
+
+func (d database) eachCiphertext(ctx context.Context, count func(what string, ciphertext []byte)) error {
 	type message struct{ Content struct{ Payload []byte } }
 	for _, in := range [][2]string{
 		{"dead_letters", "dead letters"}, {"deferred", "deferred messages"}, {"delayed", "delayed messages"}, {"parked", "parked messages"}, {"outbox", "unpublished messages"},
 	} {
 		how := options.Find().SetProjection(bson.M{"content.payload": 1})
 		if err := each(ctx, d.collection(in[0]), bson.M{"content.sealed": true}, how, func(one message) { count(in[1], one.Content.Payload) }); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	sealed, start := bson.M{"data": bson.M{"$regex": "^" + regexp.QuoteMeta(seal.DataPrefix)}}, bson.M{"$substrBytes": bson.A{"$data", len(seal.DataPrefix), 8}}
-	err = each(ctx, d.collection("sagas"), sealed, options.Find().SetProjection(bson.M{"start": start}), func(one struct{ Start string }) {
+	return each(ctx, d.collection("sagas"), sealed, options.Find().SetProjection(bson.M{"start": start}), func(one struct{ Start string }) {
 		ciphertext, _ := base64.StdEncoding.DecodeString(one.Start) // what is altered has no key
 		count("sagas", ciphertext)
 	})
-	return all, err
 }

@@ -7,22 +7,15 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spf13/cobra"
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/oncebox/oncebox/doctor"
-	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/store/mongodb"
 )
 
 // The rules about MongoDB itself.
 var (
-	refused = doctor.Rule{
-		Name: "store-refused", Severity: doctor.Wrong,
-		Hurts: "Services wait or fail to start, and the doctor cannot examine the store", Remedy: "Do what the finding says",
-	}
 	arbiter = doctor.Rule{
 		Name: "arbiter", Severity: doctor.Risky,
 		Hurts: "While one member with data is down, nothing reaches a majority, so no message is handled", Remedy: "Replace the arbiter by a member with data",
@@ -45,27 +38,11 @@ var (
 
 const unauthorized = 13
 
-// examineStore does not refuse collections that are missing: that is a finding.
-func examineStore(command *cobra.Command) (findings []doctor.Finding, err error) {
-	ctx := command.Context()
-	err = connected(command, func(st *mongodb.Store) error {
-		if err := st.Check(ctx, store.UseReader); errors.Is(err, store.ErrUnavailable) {
-			return err
-		} else if err != nil {
-			findings = append(findings, refused.At("", "%v", err))
-			return nil
-		}
-		facts, err := doctor.GatherStore(ctx, st)
-		if err != nil {
-			return err
-		}
-		findings, err = examineServers(ctx, st.Database())
-		if server, is := errors.AsType[mongo.ServerError](err); is && server.HasErrorCode(unauthorized) {
-			findings, err = append(findings, unexamined.At("", "the user may not read the servers' configuration")), nil
-		}
-		findings = append(findings, doctor.Diagnose(facts)...)
-		return err
-	})
+func examineStore(ctx context.Context, d database) ([]doctor.Finding, error) {
+	findings, err := examineServers(ctx, d.Database())
+	if server, is := errors.AsType[mongo.ServerError](err); is && server.HasErrorCode(unauthorized) {
+		return append(findings, unexamined.At("", "the user may not read the servers' configuration")), nil
+	}
 	return findings, err
 }
 
