@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/config"
 	sdk "github.com/aws/aws-sdk-go-v2/service/dynamodb"
@@ -54,6 +55,9 @@ func connect(command *cobra.Command, table string, use func(database) error) err
 
 // Name is as in [program.Store].
 func (d database) Name() string { return d.Table() }
+
+// ClockLag is how far this process's clock may be behind that of another: the service cuts its time to seconds.
+func (database) ClockLag() time.Duration { return 2 * time.Second }
 
 // Ciphertexts is as in [keys.Store].
 func (d database) Ciphertexts(ctx context.Context) ([]keys.Ciphertexts, error) {

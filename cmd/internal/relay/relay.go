@@ -96,6 +96,9 @@ func publishBacklog(ctx context.Context, s *cli.Session, st Store, o cli.Order, 
 	if err != nil {
 		return err
 	}
+	if coarse, is := st.(interface{ ClockLag() time.Duration }); is { // what was just stored must not seem to be later
+		start = start.Add(coarse.ClockLag())
+	}
 	sink, leave, err := at.open(ctx)
 	if err != nil {
 		return fmt.Errorf("connect to %s: %w", at.name, err)
@@ -215,7 +218,7 @@ func (r *relaying) look(ctx context.Context, before backlog) (left backlog, err 
 	if left.overdue, now, err = r.store.CountOverdue(ctx, r.start); err != nil {
 		return left, err
 	}
-	if left.overdue+before.overdue > 0 {
+	if left.overdue+before.overdue > 0 && now.After(r.start) {
 		r.start = now
 	}
 	state, err := r.store.State(ctx)
