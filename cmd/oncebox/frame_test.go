@@ -16,6 +16,9 @@ import (
 
 // leaves visits the commands that do something, by their path without the program's name.
 func leaves(command *cobra.Command, visit func(path string, command *cobra.Command)) {
+	if command.DisableFlagParsing { // it does not apply to Postgres
+		return
+	}
 	for _, below := range command.Commands() {
 		leaves(below, visit)
 	}
