@@ -41,7 +41,7 @@ func TestRunAround_DoesNotWaitForABrokerThatIsDown(t *testing.T) {
 	b.sink.failWith(func(store.Outgoing) error { return errors.New("connection refused") })
 	failure := errors.New("router has failed")
 	var log bytes.Buffer
-	relay, err := outbox.NewRelay(b.store, b.sink, outbox.RelayConfig{ShutdownGrace: 100 * time.Millisecond, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	relay, err := outbox.NewRelay(b.st, b.sink, outbox.RelayConfig{ShutdownGrace: 100 * time.Millisecond, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	require.NoError(t, err)
 	require.ErrorIs(t, relay.RunAround(t.Context(), func(context.Context) error {
 		b.append(text("a", "waits"))

@@ -77,6 +77,5 @@ func ResultOf(now store.Standing) Result {
 // Releases reports whether an operator releases the letters of st and sends their messages, since it can't redrive them.
 func Releases(st any) bool {
 	_, can := st.(store.Releasing)
-	_, sends := st.(store.Outbox)
-	return can && !sends
+	return can
 }
