@@ -1,4 +1,5 @@
--- Comes before each script. A group has an index of its entries, and a set that says when they expire.
+-- Comes before each script. A group has an index of its entries, and a set that says when they expire. That may name
+-- entries that have left the index.
 
 -- trim removes entries that have expired.
 local function trim(index, expiring, now, most)
@@ -16,9 +17,9 @@ local function increment(at, first, now)
   local key, expires, entry = KEYS[at + 2], ARGV[first + 1], ARGV[first + 2]
   if tonumber(expires) <= now[1] * 1000 + 1000 then return 0 end
   if redis.call('SET', key, ARGV[first], 'NX', 'PXAT', expires) then
-    redis.call('ZADD', KEYS[at], 0, entry)
+    redis.call('ZADD', KEYS[at], '0', entry)
     redis.call('ZADD', KEYS[at + 1], expires, entry)
-    trim(KEYS[at], KEYS[at + 1], now, 2)
+    if now[2] % 8 == 0 then trim(KEYS[at], KEYS[at + 1], now, 16) end
   end
-  return redis.call('BITFIELD', key, 'INCRBY', 'i64', 0, 1)[1]
+  return redis.call('BITFIELD', key, 'INCRBY', 'i64', '0', '1')[1]
 end

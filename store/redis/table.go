@@ -52,6 +52,7 @@ type table struct {
 	primaries
 	config Config
 	clock  *clock.Clock
+	lines  lines
 	tags   [groups]string
 	warned atomic.Bool
 	// apart means that a script can have the keys of one group only.
@@ -60,6 +61,7 @@ type table struct {
 
 func newTable(on primaries, config Config, clock *clock.Clock) *table {
 	t := &table{primaries: on, config: config, clock: clock}
+	t.lines.confirm, t.lines.of = config.Confirm, make(map[*goredis.Client]*line)
 	for group := range t.tags {
 		t.tags[group] = fmt.Sprintf("{%s:%02x}", config.Prefix, group)
 	}
@@ -81,33 +83,21 @@ func (t *table) keysOf(group int, keys ...items.Key) []any {
 	return all
 }
 
-// callOf returns the words of a command that follow its script.
-func callOf(keys []any, arguments ...any) []any {
+// wordsOf returns the words of a command that follow its script.
+func wordsOf(keys []any, arguments ...any) []any {
 	return slices.Concat([]any{len(keys)}, keys, arguments)
 }
 
-// run runs a script on the primary of a group. With replicas, confirmed is how many have what it has written.
-func (t *table) run(ctx context.Context, group int, s script, call []any, replicas int) (reply *goredis.Cmd, confirmed int64, err error) {
-	err = t.on(ctx, t.tags[group], func(primary *goredis.Client) (err error) {
-		for _, start := range [][]any{{"evalsha", s.hash}, {"eval", s.text}} {
-			if replicas == 0 {
-				reply = primary.Do(ctx, append(start, call...)...)
-				err = reply.Err()
-			} else { // WAIT counts only what its own connection has written: https://redis.io/docs/latest/commands/wait/
-				both := primary.Pipeline()
-				reply = both.Do(ctx, append(start, call...)...)
-				waited := both.Do(ctx, "wait", replicas, t.config.Confirm.Milliseconds())
-				if _, err = both.Exec(ctx); err == nil {
-					confirmed, err = waited.Int64()
-				}
-			}
-			if !goredis.HasErrorPrefix(err, "NOSCRIPT") {
-				break
-			}
+// run runs a script on the primary of a group.
+func (t *table) run(ctx context.Context, group int, s script, words []any, replicas int) (answered *call, err error) {
+	err = t.on(ctx, t.tags[group], func(primary *goredis.Client) error {
+		answered, err = t.lines.send(ctx, primary, append([]any{"evalsha", s.hash}, words...), replicas)
+		if goredis.HasErrorPrefix(err, "NOSCRIPT") {
+			answered, err = t.lines.send(ctx, primary, append([]any{"eval", s.text}, words...), replicas)
 		}
 		return err
 	})
-	return reply, confirmed, err
+	return answered, err
 }
 
 func revisionOf(revision int64) []byte {
@@ -139,7 +129,7 @@ func countOf(item items.Item) []any {
 
 // argumentsOf is as write.lua takes them.
 func (t *table) argumentsOf(write items.Write) []any {
-	changes, call := write.Changes, make([]any, 0, 16)
+	changes, arguments := write.Changes, make([]any, 0, 16)
 	keys := t.keysOf(changes[0].Group)
 	for _, one := range changes {
 		keys = append(keys, t.keyOf(one.Key))
@@ -149,16 +139,16 @@ func (t *table) argumentsOf(write items.Write) []any {
 		if one.IsConditional() {
 			seen = revisionOf(one.Seen)
 		}
-		call = append(call, seen, append(revisionOf(one.Revision), one.Value...), expiryOf(one.Item))
+		arguments = append(arguments, seen, append(revisionOf(one.Revision), one.Value...), expiryOf(one.Item))
 	}
 	for _, one := range changes {
 		for _, entry := range one.Was {
 			if !slices.Contains(one.Entries, entry) {
-				call = append(call, memberOf(entry), "-")
+				arguments = append(arguments, memberOf(entry), "-")
 			}
 		}
 		for _, entry := range one.Entries {
-			call = append(call, memberOf(entry), expiryOf(one.Item))
+			arguments = append(arguments, memberOf(entry), expiryOf(one.Item))
 		}
 	}
 	if write.Along != nil {
@@ -166,9 +156,9 @@ func (t *table) argumentsOf(write items.Write) []any {
 	}
 	if write.Along != nil && write.Along.Count != nil && !t.apart.Load() {
 		counted := *write.Along.Count
-		keys, call = append(keys, t.keysOf(counted.Group, counted.Key)...), append(call, countOf(counted)...)
+		keys, arguments = append(keys, t.keysOf(counted.Group, counted.Key)...), append(arguments, countOf(counted)...)
 	}
-	return callOf(keys, append(call, len(changes))...)
+	return wordsOf(keys, append(arguments, len(changes))...)
 }
 
 // Write is as in [items.Table].
@@ -181,10 +171,10 @@ func (t *table) Write(ctx context.Context, write items.Write) error {
 		replicas = 0
 	}
 	asked := time.Now()
-	reply, confirmed, err := t.run(ctx, first.Group, s, t.argumentsOf(write), replicas)
+	answered, err := t.run(ctx, first.Group, s, t.argumentsOf(write), replicas)
 	if goredis.HasErrorPrefix(err, "CROSSSLOT") { // a service may have shards behind one address
 		t.apart.Store(true)
-		reply, confirmed, err = t.run(ctx, first.Group, s, t.argumentsOf(write), replicas)
+		answered, err = t.run(ctx, first.Group, s, t.argumentsOf(write), replicas)
 	}
 	if goredis.IsOOMError(err) && first.Seen == 0 { // a duplicate is still answered
 		if found, _ := t.Get(ctx, first.Key); len(found) > 0 && found[0].Revision != 0 {
@@ -193,7 +183,7 @@ func (t *table) Write(ctx context.Context, write items.Write) error {
 	}
 	var said []string
 	if err == nil {
-		said, err = reply.StringSlice()
+		said, err = answered.reply.StringSlice()
 	}
 	if err != nil || len(said) < 2 {
 		return fmt.Errorf("%w: %w", store.ErrUnknownOutcome, unavailable(cmp.Or(err, errStrangeReply)))
@@ -209,9 +199,9 @@ func (t *table) Write(ctx context.Context, write items.Write) error {
 			changed.Current = append(changed.Current, itemOf(write.Along.Wanted, said[4]))
 		}
 		return changed
-	case confirmed < int64(replicas):
+	case answered.confirmed < int64(replicas):
 		return fmt.Errorf("%w: %w", store.ErrUnknownOutcome,
-			unavailable(fmt.Errorf("%w: %d of %d within %v", items.ErrUnconfirmed, confirmed, replicas, t.config.Confirm)))
+			unavailable(fmt.Errorf("%w: %d of %d within %v", items.ErrUnconfirmed, answered.confirmed, replicas, t.config.Confirm)))
 	case len(said) == 3:
 		write.Along.Counted, _ = strconv.ParseInt(said[2], 10, 64) // it is from the script
 	}
@@ -222,11 +212,11 @@ var errStrangeReply = errors.New("the server's reply is not that of the store's 
 
 // Increment is as in [items.Table], for an item that expires and has one entry.
 func (t *table) Increment(ctx context.Context, item items.Item) (int64, error) {
-	reply, _, err := t.run(ctx, item.Group, counting, callOf(t.keysOf(item.Group, item.Key), countOf(item)...), 0)
+	answered, err := t.run(ctx, item.Group, counting, wordsOf(t.keysOf(item.Group, item.Key), countOf(item)...), 0)
 	if err != nil {
 		return 0, unavailable(err)
 	}
-	return reply.Int64()
+	return answered.reply.Int64()
 }
 
 // Get is as in [items.Table].
@@ -296,11 +286,11 @@ func (t *table) trim(ctx context.Context, most int) (done store.Swept, err error
 	each := min(most/groups+1, 1000) // Lua's unpack takes no more than 8,000
 	done.Done = true
 	for group := range groups {
-		reply, _, err := t.run(ctx, group, tidying, callOf(t.keysOf(group), each), 0)
+		answered, err := t.run(ctx, group, tidying, wordsOf(t.keysOf(group), each), 0)
 		if err != nil {
 			return store.Swept{Removed: done.Removed}, unavailable(err)
 		}
-		removed, _ := reply.Int64() // it is a count
+		removed, _ := answered.reply.Int64() // it is a count
 		done.Removed, done.Done = done.Removed+removed, done.Done && removed < int64(each)
 	}
 	return done, nil

@@ -42,15 +42,15 @@ end
 local expiring = 0
 for i = 3 * count + 1, entriesEnd, 2 do
   local entry, expires = ARGV[i], ARGV[i + 1]
-  if expires == '-' then redis.call('ZREM', KEYS[1], entry) else redis.call('ZADD', KEYS[1], 0, entry) end
-  if expires == '-' or expires == '' then
+  if expires == '-' then redis.call('ZREM', KEYS[1], entry) else redis.call('ZADD', KEYS[1], '0', entry) end
+  if expires == '' then
     redis.call('ZREM', KEYS[2], entry)
-  else
+  elseif expires ~= '-' then
     expiring = expiring + redis.call('ZADD', KEYS[2], expires, entry)
   end
 end
 
--- Each entry that will expire takes two with it that have, so the index needs no sweeper.
-if expiring > 0 then trim(KEYS[1], KEYS[2], now, 2 * expiring) end
+-- Each entry that will expire takes about two with it that have, so the index needs no sweeper. One write in eight does that.
+if expiring > 0 and now[2] % 8 == 0 then trim(KEYS[1], KEYS[2], now, 16 * expiring) end
 if counts then now[3] = tostring(increment(count + 4, entriesEnd + 1, now)) end
 return now

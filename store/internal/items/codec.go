@@ -175,8 +175,11 @@ func each[S ~[]T, T any](c *codec, values *S, fields func(*T, *codec)) {
 
 func named[T any](c *codec, values *map[string]T, fields func(*T, *codec)) {
 	count := c.length(len(*values), *values == nil)
+	if count < 0 {
+		return
+	}
 	names := slices.Sorted(maps.Keys(*values))
-	if c.reading && count >= 0 {
+	if c.reading {
 		*values, names = make(map[string]T, count), make([]string, count)
 	}
 	for _, name := range names {

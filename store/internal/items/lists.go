@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -52,8 +51,11 @@ func digest(parts ...string) [16]byte {
 func rankOf(consumer string) string { return hexOf(digest(consumer))[:10] }
 
 // rising orders times from 1970 to the year 4000, and falling the other way.
-func rising(at time.Time) string  { return fmt.Sprintf("%014x", max(at.UnixMicro(), 0)) }
-func falling(at time.Time) string { return fmt.Sprintf("%014x", 1<<56-1-max(at.UnixMicro(), 0)) }
+func rising(at time.Time) string  { return rankOfNumber(max(at.UnixMicro(), 0)) }
+func falling(at time.Time) string { return rankOfNumber(1<<56 - 1 - max(at.UnixMicro(), 0)) }
+
+// rankOfNumber has 14 digits.
+func rankOfNumber(number int64) string { return strconv.FormatInt(1<<56|number, 16)[1:] }
 
 // timeOfFalling is the inverse of falling, for a text that begins with its result.
 func timeOfFalling(text string) time.Time {

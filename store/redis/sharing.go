@@ -1,0 +1,114 @@
+package redis
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+)
+
+// Scripts that are ready together go to their primary in one pipeline. They share its round trip, the server's flush, and the wait
+// for replicas. None is held back for that while a pipeline is free.
+
+const (
+	// pipelines is how many may be on their way to a primary, and scriptsAtOnce how many scripts each has.
+	pipelines     = 8
+	scriptsAtOnce = 128
+	// pipelineTimeout bounds one on a client that has no ReadTimeout, and takes deadlines from contexts.
+	pipelineTimeout = time.Minute
+)
+
+// call is a script's command.
+type call struct {
+	ctx      context.Context
+	words    []any
+	replicas int
+
+	done chan struct{} // closed when the rest is set
+	// confirmed is how many replicas have what it has written.
+	reply     *goredis.Cmd
+	confirmed int64
+	err       error
+}
+
+// lines has the calls that wait for each primary. Its goroutines end when none does.
+type lines struct {
+	confirm time.Duration
+
+	mu sync.Mutex
+	of map[*goredis.Client]*line
+}
+
+type line struct {
+	waiting []*call
+	senders int
+}
+
+// send returns the call when it is answered. After an error it may have run, or still run.
+func (l *lines) send(ctx context.Context, primary *goredis.Client, words []any, replicas int) (*call, error) {
+	c := &call{ctx: ctx, words: words, replicas: replicas, done: make(chan struct{})}
+	l.mu.Lock()
+	if l.of[primary] == nil {
+		l.of[primary] = new(line)
+	}
+	to := l.of[primary]
+	if to.waiting = append(to.waiting, c); to.senders < pipelines {
+		to.senders++
+		go func() {
+			for some := l.next(primary); len(some) > 0; some = l.next(primary) {
+				l.exchange(primary, some)
+			}
+		}()
+	}
+	l.mu.Unlock()
+	select {
+	case <-c.done:
+		return c, c.err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// next returns the calls of a sender's next pipeline. Without any, the sender must end.
+func (l *lines) next(primary *goredis.Client) []*call {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	to := l.of[primary]
+	waiting := slices.DeleteFunc(to.waiting, func(c *call) bool { return c.ctx.Err() != nil })
+	count := min(len(waiting), scriptsAtOnce)
+	if to.waiting = waiting[count:]; count == 0 {
+		if to.senders--; to.senders == 0 {
+			delete(l.of, primary)
+		}
+	}
+	return waiting[:count:count]
+}
+
+// exchange ends with WAIT, which counts only what its own connection has written: https://redis.io/docs/latest/commands/wait/
+func (l *lines) exchange(primary *goredis.Client, some []*call) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(some[0].ctx), pipelineTimeout)
+	defer cancel()
+	pipe, replicas := primary.Pipeline(), 0
+	for _, c := range some {
+		c.reply, replicas = pipe.Do(ctx, c.words...), max(replicas, c.replicas)
+	}
+	waited := goredis.NewCmdResult(int64(0), nil)
+	if replicas > 0 {
+		waited = pipe.Do(ctx, "wait", replicas, l.confirm.Milliseconds())
+	}
+	_, broken := pipe.Exec(ctx)
+	if _, answered := errors.AsType[goredis.Error](broken); answered { // it is that of one command
+		broken = nil
+	}
+	confirmed, unconfirmed := waited.Int64()
+	for _, c := range some {
+		if c.confirmed, c.err = confirmed, cmp.Or(broken, c.reply.Err()); c.err == nil && c.replicas > 0 {
+			c.err = unconfirmed
+		}
+		close(c.done)
+	}
+}
