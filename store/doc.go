@@ -1,5 +1,5 @@
 // Package store defines what a backend must implement for oncebox, as small interfaces called roles. The backends are
-// store/postgres, store/mongodb and store/memory. Every backend runs store/storetest, which tests the contract below.
+// store/postgres, store/mongodb, store/dynamodb, store/redis and store/memory. Every backend runs store/storetest, which tests the contract below.
 //
 // # The tiers
 //
@@ -23,8 +23,8 @@
 // Config.Version, whose units answer through [Turns]; [Marking], for messages that kill their process; [Drops], for lanes;
 // [DeferralReader], for the commands, the console, metrics and the doctor.
 //
-// Operating (39), each role by itself: [Forgetting], [Sweeping] and [Expiring], for the sweeper; [Watched], for metrics, health and
-// jobs; [RecordLister], for jobs; [Resolver], for reconciliation; [DeadLetters], [Repairs], [Distrusting], [Operator],
+// Operating (40), each role by itself: [Forgetting], [Sweeping] and [Expiring], for the sweeper; [Watched], for metrics, health and
+// jobs; [RecordLister], for jobs; [Resolver], for reconciliation; [DeadLetters], [Repairs], [Releasing], [Distrusting], [Operator],
 // [Forecasting], [Auditing] and [Erasing], for the commands and the console.
 //
 // Attention (5), each role by itself: [ReportFinder], for whatever reads reports; [ParkedCounter], for the rules of what
@@ -75,6 +75,12 @@
 // that commits late can put messages in front of published ones, so Lease answers [UnknownAhead] within a window.
 //
 // A backend declares both to storetest.
+//
+// # Stores whose claims expire
+//
+// A server may delete claims by itself, a grace after their retention. Sweep then deletes none, and of the contract of Sweeping
+// only this holds: Forgotten advances before a claim goes, and what a dead letter or an unknown outcome needs is kept. A store whose
+// processes have clocks of their own may make leases longer than they are asked for. A backend declares both to storetest.
 //
 // # The contract of an Inbox
 //

@@ -99,7 +99,7 @@ const (
 	nothingTested = "nothing was tested: the Backend lacks the roles"
 	// neverTested are the roles of package store that no fact is about.
 	neverTested = "Advising, Auditing, Bounded, Checking, DeferralOperator, DeferralReader, Erasing, Forecasting, Leftovers, Limited, " +
-		"Listening, ParkedCounter, Probing, ReportFinder, Retiring, SagaTimers, Watchful"
+		"Listening, ParkedCounter, Probing, Releasing, ReportFinder, Retiring, SagaTimers, Watchful"
 )
 
 // runPart runs some of the tiers. Released programs call it on any store with transactions, whatever its other roles.

@@ -93,3 +93,7 @@ replace github.com/oncebox/oncebox/test => ../
 replace github.com/oncebox/oncebox/test/brokers => ../brokers
 
 replace github.com/oncebox/oncebox/store/mongodb => ../../store/mongodb
+
+replace github.com/oncebox/oncebox/store/redis => ../../store/redis
+
+replace github.com/oncebox/oncebox/store/dynamodb => ../../store/dynamodb

@@ -225,17 +225,22 @@ func TestLayout_RootModuleHasNoServers(t *testing.T) {
 }
 
 // A replace line counts only in a clone, so users get the library that the module requires.
-func TestLayout_TheStoreForMongoDBRequiresACommitOfTheLibrary(t *testing.T) {
+func TestLayout_EachStoresModuleRequiresACommitOfTheLibrary(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("store/mongodb/go.mod")
+	modules, err := filepath.Glob("store/*/go.mod")
 	require.NoError(t, err)
-	required := regexp.MustCompile(module + ` v0\.0\.0-(\d{14})-([0-9a-f]{12})\n`).FindStringSubmatch(string(text))
-	require.NotNil(t, required, "see Releases in CONTRIBUTING.md")
-	show := exec.CommandContext(t.Context(), "git", "show", "--no-patch", "--format=%cd", "--date=format-local:%Y%m%d%H%M%S", required[2])
-	show.Env = append(os.Environ(), "TZ=UTC")
-	committed, err := show.Output()
-	require.NoError(t, err)
-	require.Equal(t, required[1], strings.TrimSpace(string(committed)))
+	require.NotEmpty(t, modules)
+	for _, file := range modules {
+		text, err := os.ReadFile(file)
+		require.NoError(t, err)
+		required := regexp.MustCompile(module + ` v0\.0\.0-(\d{14})-([0-9a-f]{12})\n`).FindStringSubmatch(string(text))
+		require.NotNil(t, required, "%s: see Releases in CONTRIBUTING.md", file)
+		show := exec.CommandContext(t.Context(), "git", "show", "--no-patch", "--format=%cd", "--date=format-local:%Y%m%d%H%M%S", required[2])
+		show.Env = append(os.Environ(), "TZ=UTC")
+		committed, err := show.Output()
+		require.NoError(t, err)
+		require.Equal(t, required[1], strings.TrimSpace(string(committed)), file)
+	}
 }
 
 // `go mod tidy` downloads what a program imports, and what the tests of those packages import.
