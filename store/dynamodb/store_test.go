@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -197,7 +198,7 @@ func TestCommit_SaysWhoseFaultARefusalIs(t *testing.T) {
 		err := unit.Commit(t.Context())
 		require.ErrorIs(t, err, one.wanted, name)
 		require.ErrorContains(t, err, one.text, name)
-		require.Equal(t, one.wanted == store.ErrAborted, b.Classify(err).Counted(), name)
+		require.Equal(t, errors.Is(one.wanted, store.ErrAborted), b.Classify(err).Counted(), name)
 		b.begin(name)
 	}
 	b.booked()

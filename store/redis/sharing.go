@@ -24,7 +24,7 @@ const (
 
 // call is a script's command.
 type call struct {
-	ctx      context.Context
+	ctx      context.Context //nolint:containedctx // its caller's, for the goroutine that sends it
 	words    []any
 	replicas int
 

@@ -82,9 +82,10 @@ func (in *instance) credit(ctx context.Context, id string) error {
 
 func (in *instance) relay(ctx context.Context, to outbox.Sink) error {
 	relay, err := outbox.NewRelay(in.Store, to, outbox.RelayConfig{LeaseFor: 6 * time.Second, Logger: rig.Quiet, OnEvent: func(_ context.Context, event outbox.Event) {
-		if event.Kind == outbox.EventLeased {
+		switch event.Kind {
+		case outbox.EventLeased:
 			in.leased.Add(1)
-		} else if event.Kind == outbox.EventPublished {
+		case outbox.EventPublished:
 			in.published.Add(int64(event.Count))
 		}
 	}})

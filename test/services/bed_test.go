@@ -135,8 +135,8 @@ func onRedis(t *testing.T) (*redis.Store, operator) {
 	client := goredis.NewClient(options)
 	t.Cleanup(func() {
 		ctx := context.Background()
-		for all := client.Scan(ctx, 0, "{"+prefix+":*", 1000).Iterator(); all.Next(ctx); {
-			client.Del(ctx, all.Val())
+		for _, key := range client.Keys(ctx, "{"+prefix+":*").Val() {
+			client.Del(ctx, key)
 		}
 		_ = client.Close()
 	})

@@ -127,7 +127,7 @@ func exchange(to io.Writer, said *bufio.Reader, words []string) (string, error) 
 		return "", err
 	}
 	line, err := said.ReadString('\n')
-	if line = strings.TrimSpace(line); err != nil || line == "" || !strings.Contains("+:$", line[:1]) {
+	if line = strings.TrimSpace(line); err != nil || line == "" || !strings.ContainsAny(line[:1], "+:$") {
 		return "", cmp.Or(err, errors.New(line))
 	}
 	size, _ := strconv.Atoi(line[1:]) // only a text of several lines has one

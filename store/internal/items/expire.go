@@ -28,9 +28,10 @@ func (s *Store) Expire(ctx context.Context, order store.ExpiryOrder) (done store
 	}
 	err = s.do(ctx, "expire", func() (err error) {
 		before := rules.Earliest(order.Clock, s.now()).Add(-order.After)
-		if order.Part == store.SweepLetters {
+		switch order.Part {
+		case store.SweepLetters:
 			err = s.expireLetters(ctx, order, before, &done.Swept)
-		} else if order.Part == store.SweepAudit {
+		case store.SweepAudit:
 			err = s.expireEntries(ctx, order, before, &done.Swept)
 		}
 		done.Done, done.Next = err == nil && hasRoom(order, done.Swept), max(order.After, time.Minute)

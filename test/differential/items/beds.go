@@ -50,8 +50,8 @@ func onRedis(_ context.Context, p program, keys store.AEAD) (*bed, error) {
 	address.ReadTimeout = patience
 	client, prefix := goredis.NewClient(address), "differential-"+rand.Text()
 	b.close = func(ctx context.Context) {
-		for keys := client.Scan(ctx, 0, "*"+prefix+"*", 10_000).Iterator(); keys.Next(ctx); {
-			client.Del(ctx, keys.Val())
+		for _, key := range client.Keys(ctx, "*"+prefix+"*").Val() {
+			client.Del(ctx, key)
 		}
 		_ = client.Close()
 	}
