@@ -80,7 +80,7 @@
 //
 // A server may delete claims by itself, a grace after their retention. Sweep then deletes none, and of the contract of Sweeping
 // only this holds: Forgotten advances before a claim goes, and what a dead letter or an unknown outcome needs is kept. A store whose
-// processes have clocks of their own may make leases longer than they are asked for. A backend declares both to storetest.
+// processes have clocks of their own may make leases and delays longer than they are asked for. A backend declares both to storetest.
 //
 // # The contract of an Inbox
 //

@@ -66,8 +66,8 @@ type Repairs interface {
 	Repaired(ctx context.Context, limit int) ([]RepairEntry, error)
 }
 
-// Releasing is the role of a store that has no outbox, and so refuses [Repairs].Redrive with [errors.ErrUnsupported]. An
-// operator sends a letter's message again by other means.
+// Releasing is the role of a store that can't redrive each letter, so that an operator sends its message again by other means.
+// One without an outbox refuses [Repairs].Redrive with [errors.ErrUnsupported].
 type Releasing interface {
 	// ReleaseLetter allows a letter's intent to run with its next delivery, under the conditions of a redrive and with its
 	// errors. It ignores the order's Topic. The letter stays until it is dropped, since it may be the only copy.

@@ -77,5 +77,6 @@ func ResultOf(now store.Standing) Result {
 // Releases reports whether an operator releases the letters of st and sends their messages, since it can't redrive them.
 func Releases(st any) bool {
 	_, can := st.(store.Releasing)
-	return can
+	_, sends := st.(store.Outbox)
+	return can && !sends
 }

@@ -2,12 +2,16 @@ package dynamodb_test
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+	sdk "github.com/aws/aws-sdk-go-v2/service/dynamodb"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/testing/dynamotest"
@@ -191,4 +195,76 @@ func TestOutbox_ParksMoreThanOneTransactionHolds(t *testing.T) {
 	state, err := r.State(t.Context())
 	require.NoError(t, err)
 	require.Zero(t, state.Parked)
+}
+
+// twin gives the one message that waits the number of another, as a process whose clock is behind may. The number is at the start
+// of its place, and of its value after the layout.
+func (b *bed) twin(number int64) {
+	b.t.Helper()
+	all, err := b.scan(b.t.Context(), aws.String(b.Table()))
+	require.NoError(b.t, err)
+	for _, row := range all {
+		if row["pk"].(*types.AttributeValueMemberS).Value[0] != 'o' {
+			continue
+		}
+		_, err := b.client.DeleteItem(b.t.Context(), &sdk.DeleteItemInput{TableName: aws.String(b.Table()), Key: item{"pk": row["pk"], "sk": row["sk"]}})
+		require.NoError(b.t, err)
+		value := row["val"].(*types.AttributeValueMemberB).Value
+		_, size := binary.Varint(value[1:])
+		row["sk"] = text(fmt.Sprintf("%016x", number) + row["sk"].(*types.AttributeValueMemberS).Value[16:])
+		row["val"] = &types.AttributeValueMemberB{Value: append(binary.AppendVarint([]byte{value[0]}, number), value[1+size:]...)}
+		_, err = b.client.PutItem(b.t.Context(), &sdk.PutItemInput{TableName: aws.String(b.Table()), Item: row})
+		require.NoError(b.t, err)
+	}
+}
+
+func TestOutbox_AMessageThatGetsTheNumberOfAnEarlierOneIsNotTakenForIt(t *testing.T) {
+	t.Parallel()
+	b := open(t, dynamodb.Config{})
+	neighbour := "b"
+	for note(neighbour, "").Bucket() != note("a", "").Bucket() {
+		neighbour += "b" + fmt.Sprint(len(neighbour))
+	}
+	b.send(note(neighbour, "earlier"))
+	r := b.relay()
+	earlier := r.next()[0]
+	require.NoError(t, r.Park(t.Context(), r.cursor, []store.Parked{{Outgoing: earlier}}))
+	b.send(note("a", "later"))
+	b.twin(earlier.Number)
+
+	r = b.another().relay() // which deletes again what the cursor has passed
+	later := r.next()
+	require.Equal(t, []string{"later"}, payloadsOf(later))
+	require.Equal(t, earlier.Number, later[0].Number)
+	for range 2 {
+		require.NoError(t, r.Park(t.Context(), r.cursor, []store.Parked{{Outgoing: later[0]}}))
+	}
+	parked, err := r.ListParked(t.Context(), 0, 10, false)
+	require.NoError(t, err)
+	require.Len(t, parked, 2)
+	require.Equal(t, "later", string(parked[1].Payload))
+}
+
+func TestOutbox_DelayedMessagesOfAKeyKeepTheirOrderAndAreNotEarly(t *testing.T) {
+	t.Parallel()
+	ahead := open(t, dynamodb.Config{})
+	behind := ahead.another()
+	behind.wire.Skew(-time.Minute)
+	message := store.Message{Topic: "notes", Key: "a", Delay: time.Hour}
+	before := time.Now()
+	for i, from := range []*bed{ahead, behind} {
+		message.Payload = fmt.Append(nil, i)
+		from.send(message)
+	}
+	opening, err := ahead.Open(t.Context(), nil)
+	require.NoError(t, err)
+	after, err := ahead.Now(t.Context())
+	require.NoError(t, err)
+	require.False(t, after.Add(opening.NextDue).Before(before.Add(message.Delay)))
+
+	ahead.Advance(2 * time.Hour)
+	moved, err := ahead.MoveDue(t.Context(), 10)
+	require.NoError(t, err)
+	require.Equal(t, 2, moved)
+	require.Equal(t, []string{"0", "1"}, ahead.relay().readAll())
 }

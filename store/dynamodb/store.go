@@ -79,6 +79,7 @@ var _ interface {
 	store.Drops
 	store.DeadLetters
 	store.Repairs
+	store.Releasing
 	store.Resolver
 	store.Distrusting
 	store.Operator

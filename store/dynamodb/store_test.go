@@ -323,3 +323,57 @@ func TestQuarantine_KeepsAMessageThatNoTransactionHolds(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, left, 3, "the consumer, and two entries of the trail")
 }
+
+func TestTransact_WhoseAnswerIsLostIsNoFailureWhenItsResendsAreThrottled(t *testing.T) {
+	t.Parallel()
+	for name, wanted := range map[string]error{"its receipt is read": nil, "reads fail too": store.ErrUnknownOutcome} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := open(t, dynamodb.Config{})
+			var lost atomic.Bool
+			b.wire.Inject(func(asked dynamotest.Request) dynamotest.Fault {
+				switch writes := asked.Operation == "TransactWriteItems"; {
+				case writes && !lost.Swap(true):
+					return dynamotest.Lost
+				case writes, wanted != nil && lost.Load():
+					return dynamotest.Throttled
+				}
+				return ""
+			})
+			err := b.Transact(t.Context(), func(_ context.Context, tx *dynamodb.Tx) error { return tx.Add(b.entry("once")) })
+			require.ErrorIs(t, err, wanted)
+			b.wire.Inject(nil)
+			b.booked("once")
+		})
+	}
+}
+
+func TestTake_AfterAFreezeThatNoClockHasSeenGivesAWholeLease(t *testing.T) {
+	t.Parallel()
+	b := open(t, dynamodb.Config{})
+	take := func(id string) store.RecordClaim {
+		claim := store.RecordClaim{Claim: claimOf(t, id), Key: dedup.Key{Scope: dedup.Global, ID: id}, Lease: 10 * time.Minute}
+		_, held, err := b.Take(t.Context(), claim)
+		require.NoError(t, err)
+		require.Nil(t, held)
+		return claim
+	}
+	take("before")
+	b.wire.Skew(20 * time.Minute)
+	held, err := b.Find(t.Context(), take("after").ID, "")
+	require.NoError(t, err)
+	require.Equal(t, dedup.Busy, dedup.Decide(held.Record, dedup.Fingerprint{}, held.Now))
+}
+
+func TestReleaseLetter_LetsAMessageRunThatIsTooLargeForTheOutbox(t *testing.T) {
+	t.Parallel()
+	b := open(t, dynamodb.Config{})
+	letter := store.DeadLetter{Consumer: billing, ClaimID: claimOf(t, "1").ID, Topic: "orders", Payload: make([]byte, 500_000)}
+	_, err := b.Fail(t.Context(), store.Failure{Claim: claimOf(t, "1"), Class: dedup.ClassPermanent, MaxAttempts: 1, Letter: letter})
+	require.NoError(t, err)
+	order := store.RedriveOrder{LetterOrder: store.LetterOrder{Letter: letter.ID(), Who: "ops", Why: "fixed"}}
+	_, err = b.Redrive(t.Context(), order)
+	require.ErrorContains(t, err, "oncebox dead release")
+	require.NoError(t, b.ReleaseLetter(t.Context(), order))
+	b.begin("1")
+}

@@ -155,11 +155,6 @@ func (*Store) TxFrom(context.Context) (struct{}, error) {
 	return struct{}{}, fmt.Errorf("%w: Redis has no transaction for a handler", errors.ErrUnsupported)
 }
 
-// ReleaseLetter lets a letter's intent run with its next delivery; see [store.Releasing].
-func (s *Store) ReleaseLetter(ctx context.Context, order store.RedriveOrder) error {
-	return items.ReleaseLetter(ctx, s.roles, order)
-}
-
 // Sweep removes what has expired from the store's lists, which writes also do; see [store.Sweeping]. The records expire by
 // themselves, so a sweeper's Outage and Tombstones don't count: [Config].Grace stands for both.
 func (s *Store) Sweep(ctx context.Context, order store.SweepOrder) (store.Swept, error) {

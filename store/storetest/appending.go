@@ -136,7 +136,7 @@ func appending() []fact {
 			moved, err := b.Outbox.MoveDue(t.Context(), 10)
 			require.NoError(t, err)
 			require.Zero(t, moved)
-			b.advance(late.Delay)
+			b.advance(late.Delay + b.Skew)
 			opening, err := b.Outbox.Open(t.Context(), nil)
 			require.NoError(t, err)
 			require.True(t, opening.Due)

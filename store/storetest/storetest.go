@@ -40,7 +40,7 @@ type Backend struct {
 	Conflicts, Queue bool
 	// Expires declares that its server deletes claims and records when their time is over, so that Sweeping does not.
 	Expires bool
-	// Skew declares how much longer than asked for its leases last, since its processes' clocks may differ.
+	// Skew declares how much longer than asked for its leases and delays may last, since its processes' clocks may differ.
 	Skew time.Duration
 	// Outbox and Operator are the store's outbox roles. [store.HoldupReader] is looked for in Outbox.
 	Outbox   store.Outbox

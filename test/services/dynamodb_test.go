@@ -56,7 +56,6 @@ func TestService_OnDynamoDBIsOperated(t *testing.T) {
 
 	require.Contains(t, o.run(0, "dead", "show", refused), "oncebox dead redrive")
 	require.Contains(t, pageOf(t, s, "/console/letter?id="+refused), "oncebox dead redrive")
-	require.Contains(t, o.run(1, "dead", "release", refused), "oncebox dead redrive")
 	require.Contains(t, o.run(0, "dead", "redrive", refused, "--why", "refunds are allowed"), "1 redriven") // NATS would drop it now, so it is delayed
 	s.isErased(o, st, place)
 	stop()

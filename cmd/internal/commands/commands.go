@@ -39,6 +39,8 @@ type Own struct {
 	Develop         []*cobra.Command
 	// Refused has the commands that do not apply, such as "dead redrive", each with why, and what to do instead.
 	Refused map[string]string
+	// Releases means that the store has the role for `dead release`.
+	Releases bool
 }
 
 // Root returns the command with all its subcommands.
@@ -71,7 +73,7 @@ func Root(own Own) *cobra.Command {
 	for path, why := range own.Refused {
 		refuse(find(root, path), why)
 	}
-	if !find(root, "dead redrive").Hidden {
+	if !own.Releases {
 		refuse(find(root, "dead release"), "this store has an outbox: `oncebox dead redrive` lets the intent run again, and sends its message too")
 	}
 	return root

@@ -49,8 +49,9 @@ type Program[S Store] struct {
 
 // Main runs the command, and ends the process.
 func (p Program[S]) Main() {
+	_, releases := any(*new(S)).(store.Releasing)
 	root := commands.Root(commands.Own{
-		Variable: p.Variable, Keeps: p.Keeps, Refused: p.Refused, Doctor: examine.Command(p.examine), Migrate: p.migrateCommand(),
+		Variable: p.Variable, Keeps: p.Keeps, Refused: p.Refused, Releases: releases, Doctor: examine.Command(p.examine), Migrate: p.migrateCommand(),
 		Develop: []*cobra.Command{designer.Command(nil)},
 	})
 	hidePostgres(root)

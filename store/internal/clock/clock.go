@@ -29,7 +29,8 @@ func (c *Clock) Now() time.Time {
 func (c *Clock) IsStale() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return HasPassed(c.read, c.Lasts)
+	slept := time.Since(c.read.Round(0)) - time.Since(c.read)
+	return HasPassed(c.read, c.Lasts) || slept.Abs() > max(c.Step, c.Lasts/100)
 }
 
 // Set takes a reading that was asked for at asked. It moves the clock no further than the reading demands, so a slow answer

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -77,7 +78,7 @@ func (t *Transactions) Append(ctx context.Context, messages ...store.Message) er
 			return failed("append", err)
 		}
 		items := 1
-		if p.Key != "" && p.delay == 0 && !u.keys[p.Key] {
+		if p.Key != "" && !u.keys[p.Key] {
 			items, u.keys[p.Key] = 2, true
 		}
 		if err := u.useLocked(items, func() { u.sent = append(u.sent, p) }); err != nil {
@@ -90,38 +91,57 @@ func (t *Transactions) Append(ctx context.Context, messages ...store.Message) er
 // Appended returns a channel that is signalled when a unit's messages are committed; see [store.Outbox].
 func (t *Transactions) Appended() (rung <-chan struct{}, stop func()) { return t.appended.Listen() }
 
-// rowDoc is a message that waits for a relay, in the queue of its bucket.
-type rowDoc struct {
-	stored
-	// Number is a time with some chance, and then the bucket. Before is that of its key's previous message, or 0.
-	Number, Before int64
-	head           head
-	body           body
+// rowID finds a message in the outbox.
+//
+// Invariant: no two messages have the same. Their numbers may be the same, also after the first is deleted, since a process whose
+// clock is behind counts on from its key's last number.
+type rowID struct {
+	// Number is a time with some chance, and then the bucket. Tie stands for the message's ID, topic and key.
+	Number, Tie int64
 }
 
-func bucketOf(number int64) int { return int(number % store.Buckets) }
+func (h head) tie() int64 {
+	sum := digest(h.ID, h.Topic, h.Key)
+	return int64(binary.BigEndian.Uint64(sum[:]) >> 1)
+}
+
+func (r *rowID) fields(c *codec) {
+	number(c, &r.Number)
+	number(c, &r.Tie)
+}
 
 func placeOf(number int64) string { return fmt.Sprintf("%016x", number) }
 
 func queueOf(bucket int) string { return fmt.Sprintf("o%x", bucket) }
 
-func rowKey(number int64) Key { return Key{Name: queueOf(bucketOf(number)), Place: placeOf(number)} }
+func rowKey(id rowID) Key {
+	return Key{Name: queueOf(int(id.Number % store.Buckets)), Place: placeOf(id.Number) + placeOf(id.Tie)}
+}
 
-func (d *rowDoc) key() Key { return rowKey(d.Number) }
+// rowDoc is a message that waits for a relay, in the queue of its bucket.
+type rowDoc struct {
+	stored
+	// Before is its key's previous message, or zero.
+	ID, Before rowID
+	head       head
+	body       body
+}
+
+func (d *rowDoc) key() Key { return rowKey(d.ID) }
 
 func (d *rowDoc) fields(c *codec) {
-	number(c, &d.Number)
-	number(c, &d.Before)
+	d.ID.fields(c)
+	d.Before.fields(c)
 	d.head.fields(c)
 	d.body.fields(c)
 }
 
-// counterDoc has the number of an ordering key's last message. It is replaced with each, so the numbers are in the order of
-// the commits, whatever the clocks say.
+// counterDoc has an ordering key's last message that was not delayed, and the time of its last of any kind. It is replaced with
+// each, so numbers and times are in the order of the commits, whatever the clocks say.
 type counterDoc struct {
 	stored
 	Of   [16]byte
-	Last int64
+	Last rowID
 	At   time.Time
 }
 
@@ -133,7 +153,7 @@ func (d *counterDoc) until() time.Time { return d.At.Add(counterLasts) }
 
 func (d *counterDoc) fields(c *codec) {
 	c.id(&d.Of)
-	number(c, &d.Last)
+	d.Last.fields(c)
 	c.times(&d.At)
 }
 
@@ -163,7 +183,7 @@ func (e *edit) counters(ctx context.Context, messages []pending) (map[string]*co
 	all := make(map[string]*counterDoc)
 	var names []string
 	for _, one := range messages {
-		if one.Key != "" && one.delay == 0 && all[one.Key] == nil {
+		if one.Key != "" && all[one.Key] == nil {
 			all[one.Key], names = &counterDoc{Of: digest(one.Key)}, append(names, one.Key)
 		}
 	}
@@ -176,23 +196,24 @@ func (e *edit) counters(ctx context.Context, messages []pending) (map[string]*co
 	return all, err
 }
 
-// enqueue adds messages to a write. If a number is taken, the write is refused, and gets others.
+// enqueue adds messages to a write.
 func (t *Transactions) enqueue(ctx context.Context, e *edit, messages []pending) error {
 	counters, err := e.counters(ctx, messages)
 	if err != nil {
 		return err
 	}
-	const chances = 64
-	next, tie := e.at.UnixMicro()*chances+rand.Int64N(chances), hexOf(randomID())[:16]
+	const perMicrosecond, chances = 64, 1 << 12
+	next, tie := e.at.UnixMicro()*perMicrosecond, hexOf(randomID())[:16]
 	for i, one := range messages {
-		if one.At = e.at; one.delay > 0 {
-			e.put(&delayedDoc{Due: e.at.Add(min(one.delay, longestLife)), Tie: fmt.Sprintf("%s%03d", tie, i), head: one.head, body: one.body})
+		counter := cmp.Or(counters[one.Key], new(counterDoc))
+		if one.At, counter.At = e.at, rules.Latest(e.at, counter.At.Add(time.Microsecond)); one.delay > 0 {
+			due := counter.At.Add(min(one.delay, longestLife) + t.config.Clock.Step) // by which the clock may be behind
+			e.put(&delayedDoc{Due: due, Tie: fmt.Sprintf("%s%03d", tie, i), head: one.head, body: one.body})
 			continue
 		}
-		counter := cmp.Or(counters[one.Key], new(counterDoc))
-		next = max(next, counter.Last/store.Buckets) + 1
-		row := &rowDoc{Number: next*store.Buckets + int64(one.message().Bucket()), Before: counter.Last, head: one.head, body: one.body}
-		counter.Last, counter.At = row.Number, e.at
+		next = max(next, counter.Last.Number/store.Buckets) + 1 + rand.Int64N(chances)
+		row := &rowDoc{ID: rowID{next*store.Buckets + int64(one.message().Bucket()), one.tie()}, Before: counter.Last, head: one.head, body: one.body}
+		counter.Last = row.ID
 		e.put(row)
 	}
 	for _, counter := range counters {
@@ -244,7 +265,9 @@ func (t *Transactions) way(order store.RedriveOrder, letter store.StoredLetter) 
 		return message, letter.Unreadable
 	}
 	if message, refusal = order.Message(letter, t.now().Sub(letter.LastAt)); refusal == nil {
-		refusal = message.Validate(t.limits.MessageBytes)
+		if refusal = message.Validate(t.limits.MessageBytes); refusal != nil {
+			refusal = fmt.Errorf("%w; or run `%s`, and send it yourself", refusal, t.Command("dead", "release"))
+		}
 	}
 	return message, refusal
 }

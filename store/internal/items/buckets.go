@@ -17,7 +17,7 @@ type bucketDoc struct {
 	store.Cursor
 	SavedAt time.Time
 	// Passed are the messages of the last page. They are published or parked, and perhaps not deleted yet.
-	Passed []int64
+	Passed []rowID
 }
 
 func bucketKey(bucket int) Key { return Key{Name: fmt.Sprintf("q%x", bucket)} }
@@ -33,7 +33,7 @@ func (d *bucketDoc) fields(c *codec) {
 	number(c, &d.High)
 	number(c, &d.Ahead)
 	c.times(&d.SavedAt)
-	each(c, &d.Passed, func(one *int64, c *codec) { number(c, one) })
+	each(c, &d.Passed, (*rowID).fields)
 }
 
 func (d *bucketDoc) isHeldBy(cursor store.Cursor) bool {
@@ -163,7 +163,7 @@ func (t *Transactions) holdShare(e *edit, request store.LeaseRequest, share int,
 }
 
 // fenced changes a bucket that the cursor's relay holds. passed replaces its passed messages, unless there are none.
-func (t *Transactions) fenced(ctx context.Context, doing string, cursor store.Cursor, passed []int64, change func(e *edit, d *bucketDoc) error) error {
+func (t *Transactions) fenced(ctx context.Context, doing string, cursor store.Cursor, passed []rowID, change func(e *edit, d *bucketDoc) error) error {
 	key := bucketKey(cursor.Bucket)
 	return t.change(ctx, doing, func(e *edit) error {
 		d, err := load[bucketDoc](ctx, e, key)
@@ -253,7 +253,7 @@ func (t *Transactions) State(ctx context.Context) (state store.OutboxState, err 
 func (t *Transactions) oldest(ctx context.Context, d *bucketDoc) (time.Duration, error) {
 	for span := (Span{To: last, Limit: 1}); ; span.Limit = len(d.Passed) + 1 {
 		rows, err := queued[rowDoc](ctx, t, queueOf(d.Bucket), span)
-		if at := slices.IndexFunc(rows, func(row *rowDoc) bool { return !slices.Contains(d.Passed, row.Number) }); at >= 0 {
+		if at := slices.IndexFunc(rows, func(row *rowDoc) bool { return !slices.Contains(d.Passed, row.ID) }); at >= 0 {
 			return max(t.now().Sub(rows[at].head.At), time.Microsecond), nil
 		}
 		if err != nil || len(rows) < span.Limit {

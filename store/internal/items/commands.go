@@ -89,10 +89,11 @@ func (t *Transactions) CountParkedUntil(ctx context.Context, until time.Time) (c
 
 func (t *Transactions) eachRetried(ctx context.Context, see func(*parkedDoc)) error {
 	retried := make(rules.Retried)
-	return failed("count parked messages", eachQueued(ctx, t, parkedQueue, under(""), func(d *parkedDoc) error {
+	docs, err := t.parked(ctx, "")
+	for _, d := range docs {
 		if retried.See(d.bare(d.RetryAt)) {
 			see(d)
 		}
-		return nil
-	}))
+	}
+	return failed("count parked messages", err)
 }

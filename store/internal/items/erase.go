@@ -323,7 +323,7 @@ func (t *Transactions) places() []place {
 			return removeDoc[delayedDoc](ctx, t.base, "erase delayed message", key)
 		}},
 		{"outbox", inQueues(t, func(_ context.Context, d *rowDoc, see func(piece)) error {
-			return show(pieceOf("outbox message", strconv.FormatInt(d.Number, 10), d.key(), store.StaysUnpublished), t.outgoing(d.head, d.body, 0), see)
+			return show(pieceOf("outbox message", strconv.FormatInt(d.ID.Number, 10), d.key(), store.StaysUnpublished), t.outgoing(d.head, d.body, 0), see)
 		}, buckets...), nil},
 		{"parked", inQueues(t, func(ctx context.Context, d *parkedDoc, see func(piece)) error {
 			one, err := t.wholeParked(ctx, d)

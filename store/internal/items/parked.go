@@ -14,11 +14,12 @@ import (
 
 const parkedQueue = "p"
 
-// parkedDoc is a parked message. The numbers of a key's messages are in their order.
+// parkedDoc is a parked message.
 type parkedDoc struct {
 	stored
-	Bucket            int
-	Number            int64
+	Bucket int
+	// Order is its number in the outbox. Number is the same, unless another parked message had that.
+	Number, Order     int64
 	head              head
 	Content           content
 	Size              int
@@ -39,6 +40,7 @@ func (d *parkedDoc) key() Key { return parkedKey(d.Bucket, d.Number) }
 func (d *parkedDoc) fields(c *codec) {
 	number(c, &d.Bucket)
 	number(c, &d.Number)
+	number(c, &d.Order)
 	d.head.fields(c)
 	d.Content.fields(c)
 	number(c, &d.Size)
@@ -72,7 +74,9 @@ func (s *Store) wholeParked(ctx context.Context, d *parkedDoc) (store.Parked, er
 
 // parked returns the messages whose places begin with a prefix, in order.
 func (t *Transactions) parked(ctx context.Context, prefix string) ([]*parkedDoc, error) {
-	return queued[parkedDoc](ctx, t, parkedQueue, under(prefix))
+	docs, err := queued[parkedDoc](ctx, t, parkedQueue, under(prefix))
+	slices.SortStableFunc(docs, func(a, b *parkedDoc) int { return cmp.Compare(a.Order, b.Order) })
+	return docs, err
 }
 
 // unparked returns those of the buckets in which nothing is parked.
@@ -103,8 +107,8 @@ func inWrites[T any](ctx context.Context, t *Transactions, doing string, cursor 
 		if fit == len(all) {
 			return t.save(ctx, doing, cursor, some)
 		}
-		passed := slices.DeleteFunc(slices.Clone(t.pages.PassedBy(cursor)), func(passed int64) bool {
-			return slices.ContainsFunc(all[fit:], func(one T) bool { number, _ := of(one); return number == passed })
+		passed := slices.DeleteFunc(slices.Clone(t.pages.PassedBy(cursor)), func(passed rowID) bool {
+			return slices.ContainsFunc(all[fit:], func(one T) bool { number, _ := of(one); return number == passed.Number })
 		})
 		if err := t.fenced(ctx, doing, cursor, passed, some); err != nil {
 			t.pages.Saved(cursor, err)
@@ -120,18 +124,34 @@ func (t *Transactions) Park(ctx context.Context, cursor store.Cursor, parked []s
 		return one.Number, max(len(one.Payload)+min(len(one.Headers), 1)*store.MaxHeaderBytes, len(one.Ciphertext))
 	}
 	return inWrites(ctx, t, "park", cursor, parked, of, func(e *edit, some []store.Parked) error {
-		there, err := t.table.Get(ctx, mapped(some, func(one store.Parked) Key { return parkedKey(cursor.Bucket, one.Number) })...)
+		var err error
+		e.known, err = t.table.Get(ctx, distinct(mapped(some, func(one store.Parked) Key { return parkedKey(cursor.Bucket, one.Number) }))...)
 		for i := 0; i < len(some) && err == nil; i++ {
-			if there[i].Revision == 0 {
-				err = e.park(ctx, cursor.Bucket, some[i])
-			}
+			err = e.park(ctx, cursor.Bucket, some[i])
 		}
 		return err
 	})
 }
 
-func (e *edit) park(ctx context.Context, bucket int, one store.Parked) (err error) {
-	d := &parkedDoc{Bucket: bucket, Number: one.Number, head: head{one.ID, one.Topic, one.Key, rules.Earliest(one.At, e.at)}, ParkedAt: e.at}
+// findFree gives a message the next number of its bucket that no other parked one has. It reports false if it is parked already.
+func (e *edit) findFree(ctx context.Context, d *parkedDoc) (bool, error) {
+	for ; ; d.Number += store.Buckets {
+		there, err := load[parkedDoc](ctx, e, d.key())
+		switch {
+		case err != nil, there != nil && there.Order == d.Order && there.head.tie() == d.head.tie():
+			return false, err
+		case there == nil && !slices.ContainsFunc(e.write.Changes, func(one Change) bool { return one.Key == d.key() }):
+			return true, nil
+		}
+	}
+}
+
+func (e *edit) park(ctx context.Context, bucket int, one store.Parked) error {
+	d := &parkedDoc{Bucket: bucket, Number: one.Number, Order: one.Number, head: head{one.ID, one.Topic, one.Key, rules.Earliest(one.At, e.at)}, ParkedAt: e.at}
+	free, err := e.findFree(ctx, d)
+	if !free {
+		return err
+	}
 	d.apply(store.Outcome{Attempts: one.Attempts, Wait: one.Wait, Error: one.Error, Dead: one.Dead, Released: one.Released}, e.at)
 	b := body{Payload: one.Ciphertext, Sealed: true}
 	if one.Ciphertext == nil {

@@ -40,6 +40,7 @@ func (s *Store) Take(ctx context.Context, claim store.RecordClaim) (lease store.
 		return lease, nil, err
 	}
 	var count *scopeDoc // of a new key
+	var at time.Time
 	along := &Along{Wanted: answerKey(s.intentKey(claim.ID))}
 	err = s.change(ctx, "take record", func(e *edit) error {
 		d, err := e.intent(ctx, claim.ID)
@@ -60,7 +61,7 @@ func (s *Store) Take(ctx context.Context, claim store.RecordClaim) (lease store.
 			held, err = s.heldRecord(ctx, d, e.known...)
 			return err
 		}
-		lease = e.open(d, claim, life)
+		lease, at = e.open(d, claim, life), e.at
 		return err
 	}, Item{Key: s.intentKey(claim.ID)})
 	if err != nil || held != nil {
@@ -69,7 +70,22 @@ func (s *Store) Take(ctx context.Context, claim store.RecordClaim) (lease store.
 	if count != nil {
 		s.countNewKey(ctx, count, along, claim.NewKeys)
 	}
-	return lease, nil, nil
+	lease, err = s.whole(ctx, lease, claim, at)
+	return lease, nil, err
+}
+
+// whole extends a lease that was computed for a time long past, as the answer to its write has shown: the process was frozen.
+func (s *Store) whole(ctx context.Context, lease store.RecordLease, claim store.RecordClaim, at time.Time) (store.RecordLease, error) {
+	if s.now().Sub(at) <= max(s.config.Skew/2, 2*time.Second) {
+		return lease, nil
+	}
+	switch err := s.Extend(ctx, lease, claim.Lease-s.config.Skew); {
+	case errors.Is(err, dedup.ErrLeaseLost):
+		return store.RecordLease{}, fmt.Errorf("take record: %w: its lease was over before the answer came", store.ErrUnavailable)
+	case err != nil:
+		return store.RecordLease{}, err
+	}
+	return lease, nil
 }
 
 // Reclaim takes over a lease that has run out; see [store.Records].
@@ -89,15 +105,16 @@ func (s *Store) retake(ctx context.Context, claim store.RecordClaim, rule func(*
 	if err != nil {
 		return lease, err
 	}
+	var at time.Time
 	err = s.changeRecord(ctx, "take record over", claim.ID, func(e *edit, d *intent) error {
 		err := rule(e, d, claim)
-		lease = e.open(d, claim, life)
+		lease, at = e.open(d, claim, life), e.at
 		return err
 	})
 	if err != nil {
 		return store.RecordLease{}, err
 	}
-	return lease, nil
+	return s.whole(ctx, lease, claim, at)
 }
 
 // changeRecord is change for an intent that has a record. One without is [dedup.ErrLeaseLost].

@@ -89,8 +89,8 @@ func (s *Store) Redrive(context.Context, store.RedriveOrder) (kept time.Duration
 		errors.ErrUnsupported, s.Command("dead", "release"), s.Command("dead", "show", "--payload"))
 }
 
-// ReleaseLetter is [store.Releasing]. It is no method, since [Transactions] must not have that role.
-func ReleaseLetter(ctx context.Context, s *Store, order store.RedriveOrder) error {
+// ReleaseLetter lets a letter's intent run with its next delivery; see [store.Releasing].
+func (s *Store) ReleaseLetter(ctx context.Context, order store.RedriveOrder) error {
 	const doing = "release dead letter"
 	if err := order.Validate(); err != nil {
 		return failed(doing, err)

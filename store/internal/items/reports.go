@@ -177,6 +177,11 @@ func (s *Store) Overview(ctx context.Context) (view store.Overview, err error) {
 		if err != nil {
 			return err
 		}
+		for _, one := range view.Consumers { // another process's clock may be ahead
+			if latest := rules.Latest(one.SeenAt, one.LetterAt); latest.Sub(view.Now) < s.config.Skew {
+				view.Now = rules.Latest(view.Now, latest)
+			}
+		}
 		return s.countRecords(ctx, view.Consumers)
 	})
 	return view, err

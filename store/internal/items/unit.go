@@ -29,7 +29,7 @@ type Transactions struct {
 	queues Queues
 	limits Limits
 
-	pages    rules.Pages[int64]
+	pages    rules.Pages[rowID]
 	appended *bell.Bell
 }
 
@@ -198,8 +198,8 @@ func (u *Unit) Commit(ctx context.Context) error {
 		own, guessed = func(ctx context.Context, e *edit) error { return u.complete(ctx, e, *u.own) }, []Item{u.own.item}
 	}
 	err := u.write(ctx, "commit", own, guessed...)
-	if err != nil && u.giveUp(ctx, err) {
-		err = nil
+	if err != nil {
+		err = u.outcome(ctx, err)
 	}
 	if counts := u.t.usageOf(u.claim.Consumer.Name); err == nil && !u.claim.ID.IsZero() {
 		if counts.units.Add(1); len(u.foreign)+len(u.sent) == 0 {
@@ -209,19 +209,28 @@ func (u *Unit) Commit(ctx context.Context) error {
 	return err
 }
 
-// giveUp ends a unit whose write has failed with cause, and reports whether that was made after all.
-func (u *Unit) giveUp(ctx context.Context, cause error) (committed bool) {
+// outcome ends a unit whose write has failed with cause. It returns nil if that was made after all: the client may have lost the
+// answer to one attempt, and have had the next refused.
+func (u *Unit) outcome(ctx context.Context, cause error) error {
 	ctx, cancel := toTheEnd(Outside(ctx))
 	defer cancel()
-	committed, _ = u.unmark(ctx) // a marker that stays runs out
-	if !committed && errors.Is(cause, store.ErrUnknownOutcome) {
-		found, _ := get[receiptDoc](ctx, u.t.base, receiptKey(u.holder))
+	committed, err := u.unmark(ctx) // a marker that stays runs out
+	sent := u.fate() == nil && errors.Is(cause, store.ErrUnavailable)
+	if sent && u.own == nil {
+		var found *receiptDoc
+		found, err = get[receiptDoc](ctx, u.t.base, receiptKey(u.holder))
 		committed = found != nil
 	}
-	if committed && len(u.sent) > 0 {
+	switch {
+	case committed && len(u.sent) > 0:
 		u.t.appended.Ring()
+		return nil
+	case committed:
+		return nil
+	case sent && err != nil && !errors.Is(cause, store.ErrUnknownOutcome):
+		return fmt.Errorf("commit: %w: %w", store.ErrUnknownOutcome, err)
 	}
-	return committed
+	return cause
 }
 
 // Rollback gives the unit's claims back; see [store.Unit].

@@ -76,7 +76,7 @@ func (t *Transactions) Open(ctx context.Context, beginnings []string) (store.Ope
 			}
 			rows, err := queued[rowDoc](ctx, t, queueOf(bucket), Span{To: last, Descending: true, Limit: 1})
 			if len(rows) > 0 {
-				highest[bucket] = rows[0].Number
+				highest[bucket] = rows[0].ID.Number
 			}
 			return err
 		})
@@ -117,7 +117,7 @@ func (t *Transactions) Read(ctx context.Context, cursors []store.Cursor, limit s
 	return pages, nil
 }
 
-// pageMessages keeps the numbers of a page within the item of its bucket.
+// pageMessages keeps the IDs of a page within the item of its bucket.
 const pageMessages = 1000
 
 func (t *Transactions) read(ctx context.Context, cursor store.Cursor, limit store.Limit) (page store.Page, err error) {
@@ -128,11 +128,12 @@ func (t *Transactions) read(ctx context.Context, cursor store.Cursor, limit stor
 		return page, err
 	}
 	most, unsaved := min(limit.Messages, pageMessages), t.pages.PassedBy(cursor)
-	found, more, err := t.queues.Range(ctx, queueOf(cursor.Bucket), Span{To: placeOf(cursor.High), Limit: most + len(unsaved) + 1})
+	found, more, err := t.queues.Range(ctx, queueOf(cursor.Bucket), Span{To: placeOf(cursor.High) + last, Limit: most + len(unsaved) + 1})
 	rows, err := decodedAll[rowDoc](found, err)
-	rows = slices.DeleteFunc(rows, func(row *rowDoc) bool { return slices.Contains(unsaved, row.Number) })
+	rows = slices.DeleteFunc(rows, func(row *rowDoc) bool { return slices.Contains(unsaved, row.ID) })
 	fit := 0
-	for size := 0; fit < min(len(rows), most) && (fit == 0 || size < limit.Bytes); fit++ {
+	// A sink tells a page's messages apart by their numbers.
+	for size := 0; fit < min(len(rows), most) && (fit == 0 || size < limit.Bytes && rows[fit].ID.Number != rows[fit-1].ID.Number); fit++ {
 		size += len(rows[fit].body.Payload)
 	}
 	if err == nil {
@@ -141,21 +142,21 @@ func (t *Transactions) read(ctx context.Context, cursor store.Cursor, limit stor
 	if err != nil {
 		return page, err
 	}
-	page.Messages = mapped(rows[:fit], func(row *rowDoc) store.Outgoing { return t.outgoing(row.head, row.body, row.Number) })
-	page.Through = t.pages.Read(cursor, mapped(rows[:fit], func(row *rowDoc) int64 { return row.Number }), !more && fit == len(rows))
+	page.Messages = mapped(rows[:fit], func(row *rowDoc) store.Outgoing { return t.outgoing(row.head, row.body, row.ID.Number) })
+	page.Through = t.pages.Read(cursor, mapped(rows[:fit], func(row *rowDoc) rowID { return row.ID }), !more && fit == len(rows))
 	return page, nil
 }
 
 // unbroken returns how many rows come before the first whose key's previous message was missed. Reading a queue is no
 // snapshot: it can pass a place before a write shows there, and then see that write's successor.
-func (t *Transactions) unbroken(ctx context.Context, rows []*rowDoc, passed []int64) (int, error) {
-	seen := map[int64]bool{0: true}
-	for _, number := range passed {
-		seen[number] = true
+func (t *Transactions) unbroken(ctx context.Context, rows []*rowDoc, passed []rowID) (int, error) {
+	seen := map[rowID]bool{{}: true}
+	for _, id := range passed {
+		seen[id] = true
 	}
 	var unsure []int
 	for i, row := range rows {
-		if seen[row.Number] = true; !seen[row.Before] {
+		if seen[row.ID] = true; !seen[row.Before] {
 			unsure = append(unsure, i)
 		}
 	}
