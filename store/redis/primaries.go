@@ -170,18 +170,30 @@ func (t *table) vet(ctx context.Context, primary *goredis.Client) error {
 	case info["aof_enabled"] != "1" && t.config.Keeps.replicas > 0:
 		return errors.New("the server has no append-only file, so after a restart it empties its replicas too: set appendonly yes")
 	}
-	if t.config.Keeps == ByService && !t.warned.Swap(true) {
-		t.doubtService(ctx, primary, info)
+	if t.config.Keeps != MayForget && !t.warned.Swap(true) {
+		t.doubt(ctx, primary, info)
 	}
 	return nil
 }
 
-// doubtService warns of a server that shows its configuration, and is not durable by that. A service may be so by other means.
-func (t *table) doubtService(ctx context.Context, primary *goredis.Client, info map[string]string) {
+// doubt warns of a server that shows its configuration, and is not durable by that. A service may be so by other means.
+func (t *table) doubt(ctx context.Context, primary *goredis.Client, info map[string]string) {
 	settings, _ := primary.ConfigGet(ctx, "appendfsync").Result() // without it, nothing is known
-	if fsync := settings["appendfsync"]; fsync != "" && (fsync != "always" || info["aof_enabled"] != "1" || info["connected_slaves"] != "0") {
-		t.config.Logger.WarnContext(ctx, "Keeps is ByService, but the server seems to lose writes in a restart or a failover, which repeats effects",
+	fsync, replaceable := settings["appendfsync"], t.config.Keeps == ByService && info["connected_slaves"] != "0"
+	if fsync != "" && (fsync != "always" || info["aof_enabled"] != "1" || replaceable) {
+		t.config.Logger.WarnContext(ctx, "the server seems to lose writes in a power cut or a failover, which repeats effects", "keeps", t.config.Keeps.String(),
 			"appendonly", info["aof_enabled"] == "1", "appendfsync", fsync, "replicas", info["connected_slaves"],
 			"next", "set appendonly yes and appendfsync always; with replicas, choose ByReplicas")
 	}
+}
+
+// readTimeout is how long the client waits for an answer; 0 or less for no limit.
+func (p primaries) readTimeout() time.Duration {
+	switch {
+	case p.cluster != nil:
+		return p.cluster.Options().ReadTimeout
+	case p.single != nil:
+		return p.single.Options().ReadTimeout
+	}
+	return 0
 }

@@ -57,7 +57,7 @@ func (k Keeps) String() string {
 type Config struct {
 	// Keeps is [ByService], [ByReplicas] or [MayForget]. Required.
 	Keeps Keeps
-	// Confirm is how long a write waits for replicas, at least a millisecond. Keep it below the client's ReadTimeout. Defaults
+	// Confirm is how long a write waits for replicas, at least a millisecond. It must be less than the client's ReadTimeout. Defaults
 	// to [DefaultConfirm].
 	Confirm time.Duration
 	// Prefix is in each key, as in "{oncebox:3f}…". It has 1 to 64 letters, digits and signs of "-_.". Defaults to
@@ -137,6 +137,9 @@ func New(client goredis.UniversalClient, config Config) (*Store, error) {
 		Grace: cmp.Or(config.Grace, DefaultGrace), Encryption: config.Encryption,
 	}
 	primaries, err := primariesOf(client)
+	if waits := primaries.readTimeout(); config.Keeps.replicas > 0 && waits > 0 && waits <= config.Confirm {
+		err = errors.Join(err, fmt.Errorf("Confirm: %v is not less than the client's ReadTimeout, %v", config.Confirm, waits))
+	}
 	if err = errors.Join(err, config.validate(), shared.Validate()); err != nil {
 		return nil, fmt.Errorf("new store: %w", err)
 	}
@@ -149,6 +152,22 @@ func New(client goredis.UniversalClient, config Config) (*Store, error) {
 
 // Prepare only checks the servers, since the store needs nothing made; see oncebox.Backend.
 func (s *Store) Prepare(ctx context.Context) error { return s.Check(ctx, store.UseService) }
+
+// Probe returns nil if a handler could start now; see [store.Probing]. It makes a write, which a full server refuses and replicas
+// must confirm. On a cluster, one primary of several that takes it is enough.
+func (s *Store) Probe(ctx context.Context) error {
+	if err := s.roles.Probe(ctx); err != nil {
+		return err
+	}
+	var err error
+	for group := range s.table.triesForAny() {
+		probe := items.Item{Key: items.Key{Group: group, Name: ":probe"}, Revision: 1, Until: s.table.clock.Now().Add(time.Minute)}
+		if err = s.table.Write(ctx, items.Write{Changes: []items.Change{items.Setting(probe)}, Opens: true}); err == nil {
+			return nil
+		}
+	}
+	return fmt.Errorf("probe: %w", err)
+}
 
 // TxFrom returns an error that wraps [errors.ErrUnsupported]: no handler has a transaction. See oncebox.Backend.
 func (*Store) TxFrom(context.Context) (struct{}, error) {

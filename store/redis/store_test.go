@@ -32,6 +32,8 @@ func TestNew_NamesEveryWrongField(t *testing.T) {
 	_, err = redis.New(closing(t, goredis.NewRing(&goredis.RingOptions{})), redis.Config{Keeps: redis.ByReplicas(0)})
 	require.ErrorContains(t, err, "Ring")
 	require.ErrorContains(t, err, "ByReplicas(0) waits for no replica")
+	_, err = redis.New(closing(t, goredis.NewClient(&goredis.Options{ReadTimeout: time.Second})), redis.Config{Keeps: redis.ByReplicas(1)})
+	require.ErrorContains(t, err, "ReadTimeout")
 }
 
 func TestStore_WarnsOfWhatMayRepeatEffects(t *testing.T) {
@@ -44,6 +46,7 @@ func TestStore_WarnsOfWhatMayRepeatEffects(t *testing.T) {
 	}
 	require.Contains(t, logged(redis.MayForget), "may repeat effects")
 	require.Contains(t, logged(redis.ByService), "appendfsync=no")
+	require.Contains(t, logged(redis.ByReplicas(1)), "power cut")
 	do(t, server, "CONFIG", "SET", "appendfsync", "always")
 	require.Empty(t, logged(redis.ByService))
 }
@@ -91,6 +94,7 @@ func TestStore_AFullServerRefusesNewKeysAndEndsWhatRuns(t *testing.T) {
 
 	_, _, err := st.Take(t.Context(), claimOf(t, "2"))
 	require.ErrorContains(t, err, "OOM")
+	require.ErrorContains(t, st.Probe(t.Context()), "OOM")
 	require.Equal(t, dedup.ClassInfrastructure, st.Classify(err))
 	require.NoError(t, st.Extend(t.Context(), lease, time.Hour))
 	require.NoError(t, st.SettleRecord(t.Context(), lease, store.Ending{Answer: store.Answer{Body: []byte("paid")}}, nil))
@@ -139,10 +143,10 @@ func (c *losing) Read(answer []byte) (int, error) {
 	return size, err
 }
 
-func losingClient(t *testing.T, server *redisd.Server) (client *goredis.Client, loseNext func(before func())) {
+func losingClient(t *testing.T, server *redisd.Server, retries int) (client *goredis.Client, loseNext func(before func())) {
 	next := new(atomic.Pointer[func()])
 	return closing(t, goredis.NewClient(&goredis.Options{
-		ReadTimeout: patience, Dialer: func(ctx context.Context, network, _ string) (net.Conn, error) {
+		ReadTimeout: patience, MaxRetries: retries, Dialer: func(ctx context.Context, network, _ string) (net.Conn, error) {
 			conn, err := new(net.Dialer).DialContext(ctx, network, server.Address())
 			return &losing{Conn: conn, next: next}, err
 		},
@@ -151,7 +155,7 @@ func losingClient(t *testing.T, server *redisd.Server) (client *goredis.Client, 
 
 func TestStore_AWriteThatTheClientSendsTwiceIsMadeOnce(t *testing.T) {
 	t.Parallel()
-	client, loseNext := losingClient(t, start(t, ""))
+	client, loseNext := losingClient(t, start(t, ""), 3)
 	st, lost := open(t, client, redis.Config{}), 0
 	require.NoError(t, st.SettleRecord(t.Context(), own(t, st, claimOf(t, "loads the scripts")), store.Ending{}, nil))
 	claim := claimOf(t, "1")
@@ -167,6 +171,29 @@ func TestStore_AWriteThatTheClientSendsTwiceIsMadeOnce(t *testing.T) {
 	require.Equal(t, 1, letters[0].Seen)
 }
 
+func TestStore_AClaimWhoseAnswerIsLostDoesNotPassForThatOfADeadProcess(t *testing.T) {
+	t.Parallel()
+	client, loseNext := losingClient(t, start(t, ""), -1)
+	st := open(t, client, redis.Config{})
+	own(t, st, claimOf(t, "loads the scripts"))
+	loseNext(func() {})
+	_, _, err := st.Take(t.Context(), claimOf(t, "1"))
+	require.ErrorIs(t, err, store.ErrUnavailable)
+	own(t, st, claimOf(t, "1"))
+}
+
+func TestDistrust_TakesAConsumerThatWasFlushedWithItsClaims(t *testing.T) {
+	t.Parallel()
+	st, order := open(t, shared(t), redis.Config{}), store.DistrustOrder{Consumer: billing.Name, Who: "ops", Why: "flushed"}
+	require.ErrorIs(t, st.Distrust(t.Context(), order), store.ErrNoConsumer)
+	order.Lost = true
+	require.NoError(t, st.Distrust(t.Context(), order))
+	own(t, st, claimOf(t, "1"))
+	forgotten, err := st.Forgotten(t.Context(), billing)
+	require.NoError(t, err)
+	require.WithinDuration(t, time.Now(), forgotten, patience)
+}
+
 func TestByReplicas_WhatNoReplicaHasDoesNotCount(t *testing.T) {
 	t.Parallel()
 	for name, program := range map[string]func(*testing.T) string{"Redis": func(*testing.T) string { return "" }, "Valkey": valkey} {
@@ -174,7 +201,7 @@ func TestByReplicas_WhatNoReplicaHasDoesNotCount(t *testing.T) {
 			t.Parallel()
 			primary, replica := start(t, program(t)), start(t, program(t))
 			require.NoError(t, replica.Follow(t.Context(), primary.Port()))
-			client, loseNext := losingClient(t, primary)
+			client, loseNext := losingClient(t, primary, 3)
 			patient := open(t, client, redis.Config{Prefix: "shop", Keeps: redis.ByReplicas(1), Confirm: patience / 2})
 			st := open(t, client, redis.Config{Prefix: "shop", Keeps: redis.ByReplicas(1), Confirm: 50 * time.Millisecond})
 			silent := claimOf(t, "silent")
@@ -203,7 +230,11 @@ func TestByReplicas_WhatNoReplicaHasDoesNotCount(t *testing.T) {
 			for range 2 {
 				require.ErrorContains(t, st.SettleRecord(t.Context(), lease, store.Ending{}, nil), "0 of 1")
 			}
+			_, _, err = open(t, clientOf(t, primary), redis.Config{Prefix: "shop", Keeps: redis.ByReplicas(1), Confirm: 50 * time.Millisecond}).Take(t.Context(), claimOf(t, "1"))
+			require.ErrorContains(t, err, "0 of 1", "a duplicate is answered by an end that a failover can undo")
+			require.ErrorContains(t, st.Probe(t.Context()), "0 of 1")
 			require.NoError(t, replica.Freeze(false))
+			require.NoError(t, patient.Probe(t.Context()))
 			require.NoError(t, persist(t, st, func() error { return st.SettleRecord(t.Context(), lease, store.Ending{}, nil) }))
 		})
 	}
@@ -397,7 +428,7 @@ func TestStore_ListsLongerThanAPageAreWhole(t *testing.T) {
 func TestStore_WorksWithTheRightsThatTheManualNames(t *testing.T) {
 	t.Parallel()
 	server := start(t, "")
-	rights := "~{oncebox:* +@connection +@scripting +get +set +getrange +del +bitfield +zadd +zrem +zrange +time +info +wait"
+	rights := "~{oncebox:* +@connection +@scripting +get +set +getrange +del +bitfield +zadd +zrem +zrange +time +info +wait +config|get"
 	do(t, server, append([]string{"ACL", "SETUSER", "shop", "on", ">secret"}, strings.Fields(rights)...)...)
 	client := closing(t, goredis.NewClient(&goredis.Options{Addr: server.Address(), Username: "shop", Password: "secret", ReadTimeout: patience}))
 	st, claim := open(t, client, redis.Config{Prefix: redis.DefaultPrefix, Keeps: redis.ByService}), claimOf(t, "1")

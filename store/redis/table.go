@@ -128,7 +128,7 @@ func countOf(item items.Item) []any {
 }
 
 // argumentsOf is as write.lua takes them.
-func (t *table) argumentsOf(write items.Write) []any {
+func (t *table) argumentsOf(write items.Write, replicas int) []any {
 	changes, arguments := write.Changes, make([]any, 0, 16)
 	keys := t.keysOf(changes[0].Group)
 	for _, one := range changes {
@@ -158,7 +158,7 @@ func (t *table) argumentsOf(write items.Write) []any {
 		counted := *write.Along.Count
 		keys, arguments = append(keys, t.keysOf(counted.Group, counted.Key)...), append(arguments, countOf(counted)...)
 	}
-	return wordsOf(keys, append(arguments, len(changes))...)
+	return wordsOf(keys, append(arguments, replicas, len(changes))...)
 }
 
 // Write is as in [items.Table].
@@ -171,14 +171,16 @@ func (t *table) Write(ctx context.Context, write items.Write) error {
 		replicas = 0
 	}
 	asked := time.Now()
-	answered, err := t.run(ctx, first.Group, s, t.argumentsOf(write), replicas)
+	words := t.argumentsOf(write, replicas)
+	answered, err := t.run(ctx, first.Group, s, words, replicas)
 	if goredis.HasErrorPrefix(err, "CROSSSLOT") { // a service may have shards behind one address
 		t.apart.Store(true)
-		answered, err = t.run(ctx, first.Group, s, t.argumentsOf(write), replicas)
+		words = t.argumentsOf(write, replicas)
+		answered, err = t.run(ctx, first.Group, s, words, replicas)
 	}
 	if goredis.IsOOMError(err) && first.Seen == 0 { // a duplicate is still answered
 		if found, _ := t.Get(ctx, first.Key); len(found) > 0 && found[0].Revision != 0 {
-			return &items.ChangedError{Current: found}
+			answered, err = t.run(ctx, first.Group, ending, words, replicas)
 		}
 	}
 	var said []string
@@ -186,12 +188,17 @@ func (t *table) Write(ctx context.Context, write items.Write) error {
 		said, err = answered.reply.StringSlice()
 	}
 	if err != nil || len(said) < 2 {
+		if goredis.IsOOMError(err) { // a script is refused for that before it runs
+			return unavailable(err)
+		}
 		return fmt.Errorf("%w: %w", store.ErrUnknownOutcome, unavailable(cmp.Or(err, errStrangeReply)))
 	}
 	seconds, _ := strconv.ParseInt(said[0], 10, 64) // they are from TIME
 	micros, _ := strconv.ParseInt(said[1], 10, 64)
 	t.clock.Set(time.Unix(seconds, micros*1000), asked)
 	switch {
+	case answered.confirmed < int64(replicas) && (len(said) < 5 || write.Along != nil):
+		return unconfirmedError{answered.confirmed, t.config, len(said) < 5}
 	case len(said) == 5:
 		number, _ := strconv.Atoi(said[2]) // it is from the script
 		changed := &items.ChangedError{Current: []items.Item{itemOf(write.Changes[number-1].Key, said[3])}}
@@ -199,13 +206,25 @@ func (t *table) Write(ctx context.Context, write items.Write) error {
 			changed.Current = append(changed.Current, itemOf(write.Along.Wanted, said[4]))
 		}
 		return changed
-	case answered.confirmed < int64(replicas):
-		return fmt.Errorf("%w: %w", store.ErrUnknownOutcome,
-			unavailable(fmt.Errorf("%w: %d of %d within %v", items.ErrUnconfirmed, answered.confirmed, replicas, t.config.Confirm)))
 	case len(said) == 3:
 		write.Along.Counted, _ = strconv.ParseInt(said[2], 10, 64) // it is from the script
 	}
 	return nil
+}
+
+// unconfirmedError says that a failover may lose what a write has made, or has found.
+type unconfirmedError struct {
+	confirmed int64
+	config    Config
+	made      bool
+}
+
+func (e unconfirmedError) Error() string {
+	return fmt.Sprintf("%v: %d of %d replicas have confirmed a write within %v", store.ErrUnavailable, e.confirmed, e.config.Keeps.replicas, e.config.Confirm)
+}
+
+func (e unconfirmedError) Is(target error) bool {
+	return target == store.ErrUnavailable || e.made && target == store.ErrUnknownOutcome
 }
 
 var errStrangeReply = errors.New("the server's reply is not that of the store's script")

@@ -3,12 +3,12 @@
 -- KEYS: the group's index and set, and the items. One more may follow, which a refusal returns too, and then three for increment.
 -- ARGV: for each item the revision that it must have ('' for none, '*' for any), its value ('' deletes it), and when it expires
 -- in ms ('' for never). Then for each entry its text, and when it expires ('-' removes it). Then three for increment, if it has
--- keys, and last the number of items.
+-- keys. Last come the number of replicas that will be waited for, and that of the items.
 --
 -- Returns the time, and the result of increment. If an item has changed, it returns the time, that item's number, and values.
 local count = tonumber(ARGV[#ARGV])
 local counts = #KEYS == count + 6
-local entriesEnd = #ARGV - (counts and 4 or 1)
+local entriesEnd = #ARGV - (counts and 5 or 2)
 local now = redis.call('TIME')
 
 local function revision(i) return redis.call('GETRANGE', KEYS[i + 2], 0, 7) end
@@ -24,7 +24,10 @@ for i = 1, count do
         return now
       end
     end
-    return {now[1], now[2], tostring(i), redis.call('GET', KEYS[i + 2]) or '', KEYS[count + 3] and redis.call('GET', KEYS[count + 3]) or ''}
+    local found, along = redis.call('GET', KEYS[i + 2]), KEYS[count + 3]
+    -- For the same reason: a duplicate must not be answered by what a failover can undo.
+    if found and along and ARGV[#ARGV - 1] ~= '0' then redis.call('SET', KEYS[i + 2], found, 'KEEPTTL') end
+    return {now[1], now[2], tostring(i), found or '', along and redis.call('GET', along) or ''}
   end
 end
 

@@ -106,6 +106,7 @@ func findClaim(ctx context.Context, st store.Repairs, id dedup.ClaimID) (store.F
 
 func distrustClaimsCommand() *cobra.Command {
 	var consumer, until string
+	var lost bool
 	command := &cobra.Command{
 		Use: "distrust", Short: "Declare that a consumer's claims may be missing, as after restoring a backup", Args: cli.NoArguments,
 		Long: "Declare that a consumer's claims may be missing, as after restoring a backup.\n\n" +
@@ -117,8 +118,9 @@ func distrustClaimsCommand() *cobra.Command {
 	}
 	command.Flags().StringVar(&consumer, "consumer", "", "the consumer (required)")
 	command.Flags().StringVar(&until, "until", "", "time before which claims may be missing, as in 2026-01-02T15:04:05Z (default now)")
+	command.Flags().BoolVar(&lost, "lost", false, "on Redis and DynamoDB, accept a consumer that the store has lost with its claims")
 	return cli.Changes(command, func(ctx context.Context, s *cli.Session, st store.Repairs, o cli.Order, _ []string) error {
-		asked := store.DistrustOrder{Consumer: consumer, Who: o.Who, Why: o.Why}
+		asked := store.DistrustOrder{Consumer: consumer, Lost: lost, Who: o.Who, Why: o.Why}
 		if consumer == "" {
 			return cli.WrongUse("--consumer is missing")
 		}

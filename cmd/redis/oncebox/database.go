@@ -16,6 +16,8 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/cmd/internal/keys"
 	"github.com/oncebox/oncebox/cmd/internal/program"
+	"github.com/oncebox/oncebox/doctor"
+	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/redis"
 )
 
@@ -97,6 +99,19 @@ func (d database) Name() string { return d.prefix }
 // Ciphertexts is as in [keys.Store].
 func (d database) Ciphertexts(ctx context.Context) ([]keys.Ciphertexts, error) {
 	return keys.Count(ctx, d.EachCiphertext)
+}
+
+var writesRefused = doctor.Rule{
+	Name: "writes-refused", Severity: doctor.Wrong,
+	Hurts: "No handler starts", Remedy: "Bring back as many replicas as Keeps waits for, or raise maxmemory",
+}
+
+// examineServers says nothing to a user who may only read.
+func examineServers(ctx context.Context, d database) ([]doctor.Finding, error) {
+	if err := d.Probe(ctx); err != nil && !errors.Is(err, store.ErrNoRights) {
+		return []doctor.Finding{writesRefused.At("", "%s", d.Withhold(err.Error()))}, nil
+	}
+	return nil, nil
 }
 
 // servers finds them in an error by their form, since Sentinel and a cluster name some that the address does not.

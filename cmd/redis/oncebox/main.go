@@ -27,7 +27,7 @@ func main() {
 	logging.Disable() // its lines have addresses
 	program.Program[database]{
 		Variable: urlVariable, Example: "redis://host:6379/0", Place: "prefix", Keeps: "keys",
-		Prepares: "Check the servers; nothing has to be created", Connect: connect,
+		Prepares: "Check the servers; nothing has to be created", Connect: connect, Examine: examineServers,
 		Refused: map[string]string{
 			"saga": program.NoSagas, "deferred": program.NoDeferral, "sweep status": program.NoSweeps,
 			"outbox": noOutbox, "relay": noOutbox, "resend": byHand, "dead redrive": byHand,

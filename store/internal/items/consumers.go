@@ -1,6 +1,7 @@
 package items
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -129,7 +130,7 @@ func (s *Store) registerFor(ctx context.Context, consumer store.Consumer, retent
 	switch {
 	case err != nil:
 		return 0, err
-	case d == nil:
+	case d == nil, len(d.Lives) == 0:
 		consumer.Retention = max(consumer.Retention, retention)
 		return s.register(ctx, consumer)
 	}
@@ -178,9 +179,10 @@ func (s *Store) Distrust(ctx context.Context, order store.DistrustOrder) error {
 		if err != nil {
 			return err
 		}
-		if d == nil {
-			return store.ErrNoConsumer
+		if d == nil && !order.Lost {
+			return fmt.Errorf("%w; if the store has lost it with its claims, add --lost", store.ErrNoConsumer)
 		}
+		d = cmp.Or(d, &consumerDoc{Consumer: rules.Consumer{Consumer: store.Consumer{Name: order.Consumer}, Since: e.at}})
 		d.Distrusted = rules.Latest(d.Distrusted, rules.Earliest(order.Until, e.at))
 		e.put(d)
 		e.note(store.TrailEntry{About: store.AboutClaim, Consumer: order.Consumer, Verb: store.VerbDistrust, Who: order.Who, Why: order.Why})

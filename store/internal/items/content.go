@@ -86,7 +86,7 @@ func (e *edit) split(ctx context.Context, group int, fields func(*codec)) (conte
 	parts := slices.Collect(slices.Chunk(value, e.config.ItemBytes))
 	v := content{ID: randomID(), Parts: len(parts)}
 	for i, key := range v.keys(group) {
-		part := Change{Item: Item{Key: key, Revision: 1, Value: parts[i]}, Seen: anyRevision}
+		part := Setting(Item{Key: key, Revision: 1, Value: parts[i]})
 		if len(parts) <= partsAtOnce {
 			e.write.Changes = append(e.write.Changes, part)
 			continue
@@ -133,6 +133,6 @@ func (s *Store) deleteEach(ctx context.Context, parts []Key) {
 	ctx, cancel := toTheEnd(ctx)
 	defer cancel()
 	for _, key := range parts {
-		_ = s.table.Write(ctx, Write{Changes: []Change{{Item: Item{Key: key}, Seen: anyRevision}}, Hasty: true}) // they only take room
+		_ = s.table.Write(ctx, Write{Changes: []Change{Setting(Item{Key: key})}, Hasty: true}) // they only take room
 	}
 }

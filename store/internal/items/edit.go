@@ -116,7 +116,7 @@ func (e *edit) put(d doc) Item {
 
 // set stores a doc whose entries never change, whatever is there.
 func (e *edit) set(d doc) {
-	e.write.Changes = append(e.write.Changes, Change{Item: itemOf(d), Seen: anyRevision})
+	e.write.Changes = append(e.write.Changes, Setting(itemOf(d)))
 }
 
 // remove deletes a doc, if its item is as it was read.
@@ -126,7 +126,7 @@ func (e *edit) remove(d doc) {
 
 // unset deletes an item that is in no list, whatever is there.
 func (e *edit) unset(key Key) {
-	e.write.Changes = append(e.write.Changes, Change{Item: Item{Key: key}, Seen: anyRevision})
+	e.write.Changes = append(e.write.Changes, Setting(Item{Key: key}))
 }
 
 // mostTries bounds how often a change yields to others.
@@ -172,13 +172,13 @@ func (e *edit) commit(ctx context.Context) error {
 		for _, after := range e.then {
 			after(ctx)
 		}
-	case errors.Is(err, ErrUnconfirmed) && e.write.Opens:
+	case errors.Is(err, store.ErrUnknownOutcome) && e.write.Opens:
 		e.takeBack(ctx)
 	}
 	return err
 }
 
-// takeBack restores the one item of a write that has opened work which will not be done. Otherwise that would pass for the
+// takeBack restores the one item of a write that may have opened work which will not be done. Otherwise that would pass for the
 // work of a process that has died, with an unknown outcome.
 func (e *edit) takeBack(ctx context.Context) {
 	made := e.write.Changes[0]
@@ -190,7 +190,8 @@ func (e *edit) takeBack(ctx context.Context) {
 	if before != nil {
 		undo.Item = itemOf(before)
 	}
-	ctx, cancel := toTheEnd(ctx)
+	const patience = 5 * time.Second // its caller waits, and the server may be down
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
 	defer cancel()
 	_ = e.table.Write(ctx, Write{Changes: []Change{undo}, Hasty: true}) // else it is recovered like such work
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // A new key is counted when it is taken, and a process refuses further ones when its count has reached the limit. So each
-// process may take one more in that minute.
+// process may take one more in that minute, beside those that are on their way.
 
 // scopeDoc counts the new keys of a scope in one minute, by its revision.
 type scopeDoc struct {

@@ -8,7 +8,6 @@ package items
 
 import (
 	"context"
-	"errors"
 	"time"
 )
 
@@ -22,7 +21,7 @@ type Table interface {
 	// Get returns an item for each key, with all writes that have been answered. The keys are distinct.
 	Get(ctx context.Context, keys ...Key) ([]Item, error)
 	// Write makes all changes or none. It may be sent twice: if it finds a new revision of its own, it has succeeded. Errors: a
-	// [*ChangedError], [ErrUnconfirmed], store.ErrUnknownOutcome, store.ErrConflict, store.ErrAborted.
+	// [*ChangedError], store.ErrUnknownOutcome, store.ErrConflict, store.ErrAborted.
 	Write(ctx context.Context, write Write) error
 	// Increment stores an item whose revision is one more than that of the last, and returns that.
 	Increment(ctx context.Context, item Item) (revision int64, err error)
@@ -101,6 +100,9 @@ type Change struct {
 	Was  []Entry
 }
 
+// Setting returns a change without a condition, of an item whose entries stay.
+func Setting(item Item) Change { return Change{Item: item, Seen: anyRevision} }
+
 // IsConditional reports whether Seen counts.
 func (c Change) IsConditional() bool { return c.Seen != anyRevision }
 
@@ -113,7 +115,8 @@ type Write struct {
 	Opens bool
 	// Hasty means that it need not be confirmed.
 	Hasty bool
-	// Along may be set, and a table may ignore it.
+	// Along is set for a claim, and a table may ignore it. A duplicate is answered from such a write's refusal, so a table that
+	// can lose writes must have the item confirmed.
 	Along *Along
 }
 
@@ -133,6 +136,3 @@ type ChangedError struct {
 }
 
 func (*ChangedError) Error() string { return "an item has changed since it was read" }
-
-// ErrUnconfirmed means that a write was made, but may be lost in a failover.
-var ErrUnconfirmed = errors.New("too few replicas have confirmed the write")
