@@ -60,7 +60,8 @@ func (c Config) validate() error {
 	return errors.Join(wrong...)
 }
 
-// Store keeps claims, records, dead letters and an outbox in one table. It has the roles of package store in the assertion below.
+// Store keeps claims, records, dead letters and an outbox in one table. It has the roles of package store, at which its methods are
+// documented, except those of batches, sagas, deferral and versions, Canceler and Listening.
 // It is safe for concurrent use, and need not be closed.
 type Store struct {
 	*roles

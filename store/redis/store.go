@@ -92,8 +92,8 @@ func (c Config) validate() error {
 	return errors.Join(wrong...)
 }
 
-// Store keeps records and dead letters in Redis. It has the leased tier of package store, and the roles for operating that;
-// see the assertion below. It is safe for concurrent use, runs nothing in the background, and need not be closed.
+// Store keeps records and dead letters in Redis. It has the leased tier of package store, and the roles for operating that:
+// all but Operator and ParkedCounter, and those of sagas and deferral. Its methods are documented at those roles. It is safe for concurrent use, runs nothing in the background, and need not be closed.
 type Store struct {
 	store.NoTransactions
 	*roles
