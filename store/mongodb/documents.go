@@ -49,7 +49,7 @@ func (i instant) time() time.Time {
 	if i == 0 {
 		return time.Time{}
 	}
-	return time.UnixMicro(int64(i))
+	return time.UnixMicro(int64(i)).UTC()
 }
 
 // age returns how long ago it was; 0 for none, and for the future.
