@@ -109,6 +109,8 @@ func TestRelay_ARedisThatIsAReplicaForAWhileGivesUpNoMessage(t *testing.T) {
 	}
 	send(20)
 	require.Eventually(t, func() bool { return len(stored()) == 20 }, patience, 10*time.Millisecond)
+	// A failover loses what the replica has not yet got.
+	require.Eventually(t, func() bool { return other.XLen(t.Context(), "orders").Val() == 20 }, patience, 10*time.Millisecond)
 
 	require.NoError(t, other.Do(t.Context(), "REPLICAOF", "NO", "ONE").Err())
 	follow(t, master, second)
