@@ -34,6 +34,7 @@ func openBed(ctx context.Context, dsn string, size, claimed int, network time.Du
 	config.ConnConfig.DialFunc = trips.Dial(config.ConnConfig.DialFunc)
 	config.MaxConns, config.MinConns = int32(size), int32(size)
 	config.MaxConnIdleTime, config.MaxConnLifetime = time.Hour, time.Hour
+	config.ShouldPing = func(context.Context, pgxpool.ShouldPingParams) bool { return false } // it would count as a message's trip
 	// As docs/performance.md advises; a claim need not set it then.
 	config.ConnConfig.RuntimeParams["idle_in_transaction_session_timeout"] = "45s"
 	pool, err := pgxpool.NewWithConfig(ctx, config)
