@@ -125,8 +125,10 @@ func (v View) text() string {
 	if len(v.Deferrals) > 0 {
 		out.WriteString("\n" + tableOfDeferrals(v.Deferrals).String())
 	}
-	fmt.Fprintf(&out, "\noutbox  oldest %v  parked %d  dead %d  delayed %d  relays %d  size %v\n",
-		v.Outbox.Oldest, v.Outbox.Parked, v.Outbox.Dead, v.Outbox.Delayed, v.Outbox.Relays, v.Outbox.Bytes)
+	if out.WriteString("\n"); !v.lacksOutbox {
+		fmt.Fprintf(&out, "outbox  oldest %v  parked %d  dead %d  delayed %d  relays %d  size %v\n",
+			v.Outbox.Oldest, v.Outbox.Parked, v.Outbox.Dead, v.Outbox.Delayed, v.Outbox.Relays, v.Outbox.Bytes)
+	}
 	if len(v.Sweeps) > 0 {
 		out.WriteString("swept ")
 	} else {

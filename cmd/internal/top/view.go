@@ -27,6 +27,8 @@ type View struct {
 	Needs             []needView           `json:"needs_attention"`
 	// Error is set if the last poll failed. The other fields are then from the previous one.
 	Error string `json:"error,omitempty"`
+
+	lacksOutbox bool
 }
 
 type topConsumerView struct {
@@ -91,7 +93,7 @@ func (w *watch) view(now look) View {
 		Outbox: cli.ViewOfOutbox(now.Outbox), OldestTransaction: cli.Age(whole.OldestTransaction),
 		Connections: whole.Connections, MaxConnections: whole.MaxConnections,
 		Consumers: []topConsumerView{}, Sweeps: []cli.SweepStateView{}, Needs: []needView{},
-		Jobs: jobs, Deferrals: deferrals(now),
+		Jobs: jobs, Deferrals: deferrals(now), lacksOutbox: len(now.Outbox.Buckets) == 0,
 	}
 	for _, one := range now.Needs() {
 		view.Needs = append(view.Needs, needView{string(one.Kind), one.String(), cli.CommandIn(w.schema, triage.CommandOf(one.Next...)), one.Whose})
