@@ -27,7 +27,7 @@ const (
 
 func reviewGitHub(c *Config) (warnings []string) {
 	if c.MaxBodyBytes == 0 && c.Sender.MaxBodyBytes == 0 {
-		warnings = append(warnings, "events above 1 MB will be lost: GitHub sends up to 25 MB and does not try again; set MaxBodyBytes, and the store's MaxMessageBytes")
+		warnings = append(warnings, "events above 1 MB, or a lower limit of the store, will be lost: GitHub sends up to 25 MB and does not try again; set MaxBodyBytes, and the store's MaxMessageBytes")
 	}
 	if c.Sender.Resends == gitHubServerResends && c.Retention > gitHubCloudResends && c.Retention <= gitHubServerResends {
 		c.Sender.Resends = gitHubCloudResends
