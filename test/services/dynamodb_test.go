@@ -4,7 +4,12 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -20,6 +25,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/consumertest"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/testing/dynamotest"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
@@ -53,6 +59,7 @@ func TestService_OnDynamoDBIsOperated(t *testing.T) {
 	s.isOperated(o, refused)
 	pageOf(t, s, "/console/outbox")
 	o.run(0, "outbox", "status")
+	require.Contains(t, o.run(0, "top", "--once"), "outbox  oldest")
 
 	require.Contains(t, o.run(0, "dead", "show", refused), "oncebox dead redrive")
 	require.Contains(t, pageOf(t, s, "/console/letter?id="+refused), "oncebox dead redrive")
@@ -121,6 +128,24 @@ func TestCommand_OnDynamoDBPreparesAndExaminesTheTable(t *testing.T) {
 	require.Contains(t, o.run(3, "doctor"), "ttl-off")
 	o.run(0, "migrate", "up")
 	o.run(0, "doctor")
+}
+
+func TestDoctor_OnDynamoDBSaysThatItMayNotReadTheTTL(t *testing.T) {
+	t.Parallel()
+	st, o, client := onDynamoDB(t)
+	require.NoError(t, st.Prepare(t.Context()))
+	service, err := url.Parse(*client.Options().BaseEndpoint)
+	require.NoError(t, err)
+	policy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !strings.HasSuffix(r.Header.Get("X-Amz-Target"), ".DescribeTimeToLive") {
+			httputil.NewSingleHostReverseProxy(service).ServeHTTP(w, r)
+			return
+		}
+		http.Error(w, `{"__type":"com.amazon.coral.service#AccessDeniedException","message":"not authorized"}`, http.StatusBadRequest)
+	}))
+	defer policy.Close()
+	require.NotContains(t, o.run(0, "doctor"), "ttl-unexamined")
+	require.Contains(t, o.with(dynamotest.Variable+"="+policy.URL).run(0, "doctor"), "ttl-unexamined")
 }
 
 func TestConsumertest_RunsAServiceOnDynamoDB(t *testing.T) {

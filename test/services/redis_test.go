@@ -16,6 +16,7 @@ import (
 	"github.com/oncebox/oncebox/broker/sqlqueue"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/webhook"
+	"github.com/oncebox/oncebox/internal/testing/redisd"
 	"github.com/oncebox/oncebox/outbox"
 )
 
@@ -45,6 +46,7 @@ func TestService_OnRedisIsOperated(t *testing.T) {
 	require.Contains(t, o.run(1, "resend"), "oncebox dead release")
 	require.Contains(t, o.run(1, "outbox", "status"), "has no outbox")
 	require.Contains(t, o.run(1, "relay"), "has no outbox")
+	require.NotContains(t, o.run(0, "top", "--once"), "outbox")
 	s.lenient.Store(true)
 	require.Contains(t, o.run(0, "dead", "release", refused, "--dry-run"), "1 would be released")
 	require.Contains(t, o.run(0, "dead", "release", refused, "--why", "refunds are allowed"), "1 released")
@@ -94,6 +96,19 @@ func TestService_OnRedisNeedsNoBrokerAndPublishesNothing(t *testing.T) {
 	for range cap(tried) {
 		require.ErrorIs(t, <-tried, errors.ErrUnsupported)
 	}
+}
+
+func TestDoctor_OnRedisReportsAServerThatRefusesWrites(t *testing.T) {
+	t.Parallel()
+	server, err := redisd.Start(t.Context(), redisd.Config{Dir: t.TempDir()})
+	require.NoError(t, err)
+	defer server.Stop()
+	o := operatorOf(t, redisCommand, "ONCEBOX_REDIS_URL="+server.URL(), "ONCEBOX_REDIS_KEEPS=MayForget")
+	require.NotContains(t, o.run(0, "doctor"), "writes-refused")
+	require.Regexp(t, `(?s)writes-refused.*0 of 1 replicas`, o.with("ONCEBOX_REDIS_KEEPS=ByReplicas(1)").run(3, "doctor"))
+	_, err = server.Do(t.Context(), "config", "set", "maxmemory", "1")
+	require.NoError(t, err)
+	require.Regexp(t, `(?s)writes-refused.*maxmemory`, o.run(3, "doctor"))
 }
 
 func TestCommand_OnRedisNamesWrongSettingsAndNoAddress(t *testing.T) {
