@@ -7,7 +7,9 @@ MODULES  := ./... ./store/mongodb/... ./store/redis/... ./store/dynamodb/... ./c
 # that no core is idle at the end.
 RACED    := ./store/mongodb ./store/dynamodb ./store/redis ./test/e2e ./store/postgres/... ./cmd/oncebox ./test/service ./consumer/... ./outbox/... ./shards ./console ./jobs ./saga ./store/... \
             ./metrics ./health ./internal/...
-SLOW     := ./test/cluster ./test/order ./test/monitoring ./test/crash ./test/env ./test/session ./examples/orders ./test/failover ./test/differential \
+# What kills by the clock, or waits for elections, does more work the longer it takes. Side by side, these take twice as long.
+ALONE    := ./test/crash ./test/cluster ./test/order
+SLOW     := ./test/monitoring ./test/env ./test/session ./examples/orders ./test/failover ./test/differential \
             ./examples ./cmd/test/design ./test/console ./test/peers/...
 TAGS     := -tags failpoint
 FUZZTIME ?= 10s
@@ -57,12 +59,12 @@ example: ## Run a small program: BROKER=kafka, nats, rabbitmq, redis or sql; STO
 test: $(if $(FLAKY),.bin/gotestsum) ## Run every test once, against real servers
 	@rm -rf .matrix && mkdir .matrix
 	@echo "make: what takes longest comes first, so the first result is late"
-	FLAKY=$(FLAKY) ONCEBOX_MATRIX=$(CURDIR)/.matrix tools/scratch.sh $(ENV) -- tools/test.sh '$(RACED)' '$(SLOW) $(MODULES)'
+	FLAKY=$(FLAKY) ONCEBOX_MATRIX=$(CURDIR)/.matrix tools/scratch.sh $(ENV) -- tools/test.sh '$(RACED)' '$(ALONE)' '$(SLOW) $(MODULES)'
 	@cat .matrix/*
 
 .PHONY: race
 race: ## Run only the tests that make test runs under the race detector
-	tools/scratch.sh $(ENV) -- tools/test.sh '$(RACED)' '$(RACED)'
+	tools/scratch.sh $(ENV) -- tools/test.sh '$(RACED)' '' '$(RACED)'
 
 .PHONY: crash
 crash: ## Kill workers at each failpoint

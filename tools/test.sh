@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# Usage: tools/test.sh 'RACED…' 'ALL…'
+# Usage: tools/test.sh 'RACED…' 'ALONE…' 'ALL…'
 #
-# Runs each test of the packages ALL once: those in RACED under the race detector, the others without it. In both
-# groups, packages start in the order given. Run it in the root of the repository with servers, as `make test` does.
+# Runs each test of the packages ALL once: those in RACED under the race detector, those in ALONE one package at a time, and
+# then the others. In each group, packages start in the order given. Run it in the root of the repository with servers, as
+# `make test` does.
 #
 # With FLAKY=file a test that failed runs again, alone, at most twice, and is listed in the file. More than five failures
 # in a group, a panic or a data race fail at once.
@@ -33,9 +34,11 @@ if ! command -v gcc >/dev/null && ! command -v clang >/dev/null; then
 fi
 
 raced=$(go list $1)
-others=$(go list $2 | grep -vxF "$raced" || true)
+alone=$([ -z "$2" ] || go list $2)
+others=$(go list $3 | grep -vxF -e "$raced" -e "$alone" || true)
 status=0
 # More at once is slower: tests that poll, or that kill by the clock, do more work the longer they take.
 group "$(echo $raced)" "${race[@]}" -p 2 -parallel 6 || status=$?
+[ -z "$alone" ] || group "$(echo $alone)" -p 1 -parallel 4 || status=$?
 [ -z "$others" ] || group "$(echo $others)" -p 3 -parallel 4 || status=$?
 exit $status
