@@ -311,6 +311,18 @@ groups:
           description: 'Messages wait at the broker and are not lost. Bring the database back; `oncebox doctor` checks the connection.'
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#database-unavailable
 
+      - alert: OnceboxStoreRefusing
+        expr: >-
+          sum without (instance, pod, outcome) (increase(oncebox_deliveries_total{outcome="unavailable"}[3m])) > 0
+          unless sum without (instance, pod, outcome) (increase(oncebox_deliveries_total{outcome="claimed"}[3m])) > 0
+          unless ignoring (consumer) max without (instance, pod) (oncebox_store_up) == 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: 'The database answers, but takes no message of {{ $labels.consumer }}'
+          description: 'Messages wait at the broker and are not lost. It may be full, read-only or short of replicas: see the log, and `oncebox doctor`.'
+          runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#database-unavailable
+
       - alert: OnceboxSilent
         expr: absent(oncebox_store_up)
         for: 5m

@@ -310,6 +310,22 @@ tests:
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxStoreDown", severity="page", alertstate="firing"})', eval_time: 0m, exp_samples: []}
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxStoreDown", severity="page", alertstate="firing"})', eval_time: 2m, exp_samples: [{labels: '{job="over"}', value: 1}]}
 
+  # It is silent while some messages succeed, after a short outage, and beside OnceboxStoreDown.
+  - name: OnceboxStoreRefusing, page
+    interval: 1m
+    input_series:
+      - {series: 'oncebox_deliveries_total{job="over", consumer="shop", outcome="unavailable"}', values: '0+9x20'}
+      - {series: 'oncebox_deliveries_total{job="over", consumer="shop", outcome="claimed"}', values: '50x20'}
+      - {series: 'oncebox_store_up{job="over"}', values: '1x20'}
+      - {series: 'oncebox_deliveries_total{job="below", consumer="shop", outcome="unavailable"}', values: '0+9x20'}
+      - {series: 'oncebox_deliveries_total{job="below", consumer="shop", outcome="claimed"}', values: '50+1x20'}
+      - {series: 'oncebox_deliveries_total{job="short", consumer="shop", outcome="unavailable"}', values: '0 9x19'}
+      - {series: 'oncebox_deliveries_total{job="down", consumer="shop", outcome="unavailable"}', values: '0+9x20'}
+      - {series: 'oncebox_store_up{job="down"}', values: '0x20'}
+    promql_expr_test:
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxStoreRefusing", severity="page", alertstate="firing"})', eval_time: 5m, exp_samples: []}
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxStoreRefusing", severity="page", alertstate="firing"})', eval_time: 7m, exp_samples: [{labels: '{job="over"}', value: 1}]}
+
   # Tests begin at 1970: what was swept an hour ago, and what half an hour ago.
   - name: OnceboxCleanupStopped, warn
     interval: 1m

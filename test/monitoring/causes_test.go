@@ -77,6 +77,7 @@ func (s *services) causes() map[string]func() {
 		"OnceboxJobNotRunning":          shop.failAJob,
 		"OnceboxNeedsOperator":          func() {}, // dead letters stay
 		"OnceboxStoreDown":              func() { s.cable().GoAway() },
+		"OnceboxStoreRefusing":          shop.writeToAReplica,
 		"OnceboxSweeperFailing":         func() {}, // it has lost its database
 		"OnceboxCleanupStopped":         s.stopSweep,
 		"OnceboxTransactionOpen":        shop.leaveOpen,

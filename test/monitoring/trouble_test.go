@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
@@ -97,6 +98,14 @@ func (s *service) loseAnswers() {
 		proxy.CutNext(pgproxy.Reply)
 		deliver(ctx, billing, news(), "{}", succeed)
 	})
+}
+
+// writeToAReplica has a consumer whose connections can only read.
+func (s *service) writeToAReplica() {
+	pool := s.db.PoolFor("replica", func(c *pgxpool.Config) { c.ConnConfig.RuntimeParams["default_transaction_read_only"] = "on" })
+	returns, err := consumer.New(s.on(pool), s.settings("returns"))
+	require.NoError(s.t, err)
+	s.often(often, func(ctx context.Context) { deliver(ctx, returns, news(), "{}", succeed) })
 }
 
 // strand has sagas that can't go on and can't go back.
