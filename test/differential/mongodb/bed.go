@@ -18,6 +18,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/sealed"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store/mongodb"
@@ -31,10 +32,10 @@ type bed struct {
 	keys   *sealed.Keys
 	sink   *sink
 	stop   context.CancelFunc
-	relays sync.WaitGroup
+	upkeep sync.WaitGroup
 }
 
-// side is a database with its relay.
+// side is a database with its relay and sweeper.
 type side struct {
 	url   string
 	plain *mongo.Database
@@ -74,8 +75,10 @@ func (b *bed) openSide(ctx context.Context, sharded bool, url string) error {
 		return err
 	}
 	relay, err := outbox.NewRelay(on.store, b.sink, outbox.RelayConfig{PollMax: 100 * time.Millisecond, LeaseFor: time.Minute})
-	if err == nil {
-		b.relays.Go(func() { _ = relay.Run(ctx) }) // one that stops stalls the trials
+	sweeper, wrong := consumer.NewSweeper(on.store, consumer.SweeperConfig{Every: time.Second})
+	if err = errors.Join(err, wrong); err == nil {
+		b.upkeep.Go(func() { _ = relay.Run(ctx) }) // one that stops stalls the trials
+		b.upkeep.Go(func() { _ = sweeper.Run(ctx) })
 	}
 	return err
 }
@@ -84,7 +87,7 @@ func only[T any](_ T, err error) error { return err }
 
 func (b *bed) close(ctx context.Context) {
 	b.stop()
-	b.relays.Wait()
+	b.upkeep.Wait()
 	for _, on := range b.sides {
 		_ = errors.Join(on.plain.Drop(ctx), on.plain.Client().Disconnect(ctx))
 	}
@@ -110,6 +113,13 @@ func (b *bed) storeFor(on *side, p program) (*mongodb.Store, error) {
 		return nil, err
 	}
 	return mongodb.New(client.Database(on.plain.Name()), config)
+}
+
+func (b *bed) awaitEnd(ctx context.Context, on *side, name string) (ended bool) {
+	for again := time.Tick(20 * time.Millisecond); !ended && ctx.Err() == nil; <-again {
+		ended = b.hasEnded(ctx, on, name)
+	}
+	return ended
 }
 
 // hasEnded looks along the way of a message, so that none slips through between two looks.

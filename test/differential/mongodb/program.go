@@ -41,6 +41,7 @@ func (p program) String() string {
 // wirings are the options, with their likelihood in percent. The trial knows them by name.
 var wirings = map[string]int{
 	"batch": 50, "lanes": 50, "leased": 20, "defer": 40, "encrypted": 30, "sharded": 40, "unguarded": 30, "versioned": 20, "cut": 30,
+	"redrive": 30, "replay": 30,
 }
 
 // turn is one run of the handler.
@@ -53,6 +54,8 @@ type turn struct {
 	cancel func(ctx context.Context, id string) (int, error)
 	// first means that this order has not reached the step "fail-once" before.
 	first func() bool
+	// mended means that the failed orders are being redriven.
+	mended bool
 }
 
 // note adds to the account's entries, whose order counts.
@@ -131,9 +134,15 @@ var steps = map[string]func(ctx context.Context, t turn) error{
 		}
 		return nil
 	},
+	"until-mended": func(_ context.Context, t turn) error {
+		if !t.mended {
+			return dedup.Permanent(errors.New("it has a bug"))
+		}
+		return nil
+	},
 }
 
-var mishaps = []string{"ignored-error", "error", "permanent", "panic", "fail-once"}
+var mishaps = []string{"ignored-error", "error", "permanent", "panic", "fail-once", "until-mended"}
 
 func (p program) handle(ctx context.Context, t turn) error {
 	for _, one := range p.lines {
@@ -154,6 +163,11 @@ func draw(seed uint64) program {
 		if random.IntN(100) < wirings[name] {
 			p.options = append(p.options, name)
 		}
+	}
+	// A redrive goes through the deferred messages. With a version it would be stale, and a failed settlement must be resolved first.
+	if p.has("redrive") {
+		p.options = append(slices.DeleteFunc(p.options, func(name string) bool { return name == "defer" || name == "versioned" || name == "leased" }), "defer")
+		p.lines = append(p.lines, line{"until-mended", "x"})
 	}
 	for range 1 + random.IntN(5) {
 		one := line{step: pick(slices.Sorted(maps.Keys(steps))...), only: pick("", "", "x", "y")}

@@ -1,12 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill"
@@ -40,13 +42,14 @@ var accounts = []string{"a", "b", "h", "z"}
 // play is one run of a program, whose tenants are its accounts followed by its name.
 type play struct {
 	program
-	name string
-	db   *mongo.Database
-	met  sync.Map // the orders that "fail-once" has failed
+	name   string
+	db     *mongo.Database
+	met    sync.Map // the orders that "fail-once" has failed
+	mended atomic.Bool
 }
 
 func (p *play) turnOf(of order) turn {
-	return turn{order: of, tenant: of.account + p.name, books: p.db.Collection("books"), first: func() bool {
+	return turn{order: of, tenant: of.account + p.name, books: p.db.Collection("books"), mended: p.mended.Load(), first: func() bool {
 		_, again := p.met.LoadOrStore(of.id, true)
 		return !again
 	}}
@@ -74,13 +77,8 @@ func (p *play) entries(ctx context.Context) (map[string][]string, error) {
 func (b *bed) reference(ctx context.Context, of program) (left books, err error) {
 	p := &play{program: of, name: fmt.Sprint("reference", of.seed), db: b.sides[false].plain}
 	left.Events = make(map[string][]string)
-	seen, waiting := make(map[string]bool), make(map[string]int)
-	for _, one := range of.orders {
-		if seen[one.id] {
-			continue
-		}
-		seen[one.id] = true
-		var failure error
+	waiting := make(map[string]int)
+	succeeds := func(one order) bool {
 		for range 2 {
 			var events []string
 			delayed, t := waiting[one.account], p.turnOf(one)
@@ -96,14 +94,24 @@ func (b *bed) reference(ctx context.Context, of program) (left books, err error)
 				canceled, delayed = delayed, 0
 				return canceled, nil
 			}
-			if failure = p.transact(ctx, t); failure == nil {
+			if p.transact(ctx, t) == nil {
 				if waiting[one.account] = delayed; len(events) > 0 {
 					left.Events[one.account] = append(left.Events[one.account], events...)
 				}
-				break
+				return true
 			}
 		}
-		if failure != nil {
+		return false
+	}
+	var failed []order
+	for i, one := range of.orders {
+		if !slices.Contains(of.orders[:i], one) && !succeeds(one) {
+			failed = append(failed, one)
+		}
+	}
+	p.mended.Store(true)
+	for _, one := range failed {
+		if !of.has("redrive") || !succeeds(one) {
 			left.Failed = append(left.Failed, one.id)
 		}
 	}
@@ -144,11 +152,8 @@ func (b *bed) trial(ctx context.Context, of program) (left books, ended bool, er
 		return left, false, err
 	}
 	defer b.broker.Remove(ctx, p.name)
-	for _, one := range of.orders {
-		headers := map[string]string{"id": one.id, "account": one.account, "marks": one.marks}
-		if err := b.broker.Publish(ctx, p.name, brokers.Message{Headers: headers}); err != nil {
-			return left, false, err
-		}
+	if err := b.publish(ctx, p); err != nil {
+		return left, false, err
 	}
 	router, err := p.wire(st, b.broker)
 	if err != nil {
@@ -158,11 +163,15 @@ func (b *bed) trial(ctx context.Context, of program) (left books, ended bool, er
 	defer stop()
 	stopped := make(chan error, 1)
 	go func() { stopped <- router.Run(running) }()
-	for again := time.Tick(20 * time.Millisecond); !ended && running.Err() == nil; <-again {
-		ended = b.hasEnded(running, on, p.name)
+	if ended = b.awaitEnd(running, on, p.name); ended && of.has("redrive") {
+		ended, err = b.redrive(running, on, p)
 	}
-	if stop(); <-stopped != nil {
-		return left, false, errors.New("the router has failed")
+	if ended && of.has("replay") {
+		err = b.publish(ctx, p)
+		ended = b.awaitEnd(running, on, p.name)
+	}
+	if stop(); errors.Join(err, <-stopped) != nil {
+		return left, false, cmp.Or(err, errors.New("the router has failed"))
 	}
 	letters, err := on.store.Letters(ctx, p.name, 100)
 	if err != nil {
@@ -175,6 +184,44 @@ func (b *bed) trial(ctx context.Context, of program) (left books, ended bool, er
 	p.db = on.plain
 	left.Entries, err = p.entries(ctx)
 	return left, ended, err
+}
+
+func (b *bed) publish(ctx context.Context, p *play) error {
+	for _, one := range p.orders {
+		headers := map[string]string{"id": one.id, "account": one.account, "marks": one.marks}
+		if err := b.broker.Publish(ctx, p.name, brokers.Message{Headers: headers}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// redrive runs the failed orders again, one after another. It drops the letters of their duplicates.
+func (b *bed) redrive(ctx context.Context, on *side, p *play) (ended bool, err error) {
+	operator := on.store
+	if !p.has("encrypted") { // the consumer has no key for what that store writes
+		if operator, err = mongodb.New(on.plain, mongodb.Config{}); err != nil {
+			return false, err
+		}
+	}
+	letters, err := operator.Letters(ctx, p.name, 100)
+	if err != nil {
+		return false, err
+	}
+	slices.SortFunc(letters, func(a, b store.StoredLetter) int { return cmp.Compare(a.Metadata["id"], b.Metadata["id"]) })
+	p.mended.Store(true)
+	for i, one := range letters {
+		order := store.LetterOrder{Letter: one.ID, Who: "operator", Why: "it is mended"}
+		if i+1 < len(letters) && letters[i+1].ClaimID == one.ClaimID {
+			err = operator.DropLetter(ctx, order)
+		} else {
+			_, err = operator.Redrive(ctx, store.RedriveOrder{LetterOrder: order})
+		}
+		if err != nil || !b.awaitEnd(ctx, on, p.name) {
+			return false, err
+		}
+	}
+	return true, nil
 }
 
 func (p *play) wire(st *mongodb.Store, broker brokers.Broker) (*message.Router, error) {
@@ -230,7 +277,7 @@ func (p *play) wire(st *mongodb.Store, broker brokers.Broker) (*message.Router, 
 	}
 	sub, err := broker.Subscriber(p.name, reading)
 	if err == nil && p.has("defer") {
-		sub, err = protector.Defer(sub, consumer.DeferConfig{})
+		sub, err = protector.Defer(sub, consumer.DeferConfig{PollEvery: 200 * time.Millisecond})
 	}
 	if err != nil {
 		return nil, err
