@@ -150,6 +150,9 @@ func keyByType(config *consumer.Config, versions bool) {
 		config.Key = consumer.KeyFunc(func(msg *message.Message) (dedup.Key, error) {
 			found, _ := msg.Context().Value(decodedKey{}).(decoded)
 			id, err := found.key(found.value)
+			if found.tenant != nil {
+				return dedup.Key{Scope: found.tenant(found.value), ID: id}, err
+			}
 			return dedup.Key{Scope: dedup.Global, ID: id}, err
 		})
 	}
@@ -158,6 +161,7 @@ func keyByType(config *consumer.Config, versions bool) {
 			var said versioned
 			if found, _ := msg.Context().Value(decodedKey{}).(decoded); found.version != nil {
 				said, err = found.version(found.value)
+				said.entity = found.ofTenant(found.value, said.entity)
 			}
 			return said.entity, said.version, err
 		}

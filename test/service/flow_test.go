@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ThreeDotsLabs/watermill"
+	"github.com/ThreeDotsLabs/watermill/components/cqrs"
+	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
@@ -123,6 +126,32 @@ func TestService_EachTenantHasVersionsAndOrderingKeysOfItsOwn(t *testing.T) {
 	oncebox.Handle(mixed.Service, "mixed", "events", note)
 	oncebox.Handle(mixed.Service, "mixed", "events", noteBooked(nil))
 	require.ErrorContains(t, mixed.Run(t.Context()), "has a Tenant")
+}
+
+func TestService_KeepsTenantsApartInEachProcessorOfCQRS(t *testing.T) {
+	type changed struct {
+		Tenant  string `json:"tenant"`
+		ID      string `json:"id" once:"key,nofingerprint"`
+		Account string `json:"account" once:"order"`
+		Version int    `json:"version" once:"version"`
+	}
+	b := setup(t)
+	s := b.shop()
+	oncebox.Describe(s.Service, oncebox.Type[changed]{Tenant: func(c changed) string { return c.Tenant }})
+	note := func(by string) func(context.Context, *changed) error {
+		return func(ctx context.Context, c *changed) error { return noteIn(ctx, by, c.Tenant, c.ID) }
+	}
+	events, groups, commands := s.Events(), s.EventGroups(), s.Commands()
+	event, group, command := cqrs.NewEventHandler("e", note("e")), cqrs.NewGroupEventHandler(note("g")), cqrs.NewCommandHandler("c", note("c"))
+	s.start()
+	// The second has the first's key and a lower version, the third is a duplicate, and the last is stale.
+	for _, one := range []changed{{"a", "1", "17", 7}, {"z", "1", "17", 1}, {"z", "1", "17", 1}, {"a", "2", "17", 6}} {
+		msg := func() *message.Message { return message.NewMessage(watermill.NewUUID(), nil) }
+		require.NoError(t, events(cqrs.EventProcessorOnHandleParams{Handler: event, Event: &one, Message: msg()}))
+		require.NoError(t, groups(cqrs.EventGroupProcessorOnHandleParams{GroupName: "g", Handler: group, EventName: "changed", Event: &one, Message: msg()}))
+		require.NoError(t, commands(cqrs.CommandProcessorOnHandleParams{Handler: command, Command: &one, Message: msg()}))
+	}
+	require.ElementsMatch(t, []string{"e a 1", "e z 1", "g a 1", "g z 1", "c a 1", "c z 1"}, b.book())
 }
 
 func TestService_SkipsWhatIsOlderThanTheVersionApplied(t *testing.T) {
