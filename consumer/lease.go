@@ -205,7 +205,7 @@ func (l *Leased) kept(ctx context.Context, answer store.Answer, claim dedup.Clai
 
 // settle makes the record terminal.
 func (l *Leased) settle(ctx context.Context, o *owned, ending store.Ending, write func(ctx context.Context) error) error {
-	return l.persist(ctx, math.MaxInt, func(ctx context.Context) error {
+	return l.persist(ctx, o, math.MaxInt, func(ctx context.Context) error {
 		err := l.settleRecord(l.enter(ctx, o.of, committing), o.lease, ending, write)
 		l.leave(o.of, err)
 		return err
@@ -222,24 +222,37 @@ func (l *Leased) release(ctx context.Context, o *owned, ended store.Release) err
 	if ended.Repeatable {
 		times = math.MaxInt
 	}
-	return l.persist(ctx, times, func(ctx context.Context) error {
+	return l.persist(ctx, o, times, func(ctx context.Context) error {
 		return l.store.ReleaseRecord(ctx, o.lease, ended)
 	}, func(context.Context) bool { return true }) // or another owner has it, which is as good
 }
 
 // persist writes a run's result, which only this process knows, even after ctx is done. While the database
-// is unavailable it retries, limited by times and settleTimeout. done reports whether a write whose
+// is unavailable it retries, limited by times and settleTimeout. Conflicts with other transactions get as long as a handler
+// has, under the lease, and then count like a wait for a lock that times out. done reports whether a write whose
 // response was lost has committed.
-func (l *Leased) persist(ctx context.Context, times int, write func(ctx context.Context) error, done func(ctx context.Context) bool) error {
-	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
-	defer cancel()
-	retries := retries{left: times}
+func (l *Leased) persist(ctx context.Context, o *owned, times int, write func(ctx context.Context) error, done func(ctx context.Context) bool) error {
+	fromNow := func() (context.Context, context.CancelFunc) {
+		return context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
+	}
+	recording, cancel := fromNow()
+	defer func() { cancel() }()
+	retries, conflicts := retries{left: times}, conflicts{within: max(l.config.HandlerTimeout, settleTimeout)}
 	for again := false; ; again = true {
 		err := write(recording)
-		if again && errors.Is(err, dedup.ErrLeaseLost) && done(recording) {
+		switch {
+		case again && errors.Is(err, dedup.ErrLeaseLost) && done(recording):
 			return nil
+		case err == nil, l.classOf(err) != dedup.ClassInfrastructure:
+			return err
+		case conflicts.haveLasted(err):
+			return fmt.Errorf("conflicts have lasted %v: %s", conflicts.within, err.Error()) // wrapped, it would be an outage
+		case errors.Is(err, store.ErrConflict) && ctx.Err() == nil:
+			_ = l.freshen(ctx, o) // the next write finds a lease that is lost
+			cancel()
+			recording, cancel = fromNow()
 		}
-		if err == nil || l.classOf(err) != dedup.ClassInfrastructure || !retries.again(recording) {
+		if !conflicts.again(recording, err) && !retries.again(recording) {
 			return err
 		}
 	}

@@ -3,8 +3,10 @@ package consumer_test
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill"
@@ -142,6 +144,62 @@ func TestLeased_SettlesAgainWhenTheDatabaseWasAway(t *testing.T) {
 	b.store.fail("SettleRecord", store.ErrUnavailable, store.ErrUnavailable)
 	b.acked("1", b.charge)
 	b.charged(1, "1")
+}
+
+// chargeAmidRivals is charge, whose write meets other transactions for so long.
+func (b *leasedBed) chargeAmidRivals(length time.Duration) message.HandlerFunc {
+	end := time.Now().Add(length)
+	return func(msg *message.Message) ([]*message.Message, error) {
+		_, err := b.charge(msg)
+		return nil, errors.Join(err, consumer.Settle(msg.Context(), func(context.Context) error {
+			if time.Now().Before(end) {
+				return store.ErrConflict
+			}
+			return nil
+		}))
+	}
+}
+
+func TestLeased_KeepsItsLeaseWhileItsSettlementMeetsConflicts(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := setupLeased(t, nil)
+		var duplicate sync.WaitGroup
+		duplicate.Go(func() {
+			time.Sleep(45 * time.Second) // longer than the lease
+			b.nacked("1", b.charge)
+		})
+		b.acked("1", b.chargeAmidRivals(50*time.Second))
+		duplicate.Wait()
+		b.charged(1, "1")
+		require.Equal(t, []consumer.EventKind{consumer.EventBusy, consumer.EventClaimed}, b.outcomes())
+	})
+}
+
+func TestLeased_CountsConflictsOfItsSettlementThatDoNotEnd(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := setupLeased(t, func(c *consumer.LeasedConfig) { c.Recovery = consumer.SafeToRepeat(time.Hour) })
+		handler := b.chargeAmidRivals(time.Hour)
+		b.nacked("1", handler)
+		b.nacked("1", handler)
+		b.acked("1", handler)
+		b.charged(3)
+		b.dead(dedup.ClassIndeterminate)
+	})
+}
+
+func TestLeased_AShutdownEndsTheConflictsOfASettlement(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b, msg, began := setupLeased(t, nil), order("1"), time.Now()
+		running, stop := context.WithTimeout(t.Context(), time.Second)
+		defer stop()
+		msg.SetContext(running)
+		_, err := b.Middleware(b.chargeAmidRivals(time.Hour))(msg)
+		require.ErrorIs(t, err, store.ErrConflict)
+		require.InDelta(t, 11, time.Since(began).Seconds(), 2)
+	})
 }
 
 func TestLeased_FindsItsSettlementWhenTheAnswerWasLost(t *testing.T) {
