@@ -36,7 +36,7 @@ func (w *watch) claim(ctx context.Context, due plan) (state, error) {
 		return 0, err
 	}
 	if most := w.mostBeside(due); most > 0 {
-		beside, own, err := w.underWay(ctx, id)
+		beside, own, err := w.underWay(ctx, due.at, id)
 		switch {
 		case err != nil:
 			return 0, err
@@ -85,8 +85,8 @@ func stateOf(err error) (state, error) {
 	return 0, err
 }
 
-// underWay counts the job's other active runs, and reports whether the run with this claim is active.
-func (w *watch) underWay(ctx context.Context, claim dedup.ClaimID) (beside int, own bool, err error) {
+// underWay counts the job's other active runs, and reports whether the run for a time, which has this claim, is active.
+func (w *watch) underWay(ctx context.Context, at time.Time, claim dedup.ClaimID) (beside int, own bool, err error) {
 	records, err := w.processing(ctx)
 	for _, one := range records {
 		switch {
@@ -97,7 +97,29 @@ func (w *watch) underWay(ctx context.Context, claim dedup.ClaimID) (beside int, 
 			beside++
 		}
 	}
+	if err == nil && beside == 0 && !w.config.Overlap {
+		beside, err = w.neighbours(ctx, at)
+	}
 	return beside, own, err
+}
+
+// neighbours counts the active runs for the times before and after one. It asks for their claims, since a store's list may lack
+// a run that has just begun.
+func (w *watch) neighbours(ctx context.Context, at time.Time) (active int, err error) {
+	for _, one := range []time.Time{w.schedule.latest(at.Add(-time.Second)), w.schedule.next(at)} {
+		id, err := dedup.NewClaimID(w.config.Name, keyOf(one))
+		if err != nil {
+			return 0, err
+		}
+		held, err := ask(ctx, func(ctx context.Context) (*store.HeldRecord, error) { return w.store.Find(ctx, id, "") })
+		if err != nil {
+			return 0, err
+		}
+		if held != nil && !held.Record.Status.Terminal() && held.Record.LockedUntil.After(held.Now) {
+			active++
+		}
+	}
+	return active, nil
 }
 
 // run is a run that this process tries to start.
@@ -168,7 +190,7 @@ func (r *run) handle(ctx context.Context) error {
 	if !r.config.Overlap {
 		// Processes with different schedules may have claimed different times at the same moment. The one that has
 		// come later sees the other, or both do.
-		if beside, _, err := r.underWay(ctx, r.claim); err != nil || beside > 0 {
+		if beside, _, err := r.underWay(ctx, r.at, r.claim); err != nil || beside > 0 {
 			return dedup.NotNow(dedup.NoEffect(errors.Join(errBeside, err)))
 		}
 	}

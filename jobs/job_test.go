@@ -30,6 +30,7 @@ type bed struct {
 	t      *testing.T
 	config jobs.Config
 	look   time.Duration // how often machines look, if not as usual
+	lag    time.Duration // how long a new record is missing in lists
 
 	mu     sync.Mutex
 	work   func(context.Context, time.Time) error
@@ -75,7 +76,7 @@ func (b *bed) start() (stop func()) {
 		}()
 		return work(ctx, at)
 	}
-	job, err := jobs.New(b.Store, config)
+	job, err := jobs.New(lagging{b.Store, b.lag}, config)
 	require.NoError(b.t, err)
 	if b.look > 0 {
 		jobs.Hasten(job, b.look, b.look)
@@ -88,6 +89,17 @@ func (b *bed) start() (stop func()) {
 		cancel()
 		require.NoError(b.t, <-ended)
 	}
+}
+
+// lagging is a store whose lists come from an index, as on DynamoDB.
+type lagging struct {
+	*memory.Store
+	by time.Duration
+}
+
+func (l lagging) ListRecords(ctx context.Context, which store.RecordQuery, limit int) ([]store.RecordState, error) {
+	all, err := l.Store.ListRecords(ctx, which, limit)
+	return slices.DeleteFunc(all, func(one store.RecordState) bool { return l.by > 0 && one.Now.Sub(one.CreatedAt) < l.by }), err
 }
 
 // began returns the runs since it was asked last.
@@ -326,6 +338,21 @@ func TestJob_MachinesThatAreSetDifferentlyDoNotOverlapEither(t *testing.T) {
 			require.Equal(t, 1, b.together())
 		})
 	}
+}
+
+func TestJob_RunsDoNotOverlapWhereListsLag(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := setup(t, func(c *jobs.Config) { c.CatchUp = jobs.All })
+		b.lag = 5 * time.Second
+		b.takes(time.Minute)
+		defer b.start()()
+		defer b.start()()
+		b.Advance(3*time.Hour + 30*time.Minute)
+		time.Sleep(10 * time.Minute)
+		require.Equal(t, []string{"01-01 01:00", "01-01 02:00", "01-01 03:00"}, b.began())
+		require.Equal(t, 1, b.together())
+	})
 }
 
 func TestJob_ARunThatAPersonReopensIsDoneAgain(t *testing.T) {
