@@ -2,7 +2,9 @@ package dynamodb_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -16,6 +18,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/sealed"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
@@ -148,6 +151,26 @@ func TestStore_EncryptsContentAndErasesAPerson(t *testing.T) {
 			require.Equal(t, store.Answer{Code: 201, Omitted: store.OmittedByPolicy}, held.Answer, "a duplicate is still answered")
 		})
 	}
+}
+
+func TestStore_KeepsNoAnswerOfAnEarlierGeneration(t *testing.T) {
+	t.Parallel()
+	b := open(t, dynamodb.Config{})
+	paying, err := consumer.NewLeased(b.Store, consumer.LeasedConfig{
+		Config:   consumer.Config{Name: "paying", Key: consumer.Metadata("id")},
+		Recovery: consumer.Manual(), AfterFailure: consumer.RetryFailure, Answers: consumer.AnswerConfig{For: time.Hour},
+	})
+	require.NoError(t, err)
+	fail := func(answer store.Answer, failure error) {
+		_, err := paying.Do(t.Context(), consumer.Request{Key: dedup.Key{Scope: "s", ID: "o1"}}, func(context.Context) (store.Answer, error) {
+			return answer, failure
+		})
+		require.ErrorIs(t, err, failure)
+	}
+	fail(store.Answer{Code: 402, Body: []byte("marked-person")}, dedup.Permanent(dedup.NoEffect(errors.New("declined"))))
+	require.Len(t, b.holding("marked-person"), 1)
+	fail(store.Answer{}, dedup.NoEffect(errors.New("provider is down")))
+	require.Empty(t, b.holding("marked-person"))
 }
 
 var newLayout = flag.String("layout", "", "write the items of this release to that file")

@@ -252,7 +252,7 @@ func (s *Store) storable(id dedup.ClaimID, answer store.Answer) (store.Answer, e
 // withAnswer returns a copy of the record that has its answer, as it is stored. known are items that were read with it.
 func (s *Store) withAnswer(ctx context.Context, d *intent, known ...Item) (*rules.Record, error) {
 	r := *d.Record
-	if !d.Apart || !r.Status.Terminal() { // that of the last generation goes with the end of this one
+	if !d.Apart {
 		return &r, nil
 	}
 	apart, err := load[answerDoc](ctx, &edit{Store: s, known: known}, answerKey(d.key()))

@@ -108,7 +108,11 @@ func (s *Store) retake(ctx context.Context, claim store.RecordClaim, rule func(*
 	var at time.Time
 	err = s.changeRecord(ctx, "take record over", claim.ID, func(e *edit, d *intent) error {
 		err := rule(e, d, claim)
-		lease, at = e.open(d, claim, life), e.at
+		answered := d.Apart
+		d.Apart = false
+		if lease, at = e.open(d, claim, life), e.at; answered && !d.Apart { // erasure would not find that answer any more
+			e.unset(answerKey(d.key()))
+		}
 		return err
 	})
 	if err != nil {
