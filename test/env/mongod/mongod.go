@@ -254,6 +254,9 @@ func (c *Cluster) newMember(ctx context.Context, program, name string, args []st
 		Args: append([]string{
 			"--port", strconv.Itoa(port), "--bind_ip", "127.0.0.1", "--nounixsocket", "--quiet", "--slowms", "10000",
 			"--setParameter", "enableTestCommands=1", "--setParameter", "diagnosticDataCollectionEnabled=false",
+			// New servers make config.system.sessions at their next refresh, by default after five minutes. Amid the tests'
+			// transactions, the index of that has stopped a shard for 14 s.
+			"--setParameter", "logicalSessionRefreshMillis=86400000",
 		}, args...),
 	}
 	c.mu.Lock()
