@@ -7,13 +7,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The figures of this run mean nothing; that it runs does, and so do the round trips. A store that sends looks for a
-// relay every 5 s, which a slow run counts too.
+// The figures of this run mean nothing; that it runs does, and so do the round trips. A slow run also counts the few
+// statements that consumers and the store send by the clock.
 func TestBench_RunsAndCountsTrips(t *testing.T) {
 	var out bytes.Buffer
 	require.NoError(t, run(t.Context(), []string{"-volatile", "-connections", "2", "-duration", "300ms", "-wal-messages", "200"}, &out))
 	for _, row := range []string{
-		`bare handler\s+3\.00`, `time-ordered keys\s+3\.00`, `random keys\s+3\.00`, `one message sent\s+3\.0\d`, `leased\s+4\.00`, `leased, no writes\s+2\.00`, `duplicate among new\s+2\.00`, `run of duplicates\s+1\.\d\d`, `2 connections`, `messages a second`,
+		`bare handler\s+3\.00`, `time-ordered keys\s+3\.0\d`, `random keys\s+3\.0\d`, `one message sent\s+3\.0\d`, `leased\s+4\.0\d`, `leased, no writes\s+2\.0\d`, `duplicate among new\s+2\.0\d`, `run of duplicates\s+1\.\d\d`, `2 connections`, `messages a second`,
 	} {
 		require.Regexp(t, row, out.String())
 	}
