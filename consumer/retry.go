@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/internal/unavailable"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/conflict"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -181,11 +182,11 @@ func (r *retries) again(ctx context.Context) bool {
 	return hold(ctx, r.growth.NextBackOff()) == nil
 }
 
-// conflicts paces fresh runs after [store.ErrConflict]. The pauses are random, so that rivals don't meet again.
+// conflicts paces fresh runs after [store.ErrConflict].
 type conflicts struct {
 	within time.Duration
 	end    time.Time
-	most   time.Duration // of the next pause
+	pauses conflict.Pauses
 }
 
 // haveLasted reports whether err is a conflict, and the time for those is over.
@@ -195,15 +196,13 @@ func (c *conflicts) haveLasted(err error) bool {
 
 // again waits before the next run. It reports false for another error, and when ctx has ended.
 func (c *conflicts) again(ctx context.Context, err error) bool {
-	const first, longest = 4 * time.Millisecond, 250 * time.Millisecond
 	if !errors.Is(err, store.ErrConflict) {
 		return false
 	}
 	if c.end.IsZero() {
 		c.end = time.Now().Add(c.within)
 	}
-	c.most = min(max(2*c.most, first), longest)
-	return hold(ctx, 1+rand.N(c.most)) == nil
+	return c.pauses.Wait(ctx)
 }
 
 // hold waits for d, or for the end of ctx.

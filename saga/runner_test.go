@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -139,4 +141,22 @@ func TestRunner_AStepWhoseOwnContextEndsHasFailed(t *testing.T) {
 	b.start(checkout)
 	require.Equal(t, store.SagaRolledBack, b.end(checkout, "order-1").Status)
 	require.Equal(t, 3, b.ran("charge"))
+}
+
+func TestRunner_ConflictsAreRepeatedUntilTheStepsTimeoutAndThenCount(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		d := b.threeSteps()
+		d.Steps[0].Retry.MaxAttempts = 1
+		b.fail("reserve", slices.Repeat([]error{store.ErrConflict}, 20)...)
+		d.Steps[1].Do = saga.Local(func(context.Context, *order) error { return store.ErrConflict })
+		checkout := b.saga(d)
+		b.start(checkout)
+		began := time.Now()
+		ended := b.end(checkout, "order-1")
+		require.Equal(t, store.SagaRolledBack, ended.Status)
+		require.Equal(t, []string{"reserve", "release"}, ended.Data.Trail)
+		require.GreaterOrEqual(t, time.Since(began), 3*saga.DefaultTimeout)
+	})
 }

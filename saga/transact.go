@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/conflict"
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
@@ -20,10 +21,17 @@ func (e *effort) transact(ctx context.Context) bool {
 	working, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 	began := false
-	on, err := e.commit(working, timeout+time.Second, func(ctx context.Context, current store.Saga) (outcome, error) {
-		began = true
-		return e.act(ctx, current)
-	})
+	try := func() (bool, error) {
+		return e.commit(working, timeout+time.Second, func(ctx context.Context, current store.Saga) (outcome, error) {
+			began = true
+			return e.act(ctx, current)
+		})
+	}
+	on, err := try()
+	// Where Postgres would wait for a lock, other stores report a conflict. Both last until the step's timeout.
+	for rivals := (conflict.Pauses{}); errors.Is(err, store.ErrConflict) && ctx.Err() == nil && rivals.Wait(working); {
+		on, err = try()
+	}
 	switch {
 	case err == nil:
 		return on
