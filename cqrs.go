@@ -26,7 +26,7 @@ import (
 func (s *Service[Tx]) Events() cqrs.EventProcessorOnHandleFn {
 	hooked := s.hook()
 	return func(p cqrs.EventProcessorOnHandleParams) error {
-		return hooked.handle(p.Handler.HandlerName(), p.Message, p.Event, func(by *consumer.Consumer) error { return by.HandleEvent(p) })
+		return hooked.handle(p.Handler.HandlerName(), false, p.Message, p.Event, func(by *consumer.Consumer) error { return by.HandleEvent(p) })
 	}
 }
 
@@ -35,7 +35,7 @@ func (s *Service[Tx]) Events() cqrs.EventProcessorOnHandleFn {
 func (s *Service[Tx]) EventGroups() cqrs.EventGroupProcessorOnHandleFn {
 	hooked := s.hook()
 	return func(p cqrs.EventGroupProcessorOnHandleParams) error {
-		return hooked.handle(p.GroupName, p.Message, p.Event, func(by *consumer.Consumer) error { return by.HandleGroupEvent(p) })
+		return hooked.handle(p.GroupName, true, p.Message, p.Event, func(by *consumer.Consumer) error { return by.HandleGroupEvent(p) })
 	}
 }
 
@@ -44,7 +44,7 @@ func (s *Service[Tx]) EventGroups() cqrs.EventGroupProcessorOnHandleFn {
 func (s *Service[Tx]) Commands() cqrs.CommandProcessorOnHandleFn {
 	hooked := s.hook()
 	return func(p cqrs.CommandProcessorOnHandleParams) error {
-		return hooked.handle(p.Handler.HandlerName(), p.Message, p.Command, func(by *consumer.Consumer) error { return by.HandleCommand(p) })
+		return hooked.handle(p.Handler.HandlerName(), false, p.Message, p.Command, func(by *consumer.Consumer) error { return by.HandleCommand(p) })
 	}
 }
 
@@ -59,6 +59,7 @@ type hooks struct {
 type hookedConsumer struct {
 	*consumer.Consumer
 	settings Settings // as the program has left them
+	first    *kind    // the type that it was made for
 }
 
 func (c *core) hook() *hooks {
@@ -82,15 +83,18 @@ type decoded struct {
 	value reflect.Value
 }
 
-func (h *hooks) handle(name string, msg *message.Message, value any, protect func(*consumer.Consumer) error) error {
+func (h *hooks) handle(name string, group bool, msg *message.Message, value any, protect func(*consumer.Consumer) error) error {
 	pointer, err := pointerTo(value)
 	if err != nil {
 		return within(about(name), err)
 	}
 	k := h.of.kinds.of(pointer.Type())
-	by, err := h.consumerOf(msg.Context(), name)
+	by, err := h.consumerOf(msg.Context(), name, k, group)
 	if err == nil {
 		err = k.fitForHandler(&by.settings)
+	}
+	if err == nil && group {
+		err = k.agreesOnTenant(by.first)
 	}
 	if err == nil && k.version != nil && by.settings.Mode != dedup.Observe && !has[store.Versioned](h.of.db.store) {
 		err = within("Version", errNoVersions)
@@ -105,7 +109,7 @@ func (h *hooks) handle(name string, msg *message.Message, value any, protect fun
 	return protect(by.Consumer)
 }
 
-func (h *hooks) consumerOf(ctx context.Context, name string) (*hookedConsumer, error) {
+func (h *hooks) consumerOf(ctx context.Context, name string, first *kind, group bool) (*hookedConsumer, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if made := h.byName[name]; made != nil {
@@ -125,9 +129,12 @@ func (h *hooks) consumerOf(ctx context.Context, name string) (*hookedConsumer, e
 	if h.of.subscriberOf(name) != nil || len(settings.Middleware) > 0 {
 		return nil, errors.New("a handler of package cqrs takes no Middleware, and can't share its name with one that was added to the service")
 	}
-	made := &hookedConsumer{settings: *settings}
+	if err := first.fitForHandler(settings); err != nil {
+		return nil, err
+	}
+	made := &hookedConsumer{settings: *settings, first: first}
 	if settings.Types = nil; settings.Key == nil {
-		settings.Types = map[string]string{"": cqrsKey}
+		settings.Types = cqrsKeys(first, group)
 	}
 	keyByType(&settings.Config, has[store.Versioned](h.of.db.store))
 	if err := running.history.admits(settings, false); err != nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -27,7 +28,21 @@ const (
 	functionKey = "Type.Key"
 	cqrsKey     = "cqrs"
 	aliasOnly   = "alias" // it is another name of a type
+	byTenant    = " within a Tenant"
+	// These stand for the names of types, which a processor shows only with their messages.
+	ofHandler, ofGroup = "the handler's type", "the group's types"
 )
+
+// cqrsKeys says how a consumer of package cqrs makes its keys, as far as its first type shows it.
+func cqrsKeys(first *kind, group bool) map[string]string {
+	switch {
+	case !group:
+		return map[string]string{"": cqrsKey, ofHandler: first.keyedBy}
+	case first.tenant != nil:
+		return map[string]string{"": cqrsKey, ofGroup: "their own" + byTenant}
+	}
+	return map[string]string{"": cqrsKey, ofGroup: "their own"}
+}
 
 // deployment is what a consumer's claims depend on.
 type deployment struct {
@@ -77,7 +92,10 @@ func (d deployment) follows(last deployment, ignored []string) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(d.keys)) {
 		if before, now := last.keys[name], d.keys[name]; before != "" && before != now && before != aliasOnly {
-			return fmt.Errorf("the key of %q was %s, and now is %s", name, before, now)
+			if name != ofHandler && name != ofGroup {
+				name = strconv.Quote(name)
+			}
+			return fmt.Errorf("the key of %s was %s, and now is %s", name, before, now)
 		}
 	}
 	gone := slices.DeleteFunc(d.lacks(last), func(name string) bool { return slices.Contains(ignored, name) })

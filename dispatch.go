@@ -159,9 +159,7 @@ func (d *dispatcher) route(known *kinds, handlers []handler) error {
 		if slices.Contains(d.settings.Ignore, r.name) {
 			wrong = append(wrong, fmt.Errorf("Ignore: %q has a handler", r.name))
 		}
-		if first := d.routes[0]; (r.tenant == nil) != (first.tenant == nil) {
-			wrong = append(wrong, fmt.Errorf("only one of the types %v and %v has a Tenant, so their messages would not stay in order: Describe both with it", first.kind.of, r.kind.of))
-		}
+		wrong = append(wrong, r.agreesOnTenant(d.routes[0].kind))
 		d.byName[r.name] = r
 	}
 	claimed := make(map[string][]*route)

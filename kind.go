@@ -81,7 +81,7 @@ func (t Type[T]) apply(k *kind) {
 		}
 	}
 	if t.Tenant != nil {
-		k.keyedBy += " within a Tenant"
+		k.keyedBy += byTenant
 		k.tenant = func(v reflect.Value) string { return t.Tenant(as[T](v)) }
 	}
 	if t.Same != nil {

@@ -44,6 +44,14 @@ func (d *dispatcher) orderingKey(msg *message.Message) string {
 	return sendable(key)
 }
 
+// agreesOnTenant refuses two types of one consumer of which only one has a Tenant.
+func (k *kind) agreesOnTenant(first *kind) error {
+	if (k.tenant == nil) == (first.tenant == nil) {
+		return nil
+	}
+	return fmt.Errorf("only one of the types %v and %v has a Tenant, so their messages would not stay in order: Describe both with it", first.of, k.of)
+}
+
 // inTenant keeps equal ordering keys of two tenants apart.
 func (k *kind) inTenant(order func(reflect.Value) (string, error)) func(reflect.Value) (string, error) {
 	return func(v reflect.Value) (string, error) {

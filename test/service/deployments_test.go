@@ -5,11 +5,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ThreeDotsLabs/watermill"
+	"github.com/ThreeDotsLabs/watermill/components/cqrs"
 	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/ThreeDotsLabs/watermill/pubsub/gochannel"
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox"
+	"github.com/oncebox/oncebox/broker/pubsub"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
@@ -89,6 +93,93 @@ func TestRun_RefusesADeploymentThatWouldForgetItsClaims(t *testing.T) {
 	b.insert(`{}`, `{"number": "1"}`)
 	accepted.await("billing claimed", 1)
 	require.NoError(t, accepted.stop())
+}
+
+// processing returns a shop whose consumer "billing" is a group of package cqrs with these handlers, or else the first alone.
+func (b *bed) processing(group bool, handlers ...cqrs.GroupEventHandler) (_ *shop[pgx.Tx], publish func(event any)) {
+	channel := gochannel.NewGoChannel(gochannel.Config{Persistent: true}, nil)
+	sh := open(b, b.database(), b.config(pubsub.Broker{Publisher: channel, Horizon: day}))
+	router, err := message.NewRouter(message.RouterConfig{}, watermill.NewSlogLogger(b.config(nil).Logger))
+	require.NoError(b.t, err)
+	sh.Go(router.Run)
+	if group {
+		processor, err := cqrs.NewEventGroupProcessorWithConfig(router, cqrs.EventGroupProcessorConfig{
+			OnHandle: sh.EventGroups(), Marshaler: cqrs.JSONMarshaler{},
+			GenerateSubscribeTopic: func(cqrs.EventGroupProcessorGenerateSubscribeTopicParams) (string, error) { return "orders", nil },
+			SubscriberConstructor: func(cqrs.EventGroupProcessorSubscriberConstructorParams) (message.Subscriber, error) {
+				return channel, nil
+			},
+		})
+		require.NoError(b.t, err)
+		require.NoError(b.t, processor.AddHandlersGroup("billing", handlers...))
+	} else {
+		processor, err := cqrs.NewEventProcessorWithConfig(router, cqrs.EventProcessorConfig{
+			OnHandle: sh.Events(), Marshaler: cqrs.JSONMarshaler{},
+			GenerateSubscribeTopic: func(cqrs.EventProcessorGenerateSubscribeTopicParams) (string, error) { return "orders", nil },
+			SubscriberConstructor:  func(cqrs.EventProcessorSubscriberConstructorParams) (message.Subscriber, error) { return channel, nil },
+		})
+		require.NoError(b.t, err)
+		require.NoError(b.t, processor.AddHandlers(billingHandler{handlers[0]}))
+	}
+	return sh, func(event any) {
+		msg, err := cqrs.JSONMarshaler{}.Marshal(event)
+		require.NoError(b.t, err)
+		require.NoError(b.t, channel.Publish("orders", msg))
+	}
+}
+
+type billingHandler struct{ cqrs.GroupEventHandler }
+
+func (billingHandler) HandlerName() string { return "billing" }
+
+var (
+	onPlaced = cqrs.NewGroupEventHandler(func(ctx context.Context, o *OrderPlaced) error { return noteIn(ctx, "placed", o.OrderID) })
+	onPaid   = cqrs.NewGroupEventHandler(func(ctx context.Context, o *OrderPaid) error { return noteIn(ctx, "paid", o.OrderID) })
+	ofAcme   = oncebox.Type[OrderPlaced]{Tenant: func(OrderPlaced) string { return "acme" }}
+)
+
+func TestEvents_RefuseADeploymentThatWouldForgetItsClaims(t *testing.T) {
+	for name, changed := range map[string]struct {
+		group   bool
+		to      oncebox.Type[OrderPlaced]
+		refusal string
+	}{
+		"Tenant":        {false, ofAcme, "within a Tenant. Earlier messages would be handled again"},
+		"TenantOfGroup": {true, ofAcme, "the key of the group's types was their own, and now is their own within a Tenant"},
+		"Key":           {false, oncebox.Type[OrderPlaced]{Key: func(o OrderPlaced) string { return "order/" + o.OrderID }}, "and now is Type.Key"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := setup(t)
+			deploy := func(as oncebox.Type[OrderPlaced], mayChange bool, until func(*shop[pgx.Tx])) {
+				sh, publish := b.processing(changed.group, onPlaced)
+				oncebox.Describe(sh.Service, as)
+				sh.Configure(func(c *oncebox.Settings) { c.KeysMayChange = mayChange })
+				sh.start()
+				publish(OrderPlaced{"o1", 1})
+				until(sh)
+				require.NoError(t, sh.stop())
+			}
+			deploy(oncebox.Type[OrderPlaced]{}, false, func(sh *shop[pgx.Tx]) { sh.await("billing claimed", 1) })
+			deploy(changed.to, false, func(*shop[pgx.Tx]) {
+				b.until("it is refused, or handled again", func() bool { return strings.Contains(b.log.String(), changed.refusal) || len(b.book()) > 1 })
+			})
+			deploy(oncebox.Type[OrderPlaced]{}, false, func(sh *shop[pgx.Tx]) { sh.await("billing duplicate", 1) })
+			require.Equal(t, []string{"placed o1"}, b.book())
+			deploy(changed.to, true, func(sh *shop[pgx.Tx]) { sh.await("billing claimed", 1) })
+		})
+	}
+}
+
+func TestEventGroups_RefuseTypesOfWhichOnlyOneHasATenant(t *testing.T) {
+	b := setup(t)
+	sh, publish := b.processing(true, onPlaced, onPaid)
+	oncebox.Describe(sh.Service, ofAcme)
+	sh.start()
+	publish(OrderPlaced{"o1", 1})
+	sh.await("billing claimed", 1)
+	publish(OrderPaid{"o1", 1})
+	b.until("it is refused, or handled", func() bool { return strings.Contains(b.log.String(), "only one of the types") || len(b.book()) > 1 })
+	require.Equal(t, []string{"placed o1"}, b.book())
 }
 
 func TestRun_LeavesANewTypeToTheDeploymentThatHandlesIt(t *testing.T) {
