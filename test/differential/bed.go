@@ -152,10 +152,11 @@ var emptyRest = `
 DELETE FROM watermill_orders; DELETE FROM watermill_offsets_orders;
 DELETE FROM oncebox.inbox; DELETE FROM oncebox.inbox_attempt; DELETE FROM oncebox.dead_letter;
 DELETE FROM oncebox.idempotency_store; DELETE FROM oncebox.report;
+DELETE FROM oncebox.saga_log; DELETE FROM oncebox.saga_timer; DELETE FROM oncebox.saga;
 UPDATE oncebox.consumer SET forgotten = '-infinity' WHERE forgotten > '-infinity'`
 
 const (
-	emptyTables = `DELETE FROM line; DELETE FROM seat; DELETE FROM link; DELETE FROM event`
+	emptyTables = `DELETE FROM line; DELETE FROM seat; DELETE FROM link; DELETE FROM event; DELETE FROM started`
 	// emptyOutbox has a parameter so that pgx prepares it: planning it for all partitions takes longer than running it.
 	emptyOutbox = `DELETE FROM oncebox.outbox WHERE $1`
 )

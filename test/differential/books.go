@@ -12,21 +12,23 @@ import (
 
 // books are what a program has left.
 type books struct {
-	rows, events []string
-	failed       []delivery
+	rows, events, sagas []string
+	failed              []delivery
 	// These are of the trial only.
 	reasons       map[delivery]string
 	acked, shared bool
 }
 
-func (b books) untouched() bool { return !b.acked && len(b.rows)+len(b.events)+len(b.failed) == 0 }
+func (b books) untouched() bool {
+	return !b.acked && len(b.rows)+len(b.events)+len(b.sagas)+len(b.failed) == 0
+}
 
 // sortByNumber leaves only the order among the messages of one number. The second word of a row or an event is its
 // message, such as o7k.
 func (b books) sortByNumber() {
 	numberOf := func(line string) string {
 		words := strings.Fields(line)
-		return words[0] + " " + strings.TrimRight(words[1], otherKind+reuses+capital)
+		return words[0] + " " + strings.TrimRight(words[1], otherKind+reuses+capital+foreign)
 	}
 	for _, list := range [][]string{b.rows, b.events} {
 		slices.SortStableFunc(list, func(a, b string) int { return strings.Compare(numberOf(a), numberOf(b)) })
@@ -79,11 +81,12 @@ func (b *bed) letters(ctx context.Context, swept bool) (failed []delivery, reaso
 }
 
 func (b *bed) booksOfTrial(ctx context.Context, swept bool) (got books, err error) {
-	var errs [4]error
+	var errs [5]error
 	got.rows, errs[0] = b.list(ctx, readRows)
 	got.events, errs[1] = b.list(ctx, readOutbox)
 	got.failed, got.reasons, errs[2] = b.letters(ctx, swept)
 	errs[3] = b.pool.QueryRow(ctx, readProgress).Scan(&got.acked, &got.shared)
+	got.sagas, errs[4] = b.list(ctx, `SELECT saga_key FROM oncebox.saga JOIN oncebox.saga_timer ON saga_id = id ORDER BY 1`)
 	return got, errors.Join(errs[:]...)
 }
 
@@ -92,11 +95,12 @@ func (b *bed) booksOfReference(ctx context.Context, p plan, failedFirst, failedL
 		return want, err
 	}
 	r := &reference{plan: p, conn: b.plain, role: b.server.role, memories: p.newMemories(), turnedAway: turnedAway}
-	var errs [4]error
+	var errs [5]error
 	want.failed, errs[0] = r.run(ctx, failedFirst, failedLast)
 	_, errs[1] = b.plain.Exec(ctx, `RESET ALL; DISCARD TEMP`)
 	want.rows, errs[2] = b.list(ctx, readRows)
 	want.events, errs[3] = b.list(ctx, readEvents)
+	want.sagas, errs[4] = b.list(ctx, `SELECT key FROM started ORDER BY 1`)
 	return want, errors.Join(errs[:]...)
 }
 
@@ -112,7 +116,8 @@ func compare(want, got books) (why []string) {
 			why = append(why, fmt.Sprintf("%v fails on plain pgx, but is no dead letter", one))
 		}
 	}
-	return slices.Concat(why, compareLists("rows", want.rows, got.rows), compareLists("events", want.events, got.events))
+	return slices.Concat(why, compareLists("rows", want.rows, got.rows), compareLists("events", want.events, got.events),
+		compareLists("sagas", want.sagas, got.sagas))
 }
 
 // compareLists shows two lists from their first difference on.

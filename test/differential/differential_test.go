@@ -101,6 +101,7 @@ func TestCompare_TellsOfEachKindOfDifference(t *testing.T) {
 		"a row is lost":               func(b *books) { b.rows = []string{"a"} },
 		"a row is doubled":            func(b *books) { b.rows = []string{"a", "b", "b"} },
 		"events have another order":   func(b *books) { b.events = []string{"y", "x"} },
+		"a saga is started in vain":   func(b *books) { b.sagas = []string{"s"} },
 		"a failed message is dropped": func(b *books) { b.failed = nil },
 		"a healthy message is dead":   func(b *books) { b.failed = []delivery{{"billing", "o1"}, {"billing", "o2"}} },
 	} {

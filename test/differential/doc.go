@@ -6,7 +6,7 @@
 //	trial      the SQL subscriber → Watermill's router → oncebox → the handler
 //	reference  the same handler on plain pgx, in one transaction for each distinct message
 //
-// Both must leave the same rows in the same order, the same events in the same order for each key, and the same
+// Both must leave the same rows in the same order, the same events in the same order for each key, the same sagas, and the same
 // failed messages; with many ordering keys, only the order within each counts. A wiring that oncebox refuses by name before it acks anything is counted apart. So is one that
 // it refuses for single messages, by dead letters that name the way out, if all else is the same. A message that
 // fails again and again without becoming a dead letter has stalled. No verdict depends on how fast the machine is.

@@ -83,7 +83,7 @@ func drawOrders(random *rand.Rand) (all []order) {
 	for range random.IntN(4) {
 		first := random.IntN(len(all))
 		again := all[first]
-		if change := []string{"", "", reuses, otherKind, capital}[random.IntN(5)]; again.has(change) {
+		if change := []string{"", "", reuses, otherKind, capital, foreign}[random.IntN(6)]; again.has(change) {
 			again.marks = strings.Replace(again.marks, change, "", 1)
 		} else {
 			again.marks += change

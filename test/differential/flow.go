@@ -27,13 +27,24 @@ var flowOptions = []*option{
 	{part: part{name: "many-keys", excludes: meetsOthers}, percent: 50, wire: func(w *wiring) { w.manyKeys = true }},
 	// No message is stale, but each claim takes the way that would find out.
 	{part: part{name: "versions"}, percent: 10, wire: func(w *wiring) {
-		w.consumer.Version = func(msg *message.Message) (string, int64, error) { return msg.Metadata.Get("number"), 1, nil }
+		w.consumer.Version = func(msg *message.Message) (string, int64, error) {
+			owner := msg.Metadata.Get("owner")
+			return owner + " " + msg.Metadata.Get("number"), w.versionOf(owner), nil
+		}
 	}},
 }
 
 func init() {
 	options, allOptions = slices.Concat(options, flowOptions), slices.Concat(allOptions, flowOptions)
 	emptyRest += `; DELETE FROM oncebox.inbox_deferred; DELETE FROM oncebox.inbox_retrier; DELETE FROM oncebox.inbox_version; DELETE FROM oncebox.inbox_run`
+}
+
+// versionOf makes the second owner's messages stale, if their entities are taken for those of the first.
+func (w *wiring) versionOf(owner string) int64 {
+	if w.owners && owner == "second" {
+		return 1
+	}
+	return 2
 }
 
 func (w *wiring) orderingKey(msg *message.Message) string {

@@ -40,6 +40,7 @@ type wiring struct {
 	onConnect, onAcquire func(ctx context.Context, conn *pgx.Conn) error
 	store                postgres.Config
 	consumer             consumer.Config
+	owners               bool // each owner has keys and entities of its own
 	batch                int
 	slow                 time.Duration
 
@@ -118,6 +119,9 @@ var options = []*option{
 	{part: only(isBatch, "batch-of-two"), percent: 15, wire: func(w *wiring) { w.batch = 2 }},
 	{part: part{name: "fingerprint"}, percent: 40, wire: func(w *wiring) {
 		w.consumer.Fingerprint, _ = consumer.JSONFingerprint(dedup.Schema{Action: "bill", Fields: []dedup.Field{{Name: "amount"}}})
+	}},
+	{part: part{name: "owners"}, percent: 40, wire: func(w *wiring) {
+		w.owners, w.consumer.Key = true, consumer.InScope(consumer.Metadata("owner"), w.consumer.Key)
 	}},
 	{part: part{name: "store-retries"}, percent: 10, wire: func(w *wiring) { w.consumer.StoreRetries = 1 }},
 	{part: part{name: "wait"}, percent: 5, wire: func(w *wiring) { w.consumer.Wait = time.Second }},

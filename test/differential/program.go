@@ -34,6 +34,7 @@ const (
 	otherKind  = "k"   // it is of the second type of cqrs
 	reuses     = "r"   // it has the key of its number, and another amount
 	capital    = "u"   // its producer writes the key in capitals
+	foreign    = "t"   // it is of a second owner, who numbers orders as the first does
 	unwanted   = "x"   // a filter drops it
 )
 
@@ -42,7 +43,7 @@ func (o order) has(mark string) bool { return strings.Contains(o.marks, mark) }
 // id is the same for duplicates only.
 func (o order) id() string {
 	id := "o" + strconv.Itoa(o.number)
-	for _, mark := range []string{otherKind, reuses, capital} {
+	for _, mark := range []string{otherKind, reuses, capital, foreign} {
 		if o.has(mark) {
 			id += mark
 		}

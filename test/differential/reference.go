@@ -24,12 +24,16 @@ func (p plan) message(o order) *message.Message {
 	if o.has(reuses) {
 		amount += 1000
 	}
+	owner := "first"
+	if o.has(foreign) {
+		owner = "second"
+	}
 	msg := message.NewMessage(o.id(), fmt.Appendf(nil, `{"amount":%d}`, amount))
 	if p.whole != nil {
-		msg.Payload = fmt.Appendf(nil, `{"amount":%d,"order_id":%q}`, amount, key)
+		msg.Payload = fmt.Appendf(nil, `{"amount":%d,"order_id":%q,"owner":%q,"number":%d}`, amount, key, owner, o.number)
 	}
 	msg.Metadata = message.Metadata{
-		"order_id": key, "marks": o.marks, "number": strconv.Itoa(o.number),
+		"order_id": key, "owner": owner, "marks": o.marks, "number": strconv.Itoa(o.number),
 		"tenant": []string{"zeta", "acme"}[o.number%2], "correlation_id": o.id(),
 	}
 	if p.typed {
@@ -89,16 +93,19 @@ func (p plan) deliver(one order, handle func(msg *message.Message)) {
 
 // arrivals finds out which messages are distinct.
 func (p plan) arrivals() (all []*arrival) {
-	firsts := map[[3]string]*arrival{}
+	firsts := map[[4]string]*arrival{}
 	for _, one := range p.orders {
 		p.deliver(one, func(msg *message.Message) {
 			for _, to := range p.routes {
 				if msg.Metadata.Get(to.name) != to.value {
 					continue
 				}
-				key := [3]string{to.consumer, msg.Metadata.Get("order_id")}
+				key := [4]string{to.consumer, msg.Metadata.Get("order_id")}
 				if p.kinds == kindsAreIntents {
 					key[2] = msg.Metadata.Get("name")
+				}
+				if p.owners {
+					key[3] = msg.Metadata.Get("owner")
 				}
 				next := &arrival{route: to, order: one, first: firsts[key]}
 				if next.first == nil {
@@ -202,6 +209,10 @@ func (r *reference) attempt(msg *message.Message, book string, failedInTrial boo
 	t := &turn{memory: r.memories[book], book: book, msg: msg, role: r.role, mode: []any{r.mode}, mayFail: r.mayFail}
 	t.enqueue = t.exec
 	t.takeBack = func(ctx context.Context) (int, error) { return 1, ctx.Err() }
+	t.start = func(ctx context.Context, key string) (bool, error) {
+		added, err := t.value(ctx, `WITH added AS (INSERT INTO public.started VALUES ($1) ON CONFLICT DO NOTHING RETURNING 1) SELECT count(*)::text FROM added`, key)
+		return added == "0", err
+	}
 	t.send = func(ctx context.Context, event *message.Message) error {
 		return t.exec(ctx, `INSERT INTO public.event VALUES ($1, $2, $3)`, event.Metadata.Get("key"), event.Metadata.Get("cause"), []byte(event.Payload))
 	}

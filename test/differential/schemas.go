@@ -13,10 +13,11 @@ CREATE TABLE line (
 CREATE TABLE seat (book text, tenant text, PRIMARY KEY (book, tenant));
 CREATE TABLE link (book text, number int, refers int, PRIMARY KEY (book, number));
 CREATE TABLE event (key text, cause text, payload bytea, n bigserial); -- the outbox of the reference
+CREATE TABLE started (key text PRIMARY KEY); -- its sagas
 CREATE SCHEMA tenant;
 CREATE VIEW tenant.ledger AS SELECT book, message, step, note FROM line;
 GRANT USAGE ON SCHEMA public, tenant TO {role};
-GRANT ALL ON line, seat, link, event, tenant.ledger, line_n_seq, event_n_seq TO {role}`
+GRANT ALL ON line, seat, link, event, started, tenant.ledger, line_n_seq, event_n_seq TO {role}`
 
 // schemas are what only some databases have. They are made for each program, because oncebox may decide by them.
 var schemas = []*option{

@@ -17,7 +17,9 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/sqlqueue"
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/outbox"
+	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 	"github.com/oncebox/oncebox/test/pgproxy"
@@ -32,10 +34,12 @@ type service struct {
 	store interface {
 		consumer.LeasedStore
 		store.Appender
+		saga.Store
 	}
-	pool        *pgxpool.Pool  // nil on database/sql
-	db          *sql.DB        // nil on pgx
-	proxy       *pgproxy.Proxy // nil unless a fault needs it
+	shipment    *saga.Saga[struct{}] // handlers start it, and nothing runs it
+	pool        *pgxpool.Pool        // nil on database/sql
+	db          *sql.DB              // nil on pgx
+	proxy       *pgproxy.Proxy       // nil unless a fault needs it
 	router      *message.Router
 	publisher   *outbox.Publisher
 	publish     func(ctx context.Context, event any) error // in place of the publisher; nil unless the form is whole
@@ -57,12 +61,16 @@ func (t *trial) start(ctx context.Context) (*service, error) {
 	if err := s.connect(ctx); err != nil {
 		return s, err
 	}
+	var err error
+	pack := saga.Step[struct{}]{Name: "pack", Do: saga.Local(func(context.Context, *struct{}) error { return nil })}
+	if s.shipment, err = saga.New(s.store, saga.Definition[struct{}]{Name: "shipment", Steps: []saga.Step[struct{}]{pack}}); err != nil {
+		return s, err
+	}
 	if s.whole != nil {
 		s.launch(ctx, s.whole(s))
 		return s, nil
 	}
 	s.publisher = outbox.NewPublisherWith(s.store, s.config("").Outbox)
-	var err error
 	if s.router, err = message.NewRouter(message.RouterConfig{CloseTimeout: patience}, t.watch); err != nil {
 		return s, err
 	}
@@ -232,6 +240,10 @@ func (s *service) turn(ctx context.Context, book string, msg *message.Message) *
 			return 0, err
 		}
 		return outbox.Cancel(ctx, s.store, outbox.Delayed{Topic: "reminders", Key: book})
+	}
+	t.start = func(ctx context.Context, key string) (bool, error) {
+		instance, err := s.shipment.Start(ctx, dedup.Key{Scope: dedup.Global, ID: key}, struct{}{})
+		return instance.Joined, err
 	}
 	if s.sql {
 		t.sql, _ = postgres.SQLTxFrom(ctx)

@@ -132,6 +132,12 @@ var steps = []*step{
 		}
 		return t.exec(ctx, insertLine, t.row("delay-and-cancel", canceled)...)
 	}},
+	{part: part{name: "start-saga", has: waits}, weight: 3, run: func(ctx context.Context, t *turn) error {
+		return t.startSaga(ctx, t.msg.UUID)
+	}},
+	{part: part{name: "join-saga", has: waits | meetsOthers}, weight: 2, run: func(ctx context.Context, t *turn) error {
+		return t.startSaga(ctx, t.tenant()) // the tenant's first message starts it
+	}},
 	{part: part{name: "return"}, weight: 5, run: func(_ context.Context, t *turn) error {
 		t.returned = append(t.returned, t.event([]byte("returned")))
 		return nil

@@ -40,6 +40,8 @@ type turn struct {
 	send    func(ctx context.Context, event *message.Message) error
 	// takeBack delays a message, and cancels it.
 	takeBack func(ctx context.Context) (canceled int, err error)
+	// start starts a saga, unless its key has one.
+	start func(ctx context.Context, key string) (joined bool, err error)
 
 	returned   []*message.Message
 	deferred   []func()
@@ -122,6 +124,14 @@ func (t *turn) event(payload []byte) *message.Message {
 func (t *turn) publish(ctx context.Context, event *message.Message) error {
 	t.buffered = true
 	return t.send(ctx, event)
+}
+
+func (t *turn) startSaga(ctx context.Context, key string) error {
+	joined, err := t.start(ctx, t.book+" "+key)
+	if t.mayFail = t.mayFail || err != nil; err != nil {
+		return err
+	}
+	return t.exec(ctx, insertLine, t.row("saga joined", joined)...)
 }
 
 func (t *turn) queue(ctx context.Context, sql string, args ...any) error {

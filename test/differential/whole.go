@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -56,6 +57,8 @@ type (
 	typedPlaced struct {
 		OrderID string `json:"order_id" once:"key"`
 		Amount  int    `json:"amount" once:"same"`
+		Owner   string `json:"owner"`
+		Number  int    `json:"number"`
 	}
 	typedPaid typedPlaced
 )
@@ -63,11 +66,11 @@ type (
 func build[Tx any](s *service, db oncebox.Database[Tx], all []handler) *oncebox.Service[Tx] {
 	on := sqlqueue.Broker{Pool: s.bed.pool, Subscriber: s.reading()}
 	whole := oncebox.New(db, oncebox.Config{Broker: on, NoRelay: true, NoSweeper: true, NoSignals: true, Logger: slog.New(slog.DiscardHandler)})
-	oncebox.Describe(whole, oncebox.Type[typedPlaced]{Name: "placed", NoFingerprint: s.wiring.consumer.Fingerprint == nil})
-	oncebox.Describe(whole, oncebox.Type[typedPaid]{Name: "paid", NoFingerprint: s.wiring.consumer.Fingerprint == nil})
+	oncebox.Describe(whole, typeOf[typedPlaced](s.wiring, "placed"))
+	oncebox.Describe(whole, typeOf[typedPaid](s.wiring, "paid"))
 	whole.Configure(func(c *oncebox.Settings) {
 		c.Config, c.Batch, c.Middleware = s.config(c.Name), s.batch, s.inside
-		c.Key, c.Fingerprint = nil, nil // the tags have them
+		c.Key, c.Fingerprint, c.Version = nil, nil, nil // the types have them
 		c.Defer, c.NoDefer, c.Concurrency = s.deferConfig(), s.defers == nil, min(s.lanes, int(s.connections))
 		if all[0].leased {
 			c.Wait, c.Lease = 0, 5*time.Second
@@ -90,6 +93,19 @@ func build[Tx any](s *service, db oncebox.Database[Tx], all []handler) *oncebox.
 		s.subscribers++
 	}
 	return whole
+}
+
+func typeOf[T typedPlaced | typedPaid](w *wiring, name string) oncebox.Type[T] {
+	described := oncebox.Type[T]{Name: name, NoFingerprint: w.consumer.Fingerprint == nil}
+	if w.owners {
+		described.Tenant = func(o T) string { return typedPlaced(o).Owner }
+	}
+	if w.consumer.Version != nil {
+		described.Version = func(o T) (string, int64) {
+			return strconv.Itoa(typedPlaced(o).Number), w.versionOf(typedPlaced(o).Owner)
+		}
+	}
+	return described
 }
 
 func typedHandler[Tx, T any](s *service, book string) func(context.Context, Tx, T) error {
