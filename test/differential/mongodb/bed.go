@@ -21,6 +21,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/sealed"
 	"github.com/oncebox/oncebox/outbox"
+	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/mongodb"
 	"github.com/oncebox/oncebox/test/brokers"
 )
@@ -129,8 +130,9 @@ func (b *bed) hasEnded(ctx context.Context, on *side, name string) bool {
 	}
 	return on.plain.Client().UseSession(ctx, func(ctx context.Context) error {
 		_ = mongo.SessionFromContext(ctx).AdvanceOperationTime(&bson.Timestamp{T: 1}) // it then waits for commits on several shards
-		for _, collection := range []string{"oncebox_deferred", "oncebox_outbox"} {
-			if left, err := on.plain.Collection(collection).CountDocuments(ctx, bson.M{"topic": name}); err != nil || left > 0 {
+		open := bson.M{"$or": bson.A{bson.M{"topic": name}, bson.M{"name": "saga_" + name, "status": store.SagaRunning}}}
+		for _, collection := range []string{"oncebox_deferred", "oncebox_sagas", "oncebox_outbox"} {
+			if left, err := on.plain.Collection(collection).CountDocuments(ctx, open); err != nil || left > 0 {
 				return errors.New("not yet")
 			}
 		}

@@ -1,7 +1,7 @@
 // Command mongodb is the differential test for MongoDB, whose handlers have nothing in common with those of pgx. It writes
-// programs at random (program.go), and runs each twice on real servers (runs.go):
+// programs at random (program.go), and runs each twice on real servers (runs.go, wiring.go):
 //
-//	trial      JetStream, with a lane for each account → Watermill's router → oncebox → the handler; a relay and a sweeper
+//	trial      JetStream, with a lane for each account → Watermill's router → oncebox → the handler; a relay, a sweeper and sagas
 //	reference  the same handler on the plain driver, in one transaction for each distinct message
 //
 // Both must leave the same entries and the same events in the same order for each account, and the same failed messages. A

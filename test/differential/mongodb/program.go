@@ -30,7 +30,10 @@ type program struct {
 type line struct{ step, only string }
 
 // order is a message. Two equal ones are duplicates. The accounts "a" and "z" are on different shards.
-type order struct{ id, account, marks string }
+type order struct {
+	id, account, marks string
+	key                string // each account counts its own
+}
 
 func (p program) has(option string) bool { return slices.Contains(p.options, option) }
 
@@ -41,7 +44,7 @@ func (p program) String() string {
 // wirings are the options, with their likelihood in percent. The trial knows them by name.
 var wirings = map[string]int{
 	"batch": 50, "lanes": 50, "leased": 20, "defer": 40, "encrypted": 30, "sharded": 40, "unguarded": 30, "versioned": 20, "cut": 30,
-	"redrive": 30, "replay": 30,
+	"redrive": 30, "replay": 30, "handle-all": 25, "cqrs": 20,
 }
 
 // turn is one run of the handler.
@@ -52,6 +55,8 @@ type turn struct {
 	books  *mongo.Collection
 	send   func(ctx context.Context, one store.Message) error
 	cancel func(ctx context.Context, id string) (int, error)
+	// start starts a saga of the tenant, unless the key has one.
+	start func(ctx context.Context, key string) (joined bool, err error)
 	// first means that this order has not reached the step "fail-once" before.
 	first func() bool
 	// mended means that the failed orders are being redriven.
@@ -62,6 +67,21 @@ type turn struct {
 func (t turn) note(ctx context.Context, format string, args ...any) error {
 	entry := t.id + " " + fmt.Sprintf(format, args...)
 	_, err := t.books.UpdateOne(ctx, bson.M{"tenant": t.tenant, "_id": t.tenant}, bson.M{"$push": bson.M{"entries": entry}}, options.UpdateOne().SetUpsert(true))
+	return err
+}
+
+func (t turn) startSaga(ctx context.Context, key string) error {
+	joined, err := t.start(ctx, key)
+	if err != nil {
+		return err
+	}
+	return t.note(ctx, "saga joined %v", joined)
+}
+
+// count adds to a document that all accounts of a run share, so that lanes and sagas conflict.
+func (t turn) count(ctx context.Context) error {
+	hot := bson.M{"tenant": "h" + t.tenant[1:], "_id": "h" + t.tenant[1:]}
+	_, err := t.books.UpdateOne(ctx, hot, bson.M{"$push": bson.M{"entries": "hot"}}, options.UpdateOne().SetUpsert(true))
 	return err
 }
 
@@ -88,12 +108,9 @@ var steps = map[string]func(ctx context.Context, t turn) error{
 		_, err := t.books.Find(ctx, bson.M{"tenant": t.tenant}, options.Find().SetBatchSize(1))
 		return err
 	},
-	// All accounts of a run share this document, so lanes conflict.
-	"hot": func(ctx context.Context, t turn) error {
-		hot := bson.M{"tenant": "h" + t.tenant[1:], "_id": "h" + t.tenant[1:]}
-		_, err := t.books.UpdateOne(ctx, hot, bson.M{"$push": bson.M{"entries": "hot"}}, options.UpdateOne().SetUpsert(true))
-		return err
-	},
+	"hot":        func(ctx context.Context, t turn) error { return t.count(ctx) },
+	"start-saga": func(ctx context.Context, t turn) error { return t.startSaga(ctx, t.key) },
+	"join-saga":  func(ctx context.Context, t turn) error { return t.startSaga(ctx, "first") },
 	"missing": func(ctx context.Context, t turn) error {
 		if err := t.books.FindOne(ctx, bson.M{"tenant": t.tenant, "_id": 0}).Err(); !errors.Is(err, mongo.ErrNoDocuments) {
 			return err
@@ -169,6 +186,9 @@ func draw(seed uint64) program {
 		p.options = append(slices.DeleteFunc(p.options, func(name string) bool { return name == "defer" || name == "versioned" || name == "leased" }), "defer")
 		p.lines = append(p.lines, line{"until-mended", "x"})
 	}
+	if p.has("leased") || p.has("cqrs") {
+		p.options = slices.DeleteFunc(p.options, func(name string) bool { return name == "handle-all" })
+	}
 	for range 1 + random.IntN(5) {
 		one := line{step: pick(slices.Sorted(maps.Keys(steps))...), only: pick("", "", "x", "y")}
 		if slices.Contains(mishaps, one.step) {
@@ -177,8 +197,11 @@ func draw(seed uint64) program {
 		p.lines = append(p.lines, one)
 	}
 	p.lines = append(p.lines, line{step: pick("note", "publish")})
+	counts := make(map[string]int)
 	for number := range 4 + random.IntN(6) {
-		p.orders = append(p.orders, order{fmt.Sprint("o", number), pick("a", "b", "z"), pick("", "", "", "x", "y")})
+		account := pick("a", "b", "z")
+		counts[account]++
+		p.orders = append(p.orders, order{fmt.Sprint("o", number), account, pick("", "", "", "x", "y"), fmt.Sprint(counts[account])})
 	}
 	for range random.IntN(4) {
 		first := random.IntN(len(p.orders))

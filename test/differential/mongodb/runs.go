@@ -5,20 +5,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/ThreeDotsLabs/watermill"
-	"github.com/ThreeDotsLabs/watermill/message"
-	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
+	"golang.org/x/sync/errgroup"
 
-	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/mongodb"
 	"github.com/oncebox/oncebox/test/brokers"
@@ -46,6 +43,7 @@ type play struct {
 	db     *mongo.Database
 	met    sync.Map // the orders that "fail-once" has failed
 	mended atomic.Bool
+	saga   *saga.Saga[string] // its data is an account
 }
 
 func (p *play) turnOf(of order) turn {
@@ -77,7 +75,7 @@ func (p *play) entries(ctx context.Context) (map[string][]string, error) {
 func (b *bed) reference(ctx context.Context, of program) (left books, err error) {
 	p := &play{program: of, name: fmt.Sprint("reference", of.seed), db: b.sides[false].plain}
 	left.Events = make(map[string][]string)
-	waiting := make(map[string]int)
+	waiting, sagas := make(map[string]int), make(map[string]bool)
 	succeeds := func(one order) bool {
 		for range 2 {
 			var events []string
@@ -94,7 +92,16 @@ func (b *bed) reference(ctx context.Context, of program) (left books, err error)
 				canceled, delayed = delayed, 0
 				return canceled, nil
 			}
+			started := maps.Clone(sagas)
+			t.start = func(ctx context.Context, key string) (bool, error) {
+				if started[t.tenant+key] {
+					return true, nil
+				}
+				started[t.tenant+key] = true
+				return false, t.count(ctx) // which is all that the saga does
+			}
 			if p.transact(ctx, t) == nil {
+				sagas = started
 				if waiting[one.account] = delayed; len(events) > 0 {
 					left.Events[one.account] = append(left.Events[one.account], events...)
 				}
@@ -155,14 +162,19 @@ func (b *bed) trial(ctx context.Context, of program) (left books, ended bool, er
 	if err := b.publish(ctx, p); err != nil {
 		return left, false, err
 	}
+	runner, err := p.defineSaga(st)
+	if err != nil {
+		return left, false, err
+	}
 	router, err := p.wire(st, b.broker)
 	if err != nil {
 		return left, false, err
 	}
 	running, stop := context.WithTimeout(ctx, patience)
 	defer stop()
-	stopped := make(chan error, 1)
-	go func() { stopped <- router.Run(running) }()
+	var parts errgroup.Group
+	parts.Go(func() error { return router.Run(running) })
+	parts.Go(func() error { return runner.Run(running) })
 	if ended = b.awaitEnd(running, on, p.name); ended && of.has("redrive") {
 		ended, err = b.redrive(running, on, p)
 	}
@@ -170,8 +182,8 @@ func (b *bed) trial(ctx context.Context, of program) (left books, ended bool, er
 		err = b.publish(ctx, p)
 		ended = b.awaitEnd(running, on, p.name)
 	}
-	if stop(); errors.Join(err, <-stopped) != nil {
-		return left, false, cmp.Or(err, errors.New("the router has failed"))
+	if stop(); errors.Join(err, parts.Wait()) != nil {
+		return left, false, cmp.Or(err, errors.New("the router or the runner has failed"))
 	}
 	letters, err := on.store.Letters(ctx, p.name, 100)
 	if err != nil {
@@ -188,8 +200,8 @@ func (b *bed) trial(ctx context.Context, of program) (left books, ended bool, er
 
 func (b *bed) publish(ctx context.Context, p *play) error {
 	for _, one := range p.orders {
-		headers := map[string]string{"id": one.id, "account": one.account, "marks": one.marks}
-		if err := b.broker.Publish(ctx, p.name, brokers.Message{Headers: headers}); err != nil {
+		headers := map[string]string{"id": one.id, "account": one.account, "marks": one.marks, "key": one.key, "name": "placed"}
+		if err := b.broker.Publish(ctx, p.name, brokers.Message{Headers: headers, Payload: []byte("{}")}); err != nil {
 			return err
 		}
 	}
@@ -222,69 +234,4 @@ func (b *bed) redrive(ctx context.Context, on *side, p *play) (ended bool, err e
 		}
 	}
 	return true, nil
-}
-
-func (p *play) wire(st *mongodb.Store, broker brokers.Broker) (*message.Router, error) {
-	orderOf := func(msg *message.Message) order {
-		return order{msg.Metadata.Get("id"), msg.Metadata.Get("account"), msg.Metadata.Get("marks")}
-	}
-	handle := func(ctx context.Context, msg *message.Message) error {
-		t := p.turnOf(orderOf(msg))
-		t.send = func(ctx context.Context, one store.Message) error {
-			one.Topic = p.name
-			return st.Append(ctx, one)
-		}
-		t.cancel = func(ctx context.Context, key string) (int, error) {
-			return st.Cancel(ctx, store.Delayed{Topic: p.name, Key: key})
-		}
-		return p.handle(ctx, t)
-	}
-	config := consumer.Config{
-		Name: p.name, MaxAttempts: attempts, NackDelay: time.Millisecond, OuterCodePassesThrough: true,
-		Key: consumer.KeyFunc(func(msg *message.Message) (dedup.Key, error) {
-			return dedup.Key{Scope: p.turnOf(orderOf(msg)).tenant, ID: orderOf(msg).id}, nil
-		}),
-	}
-	if p.has("versioned") { // they only grow, so none is stale
-		config.Version = func(msg *message.Message) (string, int64, error) {
-			number, err := strconv.ParseInt(orderOf(msg).id[1:], 10, 64)
-			return orderOf(msg).account, number, err
-		}
-	}
-	var protector interface {
-		consumer.Protector
-		Defer(sub message.Subscriber, config consumer.DeferConfig) (message.Subscriber, error)
-	}
-	var err error
-	handler := func(msg *message.Message) error { return handle(msg.Context(), msg) }
-	if p.has("leased") {
-		protector, err = consumer.NewLeased(st, consumer.LeasedConfig{Config: config, Recovery: consumer.SafeToRepeat(time.Hour)})
-		handler = func(msg *message.Message) error {
-			return consumer.Settle(msg.Context(), func(ctx context.Context) error { return handle(ctx, msg) })
-		}
-	} else {
-		protector, err = consumer.New(st, config)
-	}
-	if err != nil {
-		return nil, err
-	}
-	reading := brokers.Reading{Concurrency: 1, NackDelay: time.Millisecond, Back: 10 * time.Second, OrderingKey: func(msg *message.Message) string { return orderOf(msg).account }}
-	if p.has("lanes") {
-		reading.Concurrency = 3
-	}
-	if p.has("batch") {
-		reading.Batch = 10
-	}
-	sub, err := broker.Subscriber(p.name, reading)
-	if err == nil && p.has("defer") {
-		sub, err = protector.Defer(sub, consumer.DeferConfig{PollEvery: 200 * time.Millisecond})
-	}
-	if err != nil {
-		return nil, err
-	}
-	router, err := message.NewRouter(message.RouterConfig{}, watermill.NopLogger{})
-	if err == nil {
-		router.AddConsumerHandler(p.name, p.name, sub, handler).AddMiddleware(protector.Middleware, middleware.Recoverer)
-	}
-	return router, err
 }
