@@ -179,10 +179,12 @@ func TestOutbox_ParksMoreThanOneTransactionHolds(t *testing.T) {
 		return ""
 	})
 	require.Error(t, park(r), "the relay is cut off midway")
-	r = b.another().relay()
+	next := b.another()
+	r = next.relay()
 	require.NoError(t, park(r))
 	require.Empty(t, r.readAll())
 
+	next.Advance(time.Minute) // each process knows the service's time only to the second
 	held, err := r.ReadHoldup(t.Context(), r.cursor.Bucket, store.Limit{Messages: 1000, Bytes: 1 << 20}, nil)
 	require.NoError(t, err)
 	var due []store.Outgoing
