@@ -105,12 +105,13 @@ func isRefusal(err error) bool {
 }
 
 // wasAbortedHere reports whether the servers know the transaction, and have aborted it: after a failed statement, or for its
-// age. After a failover the code is the same, and only the text differs. The second text is that of a mongos, which also
-// gives it for the transaction of one that has died.
+// age. After a failover the code is the same, and only the text differs. The other texts are those of a mongos, which also
+// gives the second for the transaction of one that has died.
 func wasAbortedHere(err error) bool {
 	server, is := errors.AsType[mongo.ServerError](err)
 	says := func(text string) bool { return server.HasErrorCodeWithMessage(codeNoSuchTransaction, text) }
-	return is && (says("has been aborted") || says("found the transaction aborted")) || hasCode(err, codesTooLarge...)
+	return is && (says("has been aborted") || says("found the transaction aborted") || says("a previous statement on the transaction participant")) ||
+		hasCode(err, codesTooLarge...)
 }
 
 // failed names an operation of the store's own. What the driver says of those is never a message's fault.

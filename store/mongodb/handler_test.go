@@ -25,6 +25,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/mongodb"
 )
@@ -80,6 +81,11 @@ func TestHandler_ItsOwnFaultsAreCountedAndHaveNoEffect(t *testing.T) {
 		}{
 			"it ignores a duplicate key": {func(ctx context.Context, b bed) error { b.abort(ctx); return nil }, "aborted"},
 			"it goes on after one":       {func(ctx context.Context, b bed) error { b.abort(ctx); return b.book(ctx, "then") }, "aborted"},
+			"it goes on after one, on another shard": {func(ctx context.Context, b bed) error {
+				b.abort(ctx)
+				_, err := b.db.Collection("books").InsertOne(ctx, entry{"acme", "then"})
+				return err
+			}, "NoSuchTransaction"},
 			"it publishes after one": {func(ctx context.Context, b bed) error {
 				b.abort(ctx)
 				return b.Append(ctx, store.Message{Topic: "t"})
@@ -271,6 +277,32 @@ func TestConflicts_AreRepeatedAndNotCounted(t *testing.T) {
 		var found struct{ Count int }
 		require.NoError(t, b.db.Collection("books").FindOne(t.Context(), account).Decode(&found))
 		require.Equal(t, workers*each, found.Count)
+	})
+}
+
+func TestConflicts_AreNotHiddenByWhatFailsAfterThem(t *testing.T) {
+	onBoth(t, func(t *testing.T, on *servers) {
+		guarded, account := on.bed(t), bson.M{"_id": "hot", "tenant": "acme"}
+		rival, held := guarded.take("rival")
+		defer rival.Rollback(t.Context())
+		_, err := guarded.db.Collection("books").InsertOne(held, account)
+		require.NoError(t, err)
+		for name, b := range map[string]bed{"guarded": guarded, "unguarded": guarded.on(on.options(t))} {
+			shipment, err := saga.New(b.Store, saga.Definition[int]{Name: "shipment", Steps: []saga.Step[int]{
+				{Name: "pack", Do: saga.Local(func(context.Context, *int) error { return nil })},
+			}})
+			require.NoError(t, err)
+			key := dedup.Key{Scope: "acme", ID: name}
+			lease, _, err := b.Take(t.Context(), store.RecordClaim{Claim: claimOf(t, key.Scope, key.ID), Key: key, Lease: time.Minute})
+			require.NoError(t, err)
+			err = b.SettleRecord(t.Context(), lease, store.Ending{}, func(ctx context.Context) error {
+				_, conflict := b.db.Collection("books").InsertOne(ctx, account)
+				_, gone := shipment.Start(ctx, key, 0)
+				return errors.Join(conflict, gone)
+			})
+			require.ErrorIs(t, err, store.ErrConflict, name)
+			require.Equal(t, dedup.ClassInfrastructure, b.Classify(err), name)
+		}
 	})
 }
 

@@ -278,7 +278,10 @@ func (h *member) runAndCommit(ctx context.Context, run func(context.Context) err
 	if err == nil {
 		return h.Commit(ctx)
 	}
-	if fault := h.Fault(ctx, err); fault != nil && !errors.Is(err, fault) {
+	switch fault := h.Fault(ctx, err); {
+	case errors.Is(fault, store.ErrConflict) && errors.Is(err, store.ErrAborted) && dedup.ClassOf(err) != dedup.ClassPermanent:
+		return fmt.Errorf("%w: %s", fault, err.Error()) // wrapped, what has only followed from the conflict would count
+	case fault != nil && !errors.Is(err, fault):
 		return errors.Join(err, fault)
 	}
 	return err

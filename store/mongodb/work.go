@@ -236,7 +236,8 @@ func (w *work) blamed(doing string, err error) error {
 
 // Fault tells a consumer who has caused the error of its handler; nil if that is not known.
 func (w *work) Fault(_ context.Context, err error) error {
-	if obstacle := w.obstacle(); obstacle != nil {
+	// After a conflict, the store's own operations only find that the transaction is gone.
+	if obstacle := w.obstacle(); obstacle != nil && (!hasCode(obstacle, codeNoSuchTransaction) || !hasCode(err, codeWriteConflict)) {
 		return obstacle
 	}
 	fault := w.explain(err)

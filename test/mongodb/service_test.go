@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/oncebox/oncebox/console"
 	"github.com/oncebox/oncebox/consumer/consumertest"
@@ -163,4 +164,39 @@ func TestSaga_BeyondTheStoresLimitsIsRefused(t *testing.T) {
 	_, err := saga.New(st, saga.Definition[Order]{Name: "large", MaxDataBytes: 11 << 20, Steps: []saga.Step[Order]{slow}})
 	require.ErrorContains(t, err, "MaxDataBytes: 11534336 is more than 10485760")
 	require.ErrorContains(t, err, "Timeout: 1m0s is longer than 45s")
+}
+
+func TestSaga_AStepThatNeverGetsItsDocumentHasFailed(t *testing.T) {
+	t.Parallel()
+	ctx, stop := context.WithTimeout(t.Context(), patience)
+	defer stop()
+	st := connect(t, freshIn(t, "ONCEBOX_MONGODB_URL"), mongodb.Config{})
+	require.NoError(t, st.Prepare(ctx))
+	stock := st.Database().Collection("stock")
+	reserve := func(ctx context.Context, _ *Order) error {
+		_, err := stock.UpdateByID(ctx, "chair", bson.M{"$inc": bson.M{"left": -1}})
+		return err
+	}
+	_, err := stock.InsertOne(ctx, bson.M{"_id": "chair"})
+	require.NoError(t, err)
+	rival, err := st.Database().Client().StartSession()
+	require.NoError(t, err)
+	defer rival.EndSession(t.Context()) // it aborts its transaction
+	require.NoError(t, rival.StartTransaction())
+	require.NoError(t, reserve(mongo.NewSessionContext(ctx, rival), nil))
+
+	step := saga.Step[Order]{Name: "reserve", Do: saga.Local(reserve), Timeout: time.Second, Retry: saga.Retry{MaxAttempts: 1}}
+	checkout, err := saga.New(st, saga.Definition[Order]{Name: "checkout", Steps: []saga.Step[Order]{step}})
+	require.NoError(t, err)
+	runner, err := saga.NewRunner(st, saga.RunnerConfig{}, checkout)
+	require.NoError(t, err)
+	stopped := make(chan error, 1)
+	go func() { stopped <- runner.Run(ctx) }()
+	defer func() { stop(); require.NoError(t, <-stopped) }()
+	key := dedup.Key{Scope: "acme", ID: "o1"}
+	_, err = checkout.Start(ctx, key, Order{})
+	require.NoError(t, err)
+	ended, err := checkout.Wait(ctx, key)
+	require.NoError(t, err)
+	require.Equal(t, store.SagaRolledBack, ended.Status, "it has waited until the server ended its rival")
 }
