@@ -226,6 +226,9 @@ func (c *Consumer) failedBatch(ctx context.Context, b *batch, err error) {
 	if fault, ok := errors.AsType[*store.ClaimError](err); ok {
 		b.suspect = b.claimed(fault.Claim)
 	}
+	if b.handleAll != nil && errors.Is(err, store.ErrAborted) && dedup.ClassOf(err) == dedup.ClassPermanent {
+		c.sharing.rest() // as after a write that the store could not stop, which each smaller batch would repeat
+	}
 	c.sharing.size.failed(len(b.all))
 	c.logFault(ctx, slog.LevelInfo, "batch is rolled back: its messages are redelivered, in smaller ones or alone", "messages", len(b.all), "class", c.classOf(err))
 }

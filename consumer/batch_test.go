@@ -190,6 +190,17 @@ func TestBatch_OneThatWouldChangeTheNextIsTheLast(t *testing.T) {
 	b.effects("1", "2")
 }
 
+func TestBatch_IsNotHalvedAfterAWriteThatCouldNotBeUndone(t *testing.T) {
+	t.Parallel()
+	for room, fault := range map[int]error{2: dedup.Permanent(errors.New("wrong")), 1: dedup.Permanent(store.ErrAborted)} {
+		b := setup(t, passesThrough)
+		all := b.HandleAll(func(context.Context, []*message.Message) error { return fault })
+		acked, batch := b.together(func(msg *message.Message) ([]*message.Message, error) { return nil, all(msg) }, ordersOf("1", "2", "3", "4")...)
+		require.Empty(t, acked)
+		require.Equal(t, room, consumer.FeedbackFor(batch).Room())
+	}
+}
+
 func TestBatch_ADatabaseThatIsAwayIsAskedByOne(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(config *consumer.Config) { config.StoreRetries = -1 })
