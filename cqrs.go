@@ -133,9 +133,7 @@ func (h *hooks) consumerOf(ctx context.Context, name string, first *kind, group 
 		return nil, err
 	}
 	made := &hookedConsumer{settings: *settings, first: first}
-	if settings.Types = nil; settings.Key == nil {
-		settings.Types = cqrsKeys(first, group)
-	}
+	settings.Types = cqrsKeys(first, group, settings.Key != nil)
 	keyByType(&settings.Config, has[store.Versioned](h.of.db.store))
 	if err := running.history.admits(settings, false); err != nil {
 		return nil, err

@@ -29,19 +29,35 @@ const (
 	cqrsKey     = "cqrs"
 	aliasOnly   = "alias" // it is another name of a type
 	byTenant    = " within a Tenant"
-	// These stand for the names of types, which a processor shows only with their messages.
-	ofHandler, ofGroup = "the handler's type", "the group's types"
+	// ofCQRS stands for all types of a consumer of package cqrs, since a processor shows them only with their messages.
+	ofCQRS = "its messages"
 )
 
-// cqrsKeys says how a consumer of package cqrs makes its keys, as far as its first type shows it.
-func cqrsKeys(first *kind, group bool) map[string]string {
-	switch {
-	case !group:
-		return map[string]string{"": cqrsKey, ofHandler: first.keyedBy}
-	case first.tenant != nil:
-		return map[string]string{"": cqrsKey, ofGroup: "their own" + byTenant}
+// keyOf says how a type's key is made. With a Key in the settings, a Tenant still has entities of its own.
+func keyOf(k *kind, own bool) string {
+	if own {
+		return ownKey + k.within()
 	}
-	return map[string]string{"": cqrsKey, ofGroup: "their own"}
+	return k.keyedBy
+}
+
+func (k *kind) within() string {
+	if k.tenant == nil {
+		return ""
+	}
+	return byTenant
+}
+
+// cqrsKeys says how a consumer of package cqrs makes its keys, as far as its first type shows it.
+func cqrsKeys(first *kind, group, own bool) map[string]string {
+	keys := map[string]string{"": cqrsKey, ofCQRS: "that of its type" + first.within()}
+	if own {
+		keys = map[string]string{"": ownKey, ofCQRS: keyOf(first, own)}
+	}
+	if !group && !own {
+		keys[first.name] = first.keyedBy
+	}
+	return keys
 }
 
 // deployment is what a consumer's claims depend on.
@@ -63,7 +79,7 @@ func deploymentOf(report store.Reported) deployment {
 func (d deployment) source() string {
 	keys := slices.Collect(maps.Values(d.keys))
 	switch {
-	case len(keys) == 0, slices.Contains(keys, ownKey):
+	case len(keys) == 0, slices.Contains(keys, ownKey), slices.Contains(keys, ownKey+byTenant):
 		return "a Key of its own"
 	case slices.Contains(keys, cqrsKey):
 		return "the types of a cqrs processor"
@@ -92,14 +108,14 @@ func (d deployment) follows(last deployment, ignored []string) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(d.keys)) {
 		if before, now := last.keys[name], d.keys[name]; before != "" && before != now && before != aliasOnly {
-			if name != ofHandler && name != ofGroup {
+			if name != ofCQRS {
 				name = strconv.Quote(name)
 			}
 			return fmt.Errorf("the key of %s was %s, and now is %s", name, before, now)
 		}
 	}
 	gone := slices.DeleteFunc(d.lacks(last), func(name string) bool { return slices.Contains(ignored, name) })
-	if added := last.lacks(d); len(gone) > 0 && len(added) > 0 && d.source() == "its types" {
+	if added := last.lacks(d); len(gone) > 0 && len(added) > 0 && d.source() != "a Key of its own" {
 		return fmt.Errorf("has handled %q, and now handles %q instead. A type's name is part of its keys: if the type was renamed, "+
 			"Describe it with its former Name; if not, Configure the former in Ignore", gone, added)
 	}

@@ -183,9 +183,7 @@ func (d *dispatcher) install(config *consumer.Config) {
 		for _, alias := range r.aliases {
 			config.Types[alias] = aliasOnly
 		}
-		if config.Types[r.name] = r.keyedBy; config.Key != nil {
-			config.Types[r.name] = ownKey
-		}
+		config.Types[r.name] = keyOf(r.kind, config.Key != nil)
 	}
 	if config.Version == nil && slices.ContainsFunc(d.routes, func(r *route) bool { return r.version != nil }) {
 		config.Version = d.version

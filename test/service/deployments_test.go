@@ -2,6 +2,7 @@ package service_test
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 
@@ -44,6 +45,23 @@ func TestHandle_KeepsTheClaimsOfAnExistingConsumer(t *testing.T) {
 	sh.await("billing claimed", 1)
 	require.Equal(t, []string{"placed o2 1"}, b.book())
 	require.Empty(t, sh.letters("billing"))
+}
+
+func TestRun_RefusesATenantThatIsAddedBesideAKey(t *testing.T) {
+	b := setup(t)
+	deploy := func(as oncebox.Type[OrderPlaced]) *shop[pgx.Tx] {
+		sh := b.shop()
+		oncebox.Describe(sh.Service, as)
+		oncebox.Handle(sh.Service, "billing", "orders", notePlaced)
+		sh.Configure(func(c *oncebox.Settings) { c.Key = consumer.JSONFields("order_id") })
+		return sh
+	}
+	first := deploy(oncebox.Type[OrderPlaced]{})
+	first.start()
+	send(first, "orders", OrderPlaced{"o1", 1})
+	first.await("billing claimed", 1)
+	require.NoError(t, first.stop())
+	require.ErrorContains(t, deploy(ofAcme).Run(t.Context()), "now is Settings.Key within a Tenant", "it would forget its versions")
 }
 
 func TestRun_RefusesADeploymentThatWouldForgetItsClaims(t *testing.T) {
@@ -140,32 +158,45 @@ var (
 
 func TestEvents_RefuseADeploymentThatWouldForgetItsClaims(t *testing.T) {
 	for name, changed := range map[string]struct {
-		group   bool
-		to      oncebox.Type[OrderPlaced]
-		refusal string
+		group, toGroup bool
+		key            consumer.Keyer
+		to             oncebox.Type[OrderPlaced]
+		refusal        string
 	}{
-		"Tenant":        {false, ofAcme, "within a Tenant. Earlier messages would be handled again"},
-		"TenantOfGroup": {true, ofAcme, "the key of the group's types was their own, and now is their own within a Tenant"},
-		"Key":           {false, oncebox.Type[OrderPlaced]{Key: func(o OrderPlaced) string { return "order/" + o.OrderID }}, "and now is Type.Key"},
+		"Tenant":          {to: ofAcme, refusal: "within a Tenant. Earlier messages would be handled again"},
+		"TenantOfGroup":   {group: true, toGroup: true, to: ofAcme, refusal: "was that of its type, and now is that of its type within a Tenant"},
+		"TenantAndGroup":  {toGroup: true, to: ofAcme, refusal: "within a Tenant"},
+		"TenantBesideKey": {key: consumer.JSONFields("order_id"), to: ofAcme, refusal: "now is Settings.Key within a Tenant"},
+		"Name":            {to: oncebox.Type[OrderPlaced]{Name: "Order"}, refusal: "Describe it with its former Name"},
+		"Key":             {to: oncebox.Type[OrderPlaced]{Key: func(o OrderPlaced) string { return "order/" + o.OrderID }}, refusal: "and now is Type.Key"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := setup(t)
-			deploy := func(as oncebox.Type[OrderPlaced], mayChange bool, until func(*shop[pgx.Tx])) {
-				sh, publish := b.processing(changed.group, onPlaced)
-				oncebox.Describe(sh.Service, as)
-				sh.Configure(func(c *oncebox.Settings) { c.KeysMayChange = mayChange })
+			deploy := func(change, mayChange bool) *shop[pgx.Tx] {
+				sh, publish := b.processing(change && changed.toGroup || !change && changed.group, onPlaced)
+				if change {
+					oncebox.Describe(sh.Service, changed.to)
+				}
+				sh.Configure(func(c *oncebox.Settings) { c.Key, c.KeysMayChange = changed.key, mayChange })
 				sh.start()
 				publish(OrderPlaced{"o1", 1})
-				until(sh)
-				require.NoError(t, sh.stop())
+				if mayChange {
+					publish(OrderPlaced{"o2", 1})
+				}
+				return sh
 			}
-			deploy(oncebox.Type[OrderPlaced]{}, false, func(sh *shop[pgx.Tx]) { sh.await("billing claimed", 1) })
-			deploy(changed.to, false, func(*shop[pgx.Tx]) {
-				b.until("it is refused, or handled again", func() bool { return strings.Contains(b.log.String(), changed.refusal) || len(b.book()) > 1 })
-			})
-			deploy(oncebox.Type[OrderPlaced]{}, false, func(sh *shop[pgx.Tx]) { sh.await("billing duplicate", 1) })
+			first := deploy(false, false)
+			first.await("billing claimed", 1)
+			require.NoError(t, first.stop())
+			refused := deploy(true, false)
+			b.until("it is refused, or handled again", func() bool { return strings.Contains(b.log.String(), changed.refusal) || len(b.book()) > 1 })
+			require.NoError(t, refused.stop())
+			back := deploy(false, false)
+			back.await("billing duplicate", 1)
+			require.NoError(t, back.stop())
 			require.Equal(t, []string{"placed o1"}, b.book())
-			deploy(changed.to, true, func(sh *shop[pgx.Tx]) { sh.await("billing claimed", 1) })
+			deploy(true, true)
+			b.until("it is accepted", func() bool { return slices.Contains(b.book(), "placed o2") })
 		})
 	}
 }
