@@ -76,6 +76,33 @@ func (p batchPeer) retryAfterHalf(t *testing.T) {
 	}
 }
 
+func TestBatch_EachRetryOfAListThatOutlastsTheTimeoutGetsFurther(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		sender := batchPeers()["sendgrid"]
+		b := setup(t, sender.sender, func(c *webhook.Config) {
+			c.Timeout, c.OrderingKey = 2*time.Second, func(webhook.Event) string { return "account" }
+		})
+		b.store.set(func(ctx context.Context, _ int) error { time.Sleep(10 * time.Millisecond); return ctx.Err() })
+		var elements []string
+		for n := range 1000 {
+			elements = append(elements, sender.element(fmt.Sprint("e-", n)))
+		}
+		post := func() int {
+			return b.post(sender.with(fmt.Sprintf(sender.around, strings.Join(elements, ",")), "", 0)).Code
+		}
+		for stored := 0; post() != http.StatusOK; b.restart() {
+			require.Greater(t, len(b.payloads()), stored)
+			stored = len(b.payloads())
+		}
+		require.Equal(t, elements, b.payloads())
+
+		elements[100] = sender.element("new")
+		require.Equal(t, http.StatusOK, post())
+		require.Equal(t, elements[100:101], b.payloads()[1000:])
+	})
+}
+
 func TestBatch_WhatCantBeReadIsRefusedAndTheRestIsStored(t *testing.T) {
 	t.Parallel()
 	sender := batchPeers()["sendgrid"]

@@ -3,6 +3,7 @@ package webhook
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -127,8 +128,48 @@ func (i *Ingest) storeAll(ctx context.Context, entries []entry) (tooLarge, failu
 	return errors.Join(large[:]...), errors.Join(failures[:]...)
 }
 
+// stretch is how many events of a lane get one further claim once they are all stored. A retry passes them in one round
+// trip. If it spent one on each, a long list would use up the sender's timeout on its duplicates, and never get further.
+const stretch = 64
+
 func (i *Ingest) storeInOrder(ctx context.Context, queue []entry) (tooLarge, failure error) {
-	for _, one := range queue {
+	for some := range slices.Chunk(queue, stretch) {
+		if len(some) == stretch && i.claimStretch(ctx, some, store.Unit.Rollback) {
+			continue
+		}
+		large, err := i.storeEach(ctx, some)
+		if tooLarge = cmp.Or(large, tooLarge); err != nil {
+			return tooLarge, err
+		}
+		if len(some) == stretch && large == nil {
+			i.claimStretch(ctx, some, store.Unit.Commit)
+		}
+	}
+	return tooLarge, nil
+}
+
+// claimStretch reports whether the claim of these entries is committed. If it is free, it is taken and given to end. Errors
+// only cost the short cut.
+func (i *Ingest) claimStretch(ctx context.Context, entries []entry, end func(store.Unit, context.Context) error) (stored bool) {
+	parts := []string{"stretch"}
+	for _, one := range entries {
+		parts = append(parts, one.key.Scope, one.key.ID)
+	}
+	key := dedup.Key{Scope: dedup.Global, ID: fmt.Sprintf("%x", sha256.Sum256([]byte(dedup.JoinParts(parts...))))}
+	id, err := dedup.NewClaimID(i.config.Name, key)
+	if err != nil || i.outage.away.Load() {
+		return false
+	}
+	of := store.Consumer{Name: i.config.Name, Retention: i.config.Retention}
+	unit, held, err := i.store.Begin(ctx, store.Claim{ID: id, Consumer: of, Scope: key.Scope, IdleTimeout: i.config.Timeout})
+	if unit != nil {
+		_ = end(unit, ctx)
+	}
+	return err == nil && held != nil && held.Record.Status == dedup.Completed
+}
+
+func (i *Ingest) storeEach(ctx context.Context, entries []entry) (tooLarge, failure error) {
+	for _, one := range entries {
 		err := i.outage.bridge(ctx, func() error {
 			_, err := i.claims.Do(ctx, one.key, func(ctx context.Context) error { return i.store.Append(ctx, one.message) })
 			return err
