@@ -96,4 +96,6 @@ type Bounds struct {
 	Handler time.Duration
 	// ValueBytes bounds a stored answer, and a saga's data.
 	ValueBytes int
+	// Skew is how much longer than was asked for a lease may last, because clocks may differ.
+	Skew time.Duration
 }

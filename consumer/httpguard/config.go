@@ -16,6 +16,8 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/wrapper"
+	"github.com/oncebox/oncebox/store"
 )
 
 // Defaults of [Config].
@@ -87,6 +89,7 @@ type Config struct {
 	// BusyHold is how long a request waits for the response to a concurrent one with the same key. It then gets
 	// 409, which most retrying clients treat as final. The wait holds no store connection, and ends if the client
 	// disconnects. Defaults to the longer of HandlerTimeout and Lease, plus 1 s. A negative value disables it.
+	// On DynamoDB, a lease includes the store's SkewBuffer.
 	BusyHold time.Duration
 	// Answers configures which parts of a response are stored, for how long, and their encryption. A response
 	// larger than its MaxBytes is sent as it is written. Defaults to the whole response, up to 1 MiB, unencrypted.
@@ -120,7 +123,7 @@ type Config struct {
 // stored response, so responses must contain nothing private.
 func Everyone(*http.Request) (string, error) { return dedup.Global, nil }
 
-func (c Config) withDefaults() Config {
+func (c Config) withDefaults(st consumer.LeasedStore) Config {
 	if c.Applies == nil {
 		c.Applies = func(r *http.Request) bool { return r.Method == http.MethodPost || r.Method == http.MethodPatch }
 	}
@@ -128,7 +131,12 @@ func (c Config) withDefaults() Config {
 	c.MaxBodyBytes = cmp.Or(c.MaxBodyBytes, DefaultMaxBodyBytes)
 	c.KeyReusedStatus = cmp.Or(c.KeyReusedStatus, http.StatusUnprocessableEntity)
 	c.HandlerTimeout = cmp.Or(c.HandlerTimeout, consumer.DefaultHandlerTimeout)
-	c.BusyHold = cmp.Or(c.BusyHold, max(c.HandlerTimeout, cmp.Or(c.Lease, consumer.DefaultLease))+time.Second)
+	lease := cmp.Or(c.Lease, consumer.DefaultLease)
+	behind, _ := wrapper.Behind(st)
+	if bounded, is := behind.(store.Bounded); is {
+		lease += bounded.Bounds().Skew
+	}
+	c.BusyHold = cmp.Or(c.BusyHold, max(c.HandlerTimeout, lease)+time.Second)
 	if c.OnAnswer == nil {
 		c.OnAnswer = func(context.Context, Answered) {}
 	}

@@ -29,7 +29,7 @@ type Guard struct {
 
 // New returns a Guard that keeps its records in st, or an error that names every invalid field of config.
 func New(st consumer.LeasedStore, config Config) (*Guard, error) {
-	config = config.withDefaults()
+	config = config.withDefaults(st)
 	leased, err := consumer.NewLeased(st, config.leased())
 	if err := errors.Join(config.validate(), err); err != nil {
 		return nil, fmt.Errorf("new HTTP guard: %w", err)

@@ -10,7 +10,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/httpguard"
+	"github.com/oncebox/oncebox/store"
 )
 
 func noHold(config *httpguard.Config) { config.BusyHold = -1 }
@@ -49,6 +51,28 @@ func TestHold_ARetryOutlastsALeaseThatNobodyEnds(t *testing.T) {
 		_, err := b.store.Reclaim(t.Context(), b.store.taken, b.record(key).Record.LockVersion)
 		require.NoError(t, err)
 		refused(t, b.look(key, "ada"), http.StatusConflict, "in_progress")
+		require.Equal(t, http.StatusCreated, b.send(order(key, nil), b.charge).Code)
+	})
+}
+
+// skewedStore makes leases longer, as one without a clock of its own does.
+type skewedStore struct{ *faultyStore }
+
+func (skewedStore) Bounds() store.Bounds { return store.Bounds{Skew: 5 * time.Second} }
+
+func TestHold_ARetryOutlastsALeaseThatTheStoreHasMadeLonger(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := setup(t, nil)
+		skewed := skewedStore{b.store}
+		var err error
+		b.Guard, err = httpguard.New(skewed, httpguard.Config{Name: "charges", Scope: userOf, Recovery: consumer.SafeToRepeat(24 * time.Hour)})
+		require.NoError(t, err)
+		b.send(order(key, nil), b.answering(http.StatusTooManyRequests))
+		dead := b.store.taken
+		dead.Lease += skewed.Bounds().Skew
+		_, err = b.store.Reclaim(t.Context(), dead, b.record(key).Record.LockVersion)
+		require.NoError(t, err)
 		require.Equal(t, http.StatusCreated, b.send(order(key, nil), b.charge).Code)
 	})
 }

@@ -60,6 +60,7 @@ type Store struct {
 
 	// owned are the items that this process owns, as it has last written them. unsure are the records that it may have settled.
 	owned, unsure remembered
+	turns         turns
 
 	consumers sync.Map // of known, by rules.Name
 	usage     sync.Map // of *usage, by the consumer's name
@@ -159,8 +160,10 @@ func (*Store) Classify(err error) dedup.Class {
 // Encrypts reports whether new content is encrypted.
 func (s *Store) Encrypts() bool { return seal.Encrypts(s.keys) }
 
-// Bounds returns the largest answer; see [store.Bounded].
-func (s *Store) Bounds() store.Bounds { return store.Bounds{ValueBytes: s.config.AnswerBytes} }
+// Bounds returns the largest answer, and the skew; see [store.Bounded].
+func (s *Store) Bounds() store.Bounds {
+	return store.Bounds{ValueBytes: s.config.AnswerBytes, Skew: s.config.Skew}
+}
 
 // MaxUnits returns 0, since a handler holds no connection; see [store.Limited].
 func (*Store) MaxUnits() int { return 0 }
