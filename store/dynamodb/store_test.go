@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/testing/dynamotest"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/dynamodb"
@@ -363,6 +364,52 @@ func TestTake_AfterAFreezeThatNoClockHasSeenGivesAWholeLease(t *testing.T) {
 	held, err := b.Find(t.Context(), take("after").ID, "")
 	require.NoError(t, err)
 	require.Equal(t, dedup.Busy, dedup.Decide(held.Record, dedup.Fingerprint{}, held.Now))
+}
+
+func (b *bed) own(id string) store.RecordLease {
+	lease, _, err := b.Take(b.t.Context(), store.RecordClaim{Claim: claimOf(b.t, id), Key: dedup.Key{Scope: dedup.Global, ID: id}, Lease: time.Hour})
+	require.NoError(b.t, err)
+	return lease
+}
+
+func TestRecord_NeverOutgrowsItsItem(t *testing.T) {
+	t.Parallel()
+	b, long := open(t, dynamodb.Config{}), strings.Repeat("x", 255)
+	lease := b.own("1")
+	var err error
+	made := 0
+	for ; err == nil && made < 400; made++ {
+		_, err = b.OpenCall(t.Context(), lease, provider.Call{Provider: long, Step: fmt.Sprintf("%255d", made), Operation: long, Key: long, Reference: long})
+	}
+	require.ErrorContains(t, err, "calls of this intent take 300000 bytes")
+	require.Equal(t, dedup.ClassPermanent, b.Classify(err))
+	require.Greater(t, made, 200)
+
+	require.NoError(t, b.SettleRecord(t.Context(), lease, store.Ending{Answer: store.Answer{Code: 200, Body: make([]byte, 299_000)}}, nil))
+	held, err := b.Find(t.Context(), lease.ClaimID, "")
+	require.NoError(t, err)
+	require.Equal(t, store.OmittedSize, held.Answer.Omitted)
+}
+
+func TestExtend_DoesNotRaceWithTheCallsOfItsHandler(t *testing.T) {
+	t.Parallel()
+	const calls = 50
+	b := open(t, dynamodb.Config{})
+	lease, handler := b.own("1"), make(chan error, 1)
+	var opened atomic.Int64
+	go func() {
+		var err error
+		for ; err == nil && opened.Load() < calls; opened.Add(1) {
+			_, err = b.OpenCall(t.Context(), lease, provider.Call{Provider: "bank", Step: fmt.Sprint(opened.Load()), Key: "k"})
+		}
+		handler <- err
+	}()
+	beats, before := 0, b.wire.Counts()["PutItem"]
+	for ; len(handler) == 0; beats++ {
+		require.NoError(t, b.Extend(t.Context(), lease, time.Hour))
+	}
+	require.NoError(t, <-handler)
+	require.Less(t, b.wire.Counts()["PutItem"]-before, calls+beats+calls/5, "writes that were refused, and sent again")
 }
 
 func TestReleaseLetter_LetsAMessageRunThatIsTooLargeForTheOutbox(t *testing.T) {

@@ -396,6 +396,35 @@ func TestStore_ALetterIsReleasedInsteadOfRedriven(t *testing.T) {
 	require.Equal(t, letter.Payload, found.Payload)
 }
 
+func TestStore_AReleasedLetterTellsOfTheNextFailure(t *testing.T) {
+	t.Parallel()
+	st, claim := open(t, shared(t), redis.Config{}), claimOf(t, "1")
+	letter := store.DeadLetter{Consumer: billing, ClaimID: claim.ID, Class: dedup.ClassPermanent, Reason: "first"}
+	order := store.LetterOrder{Letter: letter.ID(), Who: "ops", Why: "fixed", Expect: store.AlreadyDone}
+	says := func(class dedup.Class, reason string) {
+		found, err := st.FindLetter(t.Context(), letter.ID())
+		require.NoError(t, err)
+		require.Equal(t, []any{class, reason}, []any{found.Class, found.Reason})
+	}
+	require.NoError(t, st.SettleRecord(t.Context(), own(t, st, claim), store.Ending{Class: letter.Class, Letter: &letter}, nil))
+	letter.Reason = "a duplicate"
+	require.NoError(t, st.Quarantine(t.Context(), letter))
+	says(dedup.ClassPermanent, "first")
+
+	require.NoError(t, st.ReleaseLetter(t.Context(), store.RedriveOrder{LetterOrder: store.LetterOrder{Letter: letter.ID(), Who: "ops", Why: "fixed"}}))
+	_, held, err := st.Take(t.Context(), claim)
+	require.NoError(t, err)
+	lease, err := st.Reclaim(t.Context(), claim, held.Record.LockVersion)
+	require.NoError(t, err)
+	letter.Class, letter.Reason = dedup.ClassIndeterminate, "no answer"
+	require.NoError(t, st.Quarantine(t.Context(), letter))
+	says(dedup.ClassIndeterminate, "no answer")
+	letter.Class, letter.Reason = dedup.ClassExhausted, "second"
+	require.NoError(t, st.SettleRecord(t.Context(), lease, store.Ending{Class: letter.Class, Letter: &letter}, nil))
+	says(dedup.ClassExhausted, "second")
+	require.ErrorIs(t, st.DropLetter(t.Context(), order), store.ErrChanged)
+}
+
 func TestStore_ListsLongerThanAPageAreWhole(t *testing.T) {
 	t.Parallel()
 	const count = 2500

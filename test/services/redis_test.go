@@ -50,10 +50,12 @@ func TestService_OnRedisIsOperated(t *testing.T) {
 	s.lenient.Store(true)
 	require.Contains(t, o.run(0, "dead", "release", refused, "--dry-run"), "1 would be released")
 	require.Contains(t, o.run(0, "dead", "release", refused, "--why", "refunds are allowed"), "1 released")
+	drop := []string{"dead", "drop", refused, "--forecast", "done", "--why", "sent again"}
+	require.Error(t, o.command(drop...).Run(), "it has not taken effect yet")
 	place(Order{"o2", -1, customer})
 	s.await(2)
 	require.Eventually(t, func() bool { return o.command("dead", "release", refused, "--dry-run").Run() != nil }, patience, glance)
-	o.run(0, "dead", "drop", refused, "--why", "sent again")
+	require.Contains(t, o.run(0, drop...), "1 dropped")
 	s.isErased(o, st, place)
 	stop()
 	o.run(0, "jobs", "retire", "report", "--why", "unread")

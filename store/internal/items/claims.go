@@ -233,7 +233,7 @@ func (t *Transactions) Fail(ctx context.Context, failure store.Failure) (settled
 		if settled.Buried = final && settled.Held == nil; settled.Buried {
 			d.Life, d.Claim, d.Marker = life, claimOf(failure.Claim, e.at), nil
 			d.Claim.Failed = true
-			err = e.storeLetter(ctx, letter, d)
+			err = e.storeLetter(ctx, letter, d, true)
 		}
 		e.save(d)
 		return err

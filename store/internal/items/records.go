@@ -123,6 +123,7 @@ func (s *Store) retake(ctx context.Context, claim store.RecordClaim, rule func(*
 
 // changeRecord is change for an intent that has a record. One without is [dedup.ErrLeaseLost].
 func (s *Store) changeRecord(ctx context.Context, doing string, id dedup.ClaimID, rule func(e *edit, d *intent) error) error {
+	defer s.turns.take(ctx, id)()
 	return s.change(ctx, doing, func(e *edit) error { return e.onRecord(ctx, id, rule) }, s.owned.take(s.intentKey(id))...)
 }
 
@@ -213,9 +214,11 @@ func (s *Store) settling(ctx context.Context, lease store.RecordLease, ending st
 		if err := d.Record.Settle(lease, ending, e.at); err != nil {
 			return err
 		}
-		e.setAnswer(d)
+		if e.setAnswer(d); len(d.Calls) > 0 && !e.goesApart(d.Record) && len(encode(d.fields)) > e.config.AnswerBytes+e.config.AnswerBytes/4 {
+			d.Record.OmitAnswer(store.OmittedSize)
+		}
 		if d.Life = life; ending.Letter != nil {
-			if err := e.storeLetter(ctx, *ending.Letter, d); err != nil {
+			if err := e.storeLetter(ctx, *ending.Letter, d, true); err != nil {
 				return err
 			}
 		}
@@ -253,7 +256,11 @@ func (s *Store) OpenCall(ctx context.Context, lease store.RecordLease, call prov
 	err = s.changeRecord(ctx, "save call", lease.ClaimID, func(e *edit, d *intent) (err error) {
 		own := *d.Record
 		own.LockedUntil = own.LockedUntil.Add(-s.config.Skew) // beyond that, another clock may say that it is over
-		d.Calls, key, err = d.Calls.Open(&own, lease, call, e.at)
+		known := len(d.Calls)
+		if d.Calls, key, err = d.Calls.Open(&own, lease, call, e.at); len(d.Calls) > known && len(encode(d.fields)) > e.config.AnswerBytes {
+			return dedup.Permanent(fmt.Errorf("the %d calls of this intent take %d bytes, the most on this store: send a message for each part of the work",
+				known, e.config.AnswerBytes))
+		}
 		e.write.Opens = true
 		e.own(e.save(d))
 		return err
