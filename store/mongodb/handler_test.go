@@ -81,11 +81,6 @@ func TestHandler_ItsOwnFaultsAreCountedAndHaveNoEffect(t *testing.T) {
 		}{
 			"it ignores a duplicate key": {func(ctx context.Context, b bed) error { b.abort(ctx); return nil }, "aborted"},
 			"it goes on after one":       {func(ctx context.Context, b bed) error { b.abort(ctx); return b.book(ctx, "then") }, "aborted"},
-			"it goes on after one, on another shard": {func(ctx context.Context, b bed) error {
-				b.abort(ctx)
-				_, err := b.db.Collection("books").InsertOne(ctx, entry{"acme", "then"})
-				return err
-			}, "NoSuchTransaction"},
 			"it publishes after one": {func(ctx context.Context, b bed) error {
 				b.abort(ctx)
 				return b.Append(ctx, store.Message{Topic: "t"})
@@ -189,6 +184,18 @@ func TestHandler_ACommitThatTheClusterRefusesIsCounted(t *testing.T) {
 		_, err := b.db.Collection("new").InsertOne(ctx, bson.M{})
 		return errors.Join(err, b.book(ctx, "on the second shard"))
 	}), "OperationNotSupportedInTransaction")
+}
+
+func TestHandler_AnIgnoredErrorOnOneOfTwoShardsIsNoOutage(t *testing.T) {
+	t.Parallel()
+	b, runs := cluster.bed(t), 0
+	b.buries(consumer.Config{}, func(ctx context.Context) error {
+		runs++
+		twice := bson.M{"_id": bson.NewObjectID(), "tenant": "acme"}
+		_, _ = b.db.Collection("books").InsertMany(ctx, []any{twice, twice})
+		return b.book(ctx, "on the second shard")
+	})
+	require.Equal(t, 3, runs)
 }
 
 func TestHandler_ALateWriteDoesNotDisturbAnotherTransaction(t *testing.T) {
