@@ -88,18 +88,15 @@ func TestBatch_EachRetryOfAListThatOutlastsTheTimeoutGetsFurther(t *testing.T) {
 		for n := range 1000 {
 			elements = append(elements, sender.element(fmt.Sprint("e-", n)))
 		}
-		post := func() int {
-			return b.post(sender.with(fmt.Sprintf(sender.around, strings.Join(elements, ",")), "", 0)).Code
+		for stored := 0; ; stored = len(b.payloads()) {
+			if b.post(sender.with(fmt.Sprintf(sender.around, strings.Join(elements, ",")), "", 0)).Code == http.StatusOK {
+				break
+			}
+			require.Greater(t, len(b.payloads()), stored+100)
+			elements = slices.Insert(elements, 0, sender.element(fmt.Sprint("new-", stored))) // senders regroup
+			b.restart()
 		}
-		for stored := 0; post() != http.StatusOK; b.restart() {
-			require.Greater(t, len(b.payloads()), stored)
-			stored = len(b.payloads())
-		}
-		require.Equal(t, elements, b.payloads())
-
-		elements[100] = sender.element("new")
-		require.Equal(t, http.StatusOK, post())
-		require.Equal(t, elements[100:101], b.payloads()[1000:])
+		require.ElementsMatch(t, elements, b.payloads())
 	})
 }
 

@@ -1,13 +1,18 @@
 package webhook_test
 
 import (
+	"context"
+	"fmt"
 	"net/http"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/webhook"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/store/postgres"
@@ -55,4 +60,28 @@ func TestPostgres_EventAboveAMebibyteIsStoredIfTheOutboxTakesIt(t *testing.T) {
 	ingest, err := webhook.New(st, webhook.Config{Name: "events", Topic: "events", Sender: p.sender, Timeout: time.Minute})
 	require.NoError(t, err)
 	(&bed{Ingest: ingest, t: t}).status(http.StatusOK, p.with(`{"detail": "`+strings.Repeat("x", 1<<20)+`", "id": "e-1"}`, "", 0))
+}
+
+func TestPostgres_TheStoredEventsOfALongListAreLookedUpTogether(t *testing.T) {
+	t.Parallel()
+	db := pgtest.Migrated(t)
+	st, err := postgres.New(db.Pool, postgres.Config{Schema: db.Schema})
+	require.NoError(t, err)
+	p := batchPeers()["sendgrid"]
+	var claimed, duplicates atomic.Int64
+	ingest, err := webhook.New(st, webhook.Config{
+		Name: "mails", Topic: "mails", Sender: p.sender, Timeout: time.Minute, Now: func() time.Time { return noon },
+		OnEvent: func(_ context.Context, e consumer.Event) {
+			map[bool]*atomic.Int64{true: &claimed, false: &duplicates}[e.Kind == consumer.EventClaimed].Add(1)
+		},
+	})
+	require.NoError(t, err)
+	var elements []string
+	for _, length := range []int{20, 30} {
+		for len(elements) < length {
+			elements = slices.Insert(elements, 0, p.element(fmt.Sprint("e-", len(elements))))
+		}
+		(&bed{Ingest: ingest, t: t}).status(http.StatusOK, p.with(fmt.Sprintf(p.around, strings.Join(elements, ",")), "", 0))
+	}
+	require.Equal(t, []int64{30, 1}, []int64{claimed.Load(), duplicates.Load()})
 }

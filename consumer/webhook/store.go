@@ -3,7 +3,6 @@ package webhook
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -110,7 +109,7 @@ const lanes = 4
 // store fails. Entries with the same ordering key are stored in order.
 func (i *Ingest) storeAll(ctx context.Context, entries []entry) (tooLarge, failure error) {
 	var queues [lanes][]entry
-	for n, one := range entries {
+	for n, one := range i.withoutStored(ctx, entries) {
 		lane := n % lanes
 		if one.message.Key != "" {
 			lane = one.message.Bucket() % lanes
@@ -128,48 +127,43 @@ func (i *Ingest) storeAll(ctx context.Context, entries []entry) (tooLarge, failu
 	return errors.Join(large[:]...), errors.Join(failures[:]...)
 }
 
-// stretch is how many events of a lane get one further claim once they are all stored. A retry passes them in one round
-// trip. If it spent one on each, a long list would use up the sender's timeout on its duplicates, and never get further.
-const stretch = 64
+const (
+	// longList is the number of events from which their claims are looked up together.
+	longList = 16
+	// lookUpAtOnce is the most that [store.Forecasting] takes.
+	lookUpAtOnce = 1000
+)
+
+// withoutStored leaves out the entries of a long list whose claims have committed. If a retry spent a round trip on each, they
+// could use up the sender's timeout, and it would never get further. An error only costs this short cut.
+//
+// Invariant: the last entry stays. Its claim waits for replicas, and so for all that the look has seen.
+func (i *Ingest) withoutStored(ctx context.Context, entries []entry) (left []entry) {
+	claims, can := i.store.(store.Forecasting)
+	if !can || len(entries) < longList || i.outage.away.Load() {
+		return entries
+	}
+	last := len(entries) - 1
+	for some := range slices.Chunk(entries[:last], lookUpAtOnce) {
+		ids := make([]dedup.ClaimID, len(some))
+		for n, one := range some {
+			ids[n], _ = dedup.NewClaimID(i.config.Name, one.key) // both have been checked
+		}
+		known, err := claims.Standings(ctx, ids)
+		if err != nil {
+			return entries
+		}
+		for n, one := range some {
+			if claim := known[n].Claim; claim == nil || claim.Failed {
+				left = append(left, one)
+			}
+		}
+	}
+	return append(left, entries[last])
+}
 
 func (i *Ingest) storeInOrder(ctx context.Context, queue []entry) (tooLarge, failure error) {
-	for some := range slices.Chunk(queue, stretch) {
-		if len(some) == stretch && i.claimStretch(ctx, some, store.Unit.Rollback) {
-			continue
-		}
-		large, err := i.storeEach(ctx, some)
-		if tooLarge = cmp.Or(large, tooLarge); err != nil {
-			return tooLarge, err
-		}
-		if len(some) == stretch && large == nil {
-			i.claimStretch(ctx, some, store.Unit.Commit)
-		}
-	}
-	return tooLarge, nil
-}
-
-// claimStretch reports whether the claim of these entries is committed. If it is free, it is taken and given to end. Errors
-// only cost the short cut.
-func (i *Ingest) claimStretch(ctx context.Context, entries []entry, end func(store.Unit, context.Context) error) (stored bool) {
-	parts := []string{"stretch"}
-	for _, one := range entries {
-		parts = append(parts, one.key.Scope, one.key.ID)
-	}
-	key := dedup.Key{Scope: dedup.Global, ID: fmt.Sprintf("%x", sha256.Sum256([]byte(dedup.JoinParts(parts...))))}
-	id, err := dedup.NewClaimID(i.config.Name, key)
-	if err != nil || i.outage.away.Load() {
-		return false
-	}
-	of := store.Consumer{Name: i.config.Name, Retention: i.config.Retention}
-	unit, held, err := i.store.Begin(ctx, store.Claim{ID: id, Consumer: of, Scope: key.Scope, IdleTimeout: i.config.Timeout})
-	if unit != nil {
-		_ = end(unit, ctx)
-	}
-	return err == nil && held != nil && held.Record.Status == dedup.Completed
-}
-
-func (i *Ingest) storeEach(ctx context.Context, entries []entry) (tooLarge, failure error) {
-	for _, one := range entries {
+	for _, one := range queue {
 		err := i.outage.bridge(ctx, func() error {
 			_, err := i.claims.Do(ctx, one.key, func(ctx context.Context) error { return i.store.Append(ctx, one.message) })
 			return err
