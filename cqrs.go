@@ -26,7 +26,7 @@ import (
 func (s *Service[Tx]) Events() cqrs.EventProcessorOnHandleFn {
 	hooked := s.hook()
 	return func(p cqrs.EventProcessorOnHandleParams) error {
-		return hooked.handle(p.Handler.HandlerName(), false, p.Message, p.Event, func(by *consumer.Consumer) error { return by.HandleEvent(p) })
+		return hooked.handle(called{p.Handler.HandlerName(), p.EventName, false}, p.Message, p.Event, func(by *consumer.Consumer) error { return by.HandleEvent(p) })
 	}
 }
 
@@ -35,7 +35,7 @@ func (s *Service[Tx]) Events() cqrs.EventProcessorOnHandleFn {
 func (s *Service[Tx]) EventGroups() cqrs.EventGroupProcessorOnHandleFn {
 	hooked := s.hook()
 	return func(p cqrs.EventGroupProcessorOnHandleParams) error {
-		return hooked.handle(p.GroupName, true, p.Message, p.Event, func(by *consumer.Consumer) error { return by.HandleGroupEvent(p) })
+		return hooked.handle(called{p.GroupName, p.EventName, true}, p.Message, p.Event, func(by *consumer.Consumer) error { return by.HandleGroupEvent(p) })
 	}
 }
 
@@ -44,7 +44,7 @@ func (s *Service[Tx]) EventGroups() cqrs.EventGroupProcessorOnHandleFn {
 func (s *Service[Tx]) Commands() cqrs.CommandProcessorOnHandleFn {
 	hooked := s.hook()
 	return func(p cqrs.CommandProcessorOnHandleParams) error {
-		return hooked.handle(p.Handler.HandlerName(), false, p.Message, p.Command, func(by *consumer.Consumer) error { return by.HandleCommand(p) })
+		return hooked.handle(called{p.Handler.HandlerName(), p.CommandName, false}, p.Message, p.Command, func(by *consumer.Consumer) error { return by.HandleCommand(p) })
 	}
 }
 
@@ -83,17 +83,24 @@ type decoded struct {
 	value reflect.Value
 }
 
-func (h *hooks) handle(name string, group bool, msg *message.Message, value any, protect func(*consumer.Consumer) error) error {
+// called is what a processor calls a handler or a group, and the type of its message.
+type called struct {
+	consumer, typ string
+	group         bool
+}
+
+func (h *hooks) handle(as called, msg *message.Message, value any, protect func(*consumer.Consumer) error) error {
+	name := as.consumer
 	pointer, err := pointerTo(value)
 	if err != nil {
 		return within(about(name), err)
 	}
 	k := h.of.kinds.of(pointer.Type())
-	by, err := h.consumerOf(msg.Context(), name, k, group)
+	by, err := h.consumerOf(msg.Context(), as, k)
 	if err == nil {
 		err = k.fitForHandler(&by.settings)
 	}
-	if err == nil && group {
+	if err == nil && as.group {
 		err = k.agreesOnTenant(by.first)
 	}
 	if err == nil && k.version != nil && by.settings.Mode != dedup.Observe && !has[store.Versioned](h.of.db.store) {
@@ -109,7 +116,8 @@ func (h *hooks) handle(name string, group bool, msg *message.Message, value any,
 	return protect(by.Consumer)
 }
 
-func (h *hooks) consumerOf(ctx context.Context, name string, first *kind, group bool) (*hookedConsumer, error) {
+func (h *hooks) consumerOf(ctx context.Context, as called, first *kind) (*hookedConsumer, error) {
+	name := as.consumer
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if made := h.byName[name]; made != nil {
@@ -133,7 +141,7 @@ func (h *hooks) consumerOf(ctx context.Context, name string, first *kind, group 
 		return nil, err
 	}
 	made := &hookedConsumer{settings: *settings, first: first}
-	settings.Types = cqrsKeys(first, group, settings.Key != nil)
+	settings.Types = cqrsKeys(first, as, settings.Key != nil)
 	keyByType(&settings.Config, has[store.Versioned](h.of.db.store))
 	if err := running.history.admits(settings, false); err != nil {
 		return nil, err

@@ -29,8 +29,8 @@ const (
 	cqrsKey     = "cqrs"
 	aliasOnly   = "alias" // it is another name of a type
 	byTenant    = " within a Tenant"
-	// ofCQRS stands for all types of a consumer of package cqrs, since a processor shows them only with their messages.
-	ofCQRS = "its messages"
+	// These stand for all types of a consumer of package cqrs, since a processor shows them only with their messages.
+	ofCQRS, byMarshaler = "its messages", "each type"
 )
 
 // keyOf says how a type's key is made. With a Key in the settings, a Tenant still has entities of its own.
@@ -48,14 +48,20 @@ func (k *kind) within() string {
 	return byTenant
 }
 
-// cqrsKeys says how a consumer of package cqrs makes its keys, as far as its first type shows it.
-func cqrsKeys(first *kind, group, own bool) map[string]string {
+// cqrsKeys says how a consumer of package cqrs makes its keys, as far as its first type shows it. Its claims have the
+// marshaler's name of a type.
+func cqrsKeys(first *kind, as called, own bool) map[string]string {
 	keys := map[string]string{"": cqrsKey, ofCQRS: "that of its type" + first.within()}
 	if own {
 		keys = map[string]string{"": ownKey, ofCQRS: keyOf(first, own)}
 	}
-	if !group && !own {
-		keys[first.name] = first.keyedBy
+	switch {
+	case !as.group && !own:
+		keys[as.typ] = first.keyedBy
+	case as.typ == first.of.String():
+		keys[byMarshaler] = "made with the name of its package"
+	case as.typ == first.of.Name():
+		keys[byMarshaler] = "made without the name of its package, by the marshaler's GenerateName"
 	}
 	return keys
 }
@@ -108,14 +114,19 @@ func (d deployment) follows(last deployment, ignored []string) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(d.keys)) {
 		if before, now := last.keys[name], d.keys[name]; before != "" && before != now && before != aliasOnly {
-			if name != ofCQRS {
+			if name != ofCQRS && name != byMarshaler {
 				name = strconv.Quote(name)
 			}
 			return fmt.Errorf("the key of %s was %s, and now is %s", name, before, now)
 		}
 	}
 	gone := slices.DeleteFunc(d.lacks(last), func(name string) bool { return slices.Contains(ignored, name) })
-	if added := last.lacks(d); len(gone) > 0 && len(added) > 0 && d.source() != "a Key of its own" {
+	switch added := last.lacks(d); {
+	case len(gone) == 0 || len(added) == 0:
+	case d.keys[""] == cqrsKey && !slices.Contains(gone, byMarshaler) && !slices.Contains(added, byMarshaler):
+		return fmt.Errorf("has handled %q, and now handles %q instead. A type's name is part of its claims: let the marshaler's "+
+			"GenerateName return the former one", gone, added)
+	case d.source() == "its types":
 		return fmt.Errorf("has handled %q, and now handles %q instead. A type's name is part of its keys: if the type was renamed, "+
 			"Describe it with its former Name; if not, Configure the former in Ignore", gone, added)
 	}

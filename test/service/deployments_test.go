@@ -114,7 +114,7 @@ func TestRun_RefusesADeploymentThatWouldForgetItsClaims(t *testing.T) {
 }
 
 // processing returns a shop whose consumer "billing" is a group of package cqrs with these handlers, or else the first alone.
-func (b *bed) processing(group bool, handlers ...cqrs.GroupEventHandler) (_ *shop[pgx.Tx], publish func(event any)) {
+func (b *bed) processing(group bool, names cqrs.JSONMarshaler, handlers ...cqrs.GroupEventHandler) (_ *shop[pgx.Tx], publish func(event any)) {
 	channel := gochannel.NewGoChannel(gochannel.Config{Persistent: true}, nil)
 	sh := open(b, b.database(), b.config(pubsub.Broker{Publisher: channel, Horizon: day}))
 	router, err := message.NewRouter(message.RouterConfig{}, watermill.NewSlogLogger(b.config(nil).Logger))
@@ -122,7 +122,7 @@ func (b *bed) processing(group bool, handlers ...cqrs.GroupEventHandler) (_ *sho
 	sh.Go(router.Run)
 	if group {
 		processor, err := cqrs.NewEventGroupProcessorWithConfig(router, cqrs.EventGroupProcessorConfig{
-			OnHandle: sh.EventGroups(), Marshaler: cqrs.JSONMarshaler{},
+			OnHandle: sh.EventGroups(), Marshaler: names,
 			GenerateSubscribeTopic: func(cqrs.EventGroupProcessorGenerateSubscribeTopicParams) (string, error) { return "orders", nil },
 			SubscriberConstructor: func(cqrs.EventGroupProcessorSubscriberConstructorParams) (message.Subscriber, error) {
 				return channel, nil
@@ -132,7 +132,7 @@ func (b *bed) processing(group bool, handlers ...cqrs.GroupEventHandler) (_ *sho
 		require.NoError(b.t, processor.AddHandlersGroup("billing", handlers...))
 	} else {
 		processor, err := cqrs.NewEventProcessorWithConfig(router, cqrs.EventProcessorConfig{
-			OnHandle: sh.Events(), Marshaler: cqrs.JSONMarshaler{},
+			OnHandle: sh.Events(), Marshaler: names,
 			GenerateSubscribeTopic: func(cqrs.EventProcessorGenerateSubscribeTopicParams) (string, error) { return "orders", nil },
 			SubscriberConstructor:  func(cqrs.EventProcessorSubscriberConstructorParams) (message.Subscriber, error) { return channel, nil },
 		})
@@ -140,7 +140,7 @@ func (b *bed) processing(group bool, handlers ...cqrs.GroupEventHandler) (_ *sho
 		require.NoError(b.t, processor.AddHandlers(billingHandler{handlers[0]}))
 	}
 	return sh, func(event any) {
-		msg, err := cqrs.JSONMarshaler{}.Marshal(event)
+		msg, err := names.Marshal(event)
 		require.NoError(b.t, err)
 		require.NoError(b.t, channel.Publish("orders", msg))
 	}
@@ -161,22 +161,26 @@ func TestEvents_RefuseADeploymentThatWouldForgetItsClaims(t *testing.T) {
 		group, toGroup bool
 		key            consumer.Keyer
 		to             oncebox.Type[OrderPlaced]
+		names          func(any) string
 		refusal        string
 	}{
 		"Tenant":          {to: ofAcme, refusal: "within a Tenant. Earlier messages would be handled again"},
 		"TenantOfGroup":   {group: true, toGroup: true, to: ofAcme, refusal: "was that of its type, and now is that of its type within a Tenant"},
 		"TenantAndGroup":  {toGroup: true, to: ofAcme, refusal: "within a Tenant"},
 		"TenantBesideKey": {key: consumer.JSONFields("order_id"), to: ofAcme, refusal: "now is Settings.Key within a Tenant"},
-		"Name":            {to: oncebox.Type[OrderPlaced]{Name: "Order"}, refusal: "Describe it with its former Name"},
+		"Name":            {names: cqrs.StructName, refusal: "let the marshaler's GenerateName return the former one"},
+		"NamesOfGroup":    {group: true, toGroup: true, names: cqrs.StructName, refusal: "now is made without the name of its package"},
 		"Key":             {to: oncebox.Type[OrderPlaced]{Key: func(o OrderPlaced) string { return "order/" + o.OrderID }}, refusal: "and now is Type.Key"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := setup(t)
 			deploy := func(change, mayChange bool) *shop[pgx.Tx] {
-				sh, publish := b.processing(change && changed.toGroup || !change && changed.group, onPlaced)
+				group, names, as := changed.group, cqrs.JSONMarshaler{}, oncebox.Type[OrderPlaced]{Name: "order.placed"}
 				if change {
-					oncebox.Describe(sh.Service, changed.to)
+					group, names.GenerateName, as = changed.toGroup, changed.names, changed.to
 				}
+				sh, publish := b.processing(group, names, onPlaced)
+				oncebox.Describe(sh.Service, as)
 				sh.Configure(func(c *oncebox.Settings) { c.Key, c.KeysMayChange = changed.key, mayChange })
 				sh.start()
 				publish(OrderPlaced{"o1", 1})
@@ -203,7 +207,7 @@ func TestEvents_RefuseADeploymentThatWouldForgetItsClaims(t *testing.T) {
 
 func TestEventGroups_RefuseTypesOfWhichOnlyOneHasATenant(t *testing.T) {
 	b := setup(t)
-	sh, publish := b.processing(true, onPlaced, onPaid)
+	sh, publish := b.processing(true, cqrs.JSONMarshaler{}, onPlaced, onPaid)
 	oncebox.Describe(sh.Service, ofAcme)
 	sh.start()
 	publish(OrderPlaced{"o1", 1})
