@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/partly"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -130,7 +132,8 @@ var ErrUnknownKey = errors.New("nothing is stored for this key")
 // has taken effect. It returns a class, so that they need not inspect this package's errors:
 //
 //	""              run has taken effect, now or earlier; the answer is the stored one
-//	permanent       run failed permanently, now or earlier, without effect; its answer is returned
+//	permanent       run failed permanently, now or earlier; its answer is returned. The error names
+//	                the calls to providers that have taken effect before that, if any
 //	indeterminate   the outcome is unknown; call again after an operator or a reconciler resolves it
 //	transient       run failed, perhaps after its effect; call again to continue
 //	infrastructure  run was not called, or the store can't confirm the result; call again after
@@ -148,10 +151,32 @@ func (l *Leased) Perform(ctx context.Context, key dedup.Key, run func(ctx contex
 	if err := l.identify(e.delivery, key); err != nil {
 		return store.Answer{}, dedup.ClassInvalidKey, fmt.Errorf("consumer %s: key: %w", l.config.Name, err)
 	}
-	if err := l.handle(l.traceCall(ctx, e.delivery), e); err != nil {
+	err := l.handle(l.traceCall(ctx, e.delivery), e)
+	switch {
+	case err == nil:
+		return e.answer, "", nil
+	case e.class() != dedup.ClassPermanent || l.identity.Shadow:
 		return e.answer, e.class(), err
 	}
-	return e.answer, "", nil
+	made, unread := l.store.Calls(ctx, e.claim.ID)
+	if unread != nil {
+		return store.Answer{}, dedup.ClassInfrastructure, fmt.Errorf("consumer %s: %w", l.config.Name, unread)
+	}
+	return e.answer, dedup.ClassPermanent, withEffects(err, made)
+}
+
+// withEffects adds to a failure the calls that are known to have taken effect.
+func withEffects(failure error, made []store.MadeCall) error {
+	done := partly.DoneError{Failure: failure}
+	for _, one := range made {
+		if fate := one.Fate(); fate.Settled() && !fate.Harmless() {
+			done.Calls, done.Money = append(done.Calls, strings.TrimSpace(one.Provider+" "+one.Step)), done.Money || one.Amount != provider.Amount{}
+		}
+	}
+	if done.Calls == nil {
+		return failure
+	}
+	return &done
 }
 
 // class returns the class of an effort that ended in an error.

@@ -1,9 +1,11 @@
 package saga_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"testing"
 	"time"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
@@ -68,6 +71,82 @@ func TestLeasedStep_ARefusedOneIsNotUndone(t *testing.T) {
 	require.Equal(t, store.SagaRolledBack, b.end(checkout, "order-1").Status)
 	require.Zero(t, b.ran("refund"))
 	require.Equal(t, 1, b.ran("release"))
+}
+
+// succeedsAndIsRefused makes a call that takes effect, and then is refused for good.
+func (b *bed) succeedsAndIsRefused(by saga.Performer, cents int64) saga.Action[order] {
+	return saga.Leased(by, func(ctx context.Context, _ *order) error {
+		if ctx = provider.WithStep(ctx, "goods"); cents > 0 {
+			ctx = provider.WithAmount(ctx, cents, "EUR")
+		}
+		attempt, err := provider.Begin(ctx, provider.StripeV1(), provider.AttemptConfig{Operation: "pay", Parameters: map[string]dedup.Value{"order": dedup.Int(1)}})
+		if err != nil {
+			return err
+		}
+		return errors.Join(b.run("goods"), attempt.End(ctx, provider.Completed), dedup.Permanent(errors.New("shipping is declined")))
+	})
+}
+
+func TestLeasedStep_ThatIsPartlyDoneIsNotRepeatedUnderNewKeys(t *testing.T) {
+	t.Parallel()
+	for name, row := range map[string]struct {
+		place  func(d *saga.Definition[order], action saga.Action[order])
+		cents  int64
+		parked store.SagaStatus
+	}{
+		"Compensation": {func(d *saga.Definition[order], a saga.Action[order]) { d.Steps[1].Compensate = a }, 0, store.SagaCompensationFailed},
+		"WithMoney":    {func(d *saga.Definition[order], a saga.Action[order]) { d.Steps[1].Do = a }, 100, store.SagaStuck},
+		"AfterPivot": {func(d *saga.Definition[order], a saga.Action[order]) {
+			d.Steps[1].Compensate, d.Steps[1].Pivot, d.Steps[2].Do = saga.Action[order]{}, true, a
+		}, 0, store.SagaStuck},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := newBed(t)
+			by := b.payments(consumer.Manual())
+			d := b.leasedSteps(by)
+			row.place(&d, b.succeedsAndIsRefused(by, row.cents))
+			b.fail("confirm", dedup.Permanent(errDown))
+			checkout := b.saga(d)
+			b.start(checkout)
+			parked := b.end(checkout, "order-1")
+			require.Equal(t, row.parked, parked.Status)
+			require.Contains(t, parked.Reason, "partly done: 1 of its calls took effect (stripe-v1 goods)")
+			require.NoError(t, b.desk(checkout).Retry(t.Context(), parked.ID, "operator", "the cause is fixed"))
+			require.Equal(t, row.parked, b.wait(checkout, "order-1").Status)
+			require.Equal(t, 1, b.ran("goods"))
+		})
+	}
+}
+
+func TestLeasedStep_ThatIsRefusedAfterACallWithoutMoneyTurnsBack(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	by := b.payments(consumer.Manual())
+	d := b.leasedSteps(by)
+	d.Steps[1].Do = b.succeedsAndIsRefused(by, 0)
+	checkout := b.saga(d)
+	var log bytes.Buffer
+	runner, err := saga.NewRunner(b.store, saga.RunnerConfig{Logger: slog.New(slog.NewTextHandler(&log, nil))}, checkout)
+	require.NoError(t, err)
+	stop := b.startRunner(runner)
+	require.Equal(t, store.SagaRolledBack, b.end(checkout, "order-1").Status)
+	stop()
+	require.Regexp(t, `WARN .* step=charge calls="\[stripe-v1 goods\]"`, log.String())
+}
+
+func TestLeasedStep_ThatIsPartlyDoneCanBeGivenUp(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	by := b.payments(consumer.Manual())
+	d := b.leasedSteps(by)
+	d.Steps[1].Do = b.succeedsAndIsRefused(by, 100)
+	checkout := b.saga(d)
+	b.start(checkout)
+	id := b.end(checkout, "order-1").ID
+	require.NoError(t, b.desk(checkout).TurnBack(t.Context(), id, "operator", "it is refunded by hand"))
+	require.Equal(t, store.SagaRolledBack, b.wait(checkout, "order-1").Status)
+	require.Equal(t, []int{1, 0, 1}, []int{b.ran("goods"), b.ran("refund"), b.ran("release")})
 }
 
 func TestLeasedStep_OfUnknownOutcomeIsParkedUntilSomebodyFindsOut(t *testing.T) {

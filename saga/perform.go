@@ -4,11 +4,13 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/partly"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -45,7 +47,7 @@ func (e *effort) perform(ctx context.Context, action *action, undo bool, generat
 	case "":
 		return e.take(action, answer)
 	case dedup.ClassPermanent:
-		return outcome{what: refused, err: err}
+		return e.refusal(ctx, err, undo)
 	case dedup.ClassIndeterminate:
 		return outcome{what: unclear, err: err}
 	case dedup.ClassInfrastructure:
@@ -62,6 +64,22 @@ func (e *effort) perform(ctx context.Context, action *action, undo bool, generat
 		return outcome{what: failed, err: err, delay: dedup.DelayOf(err)}
 	}
 	return outcome{what: condemned, err: err} // its key is refused
+}
+
+// refusal parks the instance if the action has had effects that a retry would repeat under new keys, or money that a rollback
+// would keep. Other calls before a refusal are usual, such as one that creates a customer.
+func (e *effort) refusal(ctx context.Context, err error, undo bool) outcome {
+	done, is := errors.AsType[*partly.DoneError](err)
+	harmless := e.plan[e.plan.index(e.found.Step)].Harmless
+	switch {
+	case !is:
+	case undo, !e.found.Undoing && e.plan.committed(e.found.SagaState), done.Money && !harmless:
+		return outcome{what: condemned, err: fmt.Errorf("%w; a retry makes no call: finish it by hand, and mark it as done", err)}
+	case !harmless:
+		e.config.Logger.WarnContext(ctx, "saga turns back from a step that has failed after calls which took effect, and does not undo those",
+			"saga", e.name, "instance", e.found.ID.String(), "step", e.found.Step, "calls", done.Calls)
+	}
+	return outcome{what: refused, err: err}
 }
 
 var errAnswerGone = errors.New("step has taken effect, but its answer is not kept: look at the data, then mark the step as done")

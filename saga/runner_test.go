@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
@@ -158,5 +159,16 @@ func TestRunner_ConflictsAreRepeatedUntilTheStepsTimeoutAndThenCount(t *testing.
 		require.Equal(t, store.SagaRolledBack, ended.Status)
 		require.Equal(t, []string{"reserve", "release"}, ended.Data.Trail)
 		require.GreaterOrEqual(t, time.Since(began), 3*saga.DefaultTimeout)
+	})
+}
+
+func TestRunner_AStepsErrorAboutAnotherInstanceIsItsFailure(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		b.fail("charge", store.ErrSagaMoved, dedup.Permanent(store.ErrNoSaga))
+		checkout := b.saga(b.threeSteps())
+		b.start(checkout)
+		require.Equal(t, store.SagaRolledBack, b.end(checkout, "order-1").Status)
 	})
 }

@@ -20,11 +20,14 @@ func (e *effort) transact(ctx context.Context) bool {
 	// Steps are short, so one that is in progress at shutdown is allowed to finish.
 	working, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
-	began := false
+	began, ofStep := false, false
 	try := func() (bool, error) {
+		ofStep = false
 		return e.commit(working, timeout+time.Second, func(ctx context.Context, current store.Saga) (outcome, error) {
 			began = true
-			return e.act(ctx, current)
+			out, err := e.act(ctx, current)
+			ofStep = err != nil
+			return out, err
 		})
 	}
 	on, err := try()
@@ -35,6 +38,7 @@ func (e *effort) transact(ctx context.Context) bool {
 	switch {
 	case err == nil:
 		return on
+	case ofStep: // its error may be about another instance
 	case errors.Is(err, store.ErrSagaMoved), errors.Is(err, store.ErrNoSaga), errors.Is(err, store.ErrUnknownOutcome):
 		e.leave(ctx, err)
 		return false

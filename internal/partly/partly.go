@@ -1,0 +1,25 @@
+// Package partly tells a saga that a leased step has failed for good after some of its calls to providers have succeeded, so
+// that neither package imports the other.
+package partly
+
+import (
+	"fmt"
+	"strings"
+)
+
+// DoneError is the step's failure, with the calls that have taken effect.
+type DoneError struct {
+	// Failure is the error of the step.
+	Failure error
+	// Calls names each by its provider and step.
+	Calls []string
+	// Money reports whether one of them has stated an amount.
+	Money bool
+}
+
+func (e *DoneError) Error() string {
+	return fmt.Sprintf("partly done: %d of its calls took effect (%s), and then: %v", len(e.Calls), strings.Join(e.Calls, ", "), e.Failure)
+}
+
+// Unwrap returns the failure.
+func (e *DoneError) Unwrap() error { return e.Failure }
