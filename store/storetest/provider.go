@@ -116,6 +116,30 @@ func calls() []fact {
 			other.Key, other.Parameters[0] = "key-2", 1
 			require.Equal(t, "key-1", b.call(lease, other))
 		}},
+		{"a call that has taken effect is not dismissed with one that was unsettled", withRecords | withCalls | withResolver, func(t *testing.T, b bench) {
+			for _, by := range []string{"reconciler", "operator"} {
+				claim, shipping := recordOf(t, by), charge
+				shipping.Step = "shipping"
+				lease := b.own(claim)
+				b.call(lease, charge)
+				b.close(lease, provider.Completed)
+				b.call(lease, shipping)
+				b.advance(2 * claim.Lease)
+				if by == "operator" {
+					release := store.Resolution{ClaimID: claim.ID, Seen: lease.LockVersion, Verb: store.ResolveReopened, Who: by, Why: "asked the bank"}
+					require.NoError(t, b.Resolver.Resolve(t.Context(), release, nil))
+				} else {
+					require.NoError(t, b.Calls.DismissCalls(t.Context(), b.reclaim(claim), by, "asked the bank"))
+				}
+				made, err := b.Calls.Calls(t.Context(), claim.ID)
+				require.NoError(t, err)
+				fates := make(map[string]provider.Outcome)
+				for _, one := range made {
+					fates[one.Step] = one.Fate()
+				}
+				require.Equal(t, map[string]provider.Outcome{charge.Step: provider.Completed, "shipping": provider.Rejected}, fates, by)
+			}
+		}},
 		{"the next generation makes its calls afresh", withRecords | withCalls, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			lease := b.own(claim)

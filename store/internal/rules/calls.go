@@ -52,11 +52,13 @@ func (c Calls) Close(of *Record, lease store.RecordLease, asked provider.Call, o
 	return next
 }
 
-// Dismiss records that no call of a generation had an effect.
+// Dismiss records that no call of a generation had an effect. If one was unsettled, the finding is about that, and those that
+// are known to have taken effect stay.
 func (c Calls) Dismiss(generation int) Calls {
 	next := slices.Clone(c)
+	unsettled := slices.ContainsFunc(c, func(one store.MadeCall) bool { return one.Generation == generation && !one.Fate().Settled() })
 	for i, one := range next {
-		if one.Generation == generation {
+		if fate := one.Fate(); one.Generation == generation && (!unsettled || !fate.Settled() || fate.Harmless()) {
 			next[i].Entry = one.Dismiss()
 		}
 	}

@@ -131,7 +131,7 @@ WITH resolved AS (
   UPDATE oncebox.provider_key AS made
   SET pending = 0, known = 'rejected'
   FROM resolved
-  WHERE $3 = 'reopen' AND made.claim_id = resolved.claim_id AND made.generation = resolved.generation
+  WHERE $3 = 'reopen' AND made.claim_id = resolved.claim_id AND made.generation = resolved.generation` + dismissible + `
 )
 INSERT INTO oncebox.idempotency_audit (at, claim_id, verb, who, why)
 SELECT oncebox.clock(), claim_id, $3, $4, $5
