@@ -11,6 +11,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/outbox"
 )
 
@@ -133,7 +134,7 @@ type Settings struct {
 	//     and RabbitMQ, one process then reads and the others stand by. With package pubsub it is up to the subscriber.
 	consumer.LeasedConfig
 	// Group is the consumer's group, durable or queue at the broker. A new one reads the topic from its start. Defaults to
-	// Name.
+	// Name. With package shards on NATS or RabbitMQ, each database needs its own.
 	Group string
 	// Batch is how many messages may share a transaction. Defaults to the broker's setting, which defaults to 1.
 	Batch int
@@ -158,6 +159,8 @@ type Settings struct {
 	// Middleware runs around each handler, outermost first, inside its claim. If it retries or hides an error, the message
 	// fails with consumer.ErrRanTwice or consumer.ErrSwallowed.
 	Middleware []message.HandlerMiddleware
+
+	sameGroup bool // Group is the default, in one of several databases
 }
 
 // edit is a call of Configure.
@@ -195,6 +198,7 @@ func (c *core) settingsOf(name string, recovery *consumer.Recovery) (*Settings, 
 			one.apply(settings)
 		}
 	}
+	settings.sameGroup = settings.Group == "" && c.db.pool != nil && namespace.Of(c.db.pool).Name != ""
 	settings.Group = cmp.Or(settings.Group, name)
 	settings.Logger, settings.Tracer = cmp.Or(settings.Logger, c.config.Logger), cmp.Or(settings.Tracer, c.config.Tracer)
 	settings.OnEvent = both(c.monitor.consumer, settings.OnEvent)

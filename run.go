@@ -19,6 +19,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/outbox"
 )
 
@@ -256,6 +257,9 @@ type subscription struct {
 
 func (s subscription) Subscribe(ctx context.Context, topic string) (<-chan *message.Message, error) {
 	set := s.of.settings
+	if set.sameGroup {
+		ctx = context.WithValue(ctx, namespace.SameGroup{}, true)
+	}
 	return s.in.broker.Subscribe(ctx, broker.Subscription{
 		Group: set.Group, Topic: topic, Batch: set.Batch, Concurrency: set.Concurrency, OrderingKey: set.Defer.OrderingKey,
 		HandlerTimeout: cmp.Or(set.HandlerTimeout, consumer.DefaultHandlerTimeout), MaxAttempts: cmp.Or(set.MaxAttempts, consumer.DefaultMaxAttempts),

@@ -17,6 +17,7 @@ import (
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/broker/internal/topics"
 	"github.com/oncebox/oncebox/consumer/amqp"
+	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/amqp"
 	"github.com/oncebox/oncebox/store"
@@ -78,6 +79,9 @@ func (c *connection) onChannel(use func(*rabbitmq.Channel) error) error {
 func (*connection) Horizon(context.Context, string) (time.Duration, error) { return 0, nil }
 
 func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-chan *message.Message, error) {
+	if ctx.Value(namespace.SameGroup{}) != nil {
+		return nil, fmt.Errorf("the services of all databases would share the queue %q, and take each other's messages: Configure a Group with the database's name", to.Group)
+	}
 	config := c.config.Subscriber
 	config.Queue, config.HandlerTimeout, config.MaxAttempts = to.Group, to.HandlerTimeout, to.MaxAttempts
 	config.Batch, config.Concurrency = cmp.Or(to.Batch, config.Batch), cmp.Or(to.Concurrency, config.Concurrency)

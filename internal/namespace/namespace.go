@@ -20,6 +20,10 @@ type Offer struct {
 	Tell func(ctx context.Context, consumer, namespace string)
 }
 
+// SameGroup is the key of a context value. It tells a broker that a subscription has the group that the services of all
+// other databases have too.
+type SameGroup struct{}
+
 var offers sync.Map // of Offer, by weak.Pointer[pgxpool.Pool]
 
 // Attach makes pool carry offer for as long as the pool exists.

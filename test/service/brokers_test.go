@@ -36,10 +36,12 @@ import (
 	kafkasub "github.com/oncebox/oncebox/consumer/kafka"
 	natssub "github.com/oncebox/oncebox/consumer/nats"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
+	"github.com/oncebox/oncebox/store/postgres"
 )
 
 const day = 24 * time.Hour
@@ -248,6 +250,23 @@ func TestService_NamesATopicThatIsMissing(t *testing.T) {
 		oncebox.Handle(s.Service, "billing", "no_such_topic", notePlaced)
 		require.Regexp(t, `consumer "billing": topic "no_such_topic": .*set the broker's Create`, s.Run(t.Context()))
 	}
+}
+
+func TestService_OfOneOfSeveralDatabasesNeedsAQueueOfItsOwn(t *testing.T) {
+	b := setup(t)
+	namespace.Attach(b.db.Pool, namespace.Offer{Name: "eu1"})
+	name, topic := own("billing"), own("orders")
+	deploy := func(group string) *shop[pgx.Tx] {
+		s := open(b, oncebox.Pool(b.db.Pool, postgres.Config{Schema: b.db.Schema}), b.config(brokers["RabbitMQ"](t)))
+		oncebox.Handle(s.Service, name, topic, notePlaced)
+		s.Configure(func(c *oncebox.Settings) { c.Group = group })
+		return s
+	}
+	require.ErrorContains(t, deploy("").Run(t.Context()), "Configure a Group with the database's name")
+	s := deploy(name + "_eu1")
+	s.start()
+	send(s, topic, OrderPlaced{"o1", 1})
+	s.await(name+" claimed", 1)
 }
 
 func TestService_ErrorsOfBrokersShowNoPassword(t *testing.T) {
