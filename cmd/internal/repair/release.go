@@ -16,7 +16,7 @@ type releaseStore interface {
 	store.Releasing
 }
 
-const afterRelease = "send what `oncebox dead show --payload` prints to its topic yourself; `oncebox dead drop --forecast done` removes the letter once that has succeeded"
+const afterRelease = "send what `oncebox dead show --payload` prints to its topic yourself; `oncebox dead drop LETTER --forecast done` removes the letter once that has succeeded"
 
 func releaseCommand() *cobra.Command {
 	var asNew bool

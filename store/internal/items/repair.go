@@ -86,7 +86,7 @@ func (s *Store) DropLetter(ctx context.Context, order store.LetterOrder) error {
 // Redrive returns an error that wraps [errors.ErrUnsupported], and says what to do instead; see [store.Releasing].
 func (s *Store) Redrive(context.Context, store.RedriveOrder) (kept time.Duration, err error) {
 	return 0, fmt.Errorf("redrive: %w: this store has no outbox: run `%s`, send what `%s` prints, and run `%s`",
-		errors.ErrUnsupported, s.Command("dead", "release"), s.Command("dead", "show", "--payload"), s.Command("dead", "drop", "--forecast", "done"))
+		errors.ErrUnsupported, s.Command("dead", "release"), s.Command("dead", "show", "--payload"), s.Command("dead", "drop", "LETTER", "--forecast", "done"))
 }
 
 // ReleaseLetter lets a letter's intent run with its next delivery; see [store.Releasing].
