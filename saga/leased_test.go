@@ -73,7 +73,7 @@ func TestLeasedStep_ARefusedOneIsNotUndone(t *testing.T) {
 	require.Equal(t, 1, b.ran("release"))
 }
 
-// succeedsAndIsRefused makes a call that takes effect, and then is refused for good.
+// succeedsAndIsRefused makes a call that takes effect, and then is refused permanently.
 func (b *bed) succeedsAndIsRefused(by saga.Performer, cents int64) saga.Action[order] {
 	return saga.Leased(by, func(ctx context.Context, _ *order) error {
 		if ctx = provider.WithStep(ctx, "goods"); cents > 0 {

@@ -1,4 +1,4 @@
-// Package partly tells a saga that a leased step has failed for good after some of its calls to providers have succeeded, so
+// Package partly tells a saga that a leased step has failed permanently after some of its calls to providers have succeeded, so
 // that neither package imports the other.
 package partly
 

@@ -92,15 +92,15 @@ func (s *Store) Quarantine(ctx context.Context, letter store.DeadLetter) error {
 }
 
 // storeLetter stores a letter once and counts it after that. A letter outlives its release, so it takes the cause of a run
-// that has failed anew. The caller saves the intent.
-func (e *edit) storeLetter(ctx context.Context, letter store.DeadLetter, of *intent, anew bool) error {
+// that has failed again: ran says that one has. The caller saves the intent.
+func (e *edit) storeLetter(ctx context.Context, letter store.DeadLetter, of *intent, ran bool) error {
 	d := &letterDoc{Group: of.Group, StoredLetter: store.StoredLetter{DeadLetter: letter, ID: letter.ID(), Seen: 1, FirstAt: e.at, LastAt: e.at}}
 	again, err := load[letterDoc](ctx, e, d.key())
 	if err != nil {
 		return err
 	}
 	if again != nil {
-		if again.keepsIntent() && (anew || letter.Class == dedup.ClassIndeterminate && again.Class != letter.Class) {
+		if again.keepsIntent() && (ran || letter.Class == dedup.ClassIndeterminate && again.Class != letter.Class) {
 			again.Class, again.Reason, again.Attempts = letter.Class, rules.Cut(letter.Reason), letter.Attempts
 		}
 		again.Seen, again.LastAt = again.Seen+1, e.at
