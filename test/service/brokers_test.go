@@ -234,6 +234,7 @@ func TestService_KeepsClaimsLongerThanTheBrokerKeepsMessages(t *testing.T) {
 			s.await(topic+" claimed", 1)
 			reports, err := s.Store().Reports(t.Context(), 1)
 			require.NoError(t, err)
+			require.NotEmpty(t, reports)
 			require.Equal(t, c.horizon, reports[0].Settings.Horizon)
 			require.Equal(t, c.retention, reports[0].Consumer.Retention)
 			require.Equal(t, c.told, strings.Contains(b.log.String(), "claims are kept for a limited time"))

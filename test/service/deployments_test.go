@@ -2,6 +2,7 @@ package service_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -20,6 +21,19 @@ import (
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 )
+
+// hasRun deploys a shop that gets one order, again until its report is stored: a consumer gives that up on a slow database.
+func hasRun(t *testing.T, deploy func() *shop[pgx.Tx]) {
+	for outcome := "claimed"; ; outcome = "duplicate" {
+		sh := deploy()
+		sh.await("billing "+outcome, 1)
+		reports, err := sh.Store().Reports(t.Context(), 1)
+		require.NoError(t, errors.Join(err, sh.stop()))
+		if len(reports) > 0 {
+			return
+		}
+	}
+}
 
 func TestHandle_KeepsTheClaimsOfAnExistingConsumer(t *testing.T) {
 	b := setup(t)
@@ -56,22 +70,24 @@ func TestRun_RefusesATenantThatIsAddedBesideAKey(t *testing.T) {
 		sh.Configure(func(c *oncebox.Settings) { c.Key = consumer.JSONFields("order_id") })
 		return sh
 	}
-	first := deploy(oncebox.Type[OrderPlaced]{})
-	first.start()
-	send(first, "orders", OrderPlaced{"o1", 1})
-	first.await("billing claimed", 1)
-	require.NoError(t, first.stop())
+	hasRun(t, func() *shop[pgx.Tx] {
+		first := deploy(oncebox.Type[OrderPlaced]{})
+		first.start()
+		send(first, "orders", OrderPlaced{"o1", 1})
+		return first
+	})
 	require.ErrorContains(t, deploy(ofAcme).Run(t.Context()), "now is Settings.Key within a Tenant", "it would forget its versions")
 }
 
 func TestRun_RefusesADeploymentThatWouldForgetItsClaims(t *testing.T) {
 	b := setup(t)
-	first := b.shop()
-	oncebox.Handle(first.Service, "billing", "orders", notePlaced)
-	first.start()
-	b.insert(`{}`, `{"order_id": "o1", "cents": 1}`)
-	first.await("billing claimed", 1)
-	require.NoError(t, first.stop())
+	hasRun(t, func() *shop[pgx.Tx] {
+		first := b.shop()
+		oncebox.Handle(first.Service, "billing", "orders", notePlaced)
+		first.start()
+		b.insert(`{}`, `{"order_id": "o1", "cents": 1}`)
+		return first
+	})
 
 	type Order OrderPlaced
 	renamed := func() *shop[pgx.Tx] {
@@ -189,9 +205,7 @@ func TestEvents_RefuseADeploymentThatWouldForgetItsClaims(t *testing.T) {
 				}
 				return sh
 			}
-			first := deploy(false, false)
-			first.await("billing claimed", 1)
-			require.NoError(t, first.stop())
+			hasRun(t, func() *shop[pgx.Tx] { return deploy(false, false) })
 			refused := deploy(true, false)
 			b.until("it is refused, or handled again", func() bool { return strings.Contains(b.log.String(), changed.refusal) || len(b.book()) > 1 })
 			require.NoError(t, refused.stop())

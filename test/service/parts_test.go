@@ -173,7 +173,5 @@ func TestService_ProtectsEachProcessorOfCQRSWithOneLine(t *testing.T) {
 	sh.await("a dead", 1)
 	b.until("the keyless type is refused", func() bool { return strings.Contains(b.log.String(), "it has no key") })
 	require.Equal(t, []string{"a placed 1", "b placed 1", "c paid 1", "d placed 1", "e paid 1", "group paid 1", "group placed 1"}, slices.Sorted(slices.Values(b.book())))
-	reports, err := s.Store().Reports(t.Context(), 1)
-	require.NoError(t, err)
-	require.Equal(t, 21*day, reports[0].Consumer.Retention)
+	require.Equal(t, []string{"21"}, b.column(`SELECT DISTINCT (extract(epoch FROM retention) / 86400)::int::text FROM `+b.db.Schema+`.consumer`), "days of retention")
 }
