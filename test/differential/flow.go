@@ -21,7 +21,7 @@ var flowOptions = []*option{
 		w.subscribing = func(config *sqlqueue.Config) { config.Concurrency, config.OrderingKey = w.lanes, w.orderingKey }
 	}},
 	{part: part{name: "defer"}, percent: 30, wire: func(w *wiring) { w.defers, w.idle = deferring, noneDeferred }},
-	{part: part{name: "defer-late", needs: "defer"}, percent: 4, wire: func(w *wiring) {
+	{part: part{name: "defer-late", excludes: neverRuns, needs: "defer"}, percent: 4, wire: func(w *wiring) {
 		w.deferAfter, w.consumer.NackDelay = time.Millisecond, time.Millisecond // the second failure has twice that delay
 	}},
 	{part: part{name: "many-keys", excludes: meetsOthers}, percent: 50, wire: func(w *wiring) { w.manyKeys = true }},

@@ -119,7 +119,7 @@ var forms = []*option{
 		return nil
 	}}),
 	// Outer code that acks or drops messages would do so before the refusal.
-	formed("consumer-twice", 1, 0, readsMessages, form{routes: billing, refusal: "around this handler twice|make a consumer for each", add: func(s *service) error {
+	formed("consumer-twice", 1, neverRuns, readsMessages, form{routes: billing, refusal: "around this handler twice|make a consumer for each", add: func(s *service) error {
 		c := s.consumer("billing")
 		s.addHandler("billing", within(s.inside, s.handler("billing"))).AddMiddleware(c.Middleware, c.Middleware)
 		return nil

@@ -77,6 +77,8 @@ const (
 	isInside
 	// isOutside: it is a middleware between the router and the consumer, where a service has no place for one.
 	isOutside
+	// neverRuns: each message is refused. Once it is deferred, only minutes of silence would show that.
+	neverRuns
 	// A program has at most one option with each of these.
 	isForm
 	isMode
