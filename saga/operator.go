@@ -39,7 +39,8 @@ func (o *Operator) Expecting(version int64) *Operator {
 // or pause after a failure: one whose step is running, or that awaits an answer, is refused with [ErrNotParked]. So is
 // one that pauses, if the store lacks the role [store.SagaTimers].
 //
-// A step that failed permanently gets new keys for its effects; any other keeps its keys. who and why are recorded in
+// A step that failed permanently gets new keys for its effects; any other keeps its keys. One that is parked as partly
+// done, after a call to a provider took effect, makes no call and is parked again. who and why are recorded in
 // the audit trail, and must be 1 to 255 bytes each. Other errors: [store.ErrNoSaga].
 func (o *Operator) Retry(ctx context.Context, id dedup.ClaimID, who, why string) error {
 	return o.operate(ctx, id, retried, who, why)

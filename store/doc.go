@@ -25,7 +25,8 @@
 //
 // Operating (40), each role by itself: [Forgetting], [Sweeping] and [Expiring], for the sweeper; [Watched], for metrics, health and
 // jobs; [RecordLister], for jobs; [Resolver], for reconciliation; [DeadLetters], [Repairs], [Releasing], [Distrusting], [Operator],
-// [Forecasting], [Auditing] and [Erasing], for the commands and the console.
+// [Forecasting], [Auditing] and [Erasing], for the commands and the console. Webhooks use Forecasting too: without it, a
+// retry spends a round trip on each stored event, and a long list may never get further.
 //
 // Attention (5), each role by itself: [ReportFinder], for whatever reads reports; [ParkedCounter], for the rules of what
 // needs an operator; [Retiring], [SagaTimers] and [DeferralOperator], to retire a job and to end a pause.

@@ -54,7 +54,7 @@ const (
 	// ResolveFailed: the intent has failed permanently.
 	ResolveFailed Verb = "fail"
 	// ResolveReopened: the intent has not taken effect. Its next delivery may run with the same provider keys, and
-	// its attempts are reset.
+	// its attempts are reset. Its calls are dismissed, as by [ProviderCalls].DismissCalls.
 	ResolveReopened Verb = "reopen"
 	// ResolveRepeated: the outcome is still unknown. The next delivery may run with the same provider keys, and its
 	// attempts are reset. Provider windows still count from the first calls, so a late run makes no call. It is

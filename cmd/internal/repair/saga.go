@@ -318,7 +318,7 @@ type sagaVerb struct {
 
 var sagaVerbs = []sagaVerb{{
 	name: "retry", short: "Retry the current step of instances that are parked, or pause after a failure",
-	long: "A permanent failure gets a new provider key; any other keeps its key. An instance whose step is\nrunning, or that awaits an answer, is refused.",
+	long: "A permanent failure gets a new provider key; any other keeps its key. An instance whose step is\nrunning, or that awaits an answer, is refused. One that is partly done makes no call, and is parked again.",
 	of:   func(c saga.Choices) saga.Choice { return c.Retry }, do: (*saga.Operator).Retry,
 }, {
 	name: "turn-back", short: "Compensate what parked or running instances have done so far",

@@ -108,7 +108,7 @@ func (s *Store) Unresolved(ctx context.Context, consumer string, grace time.Dura
 }
 
 // resolveRecord changes a record and writes the audit entry in one statement. It increments the version
-// to fence an owner that resumes. A reopened record's calls are marked as rejected, or their expired
+// to fence an owner that resumes. A reopened record's dismissible calls are marked as rejected, or their expired
 // windows could refuse the new run. A repeated record's calls are unchanged.
 const resolveRecord = `
 WITH resolved AS (
