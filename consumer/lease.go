@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -9,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/internal/unavailable"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
@@ -81,6 +83,47 @@ func (l *Leased) freshen(ctx context.Context, o *owned) error {
 		return nil
 	}
 	return l.extend(context.WithoutCancel(ctx), o)
+}
+
+// idleLease is the longest that a lease waits for other calls of its lanes to end. A crash would leave an unknown outcome
+// for a handler that has not begun.
+const idleLease = 250 * time.Millisecond
+
+// lendWorker lets the lanes, if there are any, claim for another key while e is claimed.
+func (e *effort) lendWorker(ctx context.Context) {
+	if e.origin != nil && e.origin.Worker != nil && isOutermost(ctx) {
+		e.worker = e.origin.Worker
+		e.worker.Claim()
+	}
+}
+
+// mayCall reports whether the lanes have room for another call, or get it within idleLease.
+func (e *effort) mayCall(ctx context.Context) bool {
+	e.crowded = e.worker != nil && !e.worker.Call(ctx, idleLease)
+	return !e.crowded
+}
+
+// endCall gives that room to the next.
+func (e *effort) endCall(succeeded bool) {
+	if e.worker != nil {
+		e.worker.Called(succeeded)
+	}
+}
+
+// awaitCall waits for room, and releases o meanwhile, which is nil or the lease of a new record. An error is the
+// effort's outcome.
+func (l *Leased) awaitCall(ctx context.Context, e *effort, o *owned) error {
+	e.crowded = false
+	if o != nil {
+		if err := l.release(ctx, o, store.Release{Repeatable: true, Reason: "waited for other calls before the handler began"}); err != nil {
+			return l.unavailable(ctx, e, l.classOf(err), err)
+		}
+		_, _ = rand.Read(e.holder[len(flow.Place{}):]) // the next lease is another one
+	}
+	if !e.worker.Call(ctx, 0) {
+		return l.interrupted(ctx, e.delivery, ctx.Err())
+	}
+	return nil
 }
 
 // extend waits no longer than the lease lasts: another may take the record then.

@@ -38,6 +38,9 @@ type effort struct {
 	repeats bool
 	// tried is the verdict that led to the latest takeover attempt.
 	tried dedup.Verdict
+	// worker is the one that lanes have given it, or nil. crowded means that it may not call yet; see mayCall.
+	worker  flow.Worker
+	crowded bool
 }
 
 func (l *Leased) newEffort(work func(ctx context.Context) (store.Answer, error)) *effort {
@@ -65,6 +68,8 @@ func (l *Leased) handle(ctx context.Context, e *effort) error {
 		copy(e.holder[:], e.origin.Place[:])
 	}
 	defer e.endSolo()
+	e.lendWorker(ctx)
+	defer e.endCall(false)
 	for {
 		if left := l.pause.left(); (l.sharesWorkers(ctx, e.delivery) || e.letter == nil) && left > 0 {
 			return l.unavailable(ctx, e, dedup.ClassInfrastructure, dedup.RetryAfter(store.ErrUnavailable, left))
@@ -87,9 +92,13 @@ func (l *Leased) handle(ctx context.Context, e *effort) error {
 			return l.unavailable(ctx, e, class, err)
 		case o != nil && ctx.Err() != nil:
 			return l.giveBack(ctx, e, o)
-		case o != nil:
+		case o != nil && e.mayCall(ctx):
 			failpoint.Hit(failpoint.LeaseTaken)
 			return l.own(ctx, e, o)
+		case e.crowded:
+			if err := l.awaitCall(ctx, e, o); err != nil {
+				return err
+			}
 		case e.turn.Behind:
 			return l.deferBehind(ctx, e)
 		case e.turn.Stale:
@@ -140,7 +149,7 @@ func (l *Leased) claim(ctx context.Context, e *effort) (o *owned, held *store.He
 	e.verdict = l.decide(ctx, e.delivery, standingOf(held), held.Now)
 	e.repeats = e.verdict == dedup.Retry && held.Reason == store.Repeated
 	take, err := l.howToTake(ctx, e, held)
-	if take == nil || err != nil || !l.mayTakeNow(ctx, e, held) {
+	if take == nil || err != nil || !l.mayTakeNow(ctx, e, held) || !e.mayCall(ctx) {
 		return nil, held, err
 	}
 	e.tried, o.since = e.verdict, time.Now()
@@ -316,9 +325,7 @@ func (l *Leased) run(ctx context.Context, e *effort, o *owned, fresh bool) error
 	if err != nil {
 		return l.settleFailure(ctx, e, o, l.blame(handlerCtx, e.delivery, l.advise(handlerCtx, writes.explain(err)), nil), evidenceOf(handlerCtx, fresh))
 	}
-	if e.from != nil && e.from.Ran != nil && isOutermost(ctx) {
-		e.from.Ran()
-	}
+	e.endCall(true)
 	return l.settleSuccess(ctx, e, o, "", write)
 }
 

@@ -3,6 +3,7 @@
 package flow
 
 import (
+	"context"
 	"crypto/sha256"
 	"sync/atomic"
 	"time"
@@ -27,10 +28,22 @@ type Note struct {
 	// Doubt stands in for Again where the broker does not count deliveries. It is how many new messages of the source
 	// may still be among those that its last owner was running when it died. Consumers count it down. Nil means 0.
 	Doubt *atomic.Int32
-	// Ran, if not nil, is for a leased consumer to call when its handler has succeeded and only the settlement is left.
-	Ran func()
+	// Worker is the one that lanes have given the delivery, or nil.
+	Worker Worker
 
 	outcome atomic.Int32
+}
+
+// Worker is told by a leased consumer when a delivery only waits for the store, so that it can serve another key
+// meanwhile.
+type Worker interface {
+	// Claim says that the claim is about to be taken.
+	Claim()
+	// Call waits until the handler may run. It reports false when ctx has ended, or within has passed, unless that is 0.
+	// It may be called again.
+	Call(ctx context.Context, within time.Duration) bool
+	// Called must follow: the handler has returned, or will not run. If it has succeeded, only the settlement is left.
+	Called(succeeded bool)
 }
 
 // Lanes is the state of a subscription's lanes when a delivery starts.

@@ -39,9 +39,9 @@ type Lanes[M any] struct {
 	mu      sync.Mutex // guards the rest, and all sources
 	brake   *flow.Brake
 	sources []*Source[M]
-	turn    int    // the source that was served last
-	busy    int    // workers
-	ending  int    // jobs that have given their workers back; see job.ran
+	turn    int // the source that was served last
+	busy    int // workers
+	calls   calls[M]
 	count   uint64 // of all messages so far
 	quick   bool   // the latest deliveries were short
 	alarm   *time.Timer
@@ -64,7 +64,8 @@ type job[M any] struct {
 
 	since time.Time // when the last delivery ended, or the first began
 	slow  bool
-	left  bool // it has no worker any more; guarded by the mutex of lanes
+
+	loan // guarded by the mutex of lanes
 }
 
 // dispatch gives work to idle workers, from the sources in turn. Its caller holds the mutex.
@@ -153,17 +154,14 @@ func (l *Lanes[M]) work(j *job[M]) {
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if j.left {
-		l.ending--
-	} else {
-		l.busy--
-	}
-	j.left, l.quick = true, !j.slow
+	j.end()
+	l.quick = !j.slow
 	for _, one := range j.lanes {
 		j.of.giveBack(one)
 	}
 	j.of.askForMore()
 	l.dispatch()
+	l.admit()
 }
 
 func (j *job[M]) message(ctx context.Context, it *item[M]) *message.Message {
@@ -173,23 +171,9 @@ func (j *job[M]) message(ctx context.Context, it *item[M]) *message.Message {
 		consumer.FeedbackFor(msg)
 		it.note = flow.NoteOf(msg)
 		it.note.Key, it.note.Place, it.note.Lanes, it.note.Brake = it.Key, it.Place, &j.state, l.brake
-		if len(j.items) == 1 {
-			it.note.Ran = j.ran
-		}
+		it.note.Worker = j
 	}
 	return msg
-}
-
-// ran gives a job's worker to the next key while its message is settled. Its own key waits for the ack as ever. Only a
-// quarter as many jobs as there are workers may do so, so that a slow database slows the calls down.
-func (j *job[M]) ran() {
-	l := j.of.lanes
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !j.left && l.ending < l.Concurrency/4 {
-		j.left, l.busy, l.ending = true, l.busy-1, l.ending+1
-		l.dispatch()
-	}
 }
 
 // settle takes the outcome of a message, and reports whether the job goes on.
@@ -213,7 +197,7 @@ func (j *job[M]) settle(it *item[M], became Outcome, away time.Duration) bool {
 	defer l.mu.Unlock()
 	s.guarded = s.guarded || guarded
 	s.finish(it)
-	return l.Batch > 1 || !j.slow || l.busy == l.Concurrency // else idle workers get the rest
+	return l.Batch > 1 || !j.slow || l.busy >= l.Concurrency // else idle workers get the rest
 }
 
 // errAllFail is the cause in the log line of a brake.

@@ -179,34 +179,6 @@ func TestLanes_RunAsManyKeysAtOnceAsTheyHaveWorkers(t *testing.T) {
 	})
 }
 
-func TestLanes_StartTheNextCallsWhileAQuarterAsManyAreSettled(t *testing.T) {
-	t.Parallel()
-	for keys, want := range map[int]int32{9: 9, 50: 10} { // a key waits for its own settlement
-		synctest.Test(t, func(t *testing.T) {
-			paying, err := consumer.NewLeased(memory.New(), consumer.LeasedConfig{
-				Config: consumer.Config{Name: "paying", Key: consumer.MessageUUID(), Logger: slog.New(slog.DiscardHandler)}, Recovery: consumer.Manual(),
-			})
-			require.NoError(t, err)
-			var calls, returned atomic.Int32
-			settles := make(chan struct{})
-			r := &reader{concurrency: 8, window: 100}
-			r.start(t, logOf(100, keys), paying.Middleware(func(msg *message.Message) ([]*message.Message, error) {
-				if calls.Add(1)-returned.Load() > 8 {
-					t.Error("more calls at once than there are workers")
-				}
-				defer returned.Add(1)
-				time.Sleep(50 * time.Millisecond)
-				return nil, consumer.Settle(msg.Context(), func(context.Context) error { <-settles; return nil })
-			}))
-			pass(time.Second)
-			require.Equal(t, want, calls.Load())
-			close(settles)
-			pass(time.Minute)
-			require.EqualValues(t, 100, r.floor.Load())
-		})
-	}
-}
-
 func TestLanes_AFailingMessageDelaysOnlyItsKeyAndHoldsTheFloor(t *testing.T) {
 	t.Parallel()
 	for _, batch := range []int{1, 10} {
