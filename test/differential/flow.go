@@ -18,7 +18,11 @@ import (
 var flowOptions = []*option{
 	{part: part{name: "lanes"}, percent: 25, wire: func(w *wiring) {
 		w.lanes = 3
-		w.subscribing = func(config *sqlqueue.Config) { config.Concurrency, config.OrderingKey = w.lanes, w.orderingKey }
+		w.subscribing = func(config *sqlqueue.Config) {
+			if config.Concurrency, config.OrderingKey = w.lanes, w.orderingKey; w.formName == "leased" {
+				config.Concurrency = 4 // the fewest that lend a worker
+			}
+		}
 	}},
 	{part: part{name: "defer"}, percent: 30, wire: func(w *wiring) { w.defers, w.idle = deferring, noneDeferred }},
 	{part: part{name: "defer-late", excludes: neverRuns, needs: "defer"}, percent: 4, wire: func(w *wiring) {
