@@ -2,6 +2,7 @@ package consumer_test
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -22,7 +23,7 @@ type watchedStore struct {
 	mu      sync.Mutex
 	reports []store.Report
 	faults  []error
-	hangs   bool
+	takes   time.Duration // for a report
 	away    bool
 }
 
@@ -30,11 +31,26 @@ func (w *watchedStore) ReportConsumer(ctx context.Context, report store.Report) 
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.reports = append(w.reports, report)
-	if w.hangs {
-		<-ctx.Done()
+	if err := take(&w.faults); err != nil {
+		return err
+	}
+	select {
+	case <-time.After(w.takes):
+		return w.Store.ReportConsumer(ctx, report)
+	case <-ctx.Done():
 		return ctx.Err()
 	}
-	return take(&w.faults)
+}
+
+// after returns the reports that it was given, and those that it has stored, once a time has passed in a bubble.
+func (w *watchedStore) after(t *testing.T, passed time.Duration) (given []store.Report, stored []store.Reported) {
+	time.Sleep(passed)
+	synctest.Wait()
+	stored, err := w.Reports(t.Context(), 10)
+	require.NoError(t, err)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Clone(w.reports), stored
 }
 
 func (w *watchedStore) Begin(ctx context.Context, claim store.Claim) (store.Unit, *store.Held, error) {
@@ -126,21 +142,71 @@ func TestReport_ComesOnceAMinuteWithTheOldestStampAndTheSlowestRun(t *testing.T)
 	})
 }
 
-func TestReport_OneThatFailsLosesNothingAndHoldsNoMessageUp(t *testing.T) {
+func TestReport_ASlowOneLosesNothingAndHoldsNoMessageUp(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		st, billing := setupWatched(t, nil)
-		st.hangs = true
+		st.takes = 3 * time.Second
 		began := time.Now()
 		_, err := billing.Middleware(bill)(stamped("1", began.Add(-time.Hour)))
 		require.NoError(t, err)
 		require.LessOrEqual(t, time.Since(began), time.Second)
-		st.hangs = false
-		time.Sleep(time.Minute)
-		_, err = billing.Middleware(bill)(stamped("2", began))
+		_, stored := st.after(t, 4*time.Second)
+		require.Len(t, stored, 1, "without a further message")
+		require.WithinDuration(t, began.Add(-time.Hour), stored[0].Stamp, 0)
+		given, _ := st.after(t, time.Hour)
+		require.Len(t, given, 2)
+	})
+}
+
+func TestReport_OneThatKeepsFailingIsRetriedSeldomAndNotForEver(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		st, billing := setupWatched(t, nil)
+		st.faults = slices.Repeat([]error{store.ErrNoRights}, 100)
+		for _, id := range []string{"1", "2"} {
+			_, err := billing.Middleware(bill)(order(id))
+			require.NoError(t, err)
+		}
+		given, _ := st.after(t, time.Minute)
+		require.Len(t, given, 8)
+		given, _ = st.after(t, 24*time.Hour)
+		require.Len(t, given, 11)
+	})
+}
+
+func TestReport_ANewerOneEndsTheRetries(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		st, billing := setupWatched(t, nil)
+		st.faults = slices.Repeat([]error{store.ErrUnavailable}, 8)
+		for _, id := range []string{"1", "2"} {
+			_, err := billing.Middleware(bill)(order(id))
+			require.NoError(t, err)
+			st.after(t, time.Minute)
+		}
+		given, stored := st.after(t, time.Hour)
+		require.Len(t, given, 9)
+		require.Len(t, stored, 1)
+	})
+}
+
+func TestReport_TheFirstFollowsAnOutageHoweverLong(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		st, billing := setupWatched(t, nil)
+		st.away, st.faults = true, []error{store.ErrUnavailable}
+		for range 10 {
+			_, err := billing.Middleware(bill)(order("1"))
+			require.Error(t, err)
+			given, _ := st.after(t, time.Minute)
+			require.Len(t, given, 1, "the store has not answered since")
+		}
+		st.away = false
+		_, err := billing.Middleware(bill)(order("1"))
 		require.NoError(t, err)
-		require.Len(t, st.reports, 2)
-		require.Equal(t, time.Hour, st.reports[1].Clock.Sub(st.reports[1].Stamp))
+		_, stored := st.after(t, time.Second)
+		require.Len(t, stored, 1)
 	})
 }
 

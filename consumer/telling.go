@@ -487,6 +487,11 @@ const (
 	reportEvery = time.Minute
 	// reportTimeout is how long a report may delay a delivery.
 	reportTimeout = time.Second
+	// The pauses before the retries of a failed report double from the first to the last. A consumer is never closed, so
+	// they must end by themselves.
+	firstReportPause, lastReportPause = 250 * time.Millisecond, 128 * time.Second
+	// reportRetryTimeout is longer than reportTimeout, since no delivery waits for a retry.
+	reportRetryTimeout = 5 * time.Second
 )
 
 // process identifies this process in its reports.
@@ -500,7 +505,9 @@ type reports struct {
 	settings store.Settings // without the fields that come from deliveries
 	since    time.Time
 
-	outlived atomic.Bool // it has warned that the topic keeps messages longer
+	outlived atomic.Bool                    // it has warned that the topic keeps messages longer
+	stored   atomic.Bool                    // the store has taken one
+	latest   atomic.Pointer[store.Settings] // of the one report that may be retried
 
 	next    atomic.Int64 // when the next is due, as time.Duration after since
 	braked  atomic.Int64 // when a delivery last found a brake on, likewise; 0 for not since one has ended
@@ -550,8 +557,8 @@ func (r *reports) lease(config LeasedConfig, of store.Inbox) {
 	}
 }
 
-// report sends a report if one is due. It runs before a delivery claims, while that holds no connection. A
-// failed report is retried when the next is due.
+// report sends a report if one is due. It runs before a delivery claims, while that holds no connection.
+// A service knows a deployment only by its reports, so neither a failed one nor the first waits for another delivery.
 func (c *core) report(ctx context.Context, d *delivery) {
 	r := c.reports
 	if c.roles.watched == nil || d.due() != nil { // a retry says nothing about the broker's backlog
@@ -564,7 +571,11 @@ func (c *core) report(ctx context.Context, d *delivery) {
 	if lanes := d.lanes(); lanes != nil && !d.stamp.IsZero() && !lanes.Floor.IsZero() { // a reread begins there
 		lower(&r.oldest, lanes.Floor.Add(-now).UnixMicro())
 	}
-	if int64(now) < due || c.pause.pending() || !r.next.CompareAndSwap(due, int64(now+reportEvery)) {
+	if int64(now) < due {
+		return
+	}
+	outage := c.pause.pending()
+	if outage && r.stored.Load() || !r.next.CompareAndSwap(due, int64(now+reportEvery)) {
 		return
 	}
 	if keeps := horizon.Of(ctx); keeps >= c.config.Retention && !r.outlived.Swap(true) {
@@ -572,28 +583,57 @@ func (c *core) report(ctx context.Context, d *delivery) {
 			"retention", c.config.Retention.String(), "risk", "older messages can't be recognised if they are replayed; see Config.Expired",
 			"next", "raise Config.Retention, or lower the topic's")
 	}
-	oldest, slowest := r.oldest.Swap(0), r.slowest.Swap(0)
-	report := store.Report{
-		Process: process(), Consumer: c.identity, Clock: time.Now(), Slowest: time.Duration(slowest), Settings: r.settings,
-	}
-	if oldest != 0 {
-		report.Stamp = time.UnixMicro(oldest).Add(now) // idle time between messages is not lag
-	}
-	front := "calls"
+	settings, front := r.settings, "calls"
 	if d.letter != nil || d.from != nil {
 		front = "messages"
 	}
-	report.Settings.Front, report.Settings.Broker = cmp.Or(report.Settings.Front, front), d.source
-	report.Settings.Topics, report.Settings.Braking = c.places.Topics(), r.braking()
-	report.Settings.Fingerprint = report.Settings.Fingerprint || d.comparesContent()
+	settings.Front, settings.Broker = cmp.Or(settings.Front, front), d.source
+	settings.Topics, settings.Braking = c.places.Topics(), r.braking()
+	settings.Fingerprint = settings.Fingerprint || d.comparesContent()
+	r.latest.Store(&settings)
 
-	bounded, cancel := context.WithTimeout(ctx, reportTimeout)
-	defer cancel()
-	if err := c.roles.watched.ReportConsumer(bounded, report); err != nil {
-		lower(&r.oldest, oldest)
-		raise(&r.slowest, slowest)
+	if !outage {
+		err := c.sendReport(ctx, settings, now, reportTimeout)
+		if err == nil {
+			return
+		}
 		c.config.Logger.DebugContext(ctx, "store takes no report", "consumer", c.config.Name, "error", err)
 	}
+	c.retryReport(&settings, now, firstReportPause)
+}
+
+// retryReport sends a report after a pause, and again after longer ones, until it is stored or a newer one replaces it.
+// It leaves out the tries that fall into an outage.
+func (c *core) retryReport(settings *store.Settings, asOf, after time.Duration) {
+	time.AfterFunc(after, func() {
+		if c.reports.latest.Load() != settings {
+			return
+		}
+		failed := c.pause.pending() || c.sendReport(context.Background(), *settings, asOf, reportRetryTimeout) != nil
+		if failed && after < lastReportPause {
+			c.retryReport(settings, asOf, 2*after)
+		}
+	})
+}
+
+// sendReport stores the settings with the progress since the last report, which is kept for the next if that fails. asOf
+// is when its delivery arrived, after reports.since. A later time would tell the sweeper of progress that was not made.
+func (c *core) sendReport(ctx context.Context, settings store.Settings, asOf, timeout time.Duration) error {
+	r := c.reports
+	oldest, slowest := r.oldest.Swap(0), r.slowest.Swap(0)
+	report := store.Report{Process: process(), Consumer: c.identity, Clock: time.Now(), Slowest: time.Duration(slowest), Settings: settings}
+	if oldest != 0 {
+		report.Stamp = time.UnixMicro(oldest).Add(asOf) // idle time between messages is not lag
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if err := c.roles.watched.ReportConsumer(ctx, report); err != nil {
+		lower(&r.oldest, oldest)
+		raise(&r.slowest, slowest)
+		return err
+	}
+	r.stored.Store(true)
+	return nil
 }
 
 // lower sets least to value if value is smaller; 0 means unset.

@@ -2,7 +2,6 @@ package service_test
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -22,17 +21,25 @@ import (
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
-// hasRun deploys a shop that gets one order, again until its report is stored: a consumer gives that up on a slow database.
-func hasRun(t *testing.T, deploy func() *shop[pgx.Tx]) {
-	for outcome := "claimed"; ; outcome = "duplicate" {
-		sh := deploy()
-		sh.await("billing "+outcome, 1)
-		reports, err := sh.Store().Reports(t.Context(), 1)
-		require.NoError(t, errors.Join(err, sh.stop()))
+// lastReport waits for a report, which a slow database takes only after the message that has caused it.
+func (s *shop[Tx]) lastReport() (last store.Reported) {
+	s.t.Helper()
+	s.until("a report is stored", func() bool {
+		reports, err := s.Store().Reports(s.t.Context(), 1)
+		require.NoError(s.t, err)
 		if len(reports) > 0 {
-			return
+			last = reports[0]
 		}
-	}
+		return len(reports) > 0
+	})
+	return last
+}
+
+// hasRun stops a shop once it has handled an order and reported.
+func hasRun(sh *shop[pgx.Tx]) {
+	sh.await("billing claimed", 1)
+	sh.lastReport()
+	require.NoError(sh.t, sh.stop())
 }
 
 func TestHandle_KeepsTheClaimsOfAnExistingConsumer(t *testing.T) {
@@ -70,24 +77,20 @@ func TestRun_RefusesATenantThatIsAddedBesideAKey(t *testing.T) {
 		sh.Configure(func(c *oncebox.Settings) { c.Key = consumer.JSONFields("order_id") })
 		return sh
 	}
-	hasRun(t, func() *shop[pgx.Tx] {
-		first := deploy(oncebox.Type[OrderPlaced]{})
-		first.start()
-		send(first, "orders", OrderPlaced{"o1", 1})
-		return first
-	})
+	first := deploy(oncebox.Type[OrderPlaced]{})
+	first.start()
+	send(first, "orders", OrderPlaced{"o1", 1})
+	hasRun(first)
 	require.ErrorContains(t, deploy(ofAcme).Run(t.Context()), "now is Settings.Key within a Tenant", "it would forget its versions")
 }
 
 func TestRun_RefusesADeploymentThatWouldForgetItsClaims(t *testing.T) {
 	b := setup(t)
-	hasRun(t, func() *shop[pgx.Tx] {
-		first := b.shop()
-		oncebox.Handle(first.Service, "billing", "orders", notePlaced)
-		first.start()
-		b.insert(`{}`, `{"order_id": "o1", "cents": 1}`)
-		return first
-	})
+	first := b.shop()
+	oncebox.Handle(first.Service, "billing", "orders", notePlaced)
+	first.start()
+	b.insert(`{}`, `{"order_id": "o1", "cents": 1}`)
+	hasRun(first)
 
 	type Order OrderPlaced
 	renamed := func() *shop[pgx.Tx] {
@@ -205,7 +208,7 @@ func TestEvents_RefuseADeploymentThatWouldForgetItsClaims(t *testing.T) {
 				}
 				return sh
 			}
-			hasRun(t, func() *shop[pgx.Tx] { return deploy(false, false) })
+			hasRun(deploy(false, false))
 			refused := deploy(true, false)
 			b.until("it is refused, or handled again", func() bool { return strings.Contains(b.log.String(), changed.refusal) || len(b.book()) > 1 })
 			require.NoError(t, refused.stop())
