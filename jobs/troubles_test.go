@@ -122,3 +122,34 @@ func TestJob_FindsItsProgressAmongAnyNumberOfReports(t *testing.T) {
 		})
 	}
 }
+
+// deaf is a store that refuses reports for a time.
+type deaf struct {
+	*memory.Store
+	from, until time.Time
+}
+
+func (d deaf) ReportConsumer(ctx context.Context, report store.Report) error {
+	if now := time.Now(); !now.Before(d.from) && now.Before(d.until) {
+		return store.ErrUnavailable
+	}
+	return d.Store.ReportConsumer(ctx, report)
+}
+
+func TestJob_ReportsARunAsSoonAsTheStoreTakesItsReport(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b, ends := setup(t, nil), time.Now().Add(time.Hour+5*time.Second)
+		b.config.Do = func(context.Context, time.Time) error {
+			time.Sleep(time.Until(ends))
+			return nil
+		}
+		job, err := jobs.New(deaf{b.Store, ends, ends.Add(time.Second / 2)}, b.config)
+		require.NoError(t, err)
+		go func() { _ = job.Run(t.Context()) }()
+		time.Sleep(time.Until(ends) + 2*time.Second)
+		reports, err := b.Reports(t.Context(), 1)
+		require.NoError(t, err)
+		require.WithinDuration(t, ends, reports[0].Settings.Job.Last.Ended, 0)
+	})
+}

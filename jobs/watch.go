@@ -23,7 +23,7 @@ type watch struct {
 	// through is the time up to which every scheduled run was started by some process, or skipped. It is
 	// zero until start has run.
 	through time.Time
-	// reported is the time of the last report.
+	// reported is the time of the last report. It is zero until a change of the status has been stored.
 	reported time.Time
 	process  [16]byte
 	troubles troubles
@@ -57,7 +57,9 @@ func (w *watch) look(ctx context.Context) (pause time.Duration, err error) {
 			return 0, err
 		}
 	}
-	changed := w.catch(now) || now.Sub(w.reported).Abs() >= w.pace.report
+	if w.catch(now) {
+		w.reported = time.Time{}
+	}
 	next := now.Add(w.pace.clock)
 	if again, err := w.resume(ctx); err != nil {
 		return 0, err
@@ -69,7 +71,7 @@ func (w *watch) look(ctx context.Context) (pause time.Duration, err error) {
 		return 0, err
 	}
 	w.logTroubles(ctx, now, waiting)
-	if changed {
+	if now.Sub(w.reported).Abs() >= w.pace.report {
 		if err := w.report(ctx, now); err != nil {
 			return 0, err
 		}
