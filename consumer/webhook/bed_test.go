@@ -15,7 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer/webhook"
-	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 )
@@ -34,10 +33,9 @@ type bed struct {
 // faultyStore asks fault before each claim.
 type faultyStore struct {
 	*memory.Store
-	store.Forecasting // only Standings is used
-	mu                sync.Mutex
-	fault             func(ctx context.Context, claimsBefore int) error
-	begun             int
+	mu    sync.Mutex
+	fault func(ctx context.Context, claimsBefore int) error
+	begun int
 }
 
 func (f *faultyStore) Begin(ctx context.Context, claim store.Claim) (store.Unit, *store.Held, error) {
@@ -51,16 +49,6 @@ func (f *faultyStore) Begin(ctx context.Context, claim store.Claim) (store.Unit,
 		}
 	}
 	return f.Store.Begin(ctx, claim)
-}
-
-func (f *faultyStore) Standings(ctx context.Context, claims []dedup.ClaimID) ([]store.Standing, error) {
-	known := make([]store.Standing, len(claims))
-	for i, id := range claims {
-		if found, err := f.FindClaim(ctx, id); err == nil {
-			known[i].Claim = &found
-		}
-	}
-	return known, nil
 }
 
 func (f *faultyStore) set(fault func(ctx context.Context, claimsBefore int) error) {

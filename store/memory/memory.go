@@ -18,8 +18,9 @@ import (
 
 // Store keeps claims in memory. It implements [store.Inbox], [store.DeadLetters], [store.Outbox], [store.Operator],
 // [store.Records], [store.ProviderCalls], [store.Resolver], [store.Sagas], [store.Repairs], [store.Watched],
-// [store.Sweeping], [store.Batches], [store.Limited], [store.Deferring], [store.Versioned], [store.Marking] and
-// [store.Drops]. It uses the process's clock, offset by [Store.Advance], and is safe for concurrent use.
+// [store.Sweeping], [store.Batches], [store.Limited], [store.Deferring], [store.Versioned], [store.Marking],
+// [store.Drops] and [store.Forecasting]. It uses the process's clock, offset by [Store.Advance], and is safe for
+// concurrent use.
 type Store struct {
 	clock   *clock
 	watched *watched

@@ -185,13 +185,7 @@ func (s *Store) redrive(ctx context.Context, order store.RedriveOrder) (time.Dur
 	if err := order.Allows(*letter, known); err != nil {
 		return 0, err
 	}
-	deferring := order.ToOwnTopic(*letter) && s.goesDeferred(letter)
-	message, err := order.Message(*letter, now.Sub(letter.LastAt))
-	if deferring {
-		message, err = store.Message{}, nil
-	} else if err == nil {
-		err = message.Validate(store.DefaultMaxMessageBytes)
-	}
+	message, deferring, err := s.wayOf(order, letter)
 	if err != nil || order.Dry {
 		return message.Delay, err
 	}
@@ -209,14 +203,16 @@ func (s *Store) redrive(ctx context.Context, order store.RedriveOrder) (time.Dur
 	return message.Delay, nil
 }
 
-// standing returns the state of a letter's intent. The store is locked.
-func (s *Store) standing(ctx context.Context, letter *store.StoredLetter) store.Standing {
-	known := store.Standing{Claim: s.foundClaim(letter.ClaimID), Calls: s.callsOf(letter.ClaimID)}
-	known.Forgotten, _ = s.Forgotten(ctx, letter.Consumer) // never fails
-	if record := s.records[letter.ClaimID]; record != nil {
-		known.Record = record.Held(s.clock.now())
+// wayOf returns the message that a redrive would publish, or direct if it would defer the letter for its consumer. The
+// store is locked.
+func (s *Store) wayOf(order store.RedriveOrder, letter *store.StoredLetter) (message store.Message, direct bool, refusal error) {
+	if order.ToOwnTopic(*letter) && s.goesDeferred(letter) {
+		return message, true, nil
 	}
-	return known
+	if message, refusal = order.Message(*letter, s.clock.now().Sub(letter.LastAt)); refusal == nil {
+		refusal = message.Validate(store.DefaultMaxMessageBytes)
+	}
+	return message, false, refusal
 }
 
 // reissue opens the next generation of a terminal record and releases it for the next delivery.

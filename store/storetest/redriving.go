@@ -393,3 +393,63 @@ func listingRecords() []fact {
 		}},
 	}
 }
+
+func (b bench) forecasting() store.Forecasting {
+	role, _ := b.Repairs.(store.Forecasting)
+	return role
+}
+
+func (b bench) forecast(letters ...store.StoredLetter) []store.Forecast {
+	b.t.Helper()
+	forecasts, err := b.forecasting().Forecast(b.t.Context(), letters)
+	require.NoError(b.t, err)
+	require.Len(b.t, forecasts, len(letters))
+	return forecasts
+}
+
+func forecasting() []fact {
+	return []fact{
+		{"standings show the claims that have committed, in the order asked", withUnits | withForecasting, func(t *testing.T, b bench) {
+			done, dead, running := claimOf(t, "done"), claimOf(t, "dead"), claimOf(t, "running")
+			b.finish(done, "one")
+			b.bury(dead)
+			unit := b.take(running)
+			known, err := b.forecasting().Standings(t.Context(), []dedup.ClaimID{running.ID, dead.ID, done.ID, claimOf(t, "new").ID, done.ID})
+			require.NoError(t, err)
+			require.NoError(t, unit.Rollback(t.Context()))
+			require.Len(t, known, 5)
+			require.Nil(t, known[0].Claim)
+			require.True(t, known[1].Claim.Failed)
+			require.False(t, known[2].Claim.Failed)
+			require.Nil(t, known[3].Claim)
+			require.Equal(t, done.ID, known[4].Claim.ClaimID)
+		}},
+		{"a forecast says what a redrive would do now", withUnits | withOutbox | withForecasting, func(t *testing.T, b bench) {
+			b.finish(claimOf(t, "done"), "one")
+			done := b.quarantined(letterOf(claimOf(t, "done")), dedup.ClassPermanent)
+			gone := b.bury(claimOf(t, "gone"))
+			b.redriven(redrive(gone))
+			nowhere := letterOf(claimOf(t, "nowhere"))
+			nowhere.Topic = ""
+			forecasts := b.forecast(b.bury(claimOf(t, "runs")), done, gone, b.quarantined(nowhere, dedup.ClassPermanent))
+			for i, prospect := range []store.Prospect{store.Runs, store.AlreadyDone, store.Gone, store.Unsendable} {
+				require.Equal(t, prospect, forecasts[i].Prospect)
+			}
+			require.Equal(t, "orders", forecasts[0].Topic)
+			require.Empty(t, forecasts[0].Letter.Payload)
+		}},
+		{"a forecast counts the messages behind a letter that holds its key", withUnits | withDeferring | withForecasting, func(t *testing.T, b bench) {
+			letter := b.letter(b.buryInLane("1", "a").Letter)
+			b.putAside("2", "a", 0)
+			b.putAside("3", "a", 0)
+			forecast := b.forecast(letter)[0]
+			require.Equal(t, store.Forecast{Letter: forecast.Letter, Prospect: store.Runs, Topic: "orders", Direct: true, Holds: true, Behind: 2}, forecast)
+		}},
+		{"more than 1000 at once are refused", withForecasting, func(t *testing.T, b bench) {
+			_, err := b.forecasting().Standings(t.Context(), make([]dedup.ClaimID, 1001))
+			require.Error(t, err)
+			_, err = b.forecasting().Forecast(t.Context(), make([]store.StoredLetter, 1001))
+			require.Error(t, err)
+		}},
+	}
+}

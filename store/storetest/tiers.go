@@ -89,7 +89,7 @@ var (
 
 	upkeepParts = []part{
 		{"Reporting", reporting}, {"Overviews", overviews}, {"Sweeping", sweeping}, {"Expiring", expiring},
-		{"Repairing", repairing}, {"Distrusting", distrusting}, {"Redriving", redriving},
+		{"Repairing", repairing}, {"Distrusting", distrusting}, {"Redriving", redriving}, {"Forecasting", forecasting},
 	}
 	recordRepairParts = []part{{"Resolving", resolving}, {"RedrivingRecords", redrivingRecords}, {"ListingRecords", listingRecords}}
 	batchParts        = []part{{"Batching", batching}, {"BatchingMessages", batchingMessages}}
@@ -98,7 +98,7 @@ var (
 const (
 	nothingTested = "nothing was tested: the Backend lacks the roles"
 	// neverTested are the roles of package store that no fact is about.
-	neverTested = "Advising, Auditing, Bounded, Checking, DeferralOperator, DeferralReader, Erasing, Forecasting, Leftovers, Limited, " +
+	neverTested = "Advising, Auditing, Bounded, Checking, DeferralOperator, DeferralReader, Erasing, Leftovers, Limited, " +
 		"Listening, ParkedCounter, Probing, Releasing, ReportFinder, Retiring, SagaTimers, Watchful"
 )
 
@@ -231,6 +231,7 @@ const (
 	withDrops
 	withCanceler
 	withExpiring
+	withForecasting
 )
 
 // fields tells the author of a backend how to supply each role.
@@ -243,6 +244,7 @@ var fields = map[roles]string{
 	withAppender: "store.Appender in Inbox", withForgetting: "store.Forgetting in Inbox",
 	withDeferring: "store.Deferring in Inbox", withVersioned: "store.Versioned in Inbox", withMarking: "store.Marking in Inbox",
 	withDrops: "store.Drops in Inbox", withCanceler: "store.Canceler in Outbox", withExpiring: "store.Expiring in Sweeping",
+	withForecasting: "store.Forecasting in Repairs",
 }
 
 func (r roles) String() string {
@@ -270,7 +272,7 @@ func rolesOf(t *testing.T, b Backend) (has roles) {
 		withAppender: is[store.Appender](b.Inbox), withForgetting: is[store.Forgetting](b.Inbox),
 		withDeferring: is[store.Deferring](b.Inbox), withVersioned: is[store.Versioned](b.Inbox),
 		withMarking: is[store.Marking](b.Inbox), withDrops: is[store.Drops](b.Inbox), withCanceler: is[store.Canceler](b.Outbox),
-		withExpiring: is[store.Expiring](b.Sweeping),
+		withExpiring: is[store.Expiring](b.Sweeping), withForecasting: is[store.Forecasting](b.Repairs),
 	} {
 		if set {
 			has |= role

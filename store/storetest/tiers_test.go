@@ -45,7 +45,7 @@ func only(has roles) (b Backend) {
 	for role, set := range map[roles]func(){
 		withLetters: func() { b.Letters = st }, withRecords: func() { b.Records = st }, withCalls: func() { b.Calls = st },
 		withOutbox | withCanceler: func() { b.Outbox = st }, withSagas: func() { b.Sagas = st }, withSweeping | withExpiring: func() { b.Sweeping = st },
-		withWatched: func() { b.Watched = st }, withResolver: func() { b.Resolver = st }, withRepairs: func() { b.Repairs = st },
+		withWatched: func() { b.Watched = st }, withResolver: func() { b.Resolver = st }, withRepairs | withForecasting: func() { b.Repairs = st },
 		withOperator: func() { b.Operator = st }, withWrites: func() { addWrites(&b, st) },
 	} {
 		if has&role != 0 {
@@ -136,7 +136,7 @@ func TestRun_RunsWhatTheRolesAllowAndNamesTheRest(t *testing.T) {
 		},
 		"NoTransactions": {
 			withBase | withLetters, []string{"DeadLetters"}, []string{"Claiming", "Committing"},
-			[]string{`for want of: an Inbox with transactions;`, `never tested here: .*Forecasting.*Leftovers`},
+			[]string{`for want of: an Inbox with transactions;`, `never tested here: .*Erasing.*Leftovers`},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -293,7 +293,7 @@ func TestReport_AccountsForEveryRoleOfThePort(t *testing.T) {
 	t.Parallel()
 	tested := strings.Fields(`Base Inbox Unit Appender Forgetting Records ProviderCalls DeadLetters Outbox HoldupReader Operator Sagas
 		Sweeping Watched Resolver Repairs RecordLister Distrusting Batches Batch Onward Deferring Versioned Turns Marking Drops Canceler
-		Expiring AEAD`) // the last is no role
+		Expiring Forecasting AEAD`) // the last is no role
 	files, err := filepath.Glob("../*.go")
 	require.NoError(t, err)
 	var declared []string
