@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
 
+	"github.com/oncebox/oncebox/internal/conflict"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -133,13 +133,14 @@ func (s *Store) transact(ctx context.Context, doing string, run func(ctx context
 // would have outlived its lifetime.
 func (s *Store) inTurn(ctx context.Context, run func() error) error {
 	end := time.Now().Add(2 * s.config.TransactionLifetime)
-	for most := 2 * time.Millisecond; ; most = min(2*most, 100*time.Millisecond) {
+	var pauses conflict.Pauses
+	for {
 		err := run()
 		if !isConflict(err) || time.Now().After(end) {
 			return err
 		}
-		if over := pause(ctx, rand.N(most)); over != nil {
-			return fmt.Errorf("%w: %w", store.ErrConflict, over)
+		if !pauses.Wait(ctx) {
+			return fmt.Errorf("%w: %w", store.ErrConflict, ctx.Err())
 		}
 	}
 }
