@@ -8,10 +8,22 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/oncebox/oncebox/internal/seal"
+	"github.com/oncebox/oncebox/store/internal/rules"
 )
 
 // partBytes is the size from which an incoming message is stored in parts. A broker may deliver more than a document holds.
 const partBytes = 8 << 20
+
+// longText is the size above which the ID or topic of an incoming message is kept with its content.
+const longText = 1 << 20
+
+// brief returns what the document of an incoming message has of its ID or topic, and the whole if that is not all.
+func brief(whole string) (start, long text) {
+	if len(whole) <= longText {
+		return text(whole), ""
+	}
+	return text(rules.Cut(whole)), text(whole)
+}
 
 // content is the headers and the payload of a message.
 type content struct {
@@ -21,12 +33,15 @@ type content struct {
 	Sealed bool `bson:"sealed,omitempty"`
 	// Size is that of the payload in clear.
 	Size int `bson:"size,omitempty"`
+	// MessageID and Topic are set if the owner has only their start; see brief. They are never encrypted.
+	MessageID text `bson:"message_id,omitempty"`
+	Topic     text `bson:"topic,omitempty"`
 	// InParts means that all this is in the collection of parts.
 	InParts bool `bson:"in_parts,omitempty"`
 }
 
 // withoutContent is the projection for lists.
-var withoutContent = without("content.headers", "content.payload")
+var withoutContent = without("content.headers", "content.payload", "content.message_id", "content.topic")
 
 // contentOf copies a message. It encrypts if new content is encrypted, or if this was before.
 func (s *Store) contentOf(row seal.Row, headers map[string]string, payload []byte, wasSealed bool) (content, error) {

@@ -1,6 +1,7 @@
 package mongodb
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -55,7 +56,7 @@ func (w *work) put(ctx context.Context, message store.Deferred, delay time.Durat
 	s, now := w.s, w.s.clock.Now()
 	doc := deferredDoc{
 		ID: message.ID, Lane: message.Lane, Consumer: message.Consumer.Name, Claim: id(message.ClaimID), Topic: text(message.Topic),
-		MessageID: text(message.MessageID), Broker: message.Broker, Place: message.Place, Stamp: instantOf(message.Stamp), At: instantOf(now),
+		Broker: message.Broker, Place: message.Place, Stamp: instantOf(message.Stamp), At: instantOf(now),
 	}
 	head, err := w.lockLane(ctx, doc.Lane)
 	if err != nil {
@@ -76,6 +77,7 @@ func (w *work) put(ctx context.Context, message store.Deferred, delay time.Durat
 	if doc.Content, err = s.contentOf(seal.Deferred(doc.ID), message.Metadata, message.Payload, wasSealed); err != nil {
 		return first, err
 	}
+	doc.MessageID, doc.Content.MessageID = brief(message.MessageID)
 	if doc.Content, err = s.split(ctx, doc.ID, doc.Content); err != nil {
 		return first, err
 	}
@@ -207,10 +209,11 @@ func (s *Store) leaseDeferred(ctx context.Context, consumer store.Consumer, due 
 
 func (s *Store) dueOf(ctx context.Context, d deferredDoc, consumer store.Consumer) (store.Due, error) {
 	one := store.Due{At: d.At.time(), Again: !d.Lease.IsZero(), Redriven: d.Redriven, Deferred: store.Deferred{
-		ID: d.ID, Lane: d.Lane, Consumer: consumer, ClaimID: dedup.ClaimID(d.Claim), Topic: string(d.Topic), MessageID: string(d.MessageID),
+		ID: d.ID, Lane: d.Lane, Consumer: consumer, ClaimID: dedup.ClaimID(d.Claim), Topic: string(d.Topic),
 		Broker: d.Broker, Place: d.Place, Stamp: d.Stamp.time(),
 	}}
 	whole, err := s.join(ctx, d.ID, d.Content)
+	one.MessageID = string(cmp.Or(whole.MessageID, d.MessageID))
 	one.Metadata, one.Payload, one.Unreadable = s.reveal(seal.Deferred(d.ID), whole)
 	return one, err
 }

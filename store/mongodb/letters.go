@@ -31,7 +31,7 @@ type letterDoc struct {
 	LastAt    instant       `bson:"last_at"`
 }
 
-// head returns the letter without metadata and payload.
+// head returns the letter without metadata and payload, and with only the start of a long ID or topic.
 func (d letterDoc) head() store.StoredLetter {
 	return store.StoredLetter{ID: d.ID, Seen: d.Seen, FirstAt: d.FirstAt.time(), LastAt: d.LastAt.time(), DeadLetter: store.DeadLetter{
 		Consumer: store.Consumer{Name: d.Consumer, Retention: d.Retention, Shadow: d.Shadow}, ClaimID: dedup.ClaimID(d.Claim),
@@ -42,6 +42,7 @@ func (d letterDoc) head() store.StoredLetter {
 func (s *Store) wholeLetter(ctx context.Context, d letterDoc) (store.StoredLetter, error) {
 	letter := d.head()
 	whole, err := s.join(ctx, d.ID, d.Content)
+	letter.MessageID, letter.Topic = string(cmp.Or(whole.MessageID, d.MessageID)), string(cmp.Or(whole.Topic, d.Topic))
 	letter.Metadata, letter.Payload, letter.Unreadable = s.reveal(seal.Letter(d.ID), whole)
 	return letter, err
 }
@@ -62,7 +63,7 @@ func (w *work) storeLetter(ctx context.Context, letter store.DeadLetter) error {
 	s, now := w.s, instantOf(w.s.clock.Now())
 	doc := letterDoc{
 		ID: letter.ID(), Consumer: letter.Consumer.Name, Shadow: letter.Consumer.Shadow, Retention: letter.Consumer.Retention, Claim: id(letter.ClaimID),
-		Scope: text(letter.Scope), Class: letter.Class, Reason: text(rules.Cut(letter.Reason)), Attempts: letter.Attempts, Topic: text(letter.Topic), MessageID: text(letter.MessageID),
+		Scope: text(letter.Scope), Class: letter.Class, Reason: text(rules.Cut(letter.Reason)), Attempts: letter.Attempts,
 		Seen: 1, FirstAt: now, LastAt: now,
 	}
 	if letter.Holds != nil {
@@ -77,6 +78,8 @@ func (w *work) storeLetter(ctx context.Context, letter store.DeadLetter) error {
 	if doc.Content, err = s.contentOf(seal.Letter(doc.ID), letter.Metadata, letter.Payload, false); err != nil {
 		return err
 	}
+	doc.MessageID, doc.Content.MessageID = brief(letter.MessageID)
+	doc.Topic, doc.Content.Topic = brief(letter.Topic)
 	if doc.Content, err = s.split(ctx, doc.ID, doc.Content); err != nil {
 		return err
 	}
@@ -104,7 +107,8 @@ func (s *Store) ListLetters(ctx context.Context, which store.LetterQuery, limit 
 	if err := rules.CheckLimit("list dead letters", limit); err != nil {
 		return nil, err
 	}
-	filter := matching(m{"consumer": which.Consumer, "class": which.Class, "topic": text(which.Topic), "claim": id(which.ClaimID)})
+	topic, _ := brief(which.Topic)
+	filter := matching(m{"consumer": which.Consumer, "class": which.Class, "topic": topic, "claim": id(which.ClaimID)})
 	if before := instantOf(which.Before); before != 0 {
 		filter["last_at"], filter["$or"] = m{"$lte": before}, []m{{"last_at": m{"$lt": before}}, {"_id": m{"$gt": id(which.BeforeID)}}}
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -223,6 +224,39 @@ func TestLetter_LargerThanADocumentIsKeptRedrivenAndDeletedWhole(t *testing.T) {
 	left, err := b.db.Collection("oncebox_parts").CountDocuments(t.Context(), bson.M{})
 	require.NoError(t, err)
 	require.Zero(t, left)
+}
+
+func TestLetter_WhoseIDOrTopicIsLargerThanADocumentIsKeptFoundAndRedrivenWhole(t *testing.T) {
+	t.Parallel()
+	b, of := replicaSet.bed(t), store.Retrier{Consumer: billing, Topic: "t"}
+	long := strings.Repeat("0123456789", 1_700_000) + "ann@example.com"
+	byID := store.DeadLetter{Consumer: billing, Class: dedup.ClassInvalidKey, Topic: "t", MessageID: long}
+	byTopic := store.DeadLetter{Consumer: billing, Class: dedup.ClassInvalidKey, Topic: long, MessageID: "m"}
+	for _, letter := range []store.DeadLetter{byID, byTopic} {
+		require.NoError(t, b.Quarantine(t.Context(), letter))
+		listed, err := b.ListLetters(t.Context(), store.LetterQuery{Topic: letter.Topic}, 10)
+		require.NoError(t, err)
+		require.Len(t, listed, 1)
+		found, err := b.FindLetter(t.Context(), listed[0].ID)
+		require.NoError(t, err)
+		require.Equal(t, letter.ID(), found.DeadLetter.ID(), "a digest of both")
+	}
+	shown := 0
+	_, err := b.Search(t.Context(), "letters", nil, func(one store.Content) {
+		if slices.ContainsFunc(one.Fields, func(field store.ContentField) bool { return string(field.Value) == long }) {
+			shown++
+		}
+	})
+	require.NoError(t, err)
+	require.Equal(t, 2, shown, "an erasure sees all of it")
+
+	_, err = b.TendDeferred(t.Context(), of, 0, 1)
+	require.NoError(t, err)
+	_, err = b.Redrive(t.Context(), store.RedriveOrder{LetterOrder: store.LetterOrder{Letter: byID.ID(), Who: "operator", Why: "fixed"}})
+	require.NoError(t, err)
+	taken, _, err := b.TakeDeferred(t.Context(), of, 1, time.Minute)
+	require.NoError(t, err)
+	require.True(t, len(taken) == 1 && taken[0].MessageID == long)
 }
 
 func TestSweep_DeletesNothingByAServersClockAlone(t *testing.T) {

@@ -124,6 +124,8 @@ func (s *Store) showIncoming(ctx context.Context, p *piece, row seal.Row, owner,
 	if err != nil {
 		return err
 	}
+	p.Add("whole_message_id", string(whole.MessageID))
+	p.Add("whole_topic", string(whole.Topic))
 	metadata, payload, unreadable := s.reveal(row, whole)
 	p.AddHeaders("metadata", metadata)
 	p.Add("payload", string(payload))
