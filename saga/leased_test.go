@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
@@ -75,16 +76,18 @@ func TestLeasedStep_ARefusedOneIsNotUndone(t *testing.T) {
 
 // succeedsAndIsRefused makes a call that takes effect, and then is refused permanently.
 func (b *bed) succeedsAndIsRefused(by saga.Performer, cents int64) saga.Action[order] {
-	return saga.Leased(by, func(ctx context.Context, _ *order) error {
-		if ctx = provider.WithStep(ctx, "goods"); cents > 0 {
-			ctx = provider.WithAmount(ctx, cents, "EUR")
-		}
-		attempt, err := provider.Begin(ctx, provider.StripeV1(), provider.AttemptConfig{Operation: "pay", Parameters: map[string]dedup.Value{"order": dedup.Int(1)}})
-		if err != nil {
-			return err
-		}
-		return errors.Join(b.run("goods"), attempt.End(ctx, provider.Completed), dedup.Permanent(errors.New("shipping is declined")))
-	})
+	return saga.Leased(by, func(ctx context.Context, _ *order) error { return b.payAndBeRefused(ctx, cents) })
+}
+
+func (b *bed) payAndBeRefused(ctx context.Context, cents int64) error {
+	if ctx = provider.WithStep(ctx, "goods"); cents > 0 {
+		ctx = provider.WithAmount(ctx, cents, "EUR")
+	}
+	attempt, err := provider.Begin(ctx, provider.StripeV1(), provider.AttemptConfig{Operation: "pay", Parameters: map[string]dedup.Value{"order": dedup.Int(1)}})
+	if err != nil {
+		return err
+	}
+	return errors.Join(b.run("goods"), attempt.End(ctx, provider.Completed), dedup.Permanent(errors.New("shipping is declined")))
 }
 
 func TestLeasedStep_ThatIsPartlyDoneIsNotRepeatedUnderNewKeys(t *testing.T) {
@@ -147,6 +150,60 @@ func TestLeasedStep_ThatIsPartlyDoneCanBeGivenUp(t *testing.T) {
 	require.NoError(t, b.desk(checkout).TurnBack(t.Context(), id, "operator", "it is refunded by hand"))
 	require.Equal(t, store.SagaRolledBack, b.wait(checkout, "order-1").Status)
 	require.Equal(t, []int{1, 0, 1}, []int{b.ran("goods"), b.ran("refund"), b.ran("release")})
+}
+
+// overtaken lets an operator turn the instance back when a step has ended, and before the runner has saved that.
+type overtaken struct {
+	saga.Performer
+	turnBack func()
+}
+
+func (o overtaken) Perform(ctx context.Context, key dedup.Key, run func(ctx context.Context) (store.Answer, error)) (store.Answer, dedup.Class, error) {
+	defer o.turnBack()
+	return o.Performer.Perform(ctx, key, run)
+}
+
+func TestLeasedStep_ThatIsPartlyDoneIsNotPassedOverByATurnBack(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	id, err := dedup.NewSagaID("checkout", key("order-1"))
+	require.NoError(t, err)
+	var checkout *saga.Saga[order]
+	by := overtaken{b.payments(consumer.Manual()), sync.OnceFunc(func() {
+		assert.NoError(t, b.desk(checkout).TurnBack(t.Context(), id, "operator", "the customer has called"))
+	})}
+	d := b.leasedSteps(by)
+	d.Steps[1].Do = b.succeedsAndIsRefused(by, 100)
+	checkout = b.saga(d)
+	b.start(checkout)
+	parked := b.end(checkout, "order-1")
+	require.Equal(t, store.SagaCompensationFailed, parked.Status)
+	require.Regexp(t, `^partly done: .*stripe-v1 goods.* undo those calls by hand`, parked.Reason)
+	require.NoError(t, b.desk(checkout).Retry(t.Context(), id, "operator", "once more"))
+	require.Equal(t, store.SagaCompensationFailed, b.wait(checkout, "order-1").Status)
+	require.NoError(t, b.desk(checkout).MarkDone(t.Context(), id, "operator", "it is refunded by hand"))
+	require.Equal(t, store.SagaRolledBack, b.wait(checkout, "order-1").Status)
+	require.Equal(t, []int{1, 0, 1}, []int{b.ran("goods"), b.ran("refund"), b.ran("release")})
+}
+
+func TestLeasedStep_ThatIsFoundPartlyDoneWhileTurningBackIsToBeUndoneByHand(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	by := b.payments(consumer.SafeToRepeat(time.Hour))
+	d := b.leasedSteps(by)
+	d.Steps[1].Retry.MaxAttempts = 1
+	d.Steps[1].Do = saga.Leased(by, func(ctx context.Context, _ *order) error {
+		if err := b.run("connect"); err != nil {
+			return err
+		}
+		return b.payAndBeRefused(ctx, 100)
+	})
+	b.fail("connect", errDown)
+	checkout := b.saga(d)
+	b.start(checkout)
+	parked := b.end(checkout, "order-1")
+	require.Equal(t, store.SagaCompensationFailed, parked.Status)
+	require.Contains(t, parked.Reason, "undo those calls by hand", "marking it as done rolls it back")
 }
 
 func TestLeasedStep_OfUnknownOutcomeIsParkedUntilSomebodyFindsOut(t *testing.T) {

@@ -73,14 +73,34 @@ func (e *effort) refusal(ctx context.Context, err error, undo bool) outcome {
 	harmless := e.plan[e.plan.index(e.found.Step)].Harmless
 	switch {
 	case !is:
-	case undo, !e.found.Undoing && e.plan.committed(e.found.SagaState), done.Money && !harmless:
+	case undo, !e.found.Undoing && (e.plan.committed(e.found.SagaState) || done.Money && !harmless):
 		return outcome{what: condemned, err: fmt.Errorf("%w; a retry makes no call: finish it by hand, and mark it as done", err)}
-	case !harmless:
+	case harmless:
+	case done.Money:
+		return e.keepsMoney(ctx, err)
+	default:
 		e.config.Logger.WarnContext(ctx, "saga turns back from a step that has failed after calls which took effect, and does not undo those",
 			"saga", e.name, "instance", e.found.ID.String(), "step", e.found.Step, "calls", done.Calls)
 	}
 	return outcome{what: refused, err: err}
 }
+
+// keepsMoney parks an instance that turns back from a partly done step. If it was parked for that when an operator turned it
+// back, the operator has undone the calls.
+func (e *effort) keepsMoney(ctx context.Context, err error) outcome {
+	log, unread := e.store.SagaLog(ctx, e.found.ID, longestLog)
+	if unread != nil {
+		return outcome{err: unread, delay: soon(unread)}
+	}
+	at := slices.IndexFunc(log, func(entry store.SagaEntry) bool { return entry.Event == string(turned) })
+	if at > 0 && log[at-1].Event == string(condemned) && partly.IsReason(log[at-1].Reason) {
+		return outcome{what: refused, err: err}
+	}
+	return outcome{what: condemned, err: fmt.Errorf("%w; a retry makes no call: undo those calls by hand, and mark it as done", err)}
+}
+
+// longestLog is the most entries that stores return.
+const longestLog = 1000
 
 var errAnswerGone = errors.New("step has taken effect, but its answer is not kept: look at the data, then mark the step as done")
 
@@ -101,10 +121,12 @@ func (e *effort) take(action *action, answer store.Answer) outcome {
 	return outcome{what: succeeded, data: data}
 }
 
+var errForestalled = errors.New(store.Forestalled)
+
 // lookInto determines the outcome of an action in doubt, before it is compensated. It forestalls the action first, so
 // one that has not started never will.
 func (e *effort) lookInto(ctx context.Context) outcome {
-	doing, last := &e.definition.step(e.found.SagaState).do, e.found.Done[len(e.found.Done)-1]
+	doing, last := e.definition.step(e.found.SagaState).do, e.found.Done[len(e.found.Done)-1]
 	never, err := doing.by.Forestall(ctx, e.keyOf(e.found, false, last.Generation))
 	switch {
 	case err != nil:
@@ -113,10 +135,10 @@ func (e *effort) lookInto(ctx context.Context) outcome {
 			out.what = failed
 		}
 		return out
-	case never:
-		return outcome{what: absent}
+	case never: // but some of its calls may have succeeded, which only its failure tells
+		doing.run = func(context.Context, []byte) ([]byte, error) { return nil, dedup.Permanent(errForestalled) }
 	}
-	out := e.perform(ctx, doing, false, last.Generation)
+	out := e.perform(ctx, &doing, false, last.Generation)
 	switch out.what {
 	case succeeded:
 		out.what = present

@@ -17,8 +17,14 @@ type DoneError struct {
 	Money bool
 }
 
+// heading begins the text of a DoneError. It is stored in the logs of sagas.
+const heading = "partly done: "
+
+// IsReason reports whether a stored reason is that of a [DoneError].
+func IsReason(reason string) bool { return strings.HasPrefix(reason, heading) }
+
 func (e *DoneError) Error() string {
-	return fmt.Sprintf("partly done: %d of its calls took effect (%s), and then: %v", len(e.Calls), strings.Join(e.Calls, ", "), e.Failure)
+	return fmt.Sprintf(heading+"%d of its calls took effect (%s), and then: %v", len(e.Calls), strings.Join(e.Calls, ", "), e.Failure)
 }
 
 // Unwrap returns the failure.
