@@ -235,7 +235,9 @@ func FailedPermanently(answer store.Answer, why string) Finding {
 	return finding(store.ResolveFailed, answer, why)
 }
 
-// NothingHappened returns the finding that there is no effect and none in flight, so the handler may run again.
+// NothingHappened returns the finding that there is no effect and none in flight, so the handler may run again. Calls that
+// are recorded as succeeded stay on record if another call is not. If all are, they count as declined and may take effect again:
+// for a handler that has stopped between two calls, return the zero Finding.
 func NothingHappened(why string) Finding {
 	return finding(store.ResolveReopened, store.Answer{}, why)
 }

@@ -249,7 +249,7 @@ type ProviderCalls interface {
 
 	// DismissCalls records that no call of the lease's generation had or will have an effect. who and why are
 	// recorded as a resolution; see [Resolver]. It returns [dedup.ErrLeaseLost] unless the caller owns the record.
-	// If one of the calls is unsettled, the finding is about that one: those that are known to have taken effect stay.
+	// Unless all the calls have succeeded, the finding is about the others: those that have succeeded stay.
 	DismissCalls(ctx context.Context, lease RecordLease, who, why string) error
 
 	// Calls returns the calls of a claim, oldest first.

@@ -45,6 +45,23 @@ func TestRecords_OneWithAnUnknownOutcomeIsResolvedAsItWasSeen(t *testing.T) {
 	require.Equal(t, "asked the bank", entries[0].Why)
 }
 
+func TestRecords_AReleaseSaysWhatBecomesOfCallsThatHaveSucceeded(t *testing.T) {
+	b := setup(t)
+	for second, want := range map[provider.Outcome]string{provider.Completed: "can charge twice", provider.Rejected: "1 of this record's 2 calls succeeded"} {
+		lease := b.own(string(second), time.Hour)
+		b.call(lease, "secret", provider.Completed)
+		shipping := provider.Call{Provider: "stripe", Step: "shipping", Operation: "POST /charges", Key: "other"}
+		_, err := b.OpenCall(t.Context(), lease, shipping)
+		require.NoError(t, err)
+		require.NoError(t, b.CloseCall(t.Context(), lease, shipping, second))
+		b.settle(lease, dedup.ClassIndeterminate)
+		for _, flag := range []string{"--dry-run", "--why=asked the bank"} {
+			_, errOut := b.do(0, "records", "release", lease.ClaimID.String(), "--expect-version", "1", flag)
+			require.Contains(t, errOut, want)
+		}
+	}
+}
+
 func TestRecords_OneWhoseOwnerLivesIsLeftAlone(t *testing.T) {
 	b := setup(t)
 	id := b.own("1", time.Hour).ClaimID.String()

@@ -140,6 +140,38 @@ func calls() []fact {
 				require.Equal(t, map[string]provider.Outcome{charge.Step: provider.Completed, "shipping": provider.Rejected}, fates, by)
 			}
 		}},
+		{"a call that has succeeded is dismissed only if all have, however often that is asked", withRecords | withCalls | withResolver, func(t *testing.T, b bench) {
+			for _, by := range []string{"reconciler", "operator"} {
+				for second, want := range map[provider.Outcome]provider.Outcome{
+					provider.Unknown: provider.Completed, provider.Rejected: provider.Completed, provider.Failed: provider.Completed, provider.Replayed: provider.Rejected,
+				} {
+					claim, shipping := recordOf(t, by+string(second)), charge
+					shipping.Step = "shipping"
+					lease := b.own(claim)
+					b.call(lease, charge)
+					b.close(lease, provider.Completed)
+					b.call(lease, shipping)
+					require.NoError(t, b.Calls.CloseCall(t.Context(), lease, shipping, second))
+					for range 2 {
+						if by == "operator" {
+							b.advance(2 * claim.Lease)
+							release := store.Resolution{ClaimID: claim.ID, Seen: lease.LockVersion, Verb: store.ResolveReopened, Who: by, Why: "asked the bank"}
+							require.NoError(t, b.Resolver.Resolve(t.Context(), release, nil))
+							lease = b.reclaim(claim)
+						} else {
+							require.NoError(t, b.Calls.DismissCalls(t.Context(), lease, by, "asked the bank"))
+						}
+					}
+					made, err := b.Calls.Calls(t.Context(), claim.ID)
+					require.NoError(t, err)
+					fates := make(map[string]provider.Outcome)
+					for _, one := range made {
+						fates[one.Step] = one.Fate()
+					}
+					require.Equal(t, map[string]provider.Outcome{charge.Step: want, "shipping": provider.Rejected}, fates, "%s, beside one that is %s", by, second)
+				}
+			}
+		}},
 		{"the next generation makes its calls afresh", withRecords | withCalls, func(t *testing.T, b bench) {
 			claim := recordOf(t, "1")
 			lease := b.own(claim)

@@ -24,7 +24,9 @@ func RecordsCommand() *cobra.Command {
 			"Duplicates get the failure from now on."),
 		resolveCommand("release", store.ResolveReopened, "Let an intent that has not taken effect run again",
 			"First confirm with the provider that nothing happened. The next delivery runs with the same provider\n"+
-				"keys. If the message is a dead letter, `oncebox dead show` says how to send it again."),
+				"keys. If the message is a dead letter, `oncebox dead show` says how to send it again.\n\n"+
+				"Calls that have succeeded stay on record if another call has not. If all have succeeded, they are\n"+
+				"forgotten, and the next run can charge twice: look at --dry-run first."),
 		resolveCommand("repeat", store.ResolveRepeated, "Let an intent run again with the same keys, although its outcome is unknown",
 			"Providers recognise the repeated calls. Each provider window still counts from the first call, and\n"+
 				"no call is made after it expires. Other effects of the handler, such as a mail, are repeated. If the\n"+
@@ -215,6 +217,9 @@ func resolveCommand(name string, verb store.Verb, short, long string) *cobra.Com
 		if _, err := one.Repeatable(); err != nil && verb == store.ResolveRepeated {
 			return fmt.Errorf("record %s: %w; find out what happened, then complete, fail or release it", id, err)
 		}
+		if verb == store.ResolveReopened {
+			noteSucceeded(s, one)
+		}
 		if !o.Dry {
 			err = st.Resolve(ctx, cli.ResolutionOf(one, verb, o), nil)
 			if errors.Is(err, dedup.ErrLeaseLost) {
@@ -234,6 +239,27 @@ func resolveCommand(name string, verb store.Verb, short, long string) *cobra.Com
 		}
 		return s.Print(view, said)
 	})
+}
+
+// noteSucceeded says what a release does to the calls that are recorded as succeeded; see [store.ProviderCalls].DismissCalls.
+func noteSucceeded(s *cli.Session, one store.RecordState) {
+	var made, succeeded int
+	for _, call := range one.Calls {
+		if call.Generation != one.Record.Generation {
+			continue
+		}
+		made++
+		if call.Fate().Settled() && !call.Fate().Harmless() {
+			succeeded++
+		}
+	}
+	switch succeeded {
+	case 0:
+	case made:
+		s.Note("each call of this record has succeeded, and a release forgets that: unless the provider has declined them, the next run can charge twice")
+	default:
+		s.Note("%d of this record's %d calls succeeded; a release keeps those on record, so they are not repeated after their window", succeeded, made)
+	}
 }
 
 // resolvable returns an error if the record cannot be resolved.

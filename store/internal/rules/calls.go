@@ -52,13 +52,16 @@ func (c Calls) Close(of *Record, lease store.RecordLease, asked provider.Call, o
 	return next
 }
 
-// Dismiss records that no call of a generation had an effect. If one was unsettled, the finding is about that, and those that
-// are known to have taken effect stay.
+// Dismiss records that no call of a generation had an effect. Unless all have succeeded, the finding is about the others, and
+// those that have succeeded stay.
+//
+// Invariant: a second Dismiss changes nothing. A reconciler repeats its finding.
 func (c Calls) Dismiss(generation int) Calls {
+	succeeded := func(one store.MadeCall) bool { return one.Fate().Settled() && !one.Fate().Harmless() }
+	all := !slices.ContainsFunc(c, func(one store.MadeCall) bool { return one.Generation == generation && !succeeded(one) })
 	next := slices.Clone(c)
-	unsettled := slices.ContainsFunc(c, func(one store.MadeCall) bool { return one.Generation == generation && !one.Fate().Settled() })
 	for i, one := range next {
-		if fate := one.Fate(); one.Generation == generation && (!unsettled || !fate.Settled() || fate.Harmless()) {
+		if one.Generation == generation && (all || !succeeded(one)) {
 			next[i].Entry = one.Dismiss()
 		}
 	}
