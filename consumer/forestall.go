@@ -70,7 +70,8 @@ var ErrObserves = errors.New("consumer only observes: it can't forestall anythin
 // It returns true if there is no effect and never will be: the record is FAILED, and a later message of the
 // intent is acked. It returns false, and leaves the record unchanged, if the intent has taken effect or its
 // outcome is unknown. To distinguish these cases, call [Leased.Perform] with the original action: it
-// returns the stored answer or follows the [Recovery], which Forestall never does.
+// returns the stored answer or follows the [Recovery], which Forestall never does. An intent that has failed or was released counts
+// as having no effect even if some of its provider calls have succeeded; the error of Perform names those.
 //
 // Errors: [ErrBusy] and [store.ErrFlooded], marked by [dedup.NotNow] and with the time to wait in [dedup.DelayOf];
 // [ErrForeignKey]; [ErrObserves]; store errors. The call is safe to retry after any of them.
