@@ -2,7 +2,6 @@ package consumer
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -10,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/internal/unavailable"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
@@ -85,10 +83,6 @@ func (l *Leased) freshen(ctx context.Context, o *owned) error {
 	return l.extend(context.WithoutCancel(ctx), o)
 }
 
-// idleLease is the longest that a lease waits for other calls of its lanes to end. A crash would leave an unknown outcome
-// for a handler that has not begun.
-const idleLease = 250 * time.Millisecond
-
 // lendWorker lets the lanes, if there are any, claim for another key while e is claimed.
 func (e *effort) lendWorker(ctx context.Context) {
 	if e.origin != nil && e.origin.Worker != nil && isOutermost(ctx) {
@@ -97,9 +91,9 @@ func (e *effort) lendWorker(ctx context.Context) {
 	}
 }
 
-// mayCall reports whether the lanes have room for another call, or get it within idleLease.
+// mayCall reports whether the lanes have room for another call.
 func (e *effort) mayCall(ctx context.Context) bool {
-	e.crowded = e.worker != nil && !e.worker.Call(ctx, idleLease)
+	e.crowded = e.worker != nil && !e.worker.Call(ctx)
 	return !e.crowded
 }
 
@@ -110,20 +104,19 @@ func (e *effort) endCall(succeeded bool) {
 	}
 }
 
-// awaitCall waits for room, and releases o meanwhile, which is nil or the lease of a new record. An error is the
-// effort's outcome.
-func (l *Leased) awaitCall(ctx context.Context, e *effort, o *owned) error {
-	e.crowded = false
+// crowdedError is an [ErrBusy] that names its cause.
+type crowdedError struct{}
+
+func (crowdedError) Error() string { return "as many calls are under way as Concurrency allows" }
+func (crowdedError) Unwrap() error { return ErrBusy }
+
+// comeAgain ends an effort for whose call there is no room. o is nil, or the lease of a new record.
+func (l *Leased) comeAgain(ctx context.Context, e *effort, o *owned) error {
+	var released error
 	if o != nil {
-		if err := l.release(ctx, o, store.Release{Repeatable: true, Reason: "waited for other calls before the handler began"}); err != nil {
-			return l.unavailable(ctx, e, l.classOf(err), err)
-		}
-		_, _ = rand.Read(e.holder[len(flow.Place{}):]) // the next lease is another one
+		released = l.release(ctx, o, store.Release{Repeatable: true, Reason: "waited for other calls before the handler began"})
 	}
-	if !e.worker.Call(ctx, 0) {
-		return l.interrupted(ctx, e.delivery, ctx.Err())
-	}
-	return nil
+	return l.nack(ctx, e.delivery, e.event(EventBusy), errors.Join(crowdedError{}, released))
 }
 
 // extend waits no longer than the lease lasts: another may take the record then.

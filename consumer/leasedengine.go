@@ -38,7 +38,7 @@ type effort struct {
 	repeats bool
 	// tried is the verdict that led to the latest takeover attempt.
 	tried dedup.Verdict
-	// worker is the one that lanes have given it, or nil. crowded means that it may not call yet; see mayCall.
+	// worker is the one that lanes have given it, or nil. crowded means that it may not call; see mayCall.
 	worker  flow.Worker
 	crowded bool
 }
@@ -96,9 +96,7 @@ func (l *Leased) handle(ctx context.Context, e *effort) error {
 			failpoint.Hit(failpoint.LeaseTaken)
 			return l.own(ctx, e, o)
 		case e.crowded:
-			if err := l.awaitCall(ctx, e, o); err != nil {
-				return err
-			}
+			return l.comeAgain(ctx, e, o)
 		case e.turn.Behind:
 			return l.deferBehind(ctx, e)
 		case e.turn.Stale:

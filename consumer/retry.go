@@ -120,8 +120,8 @@ func (c *core) ask(ctx context.Context, claim func(ctx context.Context) error) e
 	return err
 }
 
-// ErrBusy means that another delivery is handling the same intent. It does not count as a failure: the
-// message is redelivered later.
+// ErrBusy means that another delivery is handling the same intent, or that lanes have no room for a leased call. It does
+// not count as a failure: the message is redelivered later.
 var ErrBusy = errors.New("another delivery is working on this intent")
 
 // busyWait paces the polling of a claim that is in flight.

@@ -47,7 +47,7 @@ const (
 	EventStale EventKind = "stale"
 	// EventDeferred: earlier messages of its ordering key are deferred, so it was stored behind them; acked.
 	EventDeferred EventKind = "deferred"
-	// EventBusy: another delivery is working on the intent; nacked.
+	// EventBusy: another delivery is working on the intent, or lanes have no room for a leased call; nacked.
 	EventBusy EventKind = "busy"
 	// EventFailed: the handler failed, or was interrupted; nacked, or deferred and acked.
 	EventFailed EventKind = "failed"

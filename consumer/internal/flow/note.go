@@ -39,9 +39,8 @@ type Note struct {
 type Worker interface {
 	// Claim says that the claim is about to be taken.
 	Claim()
-	// Call waits until the handler may run. It reports false when ctx has ended, or within has passed, unless that is 0.
-	// It may be called again.
-	Call(ctx context.Context, within time.Duration) bool
+	// Call reports whether the handler may run. It waits a moment for that; after false the message is to be nacked.
+	Call(ctx context.Context) bool
 	// Called must follow: the handler has returned, or will not run. If it has succeeded, only the settlement is left.
 	Called(succeeded bool)
 }

@@ -40,7 +40,7 @@ type loan struct {
 	phase          phase
 	calling        bool
 	asked, entered time.Time     // when its first claim began, and its call; the latter is zero until then
-	admitted       chan struct{} // while it is waiting; closed when it may call
+	waited         chan struct{} // set while it is in the queue; closed when it leaves
 }
 
 // mayLend returns how many more jobs may lend their workers. The limit lets a slow store slow the calls down, and bounds
@@ -71,43 +71,46 @@ func (j *job[M]) Claim() {
 	}
 }
 
+// longestWait is how long a message waits for a call to end. It holds a lease meanwhile, which a crash would leave as an
+// unknown outcome, and it uses up its deadline and the time of a rebalance.
+const longestWait = 250 * time.Millisecond
+
 // Call implements [flow.Worker].
-func (j *job[M]) Call(ctx context.Context, within time.Duration) bool {
-	admitted := j.queue()
-	if admitted == nil {
+func (j *job[M]) Call(ctx context.Context) bool {
+	waited := j.queue()
+	if waited == nil {
 		return true
 	}
-	var late <-chan time.Time
-	if within > 0 {
-		timer := time.NewTimer(within)
-		defer timer.Stop()
-		late = timer.C
-	}
+	late := time.NewTimer(longestWait)
+	defer late.Stop()
 	select {
-	case <-admitted:
-		return true
-	case <-late:
+	case <-waited:
+	case <-late.C:
 	case <-ctx.Done():
+	case <-j.of.stopping.Done():
 	}
-	return false
+	j.of.lanes.mu.Lock()
+	defer j.of.lanes.mu.Unlock()
+	j.leaveQueue()
+	return j.calling
 }
 
-// queue returns nil if the job may call at once. Else it keeps its place until it is admitted, or ends.
-func (j *job[M]) queue() (admitted <-chan struct{}) {
+// queue returns nil if the job may call at once.
+func (j *job[M]) queue() (waited <-chan struct{}) {
 	l := j.of.lanes
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if j.calling || j.phase == ended {
 		return nil
 	}
-	if j.admitted == nil {
+	if j.waited == nil {
 		if !j.asked.IsZero() && j.entered.IsZero() {
 			blend(&l.calls.claimTakes, time.Since(j.asked))
 		}
-		j.admitted, l.calls.waiting = make(chan struct{}), append(l.calls.waiting, j)
+		j.waited, l.calls.waiting = make(chan struct{}), append(l.calls.waiting, j)
 		l.admit()
 	}
-	return j.admitted
+	return j.waited
 }
 
 // admit lets waiting jobs call. Each takes its worker back, so more than Concurrency may be busy for a moment.
@@ -122,9 +125,9 @@ func (l *Lanes[M]) admit() {
 }
 
 func (j *job[M]) leaveQueue() {
-	if waiting := &j.of.lanes.calls.waiting; j.admitted != nil {
-		close(j.admitted)
-		j.admitted, *waiting = nil, slices.DeleteFunc(*waiting, func(other *job[M]) bool { return other == j })
+	if waiting := &j.of.lanes.calls.waiting; j.waited != nil {
+		close(j.waited)
+		j.waited, *waiting = nil, slices.DeleteFunc(*waiting, func(other *job[M]) bool { return other == j })
 	}
 }
 
@@ -133,7 +136,7 @@ func (j *job[M]) Called(succeeded bool) {
 	l := j.of.lanes
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if j.leaveQueue(); !j.calling {
+	if !j.calling {
 		return
 	}
 	blend(&l.calls.callTakes, time.Since(j.entered))

@@ -177,6 +177,37 @@ func TestLanes_ReleaseWhatTheyHaveClaimedAheadWhenCallsHang(t *testing.T) {
 	}
 }
 
+// The call would be cut off, and its outcome unknown.
+func TestLanes_BeginNoCallLongAfterItsDeliveryOrTheirStop(t *testing.T) {
+	t.Parallel()
+	for _, stopAfter := range []time.Duration{400 * time.Millisecond, time.Second, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			var delivered sync.Map
+			var stopped atomic.Bool
+			p, r := newPayments(10*time.Millisecond), &reader{concurrency: 8, window: 100}
+			handler := p.guard(t, func(offset int) error {
+				since, _ := delivered.Load(offset)
+				if at, _ := since.(time.Time); stopped.Load() || time.Since(at) > 260*time.Millisecond {
+					t.Errorf("the call of %d begins %v after its delivery", offset, time.Since(at))
+				}
+				if time.Sleep(50*time.Millisecond + time.Duration(offset)*time.Microsecond); offset >= 40 {
+					time.Sleep(20 * time.Second)
+				}
+				return nil
+			})
+			stop := r.start(t, logOf(100, 50), func(msg *message.Message) ([]*message.Message, error) {
+				delivered.Store(offsetOf(msg), time.Now())
+				return handler(msg)
+			})
+			pass(stopAfter)
+			stopped.Store(true)
+			stop()
+			require.Zero(t, p.leases)
+			require.Greater(t, len(p.leased), 40+8, "some were claimed ahead")
+		})
+	}
+}
+
 func TestLanes_ClaimAheadBehindAMiddlewareThatHoldsALock(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
