@@ -40,8 +40,7 @@ type Lanes[M any] struct {
 	brake   *flow.Brake
 	sources []*Source[M]
 	turn    int // the source that was served last
-	busy    int // workers
-	calls   calls[M]
+	workers workers[M]
 	count   uint64 // of all messages so far
 	quick   bool   // the latest deliveries were short
 	alarm   *time.Timer
@@ -65,12 +64,14 @@ type job[M any] struct {
 	since time.Time // when the last delivery ended, or the first began
 	slow  bool
 
-	loan // guarded by the mutex of lanes
+	worker // guarded by the mutex of lanes
 }
 
-// dispatch gives work to idle workers, from the sources in turn. Its caller holds the mutex.
+// dispatch gives work to idle workers, from the sources in turn, and then lets waiting jobs call. In the other order,
+// those would take all workers, and nothing would be claimed behind them. Its caller holds the mutex.
 func (l *Lanes[M]) dispatch() {
-	for idle := 0; l.busy < l.Concurrency && idle < len(l.sources); {
+	defer l.admit()
+	for idle := 0; l.idle() > 0 && idle < len(l.sources); {
 		l.turn = (l.turn + 1) % len(l.sources)
 		next := l.jobOf(l.sources[l.turn])
 		if next == nil {
@@ -79,7 +80,7 @@ func (l *Lanes[M]) dispatch() {
 		}
 		next.state = l.state()
 		idle = 0
-		l.busy++
+		l.workers.in[unknown]++
 		next.of.running.Go(func() { l.work(next) })
 	}
 }
@@ -106,7 +107,7 @@ func (l *Lanes[M]) jobOf(s *Source[M]) *job[M] {
 	for _, one := range l.sources {
 		ready += len(one.ready)
 	}
-	return s.take((ready-1)/(l.Concurrency-l.busy)+1, most) // leave lanes for the other idle workers
+	return s.take((ready-1)/max(l.idle(), 1)+1, most) // leave lanes for the other idle workers
 }
 
 // mayStart asks the brake, and sets the alarm if that refuses.
@@ -154,14 +155,13 @@ func (l *Lanes[M]) work(j *job[M]) {
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	j.end()
+	j.become(ended)
 	l.quick = !j.slow
 	for _, one := range j.lanes {
 		j.of.giveBack(one)
 	}
 	j.of.askForMore()
 	l.dispatch()
-	l.admit()
 }
 
 func (j *job[M]) message(ctx context.Context, it *item[M]) *message.Message {
@@ -197,7 +197,7 @@ func (j *job[M]) settle(it *item[M], became Outcome, away time.Duration) bool {
 	defer l.mu.Unlock()
 	s.guarded = s.guarded || guarded
 	s.finish(it)
-	return l.Batch > 1 || !j.slow || l.busy >= l.Concurrency // else idle workers get the rest
+	return l.Batch > 1 || !j.slow || l.idle() <= 0 // else idle workers get the rest
 }
 
 // errAllFail is the cause in the log line of a brake.

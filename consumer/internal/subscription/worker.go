@@ -8,52 +8,54 @@ import (
 
 // A leased message waits for its store twice, and its job lends the worker to the next key meanwhile:
 //
-//	claim   lent, while the store is slow enough to keep calls waiting
-//	call    taken back, once fewer than Concurrency calls are under way
-//	settle  lent
+//	claiming  lent, if calls are so short that they would wait for claims
+//	calling   taken back, once fewer than Concurrency calls are under way
+//	settling  lent
 //
 // Invariant: a job waits for calls that are under way, and never for a worker. The job that has borrowed its worker
 // may be waiting for a lock of the program's, which the lender holds.
 
-// calls are the leased handlers of lanes. The mutex of lanes guards them.
-type calls[M any] struct {
-	running  int
-	waiting  []*job[M] // for one of those to end, oldest first
-	claiming int       // jobs that have lent their workers, and have not called yet
-	settling int       // those that have called
+// phase is what a job is doing, as far as a leased consumer has said.
+type phase int
+
+const (
+	unknown phase = iota
+	claiming
+	calling
+	settling
+	ended
+)
+
+// workers is the account of the jobs of lanes. Their mutex guards it.
+type workers[M any] struct {
+	in      [ended]int // how many jobs are in each phase
+	waiting []*job[M]  // for a call to end, oldest first
 
 	claimTakes, callTakes time.Duration // of late
 }
 
-// phase is what a job has done with its worker.
-type phase int
-
-const (
-	keeps phase = iota
-	lendsToClaim
-	lendsToSettle
-	ended
-)
-
-// loan is a job's part in calls.
-type loan struct {
-	phase          phase
-	calling        bool
-	asked, entered time.Time     // when its first claim began, and its call; the latter is zero until then
-	waited         chan struct{} // set while it is in the queue; closed when it leaves
+// worker is a job's part in that account.
+type worker struct {
+	phase  phase
+	began  time.Time     // that phase
+	waited chan struct{} // set while it is waiting; closed when that ends
 }
 
-// mayLend returns how many more jobs may lend their workers. The limit lets a slow store slow the calls down, and bounds
-// the unknown outcomes of a crash.
-func (l *Lanes[M]) mayLend() int { return l.Concurrency/4 - l.calls.claiming - l.calls.settling }
+// idle returns how many more jobs may start. The limits on lending let a slow store slow the calls down, and bound the
+// unknown outcomes of a crash.
+func (l *Lanes[M]) idle() int {
+	in, most := l.workers.in, l.Concurrency/4
+	lent := min(in[claiming], l.claimsAhead(), most) + min(in[settling], most)
+	return l.Concurrency + lent - in[unknown] - in[claiming] - in[calling] - in[settling]
+}
 
 // claimsAhead returns how many claims must be under way, so that each call is followed by the next at once. That is
 // Little's law, doubled because claims come in bursts. It is 0 where calls take far longer than claims.
 func (l *Lanes[M]) claimsAhead() int {
-	if l.calls.callTakes == 0 || l.brake.On() {
+	if l.workers.callTakes == 0 || l.brake.On() {
 		return 0
 	}
-	return int(2 * time.Duration(l.Concurrency) * l.calls.claimTakes / l.calls.callTakes)
+	return int(2 * time.Duration(l.Concurrency) * l.workers.claimTakes / l.workers.callTakes)
 }
 
 // Claim implements [flow.Worker].
@@ -61,12 +63,8 @@ func (j *job[M]) Claim() {
 	l := j.of.lanes
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if j.phase != keeps || !j.asked.IsZero() || len(j.items) > 1 {
-		return
-	}
-	j.asked = time.Now()
-	if l.busy >= l.Concurrency && l.mayLend() > 0 && l.calls.claiming < l.claimsAhead() {
-		j.become(lendsToClaim)
+	if j.phase == unknown && len(j.items) == 1 {
+		j.become(claiming)
 		l.dispatch()
 	}
 }
@@ -92,7 +90,7 @@ func (j *job[M]) Call(ctx context.Context) bool {
 	j.of.lanes.mu.Lock()
 	defer j.of.lanes.mu.Unlock()
 	j.leaveQueue()
-	return j.calling
+	return j.phase == calling
 }
 
 // queue returns nil if the job may call at once.
@@ -100,32 +98,26 @@ func (j *job[M]) queue() (waited <-chan struct{}) {
 	l := j.of.lanes
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if j.calling || j.phase == ended {
-		return nil
+	if j.phase == calling || j.phase == ended || j.waited != nil {
+		return j.waited
 	}
-	if j.waited == nil {
-		if !j.asked.IsZero() && j.entered.IsZero() {
-			blend(&l.calls.claimTakes, time.Since(j.asked))
-		}
-		j.waited, l.calls.waiting = make(chan struct{}), append(l.calls.waiting, j)
-		l.admit()
+	if j.phase == claiming {
+		blend(&l.workers.claimTakes, time.Since(j.began))
 	}
+	j.waited, l.workers.waiting = make(chan struct{}), append(l.workers.waiting, j)
+	l.admit()
 	return j.waited
 }
 
-// admit lets waiting jobs call. Each takes its worker back, so more than Concurrency may be busy for a moment.
+// admit lets waiting jobs call.
 func (l *Lanes[M]) admit() {
-	for len(l.calls.waiting) > 0 && l.calls.running < l.Concurrency {
-		next := l.calls.waiting[0]
-		next.leaveQueue()
-		next.become(keeps)
-		next.calling, next.entered = true, time.Now()
-		l.calls.running++
+	for len(l.workers.waiting) > 0 && l.workers.in[calling] < l.Concurrency {
+		l.workers.waiting[0].become(calling)
 	}
 }
 
 func (j *job[M]) leaveQueue() {
-	if waiting := &j.of.lanes.calls.waiting; j.waited != nil {
+	if waiting := &j.of.lanes.workers.waiting; j.waited != nil {
 		close(j.waited)
 		j.waited, *waiting = nil, slices.DeleteFunc(*waiting, func(other *job[M]) bool { return other == j })
 	}
@@ -136,41 +128,26 @@ func (j *job[M]) Called(succeeded bool) {
 	l := j.of.lanes
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !j.calling {
-		return
-	}
-	blend(&l.calls.callTakes, time.Since(j.entered))
-	j.endCall()
-	if succeeded && len(j.items) == 1 && l.mayLend() > 0 {
-		j.become(lendsToSettle)
-	}
-	l.dispatch() // first, or the waiting jobs would take all workers, and nothing would be claimed behind them
-	l.admit()
-}
-
-func (j *job[M]) endCall() {
-	if j.calling {
-		j.calling = false
-		j.of.lanes.calls.running--
+	switch {
+	case j.phase == claiming && j.waited == nil:
+		j.become(unknown)
+	case j.phase == calling:
+		blend(&l.workers.callTakes, time.Since(j.began))
+		if j.become(unknown); succeeded && len(j.items) == 1 {
+			j.become(settling)
+		}
+		l.dispatch()
 	}
 }
 
-// end gives back all that a job has, although its handler may outlive it. Its caller holds the mutex, and then
-// dispatches and admits.
-func (j *job[M]) end() {
-	j.leaveQueue()
-	j.endCall()
-	j.become(ended)
-}
-
-// become moves the job from one count to another.
+// become moves the job to another phase. An ended one counts no more, although its handler may outlive it.
 func (j *job[M]) become(next phase) {
-	l := j.of.lanes
-	counts := [...]*int{keeps: &l.busy, lendsToClaim: &l.calls.claiming, lendsToSettle: &l.calls.settling}
-	*counts[j.phase]--
-	if j.phase = next; next != ended {
-		*counts[next]++
+	in := &j.of.lanes.workers.in
+	j.leaveQueue()
+	if in[j.phase]--; next != ended {
+		in[next]++
 	}
+	j.phase, j.began = next, time.Now()
 }
 
 // blend moves a mean towards the latest duration.
