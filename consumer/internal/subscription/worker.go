@@ -85,7 +85,6 @@ func (j *job[M]) Call(ctx context.Context) bool {
 	case <-waited:
 	case <-late.C:
 	case <-ctx.Done():
-	case <-j.of.stopping.Done():
 	}
 	j.of.lanes.mu.Lock()
 	defer j.of.lanes.mu.Unlock()
