@@ -110,11 +110,13 @@ type crowdedError struct{}
 func (crowdedError) Error() string { return "as many calls are under way as Concurrency allows" }
 func (crowdedError) Unwrap() error { return ErrBusy }
 
-// comeAgain ends an effort for whose call there is no room. o is nil, or the lease of a new record.
+// comeAgain ends an effort for whose call there is no room. o is nil, or the lease of a new record. Its release
+// is tried for as long as it lasts: once it has run out, nothing says that the handler has not begun.
 func (l *Leased) comeAgain(ctx context.Context, e *effort, o *owned) error {
 	var released error
-	if o != nil {
+	for again := o != nil; again; {
 		released = l.release(ctx, o, store.Release{Repeatable: true, Reason: "waited for other calls before the handler began"})
+		again = released != nil && !errors.Is(released, dedup.ErrLeaseLost) && time.Since(o.since) < l.config.Lease && hold(ctx, l.config.Lease/30) == nil
 	}
 	return l.nack(ctx, e.delivery, e.event(EventBusy), errors.Join(crowdedError{}, released))
 }

@@ -24,6 +24,9 @@ import (
 type payments struct {
 	*memory.Store
 	claimTakes func() time.Duration
+	// Releases fail with releaseError until releasesFrom.
+	releaseError error
+	releasesFrom time.Time
 
 	mu                  sync.Mutex
 	leases, mostLeases  int // that are held
@@ -66,6 +69,9 @@ func (p *payments) Reclaim(ctx context.Context, claim store.RecordClaim, seen in
 }
 
 func (p *payments) ReleaseRecord(ctx context.Context, lease store.RecordLease, ended store.Release) error {
+	if time.Now().Before(p.releasesFrom) {
+		return p.releaseError
+	}
 	p.locked(func() { p.leases-- })
 	return p.Store.ReleaseRecord(ctx, lease, ended)
 }
@@ -124,6 +130,16 @@ func lasts(length time.Duration) func(int) error {
 	return func(int) error { time.Sleep(length); return nil }
 }
 
+// hangsFrom returns calls of about 50 ms, of which no two end at once. From an offset on, none ends before a time.
+func hangsFrom(first int, until time.Time) func(int) error {
+	return func(offset int) error {
+		if time.Sleep(50*time.Millisecond + time.Duration(offset)*time.Microsecond); offset >= first {
+			time.Sleep(time.Until(until))
+		}
+		return nil
+	}
+}
+
 func TestLanes_ClaimAheadSoThatOneCallFollowsTheOther(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -156,13 +172,8 @@ func TestLanes_ReleaseWhatTheyHaveClaimedAheadWhenCallsHang(t *testing.T) {
 	t.Parallel()
 	for _, restart := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			p, r, answers := newPayments(10*time.Millisecond), &reader{concurrency: 8, window: 100}, time.Now().Add(2*time.Second)
-			handler := p.guard(t, func(offset int) error {
-				if time.Sleep(50*time.Millisecond + time.Duration(offset)*time.Microsecond); offset >= 40 { // no two end at once
-					time.Sleep(time.Until(answers))
-				}
-				return nil
-			})
+			p, r := newPayments(10*time.Millisecond), &reader{concurrency: 8, window: 100}
+			handler := p.guard(t, hangsFrom(40, time.Now().Add(2*time.Second)))
 			stop := r.start(t, logOf(100, 50), handler)
 			pass(time.Second)
 			require.Equal(t, [2]int{40 + 8 + 2, 8}, [2]int{len(p.leased), p.leases}, "claimed, and still leased")
@@ -173,6 +184,21 @@ func TestLanes_ReleaseWhatTheyHaveClaimedAheadWhenCallsHang(t *testing.T) {
 			pass(time.Minute)
 			p.requirePaid(t, 100, 50)
 			require.Equal(t, [3]int{8, 0, 100}, [3]int{p.mostCalls, p.failed, p.fresh})
+		})
+	}
+}
+
+func TestLanes_ParkNothingThatTheyHaveClaimedAheadIfItsReleaseFailsForAWhile(t *testing.T) {
+	t.Parallel()
+	for _, err := range []error{store.ErrUnavailable, errDown} {
+		synctest.Test(t, func(t *testing.T) {
+			p, r := newPayments(10*time.Millisecond), &reader{concurrency: 8, window: 100}
+			p.releaseError, p.releasesFrom = err, time.Now().Add(25*time.Second)
+			r.start(t, logOf(100, 50), p.guard(t, hangsFrom(40, time.Now().Add(2*time.Second))))
+			pass(time.Second)
+			require.Equal(t, 8+2, p.leases)
+			pass(time.Minute)
+			p.requirePaid(t, 100, 50)
 		})
 	}
 }
@@ -190,10 +216,7 @@ func TestLanes_BeginNoCallLongAfterItsDeliveryOrTheirStop(t *testing.T) {
 				if at, _ := since.(time.Time); stopped.Load() || time.Since(at) > 260*time.Millisecond {
 					t.Errorf("the call of %d begins %v after its delivery", offset, time.Since(at))
 				}
-				if time.Sleep(50*time.Millisecond + time.Duration(offset)*time.Microsecond); offset >= 40 {
-					time.Sleep(20 * time.Second)
-				}
-				return nil
+				return hangsFrom(40, time.Now().Add(20*time.Second))(offset)
 			})
 			stop := r.start(t, logOf(100, 50), func(msg *message.Message) ([]*message.Message, error) {
 				delivered.Store(offsetOf(msg), time.Now())
