@@ -100,8 +100,8 @@ func (j *job[M]) queue() (waited <-chan struct{}) {
 	if j.phase == calling || j.phase == ended || j.waited != nil {
 		return j.waited
 	}
-	if j.phase == claiming {
-		blend(&l.workers.claimTakes, time.Since(j.began))
+	if j.phase == claiming { // a job ahead waits for up to twice the mean, which an outage must not drive past its limit
+		blend(&l.workers.claimTakes, min(time.Since(j.began), longestWait/4))
 	}
 	j.waited, l.workers.waiting = make(chan struct{}), append(l.workers.waiting, j)
 	l.admit()
