@@ -82,7 +82,7 @@ func TestRelay_APublisherOfWatermillThatIsNotConnectedCostsNoMessage(t *testing.
 	config := wmamqp.NewDurableQueueConfig(address)
 	config.Connection.AmqpConfig = &connection
 	config.Publish.ConfirmDelivery = true
-	publisher, err := wmamqp.NewPublisher(config, watermill.NopLogger{})
+	publisher, err := wmamqp.NewPublisher(config, watermill.NewSlogLogger(s.heard.logger()))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = publisher.Close() })
 	to, err := wmsink.New(publisher, wmsink.Config{})
@@ -93,13 +93,14 @@ func TestRelay_APublisherOfWatermillThatIsNotConnectedCostsNoMessage(t *testing.
 	s.handled()
 	askRabbit(t, http.MethodPut, "users/"+user, `{"password": "another", "tags": ""}`)
 	closeConnection(t, s.host+"relay")
+	s.hears("Received close notification") // until then Publish is a data race: see handleConnectionClose in watermill-amqp 3.0.2
 	s.send(100)
 	s.hears("not connected to AMQP")
 	askRabbit(t, http.MethodPut, "users/"+user, fmt.Sprintf(`{"password": %q, "tags": ""}`, user))
 	s.handled()
 }
 
-// hears waits until relay or worker has logged words.
+// hears waits until relay, worker or publisher has logged words.
 func (s *amqpShop) hears(words string) {
 	s.t.Helper()
 	require.Eventually(s.t, func() bool { return strings.Contains(s.heard.String(), words) }, patience, 10*time.Millisecond, "%s", s.heard)
