@@ -104,8 +104,15 @@ func TestClaim_HungHandlerLosesItsTransactionAndTheNextUserItsLimit(t *testing.T
 	st := open(t, db)
 	claim := claimOf(t, dedup.Key{ID: "1"})
 	claim.IdleTimeout = 50 * time.Millisecond
-	hung := begin(t, st, claim)
-	require.NoError(t, write(hung.Context(t.Context()), db, "hung"))
+	var hung store.Unit
+	require.Eventually(t, func() bool { // on a busy machine the limit may strike before the write
+		hung = begin(t, st, claim)
+		err := write(hung.Context(t.Context()), db, "hung")
+		if err != nil {
+			_ = hung.Rollback(t.Context())
+		}
+		return err == nil
+	}, 20*time.Second, 10*time.Millisecond)
 	require.Eventually(t, func() bool { // the server frees the key although the handler never returns
 		unit, held, err := st.Begin(t.Context(), claim)
 		return err == nil && held == nil && unit.Rollback(t.Context()) == nil
