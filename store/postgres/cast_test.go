@@ -86,6 +86,25 @@ func (c cast) Overview(ctx context.Context) (store.Overview, error) {
 	return c.reader.Overview(ctx)
 }
 
+// So do its webhooks.
+func (c cast) Standings(ctx context.Context, claims []dedup.ClaimID) ([]store.Standing, error) {
+	if _, err := c.Store.Standings(ctx, claims); err != nil {
+		return nil, err
+	}
+	return c.reader.Standings(ctx, claims)
+}
+
+// And its sagas, before they pass over a step that is partly done.
+func (c cast) SagaLog(ctx context.Context, id dedup.ClaimID, limit int) ([]store.SagaEntry, error) {
+	if _, err := c.Store.SagaLog(ctx, id, limit); err != nil {
+		return nil, err
+	}
+	return c.reader.SagaLog(ctx, id, limit)
+}
+
+func (c cast) Forecast(ctx context.Context, letters []store.StoredLetter) ([]store.Forecast, error) {
+	return c.reader.Forecast(ctx, letters)
+}
 func (c cast) BusiestScopes(ctx context.Context, limit int) ([]store.BusyScope, error) {
 	return c.reader.BusiestScopes(ctx, limit)
 }
@@ -94,9 +113,6 @@ func (c cast) Resolutions(ctx context.Context, limit int) ([]store.ResolvedEntry
 }
 func (c cast) ListSagas(ctx context.Context, name string, which store.SagaSet, skip, limit int) ([]store.Saga, error) {
 	return c.reader.ListSagas(ctx, name, which, skip, limit)
-}
-func (c cast) SagaLog(ctx context.Context, id dedup.ClaimID, limit int) ([]store.SagaEntry, error) {
-	return c.reader.SagaLog(ctx, id, limit)
 }
 func (c cast) SagaRules(ctx context.Context, name string, definition int) ([]byte, error) {
 	return c.reader.SagaRules(ctx, name, definition)

@@ -61,7 +61,7 @@ func newRepairStatements(in func(string) string) repairStatements {
 	ready := repairStatements{
 		distrust: in(distrustClaims), patience: RepairPatience, standing: in(letterStands), noteForget: in(noteForget),
 		letters: in(findLetters), letter: in(findLetter), letterOf: in(claimOfLetter), drop: in(dropLetter), log: in(listRepairs),
-		forecast: in(forecastLetters), claims: in(findClaims), trail: in(listTrail()), ofConsumer: in(ofConsumer), reveal: in(noteReveal),
+		forecast: in(forecastLetters), claims: in(findClaims()), trail: in(listTrail()), ofConsumer: in(ofConsumer), reveal: in(noteReveal),
 	}
 	for day := range ready.day {
 		of := func(text string) string {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
@@ -27,14 +28,27 @@ JOIN oncebox.consumer ON consumer.id = letter.consumer
 WHERE letter.id = ANY ($1::uuid[])`
 
 // findClaims is findClaim for many, each in the table of its day ($2) and beside the ring. Which tables are read
-// for a claim is decided before any is, since day is a constant of each.
-const findClaims = `
+// for a claim is decided before any is, since day is a constant of each. It spells out the view claims, which a service may
+// not read: webhooks look up their events with it.
+func findClaims() string {
+	var ring strings.Builder
+	for day := range db.RingDays {
+		fmt.Fprintf(&ring, `
+    UNION ALL SELECT claim_id, consumer, at, failed, %[1]d FROM oncebox.inbox_day_%[1]d`, day)
+	}
+	return `
 SELECT asked.id, (SELECT name FROM oncebox.consumer WHERE id = claim.consumer), claim.at, claim.failed, claim.day IS NOT NULL,
        EXISTS (SELECT FROM oncebox.inbox_attempt WHERE claim_id = asked.id AND class = 'forestalled' OFFSET 0)
 FROM unnest($1::uuid[], $2::integer[]) AS asked (id, day)
 CROSS JOIN LATERAL (
-  SELECT consumer, at, failed, day FROM oncebox.claims WHERE claim_id = asked.id AND (day IS NULL OR day = asked.day) OFFSET 0
+  SELECT consumer, at, failed, day
+  FROM (
+    SELECT claim_id, consumer, at, failed, NULL::integer AS day FROM oncebox.inbox` + ring.String() + `
+  ) AS claims
+  WHERE claim_id = asked.id AND (day IS NULL OR day = asked.day)
+  OFFSET 0
 ) AS claim`
+}
 
 // Forecast predicts what redriving each letter would do; see [store.Forecasting]. On pgx it takes one round trip.
 func (s *Store) Forecast(ctx context.Context, letters []store.StoredLetter) ([]store.Forecast, error) {
