@@ -51,6 +51,13 @@ func (p *payments) lease(id dedup.ClaimID) {
 	p.locked(func() { p.leases, p.mostLeases, p.leased[id] = p.leases+1, max(p.mostLeases, p.leases+1), time.Now() })
 }
 
+// held returns how many messages were ever leased, and how many are now.
+func (p *payments) held() (ever, now int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.leased), p.leases
+}
+
 func (p *payments) Take(ctx context.Context, claim store.RecordClaim) (store.RecordLease, *store.HeldRecord, error) {
 	time.Sleep(p.claimTakes())
 	lease, held, err := p.Store.Take(ctx, claim)
@@ -176,7 +183,8 @@ func TestLanes_ReleaseWhatTheyHaveClaimedAheadWhenCallsHang(t *testing.T) {
 			handler := p.guard(t, hangsFrom(40, time.Now().Add(2*time.Second)))
 			stop := r.start(t, logOf(100, 50), handler)
 			pass(time.Second)
-			require.Equal(t, [2]int{40 + 8 + 2, 8}, [2]int{len(p.leased), p.leases}, "claimed, and still leased")
+			ever, now := p.held()
+			require.Equal(t, [2]int{40 + 8 + 2, 8}, [2]int{ever, now}, "claimed, and still leased")
 			if restart {
 				stop()
 				r.start(t, logOf(100, 50), handler)
@@ -196,7 +204,8 @@ func TestLanes_ParkNothingThatTheyHaveClaimedAheadIfItsReleaseFailsForAWhile(t *
 			p.releaseError, p.releasesFrom = err, time.Now().Add(25*time.Second)
 			r.start(t, logOf(100, 50), p.guard(t, hangsFrom(40, time.Now().Add(2*time.Second))))
 			pass(time.Second)
-			require.Equal(t, 8+2, p.leases)
+			_, now := p.held()
+			require.Equal(t, 8+2, now)
 			pass(time.Minute)
 			p.requirePaid(t, 100, 50)
 		})
