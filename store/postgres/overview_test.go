@@ -65,8 +65,11 @@ func TestOverview_EstimatesTablesAndCountsUpToALimit(t *testing.T) {
 			SELECT gen_random_uuid(), 1, id, 'permanent', '', '', '', '{}', '' FROM `+table(db, "consumer")+`, generate_series(1, $1)`, count)
 		require.NoError(t, err)
 	}
+	// An ANALYZE during an INSERT would count its pages, and not yet its rows.
+	_, err := db.Pool.Exec(t.Context(), `ALTER TABLE `+table(db, "dead_letter")+` SET (autovacuum_enabled = false)`)
+	require.NoError(t, err)
 	letters(store.MaxCount + 5000)
-	_, err := db.Pool.Exec(t.Context(), `ANALYZE `+table(db, "dead_letter"))
+	_, err = db.Pool.Exec(t.Context(), `ANALYZE `+table(db, "dead_letter"))
 	require.NoError(t, err)
 	letters(store.MaxCount + 5000) // the table has grown since
 
