@@ -12,7 +12,9 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
 
 	"github.com/oncebox/oncebox/consumer/internal/routercheck"
+	"github.com/oncebox/oncebox/consumer/internal/wiring"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
 )
 
 // ErrSeveralHandlers means that a [Consumer] is on several handlers of a router, as after
@@ -218,8 +220,8 @@ type ChainConfig struct {
 	// Outer is the outermost middleware, such as metrics. It must not retry or hide errors.
 	Outer []message.HandlerMiddleware
 	// PoisonQueue is Watermill's middleware that publishes failed messages. It is rarely needed, because
-	// they are stored as dead letters. Give it a filter that excludes context.Canceled, or a shutdown sends
-	// healthy messages to the poison queue.
+	// they are stored as dead letters. It gets no message that is nacked for a shutdown, a busy claim, a lost lease or
+	// a store that is unavailable or flooded.
 	PoisonQueue message.HandlerMiddleware
 	// Retry retries a failed message in the process, with ResetContextOnRetry enabled. Each run has its own
 	// transaction and counts as an attempt. An error marked with dedup.RetryAfter is not retried here: the
@@ -269,7 +271,7 @@ func Chain(c Protector, config ChainConfig) ([]message.HandlerMiddleware, error)
 	}
 	chain := append([]message.HandlerMiddleware(nil), config.Outer...)
 	if config.PoisonQueue != nil {
-		chain = append(chain, config.PoisonQueue)
+		chain = append(chain, wiring.Sparing(config.PoisonQueue, blameless))
 	}
 	if config.Retry != nil {
 		retry := *config.Retry
@@ -288,6 +290,12 @@ func Chain(c Protector, config ChainConfig) ([]message.HandlerMiddleware, error)
 		chain = append(chain, middleware.Timeout(config.Timeout))
 	}
 	return append(chain, recoverer, watch), nil
+}
+
+// blameless reports whether err says nothing against its message.
+func blameless(err error) bool {
+	return errors.Is(err, context.Canceled) || errors.Is(err, ErrBusy) || errors.Is(err, dedup.ErrLeaseLost) ||
+		errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrFlooded)
 }
 
 // recoverer converts a handler's panic to an error. Watermill's Recoverer prints the whole value, which may

@@ -1,7 +1,9 @@
 package consumer_test
 
 import (
+	"context"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -141,6 +143,28 @@ func TestChain_RetryHasATransactionForEachRun(t *testing.T) {
 	require.Equal(t, 3, runs)
 	b.effects("1")
 	require.Empty(t, b.letters())
+}
+
+func TestChain_ThePoisonQueueGetsNoHealthyMessage(t *testing.T) {
+	t.Parallel()
+	for _, failure := range []error{nil, errTax, context.Canceled, consumer.ErrBusy, dedup.ErrLeaseLost, store.ErrUnavailable, store.ErrFlooded} {
+		b, poisoned := setupLeased(t, func(c *consumer.LeasedConfig) { c.StoreRetries = -1 }), false
+		poison, err := middleware.PoisonQueueWithFilter(gochannel.NewGoChannel(gochannel.Config{}, watermill.NopLogger{}), "poison",
+			func(error) bool { poisoned = true; return true })
+		require.NoError(t, err)
+		chain, err := consumer.Chain(b.Leased, consumer.ChainConfig{PoisonQueue: poison})
+		require.NoError(t, err)
+		handler := b.chargeThen(failure)
+		for _, outer := range slices.Backward(chain) {
+			handler = outer(handler)
+		}
+		_, err = handler(order("1"))
+		require.Equal(t, errors.Is(failure, errTax), poisoned, failure)
+		if poisoned {
+			failure = nil
+		}
+		require.ErrorIs(t, err, failure)
+	}
 }
 
 func TestChain_WrongConfigIsNamed(t *testing.T) {

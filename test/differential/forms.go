@@ -62,7 +62,7 @@ var marshaler = cqrs.JSONMarshaler{GenerateName: cqrs.StructName}
 var forms = []*option{
 	formed("middleware", 34, 0, 0, form{routes: billing, add: addMiddleware}),
 	formed("chain", 14, 0, 0, form{routes: billing, add: func(s *service) error {
-		chain, err := consumer.Chain(s.consumer("billing"), consumer.ChainConfig{CorrelationID: true, Timeout: patience})
+		chain, err := consumer.Chain(s.consumer("billing"), consumer.ChainConfig{PoisonQueue: idlePoisonQueue(), CorrelationID: true, Timeout: patience})
 		s.addHandler("billing", s.handler("billing")).AddMiddleware(slices.Concat(chain, s.inside)...)
 		return err
 	}}),

@@ -141,11 +141,7 @@ var options = []*option{
 	{part: part{name: "instant-ack", has: acksEarly | readsMessages}, percent: 2, wire: func(w *wiring) {
 		w.outside, w.mayFail = append(w.outside, middleware.InstantAck), true
 	}},
-	{part: part{name: "poison-queue", has: isOutside}, percent: 4, wire: func(w *wiring) {
-		// It takes no message, since it would take them at their first error.
-		poison, _ := middleware.PoisonQueueWithFilter(nowhere{}, "poison", func(error) bool { return false })
-		w.outside = append(w.outside, poison)
-	}},
+	{part: part{name: "poison-queue", has: isOutside}, percent: 4, wire: outside(idlePoisonQueue())},
 	{part: part{name: "retry", has: isOutside}, percent: 10, wire: outside(middleware.Retry{MaxRetries: 1, InitialInterval: time.Millisecond, ResetContextOnRetry: true}.Middleware)},
 	{part: part{name: "recoverer-outside", has: isOutside}, percent: 15, wire: outside(middleware.Recoverer)},
 	{part: part{name: "correlation-outside", has: isOutside}, percent: 8, wire: outside(middleware.CorrelationID)},
@@ -273,4 +269,10 @@ func closed(done <-chan struct{}) bool {
 	default:
 		return false
 	}
+}
+
+// idlePoisonQueue takes no message, since it would take them at their first error.
+func idlePoisonQueue() message.HandlerMiddleware {
+	poison, _ := middleware.PoisonQueueWithFilter(nowhere{}, "poison", func(error) bool { return false }) // it has a topic
+	return poison
 }

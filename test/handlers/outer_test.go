@@ -29,10 +29,12 @@ func TestBatch_IsMadeOnlyIfNothingOutsideNeedsItsMessages(t *testing.T) {
 	require.NoError(t, err)
 	for name, way := range map[string]struct {
 		outer    []message.HandlerMiddleware
+		chained  bool
 		promised bool
 		named    string // in the log; empty if there are batches
 	}{
-		"nothing": {},
+		"nothing":                  {},
+		"Chain, with poison queue": {chained: true},
 		"Watermill's harmless middleware": {outer: []message.HandlerMiddleware{
 			middleware.Recoverer, poison, middleware.Retry{}.Middleware, middleware.CorrelationID, middleware.Timeout(time.Hour),
 		}},
@@ -44,9 +46,14 @@ func TestBatch_IsMadeOnlyIfNothingOutsideNeedsItsMessages(t *testing.T) {
 			b := newBed(t)
 			b.publish("o1", "o2", "o3", "o4")
 			c := b.consumer(b.store(), "billing", func(c *consumer.Config) { c.OuterCodePassesThrough = way.promised })
+			chain, err := consumer.Chain(c, consumer.ChainConfig{PoisonQueue: poison, Retry: &middleware.Retry{}})
+			require.NoError(t, err)
+			if !way.chained {
+				chain = []message.HandlerMiddleware{c.Middleware}
+			}
 			b.route(100, func(router *message.Router, sub message.Subscriber) {
 				router.AddMiddleware(way.outer...)
-				router.AddConsumerHandler("billing", "orders", sub, func(msg *message.Message) error { return billEach(msg.Context(), msg) }).AddMiddleware(c.Middleware)
+				router.AddConsumerHandler("billing", "orders", sub, func(msg *message.Message) error { return billEach(msg.Context(), msg) }).AddMiddleware(chain...)
 			})
 			require.Equal(t, "o1 o2 o3 o4", b.invoices())
 			require.Equal(t, way.named == "", b.shared(), "%v", b)

@@ -1,8 +1,8 @@
 // Package wiring finds out what stands between a subscriber and its consumer.
 //
 // A batch crosses the router as one empty message, so nothing on that way may care about a message's content. That is
-// known only if every caller on the stack is code of Watermill that is listed here. Anything else is named in the
-// answer, and so is a stack that is not understood: it costs speed, never an effect.
+// known only if every caller on the stack is code of Watermill that is listed here, or [Sparing]. Anything else is named
+// in the answer, and so is a stack that is not understood: it costs speed, never an effect.
 package wiring
 
 import (
@@ -40,11 +40,16 @@ func Of(ctx context.Context) *Subscription {
 
 // watermill is the folder of Watermill's source, as stacks name it. Files identify its code better than functions,
 // which the compiler renames when it inlines them.
-var watermill = func() string {
-	known := runtime.FuncForPC(reflect.ValueOf(message.NewRouter).Pointer())
+var watermill = path.Dir(path.Dir(fileOf(message.NewRouter))) + "/"
+
+// sparing is the file of the middleware that Chain puts around a poison queue.
+var sparing = fileOf(Sparing)
+
+func fileOf(function any) string {
+	known := runtime.FuncForPC(reflect.ValueOf(function).Pointer())
 	file, _ := known.FileLine(known.Entry())
-	return path.Dir(path.Dir(file)) + "/"
-}()
+	return file
+}
 
 const (
 	router    = "message/router.go"
@@ -91,7 +96,7 @@ func AfterRouter(skip int) string {
 		switch {
 		case isWatermill && strings.HasSuffix(frame.Function, ".(*handler).handleMessage"):
 			return ""
-		case isWatermill && slices.Contains(harmless, file):
+		case isWatermill && slices.Contains(harmless, file), frame.File == sparing:
 		case strings.HasPrefix(frame.Function, "github.com/cenkalti/backoff/"): // on behalf of its caller, such as Retry
 		default:
 			return frame.Function
