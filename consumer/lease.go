@@ -104,11 +104,11 @@ func (e *effort) endCall(succeeded bool) {
 	}
 }
 
-// crowdedError is an [ErrBusy] that names its cause.
+// crowdedError is an [ErrBusy] that names its cause. It is a cancellation too, which the filters of poison queues let pass.
 type crowdedError struct{}
 
-func (crowdedError) Error() string { return "as many calls are under way as Concurrency allows" }
-func (crowdedError) Unwrap() error { return ErrBusy }
+func (crowdedError) Error() string   { return "as many calls are under way as Concurrency allows" }
+func (crowdedError) Unwrap() []error { return []error{ErrBusy, context.Canceled} }
 
 // comeAgain ends an effort for whose call there is no room. o is nil, or the lease of a new record. Its release
 // is tried for as long as it lasts: once it has run out, nothing says that the handler has not begun.
@@ -162,7 +162,7 @@ type settlementKey struct{}
 // Settle registers write to run in the transaction that records a leased handler's success. The context of
 // write carries that transaction, so its database writes and outbox messages commit atomically with the
 // record. Writes run in registration order after the handler returns nil, and again if the transaction is
-// retried. In a [Reconciler] they commit with the finding.
+// retried. They get as long as the handler, and at least 10 s. In a [Reconciler] they commit with the finding.
 //
 // On a store without transactions ([store.NoTransactions]) it logs the cause, and returns an error that wraps
 // [errors.ErrUnsupported]. If the handler then fails and may have had an effect, [SafeToRepeat] parks the intent
@@ -243,14 +243,27 @@ func (l *Leased) kept(ctx context.Context, answer store.Answer, claim dedup.Clai
 
 // settle makes the record terminal.
 func (l *Leased) settle(ctx context.Context, o *owned, ending store.Ending, write func(ctx context.Context) error) error {
-	return l.persist(ctx, o, math.MaxInt, func(ctx context.Context) error {
-		err := l.settleRecord(l.enter(ctx, o.of, committing), o.lease, ending, write)
+	return l.persist(ctx, o, math.MaxInt, func(recording context.Context) error {
+		if write != nil && l.config.HandlerTimeout > settleTimeout {
+			var done func()
+			recording, done = l.prolong(ctx, recording)
+			defer done()
+		}
+		err := l.settleRecord(l.enter(recording, o.of, committing), o.lease, ending, write)
 		l.leave(o.of, err)
 		return err
 	}, func(ctx context.Context) bool {
 		held, err := l.store.Find(ctx, o.lease.ClaimID, "")
 		return err == nil && held != nil && held.Record.Status.Terminal() && held.Record.LockVersion == o.lease.LockVersion
 	})
+}
+
+// prolong gives the program's own writes as long as a handler has. They may wait for a lock, and giving up would leave
+// a success as an unknown outcome. Once ctx is done, they end with recording.
+func (l *Leased) prolong(ctx, recording context.Context) (prolonged context.Context, done func()) {
+	prolonged, cancel := context.WithTimeout(context.WithoutCancel(recording), l.config.HandlerTimeout)
+	stop := context.AfterFunc(ctx, func() { context.AfterFunc(recording, cancel) })
+	return prolonged, func() { stop(); cancel() }
 }
 
 // release releases the lease. A repeatable release is retried longer: if the lease just expires, nothing

@@ -202,6 +202,47 @@ func TestLeased_AShutdownEndsTheConflictsOfASettlement(t *testing.T) {
 	})
 }
 
+func TestLeased_WritesOfASettlementWaitForALockAsLongAsAHandlerWould(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		lockedFor, stopAfter, takes time.Duration
+		settles                     bool
+	}{
+		"it is freed":          {50 * time.Second, time.Hour, 50 * time.Second, true},
+		"it stays":             {time.Hour, time.Hour, time.Minute, false},
+		"an early shutdown":    {time.Hour, time.Second, 10 * time.Second, false},
+		"a late shutdown":      {time.Hour, 20 * time.Second, 20 * time.Second, false},
+		"freed after the stop": {9 * time.Second, time.Second, 9 * time.Second, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				b, msg, began := setupLeased(t, nil), order("1"), time.Now()
+				running, stop := context.WithCancel(t.Context())
+				defer time.AfterFunc(c.stopAfter, stop).Stop()
+				msg.SetContext(running)
+				_, err := b.Middleware(func(msg *message.Message) ([]*message.Message, error) {
+					_, err := b.charge(msg)
+					return nil, errors.Join(err, consumer.Settle(msg.Context(), func(ctx context.Context) error {
+						waiting, freed := context.WithTimeout(ctx, c.lockedFor)
+						defer freed()
+						<-waiting.Done()
+						return ctx.Err()
+					}))
+				})(msg)
+				require.Equal(t, c.settles, err == nil, err)
+				require.Equal(t, c.takes, time.Since(began).Round(time.Second))
+				if b.acked("1", b.charge); c.settles {
+					b.charged(1, "1")
+				} else {
+					b.charged(1)
+					b.dead(dedup.ClassIndeterminate)
+				}
+			})
+		})
+	}
+}
+
 func TestLeased_FindsItsSettlementWhenTheAnswerWasLost(t *testing.T) {
 	t.Parallel()
 	b := setupLeased(t, nil)

@@ -2,6 +2,7 @@ package subscription_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -11,7 +12,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
+	"github.com/ThreeDotsLabs/watermill/pubsub/gochannel"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
@@ -194,6 +198,19 @@ func TestLanes_ReleaseWhatTheyHaveClaimedAheadWhenCallsHang(t *testing.T) {
 			require.Equal(t, [3]int{8, 0, 100}, [3]int{p.mostCalls, p.failed, p.fresh})
 		})
 	}
+}
+
+func TestLanes_PoisonNothingThatTheyHaveClaimedAhead(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		poison, err := middleware.PoisonQueueWithFilter(gochannel.NewGoChannel(gochannel.Config{}, watermill.NopLogger{}), "poison",
+			func(err error) bool { return !errors.Is(err, context.Canceled) })
+		require.NoError(t, err)
+		p, r := newPayments(10*time.Millisecond), &reader{concurrency: 8, window: 100}
+		r.start(t, logOf(100, 50), poison(p.guard(t, hangsFrom(40, time.Now().Add(2*time.Second)))))
+		pass(time.Minute)
+		p.requirePaid(t, 100, 50)
+	})
 }
 
 func TestLanes_ParkNothingThatTheyHaveClaimedAheadIfItsReleaseFailsForAWhile(t *testing.T) {
