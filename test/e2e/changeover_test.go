@@ -132,10 +132,10 @@ func (q *queue) start(release, hold string) *process {
 	one := &process{exec.Command(os.Args[0], "-test.run=^"+q.t.Name()+"$"), make(chan struct{})}
 	directory := q.t.TempDir()
 	one.Env = append(os.Environ(), postVariable+"="+string(told), "TMPDIR="+directory, embedpg.DSNVariable+"="+q.tables)
-	if release == before { // some adapters have races when they end
-		one.Env = append(one.Env, "GORACE=log_path="+filepath.Join(directory, "races"))
-	}
 	one.Stderr = os.Stderr
+	if release == before { // some adapters race or panic when they end, which must not pass for this process's doing
+		one.Env, one.Stderr = append(one.Env, "GORACE=log_path="+filepath.Join(directory, "races")), q.t.Output()
+	}
 	said, err := one.StdoutPipe()
 	require.NoError(q.t, err)
 	require.NoError(q.t, one.Start())
