@@ -244,9 +244,14 @@ func TestKafkaSinks_ARelayWhosePasswordIsWrongForAWhileTellsOneOutageAndParksNot
 		t.Cleanup(to.(interface{ Close() }).Close)
 		st, told, before := memory.New(), &told{counts: make(map[outbox.EventKind]int)}, k.count("orders")
 		var published atomic.Int64
+		var out atomic.Bool
 		relay, err := outbox.NewRelay(st, to, outbox.RelayConfig{RetryMax: time.Second, MaxAttempts: 1, OnEvent: func(ctx context.Context, event outbox.Event) {
-			if told.note(ctx, event); event.Kind == outbox.EventPublished {
+			switch told.note(ctx, event); event.Kind {
+			case outbox.EventPublished:
 				published.Add(int64(event.Count))
+			case outbox.EventOutage, outbox.EventRecovered:
+				out.Store(event.Kind == outbox.EventOutage)
+			default:
 			}
 		}})
 		require.NoError(t, err)
@@ -264,12 +269,10 @@ func TestKafkaSinks_ARelayWhosePasswordIsWrongForAWhileTellsOneOutageAndParksNot
 			require.NoError(t, unit.Commit(t.Context()))
 		}
 		send(1)
-		outages := 0 // of a broker that is slow at first
-		require.Eventually(t, func() bool {
-			through := published.Load() >= 100
-			outages = told.count(outbox.EventOutage)
-			return through && outages == told.count(outbox.EventRecovered)
-		}, patience, 20*time.Millisecond)
+		// A broker that is slow at first causes outages, its own and the topic's. One recovery ends them all.
+		require.Eventually(t, func() bool { return published.Load() >= 100 }, patience, 20*time.Millisecond)
+		require.Eventually(t, func() bool { return !out.Load() }, patience, 20*time.Millisecond, "no recovery is told")
+		outages, recoveries := told.count(outbox.EventOutage), told.count(outbox.EventRecovered)
 		// A timeout of a broker that accepts the login is an outage of the topic, which parks. A slow start can
 		// cause one, and so can a password that is corrected in mid-page.
 		parked := told.count(outbox.EventParked)
@@ -278,7 +281,7 @@ func TestKafkaSinks_ARelayWhosePasswordIsWrongForAWhileTellsOneOutageAndParksNot
 		require.Eventually(t, func() bool { return told.count(outbox.EventOutage) > outages }, patience, 20*time.Millisecond)
 		tried := k.cables.count()
 		require.Eventually(t, func() bool { return k.cables.count() > tried+8 }, patience, 20*time.Millisecond, "the relay does not try again")
-		require.Equal(t, outages, told.count(outbox.EventRecovered), "nothing gets through")
+		require.Equal(t, recoveries, told.count(outbox.EventRecovered), "nothing gets through")
 		require.Equal(t, outages+1, told.count(outbox.EventOutage))
 		require.Equal(t, parked, told.count(outbox.EventParked), "a refused login parks nothing")
 		k.password("right")
