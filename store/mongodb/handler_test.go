@@ -138,9 +138,18 @@ func TestHandler_AQueryThatOutlastsItsTimeoutIsCounted(t *testing.T) {
 	b := replicaSet.bed(t)
 	_, err := b.db.Collection("slow").InsertOne(t.Context(), bson.M{})
 	require.NoError(t, err)
-	require.Contains(t, b.buries(consumer.Config{HandlerTimeout: 200 * time.Millisecond}, func(ctx context.Context) error {
+	deliver := b.deliverer(consumer.Config{HandlerTimeout: 200 * time.Millisecond}, func(ctx context.Context) error {
 		return b.db.Collection("slow").FindOne(ctx, bson.M{"$where": "sleep(60000) || true"}).Err()
-	}), "timeout")
+	})
+	require.Error(t, deliver("1"))
+	require.Error(t, deliver("1"))
+	// A busy server takes more than three: a delivery that times out before it has a connection is not counted, and
+	// none is buried while the server still holds the claim of the last one.
+	require.Eventually(t, func() bool { return deliver("1") == nil }, 40*time.Second, time.Millisecond)
+	letters, err := b.Letters(t.Context(), billing.Name, 10)
+	require.NoError(t, err)
+	require.Len(t, letters, 1)
+	require.Contains(t, letters[0].Reason, "timeout")
 }
 
 func TestHandler_WithoutAGuardItsOwnSessionIsStillTold(t *testing.T) {
