@@ -31,6 +31,8 @@ type bucket struct {
 	unsureAt int64
 	// dirty means that the last transaction has to be aborted before the next begins.
 	dirty bool
+	// committing means that its commit has had no answer, and has to be sent again first.
+	committing bool
 }
 
 func newBucket(config Config, from outbox.Takeover) (*bucket, error) {
@@ -196,14 +198,20 @@ func (b *bucket) run(ctx context.Context, records []kgo.Record) ([]error, error)
 		b.forget(records, answers)
 		return answers, nil
 	}
-	// A cancelled call would leave it open what became of the transaction.
-	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), b.config.PublishTimeout)
-	defer cancel()
-	if err := b.client.EndTransaction(ending, kgo.TryCommit); err != nil {
+	if err := b.sendCommit(ctx); err != nil {
 		return nil, b.over(err)
 	}
 	b.dirty = false
 	return answers, nil
+}
+
+// sendCommit outlives ctx: a cancelled call would leave it open what became of the transaction.
+func (b *bucket) sendCommit(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), b.config.PublishTimeout)
+	defer cancel()
+	err := b.client.EndTransaction(ctx, kgo.TryCommit)
+	b.committing = err != nil && !oneOf(err, notCommitted)
+	return err
 }
 
 // gone returns the outage error for a request whose context has ended.
@@ -211,8 +219,7 @@ func gone(ctx context.Context) error {
 	return fmt.Errorf("%w: no answer: %w", outbox.ErrOutage, context.Cause(ctx))
 }
 
-// abort ends a transaction without publishing. It also works after the answer to a commit was lost: the
-// broker aborts the open transaction, if there is one.
+// abort ends the open transaction, if there is one, without publishing.
 func (b *bucket) abort() error {
 	ctx, cancel := context.WithTimeout(context.Background(), b.config.PublishTimeout)
 	defer cancel()

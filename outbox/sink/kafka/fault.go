@@ -32,9 +32,14 @@ var (
 	// ofOwner are failures that end a transactional producer: another one has its transactional id,
 	// or the broker does not know it any more.
 	ofOwner = []error{kerr.ProducerFenced, kerr.InvalidProducerEpoch, kerr.InvalidProducerIDMapping}
+	// notCommitted are failures of a commit after which the transaction has to be aborted.
+	notCommitted = []error{kerr.OperationNotAttempted, kerr.TransactionAbortable}
 	// unanswered are the client's errors for a record that timed out, whatever it was waiting for.
 	unanswered = []error{context.DeadlineExceeded, kgo.ErrRecordTimeout, kgo.ErrRecordRetries, kgo.ErrAborting}
 )
+
+// longestTopic is Kafka's limit for the name of a topic, in bytes.
+const longestTopic = 249
 
 // badChoice begins the client's error for a partitioner that names a partition which the topic does not have.
 const badChoice = "invalid record partitioning choice"
@@ -52,7 +57,7 @@ func classify(err error, topic string) error {
 	switch {
 	case err == nil:
 		return nil
-	case oneOf(err, ofMessage), topic == "": // the client refuses a record without a topic, by an error without a name
+	case oneOf(err, ofMessage), topic == "", len(topic) > longestTopic: // the client refuses such topics by errors without a name
 		return dedup.Permanent(err)
 	case errors.Is(err, kerr.CorruptMessage): // in transit, or permanent: old brokers return it for a missing key
 		return err

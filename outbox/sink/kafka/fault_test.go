@@ -3,6 +3,7 @@ package kafka_test
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -53,9 +54,10 @@ func TestSinks_AMissingTopicWaitsAndAnImpossibleOneIsGivenUp(t *testing.T) {
 	c := open(t)
 	for name, to := range c.sinks() {
 		missing, numbered := c.prefix+"missing-"+name[:2], &pages{origin: c.prefix}
-		results := to.Publish(t.Context(), numbered.of(missing, "no topic!"))
+		results := to.Publish(t.Context(), numbered.of(missing, "no topic!", strings.Repeat("t", 250)))
 		require.ErrorIs(t, results[0], outbox.ErrTopicOutage)
 		require.Equal(t, dedup.ClassPermanent, dedup.ClassOf(results[1]), "%v", results[1])
+		require.Equal(t, dedup.ClassPermanent, dedup.ClassOf(results[2]), "%v", results[2])
 		c.make(missing, nil)
 		page := numbered.of(missing)
 		c.eventually(func() error { return to.Publish(t.Context(), page)[0] })

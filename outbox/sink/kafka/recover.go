@@ -20,6 +20,14 @@ const (
 
 // recover ends any open transaction of this or an earlier producer of the bucket, and finds out what is published.
 func (b *bucket) recover(ctx context.Context) error {
+	if b.committing { // the client refuses to abort what may be committed (franz-go, EndTransaction)
+		if err := ping(ctx, b.client); err != nil {
+			return err
+		}
+		if err := b.sendCommit(ctx); b.committing {
+			return b.over(err)
+		}
+	}
 	if b.dirty {
 		if err := b.abort(); err != nil {
 			return err
