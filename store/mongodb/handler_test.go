@@ -138,8 +138,13 @@ func TestHandler_AQueryThatOutlastsItsTimeoutIsCounted(t *testing.T) {
 	b := replicaSet.bed(t)
 	_, err := b.db.Collection("slow").InsertOne(t.Context(), bson.M{})
 	require.NoError(t, err)
+	outlasted := 0 // queries that the server has had
 	deliver := b.deliverer(consumer.Config{HandlerTimeout: 200 * time.Millisecond}, func(ctx context.Context) error {
-		return b.db.Collection("slow").FindOne(ctx, bson.M{"$where": "sleep(60000) || true"}).Err()
+		err := b.db.Collection("slow").FindOne(ctx, bson.M{"$where": "sleep(60000) || true"}).Err()
+		if said := fmt.Sprint(err); strings.Contains(said, "MaxTimeMSExpired") || strings.Contains(said, "waiting for server response") {
+			outlasted++
+		}
+		return err
 	})
 	require.Error(t, deliver("1"))
 	require.Error(t, deliver("1"))
@@ -150,6 +155,9 @@ func TestHandler_AQueryThatOutlastsItsTimeoutIsCounted(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, letters, 1)
 	require.Contains(t, letters[0].Reason, "timeout")
+	require.Positive(t, outlasted)
+	require.GreaterOrEqual(t, letters[0].Attempts, max(3, outlasted), "each of them is counted")
+	require.Empty(t, b.books())
 }
 
 func TestHandler_WithoutAGuardItsOwnSessionIsStillTold(t *testing.T) {
