@@ -68,6 +68,25 @@ func (db *DB) inUse() bool {
 	return false
 }
 
+// keptIdle is how many connections a pool of a [Stock] keeps between subtests. A test binary has dozens of such pools,
+// which would use up the server's connections if each stayed as large as its busiest subtest has made it.
+const keptIdle = 2
+
+// trim closes the idle connections of each pool, except for keptIdle.
+func (db *DB) trim() {
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	for _, pool := range db.pools {
+		for i, conn := range pool.AcquireAllIdle(context.Background()) {
+			if i < keptIdle {
+				conn.Release()
+			} else {
+				_ = conn.Hijack().Close(context.Background()) // the socket is closed in any case
+			}
+		}
+	}
+}
+
 func newDB(t testing.TB, schema, dsn string) *DB {
 	t.Helper()
 	pool := openPool(t, dsn, func(*pgxpool.Config) {})

@@ -58,6 +58,21 @@ func TestStock_SubtestsFindADatabaseAsItWasWhenItWasNew(t *testing.T) {
 	}
 }
 
+func TestStock_KeepsFewConnectionsOfABusySubtest(t *testing.T) {
+	t.Parallel()
+	stock := pgtest.NewStock(t, func(testing.TB, *pgtest.DB) {})
+	var db *pgtest.DB
+	t.Run("", func(t *testing.T) {
+		db = stock.Take(t)
+		for range 8 {
+			conn, err := db.Pool.Acquire(t.Context())
+			require.NoError(t, err)
+			t.Cleanup(conn.Release)
+		}
+	})
+	require.EqualValues(t, 2, db.Pool.Stat().TotalConns())
+}
+
 // stateOf is all that a test can find in a database.
 func stateOf(t *testing.T, db *pgtest.DB) (state string) {
 	t.Helper()

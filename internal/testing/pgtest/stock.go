@@ -2,6 +2,7 @@ package pgtest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"sync"
 	"testing"
@@ -33,8 +34,10 @@ func (s *Stock) Take(t testing.TB) *DB {
 	t.Helper()
 	one := s.take()
 	if one == nil {
-		db := Migrated(s.t)
-		s.prepare(s.t, db)
+		owner := &lender{TB: s.t}
+		defer owner.lendTo(t)()
+		db := Migrated(owner)
+		s.prepare(owner, db)
 		conn, err := pgx.Connect(s.t.Context(), db.DSN)
 		require.NoError(t, err)
 		s.t.Cleanup(func() { _ = conn.Close(context.WithoutCancel(s.t.Context())) })
@@ -46,6 +49,7 @@ func (s *Stock) Take(t testing.TB) *DB {
 			return // the subtest may still be writing to it
 		}
 		one.restore(t)
+		one.trim()
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.idle = append(s.idle, one)
@@ -63,6 +67,21 @@ func (s *Stock) take() *lent {
 	s.idle = s.idle[:len(s.idle)-1]
 	return last
 }
+
+// lender is the test that owns a database. While that is made, a failure ends the subtest that waits for it. Ending the
+// owner from there would drop the databases of all running subtests.
+type lender struct {
+	testing.TB
+	borrower testing.TB
+}
+
+func (l *lender) lendTo(t testing.TB) (end func()) {
+	l.borrower = t
+	return func() { l.borrower = nil }
+}
+
+func (l *lender) Errorf(format string, args ...any) { cmp.Or(l.borrower, l.TB).Errorf(format, args...) }
+func (l *lender) FailNow()                          { cmp.Or(l.borrower, l.TB).FailNow() }
 
 // lent is a database with a snapshot of its initial state.
 type lent struct {
