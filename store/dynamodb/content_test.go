@@ -175,18 +175,29 @@ func TestStore_KeepsNoAnswerOfAnEarlierGeneration(t *testing.T) {
 
 var newLayout = flag.String("layout", "", "write the items of this release to that file")
 
-// The file is never edited. Redis stores the same values.
+// The files are never edited. Redis stores the same values.
 func TestStore_OpensWhatLayoutOneHasStored(t *testing.T) {
 	t.Parallel()
-	b := open(t, dynamodb.Config{})
+	opensStored(t, "testdata/layout1.json")
+}
+
+func TestStore_OpensWhatLayoutTwoHasStored(t *testing.T) {
+	t.Parallel()
 	if *newLayout != "" {
+		b := open(t, dynamodb.Config{})
 		b.fill("content", "person")
 		b.send(note("a", "waits"))
 		written, err := json.MarshalIndent(b.stored(), "", " ")
 		require.NoError(t, err)
 		require.NoError(t, os.WriteFile(*newLayout, written, 0o600))
 	}
-	written, err := os.ReadFile("testdata/layout1.json")
+	opensStored(t, "testdata/layout2.json")
+}
+
+func opensStored(t *testing.T, file string) {
+	t.Helper()
+	b := open(t, dynamodb.Config{})
+	written, err := os.ReadFile(file)
 	require.NoError(t, err)
 	var all []map[string][]byte
 	require.NoError(t, json.Unmarshal(written, &all))

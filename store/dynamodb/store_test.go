@@ -372,6 +372,69 @@ func (b *bed) own(id string) store.RecordLease {
 	return lease
 }
 
+// overtake loses the answer to the next write of one item, and calls other before the SDK sends that again.
+func (b *bed) overtake(other func()) {
+	var puts atomic.Int64
+	b.t.Cleanup(func() { require.Greater(b.t, puts.Load(), int64(1)) })
+	b.wire.Inject(func(asked dynamotest.Request) dynamotest.Fault {
+		if asked.Operation != "PutItem" {
+			return ""
+		}
+		switch puts.Add(1) {
+		case 1:
+			return dynamotest.Lost
+		case 2:
+			other()
+		}
+		return ""
+	})
+}
+
+func TestStore_AWriteIsMadeOnceIfOthersComeBeforeItIsSentAgain(t *testing.T) {
+	t.Parallel()
+	t.Run("a failure", func(t *testing.T) {
+		t.Parallel()
+		b, claim := open(t, dynamodb.Config{}), claimOf(t, "1")
+		failure := store.Failure{Claim: claim, Class: dedup.ClassTransient, MaxAttempts: 3, Letter: store.DeadLetter{Consumer: billing, ClaimID: claim.ID}}
+		_, err := b.Fail(t.Context(), failure)
+		require.NoError(t, err)
+		b.overtake(func() {
+			for range 8 { // each writes twice
+				unit, _ := b.another().begin("1")
+				require.NoError(t, unit.Rollback(t.Context()))
+			}
+		})
+		settled, err := b.Fail(t.Context(), failure)
+		require.NoError(t, err)
+		require.Equal(t, store.Settlement{Attempts: 2}, settled)
+	})
+	t.Run("the mark of a run", func(t *testing.T) {
+		t.Parallel()
+		b, claims := open(t, dynamodb.Config{}), []dedup.ClaimID{claimOf(t, "1").ID}
+		b.overtake(func() {
+			_, err := b.another().BeginRuns(t.Context(), billing, claims, true)
+			require.NoError(t, err)
+		})
+		deaths, err := b.BeginRuns(t.Context(), billing, claims, true)
+		require.NoError(t, err)
+		require.Equal(t, []int{0}, deaths)
+	})
+	t.Run("the rejection of a call that was unanswered before", func(t *testing.T) {
+		t.Parallel()
+		b, call := open(t, dynamodb.Config{}), provider.Call{Provider: "bank", Step: "charge", Key: "k", Window: time.Hour}
+		lease := b.own("1")
+		for range 2 {
+			_, err := b.OpenCall(t.Context(), lease, call)
+			require.NoError(t, err)
+		}
+		b.overtake(func() { require.NoError(t, b.another().Extend(t.Context(), lease, time.Hour)) })
+		require.NoError(t, b.CloseCall(t.Context(), lease, call, provider.Rejected))
+		calls, err := b.Calls(t.Context(), lease.ClaimID)
+		require.NoError(t, err)
+		require.Equal(t, 1, calls[0].Pending, "the first try may have taken effect")
+	})
+}
+
 func TestRecord_NeverOutgrowsItsItem(t *testing.T) {
 	t.Parallel()
 	b, long := open(t, dynamodb.Config{}), strings.Repeat("x", 255)

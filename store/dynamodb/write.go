@@ -152,7 +152,7 @@ func (t *table) changed(ctx context.Context, changes []items.Change, reasons []t
 				return fmt.Errorf("%w: %w", store.ErrUnknownOutcome, err)
 			}
 		}
-		if found[0].Revision != 0 && found[0].Revision == changes[i].Revision {
+		if changes[i].IsMadeIn(found[0]) {
 			return nil
 		}
 		current = append(current, found...)

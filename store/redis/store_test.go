@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/testing/redisd"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/redis"
@@ -169,6 +170,33 @@ func TestStore_AWriteThatTheClientSendsTwiceIsMadeOnce(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, letters, 1)
 	require.Equal(t, 1, letters[0].Seen)
+}
+
+func TestStore_AWriteIsMadeOnceIfOthersComeBeforeItIsSentAgain(t *testing.T) {
+	t.Parallel()
+	server, config := start(t, ""), redis.Config{Prefix: "shared"}
+	client, loseNext := losingClient(t, server, 3)
+	second, _ := losingClient(t, server, 3)
+	st, other := open(t, client, config), open(t, second, config)
+	lease, call := own(t, st, claimOf(t, "1")), provider.Call{Provider: "bank", Step: "charge", Key: "k", Window: time.Hour}
+	require.NoError(t, st.Extend(t.Context(), lease, time.Hour), "it loads a script")
+	for range 2 {
+		_, err := st.OpenCall(t.Context(), lease, call)
+		require.NoError(t, err)
+	}
+	overtake := func() {
+		for range 16 {
+			require.NoError(t, other.Extend(t.Context(), lease, 24*time.Hour))
+		}
+	}
+	loseNext(func() { loseNext(overtake) })
+	require.NoError(t, st.CloseCall(t.Context(), lease, call, provider.Rejected))
+	calls, err := st.Calls(t.Context(), lease.ClaimID)
+	require.NoError(t, err)
+	require.Equal(t, 1, calls[0].Pending, "the first try may have taken effect")
+	held, err := st.Find(t.Context(), lease.ClaimID, "")
+	require.NoError(t, err)
+	require.WithinDuration(t, held.Now.Add(24*time.Hour), held.Record.LockedUntil, time.Hour, "the later writes stay")
 }
 
 func TestStore_AClaimWhoseAnswerIsLostDoesNotPassForThatOfADeadProcess(t *testing.T) {

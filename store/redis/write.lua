@@ -13,14 +13,23 @@ local now = redis.call('TIME')
 
 local function revision(i) return redis.call('GETRANGE', KEYS[i + 2], 0, 7) end
 
+-- Whether a value has a revision, or has had it. In layout 2, its item begins with a count and the earlier revisions.
+local function hasHad(value, wanted)
+  for k = 1, string.byte(value, 9) == 2 and string.byte(value, 10) or 0 do
+    if string.sub(value, 8 * k + 3, 8 * k + 10) == wanted then return true end
+  end
+  return string.sub(value, 1, 8) == wanted
+end
+
 for i = 1, count do
   local seen = ARGV[3 * i - 2]
   if seen ~= '*' and revision(i) ~= seen then
     for j = 1, count do
       local value = ARGV[3 * j - 1]
-      if ARGV[3 * j - 2] ~= '*' and value ~= '' and revision(j) == string.sub(value, 1, 8) then
+      local current = ARGV[3 * j - 2] ~= '*' and value ~= '' and redis.call('GET', KEYS[j + 2])
+      if current and hasHad(current, string.sub(value, 1, 8)) then
         -- The client has sent it twice. WAIT only covers what its own connection has written, so write it again.
-        redis.call('SET', KEYS[j + 2], value, 'KEEPTTL')
+        redis.call('SET', KEYS[j + 2], current, 'KEEPTTL')
         return now
       end
     end

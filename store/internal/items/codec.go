@@ -14,8 +14,21 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// layout is the first byte of each value.
-const layout = 1
+// The layout is the first byte of each value.
+const (
+	// plainLayout is followed by the fields.
+	plainLayout = 1
+	// pastLayout is for an item that has replaced another. Before the fields come a byte with a count, and that many earlier
+	// revisions of the item, the latest first. Redis's script reads them too.
+	pastLayout = 2
+)
+
+const (
+	// revisionBytes is the size of an earlier revision, which is big-endian.
+	revisionBytes = 8
+	// longestPast is how many an item keeps: so many writes may come between a write and its repetition.
+	longestPast = 16
+)
 
 // codec writes or reads the fields of a value, so that one function lists them for both. Texts keep their bytes.
 //
@@ -25,19 +38,48 @@ type codec struct {
 	reading, broken bool
 }
 
-func encode(fields func(*codec)) []byte {
-	c := codec{bytes: append(make([]byte, 0, 256), layout)}
+func encode(fields func(*codec), past ...int64) []byte {
+	c := codec{bytes: append(make([]byte, 0, 256), plainLayout)}
+	if past = cut(past, longestPast); len(past) > 0 {
+		c.bytes = append(c.bytes[:0], pastLayout, byte(len(past)))
+	}
+	for _, revision := range past {
+		c.bytes = binary.BigEndian.AppendUint64(c.bytes, uint64(revision))
+	}
 	fields(&c)
 	return c.bytes
+}
+
+// splitValue returns nothing for a value in an unknown layout.
+func splitValue(value []byte) (past, fields []byte) {
+	switch {
+	case len(value) > 0 && value[0] == plainLayout:
+		return nil, value[1:]
+	case len(value) > 1 && value[0] == pastLayout:
+		if end := 2 + revisionBytes*int(value[1]); end <= len(value) {
+			return value[2:end], value[end:]
+		}
+	}
+	return nil, nil
+}
+
+// revisions returns that of an item, and the earlier ones that it keeps.
+func (i Item) revisions() []int64 {
+	past, _ := splitValue(i.Value)
+	all := append(make([]int64, 0, 1+len(past)/revisionBytes), i.Revision)
+	for one := range slices.Chunk(past, revisionBytes) {
+		all = append(all, int64(binary.BigEndian.Uint64(one)))
+	}
+	return all
 }
 
 var errDamaged = errors.New("an item is damaged, or not one of oncebox")
 
 func decode(value []byte, fields func(*codec)) error {
-	if len(value) == 0 || value[0] != layout {
-		return fmt.Errorf("%w: an item is not in layout %d: a later release may have written it, so upgrade", store.ErrUnavailable, layout)
+	c := codec{reading: true}
+	if _, c.bytes = splitValue(value); c.bytes == nil {
+		return fmt.Errorf("%w: an item is in no layout up to %d: a later release may have written it, so upgrade", store.ErrUnavailable, pastLayout)
 	}
-	c := codec{bytes: value[1:], reading: true}
 	if fields(&c); c.broken || len(c.bytes) > 0 {
 		return fmt.Errorf("%w: %w", store.ErrUnavailable, errDamaged)
 	}

@@ -32,6 +32,7 @@ type docOf[D any] interface {
 type stored struct {
 	revision int64
 	was      []Entry
+	past     []int64 // of the item that replaces it
 }
 
 func (d *stored) base() *stored  { return d }
@@ -47,7 +48,7 @@ func decoded[D any, P docOf[D]](item Item) (P, error) {
 	if err := decode(item.Value, d.fields); err != nil {
 		return nil, err
 	}
-	*d.base() = stored{item.Revision, d.entries()}
+	*d.base() = stored{item.Revision, d.entries(), item.revisions()}
 	return d, nil
 }
 
@@ -77,9 +78,6 @@ type edit struct {
 	write Write
 	// at is the time of the changes.
 	at time.Time
-	// hasWritten means that an earlier try was sent. If that was sent twice, and another write came between, it was refused
-	// although it is made.
-	hasWritten bool
 
 	// known are items that need not be read. guessing means that they are no answers of the server.
 	known    []Item
@@ -104,7 +102,7 @@ func load[D any, P docOf[D]](ctx context.Context, e *edit, key Key) (P, error) {
 }
 
 func itemOf(d doc) Item {
-	return Item{Key: d.key(), Revision: 1 + rand.Int64N(1<<62), Value: encode(d.fields), Until: d.until(), Entries: d.entries()}
+	return Item{Key: d.key(), Revision: 1 + rand.Int64N(1<<62), Value: encode(d.fields, d.base().past...), Until: d.until(), Entries: d.entries()}
 }
 
 // put stores a doc, if its item is as it was read. Revisions are random, since an item may expire or be lost, and be made again.
@@ -155,7 +153,7 @@ func (s *Store) change(ctx context.Context, doing string, build func(e *edit) er
 			if !is {
 				return err
 			}
-			if e = (&edit{Store: s, hasWritten: true, known: changed.Current}); try > 1 {
+			if e = (&edit{Store: s, known: changed.Current}); try > 1 {
 				if e.known = nil; pause(ctx, rand.N(time.Duration(min(try*try, 100))*time.Millisecond)) != nil {
 					break
 				}

@@ -208,9 +208,6 @@ func (s *Store) settling(ctx context.Context, lease store.RecordLease, ending st
 	}
 	life, err := s.lifeOf(ctx, lease)
 	return func(e *edit, d *intent) error {
-		if e.hasWritten && d.isSettledBy(lease, ending) {
-			return nil
-		}
 		if err := d.Record.Settle(lease, ending, e.at); err != nil {
 			return err
 		}

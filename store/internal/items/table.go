@@ -8,6 +8,7 @@ package items
 
 import (
 	"context"
+	"slices"
 	"time"
 )
 
@@ -20,7 +21,7 @@ type Table interface {
 	ReadClock(ctx context.Context) error
 	// Get returns an item for each key, with all writes that have been answered. The keys are distinct.
 	Get(ctx context.Context, keys ...Key) ([]Item, error)
-	// Write makes all changes or none. It may be sent twice: if it finds a new revision of its own, it has succeeded. Errors: a
+	// Write makes all changes or none. It may be sent twice, and has succeeded if [Change.IsMadeIn] holds for one. Errors: a
 	// [*ChangedError], store.ErrUnknownOutcome, store.ErrConflict, store.ErrAborted.
 	Write(ctx context.Context, write Write) error
 	// Increment stores an item whose revision is one more than that of the last, and returns that.
@@ -105,6 +106,12 @@ func Setting(item Item) Change { return Change{Item: item, Seen: anyRevision} }
 
 // IsConditional reports whether Seen counts.
 func (c Change) IsConditional() bool { return c.Seen != anyRevision }
+
+// IsMadeIn reports whether the change has been made to an item, also if others have followed. A client sends a write again
+// if its answer is lost, and a rule that counts must not be applied twice.
+func (c Change) IsMadeIn(current Item) bool {
+	return c.Revision != 0 && slices.Contains(current.revisions(), c.Revision)
+}
 
 // Write is changes that are made together.
 type Write struct {
