@@ -381,6 +381,39 @@ func TestWithNext_ATransactionWaitsForAMomentOnly(t *testing.T) {
 	})
 }
 
+func TestWithNext_RestsLongOnlyWhileMessagesKeepComingLate(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		billing, err := consumer.New(memory.New(), consumer.Config{Name: "billing", Key: consumer.Metadata("order_id")})
+		require.NoError(t, err)
+		handle, orders := billing.Middleware(bill), 0
+		// claimedAhead delivers messages with a pause after each, and counts those for which a transaction was opened.
+		claimedAhead := func(messages int, pause time.Duration) (count int) {
+			next := order(fmt.Sprint(orders))
+			for range messages {
+				one := next
+				orders++
+				next = order(fmt.Sprint(orders))
+				consumer.WithNext(one, func() *message.Message { count++; return next })
+				_, err := handle(one)
+				require.NoError(t, err)
+				time.Sleep(pause)
+			}
+			_, err := handle(next)
+			require.NoError(t, err)
+			orders++
+			return count
+		}
+		const quick, throttled = 10 * time.Millisecond, 60 * time.Millisecond
+		require.Equal(t, 1, claimedAhead(1, throttled))
+		require.Equal(t, 96, claimedAhead(100, quick), "one late message costs 50 ms")
+		require.Equal(t, 9, claimedAhead(1000, throttled), "a throttle costs one transaction in ten seconds, in the end")
+		time.Sleep(time.Minute)
+		require.Equal(t, 1, claimedAhead(1, throttled))
+		require.Equal(t, 96, claimedAhead(100, quick), "the throttle is forgotten")
+	})
+}
+
 func TestBatch_ALostAnswerToItsCommitIsFoundOut(t *testing.T) {
 	t.Parallel()
 	b := setup(t, nil)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
-	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -20,13 +19,13 @@ type begun struct {
 	by    *Consumer
 	claim store.Claim
 	unit  store.Unit
-	keep  func() bool // cancels the timeout
+	late  *time.Timer // gives it back
 }
 
 // end rolls the transaction back. That wastes a round trip, so none is opened in advance for a while.
 func (b *begun) end() {
-	b.keep()
-	b.by.claimAhead.resting.Store(time.Now().Add(claimAheadRest).UnixNano())
+	b.late.Stop()
+	b.by.claimAhead.rest()
 	_ = b.unit.Rollback(context.Background()) // else it ends with its connection
 }
 
@@ -35,16 +34,28 @@ func (b *begun) end() {
 // unknown. The subscriber must deliver the returned message next, or call [Feedback.GiveBack] for it.
 func WithNext(msg *message.Message, next func() *message.Message) { arrive(msg).next = next }
 
-// claimAhead limits how long a transaction waits for the next message. If a middleware delays or drops
-// messages, as a throttle does, each message opens its own transaction.
+// claimAhead says when no transaction is opened in advance. If a middleware delays or drops messages, as a throttle
+// does, each message opens its own.
 type claimAhead struct {
 	resting atomic.Int64 // until then, in Unix nanoseconds
-	wait    *deadline.Shared
+	length  atomic.Int64 // of that rest
+}
+
+// rest begins a rest, which is longer if the last one has ended recently. So a moment in which the process stood still costs little.
+func (a *claimAhead) rest() {
+	now, until, length := time.Now().UnixNano(), a.resting.Load(), int64(longestWait)
+	if now-until < int64(longestRest) {
+		length = min(max(4*a.length.Load(), length), int64(longestRest))
+	}
+	if now >= until && a.resting.CompareAndSwap(until, now+length) { // all workers may have met that moment
+		a.length.Store(length)
+	}
 }
 
 const (
-	longestWait    = 50 * time.Millisecond
-	claimAheadRest = 10 * time.Second
+	// longestWait is how long a transaction waits for its message.
+	longestWait = 50 * time.Millisecond
+	longestRest = 10 * time.Second
 	// quickHandler is the longest handler run for which saving a round trip matters. Slower handlers would keep the
 	// connection from other workers, as when a pooler has fewer connections than there are workers.
 	quickHandler = 20 * time.Millisecond
@@ -62,14 +73,13 @@ func (c *Consumer) commitAndClaimAhead(ctx context.Context, d *delivery, unit st
 	if msg == nil || isRedriven(msg) {
 		return unit.Commit(ctx)
 	}
-	next := c.newDelivery(nil)
-	next.origin, next.deferral = arrive(msg), d.deferral
+	next := &delivery{claim: c.blankClaim(), origin: arrive(msg), deferral: d.deferral}
 	if next.origin.MayHaveKilled() || c.lookAt(ctx, next, msg) != nil { // reported when the message is delivered
 		return unit.Commit(ctx)
 	}
 	opened, err := can.CommitAndBegin(ctx, next.claim)
 	if opened != nil {
-		c.keep(ctx, FeedbackFor(msg), &begun{by: c, claim: next.claim, unit: opened})
+		Feedback{next.origin}.keep(&begun{by: c, claim: next.claim, unit: opened})
 	}
 	return err
 }
@@ -89,12 +99,12 @@ func (c *core) lookAt(ctx context.Context, d *delivery, msg *message.Message) (e
 }
 
 // keep lets a transaction wait for its message.
-func (c *Consumer) keep(ctx context.Context, of Feedback, waiting *begun) {
-	wait := c.claimAhead.wait.Within(ctx)
-	waiting.keep = context.AfterFunc(wait, of.GiveBack)
-	of.said.begun.Store(waiting)
-	if wait.Err() != nil { // already expired
-		of.GiveBack()
+func (f Feedback) keep(waiting *begun) {
+	since := time.Now()
+	waiting.late = time.AfterFunc(longestWait, f.GiveBack)
+	f.said.begun.Store(waiting)
+	if time.Since(since) >= longestWait { // the timer may have found nothing
+		f.GiveBack()
 	}
 }
 
@@ -111,7 +121,7 @@ func (c *Consumer) claimedAhead(all []*delivery) store.Batch {
 		found.end()
 		return nil
 	default:
-		found.keep()
+		found.late.Stop()
 		return batchOfOne{found.unit, c, d}
 	}
 }

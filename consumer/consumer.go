@@ -164,7 +164,7 @@ func New(st store.Inbox, config Config) (*Consumer, error) {
 	if err := errors.Join(needTransactions(st, adviseLeased), config.validate(nil), config.fits(can.limited), config.keeps(can.bounds), config.needs(st)); err != nil {
 		return nil, fmt.Errorf("new consumer: %w", err)
 	}
-	c := &Consumer{core: newCore(st, can, config), claimAhead: claimAhead{wait: deadline.New(longestWait, nil)}}
+	c := &Consumer{core: newCore(st, can, config)}
 	c.typedHandlers = typedHandlers{c.wrap, c.core}
 	c.warnOfMissingRoles(false)
 	return c, nil

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -183,11 +184,12 @@ func withEffects(failure error, made []store.MadeCall) error {
 //
 // Invariant: it uses the reported event, not the error, which may come from another consumer that the handler called.
 func (e *effort) class() dedup.Class {
-	switch e.failed.Kind {
+	failed := cmp.Or(e.failed, &Event{})
+	switch failed.Kind {
 	case EventBusy, EventFlooded, EventLeaseLost, EventUnavailable:
 		return dedup.ClassInfrastructure
 	}
-	class := e.failed.Class
+	class := failed.Class
 	if e.verdict == dedup.Recover && !e.recorded && class != dedup.ClassCanceled {
 		return dedup.ClassIndeterminate // regardless of why the reconciler failed
 	}

@@ -56,13 +56,15 @@ type delivery struct {
 }
 
 func (c *core) newDelivery(run func(ctx context.Context) error) *delivery {
-	return &delivery{
-		claim: store.Claim{
-			Consumer: c.identity, Wait: c.config.Wait,
-			// The handler's own deadline comes first; this frees the key if it ignores that.
-			IdleTimeout: c.config.HandlerTimeout + c.config.HandlerTimeout/4,
-		},
-		run: run, journal: journal{began: time.Now()},
+	return &delivery{claim: c.blankClaim(), run: run, journal: journal{began: time.Now()}}
+}
+
+// blankClaim returns what all claims of the consumer have in common.
+func (c *core) blankClaim() store.Claim {
+	return store.Claim{
+		Consumer: c.identity, Wait: c.config.Wait,
+		// The handler's own deadline comes first; this frees the key if it ignores that.
+		IdleTimeout: c.config.HandlerTimeout + c.config.HandlerTimeout/4,
 	}
 }
 

@@ -105,7 +105,7 @@ func (c *core) quarantine(ctx context.Context, d *delivery, class dedup.Class, r
 	event.Class = class
 	if d.letter == nil {
 		event.Kind = EventFailed
-		d.failed = event
+		d.failed = new(event)
 		c.tell(ctx, d, event)
 		return reason
 	}
@@ -132,7 +132,7 @@ func (c *core) quarantine(ctx context.Context, d *delivery, class dedup.Class, r
 // deferred the message instead.
 func (c *core) nack(ctx context.Context, d *delivery, event Event, err error) error {
 	event.Deferred = c.deferFailed(ctx, d, event, err)
-	d.failed = event
+	d.failed = new(event)
 	if c.tell(ctx, d, event); event.Deferred {
 		return nil
 	}

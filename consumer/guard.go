@@ -148,8 +148,9 @@ func watch(next message.HandlerFunc) message.HandlerFunc {
 // runGuarded runs the handler and rejects a false success. The returned messages must be stored in the
 // transaction; in observe mode without an outbox the router publishes them.
 func (c *core) runGuarded(ctx context.Context, msg *message.Message, handler message.HandlerFunc) (_ []*message.Message, err error) {
+	returned := false
 	defer func() {
-		if c.identity.Shadow || !closed(msg.Acked()) && !copiesAcked(ctx, msg) {
+		if returned || c.identity.Shadow || !closed(msg.Acked()) && !copiesAcked(ctx, msg) {
 			return
 		}
 		if fault := recover(); fault != nil { // the message won't be redelivered, so it has to become a dead letter
@@ -162,6 +163,7 @@ func (c *core) runGuarded(ctx context.Context, msg *message.Message, handler mes
 	msg.SetContext(ctx)
 	produced, err := handler(msg)
 	c.warnOfProcessor(ctx, msg)
+	returned = true
 	switch {
 	case err != nil && !c.identity.Shadow && closed(msg.Acked()): // it won't be redelivered
 		return nil, dedup.Permanent(fmt.Errorf("%w: %w", ErrAckedEarly, err))

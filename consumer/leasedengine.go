@@ -415,7 +415,7 @@ func (l *Leased) bury(ctx context.Context, e *effort, o *owned, event Event, cla
 	}
 	failpoint.Hit(failpoint.Settled)
 	if e.letter == nil {
-		e.failed = event
+		e.failed = new(event)
 		l.tell(ctx, e.delivery, event)
 		e.recorded = class != dedup.ClassIndeterminate
 		if !e.recorded && !errors.Is(err, ErrUnresolved) {

@@ -91,7 +91,7 @@ func (l *Leased) abandon(ctx context.Context, e *effort, o *owned, event Event) 
 	event.Kind, event.Class = EventAbandoned, dedup.ClassIndeterminate
 	l.tell(ctx, e.delivery, event)
 	if e.letter == nil {
-		e.failed = event
+		e.failed = new(event)
 		return ErrUnresolved
 	}
 	l.logAbandoned(ctx, e.delivery, event)

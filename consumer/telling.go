@@ -145,8 +145,8 @@ type journal struct {
 	created bool
 	// fault is as in [Event].
 	fault Fault
-	// failed is the event that was reported if the delivery ended in an error.
-	failed Event
+	// failed is the event that was reported if the delivery ended in an error, or nil.
+	failed *Event
 
 	part  part // under way
 	since time.Time

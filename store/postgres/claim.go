@@ -185,6 +185,12 @@ INSERT INTO oncebox.inbox (consumer, claim_id, fingerprint, failed)
 SELECT $2, $3, $4, $5
 WHERE pg_try_advisory_xact_lock($1)`
 
+// claimBare is claimNow for a claim that has no fingerprint and has not failed. Each parameter costs both sides.
+const claimBare = `
+INSERT INTO oncebox.inbox (consumer, claim_id)
+SELECT $2, $3
+WHERE pg_try_advisory_xact_lock($1)`
+
 // claimAfterLock is the insert alone, when a statement before it has waited for the lock.
 const claimAfterLock = `
 INSERT INTO oncebox.inbox (consumer, claim_id, fingerprint, failed)
@@ -240,9 +246,15 @@ func (l *ledger) claimSteps(claim store.Claim, consumer int16, failed bool) (s s
 // defaults. An intent with a stable time must be younger than youngAge, as nearly all are.
 func (l *ledger) oneStep(claim store.Claim, consumer int16, session db.Defaults) steps {
 	lock, id, fingerprint := claim.ID.LockKey(l.db.Schema), db.UUIDOf(claim.ID), claim.Fingerprint.Bytes()
-	insert, args := l.sql.claimNow, []any{lock, consumer, id, fingerprint, false}
-	if !claim.At.IsZero() {
+	var insert insertion
+	var args []any
+	switch {
+	case !claim.At.IsZero():
 		insert, args = l.sql.ring[db.RingDay(claim.At)].claimYoung, []any{lock, claim.At, consumer, id, fingerprint, false}
+	case claim.Fingerprint.Declared():
+		insert, args = l.sql.claimNow, []any{lock, consumer, id, fingerprint, false}
+	default:
+		insert, args = l.sql.claimBare, []any{lock, consumer, id}
 	}
 	if session.Suits(claim) {
 		return steps{inserts: []step{{insert.asIs, args}}}

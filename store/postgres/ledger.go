@@ -83,7 +83,7 @@ func (l *ledger) open(config Config, from db.Source, carried func(context.Contex
 // text is a constant above the method that runs it; "oncebox." in it stands for the schema.
 type statements struct {
 	now, forgotten                           string
-	claimNow, claimAfterLock                 insertion
+	claimNow, claimBare, claimAfterLock      insertion
 	claimMany, giveBack                      string
 	held                                     heldStatements
 	ring                                     [db.RingDays]ringStatements
@@ -117,6 +117,7 @@ func newStatements(in func(string) string) statements {
 		now:            in(readClock),
 		forgotten:      in(readForgotten),
 		claimNow:       newInsertion(in(claimNow), 5),
+		claimBare:      newInsertion(in(claimBare), 3),
 		claimAfterLock: newInsertion(in(claimAfterLock), 4),
 		claimMany:      in(claimMany),
 		giveBack:       in(giveBack),
