@@ -29,8 +29,8 @@ type arrival struct {
 	delay  NackDelay
 	delays bool // the broker can delay redelivery
 
-	batch  []*message.Message // the messages that it represents
-	ending <-chan struct{}    // closed when no more of them may start
+	batch  []*arrival      // of the messages that it represents, whose contexts lose them when they run
+	ending <-chan struct{} // closed when no more of them may start
 
 	room  atomic.Int32                    // size limit of the next batch
 	alone atomic.Pointer[message.Message] // the message of the batch to redeliver alone
@@ -74,14 +74,14 @@ func arrive(msg *message.Message) *arrival {
 	said := arrivalOf(msg)
 	if said == nil {
 		said = &arrival{of: msg, id: msg.UUID}
-		msg.SetContext(context.WithValue(msg.Context(), arrivalKey{}, said))
+		msg.SetContext(said.inside(msg.Context()))
 	}
 	return said
 }
 
-// inside returns ctx with the arrival of msg.
-func inside(ctx context.Context, msg *message.Message) context.Context {
-	return context.WithValue(ctx, arrivalKey{}, arrive(msg))
+// inside returns ctx with the arrival.
+func (a *arrival) inside(ctx context.Context) context.Context {
+	return context.WithValue(ctx, arrivalKey{}, a)
 }
 
 // WithStamp records the broker's timestamp and name, such as "kafka", in the context of msg. Subscribers
@@ -144,7 +144,10 @@ func NewBatch(ctx context.Context, ending <-chan struct{}, messages []*message.M
 	batch := message.NewMessage(messages[0].UUID, nil)
 	batch.SetContext(ctx)
 	said := arrive(batch)
-	said.batch, said.ending = messages, ending
+	said.batch, said.ending = make([]*arrival, len(messages)), ending
+	for i, one := range messages {
+		said.batch[i] = arrive(one)
+	}
 	return batch
 }
 

@@ -59,16 +59,21 @@ func (c *Consumer) receiveBatch(ctx context.Context, from *arrival, handler mess
 	}
 	ctx = c.apart(ctx)
 	first := make(map[dedup.ClaimID]*delivery, len(from.batch))
-	for _, msg := range from.batch {
-		came, said := original(msg), arrive(msg)
-		said.came, said.deferral, said.Brake = came, from.deferral, cmp.Or(from.Brake, said.Brake)
+	for _, said := range from.batch {
+		msg := said.of
+		if said.came == nil {
+			said.came = original(msg)
+		} else { // an outer middleware passes the batch again, and its handlers may have changed it
+			copyOnto(msg, said.came)
+		}
+		said.deferral, said.Brake = from.deferral, cmp.Or(from.Brake, said.Brake)
 		said.reached.Store(true)
 		d := c.newDelivery(func(ctx context.Context) error {
-			copyOnto(msg, came)
+			copyOnto(msg, said.came)
 			_, err := c.runMessage(ctx, msg, handler)
 			return err
 		})
-		err := c.enlist(ctx, d, msg)
+		err := c.enlist(ctx, d, said)
 		if errors.Is(err, errUnwanted) {
 			c.ignore(ctx, d, len(b.all) == 0)
 			msg.Ack()
@@ -96,7 +101,7 @@ func (c *Consumer) receiveBatch(ctx context.Context, from *arrival, handler mess
 }
 
 // enlist derives the claim of a batched message. After an error or a panic it must be redelivered alone.
-func (c *core) enlist(ctx context.Context, d *delivery, msg *message.Message) (err error) {
+func (c *core) enlist(ctx context.Context, d *delivery, said *arrival) (err error) {
 	defer func() {
 		if fault := recover(); fault != nil {
 			err = panicked(fault)
@@ -105,8 +110,9 @@ func (c *core) enlist(ctx context.Context, d *delivery, msg *message.Message) (e
 			d.endForRedelivery()
 		}
 	}()
-	msg.SetContext(inside(ctx, msg)) // the key may depend on the router's context values
-	c.arrived(ctx, d, msg, arrive(msg))
+	msg := said.of
+	msg.SetContext(said.inside(ctx)) // the key may depend on the router's context values
+	c.arrived(ctx, d, msg, said)
 	if isRedriven(msg) {
 		return errRedriven
 	}
@@ -319,7 +325,7 @@ func (c *core) refuseForeignBatch(msg *message.Message, from *arrival, takesBatc
 	if from.batch == nil || !from.shared.Load() {
 		return nil
 	}
-	from.alone.Store(from.batch[0])
+	from.alone.Store(from.batch[0].of)
 	return errBatchShared
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/components/cqrs"
 	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
@@ -343,6 +344,23 @@ func TestBatch_ProcessorsOfCQRSAreNeverGivenOne(t *testing.T) {
 		require.NoError(t, handle(msg))
 		require.Zero(t, consumer.FeedbackFor(msg).Room(), "the processor would look for the name of an %s in it", name)
 	}
+}
+
+func TestBatch_ThatIsPassedAgainHasItsMessagesAsTheyCame(t *testing.T) {
+	t.Parallel()
+	b := setup(t, passesThrough)
+	var seen []string
+	handle := b.Middleware(func(msg *message.Message) ([]*message.Message, error) {
+		seen = append(seen, msg.Metadata.Get("order_id"))
+		msg.Metadata.Set("order_id", "changed")
+		if len(seen) == 2 {
+			return nil, errors.New("not yet")
+		}
+		return nil, nil
+	})
+	acked, _ := b.together(middleware.Duplicator(handle), ordersOf("1", "2")...)
+	require.Len(t, acked, 2)
+	require.Equal(t, []string{"1", "2", "1", "2"}, seen)
 }
 
 func TestBatch_ACopyOfOneIsNoMessage(t *testing.T) {

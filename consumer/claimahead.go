@@ -89,7 +89,7 @@ func (c *Consumer) commitAndClaimAhead(ctx context.Context, d *delivery, unit st
 func (c *core) lookAt(ctx context.Context, d *delivery, msg *message.Message) (err error) {
 	own := msg.Context()
 	defer msg.SetContext(own)
-	msg.SetContext(inside(ctx, msg))
+	msg.SetContext(d.origin.inside(ctx))
 	defer func() {
 		if fault := recover(); fault != nil {
 			err = panicked(fault)

@@ -41,6 +41,7 @@ func TestDifferential_WhatItHasFoundStaysMended(t *testing.T) {
 		"publish read-only-unseen | batch | o1 o2 o3",
 		"read-only insert | | o1",
 		"publish | two-in-one-handler instant-ack copy-outside defer | o1",
+		"edit-message panic-once:b | batch passes-through duplicator | o1 o2 o5:b",
 	} {
 		var out bytes.Buffer
 		total, err := run(t.Context(), settings{replay: line, workers: 1}, &out)
