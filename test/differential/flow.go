@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -35,6 +36,19 @@ var flowOptions = []*option{
 			owner := msg.Metadata.Get("owner")
 			return owner + " " + msg.Metadata.Get("number"), w.versionOf(owner), nil
 		}
+	}},
+	// Two entities get their versions out of order, and some twice.
+	{part: part{name: "stale-versions", has: meetsOthers, needs: "versions"}, percent: 12, wire: func(w *wiring) {
+		// A service has the versions of its types. An unknown outcome applies its version, and so does a message that a
+		// processor inside the consumer ignores. The two types of commands race.
+		if w.whole != nil || slices.Contains([]string{"leased", "then-leased", "cqrs-middleware", "cqrs-commands"}, w.formName) {
+			return
+		}
+		w.disordered = func(msg *message.Message) (string, int64, error) {
+			number, err := strconv.Atoi(msg.Metadata.Get("number"))
+			return strconv.FormatBool(number%3 == 0), []int64{0, 0, 2, 1, 1, 2, -1, 3}[number%8], err
+		}
+		w.consumer.Version = w.disordered
 	}},
 }
 

@@ -62,6 +62,8 @@ type flowing struct {
 	lanes      int
 	manyKeys   bool // only the messages of one number keep their order
 	deferAfter time.Duration
+	// disordered is nil unless messages can be stale.
+	disordered func(msg *message.Message) (entity string, version int64, err error)
 	// These are nil without their option. idle reports whether no message waits outside the broker.
 	subscribing func(config *sqlqueue.Config)
 	defers      func(s *service, group string, sub message.Subscriber) message.Subscriber

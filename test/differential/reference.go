@@ -139,6 +139,8 @@ type reference struct {
 	memories map[string]*memory
 	// turnedAway are the messages that oncebox has kept as dead letters because it refuses the wiring.
 	turnedAway []delivery
+	// applied has the highest version of each consumer and entity.
+	applied map[[2]string]int64
 }
 
 // run handles all messages, and returns those that have failed. The trial's failures, before a redrive and at the
@@ -152,6 +154,7 @@ func (r *reference) run(ctx context.Context, failedFirst, failedLast []delivery)
 	if !r.redrives {
 		failedFirst = failedLast
 	}
+	r.applied = map[[2]string]int64{}
 	arrivals, fails := r.arrivals(), map[*arrival]bool{}
 	for _, one := range arrivals {
 		if one.first != nil {
@@ -188,12 +191,30 @@ func (r *reference) fails(ctx context.Context, one *arrival, failedInTrial []del
 		r.deliver(one.order, func(msg *message.Message) {
 			stumbled := r.memories[one.book].stumbled
 			before := stumbled[msg.UUID]
-			failed = r.attempt(msg, one.book, slices.Contains(failedInTrial, one.delivery())) != nil
+			failed = r.unlessStale(one.consumer, msg, func() error {
+				return r.attempt(msg, one.book, slices.Contains(failedInTrial, one.delivery()))
+			}) != nil
 			again = failed && stumbled[msg.UUID] != before && !closed(msg.Acked())
 		})
 		_, err = r.conn.Exec(ctx, `RESET ROLE`)
 	}
 	return failed, err
+}
+
+// unlessStale runs a message, unless a higher version of its entity has succeeded.
+func (r *reference) unlessStale(consumer string, msg *message.Message, run func() error) error {
+	if r.disordered == nil {
+		return run()
+	}
+	entity, version, err := r.disordered(msg)
+	key := [2]string{consumer, entity}
+	if highest, has := r.applied[key]; err != nil || has && version < highest {
+		return err
+	}
+	if err = run(); err == nil {
+		r.applied[key] = version
+	}
+	return err
 }
 
 var errFailed = errors.New("the handler has panicked, answered the broker itself, or may fail")
