@@ -446,6 +446,41 @@ func TestDefer_AConsumerAfterTheOneThatDefersWaitsForTheRetryAndSkipsARedrive(t 
 	})
 }
 
+func TestDefer_AConsumerAfterOneThatHoldsKeysIsRefusedAndLosesNothing(t *testing.T) {
+	eachLedger(t, func(t *testing.T, l *ledger) {
+		mailed := &ledger{t: t}
+		var refusal atomic.Pointer[error]
+		l.around = func(own, _ message.HandlerFunc) message.HandlerFunc {
+			mail := l.other(mailed.handle)
+			return func(msg *message.Message) ([]*message.Message, error) {
+				_, err := own(msg)
+				if err == nil {
+					_, err = mail(msg)
+					refusal.Store(&err)
+				}
+				return nil, err
+			}
+		}
+		l.defers.OnDead = consumer.HoldKey
+		l.fail("a1", dedup.Permanent(errNoAccount))
+		stop := l.start()
+		l.send("a1")
+		l.after(time.Minute)
+		require.ErrorContains(t, *refusal.Load(), "use ContinueKey")
+		require.Zero(t, l.from.acked.Load())
+		stop()
+
+		l.defers.OnDead = consumer.ContinueKey
+		l.start()
+		l.send("a1", "a2") // as the broker does, which has had no ack
+		l.after(time.Minute)
+		l.fail("a1", nil)
+		l.redrive()
+		require.Equal(t, []string{"a1", "a2"}, l.after(time.Minute))
+		require.Equal(t, []string{"a1", "a2"}, mailed.after(0))
+	})
+}
+
 func TestDefer_ADuplicateOfTheOneThatDefersDoesNotOvertakeInTheNextConsumer(t *testing.T) {
 	eachLedger(t, func(t *testing.T, l *ledger) {
 		l.config.Key = consumer.KeyFunc(func(msg *message.Message) (dedup.Key, error) {

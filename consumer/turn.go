@@ -27,6 +27,10 @@ import (
 // errOtherDeferral keeps a deferred message from being acked by a consumer that has not deferred it.
 var errOtherDeferral = errors.New("its subscriber defers for another consumer, whose messages this one would take: call Defer of the consumer that the handler has")
 
+// errHoldsForOne refuses a second consumer in a handler: a message that holds its key can't be retried for that one.
+var errHoldsForOne = errors.New("the consumer before it in this handler defers with HoldKey, and this one would lose the messages that hold a key: " +
+	adviseTwo + ", or use ContinueKey")
+
 // leaveToDeferral reports whether c must leave a message to another consumer of its handler, which defers. outcome is then
 // its result. c can't come first: the other may be inside it, and c would commit its claim although the message has not
 // run. If it comes after, it gets a deferred message with its retry, and has had a redriven one.
@@ -36,10 +40,13 @@ func (c *core) leaveToDeferral(ctx context.Context, msg *message.Message) (left 
 	case said.deferral.of == c:
 		said.reached.Store(true)
 	case !said.reached.Load():
-		delayRedelivery(ctx, said, pace{first: c.config.NackDelay})
-		return true, fmt.Errorf("consumer %s: %w", c.config.Name, dedup.NotNow(errOtherDeferral))
+		return true, c.nackUncounted(ctx, said, errOtherDeferral)
 	case !isOutermost(ctx):
-	case said.putAside.Load() || said.due != nil && said.due.Redriven:
+	case said.due != nil && said.due.Redriven:
+		return true, nil
+	case said.deferral.config.OnDead == HoldKey && !closed(said.of.Acked()):
+		return true, c.nackUncounted(ctx, said, errHoldsForOne)
+	case said.putAside.Load():
 		return true, nil
 	case closed(said.of.Acked()): // it won't be redelivered, so c has to handle it or keep it as a dead letter
 	default:
@@ -56,11 +63,17 @@ func (c *core) queueFor(ctx context.Context, first *delivery) error {
 	of := first.deferral.of
 	message := of.deferred(first)
 	message.Stamp = first.stamp
+	message.ID = digest("oncebox queued 1", string(message.ID[:])) // the message itself may still hold its key, and never reach c
 	if err := of.putAside(ctx, first, message, 0); err != nil {
-		delayRedelivery(ctx, first.origin, pace{first: c.config.NackDelay})
-		return fmt.Errorf("consumer %s: %w", c.config.Name, dedup.NotNow(err))
+		return c.nackUncounted(ctx, first.origin, err)
 	}
 	return nil
+}
+
+// nackUncounted returns the error for a message that c does not look at.
+func (c *core) nackUncounted(ctx context.Context, said *arrival, err error) error {
+	delayRedelivery(ctx, said, pace{first: c.config.NackDelay})
+	return fmt.Errorf("consumer %s: %w", c.config.Name, dedup.NotNow(err))
 }
 
 // deferralOf returns the subscription through which c may defer a message, or nil.
