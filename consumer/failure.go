@@ -141,6 +141,9 @@ func (c *core) nack(ctx context.Context, d *delivery, event Event, err error) er
 			c.handlersFailed(ctx, err)
 		}
 		delayRedelivery(ctx, d.from, c.paceOf(event, err))
+		if event.Kind != EventFailed || event.Class == dedup.ClassCanceled || event.Class == dedup.ClassInfrastructure {
+			err = blamelessError{err}
+		}
 	}
 	if d.claim.ID.IsZero() {
 		return fmt.Errorf("consumer %s: %w", c.config.Name, err)
@@ -159,7 +162,7 @@ func (c *core) interrupted(ctx context.Context, d *delivery, err error) error {
 var (
 	errHandlerTimeout = errors.New("handler timeout is over")
 	errBeginTimeout   = errors.New("time for the claim is over")
-	errShutdown       = errors.New("shutdown grace is over")
+	errShutdown       = fmt.Errorf("shutdown grace is over: %w", context.Canceled) // net/http returns the cause in place of ctx.Err
 	errDeadline       = errors.New("deadline of the message is over")
 )
 

@@ -222,8 +222,8 @@ type ChainConfig struct {
 	// Outer is the outermost middleware, such as metrics. It must not retry or hide errors.
 	Outer []message.HandlerMiddleware
 	// PoisonQueue is Watermill's middleware that publishes failed messages. It is rarely needed, because
-	// they are stored as dead letters. It gets no message that is nacked for a shutdown, a busy claim, a lost lease or
-	// a store that is unavailable or flooded.
+	// they are stored as dead letters. It gets no message whose failure is not counted, as in a shutdown or an
+	// outage, with a busy claim, or with a wiring that is refused.
 	PoisonQueue message.HandlerMiddleware
 	// Retry retries a failed message in the process, with ResetContextOnRetry enabled. Each run has its own
 	// transaction and counts as an attempt. An error marked with dedup.RetryAfter is not retried here: the
@@ -294,8 +294,16 @@ func Chain(c Protector, config ChainConfig) ([]message.HandlerMiddleware, error)
 	return append(chain, recoverer, watch), nil
 }
 
+// blamelessError is that of a nack which the consumer has not counted.
+type blamelessError struct{ error }
+
+func (e blamelessError) Unwrap() error { return e.error }
+
 // blameless reports whether err says nothing against its message.
 func blameless(err error) bool {
+	if _, is := errors.AsType[blamelessError](err); is || err != nil && dedup.ClassOf(err) == dedup.ClassInfrastructure {
+		return true
+	}
 	return errors.Is(err, context.Canceled) || errors.Is(err, ErrBusy) || errors.Is(err, dedup.ErrLeaseLost) ||
 		errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrFlooded)
 }

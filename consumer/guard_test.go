@@ -3,7 +3,9 @@ package consumer_test
 import (
 	"context"
 	"errors"
+	"net"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -147,7 +149,10 @@ func TestChain_RetryHasATransactionForEachRun(t *testing.T) {
 
 func TestChain_ThePoisonQueueGetsNoHealthyMessage(t *testing.T) {
 	t.Parallel()
-	for _, failure := range []error{nil, errTax, context.Canceled, consumer.ErrBusy, dedup.ErrLeaseLost, store.ErrUnavailable, store.ErrFlooded} {
+	for _, failure := range []error{
+		nil, errTax, context.Canceled, consumer.ErrBusy, dedup.ErrLeaseLost, store.ErrUnavailable, store.ErrFlooded,
+		store.ErrUnknownOutcome, dedup.NotNow(errors.New("later")), &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED},
+	} {
 		b, poisoned := setupLeased(t, func(c *consumer.LeasedConfig) { c.StoreRetries = -1 }), false
 		poison, err := middleware.PoisonQueueWithFilter(gochannel.NewGoChannel(gochannel.Config{}, watermill.NopLogger{}), "poison",
 			func(error) bool { poisoned = true; return true })
@@ -165,6 +170,32 @@ func TestChain_ThePoisonQueueGetsNoHealthyMessage(t *testing.T) {
 		}
 		require.ErrorIs(t, err, failure)
 	}
+}
+
+func TestChain_ThePoisonQueueGetsNoMessageThatAShutdownHasInterrupted(t *testing.T) {
+	t.Parallel()
+	b := setup(t, func(c *consumer.Config) { c.ShutdownGrace = time.Millisecond })
+	poison, err := middleware.PoisonQueue(gochannel.NewGoChannel(gochannel.Config{}, watermill.NopLogger{}), "poison")
+	require.NoError(t, err)
+	chain, err := consumer.Chain(b.Consumer, consumer.ChainConfig{PoisonQueue: poison})
+	require.NoError(t, err)
+	running, stop := context.WithCancel(t.Context())
+	defer stop()
+	var cause error
+	handler := func(msg *message.Message) ([]*message.Message, error) {
+		stop()
+		<-msg.Context().Done()
+		cause = context.Cause(msg.Context())
+		return nil, errTax // as from a client that wraps nothing
+	}
+	for _, outer := range slices.Backward(chain) {
+		handler = outer(handler)
+	}
+	msg := order("1")
+	msg.SetContext(running)
+	_, err = handler(msg)
+	require.ErrorIs(t, err, errTax)
+	require.ErrorIs(t, cause, context.Canceled, "a filter of the program's own knows it too")
 }
 
 func TestChain_WrongConfigIsNamed(t *testing.T) {
