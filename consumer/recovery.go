@@ -103,7 +103,7 @@ func (l *Leased) abandon(ctx context.Context, e *effort, o *owned, event Event) 
 func (l *Leased) reconcile(ctx context.Context, e *effort, o *owned, event Event, last bool) error {
 	found, write, err := l.askReconciler(ctx, e, o)
 	if err != nil {
-		event.Class = l.classOf(err)
+		event.Class = l.unlessSelfCancelled(ctx, e.delivery, l.classOf(err))
 		counted := event.Class != dedup.ClassInfrastructure && event.Class != dedup.ClassCanceled
 		if counted && last {
 			return l.bury(ctx, e, o, event, dedup.ClassIndeterminate, err, nil)

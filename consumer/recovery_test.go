@@ -149,6 +149,20 @@ func TestRecovery_ReconcilerDecides(t *testing.T) {
 	}
 }
 
+func TestRecovery_AReconcilerThatKeepsCancellingItselfIsCounted(t *testing.T) {
+	t.Parallel()
+	b := setupLeased(t, recovering(consumer.Reconcile(consumer.ReconcilerFunc(
+		func(context.Context, consumer.Pending) (consumer.Finding, error) {
+			return consumer.Finding{}, context.Canceled
+		}))))
+	b.die("1")
+	for range 5 + 2 { // uncounted, and the attempts that are left
+		require.ErrorIs(t, b.nacked("1", b.charge), context.Canceled)
+	}
+	b.acked("1", b.charge)
+	b.dead(dedup.ClassIndeterminate)
+}
+
 func TestRecovery_ANewGenerationNeedsAPolicyAndAKnownFailure(t *testing.T) {
 	t.Parallel()
 	declined := dedup.Permanent(errors.New("card declined"))
