@@ -84,7 +84,7 @@ func (l *Leased) follow(ctx context.Context, e *effort, o *owned) error {
 
 // abandon records that the outcome is unknown, and acks a message.
 func (l *Leased) abandon(ctx context.Context, e *effort, o *owned, event Event) error {
-	ending := store.Ending{Class: dedup.ClassIndeterminate, Reason: ErrUnresolved.Error()}
+	ending := store.Ending{Class: dedup.ClassIndeterminate, Reason: ErrUnresolved.Error(), Entity: e.claim.Entity, Version: e.claim.Version}
 	if err := l.settle(ctx, o, ending, nil); err != nil {
 		return l.unavailable(ctx, e, l.classOf(err), err)
 	}
@@ -379,6 +379,9 @@ type ReconciliationConfig struct {
 
 // Reconciliation resolves a leased consumer's unknown outcomes that are never retried, because the client
 // is gone or the message was parked. Several may run concurrently; the first finding for a record wins.
+//
+// If the consumer has a [Config].Version, it resolves only what is parked or abandoned. A record that is still in progress
+// is left to its message, since only that has the version.
 type Reconciliation struct {
 	leased *Leased
 	store  store.Resolver
@@ -467,6 +470,9 @@ func (r *Reconciliation) resolve(ctx context.Context, one store.Unresolved) (res
 			resolved, err = false, panicked(fault)
 		}
 	}()
+	if r.leased.config.Version != nil && one.Record.Status == dedup.Processing {
+		return false, nil
+	}
 	asking, cancel := context.WithTimeout(ctx, r.leased.config.HandlerTimeout)
 	defer cancel()
 	found, write, err := r.leased.find(asking, r.config.Ask,

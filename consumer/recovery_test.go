@@ -163,6 +163,37 @@ func TestRecovery_AReconcilerThatKeepsCancellingItselfIsCounted(t *testing.T) {
 	b.dead(dedup.ClassIndeterminate)
 }
 
+func TestRecovery_AnUnknownOutcomeAppliesItsVersionHoweverItEnds(t *testing.T) {
+	t.Parallel()
+	ask := consumer.ReconcilerFunc(func(context.Context, consumer.Pending) (consumer.Finding, error) {
+		return consumer.TookEffect(store.Answer{}, "found"), nil
+	})
+	for name, path := range map[string]consumer.Recovery{"reconciled": consumer.Reconcile(ask), "parked": consumer.Manual(), "abandoned": consumer.Abandon()} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := setupLeased(t, func(config *consumer.LeasedConfig) {
+				config.Recovery, config.Version = path, func(msg *message.Message) (string, int64, error) {
+					return "account", int64(msg.Metadata.Get("order_id")[0]), nil
+				}
+			})
+			periodic, err := consumer.NewReconciliation(b.Leased, consumer.ReconciliationConfig{Ask: ask})
+			require.NoError(t, err)
+			reconcile := func() {
+				b.store.Advance(time.Hour)
+				_, err := periodic.Once(t.Context())
+				require.NoError(t, err)
+			}
+			b.die("2")
+			reconcile()
+			b.acked("2", b.charge)
+			b.acked("1", b.charge)
+			b.charged(1)
+			reconcile()
+			require.Equal(t, dedup.Completed, b.record("2").Record.Status)
+		})
+	}
+}
+
 func TestRecovery_ANewGenerationNeedsAPolicyAndAKnownFailure(t *testing.T) {
 	t.Parallel()
 	declined := dedup.Permanent(errors.New("card declined"))
