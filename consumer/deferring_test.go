@@ -421,12 +421,7 @@ func TestDefer_AConsumerAfterTheOneThatDefersWaitsForTheRetryAndSkipsARedrive(t 
 		var mailed atomic.Int32
 		l.around = func(own, _ message.HandlerFunc) message.HandlerFunc {
 			mail := l.other(func(*message.Message) ([]*message.Message, error) { mailed.Add(1); return nil, nil })
-			return func(msg *message.Message) ([]*message.Message, error) {
-				if _, err := own(msg); err != nil {
-					return nil, err
-				}
-				return mail(msg)
-			}
+			return inTurn(own, mail)
 		}
 		l.fail("a1", errNoAccount)
 		l.start()
@@ -489,12 +484,7 @@ func TestDefer_ADuplicateOfTheOneThatDefersDoesNotOvertakeInTheNextConsumer(t *t
 		mailed := &ledger{t: t}
 		l.around = func(own, _ message.HandlerFunc) message.HandlerFunc {
 			mail := l.other(mailed.handle)
-			return func(msg *message.Message) ([]*message.Message, error) {
-				if _, err := own(msg); err != nil {
-					return nil, err
-				}
-				return mail(msg)
-			}
+			return inTurn(own, mail)
 		}
 		l.fail("a2", errNoAccount)
 		l.start()
@@ -553,6 +543,65 @@ func TestVersion_WhatIsOlderThanTheLastAppliedIsAckedAndNotRun(t *testing.T) {
 
 		_, err := consumer.New(struct{ store.Inbox }{l.store}, l.config)
 		require.ErrorContains(t, err, "store.Versioned")
+	})
+}
+
+func TestVersion_AStaleMessageDoesNotTakeTheKeyOfADeferredOne(t *testing.T) {
+	eachLedger(t, func(t *testing.T, l *ledger) {
+		l.config.Version, l.config.Key = digitVersion, lastDigit
+		l.fail("a62", errNoAccount)
+		l.start()
+		l.send("a51", "a62", "a42")
+		l.after(0)
+		l.fail("a62", nil)
+		require.Equal(t, []string{"a51", "a62"}, l.after(time.Minute))
+	})
+}
+
+// lastDigit finds a key in an ID such as "a51", and none in "a5".
+var lastDigit = consumer.KeyFunc(func(msg *message.Message) (dedup.Key, error) {
+	return dedup.Key{Scope: dedup.Global, ID: msg.UUID[2:]}, nil
+})
+
+// inTurn returns a handler that calls two others.
+func inTurn(first, second message.HandlerFunc) message.HandlerFunc {
+	return func(msg *message.Message) ([]*message.Message, error) {
+		if _, err := first(msg); err != nil {
+			return nil, err
+		}
+		return second(msg)
+	}
+}
+
+func TestDefer_AMessageWithoutAKeyDoesNotOvertakeInTheNextConsumer(t *testing.T) {
+	eachLedger(t, func(t *testing.T, l *ledger) {
+		mailed := &ledger{t: t}
+		l.config.Key = lastDigit
+		l.around = func(own, _ message.HandlerFunc) message.HandlerFunc { return inTurn(own, l.other(mailed.handle)) }
+		l.fail("a11", errNoAccount)
+		l.start()
+		l.send("a11", "a2", "a33")
+		l.after(0)
+		l.fail("a11", nil)
+		require.Equal(t, []string{"a11", "a2", "a33"}, mailed.after(time.Minute))
+		l.onlyLetter()
+	})
+}
+
+func TestDefer_AnObservedConsumerAfterTheOneThatDefersRunsOnlyWithTheRetry(t *testing.T) {
+	eachLedger(t, func(t *testing.T, l *ledger) {
+		mailed := &ledger{t: t}
+		mail, err := consumer.New(l.store, consumer.Config{Name: "mail", Key: consumer.MessageUUID(), Mode: dedup.Observe})
+		require.NoError(t, err)
+		l.around = func(own, _ message.HandlerFunc) message.HandlerFunc {
+			return inTurn(own, mail.Middleware(mailed.handle))
+		}
+		l.fail("a1", errNoAccount)
+		l.start()
+		l.send("a1", "a2")
+		l.after(0)
+		l.fail("a1", nil)
+		require.Equal(t, []string{"a1", "a2"}, mailed.after(time.Minute))
 	})
 }
 

@@ -109,6 +109,7 @@ func (c *core) quarantine(ctx context.Context, d *delivery, class dedup.Class, r
 		c.tell(ctx, d, event)
 		return reason
 	}
+	d.invalid = class == dedup.ClassInvalidKey
 	letter := d.letterInLane()
 	letter.Class, letter.Reason = class, reason.Error()
 	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)

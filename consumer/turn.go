@@ -36,7 +36,9 @@ var errHoldsForOne = errors.New("the consumer before it in this handler defers w
 // run. If it comes after, it gets a deferred message with its retry, and has had a redriven one.
 func (c *core) leaveToDeferral(ctx context.Context, msg *message.Message) (left bool, outcome error) {
 	switch said := arrivalOfCopy(ctx, msg); {
-	case said == nil || said.deferral == nil || c.identity.Shadow:
+	case said == nil || said.deferral == nil:
+	case c.identity.Shadow: // it refuses nothing, but would run again with the retry
+		return said.putAside.Load(), nil
 	case said.deferral.of == c:
 		said.reached.Store(true)
 	case !said.reached.Load():
@@ -50,7 +52,7 @@ func (c *core) leaveToDeferral(ctx context.Context, msg *message.Message) (left 
 		return true, nil
 	case closed(said.of.Acked()): // it won't be redelivered, so c has to handle it or keep it as a dead letter
 	default:
-		if first := said.first.Swap(nil); first != nil && first.lane != ([16]byte{}) && first.verdict != dedup.Proceed {
+		if first := said.first.Swap(nil); first != nil && (first.lane != [16]byte{} || first.invalid) && first.verdict != dedup.Proceed {
 			return true, c.queueFor(ctx, first)
 		}
 	}
@@ -61,6 +63,9 @@ func (c *core) leaveToDeferral(ctx context.Context, msg *message.Message) (left 
 // it is the message's turn, and for c it may be new.
 func (c *core) queueFor(ctx context.Context, first *delivery) error {
 	of := first.deferral.of
+	if first.lane == ([16]byte{}) {
+		first.lane = of.laneOf(first, first.origin.raw)
+	}
 	message := of.deferred(first)
 	message.Stamp = first.stamp
 	message.ID = digest("oncebox queued 1", string(message.ID[:])) // the message itself may still hold its key, and never reach c
@@ -160,12 +165,14 @@ func takeTurns(all []*delivery, tx store.Batch) error {
 		if !has {
 			return errNoTurns
 		}
-		d.takeTurn(turns.Turn(d.number))
+		turn := turns.Turn(d.number)
+		turn.Stale = turn.Stale && !turn.Behind // a deferred message may need the claim that it would commit
+		d.takeTurn(turn)
 	}
 	return nil
 }
 
-// takeTurn sets the verdict of a delivery that would otherwise run. A stale message stays so, and need not wait.
+// takeTurn sets the verdict of a delivery that would otherwise run.
 func (d *delivery) takeTurn(turn store.Turn) {
 	switch {
 	case turn.Stale:

@@ -14,7 +14,8 @@ import (
 
 // Turn says why a message must not run although its claim is free. It answers [Claim].Lane and [Claim].Entity.
 type Turn struct {
-	// Behind means that its lane has deferred messages.
+	// Behind means that its lane has deferred messages. [Turns] must not set it for a message that was dropped, which
+	// would be stored again.
 	Behind bool
 	// Stale means that a higher version of its entity was applied, or that [Erasing] has dropped its deferred message.
 	Stale bool

@@ -74,7 +74,7 @@ func (s *Store) turnsOf(ctx context.Context, claims []store.Claim) ([]store.Turn
 	applied, err := s.appliedVersions(ctx, entitiesOf(claims))
 	for i, claim := range claims {
 		version, has := applied[claim.Entity]
-		turns[i] = store.Turn{Behind: lanes[claim.Lane], Stale: has && version > claim.Version || lanes[id(claim.ID)]}
+		turns[i] = store.Turn{Behind: lanes[claim.Lane] && !lanes[id(claim.ID)], Stale: has && version > claim.Version || lanes[id(claim.ID)]}
 		if claim.Entity != [16]byte{} && (!has || version < claim.Version) {
 			applied[claim.Entity] = claim.Version
 		}

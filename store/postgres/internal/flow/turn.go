@@ -35,7 +35,8 @@ WITH claimed AS ($claim), raised AS (
   WHERE NOT ` + db.WasDropped + keepHigher + `
   RETURNING version
 )
-SELECT EXISTS (SELECT FROM oncebox.inbox_deferred WHERE lane = $lane), coalesce((SELECT version > $version FROM raised), true)
+SELECT EXISTS (SELECT FROM oncebox.inbox_deferred WHERE lane = $lane) AND EXISTS (SELECT FROM raised),
+       coalesce((SELECT version > $version FROM raised), true)
 FROM claimed`
 
 	keepHigher = `
@@ -69,7 +70,9 @@ func ClaimCall(s *Store, claim store.Claim, insert string, args []any, taken *bo
 	}
 	each := func(scan func(...any) error) error {
 		*taken = true
-		return scan(&turn.Behind, &turn.Stale)
+		err := scan(&turn.Behind, &turn.Stale)
+		turn.Behind = turn.Behind && (!turn.Stale || claim.Entity != [16]byte{}) // without one, it is stale only if it was dropped
+		return err
 	}
 	if claim.Entity == ([16]byte{}) {
 		return db.Call{SQL: s.wrap(claimInLane, insert, len(args), "$id", "$lane"), Args: append(slices.Clip(args), db.UUIDOf(claim.ID), orNull(claim.Lane)), Each: each}
@@ -179,7 +182,7 @@ func (b *Batch) Decide(held []*store.Held) {
 		if held[number] != nil {
 			continue
 		}
-		b.turns[number] = store.Turn{Behind: b.behind[one.Lane], Stale: b.dropped[one.ID]}
+		b.turns[number] = store.Turn{Behind: b.behind[one.Lane] && !b.dropped[one.ID], Stale: b.dropped[one.ID]}
 		if one.Entity != ([16]byte{}) && !b.dropped[one.ID] {
 			b.turns[number].Stale = b.applied[one.Entity] > one.Version
 			b.applied[one.Entity], b.raises[number] = max(b.applied[one.Entity], one.Version), true
