@@ -166,13 +166,16 @@ func TestErasure_ADroppedDeferredMessageIsStaleWhenItIsRedelivered(t *testing.T)
 		defer func() { require.NoError(t, unit.Commit(ctx)) }()
 		return unit.(store.Turns).Turn(0)
 	}
-	stale := store.Turn{Stale: true}
+	other := claimOn(t, "another customer's").ID // what is dropped must not be stored behind it again
+	_, err := b.Defer(ctx, store.Deferred{ID: other, ClaimID: other, Lane: lane, Consumer: billing, Topic: "orders"}, time.Hour)
+	require.NoError(t, err)
+	stale, behind := store.Turn{Stale: true}, store.Turn{Behind: true}
 	require.Equal(t, stale, alone(claims[0]))
 	require.Equal(t, stale, alone(claims[1]))
 	batch, _, err := b.BeginBatch(ctx, []store.Claim{claims[2], claims[3], claims[10]})
 	require.NoError(t, err)
 	turns := batch.(store.Turns)
-	require.Equal(t, []store.Turn{stale, stale, {}}, []store.Turn{turns.Turn(0), turns.Turn(1), turns.Turn(2)})
+	require.Equal(t, []store.Turn{stale, stale, behind}, []store.Turn{turns.Turn(0), turns.Turn(1), turns.Turn(2)})
 	require.NoError(t, batch.Commit(ctx))
 
 	plain := stdlib.OpenDBFromPool(b.db.Pool)
@@ -197,7 +200,7 @@ func TestErasure_ADroppedDeferredMessageIsStaleWhenItIsRedelivered(t *testing.T)
 			_, held, err := b.Take(ctx, store.RecordClaim{
 				Claim: claims[4+i%2], Key: dedup.Key{Scope: dedup.Global, ID: "1"}, Holder: [16]byte{byte(i), 1}, Lease: time.Minute,
 			})
-			if err == nil && (held == nil || held.Turn != stale) {
+			if err == nil && (held == nil || !held.Turn.Stale) {
 				err = errors.New("a leased consumer would run it")
 			}
 			return err
@@ -206,9 +209,9 @@ func TestErasure_ADroppedDeferredMessageIsStaleWhenItIsRedelivered(t *testing.T)
 	require.NoError(t, takers.Wait())
 
 	b.changeDeferred(`INSERT INTO oncebox.claim_audit (claim_id, consumer, verb, who, why) SELECT '` + claims[6].ID.String() + `', id, 'redrive', 'ann', 'meant' FROM oncebox.consumer`)
-	require.Zero(t, alone(claims[6]), "an operator has sent it since")
+	require.Equal(t, behind, alone(claims[6]), "an operator has sent it since")
 	b.changeDeferred(`UPDATE oncebox.consumer SET forgotten = now()`)
-	require.Zero(t, alone(claims[7]), "its claim would be swept by now")
+	require.Equal(t, behind, alone(claims[7]), "its claim would be swept by now")
 }
 
 func TestErasure_AdvisesTheResetOfARestoredOutboxOnce(t *testing.T) {
