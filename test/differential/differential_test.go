@@ -42,6 +42,9 @@ func TestDifferential_WhatItHasFoundStaysMended(t *testing.T) {
 		"read-only insert | | o1",
 		"publish | two-in-one-handler instant-ack copy-outside defer | o1",
 		"edit-message panic-once:b | batch passes-through duplicator | o1 o2 o5:b",
+		"open-rows start-saga | | o1",
+		"queue open-rows insert | database-sql | o1",
+		"queue open-rows insert | leased database-sql | o1",
 	} {
 		var out bytes.Buffer
 		total, err := run(t.Context(), settings{replay: line, workers: 1}, &out)

@@ -37,8 +37,8 @@ var flowOptions = []*option{
 			return owner + " " + msg.Metadata.Get("number"), w.versionOf(owner), nil
 		}
 	}},
-	// Two entities get their versions out of order, and some twice.
-	{part: part{name: "stale-versions", has: meetsOthers, needs: "versions"}, percent: 12, wire: func(w *wiring) {
+	// Two entities get their versions out of order, and some twice. An early ack would let the next message overtake.
+	{part: part{name: "stale-versions", has: meetsOthers, excludes: acksEarly, needs: "versions"}, percent: 12, wire: func(w *wiring) {
 		// A service has the versions of its types. An unknown outcome applies its version, and so does a message that a
 		// processor inside the consumer ignores. The two types of commands race.
 		if w.whole != nil || slices.Contains([]string{"leased", "then-leased", "cqrs-middleware", "cqrs-commands"}, w.formName) {

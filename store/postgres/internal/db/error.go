@@ -160,6 +160,8 @@ func Unavailable(doing string, err error) error {
 		return nil
 	case errors.Is(err, ErrQueued): // it was only sent ahead of the store's
 	case errors.Is(err, store.ErrManagedTx): // the handler has ended the transaction
+	case pgconn.SafeToRetry(err) && strings.Contains(err.Error(), "conn busy"): // pgx exports no error for it
+		return fmt.Errorf("%s: %w: %w", doing, err, errRowsOpen)
 	case faultOf(SQLState(err)).ofStore == servers && !errors.Is(err, context.Canceled) && !errors.Is(err, store.ErrTxClosed) && !errors.Is(err, store.ErrAborted):
 		return fmt.Errorf("%s: %w: %w", doing, store.ErrUnavailable, err)
 	}
@@ -176,6 +178,9 @@ func Unanswered(doing string, err error) error {
 
 // ErrQueued means that a statement of a handler is at fault, and not one of the store.
 var ErrQueued = errors.New("queued statement")
+
+// errRowsOpen means that a statement of the store has found the handler's connection busy, so that it can't even roll back.
+var errRowsOpen = fmt.Errorf("%w: close rows before the next statement", ErrOwnFault)
 
 // ErrTogether means that statements may have failed only because they shared a round trip.
 var ErrTogether = errors.New("statements that were sent together will be sent one by one")
