@@ -3,7 +3,7 @@ module github.com/oncebox/oncebox/store/redis
 go 1.26.0
 
 require (
-	github.com/oncebox/oncebox v0.0.0-20261228101052-3804316c676b
+	github.com/oncebox/oncebox v0.0.0-20261228110047-aa674fc6edeb
 	github.com/redis/go-redis/v9 v9.24.1
 	github.com/stretchr/testify v1.12.1
 )
