@@ -154,7 +154,7 @@ func TestHandler_AQueryThatOutlastsItsTimeoutIsCounted(t *testing.T) {
 	letters, err := b.Letters(t.Context(), billing.Name, 10)
 	require.NoError(t, err)
 	require.Len(t, letters, 1)
-	require.Contains(t, letters[0].Reason, "timeout")
+	require.Regexp(t, "handler timeout|MaxTimeMSExpired", letters[0].Reason, "the server has the deadline too, and may be first")
 	require.Positive(t, outlasted)
 	require.GreaterOrEqual(t, letters[0].Attempts, max(3, outlasted), "each of them is counted")
 	require.Empty(t, b.books())
