@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"text/tabwriter"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -20,11 +21,22 @@ func measureCost(ctx context.Context, b *bed, v variant, count int) (cost, error
 	if err := b.store.WakeNow(ctx); err != nil {
 		return cost{}, err
 	}
-	if _, err := b.runAlone(ctx, v, count/5+1); err != nil {
+	const parts = 5
+	each := max(count/parts, 1)
+	if _, err := b.runAlone(ctx, v, each); err != nil {
 		return cost{}, err
 	}
-	total, err := b.runAlone(ctx, v, count)
-	return cost{trips: total.trips / float64(count), walBytes: total.walBytes / float64(count)}, err
+	// The part with the fewest trips counts: the others have met a new connection, or what the store sends by the clock.
+	one := cost{trips: math.Inf(1)}
+	for range parts {
+		total, err := b.runAlone(ctx, v, each)
+		if err != nil {
+			return cost{}, err
+		}
+		one.trips = min(one.trips, total.trips/float64(each))
+		one.walBytes += total.walBytes / float64(parts*each)
+	}
+	return one, nil
 }
 
 // runAlone adds up what count messages cost. What comes between them is left out.
