@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/store"
@@ -19,6 +20,7 @@ type registry struct {
 
 	mu    sync.RWMutex // guards the rest
 	known map[store.Consumer]*Registered
+	begun map[store.Consumer]chan struct{} // closed when the first of concurrent registrations has ended
 }
 
 // Registered is a consumer with its smallint ID.
@@ -87,6 +89,10 @@ func (d *DB) Register(ctx context.Context, consumer store.Consumer) (*Registered
 	if consumer.Retention <= 0 {
 		return nil, fmt.Errorf("register consumer: Retention: %v is not positive", consumer.Retention)
 	}
+	defer d.consumers.awaitFirst(ctx, consumer)()
+	if found := d.Known(consumer); found != nil {
+		return found, Unavailable("register consumer", d.consumers.vet(ctx, found.ID))
+	}
 	var id int16
 	var namespace string
 	err := d.Query(ctx, func(s Session) error { return s.Row(ctx, d.consumers.find, ConsumerArgs(consumer), &id, &namespace) })
@@ -103,6 +109,35 @@ func (d *DB) Register(ctx context.Context, consumer store.Consumer) (*Registered
 		return nil, Unavailable("register consumer", err)
 	}
 	return d.consumers.put(ctx, consumer, id, namespace), nil
+}
+
+// firstPatience bounds the wait for another caller's registration, which may hang on a dead connection.
+const firstPatience = 5 * time.Second
+
+// awaitFirst lets one of concurrent callers go ahead, until it calls done. Otherwise each lane of a new consumer would use
+// up a smallint ID, and each lane of any consumer would vet the database.
+func (r *registry) awaitFirst(ctx context.Context, consumer store.Consumer) (done func()) {
+	r.mu.Lock()
+	ended, follows := r.begun[consumer]
+	if !follows {
+		ended = make(chan struct{})
+		r.begun[consumer] = ended
+	}
+	r.mu.Unlock()
+	if follows {
+		select {
+		case <-ended:
+		case <-time.After(firstPatience):
+		case <-ctx.Done():
+		}
+		return func() {}
+	}
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		delete(r.begun, consumer)
+		close(ended)
+	}
 }
 
 // Recognise looks up a consumer that is new to this process. It uses the handler's connection, since
