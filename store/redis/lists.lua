@@ -12,7 +12,7 @@ local function trim(index, expiring, now, most)
 end
 
 -- increment adds one to the revision of an item that expires and has one entry. Its index, its set and its own key are
--- KEYS[at] and the next two. ARGV has its value, when it expires and its entry, from ARGV[first] on.
+-- KEYS[at] and the next two. ARGV has its value with revision 1, when it expires and its entry, from ARGV[first] on.
 local function increment(at, first, now)
   local key, expires, entry = KEYS[at + 2], ARGV[first + 1], ARGV[first + 2]
   if tonumber(expires) <= now[1] * 1000 + 1000 then return 0 end
@@ -20,6 +20,7 @@ local function increment(at, first, now)
     redis.call('ZADD', KEYS[at], '0', entry)
     redis.call('ZADD', KEYS[at + 1], expires, entry)
     if now[2] % 8 == 0 then trim(KEYS[at], KEYS[at + 1], now, 16) end
+    return 1
   end
   return redis.call('BITFIELD', key, 'INCRBY', 'i64', '0', '1')[1]
 end

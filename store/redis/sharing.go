@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -12,7 +13,7 @@ import (
 )
 
 // Scripts that are ready together go to their primary in one pipeline. They share its round trip, the server's flush, and the wait
-// for replicas. None is held back for that while a pipeline is free.
+// for replicas. None waits for another's answer while a pipeline is free.
 
 const (
 	// pipelines is how many may be on their way to a primary, and scriptsAtOnce how many scripts each has.
@@ -46,6 +47,8 @@ type lines struct {
 type line struct {
 	waiting []*call
 	senders int
+	// gathering means that a sender is about to take what waits.
+	gathering bool
 }
 
 // send returns the call when it is answered. After an error it may have run, or still run.
@@ -56,14 +59,8 @@ func (l *lines) send(ctx context.Context, primary *goredis.Client, words []any, 
 		l.of[primary] = new(line)
 	}
 	to := l.of[primary]
-	if to.waiting = append(to.waiting, c); to.senders < pipelines {
-		to.senders++
-		go func() {
-			for some := l.next(primary); len(some) > 0; some = l.next(primary) {
-				l.exchange(primary, some)
-			}
-		}()
-	}
+	to.waiting = append(to.waiting, c)
+	l.staff(primary, to)
 	l.mu.Unlock()
 	select {
 	case <-c.done:
@@ -73,14 +70,37 @@ func (l *lines) send(ctx context.Context, primary *goredis.Client, words []any, 
 	}
 }
 
+// staff starts a sender if calls wait for one. Its caller holds the mutex.
+func (l *lines) staff(primary *goredis.Client, to *line) {
+	if len(to.waiting) > 0 && !to.gathering && to.senders < pipelines {
+		to.senders, to.gathering = to.senders+1, true
+		go l.serve(primary, to)
+	}
+}
+
+// serve is a sender. It sends pipelines until no call waits.
+func (l *lines) serve(primary *goredis.Client, to *line) {
+	for some := l.next(primary, to); len(some) > 0; some = l.next(primary, to) {
+		l.exchange(primary, some)
+		l.mu.Lock()
+		to.gathering = true
+		l.mu.Unlock()
+		for _, c := range some {
+			close(c.done)
+		}
+	}
+}
+
 // next returns the calls of a sender's next pipeline. Without any, the sender must end.
-func (l *lines) next(primary *goredis.Client) []*call {
+func (l *lines) next(primary *goredis.Client, to *line) []*call {
+	runtime.Gosched() // callers that were answered together often have their next script at once
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	to := l.of[primary]
 	waiting := slices.DeleteFunc(to.waiting, func(c *call) bool { return c.ctx.Err() != nil })
 	count := min(len(waiting), scriptsAtOnce)
-	if to.waiting = waiting[count:]; count == 0 {
+	to.waiting, to.gathering = waiting[count:], false
+	l.staff(primary, to)
+	if count == 0 {
 		if to.senders--; to.senders == 0 {
 			delete(l.of, primary)
 		}
@@ -109,6 +129,5 @@ func (l *lines) exchange(primary *goredis.Client, some []*call) {
 		if c.confirmed, c.err = confirmed, cmp.Or(broken, c.reply.Err()); c.err == nil && c.replicas > 0 {
 			c.err = unconfirmed
 		}
-		close(c.done)
 	}
 }

@@ -124,7 +124,7 @@ func expiryOf(item items.Item) string {
 func memberOf(entry items.Entry) string { return entry.List.Name + entry.Text }
 
 func countOf(item items.Item) []any {
-	return []any{append(make([]byte, revisionBytes), item.Value...), expiryOf(item), memberOf(item.Entries[0])}
+	return []any{append(revisionOf(1), item.Value...), expiryOf(item), memberOf(item.Entries[0])}
 }
 
 // argumentsOf is as write.lua takes them.
