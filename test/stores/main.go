@@ -88,8 +88,10 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 // variant handles some messages of a tenant, and returns how many.
 type variant struct {
 	name   string
-	handle func(ctx context.Context, tenant string) (int, error)
+	handle handler
 }
+
+type handler = func(ctx context.Context, tenant string) (int, error)
 
 func measure(ctx context.Context, url string, sharded bool, rounds int, length time.Duration, out io.Writer) (map[string]float64, error) {
 	client, err := mongo.Connect(mongodb.Guard(options.Client().ApplyURI(url).SetWriteConcern(writeconcern.Majority())))
@@ -195,7 +197,7 @@ func variants(st *mongodb.Store, billing *consumer.Consumer) []variant {
 		})
 	}
 	silent, announcing := bill(false), bill(true)
-	deliver := func(to message.HandlerFunc, order func() string) func(context.Context, string) (int, error) {
+	deliver := func(to message.HandlerFunc, order func() string) handler {
 		return func(ctx context.Context, tenant string) (int, error) {
 			_, err := to(orderOf(ctx, tenant, order()))
 			return 1, err
@@ -203,12 +205,8 @@ func variants(st *mongodb.Store, billing *consumer.Consumer) []variant {
 	}
 	return []variant{
 		{"plain", write},
-		{"transaction", func(ctx context.Context, tenant string) (int, error) {
-			return 1, st.Database().Client().UseSession(ctx, func(ctx context.Context) error {
-				_, err := mongo.SessionFromContext(ctx).WithTransaction(ctx, func(ctx context.Context) (any, error) { return write(ctx, tenant) })
-				return err
-			})
-		}},
+		{"transaction", inTransaction(st, write)},
+		{"by hand", inTransaction(st, claimByHand(st), write)},
 		{"single", deliver(silent, rand.Text)},
 		{"event", deliver(announcing, rand.Text)},
 		{"duplicate", deliver(silent, func() string { return "again" })},
@@ -227,6 +225,30 @@ func variants(st *mongodb.Store, billing *consumer.Consumer) []variant {
 			}
 			return acked, err
 		}},
+	}
+}
+
+// inTransaction returns a handler that makes the writes in a transaction of the driver's own.
+func inTransaction(st *mongodb.Store, writes ...handler) handler {
+	return func(ctx context.Context, tenant string) (int, error) {
+		return 1, st.Database().Client().UseSession(ctx, func(ctx context.Context) error {
+			_, err := mongo.SessionFromContext(ctx).WithTransaction(ctx, func(ctx context.Context) (_ any, err error) {
+				for i := 0; i < len(writes) && err == nil; i++ {
+					_, err = writes[i](ctx, tenant)
+				}
+				return nil, err
+			})
+			return err
+		})
+	}
+}
+
+// claimByHand inserts a document like a claim, with no code of the store's.
+func claimByHand(st *mongodb.Store) handler {
+	claims := st.Database().Collection("oncebox_claims")
+	return func(ctx context.Context, tenant string) (int, error) {
+		_, err := claims.InsertOne(ctx, bson.M{"_id": []byte(rand.Text()[:16]), "scope": tenant, "consumer": "by hand", "at": time.Now().UnixMicro()})
+		return 1, err
 	}
 }
 

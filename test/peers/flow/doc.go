@@ -14,6 +14,8 @@
 //
 // These are measured only if -only names them:
 //
+//	grouped wide with a row that commits by itself, so that records are settled in groups
+//	ceiling wide without a consumer, with the row in a transaction: what wide would be if protection cost nothing
 //	nolanes wait12 without lanes
 //	later   as failing, when one message asks for ten minutes; also without Defer
 //	outage  dead letters when everything fails for 170 s: the most with lanes or Defer, a slash, and those with neither

@@ -14,6 +14,7 @@ func TestFlow_Runs(t *testing.T) {
 	t.Parallel()
 	for args, figures := range map[string]string{
 		"-only wait12,wait1,wide -rounds 1 -calls 3 -call 5ms": `wait12=\d+\.\d\d wait1=\d+\.\d\d wide=\d+\.\d\d`,
+		"-only grouped,ceiling -rounds 1 -calls 3 -call 5ms":   `grouped=\d+\.\d\d ceiling=\d+\.\d\d`,
 		"-only failing -rate 200 -length 500ms":                `failing=\d+\.\d\d`,
 		"-only later -brokers kafka -rate 500 -length 500ms":   `later=\d+\.\d\d`,
 		"-only outage -rate 40 -length 250ms":                  `outage=0/0`,

@@ -31,7 +31,7 @@ func main() {
 // The figures that -only can name, in the order of the last line.
 const (
 	byDefault = "wait12,wait1,wide,peer,failing"
-	onRequest = "nolanes,later,outage,memory"
+	onRequest = "grouped,ceiling,nolanes,later,outage,memory"
 )
 
 // options are the flags.
