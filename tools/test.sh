@@ -10,7 +10,9 @@
 set -euo pipefail
 
 # Programs that tests build get the same flags, so they reuse what is compiled; without symbols they link faster.
-export GOFLAGS="${GOFLAGS:-} -tags=failpoint -ldflags=-s" GORACE=atexit_sleep_ms=0
+export GOFLAGS="${GOFLAGS:-} -tags=failpoint -ldflags=-s"
+# Above this many bytes the race detector clears its shadow of an allocation by mapping it again, at a fault for each page.
+export GORACE="atexit_sleep_ms=0 clear_shadow_mmap_threshold=16777216"
 
 # group PACKAGES FLAG… leaves vetting to `make vet`. The timeout is for what hangs, on a busy machine too.
 group() {
