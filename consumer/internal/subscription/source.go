@@ -189,7 +189,7 @@ func (s *Source[M]) Close() {
 func (s *Source[M]) take(lanes, messages int) *job[M] {
 	j := &job[M]{of: s}
 	for len(s.ready) > 0 && len(j.lanes) < lanes && len(j.items) < messages {
-		next := s.ready[0]
+		next := s.ready[0].lane
 		heap.Pop(&s.ready)
 		j.lanes = append(j.lanes, next)
 		j.items = append(j.items, next.items[:min(len(next.items), messages-len(j.items))]...)
@@ -199,7 +199,7 @@ func (s *Source[M]) take(lanes, messages int) *job[M] {
 
 // takeProbe makes a job of a recent message, which is less like those that have failed than the oldest is.
 func (s *Source[M]) takeProbe() *job[M] {
-	next := s.ready[len(s.ready)-1]
+	next := s.ready[len(s.ready)-1].lane
 	heap.Remove(&s.ready, len(s.ready)-1)
 	return &job[M]{of: s, lanes: []*lane[M]{next}, items: []*item[M]{next.items[0]}}
 }
@@ -267,20 +267,26 @@ func (s *Source[M]) giveBack(one *lane[M]) {
 }
 
 // byAge is a heap of lanes, with the oldest message on top.
-type byAge[M any] []*lane[M]
+type byAge[M any] []aged[M]
+
+// aged has the number of its lane's first message, so that a comparison follows no pointer.
+type aged[M any] struct {
+	number uint64
+	lane   *lane[M]
+}
 
 func (h byAge[M]) Len() int           { return len(h) }
-func (h byAge[M]) Less(i, j int) bool { return h[i].items[0].number < h[j].items[0].number }
+func (h byAge[M]) Less(i, j int) bool { return h[i].number < h[j].number }
 func (h byAge[M]) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
 
 func (h *byAge[M]) Push(one any) {
 	added, _ := one.(*lane[M])
-	*h = append(*h, added)
+	*h = append(*h, aged[M]{added.items[0].number, added})
 }
 
 func (h *byAge[M]) Pop() any {
 	last := len(*h) - 1
-	(*h)[last], *h = nil, (*h)[:last]
+	(*h)[last], *h = aged[M]{}, (*h)[:last]
 	return nil // its callers have looked before
 }
 
