@@ -100,21 +100,21 @@ func (l *ledger) claimAlso(ctx context.Context, on db.Session, own dedup.ClaimID
 		return nil, store.ErrOwnClaim
 	}
 	claim.Wait, claim.IdleTimeout = 0, 0 // the transaction has its limits
-	if err := l.db.Recognise(ctx, on, claim.Consumer); err != nil {
-		return nil, db.Unavailable("claim", err)
+	if err := checkClaim(claim); err != nil {
+		return nil, err
 	}
-	consumer, err := l.claimant(ctx, claim)
+	consumer, err := l.db.RegisterInside(ctx, on, claim.Consumer)
 	if err != nil {
 		return nil, err
 	}
-	held, err := l.claimStepwise(ctx, on, claim, consumer.ID, new(store.Turn))
+	held, err := l.claimStepwise(ctx, on, claim, consumer, new(store.Turn))
 	if err == nil && held != nil && held.Record.Status == dedup.Failed {
 		var alone bool
 		if err = on.Row(ctx, keepFailure, []any{claim.ID.LockKey(l.db.Schema)}, &alone); err == nil && !alone {
 			return inFlight(), nil
 		}
 		if err == nil {
-			held, err = l.claimStepwise(ctx, on, claim, consumer.ID, new(store.Turn))
+			held, err = l.claimStepwise(ctx, on, claim, consumer, new(store.Turn))
 		}
 	}
 	switch {
@@ -127,7 +127,7 @@ func (l *ledger) claimAlso(ctx context.Context, on db.Session, own dedup.ClaimID
 		if err = on.Row(ctx, isAlso, []any{claim.ID.String()}, &ours); ours {
 			held = nil
 		} else if err == nil && held.Record.Status == dedup.Failed {
-			_, err = on.Exec(ctx, l.sql.relyOnFailure, []any{db.UUIDOf(claim.ID), consumer.ID})
+			_, err = on.Exec(ctx, l.sql.relyOnFailure, []any{db.UUIDOf(claim.ID), consumer})
 		}
 	}
 	return held, db.Unavailable("claim", err)

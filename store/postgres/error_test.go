@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
@@ -85,28 +83,6 @@ func TestNew_WrongFieldsAreNamed(t *testing.T) {
 	require.ErrorContains(t, err, "EndTimeout: -1s")
 	_, err = postgres.New(db.Pool, postgres.Config{Schema: string(make([]byte, 64))})
 	require.ErrorContains(t, err, "Schema: 64 bytes")
-}
-
-// A database has 32,767 numbers, and an INSERT that conflicts uses one up too.
-func TestRegistry_TheLanesOfANewConsumerUseUpOneNumber(t *testing.T) {
-	t.Parallel()
-	db := setup(t)
-	st := open(t, db)
-	var lanes errgroup.Group
-	for lane := range 64 {
-		claim := claimOf(t, dedup.Key{ID: strconv.Itoa(lane)})
-		lanes.Go(func() error {
-			unit, _, err := st.Begin(t.Context(), claim)
-			if err != nil {
-				return err
-			}
-			return unit.Commit(t.Context())
-		})
-	}
-	require.NoError(t, lanes.Wait())
-	var next int
-	require.NoError(t, db.Pool.QueryRow(t.Context(), `SELECT nextval(pg_get_serial_sequence($1, 'id'))`, table(db, "consumer")).Scan(&next))
-	require.Equal(t, 2, next)
 }
 
 func TestRegistry_ProcessesAgreeOnAConsumersNumber(t *testing.T) {

@@ -46,8 +46,8 @@ func New(from Source, schema string, largest int, offer namespace.Offer, vet fun
 		d.sharing = &pool
 	}
 	d.consumers = &registry{
-		find: d.In(findConsumer), insert: d.In(registerConsumer), vet: vet, offer: offer,
-		known: make(map[store.Consumer]*Registered), begun: make(map[store.Consumer]chan struct{}),
+		find: d.In(findConsumer), insert: d.In(registerConsumer), insertAs: d.In(registerAs), vet: vet, offer: offer,
+		known: make(map[store.Consumer]*Registered), begun: make(map[store.Consumer]*registration), drawn: make(map[store.Consumer][]int16),
 	}
 	return d
 }

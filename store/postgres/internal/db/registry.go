@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,13 +15,20 @@ import (
 
 // registry remembers the consumers that this process has registered.
 type registry struct {
-	find, insert string // statements
-	vet          func(ctx context.Context, consumer int16) error
-	offer        namespace.Offer // for new consumers
+	find, insert, insertAs string // statements
+	vet                    func(ctx context.Context, consumer int16) error
+	offer                  namespace.Offer // for new consumers
 
 	mu    sync.RWMutex // guards the rest
 	known map[store.Consumer]*Registered
-	begun map[store.Consumer]chan struct{} // closed when the first of concurrent registrations has ended
+	begun map[store.Consumer]*registration
+	drawn map[store.Consumer][]int16 // see RegisterCall
+}
+
+// registration is one that is under way.
+type registration struct {
+	ended chan struct{}
+	err   error // set before that is closed; nil if it has failed by its caller's context
 }
 
 // Registered is a consumer with its smallint ID.
@@ -66,14 +74,37 @@ ON CONFLICT ON CONSTRAINT consumer_once
 DO UPDATE SET retention = greatest(consumer.retention, excluded.retention)
 RETURNING id, ` + OwnNamespace
 
+// registerAs is registerConsumer with the ID $5.
+var registerAs = strings.NewReplacer(
+	"shadow, retention)", "shadow, retention, id) OVERRIDING SYSTEM VALUE", "$3)", "$3), $5::smallint",
+).Replace(registerConsumer)
+
 // ConsumerArgs are a consumer as columns: name, shadow, and retention in seconds.
 func ConsumerArgs(consumer store.Consumer) []any {
 	return []any{consumer.Name, consumer.Shadow, Seconds(consumer.Retention)}
 }
 
-// RegisterCall registers a consumer in a transaction of the caller's. The process does not remember that.
-func (d *DB) RegisterCall(consumer store.Consumer) Call {
-	return Call{SQL: d.consumers.insert, Args: append(ConsumerArgs(consumer), d.consumers.offer.Name), Each: SkipRow}
+// RegisterCall registers a consumer in a transaction of the caller's, and scans its ID. Run it at most once.
+//
+// That transaction may be rolled back any number of times, and a sequence takes nothing back. So the next call uses the
+// same ID again. Invariant: no two calls have one ID at once; they could conflict on the primary key.
+func (d *DB) RegisterCall(consumer store.Consumer, id *int16) Call {
+	r := d.consumers
+	call := Call{SQL: r.insert, Args: append(ConsumerArgs(consumer), r.offer.Name), Each: func(scan func(...any) error) error {
+		err := scan(id, new(string))
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if err == nil {
+			r.drawn[consumer] = append(r.drawn[consumer], *id)
+		}
+		return err
+	}}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if drawn := r.drawn[consumer]; len(drawn) > 0 {
+		call.SQL, call.Args, r.drawn[consumer] = r.insertAs, append(call.Args, drawn[0]), drawn[1:]
+	}
+	return call
 }
 
 // Register returns the consumer with its number, which it gets when it is new. The registered retention
@@ -89,73 +120,119 @@ func (d *DB) Register(ctx context.Context, consumer store.Consumer) (*Registered
 	if consumer.Retention <= 0 {
 		return nil, fmt.Errorf("register consumer: Retention: %v is not positive", consumer.Retention)
 	}
-	defer d.consumers.awaitFirst(ctx, consumer)()
-	if found := d.Known(consumer); found != nil {
-		return found, Unavailable("register consumer", d.consumers.vet(ctx, found.ID))
+	own, err := d.consumers.awaitTurn(ctx, consumer)
+	if own == nil {
+		return d.Known(consumer), Unavailable("register consumer", err)
 	}
+	defer d.consumers.end(consumer, own)
+	registered, err := d.register(ctx, consumer)
+	if ctx.Err() == nil {
+		own.err = err
+	}
+	return registered, Unavailable("register consumer", err)
+}
+
+func (d *DB) register(ctx context.Context, consumer store.Consumer) (*Registered, error) {
+	r := d.consumers
 	var id int16
 	var namespace string
-	err := d.Query(ctx, func(s Session) error { return s.Row(ctx, d.consumers.find, ConsumerArgs(consumer), &id, &namespace) })
+	err := d.Query(ctx, func(s Session) error { return s.Row(ctx, r.find, ConsumerArgs(consumer), &id, &namespace) })
 	if errors.Is(err, ErrNoRows) {
 		err = d.Transaction(ctx, func(s Session) error {
-			insert := d.RegisterCall(consumer)
-			return s.Row(ctx, insert.SQL, insert.Args, &id, &namespace)
+			return s.Row(ctx, r.insert, append(ConsumerArgs(consumer), r.offer.Name), &id, &namespace)
 		})
+	}
+	if err == nil {
+		err = r.vet(ctx, id)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return r.put(ctx, consumer, id, namespace), nil
+}
+
+// turnPatience is how long a registration keeps the next one waiting. It may hang on a dead connection.
+const turnPatience = 5 * time.Second
+
+// awaitTurn returns a registration that the caller must make and end, or else the outcome of another's. Without turns, each
+// lane of a new consumer would use up a smallint ID, and each lane of any consumer would vet the database.
+func (r *registry) awaitTurn(ctx context.Context, consumer store.Consumer) (*registration, error) {
+	var overdue *registration
+	for {
+		current, own := r.begin(consumer, overdue)
+		if current == nil || own {
+			return current, nil
+		}
+		select {
+		case <-current.ended:
+			if current.err != nil {
+				return nil, current.err
+			}
+		case <-time.After(turnPatience):
+			overdue = current
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// begin starts a registration unless one other than overdue is under way. It returns nil if the consumer is known.
+func (r *registry) begin(consumer store.Consumer, overdue *registration) (current *registration, own bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.known[consumer] != nil {
+		return nil, false
+	}
+	if own = r.begun[consumer] == nil || r.begun[consumer] == overdue; own {
+		r.begun[consumer] = &registration{ended: make(chan struct{})}
+	}
+	return r.begun[consumer], own
+}
+
+func (r *registry) end(consumer store.Consumer, own *registration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.begun[consumer] == own {
+		delete(r.begun, consumer)
+	}
+	close(own.ended)
+}
+
+// poolPatience returns how long a handler waits for a second connection.
+func poolPatience(ctx context.Context) time.Duration {
+	if end, has := ctx.Deadline(); has {
+		return min(time.Until(end)/4, time.Second)
+	}
+	return time.Second
+}
+
+// RegisterInside returns the ID of a consumer to a handler. All other connections may be held by handlers that would be
+// waiting here too, so it looks on the handler's own. It registers there only if it must, since the row then keeps that
+// consumer waiting until the handler ends.
+//
+// Invariant: what it finds there is not remembered. The same transaction may have written it.
+func (d *DB) RegisterInside(ctx context.Context, on Session, consumer store.Consumer) (id int16, err error) {
+	if found := d.Known(consumer); found != nil {
+		id = found.ID
+	} else {
+		err = on.Row(ctx, d.consumers.find, ConsumerArgs(consumer), &id, new(string))
+	}
+	if errors.Is(err, ErrNoRows) {
+		brief, cancel := context.WithTimeout(ctx, poolPatience(ctx))
+		defer cancel()
+		switch registered, err := d.Register(brief, consumer); {
+		case err == nil:
+			return registered.ID, nil
+		case brief.Err() == nil:
+			return 0, err
+		}
+		insert := d.RegisterCall(consumer, &id)
+		err = on.Rows(ctx, insert.SQL, insert.Args, insert.Each)
 	}
 	if err == nil {
 		err = d.consumers.vet(ctx, id)
 	}
-	if err != nil {
-		return nil, Unavailable("register consumer", err)
-	}
-	return d.consumers.put(ctx, consumer, id, namespace), nil
-}
-
-// firstPatience bounds the wait for another caller's registration, which may hang on a dead connection.
-const firstPatience = 5 * time.Second
-
-// awaitFirst lets one of concurrent callers go ahead, until it calls done. Otherwise each lane of a new consumer would use
-// up a smallint ID, and each lane of any consumer would vet the database.
-func (r *registry) awaitFirst(ctx context.Context, consumer store.Consumer) (done func()) {
-	r.mu.Lock()
-	ended, follows := r.begun[consumer]
-	if !follows {
-		ended = make(chan struct{})
-		r.begun[consumer] = ended
-	}
-	r.mu.Unlock()
-	if follows {
-		select {
-		case <-ended:
-		case <-time.After(firstPatience):
-		case <-ctx.Done():
-		}
-		return func() {}
-	}
-	return func() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		delete(r.begun, consumer)
-		close(ended)
-	}
-}
-
-// Recognise looks up a consumer that is new to this process. It uses the handler's connection, since
-// all others in the pool may be held by handlers that would be waiting here too.
-func (d *DB) Recognise(ctx context.Context, on Session, consumer store.Consumer) error {
-	if d.Known(consumer) != nil {
-		return nil
-	}
-	var id int16
-	var namespace string
-	err := on.Row(ctx, d.consumers.find, ConsumerArgs(consumer), &id, &namespace)
-	if errors.Is(err, ErrNoRows) {
-		return nil // it gets registered on another connection; only the very first process gets here
-	}
-	if err == nil {
-		d.consumers.put(ctx, consumer, id, namespace)
-	}
-	return err
+	return id, Unavailable("register consumer", err)
 }
 
 // CheckClaim checks what transactional and leased claims have in common.

@@ -62,8 +62,12 @@ func Open(ctx context.Context, s *Store, run runner, opening store.SagaOpening) 
 	// is registered through run, since a handler may hold the last connection.
 	var found store.Saga
 	find := s.findSagaCall(opening.ID, &found)
-	register := s.db.RegisterCall(opening.Saga)
-	for _, calls := range [][]db.Call{{open}, {find}, {register, open}, {find}} {
+	const registering = 2
+	for step, call := range []db.Call{open, find, registering: open, find} {
+		calls := []db.Call{call}
+		if step == registering {
+			calls = []db.Call{s.db.RegisterCall(opening.Saga, new(int16)), call}
+		}
 		if err := run(ctx, calls...); err != nil {
 			return nil, db.Unavailable("open saga", err)
 		}

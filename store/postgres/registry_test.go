@@ -1,0 +1,80 @@
+package postgres_test
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"sync/atomic"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/testing/pgtest"
+	"github.com/oncebox/oncebox/store"
+)
+
+// numbersUsed is of the 32,767 that a database has for consumers. An INSERT that conflicts or is rolled back uses one too.
+func numbersUsed(t *testing.T, db *pgtest.DB) (used int) {
+	t.Helper()
+	require.NoError(t, db.Pool.QueryRow(t.Context(), `SELECT last_value FROM `+table(db, "consumer_id_seq")).Scan(&used))
+	return used
+}
+
+func TestRegistry_TheLanesOfANewConsumerUseUpOneNumber(t *testing.T) {
+	t.Parallel()
+	db := setup(t)
+	errAway, logins := errors.New("away"), new(atomic.Int32)
+	st := connect(t, db, func(config *pgxpool.Config) {
+		config.MaxConns = 8
+		config.AfterConnect = func(context.Context, *pgx.Conn) error {
+			if logins.Add(1) == 1 {
+				return errAway
+			}
+			return nil
+		}
+	})
+	var lanes errgroup.Group
+	for lane := range 64 {
+		claim := claimOf(t, dedup.Key{ID: strconv.Itoa(lane)})
+		lanes.Go(func() error {
+			unit, _, err := st.Begin(t.Context(), claim)
+			for errors.Is(err, errAway) {
+				unit, _, err = st.Begin(t.Context(), claim)
+			}
+			if err != nil {
+				return err
+			}
+			return unit.Commit(t.Context())
+		})
+	}
+	require.NoError(t, lanes.Wait())
+	require.Equal(t, 1, numbersUsed(t, db))
+}
+
+func TestRegistry_AFailingHandlerWithTheLastConnectionUsesUpOneNumberForEachNewName(t *testing.T) {
+	t.Parallel()
+	db := setup(t)
+	st := connect(t, db, func(config *pgxpool.Config) { config.MaxConns = 1 })
+	for _, end := range []func(store.Unit, context.Context) error{store.Unit.Rollback, store.Unit.Rollback, store.Unit.Commit} {
+		unit, ctx := take(t, st, "1")
+		ctx, stop := context.WithTimeout(ctx, patience)
+		t.Cleanup(stop)
+		_, err := st.OpenSaga(ctx, sagaOf(t, "1"))
+		require.NoError(t, err)
+		for _, key := range []string{"a", "b"} { // the second finds a row that is not committed
+			forestalled := claimOf(t, dedup.Key{ID: key})
+			forestalled.Consumer.Name = "reserving"
+			held, err := st.ClaimAlso(ctx, forestalled)
+			require.NoError(t, err)
+			require.Nil(t, held)
+		}
+		require.NoError(t, end(unit, t.Context()))
+	}
+	require.Equal(t, 3, numbersUsed(t, db))
+	require.Equal(t, map[string]int{"billing": 1, "reserving": 2},
+		db.Counts(t, `SELECT name, count(*) FROM %s JOIN `+table(db, "consumer")+` AS known ON known.id = consumer GROUP BY name`, "inbox"))
+}
