@@ -98,6 +98,8 @@ func TestStore_AFullServerRefusesNewKeysAndEndsWhatRuns(t *testing.T) {
 	require.ErrorContains(t, st.Probe(t.Context()), "OOM")
 	require.Equal(t, dedup.ClassInfrastructure, st.Classify(err))
 	require.NoError(t, st.Extend(t.Context(), lease, time.Hour))
+	_, err = st.OpenCall(t.Context(), lease, provider.Call{Provider: "bank", Step: "capture", Key: "k", Window: time.Hour})
+	require.NoError(t, err)
 	require.NoError(t, st.SettleRecord(t.Context(), lease, store.Ending{Answer: store.Answer{Body: []byte("paid")}}, nil))
 	_, held, err := st.Take(t.Context(), claimOf(t, "1"))
 	require.NoError(t, err)

@@ -164,7 +164,7 @@ func (t *table) argumentsOf(write items.Write, replicas int) []any {
 // Write is as in [items.Table].
 func (t *table) Write(ctx context.Context, write items.Write) error {
 	s, replicas, first := ending, t.config.Keeps.replicas, write.Changes[0]
-	if write.Opens {
+	if write.Opens && !write.Midway {
 		s = opening
 	}
 	if write.Hasty {

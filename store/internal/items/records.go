@@ -258,7 +258,7 @@ func (s *Store) OpenCall(ctx context.Context, lease store.RecordLease, call prov
 			return dedup.Permanent(fmt.Errorf("the %d calls of this intent take %d bytes, the most on this store: send a message for each part of the work",
 				known, e.config.AnswerBytes))
 		}
-		e.write.Opens = true
+		e.write.Opens, e.write.Midway = true, true
 		e.own(e.save(d))
 		return err
 	})

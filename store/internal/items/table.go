@@ -118,8 +118,8 @@ type Write struct {
 	Changes []Change
 	// Foreign are a handler's writes, in the table's own type.
 	Foreign []any
-	// Opens means that it begins new work, which a full server may refuse. Other writes end work, and must get through.
-	Opens bool
+	// Opens means that it begins work. A full server may refuse it, unless it is Midway in a handler. Other writes must get through.
+	Opens, Midway bool
 	// Hasty means that it need not be confirmed.
 	Hasty bool
 	// Along is set for a claim, and a table may ignore it. A duplicate is answered from such a write's refusal, so a table that
