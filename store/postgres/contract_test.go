@@ -128,9 +128,7 @@ func TestStore_KeepsTheContractInTheModesForPgBouncer(t *testing.T) {
 				})
 				st, err := postgres.New(pool, postgres.Config{Schema: db.Schema})
 				require.NoError(t, err)
-				variant := backend(db, st)
-				variant.Brief = true
-				return variant
+				return backend(db, st)
 			}
 			storetest.Records(t, open)
 			storetest.Batches(t, open)
@@ -150,7 +148,7 @@ func TestSQLStore_KeepsTheContract(t *testing.T) {
 		st := openSQL(t, db)
 		st.LookAtAllTimers()
 		return storetest.Backend{
-			Inbox: st, Letters: st, Outbox: st, Operator: st, Records: st, Calls: st, References: true, Amounts: true, Expects: true, Resolver: st, Sagas: st, Repairs: st, Sweeping: st, Watched: st, Advance: advance(db), Repeats: true, Brief: true,
+			Inbox: st, Letters: st, Outbox: st, Operator: st, Records: st, Calls: st, References: true, Amounts: true, Expects: true, Resolver: st, Sagas: st, Repairs: st, Sweeping: st, Watched: st, Advance: advance(db), Repeats: true,
 			Read:  func(ctx context.Context) ([]string, error) { return effects(ctx, db) },
 			Write: func(ctx context.Context, value string) error { return writeSQL(ctx, db, value) },
 			Abort: func(ctx context.Context) error {

@@ -27,7 +27,7 @@ func histories() []fact {
 	return []fact{
 		{"one after another agrees with the model", withUnits | withLetters, func(t *testing.T, b bench) {
 			seed := seedOf(t)
-			for round := range b.length(5) {
+			for round := range uint64(5) {
 				if round > 0 {
 					b.Backend = b.another(t)
 				}
@@ -40,14 +40,6 @@ func histories() []fact {
 		}},
 		{"many at once have one effect each", withUnits | withLetters, func(t *testing.T, b bench) { manyAtOnce(t, b, seedOf(t)) }},
 	}
-}
-
-// length returns how many of a history's rounds or steps are run.
-func (b bench) length(full uint64) uint64 {
-	if b.Brief && os.Getenv(SeedVariable) == "" {
-		return full / 5
-	}
-	return full
 }
 
 // seedOf is the seed of random histories, which a failure prints.

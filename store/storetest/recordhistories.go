@@ -28,7 +28,7 @@ func recordHistories() (facts []fact) {
 		facts = append(facts, fact{"one after another agrees with the model when the process's clock " + name, withWrites | withRecords | withCalls | withResolver, func(t *testing.T, b bench) {
 			h := newRecordHistory(t, b.Backend, seedOf(t))
 			h.advance(skew)
-			for range b.length(600) {
+			for range 600 {
 				h.step()
 			}
 			h.written(h.model.written...)

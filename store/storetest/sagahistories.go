@@ -25,7 +25,7 @@ func sagaHistories() []fact {
 				bench: b, random: rand.New(rand.NewPCG(seedOf(t), 3)),
 				now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), sagas: make(map[dedup.ClaimID]modelSaga),
 			}
-			for range b.length(600) {
+			for range 600 {
 				h.step()
 			}
 			h.written(h.writes...)

@@ -42,9 +42,6 @@ type Backend struct {
 	Expires bool
 	// Skew declares how much longer than asked for its leases and delays may last, since its processes' clocks may differ.
 	Skew time.Duration
-	// Brief makes the random histories a fifth as long, for a slow store or a further variant of one. With [SeedVariable]
-	// set, they have their full length.
-	Brief bool
 	// Outbox and Operator are the store's outbox roles. [store.HoldupReader] is looked for in Outbox.
 	Outbox   store.Outbox
 	Operator store.Operator
