@@ -13,7 +13,6 @@ import (
 )
 
 func TestCalls_OfAHandlerTakeEffectOnceWhateverIsRepaired(t *testing.T) {
-	t.Parallel()
 	playAll(t, "ONCEBOX_PAY_SEEDS", func(h *history) { h.play(newOrder(h).takeTurn) })
 }
 

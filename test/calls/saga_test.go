@@ -16,7 +16,6 @@ import (
 )
 
 func TestCalls_OfASagaTakeEffectOnceAndAreAccountedFor(t *testing.T) {
-	t.Parallel()
 	playAll(t, "ONCEBOX_SAGA_SEEDS", func(h *history) { h.play(newCheckout(h).takeTurn) })
 }
 

@@ -66,6 +66,9 @@ const (
 )
 
 // playAll plays histories on each store: as many as the variable says.
+//
+// No two run at once. After repeated deaths a message runs alone in its process, and the messages of another history would
+// use up their turns on being told to wait.
 func playAll(t *testing.T, variable string, play func(h *history)) {
 	t.Helper()
 	each := func(t *testing.T, at site, count uint64) {
@@ -80,12 +83,6 @@ func playAll(t *testing.T, variable string, play func(h *history)) {
 			t.Run(fmt.Sprint("ONCEBOX_SEED=", seed), func(t *testing.T) { play(newHistory(t, at, seed)) })
 		}
 	}
-	t.Run("memory", func(t *testing.T) {
-		t.Parallel()
-		each(t, inMemory, memorySeeds)
-	})
-	t.Run("postgres", func(t *testing.T) {
-		t.Parallel()
-		each(t, onPostgres(t), postgresSeeds)
-	})
+	t.Run("memory", func(t *testing.T) { each(t, inMemory, memorySeeds) })
+	t.Run("postgres", func(t *testing.T) { each(t, onPostgres(t), postgresSeeds) })
 }
