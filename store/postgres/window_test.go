@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
@@ -119,6 +121,31 @@ func TestWindow_TicksBoundTheScanAndOldOnesAreForgotten(t *testing.T) {
 }
 
 // A cursor is saved many times a second.
+// The size of a table is read under a lock. Which tables a statement asks for it must not depend on its plan.
+func TestSizes_AreReadWhileATableOfTheProgramIsLocked(t *testing.T) {
+	t.Parallel()
+	db := setup(t)
+	st, err := postgres.New(db.PoolFor("impatient", func(config *pgxpool.Config) {
+		config.ConnConfig.RuntimeParams["lock_timeout"] = "5s"
+	}), postgres.Config{Schema: db.Schema})
+	require.NoError(t, err)
+	append1(t, db, st, "1")
+	_, err = db.Pool.Exec(t.Context(), `ANALYZE pg_class, pg_inherits`)
+	require.NoError(t, err)
+	migration, err := db.Pool.Begin(t.Context())
+	require.NoError(t, err)
+	defer migration.Rollback(t.Context())
+	_, err = migration.Exec(t.Context(), `LOCK TABLE `+table(db, "effect"))
+	require.NoError(t, err)
+
+	_, err = st.Tidy(t.Context())
+	assert.NoError(t, err, "the relay")
+	_, err = st.State(t.Context())
+	assert.NoError(t, err, "the outbox's state")
+	_, err = st.Overview(t.Context())
+	assert.NoError(t, err, "the overview")
+}
+
 func TestTidy_ForgetsOldCursorsAlthoughAnOldSnapshotIsHeld(t *testing.T) {
 	t.Parallel()
 	db := setup(t)

@@ -37,6 +37,11 @@ SELECT oncebox.clock(),
 // tableStates estimates rows as the planner does, from the current table size and the last measured rows per page,
 // or else from the server's counters. It skips the total size of empty tables, which most of a ring's are.
 const tableStates = `
+WITH in_schema AS MATERIALIZED (
+  SELECT oid, relname, reltuples, relpages
+  FROM pg_class
+  WHERE relkind = 'r' AND relnamespace = (SELECT relnamespace FROM pg_class WHERE oid = 'oncebox.consumer'::regclass)
+)
 SELECT named.name,
        sum(CASE WHEN found.reltuples > 0 AND found.relpages > 0
            THEN found.reltuples / found.relpages * (found.size / current_setting('block_size')::bigint)
@@ -49,12 +54,9 @@ FROM (VALUES
   ('outbox', '^outbox_slot_[0-9]+$'), ('provider_keys', '^provider_key$'), ('records', '^idempotency_store$'),
   ('saga_log', '^saga_log$'), ('sagas', '^saga$')
 ) AS named (name, pattern)
-JOIN (
-  SELECT oid, relname, reltuples, relpages, pg_relation_size(oid) AS size
-  FROM pg_class
-  WHERE relkind = 'r' AND relnamespace = (SELECT relnamespace FROM pg_class WHERE oid = 'oncebox.consumer'::regclass)
-  OFFSET 0
-) AS found ON found.relname ~ named.pattern
+CROSS JOIN LATERAL (
+  SELECT oid, reltuples, relpages, pg_relation_size(oid) AS size FROM in_schema WHERE relname ~ named.pattern OFFSET 0
+) AS found
 GROUP BY named.name
 ORDER BY named.name COLLATE "C"`
 

@@ -196,7 +196,7 @@ ORDER BY bucket`
 
 const refusesRelays = `
 SELECT NOT (` + numberedHere + `)
-  AND EXISTS (SELECT FROM pg_inherits WHERE inhparent = 'oncebox.outbox'::regclass AND pg_relation_size(inhrelid) > 0)
+  AND EXISTS (` + usedSlots + `)
 FROM oncebox.outbox_origin AS origin`
 
 // Restored reports whether the outbox has messages and relays refuse it with [store.ErrRestored].

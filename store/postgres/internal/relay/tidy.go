@@ -9,13 +9,13 @@ import (
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
-// usedSlots names the tables of the ring that are not empty.
+// usedSlots names the tables of the ring that are not empty. pg_relation_size waits for a table's lock: without the OFFSET,
+// the planner may call it for tables of the program too.
 const usedSlots = `
-SELECT child.relname
-FROM pg_inherits
-JOIN pg_class AS child ON child.oid = pg_inherits.inhrelid
-WHERE pg_inherits.inhparent = 'oncebox.outbox'::regclass AND pg_relation_size(child.oid) > 0
-ORDER BY child.oid`
+SELECT (SELECT relname FROM pg_class WHERE oid = inhrelid)
+FROM (SELECT inhrelid FROM pg_inherits WHERE inhparent = 'oncebox.outbox'::regclass OFFSET 0) AS slot
+WHERE pg_relation_size(inhrelid) > 0
+ORDER BY inhrelid`
 
 // currentSlot also reports whether there are many old cursors.
 const currentSlot = `
