@@ -229,7 +229,7 @@ func (l *ledger) claimSteps(claim store.Claim, consumer int16, failed bool) (s s
 	}
 	switch {
 	case stable:
-		sql := l.sql.ring[db.RingDay(claim.At)]
+		sql := l.sql.ring[db.RingDay(claim.At)]()
 		s.inserts = []step{
 			sql.claimInRing.step(claim, claim.At, consumer, id, fingerprint, failed),
 			sql.claimBesideRing.step(claim, claim.At, consumer, id, fingerprint, failed),
@@ -250,7 +250,7 @@ func (l *ledger) oneStep(claim store.Claim, consumer int16, session db.Defaults)
 	var args []any
 	switch {
 	case !claim.At.IsZero():
-		insert, args = l.sql.ring[db.RingDay(claim.At)].claimYoung, []any{lock, claim.At, consumer, id, fingerprint, false}
+		insert, args = l.sql.ring[db.RingDay(claim.At)]().claimYoung, []any{lock, claim.At, consumer, id, fingerprint, false}
 	case claim.Fingerprint.Declared():
 		insert, args = l.sql.claimNow, []any{lock, consumer, id, fingerprint, false}
 	default:
@@ -303,7 +303,7 @@ FROM (
 func (l *ledger) heldStep(claim store.Claim) step {
 	read := l.sql.held
 	if !claim.At.IsZero() {
-		read = l.sql.ring[db.RingDay(claim.At)].held
+		read = l.sql.ring[db.RingDay(claim.At)]().held
 	}
 	return step{read.one, []any{db.UUIDOf(claim.ID)}}
 }

@@ -165,7 +165,7 @@ func (l *ledger) takeMany(claims []store.Claim, consumer int16, taken []bool) (c
 		slices.SortFunc(table.numbers, func(a, b int) int { return cmp.Or(bytes.Compare(claims[a].ID[:], claims[b].ID[:]), a-b) })
 		sql := l.sql.claimMany
 		if table.day != besideRing {
-			sql = l.sql.ring[table.day].claimMany
+			sql = l.sql.ring[table.day]().claimMany
 		}
 		calls = append(calls, db.Call{SQL: sql, Args: l.manyArgs(claims, table, consumer), Each: noteNumbers(claims, table, taken)})
 	}
@@ -212,7 +212,7 @@ func (l *ledger) takeOld(claims []store.Claim, consumer int16, taken []bool, hel
 		return 0, err
 	}
 	for _, table := range byTable(claims, func(number int) bool { return locked[number] }) {
-		sql, args := l.sql.ring[table.day], l.manyArgs(claims, table, consumer)
+		sql, args := l.sql.ring[table.day](), l.manyArgs(claims, table, consumer)
 		inserts = append(inserts,
 			db.Call{SQL: sql.claimManyInRing, Args: args, Each: noteNumbers(claims, table, taken)},
 			db.Call{SQL: sql.claimManyBesideRing, Args: args, Each: noteNumbers(claims, table, taken)})
@@ -236,7 +236,7 @@ func (l *ledger) readMany(claims []store.Claim, taken []bool, held []*store.Held
 	for _, table := range byTable(claims, func(number int) bool { return !taken[number] }) {
 		sql := l.sql.held.many
 		if table.day != besideRing {
-			sql, timed = l.sql.ring[table.day].held.many, true
+			sql, timed = l.sql.ring[table.day]().held.many, true
 		}
 		for _, number := range table.numbers {
 			held[number] = inFlight()
@@ -313,7 +313,7 @@ func (l *ledger) giveBack(claims []store.Claim, dropped []int) (steps []step) {
 	for _, table := range byTable(claims, func(number int) bool { return wanted[number] }) {
 		ids := []any{db.UUIDArray(table.ids(claims))}
 		if table.day != besideRing {
-			steps = append(steps, step{l.sql.ring[table.day].giveBack, ids})
+			steps = append(steps, step{l.sql.ring[table.day]().giveBack, ids})
 		}
 		steps = append(steps, step{l.sql.giveBack, ids}) // where old intents are, too
 	}

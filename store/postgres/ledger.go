@@ -4,6 +4,7 @@ import (
 	"context"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
@@ -86,14 +87,14 @@ type statements struct {
 	claimNow, claimBare, claimAfterLock      insertion
 	claimMany, giveBack                      string
 	held                                     heldStatements
-	ring                                     [db.RingDays]ringStatements
+	ring                                     [db.RingDays]func() *ringStatements
 	ageOf, relyOnFailure                     string
 	countFailure, storeLetter                string
 	appendMessage, appendMany, appendDelayed string
 }
 
 // ringStatements are those that work on one table of the ring; "inbox_ring" in them stands
-// for its name.
+// for its name. They are made at their first use, since most programs need those of a few days or none.
 type ringStatements struct {
 	claimYoung, claimInRing, claimBesideRing insertion
 	claimMany, giveBack                      string
@@ -131,20 +132,24 @@ func newStatements(in func(string) string) statements {
 		appendDelayed:  in(appendDelayed),
 	}
 	for day := range ready.ring {
-		in := func(text string) string {
-			return in(strings.ReplaceAll(text, "inbox_ring", "inbox_day_"+strconv.Itoa(day)))
-		}
-		ready.ring[day] = ringStatements{
-			claimYoung:      newInsertion(in(claimYoung), 6),
-			claimInRing:     newInsertion(in(claimInRing), 5),
-			claimBesideRing: newInsertion(in(claimBesideRing), 5),
-			claimMany:       in(claimManyYoung),
-			claimManyInRing: in(claimManyInRing), claimManyBesideRing: in(claimManyBesideRing),
-			giveBack: in(strings.ReplaceAll(giveBack, "oncebox.inbox", "oncebox.inbox_ring")),
-			held:     heldBy(heldClaimInRing, in),
-		}
+		ready.ring[day] = sync.OnceValue(func() *ringStatements { return newRingStatements(in, day) })
 	}
 	return ready
+}
+
+func newRingStatements(inSchema func(string) string, day int) *ringStatements {
+	in := func(text string) string {
+		return inSchema(strings.ReplaceAll(text, "inbox_ring", "inbox_day_"+strconv.Itoa(day)))
+	}
+	return &ringStatements{
+		claimYoung:      newInsertion(in(claimYoung), 6),
+		claimInRing:     newInsertion(in(claimInRing), 5),
+		claimBesideRing: newInsertion(in(claimBesideRing), 5),
+		claimMany:       in(claimManyYoung),
+		claimManyInRing: in(claimManyInRing), claimManyBesideRing: in(claimManyBesideRing),
+		giveBack: in(strings.ReplaceAll(giveBack, "oncebox.inbox", "oncebox.inbox_ring")),
+		held:     heldBy(heldClaimInRing, in),
+	}
 }
 
 const readClock = `SELECT oncebox.clock()`

@@ -33,7 +33,7 @@ func (l *ledger) lookUp(ctx context.Context, claim store.Claim, consumer *db.Reg
 	table, sql := 0, l.sql.held.many
 	if !claim.At.IsZero() {
 		day := db.RingDay(claim.At)
-		table, sql = 1+day, l.sql.ring[day].held.many
+		table, sql = 1+day, l.sql.ring[day]().held.many
 	}
 	held := l.lookups[table].find(ctx, claim.ID, func(ids []dedup.ClaimID) map[dedup.ClaimID]store.Held {
 		return l.readClaims(ctx, sql, ids)

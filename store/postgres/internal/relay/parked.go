@@ -183,6 +183,11 @@ ORDER BY turn_at, turn_id, id`
 
 // ReadHoldup returns a bucket's blocked keys and due parked messages, several per key; see [store.HoldupReader].
 func (s *Store) ReadHoldup(ctx context.Context, bucket int, limit store.Limit, except []string) (held store.Holdup, err error) {
+	// Nearly every bucket has none, and parkedRuns takes milliseconds to plan.
+	var lease store.Lease
+	if err := s.db.Pipeline(ctx, s.unparked([]int{bucket}, &lease)); err != nil || len(lease.Unparked) > 0 {
+		return held, db.Unavailable("read parked messages", err)
+	}
 	stopped := make(map[string]bool)
 	err = s.db.Pipeline(ctx, s.heldKeys(bucket, &held), db.Call{
 		SQL: s.sql.parked.runs, Args: []any{bucket, limit.Messages, limit.Bytes, strings.Join(except, "\n")},

@@ -61,7 +61,7 @@ WHERE part = 'days'`
 // that moment, and a claim committed after the check would be lost.
 func (s *Store) sweepDay(ctx context.Context, on db.Session, position int64, done *store.Swept) (next int64, err error) {
 	for day := position; day < db.RingDays; day++ {
-		sql := &s.ready().day[day]
+		sql := s.ready().day[day]()
 		begun, err := sql.hasBegun(ctx, on, sql.now)
 		if err != nil {
 			return 0, err

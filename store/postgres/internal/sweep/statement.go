@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
@@ -16,7 +17,7 @@ type statements struct {
 
 	blocks map[store.SweepPart]string
 	parts  map[store.SweepPart][]sweeping
-	day    [db.RingDays]dayStatements
+	day    [db.RingDays]func() *dayStatements
 }
 
 // sweeping holds the statements that delete and count expired rows.
@@ -76,11 +77,13 @@ func newStatements(inSchema func(string) string, hasFlow bool) *statements {
 		of := func(text, until string) string {
 			return fill(strings.ReplaceAll(text, "inbox_ring", "inbox_day_"+strconv.Itoa(day)), until, "")
 		}
-		ready.day[day] = dayStatements{
-			closed: of(dayClosed, ""), away: of(keepClaimsAway, ""), keep: of(keepDay, ""), lock: of(lockDay, ""),
-			now:  daySteps{of(dayBegun, forgottenNow), of(dayOver, forgottenNow)},
-			then: daySteps{of(dayBegun, forgottenThen), of(dayOver, forgottenThen)},
-		}
+		ready.day[day] = sync.OnceValue(func() *dayStatements {
+			return &dayStatements{
+				closed: of(dayClosed, ""), away: of(keepClaimsAway, ""), keep: of(keepDay, ""), lock: of(lockDay, ""),
+				now:  daySteps{of(dayBegun, forgottenNow), of(dayOver, forgottenNow)},
+				then: daySteps{of(dayBegun, forgottenThen), of(dayOver, forgottenThen)},
+			}
+		})
 	}
 	return ready
 }
@@ -105,7 +108,7 @@ func (s *Store) countDoomed(ctx context.Context, order store.SweepOrder) (doomed
 			return nil
 		}
 		for day := range s.ready().day {
-			sql := &s.ready().day[day]
+			sql := s.ready().day[day]()
 			over, rows, _, err := sql.isOver(ctx, on, sql.then, db.Seconds(order.Outage))
 			if err != nil {
 				return err
