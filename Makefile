@@ -5,11 +5,12 @@ ENV      := go run ./test/env
 MODULES  := ./... ./store/mongodb/... ./store/redis/... ./store/dynamodb/... ./cmd/mongodb/... ./cmd/redis/... ./cmd/dynamodb/... ./cmd/test/... ./test/... ./test/brokers/... ./test/databases/... ./test/peers/... ./examples/...
 # What runs the library's goroutines is tested under the race detector. Here and in SLOW, what takes minutes comes first, so
 # that no core is idle at the end.
-RACED    := ./store/mongodb ./store/dynamodb ./store/redis ./test/e2e ./store/postgres/... ./cmd/oncebox ./test/service ./consumer/... ./outbox/... ./shards ./console ./jobs ./saga ./store/... \
+RACED    := ./store/mongodb ./test/e2e ./store/postgres/... ./store/dynamodb ./store/redis ./test/service ./cmd/oncebox ./consumer/... ./outbox/... ./shards ./console ./jobs ./saga ./store/... \
             ./metrics ./health ./internal/...
-# What kills by the clock, or waits for elections, does more work the longer it takes. Side by side, these take twice as long.
-ALONE    := ./test/crash ./test/cluster ./test/order
-SLOW     := ./test/monitoring ./test/env ./test/session ./examples/orders ./test/failover ./test/differential \
+# What kills by the clock does more work the longer it takes, and MongoDB yields its core after each command. Beside other
+# tests, these take up to twice the processor's time.
+ALONE    := ./store/mongodb ./test/crash ./test/cluster ./test/order ./examples/orders
+SLOW     := ./test/monitoring ./test/env ./test/session ./test/failover ./test/differential \
             ./examples ./cmd/test/design ./test/console ./test/peers/...
 TAGS     := -tags failpoint
 FUZZTIME ?= 10s

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Usage: tools/test.sh 'RACED…' 'ALONE…' 'ALL…'
 #
-# Runs each test of the packages ALL once: those in RACED under the race detector, those in ALONE one package at a time, and
-# then the others. In each group, packages start in the order given. Run it in the root of the repository with servers, as
+# Runs each test of the packages ALL once: those in RACED under the race detector, and those in ALONE one package at a
+# time. In each group, packages start in the order given. Run it in the root of the repository with servers, as
 # `make test` does.
 #
 # With FLAKY=file a test that failed runs again, alone, at most twice, and is listed in the file. More than five failures
@@ -16,8 +16,9 @@ export GORACE="atexit_sleep_ms=0 clear_shadow_mmap_threshold=16777216"
 
 # group PACKAGES FLAG… leaves vetting to `make vet`. The timeout is for what hangs, on a busy machine too.
 group() {
-	local packages=$1 status=0
+	local packages=${1//$'\n'/ } status=0
 	shift
+	[ -n "$packages" ] || return 0
 	local flags=(-vet=off -count=1 -timeout 40m "$@")
 	if [ -z "${FLAKY:-}" ]; then
 		go test "${flags[@]}" $packages
@@ -35,12 +36,13 @@ if ! command -v gcc >/dev/null && ! command -v clang >/dev/null; then
 	race=()
 fi
 
+all=$(go list $1 $2 $3)
 raced=$(go list $1)
 alone=$([ -z "$2" ] || go list $2)
-others=$(go list $3 | grep -vxF -e "$raced" -e "$alone" || true)
 status=0
 # More at once is slower: tests that poll, or that kill by the clock, do more work the longer they take.
-group "$(echo $raced)" "${race[@]}" -p 2 -parallel 6 || status=$?
-[ -z "$alone" ] || group "$(echo $alone)" -p 1 -parallel 4 || status=$?
-[ -z "$others" ] || group "$(echo $others)" -p 3 -parallel 4 || status=$?
+group "$(grep -xF "$raced" <<<"$alone")" "${race[@]}" -p 1 -parallel 6 || status=$?
+group "$(grep -vxF "$alone" <<<"$raced")" "${race[@]}" -p 2 -parallel 6 || status=$?
+group "$(grep -vxF "$raced" <<<"$alone")" -p 1 -parallel 6 || status=$?
+group "$(grep -vxF -e "$raced" -e "$alone" <<<"$all")" -p 3 -parallel 4 || status=$?
 exit $status
