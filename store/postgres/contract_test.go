@@ -3,7 +3,6 @@ package postgres_test
 import (
 	"context"
 	"database/sql"
-	"fmt"
 	"testing"
 	"time"
 
@@ -99,7 +98,7 @@ func TestStore_KeepsTheContract(t *testing.T) {
 func backend(db *pgtest.DB, st *postgres.Store) storetest.Backend {
 	st.LookAtAllTimers()
 	return storetest.Backend{
-		Inbox: st, Letters: st, Outbox: st, Operator: st, Records: st, Calls: st, References: true, Amounts: true, Expects: true, Resolver: st, Sagas: st, Repairs: st, Sweeping: st, Watched: st, Advance: advance(db),
+		Inbox: st, Letters: st, Outbox: st, Operator: st, Records: st, Calls: st, References: true, Amounts: true, Expects: true, Resolver: st, Sagas: st, Repairs: st, Sweeping: st, Watched: st, Advance: db.Clock(),
 		Read:  func(ctx context.Context) ([]string, error) { return effects(ctx, db) },
 		Write: func(ctx context.Context, value string) error { return write(ctx, db, value) },
 		Abort: func(ctx context.Context) error {
@@ -148,7 +147,7 @@ func TestSQLStore_KeepsTheContract(t *testing.T) {
 		st := openSQL(t, db)
 		st.LookAtAllTimers()
 		return storetest.Backend{
-			Inbox: st, Letters: st, Outbox: st, Operator: st, Records: st, Calls: st, References: true, Amounts: true, Expects: true, Resolver: st, Sagas: st, Repairs: st, Sweeping: st, Watched: st, Advance: advance(db), Repeats: true,
+			Inbox: st, Letters: st, Outbox: st, Operator: st, Records: st, Calls: st, References: true, Amounts: true, Expects: true, Resolver: st, Sagas: st, Repairs: st, Sweeping: st, Watched: st, Advance: db.Clock(), Repeats: true,
 			Read:  func(ctx context.Context) ([]string, error) { return effects(ctx, db) },
 			Write: func(ctx context.Context, value string) error { return writeSQL(ctx, db, value) },
 			Abort: func(ctx context.Context) error {
@@ -193,15 +192,5 @@ func TestStore_SchemaMayHaveAnyName(t *testing.T) {
 			_, err = st.State(t.Context())
 			require.NoError(t, err)
 		})
-	}
-}
-
-func advance(db *pgtest.DB) func(ctx context.Context, d time.Duration) error {
-	var ahead time.Duration
-	return func(ctx context.Context, d time.Duration) error {
-		ahead += d
-		_, err := db.Pool.Exec(ctx, fmt.Sprintf(`CREATE OR REPLACE FUNCTION %s() RETURNS timestamptz
-			LANGUAGE sql VOLATILE AS 'SELECT pg_catalog.clock_timestamp() + make_interval(secs => %f)'`, table(db, "clock"), ahead.Seconds()))
-		return err
 	}
 }

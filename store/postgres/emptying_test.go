@@ -37,7 +37,7 @@ func TestEmptying_NeedsNoTruncate(t *testing.T) {
 	const age = 32 * 24 * time.Hour
 	now := time.Now()
 	require.NoError(t, begin(t, st.Store, claimOf(t, dedup.Key{ID: "timed", At: now})).Commit(t.Context()))
-	require.NoError(t, advance(db)(t.Context(), age))
+	require.NoError(t, db.Clock()(t.Context(), age))
 	require.NoError(t, st.ReportConsumer(t.Context(), store.Report{Process: [16]byte{1}, Consumer: billing, Stamp: now.Add(age), Clock: now}))
 	done, err := st.sweeper.Sweep(t.Context(), sweepOrder(store.SweepDays))
 	require.NoError(t, err)

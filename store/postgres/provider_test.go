@@ -115,7 +115,7 @@ func TestOpenCall_AFrozenProcessKeepsNoRecordLocked(t *testing.T) {
 		close(frozen.thaw)
 		require.Error(t, <-opened)
 	}()
-	require.NoError(t, advance(db)(t.Context(), 2*time.Hour))
+	require.NoError(t, db.Clock()(t.Context(), 2*time.Hour))
 	asking, stop := context.WithTimeout(t.Context(), patience)
 	defer stop()
 	_, err = st.Reclaim(asking, claim, lease.LockVersion)

@@ -150,9 +150,10 @@ func (all troupe) needs(t *testing.T, conn *pgx.Conn, db *pgtest.DB, use store.U
 		_, err := conn.Exec(t.Context(), sql, args...)
 		require.NoError(t, err)
 	}
-	named := regexp.MustCompile(`\b` + strings.TrimSuffix(one.On, "()") + `\b`)
+	name := strings.TrimSuffix(one.On, "()")
+	named := regexp.MustCompile(`\b` + name + `\b`)
 	for sql, args := range all.sent[use].all() {
-		if !named.MatchString(sql) {
+		if !strings.Contains(sql, name) || !named.MatchString(sql) {
 			continue
 		}
 		sql = ofTest.ReplaceAllString(sql, db.Schema)

@@ -127,7 +127,7 @@ func TestSweep_DayIsEmptiedOnlyWhenNothingInItIsNeeded(t *testing.T) {
 			require.NoError(t, err)
 			key := dedup.Key{Scope: dedup.Global, ID: "1", At: now.Truncate(time.Millisecond)}
 			require.NoError(t, begin(t, st, claimOf(t, key)).Commit(t.Context()))
-			require.NoError(t, advance(db)(t.Context(), age))
+			require.NoError(t, db.Clock()(t.Context(), age))
 			require.NoError(t, st.ReportConsumer(t.Context(), store.Report{Process: [16]byte{1}, Consumer: billing, Stamp: now.Add(age), Clock: now}))
 			done, err := st.Sweep(t.Context(), sweepOrder(store.SweepDays))
 			require.NoError(t, err)
@@ -148,7 +148,7 @@ func TestSweep_DaysAreLookedAtAgainWhileSweepersComeAllTheTime(t *testing.T) {
 	require.NoError(t, err)
 	key := dedup.Key{Scope: dedup.Global, ID: "1", At: now.Truncate(time.Millisecond)}
 	require.NoError(t, begin(t, st, claimOf(t, key)).Commit(t.Context()))
-	age, removed, pass := 31*24*time.Hour, int64(0), advance(db)
+	age, removed, pass := 31*24*time.Hour, int64(0), db.Clock()
 	require.NoError(t, pass(t.Context(), age))
 	for range 24 { // for four hours, in which the day gets over
 		require.NoError(t, pass(t.Context(), 10*time.Minute))
@@ -172,7 +172,7 @@ func TestSweep_ClaimOfADeadLetterOutlivesItsDay(t *testing.T) {
 		Claim: claim, Class: dedup.ClassPermanent, MaxAttempts: 1, Letter: store.DeadLetter{Consumer: billing, ClaimID: claim.ID, Topic: "orders"},
 	})
 	require.NoError(t, err)
-	require.NoError(t, advance(db)(t.Context(), 70*24*time.Hour))
+	require.NoError(t, db.Clock()(t.Context(), 70*24*time.Hour))
 	require.NoError(t, st.ReportConsumer(t.Context(), store.Report{Process: [16]byte{1}, Consumer: billing, Stamp: now.Add(70 * 24 * time.Hour), Clock: now}))
 	done, err := st.Sweep(t.Context(), sweepOrder(store.SweepDays))
 	require.NoError(t, err)

@@ -96,7 +96,7 @@ func TestSweeper_AServerWhoseClockIsWrongForAWhileForgetsNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			db := setup(t)
-			c, jump := newTill(t, db), advance(db)
+			c, jump := newTill(t, db), db.Clock()
 			c.handle("old")
 			require.NoError(t, jump(t.Context(), by))
 			sweepAll(t, c.st)
@@ -122,7 +122,7 @@ func TestSweeper_AServerWhoseClockIsWrongForAWhileForgetsNothing(t *testing.T) {
 func TestConsumer_AServerWhoseClockIsBehindBuriesNothing(t *testing.T) {
 	t.Parallel()
 	db := setup(t)
-	st, jump := open(t, db), advance(db)
+	st, jump := open(t, db), db.Clock()
 	now := time.Now()
 	billing, err := consumer.New(st, consumer.Config{
 		Name: "billing", Key: consumer.WithTime(consumer.MessageUUID(), func(*message.Message) (time.Time, error) { return now, nil }), NackDelay: -1,
@@ -148,7 +148,7 @@ func TestConsumer_AServerWhoseClockIsBehindBuriesNothing(t *testing.T) {
 func TestRelay_ALeaseFromAClockThatWasAheadKeepsNoBucket(t *testing.T) {
 	t.Parallel()
 	db := setup(t)
-	st, jump := open(t, db), advance(db)
+	st, jump := open(t, db), db.Clock()
 	require.NoError(t, jump(t.Context(), 365*24*time.Hour))
 	newRelay(t, st)
 	require.NoError(t, jump(t.Context(), -365*24*time.Hour))
@@ -161,7 +161,7 @@ func TestRelay_ALeaseFromAClockThatWasAheadKeepsNoBucket(t *testing.T) {
 func TestSweeper_WhatIsNewRunsAgainAfterATimeToComeWasForgotten(t *testing.T) {
 	t.Parallel()
 	db := setup(t)
-	st, jump := open(t, db), advance(db)
+	st, jump := open(t, db), db.Clock()
 	require.NoError(t, begin(t, st, claimOf(t, dedup.Key{Scope: dedup.Global, ID: "1"})).Commit(t.Context()))
 	require.NoError(t, jump(t.Context(), 365*24*time.Hour))
 	for _, part := range store.SweepParts() {
@@ -182,7 +182,7 @@ func TestSweeper_WhatIsNewRunsAgainAfterATimeToComeWasForgotten(t *testing.T) {
 func TestRecords_ALeaseFromAClockThatWasAheadBlocksNoKeyForLong(t *testing.T) {
 	t.Parallel()
 	db := setup(t)
-	st, jump := open(t, db), advance(db)
+	st, jump := open(t, db), db.Clock()
 	take := func(id string, length time.Duration) (store.RecordLease, dedup.Verdict) {
 		key := dedup.Key{Scope: dedup.Global, ID: id}
 		lease, held, err := st.Take(t.Context(), store.RecordClaim{Claim: claimOf(t, key), Key: key, Lease: length})

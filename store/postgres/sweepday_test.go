@@ -24,7 +24,7 @@ func TestSweep_ClaimThatIsCommittedWhileItsTableIsEmptiedIsKept(t *testing.T) {
 	old := claimOf(t, dedup.Key{Scope: dedup.Global, ID: "1", At: now.Truncate(time.Millisecond)})
 	require.NoError(t, begin(t, st, old).Commit(t.Context()))
 	const round = 64 * 24 * time.Hour
-	require.NoError(t, advance(db)(t.Context(), round))
+	require.NoError(t, db.Clock()(t.Context(), round))
 	now = now.Add(round)
 	require.NoError(t, st.ReportConsumer(t.Context(), store.Report{Process: [16]byte{1}, Consumer: billing, Stamp: now, Clock: now}))
 

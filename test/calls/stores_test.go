@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
@@ -39,22 +38,15 @@ func inMemory(*testing.T) (backend, func(time.Duration)) {
 func onPostgres(t *testing.T) site {
 	t.Helper()
 	db := pgtest.Migrated(t)
-	ahead, clock := pgx.Identifier{db.Schema, "ahead"}.Sanitize(), pgx.Identifier{db.Schema, "clock"}.Sanitize()
-	// The clock reads no table: statements that turn off sequential scans would compile that with JIT.
-	_, err := db.Pool.Exec(t.Context(), fmt.Sprintf(`CREATE SEQUENCE %[1]s MINVALUE 0;
-CREATE OR REPLACE FUNCTION %[2]s() RETURNS timestamptz LANGUAGE sql VOLATILE
-AS 'SELECT pg_catalog.clock_timestamp() + pg_catalog.pg_sequence_last_value(''%[1]s'') * interval ''1 second'''`, ahead, clock))
-	require.NoError(t, err)
 	st, err := postgres.New(db.Pool, postgres.Config{Schema: db.Schema})
 	require.NoError(t, err)
+	move, passed := db.Clock(), time.Duration(0)
 	return func(t *testing.T) (backend, func(time.Duration)) {
-		var passed time.Duration
 		advance := func(by time.Duration) {
 			passed += by
-			_, err := db.Pool.Exec(t.Context(), `SELECT setval($1, $2)`, ahead, int64(passed.Seconds()))
-			require.NoError(t, err)
+			require.NoError(t, move(t.Context(), by))
 		}
-		advance(0)
+		advance(-passed)
 		return st, advance
 	}
 }

@@ -23,6 +23,7 @@ var where = map[string]string{
 const orders = 12
 
 func TestCrash_EachOrderTakesEffectOnce(t *testing.T) {
+	t.Parallel()
 	for _, point := range points {
 		t.Run(point, func(t *testing.T) {
 			shown.OnEachBroker(t, "a worker that is killed "+where[point]+" loses and doubles nothing", func(t *testing.T, name string) {

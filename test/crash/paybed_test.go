@@ -27,6 +27,7 @@ type till struct {
 	lease  time.Duration // of its workers; zero for the default
 	saga   bool          // its workers pay in a saga
 	detour string        // where its workers connect instead, if anywhere
+	pool   int32         // see site.Connections
 }
 
 func openTill(t *testing.T) *till {
@@ -58,7 +59,7 @@ func (b *till) advance(by time.Duration) {
 // payment is what a worker is told.
 func (b *till) payment(profile provider.Profile, path string, orders ...string) payment {
 	at := b.ledger.site()
-	at.DSN = cmp.Or(b.detour, at.DSN)
+	at.DSN, at.Connections = cmp.Or(b.detour, at.DSN), b.pool
 	return payment{at, b.fakes[profile.Name].URL, profile.Name, path, orders, b.lease, b.saga}
 }
 

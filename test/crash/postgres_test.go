@@ -3,8 +3,8 @@
 package crash_test
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"testing"
 	"time"
 
@@ -22,7 +22,7 @@ func (s site) openPostgres(ctx context.Context) (storage, tables, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	config.MaxConns = 8
+	config.MaxConns = cmp.Or(s.Connections, 8)
 	pool, err := pgxpool.NewWithConfig(ctx, config)
 	if err != nil {
 		return nil, nil, err
@@ -67,13 +67,13 @@ func (p pgTables) putBack(ctx context.Context, effect string) (bool, error) {
 type pgLedger struct {
 	pgTables
 	db    *pgtest.DB
-	ahead time.Duration // of its clock
+	clock func(context.Context, time.Duration) error
 }
 
 func onPostgres(t *testing.T) *pgLedger {
 	t.Helper()
 	db := pgtest.Migrated(t)
-	l := &pgLedger{pgTables: pgTables(db.Schema), db: db}
+	l := &pgLedger{pgTables: pgTables(db.Schema), db: db, clock: db.Clock()}
 	l.do(t, `CREATE TABLE `+l.table("effect")+` (order_id text NOT NULL, place bigint GENERATED ALWAYS AS IDENTITY)`)
 	l.do(t, `CREATE TABLE `+l.table("shelf")+` AS SELECT 0 AS pieces`)
 	return l
@@ -118,10 +118,7 @@ func (l *pgLedger) record(t *testing.T, order string) (class, reason string) {
 
 func (l *pgLedger) advance(t *testing.T, by time.Duration) {
 	t.Helper()
-	l.ahead += by
-	l.do(t, fmt.Sprintf(
-		`CREATE OR REPLACE FUNCTION %s() RETURNS timestamptz LANGUAGE sql VOLATILE AS 'SELECT pg_catalog.clock_timestamp() + interval ''%d seconds'''`,
-		l.table("clock"), int(l.ahead.Seconds())))
+	require.NoError(t, l.clock(t.Context(), by))
 }
 
 func (l *pgLedger) status(t *testing.T, order string) (status store.SagaStatus) {

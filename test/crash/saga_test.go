@@ -34,6 +34,7 @@ func TestSaga_KilledAnywhereDoesAndUndoesEachStepOnce(t *testing.T) {
 		t.Run(point, func(t *testing.T) {
 			t.Parallel()
 			b, stripe, kills := openShop(t), provider.StripeV1(), 0
+			b.pool = 3 // each of hundreds of workers has one order
 			for kind, want := range map[string]account{"": sold, cancelled: takenBack} {
 				for killed, hit := true, 1; killed; hit++ {
 					order := fmt.Sprint(point, hit, kind)

@@ -71,7 +71,7 @@ func intent(order string) dedup.Key { return dedup.Key{Scope: dedup.Global, ID: 
 // settle waits until each instance has ended or is parked, and nothing is on its way that could
 // change that.
 func (s seller) settle(ctx context.Context, checkout *saga.Saga[purchase]) error {
-	for quiet := false; ; {
+	for quiet, again := false, time.Tick(pollMax); ; {
 		for _, order := range s.Orders {
 			found, err := checkout.Wait(ctx, intent(order))
 			if err != nil {
@@ -84,6 +84,9 @@ func (s seller) settle(ctx context.Context, checkout *saga.Saga[purchase]) error
 		var err error
 		if quiet, err = s.quiet(ctx); err != nil {
 			return err
+		}
+		if !quiet {
+			<-again
 		}
 	}
 }

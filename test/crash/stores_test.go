@@ -26,6 +26,8 @@ type site struct {
 	Kind string
 	// Ahead is by how much the clock of DynamoDB is moved.
 	Ahead time.Duration
+	// Connections is how many a worker may have to Postgres. Defaults to 8.
+	Connections int32
 }
 
 func (s site) onMongoDB() bool { return s.Database != "" }

@@ -3,10 +3,8 @@ package databases_test
 import (
 	"context"
 	"database/sql"
-	"fmt"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
@@ -50,7 +48,7 @@ func TestPQ_KeepsTheContract(t *testing.T) {
 		}
 		return storetest.Backend{
 			Inbox: st, Letters: st, Outbox: st, Operator: st, Records: st, Calls: st, References: true, Amounts: true, Expects: true, Resolver: st, Sagas: allTimers{st, pool, db.Schema}, Repairs: st, Sweeping: st, Watched: st, Repeats: true,
-			Advance: advance(db),
+			Advance: db.Clock(),
 			Write: func(ctx context.Context, value string) error {
 				return exec(ctx, `INSERT INTO `+effect(db)+` (value) VALUES ($1)`, value)
 			},
@@ -88,14 +86,4 @@ func (s allTimers) TakeSagas(ctx context.Context, wanted store.SagaWanted) ([]st
 		return nil, err
 	}
 	return fresh.TakeSagas(ctx, wanted)
-}
-
-func advance(db *pgtest.DB) func(ctx context.Context, d time.Duration) error {
-	var ahead time.Duration
-	return func(ctx context.Context, d time.Duration) error {
-		ahead += d
-		_, err := db.Pool.Exec(ctx, fmt.Sprintf(`CREATE OR REPLACE FUNCTION %s() RETURNS timestamptz
-			LANGUAGE sql VOLATILE AS 'SELECT pg_catalog.clock_timestamp() + make_interval(secs => %f)'`, pgx.Identifier{db.Schema, "clock"}.Sanitize(), ahead.Seconds()))
-		return err
-	}
 }

@@ -51,7 +51,7 @@ func lock(ctx context.Context, file *os.File) error {
 		tell = func(string) {}
 	}
 	defer tell("")
-	again := time.NewTicker(lookEvery)
+	again := time.NewTicker(100 * time.Millisecond) // a turn takes seconds
 	defer again.Stop()
 	for told := ""; syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil; {
 		holder, _ := os.ReadFile(file.Name())

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"testing"
 
@@ -130,8 +131,11 @@ func (l *lent) restore(t testing.TB) {
 		_, err := l.conn.PgConn().CopyFrom(ctx, bytes.NewReader(rows), `COPY `+table+` FROM STDIN`)
 		require.NoError(t, err)
 	}
+	current := l.texts(ctx, t, functionDefinitions)
 	for _, definition := range l.functions {
-		run(definition)
+		if !slices.Contains(current, definition) {
+			run(definition)
+		}
 	}
 	for sequence, last := range l.lastNumbers(ctx, t) {
 		switch was := l.numbers[sequence]; {
