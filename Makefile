@@ -8,7 +8,7 @@ MODULES  := ./... ./store/mongodb/... ./store/redis/... ./store/dynamodb/... ./c
 RACED    := ./store/mongodb ./test/e2e ./store/postgres/... ./store/dynamodb ./store/redis ./test/service ./cmd/oncebox ./consumer/... ./outbox/... ./shards ./console ./jobs ./saga ./store/... \
             ./metrics ./health ./internal/...
 # What kills by the clock does more work the longer it takes, and MongoDB yields its core after each command. Beside other
-# tests, these take up to twice the processor's time.
+# tests, these take two or three times as long.
 ALONE    := ./store/mongodb ./test/crash ./test/cluster ./test/order ./examples/orders
 SLOW     := ./test/monitoring ./test/env ./test/session ./test/failover ./test/differential \
             ./examples ./cmd/test/design ./test/console ./test/peers/...

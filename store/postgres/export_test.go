@@ -12,6 +12,7 @@ import (
 // Statements whose plans tests look at.
 const (
 	PageSettings = db.PageSettings
+	AndOnePlan   = db.AndOnePlan
 	ReadPage     = relay.ReadPage
 
 	RepairPatience = admin.RepairPatience
