@@ -6,9 +6,11 @@ import (
 	"strconv"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
@@ -77,4 +79,62 @@ func TestRegistry_AFailingHandlerWithTheLastConnectionUsesUpOneNumberForEachNewN
 	require.Equal(t, 3, numbersUsed(t, db))
 	require.Equal(t, map[string]int{"billing": 1, "reserving": 2},
 		db.Counts(t, `SELECT name, count(*) FROM %s JOIN `+table(db, "consumer")+` AS known ON known.id = consumer GROUP BY name`, "inbox"))
+}
+
+func TestRegistry_WithoutANumberLeftMessagesWaitAndTheErrorSaysWhy(t *testing.T) {
+	t.Parallel()
+	db := setup(t)
+	st := open(t, db)
+	lastUsed := func(number int) {
+		_, err := db.Pool.Exec(t.Context(), `SELECT setval($1::text::regclass, $2)`, table(db, "consumer_id_seq"), number)
+		require.NoError(t, err)
+	}
+	unit, ctx := take(t, st, "1")
+	lastUsed(32_767)
+	newcomer := claimOf(t, dedup.Key{ID: "2"})
+	newcomer.Consumer.Name = "reserving"
+	_, _, begun := st.Begin(t.Context(), newcomer)
+	_, forestalled := st.ClaimAlso(ctx, newcomer)
+	_, started := st.OpenSaga(ctx, sagaOf(t, "1"))
+	require.NoError(t, unit.Rollback(t.Context()))
+	for name, err := range map[string]error{"consumer": begun, "forestalled": forestalled, "saga": started} {
+		assert.Equal(t, dedup.ClassInfrastructure, st.Classify(err), "%s: %v", name, err)
+		assert.ErrorContains(t, err, "consumer_id_seq", name)
+	}
+	unit, _ = take(t, open(t, db), "1")
+	require.NoError(t, unit.Commit(t.Context()), "a known consumer in a new process")
+
+	lastUsed(1)
+	require.NoError(t, begin(t, st, newcomer).Commit(t.Context()))
+}
+
+func TestRegistry_ARegistrationThatHangsIsTakenOver(t *testing.T) {
+	t.Parallel()
+	hangs, logins := make(chan struct{}), new(atomic.Int32)
+	hanging, release := context.WithCancel(t.Context())
+	defer release()
+	st := connect(t, setup(t), func(config *pgxpool.Config) {
+		config.MaxConns = 2
+		config.AfterConnect = func(context.Context, *pgx.Conn) error {
+			if logins.Add(1) == 1 {
+				close(hangs)
+				<-hanging.Done()
+			}
+			return nil
+		}
+	})
+	var first errgroup.Group
+	claim := claimOf(t, dedup.Key{ID: "1"})
+	first.Go(func() error {
+		_, _, err := st.Begin(hanging, claim)
+		return err
+	})
+	<-hangs
+	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	defer stop()
+	unit, _, err := st.Begin(ctx, claim)
+	require.NoError(t, err)
+	require.NoError(t, unit.Commit(ctx))
+	release()
+	require.ErrorIs(t, first.Wait(), context.Canceled)
 }

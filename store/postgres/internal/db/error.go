@@ -53,6 +53,7 @@ var faults = map[string]struct{ ofHandler, ofStore fault }{
 	"":      {messages, servers},  // unlisted codes, and errors that are not from a server
 	"08":    {servers, servers},   // the connection was lost or refused
 	"22":    {messages, messages}, // data that the server does not take
+	"2200H": {messages, servers},  // a sequence is used up, as that of the consumers can be
 	"23":    {messages, messages}, // a constraint
 	"23505": {messages, servers},  // the store's own keys clash only when a copy has left sequences behind
 	"25006": {servers, servers},   // it only reads, as after a failover
