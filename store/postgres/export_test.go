@@ -12,7 +12,6 @@ import (
 // Statements whose plans tests look at.
 const (
 	PageSettings = db.PageSettings
-	AndOnePlan   = db.AndOnePlan
 	ReadPage     = relay.ReadPage
 
 	RepairPatience = admin.RepairPatience

@@ -343,9 +343,9 @@ SELECT gen_random_uuid(), now() - random() * interval '1 hour', 1, 1, 1 FROM gen
 			require.NoError(t, err)
 		}
 		err = pgx.BeginFunc(t.Context(), db.Pool, func(tx pgx.Tx) error {
-			_, err := tx.Exec(t.Context(), `SET LOCAL jit_above_cost = 0`)
+			_, err := tx.Exec(t.Context(), `SET LOCAL plan_cache_mode = force_generic_plan`)
 			require.NoError(t, err)
-			_, err = tx.Exec(t.Context(), postgres.PageSettings+postgres.AndOnePlan)
+			_, err = tx.Exec(t.Context(), postgres.PageSettings)
 			require.NoError(t, err)
 			_, err = tx.Exec(t.Context(), `PREPARE take AS `+strings.ReplaceAll(postgres.TakeSagas, "oncebox.", pgx.Identifier{db.Schema}.Sanitize()+"."))
 			require.NoError(t, err)
@@ -353,8 +353,6 @@ SELECT gen_random_uuid(), now() - random() * interval '1 hour', 1, 1, 1 FROM gen
 			require.NoError(t, err)
 			_, err = tx.Exec(t.Context(), `DEALLOCATE take`)
 			require.Contains(t, plan, "Index Scan using saga_timer_due")
-			require.Contains(t, plan, "Tid Scan")
-			require.NotContains(t, plan, "JIT")
 			require.NotContains(t, plan, "Sort")
 			require.NotContains(t, plan, "Seq Scan")
 			return err

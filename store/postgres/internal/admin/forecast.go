@@ -126,7 +126,7 @@ func (s *Store) standings(ctx context.Context, doing string, ids []dedup.ClaimID
 	readHeld, readCalls := records.StandingCalls(s.records, asked, held, calls)
 	err := s.db.Pipeline(ctx, append([]db.Call{
 		{SQL: oneInstant},
-		{SQL: WatchSettings + db.AndOnePlan, Each: db.SkipRow},
+		{SQL: WatchSettings, Each: db.SkipRow},
 		{SQL: s.sql.repair.claims, Args: []any{asked, days.End()}, Each: func(scan func(...any) error) error {
 			var id pgtype.UUID
 			var one store.FoundClaim

@@ -208,11 +208,6 @@ const PageSettings = `
 SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
        set_config('enable_sort', 'off', true)`
 
-// AndOnePlan extends a SELECT of settings, so that a connection plans each statement once. Postgres otherwise plans one
-// with an array or a LIMIT among its parameters at every run, whenever it expects more rows of the plan without their values.
-// That plan's estimated cost grows with the table, and would have it compiled.
-const AndOnePlan = `, set_config('plan_cache_mode', 'force_generic_plan', true), set_config('jit', 'off', true)`
-
 // OrderingLock returns the advisory lock of an ordering key.
 func OrderingLock(schema, key string) int64 {
 	sum := sha256.Sum256([]byte("oncebox ordering key 1\x00" + schema + "\x00" + key))

@@ -73,7 +73,7 @@ func (s *Store) TakeSagas(ctx context.Context, wanted store.SagaWanted) ([]store
 		due = append(due, one)
 		return err
 	}}
-	err := s.db.Pipeline(ctx, db.Call{SQL: db.PageSettings + db.AndOnePlan, Each: db.SkipRow}, take)
+	err := s.db.Pipeline(ctx, db.Call{SQL: db.PageSettings, Each: db.SkipRow}, take)
 	if err != nil {
 		return nil, db.Unavailable("take sagas", err)
 	}
