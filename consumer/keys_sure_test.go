@@ -5,12 +5,12 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/testing/extent"
 )
 
 // line is a line of an order, which its senders number from 0.
@@ -33,8 +33,7 @@ type lineOf struct {
 
 func TestKeys_NoTwoPayloadsShareAKey(t *testing.T) {
 	t.Parallel()
-	seed := uint64(time.Now().UnixNano())
-	t.Log("seed", seed)
+	seed := extent.Seed(t)
 	random := rand.New(rand.NewPCG(seed, 0))
 	texts := []string{"", "null", `""`, `"0"`, `"a"`, `"A"`, `"\ud83d"`, `"\ud83c"`, `"\ufffd"`, "\"\xff\"", "\"\xfe\"", `"1:a"`, `"a,1:0"`}
 	numbers := []string{"", "null", "0", "1", "9007199254740992", "9007199254740993", "-9007199254740993"}

@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net/http"
-	"os"
 	"strconv"
 	"strings"
 	"testing"
@@ -22,6 +21,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/testing/extent"
 	"github.com/oncebox/oncebox/internal/testing/fakeprovider"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
@@ -295,10 +295,7 @@ func (p purchase) live(seed uint64) {
 
 func TestMoney_OurBooksAreTheProvidersWhateverHappens(t *testing.T) {
 	t.Parallel()
-	first, histories := uint64(time.Now().UnixNano()), uint64(200)
-	if seed, err := strconv.ParseUint(os.Getenv("ONCEBOX_SEED"), 10, 64); err == nil {
-		first, histories = seed-1, 2 // the one before leaves its connection
-	}
+	first, histories := extent.Seed(t)-1, extent.Of[uint64](50, 200) // the one before a history leaves its connection
 	profiles := provider.Profiles()
 	for _, asked := range []provider.Profile{provider.Square(), provider.Braintree(), provider.GoCardless()} {
 		asked.Window, asked.Margin = 24*time.Hour, time.Hour

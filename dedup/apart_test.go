@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/testing/extent"
 )
 
 // confusable are values, as JSON has them, that some program takes for one another. No two are the same.
@@ -43,8 +43,7 @@ func randomValue(random *rand.Rand, depth int) string {
 
 func TestFingerprint_NoTwoValuesHaveTheSame(t *testing.T) {
 	t.Parallel()
-	seed := uint64(time.Now().UnixNano())
-	t.Log("seed", seed)
+	seed := extent.Seed(t)
 	random := rand.New(rand.NewPCG(seed, 0))
 	for name, field := range map[string]dedup.Field{
 		"as it is": {}, "in upper case": {UpperCase: true, Trim: true}, "composed": {NFC: true}, "as a set": {Set: true},
@@ -82,8 +81,7 @@ func sameTo(field dedup.Field, a, b string) bool {
 
 func TestKey_NoTwoListsOfPartsGiveTheSame(t *testing.T) {
 	t.Parallel()
-	seed := uint64(time.Now().UnixNano())
-	t.Log("seed", seed)
+	seed := extent.Seed(t)
 	random := rand.New(rand.NewPCG(seed, 0))
 	bits := []string{"", "1", ":", ",", "1:", "0:,", "a", "\xff", "\xed\xa0\x80", "\ufffd", "ä", strings.Repeat("x", 150)}
 	seen := make(map[dedup.ClaimID]string)

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/testing/extent"
 )
 
 func TestVetStrength_RefusesWhatCanBeGuessed(t *testing.T) {
@@ -112,7 +113,7 @@ func TestVetStrength_PassesRandomKeys(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var seed, random [32]byte
-			binary.BigEndian.PutUint64(seed[:], rand.Uint64())
+			binary.BigEndian.PutUint64(seed[:], extent.Seed(t))
 			source := rand.NewChaCha8(seed)
 			for range tries {
 				_, _ = source.Read(random[:])

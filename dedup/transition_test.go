@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/testing/extent"
 )
 
 const lease = time.Minute
@@ -104,7 +105,7 @@ func TestTransition_GenerationsKeepTheTokenGrowing(t *testing.T) {
 // A token that was lost once never writes again, whatever happens in between.
 func TestTransition_RandomWalksNeverReviveAToken(t *testing.T) {
 	t.Parallel()
-	seed := uint64(time.Now().UnixNano())
+	seed := extent.Seed(t)
 	random := rand.New(rand.NewPCG(seed, 0))
 	for range 2000 {
 		record, clock, owner := begun(t), now, int64(1)

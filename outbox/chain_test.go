@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/internal/testing/extent"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -19,10 +20,11 @@ func TestStartChains_AKeyHasOneMessageUnderWayAndStopsAtItsFirstFailure(t *testi
 	refused := errors.New("refused")
 	const inFlight, count = 3, 200
 	messages := make([]store.Outgoing, count)
+	random := rand.New(rand.NewPCG(extent.Seed(t), 0))
 	for i := range messages {
 		messages[i].Number = int64(i)
 		if i%7 != 0 { // the others have no key, and stand for themselves
-			messages[i].Key = fmt.Sprint(rand.IntN(20))
+			messages[i].Key = fmt.Sprint(random.IntN(20))
 		}
 	}
 	var (

@@ -47,11 +47,12 @@ func TestRelay_AMessageThatLooksLikeAnOutageIsBlamedWhenOthersGetThrough(t *test
 	})
 	b.append(text("bad", "hangs"))
 	b.run(func(c *outbox.RelayConfig) { c.MaxAttempts = 2 })
-	for i := 0; b.parked()["dead"] == 0; i++ {
-		b.append(text(fmt.Sprint("key-", i), fmt.Sprint(i)))
-		time.Sleep(20 * time.Millisecond)
-		require.Less(t, i, 500, "it is never given up: %v", b.parked())
-	}
+	others := 0
+	b.eventually(func() bool {
+		others++
+		b.append(text(fmt.Sprint("key-", others), fmt.Sprint(others)))
+		return b.parked()["dead"] > 0
+	}, func() string { return fmt.Sprint("it is never given up: ", b.parked()) })
 	require.NotEmpty(t, b.sink.payloads())
 }
 

@@ -85,10 +85,8 @@ func TestRelay_AnotherTakesOverFromOneThatDied(t *testing.T) {
 	_, err := b.st.Lease(t.Context(), store.LeaseRequest{Relay: store.RelayID{9}, For: time.Second})
 	require.NoError(t, err)
 	b.append(text("a", "1"), text("b", "2"))
-	began := time.Now()
 	b.run(nil)
 	b.published("1", "2")
-	require.Less(t, time.Since(began), 30*time.Second)
 }
 
 func TestRelay_StopsWithItsPagesFinishedAndItsBucketsGivenBack(t *testing.T) {

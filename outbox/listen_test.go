@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/internal/testing/timers"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
@@ -64,27 +65,32 @@ func (s *timed) Open(ctx context.Context, beginnings []string) (store.Opening, e
 // drowsy is just below a pause between two polls, 2.56 s. The next one is twice as long.
 const drowsy = 2500 * time.Millisecond
 
-// runDrowsy runs a relay until it has just polled after a long pause.
-func (b *bed) runDrowsy(st relayStore) (stop func()) {
+// runListening runs a relay that polls seldom, until it listens.
+func (b *bed) runListening(st relayStore) (watched *timed, stop func()) {
 	b.t.Helper()
-	watched := &timed{relayStore: st}
+	watched = &timed{relayStore: st}
 	stop = b.runOn(watched, b.sink, seldom)
 	b.awaitListeners(1)
-	before := int64(0)
-	b.eventually(func() bool {
-		last := watched.polled.Load()
-		defer func() { before = last }()
-		return before > 0 && time.Duration(last-before) > drowsy
-	}, func() string { return "it still polls often" })
-	return stop
+	return watched, stop
 }
 
-// publishedUnpolled is published, before the next poll of a relay from runDrowsy, which is five seconds away.
-func (b *bed) publishedUnpolled(payload string) {
+// publishedUnpolled waits until the relay has just polled after a long pause. What send appends then is published
+// before the next poll is due.
+func (b *bed) publishedUnpolled(watched *timed, send func(outbox.Message)) {
 	b.t.Helper()
-	began := time.Now()
-	b.published(payload)
-	require.Less(b.t, time.Since(began), 4*time.Second)
+	var sent []string
+	timers.Beat(b.t, 2*drowsy, func() time.Duration {
+		last := int64(0)
+		b.eventually(func() bool {
+			before := last
+			last = watched.polled.Load()
+			return before > 0 && time.Duration(last-before) > drowsy
+		}, func() string { return "it still polls often" })
+		sent = append(sent, fmt.Sprint(len(sent)))
+		send(text("a", sent[len(sent)-1]))
+		b.published(sent...)
+		return time.Since(time.Unix(0, last))
+	})
 }
 
 func TestRelay_IsWokenByAnotherProcess(t *testing.T) {
@@ -103,10 +109,11 @@ func TestRelay_IsWokenByAnotherProcess(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
-			stop := b.runDrowsy(open(b))
-			b.append(text("a", "1"))
-			b.st.Wake()
-			b.publishedUnpolled("1")
+			watched, stop := b.runListening(open(b))
+			b.publishedUnpolled(watched, func(one outbox.Message) {
+				b.append(one)
+				b.st.Wake()
+			})
 			stop()
 			b.awaitListeners(0)
 		})
@@ -116,23 +123,25 @@ func TestRelay_IsWokenByAnotherProcess(t *testing.T) {
 func TestRelay_PollsWhenItListensAgain(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.runDrowsy(b.elsewhere(4))
-	b.append(text("a", "1"))
-	_, err := b.db.Pool.Exec(t.Context(), `SELECT pg_terminate_backend($1)`, b.listeners()[0])
-	require.NoError(t, err)
-	b.publishedUnpolled("1")
+	watched, _ := b.runListening(b.elsewhere(4))
+	b.publishedUnpolled(watched, func(one outbox.Message) {
+		b.awaitListeners(1)
+		b.append(one)
+		_, err := b.db.Pool.Exec(t.Context(), `SELECT pg_terminate_backend($1)`, b.listeners()[0])
+		require.NoError(t, err)
+	})
 	b.awaitListeners(1)
 }
 
 func TestRelay_PollsWhenADelayedMessageIsDue(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.runDrowsy(b.elsewhere(4))
-	late := text("a", "1")
-	late.Delay = 300 * time.Millisecond
-	b.append(late)
-	b.st.Wake()
-	b.publishedUnpolled("1")
+	watched, _ := b.runListening(b.elsewhere(4))
+	b.publishedUnpolled(watched, func(late outbox.Message) {
+		late.Delay = 300 * time.Millisecond
+		b.append(late)
+		b.st.Wake()
+	})
 }
 
 func TestRelay_WithNoListenOpensNoConnection(t *testing.T) {

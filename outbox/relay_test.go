@@ -171,12 +171,18 @@ func TestRelay_DeadMessages(t *testing.T) {
 func TestRelay_AnOutageBurnsNoAttempts(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.sink.failWith(func(store.Outgoing) error { return fmt.Errorf("%w: gone", outbox.ErrOutage) })
+	var mostTries atomic.Int64
+	tries := make(map[string]int64) // the sink calls one at a time
+	b.sink.failWith(func(one store.Outgoing) error {
+		tries[one.ID]++
+		mostTries.Store(max(mostTries.Load(), tries[one.ID]))
+		return fmt.Errorf("%w: gone", outbox.ErrOutage)
+	})
 	for i := range 40 {
 		b.append(text(fmt.Sprint("key-", i%8), fmt.Sprint(i)))
 	}
 	b.run(func(c *outbox.RelayConfig) { c.MaxAttempts = 2 })
-	time.Sleep(500 * time.Millisecond)
+	b.eventually(func() bool { return mostTries.Load() > 4 }, func() string { return fmt.Sprint(mostTries.Load(), " tries") })
 	require.Empty(t, b.parked())
 	b.sink.failWith(nil)
 	b.eventually(func() bool { return len(b.sink.messages()) == 40 }, func() string { return fmt.Sprint(b.sink.payloads()) })

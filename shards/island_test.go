@@ -102,8 +102,10 @@ func TestRun_AProgramThatEndsWithItsDatabaseIsBackWithIt(t *testing.T) {
 	defer server.Stop()
 	var list listed
 	list.set(shards.Database{Name: "a", Address: server.DSN})
-	works := make(chan time.Time, 100)
+	works := make(chan struct{}, 100)
+	var starts atomic.Int64
 	end, log := start(t, shards.Config{Databases: list.read, Run: func(ctx context.Context, db shards.Database) error {
+		starts.Add(1)
 		pool, err := db.Pool(ctx)
 		if err != nil {
 			return err
@@ -114,7 +116,7 @@ func TestRun_AProgramThatEndsWithItsDatabaseIsBackWithIt(t *testing.T) {
 				return err
 			}
 			if first {
-				works <- time.Now()
+				works <- struct{}{}
 			}
 			time.Sleep(10 * time.Millisecond)
 		}
@@ -122,11 +124,12 @@ func TestRun_AProgramThatEndsWithItsDatabaseIsBackWithIt(t *testing.T) {
 	}})
 	next(t, works)
 	require.NoError(t, server.Halt(t.Context()))
+	before := starts.Load()
 	require.Eventually(t, func() bool { return strings.Contains(log.String(), "program of a database is down") }, patience, time.Millisecond)
 	require.Contains(t, log.String(), "connection refused")
 	require.NoError(t, server.Resume(t.Context()))
-	back := time.Now()
-	require.Less(t, next(t, works).Sub(back), 5*time.Second, "1 s on a machine that has time")
+	next(t, works)
+	require.LessOrEqual(t, starts.Load(), before+2, "it asks the database, and backs off from no program; one start may have been under way")
 	require.Eventually(t, func() bool { return strings.Contains(log.String(), "program of a database runs again") }, patience, time.Millisecond)
 	require.NoError(t, end())
 	require.NotContains(t, log.String(), "127.0.0.1")

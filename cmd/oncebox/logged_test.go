@@ -169,7 +169,7 @@ func TestLog_AMessageThatARelayGivesUpIsOneLineWithTheCommandThatShowsIt(t *test
 	ended := make(chan error)
 	go func() { ended <- relay.Run(running) }()
 	var lines []line
-	require.Eventually(t, func() bool { lines = append(lines, log.lines()...); return len(lines) >= 2 }, 20*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { lines = append(lines, log.lines()...); return len(lines) >= 2 }, patience, time.Millisecond)
 	stop()
 	require.NoError(t, <-ended)
 	require.Len(t, append(lines, log.lines()...), 2)

@@ -39,7 +39,7 @@ func (b *bed) send(topic string, delay time.Duration, payloads ...string) {
 func server(t *testing.T, variable string) string {
 	t.Helper()
 	address := os.Getenv(variable)
-	require.NotEmpty(t, address, "%s must name a server; run `make test`", variable)
+	require.NotEmpty(t, address, "%s must name a server; run `make test/all`", variable)
 	for _, one := range []string{kafkaVariable, natsVariable, amqpVariable} {
 		t.Setenv(one, "")
 	}

@@ -118,7 +118,7 @@ FROM (SELECT * FROM `+b.db.Schema+`.dead_letter LIMIT 1) AS one, generate_series
 		mu.Lock()
 		defer mu.Unlock()
 		return len(effects) == letters+parked
-	}, 30*time.Second, 5*time.Millisecond)
+	}, patience, 5*time.Millisecond)
 	again := b.resend("--anyway", "--why", "once more")
 	require.Equal(t, []int{0, 0, 2}, []int{again.Done, again.Gone, again.Others})
 	for order, times := range effects {

@@ -157,11 +157,11 @@ func shownByTop(t *testing.T, st *aged) []shown {
 
 func pageOfConsole(t *testing.T, st *aged, path string) string {
 	t.Helper()
-	pages, err := console.New(st, console.Config{})
+	served, err := console.New(st, console.Config{})
 	require.NoError(t, err)
-	defer pages.Close()
+	defer served.Close()
 	page := httptest.NewRecorder()
-	pages.ServeHTTP(page, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/console/"+path, http.NoBody))
+	served.ServeHTTP(page, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/console/"+path, http.NoBody))
 	require.Equal(t, http.StatusOK, page.Code)
 	return html.UnescapeString(strings.NewReplacer("<span>", "", "</span>", "").Replace(page.Body.String()))
 }

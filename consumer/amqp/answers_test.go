@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer/amqp"
+	"github.com/oncebox/oncebox/internal/testing/extent"
 )
 
 // server awaits answers as RabbitMQ does: a tag that it does not await is an error that closes the channel,
@@ -82,7 +83,7 @@ func TestAnswers_OneAckDoesForAllThatAreDoneFromTheOldestOn(t *testing.T) {
 
 func TestAnswers_EachMessageHasItsOwn(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
+	seed := extent.Seed(t)
 	random := rand.New(rand.NewPCG(seed, 0))
 	to := &server{t: t, awaits: make(map[uint64]bool)}
 	var channel amqp.Channel

@@ -41,7 +41,7 @@ func (l *told) has(beginning string) bool {
 func declare(t *testing.T, arguments amqp091.Table) (name string) {
 	t.Helper()
 	conn, err := amqp091.Dial(os.Getenv("ONCEBOX_AMQP_URL"))
-	require.NoError(t, err, "ONCEBOX_AMQP_URL must name a RabbitMQ; run `make test`")
+	require.NoError(t, err, "ONCEBOX_AMQP_URL must name a RabbitMQ; run `make test/all`")
 	t.Cleanup(func() { _ = conn.Close() })
 	channel, err := conn.Channel()
 	require.NoError(t, err)

@@ -217,7 +217,10 @@ func numbered(count int) (ids []string) {
 }
 
 // looks counts what a subscriber asks its database.
-type looks struct{ atomic.Int64 }
+type looks struct {
+	atomic.Int64
+	forFirst atomic.Int64 // those for the first open message of a queue
+}
 
 // TraceQueryStart implements pgx.QueryTracer.
 func (l *looks) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
@@ -233,7 +236,11 @@ func (l *looks) TraceBatchStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceBat
 }
 
 // TraceBatchQuery implements pgx.BatchTracer.
-func (l *looks) TraceBatchQuery(context.Context, *pgx.Conn, pgx.TraceBatchQueryData) {}
+func (l *looks) TraceBatchQuery(_ context.Context, _ *pgx.Conn, query pgx.TraceBatchQueryData) {
+	if strings.Contains(query.SQL, `WHERE NOT acked ORDER BY "offset" LIMIT 1`) {
+		l.forFirst.Add(1)
+	}
+}
 
 // TraceBatchEnd implements pgx.BatchTracer.
 func (l *looks) TraceBatchEnd(context.Context, *pgx.Conn, pgx.TraceBatchEndData) { l.Add(1) }

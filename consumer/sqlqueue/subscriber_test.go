@@ -149,7 +149,7 @@ func (b *bed) leasedUntil() (until time.Time) {
 func TestSubscriber_ClosedInMidHandler(t *testing.T) {
 	both(t, func(b *bed) {
 		b.publish(0, 10)
-		sub := b.subscriber()
+		sub := b.subscriber(func(config *sqlqueue.Config) { config.Lease = time.Hour }) // which the next one must not wait for
 		messages, err := sub.Subscribe(t.Context(), "orders")
 		require.NoError(b.t, err)
 		msg := <-messages
@@ -161,11 +161,9 @@ func TestSubscriber_ClosedInMidHandler(t *testing.T) {
 		require.False(b.t, open)
 		require.Equal(b.t, 9, b.open(), "what was acked is stored")
 
-		began := time.Now()
 		b.route(b.subscriber(), b.billing().Middleware(note))
 		b.settled()
 		require.Equal(b.t, numbered(10)[1:], b.noted())
-		require.Less(b.t, time.Since(began), time.Second, "nobody waits for a lease")
 	})
 }
 

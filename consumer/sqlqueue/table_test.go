@@ -128,9 +128,8 @@ func TestSubscriber_QueueFindsWhatIsCommittedLate(t *testing.T) {
 	var done looks
 	b.route(b.subscriber(b.counting(&done)), b.billing().Middleware(note))
 	b.settled()
-	for began := time.Now(); time.Since(began) < 2500*time.Millisecond; { // it looks for the first open one every second
-		done.wait(t)
-	}
+	before := done.forFirst.Load() // it reads from the lower of the last two offsets that it has found
+	require.Eventually(t, func() bool { return done.forFirst.Load() >= before+2 }, patience, 10*time.Millisecond)
 	require.NoError(t, late.Commit(t.Context()))
 	b.settled()
 	require.Equal(t, append(numbered(4)[1:], "order-0"), b.noted())

@@ -18,6 +18,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/testing/extent"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -290,15 +291,11 @@ func (i *intent) live() {
 // ONCEBOX_FORECASTS says how many cases there are at least. It goes on until it has met each prospect.
 func TestForecast_IsWhatThenHappens(t *testing.T) {
 	t.Parallel()
-	number := func(variable string, usual uint64) uint64 {
-		if given, err := strconv.ParseUint(os.Getenv(variable), 10, 64); err == nil {
-			return given
-		}
-		return usual
+	cases := extent.Of(100, 500)
+	if given, err := strconv.Atoi(os.Getenv("ONCEBOX_FORECASTS")); err == nil {
+		cases = given
 	}
-	seed, cases := number("ONCEBOX_SEED", rand.Uint64()), int(number("ONCEBOX_FORECASTS", 500))
-	t.Logf("ONCEBOX_SEED=%d", seed)
-	s := openShop(t, seed)
+	s := openShop(t, extent.Seed(t))
 	unmet := func(one store.Prospect) bool { return s.seen[one] == 0 && one != store.Gone }
 	for s.cases < cases || slices.ContainsFunc(store.Prospects(), unmet) || s.changed == 0 {
 		require.Less(t, s.cases, cases+20_000, "not all were met: %v", s.seen)

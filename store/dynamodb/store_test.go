@@ -156,19 +156,16 @@ func TestBegin_WhoseAnswersAreLostLeavesNoMarker(t *testing.T) {
 
 func TestCommit_OfAFrozenHandlerIsRefusedOnceItsClaimIsTakenOver(t *testing.T) {
 	t.Parallel()
-	b := open(t, dynamodb.Config{})
+	const buffer = time.Hour
+	b := open(t, dynamodb.Config{SkewBuffer: buffer})
 	frozen, ctx := b.begin("1")
 	require.NoError(t, dynamodb.Add(ctx, b.entry("frozen")))
 	other := b.another()
-	other.wire.Skew(time.Minute + 2*time.Second) // within the buffer, unless this machine stalls
-	began := time.Now()
-	if unit, held, err := other.Begin(t.Context(), claimOf(t, "1")); time.Since(began) < time.Second {
-		require.NoError(t, err)
-		require.NotNil(t, held)
-	} else if unit != nil {
-		require.NoError(t, unit.Rollback(t.Context()))
-	}
-	other.Advance(dynamodb.DefaultSkewBuffer)
+	other.wire.Skew(buffer / 2) // past the claim's minute, and within the buffer
+	_, held, err := other.Begin(t.Context(), claimOf(t, "1"))
+	require.NoError(t, err)
+	require.NotNil(t, held)
+	other.Advance(buffer)
 	next, ctx := other.begin("1")
 	require.NoError(t, dynamodb.Add(ctx, b.entry("next")))
 	require.ErrorIs(t, frozen.Commit(t.Context()), store.ErrConflict)

@@ -41,7 +41,7 @@ func waiting(t *testing.T, db *pgtest.DB) {
 		var found bool
 		err := db.Pool.QueryRow(t.Context(), `SELECT EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock')`).Scan(&found)
 		return err == nil && found
-	}, 10*time.Second, time.Millisecond)
+	}, patience, time.Millisecond)
 }
 
 func TestDismissCalls_LeavesThoseOfTheNextOwner(t *testing.T) {
@@ -157,7 +157,7 @@ func TestRecords_AreFoundByTheirIndexesFromTheFirst(t *testing.T) {
 		require.Eventually(t, func() bool {
 			err := db.Pool.QueryRow(t.Context(), `SELECT seq_scan, idx_scan FROM pg_stat_user_tables WHERE relname = $1`, name).Scan(&whole, &indexed)
 			return err == nil && indexed >= 10
-		}, 10*time.Second, 10*time.Millisecond, name)
+		}, patience, 10*time.Millisecond, name)
 		require.LessOrEqual(t, whole, notKept[name], "%s was read as a whole", name)
 		var options []string
 		require.NoError(t, db.Pool.QueryRow(t.Context(), `SELECT reloptions FROM pg_class WHERE relname = $1`, name).Scan(&options))

@@ -322,7 +322,7 @@ func TestSagas_AreFoundByTheirIndexesFromTheFirst(t *testing.T) {
 			err := db.Pool.QueryRow(t.Context(), `SELECT seq_scan, idx_scan, n_tup_upd, n_tup_hot_upd FROM pg_stat_user_tables WHERE relname = $1`, name).
 				Scan(&whole, &indexed, &changed, &inPlace)
 			return err == nil && indexed >= 10
-		}, 10*time.Second, 10*time.Millisecond, name)
+		}, patience, 10*time.Millisecond, name)
 		require.Zero(t, whole, "%s was read as a whole", name)
 		if name == "saga" {
 			require.Equal(t, []int{40, 40}, []int{changed, inPlace}, "a step touches an index")

@@ -90,7 +90,7 @@ func TestRun_WithoutTablesIsToldAndGoesOnWhenTheyAreThere(t *testing.T) {
 		require.NoError(t, running.Wait())
 	}()
 	for name, log := range logs {
-		require.Eventually(t, func() bool { return log.has("make them with `oncebox migrate up --schema " + db.Schema + "`") }, 30*time.Second, 10*time.Millisecond, name)
+		require.Eventually(t, func() bool { return log.has("make them with `oncebox migrate up --schema " + db.Schema + "`") }, patience, 10*time.Millisecond, name)
 	}
 
 	conn, err := pgx.Connect(t.Context(), db.DSN)

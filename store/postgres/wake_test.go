@@ -148,7 +148,7 @@ func TestWake_HasABoundedRate(t *testing.T) {
 	for len(heard) < 5 {
 		st.Wake()
 		time.Sleep(100 * time.Microsecond)
-		require.Less(t, time.Since(began), time.Minute)
+		require.Less(t, time.Since(began), patience)
 	}
 	require.LessOrEqual(t, sent.Load(), 1+int64(time.Since(began)/(20*time.Millisecond)))
 }

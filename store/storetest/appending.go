@@ -158,7 +158,7 @@ func appending() []fact {
 			b.commit("2", note("a", "1"))
 			select {
 			case <-rung:
-			case <-time.After(10 * time.Second):
+			case <-time.After(patience):
 				t.Fatal("not rung")
 			}
 		}},

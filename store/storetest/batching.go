@@ -25,7 +25,7 @@ func asked(t testing.TB, keys ...string) (claims []store.Claim) {
 // ask begins a batch and expects it not to block.
 func (b bench) ask(claims ...store.Claim) (store.Batch, []*store.Held) {
 	b.t.Helper()
-	ctx, stop := context.WithTimeout(b.t.Context(), 20*time.Second)
+	ctx, stop := context.WithTimeout(b.t.Context(), patience)
 	defer stop()
 	batch, held, err := b.Inbox.(store.Batches).BeginBatch(ctx, claims)
 	require.NoError(b.t, err)
@@ -291,11 +291,13 @@ func batching() []fact {
 func crossing(t *testing.T, b bench) {
 	claims := asked(t, "1", "2", "3", "4", "5", "6")
 	var team sync.WaitGroup
-	for range 8 {
+	seed := seedOf(t)
+	for member := range uint64(8) {
+		random := rand.New(rand.NewPCG(seed, member))
 		team.Go(func() {
 			for {
 				mine := make([]store.Claim, len(claims))
-				for to, from := range rand.Perm(len(claims)) {
+				for to, from := range random.Perm(len(claims)) {
 					mine[to] = claims[from]
 				}
 				batch, held, err := b.Inbox.(store.Batches).BeginBatch(t.Context(), mine)

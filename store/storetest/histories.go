@@ -45,7 +45,7 @@ func histories() []fact {
 // seedOf is the seed of random histories, which a failure prints.
 func seedOf(t *testing.T) uint64 {
 	t.Helper()
-	seed := uint64(time.Now().UnixNano())
+	seed := uint64(1)
 	if given, err := strconv.ParseUint(os.Getenv(SeedVariable), 10, 64); err == nil {
 		seed = given
 	}

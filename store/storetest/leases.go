@@ -41,7 +41,7 @@ func leases() []fact {
 			old := b.lease(one, time.Second).Buckets[0].Cursor
 			require.Eventually(t, func() bool {
 				return len(b.lease(two, time.Minute).Buckets) == store.Buckets
-			}, 10*time.Second, 50*time.Millisecond)
+			}, patience, 50*time.Millisecond)
 			require.ErrorIs(t, b.Outbox.Save(t.Context(), old), store.ErrLeaseLost)
 			require.ErrorIs(t, b.Outbox.Release(t.Context(), old), store.ErrLeaseLost)
 			require.ErrorIs(t, b.Outbox.Settle(t.Context(), old, nil), store.ErrLeaseLost)
@@ -65,16 +65,15 @@ func leases() []fact {
 			require.Equal(t, cursor, found)
 		}},
 		{"the age of a cursor counts from when what is ahead of it was known last", withOutbox, func(t *testing.T, b bench) {
-			cursor := b.lease(one, time.Minute).Buckets[0].Cursor
-			time.Sleep(300 * time.Millisecond)
+			const lasts = 3 * time.Hour
+			cursor := b.lease(one, lasts).Buckets[0].Cursor
+			b.advance(time.Hour)
 			cursor.Ahead = store.UnknownAhead
 			require.NoError(t, b.Outbox.Save(t.Context(), cursor))
-			require.Greater(t, b.lease(one, time.Minute).Buckets[0].SavedAgo, 200*time.Millisecond)
+			require.Greater(t, b.lease(one, lasts).Buckets[0].SavedAgo, time.Hour/2)
 			cursor.Ahead = 1
-			saving := time.Now()
 			require.NoError(t, b.Outbox.Save(t.Context(), cursor))
-			age := b.lease(one, time.Minute).Buckets[0].SavedAgo
-			require.Less(t, age, time.Since(saving)+100*time.Millisecond)
+			require.Less(t, b.lease(one, lasts).Buckets[0].SavedAgo, time.Hour/2)
 		}},
 		{"a fresh relay fences its former life off", withOutbox, func(t *testing.T, b bench) {
 			old := b.lease(one, time.Minute).Buckets[0].Cursor

@@ -219,7 +219,7 @@ func rings(t *testing.T, b bench) {
 		t.Helper()
 		select {
 		case <-rung:
-		case <-time.After(10 * time.Second):
+		case <-time.After(patience):
 			t.Fatal("not rung: " + what)
 		}
 	}

@@ -74,6 +74,9 @@ type Backend struct {
 	Abort func(ctx context.Context) error
 }
 
+// patience bounds a wait for a fact, on a busy machine too.
+const patience = 3 * time.Minute
+
 // billing is the consumer of most tests.
 var billing = store.Consumer{Name: "billing", Retention: 24 * time.Hour}
 

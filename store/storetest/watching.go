@@ -20,6 +20,16 @@ func (b bench) tell(process byte, stamp time.Time) {
 	}))
 }
 
+// slack returns a function that tells by how much two readings may differ because the test itself takes time. It reads
+// only the store's clock, and is given how far the test has advanced that clock since.
+func (b bench) slack() func(advanced time.Duration) time.Duration {
+	b.t.Helper()
+	began := b.now()
+	return func(advanced time.Duration) time.Duration {
+		return 2*(b.now().Sub(began)-advanced) + 3*time.Second // a clock that follows a server's may jump by a second
+	}
+}
+
 func (b bench) now() time.Time {
 	b.t.Helper()
 	now, err := b.Inbox.Now(b.t.Context())
@@ -114,28 +124,30 @@ func reporting() []fact {
 			require.Empty(t, b.reports(10))
 		}},
 		{"a consumer is as far behind as the process that is furthest", withBase | withWatched, func(t *testing.T, b bench) {
+			slack := b.slack()
 			b.tell(1, b.now().Add(-time.Hour))
 			b.advance(time.Minute)
 			b.tell(2, b.now())
-			require.InDelta(t, time.Hour, b.seen(billing).Behind, float64(10*time.Second), "and no further for its silence")
+			require.InDelta(t, time.Hour, b.seen(billing).Behind, float64(slack(time.Minute)), "and no further for its silence")
 			b.advance(20 * time.Minute)
 			b.tell(2, b.now())
-			require.Less(t, b.seen(billing).Behind, 10*time.Second, "the other is silent")
+			require.Less(t, b.seen(billing).Behind, slack(21*time.Minute), "the other is silent")
 			require.WithinDuration(t, b.now(), b.seen(billing).SeenAt, time.Minute)
 		}},
 		{"without time stamps a consumer catches up after an outage in the time that it has lasted", withBase | withWatched, func(t *testing.T, b bench) {
 			lags := func() time.Duration { return b.now().Sub(b.seen(billing).Progress) }
+			slack := b.slack()
 			b.tell(1, time.Time{})
-			require.Less(t, lags(), 10*time.Second, "it is new")
+			require.Less(t, lags(), slack(0), "it is new")
 			b.advance(time.Hour)
 			b.tell(1, time.Time{})
-			require.InDelta(t, 56*time.Minute, lags(), float64(10*time.Second), "the time of one report counts twice")
+			require.InDelta(t, 56*time.Minute, lags(), float64(slack(time.Hour)), "the time of one report counts twice")
 			require.Zero(t, b.seen(billing).Behind, "it is unknown how old its messages are")
 			for range 60 {
 				b.advance(time.Minute)
 				b.tell(2, time.Time{})
 			}
-			require.Less(t, lags(), 10*time.Second)
+			require.Less(t, lags(), slack(2*time.Hour))
 		}},
 	}
 }

@@ -121,9 +121,7 @@ func windows() []fact {
 
 // interleaved opens units, appends to them, ends them and reads, in a random order.
 func interleaved(t *testing.T, b bench) {
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
-	random := rand.New(rand.NewPCG(seed, 0))
+	random := rand.New(rand.NewPCG(seedOf(t), 0))
 	reader := b.reader()
 	type open struct {
 		unit store.Unit

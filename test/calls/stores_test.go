@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/testing/extent"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
@@ -64,10 +65,7 @@ const (
 func playAll(t *testing.T, variable string, play func(h *history)) {
 	t.Helper()
 	each := func(t *testing.T, at site, count uint64) {
-		first := uint64(1)
-		if given, err := strconv.ParseUint(os.Getenv("ONCEBOX_SEED"), 10, 64); err == nil {
-			first, count = given, 1
-		}
+		first := extent.Seed(t)
 		if given, err := strconv.ParseUint(os.Getenv(variable), 10, 32); err == nil {
 			count = given
 		}
@@ -75,6 +73,6 @@ func playAll(t *testing.T, variable string, play func(h *history)) {
 			t.Run(fmt.Sprint("ONCEBOX_SEED=", seed), func(t *testing.T) { play(newHistory(t, at, seed)) })
 		}
 	}
-	t.Run("memory", func(t *testing.T) { each(t, inMemory, memorySeeds) })
-	t.Run("postgres", func(t *testing.T) { each(t, onPostgres(t), postgresSeeds) })
+	t.Run("memory", func(t *testing.T) { each(t, inMemory, extent.Of[uint64](memorySeeds/5, memorySeeds)) })
+	t.Run("postgres", func(t *testing.T) { each(t, onPostgres(t), extent.Of[uint64](postgresSeeds/5, postgresSeeds)) })
 }

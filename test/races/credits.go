@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -118,8 +117,8 @@ func credit(ctx context.Context, messages int, out io.Writer) (err error) {
 		if err := rig.Until(during, "both relays have buckets", func() bool { return first.leased.Load() > 0 && last.leased.Load() > 0 }); err != nil {
 			return err
 		}
-		for _, in := range all {
-			in.Wire.Inject(dynamotest.AtRandom(rand.Uint64(), faultShare, faults...))
+		for seed, in := range all {
+			in.Wire.Inject(dynamotest.AtRandom(uint64(seed), faultShare, faults...))
 			defer in.Wire.Inject(nil)
 		}
 		if err := deliverThrice(during, all, messages); err != nil {

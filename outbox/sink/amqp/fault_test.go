@@ -29,7 +29,7 @@ func setup(t *testing.T) *bed {
 	t.Helper()
 	url := os.Getenv("ONCEBOX_AMQP_URL")
 	conn, err := amqp091.Dial(url)
-	require.NoError(t, err, "ONCEBOX_AMQP_URL must name a RabbitMQ; run `make test`")
+	require.NoError(t, err, "ONCEBOX_AMQP_URL must name a RabbitMQ; run `make test/all`")
 	t.Cleanup(func() { _ = conn.Close() })
 	channel, err := conn.Channel()
 	require.NoError(t, err)

@@ -32,7 +32,7 @@ type cluster struct {
 func open(t *testing.T) *cluster {
 	t.Helper()
 	addresses := os.Getenv("ONCEBOX_KAFKA_BROKERS")
-	require.NotEmpty(t, addresses, "ONCEBOX_KAFKA_BROKERS must name a Kafka; run `make test`")
+	require.NotEmpty(t, addresses, "ONCEBOX_KAFKA_BROKERS must name a Kafka; run `make test/all`")
 	opened := &cluster{t: t, brokers: strings.Split(addresses, ","), prefix: "sink-" + uuid.NewString() + "-"}
 	client, err := kgo.NewClient(kgo.SeedBrokers(opened.brokers...), kgo.UnknownTopicRetries(-1), kgo.MetadataMinAge(100*time.Millisecond))
 	require.NoError(t, err)
