@@ -7,13 +7,13 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"github.com/oncebox/oncebox/test/browser/chromium"
+	"github.com/oncebox/oncebox/test/env/programs"
 )
 
 // Open starts a Chromium that reaches no other host, for all [Faults] with the context that it returns. more
 // overrides its flags.
 func Open(ctx context.Context, more ...chromedp.ExecAllocatorOption) (started context.Context, end context.CancelFunc, err error) {
-	path, err := chromium.Find()
+	path, err := programs.Chromium.Find()
 	if err != nil {
 		return nil, nil, fmt.Errorf("find Chromium: %w", err)
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/test/browser/chromium"
+	"github.com/oncebox/oncebox/test/env/programs"
 )
 
 // documentedPage is the form and the script of docs/http.md.
@@ -35,7 +35,7 @@ func documentedPage(t *testing.T) string {
 // openTab starts a Chromium that reaches loopback only.
 func openTab(t *testing.T) context.Context {
 	t.Helper()
-	path, err := chromium.Find()
+	path, err := programs.Chromium.Find()
 	require.NoError(t, err)
 	browser, endBrowser := chromedp.NewExecAllocator(t.Context(), slices.Concat(chromedp.DefaultExecAllocatorOptions[:], []chromedp.ExecAllocatorOption{
 		chromedp.ExecPath(path), chromedp.DisableGPU, chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"),

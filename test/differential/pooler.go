@@ -12,7 +12,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/testing/daemon"
 	"github.com/oncebox/oncebox/internal/testing/embedpg"
-	"github.com/oncebox/oncebox/test/env/pgbouncerd"
+	"github.com/oncebox/oncebox/test/env/programs"
 )
 
 // pooler is a PgBouncer.
@@ -25,7 +25,7 @@ type pooler struct {
 
 // startPooler starts one with size server connections for each database.
 func startPooler(ctx context.Context, to *pgx.ConnConfig, mode string, size int) (_ *pooler, err error) {
-	path, err := pgbouncerd.Find()
+	path, err := programs.PgBouncer.Find()
 	if err != nil {
 		return nil, fmt.Errorf("PgBouncer: %w", err)
 	}

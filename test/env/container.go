@@ -10,7 +10,6 @@ import (
 	"github.com/oncebox/oncebox/internal/testing/daemon"
 	"github.com/oncebox/oncebox/internal/testing/redisd"
 	"github.com/oncebox/oncebox/test/env/kafkad"
-	"github.com/oncebox/oncebox/test/env/rabbitd"
 )
 
 // dockerTimeout bounds an engine that is there and can't pull.
@@ -84,23 +83,6 @@ func kafkaContainer(ctx context.Context, dir string) (started, error) {
 		ready: func(ctx context.Context) error { return kafkad.Answers(ctx, address) },
 	}.run(ctx, dir)
 	return started{remove, []string{kafkaVariable + "=" + address}}, err
-}
-
-func rabbitContainer(ctx context.Context, dir string) (started, error) {
-	node, err := daemon.FreePort(ctx)
-	if err != nil {
-		return started{}, err
-	}
-	management, err := daemon.FreePort(ctx)
-	if err != nil {
-		return started{}, err
-	}
-	url, managementURL := fmt.Sprintf("amqp://guest:guest@127.0.0.1:%d/", node), fmt.Sprintf("http://guest:guest@127.0.0.1:%d", management)
-	remove, err := container{
-		image: "rabbitmq:4-management", options: []string{publish(node, 5672), publish(management, 15672)},
-		ready: func(ctx context.Context) error { return rabbitd.Answers(ctx, url, managementURL) },
-	}.run(ctx, dir)
-	return started{remove, []string{rabbitVariable + "=" + url, managementVariable + "=" + managementURL}}, err
 }
 
 func redisContainer(ctx context.Context, dir string) (started, error) {

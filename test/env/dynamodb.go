@@ -24,6 +24,8 @@ import (
 	"github.com/oncebox/oncebox/internal/testing/dynamotest"
 )
 
+func init() { starters["dynamodb"] = (*servers).dynamodb }
+
 // dynamodb starts an emulator. dynoxide knows the limits and ClientRequestToken, and minidyn runs everywhere.
 func (s *servers) dynamodb(ctx context.Context) error {
 	if known, err := named(ctx, "DynamoDB", dynamotest.Variable, dynamotest.Answers); known {

@@ -6,8 +6,8 @@
 // Without a choice it starts them all. The command finds their addresses in
 // ONCEBOX_POSTGRES_DSN, ONCEBOX_MONGODB_URL, ONCEBOX_MONGODB_SHARDED_URL, ONCEBOX_NATS_URL, ONCEBOX_KAFKA_BROKERS, ONCEBOX_AMQP_URL with
 // ONCEBOX_AMQP_MANAGEMENT_URL, ONCEBOX_REDIS_URL and ONCEBOX_DYNAMODB_URL; a server that these name already is used
-// as it is. Prometheus, PgBouncer and Chromium are installed and not started, since each test has one of its own.
-// The exit status is the command's.
+// as it is. Prometheus, PgBouncer and Chromium are looked for and not started, since each test has one of its own.
+// It installs no system package, and names all that is missing. The exit status is the command's.
 package main
 
 import (
@@ -15,13 +15,15 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"os/signal"
+	"slices"
+	"strings"
+	"sync"
 	"syscall"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/internal/testing/daemon"
 )
@@ -41,14 +43,7 @@ func run(args []string) (status int, err error) {
 	flags := flag.NewFlagSet("env", flag.ContinueOnError)
 	var started servers
 	defer started.stop()
-	durable := flags.Bool("durable", false, "as in production: run Postgres with fsync, and MongoDB with three members")
-	starters := map[string]func(context.Context) error{
-		"postgres":        func(ctx context.Context) error { return started.postgres(ctx, *durable) },
-		"mongodb":         func(ctx context.Context) error { return started.mongodb(ctx, false, *durable) },
-		"mongodb-sharded": func(ctx context.Context) error { return started.mongodb(ctx, true, *durable) },
-		"nats":            started.nats, "kafka": started.kafka, "rabbitmq": started.rabbitmq, "redis": started.redis, "dynamodb": started.dynamodb,
-		"prometheus": providePrometheus, "pgbouncer": pgbouncer.provide, "chromium": browser.provide,
-	}
+	flags.BoolVar(&started.durable, "durable", false, "as in production: run Postgres with fsync, and MongoDB with three members")
 	wanted := make(map[string]*bool)
 	for name := range starters {
 		wanted[name] = flags.Bool(name, false, "start "+name)
@@ -73,23 +68,28 @@ func run(args []string) (status int, err error) {
 	defer unheard()
 	ctx, cancel := context.WithTimeout(impatient, startTimeout)
 	defer cancel()
-	var starts []func() error
+	var names []string
 	var waiting progress
-	for name, start := range starters {
+	for _, name := range slices.Sorted(maps.Keys(starters)) {
 		if all || *wanted[name] {
+			if starters[name] == nil {
+				return 1, fmt.Errorf("%s: this program was built with the tag no%s", name, strings.TrimSuffix(name, "-sharded"))
+			}
+			names = append(names, name)
 			waiting.begin(name)
-			starts = append(starts, func() error {
-				defer waiting.end(name)
-				return start(daemon.WithWaiting(ctx, func(what string) { waiting.queue(name, what) }))
-			})
 		}
 	}
 	err = waiting.tell(func() error {
-		var starting errgroup.Group
-		for _, start := range starts {
-			starting.Go(start)
+		failures := make([]error, len(names))
+		var starting sync.WaitGroup
+		for i, name := range names {
+			starting.Go(func() {
+				defer waiting.end(name)
+				failures[i] = starters[name](&started, daemon.WithWaiting(ctx, func(what string) { waiting.queue(name, what) }))
+			})
 		}
-		return starting.Wait()
+		starting.Wait()
+		return errors.Join(failures...)
 	})
 	if err != nil {
 		return 1, err

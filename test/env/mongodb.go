@@ -17,10 +17,15 @@ const (
 	shardedVariable = "ONCEBOX_MONGODB_SHARDED_URL"
 )
 
+func init() {
+	starters["mongodb"] = func(s *servers, ctx context.Context) error { return s.mongodb(ctx, false) }
+	starters["mongodb-sharded"] = func(s *servers, ctx context.Context) error { return s.mongodb(ctx, true) }
+}
+
 // mongodb starts a replica set, or a cluster of two. Only a durable set has three members.
-func (s *servers) mongodb(ctx context.Context, sharded, durable bool) error {
+func (s *servers) mongodb(ctx context.Context, sharded bool) error {
 	server, variable, config, docker := "MongoDB", mongoVariable, mongod.Config{Sets: []int{1}}, mongoContainer
-	if durable {
+	if s.durable {
 		config.Sets[0] = 3
 	}
 	if sharded {

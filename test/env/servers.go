@@ -11,29 +11,49 @@ import (
 	"time"
 
 	natsgo "github.com/nats-io/nats.go"
-	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/oncebox/oncebox/internal/testing/embedpg"
 	"github.com/oncebox/oncebox/internal/testing/redisd"
 	"github.com/oncebox/oncebox/test/env/kafkad"
 	"github.com/oncebox/oncebox/test/env/natsd"
-	"github.com/oncebox/oncebox/test/env/rabbitd"
+	"github.com/oncebox/oncebox/test/env/programs"
 )
 
 // Environment variables with the addresses of servers, beside that of Postgres.
 const (
-	natsVariable       = "ONCEBOX_NATS_URL"
-	kafkaVariable      = "ONCEBOX_KAFKA_BROKERS" // host:port, several joined by commas
-	rabbitVariable     = "ONCEBOX_AMQP_URL"
-	managementVariable = "ONCEBOX_AMQP_MANAGEMENT_URL" // of RabbitMQ, with user and password
-	redisVariable      = "ONCEBOX_REDIS_URL"
+	natsVariable  = "ONCEBOX_NATS_URL"
+	kafkaVariable = "ONCEBOX_KAFKA_BROKERS" // host:port, several joined by commas
+	redisVariable = "ONCEBOX_REDIS_URL"
 )
+
+// starters start what a flag names. The build tags norabbitmq, nomongodb and nodynamodb leave theirs nil.
+var starters = map[string]func(*servers, context.Context) error{
+	"postgres": (*servers).postgres, "nats": (*servers).nats, "kafka": (*servers).kafka, "redis": (*servers).redis,
+	"rabbitmq": nil, "mongodb": nil, "mongodb-sharded": nil, "dynamodb": nil,
+	"prometheus": found("Prometheus", programs.Prometheus, programs.Promtool),
+	"pgbouncer":  found("PgBouncer", programs.PgBouncer), "chromium": found("Chromium", programs.Chromium),
+}
+
+// found starts nothing: it looks for a program that each test starts for itself.
+func found(name string, parts ...programs.Program) func(*servers, context.Context) error {
+	return func(*servers, context.Context) error {
+		began := time.Now()
+		for _, one := range parts {
+			if _, err := one.Find(); err != nil {
+				return fmt.Errorf("no %s: %w", name, err)
+			}
+		}
+		say(name, "the machine", began)
+		return nil
+	}
+}
 
 // answerTimeout bounds the wait for a server that a variable names.
 const answerTimeout = 10 * time.Second
 
 // servers are what was started, with the variables that tell of it.
 type servers struct {
+	durable bool
+
 	mu        sync.Mutex // guards the rest
 	variables []string
 	stops     []func()
@@ -112,21 +132,6 @@ func (s *servers) start(ctx context.Context, server, variable, remedy string, so
 	return fmt.Errorf("no %s could be had. %s, or set %s to the address of a server. What was tried:\n%w", server, remedy, variable, tried)
 }
 
-func (s *servers) postgres(ctx context.Context, durable bool) error {
-	began := time.Now()
-	config := embedpg.Config{Durable: durable, Fallbacks: []embedpg.Fallback{docker, download}}
-	if durable { // as package store/postgres advises for batches of 1000
-		config.Settings = map[string]string{"max_locks_per_transaction": "1024"}
-	}
-	server, err := embedpg.Start(ctx, config)
-	if err != nil {
-		return err
-	}
-	s.add(started{server.Stop, []string{embedpg.DSNVariable + "=" + server.DSN}})
-	say("Postgres", server.Source, began)
-	return nil
-}
-
 func (s *servers) nats(ctx context.Context) error {
 	known, err := named(ctx, "NATS", natsVariable, func(_ context.Context, address string) error {
 		conn, err := natsgo.Connect(address)
@@ -160,29 +165,7 @@ func (s *servers) kafka(ctx context.Context) error {
 		return started{server.Kill, []string{kafkaVariable + "=" + server.Address()}}, nil
 	}
 	return s.start(ctx, "Kafka", kafkaVariable, "Install Java 17 (Debian: apt-get install openjdk-17-jre-headless)",
-		source{"Java, version " + kafkad.Version, start}, source{"Docker", kafkaContainer}, installed(start, "openjdk-17-jre-headless"))
-}
-
-func (s *servers) rabbitmq(ctx context.Context) error {
-	known, err := named(ctx, "RabbitMQ", rabbitVariable, func(_ context.Context, address string) error {
-		conn, err := amqp.Dial(address)
-		if err == nil {
-			err = conn.Close()
-		}
-		return err
-	})
-	if known {
-		return err
-	}
-	start := func(ctx context.Context, dir string) (started, error) {
-		server, err := rabbitd.Start(ctx, rabbitd.Config{Dir: dir})
-		if err != nil {
-			return started{}, err
-		}
-		return started{server.Kill, []string{rabbitVariable + "=" + server.URL(), managementVariable + "=" + server.ManagementURL()}}, nil
-	}
-	return s.start(ctx, "RabbitMQ", rabbitVariable, "Install it (Debian: apt-get install rabbitmq-server)",
-		source{"its package", start}, source{"Docker", rabbitContainer}, installed(start, "rabbitmq-server"))
+		source{"Java, version " + kafkad.Version, start}, source{"Docker", kafkaContainer})
 }
 
 func (s *servers) redis(ctx context.Context) error {
@@ -198,7 +181,7 @@ func (s *servers) redis(ctx context.Context) error {
 		return started{server.Kill, []string{redisVariable + "=" + server.URL()}}, nil
 	}
 	return s.start(ctx, "Redis", redisVariable, "Install it (Debian: apt-get install redis-server)",
-		source{"its package", start}, source{"Docker", redisContainer}, installed(start, "redis-server"))
+		source{"its package", start}, source{"Docker", redisContainer})
 }
 
 func say(server, source string, began time.Time) {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/testing/daemon"
 	"github.com/oncebox/oncebox/internal/testing/embedpg"
-	"github.com/oncebox/oncebox/test/env/pgbouncerd"
+	"github.com/oncebox/oncebox/test/env/programs"
 )
 
 // pooler is a PgBouncer in transaction mode that knows no prepared statements.
@@ -25,7 +25,7 @@ type pooler struct {
 // startPooler starts one in front of a server.
 func startPooler(t *testing.T, server *embedpg.Server) *pooler {
 	t.Helper()
-	program, err := pgbouncerd.Find()
+	program, err := programs.PgBouncer.Find()
 	require.NoError(t, err)
 	account, err := embedpg.Account()
 	require.NoError(t, err)

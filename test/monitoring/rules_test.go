@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/oncebox/oncebox/test/env/prometheusd"
+	"github.com/oncebox/oncebox/test/env/programs"
 )
 
 const (
@@ -44,7 +44,7 @@ func alerts(t *testing.T) (all []rule) {
 
 func TestAlerts_PromtoolAcceptsThemAndTheirTests(t *testing.T) {
 	t.Parallel()
-	promtool, err := prometheusd.Find("promtool")
+	promtool, err := programs.Promtool.Find()
 	require.NoError(t, err, "`go run ./test/env -prometheus -- true` installs it")
 	for _, arguments := range [][]string{{"check", "rules", "--lint-fatal", rulesFile}, {"test", "rules", folder + "alerts_test.yaml"}} {
 		said, err := exec.CommandContext(t.Context(), promtool, arguments...).CombinedOutput()

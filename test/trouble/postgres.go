@@ -4,9 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -156,17 +153,9 @@ func (p *Postgres) processes(ctx context.Context) ([]int, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := make([]int, 1)
-	err = conn.QueryRow(ctx, `SELECT split_part(pg_read_file('postmaster.pid'), E'\n', 1)::int`).Scan(&all[0])
-	if err = errors.Join(err, conn.Close(ctx)); err != nil {
-		return nil, err
-	}
-	children, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", all[0], all[0]))
-	for one := range strings.FieldsSeq(string(children)) {
-		id, wrong := strconv.Atoi(one)
-		all, err = append(all, id), errors.Join(err, wrong)
-	}
-	return all, err
+	var all []int
+	err = conn.QueryRow(ctx, `SELECT split_part(pg_read_file('postmaster.pid'), E'\n', 1)::int || array(SELECT pid FROM pg_stat_activity)`).Scan(&all)
+	return all, errors.Join(err, conn.Close(ctx))
 }
 
 func signal(processes []int, what syscall.Signal) (err error) {

@@ -11,12 +11,12 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/design"
 	"github.com/oncebox/oncebox/cmd/internal/design/designtest"
 	"github.com/oncebox/oncebox/cmd/internal/design/files"
-	"github.com/oncebox/oncebox/test/env/prometheusd"
+	"github.com/oncebox/oncebox/test/env/programs"
 )
 
 func TestDesign_PromtoolAcceptsItsAlerts(t *testing.T) {
 	t.Parallel()
-	promtool, err := prometheusd.Find("promtool")
+	promtool, err := programs.Promtool.Find()
 	require.NoError(t, err, "`go run ./test/env -prometheus -- true` installs it")
 	ours, others := designtest.Shop(), designtest.Shop()
 	ours.System.Is = "a \"shop\"\n{{ .Evil }} # : -"

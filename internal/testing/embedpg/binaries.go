@@ -1,7 +1,8 @@
 package embedpg
 
 import (
-	"errors"
+	"cmp"
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,19 +13,28 @@ import (
 	"strings"
 )
 
-// findBinaries returns a folder that holds both initdb and postgres.
-func findBinaries() (string, error) {
+// BinVariable names the environment variable with a folder of server binaries, which is tried first.
+const BinVariable = "POSTGRES_BIN"
+
+// oldest is the lowest major version that oncebox runs on.
+const oldest = 15
+
+// findBinaries returns a folder that holds both initdb and postgres, of a version that is new enough.
+func findBinaries(ctx context.Context) (string, error) {
 	var tried []string
 	for _, dir := range candidates() {
-		if holdsServer(dir) {
+		if !holdsServer(dir) {
+			tried = append(tried, dir)
+			continue
+		}
+		said, _ := exec.CommandContext(ctx, filepath.Join(dir, "postgres"), "--version").Output() // one that can't run has version 0
+		if major(string(said)) >= oldest {
 			return dir, nil
 		}
-		tried = append(tried, dir)
+		tried = append(tried, fmt.Sprintf("%s (version %d)", dir, major(string(said))))
 	}
-	if len(tried) == 0 {
-		return "", errors.New("no initdb and postgres in POSTGRES_BIN, PATH, or where packages put them")
-	}
-	return "", fmt.Errorf("no initdb and postgres in %s", strings.Join(tried, ", "))
+	return "", fmt.Errorf("no initdb and postgres of version %d or newer in %s", oldest,
+		cmp.Or(strings.Join(tried, ", "), BinVariable+", PATH, or where packages put them"))
 }
 
 // installed is where packages put servers: Debian, Red Hat, Homebrew.
@@ -35,7 +45,7 @@ var installed = []string{
 
 func candidates() []string {
 	var dirs []string
-	if dir := os.Getenv("POSTGRES_BIN"); dir != "" {
+	if dir := os.Getenv(BinVariable); dir != "" {
 		dirs = append(dirs, dir)
 	}
 	for _, name := range []string{"postgres", "initdb"} {
@@ -69,8 +79,8 @@ func holdsServer(dir string) bool {
 
 var digits = regexp.MustCompile(`\d+`)
 
-// major is the version number in a folder's path, so that the highest is tried first.
-func major(dir string) int {
-	number, _ := strconv.Atoi(digits.FindString(dir))
+// major is the version number in a folder's path, or in what a server says of itself.
+func major(text string) int {
+	number, _ := strconv.Atoi(digits.FindString(text))
 	return number
 }

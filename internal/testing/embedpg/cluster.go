@@ -52,10 +52,8 @@ func startLocal(ctx context.Context, bin string, config Config, initialize func(
 }
 
 func (c *cluster) start(ctx context.Context, config Config, initialize func(context.Context, *cluster) error) (string, error) {
-	if c.account != nil {
-		if err := os.Chown(c.dir, int(c.account.Uid), int(c.account.Gid)); err != nil {
-			return "", fmt.Errorf("hand folder over: %w", err)
-		}
+	if err := c.own(c.dir); err != nil {
+		return "", fmt.Errorf("hand folder over: %w", err)
 	}
 	if err := initialize(ctx, c); err != nil {
 		return "", err
@@ -72,6 +70,14 @@ func (c *cluster) start(ctx context.Context, config Config, initialize func(cont
 		}
 	}
 	return "", fmt.Errorf("start postgres: %w", errors.Join(failures...))
+}
+
+// own gives a file or a folder to the server's user.
+func (c *cluster) own(path string) error {
+	if c.account == nil {
+		return nil
+	}
+	return os.Chown(path, int(c.account.Uid), int(c.account.Gid))
 }
 
 // initialize makes an empty cluster.

@@ -2,7 +2,7 @@
 // process, for tests, the demo and benchmarks.
 //
 // It tries, in this order: the server that ONCEBOX_POSTGRES_DSN names, which must answer;
-// server binaries on this machine; the fallbacks that the caller brings. If none works,
+// server binaries of version 15 or newer on this machine; the fallbacks that the caller brings. If none works,
 // one error says what was tried, why it failed and what to do.
 //
 // A started server lives in a temporary folder, listens on a Unix socket in it and on a

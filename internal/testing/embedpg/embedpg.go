@@ -55,6 +55,14 @@ type Server struct {
 	stop  func()
 }
 
+// Binaries returns the folder with the server's programs, or "" if this process has not started it from any.
+func (s *Server) Binaries() string {
+	if s.local == nil {
+		return ""
+	}
+	return s.local.bin
+}
+
 // Stop ends a server that Start started, and removes its folder. It leaves a server that
 // the environment named alone. Further calls do nothing.
 func (s *Server) Stop() {
@@ -79,7 +87,7 @@ func Start(ctx context.Context, config Config) (*Server, error) {
 		remedy += ", or set " + DSNVariable + " to the address of a server"
 		tried = append(tried, fmt.Errorf("%s: not set", DSNVariable))
 	}
-	bin, err := findBinaries()
+	bin, err := findBinaries(ctx)
 	if err == nil {
 		return startLocal(ctx, bin, config, initialize)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -74,9 +75,22 @@ func TestStart_SaysWhatWasTried(t *testing.T) {
 	require.NotContains(t, err.Error(), embedpg.DSNVariable, "it would not help")
 }
 
+func TestStart_PassesOverAVersionThatIsTooOld(t *testing.T) {
+	old := t.TempDir()
+	for _, name := range []string{"initdb", "postgres"} {
+		require.NoError(t, os.WriteFile(filepath.Join(old, name), []byte("#!/bin/sh\necho 'postgres (PostgreSQL) 14.9'\n"), 0o755))
+	}
+	t.Setenv("PATH", "/nowhere")
+	t.Setenv(embedpg.BinVariable, old)
+	embedpg.HideInstalled(t)
+	_, err := embedpg.Start(t.Context(), embedpg.Config{Own: true})
+	require.ErrorContains(t, err, "of version 15 or newer in "+old+" (version 14)")
+}
+
 func TestStart_FallbackServerIsUsedAndStopped(t *testing.T) {
 	t.Setenv(embedpg.DSNVariable, "")
 	t.Setenv("PATH", "/nowhere")
+	t.Setenv(embedpg.BinVariable, "")
 	embedpg.HideInstalled(t)
 	stopped := false
 	server, err := embedpg.Start(t.Context(), embedpg.Config{Fallbacks: []embedpg.Fallback{{

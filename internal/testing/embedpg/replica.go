@@ -4,6 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -17,8 +21,56 @@ func (s *Server) Replica(ctx context.Context, config Config) (*Server, error) {
 		return nil, errors.New("start replica: this process has not started its primary")
 	}
 	return startLocal(ctx, s.local.bin, config, func(ctx context.Context, c *cluster) error {
-		return c.run(ctx, "pg_basebackup", "-D", c.data(), "-d", s.DSN, "-X", "stream", "-c", "fast", "-R", "--no-sync")
+		return s.order(ctx, "copy primary", func(conn *pgx.Conn) error { return s.backUp(ctx, conn, c) })
 	})
+}
+
+// backUp does the work of pg_basebackup, which a downloaded server lacks, as "Making a Base Backup Using the Low Level API"
+// in the manual of Postgres describes it. The slot keeps the log that the copy needs.
+func (s *Server) backUp(ctx context.Context, conn *pgx.Conn, to *cluster) error {
+	if _, err := conn.Exec(ctx, `SELECT pg_create_physical_replication_slot('copy', true, true); SELECT pg_backup_start('replica', true)`); err != nil {
+		return err
+	}
+	if err := to.copyFrom(s.local, ".", "pg_wal", "pg_replslot", "postmaster.pid"); err != nil {
+		return err
+	}
+	var label string
+	if err := conn.QueryRow(ctx, `SELECT labelfile FROM pg_backup_stop(false)`).Scan(&label); err != nil {
+		return err
+	}
+	settings, err := os.ReadFile(filepath.Join(to.data(), "postgresql.auto.conf"))
+	return errors.Join(err, to.copyFrom(s.local, "pg_wal"), to.write("backup_label", []byte(label)), to.write("standby.signal", nil),
+		to.write("postgresql.auto.conf", fmt.Appendf(settings, "primary_conninfo = '%s'\n", s.DSN)))
+}
+
+// copyFrom copies a folder of a running server's data. Of the names in without it copies no content.
+func (c *cluster) copyFrom(from *cluster, folder string, without ...string) error {
+	data := os.DirFS(from.data())
+	return fs.WalkDir(data, folder, func(name string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+		case entry.IsDir():
+			path := filepath.Join(c.data(), name)
+			if err = errors.Join(os.MkdirAll(path, 0o700), c.own(path)); err == nil && slices.Contains(without, name) {
+				return fs.SkipDir
+			}
+		case !slices.Contains(without, name):
+			var content []byte
+			if content, err = fs.ReadFile(data, name); err == nil {
+				err = c.write(name, content)
+			}
+		}
+		if errors.Is(err, fs.ErrNotExist) { // the server has removed it meanwhile, and the log says so
+			return nil
+		}
+		return err
+	})
+}
+
+// write makes a file among the data.
+func (c *cluster) write(name string, content []byte) error {
+	path := filepath.Join(c.data(), name)
+	return errors.Join(os.WriteFile(path, content, 0o600), c.own(path))
 }
 
 // CutOff stops replication into s, like a network partition, and returns once no more data can arrive.

@@ -160,7 +160,7 @@ var shared = sync.OnceValues(func() (*embedpg.Server, error) {
 func server(t testing.TB) *embedpg.Server {
 	t.Helper()
 	started, err := shared()
-	require.NoError(t, err, "tests need a real Postgres; `make test` finds or installs one")
+	require.NoError(t, err, "tests need a real Postgres; `make test` finds or downloads one")
 	return started
 }
 

@@ -23,7 +23,7 @@ const RepositoryVariable = "ONCEBOX_MAVEN_REPOSITORY"
 
 const central = "https://repo1.maven.org/maven2"
 
-// fetchTimeout bounds the fetching of one library, which has 15 MB at most.
+// fetchTimeout bounds the fetching of one library, which has 62 MB at most.
 const fetchTimeout = 5 * time.Minute
 
 // Libraries are the jars of one program.
@@ -108,7 +108,7 @@ func fetch(ctx context.Context, address, file, sum string) error {
 		return err
 	}
 	if hex.EncodeToString(digest.Sum(nil)) != sum {
-		return errors.New("the content is not what jars.txt says")
+		return errors.New("the content is not what its list says")
 	}
 	return saved.Close()
 }

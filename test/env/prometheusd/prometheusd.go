@@ -1,4 +1,4 @@
-// Package prometheusd runs a real Prometheus on loopback, and finds the programs that come with it.
+// Package prometheusd runs a real Prometheus on loopback.
 package prometheusd
 
 import (
@@ -7,34 +7,14 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/testing/daemon"
+	"github.com/oncebox/oncebox/test/env/programs"
 )
 
-// BinVariable names a folder with the programs prometheus and promtool.
-const BinVariable = "PROMETHEUS_BIN"
-
 const startTimeout = 3 * time.Minute
-
-// Find returns the path of "prometheus" or "promtool": in the folder that [BinVariable] names, else
-// on PATH.
-func Find(program string) (string, error) {
-	if folder := os.Getenv(BinVariable); folder != "" {
-		path, err := exec.LookPath(filepath.Join(folder, program))
-		if err != nil {
-			return "", fmt.Errorf("%s names a folder without it: %w", BinVariable, err)
-		}
-		return path, nil
-	}
-	path, err := exec.LookPath(program)
-	if err != nil {
-		return "", fmt.Errorf("it is not installed (Debian: apt-get install prometheus): %w", err)
-	}
-	return path, nil
-}
 
 // Config says what a server scrapes, and where it keeps its data and listens.
 type Config struct {
@@ -60,7 +40,7 @@ func Start(ctx context.Context, config Config) (*Server, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	program, err := Find("prometheus")
+	program, err := programs.Prometheus.Find()
 	if err != nil {
 		return nil, fmt.Errorf("start Prometheus: %w", err)
 	}

@@ -10,13 +10,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/oncebox/oncebox/internal/testing/daemon"
+	"github.com/oncebox/oncebox/test/env/programs"
 )
 
 // startTimeout is long: a loaded machine has needed a minute.
@@ -35,6 +35,8 @@ type Config struct {
 type Server struct {
 	node, mapper *daemon.Process
 	config       Config
+	program      string
+	env          []string
 }
 
 // Start starts a node and waits until it answers.
@@ -49,7 +51,7 @@ func Start(ctx context.Context, config Config) (_ *Server, err error) {
 	defer next()
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	program, err := find()
+	program, err := programs.RabbitMQ.Find()
 	if err != nil {
 		return nil, fmt.Errorf("start RabbitMQ: %w", err)
 	}
@@ -82,6 +84,18 @@ func Start(ctx context.Context, config Config) (_ *Server, err error) {
 		return nil, fmt.Errorf("start RabbitMQ: %w", err)
 	}
 	in := func(name string) string { return filepath.Join(config.Dir, name) }
+	s.program, s.env = program, []string{
+		"HOME=" + config.Dir, "ERL_EPMD_PORT=" + mapperPort, "ERL_EPMD_ADDRESS=127.0.0.1",
+		// Several nodes share a small machine: no scheduler is bound to a core, and Erlang's tables are small.
+		"RABBITMQ_SCHEDULER_BIND_TYPE=u", "RABBITMQ_MAX_NUMBER_OF_PROCESSES=65536", "RABBITMQ_MAX_NUMBER_OF_ATOMS=1048576",
+		"RUNNING_UNDER_SYSTEMD=true", // become the node, and not its parent
+		"RABBITMQ_NODENAME=oncebox-" + strconv.Itoa(config.Port) + "@localhost",
+		"RABBITMQ_NODE_IP_ADDRESS=127.0.0.1", "RABBITMQ_NODE_PORT=" + strconv.Itoa(config.Port),
+		"RABBITMQ_DIST_PORT=" + distributionPort,
+		"RABBITMQ_MNESIA_BASE=" + in("data"), "RABBITMQ_LOG_BASE=" + in("logs"), "RABBITMQ_PID_FILE=" + in("pid"),
+		"RABBITMQ_CONFIG_FILE=" + in("rabbitmq.conf"), "RABBITMQ_ADVANCED_CONFIG_FILE=" + in("advanced.config"),
+		"RABBITMQ_CONF_ENV_FILE=" + in("none"), "RABBITMQ_ENABLED_PLUGINS_FILE=" + in("enabled_plugins"),
+	}
 	s.node, err = daemon.Start(ctx, daemon.Config{
 		Path: program, Dir: config.Dir,
 		Ready: func(ctx context.Context) error {
@@ -90,18 +104,7 @@ func Start(ctx context.Context, config Config) (_ *Server, err error) {
 			}
 			return Answers(ctx, s.URL(), s.ManagementURL())
 		},
-		Env: []string{
-			"HOME=" + config.Dir, "ERL_EPMD_PORT=" + mapperPort, "ERL_EPMD_ADDRESS=127.0.0.1",
-			// Several nodes share a small machine: no scheduler is bound to a core, and Erlang's tables are small.
-			"RABBITMQ_SCHEDULER_BIND_TYPE=u", "RABBITMQ_MAX_NUMBER_OF_PROCESSES=65536", "RABBITMQ_MAX_NUMBER_OF_ATOMS=1048576",
-			"RUNNING_UNDER_SYSTEMD=true", // become the node, and not its parent
-			"RABBITMQ_NODENAME=oncebox-" + strconv.Itoa(config.Port) + "@localhost",
-			"RABBITMQ_NODE_IP_ADDRESS=127.0.0.1", "RABBITMQ_NODE_PORT=" + strconv.Itoa(config.Port),
-			"RABBITMQ_DIST_PORT=" + distributionPort,
-			"RABBITMQ_MNESIA_BASE=" + in("data"), "RABBITMQ_LOG_BASE=" + in("logs"), "RABBITMQ_PID_FILE=" + in("pid"),
-			"RABBITMQ_CONFIG_FILE=" + in("rabbitmq.conf"), "RABBITMQ_ADVANCED_CONFIG_FILE=" + in("advanced.config"),
-			"RABBITMQ_CONF_ENV_FILE=" + in("none"), "RABBITMQ_ENABLED_PLUGINS_FILE=" + in("enabled_plugins"),
-		},
+		Env: s.env,
 	})
 	if err != nil {
 		s.mapper.Kill()
@@ -110,18 +113,16 @@ func Start(ctx context.Context, config Config) (_ *Server, err error) {
 	return s, nil
 }
 
-// find returns the server itself; what Debian puts on the PATH changes the user first.
-func find() (string, error) {
-	packaged, _ := filepath.Glob("/usr/lib/rabbitmq/lib/rabbitmq_server-*/sbin/rabbitmq-server") // the only error is a bad pattern
-	if len(packaged) > 0 {
-		slices.Sort(packaged)
-		return packaged[len(packaged)-1], nil
+// SaveDeclarations returns when the queues that are declared are on disk. RabbitMQ 3 keeps a new one in memory for a
+// while, and a lone node that is killed by then may never find it again.
+func (s *Server) SaveDeclarations(ctx context.Context) error {
+	// RabbitMQ 4 may run without Mnesia, and then saves before it answers.
+	order := exec.CommandContext(ctx, filepath.Join(filepath.Dir(s.program), "rabbitmqctl"), "eval", "catch mnesia:sync_log().")
+	order.Env, order.Dir = append(os.Environ(), s.env...), s.config.Dir
+	if said, err := order.CombinedOutput(); err != nil {
+		return fmt.Errorf("save declarations of RabbitMQ: %w\n%s", err, daemon.Tail(said))
 	}
-	program, err := exec.LookPath("rabbitmq-server")
-	if err != nil {
-		return "", fmt.Errorf("it is not installed (Debian: apt-get install rabbitmq-server): %w", err)
-	}
-	return program, nil
+	return nil
 }
 
 func (s *Server) configure() error {
