@@ -67,7 +67,7 @@ func openService(ctx context.Context, p place, name string) (*service, error) {
 	if s.store, err = postgres.New(s.pool, postgres.Config{Schema: s.schema}); err != nil {
 		return nil, err
 	}
-	s.broker, err = brokers.OpenLight(ctx, p.Broker, at)
+	s.broker, err = brokers.Open(ctx, p.Broker, at)
 	return s, err
 }
 

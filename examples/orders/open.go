@@ -9,11 +9,11 @@ import (
 
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/broker/kafka"
-	"github.com/oncebox/oncebox/test/brokers/withkafka"
+	"github.com/oncebox/oncebox/test/brokers"
 )
 
 // openBroker connects to a broker by its name.
-var openBroker = withkafka.Open
+var openBroker = brokers.Open
 
 // kafkaBroker lets a process resume the partitions of its killed predecessor.
 func kafkaBroker(told assignment) broker.Broker {

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill"
@@ -16,11 +18,11 @@ import (
 
 // The brokers.
 const (
-	Kafka    = "kafka" // opened by packages withkafka and every
+	Kafka    = "kafka"
 	NATS     = "nats"
 	RabbitMQ = "rabbitmq"
-	SQL      = "sql"   // tables of Postgres
-	Redis    = "redis" // opened by package every alone
+	SQL      = "sql" // tables of Postgres
+	Redis    = "redis"
 )
 
 // Group is the consumer that reads the topics; all its processes share the messages.
@@ -97,22 +99,24 @@ func Environment() Addresses {
 	}
 }
 
-// OpenLight connects to a broker by its name, if its client compiles quickly: not to Kafka or Redis. Tests use
-// package every, which knows them all.
-func OpenLight(ctx context.Context, name string, at Addresses) (Broker, error) {
-	opener, known := map[string]struct {
-		address string
-		open    func(context.Context, Addresses) (Broker, error)
-	}{
-		NATS: {at.NATS, openNATS}, RabbitMQ: {at.RabbitMQ, openRabbitMQ}, SQL: {at.Postgres, openSQL},
-	}[name]
+// openers has the brokers of this build.
+var openers = map[string]func(context.Context, Addresses) (Broker, error){NATS: openNATS}
+
+// Built returns the names of the brokers that no build tag has left out, sorted.
+func Built() []string { return slices.Sorted(maps.Keys(openers)) }
+
+// Open connects to a broker by its name. It fails for one that is not [Built], or that has no address.
+func Open(ctx context.Context, name string, at Addresses) (Broker, error) {
+	address, known := map[string]string{Kafka: at.Kafka, NATS: at.NATS, RabbitMQ: at.RabbitMQ, SQL: at.Postgres, Redis: at.Redis}[name]
 	switch {
 	case !known:
 		return nil, fmt.Errorf("open broker: there is none called %q", name)
-	case opener.address == "":
+	case openers[name] == nil:
+		return nil, fmt.Errorf("open %s: this program was built with the tag no%[1]s", name)
+	case address == "":
 		return nil, fmt.Errorf("open %s: it has no address; `make` runs commands behind test/env, which starts the servers", name)
 	}
-	opened, err := opener.open(ctx, at)
+	opened, err := openers[name](ctx, at)
 	if _, unreadable := errors.AsType[*url.Error](err); unreadable {
 		err = errors.New("its address is not a URL") // and may hold a password
 	}

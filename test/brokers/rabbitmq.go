@@ -1,3 +1,5 @@
+//go:build !norabbitmq
+
 package brokers
 
 import (
@@ -17,6 +19,8 @@ import (
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/amqp"
 )
+
+func init() { openers[RabbitMQ] = openRabbitMQ }
 
 type rabbitBroker struct {
 	at   Addresses

@@ -1,3 +1,5 @@
+//go:build !nosql
+
 package brokers
 
 import (
@@ -18,6 +20,8 @@ import (
 
 // pollEvery is short, to keep tests fast.
 const pollEvery = 10 * time.Millisecond
+
+func init() { openers[SQL] = openSQL }
 
 type sqlBroker struct{ pool *pgxpool.Pool }
 

@@ -18,7 +18,6 @@ import (
 	"github.com/oncebox/oncebox/internal/testing/daemon"
 	"github.com/oncebox/oncebox/store/mongodb"
 	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/brokers/withkafka"
 	"github.com/oncebox/oncebox/test/env/mongod"
 )
 
@@ -94,7 +93,7 @@ func (s *stage) set() {
 	s.administer(bson.D{{Key: "balancerStop", Value: 1}})
 	s.administer(bson.D{{Key: "enableSharding", Value: s.job.Database}, {Key: "primaryShard", Value: s.cluster.Sets[0].Name}})
 	s.place(map[string]string{"": s.cluster.Sets[0].Name, "m": s.cluster.Sets[1].Name})
-	s.broker = got(withkafka.Open(s.ctx, s.job.Broker, brokers.Environment()))
+	s.broker = got(brokers.Open(s.ctx, s.job.Broker, brokers.Environment()))
 	must(errors.Join(s.broker.Make(s.ctx, s.job.Payments), s.broker.Make(s.ctx, s.job.Balances)))
 	for i := range s.workers {
 		s.start(i, "")

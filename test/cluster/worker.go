@@ -20,7 +20,6 @@ import (
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store/mongodb"
 	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/brokers/withkafka"
 )
 
 // workerVariable holds a worker's job.
@@ -60,7 +59,7 @@ func work(ctx context.Context, encoded string) error {
 	if err != nil {
 		return err
 	}
-	broker, err := withkafka.Open(ctx, told.Broker, brokers.Environment())
+	broker, err := brokers.Open(ctx, told.Broker, brokers.Environment())
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ package crash_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -40,6 +41,9 @@ var dieInBatches = map[string]string{
 func TestCrash_BatchesTakeEffectOnceAndInTheOrderOfTheirBroker(t *testing.T) {
 	t.Parallel()
 	for broker, inOrder := range map[string]bool{brokers.Kafka: true, brokers.NATS: false, brokers.RabbitMQ: false, brokers.SQL: true} {
+		if !slices.Contains(brokers.Built(), broker) {
+			continue
+		}
 		t.Run(broker, func(t *testing.T) {
 			t.Parallel()
 			killInBatches(t, func(t *testing.T) *bed { return setup(t, broker) }, inOrder)

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"os"
 	"os/exec"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -13,7 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/brokers/every"
 )
 
 // back is how soon a broker delivers again what a killed worker had in hand.
@@ -37,7 +37,7 @@ func setup(t *testing.T, name string) *bed {
 
 func setupOn(t *testing.T, on ledger, name string) *bed {
 	t.Helper()
-	broker, err := every.Open(t.Context(), name, brokers.Environment())
+	broker, err := brokers.Open(t.Context(), name, brokers.Environment())
 	require.NoError(t, err)
 	t.Cleanup(broker.Close)
 	topic := "crash_" + on.site().Schema
@@ -103,4 +103,17 @@ func (b *bed) effects() map[string]int {
 // letters counts the dead letters of each class.
 func (b *bed) letters() map[string]int {
 	return b.ledger.letters(b.t)
+}
+
+// cases are subtests by name.
+type cases map[string]func(t *testing.T)
+
+// together runs all cases at once, however few cores there are. They spend their time waiting for the transaction of a
+// killed worker to end.
+func (c cases) together(t *testing.T) {
+	var running sync.WaitGroup
+	for name, run := range c {
+		running.Go(func() { t.Run(name, run) })
+	}
+	running.Wait()
 }

@@ -1,4 +1,4 @@
-//go:build failpoint
+//go:build failpoint && !noredis && !nodynamodb
 
 package crash_test
 

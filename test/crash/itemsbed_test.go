@@ -1,4 +1,4 @@
-//go:build failpoint
+//go:build failpoint && !noredis && !nodynamodb
 
 package crash_test
 
@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/testing/dynamotest"
 	"github.com/oncebox/oncebox/store"
@@ -18,11 +19,16 @@ import (
 	"github.com/oncebox/oncebox/test/races/rig"
 )
 
-// The kinds of site.
-const (
-	onRedis    = "redis"
-	onDynamoDB = "dynamodb"
-)
+func init() {
+	openers[onRedis] = func(s site) (consumer.LeasedStore, tables, error) { // which has no tables
+		st, err := rig.OpenRedis(s.DSN, s.Schema)
+		return st, nil, err
+	}
+	openers[onDynamoDB] = func(s site) (consumer.LeasedStore, tables, error) {
+		st, err := s.openDynamoDB()
+		return st, dynamoTables{db: st}, err
+	}
+}
 
 // roleLedger reads a site through the roles of its store.
 type roleLedger struct {

@@ -14,6 +14,9 @@ import (
 // shown is what the tests of this package show on each broker.
 var shown matrix.Matrix
 
+// cleanups remove what tests have shared.
+var cleanups []func()
+
 // TestMain turns the binary into a worker when it was started as one.
 func TestMain(m *testing.M) {
 	worker := work
@@ -23,9 +26,10 @@ func TestMain(m *testing.M) {
 	case os.Getenv(crowdVariable) != "":
 		worker = attend
 	case os.Getenv(workerVariable) == "":
-		status := shown.Run(m, "crash")
-		replicaSet.drop()
-		cluster.drop()
+		status := shown.Run(m)
+		for _, cleanup := range cleanups {
+			cleanup()
+		}
 		os.Exit(status)
 	}
 	if err := worker(context.Background()); err != nil {

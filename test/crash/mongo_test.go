@@ -1,10 +1,9 @@
-//go:build failpoint
+//go:build failpoint && !nomongodb
 
 package crash_test
 
 import (
 	"fmt"
-	"sync"
 	"testing"
 	"time"
 
@@ -15,19 +14,6 @@ import (
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/test/brokers"
 )
-
-// cases are subtests by name.
-type cases map[string]func(t *testing.T)
-
-// together runs all cases at once, however few cores there are. They spend their time waiting for the transaction of a
-// killed worker to end.
-func (c cases) together(t *testing.T) {
-	var running sync.WaitGroup
-	for name, run := range c {
-		running.Go(func() { t.Run(name, run) })
-	}
-	running.Wait()
-}
 
 func TestCrash_OnMongoDB(t *testing.T) {
 	t.Parallel()

@@ -1,4 +1,4 @@
-//go:build failpoint
+//go:build failpoint && !nomongodb
 
 package crash_test
 
@@ -19,6 +19,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/mongodb"
@@ -41,7 +42,12 @@ func connect(url, database string) (*mongodb.Store, error) {
 	return mongodb.New(client.Database(database), mongodb.Config{})
 }
 
-func (s site) openMongoDB() (storage, tables, error) {
+func init() {
+	openers[onMongoDB] = site.openMongoDB
+	cleanups = append(cleanups, replicaSet.drop, cluster.drop)
+}
+
+func (s site) openMongoDB() (consumer.LeasedStore, tables, error) {
 	st, err := connect(s.DSN, s.Database)
 	if err != nil {
 		return nil, nil, err
@@ -168,7 +174,7 @@ func (d *deployment) ledger(t *testing.T) mongoLedger {
 	d.once.Do(func() { d.err = d.prepare(t.Context()) })
 	require.NoError(t, d.err)
 	db := d.store.Database()
-	return mongoLedger{mongoTables{db, site{DSN: os.Getenv(d.variable), Schema: randomName(), Database: db.Name()}}}
+	return mongoLedger{mongoTables{db, site{Kind: onMongoDB, DSN: os.Getenv(d.variable), Schema: randomName(), Database: db.Name()}}}
 }
 
 // find returns the documents that match. Only a read with a cluster time waits for a transaction of two shards that is

@@ -18,6 +18,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/failpoint"
+	"github.com/oncebox/oncebox/internal/testing/extent"
 	"github.com/oncebox/oncebox/internal/testing/fakeprovider"
 )
 
@@ -34,7 +35,7 @@ var payProfiles = []provider.Profile{provider.StripeV1(), provider.Adyen(), prov
 func TestPay_KilledAnywhereChargesOnceOrIsParked(t *testing.T) {
 	t.Parallel()
 	b := openTill(t)
-	for _, profile := range payProfiles {
+	for _, profile := range extent.Of(payProfiles[:1], payProfiles) {
 		for _, path := range paths {
 			for at, point := range payPoints {
 				t.Run(profile.Name+"/"+path+"/"+point, func(t *testing.T) { killPaying(t, b, profile, path, at) })
@@ -126,12 +127,13 @@ func outlast(t *testing.T, b *till, path string, want books, hinder func(*os.Pro
 const seedsVariable = "ONCEBOX_PAY_SEEDS"
 
 // seeds returns how many random cases there are, usual unless variable says it, and the first seed.
-func seeds(variable string, usual uint64) (count, first uint64) {
+func seeds(t *testing.T, variable string, usual uint64) (count, first uint64) {
+	t.Helper()
 	count = usual
 	if given, err := strconv.ParseUint(os.Getenv(variable), 10, 32); err == nil {
 		count = given
 	}
-	return count, uint64(time.Now().UnixNano())
+	return count, extent.Seed(t)
 }
 
 // withKeys are the providers that take an idempotency key in a header.
@@ -162,7 +164,7 @@ func TestPay_AChargeThatNobodyHeardOfIsNotRepeatedWhereItIsForgotten(t *testing.
 
 func TestPay_RandomDeathsAndFaultsNeverChargeTwice(t *testing.T) {
 	t.Parallel()
-	seeds, first := seeds(seedsVariable, 50)
+	seeds, first := seeds(t, seedsVariable, 50)
 	b := openTill(t)
 	ended := make(map[string]int)
 	for seed := first; seed < first+seeds; seed++ {

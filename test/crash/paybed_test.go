@@ -108,7 +108,7 @@ func (b *till) reason(order string) (text string) {
 func (b *till) books(profile provider.Profile, order string) (found books) {
 	b.t.Helper()
 	found.charged = b.fakes[profile.Name].Charges()[order]
-	if on, is := b.ledger.(redisLedger); is {
+	if on, is := b.ledger.(interface{ completed(*testing.T, string) int }); is { // it has no effects to count
 		found.paid = on.completed(b.t, order)
 	} else {
 		found.paid = tally(b.ledger.written(b.t))[order]

@@ -60,7 +60,7 @@ const sagaSeedsVariable = "ONCEBOX_SAGA_SEEDS"
 func TestSaga_RandomDeathsAndFaultsLeaveNothingHalfDone(t *testing.T) {
 	t.Parallel()
 	const shops = 6
-	seeds, first := seeds(sagaSeedsVariable, 24)
+	seeds, first := seeds(t, sagaSeedsVariable, 24)
 	var mu sync.Mutex // guards total
 	total := make(map[string]int)
 	t.Cleanup(func() { // when all shops are closed

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/testing/extent"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
@@ -137,9 +138,9 @@ func TestSaga_TwoProcessesFinishACrowdAndTheBooksBalance(t *testing.T) {
 
 	var opening errgroup.Group
 	opening.SetLimit(8)
-	refused := 0
+	refused, random := 0, rand.New(rand.NewPCG(extent.Seed(t), 0))
 	for i := range instances {
-		g := guest{Name: fmt.Sprint("guest ", i), Refused: rand.IntN(2) == 0}
+		g := guest{Name: fmt.Sprint("guest ", i), Refused: random.IntN(2) == 0}
 		if g.Refused {
 			refused++
 		}

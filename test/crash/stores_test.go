@@ -10,7 +10,13 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/test/races/rig"
+)
+
+// The kinds of site.
+const (
+	onMongoDB  = "mongodb"
+	onRedis    = "redis"
+	onDynamoDB = "dynamodb"
 )
 
 // site is where the workers of a test keep their data.
@@ -22,7 +28,7 @@ type site struct {
 	Schema string
 	// Database is that of MongoDB, which tests share. It is empty for other stores.
 	Database string
-	// Kind is onRedis, onDynamoDB or empty.
+	// Kind is empty for Postgres.
 	Kind string
 	// Ahead is by how much the clock of DynamoDB is moved.
 	Ahead time.Duration
@@ -30,7 +36,7 @@ type site struct {
 	Connections int32
 }
 
-func (s site) onMongoDB() bool { return s.Database != "" }
+func (s site) onMongoDB() bool { return s.Kind == onMongoDB }
 
 // name returns what a consumer is called here.
 func (s site) name(consumer string) string {
@@ -40,19 +46,15 @@ func (s site) name(consumer string) string {
 	return consumer
 }
 
-// open connects a worker, for as long as it lives. Redis has no tables.
+// openers connect to the stores other than Postgres, by kind. Build tags leave them out.
+var openers = make(map[string]func(site) (consumer.LeasedStore, tables, error))
+
+// open connects a worker, for as long as it lives.
 func (s site) open(ctx context.Context) (consumer.LeasedStore, tables, error) {
-	switch {
-	case s.Kind == onRedis:
-		st, err := rig.OpenRedis(s.DSN, s.Schema)
-		return st, nil, err
-	case s.Kind == onDynamoDB:
-		st, err := s.openDynamoDB()
-		return st, dynamoTables{db: st}, err
-	case s.onMongoDB():
-		return s.openMongoDB()
+	if s.Kind == "" {
+		return s.openPostgres(ctx)
 	}
-	return s.openPostgres(ctx)
+	return openers[s.Kind](s)
 }
 
 // storage is what sagas need of a store.

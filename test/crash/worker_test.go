@@ -18,7 +18,6 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/brokers/every"
 )
 
 // workerVariable holds a worker's job.
@@ -62,7 +61,7 @@ func work(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	broker, err := every.Open(ctx, told.Broker, brokers.Environment())
+	broker, err := brokers.Open(ctx, told.Broker, brokers.Environment())
 	if err != nil {
 		return err
 	}

@@ -28,8 +28,8 @@ type server struct {
 	undo     []string // statements that remove what the run has made
 }
 
-// openServer returns a server even with an error, unless dsn is wrong. The caller closes it.
-func openServer(ctx context.Context, dsn string) (*server, error) {
+// openServer returns a server even with an error, unless dsn is wrong. The caller closes it. A direct one has no poolers.
+func openServer(ctx context.Context, dsn string, direct bool) (*server, error) {
 	config, err := pgxpool.ParseConfig(dsn)
 	if err != nil {
 		return nil, err
@@ -48,10 +48,10 @@ func openServer(ctx context.Context, dsn string) (*server, error) {
 		}
 		return migrations.Up(ctx, conn, migrations.Options{})
 	})
-	if err == nil {
-		s.pooler, err = startPooler(ctx, config.ConnConfig, "transaction", 2)
+	if err != nil || direct {
+		return s, err
 	}
-	if err == nil {
+	if s.pooler, err = startPooler(ctx, config.ConnConfig, "transaction", 2); err == nil {
 		s.sessions, err = startPooler(ctx, config.ConnConfig, "session", 8)
 	}
 	return s, err

@@ -8,22 +8,31 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-)
 
-// fixedSeeds is how many programs the test runs.
-const fixedSeeds = 500
+	"github.com/oncebox/oncebox/internal/testing/extent"
+)
 
 func TestDifferential_NoOptionChangesTheBooks(t *testing.T) {
 	t.Parallel()
+	compareBooks(t, settings{programs: extent.Of(60, 500), seed: extent.Seed(t), workers: 8, shrinks: 2})
+}
+
+func TestDifferential_NoOptionChangesTheBooksWithoutAPooler(t *testing.T) {
+	t.Parallel()
+	compareBooks(t, settings{programs: 40, seed: 1001, workers: 4, direct: true})
+}
+
+func compareBooks(t *testing.T, s settings) {
+	t.Helper()
 	var out bytes.Buffer
-	total, err := run(t.Context(), settings{programs: fixedSeeds, seed: 1, workers: 8, shrinks: 2}, &out)
+	total, err := run(t.Context(), s, &out)
 	t.Log("\n" + out.String())
 	require.NoError(t, err)
-	require.Equal(t, fixedSeeds, total.programs)
+	require.Equal(t, s.programs, total.programs)
 	require.Zero(t, total.verdicts[differed], "programs that differed")
 	require.Zero(t, total.verdicts[stalled], "programs that stalled")
-	require.Less(t, total.verdicts[refused], fixedSeeds/5, "programs that were refused")
-	require.Greater(t, total.shared, fixedSeeds/10, "programs in which messages shared a transaction")
+	require.Less(t, total.verdicts[refused], s.programs/5, "programs that were refused")
+	require.Greater(t, total.shared, s.programs/10, "programs in which messages shared a transaction")
 }
 
 func TestDifferential_WhatItHasFoundStaysMended(t *testing.T) {

@@ -50,6 +50,8 @@ type settings struct {
 	seed                       uint64
 	with, replay               string
 	brief                      bool
+	// direct needs no PgBouncer: it leaves out the programs that have one, and the others connect to the server itself.
+	direct bool
 }
 
 // tally counts the results of a run.
@@ -70,7 +72,7 @@ func run(ctx context.Context, s settings, out io.Writer) (_ tally, err error) {
 		return tally{}, err
 	}
 	defer postgres.Stop()
-	server, err := openServer(ctx, postgres.DSN)
+	server, err := openServer(ctx, postgres.DSN, s.direct)
 	defer func() { err = errors.Join(err, server.close(ctx)) }()
 	if err != nil {
 		return tally{}, err
@@ -117,7 +119,7 @@ func (s settings) draw() (all []seeded, err error) {
 	for seed := s.seed; len(all) < cmp.Or(s.programs, 2000); seed++ {
 		p := draw(seed)
 		lacks := func(name string) bool { return named(p.parts(), name).name == "" }
-		if !slices.ContainsFunc(strings.Fields(s.with), lacks) {
+		if !slices.ContainsFunc(strings.Fields(s.with), lacks) && (!s.direct || !p.wiring().pooler) {
 			all = append(all, seeded{seed, p})
 		}
 		if len(all) == 0 && seed-s.seed == 100_000 {

@@ -116,7 +116,7 @@ func (s *service) connect(ctx context.Context) (err error) {
 	config := s.bed.config.Copy()
 	if s.pooler {
 		s.bed.server.pooler.route(config)
-	} else if !s.direct {
+	} else if !s.direct && s.bed.server.sessions != nil {
 		s.bed.server.sessions.route(config)
 	}
 	if s.proxied {

@@ -1,3 +1,5 @@
+//go:build !norabbitmq
+
 package e2e_test
 
 import (
@@ -61,7 +63,7 @@ func nameAMQPQueue(t *testing.T, url string) *amqpQueue {
 func (q *amqpQueue) connect() {
 	q.t.Helper()
 	conn, err := amqp091.Dial(q.url)
-	require.NoError(q.t, err, "ONCEBOX_AMQP_URL must name a RabbitMQ; run `make test`")
+	require.NoError(q.t, err, "ONCEBOX_AMQP_URL must name a RabbitMQ; run `make test/all`")
 	q.t.Cleanup(func() { _ = conn.Close() })
 	var major, minor int
 	_, err = fmt.Sscanf(fmt.Sprint(conn.Properties["version"]), "%d.%d", &major, &minor)

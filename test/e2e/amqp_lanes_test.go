@@ -1,6 +1,9 @@
+//go:build !norabbitmq
+
 package e2e_test
 
 import (
+	"maps"
 	"testing"
 	"time"
 
@@ -10,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer/amqp"
+	"github.com/oncebox/oncebox/test/brokers"
 )
 
 func firstLetter(msg *message.Message) string { return string(msg.Payload[:1]) }
@@ -213,4 +217,24 @@ func TestAMQPLanes_DifferentPrioritiesAreLogged(t *testing.T) {
 	queue.send(amqp091.Publishing{Body: []byte("a3"), Priority: 9})
 	ackInTurn(t, messages, "a3")
 	require.Contains(t, said.soFar(), "Messages differ in their priority")
+}
+
+func init() {
+	laneBrokers["classic"] = laneBroker{name: brokers.RabbitMQ, make: singleReaderQueue("classic"), defers: true}
+	laneBrokers["quorum"] = laneBroker{name: brokers.RabbitMQ, make: singleReaderQueue("quorum")}
+}
+
+func singleReaderQueue(kind string) func(*testing.T, string) {
+	return func(t *testing.T, topic string) {
+		queue := &amqpQueue{t: t, url: rabbitURL(), name: topic}
+		queue.connect()
+		queue.make(singleReader(amqpKinds[kind]))
+	}
+}
+
+// singleReader adds x-single-active-consumer to the arguments of a queue.
+func singleReader(arguments amqp091.Table) amqp091.Table {
+	all := amqp091.Table{amqp091.SingleActiveConsumerArg: true}
+	maps.Copy(all, arguments)
+	return all
 }

@@ -1,3 +1,5 @@
+//go:build !norabbitmq
+
 package e2e_test
 
 import (

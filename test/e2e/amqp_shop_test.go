@@ -1,3 +1,5 @@
+//go:build !norabbitmq
+
 package e2e_test
 
 import (
@@ -83,7 +85,7 @@ func askRabbit(t *testing.T, method, path, body string) (answered []byte) {
 		os.Getenv("ONCEBOX_AMQP_MANAGEMENT_URL")+"/api/"+path, strings.NewReader(body))
 	require.NoError(t, err)
 	answer, err := http.DefaultClient.Do(request)
-	require.NoError(t, err, "ONCEBOX_AMQP_MANAGEMENT_URL must name the management API of a RabbitMQ; run `make test`")
+	require.NoError(t, err, "ONCEBOX_AMQP_MANAGEMENT_URL must name the management API of a RabbitMQ; run `make test/all`")
 	defer func() { _ = answer.Body.Close() }()
 	gone := method == http.MethodDelete && answer.StatusCode == http.StatusNotFound
 	require.True(t, gone || answer.StatusCode < http.StatusMultipleChoices, "%s %s: %s", method, path, answer.Status)

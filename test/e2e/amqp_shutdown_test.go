@@ -1,3 +1,5 @@
+//go:build !norabbitmq
+
 package e2e_test
 
 import (
@@ -8,6 +10,8 @@ import (
 	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/internal/testing/timers"
 )
 
 func TestAMQP_CloseHandsBackAtOnceWhatNoHandlerHasSeen(t *testing.T) {
@@ -125,15 +129,18 @@ func TestAMQP_RouterReturnsOnlyAfterTheAckArrived(t *testing.T) {
 
 func TestAMQP_CloseEndsOnAConnectionThatIsDead(t *testing.T) {
 	t.Parallel()
-	queue := makeAMQPQueue(t, nil)
-	way := new(cable)
-	config := queue.config()
-	config.Connection.Dial = way.dial
-	subscriber := queue.open(config)
-	messages := queue.subscribe(subscriber)
-	way.dead.Store(true)
-	since := time.Now()
-	require.NoError(t, subscriber.Close())
-	closedEmpty(t, messages)
-	require.Less(t, time.Since(since), 30*time.Second, "the heartbeat would need longer")
+	timers.Beat(t, 30*time.Second, func() time.Duration { // the heartbeat would need longer
+		queue := makeAMQPQueue(t, nil)
+		way := new(cable)
+		config := queue.config()
+		config.Connection.Dial = way.dial
+		subscriber := queue.open(config)
+		messages := queue.subscribe(subscriber)
+		way.dead.Store(true)
+		since := time.Now()
+		require.NoError(t, subscriber.Close())
+		closedEmpty(t, messages)
+		took := time.Since(since)
+		return took
+	})
 }

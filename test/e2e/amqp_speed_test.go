@@ -1,3 +1,5 @@
+//go:build !norabbitmq
+
 package e2e_test
 
 import (
@@ -101,7 +103,7 @@ func BenchmarkAMQP(b *testing.B) {
 func fillForSpeed(b *testing.B) (queue string) {
 	b.Helper()
 	conn, err := amqp091.Dial(rabbitURL())
-	require.NoError(b, err, "ONCEBOX_AMQP_URL must name a RabbitMQ; run `make test`")
+	require.NoError(b, err, "ONCEBOX_AMQP_URL must name a RabbitMQ; run `make test/all`")
 	b.Cleanup(func() { _ = conn.Close() })
 	channel, err := conn.Channel()
 	require.NoError(b, err)

@@ -21,7 +21,6 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/testing/embedpg"
 	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/brokers/every"
 )
 
 // A service is taken over from one of Watermill's own adapters while orders come: its processes are
@@ -45,7 +44,7 @@ func (r release) ready(q *queue) {
 // ownRelease reads the topic as oncebox proposes.
 func ownRelease(name string) release {
 	return release{subscriber: func(topic string) (message.Subscriber, error) {
-		broker, err := every.Open(context.Background(), name, brokers.Environment())
+		broker, err := brokers.Open(context.Background(), name, brokers.Environment())
 		if err != nil {
 			return nil, err
 		}

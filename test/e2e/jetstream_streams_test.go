@@ -50,7 +50,7 @@ func TestJetStream_AStreamThatKeepsOnlyWhatAConsumerIsThereForGetsNothingElse(t 
 	_, err = stream.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "audit"})
 	require.NoError(t, err)
 	require.NoError(t, b.publish(unread)[0])
-	time.Sleep(2 * brief)
+	b.awaitForgetting(unread)
 	b.forget(url, "")
 	require.Equal(t, make([]error, 2), b.publish(read, unread))
 	require.Equal(t, []string{"1", "2"}, b.stored(stream))
@@ -99,7 +99,7 @@ func TestJetStream_ALateTakeOverDoublesNothingInAStreamThatWasMadeAgain(t *testi
 			}
 			require.Contains(t, b.logged.String(), "the stream has gone back")
 			before := b.stored(again)
-			time.Sleep(2 * brief)
+			b.awaitForgetting(out(b.name+".a", "", page[len(page)-1]))
 			b.forget(url, mark)
 			for _, number := range page {
 				require.NoError(t, b.publish(out(b.name+".a", "", number))[0])
@@ -175,7 +175,8 @@ func TestJetStream_TheStreamThatConfirmsCounts(t *testing.T) {
 	require.Equal(t, make([]error, 2), b.publish(mapped, imported))
 	require.Contains(t, b.logged.String(), "the stream is another account's")
 	require.Contains(t, b.logged.String(), "stream=ABROAD")
-	time.Sleep(2 * brief)
+	b.awaitForgetting(mapped)
+	b.awaitForgetting(imported)
 
 	b.connect(running.ClientURL(), natsgo.UserInfo("relay", "relay"))
 	require.NoError(t, b.to.Resume(t.Context(), outbox.Takeover{Origin: "o", SavedAgo: time.Hour}))

@@ -1,3 +1,5 @@
+//go:build !nokafka
+
 package e2e_test
 
 import (

@@ -1,3 +1,5 @@
+//go:build !nokafka
+
 package e2e_test
 
 import (
@@ -15,6 +17,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/kafka"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/testing/timers"
 )
 
 // readAhead counts the records of partition 0 that the client has handed to the subscriber.
@@ -62,20 +65,22 @@ func TestKafka_SlowPartitionStaysInOrderAndDoesNotStopTheOthers(t *testing.T) {
 
 func TestKafka_BusyPartitionIsNotHeldUpByIdleOnes(t *testing.T) {
 	t.Parallel()
-	const through = 5000
-	g := makeKafkaGroup(t, 3)
-	records := count(0, 1, through)
-	for _, one := range records {
-		one.Value = []byte(strings.Repeat("x", 500))
-	}
-	g.produce(records...)
-	messages := g.subscribe(g.member(nil))
-	next(t, messages).Ack()
-	since := time.Now()
-	for range through - 1 {
+	timers.Beat(t, time.Minute, func() time.Duration { // it was longer when fetches lasted for 5 s
+		const through = 5000
+		g := makeKafkaGroup(t, 3)
+		records := count(0, 1, through)
+		for _, one := range records {
+			one.Value = []byte(strings.Repeat("x", 500))
+		}
+		g.produce(records...)
+		messages := g.subscribe(g.member(nil))
 		next(t, messages).Ack()
-	}
-	require.Less(t, time.Since(since), time.Minute) // it was longer when fetches lasted for 5 s
+		since := time.Now()
+		for range through - 1 {
+			next(t, messages).Ack()
+		}
+		return time.Since(since)
+	})
 }
 
 func TestKafka_NackedRecordComesAgainInItsPlaceAfterTheDelay(t *testing.T) {

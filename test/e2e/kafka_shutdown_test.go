@@ -1,3 +1,5 @@
+//go:build !nokafka
+
 package e2e_test
 
 import (
@@ -11,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer/kafka"
+	"github.com/oncebox/oncebox/internal/testing/timers"
 )
 
 // patiently gives handlers as long as the test has.
@@ -109,17 +112,20 @@ func TestKafka_RouterReturnsOnlyAfterTheCommit(t *testing.T) {
 
 func TestKafka_CloseEndsWhenTheBrokerDoesNotAnswer(t *testing.T) {
 	t.Parallel()
-	g := makeKafkaGroup(t, 1)
-	g.produce(count(0, 1, 1)...)
-	network := new(frozen)
-	member := g.member(func(c *kafka.Config) { c.Options = network.options() })
-	messages := g.subscribe(member)
-	msg := next(t, messages)
-	network.freeze()
-	t.Cleanup(network.thaw)
-	msg.Ack()
-	since := time.Now()
-	require.NoError(t, member.Close())
-	require.Less(t, time.Since(since), 30*time.Second) // CloseTimeout is 1 s; the client alone takes 40 s
-	closedEmpty(t, messages)
+	timers.Beat(t, 30*time.Second, func() time.Duration { // CloseTimeout is 1 s; the client alone takes 40 s
+		g := makeKafkaGroup(t, 1)
+		g.produce(count(0, 1, 1)...)
+		network := new(frozen)
+		member := g.member(func(c *kafka.Config) { c.Options = network.options() })
+		messages := g.subscribe(member)
+		msg := next(t, messages)
+		network.freeze()
+		t.Cleanup(network.thaw)
+		msg.Ack()
+		since := time.Now()
+		require.NoError(t, member.Close())
+		took := time.Since(since)
+		closedEmpty(t, messages)
+		return took
+	})
 }

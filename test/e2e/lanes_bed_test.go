@@ -3,7 +3,7 @@ package e2e_test
 import (
 	"context"
 	"fmt"
-	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -12,13 +12,11 @@ import (
 	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/jackc/pgx/v5"
-	amqp091 "github.com/rabbitmq/amqp091-go"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/brokers/every"
 )
 
 // laneBroker is a kind of topic that has lanes.
@@ -32,27 +30,11 @@ type laneBroker struct {
 	make func(t *testing.T, topic string)
 }
 
+// laneBrokers are the kinds by name. Those of RabbitMQ stand beside its tests.
 var laneBrokers = map[string]laneBroker{
-	"kafka":   {name: brokers.Kafka, groups: true, defers: true},
-	"nats":    {name: brokers.NATS},
-	"stream":  {name: brokers.SQL, groups: true},
-	"classic": {name: brokers.RabbitMQ, make: singleReaderQueue("classic"), defers: true},
-	"quorum":  {name: brokers.RabbitMQ, make: singleReaderQueue("quorum")},
-}
-
-func singleReaderQueue(kind string) func(*testing.T, string) {
-	return func(t *testing.T, topic string) {
-		queue := &amqpQueue{t: t, url: rabbitURL(), name: topic}
-		queue.connect()
-		queue.make(singleReader(amqpKinds[kind]))
-	}
-}
-
-// singleReader adds x-single-active-consumer to the arguments of a queue.
-func singleReader(arguments amqp091.Table) amqp091.Table {
-	all := amqp091.Table{amqp091.SingleActiveConsumerArg: true}
-	maps.Copy(all, arguments)
-	return all
+	"kafka":  {name: brokers.Kafka, groups: true, defers: true},
+	"nats":   {name: brokers.NATS},
+	"stream": {name: brokers.SQL, groups: true},
 }
 
 // laneBed is a bed whose effects are numbered, with a broker that has lanes. Its orders are called account/number.
@@ -70,6 +52,9 @@ func onEachLaneBroker(t *testing.T, test func(b *laneBed)) {
 	t.Helper()
 	t.Parallel()
 	for name, kind := range laneBrokers {
+		if !slices.Contains(brokers.Built(), kind.name) {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(openLanes(t, kind))
@@ -79,7 +64,7 @@ func onEachLaneBroker(t *testing.T, test func(b *laneBed)) {
 
 func openLanes(t *testing.T, kind laneBroker) *laneBed {
 	t.Helper()
-	broker, err := every.Open(t.Context(), kind.name, brokers.Environment())
+	broker, err := brokers.Open(t.Context(), kind.name, brokers.Environment())
 	require.NoError(t, err)
 	t.Cleanup(broker.Close)
 	b := &laneBed{bed: setup(t), kind: kind, broker: broker, sent: make(map[string][]string)}

@@ -21,7 +21,6 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/testing/daemon"
 	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/brokers/every"
 )
 
 // laneWorkerVariable holds a laneWorker as JSON, for a process that is to be one.
@@ -93,7 +92,7 @@ func workInLanes(ctx context.Context, variable string) error {
 }
 
 func (w laneWorker) subscriber(ctx context.Context, billing *consumer.Consumer) (message.Subscriber, error) {
-	broker, err := every.Open(ctx, w.Broker, brokers.Environment())
+	broker, err := brokers.Open(ctx, w.Broker, brokers.Environment())
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/testing/extent"
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
@@ -21,8 +22,7 @@ var errNotNow = errors.New("not now")
 
 // failingAtRandom fails one run in eight.
 func failingAtRandom(t *testing.T, handle func(*message.Message) error) func(*message.Message) error {
-	seed := rand.Uint64()
-	t.Log("seed", seed)
+	seed := extent.Seed(t)
 	var mu sync.Mutex // guards dice
 	dice := rand.New(rand.NewPCG(seed, 0))
 	return func(msg *message.Message) error {

@@ -32,7 +32,7 @@ var (
 // run returns the status of the tests.
 func run(m *testing.M) int {
 	slog.SetDefault(log) // what has no logger of its own
-	status := shown.Run(m, "e2e")
+	status := shown.Run(m)
 	for _, leak := range heard.Leaks() {
 		fmt.Printf("FAIL: a %s is in the %s: %s\n", leak.Kind, leak.Where, leak.Around)
 		status = 1

@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/brokers/every"
 )
 
 // A service is deployed before its topics are there.
@@ -23,7 +22,7 @@ func TestSubscribe_WaitsForWhatIsMissingAndSaysSoOnce(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			broker, err := every.Open(t.Context(), name, brokers.Environment())
+			broker, err := brokers.Open(t.Context(), name, brokers.Environment())
 			require.NoError(t, err)
 			t.Cleanup(broker.Close)
 			topic := "missing_" + watermill.NewShortUUID()

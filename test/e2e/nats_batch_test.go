@@ -106,7 +106,9 @@ func TestNATS_ShutdownInMidBatchLosesNothingAndLeavesNothingHanging(t *testing.T
 	stream.publishOrders(t, numbered(101)...)
 	box := b.consumer(b.db.Pool, func(config *consumer.Config) { config.OuterCodePassesThrough = true })
 	inMid, stopping := make(chan struct{}), make(chan struct{})
-	stop := serve(t, inBatches(conn), box.Middleware(func(msg *message.Message) ([]*message.Message, error) { // with an AckWait of a minute
+	config := inBatches(conn)
+	config.AckWait = time.Hour // what hangs is not delivered again
+	stop := serve(t, config, box.Middleware(func(msg *message.Message) ([]*message.Message, error) {
 		if msg.Metadata.Get("order_id") == "order-50" {
 			close(inMid)
 			<-stopping
@@ -120,10 +122,8 @@ func TestNATS_ShutdownInMidBatchLosesNothingAndLeavesNothingHanging(t *testing.T
 	require.Less(t, done, 101, "no further handler begins")
 	require.Greater(t, done, 50, "what is done counts")
 
-	since := time.Now()
-	stop = serve(t, inBatches(conn), box.Middleware(b.write))
+	stop = serve(t, config, box.Middleware(b.write))
 	stream.settled(t)
-	require.Less(t, time.Since(since), nats.DefaultAckWait/2, "messages hang")
 	stop()
 	b.onceEach(numbered(101)...)
 	require.Empty(t, b.attempts())

@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nkeys"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/internal/testing/timers"
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/jetstream"
 	"github.com/oncebox/oncebox/store/memory"
@@ -31,9 +32,12 @@ func docsConnect(t *testing.T, url string, credentials natsgo.Option) *natsgo.Co
 	return conn
 }
 
-// outlives shows that relay and worker go on soon after the right credentials are there, and not before. expire
-// makes those invalid that they have.
-func outlives(t *testing.T, conn *natsgo.Conn, expire, renew func()) {
+// soon is less than a request for messages lasts, which a worker must not wait out.
+const soon = 10 * time.Second
+
+// outlives shows that relay and worker go on when the right credentials are there, and not before. It returns how long
+// that took. expire makes those invalid that they have.
+func outlives(t *testing.T, conn *natsgo.Conn, expire, renew func()) time.Duration {
 	t.Helper()
 	js, err := jetstream.New(conn)
 	require.NoError(t, err)
@@ -67,12 +71,12 @@ func outlives(t *testing.T, conn *natsgo.Conn, expire, renew func()) {
 	renew()
 	began := time.Now()
 	msg = next(t, messages)
-	t.Logf("back after %v", time.Since(began))
-	require.Less(t, time.Since(began), 10*time.Second)
+	took := time.Since(began)
 	require.Equal(t, "after", string(msg.Payload))
 	msg.Ack()
 	stop()
 	require.NoError(t, <-done)
+	return took
 }
 
 // password is one that may change, on a server or in a client.
@@ -88,58 +92,62 @@ func (p *password) Check(client server.ClientAuthentication) bool {
 // a client that it refuses while that client's goroutine writes them, and the race detector fails all tests that run.
 func TestNATS_RelayAndWorkerOutliveAPasswordThatIsChangedOnTheServerFirst(t *testing.T) {
 	t.Parallel()
-	var wanted, known password
-	wanted.Store("first")
-	known.Store("first")
-	running := startJetStream(t, func(o *server.Options) { o.CustomClientAuthentication = &wanted })
-	conn := docsConnect(t, running.ClientURL(), natsgo.UserInfoHandler(known.login))
-	outlives(t, conn, func() {
-		wanted.Store("second")
-		id, err := conn.GetClientID()
-		require.NoError(t, err)
-		require.NoError(t, running.DisconnectClientByID(id))
-	}, func() { known.Store("second") })
+	timers.Beat(t, soon, func() time.Duration {
+		var wanted, known password
+		wanted.Store("first")
+		known.Store("first")
+		running := startJetStream(t, func(o *server.Options) { o.CustomClientAuthentication = &wanted })
+		conn := docsConnect(t, running.ClientURL(), natsgo.UserInfoHandler(known.login))
+		return outlives(t, conn, func() {
+			wanted.Store("second")
+			id, err := conn.GetClientID()
+			require.NoError(t, err)
+			require.NoError(t, running.DisconnectClientByID(id))
+		}, func() { known.Store("second") })
+	})
 }
 
 func TestNATS_RelayAndWorkerOutliveACredentialsFileThatHasExpired(t *testing.T) {
 	t.Parallel()
-	key := func(made nkeys.KeyPair, err error) (nkeys.KeyPair, string) {
-		require.NoError(t, err)
-		public, err := made.PublicKey()
-		require.NoError(t, err)
-		return made, public
-	}
-	operator, operatorID := key(nkeys.CreateOperator())
-	account, accountID := key(nkeys.CreateAccount())
-	_, systemID := key(nkeys.CreateAccount())
-	resolver := &server.MemAccResolver{}
-	for _, id := range []string{accountID, systemID} {
-		claims := jwt.NewAccountClaims(id)
-		if id == accountID {
-			claims.Limits.JetStreamLimits = jwt.JetStreamLimits{MemoryStorage: jwt.NoLimit, DiskStorage: jwt.NoLimit, Streams: jwt.NoLimit, Consumer: jwt.NoLimit}
+	timers.Beat(t, soon, func() time.Duration {
+		key := func(made nkeys.KeyPair, err error) (nkeys.KeyPair, string) {
+			require.NoError(t, err)
+			public, err := made.PublicKey()
+			require.NoError(t, err)
+			return made, public
 		}
-		encoded, err := claims.Encode(operator)
-		require.NoError(t, err)
-		require.NoError(t, resolver.Store(id, encoded))
-	}
-	running := startJetStream(t, func(o *server.Options) {
-		o.TrustedKeys, o.AccountResolver, o.SystemAccount = []string{operatorID}, resolver, systemID
+		operator, operatorID := key(nkeys.CreateOperator())
+		account, accountID := key(nkeys.CreateAccount())
+		_, systemID := key(nkeys.CreateAccount())
+		resolver := &server.MemAccResolver{}
+		for _, id := range []string{accountID, systemID} {
+			claims := jwt.NewAccountClaims(id)
+			if id == accountID {
+				claims.Limits.JetStreamLimits = jwt.JetStreamLimits{MemoryStorage: jwt.NoLimit, DiskStorage: jwt.NoLimit, Streams: jwt.NoLimit, Consumer: jwt.NoLimit}
+			}
+			encoded, err := claims.Encode(operator)
+			require.NoError(t, err)
+			require.NoError(t, resolver.Store(id, encoded))
+		}
+		running := startJetStream(t, func(o *server.Options) {
+			o.TrustedKeys, o.AccountResolver, o.SystemAccount = []string{operatorID}, resolver, systemID
+		})
+		path := filepath.Join(t.TempDir(), "service.creds")
+		write := func(expires time.Time) {
+			user, id := key(nkeys.CreateUser())
+			claims := jwt.NewUserClaims(id)
+			claims.Expires = expires.Unix()
+			encoded, err := claims.Encode(account)
+			require.NoError(t, err)
+			seed, err := user.Seed()
+			require.NoError(t, err)
+			file, err := jwt.FormatUserConfig(encoded, seed)
+			require.NoError(t, err)
+			require.NoError(t, os.WriteFile(path+"~", file, 0o600))
+			require.NoError(t, os.Rename(path+"~", path))
+		}
+		write(time.Now().Add(4 * time.Second))
+		conn := docsConnect(t, running.ClientURL(), natsgo.UserCredentials(path))
+		return outlives(t, conn, func() {}, func() { write(time.Now().Add(time.Hour)) })
 	})
-	path := filepath.Join(t.TempDir(), "service.creds")
-	write := func(expires time.Time) {
-		user, id := key(nkeys.CreateUser())
-		claims := jwt.NewUserClaims(id)
-		claims.Expires = expires.Unix()
-		encoded, err := claims.Encode(account)
-		require.NoError(t, err)
-		seed, err := user.Seed()
-		require.NoError(t, err)
-		file, err := jwt.FormatUserConfig(encoded, seed)
-		require.NoError(t, err)
-		require.NoError(t, os.WriteFile(path+"~", file, 0o600))
-		require.NoError(t, os.Rename(path+"~", path))
-	}
-	write(time.Now().Add(4 * time.Second))
-	conn := docsConnect(t, running.ClientURL(), natsgo.UserCredentials(path))
-	outlives(t, conn, func() {}, func() { write(time.Now().Add(time.Hour)) })
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer/nats"
+	"github.com/oncebox/oncebox/internal/testing/timers"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store/memory"
 )
@@ -65,11 +66,13 @@ func TestNATS_AWorkerNeedsTheDocumentedRightsAndNoOther(t *testing.T) {
 		return conn
 	}
 	refused := func(user, grant string) {
-		began := time.Now()
-		_, err := nats.NewSubscriber(billing(connect(user)))
-		require.ErrorIs(t, err, natsgo.ErrPermissionViolation, user)
-		require.ErrorContains(t, err, "may not "+grant)
-		require.Less(t, time.Since(began), 5*time.Second, user)
+		timers.Beat(t, 5*time.Second, func() time.Duration { // the client's timeout
+			began := time.Now()
+			_, err := nats.NewSubscriber(billing(connect(user)))
+			require.ErrorIs(t, err, natsgo.ErrPermissionViolation, user)
+			require.ErrorContains(t, err, "may not "+grant)
+			return time.Since(began)
+		})
 	}
 	for _, one := range rights {
 		refused("without "+one, "publish to "+one)
@@ -109,7 +112,7 @@ func TestJetStream_ARelayNeedsTheDocumentedRightsAndNoOther(t *testing.T) {
 		require.NoError(t, b.to.Resume(t.Context(), outbox.Takeover{Origin: "o", SavedAgo: time.Hour}))
 		require.NoError(t, b.publish(message)[0])
 		require.NoError(t, b.conn.LastError())
-		time.Sleep(2 * brief)
+		b.awaitForgetting(message)
 	}
 	require.Equal(t, []string{"1"}, b.stored(orders))
 	require.Empty(t, b.logged.String())
@@ -119,22 +122,25 @@ func TestJetStream_ARelayNeedsTheDocumentedRightsAndNoOther(t *testing.T) {
 		if one == "" {
 			user, names = "deaf", "_INBOX."
 		}
-		b := &jetStreamBed{t: t}
-		b.connect(url, natsgo.UserInfo(user, user))
-		st := memory.New()
-		commit(t, st, outbox.Message{Topic: "orders.new"})
-		relay, err := outbox.NewRelay(st, b.to, outbox.RelayConfig{Logger: slog.New(slog.NewTextHandler(&b.logged, nil))})
-		require.NoError(t, err)
-		began := time.Now()
-		if !strings.HasPrefix(one, "orders") { // only a message tells
-			require.ErrorContains(t, b.to.Check(t.Context(), "orders.new"), names)
-		}
-		ctx, stop := context.WithCancel(t.Context())
-		done := make(chan error, 1)
-		go func() { done <- relay.Run(ctx) }()
-		require.Eventually(t, func() bool { return strings.Contains(b.logged.String(), names) }, 5*time.Second, time.Millisecond, user)
-		require.Less(t, time.Since(began), 5*time.Second, user)
-		stop()
-		require.NoError(t, <-done)
+		timers.Beat(t, 5*time.Second, func() time.Duration { // the client's timeout
+			b := &jetStreamBed{t: t}
+			b.connect(url, natsgo.UserInfo(user, user))
+			st := memory.New()
+			commit(t, st, outbox.Message{Topic: "orders.new"})
+			relay, err := outbox.NewRelay(st, b.to, outbox.RelayConfig{Logger: slog.New(slog.NewTextHandler(&b.logged, nil))})
+			require.NoError(t, err)
+			began := time.Now()
+			if !strings.HasPrefix(one, "orders") { // only a message tells
+				require.ErrorContains(t, b.to.Check(t.Context(), "orders.new"), names)
+			}
+			ctx, stop := context.WithCancel(t.Context())
+			done := make(chan error, 1)
+			go func() { done <- relay.Run(ctx) }()
+			require.Eventually(t, func() bool { return strings.Contains(b.logged.String(), names) }, patience, time.Millisecond, user)
+			took := time.Since(began)
+			stop()
+			require.NoError(t, <-done)
+			return took
+		})
 	}
 }

@@ -33,7 +33,7 @@ func (b *natsBook) startReader(url string) natsReader {
 	b.t.Helper()
 	process := exec.CommandContext(b.t.Context(), os.Args[0], "-test.run=^"+b.t.Name()+"$")
 	process.Env = append(os.Environ(), natsReaderURL+"="+url, natsReaderSchema+"="+b.db.Schema,
-		natsReaderDSN+"="+b.db.Pool.Config().ConnString(), "ONCEBOX_MATRIX=", "GORACE=halt_on_error=1 atexit_sleep_ms=0")
+		natsReaderDSN+"="+b.db.Pool.Config().ConnString(), "GORACE=halt_on_error=1 atexit_sleep_ms=0")
 	process.Stderr = os.Stderr
 	input, err := process.StdinPipe()
 	require.NoError(b.t, err)

@@ -251,7 +251,9 @@ func TestJetStream_AnotherRelayTakesOverLateAndDoublesNothing(t *testing.T) {
 		return err == nil && info.State.Msgs >= 20
 	}, patience, 10*time.Millisecond)
 	stop()
-	time.Sleep(300 * time.Millisecond)
+	last, err := b.stream.GetLastMsgForSubject(t.Context(), b.topic)
+	require.NoError(t, err)
+	awaitForgetting(t, b.js, b.topic, last.Header.Get(jetstream.MsgIDHeader))
 	b.relay(b.st, nil)
 	require.NoError(t, b.append(1))
 	b.inStream(21)

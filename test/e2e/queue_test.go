@@ -12,7 +12,6 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/brokers/every"
 )
 
 // reading suits tests: what waits, waits shortly.
@@ -29,7 +28,7 @@ type queue struct {
 func openQueue(t *testing.T, name string, at brokers.Addresses) *queue {
 	t.Helper()
 	b := setup(t)
-	broker, err := every.Open(t.Context(), name, at)
+	broker, err := brokers.Open(t.Context(), name, at)
 	require.NoError(t, err)
 	t.Cleanup(broker.Close)
 	q := &queue{b, broker, b.db.Schema, at.Postgres}

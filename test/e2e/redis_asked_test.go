@@ -1,3 +1,5 @@
+//go:build !noredis
+
 package e2e_test
 
 import (

@@ -1,3 +1,5 @@
+//go:build !nokafka && !norabbitmq
+
 package e2e_test
 
 import (
@@ -22,6 +24,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/nats"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/testing/extent"
 	"github.com/oncebox/oncebox/outbox"
 	kafkasink "github.com/oncebox/oncebox/outbox/sink/kafka"
 	"github.com/oncebox/oncebox/store"
@@ -208,11 +211,7 @@ func awkward(random *rand.Rand, least int) (text string) {
 
 func TestSinks_WhatAnAppendAcceptsArrivesUnchanged(t *testing.T) {
 	t.Parallel()
-	seed, err := strconv.ParseUint(os.Getenv("ONCEBOX_SEED"), 10, 64)
-	if err != nil {
-		seed = rand.Uint64()
-	}
-	t.Log("ONCEBOX_SEED", seed)
+	seed := extent.Seed(t)
 	for _, name := range []string{brokers.Kafka, brokers.NATS, brokers.RabbitMQ, brokers.SQL, brokers.Redis} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

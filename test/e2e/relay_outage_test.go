@@ -1,3 +1,5 @@
+//go:build !noredis
+
 package e2e_test
 
 import (
@@ -18,7 +20,6 @@ import (
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store/postgres"
 	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/brokers/every"
 )
 
 // told counts what a relay tells.
@@ -72,7 +73,7 @@ func TestRelay_ARedisThatIsAReplicaForAWhileGivesUpNoMessage(t *testing.T) {
 	db := pgtest.Migrated(t)
 	st, err := postgres.New(db.Pool, postgres.Config{Schema: db.Schema})
 	require.NoError(t, err)
-	broker, err := every.Open(t.Context(), brokers.Redis, brokers.Addresses{Redis: first})
+	broker, err := brokers.Open(t.Context(), brokers.Redis, brokers.Addresses{Redis: first})
 	require.NoError(t, err)
 	t.Cleanup(broker.Close)
 	to, end, err := broker.Sink(t.Context())

@@ -1,3 +1,5 @@
+//go:build !nokafka && !norabbitmq && !noredis
+
 package e2e_test
 
 import (
@@ -21,11 +23,6 @@ import (
 	"github.com/oncebox/oncebox/test/pgproxy"
 )
 
-// declarationSaved is six times as long as RabbitMQ 3.10 keeps a new queue in memory only, when it
-// has the machine for itself.
-// A lone node that is killed by then may never find the queue again.
-const declarationSaved = 3 * time.Second
-
 // startPrivate starts a broker of the test's own. restart kills it, as far as it is a process, and
 // starts it again with its data.
 func startPrivate(t *testing.T, name string) (at brokers.Addresses, restart func()) {
@@ -48,7 +45,7 @@ func startPrivate(t *testing.T, name string) (at brokers.Addresses, restart func
 		t.Cleanup(func() { server.Kill() })
 		return brokers.Addresses{RabbitMQ: server.URL(), RabbitMQManagement: server.ManagementURL()}, func() {
 			port, management := server.Ports()
-			<-time.After(declarationSaved)
+			require.NoError(t, server.SaveDeclarations(ctx))
 			server.Kill()
 			again, err := rabbitd.Start(ctx, rabbitd.Config{Dir: dir, Port: port, ManagementPort: management})
 			require.NoError(t, err)

@@ -1,3 +1,5 @@
+//go:build !norabbitmq
+
 package e2e_test
 
 import (
@@ -36,7 +38,7 @@ type rabbitSink struct {
 func openRabbitSink(t *testing.T, url string, arguments amqp091.Table, change func(*sink.Config)) *rabbitSink {
 	t.Helper()
 	conn, err := amqp091.Dial(url)
-	require.NoError(t, err, "ONCEBOX_AMQP_URL must name a RabbitMQ; run `make test`")
+	require.NoError(t, err, "ONCEBOX_AMQP_URL must name a RabbitMQ; run `make test/all`")
 	t.Cleanup(func() { _ = conn.Close() })
 	channel, err := conn.Channel()
 	require.NoError(t, err)
@@ -63,10 +65,6 @@ func (r *rabbitSink) publish(messages ...store.Outgoing) []error {
 
 // to is a message of a key to the queue.
 func (r *rabbitSink) to(key, payload string) store.Outgoing { return outgoing(r.queue, key, payload) }
-
-func outgoing(topic, key, payload string) store.Outgoing {
-	return store.Outgoing{Message: store.Message{ID: uuid.NewString(), Topic: topic, Key: key, Payload: []byte(payload)}}
-}
 
 // take empties the queue.
 func (r *rabbitSink) take() (deliveries []amqp091.Delivery) {
@@ -251,7 +249,7 @@ func TestAMQPSink_ABrokerThatIsAwayIsAnOutageAndIsFoundAgain(t *testing.T) {
 	to := openRabbitSink(t, server.URL(), nil, func(c *sink.Config) { c.PublishTimeout = 5 * time.Second })
 	require.Equal(t, []error{nil}, to.publish(to.to("a", "1")))
 
-	<-time.After(declarationSaved)
+	require.NoError(t, server.SaveDeclarations(t.Context()))
 	server.Kill()
 	results := to.publish(to.to("a", "2"), to.to("b", "3"))
 	require.ErrorIs(t, results[0], outbox.ErrOutage)

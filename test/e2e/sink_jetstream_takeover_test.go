@@ -1,6 +1,7 @@
 package e2e_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"testing"
@@ -18,6 +19,23 @@ import (
 
 // brief is how long a server knows ids in these tests.
 const brief = 100 * time.Millisecond
+
+// awaitForgetting waits until the server no longer knows a message's id. It sends that id with a condition that never
+// holds: the server answers for a duplicate first, and stores nothing either way.
+func awaitForgetting(t *testing.T, js jetstream.JetStream, subject, id string) {
+	t.Helper()
+	require.Eventually(t, func() bool {
+		probe := &natsgo.Msg{Subject: subject, Header: natsgo.Header{jetstream.MsgIDHeader: {id}, jetstream.ExpectedLastMsgIDHeader: {"of no message"}}}
+		_, err := js.PublishMsg(t.Context(), probe)
+		_, refused := errors.AsType[*jetstream.APIError](err)
+		return refused
+	}, patience, brief/4)
+}
+
+func (b *jetStreamBed) awaitForgetting(one store.Outgoing) {
+	b.t.Helper()
+	awaitForgetting(b.t, b.owner, one.Topic, one.ID)
+}
 
 // forget lets the bucket of publish be taken over by a new process, so late that the server does not know
 // what was published.
@@ -47,7 +65,7 @@ func TestJetStream_ALateTakeOverDoublesNothingThatIsLeftInAWorkQueue(t *testing.
 			require.Equal(t, make([]error, 100), b.publish(page...))
 			require.NoError(t, queue.DeleteMsg(t.Context(), 3)) // as an ack does
 			before := b.stored(queue)
-			time.Sleep(2 * brief)
+			b.awaitForgetting(page[len(page)-1])
 
 			b.forget(url, mark)
 			page = append(page, out(b.name+".a", "key-1", 200))
@@ -66,7 +84,7 @@ func TestJetStream_ALateTakeOverDoublesNothingThatWasParked(t *testing.T) {
 	mark := b.to.Mark(0)
 	parked := out(b.name+".a", "a", 1)
 	require.NoError(t, b.publish(parked)[0])
-	time.Sleep(2 * brief)
+	b.awaitForgetting(parked)
 
 	b.forget(url, mark)
 	require.NoError(t, b.to.Publish(t.Context(), outbox.Page{Origin: "o", Messages: []store.Outgoing{parked}})[0])
@@ -81,7 +99,7 @@ func TestJetStream_ALateTakeOverLeavesTheLastValueTheLast(t *testing.T) {
 	mark := b.to.Mark(0)
 	first, second, third := out(b.name+".a", "a", 1), out(b.name+".a", "a", 2), out(b.name+".a", "a", 3)
 	require.Equal(t, make([]error, 2), b.publish(first, second))
-	time.Sleep(2 * brief)
+	b.awaitForgetting(second)
 
 	b.forget(url, mark)
 	require.NoError(t, b.publish(first)[0]) // the second comes with the next page
@@ -136,8 +154,8 @@ func TestJetStream_AnAnswerThatIsLostDoublesNothingAndConcernsNoOtherStream(t *t
 	require.Equal(t, "the topic's", fault(results[0]), "%v", results[0])
 	require.ErrorIs(t, results[0], outbox.ErrOutage, "it may be published")
 	require.NoError(t, results[1])
-	time.Sleep(2 * brief)
 	b.silence(silent, false)
+	b.awaitForgetting(out("SILENT.a", "", 3))
 	require.Equal(t, make([]error, 2), publish(3, 5))
 	info, err := silent.Info(t.Context())
 	require.NoError(t, err)

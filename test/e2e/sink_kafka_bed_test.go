@@ -1,3 +1,5 @@
+//go:build !nokafka
+
 package e2e_test
 
 import (
@@ -18,13 +20,13 @@ import (
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/kafka"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/test/brokers/withkafka"
+	"github.com/oncebox/oncebox/test/brokers"
 )
 
 func kafkaBrokers(t *testing.T) []string {
 	t.Helper()
 	brokers := os.Getenv("ONCEBOX_KAFKA_BROKERS")
-	require.NotEmpty(t, brokers, "ONCEBOX_KAFKA_BROKERS must name a Kafka; run `make test`")
+	require.NotEmpty(t, brokers, "ONCEBOX_KAFKA_BROKERS must name a Kafka; run `make test/all`")
 	return strings.Split(brokers, ",")
 }
 
@@ -119,14 +121,11 @@ func (k *kafkaTopic) records() []*kgo.Record {
 	k.t.Helper()
 	ctx, cancel := context.WithTimeout(k.t.Context(), patience)
 	defer cancel()
-	records, err := withkafka.Records(ctx, k.admin, k.brokers, k.topic)
+	records, err := brokers.KafkaRecords(ctx, k.admin, k.brokers, k.topic)
 	require.NoError(k.t, err)
 	slices.SortStableFunc(records, func(a, b *kgo.Record) int { return int(a.Partition - b.Partition) })
 	return records
 }
-
-// noErrors are the results of a page that was published whole.
-func noErrors(count int) []error { return make([]error, count) }
 
 // numbersOf are the numbers from..through as payloads.
 func numbersOf(from, through int64) (numbers []string) {

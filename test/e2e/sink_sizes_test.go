@@ -7,21 +7,21 @@ import (
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill"
+	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/brokers/every"
 )
 
 // What an outbox takes never becomes poison.
 func TestSinks_EachBrokerTakesTheLargestMessageWithTheMostHeaders(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{brokers.Kafka, brokers.NATS, brokers.RabbitMQ, brokers.SQL, brokers.Redis} {
+	for _, name := range brokers.Built() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			broker, err := every.Open(t.Context(), name, brokers.Environment())
+			broker, err := brokers.Open(t.Context(), name, brokers.Environment())
 			require.NoError(t, err)
 			t.Cleanup(broker.Close)
 			topic := "sizes_" + watermill.NewShortUUID()
@@ -48,3 +48,10 @@ func TestSinks_EachBrokerTakesTheLargestMessageWithTheMostHeaders(t *testing.T) 
 		})
 	}
 }
+
+func outgoing(topic, key, payload string) store.Outgoing {
+	return store.Outgoing{Message: store.Message{ID: uuid.NewString(), Topic: topic, Key: key, Payload: []byte(payload)}}
+}
+
+// noErrors are the results of a page that was published whole.
+func noErrors(count int) []error { return make([]error, count) }

@@ -16,7 +16,6 @@ import (
 	"github.com/oncebox/oncebox/consumer/kafka"
 	"github.com/oncebox/oncebox/consumer/nats"
 	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/brokers/every"
 )
 
 func TestLogs_ABrokerThatIsAwayIsTwoLines(t *testing.T) {
@@ -39,7 +38,7 @@ func TestLogs_ABrokerThatIsAwayIsTwoLines(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			p := open(t)
-			broker, err := every.Open(t.Context(), name, at)
+			broker, err := brokers.Open(t.Context(), name, at)
 			require.NoError(t, err)
 			t.Cleanup(broker.Close)
 			topic := p.db.Schema
@@ -75,7 +74,7 @@ func (r *refusals) OnGroupManageError(error) { r.Add(1) }
 func TestLogs_AGroupThatLetsNobodyInIsOneLine(t *testing.T) {
 	t.Parallel()
 	p, at := open(t), brokers.Environment()
-	broker, err := every.Open(t.Context(), brokers.Kafka, at)
+	broker, err := brokers.Open(t.Context(), brokers.Kafka, at)
 	require.NoError(t, err)
 	t.Cleanup(broker.Close)
 	topic := p.db.Schema

@@ -25,14 +25,13 @@ import (
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/brokers/every"
 )
 
 func TestLogs_NothingWhileMessagesAreHandled(t *testing.T) {
 	for _, name := range []string{brokers.Kafka, brokers.NATS, brokers.RabbitMQ} {
 		t.Run(name, func(t *testing.T) {
 			p := openSilent(t)
-			broker, err := every.Open(t.Context(), name, brokers.Environment())
+			broker, err := brokers.Open(t.Context(), name, brokers.Environment())
 			require.NoError(t, err)
 			t.Cleanup(broker.Close)
 			topic := p.db.Schema

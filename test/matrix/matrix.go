@@ -2,10 +2,7 @@
 package matrix
 
 import (
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -14,11 +11,8 @@ import (
 	"github.com/oncebox/oncebox/test/brokers"
 )
 
-// folderVariable names a folder for the tables.
-const folderVariable = "ONCEBOX_MATRIX"
-
-// columns are the brokers.
-var columns = []string{brokers.Kafka, brokers.NATS, brokers.RabbitMQ, brokers.SQL, brokers.Redis}
+// columns are the brokers that no build tag has left out.
+var columns = brokers.Built()
 
 // Matrix is what the tests of a package show: guarantees by brokers. The zero Matrix is empty.
 type Matrix struct {
@@ -55,30 +49,11 @@ func (m *Matrix) note(guarantee, broker string, holds bool) {
 	m.seen[guarantee][broker] = holds && (before || !noted)
 }
 
-// Run runs the tests, and prints the table: to the standard output, and to the end of a file of this
-// name in the folder that the environment names, where a test that runs again adds a table of its
-// own. It returns the tests' status.
-func (m *Matrix) Run(tests *testing.M, name string) (status int) {
+// Run runs the tests, and prints the table. It returns the tests' status.
+func (m *Matrix) Run(tests *testing.M) (status int) {
 	status = tests.Run()
-	table := m.String()
-	fmt.Print(table)
-	if folder := os.Getenv(folderVariable); folder != "" && table != "" {
-		if err := add(filepath.Join(folder, name), table); err != nil {
-			fmt.Fprintln(os.Stderr, "matrix:", err)
-			return 1
-		}
-	}
+	fmt.Print(m)
 	return status
-}
-
-// add writes text to the end of a file.
-func add(name, text string) error {
-	file, err := os.OpenFile(name, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
-	if err != nil {
-		return err
-	}
-	_, err = file.WriteString(text)
-	return errors.Join(err, file.Close())
 }
 
 func (m *Matrix) String() string {

@@ -73,7 +73,7 @@ func inDatabase(url, name string) string {
 
 // freshIn returns the address of a new database on the servers that a variable names.
 func freshIn(t *testing.T, variable string) string {
-	require.NotEmpty(t, os.Getenv(variable), "%s is not set; run `make test`, which starts the servers", variable)
+	require.NotEmpty(t, os.Getenv(variable), "%s is not set; run `make test/all`, which starts the servers", variable)
 	url := inDatabase(os.Getenv(variable), "test_"+strings.ToLower(rand.Text()[:10]))
 	db := connect(t, url, mongodb.Config{}).Database()
 	t.Cleanup(func() { _ = db.Drop(context.Background()) })

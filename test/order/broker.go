@@ -10,7 +10,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/brokers/withkafka"
 	"github.com/oncebox/oncebox/test/trouble"
 )
 
@@ -37,7 +36,7 @@ func openArena(ctx context.Context, s settings) (a *arena, err error) {
 
 // with does something on a connection of its own.
 func (a *arena) with(ctx context.Context, do func(context.Context, brokers.Broker) error) error {
-	broker, err := withkafka.Open(ctx, a.name, a.server.Owner)
+	broker, err := brokers.Open(ctx, a.name, a.server.Owner)
 	if err != nil {
 		return err
 	}

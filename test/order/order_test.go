@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/internal/testing/extent"
 	"github.com/oncebox/oncebox/test/brokers"
 )
 
@@ -21,10 +22,9 @@ func TestMain(m *testing.M) {
 }
 
 func TestOrder_NothingIsLostDoubledOrReorderedAndWrongRelaysAreCaught(t *testing.T) {
-	for _, broker := range []string{brokers.NATS, brokers.Kafka, brokers.RabbitMQ} {
+	for _, broker := range extent.Of([]string{brokers.NATS}, []string{brokers.NATS, brokers.Kafka, brokers.RabbitMQ}) {
 		t.Run(broker, func(t *testing.T) {
-			seed := uint64(time.Now().UnixNano())
-			t.Logf("seed %d", seed)
+			seed := extent.Seed(t)
 			result, err := run(t.Context(), settings{
 				Messages: 5_000, Writers: 24, Accounts: 200, Relays: 4, Every: 150 * time.Millisecond, Trouble: 2 * time.Second, Seed: seed, Broker: broker,
 			})

@@ -15,7 +15,6 @@ import (
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/brokers/withkafka"
 	"github.com/oncebox/oncebox/test/trouble"
 )
 
@@ -57,7 +56,7 @@ func relay(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	broker, err := withkafka.Open(ctx, told.Broker, told.At)
+	broker, err := brokers.Open(ctx, told.Broker, told.At)
 	if err != nil {
 		return err
 	}

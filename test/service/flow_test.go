@@ -183,6 +183,9 @@ func TestService_RefusesAVersionOfNoEntity(t *testing.T) {
 func TestService_RunsKeysAtOnceAndEachInOrderByOneSetting(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"Postgres", "Kafka", "NATS", "RabbitMQ"} {
+		if brokers[name] == nil { // a build tag has left it out
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			b := setup(t)
 			inLanes(t, open(b, b.database(), b.config(brokers[name](t))), own("books"), own("bookings"))

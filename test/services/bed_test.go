@@ -131,7 +131,7 @@ func (o operator) console() string {
 func onRedis(t *testing.T) (*redis.Store, operator) {
 	url, prefix := os.Getenv("ONCEBOX_REDIS_URL"), "test-"+rand.Text()[:10]
 	options, err := goredis.ParseURL(url)
-	require.NoError(t, err, "ONCEBOX_REDIS_URL is not set; run `make test`, which starts the servers")
+	require.NoError(t, err, "ONCEBOX_REDIS_URL is not set; run `make test/all`, which starts the servers")
 	client := goredis.NewClient(options)
 	t.Cleanup(func() {
 		ctx := context.Background()

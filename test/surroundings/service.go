@@ -14,7 +14,6 @@ import (
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store/postgres"
 	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/brokers/withkafka"
 )
 
 var silent = slog.New(slog.DiscardHandler)
@@ -41,7 +40,7 @@ func (s *shop) service(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	broker, err := withkafka.Open(ctx, s.broker, s.server.Service)
+	broker, err := brokers.Open(ctx, s.broker, s.server.Service)
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/oncebox/oncebox/store/postgres"
 	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/brokers/withkafka"
 	"github.com/oncebox/oncebox/test/trouble"
 )
 
@@ -99,7 +98,7 @@ func (s *shop) openPostgres(ctx context.Context, replicated bool) (err error) {
 }
 
 func (s *shop) connect(ctx context.Context) (brokers.Broker, error) {
-	return withkafka.Open(ctx, s.broker, s.server.Owner)
+	return brokers.Open(ctx, s.broker, s.server.Owner)
 }
 
 // every is how often orders come, a few at once.

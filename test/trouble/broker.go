@@ -7,7 +7,6 @@ import (
 	"os"
 
 	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/brokers/withkafka"
 )
 
 // user is who services log in as at a broker, by password.
@@ -68,7 +67,7 @@ func (b *Broker) Read(ctx context.Context, topic string) ([][]byte, error) {
 	if queues, is := b.server.(*rabbitMQ); is {
 		return queues.consume(ctx, topic)
 	}
-	broker, err := withkafka.Open(ctx, b.name, b.Owner)
+	broker, err := brokers.Open(ctx, b.name, b.Owner)
 	if err != nil {
 		return nil, err
 	}

@@ -27,7 +27,7 @@ type shop struct {
 
 func open(ctx context.Context, name, program string) (*shop, error) {
 	at := brokers.Environment()
-	broker, err := brokers.OpenLight(ctx, brokers.NATS, at)
+	broker, err := brokers.Open(ctx, brokers.NATS, at)
 	if err != nil {
 		return nil, err
 	}

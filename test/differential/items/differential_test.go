@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/internal/testing/extent"
 )
 
 // fixedSeeds is how many programs the test runs on each store.
@@ -16,7 +18,7 @@ func TestDifferential_NoOptionChangesTheBooksOnRedisAndDynamoDB(t *testing.T) {
 	for kind := range beds {
 		t.Run(kind, func(t *testing.T) {
 			var out strings.Builder
-			wrong, err := run(t.Context(), kind, 1, fixedSeeds, &out)
+			wrong, err := run(t.Context(), kind, extent.Seed(t), extent.Of(8, fixedSeeds), &out)
 			require.NoError(t, err)
 			require.Zero(t, wrong, out.String())
 

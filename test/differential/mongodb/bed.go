@@ -49,7 +49,7 @@ func openBed(ctx context.Context) (b *bed, err error) {
 	if b.keys, err = sealed.New(); err != nil {
 		return b, err
 	}
-	if b.broker, err = brokers.OpenLight(ctx, brokers.NATS, brokers.Environment()); err != nil {
+	if b.broker, err = brokers.Open(ctx, brokers.NATS, brokers.Environment()); err != nil {
 		return b, err
 	}
 	return b, errors.Join(b.openSide(ctx, false, os.Getenv("ONCEBOX_MONGODB_URL")), b.openSide(ctx, true, os.Getenv("ONCEBOX_MONGODB_SHARDED_URL")))

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/internal/testing/extent"
 )
 
 // fixedSeeds is how many programs the test runs.
@@ -14,7 +16,7 @@ const fixedSeeds = 40
 
 func TestDifferential_NoOptionChangesTheBooksOnMongoDB(t *testing.T) {
 	var out strings.Builder
-	wrong, err := run(t.Context(), 1, fixedSeeds, &out)
+	wrong, err := run(t.Context(), extent.Seed(t), extent.Of(8, fixedSeeds), &out)
 	require.NoError(t, err)
 	require.Zero(t, wrong, out.String())
 }

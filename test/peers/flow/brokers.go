@@ -35,7 +35,7 @@ func (t *turn) openSource(ctx context.Context, broker string) (s source, err err
 			remove: func(context.Context) error { return nil }, // the bed does
 		}, err
 	}
-	producer, err := brokers.OpenLight(ctx, broker, brokers.Environment())
+	producer, err := brokers.Open(ctx, broker, brokers.Environment())
 	if err != nil {
 		return s, err
 	}

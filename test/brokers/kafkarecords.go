@@ -1,4 +1,6 @@
-package withkafka
+//go:build !nokafka
+
+package brokers
 
 import (
 	"context"
@@ -11,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Records returns what is committed in a topic, in the order of each partition. It waits for
+// KafkaRecords returns what is committed in a topic, in the order of each partition. It waits for
 // transactions that are open.
-func Records(ctx context.Context, admin *kadm.Client, brokers []string, topic string) (records []*kgo.Record, err error) {
+func KafkaRecords(ctx context.Context, admin *kadm.Client, brokers []string, topic string) (records []*kgo.Record, err error) {
 	left, err := committedEnds(ctx, admin, topic)
 	if err != nil {
 		return nil, err

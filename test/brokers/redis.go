@@ -1,4 +1,6 @@
-package every
+//go:build !noredis
+
+package brokers
 
 import (
 	"context"
@@ -11,15 +13,16 @@ import (
 	streams "github.com/oncebox/oncebox/consumer/redis"
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/watermill"
-	"github.com/oncebox/oncebox/test/brokers"
 )
+
+func init() { openers[Redis] = openRedis }
 
 type redisBroker struct {
 	options *redis.Options
 	client  *redis.Client
 }
 
-func openRedis(ctx context.Context, at brokers.Addresses) (brokers.Broker, error) {
+func openRedis(ctx context.Context, at Addresses) (Broker, error) {
 	options, err := redis.ParseURL(at.Redis)
 	if err != nil {
 		return nil, errors.New("address: is not a URL of Redis") // the error would show it
@@ -29,14 +32,14 @@ func openRedis(ctx context.Context, at brokers.Addresses) (brokers.Broker, error
 }
 
 func (b *redisBroker) Make(ctx context.Context, topic string) error {
-	return b.client.XGroupCreateMkStream(ctx, topic, brokers.Group, "0").Err()
+	return b.client.XGroupCreateMkStream(ctx, topic, Group, "0").Err()
 }
 
 func (b *redisBroker) Remove(ctx context.Context, topic string) error {
 	return b.client.Del(ctx, topic).Err()
 }
 
-func (b *redisBroker) Publish(ctx context.Context, topic string, messages ...brokers.Message) error {
+func (b *redisBroker) Publish(ctx context.Context, topic string, messages ...Message) error {
 	for _, one := range messages {
 		values := map[string]any{"payload": one.Payload}
 		for name, value := range one.Headers {
@@ -49,10 +52,10 @@ func (b *redisBroker) Publish(ctx context.Context, topic string, messages ...bro
 	return nil
 }
 
-func (b *redisBroker) Subscriber(_ string, r brokers.Reading) (message.Subscriber, error) {
+func (b *redisBroker) Subscriber(_ string, r Reading) (message.Subscriber, error) {
 	config := redisstream.SubscriberConfig{
 		Client:        redis.NewClient(b.options), // which it closes
-		ConsumerGroup: brokers.Group, MaxIdleTime: r.Back, ClaimInterval: r.Back / 2, NackResendSleep: r.NackDelay,
+		ConsumerGroup: Group, MaxIdleTime: r.Back, ClaimInterval: r.Back / 2, NackResendSleep: r.NackDelay,
 		Unmarshaller: streams.Unmarshaler{Watermill: redisstream.DefaultMarshallerUnmarshaller{}}, DisableIndefiniteInitialBlock: true,
 	}
 	return redisstream.NewSubscriber(config, r.Logger)
@@ -71,10 +74,10 @@ func (b *redisBroker) Progress(ctx context.Context, topic string) (done, total i
 }
 
 func (b *redisBroker) Rewind(ctx context.Context, topic string) error {
-	if err := b.client.XGroupDestroy(ctx, topic, brokers.Group).Err(); err != nil {
+	if err := b.client.XGroupDestroy(ctx, topic, Group).Err(); err != nil {
 		return err
 	}
-	return b.client.XGroupCreate(ctx, topic, brokers.Group, "0").Err()
+	return b.client.XGroupCreate(ctx, topic, Group, "0").Err()
 }
 
 func (b *redisBroker) Redeliver(context.Context, string) error { return nil }

@@ -1,4 +1,6 @@
-package withkafka
+//go:build !nokafka
+
+package brokers
 
 import (
 	"context"
@@ -14,10 +16,11 @@ import (
 	"github.com/oncebox/oncebox/consumer/kafka"
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/kafka"
-	"github.com/oncebox/oncebox/test/brokers"
 )
 
 const partitions = 8
+
+func init() { openers[Kafka] = openKafka }
 
 type kafkaBroker struct {
 	brokers []string
@@ -26,7 +29,7 @@ type kafkaBroker struct {
 	admin   *kadm.Client
 }
 
-func openKafka(ctx context.Context, at brokers.Addresses) (brokers.Broker, error) {
+func openKafka(ctx context.Context, at Addresses) (Broker, error) {
 	b := &kafkaBroker{brokers: strings.Split(at.Kafka, ",")}
 	if at.KafkaUser != "" {
 		b.login = []kgo.Opt{kgo.SASL(scram.Auth{User: at.KafkaUser, Pass: at.KafkaPassword}.AsSha256Mechanism())}
@@ -50,7 +53,7 @@ func (b *kafkaBroker) Remove(ctx context.Context, topic string) error {
 	return err
 }
 
-func (b *kafkaBroker) Publish(ctx context.Context, topic string, messages ...brokers.Message) error {
+func (b *kafkaBroker) Publish(ctx context.Context, topic string, messages ...Message) error {
 	records := make([]*kgo.Record, len(messages))
 	for i, one := range messages {
 		records[i] = &kgo.Record{Topic: topic, Key: []byte(one.Key), Value: one.Payload}
@@ -62,9 +65,9 @@ func (b *kafkaBroker) Publish(ctx context.Context, topic string, messages ...bro
 }
 
 // groupOf is the topic's own: groups belong to the whole cluster.
-func groupOf(topic string) string { return brokers.Group + "-" + topic }
+func groupOf(topic string) string { return Group + "-" + topic }
 
-func (b *kafkaBroker) Subscriber(topic string, r brokers.Reading) (message.Subscriber, error) {
+func (b *kafkaBroker) Subscriber(topic string, r Reading) (message.Subscriber, error) {
 	options := slices.Clone(b.login)
 	if r.Member != "" {
 		options = append(options, kgo.InstanceID(r.Member))
@@ -109,7 +112,7 @@ func (b *kafkaBroker) Sink(ctx context.Context) (outbox.Sink, func(), error) {
 }
 
 func (b *kafkaBroker) Read(ctx context.Context, topic string) (payloads [][]byte, err error) {
-	records, err := Records(ctx, b.admin, b.brokers, topic)
+	records, err := KafkaRecords(ctx, b.admin, b.brokers, topic)
 	for _, record := range records {
 		payloads = append(payloads, record.Value)
 	}
