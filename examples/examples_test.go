@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -80,6 +81,28 @@ func TestDemo_HasNoDriverOfMongoDBUnlessItIsAskedFor(t *testing.T) {
 	require.NotContains(t, output(t, nil, "go", "list", "-tags", "nomongodb", "-deps", "./orders", "../test/env"), "mongo-driver")
 }
 
+// planned returns the command by which make builds for a target.
+func planned(t *testing.T, target ...string) string {
+	t.Helper()
+	return regexp.MustCompile(`go build .*`).FindString(output(t, nil, append([]string{"make", "-n", "-C", ".."}, target...)...))
+}
+
+func TestDemo_LinksOnlyWhatItUses(t *testing.T) {
+	t.Parallel()
+	tags := regexp.MustCompile(`-tags '([^']+)'`).FindStringSubmatch(planned(t, "demo"))
+	require.Len(t, tags, 2)
+	linked := output(t, nil, "go", "list", "-tags", tags[1], "-deps", "./orders", "../test/env")
+	for _, unused := range []string{"franz-go", "amqp091", "go-redis", "watermill-sql", "sqlqueue", "mongo-driver", "aws-sdk", "brokenshop"} {
+		require.NotContains(t, linked, unused)
+	}
+}
+
+func TestDemo_MeasuresSpeedOnlyInAnOptimizedBuild(t *testing.T) {
+	t.Parallel()
+	require.Contains(t, planned(t, "demo"), " -N -l")
+	require.NotContains(t, planned(t, "demo", "ARGS=--measure 10s"), " -N -l")
+}
+
 // The demo has handlers that are wrong, to compare with.
 func TestExamples_TheDoctorFindsNothingOutsideOfTheDemo(t *testing.T) {
 	t.Parallel()
@@ -133,7 +156,7 @@ func TestCheckout_KilledServicesChargeNobodyTwiceAndLeakNoStock(t *testing.T) {
 func output(t *testing.T, variables []string, command ...string) string {
 	t.Helper()
 	for _, name := range variables {
-		require.NotEmpty(t, os.Getenv(name), "%s is not set; run `make test`, which starts the servers", name)
+		require.NotEmpty(t, os.Getenv(name), "%s is not set; run `make test/all`, which starts the servers", name)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()

@@ -20,6 +20,7 @@ type crew struct {
 	blocked    atomic.Int64
 	kills      atomic.Int64 // of workers
 	relayKills atomic.Int64
+	spared     atomic.Bool // the kills have ended
 	readers    sync.WaitGroup
 }
 
@@ -37,8 +38,8 @@ func (c *crew) roles() (roles []string) {
 	return roles
 }
 
-// run keeps the processes going, and kills one of them every now and then, until ctx ends;
-// then it ends them all and waits.
+// run keeps the processes going, and kills one of them every now and then until they are spared. When ctx
+// ends, it ends them all and waits.
 func (c *crew) run(ctx context.Context) (err error) {
 	roles := c.roles()
 	processes := make([]*exec.Cmd, len(roles))
@@ -65,6 +66,9 @@ func (c *crew) run(ctx context.Context) (err error) {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
+			if c.spared.Load() {
+				continue
+			}
 			victim := random.IntN(len(processes))
 			end(processes[victim])
 			if roles[victim] == relayArgument {

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/test/brokers"
@@ -23,9 +25,36 @@ const (
 // patience is the timeout of one column.
 const patience = 10 * time.Minute
 
-// runColumn publishes the orders, lets the workers loose on them, and checks the results when
-// every message is acked. It leaves nothing behind.
-func runColumn(ctx context.Context, at brokers.Addresses, s settings, column string) (_ books, err error) {
+// nearlyAll is the share of acked messages at which the kills end. The last orders are the slow ones, which would be killed
+// again and again.
+const nearlyAll = 0.99
+
+// runColumns runs the columns side by side, and returns their books in the order of the table.
+func runColumns(ctx context.Context, at brokers.Addresses, s settings) ([]books, error) {
+	all := make([]books, len(columns))
+	var shown progress
+	var preparing sync.WaitGroup
+	preparing.Add(len(columns))
+	running, ctx := errgroup.WithContext(ctx)
+	for i, column := range columns {
+		running.Go(func() (err error) {
+			tell, prepared := shown.of(column), sync.OnceFunc(preparing.Done)
+			defer prepared()
+			if all[i], err = runColumn(ctx, at, s, column, tell, func() { prepared(); preparing.Wait() }); err != nil {
+				return fmt.Errorf("column %s: %w", column, err)
+			}
+			tell("%d lost, %d doubled", all[i].Lost, all[i].Doubled)
+			return nil
+		})
+	}
+	err := shown.while(running.Wait)
+	return all, err
+}
+
+// runColumn publishes the orders, lets the workers loose on them together with those of the other columns, and checks the
+// results when every message is acked. It leaves nothing behind.
+func runColumn(ctx context.Context, at brokers.Addresses, s settings, column string, tell teller, awaitOthers func()) (_ books, err error) {
+	tell("making tables")
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	name := fmt.Sprintf("orders_%s_%d", column, time.Now().UnixNano())
@@ -38,7 +67,7 @@ func runColumn(ctx context.Context, at brokers.Addresses, s settings, column str
 	if err := db.prepare(ctx); err != nil {
 		return books{}, err
 	}
-	broker, err := openBroker(ctx, s.Broker, at)
+	broker, err := brokers.Open(ctx, s.Broker, at)
 	if err != nil {
 		return books{}, err
 	}
@@ -50,31 +79,38 @@ func runColumn(ctx context.Context, at brokers.Addresses, s settings, column str
 		}
 		defer func() { err = errors.Join(err, broker.Remove(context.WithoutCancel(ctx), topic)) }()
 	}
+	tell("publishing")
 	if err := publish(ctx, broker, told.Orders, s); err != nil {
 		return books{}, err
 	}
 
+	tell("waiting for the others")
+	awaitOthers()
+
 	crew := &crew{assignment: told}
 	var findings []string
 	err = crew.whileRunning(ctx, func(ctx context.Context) error {
-		if err := watch(ctx, broker, told.Orders, newProgress(column)); err != nil {
+		if err := crew.watch(ctx, broker, tell); err != nil {
 			return err
 		}
 		if column != columnOncebox {
 			return nil // they publish before they ack
 		}
-		if err := awaitDeferred(ctx, db.store()); err != nil {
+		if err := awaitDeferred(ctx, db.store(), tell); err != nil {
 			return err
 		}
+		tell("relaying events")
 		if err := awaitEvents(ctx, db.store()); err != nil {
 			return err
 		}
+		tell("asking the doctor")
 		findings, err = examine(ctx, db)
 		return err
 	})
 	if err != nil {
 		return books{}, err
 	}
+	tell("counting")
 	invoices, err := db.invoices(ctx)
 	if err != nil {
 		return books{}, fmt.Errorf("read invoices: %w", err)
@@ -89,34 +125,44 @@ func runColumn(ctx context.Context, at brokers.Addresses, s settings, column str
 
 // whileRunning keeps the crew going until wait returns.
 func (c *crew) whileRunning(ctx context.Context, wait func(context.Context) error) error {
-	working, stop := context.WithCancel(ctx)
+	ctx, stop := context.WithCancel(ctx)
 	ended := make(chan error, 1)
-	go func() { ended <- c.run(working) }()
+	go func() {
+		defer stop() // without a crew, the wait is in vain
+		ended <- c.run(ctx)
+	}()
 	err := wait(ctx)
 	stop()
 	return errors.Join(err, <-ended)
 }
 
 // awaitDeferred waits for the orders that were acked after a failure, and are retried from the database.
-func awaitDeferred(ctx context.Context, st store.DeferralReader) error {
+func awaitDeferred(ctx context.Context, st store.DeferralReader, tell teller) error {
 	for {
 		all, err := st.Deferrals(ctx)
-		if err == nil && !slices.ContainsFunc(all, func(one store.Deferrals) bool { return one.Messages > 0 }) {
+		var waiting int64
+		for _, one := range all {
+			waiting += one.Messages
+		}
+		if err == nil && waiting == 0 {
 			return nil
 		}
+		tell("%d to retry", waiting)
 		if waited := pretendToWork(ctx, 100*time.Millisecond); waited != nil {
 			return fmt.Errorf("orders are still deferred: %w", errors.Join(waited, err))
 		}
 	}
 }
 
-// watch waits until every message is acked.
-func watch(ctx context.Context, broker brokers.Broker, topic string, bar progress) error {
-	defer bar.end()
+// watch waits until every message is acked, and ends the kills shortly before.
+func (c *crew) watch(ctx context.Context, broker brokers.Broker, tell teller) error {
 	for {
-		done, total, err := broker.Progress(ctx, topic)
+		done, total, err := broker.Progress(ctx, c.assignment.Orders)
 		if err == nil {
-			bar.set(uint64(max(0, done)), uint64(total))
+			tell("%d/%d acked, %d kills", max(0, done), total, c.kills.Load()+c.relayKills.Load())
+			if float64(done) >= nearlyAll*float64(total) {
+				c.spared.Store(true)
+			}
 			if done >= total {
 				return nil
 			}

@@ -54,7 +54,7 @@ func run(ctx context.Context, args []string) error {
 	flags.IntVar(&s.Relays, "relays", 2, "relay processes, in the column of oncebox")
 	flags.DurationVar(&s.KillEvery, "kill-every", 300*time.Millisecond, "time between two kills, on MongoDB 1s unless it is set; 0 disables them")
 	flags.Uint64Var(&s.Seed, "seed", 1, "seed that assigns failures to orders")
-	flags.DurationVar(&s.Measure, "measure", 5*time.Second, "time limit for measuring throughput without kills, on MongoDB 1m unless it is set; 0 skips it")
+	flags.DurationVar(&s.Measure, "measure", 0, "afterwards, measure throughput without kills, within this time: 10s, or 1m on MongoDB")
 	asJSON := flags.Bool("json", false, "print the results as JSON")
 	withConsole := flags.Bool("console", false, "afterwards, serve the console of a shop with sample failures, until Ctrl-C; only on Postgres")
 	if err := flags.Parse(args); err != nil {
@@ -76,19 +76,15 @@ func run(ctx context.Context, args []string) error {
 	}
 	at := brokers.Environment()
 
-	var all []books
-	for _, column := range columns {
-		fmt.Fprintf(os.Stderr, "%s: %d orders through %s …\n", names[column], s.Messages, s.Broker)
-		result, err := runColumn(ctx, at, s, column)
-		if err != nil {
-			return fmt.Errorf("column %s: %w", column, err)
-		}
-		fmt.Fprintf(os.Stderr, "%s: %d orders lost, %d doubled\n", names[column], result.Lost, result.Doubled)
-		all = append(all, result)
+	fmt.Fprintf(os.Stderr, "%d orders through %s, for three consumers side by side …\n", s.Messages, s.Broker)
+	all, err := runColumns(ctx, at, s)
+	if err != nil {
+		return err
 	}
 	if s.Measure > 0 {
-		fmt.Fprintln(os.Stderr, "messages a second, without kills …")
-		addSpeed(ctx, at, s, all)
+		var shown progress
+		shown.of(columnOncebox)("measuring messages a second, without kills")
+		_ = shown.while(func() error { addSpeed(ctx, at, s, all); return nil })
 	}
 	if err := report(os.Stdout, all, *asJSON); err != nil {
 		return err
@@ -116,9 +112,6 @@ func (s *settings) fillIn(flags *flag.FlagSet) {
 	flags.Visit(func(f *flag.Flag) { given[f.Name] = true })
 	if !given["kill-every"] {
 		s.KillEvery = time.Second // some worker must live for 7 s, to end the transactions of the killed
-	}
-	if !given["measure"] {
-		s.Measure = time.Minute
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/internal/testing/extent"
 	"github.com/oncebox/oncebox/test/brokers"
 )
 
@@ -29,16 +30,18 @@ func TestMain(m *testing.M) {
 }
 
 func TestDemo_BooksOfOnceboxBalance(t *testing.T) {
-	for broker, doubled := range map[string]string{"nats": "0", "kafka": "0", "rabbitmq": `\d+`, "sql": `\d+`} {
+	for broker, doubled := range extent.Of(map[string]string{"nats": "0"}, map[string]string{"nats": "0", "kafka": "0", "rabbitmq": `\d+`, "sql": `\d+`}) {
 		t.Run(broker, func(t *testing.T) {
 			t.Parallel()
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 			defer cancel()
 			demo := exec.CommandContext(ctx, os.Args[0], "--broker", broker, "--messages", "100", "--seed", "7", "--kill-every", "300ms", "--measure", "2m")
 			demo.Env = append(os.Environ(), "ONCEBOX_DEMO=1")
-			demo.Stderr = os.Stderr
+			var progress strings.Builder
+			demo.Stderr = &progress
 			out, err := demo.Output()
-			require.NoError(t, err, "%s", out)
+			require.NoError(t, err, "%s\n%s", &progress, out)
+			require.Regexp(t, `plain: [^|]+ \| deduplicator: [^|]+ \| oncebox: 0 lost, 0 doubled\n`, progress.String())
 			for _, line := range []string{
 				`RESULT consumer=plain messages=100 deliveries=\d+ effects=\d+ lost=0 doubled=[1-9]\d*`,
 				`RESULT consumer=deduplicator messages=100 deliveries=\d+ effects=\d+ lost=\d+ doubled=\d+`,
@@ -52,6 +55,27 @@ func TestDemo_BooksOfOnceboxBalance(t *testing.T) {
 			}
 		})
 	}
+}
+
+// progressing is a broker whose count of acks rises at each question.
+type progressing struct {
+	brokers.Broker
+	done   int
+	before func(done int)
+}
+
+func (p *progressing) Progress(context.Context, string) (done, total int, err error) {
+	p.before(p.done)
+	p.done++
+	return p.done, 200, nil
+}
+
+func TestDemo_KillsUntilNearlyAllIsAcked(t *testing.T) {
+	var c crew
+	var shown progress
+	broker := &progressing{done: 195, before: func(done int) { require.Equal(t, done >= 198, c.spared.Load(), "after %d of 200", done) }}
+	require.NoError(t, c.watch(t.Context(), broker, shown.of(columnPlain)))
+	require.Equal(t, "plain: 200/200 acked, 0 kills", shown.String())
 }
 
 func TestDemo_WrongFlagsAreNamed(t *testing.T) {

@@ -3,59 +3,60 @@ package main
 import (
 	"fmt"
 	"os"
+	"strings"
+	"sync"
 	"time"
-
-	"github.com/schollz/progressbar/v3"
 )
 
-// progress shows how far a column is.
-type progress interface {
-	set(done, total uint64)
-	end()
+// progress shows what each column waits for: in one line that a terminal rewrites, or in a line a second.
+type progress struct {
+	mu     sync.Mutex // guards states
+	states map[string]string
 }
 
-func newProgress(column string) progress {
+// teller is how a column says what it does.
+type teller func(format string, args ...any)
+
+func (p *progress) of(column string) teller {
+	return func(format string, args ...any) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if p.states == nil {
+			p.states = make(map[string]string)
+		}
+		p.states[column] = fmt.Sprintf(format, args...)
+	}
+}
+
+func (p *progress) String() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var parts []string
+	for _, column := range columns {
+		if state := p.states[column]; state != "" {
+			parts = append(parts, column+": "+state)
+		}
+	}
+	return strings.Join(parts, " | ")
+}
+
+// while shows the progress until work returns.
+func (p *progress) while(work func() error) error {
+	every, line, last := time.Second, "%3.0f s  %v\n", ""
 	if file, err := os.Stderr.Stat(); err == nil && file.Mode()&os.ModeCharDevice != 0 {
-		return &bar{column: column}
+		every, line, last = 100*time.Millisecond, "\r\x1b[?7l%3.0f s  %v\x1b[K\x1b[?7h", "\n" // without wrapping
 	}
-	return &lines{column: column, next: time.Now().Add(time.Second)}
-}
-
-// bar is for a terminal.
-type bar struct {
-	column string
-	shown  *progressbar.ProgressBar
-}
-
-func (b *bar) set(done, total uint64) {
-	if b.shown == nil {
-		b.shown = progressbar.NewOptions64(int64(total), progressbar.OptionSetWriter(os.Stderr),
-			progressbar.OptionSetDescription(fmt.Sprintf("%-12s", b.column)), progressbar.OptionShowCount())
+	began, ended := time.Now(), make(chan error, 1)
+	go func() { ended <- work() }()
+	tick := time.NewTicker(every)
+	defer tick.Stop()
+	for {
+		select {
+		case err := <-ended:
+			fmt.Fprintf(os.Stderr, line+last, time.Since(began).Seconds(), p)
+			return err
+		case <-tick.C:
+			fmt.Fprintf(os.Stderr, line, time.Since(began).Seconds(), p)
+		}
 	}
-	_ = b.shown.Set64(int64(done))
-}
-
-func (b *bar) end() {
-	if b.shown != nil {
-		fmt.Fprintln(os.Stderr)
-	}
-}
-
-// lines are for a log: one a second.
-type lines struct {
-	column      string
-	next        time.Time
-	done, total uint64
-}
-
-func (l *lines) set(done, total uint64) {
-	l.done, l.total = done, total
-	if time.Now().After(l.next) {
-		l.next = time.Now().Add(time.Second)
-		fmt.Fprintf(os.Stderr, "%-12s %d of %d messages settled\n", l.column, done, total)
-	}
-}
-
-func (l *lines) end() {
-	fmt.Fprintf(os.Stderr, "%-12s done, %d of %d messages settled\n", l.column, l.done, l.total)
 }

@@ -15,7 +15,7 @@ import (
 
 // route is a worker of the columns without oncebox.
 func route(ctx context.Context, told assignment, b biller) error {
-	broker, err := openBroker(ctx, told.Settings.Broker, told.At)
+	broker, err := brokers.Open(ctx, told.Settings.Broker, told.At)
 	if err != nil {
 		return err
 	}

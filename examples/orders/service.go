@@ -14,7 +14,7 @@ import (
 // serve is a worker of the column of oncebox. The claim, the invoice and the event commit together. Tx is pgx.Tx
 // or *mongo.Database.
 func serve[Tx any](ctx context.Context, told assignment, db oncebox.Database[Tx], ledgerIn func(Tx) ledger, b biller) error {
-	broker, billing := serviceBroker(told)
+	broker, billing := serviceBrokers[told.Settings.Broker](told)
 	s := oncebox.New(db, oncebox.Config{Broker: broker, NoRelay: true, NoSweeper: true})
 	if told.Settings.Store == storeSharded { // the claim and the event go to the shard of the account
 		oncebox.Describe(s, oncebox.Type[OrderPlaced]{Tenant: func(o OrderPlaced) string { return tenantOf(o.Account) }})
@@ -43,7 +43,7 @@ func serve[Tx any](ctx context.Context, told assignment, db oncebox.Database[Tx]
 // relay is a service without handlers: it publishes what the workers have stored, and sweeps. A real service does that
 // itself; the demo has separate processes, to kill them separately.
 func relay[Tx any](ctx context.Context, told assignment, db oncebox.Database[Tx]) error {
-	broker, _ := serviceBroker(told)
+	broker, _ := serviceBrokers[told.Settings.Broker](told)
 	return oncebox.New(db, oncebox.Config{
 		Broker: broker,
 		// A lease of a second is too short for a real system; here relays die all the time.

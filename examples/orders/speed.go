@@ -76,7 +76,7 @@ func measure(ctx context.Context, at brokers.Addresses, s settings) (rates map[s
 		return nil, err
 	}
 	defer db.close()
-	broker, err := openBroker(ctx, s.Broker, at)
+	broker, err := brokers.Open(ctx, s.Broker, at)
 	if err != nil {
 		return nil, err
 	}
