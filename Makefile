@@ -1,32 +1,27 @@
-# Everything here works on a fresh machine with Go and make. Real servers are found, started
-# or downloaded by ./test/env.
+# `make demo` and `make test` work on a fresh machine with Go and make. Real servers are found, started or downloaded
+# by ./test/env. What other targets need besides, they name.
 
 ENV      := go run ./test/env
 MODULES  := ./... ./store/mongodb/... ./store/redis/... ./store/dynamodb/... ./cmd/mongodb/... ./cmd/redis/... ./cmd/dynamodb/... ./cmd/test/... ./test/... ./test/brokers/... ./test/databases/... ./test/peers/... ./examples/...
-# What runs the library's goroutines is tested under the race detector. Here and in SLOW, what takes minutes comes first, so
-# that no core is idle at the end.
-RACED    := ./store/mongodb ./test/e2e ./store/postgres/... ./store/dynamodb ./store/redis ./test/service ./cmd/oncebox ./consumer/... ./outbox/... ./shards ./console ./jobs ./saga ./store/... \
-            ./metrics ./health ./internal/...
-# What kills by the clock does more work the longer it takes, and MongoDB yields its core after each command. Beside other
-# tests, these take two or three times as long.
-ALONE    := ./store/mongodb ./test/crash ./test/cluster ./test/order ./examples/orders
-SLOW     := ./test/monitoring ./test/env ./test/session ./test/failover ./test/differential \
-            ./examples ./cmd/test/design ./test/console ./test/peers/...
 TAGS     := -tags failpoint
 FUZZTIME ?= 10s
 ARGS     ?=
 BROKER   ?= nats
 STORE    ?=
 # The commits that are released, oldest first.
-RELEASES := 1bfadef 1f313ed
-# BUILD compiles the commands $(1) into .bin, in one go so that no core is idle, and says that it goes on.
-BUILD = echo "make: building $(2); the first time this takes a minute or two"; \
-	(seconds=0; while sleep 5; do seconds=$$((seconds + 5)); echo "make: still building, $$seconds s"; done) & telling=$$!; \
-	go build $(LEAN) -ldflags='-s -w' -o .bin/ $(1); built=$$?; kill $$telling; exit $$built
+RELEASES := 1bfadef 1f313ed a31056e4
+# BUILD runs go build with the arguments $(1), into .bin, and says that it goes on.
+BUILD = echo "make: building $(2)"; \
+	(seconds=0; while sleep 5 >/dev/null 2>&1 && kill -0 $$$$ 2>/dev/null; do seconds=$$((seconds + 5)); echo "make: still building, $$seconds s"; done) & telling=$$!; \
+	go build -ldflags='-s -w' -o .bin/ $(1); built=$$?; kill $$telling; exit $$built
 # What a broker takes: Postgres is the broker of sql itself.
 SERVERS   = -postgres $(addprefix -,$(filter-out sql sql-queue,$(BROKER)))
-# Kafka's client, MongoDB's driver and the AWS SDK are much of the download.
-LEAN      = -tags '$(if $(filter kafka,$(BROKER)),,nokafka) $(if $(filter mongodb%,$(STORE) $(FOR)),,nomongodb) $(if $(filter dynamodb,$(STORE) $(FOR)),,nodynamodb)'
+# The demo and the examples link only the clients that they use.
+UNUSED    = $(filter-out $(BROKER) $(STORE:-sharded=) $(FOR) $(if $(findstring -console,$(ARGS)),console),kafka rabbitmq redis sql mongodb dynamodb console)
+LEAN      = -tags '$(addprefix no,$(UNUSED))'
+# Without optimizing, the demo builds in two thirds of the time. Figures on speed would mean nothing then. What unpacks
+# Postgres stays quick.
+QUICK     = $(if $(findstring -measure,$(ARGS)),,-gcflags='all=-N -l -dwarf=false' -gcflags=github.com/mikelolasagasti/xz=-dwarf=false)
 DEMO_STORE = $(or $(STORE),postgres)
 EXAMPLE   = $(or $(FOR),$(patsubst redis,redis-store,$(filter-out postgres,$(STORE))),$(patsubst sql,sql-queue,$(BROKER)))
 # The servers of the examples that need no Postgres.
@@ -34,38 +29,43 @@ SERVERS_mongodb     = -mongodb -nats
 SERVERS_redis-store = -redis
 SERVERS_dynamodb    = -dynamodb
 
-# The checks share what they compile, also with other clones, and trade memory for less garbage collection.
-vet lint api test race: export GOFLAGS += -trimpath -gcflags=all=-dwarf=false
-vet lint api test race: export GOGC ?= 400
+# These share what they compile, also with other clones, and trade memory for less garbage collection.
+vet lint api test demo example test/%: export GOFLAGS := $(GOFLAGS) -trimpath -gcflags=all=-dwarf=false
+vet lint api test demo example test/%: export GOGC ?= 400
 
 .DEFAULT_GOAL := help
 
 .PHONY: help
 help: ## Show what there is to make
-	@grep -E '^[a-z/]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-12s %s\n", $$1, $$2}'
+	@grep -E '^[a-z/%]+:.*## ' $(MAKEFILE_LIST) | sed 's/%/NAME/' | awk -F ':.*## ' '{printf "  make %-12s %s\n", $$1, $$2}'
 
 .PHONY: demo
 demo: ## Kill workers and check the results (BROKER=kafka, nats, rabbitmq or sql; STORE=mongodb or mongodb-sharded; ARGS='--seed 2', ARGS=--console)
 	@case '$(DEMO_STORE)' in postgres|mongodb|mongodb-sharded) ;; *) echo 'make: STORE: "$(STORE)" is not postgres, mongodb or mongodb-sharded' >&2; exit 1;; esac
-	@$(call BUILD,./test/env ./examples/orders,the demo)
+	@$(call BUILD,$(LEAN) $(QUICK) ./test/env ./examples/orders,the demo; the first time this takes about a minute)
 	@.bin/env $(patsubst -postgres,-$(DEMO_STORE),$(SERVERS)) -- .bin/orders --store $(DEMO_STORE) --broker $(BROKER) $(ARGS)
 
 .PHONY: example
 example: ## Run a small program: BROKER=kafka, nats, rabbitmq, redis or sql; STORE=mongodb, redis or dynamodb; or FOR=checkout, payments, webhook or http
 	@case '$(STORE)' in ''|postgres|mongodb|redis|dynamodb) ;; *) echo 'make: STORE: "$(STORE)" is not postgres, mongodb, redis or dynamodb' >&2; exit 1;; esac
-	@$(call BUILD,./test/env ./examples/$(EXAMPLE),the example)
+	@$(call BUILD,$(LEAN) ./test/env ./examples/$(EXAMPLE),the example; the first time this takes a minute or two)
 	@.bin/env $(or $(SERVERS_$(EXAMPLE)),$(if $(filter-out checkout,$(FOR)),-postgres,$(SERVERS))) -- .bin/$(EXAMPLE) $(if $(filter checkout,$(FOR)),--broker $(BROKER)) $(ARGS)
 
 .PHONY: test
-test: $(if $(FLAKY),.bin/gotestsum) ## Run every test once, against real servers
-	@rm -rf .matrix && mkdir .matrix
-	@echo "make: what takes longest comes first, so the first result is late"
-	FLAKY=$(FLAKY) ONCEBOX_MATRIX=$(CURDIR)/.matrix tools/scratch.sh $(ENV) -- tools/test.sh '$(RACED)' '$(ALONE)' '$(SLOW) $(MODULES)'
-	@cat .matrix/*
+test: ## Prove the main promise on real Postgres and NATS; needs only Go and make
+	@$(call BUILD,./test/layers,what runs the tests)
+	@tools/scratch.sh .bin/layers $(ARGS) quick
+
+test/%: FORCE ## Run one layer of tests; test/all runs all in full, test/changed what your changes can affect (ARGS=-plan only lists them)
+	@$(call BUILD,./test/layers,what runs the tests)
+	@tools/scratch.sh .bin/layers -release $(lastword $(RELEASES)) $(ARGS) $*
+
+# Some layers have the names of folders.
+.PHONY: FORCE
+FORCE:
 
 .PHONY: race
-race: ## Run only the tests that make test runs under the race detector
-	tools/scratch.sh $(ENV) -- tools/test.sh '$(RACED)' '' '$(RACED)'
+race: test/race ## Run only the tests that have the race detector
 
 .PHONY: crash
 crash: ## Kill workers at each failpoint
@@ -181,7 +181,7 @@ upgrade: ## Replace the processes of a release by those of this tree, under load
 	@$(ENV) -postgres -nats -- go run ./test/upgrade $(ARGS)
 
 .PHONY: check
-check: format vet lint api test ## Everything that must pass before a change lands
+check: format vet lint api test test/changed ## Everything that must pass before a change lands
 
 .PHONY: format
 format:
@@ -190,6 +190,7 @@ format:
 .PHONY: vet
 vet:
 	go vet $(TAGS) $(MODULES)
+	go vet $(LEAN) ./examples/orders ./test/env
 	cd test/containers && GOWORK=off go vet ./...
 
 .PHONY: lint
@@ -202,9 +203,6 @@ api: .bin/apidiff ## Check that programs for each release still compile
 
 .bin/apidiff: tools/go.mod
 	cd tools && GOWORK=off go build -o ../.bin/apidiff golang.org/x/exp/cmd/apidiff
-
-.bin/gotestsum: tools/go.mod
-	cd tools && GOWORK=off go build -o ../.bin/gotestsum gotest.tools/gotestsum
 
 .PHONY: fmt
 fmt: ## Format the code

@@ -99,8 +99,8 @@ func TestDemo_LinksOnlyWhatItUses(t *testing.T) {
 
 func TestDemo_MeasuresSpeedOnlyInAnOptimizedBuild(t *testing.T) {
 	t.Parallel()
-	require.Contains(t, planned(t, "demo"), " -N -l")
-	require.NotContains(t, planned(t, "demo", "ARGS=--measure 10s"), " -N -l")
+	require.Contains(t, planned(t, "demo"), "-N -l")
+	require.NotContains(t, planned(t, "demo", "ARGS=--measure 10s"), "-N -l")
 }
 
 // The demo has handlers that are wrong, to compare with.

@@ -130,7 +130,11 @@ func TestManual_WhatItNamesIsThere(t *testing.T) {
 	require.NoError(t, err)
 	for pattern, exists := range map[string]func(name string) bool{
 		`\b(Test[A-Z]\w*_\w+)`: func(name string) bool { return strings.Contains(tests.String(), "func "+name+"(") },
-		"`make ([a-z/]+)":      func(name string) bool { return strings.Contains(string(makefile), "\n"+name+":") },
+		"`make ([a-z/]+)": func(name string) bool {
+			layer, _ := strings.CutPrefix(name, "test/")
+			return strings.Contains(string(makefile), "\n"+name+":") || slices.Contains([]string{"", "all", "changed"}, layer) ||
+				strings.Contains(tests.String(), `name: "`+layer+`", `)
+		},
 		"`((?:cmd|console|consumer|dedup|doctor|examples|internal|jobs|migrations|outbox|saga|shards|store|test)/[a-z0-9_/]+(?:\\.(?:go|sql|txt))?)`": func(name string) bool {
 			_, err := os.Stat(name)
 			return err == nil

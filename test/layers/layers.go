@@ -1,0 +1,239 @@
+package main
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/oncebox/oncebox/test/env/programs"
+)
+
+// layer is a group of packages that need the same servers. In a list of paths, which white space separates, "folder/..."
+// stands for the folder and all below it.
+type layer struct {
+	name string
+	// packages are at home here, unless another layer has a longer pattern for them.
+	packages string
+	// guests are tests of another layer's package, by the beginnings of their names.
+	guests map[string]string
+	// subjects are the packages whose change runs the whole layer in full.
+	subjects string
+	// servers are flags of test/env, and programs what must be on the machine.
+	servers  string
+	programs []programs.Program
+}
+
+var (
+	forBrokers = []programs.Program{programs.Java, programs.RabbitMQ, programs.Redis}
+	forAll     = append([]programs.Program{programs.MongoDB, programs.PgBouncer, programs.Prometheus, programs.Promtool, programs.Chromium}, forBrokers...)
+)
+
+const (
+	allBrokers = "postgres nats kafka rabbitmq redis"
+	allServers = allBrokers + " mongodb mongodb-sharded dynamodb"
+	// ofEveryStore are the port, its contract, and what backends share.
+	ofEveryStore = "store store/storetest store/internal/rules store/internal/clock"
+)
+
+var (
+	core = &layer{
+		name: "core", servers: "postgres nats",
+		packages: `. broker/... dedup/... migrations internal/... store store/internal/... store/memory store/storetest store/postgres/internal/...
+			consumer consumer/internal/... consumer/nats outbox outbox/sink/jetstream saga health`,
+	}
+	repo  = &layer{name: "repo", packages: "test/repo test/layers", programs: []programs.Program{programs.Git}}
+	tools = &layer{ // the tests of what tests and benchmarks are made with
+		name: "tools", servers: allServers, programs: forAll,
+		packages: `internal/testing/... test/env/... test/brokers test/matrix test/pgproxy test/trouble test/browser test/tiers test/upgrade/...
+			test/bench test/sinks test/sweep test/stores test/reconcile test/console/bench test/peers/...`,
+		guests: map[string]string{"test/layers": "TestPortable_"},
+	}
+)
+
+// layers begin with the core.
+var layers = []*layer{
+	core,
+	{
+		name: "postgres", servers: "postgres nats", programs: []programs.Program{programs.PgBouncer},
+		packages: "store/postgres shards test/differential test/handlers test/databases/... test/failover test/calls test/appending",
+		subjects: "store/postgres/... migrations " + ofEveryStore,
+	},
+	{
+		name: "features", servers: "postgres",
+		packages: `consumer/consumertest consumer/sealed consumer/webhook consumer/httpguard jobs console metrics internal/triage internal/seal
+			test/routers`,
+	},
+	{
+		name: "brokers", servers: allBrokers, programs: forBrokers,
+		packages: `consumer/kafka consumer/amqp consumer/sqlqueue consumer/redis outbox/sink/...
+			test/e2e test/crash test/order test/service/... test/surroundings test/logs test/redrive`,
+		subjects: `broker/... consumer/kafka consumer/nats consumer/amqp consumer/sqlqueue consumer/redis consumer/internal/subscription
+			outbox/sink/...`,
+	},
+	{
+		name: "mongodb", servers: "mongodb mongodb-sharded nats kafka", programs: []programs.Program{programs.MongoDB, programs.Java},
+		packages: "store/mongodb cmd/mongodb/... test/differential/mongodb test/cluster test/mongodb",
+		guests:   map[string]string{"test/crash": `\w+_OnMongoDB`},
+		subjects: "store/mongodb cmd/mongodb/... " + ofEveryStore,
+	},
+	{
+		name: "items", servers: "redis dynamodb nats", programs: []programs.Program{programs.Redis, programs.Valkey},
+		packages: "store/redis store/dynamodb cmd/redis/... cmd/dynamodb/... test/services test/differential/items test/races/... examples/dynamodb",
+		guests:   map[string]string{"test/crash": `\w+_OnRedis \w+_OnDynamoDB`},
+		subjects: "store/redis store/dynamodb store/internal/items cmd/redis/... cmd/dynamodb/... " + ofEveryStore,
+	},
+	{
+		name: "command", servers: allBrokers, programs: forBrokers,
+		packages: "cmd/oncebox cmd/internal/... doctor/... test/hygiene",
+		subjects: "cmd/internal/... doctor/...",
+	},
+	{
+		name: "design", servers: "postgres", programs: []programs.Program{programs.Chromium, programs.Promtool},
+		packages: "cmd/internal/design/... cmd/internal/document cmd/test/design internal/drawing internal/syntax",
+		subjects: "cmd/internal/design/... cmd/internal/document internal/drawing internal/syntax",
+	},
+	{ // what the manual shows
+		name: "manual", servers: "postgres", programs: []programs.Program{programs.Prometheus, programs.Promtool, programs.Chromium},
+		packages: "test/session test/monitoring test/console test/clients test/limits",
+		guests:   map[string]string{"cmd/oncebox": "TestDocs_ TestOperations_ TestSizing_ TestKubernetes_ TestDesign_(IsPutInto|Examples)", "examples": "TestFirst_"},
+	},
+	{name: "examples", servers: allServers, programs: append([]programs.Program{programs.MongoDB}, forBrokers...), packages: "examples/..."},
+	repo,
+	tools,
+}
+
+// borrowed are the tests of other layers that `make test` runs too, by the beginnings of their names.
+var borrowed = map[string]string{
+	"store/postgres":    "TestStore_KeepsTheContract$",
+	"test/service":      "TestService_(TakesEffect|Runs|Defers) TestRun_(ReportsAll|Publishes|AShutdown) TestHandle_(Several|What) TestHandleLeased_ TestTags_",
+	"test/e2e":          `TestOnce_(Producer|Replayed|Failing|MessageWithout|Redelivered|Connection|Fifty|Duplicator|Shutdown) TestOutbox_ TestLeased_ TestLanes_EachKey`,
+	"test/crash":        "TestCrash_(EachOrder|WhatIsLeft|Failures) TestPay_KilledAnywhere",
+	"test/differential": "TestDifferential_NoOptionChangesTheBooksWithoutAPooler",
+}
+
+// writtenFor are the tests that stand elsewhere than the packages or files that they are about. A change to those runs
+// them in full.
+var writtenFor = map[string]map[string]string{
+	". broker/...":          {"test/service": "Test", "cmd/internal/design/files": "TestMake_"},
+	"consumer/consumertest": {"test/service": "TestBilling_ TestPayments_", "cmd/internal/design/files": "TestMake_"},
+	"dedup/provider":        {"test/crash": "TestPay_[^O]", "test/calls": "Test"},
+	"outbox":                {"test/order": "Test", "test/e2e": "TestOutbox_ TestRelay_ TestJetStream_ TestSinks_ TestKafkaExactlyOnce_"},
+	"saga":                  {"test/crash": "TestSaga_[^O]", "test/calls": "Test"},
+	"console":               {"test/console": "Test", "cmd/oncebox": "TestConsole_"},
+	"metrics":               {"test/monitoring": "Test"},
+	"internal/triage":       {"test/monitoring": "Test", "test/session": "Test", "cmd/oncebox": "Test"},
+	"cmd/internal/...":      {"cmd/oncebox": "Test"},
+	"docs/...":              {"test/monitoring": "TestRunbook_", "cmd/internal/design/chapters": "TestWrite_BriefLinks"},
+}
+
+// shortForms are the tests that a package runs when it only imports what has changed. Other packages run all their tests
+// then. Either way they get -short, which makes some tables smaller.
+var shortForms = map[string]string{
+	"store/postgres": "TestStore_KeepsTheContract$ TestClaim_ TestQueue_ TestHandler_ TestTx_ TestBatch_",
+	"store/mongodb":  "TestHandler_ TestConflicts_ TestOutbox_",
+	"store/dynamodb": "TestBegin_ TestCommit_ TestExtend_ TestStore_Opens",
+	"store/redis":    "TestStore_KeepsTheContract",
+	"cmd/oncebox":    "TestDocs_ TestRules_ TestDeferred_ TestRelay_ TestDead",
+	"shards":         "TestRun_OneDatabase TestRun_TheList",
+	"console":        "TestRedrive_Acts TestResolve_ TestDeferred_ TestOthers_",
+	"jobs":           "TestJob_(AFailedRun|AKilledRun|AShutdown|EachTime|MissedTimes)",
+	"doctor":         "TestDoctor_(StoreThat|FindsWhatServices|FindsAConsumer)",
+
+	"test/e2e": `TestOnce_(Producer|Failing|Redelivered|Connection|Fifty|Shutdown|Database) TestOutbox_ TestLeased_ TestLanes_(EachKey|FailingKey)
+		TestRedrive_ TestKafka_PoisonInABatch TestNATS_OnePoison TestAMQP_WhatWaitsShares`,
+	"test/crash":                "TestCrash_(EachOrder|Failures|OnDynamoDB) TestPay_(AZombie|OnDynamoDB|OnRedis) TestSaga_TwoProcesses",
+	"test/service":              "TestService_(TakesEffect|Runs|Defers) TestRun_(Publishes|AShutdown|Fails|Migrates) TestHandle",
+	"test/differential":         "TestDifferential_NoOptionChangesTheBooks$",
+	"test/failover":             "TestRelay_",
+	"test/mongodb":              "TestConsumertest_",
+	"test/services":             "TestService_On",
+	"test/races":                "TestCrowd_",
+	"test/monitoring":           "TestAlerts_CommandsThat",
+	"test/console":              "TestPages_OfAHeldKey",
+	"test/logs":                 "TestLogs_Nothing",
+	"test/databases":            "Test[^P]",
+	"cmd/test/design":           "TestItems_",
+	"cmd/internal/design/files": "Test[^M]",
+	"examples":                  "TestFirst_Bills TestWebhook_",
+	"examples/orders":           "TestDemo_BooksOfOnceboxBalance$",
+
+	// These wait for a change of their own, of their subject, or of what they read. `make vet` compiles them.
+	"test/cluster": "", "test/session": "", "test/surroundings": "", "test/env": "", "test/browser": "", "test/sweep": "", "test/stores": "",
+	"test/bench": "", "test/sinks": "", "test/console/bench": "", "examples/dynamodb": "",
+	"test/peers/consume": "", "test/peers/flow": "", "test/peers/relay": "", "test/peers/saga": "",
+}
+
+// The build tags. Those of the core leave out every client but those of Postgres and NATS.
+const (
+	allTags  = "failpoint"
+	coreTags = allTags + ",nokafka,norabbitmq,noredis,nomongodb,nodynamodb"
+)
+
+const (
+	// raced run the library's goroutines, and so run under the race detector, except in `make test`.
+	raced = `store/... consumer/... outbox/... saga jobs shards console metrics health internal/... cmd/oncebox test/e2e test/service`
+	// machinery says how tests run. A change to it runs the tools in full, and every other layer in short form.
+	machinery = "Makefile go.work .ci/... tools/... test/layers/... test/env/..."
+)
+
+var (
+	// alone kill by the clock, which is more work the longer it takes, or wait for MongoDB, which yields its core after each
+	// command. Beside other tests, they take two or three times as long in full.
+	alone = []string{"store/mongodb", "test/crash", "test/cluster", "test/order", "examples/orders"}
+	// slowest start first, so that no core is idle at the end.
+	slowest = []string{
+		"test/e2e", "store/postgres", "cmd/oncebox", "outbox", "consumer", "test/crash", "test/service", "store/dynamodb", "store/redis",
+		"examples", "test/monitoring", "test/env", "test/session", "test/failover", "test/differential", "cmd/internal/design/files",
+	}
+	// outside are modules that are not in the workspace, and have no tests that can run.
+	outside = []string{"tools", "test/containers"}
+	// inert files matter only to the tests that read them, and to the layer repo. A changed go.mod is read line by line.
+	inert = regexp.MustCompile(`^docs/|\.md$|(^|/)go\.(mod|sum|work\.sum)$|^(LICENSE|\.gitignore|\.golangci\.yaml)$`)
+)
+
+func layerNames() (names []string) {
+	for _, l := range layers {
+		names = append(names, l.name)
+	}
+	return names
+}
+
+// matches returns the length of the longest of the patterns that stands for a path, or 0.
+func matches(patterns, path string) (longest int) {
+	for pattern := range strings.FieldsSeq(patterns) {
+		if folder, all := strings.CutSuffix(pattern, "/..."); path == folder || all && within(path, folder) {
+			longest = max(longest, len(folder))
+		}
+	}
+	return longest
+}
+
+func matchesAny(patterns, path string) bool { return matches(patterns, path) > 0 }
+
+// homeOf returns the layer of a package, or nil.
+func homeOf(dir string) *layer {
+	home := slices.MaxFunc(layers, func(a, b *layer) int { return matches(a.packages, dir) - matches(b.packages, dir) })
+	if !matchesAny(home.packages, dir) {
+		return nil
+	}
+	return home
+}
+
+// layerOf returns the layer of a package's test.
+func layerOf(dir, test string) *layer {
+	for _, l := range layers {
+		if len(named(l.guests[dir], test)) > 0 {
+			return l
+		}
+	}
+	return homeOf(dir)
+}
+
+// named returns the tests whose names begin with one of the regular expressions, which white space separates.
+func named(patterns string, tests ...string) []string {
+	if patterns == "" {
+		return nil
+	}
+	wanted := regexp.MustCompile("^(" + strings.Join(strings.Fields(patterns), "|") + ")")
+	return slices.DeleteFunc(slices.Clone(tests), func(test string) bool { return !wanted.MatchString(test) })
+}
