@@ -19,8 +19,7 @@ SERVERS   = -postgres $(addprefix -,$(filter-out sql sql-queue,$(BROKER)))
 # The demo and the examples link only the clients that they use.
 UNUSED    = $(filter-out $(BROKER) $(STORE:-sharded=) $(FOR) $(if $(findstring -console,$(ARGS)),console),kafka rabbitmq redis sql mongodb dynamodb console)
 LEAN      = -tags '$(addprefix no,$(UNUSED))'
-# Without optimizing, the demo builds in two thirds of the time. Figures on speed would mean nothing then. What unpacks
-# Postgres stays quick.
+# The demo builds sooner without optimizing, except for what unpacks Postgres. Figures on speed would mean nothing then.
 QUICK     = $(if $(findstring -measure,$(ARGS)),,-gcflags='all=-N -l -dwarf=false' -gcflags=github.com/mikelolasagasti/xz=-dwarf=false)
 DEMO_STORE = $(or $(STORE),postgres)
 EXAMPLE   = $(or $(FOR),$(patsubst redis,redis-store,$(filter-out postgres,$(STORE))),$(patsubst sql,sql-queue,$(BROKER)))

@@ -88,7 +88,8 @@ var layers = []*layer{
 		subjects: "cmd/internal/... doctor/...",
 	},
 	{
-		name: "design", servers: "postgres", programs: []programs.Program{programs.Chromium, programs.Promtool},
+		name: "design", servers: "postgres mongodb mongodb-sharded redis dynamodb", // the document is compared with each store
+		programs: []programs.Program{programs.Chromium, programs.Promtool, programs.MongoDB, programs.Redis},
 		packages: "cmd/internal/design/... cmd/internal/document cmd/test/design internal/drawing internal/syntax",
 		subjects: "cmd/internal/design/... cmd/internal/document internal/drawing internal/syntax",
 	},

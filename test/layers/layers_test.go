@@ -4,6 +4,8 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -76,6 +78,29 @@ func TestLayers_NameOnlyWhatIsThere(t *testing.T) {
 			require.Contains(t, tree, dir)
 			for pattern := range strings.FieldsSeq(patterns) {
 				require.NotEmpty(t, named(pattern, tree[dir].tests...), "%s has no test %s", dir, pattern)
+			}
+		}
+	}
+}
+
+// Otherwise only a run of that layer alone would show it.
+func TestLayers_StartTheServersThatTheirTestsName(t *testing.T) {
+	t.Parallel()
+	for dir, pkg := range treeOf(t) {
+		files, err := filepath.Glob(dir + "/*_test.go")
+		require.NoError(t, err)
+		p := newPlan()
+		p.addTests(pkg, pkg.tests, true, "")
+		for _, file := range files {
+			text, err := os.ReadFile(file)
+			require.NoError(t, err)
+			for variable, server := range map[string]string{
+				"NATS_URL": "-nats", "KAFKA_BROKERS": "-kafka", "AMQP_URL": "-rabbitmq", "REDIS_URL": "-redis",
+				"MONGODB_URL": "-mongodb", "MONGODB_SHARDED_URL": "-mongodb-sharded",
+			} {
+				if regexp.MustCompile(`(Getenv\(|\bt, )"ONCEBOX_` + variable + `"\)`).Match(text) {
+					require.Contains(t, p.servers(), server, file)
+				}
 			}
 		}
 	}
