@@ -59,6 +59,7 @@ func (c *Consumer) receiveBatch(ctx context.Context, from *arrival, handler mess
 	}
 	ctx = c.apart(ctx)
 	first := make(map[dedup.ClaimID]*delivery, len(from.batch))
+	var unwanted []unwantedDelivery
 	for _, said := range from.batch {
 		msg := said.of
 		if said.came == nil {
@@ -75,8 +76,7 @@ func (c *Consumer) receiveBatch(ctx context.Context, from *arrival, handler mess
 		})
 		err := c.enlist(ctx, d, said)
 		if errors.Is(err, errUnwanted) {
-			c.ignore(ctx, d, len(b.all) == 0)
-			msg.Ack()
+			unwanted = append(unwanted, unwantedDelivery{d, msg, len(b.all)})
 			continue
 		}
 		if err != nil {
@@ -88,7 +88,11 @@ func (c *Consumer) receiveBatch(ctx context.Context, from *arrival, handler mess
 		}
 		b.all = append(b.all, d)
 	}
+	unwanted = c.ignoreUpTo(ctx, unwanted, 0)
 	done := c.handleBatch(ctx, b)
+	for _, one := range c.ignoreUpTo(ctx, unwanted, done) {
+		one.endForRedelivery()
+	}
 	for _, d := range b.all[:done] {
 		d.from.of.Ack()
 	}
@@ -98,6 +102,23 @@ func (c *Consumer) receiveBatch(ctx context.Context, from *arrival, handler mess
 	if b.suspect != nil {
 		from.alone.Store(b.suspect.from.of)
 	}
+}
+
+// unwantedDelivery is one that [Config].Wants has declined, behind so many others of its batch.
+type unwantedDelivery struct {
+	*delivery
+	msg    *message.Message
+	behind int
+}
+
+// ignoreUpTo acks those behind no more than done others, and returns the rest. A subscriber delivers the rest again
+// even if they are acked, so they would be counted twice.
+func (c *Consumer) ignoreUpTo(ctx context.Context, all []unwantedDelivery, done int) []unwantedDelivery {
+	for ; len(all) > 0 && all[0].behind <= done; all = all[1:] {
+		c.ignore(ctx, all[0].delivery, done == 0)
+		all[0].msg.Ack()
+	}
+	return all
 }
 
 // enlist derives the claim of a batched message. After an error or a panic it must be redelivered alone.

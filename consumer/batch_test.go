@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -45,6 +46,27 @@ func (b *bed) together(handler message.HandlerFunc, messages ...*message.Message
 		}
 	}
 	return acked, batch
+}
+
+// A subscriber delivers again all that follows a message without an outcome.
+func TestBatch_AnUnwantedMessageIsCountedOnceThoughItsBatchEndsEarly(t *testing.T) {
+	t.Parallel()
+	b := setup(t, func(config *consumer.Config) {
+		passesThrough(config)
+		config.Wants = func(msg *message.Message) bool { return msg.Metadata.Get("order_id") != "unwanted" }
+	})
+	b.faulty.commits = []error{store.ErrUnavailable}
+	acked, _ := b.together(b.Middleware(bill), ordersOf("unwanted", "1", "unwanted", "2")...)
+	require.Equal(t, []string{"unwanted"}, acked)
+	ignored := func() int {
+		return len(slices.DeleteFunc(b.outcomes(), func(kind consumer.EventKind) bool { return kind != consumer.EventIgnored }))
+	}
+	require.Equal(t, 1, ignored())
+
+	b.acked(order("1"), bill)
+	acked, _ = b.together(b.Middleware(bill), ordersOf("2", "unwanted")...)
+	require.Equal(t, []string{"2", "unwanted"}, acked)
+	require.Equal(t, 2, ignored())
 }
 
 func TestBatch_WhatHandlersSendHasTheIDsThatItHasSingly(t *testing.T) {

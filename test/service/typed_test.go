@@ -44,6 +44,7 @@ func TestHandle_SeveralTypesShareATopicInOrder(t *testing.T) {
 			}
 			send(s, "orders", values...)
 			s.await("billing duplicate", 20)
+			s.await("billing ignored", 20)
 			require.Equal(t, want, b.book())
 			require.Equal(t, 20, s.count("billing ignored"))
 			require.Len(t, b.column(`SELECT claim_id::text FROM `+b.db.Schema+`.inbox`), 40, "an ignored message claims nothing")
