@@ -16,8 +16,8 @@ import (
 	"github.com/oncebox/oncebox/store/memory"
 )
 
+// It is not parallel: its recoveries are suspects, of which a process runs one at a time.
 func TestReconciling_AShutdownParksNothing(t *testing.T) {
-	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		calls := 0
 		b := setupLeased(t, func(config *consumer.LeasedConfig) {
@@ -44,8 +44,8 @@ func TestReconciling_AShutdownParksNothing(t *testing.T) {
 	})
 }
 
+// It is not parallel: its recoveries are suspects, of which a process runs one at a time.
 func TestReconciling_AStoreThatIsAwayUsesUpNoAttempt(t *testing.T) {
-	t.Parallel()
 	b := setupLeased(t, func(config *consumer.LeasedConfig) {
 		config.MaxAttempts = 1
 		config.Recovery = consumer.Reconcile(consumer.ReconcilerFunc(func(context.Context, consumer.Pending) (consumer.Finding, error) {

@@ -49,8 +49,8 @@ func TestRecovery_SafeToRepeatParksAfterItsWindow(t *testing.T) {
 	b.dead(dedup.ClassIndeterminate)
 }
 
+// It is not parallel: its recoveries are suspects, of which a process runs one at a time.
 func TestRecovery_ProcessesThatKeepDyingAreCounted(t *testing.T) {
-	t.Parallel()
 	b := setupLeased(t, recovering(consumer.SafeToRepeat(time.Hour)))
 	b.die("1")
 	for range 2 { // die again, as soon as the lease is taken over
