@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"math"
 	"os"
 	"slices"
 	"strings"
@@ -19,12 +20,18 @@ func TestInputs_TenTimesAsMuchAllocatesAboutTenTimesAsMuch(t *testing.T) {
 		if one.control {
 			continue
 		}
+		// The runtime allocates too, for example when it starts a thread, so the least of three runs counts.
+		allocated := func(size int) float64 {
+			least := math.Inf(1)
+			for range 3 {
+				spent, err := one.costAt(t.Context(), size, 0)
+				require.NoError(t, err, one.String())
+				least = min(least, spent.allocated)
+			}
+			return least
+		}
 		size := max(one.usual/4, 1)
-		usual, err := one.costAt(t.Context(), size, 0)
-		require.NoError(t, err, one.String())
-		large, err := one.costAt(t.Context(), 10*size, 0)
-		require.NoError(t, err, one.String())
-		require.Less(t, large.allocated, 20*usual.allocated+1, "%s: slices and maps grow in steps, but what is quadratic gives 100", one.String())
+		require.Less(t, allocated(10*size), 20*allocated(size)+1, "%s: slices and maps grow in steps, but what is quadratic gives 100", one.String())
 	}
 }
 
