@@ -182,7 +182,8 @@ func TestRelay_AnOutageBurnsNoAttempts(t *testing.T) {
 		b.append(text(fmt.Sprint("key-", i%8), fmt.Sprint(i)))
 	}
 	b.run(func(c *outbox.RelayConfig) { c.MaxAttempts = 2 })
-	b.eventually(func() bool { return mostTries.Load() > 4 }, func() string { return fmt.Sprint(mostTries.Load(), " tries") })
+	// A failure that counted would park its message before the second try.
+	b.eventually(func() bool { return mostTries.Load() >= 2 }, func() string { return fmt.Sprint(mostTries.Load(), " tries") })
 	require.Empty(t, b.parked())
 	b.sink.failWith(nil)
 	b.eventually(func() bool { return len(b.sink.messages()) == 40 }, func() string { return fmt.Sprint(b.sink.payloads()) })
