@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/internal/testing/timers"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -80,13 +81,17 @@ func TestRelay_APageIsBrokenOffBeforeItsLeaseEnds(t *testing.T) {
 
 func TestRelay_AnotherTakesOverFromOneThatDied(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	// A relay that is not there any more, and has given nothing back.
-	_, err := b.st.Lease(t.Context(), store.LeaseRequest{Relay: store.RelayID{9}, For: time.Second})
-	require.NoError(t, err)
-	b.append(text("a", "1"), text("b", "2"))
-	b.run(nil)
-	b.published("1", "2")
+	timers.Beat(t, 30*time.Second, func() time.Duration {
+		b := setup(t)
+		// A relay that is not there any more, and has given nothing back.
+		_, err := b.st.Lease(t.Context(), store.LeaseRequest{Relay: store.RelayID{9}, For: time.Second})
+		require.NoError(t, err)
+		b.append(text("a", "1"), text("b", "2"))
+		began := time.Now()
+		b.run(nil)
+		b.published("1", "2")
+		return time.Since(began)
+	})
 }
 
 func TestRelay_StopsWithItsPagesFinishedAndItsBucketsGivenBack(t *testing.T) {

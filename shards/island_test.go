@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/testing/embedpg"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
+	"github.com/oncebox/oncebox/internal/testing/timers"
 	"github.com/oncebox/oncebox/shards"
 )
 
@@ -97,42 +98,47 @@ func TestRun_AProgramThatFailsAgainAndAgainAfterAWhileIsTold(t *testing.T) {
 
 func TestRun_AProgramThatEndsWithItsDatabaseIsBackWithIt(t *testing.T) {
 	t.Parallel()
-	server, err := embedpg.Start(t.Context(), embedpg.Config{Own: true})
-	require.NoError(t, err)
-	defer server.Stop()
-	var list listed
-	list.set(shards.Database{Name: "a", Address: server.DSN})
-	works := make(chan struct{}, 100)
-	var starts atomic.Int64
-	end, log := start(t, shards.Config{Databases: list.read, Run: func(ctx context.Context, db shards.Database) error {
-		starts.Add(1)
-		pool, err := db.Pool(ctx)
-		if err != nil {
-			return err
-		}
-		defer pool.Close()
-		for first := true; ctx.Err() == nil; first = false {
-			if err := pool.Ping(ctx); err != nil {
+	timers.Beat(t, 5*time.Second, func() time.Duration { // it takes 1 s, and the longest backoff 15
+		server, err := embedpg.Start(t.Context(), embedpg.Config{Own: true})
+		require.NoError(t, err)
+		defer server.Stop()
+		var list listed
+		list.set(shards.Database{Name: "a", Address: server.DSN})
+		works := make(chan struct{}, 100)
+		var starts atomic.Int64
+		end, log := start(t, shards.Config{Databases: list.read, Run: func(ctx context.Context, db shards.Database) error {
+			starts.Add(1)
+			pool, err := db.Pool(ctx)
+			if err != nil {
 				return err
 			}
-			if first {
-				works <- struct{}{}
+			defer pool.Close()
+			for first := true; ctx.Err() == nil; first = false {
+				if err := pool.Ping(ctx); err != nil {
+					return err
+				}
+				if first {
+					works <- struct{}{}
+				}
+				time.Sleep(10 * time.Millisecond)
 			}
-			time.Sleep(10 * time.Millisecond)
-		}
-		return nil
-	}})
-	next(t, works)
-	require.NoError(t, server.Halt(t.Context()))
-	before := starts.Load()
-	require.Eventually(t, func() bool { return strings.Contains(log.String(), "program of a database is down") }, patience, time.Millisecond)
-	require.Contains(t, log.String(), "connection refused")
-	require.NoError(t, server.Resume(t.Context()))
-	next(t, works)
-	require.LessOrEqual(t, starts.Load(), before+2, "it asks the database, and backs off from no program; one start may have been under way")
-	require.Eventually(t, func() bool { return strings.Contains(log.String(), "program of a database runs again") }, patience, time.Millisecond)
-	require.NoError(t, end())
-	require.NotContains(t, log.String(), "127.0.0.1")
+			return nil
+		}})
+		next(t, works)
+		require.NoError(t, server.Halt(t.Context()))
+		before := starts.Load()
+		require.Eventually(t, func() bool { return strings.Contains(log.String(), "program of a database is down") }, patience, time.Millisecond)
+		require.Contains(t, log.String(), "connection refused")
+		require.NoError(t, server.Resume(t.Context()))
+		back := time.Now()
+		next(t, works)
+		took := time.Since(back)
+		require.LessOrEqual(t, starts.Load(), before+2, "it asks the database, and backs off from no program; one start may have been under way")
+		require.Eventually(t, func() bool { return strings.Contains(log.String(), "program of a database runs again") }, patience, time.Millisecond)
+		require.NoError(t, end())
+		require.NotContains(t, log.String(), "127.0.0.1")
+		return took
+	})
 }
 
 func TestRun_TheListDecidesWhatRuns(t *testing.T) {
