@@ -23,6 +23,8 @@
 // Config.Version, whose units answer through [Turns]; [Marking], for messages that kill their process; [Drops], for lanes;
 // [DeferralReader], for the commands, the console, metrics and the doctor.
 //
+// Service (2): [Contracts], with which package oncebox compares a deployment with those before it.
+//
 // Operating (40), each role by itself: [Forgetting], [Sweeping] and [Expiring], for the sweeper; [Watched], for metrics, health and
 // jobs; [RecordLister], for jobs; [Resolver], for reconciliation; [DeadLetters], [Repairs], [Releasing], [Distrusting], [Operator],
 // [Forecasting], [Auditing] and [Erasing], for the commands and the console. Webhooks use Forecasting too: without it, a

@@ -32,6 +32,7 @@ func TestPort_IsAsSmallAsItsPageSays(t *testing.T) {
 		"Transactional": methods(reflect.TypeFor[store.Inbox](), reflect.TypeFor[store.Unit]()) - base + appender,
 		"Relay":         methods(reflect.TypeFor[store.Outbox](), reflect.TypeFor[store.Canceler]()) - appender,
 		"Sagas":         methods(reflect.TypeFor[store.Sagas]()),
+		"Service":       methods(reflect.TypeFor[store.Contracts]()),
 		"Flow": methods(
 			reflect.TypeFor[store.Deferring](), reflect.TypeFor[store.Versioned](), reflect.TypeFor[store.Turns](),
 			reflect.TypeFor[store.Marking](), reflect.TypeFor[store.Drops](), reflect.TypeFor[store.DeferralReader]()),

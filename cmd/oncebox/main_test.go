@@ -37,7 +37,7 @@ func TestMigrate_StatusTellsWhatUpDoes(t *testing.T) {
 
 	status, out, errOut = execute(t, "", "migrate", "status", "--json", "--schema", db.Schema)
 	require.Zero(t, status, errOut)
-	require.JSONEq(t, `{"schema": "`+db.Schema+`", "current": 11, "latest": 11}`, out)
+	require.JSONEq(t, `{"schema": "`+db.Schema+`", "current": 12, "latest": 12}`, out)
 }
 
 func TestMigrate_SaysWhichVariableIsMissing(t *testing.T) {

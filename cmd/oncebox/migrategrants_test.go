@@ -55,7 +55,7 @@ func TestMigrateGrants_NamesStayWhatTheyAre(t *testing.T) {
 	status, out, errOut := execute(t, "", "migrate", "grants", "--schema", "My Shop", "--role", `Bill"; DROP TABLE x; --`, "--for", "reader")
 	require.Zero(t, status, errOut)
 	for line := range strings.Lines(out) {
-		require.Regexp(t, `^GRANT [A-Z, ]+ ON [A-Z]+ "My Shop"(\.[a-z_0-9()]+(, "My Shop"\.[a-z_0-9()]+)*)? TO "Bill""; DROP TABLE x; --";\n$`, line)
+		require.Regexp(t, `^(DO \$\$ BEGIN )?GRANT [A-Z, ]+ ON [A-Z]+ "My Shop"(\.[a-z_0-9()]+(, "My Shop"\.[a-z_0-9()]+)*)? TO "Bill""; DROP TABLE x; --";( EXCEPTION WHEN undefined_table THEN NULL; END \$\$;)?\n$`, line)
 	}
 	for says, args := range map[string][]string{
 		"--role is missing":        nil,

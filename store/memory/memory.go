@@ -34,6 +34,8 @@ type Store struct {
 	outbox   *outbox
 	flow     flow
 
+	contracts map[string]store.Contract
+
 	records     map[dedup.ClaimID]*record
 	settling    map[dedup.ClaimID]chan struct{} // closed when it is over
 	floods      map[scopeName]flood
@@ -97,6 +99,8 @@ func New() *Store {
 		values:   make(map[string]string),
 		outbox:   newOutbox(clock),
 		flow:     newFlow(),
+
+		contracts: make(map[string]store.Contract),
 
 		records:  make(map[dedup.ClaimID]*record),
 		settling: make(map[dedup.ClaimID]chan struct{}),

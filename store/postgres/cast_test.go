@@ -272,3 +272,7 @@ SELECT 0, 0, 0, 0, i % 16, '1:1:', '' FROM generate_series(1, 10000) AS i`)
 	require.False(t, restored)
 	require.NoError(t, st.ResetOutbox(t.Context(), store.Order{Who: "ann", Why: "test"}))
 }
+
+func (c cast) Contracts(ctx context.Context) ([]store.Contract, error) {
+	return c.reader.Contracts(ctx)
+}

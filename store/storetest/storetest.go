@@ -28,8 +28,8 @@ import (
 // and leave the others nil.
 type Backend struct {
 	// Inbox has the store's base role and, unless it embeds [store.NoTransactions], its transactions. The roles
-	// [store.Appender], [store.Forgetting], [store.Batches], [store.Distrusting] and those of the flow tier are looked
-	// for in it, as consumers do.
+	// [store.Appender], [store.Forgetting], [store.Batches], [store.Distrusting] and those of the flow and service tiers
+	// are looked for in it, as consumers do.
 	Inbox store.Inbox
 	// Letters lists its dead letters.
 	Letters store.DeadLetters

@@ -64,7 +64,7 @@ type fact struct {
 }
 
 var (
-	allTiers = []tier{baseTier, leasedTier, transactionalTier, relayTier, sagaTier, flowTier, operatingTier, speedTier}
+	allTiers = []tier{baseTier, leasedTier, transactionalTier, relayTier, sagaTier, flowTier, serviceTier, operatingTier, speedTier}
 
 	baseTier   = tier{"base", []part{{"DeadLetters", deadLetters}}}
 	leasedTier = tier{"leased", []part{
@@ -84,6 +84,7 @@ var (
 		{"ListingSagas", listingSagas}, {"SagaHistories", sagaHistories},
 	}}
 	flowTier      = tier{"flow", []part{{"Deferral", deferral}, {"DeferredLetters", deferredLetters}, {"Versions", versions}, {"Marks", marks}}}
+	serviceTier   = tier{"service", []part{{"Contracts", contracts}}}
 	operatingTier = tier{"operating", slices.Concat(upkeepParts, recordRepairParts, []part{{"Operators", operators}})}
 	speedTier     = tier{"speed", slices.Concat(batchParts, []part{{"GoingOn", goingOn}})}
 
@@ -232,6 +233,7 @@ const (
 	withCanceler
 	withExpiring
 	withForecasting
+	withContracts
 )
 
 // fields tells the author of a backend how to supply each role.
@@ -244,7 +246,7 @@ var fields = map[roles]string{
 	withAppender: "store.Appender in Inbox", withForgetting: "store.Forgetting in Inbox",
 	withDeferring: "store.Deferring in Inbox", withVersioned: "store.Versioned in Inbox", withMarking: "store.Marking in Inbox",
 	withDrops: "store.Drops in Inbox", withCanceler: "store.Canceler in Outbox", withExpiring: "store.Expiring in Sweeping",
-	withForecasting: "store.Forecasting in Repairs",
+	withForecasting: "store.Forecasting in Repairs", withContracts: "store.Contracts in Inbox",
 }
 
 func (r roles) String() string {
@@ -273,6 +275,7 @@ func rolesOf(t *testing.T, b Backend) (has roles) {
 		withDeferring: is[store.Deferring](b.Inbox), withVersioned: is[store.Versioned](b.Inbox),
 		withMarking: is[store.Marking](b.Inbox), withDrops: is[store.Drops](b.Inbox), withCanceler: is[store.Canceler](b.Outbox),
 		withExpiring: is[store.Expiring](b.Sweeping), withForecasting: is[store.Forecasting](b.Repairs),
+		withContracts: is[store.Contracts](b.Inbox),
 	} {
 		if set {
 			has |= role

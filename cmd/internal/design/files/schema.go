@@ -47,6 +47,7 @@ func referenceSchema(plan design.Plan) File {
 var holds = map[string]string{
 	"consumer_id":                              "a number stands for one consumer",
 	"consumer_once":                            "a consumer has one number",
+	"consumer_contract_once":                   "a consumer has one contract",
 	"consumer_name_fits":                       "a name is not empty, and fits into a key",
 	"inbox_claim_once":                         "an intent takes effect once",
 	"inbox_attempt_claim":                      "the failures of an intent are counted in one place",

@@ -27,6 +27,7 @@ var needs = []struct{ on, service, relay, sweeper, reader, operator string }{
 	{"clock()", "X", "X", "X", "X", "X"},
 	{"schema_version", "", "", "", "r", "r"},
 	{"consumer", "arw", "", "rw", "r", "rw"},
+	{"consumer_contract", "arw", "", "", "r", "r"},
 	{"claims", "", "", "", "r", "r"},
 	{"inbox", "ard", "", "rd", "r", "rd"},
 	{"inbox_day_*", "ard", "", "rD", "r", "rd"},
@@ -77,6 +78,9 @@ var eraserNeeds = map[string]string{
 
 // ofMigration10 are the tables that may be missing: a program works without them unless it defers or has versions.
 var ofMigration10 = []string{"inbox_deferred", "inbox_retrier", "inbox_version", "inbox_run"}
+
+// ofMigration12 may be missing too.
+const ofMigration12 = "consumer_contract"
 
 // dispensable is what migration 11 grants to services. Without it they can't cancel messages, and delays count from
 // the append.
@@ -143,15 +147,29 @@ func Grants(schema, role string, uses ...store.Use) ([]string, error) {
 	}
 	grants := []string{"GRANT " + onSchema + " ON SCHEMA " + of + to}
 	for _, one := range granted(rightsOf(uses...)) {
-		grants = append(grants, "GRANT "+one.privileges+" ON "+one.kind+" "+of+"."+strings.Join(one.parts, ", "+of+".")+to)
+		sql := "GRANT " + one.privileges + " ON " + one.kind + " " + of + "." + strings.Join(one.parts, ", "+of+".") + to
+		if one.optional {
+			sql = ifThere(sql)
+		}
+		grants = append(grants, sql)
 	}
 	return grants, nil
+}
+
+// ifThere makes a grant do nothing if its table is missing. The migration that creates the table passes the rights on.
+func ifThere(grant string) string {
+	quote := "$$"
+	for strings.Contains(grant, quote) {
+		quote = "$x" + quote[1:]
+	}
+	return "DO " + quote + " BEGIN " + grant + " EXCEPTION WHEN undefined_table THEN NULL; END " + quote + ";"
 }
 
 // grant is what one statement gives.
 type grant struct {
 	kind, privileges string
 	parts            []string
+	optional         bool // its table may be missing
 }
 
 // granted groups the objects that need the same privileges.
@@ -162,14 +180,16 @@ func granted(rights []right) (grants []grant) {
 		for len(rights) > 0 && rights[0].on == on {
 			names, rights = append(names, rights[0].privilege), rights[1:]
 		}
-		one := grant{kind: "TABLE", privileges: strings.Join(names, ", "), parts: parts(on)}
+		one := grant{kind: "TABLE", privileges: strings.Join(names, ", "), parts: parts(on), optional: on == ofMigration12}
 		switch on {
 		case "clock()":
 			one.kind = "FUNCTION"
 		case "outbox_id":
 			one.kind = "SEQUENCE"
 		}
-		same := slices.IndexFunc(grants, func(other grant) bool { return other.kind == one.kind && other.privileges == one.privileges })
+		same := slices.IndexFunc(grants, func(other grant) bool {
+			return other.kind == one.kind && other.privileges == one.privileges && other.optional == one.optional
+		})
 		if same < 0 {
 			grants = append(grants, one)
 		} else {
@@ -241,7 +261,7 @@ func (l lacking) uses() (seems []store.Use) {
 			if one.privilege == "EXECUTE" || one.privilege == "SELECT" && use != store.UseReader || l[notYet] && slices.Contains(ofMigration10, one.on) {
 				continue
 			}
-			if slices.Contains(explained, one) {
+			if slices.Contains(explained, one) || one.on == ofMigration12 {
 				continue
 			}
 			all++
@@ -305,7 +325,7 @@ func (s *Store) eachLacking(ctx context.Context, rights []right, own bool, see f
 					lacks[right{part, privilege}] = true
 				} else if slices.Contains(ofMigration10, name) {
 					early = true
-				} else if name != "schema_version" { // which is not there if the SQL was run by other means
+				} else if name != ofMigration12 && name != "schema_version" { // which is not there if the SQL was run by other means
 					gone = name
 				}
 			}

@@ -1,0 +1,32 @@
+-- The contracts of consumers. Creates a new table: it is safe to run online.
+
+-- What each consumer of a service relies on, as JSON. Rows are never swept. A contract is stored before
+-- its consumer is registered, so it goes by name.
+CREATE TABLE IF NOT EXISTS {{.schema}}.consumer_contract (
+    revision bigint NOT NULL,
+    name     text   NOT NULL,
+    terms    bytea  NOT NULL,
+    CONSTRAINT consumer_contract_once PRIMARY KEY (name)
+);
+
+-- Roles keep working without new grants: each gets what goes with its rights on dead_letter.
+SELECT pg_catalog.set_config('oncebox_new.schema', '{{.schema}}', false);
+DO $$
+DECLARE
+    home constant text := pg_catalog.current_setting('oncebox_new.schema');
+    one record;
+BEGIN
+    FOR one IN
+        SELECT new.privileges, new.name,
+               CASE had.grantee WHEN 0 THEN 'PUBLIC' ELSE had.grantee::regrole::text END AS grantee
+        FROM pg_catalog.pg_class AS class
+        CROSS JOIN pg_catalog.aclexplode(class.relacl) AS had
+        JOIN (VALUES
+            ('SELECT', 'SELECT', 'consumer_contract'), ('INSERT', 'INSERT, UPDATE', 'consumer_contract')
+        ) AS new (goes_with, privileges, name) ON new.goes_with = had.privilege_type
+        WHERE class.oid = (home || '.dead_letter')::regclass AND had.grantee <> class.relowner
+    LOOP
+        EXECUTE pg_catalog.format('GRANT %s ON TABLE %s.%I TO %s', one.privileges, home, one.name, one.grantee);
+    END LOOP;
+END
+$$;
