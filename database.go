@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -16,6 +17,7 @@ import (
 	"github.com/oncebox/oncebox/console"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/health"
+	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/jobs"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/saga"
@@ -70,6 +72,8 @@ const defaultConnections = 16
 // Postgres is the database at dsn, a URL or a list of settings as pgx takes them. The service opens a pool of 16
 // connections, or of as many as pool_max_conns in dsn says, and closes it when Run returns. Each running handler holds
 // one. For another schema than "oncebox", or to use the pool yourself, see [Pool].
+//
+// If dsn is the Address of a database that package shards runs, new consumers and sagas get its name as their namespace.
 func Postgres(dsn string) Database[pgx.Tx] {
 	return onPgx(func(service Config) (database, error) {
 		if dsn == "" {
@@ -86,7 +90,9 @@ func Postgres(dsn string) Database[pgx.Tx] {
 		if err != nil {
 			return database{}, err
 		}
-		opened, err := openPool(pool, postgres.Config{}, service)
+		shard := namespace.At(dsn)
+		namespace.Attach(pool, namespace.Offer{Tell: shard.Tell}) // with a name, it would count as a pool within the budget of shards
+		opened, err := openPool(pool, postgres.Config{Namespace: shard.Name}, service)
 		opened.owned = true
 		return opened, err
 	})
@@ -117,6 +123,7 @@ func forService(config postgres.Config, service Config) postgres.Config {
 
 func openPool(pool *pgxpool.Pool, config postgres.Config, service Config) (database, error) {
 	config = forService(config, service)
+	config.Namespace = cmp.Or(config.Namespace, namespace.Of(pool).Name) // also for the pools of apart
 	st, err := postgres.New(pool, config)
 	return database{store: st, config: config, pool: pool, onConn: func(ctx context.Context, use func(*pgx.Conn) error) error {
 		return pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return use(conn.Conn()) })
@@ -191,6 +198,29 @@ func On[Tx any](backend Backend[Tx]) Database[Tx] {
 	}
 	txFrom := func(ctx context.Context) (Tx, error) { return backend.TxFrom(ctx) }
 	return Database[Tx]{open, txFrom, func(st roles, _ Tx) store.Appender { return appenderOf(st) }}
+}
+
+// answers returns an error unless the database admits the service, with or without its tables.
+func (d database) answers(ctx context.Context, timeout time.Duration) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if d.backend != nil {
+		err = d.backend.Check(ctx, store.UseService)
+	} else {
+		err = d.onConn(ctx, func(conn *pgx.Conn) error { return conn.Ping(ctx) })
+	}
+	if errors.Is(err, store.ErrNoTables) || errors.Is(err, errNoPgx) {
+		return nil
+	}
+	return err
+}
+
+// warnOfNoNamespace is for a service that package shards runs on connections that it does not know.
+func (d database) warnOfNoNamespace(ctx context.Context) {
+	if name, is := ctx.Value(namespace.Shard{}).(string); is && d.backend == nil && d.config.Namespace == "" {
+		d.config.Logger.WarnContext(ctx, "new consumers get no namespace: if two databases have the same key, they derive the same message IDs and provider keys",
+			"database", name, "next", "open the pool with db.Pool, or set postgres.Config.Namespace to db.Name")
+	}
 }
 
 // prepareBackend is prepare for a [Backend].

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
 
@@ -25,8 +26,9 @@ import (
 
 // Run checks the service, and runs it until ctx ends or the process gets SIGTERM or SIGINT. It can be called once.
 //
-// Before it reads a message, it returns all mistakes of the configuration together, one on each line. A database or a
-// broker that does not answer within 30 s is such a mistake. Later outages are logged and waited out.
+// Before it reads a message, it returns all mistakes of the configuration together, one on each line. A wrong password
+// is such a mistake. If it knows of none, it waits without a limit for a database or a broker that is not up, logs that once,
+// and is not ready meanwhile. Later outages are logged and waited out too.
 //
 // It stops in this order, and then returns nil: /ready answers 503; no more messages or requests are taken, and running
 // handlers, steps, jobs and requests get 10 s to end; the relay gets 10 s to publish what they have left; the sweeper
@@ -55,13 +57,15 @@ func (s *Service[Tx]) Run(ctx context.Context) error {
 	if r.operators != nil { // a liveness probe must pass during a long migration
 		defer r.serveOperators(ctx)()
 	}
-	err = errors.Join(err, r.check(ctx))
+	err = r.check(ctx, err)
 	if err == nil {
 		r.expectEvents()
 		err = r.announce(ctx)
 	}
 	if err == nil {
+		keepReading := context.AfterFunc(ctx, stopReading) // it may wait for the broker
 		err = r.subscribe(reading)
+		keepReading()
 	}
 	switch {
 	case ctx.Err() != nil:
@@ -81,6 +85,7 @@ type run struct {
 	peers     peers
 	release   func() // closes the connections of peers
 	broker    broker.Connection
+	awaited   sync.Map // the servers of which the log says that they are not up
 	router    *message.Router
 	feeds     []*feed // one for each of wired
 	relay     *outbox.Relay
@@ -260,13 +265,19 @@ func (s subscription) Subscribe(ctx context.Context, topic string) (<-chan *mess
 	if set.sameGroup {
 		ctx = context.WithValue(ctx, namespace.SameGroup{}, true)
 	}
-	return s.in.broker.Subscribe(ctx, broker.Subscription{
-		Group: set.Group, Topic: topic, Batch: set.Batch, Concurrency: set.Concurrency, OrderingKey: set.Defer.OrderingKey,
+	return s.in.awaitSubscription(ctx, broker.Subscription{
+		Group: set.Group, Topic: topic, Batch: set.Batch, Concurrency: set.Concurrency, OrderingKey: set.Defer.OrderingKey, Ordered: s.of.ordered(&s.in.kinds),
 		HandlerTimeout: cmp.Or(set.HandlerTimeout, consumer.DefaultHandlerTimeout), MaxAttempts: cmp.Or(set.MaxAttempts, consumer.DefaultMaxAttempts),
 	})
 }
 
 func (subscription) Close() error { return nil }
+
+// ordered reports whether the program has asked for the order of the consumer's messages.
+func (w *wired) ordered(known *kinds) bool {
+	return w.settings.Defer.OnDead == consumer.HoldKey ||
+		slices.ContainsFunc(w.handlers, func(one handler) bool { return !one.isRaw() && known.of(one.of).order != nil })
+}
 
 // feed is an open subscription as the router's subscriber.
 type feed struct {

@@ -11,6 +11,7 @@ import (
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/horizon"
+	"github.com/oncebox/oncebox/internal/reach"
 	"github.com/oncebox/oncebox/internal/spelling"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
@@ -56,9 +57,10 @@ func (c *core) suggest(name string) string {
 	return advice
 }
 
-// check finds all mistakes that it can before a message is read, and builds the parts that will run.
-func (r *run) check(ctx context.Context) error {
-	var wrong []error
+// check finds all mistakes that it can before a message is read, and builds the parts that will run. It waits for
+// servers only if no mistake is known, which includes earlier.
+func (r *run) check(ctx context.Context, earlier error) error {
+	wrong := []error{earlier}
 	note := func(err error) bool {
 		wrong = append(wrong, err)
 		return err == nil
@@ -66,11 +68,14 @@ func (r *run) check(ctx context.Context) error {
 	var err error
 	r.wired, err = r.wire()
 	sound := note(err)
-	if !r.unusable && note(within("database", r.db.prepare(ctx, r.config.Migrate, r.needsFlow()))) {
+	note(r.newSweeper())
+	ofDatabase, ofBroker := r.awaitServers(ctx, errors.Join(wrong...) == nil)
+	if !r.unusable && note(within("database", ofDatabase)) && note(within("database", r.db.prepare(ctx, r.config.Migrate, r.needsFlow()))) {
+		r.db.warnOfNoNamespace(ctx)
 		note(r.keepsClaims(ctx))
 		note(r.findFormerDeferrals(ctx))
 	}
-	if note(within("Broker", r.connect(ctx))) && r.broker != nil {
+	if note(within("Broker", ofBroker)) && r.broker != nil && ofDatabase == nil { // the database may be the broker too
 		for _, one := range r.wired {
 			if one.topic != "" {
 				sound = note(within(about(one.name), r.keepLonger(ctx, &one.settings.Config, one.topic))) && sound
@@ -78,7 +83,6 @@ func (r *run) check(ctx context.Context) error {
 		}
 		note(r.newRelay(ctx))
 	}
-	note(r.newSweeper())
 	if sound {
 		note(r.newRouter())
 	}
@@ -110,7 +114,7 @@ func (r *run) findFormerDeferrals(ctx context.Context) error {
 	return errors.Join(wrong...)
 }
 
-func (r *run) connect(ctx context.Context) (err error) {
+func (r *run) connect(ctx context.Context) error {
 	switch {
 	case r.config.Broker == nil && len(r.consumers) == 0 && (r.config.NoRelay || !has[store.Outbox](r.db.store)):
 		return nil
@@ -119,9 +123,10 @@ func (r *run) connect(ctx context.Context) (err error) {
 	case r.config.Broker == nil:
 		return errors.New("missing; see package broker. All services of a database share its outbox, so they need the same; one without handlers may set NoRelay instead")
 	}
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	r.broker, err = r.config.Broker.Connect(ctx, broker.Service{Pool: r.db.pool, Logger: r.config.Logger})
+	connection, err := r.config.Broker.Connect(ctx, broker.Service{Pool: r.db.pool, Logger: r.config.Logger})
+	if err == nil {
+		r.broker = connection
+	}
 	return err
 }
 
@@ -146,6 +151,8 @@ func (r *run) keepLonger(ctx context.Context, config *consumer.Config, topic str
 	}
 	declared := config.Horizon > 0
 	switch {
+	case !declared && (isNotUp(err) || errors.Is(err, reach.ErrNoTopic)): // a Horizon would not help
+		return fmt.Errorf("topic %q: %w", topic, err)
 	case err != nil && !declared:
 		return fmt.Errorf("topic %q: %w (to start without asking the broker, Configure a Horizon)", topic, err)
 	case err == nil && !declared && keeps != broker.Forever:

@@ -29,7 +29,7 @@ const Forever time.Duration = horizon.Forever
 // Broker is the configuration of a broker.
 type Broker interface {
 	// Connect validates the configuration and reaches the broker. ctx bounds only this call. The error contains no
-	// password.
+	// password. After an error of the network or a timeout, the service calls it again.
 	Connect(ctx context.Context, service Service) (Connection, error)
 }
 
@@ -62,8 +62,10 @@ type Subscription struct {
 	// Batch is how many messages may share a transaction, and Concurrency how many messages or batches may be in
 	// flight. Zero leaves each to the broker's configuration.
 	Batch, Concurrency int
-	// OrderingKey returns the key within which messages must keep their order if Concurrency is set. It is never nil.
+	// OrderingKey returns the key within which messages must keep their order. It is never nil.
 	OrderingKey func(*message.Message) string
+	// Ordered means that the consumer relies on that order, even without Concurrency. A broker that can't keep it logs so once.
+	Ordered bool
 	// HandlerTimeout is the longest run of a handler, and MaxAttempts the number of failed runs after which a message
 	// is dead-lettered. Both are positive.
 	HandlerTimeout time.Duration

@@ -53,12 +53,17 @@ func (d Database) Pool(ctx context.Context) (*pgxpool.Pool, error) {
 	if err != nil {
 		return nil, err
 	}
+	namespace.Attach(pool, d.offer(ctx))
+	return pool, nil
+}
+
+// offer is what a store on this database learns of it.
+func (d Database) offer(ctx context.Context) namespace.Offer {
 	offer := namespace.Offer{Name: d.Name}
 	if all, is := ctx.Value(namespacesKey{}).(*namespaces); is {
 		offer.Tell = func(ctx context.Context, consumer, has string) { all.note(ctx, d.Name, consumer, has) }
 	}
-	namespace.Attach(pool, offer)
-	return pool, nil
+	return offer
 }
 
 // Format prints the name, whatever the verb.

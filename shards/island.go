@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/namespace"
 )
 
 // Times of an island.
@@ -131,7 +132,9 @@ func (s *Shards) once(ctx context.Context, database Database) (err error) {
 	}()
 	ctx, cancel := context.WithCancel(ctx) // stops what the program leaves running
 	defer cancel()
-	if err := s.config.Run(context.WithValue(ctx, namespacesKey{}, s.namespaces), database); err != nil {
+	ctx = context.WithValue(context.WithValue(ctx, namespacesKey{}, s.namespaces), namespace.Shard{}, database.Name)
+	defer namespace.Announce(database.Address, database.offer(ctx))()
+	if err := s.config.Run(ctx, database); err != nil {
 		return err
 	}
 	return errReturned

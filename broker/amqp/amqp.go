@@ -8,6 +8,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill"
@@ -18,6 +20,7 @@ import (
 	"github.com/oncebox/oncebox/broker/internal/topics"
 	"github.com/oncebox/oncebox/consumer/amqp"
 	"github.com/oncebox/oncebox/internal/namespace"
+	"github.com/oncebox/oncebox/internal/reach"
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/amqp"
 	"github.com/oncebox/oncebox/store"
@@ -48,7 +51,7 @@ func (b Broker) Connect(_ context.Context, service broker.Service) (broker.Conne
 	if b.Sink.Route == nil {
 		b.Sink.Route = func(one store.Outgoing) (exchange, routingKey string) { return one.Topic, one.Topic }
 	}
-	c := &connection{config: b}
+	c := &connection{config: b, logger: service.Logger}
 	if err := c.onChannel(func(*rabbitmq.Channel) error { return nil }); err != nil {
 		return nil, fmt.Errorf("reach RabbitMQ: %w", err)
 	}
@@ -57,14 +60,20 @@ func (b Broker) Connect(_ context.Context, service broker.Service) (broker.Conne
 
 type connection struct {
 	config  Broker
+	logger  *slog.Logger
 	readers topics.Readers
 	sink    *sink.Sink
 }
 
+// codesDown are those of a connection that is cut as it opens, or whose virtual host has not started.
+var codesDown = []int{rabbitmq.FrameError, rabbitmq.ChannelError, rabbitmq.ConnectionForced, rabbitmq.InternalError}
+
 // onChannel calls use on a connection of its own.
 func (c *connection) onChannel(use func(*rabbitmq.Channel) error) error {
 	conn, err := rabbitmq.DialConfig(c.config.URL, c.config.Connection)
-	if err != nil {
+	if fault, is := errors.AsType[*rabbitmq.Error](err); is && slices.Contains(codesDown, fault.Code) {
+		return reach.Down(err)
+	} else if err != nil {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
@@ -90,7 +99,7 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 	}
 	sub, err := amqp.NewSubscriber(config)
 	if err == nil && c.config.Create {
-		err = c.bind(to)
+		err = c.bind(ctx, to)
 	}
 	if err != nil {
 		return nil, err
@@ -99,7 +108,7 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 }
 
 // bind leads a topic to a consumer's queue. An exchange that exists keeps its type.
-func (c *connection) bind(to broker.Subscription) error {
+func (c *connection) bind(ctx context.Context, to broker.Subscription) error {
 	const durable, autoDelete, internal, noWait = true, false, false, false
 	bind := func(channel *rabbitmq.Channel) error {
 		return channel.QueueBind(to.Group, to.Topic, to.Topic, noWait, nil)
@@ -110,6 +119,7 @@ func (c *connection) bind(to broker.Subscription) error {
 			if err := channel.ExchangeDeclare(to.Topic, rabbitmq.ExchangeFanout, durable, autoDelete, internal, noWait, nil); err != nil {
 				return err
 			}
+			topics.LogCreated(ctx, c.logger, to.Topic)
 			return bind(channel)
 		})
 	}

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -21,6 +22,7 @@ import (
 	"github.com/oncebox/oncebox/broker/internal/topics"
 	"github.com/oncebox/oncebox/consumer/kafka"
 	"github.com/oncebox/oncebox/internal/horizon"
+	"github.com/oncebox/oncebox/internal/reach"
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/kafka"
 )
@@ -57,12 +59,15 @@ func (b Broker) Connect(ctx context.Context, service broker.Service) (broker.Con
 	}
 	if err := client.Ping(ctx); err != nil {
 		client.Close()
+		if strings.Contains(err.Error(), "is SASL missing?") { // it wraps io.EOF, but the broker has answered before
+			err = errors.New(err.Error())
+		}
 		return nil, fmt.Errorf("reach Kafka: %w", err)
 	}
 	b.Subscriber.Brokers, b.Subscriber.Options = seeds, slices.Concat(b.Options, b.Subscriber.Options)
 	b.Subscriber.Logger = cmp.Or(b.Subscriber.Logger, watermill.NewSlogLogger(service.Logger))
 	b.Sink.Brokers, b.Sink.Options, b.Sink.Logger = seeds, slices.Concat(b.Options, b.Sink.Options), cmp.Or(b.Sink.Logger, service.Logger)
-	c := &connection{config: b, admin: kadm.NewClient(client), closeSink: func() {}}
+	c := &connection{config: b, logger: service.Logger, admin: kadm.NewClient(client), closeSink: func() {}}
 	if b.Create {
 		c.creator.Create = c.create
 	}
@@ -71,6 +76,7 @@ func (b Broker) Connect(ctx context.Context, service broker.Service) (broker.Con
 
 type connection struct {
 	config    Broker
+	logger    *slog.Logger
 	admin     *kadm.Client
 	creator   topics.Creator
 	readers   topics.Readers
@@ -80,7 +86,9 @@ type connection struct {
 func (c *connection) create(ctx context.Context, topic string) error {
 	const clustersDefault = -1
 	_, err := c.admin.CreateTopic(ctx, clustersDefault, clustersDefault, nil, topic)
-	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
+	if err == nil {
+		topics.LogCreated(ctx, c.logger, topic)
+	} else if !errors.Is(err, kerr.TopicAlreadyExists) {
 		return fmt.Errorf("create topic: %w", err)
 	}
 	return nil
@@ -99,7 +107,9 @@ func (c *connection) Horizon(ctx context.Context, topic string) (time.Duration, 
 	case errors.Is(err, kerr.UnknownTopicOrPartition) && c.config.Create:
 		return defaultHorizon, nil
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
-		return 0, errors.New("it does not exist: create it, or set the broker's Create")
+		return 0, fmt.Errorf("it does not exist: create it, or %w", reach.ErrNoTopic)
+	case kerr.IsRetriable(err), reach.IsDown(err), reach.IsSilent(err):
+		return 0, fmt.Errorf("read its retention: %w", reach.Down(err))
 	case err != nil:
 		return 0, fmt.Errorf("read its retention, which needs the permission DescribeConfigs: %w", err)
 	}

@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/url"
 	"slices"
 	"strings"
@@ -21,6 +22,7 @@ import (
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/broker/internal/topics"
 	"github.com/oncebox/oncebox/consumer/nats"
+	"github.com/oncebox/oncebox/internal/reach"
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/jetstream"
 )
@@ -52,6 +54,8 @@ func (b Broker) Connect(_ context.Context, service broker.Service) (broker.Conne
 	conn, err := natsgo.Connect(b.URL, append(slices.Clone(b.Options), natsgo.ReconnectBufSize(-1), natsgo.MaxReconnects(-1), natsgo.IgnoreAuthErrorAbort())...)
 	if _, quotes := errors.AsType[*url.Error](err); quotes {
 		return nil, errors.New("URL: can't be parsed; percent-encode special characters in a password")
+	} else if errors.Is(err, natsgo.ErrNoServers) {
+		return nil, fmt.Errorf("reach NATS: %w", reach.Down(err))
 	} else if err != nil {
 		return nil, fmt.Errorf("reach NATS: %w", err)
 	}
@@ -63,7 +67,7 @@ func (b Broker) Connect(_ context.Context, service broker.Service) (broker.Conne
 	b.Subscriber.Conn, b.Subscriber.URL = conn, ""
 	b.Subscriber.Logger = cmp.Or(b.Subscriber.Logger, watermill.NewSlogLogger(service.Logger))
 	b.Sink.Logger = cmp.Or(b.Sink.Logger, service.Logger)
-	c := &connection{config: b, js: js}
+	c := &connection{config: b, logger: service.Logger, js: js}
 	if b.Create {
 		c.creator.Create = c.create
 	}
@@ -72,6 +76,7 @@ func (b Broker) Connect(_ context.Context, service broker.Service) (broker.Conne
 
 type connection struct {
 	config  Broker
+	logger  *slog.Logger
 	js      jetstream.JetStream
 	creator topics.Creator
 	readers topics.Readers
@@ -80,7 +85,10 @@ type connection struct {
 // createdKeeps is the MaxAge of the streams of Create.
 const createdKeeps = 7 * 24 * time.Hour
 
-var errNoStream = errors.New("no stream takes this subject: create one, or set the broker's Create")
+var errNoStream = fmt.Errorf("no stream takes this subject: create one, or %w", reach.ErrNoTopic)
+
+// errNoLeader is the answer of a cluster that is starting: "JetStream system temporarily unavailable".
+var errNoLeader = &jetstream.APIError{ErrorCode: 10008}
 
 func (c *connection) streamOf(ctx context.Context, subject string) (jetstream.Stream, error) {
 	name, err := c.js.StreamNameBySubject(ctx, subject)
@@ -88,13 +96,17 @@ func (c *connection) streamOf(ctx context.Context, subject string) (jetstream.St
 	if err == nil {
 		stream, err = c.js.Stream(ctx, name)
 	}
-	switch {
+	switch last := c.js.Conn().LastError(); {
+	case err == nil:
+		return stream, nil
 	case errors.Is(err, jetstream.ErrStreamNotFound):
 		return nil, errNoStream
-	case err != nil:
-		return nil, fmt.Errorf("look up its stream: %w", err)
+	case errors.Is(err, errNoLeader), errors.Is(err, natsgo.ErrReconnectBufExceeded):
+		err = reach.Down(err)
+	case reach.IsSilent(err) && errors.Is(last, natsgo.ErrPermissionViolation): // a forbidden request gets no answer
+		err = last
 	}
-	return stream, nil
+	return nil, fmt.Errorf("look up its stream: %w", err)
 }
 
 func (c *connection) create(ctx context.Context, subject string) error {
@@ -105,6 +117,7 @@ func (c *connection) create(ctx context.Context, subject string) error {
 	if err != nil {
 		return fmt.Errorf("create stream: %w", err)
 	}
+	topics.LogCreated(ctx, c.logger, subject)
 	return nil
 }
 

@@ -36,12 +36,13 @@ type Broker struct {
 
 // Connect does nothing: Watermill's constructors connect. See [broker.Broker].
 func (b Broker) Connect(context.Context, broker.Service) (broker.Connection, error) {
-	return &connection{config: b}, nil
+	return &connection{config: b, groups: make(map[string]message.Subscriber)}, nil
 }
 
 type connection struct {
 	topics.Readers
 	config Broker
+	groups map[string]message.Subscriber
 }
 
 func (c *connection) Horizon(context.Context, string) (time.Duration, error) {
@@ -55,10 +56,14 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 	if c.config.Subscriber == nil {
 		return nil, errors.New("the broker's Subscriber is missing")
 	}
+	if sub := c.groups[to.Group]; sub != nil { // its broker was not up
+		return sub.Subscribe(ctx, to.Topic)
+	}
 	sub, err := c.config.Subscriber(to.Group)
 	if err != nil {
 		return nil, err
 	}
+	c.groups[to.Group] = sub
 	return c.Readers.Subscribe(ctx, sub, to.Topic)
 }
 

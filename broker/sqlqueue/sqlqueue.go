@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill"
@@ -18,6 +19,7 @@ import (
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/broker/internal/topics"
 	"github.com/oncebox/oncebox/consumer/sqlqueue"
+	"github.com/oncebox/oncebox/internal/reach"
 	"github.com/oncebox/oncebox/outbox"
 )
 
@@ -31,14 +33,19 @@ type Broker struct {
 	Subscriber sqlqueue.Config
 }
 
-// Connect opens no connection of its own; see [broker.Broker].
-func (b Broker) Connect(_ context.Context, service broker.Service) (broker.Connection, error) {
+// Connect checks a Pool that is not the service's; see [broker.Broker].
+func (b Broker) Connect(ctx context.Context, service broker.Service) (broker.Connection, error) {
 	config := b.Subscriber
 	if config.Pool = cmp.Or(b.Pool, service.Pool); config.Pool == nil {
-		return nil, errors.New("Pool: missing, and the service's database has no pool of pgx to lend")
+		return nil, reach.ErrNoPool
+	}
+	if config.Pool != service.Pool {
+		if err := config.Pool.Ping(ctx); err != nil {
+			return nil, fmt.Errorf("reach Postgres: %w", err)
+		}
 	}
 	config.Logger = cmp.Or(config.Logger, watermill.NewSlogLogger(service.Logger))
-	c := &connection{config: config}
+	c := &connection{config: config, logger: service.Logger}
 	if b.Create {
 		c.creator.Create = c.create
 	}
@@ -48,6 +55,7 @@ func (b Broker) Connect(_ context.Context, service broker.Service) (broker.Conne
 type connection struct {
 	topics.Readers
 	config  sqlqueue.Config
+	logger  *slog.Logger
 	creator topics.Creator
 }
 
@@ -81,7 +89,7 @@ SELECT min(format_type(atttypid, NULL)) FILTER (WHERE attname = 'payload'), coal
 FROM pg_attribute
 WHERE attrelid = to_regclass($1::text) AND NOT attisdropped`
 
-var errMissing = errors.New("it has no table: create one, or set the broker's Create")
+var errMissing = fmt.Errorf("it has no table: create one, or %w", reach.ErrNoTopic)
 
 func (c *connection) shapeOf(ctx context.Context, topic string) (found shape, err error) {
 	if found.table, err = c.tableOf(topic); err != nil {
@@ -128,6 +136,7 @@ func (c *connection) create(ctx context.Context, topic string) error {
 	if err != nil {
 		return fmt.Errorf("create its table: %w", err)
 	}
+	topics.LogCreated(ctx, c.logger, topic)
 	return nil
 }
 

@@ -39,3 +39,23 @@ func Of(pool *pgxpool.Pool) Offer {
 	offer, _ := found.(Offer)
 	return offer
 }
+
+// Shard is the key of a context value: the name of the database that package shards runs a program for.
+type Shard struct{}
+
+var addresses sync.Map // of *Offer, by address
+
+// Announce makes an address carry offer until withdraw is called. A service opens its store before it has a context.
+func Announce(address string, offer Offer) (withdraw func()) {
+	addresses.Store(address, &offer)
+	return func() { addresses.CompareAndDelete(address, &offer) }
+}
+
+// At returns what an address carries, or the zero Offer.
+func At(address string) Offer {
+	found, _ := addresses.Load(address)
+	if offer, is := found.(*Offer); is {
+		return *offer
+	}
+	return Offer{}
+}

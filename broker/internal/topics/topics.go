@@ -5,6 +5,7 @@ package topics
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -62,4 +63,9 @@ func (c *Creator) EnsureAll(ctx context.Context, page outbox.Page) {
 			_ = c.Ensure(ctx, one.Topic)
 		}
 	}
+}
+
+// LogCreated says that a topic is new, since its name may be mistyped.
+func LogCreated(ctx context.Context, logger *slog.Logger, topic string) {
+	logger.InfoContext(ctx, "topic was missing, and is created", "topic", topic)
 }

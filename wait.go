@@ -1,0 +1,86 @@
+package oncebox
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/broker"
+	"github.com/oncebox/oncebox/internal/reach"
+)
+
+const (
+	// firstTimeout bounds the first question to a server, so that the log soon says what the service waits for.
+	firstTimeout = 5 * time.Second
+	// askEvery is the pause between two questions to a server that is not up.
+	askEvery = 500 * time.Millisecond
+)
+
+// isNotUp reports whether err may pass when a server has started.
+func isNotUp(err error) bool { return reach.IsDown(err) || reach.IsSilent(err) }
+
+// awaitServers reaches the database and the broker. If patient, it waits for those that are not up, until ctx ends or one
+// of them refuses the service.
+func (r *run) awaitServers(ctx context.Context, patient bool) (ofDatabase, ofBroker error) {
+	refuses := func(err error) bool { return err != nil && !isNotUp(err) }
+	for timeout := firstTimeout; ; timeout = startTimeout {
+		if !r.unusable {
+			ofDatabase = r.db.answers(ctx, timeout)
+		}
+		ofBroker = r.brokerAnswers(ctx, timeout, ofDatabase == nil)
+		if ofDatabase == nil && ofBroker == nil || !patient || refuses(ofDatabase) || refuses(ofBroker) || ctx.Err() != nil {
+			return ofDatabase, ofBroker
+		}
+		r.tellWait(ctx, "database", ofDatabase)
+		r.tellWait(ctx, "broker", ofBroker)
+		pause(ctx, askEvery)
+	}
+}
+
+// brokerAnswers connects to the broker, unless that is done. A cluster takes connections before it knows its topics, so it
+// also asks for one; but not without the database, which may be the broker too.
+func (r *run) brokerAnswers(ctx context.Context, timeout time.Duration, hasDatabase bool) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if r.broker == nil {
+		if err := r.connect(ctx); err != nil && (!r.unusable || !errors.Is(err, reach.ErrNoPool)) {
+			return err
+		}
+	}
+	if r.broker == nil || !hasDatabase {
+		return nil
+	}
+	for _, one := range r.wired {
+		if one.topic != "" && one.settings.Horizon <= 0 {
+			if _, err := r.broker.Horizon(ctx, one.topic); isNotUp(err) {
+				return err
+			}
+			break // other errors are reported with their consumer
+		}
+	}
+	return nil
+}
+
+// awaitSubscription subscribes as soon as the broker is up. A subscriber of Watermill connects only here.
+func (r *run) awaitSubscription(ctx context.Context, to broker.Subscription) (<-chan *message.Message, error) {
+	for {
+		messages, err := r.broker.Subscribe(ctx, to)
+		if !reach.IsDown(err) || ctx.Err() != nil {
+			return messages, err
+		}
+		r.tellWait(ctx, "broker", err)
+		pause(ctx, askEvery)
+	}
+}
+
+// tellWait logs the first error of a server that is not up.
+func (r *run) tellWait(ctx context.Context, server string, err error) {
+	if err == nil {
+		return
+	}
+	if _, told := r.awaited.LoadOrStore(server, true); !told {
+		r.config.Logger.WarnContext(ctx, "service waits for a server that is not up, and is not ready meanwhile", "server", server, "error", err)
+	}
+}
