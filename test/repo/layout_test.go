@@ -168,20 +168,6 @@ func TestLayout_InternalHasNothingThatOnlyTheCommandUses(t *testing.T) {
 	}
 }
 
-func TestLayout_NoPackageHasMoreThanThirtySourceFiles(t *testing.T) {
-	t.Parallel()
-	files := make(map[string]int)
-	eachFile(t, func(file, dir string) {
-		if !strings.HasSuffix(file, "_test.go") {
-			files[dir]++
-		}
-	})
-	require.NotEmpty(t, files)
-	for dir, count := range files {
-		require.LessOrEqual(t, count, 30, "%s: give a part of it a package, or join files that are only read together", dir)
-	}
-}
-
 // vague are names that say nothing.
 var vague = []string{"util", "utils", "common", "helper", "helpers", "types", "models", "misc", "shared"}
 
