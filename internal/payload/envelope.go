@@ -1,0 +1,164 @@
+package payload
+
+import (
+	"bytes"
+	"encoding/base64"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/oncebox/oncebox/internal/jsontree"
+)
+
+// format is a kind of envelope. It is known by its members, since bridges between brokers drop the content type.
+type format struct {
+	name string
+	// mark is a member that an ordinary message hardly has, content the one with the message, and typed the one with its type.
+	mark, content, typed string
+	// others are the rest of its usual members, as [spelled].
+	others string
+	fits   func(members map[string]jsontree.Node) bool
+}
+
+var formats = []*format{
+	{"CloudEvents", "specversion", "data", "type", "id source type subject time datacontenttype dataschema database64",
+		func(m map[string]jsontree.Node) bool { return m["type"].IsString() }},
+	{"MassTransit", "messageType", "message", "messageType", "messageid correlationid conversationid initiatorid requestid senttime headers host",
+		func(m map[string]jsontree.Node) bool { return m["messageType"].IsList() && m["message"].IsObject() }},
+	{"SNS", "TopicArn", "Message", "", "subject messageattributes",
+		func(m map[string]jsontree.Node) bool {
+			return m["Type"].Text() == "Notification" && m["Message"].IsString()
+		}},
+	{"EventBridge", "detail-type", "detail", "detail-type", "resources",
+		func(m map[string]jsontree.Node) bool { return m["detail"].IsObject() }},
+	{"Kafka Connect", "schema", "payload", "", "",
+		func(m map[string]jsontree.Node) bool {
+			return len(m) == 2 && m["payload"].Exists() && !m["schema"].IsString()
+		}},
+}
+
+// mostEnvelopes is how many may be around one another.
+const mostEnvelopes = 3
+
+type envelope struct {
+	*format
+	root    jsontree.Node
+	members map[string]jsontree.Node
+}
+
+// envelopeOf returns nil if a document is none.
+func envelopeOf(document []byte) *envelope {
+	if !slices.ContainsFunc(formats, func(f *format) bool { return bytes.Contains(document, []byte(f.mark)) }) {
+		return nil
+	}
+	root, _ := jsontree.Parse(Trim(document)) // what is no JSON has no members
+	members := root.ByName()
+	for _, f := range formats {
+		if members[f.mark].Exists() && f.fits(members) {
+			return &envelope{f, root, members}
+		}
+	}
+	return nil
+}
+
+// open returns the message. JSON may stand in a string, and anything in base64.
+func (e *envelope) open() ([]byte, error) {
+	switch content, encoded := e.members[e.content], e.members["data_base64"]; {
+	case e.root.Len() != len(e.members):
+		return nil, fmt.Errorf("payload is an envelope of %s, and %w", e.name, errTwiceWithin)
+	case encoded.IsString():
+		if decoded, err := base64.StdEncoding.DecodeString(encoded.Text()); err == nil {
+			return decoded, nil
+		}
+	case content.IsString():
+		return content.ExactText(), nil
+	case content.Exists():
+		return content.Raw(), nil
+	}
+	return nil, fmt.Errorf("payload is an envelope of %s without a readable member %q: to handle the envelope itself, give the type the JSON field %q", e.name, e.content, e.mark)
+}
+
+// Unwrap returns the message in a document's envelopes. It stops at an envelope that the type describes, and then
+// returns that with described set. The error is about an envelope that it can't open, or may not be meant to.
+func (p *Plan) Unwrap(document []byte) (message []byte, described bool, err error) {
+	for depth := 0; ; depth++ {
+		e := envelopeOf(document)
+		switch {
+		case e == nil:
+			return document, false, nil
+		case p.kind != reflect.Struct, p.has(e.mark):
+			return document, true, nil
+		case depth == mostEnvelopes:
+			return nil, false, fmt.Errorf("payload has more than %d envelopes: %s", mostEnvelopes, wayOut)
+		}
+		content, err := e.open()
+		switch outer, inner := p.fitsOnly(e, content); {
+		case outer && !inner:
+			return document, true, nil
+		case err != nil:
+			return nil, false, err
+		case !inner:
+			return nil, false, fmt.Errorf("payload is an envelope of %s, and the type fits both it and its content: to handle the envelope, "+
+				"give the type the JSON field %q; to handle the content, give it a field that only the content has", e.name, e.mark)
+		}
+		document = content
+	}
+}
+
+func (p *Plan) has(name string) bool {
+	i, _ := p.find([]byte(name))
+	return i >= 0
+}
+
+// fitsOnly reports whether the type has a field that only the envelope can fill, and one that only its content can.
+func (p *Plan) fitsOnly(e *envelope, content []byte) (outer, inner bool) {
+	root, _ := jsontree.Parse(Trim(content))
+	inEnvelope, inContent, holdsContent := p.filledBy(e.root), p.filledBy(root), p.has(e.content)
+	for i, field := range p.fields {
+		usual := slices.Contains(strings.Fields(e.others), string(spelled(nil, []byte(field.name))))
+		switch {
+		case inEnvelope[i]:
+			outer = outer || !inContent[i]
+		case usual:
+		case inContent[i], !holdsContent: // beside a field for the content, it may be an extension that is left out
+			inner = true
+		}
+	}
+	return outer || len(p.fields) == 0, inner
+}
+
+func (p *Plan) filledBy(object jsontree.Node) []bool {
+	filled := make([]bool, len(p.fields))
+	for name := range object.Members() {
+		if i, _ := p.find(name.ExactText()); i >= 0 {
+			filled[i] = true
+		}
+	}
+	return filled
+}
+
+// NamesInBody returns the types that the envelopes of a document name, outermost first.
+func NamesInBody(document []byte) (names []Name) {
+	for range mostEnvelopes {
+		e := envelopeOf(document)
+		if e == nil {
+			break
+		}
+		if said := e.members[e.typed]; e.typed != "" {
+			if said.Text() != "" {
+				names = append(names, Name{e.name, []string{said.Text()}})
+			}
+			for class := range said.Items() {
+				names = appendClasses(names, e.name, class.Text())
+			}
+		}
+		attributes := make(map[string]string) // the headers of SNS
+		for name, value := range e.members["MessageAttributes"].ByName() {
+			attributes[name] = value.ByName()["Value"].Text()
+		}
+		names = append(names, NamesIn(attributes)...)
+		document, _ = e.open() // Unwrap has the error
+	}
+	return names
+}

@@ -1,0 +1,131 @@
+package payload
+
+import (
+	"encoding"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Shape describes some tagged fields of a type, so that a program without that type can read them as its owner does.
+//
+// Invariant: contracts hold its JSON.
+type Shape struct {
+	// Kind is "struct", "pointer", "list", "array", "map", or a name in [Leaves].
+	Kind string `json:"kind"`
+	// Len is the length of an array.
+	Len int `json:"len,omitempty"`
+	// Parts are the fields of a struct, the key and the value of a map, or else the one element.
+	Parts []Shape `json:"parts,omitempty"`
+	// JSON and Once are the tags of a field.
+	JSON string `json:"json,omitempty"`
+	Once string `json:"once,omitempty"`
+}
+
+// Leaves are the types that a shape can only name, such as those that encode themselves.
+type Leaves map[string]reflect.Type
+
+// NewLeaves returns those that every program has.
+func NewLeaves() Leaves {
+	leaves := Leaves{"interface": reflect.TypeFor[any]()}
+	for _, one := range []any{"", false, int64(0), uint64(0), uint8(0), float32(0), float64(0), time.Time{}, json.RawMessage{}, json.Number("")} {
+		leaves[reflect.TypeOf(one).String()] = reflect.TypeOf(one)
+	}
+	return leaves
+}
+
+// ShapeOf returns the shape of a struct that has only the fields with these paths, each with the tag word. It adds their
+// leaves to l. Without paths it returns nil.
+func (l Leaves) ShapeOf(t reflect.Type, word string, paths []string) *Shape {
+	if len(paths) == 0 {
+		return nil
+	}
+	return new(l.pruned(t, "", word, paths))
+}
+
+func (l Leaves) pruned(t reflect.Type, path, word string, paths []string) Shape {
+	switch {
+	case slices.Contains(paths, path), indirect(t).Kind() != reflect.Struct:
+		shape := l.whole(t, make(map[reflect.Type]int))
+		shape.Once = word
+		return shape
+	case t.Kind() == reflect.Pointer:
+		return Shape{Kind: "pointer", Parts: []Shape{l.pruned(t.Elem(), path, word, paths)}}
+	}
+	kept := slices.DeleteFunc(membersOf(t), func(one member) bool { return !leadsTo(below(path, one.name), paths) })
+	return structOf(kept, func(one member) Shape { return l.pruned(one.of, below(path, one.name), word, paths) })
+}
+
+// mostRepeats is how often one type is spelled out in a field. It ends recursion, and bounds the size of a shape.
+const mostRepeats = 8
+
+func (l Leaves) whole(t reflect.Type, met map[reflect.Type]int) Shape {
+	kind := t.Kind()
+	if t.Name() != "" && (kind == reflect.Struct || kind == reflect.Slice || kind == reflect.Map) {
+		met[t]++
+	}
+	switch {
+	case kind == reflect.Pointer:
+		return Shape{Kind: "pointer", Parts: []Shape{l.whole(t.Elem(), met)}}
+	case met[t] > mostRepeats, decodesItself(t), implements[json.Marshaler](t), implements[encoding.TextMarshaler](t), t == reflect.TypeFor[json.Number]():
+		l[t.String()] = t
+		return Shape{Kind: t.String()}
+	case kind == reflect.Struct:
+		return structOf(membersOf(t), func(one member) Shape { return l.whole(one.of, met) })
+	case kind == reflect.Slice:
+		return Shape{Kind: "list", Parts: []Shape{l.whole(t.Elem(), met)}}
+	case kind == reflect.Array:
+		return Shape{Kind: "array", Len: t.Len(), Parts: []Shape{l.whole(t.Elem(), met)}}
+	case kind == reflect.Map:
+		return Shape{Kind: "map", Parts: []Shape{l.whole(t.Key(), met), l.whole(t.Elem(), met)}}
+	case reflect.Zero(t).CanInt():
+		kind = reflect.Int64
+	case reflect.Zero(t).CanUint() && kind != reflect.Uint8: // a list of those is base64
+		kind = reflect.Uint64
+	}
+	return Shape{Kind: kind.String()}
+}
+
+func structOf(members []member, of func(member) Shape) Shape {
+	slices.SortFunc(members, func(a, b member) int { return strings.Compare(a.name, b.name) })
+	shape := Shape{Kind: "struct"}
+	for _, one := range members {
+		part := of(one)
+		part.JSON = one.name + "," + one.options
+		shape.Parts = append(shape.Parts, part)
+	}
+	return shape
+}
+
+// Build returns a type that has a shape. It returns nil for no shape, or if it lacks one of its leaves.
+func (l Leaves) Build(shape *Shape) reflect.Type {
+	if shape == nil {
+		return nil
+	}
+	parts := make([]reflect.StructField, len(shape.Parts))
+	for i, one := range shape.Parts {
+		tag := fmt.Sprintf("json:%q", one.JSON)
+		if one.Once != "" {
+			tag += fmt.Sprintf(" once:%q", one.Once)
+		}
+		if parts[i] = (reflect.StructField{Name: fmt.Sprint("F", i), Type: l.Build(&one), Tag: reflect.StructTag(tag)}); parts[i].Type == nil {
+			return nil
+		}
+	}
+	switch {
+	case shape.Kind == "struct":
+		return reflect.StructOf(parts)
+	case shape.Kind == "pointer" && len(parts) == 1:
+		return reflect.PointerTo(parts[0].Type)
+	case shape.Kind == "list" && len(parts) == 1:
+		return reflect.SliceOf(parts[0].Type)
+	case shape.Kind == "array" && len(parts) == 1 && shape.Len >= 0:
+		return reflect.ArrayOf(shape.Len, parts[0].Type)
+	case shape.Kind == "map" && len(parts) == 2 && parts[0].Type.Comparable():
+		return reflect.MapOf(parts[0].Type, parts[1].Type)
+	}
+	return l[shape.Kind]
+}
