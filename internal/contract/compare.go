@@ -1,0 +1,182 @@
+package contract
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/oncebox/oncebox/internal/payload"
+	"github.com/oncebox/oncebox/internal/spelling"
+)
+
+// Start is a process that asks to run a consumer.
+type Start struct {
+	Terms
+	// Accepts means that its program accepts changes that it would otherwise be refused for.
+	Accepts bool
+	// HasRun means that the consumer is known to have had a message, and Waiting that it has deferred ones.
+	HasRun, Waiting bool
+	// Leaves are those of its types.
+	Leaves payload.Leaves
+}
+
+// Verdict says what a start would break. It may go ahead if there are no Refusals.
+type Verdict struct{ Refusals, Warnings []error }
+
+// object adds a change that a program can accept.
+func (v *Verdict) object(accepted bool, format string, args ...any) {
+	if accepted {
+		v.Warnings = append(v.Warnings, fmt.Errorf(format, args...))
+	} else {
+		v.refuse(format+"; to accept that, Configure KeysMayChange", args...)
+	}
+}
+
+func (v *Verdict) refuse(format string, args ...any) {
+	v.Refusals = append(v.Refusals, fmt.Errorf(format, args...))
+}
+
+// Compare holds a start against the deployments before it. One that has run before is a rollback or a restart, and is only
+// warned: a refusal would take down what may be the only deployment that works.
+func (c *Contract) Compare(now Start) (v Verdict) {
+	if len(c.Deployments) == 0 {
+		return v
+	}
+	known := c.Find(now.Terms) >= 0
+	now.Accepts = now.Accepts || known
+	if err := c.findsClaims(now.Terms); err != nil {
+		v.object(now.Accepts || c.latest(now.hasKeysOf) != nil, "%w. Earlier messages would be handled again if they return", err)
+	}
+	c.comparePlace(&v, now)
+	for _, name := range slices.Sorted(maps.Keys(now.Types)) {
+		if then := c.latest(func(t Terms) bool { return t.Types[name].Names != nil }); then != nil {
+			compareType(&v, now, name, then.Types[name])
+		}
+		c.compareVersions(&v, now, name)
+	}
+	if known {
+		return Verdict{Warnings: append(v.Warnings, v.Refusals...)}
+	}
+	return v
+}
+
+// differ reports whether two texts are both known, and not equal.
+func differ(a, b string) bool { return a != "" && b != "" && a != b }
+
+// ReadsAs reports whether two consumers read one topic.
+func (t Terms) ReadsAs(other Terms) bool {
+	return t.Topic != "" && t.Topic == other.Topic && !differ(t.Broker, other.Broker)
+}
+
+func (c *Contract) comparePlace(v *Verdict, now Start) {
+	last := c.Last()
+	accepted := now.Accepts || !now.HasRun || last.Reported || c.latest(now.ReadsAs) != nil
+	switch {
+	case differ(last.Topic, now.Topic) && now.Waiting && !last.Reported && c.latest(now.ReadsAs) == nil:
+		v.refuse("has read the topic %q, and now reads %q. Its deferred messages would never be retried: run the last deployment until "+
+			"they are gone, and redrive or drop the letters that hold them", last.Topic, now.Topic)
+	case differ(last.Topic, now.Topic):
+		v.object(accepted, "has read the topic %q, and now reads %q. What the former still holds would not be handled, nor could its dead letters be redriven",
+			last.Topic, now.Topic)
+	case differ(last.Broker, now.Broker):
+		v.object(accepted, "has read from the broker %s, and now reads from %s. What the former still holds would not be handled", last.Broker, now.Broker)
+	case differ(last.Group, now.Group):
+		v.object(true, "had the Group %q, and now has %q. It reads what the topic holds from its start, but not what waits in a former queue", last.Group, now.Group)
+	}
+}
+
+func compareType(v *Verdict, now Start, name string, was Type) {
+	is := now.Types[name]
+	if differ(was.Key, is.Key) {
+		v.object(now.Accepts, "the key of %q was %s, and now is %s. Earlier messages would be handled again if they return", name, was.Key, is.Key)
+	}
+	if was.Same.From != "" && is.Same.From != "" && !was.Same.Equal(is.Same) && now.Leaves.Build(was.Same.Public()) == nil {
+		v.object(now.Accepts, "the fingerprint of %q has changed (it was made from %s, and now is from %s), and this program can't compute the former. "+
+			"Deferred messages go on, but others that return would be dead letters as reused keys: first redrive its letters, and let its retries end",
+			name, was.Same.From, is.Same.From)
+	}
+	if was.Order.From != is.Order.From && now.Waiting {
+		const fallback = "that of its sender"
+		v.object(now.Accepts, "the ordering key of %q was %s, and now is %s. New messages would pass the deferred ones of their key: run the last deployment until those are gone",
+			name, cmp.Or(was.Order.From, fallback), cmp.Or(is.Order.From, fallback))
+	}
+	switch {
+	case was.Version.From == "", is.Version.From == "":
+	case was.Entity != is.Entity, was.Entity == "" && was.Version.From != is.Version.From:
+		v.object(now.Accepts, "the version of %q was %s, and now is %s. The stored versions would not apply, so an old message could run after a newer one",
+			name, was.versionText(), is.versionText())
+	}
+}
+
+func (t Type) versionText() string {
+	if t.Entity == "" {
+		return t.Version.From
+	}
+	return fmt.Sprintf("%s under the name %q", t.Version.From, t.Entity)
+}
+
+// The units with which [Type].Version.From begins, for a tagged field.
+const (
+	ByTime   = "the time "
+	ByNumber = "the number "
+)
+
+// CountsAs reports whether two types don't compare a time with a number.
+func (t Type) CountsAs(other Type) bool {
+	return t.Entity != other.Entity || strings.HasPrefix(t.Version.From, ByTime) == strings.HasPrefix(other.Version.From, ByTime)
+}
+
+// compareVersions refuses versions that would be compared with stored ones from another source. Those stay for ever, so
+// every deployment counts.
+func (c *Contract) compareVersions(v *Verdict, now Start, name string) {
+	is := now.Types[name]
+	for _, d := range c.Deployments {
+		for other, was := range d.Types {
+			if is.Entity != "" && was.Entity == is.Entity && (other == name && was.Version.From != is.Version.From || !is.CountsAs(was)) {
+				v.refuse(`the version of %q is %s, but the stored ones are %s. Later messages could all be acked as stale: give the versions `+
+					`a new name, as in once:"version=%s2", and Configure KeysMayChange`, name, is.Version.From, was.Version.From, is.Entity)
+				return
+			}
+		}
+	}
+}
+
+// CompareName holds a consumer without a past against one that its service lacks. The same topic and type may be a second
+// reaction in another service; with the same group, or a name that differs by a slip, they are not.
+// hasRun means that the former has had a message.
+func (v *Verdict) CompareName(name string, now Start, former string, then Terms, hasRun bool) {
+	shares := len(then.Keys) == 0 // it takes every message
+	for typ := range now.Keys {
+		shares = shares || then.hasType(typ)
+	}
+	if shares && now.ReadsAs(then) {
+		v.object(now.Accepts || !hasRun || now.Group != then.Group && !isSlip(name, former),
+			"is new, and has the topic and types of consumer %q, which this service lacks. If that was renamed, give it its name back: "+
+				"a new name has no claims, and handles again all that the topic holds", former)
+	}
+}
+
+// isSlip reports whether two names differ only in letter case, in marks, in one letter, or by two letters that are swapped.
+// Names that differ in a number or in a short suffix, as "cache-1" and "zone-a" do, are a series.
+func isSlip(a, b string) bool {
+	const short = 5 // below that, one letter makes another word
+	if stem, numbered := stemOf(a); numbered {
+		if other, too := stemOf(b); too && other == stem {
+			return false
+		}
+	}
+	a, b = spelling.Letters(a), spelling.Letters(b)
+	distance := spelling.Distance(a, b)
+	swapped := distance == 2 && slices.Equal(slices.Sorted(slices.Values([]rune(a))), slices.Sorted(slices.Values([]rune(b))))
+	return distance == 0 || max(len(a), len(b)) >= short && (distance == 1 || swapped)
+}
+
+func stemOf(name string) (stem string, numbered bool) {
+	if i := strings.LastIndexAny(name, "-_. "); i > 0 && len(name)-i <= len("-eu") {
+		return name[:i], true
+	}
+	stem = strings.Join(strings.FieldsFunc(name, func(r rune) bool { return r >= '0' && r <= '9' }), "")
+	return stem, stem != name
+}

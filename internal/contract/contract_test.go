@@ -1,0 +1,134 @@
+package contract_test
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/internal/contract"
+)
+
+type (
+	start = contract.Start
+	typ   = contract.Type
+)
+
+// changed returns the start of a consumer with the type Paid, after a change.
+func changed(change func(*start, *typ)) start {
+	s := start{HasRun: true, Terms: contract.Terms{Broker: "nats", Topic: "orders", Group: "billing", Keys: map[string]string{"Paid": `"id"`}}}
+	paid := typ{Names: []string{"Paid"}, Entity: "Paid"}
+	paid.Same.From, paid.Order.From, paid.Version.From = "Type.Same", `"account"`, contract.ByTime+`"at"`
+	change(&s, &paid)
+	s.Types = map[string]typ{"Paid": paid}
+	return s
+}
+
+func first() start { return changed(func(*start, *typ) {}) }
+
+func signed(all ...contract.Terms) *contract.Contract {
+	c := new(contract.Contract)
+	for _, one := range all {
+		c.Sign(one)
+	}
+	return c
+}
+
+func TestCompare_RefusesWhatWouldLoseDoubleOrStrand(t *testing.T) {
+	t.Parallel()
+	for said, row := range map[string]struct {
+		change func(*start, *typ)
+		final  bool
+	}{
+		`the key of "Paid" was "id"`: {change: func(s *start, _ *typ) { s.Keys["Paid"] = `"ref"` }},
+		`and now is alias`:           {change: func(s *start, _ *typ) { s.Keys = map[string]string{"Paid": contract.AliasOnly, "Settled": `"id"`} }},
+		`now reads "ordres"`:         {change: func(s *start, _ *typ) { s.Topic = "ordres" }},
+		`would never be retried`:     {func(s *start, _ *typ) { s.Topic, s.Waiting = "ordres", true }, true},
+		`now reads from kafka`:       {change: func(s *start, _ *typ) { s.Broker = "kafka" }},
+		`can't compute the former`:   {change: func(_ *start, p *typ) { p.Same.From = `"cents"` }},
+		`would pass the deferred`:    {change: func(s *start, p *typ) { p.Order.From, s.Waiting = "", true }},
+		`acked as stale`:             {func(_ *start, p *typ) { p.Version.From = contract.ByNumber + `"seq"` }, true},
+		`under the name "Paid2"`:     {change: func(_ *start, p *typ) { p.Version.From, p.Entity = contract.ByNumber+`"seq"`, "Paid2" }},
+	} {
+		c, now := signed(first().Terms), changed(row.change)
+		require.ErrorContains(t, errors.Join(c.Compare(now).Refusals...), said)
+		now.Accepts = true
+		require.Equal(t, row.final, len(c.Compare(now).Refusals) > 0, said)
+		c.Sign(now.Terms)
+		require.Empty(t, c.Compare(first()).Refusals, "a rollback starts")
+	}
+}
+
+func TestCompare_LetsHarmlessChangesStart(t *testing.T) {
+	t.Parallel()
+	for i, change := range []func(*start, *typ){
+		func(s *start, _ *typ) { s.Waiting, s.Keys["Refunded"], s.Ignore = true, `"id"`, []string{"Shipped"} },
+		func(s *start, _ *typ) { s.Topic, s.HasRun = "sales", false },
+		func(s *start, _ *typ) { s.Broker = "" },
+		func(_ *start, p *typ) { *p = typ{Names: p.Names} },
+	} {
+		require.Empty(t, signed(first().Terms).Compare(changed(change)).Refusals, i)
+	}
+}
+
+func TestCompare_RemembersATypeThatADeploymentInBetweenLacked(t *testing.T) {
+	t.Parallel()
+	refunds := func(key string) start { return changed(func(s *start, _ *typ) { s.Keys["Refunded"] = key }) }
+	require.ErrorContains(t, errors.Join(signed(refunds("a").Terms, first().Terms).Compare(refunds("b")).Refusals...), "was a, and now is b")
+}
+
+func TestCompareName_RefusesASlipAndShowsAnyOtherName(t *testing.T) {
+	t.Parallel()
+	for names, refused := range map[[2]string]bool{
+		{"billing", "biling"}: true, {"billing", "Billing"}: true, {"billing", "bililng"}: true, {"pay-out", "pay_out"}: true, {"billing", "billing2"}: true,
+		{"billing", "shipping"}: false, {"cache1", "cache2"}: false, {"zone-a", "zone-b"}: false,
+	} {
+		var v contract.Verdict
+		v.CompareName(names[1], changed(func(s *start, _ *typ) { s.Group = names[1] }), names[0], first().Terms, true)
+		require.Equal(t, refused, len(v.Refusals) == 1, names)
+		require.Equal(t, !refused, len(v.Warnings) == 1, names)
+	}
+}
+
+func TestRenew_OnlySilenceBesideOthersEndsADeployment(t *testing.T) {
+	t.Parallel()
+	old, standby := first().Terms, changed(func(s *start, _ *typ) { s.Keys["Refunded"] = `"id"` }).Terms
+	c, now := signed(old, standby), time.Unix(0, 0)
+	pass := func(length time.Duration, by contract.Terms) (changed bool) {
+		now = now.Add(length)
+		return c.Renew(by, now)
+	}
+	for range 100 {
+		pass(24*time.Hour, old)
+		for range 50 { // its other processes
+			pass(time.Second, old)
+		}
+		require.True(t, c.Deployments[1].Runs())
+		pass(0, standby)
+	}
+	for range 5 {
+		pass(contract.RenewEvery, old)
+	}
+	require.False(t, c.Deployments[1].Runs())
+	require.False(t, pass(contract.RenewEvery, old), "a deployment that is alone writes nothing")
+	require.True(t, c.IsNews(standby))
+}
+
+func TestEncode_KeepsItsFormatAndItsNewestDeployments(t *testing.T) {
+	t.Parallel()
+	c := signed(first().Terms)
+	require.JSONEq(t, `{"deployments": [{"broker": "nats", "topic": "orders", "group": "billing", "keys": {"Paid": "\"id\""}, "started": 1, "types": {"Paid":
+		{"names": ["Paid"], "same": {"from": "Type.Same"}, "order": {"from": "\"account\""}, "version": {"from": "the time \"at\""}, "entity": "Paid"}}}]}`, string(c.Encode(1000)))
+	for i := range 100 {
+		c.Sign(contract.Terms{Group: fmt.Sprint(i)})
+	}
+	c.Sign(first().Terms)
+	var read contract.Contract
+	require.LessOrEqual(t, len(c.Encode(1000)), 1000)
+	require.NoError(t, json.Unmarshal(c.Encode(1000), &read))
+	require.True(t, read.IsLast(first().Terms))
+	require.Positive(t, read.Find(contract.Terms{Group: "99"}))
+}

@@ -1,0 +1,81 @@
+package contract
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+)
+
+// How a key is made, beside the paths of tagged fields. Reports hold these texts too.
+const (
+	OwnKey      = "Settings.Key"
+	FunctionKey = "Type.Key"
+	CQRSKey     = "cqrs"
+	AliasOnly   = "alias" // it is another name of a type
+	ByTenant    = " within a Tenant"
+	// OfCQRS and ByMarshaler stand for all types of a consumer of package cqrs, since a processor shows them only with their messages.
+	OfCQRS, ByMarshaler = "its messages", "each type"
+)
+
+// source says where its keys come from.
+func (t Terms) source() string {
+	keys := slices.Collect(maps.Values(t.Keys))
+	switch {
+	case len(keys) == 0, slices.Contains(keys, OwnKey), slices.Contains(keys, OwnKey+ByTenant):
+		return "a Key of its own"
+	case slices.Contains(keys, CQRSKey):
+		return "the types of a cqrs processor"
+	}
+	return "its types"
+}
+
+func (t Terms) hasKeysOf(other Terms) bool {
+	return t.Leased == other.Leased && maps.Equal(t.Keys, other.Keys)
+}
+
+func (t Terms) hasType(name string) bool { return t.Keys[name] != "" && t.Keys[name] != AliasOnly }
+
+// lacks returns the types of other that t does not have. An alias is not enough, since claims have the name.
+func (t Terms) lacks(other Terms) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(other.Keys)), func(name string) bool { return t.hasType(name) || !other.hasType(name) })
+}
+
+// findsClaims returns an error if a deployment would not find the claims of the earlier ones.
+func (c *Contract) findsClaims(now Terms) error {
+	last := c.Last().Terms
+	switch {
+	case now.Leased != last.Leased:
+		return errors.New("changes between Handle and HandleLeased, whose claims are separate")
+	case now.source() != last.source():
+		return fmt.Errorf("took its keys from %s, and now takes them from %s: Configure the Key and the Fingerprint that it had, or none if it had none",
+			last.source(), now.source())
+	}
+	for _, name := range slices.Sorted(maps.Keys(now.Keys)) {
+		if then := c.latest(func(t Terms) bool { return t.hasType(name) }); then != nil && then.Keys[name] != now.Keys[name] && last.Keys[name] != now.Keys[name] {
+			shown := name
+			if name != OfCQRS && name != ByMarshaler {
+				shown = strconv.Quote(name)
+			}
+			return fmt.Errorf("the key of %s was %s, and now is %s", shown, then.Keys[name], now.Keys[name])
+		}
+	}
+	before, handled := last.Handled(), now.Handled()
+	for _, alias := range slices.Sorted(maps.Keys(handled)) {
+		if was := before[alias]; last.Keys[alias] == AliasOnly && was != handled[alias] && now.source() == "its types" && now.hasType(was) && !last.Reported {
+			return fmt.Errorf("has taken %q for %q, and now takes it for %q, whose claims are separate", alias, was, handled[alias])
+		}
+	}
+	gone := slices.DeleteFunc(now.lacks(last), func(name string) bool { return slices.Contains(now.Ignore, name) })
+	switch added := last.lacks(now); {
+	case len(gone) == 0 || len(added) == 0:
+	case now.Keys[""] == CQRSKey && !slices.Contains(gone, ByMarshaler) && !slices.Contains(added, ByMarshaler):
+		return fmt.Errorf("has handled %q, and now handles %q instead. A type's name is part of its claims: let the marshaler's "+
+			"GenerateName return the former one", gone, added)
+	case now.source() == "its types":
+		return fmt.Errorf("has handled %q, and now handles %q instead. A type's name is part of its keys: if the type was renamed, "+
+			"Describe it with its former Name; if not, Configure the former in Ignore", gone, added)
+	}
+	return nil
+}
