@@ -60,6 +60,7 @@ type hookedConsumer struct {
 	*consumer.Consumer
 	settings Settings // as the program has left them
 	first    *kind    // the type that it was made for
+	signed   sync.Map // has each called for which the contract is signed
 }
 
 func (c *core) hook() *hooks {
@@ -106,14 +107,29 @@ func (h *hooks) handle(as called, msg *message.Message, value any, protect func(
 	if err == nil && k.version != nil && by.settings.Mode != dedup.Observe && !has[store.Versioned](h.of.db.store) {
 		err = within("Version", errNoVersions)
 	}
+	if err = within(about(name), err); err == nil {
+		err = by.sign(msg.Context(), h.of.running.Load(), as, k)
+	}
 	if err != nil {
 		pause(msg.Context(), consumer.DefaultNackDelay) // many subscribers redeliver at once
-		return within(about(name), err)
+		return err
 	}
 	defer msg.SetContext(msg.Context())
 	ctx := context.WithValue(msg.Context(), decodedKey{}, decoded{k, pointer})
 	msg.SetContext(scope{h.of, msg, by.settings.Outbox}.in(ctx))
 	return protect(by.Consumer)
+}
+
+// sign signs the consumer's contract for a type, before the first message of that type.
+func (c *hookedConsumer) sign(ctx context.Context, in *run, as called, k *kind) error {
+	if _, done := c.signed.Load(as); done {
+		return nil
+	}
+	_, _, err := in.sign(ctx, deployment{settings: &c.settings, terms: cqrsTerms(k, as, &c.settings)})
+	if err == nil {
+		c.signed.Store(as, true)
+	}
+	return err
 }
 
 func (h *hooks) consumerOf(ctx context.Context, as called, first *kind) (*hookedConsumer, error) {
@@ -141,11 +157,8 @@ func (h *hooks) consumerOf(ctx context.Context, as called, first *kind) (*hooked
 		return nil, err
 	}
 	made := &hookedConsumer{settings: *settings, first: first}
-	settings.Types = cqrsKeys(first, as, settings.Key != nil)
+	settings.Types = cqrsTerms(first, as, settings).Keys
 	keyByType(&settings.Config, has[store.Versioned](h.of.db.store))
-	if err := running.history.admits(settings, false); err != nil {
-		return nil, err
-	}
 	if err := running.keepLonger(ctx, &settings.Config, message.SubscribeTopicFromCtx(ctx)); err != nil {
 		return nil, err
 	}

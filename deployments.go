@@ -3,226 +3,234 @@ package oncebox
 import (
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
-	"sync"
 	"time"
 
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
 
-// A consumer outlives its deployments. Its reports say which types each deployment has handled, and how it has made
-// their keys. They show a new deployment whether it would find the claims of the last one, and an old deployment which
-// messages it must leave to the new one.
+// A consumer outlives its deployments. Each is compared with the consumer's contract, signs it before its first message,
+// and renews it while it runs. Package internal/contract has the rules.
 
-// How a key is made, beside the paths of tagged fields.
-//
-// Invariant: reports hold these texts, so they never change.
-const (
-	ownKey      = "Settings.Key"
-	functionKey = "Type.Key"
-	cqrsKey     = "cqrs"
-	aliasOnly   = "alias" // it is another name of a type
-	byTenant    = " within a Tenant"
-	// These stand for all types of a consumer of package cqrs, since a processor shows them only with their messages.
-	ofCQRS, byMarshaler = "its messages", "each type"
-)
-
-// keyOf says how a type's key is made. With a Key in the settings, a Tenant still has entities of its own.
-func keyOf(k *kind, own bool) string {
-	if own {
-		return ownKey + k.within()
-	}
-	return k.keyedBy
+// contracts are those of all consumers, as they were read at one time.
+type contracts struct {
+	byName    map[string]*contract.Contract
+	revisions map[string]int64
+	reports   map[string]store.Reported // the last of each consumer, if reports were read
+	// unkept is why the store keeps no contracts, or nil. They are then made of the last day's reports.
+	unkept error
 }
 
-func (k *kind) within() string {
-	if k.tenant == nil {
-		return ""
+func (all contracts) of(name string) *contract.Contract {
+	if all.byName[name] == nil {
+		all.byName[name] = new(contract.Contract)
 	}
-	return byTenant
+	return all.byName[name]
 }
 
-// cqrsKeys says how a consumer of package cqrs makes its keys, as far as its first type shows it. Its claims have the
-// marshaler's name of a type.
-func cqrsKeys(first *kind, as called, own bool) map[string]string {
-	keys := map[string]string{"": cqrsKey, ofCQRS: "that of its type" + first.within()}
-	if own {
-		keys = map[string]string{"": ownKey, ofCQRS: keyOf(first, own)}
-	}
-	switch {
-	case !as.group && !own:
-		keys[as.typ] = first.keyedBy
-	case as.typ == first.of.String():
-		keys[byMarshaler] = "made with the name of its package"
-	case as.typ == first.of.Name():
-		keys[byMarshaler] = "made without the name of its package, by the marshaler's GenerateName"
-	}
-	return keys
-}
+var errNoContracts = lack{"contracts (store.Contracts)", "a wrapper must pass that role on"}
 
-// deployment is what a consumer's claims depend on.
-type deployment struct {
-	leased bool
-	keys   map[string]string // by the name of each type
-}
-
-func deploymentOf(report store.Reported) deployment {
-	found := deployment{report.Settings.Path == "leased", make(map[string]string)}
-	for line := range strings.Lines(report.Settings.Types) {
-		name, key, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "\t")
-		found.keys[name] = key
-	}
-	return found
-}
-
-// source says where its keys come from.
-func (d deployment) source() string {
-	keys := slices.Collect(maps.Values(d.keys))
-	switch {
-	case len(keys) == 0, slices.Contains(keys, ownKey), slices.Contains(keys, ownKey+byTenant):
-		return "a Key of its own"
-	case slices.Contains(keys, cqrsKey):
-		return "the types of a cqrs processor"
-	}
-	return "its types"
-}
-
-// lacks returns the types of other that d does not have.
-func (d deployment) lacks(other deployment) (names []string) {
-	for _, name := range slices.Sorted(maps.Keys(other.keys)) {
-		if _, has := d.keys[name]; !has && other.keys[name] != aliasOnly {
-			names = append(names, name)
+// readContracts reads all contracts. withReports adds the deployments that have signed none.
+func readContracts(ctx context.Context, st roles, withReports bool) (all contracts, err error) {
+	all = contracts{make(map[string]*contract.Contract), make(map[string]int64), make(map[string]store.Reported), errNoContracts}
+	var stored []store.Contract
+	if keeper, can := st.(store.Contracts); can {
+		if stored, all.unkept = keeper.Contracts(ctx); all.unkept != nil && !isUnprepared(all.unkept) {
+			return all, all.unkept
 		}
 	}
-	return names
-}
-
-// follows returns an error if d would not find the claims of last.
-func (d deployment) follows(last deployment, ignored []string) error {
-	switch {
-	case d.leased != last.leased:
-		return errors.New("changes between Handle and HandleLeased, whose claims are separate")
-	case d.source() != last.source():
-		return fmt.Errorf("took its keys from %s, and now takes them from %s: Configure the Key and the Fingerprint that it had, or none if it had none",
-			last.source(), d.source())
-	}
-	for _, name := range slices.Sorted(maps.Keys(d.keys)) {
-		if before, now := last.keys[name], d.keys[name]; before != "" && before != now && before != aliasOnly {
-			if name != ofCQRS && name != byMarshaler {
-				name = strconv.Quote(name)
-			}
-			return fmt.Errorf("the key of %s was %s, and now is %s", name, before, now)
+	for _, one := range stored {
+		if err := json.Unmarshal(one.Terms, all.of(one.Consumer)); err != nil {
+			return all, fmt.Errorf("%s: its stored contract is damaged: %w", about(one.Consumer), err)
 		}
+		all.revisions[one.Consumer] = one.Revision
 	}
-	gone := slices.DeleteFunc(d.lacks(last), func(name string) bool { return slices.Contains(ignored, name) })
-	switch added := last.lacks(d); {
-	case len(gone) == 0 || len(added) == 0:
-	case d.keys[""] == cqrsKey && !slices.Contains(gone, byMarshaler) && !slices.Contains(added, byMarshaler):
-		return fmt.Errorf("has handled %q, and now handles %q instead. A type's name is part of its claims: let the marshaler's "+
-			"GenerateName return the former one", gone, added)
-	case d.source() == "its types":
-		return fmt.Errorf("has handled %q, and now handles %q instead. A type's name is part of its keys: if the type was renamed, "+
-			"Describe it with its former Name; if not, Configure the former in Ignore", gone, added)
+	if withReports || all.unkept != nil {
+		err = all.adoptReports(ctx, st)
 	}
-	return nil
+	return all, err
 }
 
-// history holds the latest report of each deployment of all consumers, newest first.
-type history []store.Reported
-
-func readHistory(ctx context.Context, st roles) (history, error) {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	return triage.ReportsOf(ctx, st, "", store.ReportsDistinct)
+func isUnprepared(err error) bool {
+	return errors.Is(err, store.ErrNoTables) || errors.Is(err, store.ErrNoRights)
 }
 
-func (h history) of(name string) history {
-	return slices.DeleteFunc(slices.Clone(h), func(one store.Reported) bool { return one.Consumer.Name != name || one.Consumer.Shadow })
-}
-
-// admits refuses a consumer that would not find its claims, and so repeat its effects. A deployment that has run before
-// is a rollback, and may start.
-func (h history) admits(settings *Settings, leased bool) error {
-	now, before := deployment{leased, settings.Types}, h.of(settings.Name)
-	if len(before) == 0 || settings.KeysMayChange || slices.ContainsFunc(before, func(one store.Reported) bool {
-		then := deploymentOf(one)
-		return then.leased == leased && maps.Equal(then.keys, now.keys)
-	}) {
-		return nil
-	}
-	if err := now.follows(deploymentOf(before[0]), settings.Ignore); err != nil {
-		return fmt.Errorf("%w. Earlier messages would be handled again if they return; to accept that, Configure KeysMayChange", err)
-	}
-	return nil
-}
-
-// noticeWithin is how long a process may take to notice that another one handles a further type.
-const noticeWithin = 2 * time.Second
-
-// announce reports the types that the consumers have gained, and gives running processes the time to notice. A
-// consumer's own reports begin only with its first message, which an older process may get instead.
-func (r *run) announce(ctx context.Context) error {
-	announced := false
-	for _, one := range r.wired {
-		before := r.history.of(one.name)
-		var lines []string
-		gains := false
-		for _, name := range slices.Sorted(maps.Keys(one.settings.Types)) {
-			lines = append(lines, name+"\t"+one.settings.Types[name])
-			gains = gains || !slices.ContainsFunc(before, func(then store.Reported) bool { return deploymentOf(then).keys[name] != "" })
-		}
-		if !gains || len(before) == 0 || before[0].Settings.Types == "" { // only a service ignores types
+func (all contracts) adoptReports(ctx context.Context, st roles) error {
+	reports, err := triage.ReportsOf(ctx, st, "", store.ReportsDistinct)
+	for _, one := range slices.Backward(reports) {
+		if one.Consumer.Shadow {
 			continue
 		}
-		report := store.Report{Consumer: before[0].Consumer, Clock: time.Now(), Settings: before[0].Settings}
-		report.Settings.Types, report.Settings.Braking, announced = strings.Join(lines, "\n"), false, true
-		_, _ = rand.Read(report.Process[:]) // never fails
-		if err := r.db.store.ReportConsumer(ctx, report); err != nil {
-			return within("database", err)
+		terms := contract.Terms{Leased: one.Settings.Path == "leased", Keys: make(map[string]string)}
+		for line := range strings.Lines(one.Settings.Types) {
+			name, key, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "\t")
+			terms.Keys[name] = key
 		}
+		if !strings.Contains(one.Settings.Topics, "\n") {
+			terms.Topic = one.Settings.Topics
+		}
+		all.of(one.Consumer.Name).Adopt(terms)
+		all.reports[one.Consumer.Name] = one
 	}
-	if announced {
+	return err
+}
+
+// save stores the contract of a consumer, if the store keeps any. Errors include [store.ErrConflict].
+func (all contracts) save(ctx context.Context, st roles, name string) error {
+	keeper, can := st.(store.Contracts)
+	if !can || all.unkept != nil {
+		return nil
+	}
+	return keeper.SaveContract(ctx, store.Contract{Consumer: name, Revision: all.revisions[name] + 1, Terms: all.of(name).Encode(store.MaxContractBytes)})
+}
+
+// deployment is a consumer as this process runs it.
+type deployment struct {
+	settings *Settings
+	terms    contract.Terms
+	leaves   payload.Leaves
+}
+
+// compare holds a deployment against the contracts.
+func (r *run) compare(ctx context.Context, all contracts, d deployment) (verdict contract.Verdict) {
+	name := d.settings.Name
+	own, start := all.of(name), contract.Start{Terms: d.terms, Accepts: d.settings.KeysMayChange, Leaves: d.leaves}
+	_, start.HasRun = all.reports[name]
+	if own.Last() == nil {
+		for _, former := range slices.Sorted(maps.Keys(all.byName)) {
+			if _, hasRun := all.reports[former]; r.subscriberOf(former) == nil && all.of(former).Last() != nil {
+				verdict.CompareName(name, start, former, all.of(former).Last().Terms, hasRun)
+			}
+		}
+		return verdict
+	}
+	if reader, can := r.db.store.(store.DeferralReader); can && !own.IsLast(d.terms) {
+		deferrals, err := reader.Deferrals(ctx)
+		if err != nil && !isUnprepared(err) {
+			return contract.Verdict{Refusals: []error{within("database", err)}}
+		}
+		start.Waiting = slices.ContainsFunc(deferrals, func(of store.Deferrals) bool { return of.Consumer == name && of.Messages > 0 })
+	}
+	return own.Compare(start)
+}
+
+// keepsContracts refuses consumers that would lose, double or strand what their earlier deployments have left.
+func (r *run) keepsContracts(ctx context.Context) (err error) {
+	if len(r.wired) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	all, err := readContracts(ctx, r.db.store, true)
+	if err != nil {
+		return within("database", err)
+	}
+	if all.unkept != nil {
+		r.config.Logger.WarnContext(ctx, "no contracts are stored, so only keys are compared with earlier deployments, and only with the last day's", "error", all.unkept)
+	}
+	wrong := make([]error, len(r.wired))
+	for i, one := range r.wired {
+		wrong[i] = within(about(one.name), r.compare(ctx, all, one.deployment).Refusals...)
+	}
+	return errors.Join(wrong...)
+}
+
+// sign stores the terms of deployments, and returns the contracts with them. It compares each again, since another process may
+// have signed meanwhile. news means that running processes must learn of it.
+func (r *run) sign(ctx context.Context, unsigned ...deployment) (all contracts, news bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	all, err = readContracts(ctx, r.db.store, true)
+	for err == nil && len(unsigned) > 0 {
+		d := unsigned[0]
+		name, verdict := d.settings.Name, r.compare(ctx, all, d)
+		if len(verdict.Refusals) > 0 {
+			return all, false, within(about(name), verdict.Refusals...)
+		}
+		if d.settings.Mode != dedup.Observe { // its claims are separate
+			if all.of(name).IsNews(d.terms) && d.terms.Topic != "" {
+				news, err = true, r.announce(ctx, all, d)
+			}
+			if err == nil && all.of(name).Sign(d.terms) {
+				err = all.save(ctx, r.db.store, name)
+			}
+		}
+		if errors.Is(err, store.ErrConflict) {
+			all, err = readContracts(ctx, r.db.store, true)
+			continue
+		}
+		for _, change := range verdict.Warnings {
+			d.settings.Logger.WarnContext(ctx, "consumer differs from an earlier deployment", "consumer", name, "change", change)
+		}
+		unsigned = unsigned[1:]
+	}
+	return all, news, within("database", err)
+}
+
+// signAll signs for the service's own consumers, and gives running processes the time to notice.
+func (r *run) signAll(ctx context.Context) error {
+	if len(r.wired) == 0 {
+		return nil
+	}
+	unsigned := make([]deployment, len(r.wired))
+	for i, one := range r.wired {
+		unsigned[i] = one.deployment
+	}
+	all, news, err := r.sign(ctx, unsigned...)
+	if err != nil {
+		return err
+	}
+	if r.peers.show(all); news {
 		pause(ctx, noticeWithin)
 	}
 	return nil
 }
 
-// peers knows the types that other deployments handle.
-type peers struct {
-	store roles // on connections of its own, since a message that is looked at in advance holds one
-
-	mu     sync.Mutex // guards the rest, and is held while they are read
-	readAt time.Time
-	types  map[string][]string // by consumer
+// announce puts a deployment's types into a report, for processes that read no contract.
+func (r *run) announce(ctx context.Context, all contracts, d deployment) error {
+	last := all.reports[d.settings.Name]
+	if last.Settings.Types == "" || !slices.ContainsFunc(all.of(d.settings.Name).Deployments, func(one contract.Deployment) bool { return one.Reported }) {
+		return nil
+	}
+	var lines []string
+	for _, name := range slices.Sorted(maps.Keys(d.terms.Keys)) {
+		lines = append(lines, name+"\t"+d.terms.Keys[name])
+	}
+	report := store.Report{Consumer: last.Consumer, Clock: time.Now(), Settings: last.Settings}
+	report.Settings.Types, report.Settings.Braking = strings.Join(lines, "\n"), false
+	_, _ = rand.Read(report.Process[:]) // never fails
+	return r.db.store.ReportConsumer(ctx, report)
 }
 
-// mayHandle reports whether another deployment of a consumer has a handler for a type, or whether that is unknown.
-func (p *peers) mayHandle(ctx context.Context, of *Settings, name string) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if now := time.Now(); now.Sub(p.readAt) >= noticeWithin {
-		ctx, cancel := context.WithTimeout(ctx, noticeWithin)
-		defer cancel()
-		all, err := readHistory(ctx, p.store)
-		if err != nil {
-			return true
+// renewContracts says that this deployment still runs, with or without messages, until ctx ends.
+func (r *run) renewContracts(ctx context.Context) {
+	for pause(ctx, contract.RenewEvery); ctx.Err() == nil; pause(ctx, contract.RenewEvery) {
+		bounded, cancel := context.WithTimeout(ctx, startTimeout)
+		for again := true; again; { // the consumers report an outage
+			again = errors.Is(r.renew(bounded), store.ErrConflict)
 		}
-		p.readAt, p.types = now, make(map[string][]string)
-		for _, one := range all {
-			for name := range deploymentOf(one).keys {
-				if !slices.Contains(p.types[one.Consumer.Name], name) {
-					p.types[one.Consumer.Name] = append(p.types[one.Consumer.Name], name)
-				}
-			}
+		r.peers.refresh(bounded)
+		cancel()
+	}
+}
+
+func (r *run) renew(ctx context.Context) error {
+	all, err := readContracts(ctx, r.peers.store, false)
+	for _, one := range r.wired {
+		if err == nil && one.settings.Mode != dedup.Observe && all.of(one.name).Renew(one.terms, time.Now()) {
+			err = all.save(ctx, r.peers.store, one.name)
 		}
 	}
-	return slices.ContainsFunc(p.types[of.Name], func(theirs string) bool { return of.Types[theirs] == "" && resembles(name, theirs) })
+	return err
 }
 
 // pause waits for a time, or until ctx ends.

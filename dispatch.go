@@ -2,33 +2,36 @@ package oncebox
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/store"
 )
 
 // dispatcher leads the messages of one consumer to the handlers of their types. It keeps nothing of a message: each
 // step decodes it again, so that no run sees what an earlier one has changed.
 type dispatcher struct {
-	settings Settings // as the program has left them, with Types
+	settings Settings // as the program has left them
 	scope    scope
 	routes   []*route
 	byName   map[string]*route
-	others   map[string]bool // the names that the service's other consumers handle
+	beside   map[string]string // the types of the service's other consumers of its topic, by each of their names
+	others   atomic.Pointer[others]
 
 	mu     sync.Mutex
-	logged map[string]bool // types without a handler
+	logged map[string]bool // what is logged only once
 }
 
 // route is a handler with what is known of its type.
@@ -57,8 +60,9 @@ func (s *Service[Tx]) Wiring(name string) (config consumer.LeasedConfig, handler
 // wired is a consumer that is ready to be built.
 type wired struct {
 	*subscriber
-	settings *Settings
-	handle   message.HandlerFunc // without its Middleware
+	deployment
+	dispatcher *dispatcher         // nil for a handler of undecoded messages
+	handle     message.HandlerFunc // without its Middleware
 	// hasDeferred is known only if a consumer of the service does not defer.
 	hasDeferred bool
 	mayDefer    bool // its store can
@@ -70,11 +74,12 @@ func (c *core) wireOne(sub *subscriber) (*wired, error) {
 	if settings.Key == nil {
 		settings.Key = sub.key
 	}
-	d := &dispatcher{settings: *settings, scope: scope{of: c, outbox: settings.Outbox}}
+	d := &dispatcher{settings: *settings, scope: scope{of: c, outbox: settings.Outbox}, logged: make(map[string]bool)}
+	w := &wired{subscriber: sub, deployment: deployment{settings: settings, leaves: payload.NewLeaves()}}
 	handle, orderingKey := d.handle, d.orderingKey
 	if first := sub.handlers[0]; first.isRaw() {
 		handle = func(msg *message.Message) error { return d.run(msg, first, reflect.ValueOf(msg)) }
-		orderingKey = sentKey
+		orderingKey = d.sentKey
 		if settings.Key == nil {
 			wrong = errors.Join(wrong, errors.New("its handler takes a *message.Message, which has no tags: Configure its Key"))
 			settings.Key = consumer.NoMessages()
@@ -82,12 +87,18 @@ func (c *core) wireOne(sub *subscriber) (*wired, error) {
 	} else {
 		wrong = errors.Join(wrong, d.route(&c.kinds, sub.handlers))
 		d.install(&settings.Config)
-		d.settings.Types, d.others = settings.Types, c.handledBeside(sub)
+		w.dispatcher, d.beside = d, c.handledBeside(sub)
+		d.others.Store(d.inService())
 	}
+	for _, r := range d.routes {
+		maps.Copy(w.leaves, r.leaves)
+	}
+	w.terms = c.termsOf(sub, &d.settings, d.routes)
+	settings.Types = w.terms.Keys
 	if settings.Defer.OrderingKey == nil {
 		settings.Defer.OrderingKey = orderingKey
 	}
-	w := &wired{subscriber: sub, settings: settings, handle: func(msg *message.Message) ([]*message.Message, error) { return nil, handle(msg) }}
+	w.handle = func(msg *message.Message) ([]*message.Message, error) { return nil, handle(msg) }
 	settings.OuterCodePassesThrough = true // the router is the service's own, and has nothing before the consumer
 	outlast(&settings.Config)
 	w.mayDefer = has[store.Deferring](c.db.store)
@@ -101,17 +112,21 @@ func (c *core) wireOne(sub *subscriber) (*wired, error) {
 	return w, within(about(sub.name), wrong, reasons(err))
 }
 
-// handledBeside returns the names of the types that the other consumers of the service handle.
-func (c *core) handledBeside(sub *subscriber) map[string]bool {
-	names := make(map[string]bool)
+// handledBeside returns the types that the service's other consumers of a topic handle, by each of their names.
+func (c *core) handledBeside(sub *subscriber) map[string]string {
+	types := make(map[string]string)
 	for _, other := range c.consumers {
+		if other == sub || other.topic != sub.topic || other.handlers[0].isRaw() {
+			continue
+		}
 		for _, one := range other.handlers {
-			for _, name := range c.kinds.of(one.of).names() {
-				names[name] = names[name] || other != sub
+			k := c.kinds.of(one.of)
+			for _, name := range k.names() {
+				types[name] = k.name
 			}
 		}
 	}
-	return names
+	return types
 }
 
 // protector is a consumer of either kind.
@@ -149,7 +164,7 @@ func (w *wired) protector(st roles) (protector, error) {
 
 func (d *dispatcher) route(known *kinds, handlers []handler) error {
 	var wrong []error
-	d.byName, d.logged = make(map[string]*route), make(map[string]bool)
+	d.byName = make(map[string]*route)
 	for _, one := range handlers {
 		r := &route{one, known.of(one.of)}
 		d.routes, wrong = append(d.routes, r), append(wrong, r.fitForHandler(&d.settings))
@@ -164,12 +179,13 @@ func (d *dispatcher) route(known *kinds, handlers []handler) error {
 	}
 	claimed := make(map[string][]*route)
 	for _, r := range d.routes {
+		wrong = append(wrong, d.sharesVersions(r))
 		for _, alias := range slices.Compact(slices.Sorted(slices.Values(r.names()))) {
 			claimed[alias] = append(claimed[alias], r)
 		}
 	}
 	for alias, by := range claimed {
-		if d.byName[alias] == nil && len(by) == 1 && !slices.Contains(d.settings.Ignore, alias) { // an ambiguous one is dead-lettered
+		if d.byName[alias] == nil && len(by) == 1 && !slices.Contains(d.settings.Ignore, alias) { // an ambiguous one has no handler
 			d.byName[alias] = by[0]
 		}
 	}
@@ -178,93 +194,35 @@ func (d *dispatcher) route(known *kinds, handlers []handler) error {
 
 // install makes the consumer ask the dispatcher.
 func (d *dispatcher) install(config *consumer.Config) {
-	config.Wants, config.Types = d.wants, make(map[string]string)
-	for _, r := range d.routes {
-		for _, alias := range r.aliases {
-			config.Types[alias] = aliasOnly
-		}
-		config.Types[r.name] = keyOf(r.kind, config.Key != nil)
-	}
 	if config.Version == nil && slices.ContainsFunc(d.routes, func(r *route) bool { return r.version != nil }) {
 		config.Version = d.version
 	}
-	if config.Key != nil { // it stays unwrapped, since consumer.New checks it
-		config.Fingerprint = d.fingerprint // where what can't be decoded fails, before its key is claimed
-		return
-	}
-	config.Key = typedKey{d.key}
-	if config.Fingerprint != nil || slices.ContainsFunc(d.routes, func(r *route) bool { return len(r.same) > 0 }) {
+	if config.Key != nil || config.Fingerprint != nil || slices.ContainsFunc(d.routes, func(r *route) bool { return len(r.same) > 0 }) {
 		config.Fingerprint = d.fingerprint
 	}
-}
-
-// decode returns no route for a message that is left to another deployment.
-func (d *dispatcher) decode(msg *message.Message) (*route, reflect.Value, error) {
-	r, err := d.choose(msg, d.typeOf(msg))
-	if r == nil {
-		return nil, reflect.Value{}, err
-	}
-	value, err := r.decode(msg.Payload)
-	return r, value, err
-}
-
-// standIn is the key of a message that is left to another deployment. Its failures are counted under it, and its own key
-// stays free.
-func standIn(msg *message.Message) dedup.Key {
-	return dedup.Key{Scope: "oncebox: no handler", ID: fmt.Sprintf("%x", sha256.Sum256([]byte(dedup.JoinParts(msg.UUID, string(msg.Payload)))))}
-}
-
-// typedKey tells a consumer that a deferred message may have had another key, such as standIn.
-type typedKey struct{ consumer.KeyFunc }
-
-func (typedKey) ReadsOnlyMessages() {}
-
-// key makes the type a part of the intent.
-//
-// Invariant: claims are derived from it, so it never changes.
-func (d *dispatcher) key(msg *message.Message) (dedup.Key, error) {
-	r, value, err := d.decode(msg)
-	if err != nil {
-		return dedup.Key{}, err
-	}
-	if r == nil {
-		return standIn(msg), nil
-	}
-	id, err := r.key(value)
-	if r.tenant != nil {
-		return dedup.Key{Scope: r.tenant(value), ID: dedup.JoinParts(r.name, id)}, err
-	}
-	return dedup.Key{Scope: r.name, ID: id}, err
-}
-
-func (d *dispatcher) fingerprint(msg *message.Message) (dedup.Fingerprint, error) {
-	r, value, err := d.decode(msg)
-	switch {
-	case err != nil:
-		return dedup.Fingerprint{}, err
-	case r == nil && d.settings.Key != nil: // its failures would use up the key
-		return dedup.Fingerprint{}, d.leftToOthers(msg)
-	case r == nil:
-		return dedup.Fingerprint{}, nil
-	case d.settings.Fingerprint != nil:
-		return d.settings.Fingerprint(msg)
-	}
-	return r.fingerprint(d.settings.Name, value)
+	config.Wants, config.Key = d.wants, typedKey{d}
 }
 
 func (d *dispatcher) handle(msg *message.Message) error {
-	r, value, err := d.decode(msg)
+	r, names, err := d.choose(msg)
+	if r == nil && err == nil {
+		return dedup.NoEffect(fmt.Errorf("type %s has no handler here, but may have one in another deployment: finish the rollout, or Configure the type in Ignore", allShown(names)))
+	}
+	var value reflect.Value
+	var absent []*payload.Field
+	if err == nil {
+		value, absent, err = r.decode(msg.Payload)
+	}
 	if err != nil { // middleware has changed it
 		return dedup.Permanent(dedup.NoEffect(err))
 	}
-	if r == nil {
-		return dedup.NoEffect(d.leftToOthers(msg))
+	for _, field := range absent {
+		if field.Miss() {
+			d.settings.Logger.WarnContext(msg.Context(), "a tagged field has been in no message so far, and its handler gets zero", "consumer", d.settings.Name,
+				"type", r.name, "field", field.Path, "next", "compare its JSON name with what is sent; if it may be left out, make it a pointer")
+		}
 	}
 	return d.run(msg, r.handler, value)
-}
-
-func (d *dispatcher) leftToOthers(msg *message.Message) error {
-	return fmt.Errorf("type %s has no handler here, but may have one in another deployment: finish the rollout, or Configure the type in Ignore", shown(d.typeOf(msg)))
 }
 
 func (d *dispatcher) run(msg *message.Message, h handler, value reflect.Value) error {

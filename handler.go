@@ -21,8 +21,9 @@ import (
 //
 // name is the consumer's name. It is stored with every claim, and is the consumer's default group at the broker, so it
 // must be stable. A consumer reads one topic. It may have a handler for each of several types, and gets their messages
-// as the broker orders them; the same key in two types is two intents, because the type's name is its scope. Messages of other types are acked without a claim. One that
-// names no type goes to the only handler, or is dead-lettered if there are several.
+// as the broker orders them; the same key in two types is two intents, because the type's name is its scope. For
+// messages of other types, see [Settings].Ignore. One that names no type goes to the only handler, or is dead-lettered if
+// its topic is known to have several types.
 //
 // T is a struct or a pointer to one, with a key and a fingerprint from its tags or from [Describe]. A message that can't
 // be decoded, or has no key, is dead-lettered. An error or a panic is retried, and dead-letters the message after
@@ -147,14 +148,15 @@ type Settings struct {
 	// order, and waits for them. What an earlier deployment has deferred is still retried, with the later messages of its keys.
 	NoDefer bool
 	// TypeOf returns the name of a message's type, or "" if it has none. It must depend on nothing but the message.
-	// Defaults to the metadata of Watermill's package cqrs ("name"), of CloudEvents, of webhooks or of AMQP.
+	// Defaults to the metadata "name", and to the headers and envelopes of common frameworks; see docs/service.md.
 	TypeOf func(*message.Message) string
-	// Ignore lists types that are acked without a word. Any other type without a handler is acked and logged once, with
-	// two exceptions. If its name resembles a handler's, it is dead-lettered. If another deployment of the consumer
-	// handles it, it is retried, and then dead-lettered.
+	// Ignore lists types that are acked without a word; "*" stands for all that have no handler. So are the types that
+	// another consumer of the topic handles. Any other is kept: its first message becomes a dead letter, and the redrive of
+	// that runs the rest too. A type that a newer deployment of the consumer handles is left to that one.
 	Ignore []string
-	// KeysMayChange starts the consumer although it would not find the claims of its last deployment, because its keys
-	// are made differently. Earlier messages are then handled again if they return. One deployment needs it.
+	// KeysMayChange starts the consumer although Run would refuse it for a change since its last deployment: other keys,
+	// with which earlier messages are handled again if they return, or another name, topic, fingerprint, order or entity.
+	// The change is logged instead. One deployment needs it.
 	KeysMayChange bool
 	// Middleware runs around each handler, outermost first, inside its claim. If it retries or hides an error, the message
 	// fails with consumer.ErrRanTwice or consumer.ErrSwallowed.

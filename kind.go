@@ -1,13 +1,12 @@
 package oncebox
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
-	"strconv"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -16,7 +15,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/internal/tags"
 )
 
@@ -49,8 +50,8 @@ type Type[T any] struct {
 	// shared by the types of one consumer, so say of what an ID is, as in "invoice/17".
 	Version func(T) (entity string, version int64)
 	// Decode and Encode convert between a payload and a value. They default to protobuf for a proto.Message, which is
-	// also read from JSON, and else to encoding/json. An error of Decode dead-letters the message; its text is stored
-	// and logged, so it should not quote the payload.
+	// also read from JSON, and else to encoding/json. Decode gets the payload as it was sent, in any envelope.
+	// Its error dead-letters the message; its text is stored and logged, so it should not quote the payload.
 	Decode func(payload []byte) (T, error)
 	Encode func(T) ([]byte, error)
 }
@@ -72,7 +73,7 @@ func (t Type[T]) apply(k *kind) {
 	k.aliases = t.Aliases
 	k.name = cmp.Or(t.Name, k.name)
 	if t.Key != nil {
-		k.keyedBy, k.unclearKey = functionKey, nil
+		k.keyedBy, k.unclearKey, k.keyIsEntity = contract.FunctionKey, nil, false
 		k.key = func(v reflect.Value) (string, error) {
 			if id := t.Key(as[T](v)); id != "" {
 				return id, nil
@@ -81,30 +82,33 @@ func (t Type[T]) apply(k *kind) {
 		}
 	}
 	if t.Tenant != nil {
-		k.keyedBy += byTenant
+		k.keyedBy += contract.ByTenant
 		k.tenant = func(v reflect.Value) string { return t.Tenant(as[T](v)) }
 	}
 	if t.Same != nil {
+		k.terms.Same = functionSame
 		k.same, k.unclearSame = []compared{{"same", func(v reflect.Value) (any, error) { return tags.Comparable(t.Same(as[T](v))) }}}, nil
 	}
 	if t.NoFingerprint {
-		k.same, k.noFingerprint, k.unclearSame = nil, true, nil
+		k.same, k.noFingerprint, k.unclearSame, k.terms.Same = nil, true, nil, contract.Source{}
 	}
 	if t.Same != nil && t.NoFingerprint {
 		k.wrong = errors.Join(k.wrong, errors.New("it has both Same and NoFingerprint"))
 	}
 	if t.Order != nil {
+		k.terms.Order = functionOrder
 		k.order = func(v reflect.Value) (string, error) { return t.Order(as[T](v)), nil }
 	}
 	if t.Version != nil {
+		k.terms.Version, k.terms.Entity, k.keyIsEntity = functionVersion, "", false
 		k.version = func(v reflect.Value) (said versioned, _ error) {
 			said.entity, said.version = t.Version(as[T](v))
 			return said, nil
 		}
 	}
 	if t.Decode != nil {
-		k.decode = func(payload []byte) (reflect.Value, error) {
-			value, err := t.Decode(payload)
+		k.ownDecode = func(sent []byte) (reflect.Value, error) {
+			value, err := t.Decode(sent)
 			if err != nil {
 				return reflect.Value{}, err
 			}
@@ -126,9 +130,14 @@ type kind struct {
 	tenant        func(reflect.Value) string             // likewise
 	same          []compared
 	noFingerprint bool
-	decode        func([]byte) (reflect.Value, error)
+	plan          *payload.Plan
+	generated     bool                                // it is a proto.Message
+	ownDecode     func([]byte) (reflect.Value, error) // nil unless the program has one
 	encode        func(reflect.Value) ([]byte, error)
 	keyedBy       string // says how its key is made
+	keyIsEntity   bool   // all versions of an entity have one key
+	terms         contract.Type
+	leaves        payload.Leaves // of the shapes in terms
 	// wrong keeps the type from being published too, and the others only from being handled.
 	wrong, unclearKey, unclearSame error
 }
@@ -198,9 +207,8 @@ func newKind(t reflect.Type) *kind {
 	if t.PkgPath() != "" { // "string" is no type of message
 		k.name = t.Name()
 	}
-	for _, field := range tagged.Key {
-		k.keyedBy = strings.TrimPrefix(k.keyedBy+","+strconv.Quote(field.Path), ",")
-	}
+	k.plan, k.keyIsEntity = payload.PlanOf(t, tags.Paths(slices.Concat(tagged.Key, tagged.Same, tagged.Order, tagged.Version))), tagged.KeyIsEntity()
+	k.noteTerms(tagged)
 	if len(tagged.Key) > 0 {
 		k.key = func(v reflect.Value) (string, error) { return tags.Join(tagged.Key, v, false) }
 	}
@@ -224,10 +232,10 @@ func newKind(t reflect.Type) *kind {
 			return part, nil
 		}})
 	}
-	k.decode, k.encode = k.decodeJSON, func(v reflect.Value) ([]byte, error) { return json.Marshal(v.Interface()) }
+	k.encode = func(v reflect.Value) ([]byte, error) { return json.Marshal(v.Interface()) }
 	if generated, is := reflect.New(t).Interface().(proto.Message); is {
 		k.name = string(proto.MessageName(generated))
-		k.decode, k.encode = k.decodeProtobuf, func(v reflect.Value) ([]byte, error) { return proto.Marshal(as[proto.Message](v)) }
+		k.generated, k.encode = true, func(v reflect.Value) ([]byte, error) { return proto.Marshal(as[proto.Message](v)) }
 	}
 	return k
 }
@@ -251,44 +259,18 @@ func (k *kind) fitForHandler(settings *Settings) error {
 		wrong = append(wrong, errors.New(`it has no fingerprint, so a different message with a known key would be dropped: tag the fields that must be `+
 			`equal under one key with once:"same", or accept that with once:"key,nofingerprint"; Describe has Same and NoFingerprint`))
 	}
+	if k.keyIsEntity && k.terms.Entity == "" && settings.Key == nil && settings.Version == nil {
+		wrong = append(wrong, errKeyIsEntity)
+	}
 	if _, err := (dedup.Key{Scope: k.name, ID: "any"}).Canonical(); err != nil || !headers.IsPlain(strings.Join(k.names(), "")) {
 		wrong = append(wrong, fmt.Errorf("it has no name of 1 to %d bytes of text: Describe the type with a Name", dedup.MaxScopeBytes))
 	}
 	return within(fmt.Sprintf("type %v", k.of), wrong...)
 }
 
-var byteOrderMark = []byte("\ufeff")
-
-// decodeJSON has errors of its own, because those of the decoder may quote the payload.
-func (k *kind) decodeJSON(payload []byte) (reflect.Value, error) {
-	value := reflect.New(k.of)
-	err := json.Unmarshal(bytes.TrimPrefix(payload, byteOrderMark), value.Interface())
-	if err == nil {
-		return value, nil
-	}
-	if misfit, is := errors.AsType[*json.UnmarshalTypeError](err); is {
-		written, _, _ := strings.Cut(misfit.Value, " ")
-		return value, fmt.Errorf("payload does not fit %v: JSON field %q has a value of kind %s that is no %v", k.of, misfit.Field, written, misfit.Type)
-	}
-	if broken, is := errors.AsType[*json.SyntaxError](err); is {
-		return value, fmt.Errorf("payload of %d bytes is not JSON in UTF-8: malformed at byte %d", len(payload), broken.Offset)
-	}
-	return value, fmt.Errorf("payload does not fit %v: a field that decodes itself has refused its value (%T)", k.of, err)
-}
-
-// decodeProtobuf also reads JSON. In the binary form "{" would begin a group, which proto3 does not have; see
-// https://protobuf.dev/programming-guides/encoding/#groups
-func (k *kind) decodeProtobuf(payload []byte) (reflect.Value, error) {
-	value := reflect.New(k.of)
-	unmarshal := proto.Unmarshal
-	if bytes.HasPrefix(payload, []byte("{")) && json.Valid(payload) {
-		unmarshal = protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal
-	}
-	if unmarshal(payload, as[proto.Message](value)) != nil { // the error may quote the payload
-		return value, fmt.Errorf("payload of %d bytes is not a %v in protobuf; for a schema registry's prefix, Describe the type with a Decode", len(payload), k.of)
-	}
-	return value, nil
-}
+// errKeyIsEntity is about a type whose versions no other type shares. One that opens an entity may have that as its key.
+var errKeyIsEntity = errors.New(`its key is its entity, so every version after the first would count as a duplicate: tag the version once:"key,version", ` +
+	`or the ID of the event once:"key"`)
 
 // fingerprint digests what must be equal under one key. For plain fields it equals consumer.JSONFingerprint with the
 // consumer's name as Action.

@@ -7,8 +7,10 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
+	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -20,28 +22,72 @@ func sendable(key string) string {
 	return key
 }
 
-// sentKey returns the ordering key that a message was sent with, or "".
-func sentKey(msg *message.Message) string { return sendable(headers.OrderingKey(msg.Metadata)) }
+// sentKey returns the ordering key that a message was sent with, or "". It is for messages whose type has none.
+func (d *dispatcher) sentKey(msg *message.Message) string {
+	sent := headers.OrderingKey(msg.Metadata)
+	if sent == "" && d.settings.Defer.OnDead == consumer.HoldKey && d.isFirst("no ordering key") {
+		d.settings.Logger.WarnContext(msg.Context(), "a message has no ordering key, so HoldKey holds only those with its idempotency key",
+			"consumer", d.settings.Name, "next", `tag the field that names its entity with once:"order"`)
+	}
+	return sendable(sent)
+}
 
 // orderingKey returns what a message's type says about its order, or else the key that it was sent with, or else the key of
 // its intent. For what [Publish] has sent, these agree.
 func (d *dispatcher) orderingKey(msg *message.Message) string {
-	sent, r := sentKey(msg), d.routeOf(msg)
-	if r == nil {
+	r, names, _ := d.choose(msg) // its key has the error
+	switch {
+	case r == nil:
+		return d.otherOrderingKey(msg, names)
+	case r.order != nil:
+		return r.orderBy(r.order, msg)
+	}
+	if sent := d.sentKey(msg); sent != "" || r.key == nil {
 		return sent
 	}
-	from := r.order
-	if from == nil && sent == "" {
-		from = r.key
-	}
-	if from == nil {
-		return sent
-	}
-	key, err := through(r, msg, r.inTenant(from))
+	return r.orderBy(r.key, msg)
+}
+
+// orderBy returns the ordering key that a function of its type gives a message.
+func (k *kind) orderBy(from func(reflect.Value) (string, error), msg *message.Message) string {
+	key, err := through(k, msg.Payload, k.inTenant(from))
 	if err != nil { // it becomes a dead letter, or has only its sender's order
-		return sent
+		key = headers.OrderingKey(msg.Metadata)
 	}
 	return sendable(key)
+}
+
+// otherOrderingKey returns the ordering key that another deployment gives a message, so that it keeps its place in a rollout.
+func (d *dispatcher) otherOrderingKey(msg *message.Message, names []payload.Name) string {
+	var other otherType
+	others, _ := d.look(msg.Context())
+	anyOf(names, func(name string) bool { other = others.types[name]; return other.runs })
+	if other.order != nil && other.order.order != nil {
+		return other.order.orderBy(other.order.order, msg)
+	}
+	sent := headers.OrderingKey(msg.Metadata)
+	if sent == "" && other.ordered && d.isFirst("unknown ordering key") {
+		d.settings.Logger.WarnContext(msg.Context(), "only another deployment can read the ordering key of a message, so later ones may pass it",
+			"consumer", d.settings.Name, "type", allShown(names), "next", "finish the rollout, or send the type with its ordering key")
+	}
+	return sendable(sent)
+}
+
+// sharesVersions refuses a type whose named versions can't be compared with those of the others, or are not shared at all
+// although its key is its entity.
+func (d *dispatcher) sharesVersions(r *route) error {
+	own, shared := r.termsUnder(&d.settings), false
+	for _, other := range d.routes {
+		theirs := other.termsUnder(&d.settings)
+		if !own.CountsAs(theirs) {
+			return fmt.Errorf("type %v: its version is %s, and that of %v under the same name is %s", r.kind.of, own.Version.From, other.kind.of, theirs.Version.From)
+		}
+		shared = shared || other != r && theirs.Entity == own.Entity
+	}
+	if r.keyIsEntity && r.terms.Entity != "" && own.Entity != "" && d.settings.Key == nil && !shared {
+		return fmt.Errorf("type %v: %w", r.kind.of, errKeyIsEntity)
+	}
+	return nil
 }
 
 // agreesOnTenant refuses two types of one consumer of which only one has a Tenant.
@@ -69,13 +115,13 @@ func (k *kind) ofTenant(v reflect.Value, name string) string {
 
 // routeOf returns the route of a message that has a handler here, and otherwise nil.
 func (d *dispatcher) routeOf(msg *message.Message) *route {
-	r, _ := d.choose(msg, d.typeOf(msg)) // its key has the error
+	r, _, _ := d.choose(msg) // its key has the error
 	return r
 }
 
-// through returns what a function of its type says of a message.
-func through[T any](r *route, msg *message.Message, of func(reflect.Value) (T, error)) (said T, err error) {
-	value, err := r.decode(msg.Payload)
+// through returns what a function of its type says of a payload.
+func through[T any](k *kind, sent []byte, of func(reflect.Value) (T, error)) (said T, err error) {
+	value, _, err := k.decode(sent)
 	if err != nil {
 		return said, err
 	}
@@ -94,7 +140,7 @@ func (d *dispatcher) version(msg *message.Message) (entity string, version int64
 	if r == nil || r.version == nil {
 		return "", 0, nil
 	}
-	said, err := through(r, msg, func(v reflect.Value) (versioned, error) {
+	said, err := through(r.kind, msg.Payload, func(v reflect.Value) (versioned, error) {
 		said, err := r.version(v)
 		return versioned{r.ofTenant(v, said.entity), said.version}, err
 	})

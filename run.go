@@ -60,7 +60,7 @@ func (s *Service[Tx]) Run(ctx context.Context) error {
 	err = r.check(ctx, err)
 	if err == nil {
 		r.expectEvents()
-		err = r.announce(ctx)
+		err = r.signAll(ctx)
 	}
 	if err == nil {
 		keepReading := context.AfterFunc(ctx, stopReading) // it may wait for the broker
@@ -81,7 +81,6 @@ func (s *Service[Tx]) Run(ctx context.Context) error {
 type run struct {
 	*core
 	wired     []*wired
-	history   history // as it was at the start
 	peers     peers
 	release   func() // closes the connections of peers
 	broker    broker.Connection
@@ -119,6 +118,7 @@ func (r *run) work(ctx context.Context, stopReading func()) error {
 	if r.router != nil {
 		parts.Go(func() error { return r.router.Run(ctx) })
 		<-r.router.Running() // it can't fail before, since its subscriptions exist
+		parts.Go(func() error { r.renewContracts(ctx); return nil })
 	}
 	for _, one := range r.feeds {
 		parts.Go(func() error { return one.watch(ctx) })
@@ -209,6 +209,7 @@ func (r *run) newRouter() (err error) {
 	if r.peers.store, r.release, err = r.db.apart(); err != nil {
 		return within("database", err)
 	}
+	r.peers.of = r.wired
 	logger := failures{to: r.config.Logger, tally: new(logs.Tally)}
 	if r.router, err = message.NewRouter(message.RouterConfig{CloseTimeout: r.longestGrace()}, logger); err != nil {
 		return err

@@ -72,7 +72,7 @@ func (r *run) check(ctx context.Context, earlier error) error {
 	ofDatabase, ofBroker := r.awaitServers(ctx, errors.Join(wrong...) == nil)
 	if !r.unusable && note(within("database", ofDatabase)) && note(within("database", r.db.prepare(ctx, r.config.Migrate, r.needsFlow()))) {
 		r.db.warnOfNoNamespace(ctx)
-		note(r.keepsClaims(ctx))
+		note(r.keepsContracts(ctx))
 		note(r.findFormerDeferrals(ctx))
 	}
 	if note(within("Broker", ofBroker)) && r.broker != nil && ofDatabase == nil { // the database may be the broker too
@@ -164,18 +164,6 @@ func (r *run) keepLonger(ctx context.Context, config *consumer.Config, topic str
 			"consumer", config.Name, "retention", config.Retention.String(), "topic", topic, "keeps", horizon.Text(keeps))
 	}
 	return nil
-}
-
-// keepsClaims refuses consumers that would not find the claims of their last deployment.
-func (r *run) keepsClaims(ctx context.Context) (err error) {
-	if r.history, err = readHistory(ctx, r.db.store); err != nil {
-		return within("database", err)
-	}
-	wrong := make([]error, len(r.wired))
-	for i, one := range r.wired {
-		wrong[i] = within(about(one.name), r.history.admits(one.settings, one.recovery != nil))
-	}
-	return errors.Join(wrong...)
 }
 
 func (r *run) newRelay(ctx context.Context) error {

@@ -1,88 +1,95 @@
 package oncebox
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
-	"strings"
-	"unicode"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
-	"github.com/oncebox/oncebox/consumer/webhook"
-	"github.com/oncebox/oncebox/internal/headers"
-	"github.com/oncebox/oncebox/internal/spelling"
+	"github.com/oncebox/oncebox/internal/payload"
 )
 
-// A message that is acked without a handler is gone for its consumer. So that happens only if nothing suggests that the
-// consumer is meant.
-
-// typeMetadata is where producers put the name of a type: Watermill's package cqrs, the bindings of CloudEvents, a
-// webhook endpoint, and AMQP.
-var typeMetadata = []string{nameMetadata, "ce_type", "ce-type", "cloudEvents:type", "cloudEvents_type", webhook.HeaderType, "amqp_type"}
-
+// nameMetadata is where [Publish] and Watermill's package cqrs put the name of a type.
 const nameMetadata = "name"
 
-func (d *dispatcher) typeOf(msg *message.Message) string {
-	if d.settings.TypeOf != nil {
-		return d.settings.TypeOf(msg)
-	}
-	for _, name := range typeMetadata {
-		if found := msg.Metadata[name]; found != "" {
-			return found
+var errNoType = errors.New(`message names no type, and its topic has several: send the type as the metadata "name", or Configure a TypeOf`)
+
+// choose returns the route of a message. For a type that has no handler here, it returns the names that the message gives it.
+func (d *dispatcher) choose(msg *message.Message) (r *route, names []payload.Name, err error) {
+	if d.settings.TypeOf == nil {
+		if r = d.byName[msg.Metadata[nameMetadata]]; r != nil {
+			return r, nil, nil
 		}
+		names = d.namesOf(msg)
+	} else if name := d.settings.TypeOf(msg); name != "" {
+		names = []payload.Name{{Source: nameMetadata, Spellings: []string{name}}}
 	}
-	return ""
+	switch {
+	case len(names) > 0:
+		r, err = d.routeByNames(names)
+		return r, names, err
+	case slices.Contains(d.settings.Ignore, ""):
+		return nil, []payload.Name{{Source: nameMetadata, Spellings: []string{""}}}, nil
+	case d.lastSeen().severalTypes:
+		return nil, nil, errNoType
+	}
+	return d.routes[0], nil, nil
 }
 
-// choose returns the route of a message. It returns neither a route nor an error for a type that it does not know.
-func (d *dispatcher) choose(msg *message.Message, name string) (*route, error) {
-	switch r := d.byName[name]; {
-	case r != nil:
-		return r, nil
-	case slices.Contains(d.settings.Ignore, name):
-		return nil, nil
-	case name == "" && len(d.routes) == 1:
-		return d.routes[0], nil
-	case name == "":
-		return nil, errors.New(`message names no type, and the consumer has several: send the type as the metadata "name", or Configure a TypeOf`)
-	case msg.Metadata[headers.Redrive] != "":
-		return nil, fmt.Errorf("type %s has no handler, although its message was redriven: add one, or drop the letter", shown(name))
-	case d.others[name]:
-		return nil, nil
+// namesOf returns the types that a message names in its headers, and unless one of those has a handler, in its envelope.
+func (d *dispatcher) namesOf(msg *message.Message) []payload.Name {
+	names := payload.NamesIn(msg.Metadata)
+	if r, _ := d.routeByNames(names); r != nil {
+		return names
 	}
-	for _, r := range d.routes {
-		if slices.ContainsFunc(r.names(), func(known string) bool { return resembles(name, known) }) {
-			return nil, fmt.Errorf("type %s resembles %q: if it is that, Describe it with this name among its Aliases; if not, Configure it in Ignore", shown(name), r.name)
+	inBody := payload.NamesInBody(msg.Payload)
+	if len(inBody) > 0 && len(d.routes) == 1 && len(names) == 0 && !d.ignores(inBody) {
+		if _, described, _ := d.routes[0].unwrap(msg.Payload); described { // its handler takes envelopes, whatever they hold
+			return []payload.Name{{Spellings: []string{d.routes[0].name}}}
+		}
+	}
+	return append(names, inBody...)
+}
+
+// routeByNames returns the route of the first name that has one. An unknown name before it may mean something else, as
+// "name" does in a CloudEvent. A known one contradicts it.
+func (d *dispatcher) routeByNames(names []payload.Name) (*route, error) {
+	var other *payload.Name
+	for i, name := range names {
+		for _, spelling := range name.Spellings {
+			switch r := d.byName[spelling]; {
+			case r == nil:
+			case other == nil, other.Source == name.Source:
+				return r, nil
+			default:
+				return nil, fmt.Errorf("message names the type %s in %s, and the type %q in %s: Configure a TypeOf that says which counts",
+					shown(other.Spellings[0]), other.Source, r.name, name.Source)
+			}
+			if slices.Contains(d.settings.Ignore, spelling) || d.isForOthers(d.beside[spelling]) {
+				other = &names[i]
+				break
+			}
 		}
 	}
 	return nil, nil
 }
 
-// longestType bounds the work for a name that a producer has chosen.
-const longestType = 1024
+// isForOthers reports whether a type that another consumer handles has no handler here. Otherwise only an alias is missing.
+func (d *dispatcher) isForOthers(typ string) bool { return typ != "" && d.byName[typ] == nil }
 
-// resembles reports whether a name contains a known one, or differs from it in one letter. Case and punctuation don't
-// count.
-func resembles(name, known string) bool {
-	name, known = letters(name[max(0, len(name)-longestType):]), letters(known)
-	const short = 8 // below that, one letter makes another word
-	return known != "" && strings.Contains(name, known) || len(known) >= short && len(name) <= len(known)+1 && spelling.Distance(name, known) <= 1
+// anyOf reports whether something holds for any spelling of the names.
+func anyOf(names []payload.Name, holds func(spelling string) bool) bool {
+	return slices.ContainsFunc(names, func(name payload.Name) bool { return slices.ContainsFunc(name.Spellings, holds) })
 }
 
-func letters(name string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsLetter(r) || unicode.IsDigit(r) {
-			return unicode.ToLower(r)
-		}
-		return -1
-	}, name)
+// ignores reports whether Ignore has one of the names.
+func (d *dispatcher) ignores(names []payload.Name) bool {
+	return anyOf(names, func(spelling string) bool { return slices.Contains(d.settings.Ignore, spelling) })
 }
 
-var plainType = regexp.MustCompile(`^[\w.:/+*-]{1,100}$`)
+var plainType = regexp.MustCompile(`^[\w.:/+*$\\-]{1,255}$`)
 
 // shown quotes the name of a type, unless it looks like something else.
 func shown(name string) string {
@@ -90,34 +97,4 @@ func shown(name string) string {
 		return fmt.Sprintf("%q", name)
 	}
 	return fmt.Sprintf("(a name of %d bytes)", len(name))
-}
-
-// mostLogged is how many types without a handler each consumer logs.
-const mostLogged = 20
-
-func (d *dispatcher) wants(msg *message.Message) bool {
-	name := d.typeOf(msg)
-	if r, err := d.choose(msg, name); r != nil || err != nil {
-		return true
-	}
-	if slices.Contains(d.settings.Ignore, name) {
-		return false
-	}
-	if running := d.scope.of.running.Load(); running != nil && running.peers.mayHandle(msg.Context(), &d.settings, name) {
-		return true
-	}
-	if !d.others[name] {
-		d.logIgnored(msg.Context(), strings.Trim(shown(name), `"`))
-	}
-	return false
-}
-
-func (d *dispatcher) logIgnored(ctx context.Context, name string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if !d.logged[name] && len(d.logged) < mostLogged {
-		d.logged[name] = true
-		d.settings.Logger.WarnContext(ctx, "messages of a type without a handler are acked", "consumer", d.settings.Name, "type", name,
-			"handled", slices.Sorted(maps.Keys(d.byName)), "next", "if that is right, Configure the type in Ignore; if not, add a handler, or Describe a type with this among its Aliases")
-	}
 }

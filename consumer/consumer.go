@@ -248,7 +248,7 @@ func (c Config) validate(leased *dedup.LeasePolicy) error {
 	}
 	if c.Key == nil {
 		wrong = append(wrong, errors.New("Key: missing; it names the intent of a message"))
-	} else if checked, ok := c.Key.(checkedKeyer); ok {
+	} else if checked, ok := ownKey(c.Key).(checkedKeyer); ok {
 		if err := checked.check(); err != nil {
 			wrong = append(wrong, fmt.Errorf("Key: %w", err))
 		}

@@ -111,6 +111,11 @@ func (c *core) quarantine(ctx context.Context, d *delivery, class dedup.Class, r
 	}
 	d.invalid = class == dedup.ClassInvalidKey
 	letter := d.letterInLane()
+	if lane, kept := c.keptLane(d, reason); kept && d.due() != nil {
+		letter = c.letterOfKept(d, lane)
+	} else if kept && d.origin.raw != nil {
+		return c.keep(ctx, d, lane)
+	}
 	letter.Class, letter.Reason = class, reason.Error()
 	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()

@@ -22,7 +22,7 @@ var errUnwanted = errors.New("message is not for this consumer")
 // identifyMessage derives the claim of a message.
 func (c *core) identifyMessage(d *delivery, msg *message.Message) error {
 	if c.config.Wants != nil && !c.config.Wants(msg) {
-		return errUnwanted
+		return c.decline(d, msg)
 	}
 	key, err := c.config.Key.Key(msg)
 	if err != nil {
@@ -100,7 +100,8 @@ func nameFingerprint(what, name string) (dedup.Fingerprint, error) {
 
 // identifyType adds the type of a message, if it has one, and its handler to the fingerprint of its claim.
 func (c *core) identifyType(d *delivery, msg *message.Message) (err error) {
-	ctx, k := msg.Context(), kind{name: msg.Metadata.Get(typeMetadata)}
+	ctx, k := msg.Context(), kind{name: c.typeName(msg), of: msg}
+	d.kind.of = msg
 	if told, ok := ctx.Value(dispatchKey{}).(dispatch); ok && told.of == msg {
 		k.name, k.hook = cmp.Or(told.name, k.name), told.hook
 	}
@@ -140,8 +141,9 @@ const (
 	commandHook
 )
 
-// kind is what a delivery knows about the type of its message. It is zero for a message without a type.
+// kind is what a delivery knows about the type of its message. A message without a type has only of.
 type kind struct {
+	of   *message.Message
 	name string
 	hook hook
 	mark mark
@@ -245,7 +247,11 @@ func (c *core) decide(ctx context.Context, d *delivery, held dedup.Record, now t
 	theirs, typed := markOf(held.Fingerprint)
 	k := &d.kind
 	if !typed && !theirs.hasHandler() && k.name == "" && d.to.name == "" {
-		return dedup.Decide(held, d.claim.Fingerprint, now)
+		verdict := dedup.Decide(held, d.claim.Fingerprint, now)
+		if verdict == dedup.KeyReused && c.hadFingerprint(d, held.Fingerprint) {
+			verdict = dedup.Decide(held, dedup.Fingerprint{}, now)
+		}
+		return verdict
 	}
 	mine, both := k.mark, typed && k.name != ""
 	if k.name == "" {
@@ -260,14 +266,14 @@ func (c *core) decide(ctx context.Context, d *delivery, held dedup.Record, now t
 	case !theirs.hasHandler() && d.isOfOwnHandler(held.Fingerprint): // it was stored without Config.Fingerprint
 		theirs.content = [16]byte{}
 	}
-	k.clash = both && mine.typ != theirs.typ
+	k.clash = both && mine.typ != theirs.typ && !c.isSameType(d, theirs)
 	switch {
 	case k.clash:
 		c.logFault(ctx, slog.LevelWarn, "messages of different types have the same key: only the first is handled", "next", typeAdvice)
 		return dedup.KeyReused
 	case k.hook == commandHook && isOfName(held.Fingerprint, "command", k.name):
 		return dedup.Decide(held, dedup.Fingerprint{}, now) // it was stored without Config.Fingerprint
-	case mine.contradicts(theirs), d.to.heldByOther && c.staysWithOther(d, held):
+	case mine.contradicts(theirs) && !c.hadFingerprint(d, held.Fingerprint), d.to.heldByOther && c.staysWithOther(d, held):
 		return dedup.KeyReused
 	}
 	verdict := dedup.Decide(held, dedup.Fingerprint{}, now)

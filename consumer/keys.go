@@ -57,7 +57,7 @@ func (k keyer) hasTime() bool { return k.timed }
 // timed reports whether one of the keys is known to have a stable time.
 func timed(keyers ...Keyer) bool {
 	return slices.ContainsFunc(keyers, func(k Keyer) bool {
-		made, ok := k.(interface{ hasTime() bool })
+		made, ok := ownKey(k).(interface{ hasTime() bool })
 		return ok && made.hasTime()
 	})
 }

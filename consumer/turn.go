@@ -99,12 +99,8 @@ func (d *delivery) due() *store.Due {
 
 var errKeyChanged = errors.New("it is not the one with which the message was deferred: Key must depend only on UUID, metadata and payload; if Key was changed, redrive the letter")
 
-// readsOnlyMessages reports whether a key is known not to depend on a message's context, as that of a service's types. If
-// it changes, then a deployment has changed it, for the broker's messages too.
-func readsOnlyMessages(key Keyer) bool {
-	_, known := key.(interface{ ReadsOnlyMessages() })
-	return known
-}
+// isInLane reports whether the delivery retries a message that is stored in the lane of its key.
+func (d *delivery) isInLane() bool { return d.due() != nil && d.due().Lane == d.lane }
 
 // askForTurn adds the questions about its turn to a message's claim.
 func (c *core) askForTurn(d *delivery, msg *message.Message) error {
@@ -123,7 +119,12 @@ func (c *core) askForTurn(d *delivery, msg *message.Message) error {
 	case due == nil:
 		d.lane = c.laneOf(d, cmp.Or(d.origin.raw, msg))
 		d.claim.Lane = d.lane
-	case due.ClaimID != d.claim.ID && !due.Redriven && !readsOnlyMessages(c.config.Key): // a duplicate from the broker would run too
+	case due.ClaimID.IsZero() && d.deferral.config.OrderingKey != nil: // it could not be read when it was stored
+		if d.lane = c.laneOf(d, msg); !d.isInLane() {
+			d.claim.Lane = d.lane
+		}
+	case due.ClaimID != d.claim.ID && !due.Redriven && ownKey(c.config.Key) != nil && !c.isStandIn(msg, due.ClaimID, d.claim.ID):
+		// A duplicate from the broker would run too. The key of a type changes only with a deployment, for those as well.
 		return fmt.Errorf("key: %w", errKeyChanged)
 	default: // it is the first of its lane
 		d.lane = due.Lane
@@ -190,10 +191,15 @@ func (d *delivery) replayed() Event {
 	return d.event(EventDuplicate)
 }
 
-// deferred returns a delivery's message as it is stored. Its ID tells apart what would be different dead letters.
+// deferred returns a delivery's message as it is stored.
 func (c *core) deferred(d *delivery) store.Deferred {
 	if due := d.due(); due != nil {
-		return due.Deferred
+		message := due.Deferred
+		if !d.isInLane() && d.lane != ([16]byte{}) { // it moves to the lane of its key
+			message.Lane, message.ClaimID, message.Stamp = d.lane, d.claim.ID, time.Time{}
+			message.ID = deferredID(message, d.claim.Fingerprint)
+		}
+		return message
 	}
 	raw := d.origin.raw
 	message := store.Deferred{
@@ -203,9 +209,14 @@ func (c *core) deferred(d *delivery) store.Deferred {
 	if d.origin.Place != (flow.Place{}) {
 		message.Place = d.origin.Place[:]
 	}
-	letter := store.DeadLetter{ClaimID: d.claim.ID, MessageID: raw.UUID, Metadata: raw.Metadata, Payload: raw.Payload}.ID()
-	message.ID = digest("oncebox deferred 1", string(d.lane[:]), string(letter[:]), string(d.claim.Fingerprint.Bytes()))
+	message.ID = deferredID(message, d.claim.Fingerprint)
 	return message
+}
+
+// deferredID tells apart what would be different dead letters.
+func deferredID(of store.Deferred, fingerprint dedup.Fingerprint) [16]byte {
+	letter := store.DeadLetter{ClaimID: of.ClaimID, MessageID: of.MessageID, Metadata: of.Metadata, Payload: of.Payload}.ID()
+	return digest("oncebox deferred 1", string(of.Lane[:]), string(letter[:]), string(fingerprint.Bytes()))
 }
 
 var errDeferLimit = errors.New("the consumer has reached its limit of deferred messages")
@@ -248,7 +259,7 @@ func (c *core) deferBehind(ctx context.Context, d *delivery, stamp time.Time) er
 func (c *core) deferFailed(ctx context.Context, d *delivery, event Event, err error) bool {
 	counted := event.Kind == EventFailed && event.Class.Counted() && event.Attempts > 0
 	asked := event.Kind == EventUnavailable && dedup.DelayOf(err) > 0 && !errors.Is(err, store.ErrUnavailable)
-	if d.deferral == nil || d.due() != nil || d.origin.raw == nil || d.lane == ([16]byte{}) || !counted && !asked {
+	if d.deferral == nil || d.isInLane() || d.due() == nil && d.origin.raw == nil || d.lane == ([16]byte{}) || !counted && !asked {
 		return false
 	}
 	delay := c.paceOf(event, err).delay(d.deferral.nackDelay())

@@ -33,9 +33,25 @@ type Type struct {
 // Field is a tagged field, at any depth.
 type Field struct {
 	// Path is its dotted name in JSON.
-	Path  string
+	Path string
+	// Of is its type, behind any pointers.
+	Of    reflect.Type
 	index []int
 	owner reflect.Type // the innermost named struct that has it, unless that is embedded
+}
+
+// Paths returns the paths of fields.
+func Paths(fields []Field) []string {
+	paths := make([]string, len(fields))
+	for i, field := range fields {
+		paths[i] = field.Path
+	}
+	return paths
+}
+
+// KeyIsEntity reports whether all versions of an entity have the same key.
+func (t Type) KeyIsEntity() bool {
+	return len(t.Version) > 0 && len(t.Key) > 0 && !slices.ContainsFunc(t.Key, func(one Field) bool { return !slices.Contains(Paths(t.Order), one.Path) })
 }
 
 // Read returns the tags of a struct or of a pointer to one. Other types have none. The error names every wrong tag.
@@ -87,7 +103,7 @@ func (r *reader) walk(of reflect.Type, parent Field, above []reflect.Type) {
 	for i := range of.NumField() {
 		field := of.Field(i)
 		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-		at := Field{parent.Path, append(slices.Clone(parent.index), i), parent.owner}
+		at := Field{parent.Path, indirect(field.Type), append(slices.Clone(parent.index), i), parent.owner}
 		inlined := field.Anonymous && name == "" && indirect(field.Type).Kind() == reflect.Struct
 		if !inlined {
 			at.Path = strings.TrimPrefix(parent.Path+"."+cmp.Or(name, field.Name), ".")

@@ -242,7 +242,7 @@ func TestRun_LeavesANewTypeToTheDeploymentThatHandlesIt(t *testing.T) {
 		if paying {
 			oncebox.Handle(s.Service, "billing", "orders", notePaid)
 		}
-		s.Configure(func(c *oncebox.Settings) { c.MaxAttempts = attempts })
+		s.Configure(func(c *oncebox.Settings) { c.MaxAttempts, c.Ignore = attempts, []string{"OrderShipped"} })
 		s.start()
 		return s
 	}
@@ -270,7 +270,7 @@ func TestRun_LeavesANewTypeToTheDeploymentThatHandlesIt(t *testing.T) {
 	require.Contains(t, back.reasons("billing"), "finish the rollout")
 	redrive(back)
 	back.await("billing dead", 2)
-	require.True(t, strings.Contains(back.reasons("billing"), "although its message was redriven"))
+	require.Contains(t, back.reasons("billing"), "has no handler")
 	require.NoError(t, back.stop())
 	next = version(true, 2)
 	redrive(next)

@@ -33,7 +33,7 @@ func TestHandle_SeveralTypesShareATopicInOrder(t *testing.T) {
 			s := b.shop()
 			oncebox.Handle(s.Service, "billing", "orders", notePlaced)
 			oncebox.Handle(s.Service, "billing", "orders", notePaid)
-			s.Configure(func(c *oncebox.Settings) { c.Batch = batch }, "billing")
+			s.Configure(func(c *oncebox.Settings) { c.Batch, c.Ignore = batch, []string{"OrderShipped"} }, "billing")
 			s.start()
 			var values []any
 			var want []string
@@ -49,7 +49,7 @@ func TestHandle_SeveralTypesShareATopicInOrder(t *testing.T) {
 			require.Equal(t, 20, s.count("billing ignored"))
 			require.Len(t, b.column(`SELECT claim_id::text FROM `+b.db.Schema+`.inbox`), 40, "an ignored message claims nothing")
 			require.Equal(t, batch > 1, len(b.column(`SELECT DISTINCT xmin::text FROM public.book`)) < 20, "ignored messages don't end a batch")
-			require.Equal(t, 1, strings.Count(b.log.String(), "type=OrderShipped"))
+			require.NotContains(t, b.log.String(), "type=OrderShipped")
 		})
 	}
 }
@@ -86,13 +86,13 @@ func TestHandle_WhatCannotBeHandledIsADeadLetterWithoutItsPayload(t *testing.T) 
 		{placed, `{"order_id": "o1", "cents": "secret"}`, `"cents" has a value of kind string`},
 		{placed, `{"order_id": "o1", "cents": 7654.321}`, `"cents" has a value of kind number`},
 		{placed, `{"cents": 1, "note": "secret"}`, `"order_id": is missing or empty`},
-		{placed, `{"order_id": "secret\ud83d"}`, "invalid key"},
+		{placed, `{"order_id": "secret\ud83d"}`, `"order_id": has text that is not UTF-8`},
 		{placed, `{"order_id": "panics"}`, "a bug"},
 		{`{}`, `{"order_id": "o1"}`, "names no type"},
-		{`{"name": "events.OrderPlaced"}`, `{"order_id": "o1"}`, `"events.OrderPlaced" resembles "OrderPlaced"`},
-		{`{"ce_type": "com.shop.order.paid"}`, `{"order_id": "o1"}`, `"com.shop.order.paid" resembles "OrderPaid"`},
-		{`{"name": "shop_order_paid_v1"}`, `{"order_id": "o1"}`, `"shop_order_paid_v1" resembles`},
-		{`{"name": "OrderPlacced"}`, `{"order_id": "o1"}`, `"OrderPlacced" resembles`},
+		{`{"name": "events.OrderPlaced"}`, `{"order_id": "o1"}`, `"events.OrderPlaced" has no handler`},
+		{`{"ce_type": "com.shop.order.paid"}`, `{"order_id": "o1"}`, `"com.shop.order.paid" has no handler`},
+		{`{"name": "shop_order_paid_v1"}`, `{"order_id": "o1"}`, `"shop_order_paid_v1" has no handler`},
+		{`{"name": "OrderPlacced"}`, `{"order_id": "o1"}`, `"OrderPlacced" has no handler`},
 	}
 	for _, one := range wrong {
 		b.insert(one[0], one[1])
@@ -108,7 +108,7 @@ func TestHandle_WhatCannotBeHandledIsADeadLetterWithoutItsPayload(t *testing.T) 
 	}
 	require.NotRegexp(t, `secret|\b7654\b[^-]`, strings.Replace(s.reasons("billing"), `a bug with "secret"`, "", 1)+b.log.String())
 	require.Regexp(t, `message has failed.* consumer=billing cause=".*a bug with #`, b.log.String())
-	require.NotContains(t, b.log.String(), "without a handler")
+	require.NotContains(t, b.log.String(), "type=refund")
 }
 
 func TestHandle_MiddlewareThatRetriesOrHidesAnErrorCommitsNothing(t *testing.T) {
@@ -288,6 +288,7 @@ func TestHandleLeased_BooksWhatTheCallReturns(t *testing.T) {
 		func(ctx context.Context, tx pgx.Tx, o OrderPlaced, payment string) error {
 			return errors.Join(write(ctx, tx, payment), oncebox.Publish(ctx, "paid", OrderPaid(o)))
 		})
+	s.Configure(func(c *oncebox.Settings) { c.Ignore = []string{"*"} })
 	s.start()
 	b.insert(`{"correlation_id": "c1"}`, `{"order_id": "o1", "cents": 1}`)
 	send(s, "orders", OrderPlaced{"o1", 1}, OrderShipped{"o1"}, OrderPlaced{"lost", 1})

@@ -63,7 +63,10 @@ func (r *Retrier) Defer(ctx context.Context, message store.Deferred, delay time.
 	if err != nil {
 		return err
 	}
-	if r.count.Add(1); first {
+	if !message.ClaimID.IsZero() { // as the store counts
+		r.count.Add(1)
+	}
+	if first {
 		r.lookIn(delay)
 	}
 	return nil

@@ -1,0 +1,145 @@
+package oncebox
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/contract"
+)
+
+// noticeWithin is how long a process may take to notice that another one has signed a contract.
+const noticeWithin = 2 * time.Second
+
+// peers shows the consumers of a running service what other deployments and other consumers handle.
+type peers struct {
+	store roles // on connections of its own, since a message that is looked at in advance holds one
+	of    []*wired
+
+	mu        sync.Mutex // guards the rest, and is held while contracts are read
+	readAt    time.Time
+	revisions map[string]int64
+}
+
+// refresh reads the contracts if they may have changed unnoticed, and reports whether they are known.
+func (p *peers) refresh(ctx context.Context) bool {
+	asked := time.Now()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if asked.Sub(p.readAt) < noticeWithin {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, noticeWithin)
+	defer cancel()
+	began := time.Now()
+	all, err := readContracts(ctx, p.store, false)
+	if err != nil {
+		return false
+	}
+	if all.unkept != nil || !maps.Equal(all.revisions, p.revisions) {
+		p.show(all)
+	}
+	p.readAt, p.revisions = began, all.revisions
+	return true
+}
+
+func (p *peers) show(all contracts) {
+	for _, one := range p.of {
+		if d := one.dispatcher; d != nil {
+			d.others.Store(d.othersIn(all, one))
+		}
+	}
+}
+
+// others is what a consumer knows of other deployments, and of the other consumers of its topic. It does not change.
+type others struct {
+	// types are those of its own other deployments, by each of their names.
+	types map[string]otherType
+	// fingerprints has for each of its own types the other forms that deployments have compared.
+	fingerprints map[string][]*kind
+	// beside has the types of other consumers, by each of their names.
+	beside map[string]string
+	// severalTypes means that the topic is known to have more than one type.
+	severalTypes bool
+	// inherited means that it can't defer, and has always acked unknown types.
+	inherited bool
+}
+
+// otherType is a type that another deployment handles, or has handled.
+type otherType struct {
+	known, runs bool
+	// mayBeNewer means that a running deployment with it may be replacing this one, in a rollout or a rollback.
+	mayBeNewer bool
+	// ordered means that it has an ordering key of its own. order reads that, or is nil if only its deployment can.
+	ordered bool
+	order   *kind
+}
+
+// lastSeen returns what was last known, without asking the store.
+func (d *dispatcher) lastSeen() *others { return d.others.Load() }
+
+// look returns what is known now. fresh is false if the store has not answered.
+func (d *dispatcher) look(ctx context.Context) (_ *others, fresh bool) {
+	running := d.scope.of.running.Load()
+	fresh = running == nil || running.peers.refresh(ctx)
+	return d.lastSeen(), fresh
+}
+
+// inService returns what the consumer knows without any contract.
+func (d *dispatcher) inService() *others {
+	ignores := slices.ContainsFunc(d.settings.Ignore, func(name string) bool { return name != allOthers })
+	return &others{
+		types: make(map[string]otherType), fingerprints: make(map[string][]*kind), beside: maps.Clone(d.beside),
+		severalTypes: len(d.routes) > 1 || ignores || slices.ContainsFunc(slices.Collect(maps.Values(d.beside)), d.isForOthers),
+	}
+}
+
+func (d *dispatcher) othersIn(all contracts, w *wired) *others {
+	o, own := d.inService(), all.of(w.name)
+	o.inherited = !w.defers() && (all.unkept != nil || own.Inherited(w.terms))
+	self := own.Find(w.terms)
+	for i, one := range own.Deployments {
+		if i != self {
+			o.addDeployment(w, one, self >= 0 && (i > self || one.Started > own.Deployments[self].Started))
+		}
+	}
+	for name, of := range all.byName {
+		for _, one := range of.Deployments {
+			if one.Runs() && one.ReadsAs(w.terms) {
+				o.severalTypes = o.severalTypes || len(one.Types) > 1
+				if name != w.name {
+					maps.Copy(o.beside, one.Handled())
+				}
+			}
+		}
+	}
+	return o
+}
+
+func (o *others) addDeployment(w *wired, one contract.Deployment, mayBeNewer bool) {
+	for name, typ := range one.Handled() {
+		other, order := o.types[name], one.Types[typ].Order
+		if other.known = true; one.Runs() {
+			other.runs, other.mayBeNewer = true, other.mayBeNewer || mayBeNewer
+			other.ordered, other.order = order.From != "", w.kindOf(order)
+		}
+		o.types[name] = other
+	}
+	for name, typ := range w.terms.Types {
+		if same := one.Types[name].Same; !same.Equal(typ.Same) {
+			if k := w.kindOf(same); k != nil && !slices.ContainsFunc(o.fingerprints[name], func(has *kind) bool { return has.of == k.of }) {
+				o.fingerprints[name] = append(o.fingerprints[name], k)
+			}
+		}
+	}
+}
+
+// kindOf returns a type with the tagged fields of another deployment's, or nil if this program can't read them.
+func (d deployment) kindOf(source contract.Source) *kind {
+	if built := d.leaves.Build(source.Public()); built != nil {
+		return newKind(built)
+	}
+	return nil
+}

@@ -1,0 +1,124 @@
+package oncebox
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/payload"
+	"github.com/oncebox/oncebox/internal/spelling"
+)
+
+// A message that is acked without a handler is gone for its consumer. So that happens only if the program has said so, or
+// if the message is known to be for another consumer.
+
+// fate is what becomes of a message whose type has no handler here.
+type fate int
+
+const (
+	kept    fate = iota // until an operator decides
+	left                // to another deployment: it fails here, and is retried
+	skipped             // it is acked
+)
+
+// allOthers stands in Ignore for every type without a handler.
+const allOthers = "*"
+
+func (d *dispatcher) fateOf(msg *message.Message, names []payload.Name) fate {
+	others, fresh := d.look(msg.Context())
+	ignored := d.ignores(names) || slices.Contains(d.settings.Ignore, allOthers)
+	switch {
+	case !fresh, anyOf(names, func(name string) bool { return others.types[name].runs && (!ignored || others.types[name].mayBeNewer) }):
+		return left
+	case ignored:
+		return skipped
+	case d.settings.Mode == dedup.Observe: // it stores no message
+	case msg.Metadata[headers.Redrive] != "", anyOf(names, func(name string) bool { return others.types[name].known }):
+		return kept
+	}
+	if anyOf(names, func(name string) bool { return d.isForOthers(others.beside[name]) }) {
+		return skipped
+	}
+	if d.settings.Mode == dedup.Observe || others.inherited && d.wasSkipped(names[0]) {
+		d.logUnhandled(msg.Context(), "messages of a type without a handler are acked", names)
+		return skipped
+	}
+	return kept
+}
+
+// wants is consumer.Config.Wants.
+func (d *dispatcher) wants(msg *message.Message) bool {
+	r, names, err := d.choose(msg)
+	return r != nil || err != nil || d.fateOf(msg, names) != skipped
+}
+
+// unhandledError keeps a message. The consumer makes a dead letter of the first of its type, and defers the rest behind that.
+type unhandledError struct{ names []payload.Name }
+
+func (e unhandledError) Error() string {
+	return fmt.Sprintf("type %s has no handler: add one, Describe a type with this among its Aliases, or Configure it in Ignore; then redrive", allShown(e.names))
+}
+
+// KeptAs is the same for all messages of its type.
+func (e unhandledError) KeptAs() string {
+	parts := make([]string, len(e.names))
+	for i, name := range e.names {
+		parts[i] = name.Spellings[0]
+	}
+	return dedup.JoinParts(parts...)
+}
+
+// allShown shows the first name of each header or envelope.
+func allShown(names []payload.Name) string {
+	var all []string
+	for i, name := range names {
+		if i == 0 || name.Source != names[i-1].Source {
+			all = append(all, shown(name.Spellings[0]))
+		}
+	}
+	return strings.Join(slices.Compact(all), " or type ")
+}
+
+func (d *dispatcher) logUnhandled(ctx context.Context, text string, names []payload.Name) {
+	name := strings.ReplaceAll(allShown(names), `"`, "")
+	if d.isFirst(name) {
+		d.settings.Logger.WarnContext(ctx, text, "consumer", d.settings.Name, "type", name, "handled", slices.Sorted(maps.Keys(d.byName)),
+			"next", "if they are not for this consumer, Configure the type in Ignore; if they are, add a handler, or Describe a type with this among its Aliases")
+	}
+}
+
+// mostLogged bounds the memory for names that producers have chosen.
+const mostLogged = 1000
+
+// isFirst reports whether something is to be logged, which it is once.
+func (d *dispatcher) isFirst(what string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	first := !d.logged[what] && len(d.logged) < mostLogged
+	if first {
+		d.logged[what] = true
+	}
+	return first
+}
+
+// wasSkipped reports whether a service without a contract has acked this type. It did unless the name contained a handler's,
+// or differed from it in one letter. Only consumers that have run so, and have no deferral to keep messages in, still do.
+func (d *dispatcher) wasSkipped(named payload.Name) bool {
+	const short = 8 // below that, one letter makes another word
+	name := spelling.Letters(named.Spellings[0])
+	for _, r := range d.routes {
+		for _, known := range r.names() {
+			known = spelling.Letters(known)
+			if known != "" && strings.Contains(name, known) || len(known) >= short && len(name) <= len(known)+1 && spelling.Distance(name, known) <= 1 {
+				return false
+			}
+		}
+	}
+	return named.IsPlain()
+}
