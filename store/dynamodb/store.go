@@ -78,6 +78,7 @@ var _ interface {
 	store.HoldupReader
 	store.Marking
 	store.Drops
+	store.Contracts
 	store.DeadLetters
 	store.Repairs
 	store.Releasing

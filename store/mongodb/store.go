@@ -102,6 +102,7 @@ var _ interface {
 	store.Versioned
 	store.Marking
 	store.Drops
+	store.Contracts
 	store.DeferralReader
 	store.DeferralOperator
 	store.DeadLetters

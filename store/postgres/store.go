@@ -161,6 +161,7 @@ type ports interface {
 	store.Versioned
 	store.Marking
 	store.Drops
+	store.Contracts
 	store.DeferralReader
 }
 

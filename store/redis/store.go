@@ -107,6 +107,7 @@ var _ interface {
 	store.Records
 	store.ProviderCalls
 	store.Drops
+	store.Contracts
 	store.DeadLetters
 	store.Repairs
 	store.Releasing
