@@ -1,4 +1,5 @@
--- The contracts of consumers. Creates a new table: it is safe to run online.
+-- The contracts of consumers, and room for many deferred messages in one lane. Creates new tables, and an
+-- index that keeps deferring waiting while it is built: it is safe to run online.
 
 -- What each consumer of a service relies on, as JSON. Rows are never swept. A contract is stored before
 -- its consumer is registered, so it goes by name.
@@ -8,6 +9,12 @@ CREATE TABLE IF NOT EXISTS {{.schema}}.consumer_contract (
     terms    bytea  NOT NULL,
     CONSTRAINT consumer_contract_once PRIMARY KEY (name)
 );
+
+-- Serves counting, which leaves out the messages that no handler takes.
+CREATE INDEX IF NOT EXISTS inbox_deferred_claimed ON {{.schema}}.inbox_deferred (consumer, claim_id) WHERE claim_id IS NOT NULL;
+
+-- Serves processes of earlier releases: one long lane would make each of their claims read the whole table.
+ALTER TABLE {{.schema}}.inbox_deferred ALTER lane SET (n_distinct = -1);
 
 -- Roles keep working without new grants: each gets what goes with its rights on dead_letter.
 SELECT pg_catalog.set_config('oncebox_new.schema', '{{.schema}}', false);

@@ -43,7 +43,8 @@ type Deferred struct {
 	ID [16]byte
 	// Lane stands for the consumer, the topic and the ordering key. Required.
 	Lane [16]byte
-	// Consumer is the consumer that will retry it, and ClaimID the claim that it has there. A redriven letter may have none.
+	// Consumer is the consumer that will retry it, and ClaimID the claim that it has there. A redriven letter may have none,
+	// and a message that no handler takes has none.
 	Consumer Consumer
 	ClaimID  dedup.ClaimID
 	// Topic is the topic of the subscription.
@@ -131,7 +132,8 @@ type Deferring interface {
 
 	// TendDeferred records that a process retries these messages. Unless another did within the last every, it also frees
 	// each lane whose letter is gone, or whose unknown outcome was resolved as completed or failed. It returns how many
-	// deferred messages the consumer has on all topics, counting up to most.
+	// deferred messages the consumer has on all topics, counting up to most. Those without a ClaimID don't count, and
+	// add next to nothing to the cost: there may be millions of them, in a few lanes.
 	TendDeferred(ctx context.Context, of Retrier, every time.Duration, most int) (count int, err error)
 }
 

@@ -166,7 +166,9 @@ func (s *Store) TendDeferred(_ context.Context, of store.Retrier, _ time.Duratio
 		if one.Consumer.Name != of.Consumer.Name {
 			return
 		}
-		count++
+		if !one.ClaimID.IsZero() {
+			count++
+		}
 		if letter := s.letters[one.letter]; letter != nil && letter.Class == dedup.ClassIndeterminate {
 			if record := s.records[letter.ClaimID]; record != nil && record.Status.Terminal() && record.Failure != dedup.ClassIndeterminate {
 				s.remove(one.Lane, func(other *deferred) bool { return other == one })

@@ -259,7 +259,11 @@ func (s *Store) TendDeferred(ctx context.Context, of store.Retrier, every time.D
 		if err != nil || most < 1 {
 			return err
 		}
-		counted, err := countUpTo(ctx, s.c.deferred, m{"consumer": of.Consumer.Name}, most)
+		counted, err := countUpTo(ctx, s.c.deferred, m{"consumer": of.Consumer.Name}, 1)
+		if counted > 0 { // the index of the consumer also has the messages without a claim
+			counted, err = s.c.deferred.CountDocuments(ctx, m{"consumer": of.Consumer.Name, "claim": exists},
+				options.Count().SetLimit(int64(most)).SetHint(by("claim")))
+		}
 		count = int(counted)
 		return err
 	})
@@ -269,7 +273,7 @@ func (s *Store) TendDeferred(ctx context.Context, of store.Retrier, every time.D
 // freeLanes deletes the messages that hold a lane for an unknown outcome which has been resolved since.
 func (s *Store) freeLanes(ctx context.Context, of store.Retrier) error {
 	holding, err := findAll[deferredDoc](ctx, s.c.deferred, m{"letter": exists, "consumer": of.Consumer.Name, "topic": text(of.Topic)},
-		options.Find().SetProjection(m{"letter": 1, "claim": 1}))
+		options.Find().SetProjection(m{"letter": 1, "claim": 1}).SetHint(by("letter")))
 	if err != nil {
 		return err
 	}

@@ -83,7 +83,9 @@ var (
 		{"OpeningSagas", openingSagas}, {"ChangingSagas", changingSagas}, {"TakingSagas", takingSagas},
 		{"ListingSagas", listingSagas}, {"SagaHistories", sagaHistories},
 	}}
-	flowTier      = tier{"flow", []part{{"Deferral", deferral}, {"DeferredLetters", deferredLetters}, {"Versions", versions}, {"Marks", marks}}}
+	flowTier = tier{"flow", []part{
+		{"Deferral", deferral}, {"DeferredLetters", deferredLetters}, {"Unclaimed", unclaimed}, {"Versions", versions}, {"Marks", marks},
+	}}
 	serviceTier   = tier{"service", []part{{"Contracts", contracts}}}
 	operatingTier = tier{"operating", slices.Concat(upkeepParts, recordRepairParts, []part{{"Operators", operators}})}
 	speedTier     = tier{"speed", slices.Concat(batchParts, []part{{"GoingOn", goingOn}})}

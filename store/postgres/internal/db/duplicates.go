@@ -72,3 +72,10 @@ const WasDropped = `(
        > coalesce(max(id) FILTER (WHERE verb IN ('redrive', 'redrive as new', 'forget')), 0)
   FROM oncebox.claim_audit AS entry
   WHERE entry.claim_id = $id)`
+
+// InUse and InUseEnd stand around a lane, and are true if it has deferred messages. With EXISTS, one long lane would make
+// the planner expect a match in the first rows, and read the whole table for each lane that is empty.
+const (
+	InUse    = `((SELECT n FROM oncebox.inbox_deferred WHERE lane = `
+	InUseEnd = ` ORDER BY n LIMIT 1) IS NOT NULL)`
+)

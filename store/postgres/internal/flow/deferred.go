@@ -231,9 +231,18 @@ DO UPDATE SET at = excluded.at
 WHERE retrier.at NOT BETWEEN excluded.at - make_interval(secs => $4) AND excluded.at + interval '1 minute'
 RETURNING consumer`
 
+// countDeferred counts up to $2 rows with a claim, and up to $3 further ones. Their order takes it along an index in
+// which it meets no others.
 const countDeferred = `
-SELECT count(*)
-FROM (SELECT FROM oncebox.inbox_deferred WHERE consumer = $1 LIMIT $2) AS deferred`
+SELECT claimed, (SELECT count(*) FROM (SELECT FROM oncebox.inbox_deferred WHERE consumer = $1 LIMIT claimed + $3) AS own) - claimed
+FROM (
+  SELECT count(*) AS claimed
+  FROM (SELECT FROM oncebox.inbox_deferred WHERE consumer = $1 AND claim_id IS NOT NULL ORDER BY claim_id LIMIT $2) AS deferred
+  WHERE EXISTS (SELECT FROM oncebox.inbox_deferred WHERE consumer = $1)
+) AS counted`
+
+// manyUncounted is the number of uncounted rows from which a consumer's rows are no longer all read.
+const manyUncounted = 1000
 
 // freeLanes deletes the rows that hold a lane for nothing: their letter was removed by hand or by an earlier release, or
 // their outcome is known by now.
@@ -262,9 +271,27 @@ WHERE id = ANY (ARRAY(
   FROM oncebox.inbox_deferred
   WHERE due IS NULL AND letter IS NULL AND id = ANY (ARRAY(
     SELECT id
-    FROM (SELECT DISTINCT ON (lane) id, due, letter FROM oncebox.inbox_deferred WHERE consumer = $1 ORDER BY lane, n) AS first
-    WHERE due IS NULL AND letter IS NULL))
+    FROM first
+    WHERE consumer = $1 AND due IS NULL AND letter IS NULL))
   FOR UPDATE SKIP LOCKED))`
+
+// wakeShortLanes reads all rows of the consumer.
+const wakeShortLanes = `
+WITH first AS (
+  SELECT DISTINCT ON (lane) id, consumer, due, letter
+  FROM (SELECT lane, n, id, consumer, due, letter FROM oncebox.inbox_deferred WHERE consumer = $1 OFFSET 0) AS own
+  ORDER BY lane, n
+)` + wakeLanes
+
+// wakeLongLanes jumps from one lane to the next, through those of all consumers.
+const wakeLongLanes = `
+WITH RECURSIVE first AS (
+  (SELECT lane, id, consumer, due, letter FROM oncebox.inbox_deferred ORDER BY lane, n LIMIT 1)
+  UNION ALL
+  SELECT next.lane, next.id, next.consumer, next.due, next.letter
+  FROM first
+  CROSS JOIN LATERAL (SELECT lane, id, consumer, due, letter FROM oncebox.inbox_deferred WHERE lane > first.lane ORDER BY lane, n LIMIT 1) AS next
+)` + wakeLanes
 
 // TendDeferred notes a retrier, frees lanes and counts; see [store.Deferring].
 func (s *Store) TendDeferred(ctx context.Context, of store.Retrier, every time.Duration, most int) (count int, err error) {
@@ -272,12 +299,16 @@ func (s *Store) TendDeferred(ctx context.Context, of store.Retrier, every time.D
 	if err != nil {
 		return 0, err
 	}
-	source, mine := sourceOf(of.Consumer.Name, of.Topic), false
-	err = s.db.Pipeline(ctx,
+	source, mine, uncounted := sourceOf(of.Consumer.Name, of.Topic), false, 0
+	err = s.db.Pipeline(ctx, db.Call{SQL: db.PageSettings + `, set_config('jit', 'off', true)`, Each: db.SkipRow},
 		s.call(noteRetrier, db.NoteRow(&mine), source, consumer.ID, s.encode(of.Topic), db.Seconds(every)),
-		s.call(countDeferred, func(scan func(...any) error) error { return scan(&count) }, consumer.ID, max(most, 1)))
-	if err == nil && mine && count > 0 {
-		err = s.db.Pipeline(ctx, db.Call{SQL: alongIndexes, Each: db.SkipRow}, s.call(freeLanes, nil, source), s.call(wakeLanes, nil, consumer.ID))
+		s.call(countDeferred, func(scan func(...any) error) error { return scan(&count, &uncounted) }, consumer.ID, max(most, 1), manyUncounted))
+	if err == nil && mine && count+uncounted > 0 {
+		wake := wakeShortLanes
+		if uncounted == manyUncounted {
+			wake = wakeLongLanes
+		}
+		err = s.db.Pipeline(ctx, db.Call{SQL: alongIndexes, Each: db.SkipRow}, s.call(freeLanes, nil, source), s.call(wake, nil, consumer.ID))
 	}
 	return min(count, most), db.Unavailable("tend deferred messages", err)
 }

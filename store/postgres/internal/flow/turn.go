@@ -23,7 +23,7 @@ func Asks(claim store.Claim) bool { return claim.Lane != [16]byte{} || claim.Ent
 const (
 	claimInLane = `
 WITH claimed AS ($claim)
-SELECT EXISTS (SELECT FROM oncebox.inbox_deferred WHERE lane = $lane), ` + db.WasDropped + `
+SELECT ` + db.InUse + `$lane` + db.InUseEnd + `, ` + db.WasDropped + `
 FROM claimed`
 
 	// claimVersion locks the entity's row, also if the version is stale, so that it stays so.
@@ -35,7 +35,7 @@ WITH claimed AS ($claim), raised AS (
   WHERE NOT ` + db.WasDropped + keepHigher + `
   RETURNING version
 )
-SELECT EXISTS (SELECT FROM oncebox.inbox_deferred WHERE lane = $lane) AND EXISTS (SELECT FROM raised),
+SELECT ` + db.InUse + `$lane` + db.InUseEnd + ` AND EXISTS (SELECT FROM raised),
        coalesce((SELECT version > $version FROM raised), true)
 FROM claimed`
 
@@ -119,7 +119,7 @@ type Batch struct {
 const lanesInUse = `
 SELECT asked
 FROM unnest($1::uuid[]) AS asked
-WHERE EXISTS (SELECT FROM oncebox.inbox_deferred WHERE lane = asked OFFSET 0)`
+WHERE ` + db.InUse + `asked` + db.InUseEnd
 
 var droppedAmong = `
 SELECT asked

@@ -42,7 +42,7 @@ FROM taken`
 
 // The parts of takeMany and findMany that only some claims need.
 const (
-	askedBehind = `EXISTS (SELECT FROM oncebox.inbox_deferred WHERE lane = asked.lane OFFSET 0)`
+	askedBehind = db.InUse + `asked.lane` + db.InUseEnd
 
 	askedFlooded = `asked.most < coalesce((
       SELECT keys

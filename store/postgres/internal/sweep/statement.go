@@ -40,7 +40,7 @@ var deferred = regexp.MustCompile(`\$deferred\((\w+)\)`)
 func newStatements(inSchema func(string) string, hasFlow bool) *statements {
 	isDeferred := "false"
 	if hasFlow {
-		isDeferred = `EXISTS (SELECT FROM oncebox.inbox_deferred AS deferred WHERE deferred.claim_id = $1.claim_id)`
+		isDeferred = `EXISTS (SELECT FROM oncebox.inbox_deferred AS deferred WHERE deferred.claim_id = $1.claim_id AND deferred.claim_id IS NOT NULL)`
 	}
 	in := func(text string) string { return inSchema(deferred.ReplaceAllString(text, isDeferred)) }
 	outage := func(text string) string { return strings.ReplaceAll(text, "$outage", "$1") }
