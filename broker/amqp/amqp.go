@@ -84,6 +84,11 @@ func (c *connection) onChannel(use func(*rabbitmq.Channel) error) error {
 	return use(channel)
 }
 
+func isMissing(err error) bool {
+	refusal, is := errors.AsType[*rabbitmq.Error](err)
+	return is && refusal.Code == rabbitmq.NotFound
+}
+
 // Horizon is zero, because a queue deletes what is acked.
 func (*connection) Horizon(context.Context, string) (time.Duration, error) { return 0, nil }
 
@@ -94,10 +99,7 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 	config := c.config.Subscriber
 	config.Queue, config.HandlerTimeout, config.MaxAttempts = to.Group, to.HandlerTimeout, to.MaxAttempts
 	config.Batch, config.Concurrency = cmp.Or(to.Batch, config.Batch), cmp.Or(to.Concurrency, config.Concurrency)
-	if to.Concurrency > 0 && config.OrderingKey == nil {
-		config.OrderingKey = to.OrderingKey
-	}
-	sub, err := amqp.NewSubscriber(config)
+	sub, err := c.newSubscriber(ctx, config, to)
 	if err == nil && c.config.Create {
 		err = c.bind(ctx, to)
 	}
@@ -114,7 +116,7 @@ func (c *connection) bind(ctx context.Context, to broker.Subscription) error {
 		return channel.QueueBind(to.Group, to.Topic, to.Topic, noWait, nil)
 	}
 	err := c.onChannel(bind)
-	if refusal, is := errors.AsType[*rabbitmq.Error](err); is && refusal.Code == rabbitmq.NotFound {
+	if isMissing(err) {
 		err = c.onChannel(func(channel *rabbitmq.Channel) error {
 			if err := channel.ExchangeDeclare(to.Topic, rabbitmq.ExchangeFanout, durable, autoDelete, internal, noWait, nil); err != nil {
 				return err

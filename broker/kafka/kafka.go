@@ -124,7 +124,10 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 	config := c.config.Subscriber
 	config.Group, config.Batch, config.HandlerTimeout = to.Group, cmp.Or(to.Batch, config.Batch), to.HandlerTimeout
 	config.RebalanceTimeout = cmp.Or(config.RebalanceTimeout, max(kafka.DefaultRebalanceTimeout, 4*to.HandlerTimeout))
-	if config.Concurrency = cmp.Or(to.Concurrency, config.Concurrency); config.Concurrency > 0 && config.OrderingKey == nil {
+	config.Concurrency = cmp.Or(to.Concurrency, config.Concurrency)
+	if config.OrderingKey != nil {
+		topics.LogOwnKey(ctx, c.logger, to)
+	} else if config.Concurrency > 0 { // without lanes, a partition keeps its whole order
 		config.OrderingKey = to.OrderingKey
 	}
 	sub, err := kafka.NewSubscriber(config)

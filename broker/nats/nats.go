@@ -161,28 +161,25 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 	config := c.config.Subscriber
 	config.Stream, config.Durable, config.FilterSubject = stream.CachedInfo().Config.Name, to.Group, to.Topic
 	config.Batch, config.Concurrency = cmp.Or(to.Batch, config.Batch), cmp.Or(to.Concurrency, config.Concurrency)
-	if to.Concurrency > 0 && config.OrderingKey == nil {
-		config.OrderingKey = nats.OrderBy(to.OrderingKey)
-	}
 	config.HandlerTimeout = cmp.Or(config.HandlerTimeout, max(2*cmp.Or(config.AckWait, nats.DefaultAckWait), 2*to.HandlerTimeout))
-	if readsAll(ctx, stream, to) {
-		config.FilterSubject = ""
+	pinned := false
+	if durable, err := stream.Consumer(ctx, to.Group); err == nil {
+		held := durable.CachedInfo().Config
+		pinned = held.PriorityPolicy == jetstream.PriorityPolicyPinned
+		if readsAll(held, stream, to.Topic) {
+			config.FilterSubject = ""
+		}
 	}
-	sub, err := nats.NewSubscriber(config)
+	sub, err := c.newSubscriber(ctx, config, to, pinned)
 	if err != nil {
 		return nil, err
 	}
 	return c.readers.Subscribe(ctx, sub, cmp.Or(config.FilterSubject, config.Stream))
 }
 
-// readsAll reports whether the consumer already has a durable without a filter, on a stream that has only its topic.
-func readsAll(ctx context.Context, stream jetstream.Stream, to broker.Subscription) bool {
-	durable, err := stream.Consumer(ctx, to.Group)
-	if err != nil || !slices.Equal(stream.CachedInfo().Config.Subjects, []string{to.Topic}) {
-		return false
-	}
-	config := durable.CachedInfo().Config
-	return config.FilterSubject == "" && len(config.FilterSubjects) == 0
+// readsAll reports whether a durable has no filter, on a stream that has only the topic.
+func readsAll(held jetstream.ConsumerConfig, stream jetstream.Stream, topic string) bool {
+	return held.FilterSubject == "" && len(held.FilterSubjects) == 0 && slices.Equal(stream.CachedInfo().Config.Subjects, []string{topic})
 }
 
 func (c *connection) Sink(context.Context) (outbox.Sink, error) {

@@ -9,6 +9,7 @@ package pubsub
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -35,13 +36,14 @@ type Broker struct {
 }
 
 // Connect does nothing: Watermill's constructors connect. See [broker.Broker].
-func (b Broker) Connect(context.Context, broker.Service) (broker.Connection, error) {
-	return &connection{config: b, groups: make(map[string]message.Subscriber)}, nil
+func (b Broker) Connect(_ context.Context, service broker.Service) (broker.Connection, error) {
+	return &connection{config: b, logger: service.Logger, groups: make(map[string]message.Subscriber)}, nil
 }
 
 type connection struct {
 	topics.Readers
 	config Broker
+	logger *slog.Logger
 	groups map[string]message.Subscriber
 }
 
@@ -64,6 +66,10 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 		return nil, err
 	}
 	c.groups[to.Group] = sub
+	if to.Ordered {
+		c.logger.InfoContext(ctx, "order is kept only if the subscriber delivers a key's messages in order, each after the ack of the one before",
+			"group", to.Group, "topic", to.Topic)
+	}
 	return c.Readers.Subscribe(ctx, sub, to.Topic)
 }
 

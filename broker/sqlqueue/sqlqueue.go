@@ -152,7 +152,9 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 	config := c.config
 	config.Group, config.Batch = to.Group, cmp.Or(to.Batch, config.Batch)
 	config.Concurrency = cmp.Or(to.Concurrency, config.Concurrency)
-	if to.Concurrency > 0 && config.OrderingKey == nil {
+	if config.OrderingKey != nil {
+		topics.LogOwnKey(ctx, c.logger, to)
+	} else if to.Concurrency > 0 || config.Buffer > 0 { // without lanes, a stream keeps its whole order
 		config.OrderingKey = to.OrderingKey
 	}
 	sub, err := sqlqueue.NewSubscriber(config)

@@ -17,7 +17,7 @@ import (
 var ErrUnordered = errors.New("OrderingKey: queue keeps no order")
 
 var (
-	errManyReaders = fmt.Errorf("%w: it lacks %s, which is set only when a queue is declared: make a new queue with it, or run without OrderingKey (in a service, without Concurrency)", ErrUnordered, amqp.SingleActiveConsumerArg)
+	errManyReaders = fmt.Errorf("%w: it lacks %s, which is set only when a queue is declared: make a new queue with it, or do without order, and so without OrderingKey or a service's Concurrency", ErrUnordered, amqp.SingleActiveConsumerArg)
 	errPriorities  = fmt.Errorf("%w: it has %s", ErrUnordered, maxPriorityArg)
 )
 

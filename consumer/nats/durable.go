@@ -142,7 +142,7 @@ func (c Config) accept(held jetstream.ConsumerConfig) error {
 	if c.OrderingKey != nil {
 		wrong = append(wrong, acceptForOrder(held))
 	} else if len(held.PriorityGroups) > 0 {
-		refuse("PriorityGroups: it has some: a subscriber without OrderingKey belongs to none: set that (in a service, Concurrency, if only to 1), or remove them from the durable")
+		refuse("PriorityGroups: it has some: a subscriber without OrderingKey belongs to none: set that, or remove them from the durable")
 	}
 	if held.MaxRequestBatch > 0 && held.MaxRequestBatch < c.Batch {
 		refuse("MaxRequestBatch: it has %d, below Batch %d: nothing would be delivered", held.MaxRequestBatch, c.Batch)

@@ -1,0 +1,44 @@
+package amqp
+
+import (
+	"context"
+	"errors"
+
+	rabbitmq "github.com/rabbitmq/amqp091-go"
+
+	"github.com/oncebox/oncebox/broker"
+	"github.com/oncebox/oncebox/broker/internal/topics"
+	"github.com/oncebox/oncebox/consumer/amqp"
+)
+
+var errNoQueue = errors.New("its queue does not exist yet: declare it with " + rabbitmq.SingleActiveConsumerArg + ", and restart the service")
+
+// newSubscriber keeps the order of keys if the consumer relies on it, and its queue allows it.
+func (c *connection) newSubscriber(ctx context.Context, config amqp.Config, to broker.Subscription) (*amqp.Subscriber, error) {
+	ordered := config
+	ordered.OrderingKey = to.OrderingKey
+	switch {
+	case config.OrderingKey != nil:
+		topics.LogOwnKey(ctx, c.logger, to)
+	case to.Concurrency > 0:
+		config = ordered
+	case !to.Ordered:
+	case !config.Make && c.lacksQueue(to.Group): // lanes would never read one that turns out to be unfit
+		topics.LogUnordered(ctx, c.logger, to, errNoQueue)
+	default:
+		sub, err := amqp.NewSubscriber(ordered)
+		if !errors.Is(err, amqp.ErrUnordered) {
+			return sub, err
+		}
+		topics.LogUnordered(ctx, c.logger, to, err)
+	}
+	return amqp.NewSubscriber(config)
+}
+
+func (c *connection) lacksQueue(name string) bool {
+	return isMissing(c.onChannel(func(channel *rabbitmq.Channel) error {
+		const durable, autoDelete, exclusive, noWait = true, false, false, false
+		_, err := channel.QueueDeclarePassive(name, durable, autoDelete, exclusive, noWait, nil)
+		return err
+	}))
+}

@@ -1,0 +1,48 @@
+package nats
+
+import (
+	"context"
+	"errors"
+
+	natsgo "github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/oncebox/oncebox/broker"
+	"github.com/oncebox/oncebox/broker/internal/topics"
+	"github.com/oncebox/oncebox/consumer/nats"
+	"github.com/oncebox/oncebox/internal/reach"
+)
+
+// newSubscriber keeps the order of keys if the consumer relies on it and NATS allows it, or if its durable is pinned, and so
+// can't be read otherwise.
+//
+// Invariant: no durable is changed. Processes that read it without order would get no more messages, also after a rollback.
+func (c *connection) newSubscriber(ctx context.Context, config nats.Config, to broker.Subscription, pinned bool) (*nats.Subscriber, error) {
+	ordered := config
+	ordered.OrderingKey = nats.OrderBy(to.OrderingKey)
+	switch {
+	case config.OrderingKey != nil:
+		topics.LogOwnKey(ctx, c.logger, to)
+		return nats.NewSubscriber(config)
+	case to.Concurrency > 0, pinned:
+		return nats.NewSubscriber(ordered)
+	case !to.Ordered:
+		return nats.NewSubscriber(config)
+	}
+	sub, refusal := nats.NewSubscriber(ordered)
+	if refusal == nil || mayPass(refusal) { // a durable that is made without order stays so
+		return sub, refusal
+	}
+	sub, err := nats.NewSubscriber(config)
+	if err == nil {
+		topics.LogUnordered(ctx, c.logger, to, refusal)
+	}
+	return sub, err
+}
+
+// mayPass tells a request that has failed from the subscriber's refusal of a setting, a right or a version.
+func mayPass(err error) bool {
+	_, answered := errors.AsType[*jetstream.APIError](err)
+	return answered || reach.IsDown(err) || reach.IsSilent(err) ||
+		errors.Is(err, natsgo.ErrNoResponders) || errors.Is(err, natsgo.ErrReconnectBufExceeded)
+}
