@@ -60,6 +60,7 @@ func (c *Consumer) receiveBatch(ctx context.Context, from *arrival, handler mess
 	ctx = c.apart(ctx)
 	first := make(map[dedup.ClaimID]*delivery, len(from.batch))
 	var unwanted []unwantedDelivery
+	suspects, endWatch := c.watchEnlisting(ctx, from.batch)
 	for _, said := range from.batch {
 		msg := said.of
 		if said.came == nil {
@@ -74,7 +75,7 @@ func (c *Consumer) receiveBatch(ctx context.Context, from *arrival, handler mess
 			_, err := c.runMessage(ctx, msg, handler)
 			return err
 		})
-		err := c.enlist(ctx, d, said)
+		err := c.enlist(ctx, d, said, suspects[msg] > 0)
 		if errors.Is(err, errUnwanted) {
 			unwanted = append(unwanted, unwantedDelivery{d, msg, len(b.all)})
 			continue
@@ -88,6 +89,7 @@ func (c *Consumer) receiveBatch(ctx context.Context, from *arrival, handler mess
 		}
 		b.all = append(b.all, d)
 	}
+	endWatch()
 	unwanted = c.ignoreUpTo(ctx, unwanted, 0)
 	done := c.handleBatch(ctx, b)
 	for _, one := range c.ignoreUpTo(ctx, unwanted, done) {
@@ -122,7 +124,7 @@ func (c *Consumer) ignoreUpTo(ctx context.Context, all []unwantedDelivery, done 
 }
 
 // enlist derives the claim of a batched message. After an error or a panic it must be redelivered alone.
-func (c *core) enlist(ctx context.Context, d *delivery, said *arrival) (err error) {
+func (c *core) enlist(ctx context.Context, d *delivery, said *arrival, suspect bool) (err error) {
 	defer func() {
 		if fault := recover(); fault != nil {
 			err = panicked(fault)
@@ -136,6 +138,9 @@ func (c *core) enlist(ctx context.Context, d *delivery, said *arrival) (err erro
 	c.arrived(ctx, d, msg, said)
 	if isRedriven(msg) {
 		return errRedriven
+	}
+	if suspect || said.Deadly != nil {
+		return errSuspect
 	}
 	return c.identifyMessage(d, msg)
 }

@@ -58,11 +58,18 @@ func isOutermost(ctx context.Context) bool { return ctx.Value(witnessKey{}) == n
 
 // mayHaveKilled reports whether a message must be marked.
 func (c *core) mayHaveKilled(ctx context.Context, d *delivery) bool {
-	return d.origin != nil && d.origin.MayHaveKilled() && c.roles.runs != nil && !c.identity.Shadow && isOutermost(ctx) &&
-		time.Now().UnixNano() >= c.unwatched.Load()
+	return d.origin != nil && d.origin.MayHaveKilled() && c.watches(ctx)
 }
 
-// errUnmarked rolls back claims that are new and must be marked first. Duplicates thus cost nothing more.
+// watches reports whether the consumer marks anything.
+func (c *core) watches(ctx context.Context) bool {
+	return c.roles.runs != nil && !c.identity.Shadow && isOutermost(ctx) && time.Now().UnixNano() >= c.unwatched.Load()
+}
+
+// mostDeaths is how many make a dead letter. A message is alone from its third.
+func (c *core) mostDeaths() int { return max(c.config.MaxAttempts, 3) }
+
+// errUnmarked rolls back claims that are new and must be marked first. The runs of duplicates are thus not marked.
 var errUnmarked = errors.New("a redelivered message is marked before it runs")
 
 func needsMark(d *delivery) bool { return d.doubted && d.isNew && d.verdict == dedup.Proceed }
@@ -157,7 +164,7 @@ func (c *Consumer) watchForDeath(ctx context.Context, d *delivery, busy *busyWai
 	switch deaths := found[0] + 1; { // the first was not marked
 	case deaths == 1:
 		return false, nil
-	case deaths >= max(c.config.MaxAttempts, 3): // it was alone from the third
+	case deaths >= c.mostDeaths():
 		d.marked = true
 		event := d.event(EventFailed)
 		event.Class = dedup.ClassExhausted

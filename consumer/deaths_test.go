@@ -122,7 +122,7 @@ func TestDeaths_OnlyMessagesThatWereRunningAtADeathRunOneAtATime(t *testing.T) {
 	}
 }
 
-func TestDeaths_FirstDeliveriesAndDuplicatesAreNotMarked(t *testing.T) {
+func TestDeaths_FirstDeliveriesAreNotMarkedAndDuplicatesOnlyWhileTheyAreRead(t *testing.T) {
 	st := &markCounter{Store: memory.New()}
 	handler := st.handler(t, func(*message.Message) ([]*message.Message, error) { return nil, nil })
 	for i := range 4 {
@@ -131,8 +131,9 @@ func TestDeaths_FirstDeliveriesAndDuplicatesAreNotMarked(t *testing.T) {
 		_, err := handler(msg)
 		require.NoError(t, err)
 	}
-	redeliverAll(t, handler)
 	require.Zero(t, st.marks.Load())
+	redeliverAll(t, handler)
+	require.EqualValues(t, 4, st.marks.Load())
 }
 
 func TestDeaths_WithoutTheirTableMessagesRunAsBefore(t *testing.T) {

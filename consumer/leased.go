@@ -209,8 +209,10 @@ func (l *Leased) wrap(at *routercheck.Place, next message.HandlerFunc) message.H
 		if skipped {
 			return nil, nil
 		}
-		err = l.identifyCountingPanics(e.delivery, msg)
+		err = l.identifyWatched(ctx, e.delivery, msg)
 		switch {
+		case errors.Is(err, errUnread):
+			return nil, l.interrupted(ctx, e.delivery, err)
 		case errors.Is(err, errUnwanted):
 			l.ignore(ctx, e.delivery, true)
 			return nil, nil

@@ -100,7 +100,9 @@ func (c *Consumer) receiveOne(ctx context.Context, msg *message.Message, from *a
 	if skipped {
 		return nil, nil
 	}
-	switch err := c.identifyCountingPanics(d, msg); {
+	switch err := c.identifyWatched(ctx, d, msg); {
+	case errors.Is(err, errUnread):
+		return nil, c.interrupted(ctx, d, err)
 	case errors.Is(err, errUnwanted):
 		c.ignore(ctx, d, true)
 		return nil, nil

@@ -59,7 +59,7 @@ func (r *reader) feed(owning context.Context, from *session, to *subscription.So
 				r.logEnd(from)
 				return false
 			}
-			to.Put(r.entryOf(from.answers.owe(r.config.arrived(delivery))))
+			r.put(to, from.answers.owe(r.config.arrived(delivery)))
 		case <-acked:
 			from.answers.send()
 		case <-look.C:
@@ -75,12 +75,16 @@ func (r *reader) feed(owning context.Context, from *session, to *subscription.So
 	}
 }
 
-func (r *reader) entryOf(one *arrival) subscription.Entry[*arrival] {
+func (r *reader) put(to *subscription.Source[*arrival], one *arrival) {
 	if r.priorities.differ(one.Priority) {
 		r.log.Info("Messages differ in their priority: those of one ordering key must not, or the queue may reorder them", nil)
 	}
-	msg, _ := Unmarshal(one.Delivery) // its delivery logs the error
-	return subscription.Entry[*arrival]{One: one, Key: subscription.KeyOf(r.config.OrderingKey, msg, r.log), Stamp: one.Timestamp}
+	entries := []subscription.Entry[*arrival]{{One: one, Stamp: one.Timestamp}}
+	to.SetKeys(entries, r.config.OrderingKey, func(one *arrival) (*message.Message, bool) {
+		msg, _ := Unmarshal(one.Delivery) // its delivery logs the error
+		return msg, one.Redelivered
+	})
+	to.Put(entries...)
 }
 
 // drain waits for the running handlers, and sends their acks. It does not wait until the server's own timeout, which may

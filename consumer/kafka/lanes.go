@@ -44,20 +44,24 @@ func (t *team) feed(ctx, stopping, patience context.Context, w *worker) {
 		entries := make([]subscription.Entry[inLane], len(w.line))
 		for i, record := range w.line {
 			entries[i] = subscription.Entry[inLane]{
-				One: inLane{record, w}, Key: t.keyOf(record), Stamp: record.Timestamp, Place: partition.At(uint64(max(record.Offset, 0))),
+				One: inLane{record, w}, Stamp: record.Timestamp, Place: partition.At(uint64(max(record.Offset, 0))),
 			}
 		}
 		w.line = nil
+		t.setKeys(source, entries)
 		source.Put(entries...)
 		w.line = w.queue.next(stopping, source.Room())
 	}
 }
 
-func (t *team) keyOf(record *kgo.Record) string {
-	if t.config.OrderingKey == nil {
-		return string(record.Key)
+func (t *team) setKeys(of *subscription.Source[inLane], entries []subscription.Entry[inLane]) {
+	if t.config.OrderingKey != nil {
+		of.SetKeys(entries, t.config.OrderingKey, func(one inLane) (*message.Message, bool) { return Unmarshal(one.record), one.of.doubt.Load() > 0 })
+		return
 	}
-	return subscription.KeyOf(t.config.OrderingKey, Unmarshal(record), t.log)
+	for i := range entries {
+		entries[i].Key = string(entries[i].One.record.Key)
+	}
 }
 
 // detached copies a record. The client cuts the records of a fetch, and their bytes, from shared arrays.

@@ -131,15 +131,17 @@ func (t *turn) feed(reading context.Context, from *pull, source *subscription.So
 				return err
 			}
 			if one != nil {
-				key := subscription.KeyOf(t.config.OrderingKey.key, one.build(0), t.log)
 				entries = append(entries, subscription.Entry[*delivery]{
-					One: one, Key: key, Stamp: one.at.Timestamp, Place: stream.At(one.at.Sequence.Stream),
+					One: one, Stamp: one.at.Timestamp, Place: stream.At(one.at.Sequence.Stream),
 				})
 			}
 		}
 		if failed != nil {
 			return failed
 		}
+		source.SetKeys(entries, t.config.OrderingKey.key, func(one *delivery) (*message.Message, bool) {
+			return one.build(0), one.again || one.at.NumDelivered > 1
+		})
 		source.Put(entries...)
 	}
 	return nil

@@ -121,11 +121,9 @@ func (r *laneReader) feed(talking, owning context.Context, t *tenure, source *su
 		entries := make([]subscription.Entry[inLane], len(taken))
 		for i, one := range taken {
 			transaction, _ := strconv.ParseUint(one.transaction, 10, 64) // unlike the offset it never falls
-			entries[i] = subscription.Entry[inLane]{
-				One: one, Key: subscription.KeyOf(r.config.OrderingKey, one.message(), r.log), Stamp: one.created,
-				Place: stream.At(transaction),
-			}
+			entries[i] = subscription.Entry[inLane]{One: one, Stamp: one.created, Place: stream.At(transaction)}
 		}
+		source.SetKeys(entries, r.config.OrderingKey, func(one inLane) (*message.Message, bool) { return one.message(), r.stream.doubt.Load() > 0 })
 		source.Put(entries...)
 		switch {
 		case err != nil:

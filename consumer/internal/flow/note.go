@@ -28,6 +28,8 @@ type Note struct {
 	// Doubt stands in for Again where the broker does not count deliveries. It is how many new messages of the source
 	// may still be among those that its last owner was running when it died. Consumers count it down. Nil means 0.
 	Doubt *atomic.Int32
+	// Deadly is set if reading its ordering key keeps killing the process. It is the reason for its dead letter.
+	Deadly error
 	// Worker is the one that lanes have given the delivery, or nil.
 	Worker Worker
 
@@ -67,7 +69,9 @@ func NoteOf(msg *message.Message) *Note {
 }
 
 // MayHaveKilled reports whether the message may have been running when a process died.
-func (n *Note) MayHaveKilled() bool { return n.Again || n.Doubt != nil && n.Doubt.Load() > 0 }
+func (n *Note) MayHaveKilled() bool {
+	return n.Again || n.Deadly != nil || n.Doubt != nil && n.Doubt.Load() > 0
+}
 
 // Outcome is what a delivery says about the health of its handler. An ack alone does not tell: duplicates, dead letters
 // and deferred messages are acked too.

@@ -171,7 +171,7 @@ func (j *job[M]) message(ctx context.Context, it *item[M]) *message.Message {
 		consumer.FeedbackFor(msg)
 		it.note = flow.NoteOf(msg)
 		it.note.Key, it.note.Place, it.note.Lanes, it.note.Brake = it.Key, it.Place, &j.state, l.brake
-		it.note.Worker = j
+		it.note.Worker, it.note.Deadly = j, it.deadly
 	}
 	return msg
 }

@@ -3,12 +3,9 @@ package subscription
 import (
 	"container/heap"
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer/internal/flow"
 )
@@ -51,6 +48,8 @@ type Entry[M any] struct {
 	// Stamp is the broker's timestamp, and Place the message's position there. Each is zero if unknown.
 	Stamp time.Time
 	Place flow.Place
+
+	deadly error // see flow.Note
 }
 
 // item is an unfinished message. While its lane is in a job, only that job uses One, nacks and note.
@@ -288,24 +287,6 @@ func (h *byAge[M]) Pop() any {
 	last := len(*h) - 1
 	(*h)[last], *h = aged[M]{}, (*h)[:last]
 	return nil // its callers have looked before
-}
-
-// errKeyPanicked leaves out the panic's value, which may quote the message.
-var errKeyPanicked = errors.New("OrderingKey has panicked")
-
-// KeyOf calls a program's OrderingKey. If that panics or the message is nil, it returns a key that all such messages
-// share.
-func KeyOf(orderingKey func(*message.Message) string, msg *message.Message, log *Log) (key string) {
-	key = "\x00unknown"
-	if msg == nil {
-		return key
-	}
-	defer func() {
-		if recover() != nil {
-			log.Fault("OrderingKey", "Message has no ordering key; it is in order only with others that have none", errKeyPanicked, nil)
-		}
-	}()
-	return orderingKey(msg)
 }
 
 // DefaultWindow returns the window that keeps all workers busy while the next fetch is under way.

@@ -1,0 +1,48 @@
+package subscription
+
+import (
+	"errors"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/internal/deathwatch"
+)
+
+// SetKeys gives entries their ordering keys. build returns the message of one, or nil, and whether a process may have died
+// of it. Those are read under the consumer's watch, if the subscription has one.
+func (s *Source[M]) SetKeys(all []Entry[M], orderingKey func(*message.Message) string, build func(M) (msg *message.Message, doubted bool)) {
+	var entries []*Entry[M]
+	var messages []*message.Message
+	for i := range all {
+		if msg, doubted := build(all[i].One); doubted && msg != nil && deathwatch.Of(s.ctx) != nil {
+			entries, messages = append(entries, &all[i]), append(messages, msg)
+		} else {
+			all[i].Key = keyOf(orderingKey, msg, s.lanes.Log)
+		}
+	}
+	if len(messages) == 0 {
+		return
+	}
+	unread := deathwatch.Of(s.ctx)(s.stopping, messages, func(i int) { entries[i].Key = keyOf(orderingKey, messages[i], s.lanes.Log) })
+	for i, why := range unread { // a source that stops delivers none of them
+		entries[i].deadly = why
+	}
+}
+
+// errKeyPanicked leaves out the panic's value, which may quote the message.
+var errKeyPanicked = errors.New("OrderingKey has panicked")
+
+// keyOf calls a program's OrderingKey. If that panics or the message is nil, it returns a key that all such messages
+// share.
+func keyOf(orderingKey func(*message.Message) string, msg *message.Message, log *Log) (key string) {
+	key = "\x00unknown"
+	if msg == nil {
+		return key
+	}
+	defer func() {
+		if recover() != nil {
+			log.Fault("OrderingKey", "Message has no ordering key; it is in order only with others that have none", errKeyPanicked, nil)
+		}
+	}()
+	return orderingKey(msg)
+}
