@@ -48,10 +48,11 @@ func (b Broker) Connect(_ context.Context, service broker.Service) (broker.Conne
 	b.Subscriber.URL, b.Subscriber.Connection, b.Subscriber.Make = b.URL, b.Connection, b.Create
 	b.Subscriber.Logger = cmp.Or(b.Subscriber.Logger, watermill.NewSlogLogger(service.Logger))
 	b.Sink.URL, b.Sink.Connection = b.URL, b.Connection
-	if b.Sink.Route == nil {
+	ownRoute := b.Sink.Route != nil
+	if !ownRoute {
 		b.Sink.Route = func(one store.Outgoing) (exchange, routingKey string) { return one.Topic, one.Topic }
 	}
-	c := &connection{config: b, logger: service.Logger}
+	c := &connection{config: b, logger: service.Logger, ownRoute: ownRoute}
 	if err := c.onChannel(func(*rabbitmq.Channel) error { return nil }); err != nil {
 		return nil, fmt.Errorf("reach RabbitMQ: %w", err)
 	}
@@ -63,6 +64,8 @@ type connection struct {
 	logger  *slog.Logger
 	readers topics.Readers
 	sink    *sink.Sink
+	// ownRoute means that a topic need not be an exchange.
+	ownRoute bool
 }
 
 // codesDown are those of a connection that is cut as it opens, or whose virtual host has not started.
@@ -106,7 +109,22 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 	if err != nil {
 		return nil, err
 	}
+	if !c.config.Create && !c.ownRoute {
+		c.warnOfNoExchange(ctx, to)
+		ctx = context.WithValue(ctx, reach.Exchange{}, to.Topic)
+	}
 	return c.readers.Subscribe(ctx, sub, to.Group)
+}
+
+// warnOfNoExchange refuses nothing, since producers may send straight to the queue.
+func (c *connection) warnOfNoExchange(ctx context.Context, to broker.Subscription) {
+	const durable, autoDelete, internal, noWait = true, false, false, false
+	if isMissing(c.onChannel(func(channel *rabbitmq.Channel) error {
+		return channel.ExchangeDeclarePassive(to.Topic, rabbitmq.ExchangeFanout, durable, autoDelete, internal, noWait, nil)
+	})) {
+		c.logger.WarnContext(ctx, "topic has no exchange, so its queue may get no messages", "group", to.Group, "topic", to.Topic,
+			"next", "declare the exchange and bind the queue, or set the broker's Create")
+	}
 }
 
 // bind leads a topic to a consumer's queue. An exchange that exists keeps its type.

@@ -73,6 +73,7 @@ func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *messa
 	if topic != s.config.Queue {
 		return nil, fmt.Errorf("subscribe: topic is %q, but the queue is %q", topic, s.config.Queue)
 	}
+	exchange := expectedExchange(ctx)
 	begin := func(ctx context.Context, output *subscription.Output) (subscription.Run, error) {
 		config := s.config
 		if !s.vetted {
@@ -81,6 +82,7 @@ func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *messa
 				return nil, err
 			}
 		}
+		config.warnIfUnbound(ctx, exchange)
 		first, err := open(ctx, config, (*session).consume)
 		if err != nil {
 			return nil, err

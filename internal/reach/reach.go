@@ -19,6 +19,9 @@ var ErrNoPool = errors.New("Pool: missing, and the service's database has no poo
 // ErrNoTopic ends the error of a broker that lacks a topic.
 var ErrNoTopic = errors.New("set the broker's Create")
 
+// Exchange is the key of a context value: the name of the exchange from which messages should reach a subscription's queue.
+type Exchange struct{}
+
 // Down marks an error of a client as one for [IsDown]. Its text stays.
 func Down(err error) error { return downError{err} }
 

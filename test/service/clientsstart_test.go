@@ -16,6 +16,7 @@ import (
 	"github.com/oncebox/oncebox/broker/kafka"
 	amqpsub "github.com/oncebox/oncebox/consumer/amqp"
 	kafkasub "github.com/oncebox/oncebox/consumer/kafka"
+	"github.com/oncebox/oncebox/internal/testing/pgtest"
 )
 
 func TestRun_WaitsForKafka(t *testing.T) {
@@ -63,4 +64,22 @@ func TestService_SaysWhatRabbitMQLacks(t *testing.T) {
 	oncebox.Handle(s.Service, own("books"), own("bookings"), nothing[Booked])
 	s.start()
 	require.Regexp(t, unorderedLine+".*its queue does not exist yet", b.log.String())
+	require.Contains(t, b.log.String(), "topic has no exchange")
+}
+
+func TestService_SaysThatItsQueueIsNotBoundToItsTopic(t *testing.T) {
+	t.Parallel()
+	name, topic := own("books"), own("bookings")
+	deploy := func(topic string, on broker.Broker) string {
+		b := &bed{t: t, db: pgtest.Migrated(t)}
+		s := open(b, b.database(), b.config(on))
+		oncebox.Handle(s.Service, name, topic, nothing[Booked])
+		s.start()
+		require.NoError(t, s.stop())
+		return b.log.String()
+	}
+	deploy(topic, brokers["RabbitMQ"](t))
+	asking := amqp.Broker{URL: server(t, "ONCEBOX_AMQP_URL"), Subscriber: amqpsub.Config{ManagementURL: server(t, "ONCEBOX_AMQP_MANAGEMENT_URL")}}
+	require.NotContains(t, deploy(topic, asking), "may get no messages")
+	require.Contains(t, deploy("amq.fanout", asking), "Queue is not bound")
 }
