@@ -239,6 +239,7 @@
 //   - Messages sent by a claim's handler keep their ids, so receivers deduplicate them. Those of a new generation get
 //     new ids.
 //   - A message from a broker that drops duplicates is delayed until the broker has forgotten its id.
+//   - If a redriven message becomes a letter again, its forecast has the time of its first letter.
 //
 // Forgetting:
 //

@@ -87,6 +87,16 @@ func (l DeadLetter) AsDeferred() Deferred {
 	return message
 }
 
+// AsDeferred is [DeadLetter.AsDeferred] with a header from which a later letter of the message gets [Forecast].FailedBefore.
+func (l StoredLetter) AsDeferred() Deferred {
+	message := l.DeadLetter.AsDeferred()
+	if message.Metadata == nil {
+		message.Metadata = make(map[string]string, 1)
+	}
+	message.Metadata[headers.Redrive] = RedriveOrder{}.copyOf(l, topicOf(l), 0).String()
+	return message
+}
+
 // Due is a deferred message that was taken to be run.
 type Due struct {
 	Deferred
@@ -113,7 +123,7 @@ type Retrier struct {
 //
 // Such a store answers [Claim].Lane, honours [DeadLetter].Holds, and keeps the claim, the record and the attempts of a
 // deferred message from the sweeper. If it has [Repairs], a drop deletes the message that holds a lane, and a redrive
-// frees it to run. The redrive of another letter defers [DeadLetter.AsDeferred] and publishes nothing, if its consumer
+// frees it to run. The redrive of another letter defers [StoredLetter.AsDeferred] and publishes nothing, if its consumer
 // and topic have been tended up to 5 minutes before the consumer's last report, or later.
 type Deferring interface {
 	// Defer stores a message durably, at the end of its lane. If the lane was empty, first is true and the message is due

@@ -39,6 +39,9 @@ type Forecast struct {
 	// Holds means that the letter holds its ordering key. Behind counts the messages that wait for it, up to [MaxCount].
 	Holds  bool
 	Behind int64
+	// FailedBefore is when the message first became a letter, if it has been redriven since; otherwise zero. It may be
+	// zero for a letter that Holds, whose lane keeps its place.
+	FailedBefore time.Time
 }
 
 // Prospect is the predicted result of redriving a letter.

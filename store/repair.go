@@ -132,6 +132,9 @@ type RedriveOrder struct {
 	AsNew bool
 	// Dry only checks whether the redrive would be refused. Who and Why may then be empty.
 	Dry bool
+	// KeptBefore is the longest time that an earlier letter of the same run was kept back. A message from a broker that
+	// drops duplicates is kept back at least as long, so that it does not pass that one. Optional.
+	KeptBefore time.Duration
 }
 
 // Validate checks Who and Why, unless Dry is set. The error omits their values.
@@ -292,7 +295,7 @@ func (o RedriveOrder) Message(letter StoredLetter, age time.Duration) (Message, 
 		message.Headers[HeaderRedriven] = letter.ClaimID.String()
 	}
 	if from["nats_stream"] != "" {
-		message.Delay = max(0, Resending-age)
+		message.Delay = max(0, Resending-age, o.KeptBefore)
 	}
 	return message, nil
 }
@@ -304,7 +307,7 @@ func (o RedriveOrder) ToOwnTopic(letter StoredLetter) bool {
 
 // copyOf says whom a redriven message is for.
 func (o RedriveOrder) copyOf(letter StoredLetter, topic string, age time.Duration) headers.Copy {
-	sent := headers.Copy{Topic: topic}
+	sent := headers.Copy{Topic: topic, First: letter.firstFailure()}
 	if !letter.LastAt.IsZero() {
 		sent.At = letter.LastAt.Add(age)
 	}
@@ -316,6 +319,11 @@ func (o RedriveOrder) copyOf(letter StoredLetter, topic string, age time.Duratio
 		sent.Consumer = letter.Consumer.Name
 	}
 	return sent
+}
+
+// firstFailure returns when the message of a whole letter first became one.
+func (l StoredLetter) firstFailure() time.Time {
+	return cmp.Or(headers.FailedBefore(l.Metadata, l.MessageID), l.FirstAt)
 }
 
 // storable returns an id or a key that the outbox takes. If that is a stand-in, it also returns the original.

@@ -22,18 +22,34 @@ type Copy struct {
 	Topic, ID string
 	// At is the time of the redrive by the database's clock.
 	At time.Time
+	// First is when the message first became a dead letter, by the same clock; zero if that is not known.
+	First time.Time
 }
 
 // String returns the value of the header [Redrive], which is a URL query.
 func (c Copy) String() string {
-	return url.Values{"for": {c.Consumer}, "topic": {c.Topic}, "id": {c.ID}, "at": {c.At.UTC().Format(time.RFC3339Nano)}}.Encode()
+	fields := url.Values{"for": {c.Consumer}, "topic": {c.Topic}, "id": {c.ID}, "at": {c.At.UTC().Format(time.RFC3339Nano)}}
+	if !c.First.IsZero() {
+		fields.Set("first", c.First.UTC().Format(time.RFC3339Nano))
+	}
+	return fields.Encode()
 }
 
 // ParseCopy reads the value of the header [Redrive]. Fields that are missing or malformed are zero.
 func ParseCopy(value string) Copy {
 	fields, _ := url.ParseQuery(value)
 	at, _ := time.Parse(time.RFC3339Nano, fields.Get("at"))
-	return Copy{Consumer: fields.Get("for"), Topic: fields.Get("topic"), ID: fields.Get("id"), At: at}
+	first, _ := time.Parse(time.RFC3339Nano, fields.Get("first"))
+	return Copy{Consumer: fields.Get("for"), Topic: fields.Get("topic"), ID: fields.Get("id"), At: at, First: first}
+}
+
+// FailedBefore returns [Copy].First of a redriven message, and zero for any other, also if it has the headers of one.
+func FailedBefore(metadata map[string]string, messageID string) time.Time {
+	sent := ParseCopy(metadata[Redrive])
+	if sent.ID != "" && sent.ID != Digest(messageID) {
+		return time.Time{}
+	}
+	return sent.First
 }
 
 // Digest returns 32 hexadecimal digits that stand for a text.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/internal/rules"
 )
@@ -69,6 +70,7 @@ func (s *Store) Forecast(ctx context.Context, letters []store.StoredLetter) ([]s
 func (s *Store) forecast(ctx context.Context, letter *store.StoredLetter) store.Forecast {
 	message, direct, refusal := s.wayOf(store.RedriveOrder{}, letter)
 	forecast := store.Forecast{Letter: *letter, Topic: message.Topic, Kept: message.Delay, Direct: direct}
+	forecast.FailedBefore = headers.FailedBefore(letter.Metadata, letter.MessageID)
 	if forecast.Letter.Metadata, forecast.Letter.Payload = nil, nil; direct {
 		forecast.Topic = letter.Topic
 	}

@@ -10,6 +10,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/internal/rules"
 )
@@ -255,6 +256,7 @@ func (s *Store) forecast(ctx context.Context, asked store.StoredLetter, known st
 	}
 	way, err := s.wayOf(ctx, store.RedriveOrder{}, letter)
 	forecast := store.Forecast{Letter: doc.head(), Topic: way.message.Topic, Kept: way.message.Delay, Direct: way.direct, Holds: len(way.holds) > 0}
+	forecast.FailedBefore = headers.FailedBefore(letter.Metadata, letter.MessageID)
 	if forecast.Letter.Unreadable = letter.Unreadable; way.direct {
 		forecast.Topic = letter.Topic
 	}

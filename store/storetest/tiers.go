@@ -93,6 +93,7 @@ var (
 	upkeepParts = []part{
 		{"Reporting", reporting}, {"Overviews", overviews}, {"Sweeping", sweeping}, {"Expiring", expiring},
 		{"Repairing", repairing}, {"Distrusting", distrusting}, {"Redriving", redriving}, {"Forecasting", forecasting},
+		{"RedriveOrder", redriveOrder},
 	}
 	recordRepairParts = []part{{"Resolving", resolving}, {"RedrivingRecords", redrivingRecords}, {"ListingRecords", listingRecords}}
 	batchParts        = []part{{"Batching", batching}, {"BatchingMessages", batchingMessages}}

@@ -37,7 +37,7 @@ func redriveCommand() *cobra.Command {
 		Use:   "redrive [letter]...",
 		Short: "Send dead letters again, oldest first",
 		Long: "Send dead letters again, oldest first. Pass their ids, or select them with --consumer, --class,\n" +
-			"--topic, --cause and --holding.\n\n" +
+			"--topic, --cause and --holding. A letter that has failed again keeps its place. Ids go in your order.\n\n" +
 			"If a letter's consumer defers messages, it gets the letter through the database, and nothing is\n" +
 			"published. A letter that holds its key runs before the messages behind it.\n\n" +
 			"Otherwise a relay publishes the messages, and every consumer of the topic gets them.\n" +
@@ -130,9 +130,7 @@ func chosenLetters(ctx context.Context, s *cli.Session, st triage.Letters, which
 	case selected == (len(named) > 0):
 		return nil, cli.WrongUse("name letters, or select them with --consumer, --class, --topic, --cause or --holding")
 	case selected:
-		err = eachLetter(ctx, s, st, which, allLetters, func(one store.Forecast) { ids = append(ids, one.Letter.ID) })
-		slices.Reverse(ids)
-		return ids, err
+		return oldestFirst(ctx, s, st, which, func(store.StoredLetter) bool { return true })
 	case !which.Since.IsZero():
 		return nil, cli.WrongUse("--since cannot be combined with letter ids")
 	}
@@ -144,6 +142,22 @@ func chosenLetters(ctx context.Context, s *cli.Session, st triage.Letters, which
 		ids = append(ids, id)
 	}
 	return ids, nil
+}
+
+// oldestFirst returns the wanted letters of a selection, in the order in which they are redriven.
+func oldestFirst(ctx context.Context, s *cli.Session, st triage.Letters, which triage.Selection, wanted func(store.StoredLetter) bool) (ids [][16]byte, err error) {
+	var all []store.Forecast
+	err = eachLetter(ctx, s, st, which, allLetters, func(one store.Forecast) {
+		if wanted(one.Letter) { // without its texts, since there may be a million
+			all = append(all, store.Forecast{Letter: store.StoredLetter{ID: one.Letter.ID, FirstAt: one.Letter.FirstAt}, FailedBefore: one.FailedBefore})
+		}
+	})
+	slices.Reverse(all)
+	triage.SortForRedrive(all)
+	for _, one := range all {
+		ids = append(ids, one.Letter.ID)
+	}
+	return ids, err
 }
 
 // lettersView is what became of letters.
@@ -340,7 +354,8 @@ type redriving struct {
 	others *readers // of topics to which letters were sent again; nil before
 	// renewed are the intents that were sent as new. A second letter of one would repeat its effect once more.
 	renewed map[dedup.ClaimID]bool
-	direct  int // letters that were not published
+	direct  int           // letters that were not published
+	kept    time.Duration // the longest that one was kept back
 }
 
 // redrive redrives a letter, or checks it in a dry run, and records what other consumers will do with it.
@@ -360,7 +375,9 @@ func (r *redriving) redrive(ctx context.Context, st redriveStore, order store.Re
 	}
 	direct, err := goesDirectly(ctx, st, letter, order.Topic)
 	if err == nil {
+		order.KeptBefore = r.kept
 		kept, err = st.Redrive(ctx, order)
+		r.kept = max(r.kept, kept)
 	}
 	if err != nil {
 		return 0, err

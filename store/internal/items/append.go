@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/internal/rules"
@@ -316,6 +317,7 @@ func (t *Transactions) Forecast(ctx context.Context, letters []store.StoredLette
 			return nil
 		}
 		message, refusal := t.way(store.RedriveOrder{}, letter)
+		forecast.FailedBefore = headers.FailedBefore(letter.Metadata, letter.MessageID)
 		if forecast.Letter.Unreadable, forecast.Topic, forecast.Kept = letter.Unreadable, message.Topic, message.Delay; refusal != nil && forecast.Prospect.Sent() {
 			forecast.Prospect, forecast.Until = store.Unsendable, time.Time{}
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/flow"
@@ -100,6 +101,7 @@ func (s *Store) forecast(letter agedLetter, known store.Standing, routes *flow.R
 	if forecast.Topic, forecast.Kept = message.Topic, message.Delay; forecast.Direct {
 		forecast.Topic, forecast.Kept, err = letter.Topic, 0, nil
 	}
+	forecast.FailedBefore = headers.FailedBefore(letter.Metadata, letter.MessageID)
 	forecast.Letter.Metadata, forecast.Letter.Payload = nil, nil
 	if forecast.Prospect, forecast.Until = known.Prospect(letter.StoredLetter); err != nil && forecast.Prospect.Sent() {
 		forecast.Prospect, forecast.Until = store.Unsendable, time.Time{}

@@ -112,7 +112,7 @@ FROM owned`
 // takeInTurn is takeRecord for a claim with a lane or an entity. If it is not its turn, the last row has no lock version,
 // and the answers in place of generation and attempts.
 var takeInTurn = strings.NewReplacer("WITH flooded AS (", `WITH turn AS (
-  SELECT ` + db.InUse + `$10` + db.InUseEnd + ` AS behind,
+  SELECT `+db.InUse+`$10`+db.InUseEnd+` AS behind,
          EXISTS (SELECT FROM oncebox.inbox_version WHERE entity = $11 AND version > $12)
            OR `+strings.ReplaceAll(db.WasDropped, "$id", "$1")+` AS stale
 ), flooded AS (`, "WHERE NOT EXISTS (SELECT FROM flooded)", `WHERE NOT EXISTS (SELECT FROM flooded)
