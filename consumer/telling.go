@@ -229,6 +229,9 @@ func (c *core) tell(ctx context.Context, d *delivery, event Event) {
 		event.Claiming, event.Waited, event.Running, event.Committing = d.spent[claiming], d.spent[waiting], d.spent[running], d.spent[committing]
 		c.tellSubscriber(ctx, d, &event)
 	}
+	if event.Kind == EventStale && d.claim.Entity != [16]byte{} {
+		c.tellStale(ctx, d.claim)
+	}
 	if d.span != nil {
 		d.trace(event)
 	}
@@ -356,6 +359,8 @@ type voice struct {
 	store logs.Outage // the store is down or refuses all requests
 	needs logs.Outage // a dependency of the handlers is unavailable
 	tally logs.Tally
+
+	unnoted atomic.Pointer[time.Time] // when the note of a stale message last failed
 
 	mu      sync.Mutex // guards letters
 	letters map[[16]byte]bool

@@ -19,9 +19,9 @@
 //
 // Sagas (10): [Sagas], for package saga, which needs Appender too.
 //
-// Flow (12), each role by itself, with its contract at its type: [Deferring], for consumer.Defer, and [Versioned], for
+// Flow (15), each role by itself, with its contract at its type: [Deferring], for consumer.Defer, and [Versioned], for
 // Config.Version, whose units answer through [Turns]; [Marking], for messages that kill their process; [Drops], for lanes;
-// [DeferralReader], for the commands, the console, metrics and the doctor.
+// [DeferralReader] and [Staleness], for the commands, the console, metrics and the doctor.
 //
 // Service (2): [Contracts], with which package oncebox compares a deployment with those before it.
 //
@@ -61,6 +61,7 @@
 //   - Without Probing or Advising, a process whose connections are all in use is not ready.
 //   - Without Marking, a message that kills the process of a transactional consumer does so for ever. Without Drops, lanes
 //     that read a message again store its dropped letter again. Neither is logged.
+//   - Without Staleness, stale messages are logged, but no command shows them.
 //   - Without Leftovers, a setting that one message of a batch has made can reach the next. If a consumer sees that
 //     a wrapper hides the role, it handles messages one by one.
 //

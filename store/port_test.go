@@ -35,7 +35,7 @@ func TestPort_IsAsSmallAsItsPageSays(t *testing.T) {
 		"Service":       methods(reflect.TypeFor[store.Contracts]()),
 		"Flow": methods(
 			reflect.TypeFor[store.Deferring](), reflect.TypeFor[store.Versioned](), reflect.TypeFor[store.Turns](),
-			reflect.TypeFor[store.Marking](), reflect.TypeFor[store.Drops](), reflect.TypeFor[store.DeferralReader]()),
+			reflect.TypeFor[store.Marking](), reflect.TypeFor[store.Drops](), reflect.TypeFor[store.DeferralReader](), reflect.TypeFor[store.Staleness]()),
 		"Operating": methods( // Sweeping embeds Forgetting, Repairs embeds RecordLister, and Erasing embeds Expiring
 			reflect.TypeFor[store.Sweeping](), reflect.TypeFor[store.Watched](), reflect.TypeFor[store.Resolver](),
 			reflect.TypeFor[store.DeadLetters](), reflect.TypeFor[store.Repairs](), reflect.TypeFor[store.Distrusting](),

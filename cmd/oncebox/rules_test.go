@@ -102,6 +102,7 @@ func (b *bed) causesInConsumers() []cause {
 		{triage.UnknownOutcomes, func() { b.settle(b.own("2", time.Hour), dedup.ClassIndeterminate) }, nil},
 		{triage.DeadLetters, func() { b.bury("1") }, nil},
 		{triage.HeldKeys, func() { b.hold(heldLane, 1) }, nil},
+		{triage.StaleEntities, func() { b.goStale() }, nil},
 		{triage.Unretried, func() {
 			require.NoError(b.t, lane.Defer(b.t.Context(), b.Store, 0, 0))
 			b.changeDeferred(`UPDATE oncebox.inbox_deferred SET due = due - interval '16 minutes'`)

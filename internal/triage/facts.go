@@ -13,6 +13,8 @@ type Facts struct {
 	Whole     store.Overview
 	Outbox    store.OutboxState
 	Deferrals []store.Deferrals
+	// Stale are the entities whose messages keep being stale.
+	Stale []store.StaleEntity
 	// Reports are sorted newest first, and include [store.ReportsCurrent].
 	Reports []store.Reported
 	// Blocked counts the outbox messages that have been parked for long, and BlockedAt is when the first was, if known.
@@ -20,14 +22,15 @@ type Facts struct {
 	BlockedAt time.Time
 }
 
-// Store is what [Gather] needs. It also asks for [store.DeferralReader], [store.ReportFinder] and [store.ParkedCounter].
+// Store is what [Gather] needs. It also asks for [store.DeferralReader], [store.Staleness], [store.ReportFinder] and
+// [store.ParkedCounter].
 type Store interface {
 	store.Watched
 	// State is as in [store.Operator].
 	State(ctx context.Context) (store.OutboxState, error)
 }
 
-// Gather reads the facts, with the given set of reports, in four or five short queries.
+// Gather reads the facts, with the given set of reports, in five or six short queries.
 func Gather(ctx context.Context, st Store, reports store.ReportSet) (f Facts, err error) {
 	if f.Whole, err = st.Overview(ctx); err != nil {
 		return f, err
@@ -39,6 +42,9 @@ func Gather(ctx context.Context, st Store, reports store.ReportSet) (f Facts, er
 		return f, err
 	}
 	if f.Reports, err = ReportsOf(ctx, st, "", reports); err != nil {
+		return f, err
+	}
+	if err := f.FindStale(ctx, st); err != nil {
 		return f, err
 	}
 	return f, f.CountBlocked(ctx, st)

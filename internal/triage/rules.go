@@ -16,6 +16,7 @@ const (
 	DeadMessages    Kind = "dead_messages"
 	DeadLetters     Kind = "dead_letters"
 	HeldKeys        Kind = "held_keys"
+	StaleEntities   Kind = "stale_entities"
 	Unretried       Kind = "deferred_unretried"
 	RetriesBehind   Kind = "deferred_behind"
 	LongDeferred    Kind = "deferred_long"
@@ -92,6 +93,11 @@ var Rules = []Rule{{
 	Kind: HeldKeys, Noun: "keys held by a dead letter", one: "key held by a dead letter", Urgent: true,
 	Next: "dead list --holding --consumer …", Alert: "OnceboxKeysHeldByLetters", Runbook: "held-keys",
 	Then: "Later messages of these keys wait until their dead letter is redriven or dropped.",
+}, {
+	// Late events come singly, or in a burst.
+	Kind: StaleEntities, After: 15 * time.Minute, Noun: "entities whose messages are all stale", one: "entity whose messages are all stale", Urgent: true,
+	Next: "versions list --at-least 3 --consumer …", Alert: generalAlert, Runbook: "stale-messages",
+	Then: "Their messages are acked without running. If the applied version is too high, reset it.",
 }, {
 	// A running process tends its deferred messages well within that time.
 	Kind: Unretried, After: 5 * time.Minute, says: "deferred messages are due, and no process has retried them for %s", Urgent: true,

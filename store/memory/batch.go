@@ -141,7 +141,7 @@ func (b *batch) release(committed bool) {
 			continue
 		case committed && !one.dropped:
 			one.claim.record = settled(one.claim.record, dedup.Completed, s.clock.now())
-			raise(s.flow.versions, one.asked.Entity, one.asked.Version)
+			s.flow.apply(one.asked.Consumer, one.asked.Entity, one.asked.Version)
 		default:
 			delete(s.claims, one.id)
 		}

@@ -30,12 +30,16 @@ type flow struct {
 	versions map[[16]byte]int64
 	entities map[[16]byte]chan struct{} // those that a unit has locked; closed when it ends
 	runs     map[dedup.ClaimID]run
+
+	consumers map[[16]byte]string // by entity
+	stale     map[[16]byte]store.StaleEntity
 }
 
 func newFlow() flow {
 	return flow{
 		lanes: make(map[[16]byte][]*deferred), tended: make(map[source]time.Time), versions: make(map[[16]byte]int64),
 		entities: make(map[[16]byte]chan struct{}), runs: make(map[dedup.ClaimID]run),
+		consumers: make(map[[16]byte]string), stale: make(map[[16]byte]store.StaleEntity),
 	}
 }
 
@@ -238,6 +242,14 @@ func (s *Store) turnOf(claim store.Claim) store.Turn {
 func raise(versions map[[16]byte]int64, entity [16]byte, version int64) {
 	if applied, has := versions[entity]; entity != [16]byte{} && (!has || version > applied) {
 		versions[entity] = version
+	}
+}
+
+// apply commits a version, if there is an entity.
+func (f *flow) apply(of store.Consumer, entity [16]byte, version int64) {
+	if entity != [16]byte{} {
+		raise(f.versions, entity, version)
+		f.consumers[entity] = of.Name
 	}
 }
 

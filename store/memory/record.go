@@ -177,7 +177,7 @@ func (s *Store) SettleRecord(ctx context.Context, lease store.RecordLease, endin
 	settle := func(r *record, now time.Time) error { return r.Settle(lease, ending, now) }
 	return s.changeWith(ctx, lease.ClaimID, lease.Generation, write, settle, func() {
 		if rules.Raises(ending) {
-			raise(s.flow.versions, ending.Entity, ending.Version)
+			s.flow.apply(lease.Consumer, ending.Entity, ending.Version)
 		}
 		if ending.Letter != nil {
 			s.keep(*ending.Letter)

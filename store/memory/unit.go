@@ -191,7 +191,7 @@ func (u *unit) complete() {
 	if u.claim != nil {
 		u.claim.record = settled(u.claim.record, dedup.Completed, u.tx.store.clock.now())
 		close(u.claim.done)
-		raise(u.tx.store.flow.versions, u.asked.Entity, u.asked.Version)
+		u.tx.store.flow.apply(u.asked.Consumer, u.asked.Entity, u.asked.Version)
 	}
 }
 

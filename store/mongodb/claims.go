@@ -255,7 +255,7 @@ func (w *work) finishClaims(ctx context.Context) error {
 				dropped = append(dropped, keyOf(one.claim))
 			}
 		case one.taken && one.claim.Entity != [16]byte{}:
-			raised = append(raised, raising(one.claim.Entity, one.claim.Version))
+			raised = append(raised, raising(one.claim.Consumer, one.claim.Entity, one.claim.Version))
 		}
 	}
 	if _, err := deleteEach(ctx, w.s.c.claims, dropped); err != nil {

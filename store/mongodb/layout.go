@@ -26,7 +26,7 @@ type collections struct {
 	outbox, delayed, parked, buckets, relays *mongo.Collection
 	sagas, sagaLog, sagaRules                *mongo.Collection
 	consumers, reports, processes            *mongo.Collection
-	trail, meta                              *mongo.Collection
+	trail, meta, stale                       *mongo.Collection
 	all                                      []collection
 }
 
@@ -58,6 +58,7 @@ func collectionsOf(db *mongo.Database) (c collections) {
 	c.attempts = plain("attempts")
 	c.runs = plain("runs")
 	c.versions = plain("versions")
+	c.stale = plain("stale", staleIndex)
 	c.locks = plain("locks")
 
 	c.letters = plain("dead_letters", index("-last_at", "_id"), index("consumer", "-last_at", "_id"), indexOf("claim", "claim"))

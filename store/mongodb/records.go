@@ -227,7 +227,7 @@ func (s *Store) SettleRecord(ctx context.Context, lease store.RecordLease, endin
 	}
 	return s.changeWith(ctx, lease, settle, write, func(ctx context.Context, w *work, r *record) (err error) {
 		if rules.Raises(ending) {
-			_, err = writeAll(ctx, s.c.versions, []mongo.WriteModel{raising(ending.Entity, ending.Version)})
+			_, err = writeAll(ctx, s.c.versions, []mongo.WriteModel{raising(lease.Consumer, ending.Entity, ending.Version)})
 		}
 		if err == nil && ending.Letter != nil {
 			err = w.storeLetter(ctx, *ending.Letter)

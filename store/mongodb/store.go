@@ -78,6 +78,7 @@ type Store struct {
 	// floor is a cluster time that reads outside transactions wait for, and latest the latest that this process has seen.
 	floor, latest clusterTime
 	guarded       atomic.Bool // the client has a [Guard]
+	indexedStale  atomic.Bool
 
 	registered sync.Map // of store.Consumer
 	usage      sync.Map // of *usage, by the consumer's name
@@ -103,6 +104,7 @@ var _ interface {
 	store.Marking
 	store.Drops
 	store.Contracts
+	store.Staleness
 	store.DeferralReader
 	store.DeferralOperator
 	store.DeadLetters

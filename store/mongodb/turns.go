@@ -15,10 +15,12 @@ import (
 type versionDoc struct {
 	ID      id     `bson:"_id"`
 	Version *int64 `bson:"version"`
+	// Consumer is missing if an earlier release has stored the version.
+	Consumer string `bson:"consumer"`
 }
 
-func raising(entity id, version int64) mongo.WriteModel {
-	return updateOf(m{"_id": entity}, m{"$max": m{"version": version}}).SetUpsert(true)
+func raising(of store.Consumer, entity id, version int64) mongo.WriteModel {
+	return updateOf(m{"_id": entity}, m{"$max": m{"version": version}, "$set": m{"consumer": of.Name}}).SetUpsert(true)
 }
 
 // Turn returns what was found with a claim; see [store.Turns].
@@ -71,7 +73,10 @@ func (s *Store) turnsOf(ctx context.Context, claims []store.Claim) ([]store.Turn
 	if err != nil {
 		return nil, err
 	}
-	applied, err := s.appliedVersions(ctx, entitiesOf(claims))
+	applied, err := s.appliedVersions(ctx, claims)
+	if err != nil {
+		return nil, err
+	}
 	for i, claim := range claims {
 		version, has := applied[claim.Entity]
 		turns[i] = store.Turn{Behind: lanes[claim.Lane] && !lanes[id(claim.ID)], Stale: has && version > claim.Version || lanes[id(claim.ID)]}
@@ -79,27 +84,36 @@ func (s *Store) turnsOf(ctx context.Context, claims []store.Claim) ([]store.Turn
 			applied[claim.Entity] = claim.Version
 		}
 	}
-	return turns, err
+	return turns, nil
 }
 
-func (s *Store) appliedVersions(ctx context.Context, entities []id) (map[id]int64, error) {
-	applied := make(map[id]int64)
+func (s *Store) appliedVersions(ctx context.Context, claims []store.Claim) (map[id]int64, error) {
+	applied, entities := make(map[id]int64), entitiesOf(claims)
 	if len(entities) == 0 {
 		return applied, nil
 	}
-	return applied, findEach(ctx, s.c.versions, m{"_id": in(entities)}, options.Find(), func(one versionDoc) bool {
-		if one.Version != nil {
+	docs, err := findAll[versionDoc](ctx, s.c.versions, m{"_id": in(entities), "version": exists}, options.Find())
+	for i := 0; i < len(docs) && err == nil; i++ {
+		one, forgotten := docs[i], false
+		if one.Consumer == "" {
+			if at := slices.IndexFunc(claims, func(claim store.Claim) bool { return claim.Entity == one.ID && claim.Version < *one.Version }); at >= 0 {
+				forgotten, err = s.finishReset(ctx, claims[at])
+			}
+		}
+		if !forgotten {
 			applied[one.ID] = *one.Version
 		}
-		return true
-	})
+	}
+	return applied, err
 }
 
 // AppliedVersion returns the highest version applied to an entity; see [store.Versioned].
 func (s *Store) AppliedVersion(ctx context.Context, entity [16]byte) (version int64, has bool, err error) {
 	err = s.do(ctx, "read version", func(ctx context.Context) error {
-		applied, err := s.appliedVersions(ctx, []id{entity})
-		version, has = applied[entity]
+		doc, err := findOne[versionDoc](ctx, s.c.versions, m{"_id": id(entity), "version": exists})
+		if has = doc != nil; has {
+			version = *doc.Version
+		}
 		return err
 	})
 	return version, has, err

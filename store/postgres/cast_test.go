@@ -276,3 +276,11 @@ SELECT 0, 0, 0, 0, i % 16, '1:1:', '' FROM generate_series(1, 10000) AS i`)
 func (c cast) Contracts(ctx context.Context) ([]store.Contract, error) {
 	return c.reader.Contracts(ctx)
 }
+
+func (c cast) StaleEntities(ctx context.Context, which store.StaleQuery, limit int) ([]store.StaleEntity, error) {
+	return c.reader.StaleEntities(ctx, which, limit)
+}
+
+func (c cast) ResetVersions(ctx context.Context, order store.VersionOrder) (int64, error) {
+	return c.operator.ResetVersions(ctx, order)
+}

@@ -162,6 +162,7 @@ type ports interface {
 	store.Marking
 	store.Drops
 	store.Contracts
+	store.Staleness
 	store.DeferralReader
 }
 

@@ -85,6 +85,7 @@ var (
 	}}
 	flowTier = tier{"flow", []part{
 		{"Deferral", deferral}, {"DeferredLetters", deferredLetters}, {"Unclaimed", unclaimed}, {"Versions", versions}, {"Marks", marks},
+		{"StaleMessages", staleMessages},
 	}}
 	serviceTier   = tier{"service", []part{{"Contracts", contracts}}}
 	operatingTier = tier{"operating", slices.Concat(upkeepParts, recordRepairParts, []part{{"Operators", operators}})}
@@ -237,6 +238,7 @@ const (
 	withExpiring
 	withForecasting
 	withContracts
+	withStaleness
 )
 
 // fields tells the author of a backend how to supply each role.
@@ -249,7 +251,7 @@ var fields = map[roles]string{
 	withAppender: "store.Appender in Inbox", withForgetting: "store.Forgetting in Inbox",
 	withDeferring: "store.Deferring in Inbox", withVersioned: "store.Versioned in Inbox", withMarking: "store.Marking in Inbox",
 	withDrops: "store.Drops in Inbox", withCanceler: "store.Canceler in Outbox", withExpiring: "store.Expiring in Sweeping",
-	withForecasting: "store.Forecasting in Repairs", withContracts: "store.Contracts in Inbox",
+	withForecasting: "store.Forecasting in Repairs", withContracts: "store.Contracts in Inbox", withStaleness: "store.Staleness in Inbox",
 }
 
 func (r roles) String() string {
@@ -278,7 +280,7 @@ func rolesOf(t *testing.T, b Backend) (has roles) {
 		withDeferring: is[store.Deferring](b.Inbox), withVersioned: is[store.Versioned](b.Inbox),
 		withMarking: is[store.Marking](b.Inbox), withDrops: is[store.Drops](b.Inbox), withCanceler: is[store.Canceler](b.Outbox),
 		withExpiring: is[store.Expiring](b.Sweeping), withForecasting: is[store.Forecasting](b.Repairs),
-		withContracts: is[store.Contracts](b.Inbox),
+		withContracts: is[store.Contracts](b.Inbox), withStaleness: is[store.Staleness](b.Inbox),
 	} {
 		if set {
 			has |= role

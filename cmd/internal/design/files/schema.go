@@ -54,6 +54,7 @@ var holds = map[string]string{
 	"inbox_deferred_once":                      "a message is deferred once, however often it is delivered",
 	"inbox_retrier_once":                       "the retries of a consumer's topic are noted in one place",
 	"inbox_run_once":                           "the deaths of processes that ran a message are counted in one place",
+	"inbox_stale_once":                         "the stale messages of an entity are counted in one place",
 	"inbox_version_once":                       "an entity has one latest version at each consumer",
 	"dead_letter_once":                         "a message that was dead-lettered is kept once",
 	"claim_audit_id":                           "each entry of the audit trail has its own ID",

@@ -39,7 +39,8 @@ var needs = []struct{ on, service, relay, sweeper, reader, operator string }{
 
 	{"inbox_deferred", "arwd", "", "r", "r", "arwd"},
 	{"inbox_retrier", "arw", "", "", "r", "r"},
-	{"inbox_version", "arw", "", "", "", ""},
+	{"inbox_version", "arw", "", "", "r", "rd"},
+	{"inbox_stale", "arw", "", "", "r", "rd"},
 	{"inbox_run", "arwd", "", "rd", "", ""},
 
 	{"idempotency_store", "arw", "", "rwd", "r", "rw"},
@@ -80,7 +81,7 @@ var eraserNeeds = map[string]string{
 var ofMigration10 = []string{"inbox_deferred", "inbox_retrier", "inbox_version", "inbox_run"}
 
 // ofMigration12 may be missing too.
-const ofMigration12 = "consumer_contract"
+var ofMigration12 = []string{"consumer_contract", "inbox_stale"}
 
 // dispensable is what migration 11 grants to services. Without it they can't cancel messages, and delays count from
 // the append.
@@ -180,7 +181,7 @@ func granted(rights []right) (grants []grant) {
 		for len(rights) > 0 && rights[0].on == on {
 			names, rights = append(names, rights[0].privilege), rights[1:]
 		}
-		one := grant{kind: "TABLE", privileges: strings.Join(names, ", "), parts: parts(on), optional: on == ofMigration12}
+		one := grant{kind: "TABLE", privileges: strings.Join(names, ", "), parts: parts(on), optional: slices.Contains(ofMigration12, on)}
 		switch on {
 		case "clock()":
 			one.kind = "FUNCTION"
@@ -204,6 +205,9 @@ type lacking map[right]bool
 
 // notYet is in a lacking if the tables of migration 10 are missing. No role then has or lacks a right on them.
 var notYet = right{on: "migration 10"}
+
+// before12 is in a lacking if the tables of migration 12 are missing. Only services then need inbox_version.
+var before12 = right{on: "migration 12"}
 
 // on returns how many parts of a name in needs lack a privilege, and the first of them.
 func (l lacking) on(one right) (count int, first string) {
@@ -229,7 +233,8 @@ func (l lacking) of(uses ...store.Use) string {
 	for _, one := range rightsOf(uses...) {
 		count, first := l.on(one)
 		switch {
-		case count == 0, slices.Contains(dispensable, one) && !slices.Contains(uses, store.UseRelay):
+		case count == 0, slices.Contains(dispensable, one) && !slices.Contains(uses, store.UseRelay),
+			l[before12] && one.on == "inbox_version" && !slices.Contains(uses, store.UseService):
 			continue
 		case one.on == last:
 			names[len(names)-1] = one.privilege + ", " + names[len(names)-1]
@@ -261,7 +266,7 @@ func (l lacking) uses() (seems []store.Use) {
 			if one.privilege == "EXECUTE" || one.privilege == "SELECT" && use != store.UseReader || l[notYet] && slices.Contains(ofMigration10, one.on) {
 				continue
 			}
-			if slices.Contains(explained, one) || one.on == ofMigration12 {
+			if slices.Contains(explained, one) || slices.Contains(ofMigration12, one.on) {
 				continue
 			}
 			all++
@@ -325,7 +330,9 @@ func (s *Store) eachLacking(ctx context.Context, rights []right, own bool, see f
 					lacks[right{part, privilege}] = true
 				} else if slices.Contains(ofMigration10, name) {
 					early = true
-				} else if name != ofMigration12 && name != "schema_version" { // which is not there if the SQL was run by other means
+				} else if slices.Contains(ofMigration12, name) {
+					lacks[before12] = true
+				} else if name != "schema_version" { // which is not there if the SQL was run by other means
 					gone = name
 				}
 			}

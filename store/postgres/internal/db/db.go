@@ -36,6 +36,7 @@ type DB struct {
 	prefix    string     // the schema quoted, with a dot
 	consumers *registry
 	hasFlow   atomic.Bool
+	hasStale  atomic.Bool
 }
 
 // New does not connect. New consumers get the namespace on offer. vet is called with the ID of each consumer that
@@ -72,6 +73,17 @@ func (d *DB) HasFlow(ctx context.Context, on Session) (has bool, err error) {
 
 // HadFlow reports whether [DB.HasFlow] has found them.
 func (d *DB) HadFlow() bool { return d.hasFlow.Load() }
+
+// HasStale reports whether inbox_stale of migration 12 is there. It asks until it is.
+func (d *DB) HasStale(ctx context.Context) (has bool, err error) {
+	if d.hasStale.Load() {
+		return true, nil
+	}
+	if err = d.Query(ctx, func(on Session) error { return on.Row(ctx, findTable, []any{d.prefix + "inbox_stale"}, &has) }); has {
+		d.hasStale.Store(true)
+	}
+	return has, err
+}
 
 // DefaultSchema needs no --schema in a command.
 const DefaultSchema = "oncebox"

@@ -1,6 +1,6 @@
 // Package flow keeps what lets many keys flow past each other: deferred messages (deferred.go, and letters.go for those
 // of dead letters), the questions that go with a claim (turn.go), the marks of runs (runs.go), and what operators see
-// of it (reading.go). Its tables are those of migration 10.
+// of it (reading.go, stale.go). Its tables are those of migrations 10 and 12.
 package flow
 
 import (

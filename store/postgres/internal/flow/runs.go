@@ -10,7 +10,7 @@ import (
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
-// unflushed spares a mark the wait for the disk: it is about the death of a process, not of the server.
+// unflushed spares a mark or a count the wait for the disk: neither has to outlive the server.
 const unflushed = `SELECT set_config('synchronous_commit', 'off', true)`
 
 // beginRuns and endRuns lock rows in one order, so that batches with the same claims can't deadlock.

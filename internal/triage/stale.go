@@ -1,0 +1,42 @@
+package triage
+
+import (
+	"context"
+	"errors"
+
+	"github.com/oncebox/oncebox/store"
+)
+
+const (
+	// staleInARow is more than the one or two events that a sender's retries bring late.
+	staleInARow = 3
+	// mostStale is the largest page of [store.Staleness].StaleEntities.
+	mostStale = 1000
+)
+
+// FindStale sets Stale, once Whole is set. It finds nothing in a store that lacks the role, its table or the rights on that.
+func (f *Facts) FindStale(ctx context.Context, st any) (err error) {
+	if role, has := st.(store.Staleness); has {
+		which := store.StaleQuery{Messages: staleInARow, Lasting: StaleEntities.Rule().After, Since: f.Whole.Now.Add(-day)}
+		f.Stale, err = role.StaleEntities(ctx, which, mostStale)
+	}
+	if errors.Is(err, store.ErrNoTables) || errors.Is(err, store.ErrNoRights) {
+		return nil
+	}
+	return err
+}
+
+func (f Facts) ofStale() (needs []Need) {
+	of := make(map[string]Need)
+	for _, one := range f.Stale {
+		sum := of[one.Consumer]
+		if sum.Count++; sum.Count == 1 || one.FirstAt.Before(sum.Since) {
+			sum.Since = one.FirstAt
+		}
+		of[one.Consumer] = sum
+	}
+	for consumer, sum := range of {
+		needs = append(needs, StaleEntities.counted(consumer, sum.Count, sum.Since)...)
+	}
+	return needs
+}
