@@ -204,7 +204,7 @@ func (r *Retrier) record(ctx context.Context, due store.Due, answer Answer) {
 		var err error
 		if !answer.Acked {
 			err = r.config.Store.ReturnDeferred(writing, due, answer.Delay)
-		} else if err = r.config.Store.FinishDeferred(writing, due); err == nil && r.count.Load() > 0 {
+		} else if err = r.config.Store.FinishDeferred(writing, due); err == nil && !due.ClaimID.IsZero() && r.count.Load() > 0 {
 			r.count.Add(-1)
 		}
 		if cancel(); err == nil || ctx.Err() != nil {
