@@ -18,6 +18,7 @@ import (
 
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/deathwatch"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/namespace"
@@ -226,7 +227,7 @@ func (r *run) newRouter() (err error) {
 		}
 		from := &feed{of: one}
 		if err == nil {
-			from.source, err = one.deferring(protector, subscription{r, one}, logger)
+			from.source, err = one.deferring(protector, subscription{r, one, protector}, logger)
 		}
 		from.handler = r.router.AddHandler(one.name, one.topic, from, "", nil, one.handle)
 		from.handler.AddMiddleware(chain...)
@@ -259,9 +260,11 @@ func (r *run) subscribe(ctx context.Context) error {
 type subscription struct {
 	in *run
 	of *wired
+	by protector
 }
 
 func (s subscription) Subscribe(ctx context.Context, topic string) (<-chan *message.Message, error) {
+	ctx = deathwatch.With(ctx, deathwatch.For(s.by))
 	set := s.of.settings
 	if set.sameGroup {
 		ctx = context.WithValue(ctx, namespace.SameGroup{}, true)

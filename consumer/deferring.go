@@ -19,6 +19,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/internal/retrier"
+	"github.com/oncebox/oncebox/internal/deathwatch"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/store"
 )
@@ -163,7 +164,7 @@ func (s *deferring) Subscribe(ctx context.Context, topic string) (<-chan *messag
 	if err := d.enter(); err != nil {
 		return nil, fmt.Errorf("subscribe: %w", err)
 	}
-	from, err := s.inner.Subscribe(flow.WithBrake(ctx, &d.brake), topic)
+	from, err := s.inner.Subscribe(deathwatch.With(flow.WithBrake(ctx, &d.brake), s.of.laneWatch()), topic)
 	if err != nil {
 		d.leave()
 		return nil, err

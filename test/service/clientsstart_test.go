@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -82,4 +83,11 @@ func TestService_SaysThatItsQueueIsNotBoundToItsTopic(t *testing.T) {
 	asking := amqp.Broker{URL: server(t, "ONCEBOX_AMQP_URL"), Subscriber: amqpsub.Config{ManagementURL: server(t, "ONCEBOX_AMQP_MANAGEMENT_URL")}}
 	require.NotContains(t, deploy(topic, asking), "may get no messages")
 	require.Contains(t, deploy("amq.fanout", asking), "Queue is not bound")
+}
+
+func TestService_SurvivesAMessageThatKillsItsLanesOnKafkaAndRabbitMQ(t *testing.T) {
+	t.Parallel()
+	quick := kafkasub.Config{SessionTimeout: 6 * time.Second}
+	t.Run("Kafka", mortal{on: kafka.Broker{Addresses: server(t, "ONCEBOX_KAFKA_BROKERS"), Create: true, Subscriber: quick}, concurrency: 2}.test)
+	t.Run("RabbitMQ", mortal{on: brokers["RabbitMQ"](t)}.test)
 }

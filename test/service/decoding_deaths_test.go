@@ -15,8 +15,10 @@ import (
 
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/broker"
+	"github.com/oncebox/oncebox/broker/nats"
 	"github.com/oncebox/oncebox/broker/sqlqueue"
 	"github.com/oncebox/oncebox/consumer"
+	natssub "github.com/oncebox/oncebox/consumer/nats"
 	subscriber "github.com/oncebox/oncebox/consumer/sqlqueue"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
@@ -105,9 +107,12 @@ func TestService_SurvivesAMessageThatKillsItWhileItIsDecoded(t *testing.T) {
 	t.Parallel()
 	stream := sqlqueue.Broker{Create: true, Subscriber: subscriber.Config{Schema: "public", Lease: time.Second}}
 	for name, one := range map[string]mortal{
-		"single": {on: stream},
-		"batch":  {on: stream, batch: 10},
-		"leased": {on: stream, leased: true},
+		"single":                        {on: stream},
+		"batch":                         {on: stream, batch: 10},
+		"leased":                        {on: stream, leased: true},
+		"lanes":                         {on: stream, concurrency: 2, batch: 10},
+		"leased lanes without deferral": {on: stream, concurrency: 2, leased: true, noDefer: true},
+		"NATS":                          {on: nats.Broker{URL: server(t, "ONCEBOX_NATS_URL"), Create: true, Subscriber: natssub.Config{AckWait: 2 * time.Second}}},
 	} {
 		t.Run(name, one.test)
 	}
