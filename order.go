@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"reflect"
+	"regexp"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
@@ -66,12 +67,19 @@ func (d *dispatcher) otherOrderingKey(msg *message.Message, names []payload.Name
 		return other.order.orderBy(other.order.order, msg)
 	}
 	sent := headers.OrderingKey(msg.Metadata)
-	if sent == "" && other.ordered && d.isFirst("unknown ordering key") {
+	doubtful := sent == "" || d.routes[0].tenant != nil && !withTenant.MatchString(sent)
+	if other.ordered && doubtful && d.isFirst("unknown ordering key") {
 		d.settings.Logger.WarnContext(msg.Context(), "only another deployment can read the ordering key of a message, so later ones may pass it",
 			"consumer", d.settings.Name, "type", allShown(names), "next", "finish the rollout, or send the type with its ordering key")
 	}
+	if sent == "" && len(names) > 0 && d.fateOf(msg, names) != skipped { // those of its type at least stay in order
+		sent = unhandledError{names}.KeptAs()
+	}
 	return sendable(sent)
 }
+
+// withTenant matches the ordering keys that [Publish] gives a type with a Tenant.
+var withTenant = regexp.MustCompile(`^\d+:.*,\d+:`)
 
 // sharesVersions refuses a type whose named versions can't be compared with those of the others, or are not shared at all
 // although its key is its entity.

@@ -52,7 +52,7 @@ func (c *Contract) Compare(now Start) (v Verdict) {
 	c.comparePlace(&v, now)
 	for _, name := range slices.Sorted(maps.Keys(now.Types)) {
 		if then := c.latest(func(t Terms) bool { return t.Types[name].Names != nil }); then != nil {
-			compareType(&v, now, name, then.Types[name])
+			compareType(&v, now, name, then.Terms)
 		}
 		c.compareVersions(&v, now, name)
 	}
@@ -87,8 +87,8 @@ func (c *Contract) comparePlace(v *Verdict, now Start) {
 	}
 }
 
-func compareType(v *Verdict, now Start, name string, was Type) {
-	is := now.Types[name]
+func compareType(v *Verdict, now Start, name string, then Terms) {
+	was, is := then.Types[name], now.Types[name]
 	if differ(was.Key, is.Key) {
 		v.object(now.Accepts, "the key of %q was %s, and now is %s. Earlier messages would be handled again if they return", name, was.Key, is.Key)
 	}
@@ -97,17 +97,28 @@ func compareType(v *Verdict, now Start, name string, was Type) {
 			"Deferred messages go on, but others that return would be dead letters as reused keys: first redrive its letters, and let its retries end",
 			name, was.Same.From, is.Same.From)
 	}
-	if was.Order.From != is.Order.From && now.Waiting {
-		const fallback = "that of its sender"
-		v.object(now.Accepts, "the ordering key of %q was %s, and now is %s. New messages would pass the deferred ones of their key: run the last deployment until those are gone",
-			name, cmp.Or(was.Order.From, fallback), cmp.Or(is.Order.From, fallback))
+	if before, after := then.orderText(name), now.orderText(name); before != after && now.Topic != "" {
+		v.object(now.Accepts || !now.Waiting, "the ordering key of %q was %s, and now is %s. New messages would pass those that the last deployment "+
+			"has deferred: run that until none is left, and stop it first", name, before, after)
 	}
 	switch {
 	case was.Version.From == "", is.Version.From == "":
-	case was.Entity != is.Entity, was.Entity == "" && was.Version.From != is.Version.From:
+	case was.Entity != is.Entity, was.Entity == "" && was.Version.From != is.Version.From, then.within(name) != now.within(name):
 		v.object(now.Accepts, "the version of %q was %s, and now is %s. The stored versions would not apply, so an old message could run after a newer one",
-			name, was.versionText(), is.versionText())
+			name, was.versionText()+then.within(name), is.versionText()+now.within(name))
 	}
+}
+
+// within returns [ByTenant] for a type that has one.
+func (t Terms) within(name string) string {
+	if strings.HasSuffix(t.Keys[name], ByTenant) {
+		return ByTenant
+	}
+	return ""
+}
+
+func (t Terms) orderText(name string) string {
+	return cmp.Or(t.Types[name].Order.From, "that of its sender") + t.within(name)
 }
 
 func (t Type) versionText() string {

@@ -49,7 +49,8 @@ func TestCompare_RefusesWhatWouldLoseDoubleOrStrand(t *testing.T) {
 		`would never be retried`:     {func(s *start, _ *typ) { s.Topic, s.Waiting = "ordres", true }, true},
 		`now reads from kafka`:       {change: func(s *start, _ *typ) { s.Broker = "kafka" }},
 		`can't compute the former`:   {change: func(_ *start, p *typ) { p.Same.From = `"cents"` }},
-		`would pass the deferred`:    {change: func(s *start, p *typ) { p.Order.From, s.Waiting = "", true }},
+		`"account" within a Tenant`:  {change: func(s *start, _ *typ) { s.Keys["Paid"], s.Waiting = `"id"`+contract.ByTenant, true }},
+		`would pass those`:           {change: func(s *start, p *typ) { p.Order.From, s.Waiting = "", true }},
 		`acked as stale`:             {func(_ *start, p *typ) { p.Version.From = contract.ByNumber + `"seq"` }, true},
 		`under the name "Paid2"`:     {change: func(_ *start, p *typ) { p.Version.From, p.Entity = contract.ByNumber+`"seq"`, "Paid2" }},
 	} {

@@ -150,7 +150,7 @@ func TestHandle_AKeyOfTheProgramDoesNotMergeTwoTypes(t *testing.T) {
 
 func TestHandle_WhatHasNoHandlerIsKeptBehindOneLetter(t *testing.T) {
 	b := setup(t)
-	s := b.deploy(bills[credit]("Credited"), configured(func(c *oncebox.Settings) { c.Batch, c.Defer.Limit = 10, 3 }),
+	s := b.deploy(bills[credit]("Credited"), configured(func(c *oncebox.Settings) { c.Batch, c.Concurrency, c.Defer.Limit = 10, 3, 3 }),
 		func(s *oncebox.Service[pgx.Tx]) { oncebox.Handle(s, "shipping", "parcels", nothing[OrderShipped]) })
 	want := []string{"{c1 b}"}
 	for i := range 20 {
