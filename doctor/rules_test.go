@@ -61,6 +61,7 @@ func TestDiagnose_JudgesAtTheLimits(t *testing.T) {
 		"no heartbeat, too short":   {leased(20*time.Second, 20*time.Second, true), []string{"lease-below-run"}},
 		"a timeout that worked":     {leased(time.Minute, 31*time.Second, false), []string{"timeout-near"}},
 		"a few runs without writes": {reports(func(r *store.Reported) { r.Link = store.Link{Units: 19, Unused: 19} }), nil},
+		"a write through a pool":    {reports(func(r *store.Reported) { r.Link = store.Link{Units: 1, Outside: true} }), []string{"writes-elsewhere"}},
 		"one run that wrote":        {reports(func(r *store.Reported) { r.Link = store.Link{Units: 900, Unused: 899} }), nil},
 		"a queue that forgets":      {reports(func(r *store.Reported) { r.Settings.Broker, r.Settings.Horizon = "amqp", 0 }), nil},
 		"a pooler that works":       {reports(func(r *store.Reported) { r.Link = store.Link{Pooled: true, Prepares: true} }), nil},

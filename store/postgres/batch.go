@@ -177,7 +177,7 @@ func (b *batch) read(ctx context.Context, held []*store.Held, free int, consumer
 
 // Context returns parent with the transaction in it; see [store.Batch].
 func (b *batch) Context(parent context.Context, claim int) context.Context {
-	return context.WithValue(parent, txKey{}, &b.shared.handlers[claim])
+	return context.WithValue(b.watch(parent, &b.shared.signs), txKey{}, &b.shared.handlers[claim])
 }
 
 // Done closes the transaction to a handler; see [store.Batch].
@@ -238,6 +238,7 @@ func (b *batch) Leftover(ctx context.Context) (string, error) {
 
 // runs notes a statement of a handler. Its caller holds the mutex.
 func (s *shared) runs(sql string) {
+	s.signs.stated.Store(true)
 	if s.catalog != nil && s.leftover == "" {
 		s.leftover = s.catalog.Judge(sql)
 	}

@@ -63,7 +63,7 @@ type handlerTx struct {
 	batch *sqlBatch // nil: it has a transaction of its own
 	roles *roles    // nil: of WithSQLTx
 
-	used    atomic.Bool // a handler has asked for it, or the store for one
+	used    atomic.Bool // by the store, for a handler
 	guarded atomic.Bool // see refuseCommit; set under mu
 
 	mu       sync.Mutex // guards the rest
@@ -117,7 +117,9 @@ func SQLTxFrom(ctx context.Context) (*sql.Tx, error) {
 		if tx.batch != nil && tx.isClosed() {
 			return nil, store.ErrTxClosed
 		}
-		tx.used.Store(true)
+		if tx.unit != nil {
+			tx.unit.signs.asked.Store(true)
+		}
 		if !tx.guarded.Load() {
 			tx.mu.Lock()
 			defer tx.mu.Unlock()
@@ -215,6 +217,7 @@ type sqlUnit struct {
 	last  *db.Call // goes before COMMIT
 	turn  store.Turn
 	ended bool
+	signs signs
 	strayWrites
 
 	useless bool // its connection is
@@ -266,7 +269,7 @@ func (u *sqlUnit) Done(int) (last bool, err error) {
 // broke is given an error of the transaction. It returns another if the handler keeps breaking its connection.
 func (u *sqlUnit) broke(err error) error {
 	claim := u.tx.outgoing.ids.Claim
-	if !errors.Is(err, store.ErrUnavailable) || db.Refused(err) || !u.couldWrite() || claim.IsZero() || !u.tx.used.Load() {
+	if !errors.Is(err, store.ErrUnavailable) || db.Refused(err) || !u.couldWrite() || claim.IsZero() || !u.tx.used.Load() && !u.signs.asked.Load() {
 		return err
 	}
 	return cmp.Or(u.store.setbacks.lost(claim), err)
@@ -274,7 +277,7 @@ func (u *sqlUnit) broke(err error) error {
 
 // Context returns parent with the transaction in it.
 func (u *sqlUnit) Context(parent context.Context) context.Context {
-	return context.WithValue(parent, sqlTxKey{}, u.tx)
+	return context.WithValue(u.watch(parent, &u.signs), sqlTxKey{}, u.tx)
 }
 
 // Turn returns what was found with the claim; see [store.Turns].
@@ -297,7 +300,7 @@ func (u *sqlUnit) finish(ctx context.Context) error {
 	defer u.release()
 	u.ended = true
 	u.tx.close()
-	u.last = u.look(u.tx.used.Load(), u.last)
+	u.last = u.look(u.tx.used.Load(), &u.signs, u.store.db.Schema, u.last)
 	err := u.beforeCommit(context.WithoutCancel(ctx))
 	switch dropped := u.tx.incomplete(); {
 	case errors.Is(err, sql.ErrTxDone):
@@ -315,7 +318,7 @@ func (u *sqlUnit) finish(ctx context.Context) error {
 	}
 	u.store.committed(&u.tx.outgoing)
 	u.store.setbacks.Forget(u.tx.outgoing.ids.Claim)
-	u.count(u.tx.used.Load())
+	u.count(u.tx.used.Load(), &u.signs)
 	return nil
 }
 

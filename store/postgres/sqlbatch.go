@@ -104,7 +104,7 @@ func (b *sqlBatch) take(ctx context.Context, consumer int16, held []*store.Held)
 
 // Context returns parent with the transaction in it; see [store.Batch].
 func (b *sqlBatch) Context(parent context.Context, claim int) context.Context {
-	return context.WithValue(parent, sqlTxKey{}, b.handlers[claim])
+	return context.WithValue(b.watch(parent, &b.signs), sqlTxKey{}, b.handlers[claim])
 }
 
 // comesLater reports whether a claim belongs to another handler of the batch that has not finished.

@@ -23,8 +23,8 @@ const enoughRuns = 20
 
 // What a handler should do instead.
 const (
-	remedyOnPgx = "write with the transaction of postgres.TxFrom(ctx)" + remedy
-	remedyOnSQL = "write with the transaction of postgres.SQLTxFrom(ctx)" + remedy
+	remedyOnPgx = "write with the transaction that the handler is given, or that of postgres.TxFrom(ctx)" + remedy
+	remedyOnSQL = "write with the transaction that the handler is given, or that of postgres.SQLTxFrom(ctx)" + remedy
 
 	remedy = "; in tests postgres.GuardPool finds where a pool is used instead; for effects outside of the database use consumer.NewLeased"
 )
@@ -33,7 +33,8 @@ const (
 type strayWrites struct {
 	use       *db.TxUse // of the consumer; nil when the unit has no claim
 	unused    bool
-	meanwhile bool // see writtenMeanwhile
+	meanwhile bool   // see writtenMeanwhile
+	outside   string // the evidence of writes through a pool
 }
 
 // writtenMeanwhile reports whether a handler may have written through some pool while this transaction
@@ -47,40 +48,90 @@ SELECT pg_snapshot_xmax(pg_current_snapshot()) > pg_current_xact_id()
      WHERE datname = current_database() AND pid <> pg_backend_pid() AND state_change > now()
    )`
 
-// look returns the call to send with COMMIT: last, or writtenMeanwhile if the handler is suspect.
-func (w *strayWrites) look(used bool, last *db.Call) *db.Call {
-	if last != nil || used || w.use == nil || w.use.Trusted.Load() || w.use.Unused.Load() >= enoughRuns {
+// writtenOnlyElsewhere also requires that this transaction has touched no table but the store's, in schema $1.
+const writtenOnlyElsewhere = writtenMeanwhile + `
+   AND NOT EXISTS (
+     SELECT FROM pg_locks
+     JOIN pg_class ON pg_class.oid = relation
+     JOIN pg_namespace ON pg_namespace.oid = relnamespace
+     WHERE pid = pg_backend_pid() AND relkind IN ('r', 'p', 'v', 'm', 'f') AND nspname <> 'pg_catalog'
+       AND NOT (nspname = $1 AND relname ~ '^(inbox|outbox|consumer|claim_audit)(_|$)')
+   )`
+
+// watchEvery is how many of a consumer's first units are watched, and the distance between later ones.
+const watchEvery = 100
+
+// watch returns the context for a handler.
+func (w *strayWrites) watch(ctx context.Context, seen *signs) context.Context {
+	if w.use == nil || w.use.Outside.Load() {
+		return ctx
+	}
+	if units := w.use.Units.Load(); units >= watchEvery && units%watchEvery != 0 {
+		return ctx
+	}
+	return &watchedContext{ctx, seen}
+}
+
+// look returns the call to send with COMMIT: last, or a question if the handler is suspect. used means that the handler,
+// or the store for it, has done something in the transaction.
+func (w *strayWrites) look(used bool, seen *signs, schema string, last *db.Call) *db.Call {
+	if last != nil || w.use == nil {
 		return last
 	}
-	return &db.Call{SQL: writtenMeanwhile, Each: func(scan func(...any) error) error { return scan(&w.meanwhile) }}
+	question, args := writtenMeanwhile, []any(nil)
+	switch {
+	case !used && !seen.asked.Load():
+		if w.use.Trusted.Load() || w.use.Unused.Load() >= enoughRuns {
+			return nil
+		}
+	case w.use.Cleared.Load(), w.use.Outside.Load(), seen.stated.Load(), used && !seen.borrowed.Load():
+		return nil
+	default:
+		question, args = writtenOnlyElsewhere, []any{schema}
+	}
+	return &db.Call{SQL: question, Args: args, Each: func(scan func(...any) error) error { return scan(&w.meanwhile) }}
 }
 
 // count is called after COMMIT.
-func (w *strayWrites) count(used bool) {
+func (w *strayWrites) count(used bool, seen *signs) {
 	if w.use == nil {
 		return
 	}
 	w.use.Units.Add(1)
-	if w.unused = !used; w.unused {
+	if w.unused = !used && !seen.asked.Load(); w.unused {
 		w.use.Unused.Add(1)
 	} else {
 		w.use.Trusted.Store(true)
+	}
+	switch {
+	case seen.wrote.Load():
+		w.outside = "the handler has run Exec or CopyFrom on a pool"
+	case w.unused:
+	case !w.meanwhile:
+		w.use.Cleared.Store(true)
+	case w.use.Suspect.Add(1) == enoughRuns:
+		w.outside = fmt.Sprintf("the handler has run %d times without a statement in its claim's transaction, and each time something was written to the database", enoughRuns)
+	}
+	if w.outside != "" {
+		w.use.Outside.Store(true)
 	}
 }
 
 // against returns the evidence against the handler and the remedy, once per consumer.
 func (w *strayWrites) against(remedy string) (seen, next string) {
-	if !w.unused || w.use.Trusted.Load() {
+	switch {
+	case w.outside != "":
+		seen = w.outside
+	case !w.unused || w.use.Trusted.Load():
+		return "", ""
+	case w.meanwhile:
+		seen = "the handler has not asked for its claim's transaction, and something was written to the database while it ran"
+	case w.use.Unused.Load() >= enoughRuns:
+		seen = fmt.Sprintf("the handler has run %d times, and never asked for its claim's transaction", enoughRuns)
+	default:
 		return "", ""
 	}
-	seen = "the handler has not asked for its claim's transaction, and something was written to the database while it ran"
-	if !w.meanwhile {
-		if w.use.Unused.Load() < enoughRuns {
-			return "", ""
-		}
-		seen = fmt.Sprintf("the handler has run %d times, and never asked for its claim's transaction", enoughRuns)
-	}
-	if w.use.Trusted.Swap(true) {
+	if w.use.Trusted.Store(true); w.use.Told.Swap(true) {
 		return "", ""
 	}
 	return seen, remedy

@@ -34,7 +34,7 @@ type txKey struct{}
 // be closed before the next call.
 func TxFrom(ctx context.Context) (pgx.Tx, error) {
 	if tx, ok := ctx.Value(txKey{}).(*managedTx); ok {
-		tx.root().used.Store(true)
+		tx.root().signs.asked.Store(true)
 		return tx, nil
 	}
 	return &managedTx{shared: new(shared), closed: true, reason: store.ErrNoTx}, store.ErrNoTx
@@ -50,7 +50,7 @@ type managedTx struct {
 	given   bool       // by WithTx, so that it may be a mock, and ends elsewhere
 	over    bool       // the savepoint was committed or rolled back; guarded by mu
 
-	used atomic.Bool // a handler has asked for it
+	used atomic.Bool // by a handler, or by the store for one
 
 	// These are guarded by mu, and of the transaction itself.
 	closed   bool
@@ -63,6 +63,7 @@ type managedTx struct {
 type shared struct {
 	gists    *sqltext.Gists // nil for one of WithTx
 	setbacks *setbacks
+	signs    signs
 
 	mu       sync.Mutex       // guards the rest, and makes calls take turns
 	cause    error            // the statement that has aborted the transaction or closed its connection
@@ -378,6 +379,7 @@ func (t *managedTx) LargeObjects() (objects pgx.LargeObjects) {
 func (t *managedTx) Conn() (conn *pgx.Conn) {
 	err := t.use(func() error {
 		nested := t.root().leaves || t.root().outgoing.direct
+		t.root().signs.stated.Store(true)
 		// Statements on the raw connection are invisible here, and may include a savepoint or a SET.
 		t.root().leaves, t.root().eager = true, true
 		t.root().leftover = cmp.Or(t.root().leftover, "the handler uses Conn, whose statements oncebox can't see")

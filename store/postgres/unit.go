@@ -57,7 +57,7 @@ func (u *unit) begin(inner pgx.Tx, claims ...dedup.ClaimID) {
 	u.tx = &u.shared.handlers[0]
 }
 
-// close closes the transaction to all handlers, and reports whether one has asked for it.
+// close closes the transaction to all handlers, and reports whether one has used it.
 func (u *unit) close() (used bool) {
 	u.shared.mu.Lock()
 	defer u.shared.mu.Unlock()
@@ -71,7 +71,7 @@ func (u *unit) close() (used bool) {
 
 // Context returns parent with the transaction in it.
 func (u *unit) Context(parent context.Context) context.Context {
-	return context.WithValue(parent, txKey{}, u.tx)
+	return context.WithValue(u.watch(parent, &u.shared.signs), txKey{}, u.tx)
 }
 
 // Turn returns what was found with the claim; see [store.Turns].
@@ -104,13 +104,13 @@ func (u *unit) finish(ctx context.Context) error {
 		u.store.roles.met(err, &u.shared)
 		return errors.Join(err, u.Rollback(ctx))
 	}
-	u.last = u.look(used, u.last)
+	u.last = u.look(used, &u.shared.signs, u.store.db.Schema, u.last)
 	err = u.commit(ctx)
 	u.store.roles.met(err, &u.shared)
 	switch u.met(err); {
 	case err == nil:
 		u.handedOn = u.next != nil
-		u.count(used)
+		u.count(used, &u.shared.signs)
 		var left outgoing
 		for i := range u.shared.handlers {
 			one := &u.shared.handlers[i].outgoing
@@ -176,7 +176,7 @@ func (u *unit) lost() error {
 	case !u.couldWrite():
 	case u.shared.cutShort() && !u.settles: // a settlement's time may have run out in an outage
 		u.loss = fmt.Errorf("%w: %w", db.ErrOwnFault, u.shared.cause)
-	case len(u.shared.handlers) == 1 && u.tx.used.Load():
+	case len(u.shared.handlers) == 1 && (u.tx.used.Load() || u.shared.signs.asked.Load()):
 		u.loss = u.store.setbacks.lost(u.tx.outgoing.ids.Claim)
 	}
 	if u.loss == nil {

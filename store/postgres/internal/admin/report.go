@@ -58,6 +58,7 @@ func (s *Store) ReportConsumer(ctx context.Context, report store.Report) error {
 	}
 	err = s.db.Linked(ctx, func(on db.Session, link store.Link, process uint32) error {
 		link.Units, link.Unused = consumer.Use.Counts()
+		link.Outside = consumer.Use.Outside.Load()
 		linked, err := json.Marshal(link)
 		if err != nil {
 			return err

@@ -55,6 +55,8 @@ func (r *registry) put(ctx context.Context, consumer store.Consumer, id int16, n
 	if r.known[consumer] == nil {
 		r.known[consumer] = &Registered{ID: id, Use: TxUse{Namespace: namespace}}
 		r.known[consumer].Use.Trusted.Store(consumer.Shadow) // an observed handler need not be changed yet
+		r.known[consumer].Use.Cleared.Store(consumer.Shadow)
+		r.known[consumer].Use.Told.Store(consumer.Shadow)
 	}
 	return r.known[consumer]
 }
@@ -256,6 +258,13 @@ type TxUse struct {
 
 	// Trusted means that the handler has used a transaction, or has already been reported.
 	Trusted atomic.Bool
+
+	// Suspect counts the runs that had their transaction, and seem to have written elsewhere instead. Cleared means that
+	// one did not.
+	Suspect atomic.Int64
+	Cleared atomic.Bool
+	// Outside is [store.Link].Outside. Told means that no further warning is due.
+	Outside, Told atomic.Bool
 
 	Namespace string // of the consumer; it is here because each unit with a claim has its use
 }

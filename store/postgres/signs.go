@@ -1,0 +1,62 @@
+package postgres
+
+import (
+	"context"
+	"reflect"
+	"runtime"
+	"strings"
+	"sync/atomic"
+)
+
+// signs are what a unit has seen of its handlers.
+type signs struct {
+	asked    atomic.Bool // for the transaction, as a service does before each handler
+	stated   atomic.Bool // a statement of their own in it
+	borrowed atomic.Bool // a connection of a pool
+	wrote    atomic.Bool // through a pool
+}
+
+// watchedContext notes who waits on a handler's context. Neither a pool that is already open nor a [database/sql.Tx] has
+// a hook, but both call Done before they hand out a connection. A context with a deadline or cancellation of its own
+// hides that.
+type watchedContext struct {
+	context.Context //nolint:containedctx // it is one
+	signs           *signs
+}
+
+// The beginnings of function names in a stack.
+const (
+	ofPgxPool = "github.com/jackc/pgx/v5/pgxpool.(*Pool)."
+	ofSQLPool = "database/sql.(*DB)."
+	ofSQLTx   = "database/sql.(*Tx)."
+)
+
+var ownPackage = reflect.TypeFor[signs]().PkgPath()
+
+func (c *watchedContext) Done() <-chan struct{} {
+	if sign := c.signs.ofCaller(); sign != nil {
+		sign.Store(true)
+	}
+	return c.Context.Done()
+}
+
+// ofCaller returns the sign that the caller of Done stands for, or nil. The store's own statements are none.
+func (s *signs) ofCaller() (sign *atomic.Bool) {
+	var callers [24]uintptr
+	frames := runtime.CallersFrames(callers[:runtime.Callers(3, callers[:])])
+	for more := true; more; {
+		var frame runtime.Frame
+		frame, more = frames.Next()
+		switch name := frame.Function; {
+		case strings.HasPrefix(name, ownPackage+"."), strings.HasPrefix(name, ownPackage+"/"):
+			return nil
+		case name == ofPgxPool+"Exec", name == ofPgxPool+"CopyFrom", name == ofSQLPool+"ExecContext":
+			sign = &s.wrote
+		case sign == nil && (name == ofPgxPool+"Acquire" || name == ofSQLPool+"conn"):
+			sign = &s.borrowed
+		case strings.HasPrefix(name, ofSQLTx) && !s.borrowed.Load(): // else it may be a transaction of the handler's own
+			sign = &s.stated
+		}
+	}
+	return sign
+}
