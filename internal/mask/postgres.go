@@ -1,4 +1,4 @@
-package triage
+package mask
 
 import (
 	"regexp"
