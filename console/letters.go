@@ -209,7 +209,7 @@ func (v *visit) letter(ctx context.Context) error {
 		return err
 	}
 	return v.show(ctx, "letter", page{
-		Title: cmp.Or(triage.Pattern(letter.Reason), string(letter.Class)), Commands: []string{v.command("dead", "show", id.String())}, Body: body,
+		Title: cmp.Or(triage.PatternOf(letter), string(letter.Class)), Commands: []string{v.command("dead", "show", id.String())}, Body: body,
 	})
 }
 

@@ -11,11 +11,16 @@ import (
 const maxPatternRunes = 200
 
 // Pattern returns the first line of an error with its variable parts masked: quoted text and words with a digit or an
-// @ become #. Other words remain, including names. So do a SQLSTATE, and the names of tables, columns, constraints and
-// configured fields in the messages that are known to quote nothing else.
-func Pattern(reason string) string {
+// @ become #. Other words remain, including names. So do a SQLSTATE, an HTTP status, and the names of tables, columns,
+// constraints, types and configured fields in the messages that are known to quote nothing else.
+func Pattern(reason string) string { return new(pattern).of(reason) }
+
+// Refusal is [Pattern] for the reason of a message that no handler has seen, since it has no valid key, fingerprint or
+// version. It also keeps the names of types, fields, members, metadata, consumers and topics.
+func Refusal(reason string) string { return (&pattern{names: refusal.MatchString(reason)}).of(reason) }
+
+func (p *pattern) of(reason string) string {
 	line, _, _ := strings.Cut(strings.TrimSpace(strings.ToValidUTF8(reason, "?")), "\n")
-	var p pattern
 	p.add(strings.TrimSpace(line), true)
 	text := string(p.runes)
 	if len(p.runes) > maxPatternRunes {
@@ -29,6 +34,7 @@ func Pattern(reason string) string {
 // pattern is a [Pattern] in the making.
 type pattern struct {
 	runes []rune
+	names bool   // see Refusal
 	state string // the SQLSTATE as the driver wrote it, which outlasts a cut
 }
 
@@ -47,7 +53,9 @@ func (p *pattern) add(text string, seek bool) {
 				p.addMongoFault(text)
 				return
 			}
-			if known := ownMessages[part]; known != nil {
+			if found := p.known(text); found != "" {
+				part, varies = found, false
+			} else if known := ownMessages[part]; known != nil {
 				if found := known.FindString(text); found != "" {
 					part = found
 				}

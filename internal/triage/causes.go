@@ -22,7 +22,7 @@ const Newest = 10_000
 
 // CauseID returns a digest of a letter's consumer, class, topic and [Pattern], as 12 hexadecimal digits.
 func CauseID(letter store.StoredLetter) string {
-	sum := sha256.Sum256([]byte(dedup.JoinParts(letter.Consumer.Name, string(letter.Class), letter.Topic, Pattern(letter.Reason))))
+	sum := sha256.Sum256([]byte(dedup.JoinParts(letter.Consumer.Name, string(letter.Class), letter.Topic, PatternOf(letter))))
 	return hex.EncodeToString(sum[:6])
 }
 
@@ -57,7 +57,7 @@ func Causes(ctx context.Context, st Letters, which Selection) (causes []Cause, m
 		if _, known := places[id]; !known {
 			places[id] = len(causes)
 			causes = append(causes, Cause{
-				ID: id, Consumer: letter.Consumer.Name, Topic: letter.Topic, Class: letter.Class, Pattern: Pattern(letter.Reason), First: letter.LastAt,
+				ID: id, Consumer: letter.Consumer.Name, Topic: letter.Topic, Class: letter.Class, Pattern: PatternOf(letter), First: letter.LastAt,
 			})
 		}
 		cause := &causes[places[id]]

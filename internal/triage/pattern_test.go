@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/internal/triage"
+	"github.com/oncebox/oncebox/store"
 )
 
 func TestPattern_KeepsTheNamesAndStateOfPostgresAndNoValue(t *testing.T) {
@@ -113,4 +114,38 @@ func TestPattern_KeepsTheIndexOfMongoDBAndNoValue(t *testing.T) {
 	} {
 		require.Equal(t, want, triage.Pattern(text))
 	}
+}
+
+func TestPattern_KeepsStatusesAndOwnNames(t *testing.T) {
+	t.Parallel()
+	for _, reason := range []string{
+		"bank: status 402", "unexpected status code: 401.", "StatusCode: 503, retry", "HTTP/1.1 500", "charge: 429 Too Many Requests",
+		"status=404", `type "com.shop.Placed.v2" has no handler here: add one`, "publish shop.PaidV2: ordering key",
+	} {
+		require.Equal(t, reason, triage.Pattern(reason))
+	}
+	for reason, want := range map[string]string{
+		"order 402 has status 4021, status 402-17, status 999": "order # has status #, status #, status #",
+		`{"status":402,"name":"alice"}`:                        `{"status":402,#:#}`,
+		`body "status 402"`:                                    "body #",
+		"status 402@example.org":                               "status #",
+		`consumer b2b: claim 0a1: member "alice" not found`:    "consumer b2b: claim #: member # not found",
+		`type "alice" is unknown`:                              "type # is unknown",
+	} {
+		require.Equal(t, want, triage.Pattern(reason))
+	}
+}
+
+func TestPatternOf_KeepsNamesOnlyWhereNoHandlerHasRun(t *testing.T) {
+	t.Parallel()
+	of := func(class dedup.Class, reason string) string {
+		return triage.PatternOf(store.StoredLetter{DeadLetter: store.DeadLetter{Class: class, Reason: reason}})
+	}
+	const names = `type "V2": member "x" for JSON field "a.b", metadata "name", consumer "b2b", topic "orders"`
+	for _, begin := range []string{"key: ", "fingerprint: ", "version: "} {
+		require.Equal(t, begin+names+", value #", of(dedup.ClassInvalidKey, begin+names+`, value "alice"`))
+		require.Equal(t, begin+"member # not found", of(dedup.ClassPermanent, begin+`member "alice" not found`))
+	}
+	require.Equal(t, "member # not found", of(dedup.ClassInvalidKey, `member "alice" not found`))
+	require.Equal(t, "key: member #", of(dedup.ClassInvalidKey, `key: member "alice@example.org"`))
 }

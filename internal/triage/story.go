@@ -107,7 +107,7 @@ func (s Story) Moments() (moments []Moment) {
 		}
 	}
 	for _, one := range slices.Backward(s.Letters) {
-		add(one.Letter.FirstAt, "Dead letter: %s", Pattern(one.Letter.Reason))
+		add(one.Letter.FirstAt, "Dead letter: %s", PatternOf(one.Letter))
 	}
 	for _, one := range s.Deferred {
 		at := one.At
