@@ -7,13 +7,15 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
+	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/failpoint"
+	"github.com/oncebox/oncebox/internal/mask"
+	"github.com/oncebox/oncebox/internal/parked"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -36,6 +38,10 @@ type effort struct {
 	forestalls bool
 	// repeats means that an operator lets it run although an earlier run may have had an effect.
 	repeats bool
+	// superseded means that it is stale, and that an earlier run may have had an effect.
+	superseded bool
+	// unbooked is the record's reason, if that says that an earlier run has succeeded.
+	unbooked string
 	// tried is the verdict that led to the latest takeover attempt.
 	tried dedup.Verdict
 	// worker is the one that lanes have given it, or nil. crowded means that it may not call; see mayCall.
@@ -146,6 +152,12 @@ func (l *Leased) claim(ctx context.Context, e *effort) (o *owned, held *store.He
 	}
 	e.verdict = l.decide(ctx, e.delivery, standingOf(held), held.Now)
 	e.repeats = e.verdict == dedup.Retry && held.Reason == store.Repeated
+	if e.unbooked = ""; parked.IsUnbooked(held.Reason) {
+		e.unbooked = held.Reason
+	}
+	if e.superseded, err = l.isSuperseded(ctx, e, held); err != nil {
+		return nil, nil, err
+	}
 	take, err := l.howToTake(ctx, e, held)
 	if take == nil || err != nil || !l.mayTakeNow(ctx, e, held) || !e.mayCall(ctx) {
 		return nil, held, err
@@ -165,10 +177,23 @@ func (l *Leased) claim(ctx context.Context, e *effort) (o *owned, held *store.He
 	return o, held, nil
 }
 
+// isSuperseded reports whether a later version was applied while an effect of this one may exist.
+func (l *Leased) isSuperseded(ctx context.Context, e *effort, held *store.HeldRecord) (bool, error) {
+	switch {
+	case !held.Turn.Stale, e.claim.Entity == [16]byte{}, e.forestalls:
+		return false, nil
+	case e.verdict == dedup.Recover, e.repeats:
+		return true, nil
+	case e.verdict == dedup.Retry && held.Record.Status == dedup.Processing:
+		return l.mayHaveCalled(ctx, e, held)
+	}
+	return false, nil
+}
+
 // mayTakeNow reports whether it is the turn of an effort that may take a record over. If not, it sets the verdict.
 func (l *Leased) mayTakeNow(ctx context.Context, e *effort, held *store.HeldRecord) bool {
 	turn := held.Turn
-	turn.Stale = turn.Stale && e.verdict != dedup.Recover && !e.repeats // an unknown outcome must be found out
+	turn.Stale = turn.Stale && e.verdict != dedup.Recover && !e.repeats && !e.superseded // an unknown outcome must be found out
 	if e.takeTurn(turn); turn != (store.Turn{}) {
 		return false
 	}
@@ -268,7 +293,7 @@ func (l *Leased) howToTake(ctx context.Context, e *effort, held *store.HeldRecor
 // mayHaveCalled reports whether a provider call of the record's generation may have had an effect.
 func (l *Leased) mayHaveCalled(ctx context.Context, e *effort, held *store.HeldRecord) (bool, error) {
 	made, err := l.store.Calls(ctx, e.claim.ID)
-	return slices.ContainsFunc(callsOf(made, held.Record.Generation), func(one store.MadeCall) bool { return !one.Fate().Harmless() }), err
+	return mayHaveEffect(made, held.Record.Generation), err
 }
 
 // giveBack ends an effort whose context ended before its handler began.
@@ -290,6 +315,8 @@ func (l *Leased) own(ctx context.Context, e *effort, o *owned) error {
 	if e.verdict == dedup.Recover {
 		l.tell(ctx, e.delivery, e.event(EventReclaimed))
 		err = l.follow(ctx, e, o)
+	} else if e.superseded {
+		err = l.park(ctx, e, o)
 	} else if e.repeats {
 		err = l.run(ctx, e, o, false)
 	} else if forgotten, failed := l.forgottenBefore(ctx, o); forgotten || failed != nil {
@@ -305,6 +332,9 @@ func (l *Leased) own(ctx context.Context, e *effort, o *owned) error {
 // of this generation can have had an effect.
 func (l *Leased) run(ctx context.Context, e *effort, o *owned, fresh bool) error {
 	e.verdict = dedup.Proceed
+	if fresh {
+		e.unbooked = ""
+	}
 	if err := l.freshen(ctx, o); err != nil {
 		return l.settleFailure(ctx, e, o, dedup.NoEffect(err), evidenceOf(ctx, fresh))
 	}
@@ -356,8 +386,36 @@ func (l *Leased) settleSuccess(ctx context.Context, e *effort, o *owned, reason 
 // effectDone wraps a settlement error. The handler has succeeded, so the error implies nothing about the effect.
 type effectDone struct{ err error }
 
-func (e *effectDone) Error() string { return "settle: " + e.err.Error() }
+func (e *effectDone) Error() string {
+	if errors.Is(e.err, dedup.ErrLeaseLost) { // its new owner may have booked it
+		return "settle: " + e.err.Error()
+	}
+	return parked.Unbooked + e.err.Error()
+}
+
 func (e *effectDone) Unwrap() error { return e.err }
+
+// unresolvedError is an [ErrUnresolved] of which more is known.
+type unresolvedError string
+
+func (e unresolvedError) Error() string { return string(e) }
+func (unresolvedError) Unwrap() error   { return ErrUnresolved }
+
+// unresolved returns the error for a parked record with this reason.
+func unresolved(reason string) error {
+	if parked.IsUnbooked(reason) || parked.IsSuperseded(reason) {
+		return unresolvedError(reason)
+	}
+	return ErrUnresolved
+}
+
+// stillUnbooked keeps a later failure from hiding that an earlier run has succeeded.
+func (e *effort) stillUnbooked(err error) error {
+	if e.unbooked == "" || parked.IsUnbooked(err.Error()) {
+		return err
+	}
+	return fmt.Errorf("%sits retry has failed: %w", parked.Unbooked, err)
+}
 
 // settleFailure ends a run that has failed.
 func (l *Leased) settleFailure(ctx context.Context, e *effort, o *owned, err error, seen evidence) error {
@@ -370,7 +428,8 @@ func (l *Leased) settleFailure(ctx context.Context, e *effort, o *owned, err err
 		event.Kind, event.Class = EventLeaseLost, ""
 		return l.nack(ctx, e.delivery, event, err)
 	}
-	if event.Class.Counted() {
+	err = e.stillUnbooked(err)
+	if event.Class.Counted() || event.Class == dedup.ClassPermanent {
 		event.Attempts = o.lease.Attempts + 1
 	}
 	class := event.Class
@@ -384,7 +443,7 @@ func (l *Leased) settleFailure(ctx context.Context, e *effort, o *owned, err err
 	switch {
 	case inVain && l.config.Recovery.path == dedup.SafeToRepeat:
 		return l.bury(ctx, e, o, event, dedup.ClassIndeterminate, err, nil)
-	case class.Final() && said && l.knowsAll(ctx, o, seen):
+	case class.Final() && said && e.unbooked == "" && l.knowsAll(ctx, o, seen):
 		return l.bury(ctx, e, o, event, class, err, nil)
 	case class.Final():
 		return l.bury(ctx, e, o, event, dedup.ClassIndeterminate, err, nil)
@@ -403,7 +462,7 @@ func (l *Leased) bury(ctx context.Context, e *effort, o *owned, event Event, cla
 	if e.letter != nil {
 		letter := l.letterOfRun(e.delivery)
 		letter.Class, letter.Reason, letter.Attempts = class, err.Error(), event.Attempts
-		if errors.Is(err, ErrExpired) { // it has not run
+		if errors.Is(err, ErrExpired) || e.superseded { // it has not run
 			letter.Holds = nil
 		}
 		ending.Letter = &letter
@@ -425,6 +484,10 @@ func (l *Leased) bury(ctx context.Context, e *effort, o *owned, event Event, cla
 	}
 	event.Kind = EventDead
 	l.logDeadLetter(ctx, e.delivery, event)
+	if cause, is := strings.CutPrefix(err.Error(), parked.Unbooked); is {
+		facts := append([]any{"claim", e.claim.ID.String(), "cause", mask.Pattern(cause)}, l.roles.next("dead", "causes")...)
+		l.logFault(ctx, slog.LevelError, "payment or other call went through, and is not booked", facts...)
+	}
 	l.tell(ctx, e.delivery, event)
 	return nil
 }
@@ -466,7 +529,7 @@ func (l *Leased) replay(ctx context.Context, e *effort, held *store.HeldRecord) 
 	case e.verdict == dedup.Replay:
 		return nil
 	case held.Record.Failure == dedup.ClassIndeterminate:
-		return ErrUnresolved
+		return unresolved(held.Reason)
 	}
 	return ErrFailedBefore
 }

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/parked"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -57,6 +59,9 @@ func (l *Leased) follow(ctx context.Context, e *effort, o *owned) error {
 	}
 	switch l.config.Recovery.path {
 	case dedup.SafeToRepeat:
+		if e.superseded {
+			break
+		}
 		// The last owner may have died before this check.
 		forgotten, err := l.forgotten(ctx, e.delivery)
 		if err != nil {
@@ -79,12 +84,36 @@ func (l *Leased) follow(ctx context.Context, e *effort, o *owned) error {
 	case dedup.Abandon:
 		return l.abandon(ctx, e, o, event)
 	}
-	return l.bury(ctx, e, o, event, dedup.ClassIndeterminate, ErrUnresolved, nil)
+	return l.park(ctx, e, o)
+}
+
+// park leaves an intent to an operator without running it, and says what is known of it.
+func (l *Leased) park(ctx context.Context, e *effort, o *owned) error {
+	event, reason := e.event(EventFailed), e.unbooked
+	event.Attempts = o.lease.Attempts
+	if e.superseded {
+		reason = parked.Superseded
+	}
+	return l.bury(ctx, e, o, event, dedup.ClassIndeterminate, unresolved(reason), nil)
+}
+
+// skipStale ends a superseded effort that is known to have had no effect.
+func (l *Leased) skipStale(ctx context.Context, e *effort, o *owned) error {
+	made, err := l.store.Calls(ctx, e.claim.ID)
+	if err != nil || mayHaveEffect(made, o.lease.Generation) { // a finding leaves the calls that have succeeded
+		return l.park(ctx, e, o)
+	}
+	if err := l.release(ctx, o, store.Release{Repeatable: true, Reason: "stale, and without effect"}); err != nil {
+		return l.unavailable(ctx, e, l.classOf(err), err)
+	}
+	e.takeTurn(store.Turn{Stale: true})
+	l.tell(ctx, e.delivery, e.replayed())
+	return nil
 }
 
 // abandon records that the outcome is unknown, and acks a message.
 func (l *Leased) abandon(ctx context.Context, e *effort, o *owned, event Event) error {
-	ending := store.Ending{Class: dedup.ClassIndeterminate, Reason: ErrUnresolved.Error(), Entity: e.claim.Entity, Version: e.claim.Version}
+	ending := store.Ending{Class: dedup.ClassIndeterminate, Reason: unresolved(e.unbooked).Error(), Entity: e.claim.Entity, Version: e.claim.Version}
 	if err := l.settle(ctx, o, ending, nil); err != nil {
 		return l.unavailable(ctx, e, l.classOf(err), err)
 	}
@@ -104,6 +133,7 @@ func (l *Leased) reconcile(ctx context.Context, e *effort, o *owned, event Event
 	found, write, err := l.askReconciler(ctx, e, o)
 	if err != nil {
 		event.Class = l.unlessSelfCancelled(ctx, e.delivery, l.classOf(err))
+		err = e.stillUnbooked(err)
 		counted := event.Class != dedup.ClassInfrastructure && event.Class != dedup.ClassCanceled
 		if counted && last {
 			return l.bury(ctx, e, o, event, dedup.ClassIndeterminate, err, nil)
@@ -114,7 +144,12 @@ func (l *Leased) reconcile(ctx context.Context, e *effort, o *owned, event Event
 		released := l.release(ctx, o, store.Release{Counted: counted, Reason: err.Error()})
 		return l.nack(ctx, e.delivery, event, errors.Join(ErrUnresolved, err, released))
 	}
-	if found.verb == store.ResolveReopened {
+	switch {
+	case e.superseded && write != nil:
+		return l.park(ctx, e, o)
+	case e.superseded && found.verb == store.ResolveReopened:
+		return l.skipStale(ctx, e, o)
+	case found.verb == store.ResolveReopened:
 		return l.run(ctx, e, o, true)
 	}
 	e.answer, e.found = found.answer, found
@@ -340,6 +375,11 @@ func (l *Leased) knowsAll(ctx context.Context, o *owned, seen evidence) bool {
 	return seen.fresh || len(made) > 0
 }
 
+// mayHaveEffect reports whether a call of the generation may have had an effect.
+func mayHaveEffect(made []store.MadeCall, generation int) bool {
+	return slices.ContainsFunc(callsOf(made, generation), func(one store.MadeCall) bool { return !one.Fate().Harmless() })
+}
+
 // callsOf are the calls of one generation.
 func callsOf(made []store.MadeCall, generation int) (of []store.MadeCall) {
 	for _, one := range made {
@@ -381,7 +421,7 @@ type ReconciliationConfig struct {
 // is gone or the message was parked. Several may run concurrently; the first finding for a record wins.
 //
 // If the consumer has a [Config].Version, it resolves only what is parked or abandoned. A record that is still in progress
-// is left to its message, since only that has the version.
+// is left to its message, since only that has the version. One that was parked as stale is left to an operator.
 type Reconciliation struct {
 	leased *Leased
 	store  store.Resolver
@@ -470,7 +510,7 @@ func (r *Reconciliation) resolve(ctx context.Context, one store.Unresolved) (res
 			resolved, err = false, panicked(fault)
 		}
 	}()
-	if r.leased.config.Version != nil && one.Record.Status == dedup.Processing {
+	if r.leased.config.Version != nil && one.Record.Status == dedup.Processing || parked.IsSuperseded(one.Reason) {
 		return false, nil
 	}
 	asking, cancel := context.WithTimeout(ctx, r.leased.config.HandlerTimeout)

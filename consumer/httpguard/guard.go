@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"time"
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/mask"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -86,6 +88,10 @@ func (g *Guard) serve(w http.ResponseWriter, r *http.Request, next http.Handler)
 	}
 	reply, err := g.follow(r, request, work)
 	returned = true
+	if made != nil && final(failure) && !reply.Recorded && err != nil {
+		cause := mask.Pattern(err.Error())
+		g.tally.Log(r.Context(), g.config.Logger, slog.LevelError, "settle", "request was handled, but its outcome is not recorded", "guard", g.config.Name, "cause", cause)
+	}
 	switch {
 	case made == nil:
 		return AnsweredReplay, g.replay(w, reply.Answer, err)

@@ -3,9 +3,11 @@ package httpguard_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -133,14 +135,16 @@ func TestMiddleware_ARefusalSaysNothingOfAnEarlierTry(t *testing.T) {
 
 func TestMiddleware_ASettlementThatFailsIsNoSuccess(t *testing.T) {
 	t.Parallel()
-	b := setup(t, nil)
-	fault := errors.New("no such item")
+	var log strings.Builder
+	b := setup(t, func(config *httpguard.Config) { config.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+	fault := errors.New(`no such item "secret"`)
 	endpoint := func(w http.ResponseWriter, r *http.Request) {
 		require.NoError(t, consumer.Settle(r.Context(), func(context.Context) error { return fault }))
 		b.charge(w, r)
 	}
 	refused(t, b.send(order(key, nil), endpoint), http.StatusInternalServerError, "outcome_unknown")
 	refused(t, b.look(key, "ada"), http.StatusInternalServerError, "outcome_unknown") // nobody is at work on it
+	require.Contains(t, log.String(), "went through, not booked: no such item #")
 	fault = nil
 	replayed(t, b.send(order(key, nil), endpoint), b.send(order(key, nil), endpoint))
 }

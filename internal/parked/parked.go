@@ -1,0 +1,18 @@
+// Package parked has the reasons for which a leased intent waits for an operator, where commands must recognise them.
+package parked
+
+import "strings"
+
+// Invariant: stored reasons begin with these texts, so they never change.
+const (
+	// Unbooked comes before the error of a settlement whose handler has succeeded.
+	Unbooked = "went through, not booked: "
+	// Superseded is the reason of an intent that may have had an effect, and must not run again.
+	Superseded = "a later version of its entity was applied, so it is neither repeated nor booked; an earlier run may have taken effect"
+)
+
+// IsUnbooked reports whether the reason of a record or a letter begins with [Unbooked].
+func IsUnbooked(reason string) bool { return strings.HasPrefix(reason, Unbooked) }
+
+// IsSuperseded reports whether it begins with [Superseded].
+func IsSuperseded(reason string) bool { return strings.HasPrefix(reason, Superseded) }
