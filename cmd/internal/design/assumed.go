@@ -27,6 +27,9 @@ func (f Facts) assumed() (all []document.Paragraph) {
 	if some := f.which(Action.clicked); len(some) > 0 {
 		assume("Users double-click, and clients retry when they get no answer. So %s must recognise a repeated request by its key.", these(called(some)...))
 	}
+	if some := f.which(func(one Action) bool { return one.MakerAssumed }); len(some) > 0 {
+		assume("The producers for %s make one key for each intent. A resend with a new key takes effect again.", these(called(some)...))
+	}
 	if !f.Runs.Known() {
 		regional := document.Textf("a database in each would know only its own keys")
 		for _, one := range f.Actions {

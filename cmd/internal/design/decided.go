@@ -87,8 +87,16 @@ func (f Facts) repeatsPayments() document.Paragraph {
 		return cmp.Or(cmp.Compare(b.length, a.length), cmp.Compare(a.memory, b.memory))
 	})
 	return sentence([]Action{first.of}, func(one Action) []document.Source { return sourcesOf(one.Recovery.From, first.from) },
-		"**A payment is retried with its original key for at most %s.** %s forgets keys after %s; after that, the [same call](#providers) could pay twice.",
-		Lasting(first.length), capital(first.company), Lasting(first.memory))
+		"**A payment is retried with its original key for at most %s.** %s forgets keys after %s; after that, the [same call](#providers) could pay twice.%s",
+		Lasting(first.length), capital(first.company), Lasting(first.memory), sooner(first.of))
+}
+
+// sooner names the limit that may end the retries of an action before its window does.
+func sooner(one Action) document.Text {
+	if limit := one.AttemptLimit(); limit != nil {
+		return document.Textf(" After %s, `%s` parks it sooner.", limit, one.Name)
+	}
+	return nil
 }
 
 func isTransfer(one Action) bool {
@@ -119,7 +127,7 @@ func (f Facts) repeats() document.Paragraph {
 	}
 	length := some[0].Recovery.Is.Window
 	some = slices.DeleteFunc(some, func(one Action) bool { return one.Recovery.Is.Window != length })
-	return sentence(some, recovery, "**After a crash %s may run again with the same key, for %s.** After that, the intent [is parked for an operator](#partial-failure).", these(called(some)...), Lasting(length))
+	return sentence(some, recovery, "**After a crash %s may run again with the same key, for %s.** After that, the intent [is parked for an operator](#partial-failure).%s", these(called(some)...), Lasting(length), sooner(some[0]))
 }
 
 func (f Facts) abandons() document.Paragraph {

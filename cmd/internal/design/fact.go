@@ -121,6 +121,8 @@ type Action struct {
 
 	Key   Fact[Key]   `json:",omitzero"`
 	Scope Fact[Scope] `json:",omitzero"`
+	// MakerAssumed means that no source shows who makes the key, and ByType that each type of message has its own keys.
+	MakerAssumed, ByType bool `json:",omitzero"`
 	// Fingerprint reports whether content is compared. Compared and Ignored list the fields, each with its reason in
 	// Why.
 	Fingerprint Fact[bool]     `json:",omitzero"`
@@ -129,6 +131,8 @@ type Action struct {
 
 	// Recovery is the recovery path after a crash.
 	Recovery Fact[Recovery] `json:",omitzero"`
+	// MaxAttempts is how many runs of a leased message or of a job may fail.
+	MaxAttempts Fact[int] `json:",omitzero"`
 	// Lease is how long an unresponsive process keeps an intent, Timeout how long one run may take, Retention how long
 	// claims are kept, and Horizon how late a duplicate can arrive.
 	Lease, Timeout, Retention, Horizon Fact[time.Duration] `json:",omitzero"`
@@ -216,6 +220,20 @@ const (
 // Sends reports whether the action publishes anything in this way.
 func (a Action) Sends(via Via) bool {
 	return slices.ContainsFunc(a.Publishes, func(one Fact[Publication]) bool { return one.Is.Via == via })
+}
+
+// AttemptLimit says after how many failed runs a leased intent is parked, as in "10 attempts". It is nil for what its
+// caller retries, which has no limit.
+func (a Action) AttemptLimit() document.Text {
+	switch {
+	case a.Guard.Is != Lease, a.Kind != Message && a.Kind != Job:
+		return nil
+	case !a.MaxAttempts.Known():
+		return document.Textf("the allowed number of attempts")
+	case a.MaxAttempts.Is == 1:
+		return document.Textf("one attempt")
+	}
+	return document.Textf("%d attempts", a.MaxAttempts.Is)
 }
 
 // Kind is how an action is triggered.

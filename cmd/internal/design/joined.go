@@ -54,6 +54,11 @@ func joined(entries []Action, d *differences) Action {
 	one.Damage = favourite(each(entries, func(a Action) Fact[Damage] { return a.Damage }))
 	one.Again = union(each(entries, func(a Action) []Fact[Sender] { return a.Again })...)
 	one.Key = key(each(entries, func(a Action) Fact[Key] { return a.Key }))
+	for _, other := range entries {
+		if one.MakerAssumed && !other.MakerAssumed && other.Key.Is.By != "" {
+			one.Key.Is.By, one.MakerAssumed = other.Key.Is.By, false
+		}
+	}
 	one.Scope = settle(d, says[Scope]("scope", "has keys", "for %s", nil), each(entries, func(a Action) Fact[Scope] { return a.Scope }))
 	one.Fingerprint = settle(d, comparing, each(entries, func(a Action) Fact[bool] {
 		if (one.Commands || one.Served) && one.Fingerprint.Known() && !one.Fingerprint.Is && weight(a.Fingerprint.From) == 2 {

@@ -49,7 +49,8 @@ func TestNew_DecisionsAreMadeOfFacts(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, []string{
 		"A write commits with its claim, the row that marks it as done. In stripe they share one transaction: both commit, or neither.",
-		"A payment is retried with its original key for at most 23 hours. Stripe forgets keys after 24 hours; after that, the same call could pay twice.",
+		"A payment is retried with its original key for at most 23 hours. Stripe forgets keys after 24 hours; after that, the same call could pay twice. " +
+			"After the allowed number of attempts, payments parks it sooner.",
 		"A bank transfer is never retried automatically. The bank would pay twice. After a crash, an operator checks the bank statement.",
 		"When checkout fails, completed steps are compensated in reverse order: first charge, then reserve. If that is not possible, the saga is parked for an operator.",
 		"A second click has no second effect. It gets the first request’s answer, once that is available. The same key with different content is refused.",

@@ -196,6 +196,9 @@ func resends(a design.Action, sender design.Sender) string {
 		}
 		return "its sender, when it got no answer"
 	case design.CronOverlap:
+		if a.Kind == design.Job && protectedHere(a) { // the next scheduled run is another intent
+			return "another process with the same schedule, or a retry after a crash"
+		}
 		return "its next scheduled run, overlapping the previous one"
 	case design.LoadBalancer:
 		return "a load balancer that got no answer"
@@ -222,7 +225,12 @@ func afterCrash(a design.Action) document.Text {
 		}
 		return document.Textf("nothing was committed; %s", comesAgain(a))
 	case design.Repeat:
-		if a.Recovery.Is.Window > 0 {
+		switch limit := a.AttemptLimit(); {
+		case limit != nil && a.Recovery.Is.Window > 0:
+			return document.Textf("runs again under the same key, for %s or %s, whichever ends first; after that an operator decides", span(a.Recovery.Is.Window), limit)
+		case limit != nil:
+			return document.Textf("runs again under the same key, for at most %s", limit)
+		case a.Recovery.Is.Window > 0:
 			return document.Textf("runs again under the same key, for %s; after that an operator decides", span(a.Recovery.Is.Window))
 		}
 		return plain("runs again under the same key")

@@ -174,6 +174,9 @@ func repeated(a design.Action, lease, record document.Text) []fate {
 			late = append(late, document.Textf(" (%s: %s)", design.Company(one.Is), span(tries(profile)))...)
 		}
 	}
+	if limit := a.AttemptLimit(); limit != nil {
+		late = append(late, document.Textf(", or it has used up %s, which may take only minutes", limit)...)
+	}
 	return []fate{first, {
 		late, plain("the record"),
 		plain("It is no longer retried, and is parked for an operator."),

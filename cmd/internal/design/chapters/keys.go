@@ -82,6 +82,9 @@ func example(a design.Action) document.Text {
 }
 
 func maker(a design.Action) document.Text {
+	if a.MakerAssumed {
+		return plain("the message’s producer")
+	}
 	switch a.Key.Is.By {
 	case design.Client:
 		return plain("the client, once for each intent")
@@ -101,6 +104,10 @@ func scope(a design.Action) document.Text {
 		return plain("set by the caller")
 	case !a.Scope.Known():
 		return plain("not specified").Toned(document.Soft)
+	case a.ByType && a.Scope.Is == design.Everyone:
+		return plain("each message type")
+	case a.ByType:
+		return plain("each " + string(a.Scope.Is) + " and message type")
 	case a.Scope.Is == design.Everyone:
 		return plain("global")
 	}
@@ -117,7 +124,7 @@ func limits(plan design.Plan) document.Text {
 		text = append(text, document.Textf(" A message without a key is dead-lettered without being handled.")...)
 	}
 	if len(those(plan, of(design.Request))) > 0 {
-		text = append(text, document.Textf(" A request without a key is refused with status 400.")...)
+		text = append(text, document.Textf(" A request without a key is refused with status 400, unless keys are optional.")...)
 	}
 	return text
 }

@@ -207,7 +207,7 @@ func swept(plan design.Plan) document.Text {
 	case plan.On(design.MongoDB) && plan.Sweeps.Known():
 		return document.Textf("[Clean-up](#partial-failure) deletes them in batches, without a TTL index.")
 	case plan.Sweeps.Is == "sweeper":
-		return document.Textf("Clean-up runs every %s. Claims with a stable time are stored in daily tables, each emptied at once.", span(sweptEvery))
+		return document.Textf("Clean-up runs every %s by default. Claims with a stable time are stored in daily tables, each emptied at once.", span(sweptEvery))
 	case plan.Sweeps.Known():
 		return document.Textf("`oncebox sweep` removes them. Claims with a stable time are stored in daily tables, each emptied at once.")
 	}

@@ -19,7 +19,7 @@ func providersSection(plan design.Plan) (document.Section, bool) {
 	if len(called) == 0 {
 		return document.Section{}, false
 	}
-	table := document.Table{Columns: []string{"Provider", "Remembers a key for", "Limit on attempts", "A retry returns", "Source"}}
+	table := document.Table{Columns: []string{"Provider", "Remembers a key for", "Retried for at most", "A retry returns", "Source"}}
 	var profiles []provider.Profile
 	var others []call
 	for _, one := range called {

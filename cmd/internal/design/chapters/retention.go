@@ -15,8 +15,11 @@ func tooLate(plan design.Plan) (text document.Text) {
 	kept := func(kinds ...design.Kind) bool {
 		return len(those(plan, func(a design.Action) bool { return of(kinds...)(a) && a.Retention.Known() })) > 0
 	}
-	if kept(design.Request) {
-		text = append(text, document.Textf("A request whose key has expired does not run again: for %s it is refused with status 410.", refusal(plan))...)
+	renewing := those(plan, func(a design.Action) bool { return a.Kind == design.Request && a.Renewed.Is })
+	if len(renewing) > 0 {
+		text = document.Textf("A request whose key has expired runs again only in %s.", called(renewing))
+	} else if kept(design.Request) {
+		text = document.Textf("A request whose key has expired does not run again: for %s it is refused with status 410%s.", refusal(plan), unlessSet(plan))
 	}
 	if kept(design.Message) {
 		if len(text) > 0 {
@@ -36,6 +39,14 @@ func refusal(plan design.Plan) string {
 		return "the store’s grace period"
 	}
 	return "another " + span(refusedFor)
+}
+
+// unlessSet marks the time of refusal as a default, where it is one.
+func unlessSet(plan design.Plan) string {
+	if plan.Expires() {
+		return ""
+	}
+	return ", unless the sweeper sets another time"
 }
 
 // removed says what becomes of messages whose keys may have been removed.

@@ -121,7 +121,10 @@ func foreignKey(actions []design.Action) []document.Paragraph {
 }
 
 func guessed(actions []design.Action) []document.Paragraph {
-	said := told(some(actions, of(design.Request)), func(design.Action) string {
+	said := told(some(actions, of(design.Request)), func(a design.Action) string {
+		if a.Key.Is.By == design.Client && a.Key.Is.Bits == 0 && a.Key.Known() && a.Key.From[0].By == document.Program {
+			return "The guard of %s has `PredictableKeys`, which accepts guessable keys, and is meant for trusted callers."
+		}
 		return "The guard of %s refuses guessable keys: order numbers, dates, counters. A random UUID has 122 random bits. " +
 			"`PredictableKeys` accepts guessable keys, and is meant for trusted callers."
 	}, keyFrom)
@@ -129,7 +132,7 @@ func guessed(actions []design.Action) []document.Paragraph {
 		return a.Kind != design.Request && (a.Key.Is.By == design.Server || a.Key.Is.By == design.Derived) && a.Key.Is.How != "message id"
 	}
 	return append(said, told(some(actions, ours), func(design.Action) string {
-		return "Keys of %s can be guessed, since they are business identifiers. Only our own programs send them."
+		return "Keys of %s can be guessed, since they are business identifiers. Only trusted programs should be able to send them."
 	}, keyFrom)...)
 }
 
@@ -138,7 +141,7 @@ func endless(actions []design.Action) []document.Paragraph {
 		if a.Scope.Is == design.Everyone {
 			return "New keys of %s are not limited, since their scope is global. Limit the request rate at the ingress."
 		}
-		return fmt.Sprintf("More than %d new keys in a minute get 429 (`NewKeys`). No person clicks that often, and other clients are not affected.", newKeys)
+		return fmt.Sprintf("More than %d new keys in a minute get 429, unless `NewKeys` sets another limit. No person clicks that often, and other clients are not affected.", newKeys)
 	}, scopeFrom)
 }
 
@@ -172,10 +175,12 @@ func late(plan design.Plan, actions []design.Action) []document.Paragraph {
 	from := func(a design.Action) []document.Source { return a.Retention.From }
 	said := told(actions, func(a design.Action) string {
 		switch {
+		case a.Kind == design.Request && a.Renewed.Is:
+			return "A key of %s that has expired counts as new, and its request runs again."
 		case a.Kind == design.Request && a.Retention.Known():
-			return fmt.Sprintf("A key of %%s expires after %s, and is refused for %s (410).", span(a.Retention.Is), refusal(plan))
+			return fmt.Sprintf("A key of %%s expires after %s, and is refused for %s (410)%s.", span(a.Retention.Is), refusal(plan), unlessSet(plan))
 		case a.Kind == design.Request:
-			return fmt.Sprintf("A key of %%s that has expired is refused for %s (410).", refusal(plan))
+			return fmt.Sprintf("A key of %%s that has expired is refused for %s (410)%s.", refusal(plan), unlessSet(plan))
 		case a.Kind != design.Webhook:
 			return ""
 		}

@@ -54,6 +54,13 @@ func (r *reader) leased(g *guard, config syntax.Value) {
 	g.Kind, g.Guard = design.Message, fact(design.Lease, r.at(g.made))
 	r.common(g, config)
 	r.leasing(g, config)
+	g.MaxAttempts = r.maxAttempts(config, consumer.DefaultMaxAttempts)
+}
+
+// maxAttempts reads the setting of that name.
+func (r *reader) maxAttempts(config syntax.Value, unset int) design.Fact[int] {
+	read := r.length(config, "MaxAttempts", known(time.Duration(unset), "")) // any integer reads like a duration
+	return fact(int(read.Is), read.From...)
 }
 
 func (r *reader) leasing(g *guard, config syntax.Value) {

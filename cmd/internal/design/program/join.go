@@ -66,10 +66,33 @@ func (r *reader) join() {
 		}
 	}
 	r.findCallers()
+	r.findMakers()
 	r.name()
 	for _, one := range r.order {
 		one.Program = one.program
 		r.facts.Actions = append(r.facts.Actions, one.Action)
+	}
+}
+
+// findMakers follows the topic of each consumer to its producers. How a key is read does not show who has made it.
+func (r *reader) findMakers() {
+	for _, one := range r.order {
+		if one.Kind != design.Message || one.Key.Is.By != design.Server || one.Guard.Is == design.Nothing {
+			continue
+		}
+		topics := strings.Split(one.Topic.Is, ", ")
+		feeds := func(sent design.Fact[design.Publication]) bool {
+			return sent.Is.Topic != "" && slices.Contains(topics, sent.Is.Topic)
+		}
+		one.MakerAssumed = true
+		for _, producer := range r.order {
+			if !slices.ContainsFunc(producer.Publishes, feeds) {
+				continue
+			}
+			if one.MakerAssumed = false; producer.Kind == design.Webhook {
+				one.Key.Is.By = design.Other
+			}
+		}
 	}
 }
 

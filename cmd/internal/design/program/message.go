@@ -93,6 +93,7 @@ func (r *reader) scheduled(g *guard, config syntax.Value) {
 	g.Retention = known(consumer.DefaultRetention, r.facts.Worded(whyRetention))
 	g.Lease = r.length(config, "Lease", known(jobs.DefaultLease, "it outlasts a database failover"))
 	g.Key, g.Scope = fact(design.Key{How: "the time of its schedule", By: design.Derived}, r.at(g.made)), fact(design.Everyone, r.at(g.made))
+	g.MaxAttempts = r.maxAttempts(config, jobs.DefaultMaxAttempts)
 	paths := map[string]design.Path{"SafeToRepeat": design.Repeat, "Manual": design.Decide}
 	if path, at := r.option(config, "Recovery"); paths[path] != "" {
 		g.Recovery = fact(design.Recovery{Path: paths[path]}, at)

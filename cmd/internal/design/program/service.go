@@ -158,8 +158,10 @@ func (r *reader) outlast(g *guard, service syntax.Value) {
 	}
 	switch {
 	case !g.Retention.Known():
+	case !g.Horizon.Known() && r.brokerOf(service).Is == "sql":
+		g.Retention.Why = "the SQL queue keeps messages without a limit; one that is replayed after its claim was removed becomes a dead letter"
 	case !g.Horizon.Known():
-		g.Retention.Why = "the service raises this at its start if the broker keeps messages longer"
+		g.Retention.Why = "the service raises this at its start if the topic has a longer time limit, but not if it has none"
 	case g.Horizon.Is+margin > g.Retention.Is:
 		g.Retention = fact(g.Horizon.Is+margin, g.Horizon.From...)
 	}

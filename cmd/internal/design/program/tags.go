@@ -151,7 +151,7 @@ func (r *reader) keyedByTypes(g *guard, all []messageType) {
 	}
 	if len(all) > 0 && r.unset(r.settingsOf(g), "Key") {
 		if r.keyOfTypes(g, all); g.Scope.Known() && !slices.Contains([]string{"Events", "EventGroups", "Commands"}, syntax.Method(g.made)) {
-			g.Scope.Why = "within the name of its type, which commands take as the scope"
+			g.ByType = true
 		}
 	}
 	if len(all) > 0 && r.unset(r.settingsOf(g), "Fingerprint") {
@@ -180,6 +180,9 @@ func (r *reader) keyOfTypes(g *guard, all []messageType) {
 		key.Is = design.Key{How: strings.Join(each, "; "), By: design.Server}
 	}
 	g.Key, g.Scope = key, fact(design.Everyone, key.From...)
+	if tenant, set := r.said(all[0], "Tenant"); set { // then all types have one
+		g.Scope = fact(design.Tenant, r.at(tenant.Expr))
+	}
 }
 
 func (r *reader) fingerprintOfTypes(g *guard, all []messageType) {
