@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -75,4 +77,15 @@ func TestDoctor_FoldersMayBeArguments(t *testing.T) {
 	status, out, errOut = execute(t, "", "doctor", "secret-key")
 	require.Equal(t, cli.StatusWrongUse, status)
 	require.NotContains(t, out+errOut, "secret")
+}
+
+func TestDoctor_CountsItsHeadings(t *testing.T) {
+	b := setup(t)
+	for _, table := range []string{"inbox", "idempotency_store"} {
+		_, err := b.db.Pool.Exec(t.Context(), `ALTER TABLE `+b.db.Schema+`.`+table+` SET (autovacuum_enabled = off)`)
+		require.NoError(t, err)
+	}
+	out, _ := b.do(cli.StatusFound, "doctor")
+	require.Equal(t, 2, strings.Count(out, "autovacuum_enabled is off"))
+	require.Contains(t, out, "\n"+strconv.Itoa(strings.Count(out, "WRONG: "))+" wrong, ")
 }

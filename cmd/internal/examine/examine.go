@@ -62,13 +62,13 @@ func onlyFolders(command *cobra.Command, args []string) error {
 	return nil
 }
 
-// tellFindings prints the findings of a rule together, the worst first.
+// tellFindings prints the findings of a rule together, the worst first, and counts them as one.
 func tellFindings(p cli.Page, findings []doctor.Finding) error {
 	counts := make(map[doctor.Severity]int)
 	var lines []any
 	for i, one := range findings {
-		counts[one.Severity]++
 		if i == 0 || findings[i-1].Rule != one.Rule {
+			counts[one.Severity]++
 			lines = append(lines, fmt.Sprintf("%s: %s", strings.ToUpper(string(one.Severity)), one.Rule))
 		}
 		text := one.Found
