@@ -24,6 +24,8 @@ type outlook struct {
 	Held, Behind, Direct int64
 	// Resolve leads to where unknown outcomes are resolved.
 	Resolve string
+	// Book is the command for what went through, and was not booked.
+	Book string
 	// Release is the command that takes the place of a redrive on a store without an outbox.
 	Release string
 	Others  *others
@@ -69,6 +71,9 @@ func (v *visit) outlook(ctx context.Context, share triage.Share, arguments []str
 			Then: "The handler runs with new provider keys. An effect that is there is repeated: the customer is charged twice.",
 		})
 	case share.Prospect == store.OutcomeUnknown:
+		if triage.Unbooked(share.Forecasts[0]) && !v.optional.releases {
+			o.Book = v.order(append(flags("dead book"), arguments...)...)
+		}
 		if o.Resolve = link("unknown", "consumer", first.Consumer.Name); len(share.Forecasts) == 1 {
 			o.Resolve = link("story", "id", first.ClaimID.String())
 		}
@@ -152,7 +157,7 @@ func (v *visit) changeLetters(ctx context.Context) error {
 		return err
 	}
 	r := v.runOfLetters(action, v.who, why, forecasts)
-	r.Note = first.Letter.Consumer.Name + ": " + triage.Pattern(first.Letter.Reason)
+	r.Note = first.Letter.Consumer.Name + ": " + triage.PatternOf(first.Letter)
 	return v.start(ctx, r)
 }
 

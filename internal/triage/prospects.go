@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/parked"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -33,6 +34,22 @@ var words = map[store.Prospect]Words{
 
 // WordsOf returns the description of a prospect.
 func WordsOf(prospect store.Prospect) Words { return words[prospect] }
+
+// WordsFor is [WordsOf] for a letter, whose reason may say more about an unresolved record.
+func WordsFor(one store.Forecast) Words {
+	switch {
+	case Unbooked(one):
+		return Words{"will stay: went through, not booked", "The payment or other call has succeeded, and its writes have failed. Fix the cause, then book it within the provider's window."}
+	case one.Prospect == store.OutcomeUnknown && parked.IsSuperseded(one.Letter.Reason):
+		return Words{"will stay: a later version was applied", "It may have taken effect, and can't run again. Check with the provider, then complete or fail the record."}
+	}
+	return WordsOf(one.Prospect)
+}
+
+// Unbooked reports whether a letter waits for `oncebox dead book`.
+func Unbooked(one store.Forecast) bool {
+	return one.Prospect == store.OutcomeUnknown && parked.IsUnbooked(one.Letter.Reason)
+}
 
 // Share is a group of letters with the same prospect.
 type Share struct {

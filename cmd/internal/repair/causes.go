@@ -83,6 +83,8 @@ type shareView struct {
 	Letters  int            `json:"letters"`
 	// Next is the command for just these.
 	Next string `json:"next"`
+
+	words triage.Words
 }
 
 func causesCommand() *cobra.Command {
@@ -91,8 +93,8 @@ func causesCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use: "causes", Short: "Group dead letters by error, and forecast what a redrive would do", Args: cli.NoArguments,
 		Long: "Group the newest 10,000 dead letters by error, and forecast what a redrive would do. It only reads.\n\n" +
-			"In errors, quoted text and words with a digit or an @ are replaced by #, except for the SQLSTATE\n" +
-			"and the names of tables, columns, constraints and configured fields. The rest is shown, and may\n" +
+			"In errors, quoted text and words with a digit or an @ are replaced by #, except for the SQLSTATE,\n" +
+			"HTTP statuses, and the names of tables, constraints, types and fields. The rest is shown, and may\n" +
 			"reveal message contents. The suggested commands select only the letters shown, not later ones.",
 	}
 	flags.add(command)
@@ -143,10 +145,13 @@ func viewOfCause(s *cli.Session, cause triage.Cause, holding bool) causeView {
 		case store.AlreadyDone:
 			verb, why = "drop", ` --why ""`
 		}
+		if books(s, share.Forecasts[0]) {
+			verb, why = "book", ` --why ""`
+		}
 		which := cause.Selection(share.Prospect)
 		which.Holding = holding
 		next := s.Here(triage.CommandOf(append([]string{"dead", verb}, which.Flags()...)...)) + why
-		view.Forecasts = append(view.Forecasts, shareView{share.Prospect, len(share.Forecasts), next})
+		view.Forecasts = append(view.Forecasts, shareView{share.Prospect, len(share.Forecasts), next, triage.WordsFor(share.Forecasts[0])})
 	}
 	return view
 }
@@ -157,8 +162,7 @@ func (v causeView) lines() []any {
 		fmt.Sprintf("  %s, topic %s, %s, %v to %v", v.Consumer, cli.OrDash(v.Topic), v.Class, v.FirstAt, v.LastAt),
 	}
 	for _, share := range v.Forecasts {
-		words := triage.WordsOf(share.Forecast)
-		lines = append(lines, fmt.Sprintf("  %d %s. %s", share.Letters, words.Short, words.Why), "    "+share.Next)
+		lines = append(lines, fmt.Sprintf("  %d %s. %s", share.Letters, share.words.Short, share.words.Why), "    "+share.Next)
 	}
 	return lines
 }

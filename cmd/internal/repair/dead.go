@@ -20,7 +20,7 @@ import (
 // DeadCommand returns `oncebox dead`.
 func DeadCommand() *cobra.Command {
 	dead := &cobra.Command{Use: "dead", Short: "Manage dead letters: consumed messages that failed permanently or exhausted their retries"}
-	dead.AddCommand(causesCommand(), listLettersCommand(), showLetterCommand(), redriveCommand(), releaseCommand(), dropLettersCommand())
+	dead.AddCommand(causesCommand(), listLettersCommand(), showLetterCommand(), redriveCommand(), bookCommand(), releaseCommand(), dropLettersCommand())
 	cli.MessageBytesFlag(dead)
 	return dead
 }
@@ -70,7 +70,7 @@ func letterID(id [16]byte) string { return dedup.ClaimID(id).String() }
 
 // foretold describes what a redrive would do.
 func foretold(one store.Forecast) string {
-	words := triage.WordsOf(one.Prospect)
+	words := triage.WordsFor(one)
 	if !one.Until.IsZero() {
 		words.Short += ", until " + cli.Instant(one.Until).String()
 	}
@@ -222,6 +222,9 @@ func afterLetter(s *cli.Session, forecast store.Forecast) string {
 	letter := forecast.Letter
 	id := letterID(letter.ID)
 	redrive, drop := "oncebox dead "+runAgain(s)+" "+id, "oncebox dead drop "+id
+	if books(s, forecast) {
+		return "fix the cause, then: " + s.Here("oncebox dead book "+id+` --why "cause is fixed"`)
+	}
 	switch forecast.Prospect {
 	case store.AlreadyDone, store.Undone:
 		return s.Here(drop + ` --why "nothing is left to do"`)

@@ -10,6 +10,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/mask"
+	"github.com/oncebox/oncebox/internal/parked"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -55,6 +56,16 @@ type recordView struct {
 	Reason     string      `json:"reason,omitempty"`
 	Saga       string      `json:"saga,omitempty"`
 	Calls      []callView  `json:"calls"`
+	// Note is what is known of an unresolved record.
+	Note string `json:"note,omitempty"`
+}
+
+// state is State with its Note.
+func (v recordView) state() string {
+	if v.Note == "" {
+		return v.State
+	}
+	return v.State + ": " + v.Note
 }
 
 type callView struct {
@@ -79,6 +90,11 @@ func viewOfRecord(one store.RecordState) recordView {
 	}
 	if view.State == "unresolved" {
 		view.ExpiresAt = cli.Instant{} // kept until it is resolved
+		if isUnbooked(one) {
+			view.Note = "went through, not booked"
+		} else if parked.IsSuperseded(one.Reason) {
+			view.Note = "stale"
+		}
 	}
 	if !one.Saga.IsZero() {
 		view.Saga = one.Saga.String()
@@ -123,7 +139,7 @@ func listRecordsCommand() *cobra.Command {
 		for _, one := range listed {
 			view := viewOfRecord(one)
 			views = append(views, view)
-			rows = append(rows, []any{view.Claim, view.Consumer, view.State, view.Version, view.Attempts, view.CreatedAt, view.LeaseUntil, view.EndedAt, len(view.Calls), view.Saga})
+			rows = append(rows, []any{view.Claim, view.Consumer, view.state(), view.Version, view.Attempts, view.CreatedAt, view.LeaseUntil, view.EndedAt, len(view.Calls), view.Saga})
 		}
 		return s.Print(views, rows)
 	})
@@ -151,6 +167,9 @@ func showRecordCommand() *cobra.Command {
 		if one.Record.Status != dedup.Completed { // else it is why an earlier run had failed
 			view.Reason = one.Reason
 		}
+		if isUnbooked(one) && runAgain(s) == "redrive" {
+			s.Note("if its message is a dead letter, fix the cause and run `%s`", s.Here("oncebox dead book"))
+		}
 		calls := cli.Table{{"PROVIDER", "STEP", "OPERATION", "GENERATION", "OUTCOME", "TIMES", "FIRST", "REFERENCE", "AMOUNT"}}
 		if keys {
 			if err := noteReveal(ctx, s, store.Reveal{Consumer: one.Consumer.Name, ClaimID: id, Why: "records show --provider-keys"}); err != nil {
@@ -170,7 +189,7 @@ func showRecordCommand() *cobra.Command {
 		}
 		return s.Print(view, cli.Table{
 			{"FIELD", "VALUE"},
-			{"claim", view.Claim}, {"consumer", view.Consumer}, {"state", view.State}, {"version", view.Version},
+			{"claim", view.Claim}, {"consumer", view.Consumer}, {"state", view.state()}, {"version", view.Version},
 			{"generation", view.Generation}, {"attempts", view.Attempts}, {"reason", view.Reason},
 			{"created", view.CreatedAt}, {"lease until", view.LeaseUntil}, {"ended", view.EndedAt}, {"expires", view.ExpiresAt},
 		}, "", "calls to providers", calls)
@@ -213,6 +232,9 @@ func resolveCommand(name string, verb store.Verb, short, long string) *cobra.Com
 		}
 		if err := resolvable(one, seen); err != nil {
 			return err
+		}
+		if verb == store.ResolveRepeated && parked.IsSuperseded(one.Reason) {
+			return fmt.Errorf("record %s: %s; find out what happened, then complete or fail it", id, parked.Superseded)
 		}
 		if _, err := one.Repeatable(); err != nil && verb == store.ResolveRepeated {
 			return fmt.Errorf("record %s: %w; find out what happened, then complete, fail or release it", id, err)

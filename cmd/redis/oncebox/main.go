@@ -31,6 +31,7 @@ func main() {
 		Refused: map[string]string{
 			"saga": program.NoSagas, "deferred": program.NoDeferral, "sweep status": program.NoSweeps,
 			"outbox": noOutbox, "relay": noOutbox, "resend": byHand, "dead redrive": byHand,
+			"dead book": "this store has no transaction to book in; see `oncebox records list`",
 		},
 	}.Main()
 }
