@@ -15,7 +15,7 @@ var (
 	// namedStatus is an HTTP status behind a word that says so.
 	namedStatus = regexp.MustCompile(`^(?i)((http[ _]?)?status([ _]?code)?|"status(_?code)?"|http(/[123](\.[01])?)?( error| code)?|response code|(answered|responded)( with)?) ?[:= ] ?[1-5]\d\d`)
 	// ofService are the errors of a service that name a type of the program, or one of its messages.
-	ofService = regexp.MustCompile(`^(type ` + quotedName + ` has no handler here|publish \*?[a-z]\w*\.[A-Z]\w*:)`)
+	ofService = regexp.MustCompile(`^(type ` + quotedName + `( or type ` + quotedName + `)* has no handler( here|: add one)|publish \*?[a-z]\w*\.[A-Z]\w*:)`)
 	// ofConsumer is how a consumer begins the error of a delivery.
 	ofConsumer = regexp.MustCompile(`^consumer [^\s"@]+: claim `)
 

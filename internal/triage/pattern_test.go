@@ -120,7 +120,7 @@ func TestPattern_KeepsStatusesAndOwnNames(t *testing.T) {
 	t.Parallel()
 	for _, reason := range []string{
 		"bank: status 402", "unexpected status code: 401.", "StatusCode: 503, retry", "HTTP/1.1 500", "charge: 429 Too Many Requests",
-		"status=404", `type "com.shop.Placed.v2" has no handler here: add one`, "publish shop.PaidV2: ordering key",
+		`type "A" or type "B" has no handler: add one`, "status=404", `type "com.shop.Placed.v2" has no handler here: add one`, "publish shop.PaidV2: ordering key",
 	} {
 		require.Equal(t, reason, triage.Pattern(reason))
 	}
