@@ -150,7 +150,7 @@ type Link struct {
 	// are zero if the store does not track them.
 	Units  int64 `json:"units,omitempty"`
 	Unused int64 `json:"unused,omitempty"`
-	// Outside means that a handler was seen to write through a pool, whether or not it has its transaction.
+	// Outside means that a handler writes through a pool, whether or not it has its transaction.
 	Outside bool `json:"outside,omitempty"`
 }
 
