@@ -25,6 +25,7 @@ var advices = map[triage.Kind]advice{
 	triage.DeadMessages:    {"dead outbox message", "outbox", "See what blocks the outbox"},
 	triage.DeadLetters:     {"dead letter", "letters", "See the causes"},
 	triage.HeldKeys:        {"held key", "list?holding=1", "See the letters that hold them"},
+	triage.StaleEntities:   {Title: "stuck version"},
 	triage.Unretried:       {Title: "No process retries deferred messages"},
 	triage.RetriesBehind:   {Title: "Retries of deferred messages are behind"},
 	triage.LongDeferred:    {Title: "Messages stay deferred"},

@@ -144,6 +144,7 @@ func (v *visit) changeLetters(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	triage.SortForRedrive(forecasts)
 	first := forecasts[0]
 	switch {
 	case action == Redrive && !first.Prospect.Sent(), action == RedriveAsNew && !first.Prospect.OnlyAsNew():
@@ -191,11 +192,13 @@ func (c *Console) runOfLetters(action Action, who, why string, forecasts []store
 	}
 	// An intent that has run as new soon looks as it did before, and would run once more for each of its letters.
 	repeated := make(map[dedup.ClaimID]bool)
+	var longest time.Duration
 	r.Done, r.change = "redriven", func(ctx context.Context, i int) error {
 		if repeated[r.claims[i]] {
 			return store.ErrChanged
 		}
-		_, err := c.store.Redrive(ctx, store.RedriveOrder{LetterOrder: orders[i], AsNew: action == RedriveAsNew})
+		kept, err := c.store.Redrive(ctx, store.RedriveOrder{LetterOrder: orders[i], AsNew: action == RedriveAsNew, KeptBefore: longest})
+		longest = max(longest, kept)
 		repeated[r.claims[i]] = err == nil && action == RedriveAsNew
 		return err
 	}

@@ -54,6 +54,16 @@ func TestRedrive_ActsOnWhatWasShownOrNotAtAll(t *testing.T) {
 	d.press(d.form(d.cause("no tariff"), "Redrive 1"), "1 came back")
 }
 
+func TestRedrive_BeginsWithTheLetterThatFailedFirst(t *testing.T) {
+	t.Parallel()
+	d := setup(t, brokenshop.Config{Letters: 3})
+	d.exec(`UPDATE oncebox.dead_letter SET metadata = metadata || '{"oncebox_redrive": "first=2020-01-01T00:00:00Z"}' WHERE id = (SELECT id` + newestOfBilling)
+	one := d.form(d.cause("address"), "Redrive 3")
+	one.Set("one", "1")
+	d.press(one, "1 took effect")
+	require.Empty(t, d.db.Counts(t, `SELECT id::text, 1 FROM %s WHERE metadata ? 'oncebox_redrive'`, "dead_letter"))
+}
+
 func TestRedrive_EndsEarlyAndSaysSo(t *testing.T) {
 	t.Parallel()
 	d := setup(t, brokenshop.Config{Letters: 5})

@@ -281,7 +281,9 @@ func (d *deferral) redeliver(ctx, stopping context.Context, due store.Due) retri
 	maps.Copy(msg.Metadata, due.Metadata)
 	delete(msg.Metadata, headers.OnWire)
 	if due.Redriven { // as a published copy has it
-		msg.Metadata[headers.Redrive] = headers.Copy{Consumer: d.of.config.Name, Topic: d.topic, ID: headers.Digest(msg.UUID), At: due.At}.String()
+		msg.Metadata[headers.Redrive] = headers.Copy{
+			Consumer: d.of.config.Name, Topic: d.topic, ID: headers.Digest(msg.UUID), At: due.At, First: headers.FailedBefore(due.Metadata, msg.UUID),
+		}.String()
 	}
 	msg.SetContext(headers.WithWire(ctx, msg, headers.Decode[headers.Wire](due.Metadata[headers.OnWire])))
 	said := d.attach(msg, &due)

@@ -97,6 +97,7 @@ func (s *Store) beginBatch(ctx context.Context, claims []store.Claim, held []*st
 		}
 	}
 	b.turns.Decide(held)
+	b.turn.Stale = b.turns.AllStale(held)
 	return b, nil
 }
 

@@ -285,6 +285,9 @@ func (u *sqlUnit) Turn(int) store.Turn { return u.turn }
 
 // Commit commits the transaction; see [store.Unit].
 func (u *sqlUnit) Commit(ctx context.Context) error {
+	if u.turn.Stale {
+		u.unwatch()
+	}
 	err := u.finish(ctx)
 	if err != nil && refusedWrite(err) && u.couldWrite() {
 		return madeReadOnly(err)

@@ -89,6 +89,7 @@ func (b *sqlBatch) take(ctx context.Context, consumer int16, held []*store.Held)
 		}
 	}
 	b.turns.Decide(held)
+	b.turn.Stale = b.turns.AllStale(held)
 	for number, one := range b.claims {
 		tx := &handlerTx{Tx: b.tx.Tx, unit: b.sqlUnit, batch: b, roles: b.store.roles, outgoing: outgoing{ids: store.MessageIDs{Claim: one.ID, Namespace: b.namespace(), Repeats: true}}}
 		tx.outgoing.closed = held[number] != nil // no handler runs for this claim

@@ -143,6 +143,12 @@ func (u *unit) Aside() (seen, remedy string) { return u.against(remedyOnPgx) }
 // Aside reports a handler that does not use its unit; see [store.Watchful].
 func (u *sqlUnit) Aside() (seen, remedy string) { return u.against(remedyOnSQL) }
 
+// unwatch keeps a unit in which no handler has run out of its consumer's counts.
+func (w *strayWrites) unwatch() {
+	w.use = &db.TxUse{Namespace: w.namespace()}
+	w.use.Trusted.Store(true)
+}
+
 // namespace returns that of the unit's consumer. A unit without a claim has none: its opener puts the namespace into
 // the id from which its messages get theirs.
 func (w *strayWrites) namespace() string {

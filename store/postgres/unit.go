@@ -79,6 +79,9 @@ func (u *unit) Turn(int) store.Turn { return u.turn }
 
 // Commit closes the transaction to the handler and commits it; see [store.Unit].
 func (u *unit) Commit(ctx context.Context) error {
+	if u.turn.Stale {
+		u.unwatch()
+	}
 	err := u.finish(ctx)
 	if err != nil && refusedWrite(err) && u.couldWrite() && !u.shared.mayHaveSentLate() {
 		return madeReadOnly(err)

@@ -16,6 +16,6 @@ func main() {
 	program.Program[database]{
 		Variable: "ONCEBOX_DYNAMODB_TABLE", Example: "oncebox", Place: "table", Keeps: "items",
 		Prepares: "Create the table, and turn its TTL on", Connect: connect, Examine: examineTable,
-		Refused: map[string]string{"saga": program.NoSagas, "deferred": program.NoDeferral, "sweep status": program.NoSweeps},
+		Refused: map[string]string{"saga": program.NoSagas, "deferred": program.NoDeferral, "sweep status": program.NoSweeps, "versions": program.NoVersions},
 	}.Main()
 }

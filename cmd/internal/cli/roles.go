@@ -26,6 +26,7 @@ var roles = []reflect.Type{
 	reflect.TypeFor[store.Resolver](),
 	reflect.TypeFor[store.Retiring](),
 	reflect.TypeFor[store.Sagas](),
+	reflect.TypeFor[store.Staleness](),
 	reflect.TypeFor[store.Sweeping](),
 	reflect.TypeFor[store.Watched](),
 }

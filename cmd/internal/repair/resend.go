@@ -101,13 +101,10 @@ func (r *resending) chosen(consumer, topic, text string) (group outageGroup, is 
 // letters redrives dead letters, oldest first. It reads all before any is changed, so that a letter that fails again
 // is not redriven twice.
 func (r *resending) letters(ctx context.Context) error {
-	var ids [][16]byte
 	groups := make(map[[16]byte]outageGroup)
-	err := eachLetter(ctx, r.Session, r.store, triage.Selection{Class: dedup.ClassExhausted}, allLetters, func(forecast store.Forecast) {
-		one := forecast.Letter
-		if group, is := r.chosen(one.Consumer.Name, one.Topic, one.Reason); is {
-			ids, groups[one.ID] = append(ids, one.ID), group
-		}
+	ids, err := oldestFirst(ctx, r.Session, r.store, triage.Selection{Class: dedup.ClassExhausted}, func(one store.StoredLetter) (is bool) {
+		groups[one.ID], is = r.chosen(one.Consumer.Name, one.Topic, one.Reason)
+		return is
 	})
 	if err != nil {
 		return err
@@ -122,7 +119,6 @@ func (r *resending) letters(ctx context.Context) error {
 			return err
 		}
 	}
-	slices.Reverse(ids)
 	return r.view.each(ctx, r.Session, r.rate, ids, func(id [16]byte) (time.Duration, error) {
 		kept, err := r.redrive(ctx, r.store, store.RedriveOrder{
 			LetterOrder: store.LetterOrder{Letter: id, Who: r.order.Who, Why: r.order.Why}, Dry: r.order.Dry,

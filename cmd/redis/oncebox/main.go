@@ -29,7 +29,7 @@ func main() {
 		Variable: urlVariable, Example: "redis://host:6379/0", Place: "prefix", Keeps: "keys",
 		Prepares: "Check the servers; nothing has to be created", Connect: connect, Examine: examineServers,
 		Refused: map[string]string{
-			"saga": program.NoSagas, "deferred": program.NoDeferral, "sweep status": program.NoSweeps,
+			"saga": program.NoSagas, "deferred": program.NoDeferral, "sweep status": program.NoSweeps, "versions": program.NoVersions,
 			"outbox": noOutbox, "relay": noOutbox, "resend": byHand, "dead redrive": byHand,
 			"dead book": "this store has no transaction to book in; see `oncebox records list`",
 		},

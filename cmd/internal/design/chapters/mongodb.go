@@ -66,7 +66,8 @@ var collections = []collection{
 	{"claims", "a claim for each intent", "_id scope consumer shadow at fingerprint timed failed undone", "consumer, at", "scope, _id", hasClaims},
 	{"attempts", "counts of failed runs", "_id attempts consumer at", "", "", hasClaims},
 	{"runs", "counts of runs whose process died", "_id deaths running consumer at", "", "", hasMessages},
-	{"versions", "the last version of each entity, if messages have one", "_id version locks", "", "", hasMessages},
+	{"versions", "the last version of each entity, if messages have one", "_id version consumer locks", "", "", hasMessages},
+	{"stale", "counts of stale messages", "_id consumer applied version messages first_at last_at", "last_at, messages", "", hasMessages},
 	{"dead_letters", "messages that were not handled",
 		"_id consumer shadow retention claim scope class reason attempts topic message_id content seen first_at last_at",
 		"-last_at, _id; consumer, -last_at, _id; claim if claim", "", hasMessages},
@@ -100,7 +101,7 @@ var collections = []collection{
 	{"processes", "the heartbeat and sessions of each process", "_id beat sessions", "", "", always},
 	{"trail", "what operators did, and why", "_id at about verb who why consumer claim letter number message_id topic detail",
 		"at, _id; about, at, _id; claim if claim; letter if letter", "", always},
-	{"meta", "the version of the layout, and the state of clean-up", "_id version origin part until done_at removed", "", "", always},
+	{"meta", "the version of the layout, contracts, and the state of clean-up", "_id version origin consumer revision terms part until done_at removed", "", "", always},
 }
 
 // collectionsSection lists the collections that a system on MongoDB uses.

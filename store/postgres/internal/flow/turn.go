@@ -190,6 +190,16 @@ func (b *Batch) Decide(held []*store.Held) {
 	}
 }
 
+// AllStale reports whether every claim that was taken is stale.
+func (b *Batch) AllStale(held []*store.Held) bool {
+	for number, one := range held {
+		if one == nil && !b.Turn(number).Stale {
+			return false
+		}
+	}
+	return true
+}
+
 // Turn returns the turn of a claim; see [store.Turns].
 func (b *Batch) Turn(claim int) store.Turn {
 	if claim >= len(b.turns) {
