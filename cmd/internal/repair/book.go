@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -47,12 +46,9 @@ func bookCommand() *cobra.Command {
 		if len(args) > 0 {
 			ids, err = chosenLetters(ctx, s, st, which, args)
 		} else {
-			err = eachLetter(ctx, s, st, which, allLetters, func(one store.Forecast) {
-				if parked.IsUnbooked(one.Letter.Reason) && one.Prospect != store.AlreadyDone {
-					ids = append(ids, one.Letter.ID)
-				}
+			ids, err = oldestFirst(ctx, s, st, which, func(one store.Forecast) bool {
+				return parked.IsUnbooked(one.Letter.Reason) && one.Prospect != store.AlreadyDone
 			})
-			slices.Reverse(ids)
 		}
 		if err == nil && !o.Dry && !anyway {
 			err = relayAlive(ctx, s, st, func(store.OutboxState) (bool, error) { return publishesAny(ctx, st, ids, "") })

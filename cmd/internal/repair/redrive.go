@@ -130,7 +130,7 @@ func chosenLetters(ctx context.Context, s *cli.Session, st triage.Letters, which
 	case selected == (len(named) > 0):
 		return nil, cli.WrongUse("name letters, or select them with --consumer, --class, --topic, --cause or --holding")
 	case selected:
-		return oldestFirst(ctx, s, st, which, func(store.StoredLetter) bool { return true })
+		return oldestFirst(ctx, s, st, which, func(store.Forecast) bool { return true })
 	case !which.Since.IsZero():
 		return nil, cli.WrongUse("--since cannot be combined with letter ids")
 	}
@@ -145,10 +145,10 @@ func chosenLetters(ctx context.Context, s *cli.Session, st triage.Letters, which
 }
 
 // oldestFirst returns the wanted letters of a selection, in the order in which they are redriven.
-func oldestFirst(ctx context.Context, s *cli.Session, st triage.Letters, which triage.Selection, wanted func(store.StoredLetter) bool) (ids [][16]byte, err error) {
+func oldestFirst(ctx context.Context, s *cli.Session, st triage.Letters, which triage.Selection, wanted func(store.Forecast) bool) (ids [][16]byte, err error) {
 	var all []store.Forecast
 	err = eachLetter(ctx, s, st, which, allLetters, func(one store.Forecast) {
-		if wanted(one.Letter) { // without its texts, since there may be a million
+		if wanted(one) { // without its texts, since there may be a million
 			all = append(all, store.Forecast{Letter: store.StoredLetter{ID: one.Letter.ID, FirstAt: one.Letter.FirstAt}, FailedBefore: one.FailedBefore})
 		}
 	})

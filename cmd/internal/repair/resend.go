@@ -102,7 +102,8 @@ func (r *resending) chosen(consumer, topic, text string) (group outageGroup, is 
 // is not redriven twice.
 func (r *resending) letters(ctx context.Context) error {
 	groups := make(map[[16]byte]outageGroup)
-	ids, err := oldestFirst(ctx, r.Session, r.store, triage.Selection{Class: dedup.ClassExhausted}, func(one store.StoredLetter) (is bool) {
+	ids, err := oldestFirst(ctx, r.Session, r.store, triage.Selection{Class: dedup.ClassExhausted}, func(forecast store.Forecast) (is bool) {
+		one := forecast.Letter
 		groups[one.ID], is = r.chosen(one.Consumer.Name, one.Topic, one.Reason)
 		return is
 	})
