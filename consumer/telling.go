@@ -708,6 +708,7 @@ func (c *core) warnOfStrayWrites(ctx context.Context, tx store.Batch) {
 		return
 	}
 	if seen, remedy := watchful.Aside(); seen != "" {
+		c.reports.next.Store(0) // for the doctor
 		c.config.Logger.WarnContext(ctx, "handler may write outside of its claim",
 			"consumer", c.config.Name, "seen", seen,
 			"risk", "after an error or a crash such a write is made again", "next", remedy)
