@@ -1,13 +1,13 @@
 #!/bin/sh
 # Usage: tools/api.sh APIDIFF RELEASE…
 #
-# Fails if the library has a change that keeps a program for one of the releases from compiling, unless
+# Fails if the library or the module of a store has a change that keeps a program for one of the releases from compiling, unless
 # test/repo/testdata/accepted.txt lists it. A release is a commit. Run it in the root of the repository, as `make api` does.
 set -eu
 apidiff=$(realpath "$1")
 shift
 export GOWORK=off LC_ALL=C
-module=$(go list -m)
+modules=". store/mongodb store/redis store/dynamodb"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
@@ -21,20 +21,30 @@ for release in "$@"; do
 	exit 1
 done
 
-"$apidiff" -m -w "$work/now" "$module"
+# read_api FOLDER FILE writes the API of the module in a folder.
+read_api() {
+	mkdir -p "$(dirname "$2")"
+	(cd "$1" && "$apidiff" -m -w "$work/read" "$(go list -m)")
+	mv "$work/read" "$2"
+}
+
+for module in $modules; do
+	read_api "$module" "$work/now/$module/api"
+done
 # A release never changes, so its API is read once for each version of Go and of apidiff.
-kept=${XDG_CACHE_HOME:-$HOME/.cache}/oncebox/api-$({ go env GOVERSION; cat tools/go.mod; } | cksum | cut -d ' ' -f 1)
-mkdir -p "$kept"
+kept=${XDG_CACHE_HOME:-$HOME/.cache}/oncebox/apis-$({ go env GOVERSION; cat tools/go.mod; } | cksum | cut -d ' ' -f 1)
 status=0
 for release in "$@"; do
-	before=$kept/$release
-	if [ ! -s "$before" ]; then
-		mkdir "$work/$release"
-		git archive "$release" | tar -x -C "$work/$release"
-		(cd "$work/$release" && "$apidiff" -m -w "$work/before" "$module")
-		mv "$work/before" "$before"
-	fi
-	"$apidiff" -m -incompatible "$before" "$work/now" >"$work/found" 2>"$work/log" || { cat "$work/log" >&2; exit 1; }
+	: >"$work/found"
+	for module in $modules; do
+		git cat-file -e "$release:$module/go.mod" 2>/dev/null || continue
+		before=$kept/$release/$module/api
+		if [ ! -s "$before" ]; then
+			[ -d "$work/$release" ] || { mkdir "$work/$release" && git archive "$release" | tar -x -C "$work/$release"; }
+			read_api "$work/$release/$module" "$before"
+		fi
+		"$apidiff" -m -incompatible "$before" "$work/now/$module/api" >>"$work/found" 2>"$work/log" || { cat "$work/log" >&2; exit 1; }
+	done
 	sed "s/^- /$release /" "$work/found" | sort >"$work/changes"
 	sed -n "/^$release /p" test/repo/testdata/accepted.txt | sort >"$work/accepted"
 	if comm -23 "$work/changes" "$work/accepted" | grep .; then
