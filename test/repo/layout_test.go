@@ -59,7 +59,7 @@ var importers = map[string][]string{
 	// Data flows from the consumer to the outbox; a saga knows its consumer by an interface.
 	module + "/consumer": {".", "broker", "consumer", "jobs", "console", "metrics", "cmd", "internal/testing"},
 
-	"github.com/ThreeDotsLabs/watermill": {".", "broker", "consumer", "outbox", "saga", "shards", "console", "internal/testing"},
+	"github.com/ThreeDotsLabs/watermill": {".", "broker", "consumer", "outbox", "saga", "shards", "console", "internal/deathwatch", "internal/testing"},
 	"github.com/jackc/pgx/v5": {
 		".", "broker/.", "broker/sqlqueue", "store/postgres", "migrations", "consumer/consumertest", "consumer/sqlqueue", "shards", "doctor", "metrics", "cmd",
 		"internal/namespace", "internal/testing",

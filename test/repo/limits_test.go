@@ -33,6 +33,7 @@ var limits = map[string]string{
 	"redriven letter":                 "store.DefaultMaxMessageBytes",
 	"error text of a letter or saga":  "store.MaxReasonBytes",
 	"deferred messages of a consumer": "consumer.DefaultDeferLimit",
+	"contract of a consumer":          "store.MaxContractBytes",
 	"stored answer":                   "consumer.DefaultAnswerBytes",
 	"saga data":                       "store.MaxSagaDataBytes store.LargestSagaDataBytes",
 	"request to a provider":           "dedup/provider.DefaultMaxRequestBytes",
@@ -50,6 +51,7 @@ var limits = map[string]string{
 	"report or statement":             "cmd/internal/reconcile.MaxRows cmd/internal/statement.MaxRowBytes",
 	"`oncebox.yaml`":                  "cmd/internal/design/answers.largest",
 
+	"envelopes around a typed message":                  "internal/payload.mostEnvelopes",
 	"what the events of a WhatsApp change repeat of it": "consumer/webhook.repeatedPerEvent consumer/webhook.repeatedTimes",
 }
 
