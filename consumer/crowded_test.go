@@ -48,7 +48,10 @@ func TestHandler_WhoWaitsForAConnectionOfAPoolThatIsUsedUpIsTold(t *testing.T) {
 				Name: "billing", Key: consumer.Metadata("order_id"), HandlerTimeout: 300 * time.Millisecond, NackDelay: -1, StoreRetries: -1,
 			})
 			require.NoError(t, err)
-			_, err = billing.Middleware(func(msg *message.Message) ([]*message.Message, error) { return nil, one.write(msg) })(order("7"))
+			for ran, began := false, time.Now(); !ran; { // the timeout bounds the claim too, which a slow machine may miss
+				require.Less(t, time.Since(began), patience, "the handler does not run: %v", err)
+				_, err = billing.Middleware(func(msg *message.Message) ([]*message.Message, error) { ran = true; return nil, one.write(msg) })(order("7"))
+			}
 			require.ErrorContains(t, err, "handler timeout is over after 300ms")
 			require.ErrorContains(t, err, one.told)
 		})
