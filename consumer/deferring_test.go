@@ -307,15 +307,15 @@ func TestDefer_LettersFromBeforeAreRedrivenInTurn(t *testing.T) {
 		l.defers.OnDead = consumer.HoldKey
 		l.start()
 		l.after(time.Second)
-		for _, id := range []string{"a1", "a2", "a3"} {
+		for _, id := range []string{"a1", "a2", "b1", "a3", "b2"} {
 			letter := store.DeadLetter{Consumer: store.Consumer{Name: "books", Retention: time.Hour}, Class: dedup.ClassInvalidKey, Topic: "bookings", MessageID: id, Payload: []byte(id)}
 			require.NoError(t, l.store.Quarantine(t.Context(), letter))
 			_, err := l.store.Redrive(t.Context(), store.RedriveOrder{LetterOrder: store.LetterOrder{Letter: letter.ID(), Who: "operator", Why: "fixed"}})
 			require.NoError(t, err)
 		}
 		l.fail("a1", errNoAccount)
-		require.Empty(t, l.after(30*time.Second))
-		require.Equal(t, []string{"a2", "a3"}, l.after(time.Hour), "and the new letter holds no other")
+		require.Equal(t, []string{"b1", "b2"}, l.after(30*time.Second))
+		require.Equal(t, []string{"b1", "b2"}, l.after(time.Hour), "and the new letter holds its own key")
 	})
 }
 

@@ -102,6 +102,11 @@ var errKeyChanged = errors.New("it is not the one with which the message was def
 // isInLane reports whether the delivery retries a message that is stored in the lane of its key.
 func (d *delivery) isInLane() bool { return d.due() != nil && d.due().Lane == d.lane }
 
+// hasNoLane reports whether a message is a redriven letter that had no lane. Those share one, which stands for no key.
+func (c *core) hasNoLane(message store.Deferred) bool {
+	return message.Lane == store.DeadLetter{Consumer: c.identity, Topic: message.Topic}.AsDeferred().Lane
+}
+
 // askForTurn adds the questions about its turn to a message's claim.
 func (c *core) askForTurn(d *delivery, msg *message.Message) error {
 	if c.config.Version != nil && !c.identity.Shadow {
@@ -119,7 +124,7 @@ func (c *core) askForTurn(d *delivery, msg *message.Message) error {
 	case due == nil:
 		d.lane = c.laneOf(d, cmp.Or(d.origin.raw, msg))
 		d.claim.Lane = d.lane
-	case due.ClaimID.IsZero() && d.deferral.config.OrderingKey != nil: // it could not be read when it was stored
+	case (due.ClaimID.IsZero() || c.hasNoLane(due.Deferred)) && d.deferral.config.OrderingKey != nil: // its key was not known when it was stored
 		if d.lane = c.laneOf(d, msg); !d.isInLane() {
 			d.claim.Lane = d.lane
 		}
@@ -285,8 +290,7 @@ func (c *core) deferFailed(ctx context.Context, d *delivery, event Event, err er
 func (c *core) letterOfRun(d *delivery) store.DeadLetter {
 	letter := d.letterInLane()
 	if d.deferral != nil && d.deferral.config.OnDead == HoldKey && d.lane != ([16]byte{}) {
-		// The lane of redriven letters without one stands for no key.
-		if held := c.deferred(d); held.Lane != (store.DeadLetter{Consumer: c.identity, Topic: held.Topic}).AsDeferred().Lane {
+		if held := c.deferred(d); !c.hasNoLane(held) {
 			letter.Holds = &held
 		}
 	}
