@@ -33,16 +33,21 @@ func (k *kind) decode(sent []byte) (value reflect.Value, absent []*payload.Field
 
 // unwrap takes a message out of its envelopes. described means that the type, or its decoder, is made for the envelope.
 func (k *kind) unwrap(sent []byte) (content []byte, described bool, err error) {
-	if k.ownDecode != nil {
+	if k.ownDecode != nil || k.plan.DecodesItself() && k.opens(sent) {
 		return sent, true, nil
 	}
-	content, described, err = k.plan.Unwrap(sent)
-	if k.plan.DecodesItself() && len(content) != len(sent) {
-		if value, _, refusal := k.decodeJSON(content); refusal != nil || value.Elem().IsZero() { // its method looks for the envelope
-			return sent, true, nil
-		}
+	return k.plan.Unwrap(sent)
+}
+
+// opens reports whether the type's own method looks into an envelope, by trying it without the content.
+func (k *kind) opens(sent []byte) bool {
+	hollow := payload.Hollow(sent)
+	if hollow == nil {
+		return false
 	}
-	return content, described, err
+	whole, _, err := k.decodeJSON(sent)
+	without, _, refusal := k.decodeJSON(hollow)
+	return err == nil && (refusal != nil || !reflect.DeepEqual(whole.Interface(), without.Interface()))
 }
 
 // decodeJSON has errors of its own, because those of the decoder may quote the payload.

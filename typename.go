@@ -59,7 +59,11 @@ func (d *dispatcher) routeByNames(names []payload.Name) (*route, error) {
 	var other *payload.Name
 	for i, name := range names {
 		for _, spelling := range name.Spellings {
-			switch r := d.byName[spelling]; {
+			r := d.byName[spelling]
+			if r != nil && names[0].Overrules(name, names) {
+				other = &names[0]
+			}
+			switch {
 			case r == nil:
 			case other == nil, other.Source == name.Source:
 				return r, nil
@@ -67,7 +71,7 @@ func (d *dispatcher) routeByNames(names []payload.Name) (*route, error) {
 				return nil, fmt.Errorf("message names the type %s in %s, and the type %q in %s: Configure a TypeOf that says which counts",
 					shown(other.Spellings[0]), other.Source, r.name, name.Source)
 			}
-			if slices.Contains(d.settings.Ignore, spelling) || d.isForOthers(d.beside[spelling]) {
+			if slices.Contains(d.settings.Ignore, spelling) || d.isForOthers(d.lastSeen().beside[spelling]) {
 				other = &names[i]
 				break
 			}

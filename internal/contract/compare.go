@@ -53,6 +53,8 @@ func (c *Contract) Compare(now Start) (v Verdict) {
 	for _, name := range slices.Sorted(maps.Keys(now.Types)) {
 		if then := c.latest(func(t Terms) bool { return t.Types[name].Names != nil }); then != nil {
 			compareType(&v, now, name, then.Terms)
+		} else {
+			c.compareNewType(&v, now, name)
 		}
 		c.compareVersions(&v, now, name)
 	}
@@ -99,13 +101,36 @@ func compareType(v *Verdict, now Start, name string, then Terms) {
 	}
 	if before, after := then.orderText(name), now.orderText(name); before != after && now.Topic != "" {
 		v.object(now.Accepts || !now.Waiting, "the ordering key of %q was %s, and now is %s. New messages would pass those that the last deployment "+
-			"has deferred: run that until none is left, and stop it first", name, before, after)
+			"has deferred: make this change when none is left, and stop that deployment first", name, before, after)
 	}
 	switch {
 	case was.Version.From == "", is.Version.From == "":
 	case was.Entity != is.Entity, was.Entity == "" && was.Version.From != is.Version.From, then.within(name) != now.within(name):
 		v.object(now.Accepts, "the version of %q was %s, and now is %s. The stored versions would not apply, so an old message could run after a newer one",
 			name, was.versionText()+then.within(name), is.versionText()+now.within(name))
+	}
+}
+
+// compareNewType holds a type that no deployment has had against those that are gone.
+func (c *Contract) compareNewType(v *Verdict, now Start, name string) {
+	is, gone := now.Types[name], make(map[string]Terms)
+	for _, d := range c.Deployments {
+		for former := range d.Types {
+			if now.Types[former].Names == nil && d.Topic != "" { // a group of package cqrs shows one type at a time
+				gone[former] = d.Terms
+			}
+		}
+	}
+	for _, former := range slices.Sorted(maps.Keys(gone)) {
+		was := gone[former].Types[former]
+		if is.Entity != "" && was.Entity == is.Entity && was.Version.From != is.Version.From {
+			v.object(now.Accepts, "the version of %q is %s, but %q has stored %s under that name. If they count differently, its messages are acked as stale: "+
+				"give its versions a new name", name, is.versionText(), former, was.Version.From)
+		}
+		if gone[former].Keys[former] == now.Keys[name] && was.Same.Equal(is.Same) && !slices.Contains(now.Ignore, former) {
+			v.object(true, "the new type %q has the key and fingerprint of the former %q. If it was renamed, Describe it with that Name, or earlier messages "+
+				"are handled again if they return", name, former)
+		}
 	}
 }
 

@@ -81,6 +81,21 @@ func TestCompare_RemembersATypeThatADeploymentInBetweenLacked(t *testing.T) {
 	require.ErrorContains(t, errors.Join(signed(refunds("a").Terms, first().Terms).Compare(refunds("b")).Refusals...), "was a, and now is b")
 }
 
+func TestCompare_HoldsANewTypeAgainstThoseThatAreGone(t *testing.T) {
+	t.Parallel()
+	with := func(name, goName, version string) start {
+		s := first()
+		s.Keys[name], s.Types[name] = `"id"`, typ{Names: []string{name, goName}, Entity: "account", Version: contract.Source{From: version}}
+		return s
+	}
+	c := signed(with("Frozen", "main.Frozen", "seq").Terms, first().Terms)
+	require.ErrorContains(t, errors.Join(c.Compare(with("Locked", "main.Frozen", "seq")).Refusals...), "its former Name")
+	require.ErrorContains(t, errors.Join(c.Compare(with("Locked", "main.Locked", "millis")).Refusals...), "acked as stale")
+	alike := c.Compare(with("Locked", "main.Locked", "seq"))
+	require.Empty(t, alike.Refusals)
+	require.ErrorContains(t, errors.Join(alike.Warnings...), "If it was renamed")
+}
+
 func TestCompareName_RefusesASlipAndShowsAnyOtherName(t *testing.T) {
 	t.Parallel()
 	for names, refused := range map[[2]string]bool{

@@ -42,6 +42,25 @@ func (t Terms) lacks(other Terms) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(other.Keys)), func(name string) bool { return t.hasType(name) || !other.hasType(name) })
 }
 
+// typesCalled returns the types that a message may mean by a name.
+func (t Terms) typesCalled(alias string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(t.Types)), func(name string) bool { return !slices.Contains(t.Types[name].Names, alias) })
+}
+
+// keepsNames returns an error if an alias, such as the name of a Go type, has moved from one type to another.
+func (c *Contract) keepsNames(now Terms) error {
+	for _, alias := range slices.Sorted(maps.Keys(now.Handled())) {
+		then, is := c.latest(func(t Terms) bool { return len(t.typesCalled(alias)) > 0 }), now.typesCalled(alias)
+		if then == nil || len(is) != 1 {
+			continue
+		}
+		if was := then.typesCalled(alias); !slices.Contains(was, is[0]) && !slices.Contains(now.Ignore, was[0]) {
+			return fmt.Errorf("has handled %q as %q, and now handles it as %q. A type's name is part of its keys: Describe it with its former Name", alias, was[0], is[0])
+		}
+	}
+	return nil
+}
+
 // findsClaims returns an error if a deployment would not find the claims of the earlier ones.
 func (c *Contract) findsClaims(now Terms) error {
 	last := c.Last().Terms
@@ -61,11 +80,8 @@ func (c *Contract) findsClaims(now Terms) error {
 			return fmt.Errorf("the key of %s was %s, and now is %s", shown, then.Keys[name], now.Keys[name])
 		}
 	}
-	before, handled := last.Handled(), now.Handled()
-	for _, alias := range slices.Sorted(maps.Keys(handled)) {
-		if was := before[alias]; last.Keys[alias] == AliasOnly && was != handled[alias] && now.source() == "its types" && now.hasType(was) && !last.Reported {
-			return fmt.Errorf("has taken %q for %q, and now takes it for %q, whose claims are separate", alias, was, handled[alias])
-		}
+	if err := c.keepsNames(now); err != nil && now.source() == "its types" {
+		return err
 	}
 	gone := slices.DeleteFunc(now.lacks(last), func(name string) bool { return slices.Contains(now.Ignore, name) })
 	switch added := last.lacks(now); {

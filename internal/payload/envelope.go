@@ -93,14 +93,14 @@ func (p *Plan) Unwrap(document []byte) (message []byte, described bool, err erro
 			return nil, false, fmt.Errorf("payload has more than %d envelopes: %s", mostEnvelopes, wayOut)
 		}
 		content, err := e.open()
-		switch outer, inner := p.fitsOnly(e, content); {
-		case outer && !inner:
+		switch seen := p.weigh(e, content); {
+		case seen.outer && !seen.inner && (!seen.keyInBoth || p.has(e.content)):
 			return document, true, nil
 		case err != nil:
 			return nil, false, err
-		case !inner:
+		case !seen.inner, seen.outer && seen.keyOutside:
 			return nil, false, fmt.Errorf("payload is an envelope of %s, and the type fits both it and its content: to handle the envelope, "+
-				"give the type the JSON field %q; to handle the content, give it a field that only the content has", e.name, e.mark)
+				"give the type the JSON field %q; to handle the content, Describe it with a Decode", e.name, e.mark)
 		}
 		document = content
 	}
@@ -111,21 +111,46 @@ func (p *Plan) has(name string) bool {
 	return i >= 0
 }
 
-// fitsOnly reports whether the type has a field that only the envelope can fill, and one that only its content can.
-func (p *Plan) fitsOnly(e *envelope, content []byte) (outer, inner bool) {
+// evidence says whether a type is meant for an envelope or for its content.
+type evidence struct {
+	// outer means that it has a field that only the envelope fills, and inner one that only the content can.
+	outer, inner bool
+	// keyOutside means that the envelope fills a field that may be its key, and keyInBoth that the content does too. The wrong
+	// choice would then go unnoticed.
+	keyOutside, keyInBoth bool
+}
+
+func (p *Plan) weigh(e *envelope, content []byte) (seen evidence) {
 	root, _ := jsontree.Parse(Trim(content))
-	inEnvelope, inContent, holdsContent := p.filledBy(e.root), p.filledBy(root), p.has(e.content)
+	inEnvelope, inContent := p.filledBy(e.root), p.filledBy(root)
+	hasTags := slices.ContainsFunc(p.fields, func(f *Field) bool { return f.tagged })
+	seen.outer = len(p.fields) == 0
 	for i, field := range p.fields {
-		usual := slices.Contains(strings.Fields(e.others), string(spelled(nil, []byte(field.name))))
-		switch {
+		switch counts := field.tagged || !hasTags; {
 		case inEnvelope[i]:
-			outer = outer || !inContent[i]
-		case usual:
-		case inContent[i], !holdsContent: // beside a field for the content, it may be an extension that is left out
-			inner = true
+			seen.outer = seen.outer || !inContent[i]
+			seen.keyOutside, seen.keyInBoth = seen.keyOutside || counts, seen.keyInBoth || counts && inContent[i]
+		case slices.Contains(strings.Fields(e.others), string(spelled(nil, []byte(field.name)))) && !field.tagged:
+		case inContent[i], counts && !p.has(e.content): // any other may be an extension that is left out
+			seen.inner = true
 		}
 	}
-	return outer || len(p.fields) == 0, inner
+	return seen
+}
+
+// Hollow returns an envelope without its content, or nil if the document is none.
+func Hollow(document []byte) []byte {
+	e := envelopeOf(document)
+	if e == nil {
+		return nil
+	}
+	var f fitting
+	for name := range e.root.Members() {
+		if name.Text() == e.content || name.Text() == "data_base64" {
+			f.hide(name)
+		}
+	}
+	return f.apply(Trim(document))
 }
 
 func (p *Plan) filledBy(object jsontree.Node) []bool {

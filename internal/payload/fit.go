@@ -50,6 +50,9 @@ type edit struct {
 	by []byte
 }
 
+// hide gives a member a name that no field has.
+func (f *fitting) hide(name jsontree.Node) { f.edits = append(f.edits, edit{name, []byte(`""`)}) }
+
 func (f *fitting) apply(document []byte) []byte {
 	if len(f.edits) == 0 {
 		return document
@@ -156,7 +159,7 @@ func (f *fitting) fields(p *Plan, object jsontree.Node) error {
 			c.doubt = errSpellings
 		}
 		if loser.Exists() {
-			f.edits = append(f.edits, edit{loser, []byte(`""`)}) // no field has that name
+			f.hide(loser)
 		}
 	}
 	for i, field := range p.fields {

@@ -54,6 +54,14 @@ func rankOf(header string) int {
 // IsPlain reports whether the name stands in a header for plain names, in that header's usual spelling.
 func (n Name) IsPlain() bool { return slices.Contains(nameHeaders, n.Source) }
 
+// Overrules reports whether a name that the program does not know still rules out a later one of its message. A header for
+// classes may have been passed on from another message, or mean something else.
+func (n Name) Overrules(later Name, all []Name) bool {
+	class, _, _ := strings.Cut(n.Spellings[0], ",") // frameworks repeat it in the type of AMQP
+	return n.IsPlain() && rankOf(later.Source) >= len(nameHeaders) &&
+		!slices.ContainsFunc(all, func(other Name) bool { return other.Source == later.Source && other.Spellings[0] == class })
+}
+
 // appendClasses reads a list such as "Shop.OrderPlaced, Shop, Version=1.0.0.0;Shop.IEvent, Shop". A class is known by its
 // full name, or without its package. A generic one has only its full name, so that the fault of an order is not an order.
 func appendClasses(names []Name, source, list string) []Name {

@@ -159,16 +159,18 @@ func TestUnwrap_OpensTheEnvelopesOfOtherFrameworks(t *testing.T) {
 func TestUnwrap_LeavesAnEnvelopeToTheTypeThatDescribesIt(t *testing.T) {
 	t.Parallel()
 	for i, plan := range []*payload.Plan{
-		planOf[struct{ ID, SpecVersion string }](), planOf[struct{ ID, Type, Subject string }](), planOf[struct{ Data, Extension any }](), planOf[map[string]any](),
+		planOf[struct{ ID, SpecVersion string }](), planOf[struct{ ID, Type, Extension string }]("Type"), planOf[struct{ Data, Extension any }](), planOf[map[string]any](),
 	} {
 		got, described, err := plan.Unwrap([]byte(cloudEvent))
 		require.NoError(t, err, i)
 		require.True(t, described, i)
 		require.JSONEq(t, cloudEvent, string(got))
 	}
-	_, _, err := planOf[head]().Unwrap([]byte(cloudEvent))
-	require.ErrorContains(t, err, "fits both")
-	_, _, err = planOf[order]().Unwrap([]byte(`{"specversion": "1.0", "id": "e1", "type": "Paid"}`))
+	for i, plan := range []*payload.Plan{planOf[head](), planOf[struct{ ID, Source string }]("ID"), planOf[struct{ ID, Source, Extension string }]()} {
+		_, _, err := plan.Unwrap([]byte(cloudEvent))
+		require.ErrorContains(t, err, "fits both", i)
+	}
+	_, _, err := planOf[order]().Unwrap([]byte(`{"specversion": "1.0", "id": "e1", "type": "Paid"}`))
 	require.ErrorContains(t, err, `without a readable member "data"`)
 }
 

@@ -35,6 +35,8 @@ type Field struct {
 	Path string
 	name string
 	plan *Plan
+	// tagged means that it has the tag "once", or holds a field that has.
+	tagged bool
 	// patience is how many messages may lack it before that is worth a report; 0 for any number.
 	patience int64
 	misses   atomic.Int64
@@ -80,9 +82,10 @@ func (p *planner) plan(t reflect.Type, path string, compared bool) *Plan {
 	plan.exact, plan.loose = make(map[string]int), make(map[string]int)
 	for i, one := range membersOf(t) {
 		field := &Field{Path: below(path, one.name), name: one.name}
+		field.tagged = leadsTo(field.Path, p.tagged)
 		field.plan = p.plan(one.of, field.Path, compared || slices.Contains(p.tagged, field.Path))
 		switch {
-		case one.of.Kind() == reflect.Pointer, !compared && !leadsTo(field.Path, p.tagged):
+		case one.of.Kind() == reflect.Pointer, !compared && !field.tagged:
 		case compared, strings.Contains(one.options, "omit"):
 			field.patience = longPatience
 		default:

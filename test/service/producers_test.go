@@ -2,6 +2,7 @@ package service_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -104,6 +105,7 @@ func TestHandle_OtherProducersSendTheSameIntent(t *testing.T) {
 		{`{"name": "OrderPlaced"}`, `{"orderId": "o1", "Cents": 1250.0}`},
 		{`{"name": "service_test.OrderPlaced"}`, `{"order_id": "o1", "cents": 1250, "ORDER_ID": "o2"}`},
 		{`{"name": "checkout", "Ce-Type": "OrderPlaced"}`, `{"order_id": "o1", "cents": 1250}`},
+		{`{"amqp_type": "Shop.OrderPlaced", "NServiceBus.EnclosedMessageTypes": "Shop.OrderPlaced, Shop"}`, `{"OrderId": "o1", "Cents": 1250}`},
 		{`{"__TypeId__": "com.shop.OrderPlaced"}`, `{"orderId": "o1", "cents": 1250}`},
 		{`{}`, `{"specversion": "1.0", "id": "e1", "type": "OrderPlaced", "data": {"order_id": "o1", "cents": 1250}}`},
 		{`{}`, `{"messageType": ["urn:message:Shop:OrderPlaced"], "message": {"orderId": "o1", "cents": 1250}}`},
@@ -113,9 +115,44 @@ func TestHandle_OtherProducersSendTheSameIntent(t *testing.T) {
 	}
 	b.insert(`{"rbs2-msg-type": "Shop.OrderCanceled, Shop"}`, `{"order_id": "o3", "cents": 1}`)
 	b.insert(`{}`, `{"specversion": "1.0", "id": "e2", "type": "OrderCanceled", "data": {"order_id": "o4", "cents": 1}}`)
-	b.until("all have ended", func() bool { return s.count("billing duplicate")+s.count("billing dead")+len(b.book()) == len(all)+2 })
+	b.insert(`{"name": "Refunded", "eventType": "OrderPlaced"}`, `{"order_id": "o5", "cents": 1}`)
+	b.until("all have ended", func() bool { return s.count("billing duplicate")+s.count("billing dead")+len(b.book()) == len(all)+3 })
 	require.Equal(t, []string{"{o1 1250}"}, b.book())
 	require.Equal(t, len(all)-1, s.count("billing duplicate"), s.reasons("billing"))
+}
+
+// flattened takes its key from an envelope, and its amount from the content. checked knows of no envelope.
+type (
+	flattened struct {
+		ID    string `once:"key"`
+		Cents int    `once:"same"`
+	}
+	checked flattened
+)
+
+func (f *flattened) UnmarshalJSON(text []byte) error {
+	var event struct {
+		ID   string  `json:"id"`
+		Data checked `json:"data"`
+	}
+	err := json.Unmarshal(text, &event)
+	*f = flattened{event.ID, event.Data.Cents}
+	return err
+}
+
+func (c *checked) UnmarshalJSON(text []byte) error {
+	type plain checked
+	return json.Unmarshal(text, (*plain)(c))
+}
+
+func TestTags_AMethodGetsTheEnvelopeOnlyIfItOpensIt(t *testing.T) {
+	t.Parallel()
+	const event = `{"specversion": "1.0", "type": "Line", "id": "e1", "data": {"id": "o1", "cents": 5}}`
+	outer, _, err := identify[flattened](t, event)
+	require.NoError(t, err)
+	inner, _, err := identify[checked](t, event)
+	require.NoError(t, err)
+	require.Equal(t, []string{"e1", "o1"}, []string{outer.ID, inner.ID})
 }
 
 func TestHandle_AMemberThatNeverComesIsReportedOnce(t *testing.T) {
