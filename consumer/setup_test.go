@@ -152,7 +152,7 @@ func TestMiddleware_HonestHandlersAreNotWarned(t *testing.T) {
 			if err := c.inTheClaim(msg.Context()); err != nil {
 				return nil, err
 			}
-			return nil, c.throughThePool(msg.Context())
+			return nil, c.throughThePool(context.WithoutCancel(msg.Context()))
 		}},
 		"it is only observed": {dedup.Observe, func(c *clerk, msg *message.Message) ([]*message.Message, error) {
 			return nil, c.throughThePool(msg.Context())
