@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,88 +11,47 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store/postgres"
+	"github.com/oncebox/oncebox/test/differential/rig"
 )
 
 // server is a Postgres with a template for the databases of a run.
 type server struct {
-	config   *pgxpool.Config
-	template string
-	role     string
-	pooler   *pooler
+	*rig.Server
+	role   string
+	pooler *pooler
 	// sessions is a pooler that lends a whole session, and resets it afterwards. It saves a new server process
 	// for each program, which would cost more than the program.
 	sessions *pooler
-	undo     []string // statements that remove what the run has made
 }
 
 // openServer returns a server even with an error, unless dsn is wrong. The caller closes it. A direct one has no poolers.
 func openServer(ctx context.Context, dsn string, direct bool) (*server, error) {
-	config, err := pgxpool.ParseConfig(dsn)
+	shared, err := rig.NewServer(dsn, "differential")
 	if err != nil {
 		return nil, err
 	}
-	name := "differential_" + strings.ToLower(rand.Text()[:8])
-	s := &server{config: config, template: name, role: name + "_tenant"}
-	if err := s.create(ctx, "ROLE "+s.role, "", ""); err != nil {
+	s := &server{Server: shared, role: shared.Name + "_tenant"}
+	if err := s.CreateRole(ctx, s.role); err != nil {
 		return s, err
 	}
-	if err := s.create(ctx, "DATABASE "+name, "", " WITH (FORCE)"); err != nil {
-		return s, err
-	}
-	err = once(ctx, s.configOf(name), func(conn *pgx.Conn) error {
-		if _, err := conn.Exec(ctx, strings.ReplaceAll(tables, "{role}", s.role)); err != nil {
-			return err
-		}
-		return migrations.Up(ctx, conn, migrations.Options{})
-	})
+	err = s.CreateTemplate(ctx, strings.ReplaceAll(tables, "{role}", s.role))
 	if err != nil || direct {
 		return s, err
 	}
-	if s.pooler, err = startPooler(ctx, config.ConnConfig, "transaction", 2); err == nil {
-		s.sessions, err = startPooler(ctx, config.ConnConfig, "session", 8)
+	if s.pooler, err = startPooler(ctx, s.Config.ConnConfig, "transaction", 2); err == nil {
+		s.sessions, err = startPooler(ctx, s.Config.ConnConfig, "session", 8)
 	}
 	return s, err
 }
 
-func (s *server) configOf(database string) *pgxpool.Config {
-	config := s.config.Copy()
-	config.ConnConfig.Database = database
-	return config
-}
-
-func once(ctx context.Context, config *pgxpool.Config, use func(conn *pgx.Conn) error) error {
-	conn, err := pgx.ConnectConfig(ctx, config.ConnConfig)
-	if err != nil {
-		return err
-	}
-	defer conn.Close(context.WithoutCancel(ctx))
-	return use(conn)
-}
-
-func execOnce(ctx context.Context, config *pgxpool.Config, statement string) error {
-	return once(ctx, config, func(conn *pgx.Conn) error {
-		_, err := conn.PgConn().Exec(ctx, statement).ReadAll()
-		return err
-	})
-}
-
-func (s *server) create(ctx context.Context, what, how, howToDrop string) error {
-	s.undo = append(s.undo, "DROP "+strings.Replace(what, " ", " IF EXISTS ", 1)+howToDrop)
-	return execOnce(ctx, s.config, "CREATE "+what+how)
-}
-
-func (s *server) close(ctx context.Context) (err error) {
+func (s *server) close(ctx context.Context) error {
 	if s == nil {
 		return nil
 	}
 	s.pooler.stop()
 	s.sessions.stop()
-	for _, statement := range slices.Backward(s.undo) {
-		err = errors.Join(err, execOnce(context.WithoutCancel(ctx), s.config, statement))
-	}
-	return err
+	return s.Close(ctx)
 }
 
 // operatorConfig is that of the store with which faults are repaired.
@@ -109,11 +67,10 @@ type bed struct {
 }
 
 func (s *server) openBed(ctx context.Context, number int) (b *bed, err error) {
-	name := fmt.Sprint(s.template, "_", number)
-	if err := s.create(ctx, "DATABASE "+name, " TEMPLATE "+s.template, " WITH (FORCE)"); err != nil {
+	b = &bed{server: s}
+	if b.config, err = s.Copy(ctx, number); err != nil {
 		return nil, err
 	}
-	b = &bed{server: s, config: s.configOf(name)}
 	own := b.config.Copy()
 	own.MaxConns = 1
 	if b.pool, err = pgxpool.NewWithConfig(ctx, own); err != nil {

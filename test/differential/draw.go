@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+
+	"github.com/oncebox/oncebox/test/differential/rig"
 )
 
 // allOptions is in the order in which options are applied.
@@ -13,7 +15,7 @@ var allOptions = slices.Concat(forms, options, schemas, faults)
 func draw(seed uint64) program {
 	random := rand.New(rand.NewPCG(seed, 0))
 	p := program{orders: drawOrders(random)}
-	p.add(func(p *program) { p.options = append(p.options, pick(random, forms, (*option).likelihood)) })
+	p.add(func(p *program) { p.options = append(p.options, rig.Pick(random, forms, (*option).likelihood)) })
 	var avoided trait
 	if random.IntN(2) == 0 { // else nearly every handler would have a reason to end its batch
 		avoided = leavesState
@@ -55,12 +57,12 @@ func (p *program) add(change func(p *program)) {
 }
 
 func drawLine(random *rand.Rand) line {
-	one := line{step: pick(random, steps, func(s *step) int { return s.weight })}
+	one := line{step: rig.Pick(random, steps, func(s *step) int { return s.weight })}
 	if one.step.rarely || random.IntN(5) < 2 {
 		one.only = string(conditions[random.IntN(len(conditions))])
 	}
 	for one.step.has&ends == 0 && len(one.around) < 2 && random.IntN(3) == 0 {
-		around := pick(random, wrappers, func(w *wrapper) int { return w.weight })
+		around := rig.Pick(random, wrappers, func(w *wrapper) int { return w.weight })
 		if around.takes&^one.step.has == 0 {
 			one.around = append(one.around, around)
 		}
@@ -91,16 +93,4 @@ func drawOrders(random *rand.Rand) (all []order) {
 		all = slices.Insert(all, first+1+random.IntN(len(all)-first), again)
 	}
 	return all
-}
-
-func pick[T any](random *rand.Rand, table []T, weight func(T) int) T {
-	total := 0
-	for _, one := range table {
-		total += weight(one)
-	}
-	for i, left := 0, random.IntN(total); ; i++ {
-		if left -= weight(table[i]); left < 0 {
-			return table[i]
-		}
-	}
 }

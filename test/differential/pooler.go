@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/testing/daemon"
 	"github.com/oncebox/oncebox/internal/testing/embedpg"
+	"github.com/oncebox/oncebox/test/differential/rig"
 	"github.com/oncebox/oncebox/test/env/programs"
 )
 
@@ -84,7 +85,7 @@ func (p *pooler) route(config *pgxpool.Config) {
 }
 
 func (p *pooler) order(ctx context.Context, command string) error {
-	return execOnce(ctx, p.console, command)
+	return rig.ExecOnce(ctx, p.console, command)
 }
 
 func (p *pooler) stop() {

@@ -3,26 +3,14 @@ package main
 import (
 	"slices"
 	"strings"
+
+	"github.com/oncebox/oncebox/test/differential/rig"
 )
 
 // shrink returns a program that is still wrong, and from which no single part, message or mark can be taken away.
 func shrink(p program, wrong func(program) bool) program {
-	tried := map[string]bool{}
-	for shrunk := true; shrunk; {
-		shrunk = false
-		for _, smaller := range []func(program) []program{withFewerOptions, withFewerLines, withFewerOrders, withSimplerLines, withFewerMarks} {
-			for i, candidates := 0, smaller(p); i < len(candidates); i++ {
-				next := candidates[i]
-				if text := next.String(); !tried[text] && next.valid() {
-					if tried[text] = true; wrong(next) {
-						p, candidates, shrunk = next, smaller(next), true
-						i-- // the next candidate has taken its place
-					}
-				}
-			}
-		}
-	}
-	return p
+	return rig.Shrink(p, func(next program) bool { return next.valid() && wrong(next) },
+		withFewerOptions, withFewerLines, withFewerOrders, withSimplerLines, withFewerMarks)
 }
 
 func (p program) changed(change func(p *program)) program {
