@@ -171,6 +171,10 @@ else
 	@$(ENV) $(if $(STORE),-mongodb -mongodb-sharded -nats,-postgres -pgbouncer) -- go run ./test/differential$(if $(STORE),/$(STORE)) $(ARGS)
 endif
 
+.PHONY: histories
+histories: ## Draw lives of a service at random, and check the end of each message (ARGS='-histories 2000', ARGS='-against COMMIT')
+	@$(ENV) -postgres -- go run ./test/histories $(ARGS)
+
 .PHONY: surroundings
 surroundings: ## Inject database and broker faults into a small shop, and count its effects (ARGS='-only failover')
 	@go run ./test/surroundings $(ARGS)

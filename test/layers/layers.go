@@ -55,7 +55,7 @@ var layers = []*layer{
 	core,
 	{
 		name: "postgres", servers: "postgres nats", programs: []programs.Program{programs.PgBouncer},
-		packages: "store/postgres shards test/differential test/handlers test/databases/... test/failover test/calls test/appending",
+		packages: "store/postgres shards test/differential test/differential/rig test/histories test/handlers test/databases/... test/failover test/calls test/appending",
 		subjects: "store/postgres/... migrations " + ofEveryStore,
 	},
 	{
@@ -115,7 +115,7 @@ var borrowed = map[string]string{
 // writtenFor are the tests that stand elsewhere than the packages or files that they are about. A change to those runs
 // them in full.
 var writtenFor = map[string]map[string]string{
-	". broker/...":          {"test/service": "Test", "cmd/internal/design/files": "TestMake_"},
+	". broker/...":          {"test/service": "Test", "test/histories": "Test", "cmd/internal/design/files": "TestMake_"},
 	"consumer/consumertest": {"test/service": "TestBilling_ TestPayments_", "cmd/internal/design/files": "TestMake_"},
 	"dedup/provider":        {"test/crash": "TestPay_[^O]", "test/calls": "Test"},
 	"outbox":                {"test/order": "Test", "test/e2e": "TestOutbox_ TestRelay_ TestJetStream_ TestSinks_ TestKafkaExactlyOnce_"},
@@ -145,6 +145,7 @@ var shortForms = map[string]string{
 	"test/crash":                "TestCrash_(EachOrder|Failures|OnDynamoDB) TestPay_(AZombie|OnDynamoDB|OnRedis) TestSaga_TwoProcesses",
 	"test/service":              "TestService_(TakesEffect|Runs|Defers) TestRun_(Publishes|AShutdown|Fails|Migrates) TestHandle",
 	"test/differential":         "TestDifferential_NoOptionChangesTheBooks$",
+	"test/histories":            "TestHistories_",
 	"test/failover":             "TestRelay_",
 	"test/mongodb":              "TestConsumertest_",
 	"test/services":             "TestService_On",
