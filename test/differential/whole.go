@@ -20,7 +20,7 @@ import (
 // empty this file.
 var wholeForms = []*option{
 	whole("service", 14, form{routes: billing}, handler{consumer: "billing", book: "billing"}),
-	whole("service-ignores-a-type", 6, form{routes: []route{{"billing", "placed", "name", "placed"}}, typed: true}, handler{consumer: "billing", book: "placed"}),
+	whole("service-ignores-a-type", 6, form{routes: []route{{"billing", "placed", "name", "placed"}}, typed: true}, handler{consumer: "billing", book: "placed", ignores: []string{"paid"}}),
 	whole("service-two-types", 8, form{routes: billing, typed: true, kinds: kindsAreIntents},
 		handler{consumer: "billing", book: "billing"}, handler{consumer: "billing", book: "billing", ofPaid: true}),
 	whole("service-two-consumers", 3, form{routes: billingAndShipping}, handler{consumer: "billing", book: "billing"}, handler{consumer: "shipping", book: "shipping"}),
@@ -30,6 +30,7 @@ var wholeForms = []*option{
 
 func init() {
 	forms, allOptions = slices.Concat(forms, wholeForms), slices.Concat(wholeForms, allOptions)
+	emptyRest += `; DELETE FROM oncebox.consumer_contract; DELETE FROM oncebox.inbox_stale`
 }
 
 // handler is one of a service.
@@ -37,6 +38,7 @@ type handler struct {
 	consumer, book string
 	ofPaid, leased bool
 	group          bool // it is a group of package cqrs, with both types
+	ignores        []string
 }
 
 func whole(name string, weight int, f form, all ...handler) *option {
@@ -69,7 +71,7 @@ func build[Tx any](s *service, db oncebox.Database[Tx], all []handler) *oncebox.
 	oncebox.Describe(whole, typeOf[typedPlaced](s.wiring, "placed"))
 	oncebox.Describe(whole, typeOf[typedPaid](s.wiring, "paid"))
 	whole.Configure(func(c *oncebox.Settings) {
-		c.Config, c.Batch, c.Middleware = s.config(c.Name), s.batch, s.inside
+		c.Config, c.Batch, c.Middleware, c.Ignore = s.config(c.Name), s.batch, s.inside, all[0].ignores
 		c.Key, c.Fingerprint, c.Version = nil, nil, nil // the types have them
 		c.Defer, c.NoDefer, c.Concurrency = s.deferConfig(), s.defers == nil, min(s.lanes, int(s.connections))
 		if all[0].leased {
