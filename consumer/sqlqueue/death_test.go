@@ -75,6 +75,9 @@ func TestSubscriber_SuspectsNothingAfterAnIdleLease(t *testing.T) {
 		first := b.subscriber(reads, b.counting(new(looks)), func(config *sqlqueue.Config) { idle = config })
 		require.False(b.t, b.suspects(b.listen(first), "order-0"))
 		b.settled()
+		require.Eventually(b.t, func() bool { // a stream's reader may clear its lease only with its next look
+			return !b.stream || len(b.db.Counts(b.t, `SELECT reader::text, 1 FROM %s WHERE taken <> '{}'`, "oncebox_reading")) == 0
+		}, patience, 20*time.Millisecond)
 		idle.Pool.Close() // it dies with nothing in flight
 		b.endLeases()
 		b.publish(1, 1)
