@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -101,6 +102,21 @@ func FuzzFit(f *testing.F) {
 			require.Equal(t, fitted, again)
 		}
 	})
+}
+
+func BenchmarkFit(b *testing.B) {
+	plan, document := planOf[order]("id", "total_cents"), []byte(`{"id": "7d444840-9dc0-11d1-b245-5ffdce74fad2", "total_cents": 1250, "note": "at the door"}`)
+	var fitting, decoding time.Duration
+	for b.Loop() {
+		began := time.Now()
+		content, _, _ := plan.Unwrap(document)
+		fitted, _, _ := plan.Fit(content)
+		between := time.Now()
+		err := json.Unmarshal(fitted, new(order))
+		fitting, decoding = fitting+between.Sub(began), decoding+time.Since(between)
+		require.NoError(b, err)
+	}
+	b.ReportMetric(float64(fitting)/float64(decoding), "fit/unmarshal")
 }
 
 func TestMiss_ReportsOnlyAFieldThatNeverComes(t *testing.T) {
