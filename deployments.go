@@ -86,11 +86,10 @@ func (all contracts) adoptReports(ctx context.Context, st roles) error {
 
 // save stores the contract of a consumer, if the store keeps any. Errors include [store.ErrConflict].
 func (all contracts) save(ctx context.Context, st roles, name string) error {
-	keeper, can := st.(store.Contracts)
-	if !can || all.unkept != nil {
-		return nil
+	if keeper, can := st.(store.Contracts); can && all.unkept == nil {
+		return keeper.SaveContract(ctx, store.Contract{Consumer: name, Revision: all.revisions[name] + 1, Terms: all.of(name).Encode(store.MaxContractBytes)})
 	}
-	return keeper.SaveContract(ctx, store.Contract{Consumer: name, Revision: all.revisions[name] + 1, Terms: all.of(name).Encode(store.MaxContractBytes)})
+	return nil
 }
 
 // deployment is a consumer as this process runs it.

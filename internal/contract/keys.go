@@ -16,7 +16,8 @@ const (
 	AliasOnly   = "alias" // it is another name of a type
 	ByTenant    = " within a Tenant"
 	// OfCQRS and ByMarshaler stand for all types of a consumer of package cqrs, since a processor shows them only with their messages.
-	OfCQRS, ByMarshaler = "its messages", "each type"
+	OfCQRS      = "its messages"
+	ByMarshaler = "each type"
 )
 
 // source says where its keys come from.
