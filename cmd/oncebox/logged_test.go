@@ -97,7 +97,7 @@ func TestLog_AMessageThatIsGivenUpIsOneLineWithTheCommandThatShowsIt(t *testing.
 		{handlers, "1", dedup.Permanent(bug), dedup.ClassPermanent, 1},
 		{handlers, "2", bug, dedup.ClassExhausted, 2},
 		{leased, "", nil, dedup.ClassInvalidKey, 0},
-		{leased, "3", dedup.Permanent(bug), dedup.ClassPermanent, 0},
+		{leased, "3", dedup.Permanent(bug), dedup.ClassPermanent, 1},
 		{leased, "4", bug, dedup.ClassIndeterminate, 1},
 	} {
 		handle := one.by.Middleware(func(*message.Message) ([]*message.Message, error) { return nil, one.fails })
