@@ -31,7 +31,7 @@ func listStaleCommand() *cobra.Command {
 	var which store.StaleQuery
 	var limit int
 	command := &cobra.Command{
-		Use: "list", Short: "List entities whose latest messages were all stale", Args: cobra.NoArgs,
+		Use: "list", Short: "List entities whose latest messages were all stale", Args: cli.NoArguments,
 		Long: "List entities whose latest messages were all stale, the latest first. An entity is shown by its digest,\n" +
 			"as in the consumer's log. APPLIED is its version, and LATEST that of its latest message; a time is in\n" +
 			"microseconds since 1970.\n\n" +
