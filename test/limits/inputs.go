@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -17,6 +18,8 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
@@ -73,6 +76,34 @@ func jsonInputs() []input {
 		{row: "nesting within a compared field", name: "flat, with order lines", usual: 1000, of: func(size int) work { return compared(orderLines(size)) }},
 		{row: "nesting within a compared field", name: "levels", usual: 6, of: func(size int) work { return compared(nested(size, "[", orderLines(100), "]")) }},
 		{row: "number in a compared field", name: "digits", usual: 40, of: func(size int) work { return compared("[" + joined(100, strings.Repeat("7", size)) + "]") }},
+		{row: "envelopes around a typed message", name: "order lines within", usual: 1000, of: openEnvelope},
+		{row: "contract of a consumer", name: "deployments", usual: 100, of: compareDeployment},
+	}
+}
+
+// openEnvelope reads a CloudEvent whose lines are all spelled otherwise than their type.
+func openEnvelope(lines int) work {
+	plan := payload.PlanOf(reflect.TypeFor[struct{ Lines []struct{ UnitCents int } }](), []string{"Lines"})
+	event := []byte(`{"specversion":"1.0","type":"Order","data":{"lines":[` + joined(lines, `{"unit_cents":1250}`) + `]}}`)
+	return func(context.Context) error {
+		content, _, err := plan.Unwrap(event)
+		if err == nil {
+			_, _, err = plan.Fit(content)
+		}
+		return err
+	}
+}
+
+// compareDeployment holds a new deployment against so many earlier ones.
+func compareDeployment(earlier int) work {
+	terms := contract.Terms{Topic: "orders", Keys: map[string]string{"Order": "id"}, Types: map[string]contract.Type{"Order": {Names: []string{"Order"}}}}
+	var signed contract.Contract
+	for i := range earlier {
+		signed.Deployments = append(signed.Deployments, contract.Deployment{Terms: terms, Started: i})
+		terms.Ignore = []string{fmt.Sprint("Type", i)}
+	}
+	return func(context.Context) error {
+		return errors.Join(signed.Compare(contract.Start{Terms: terms}).Refusals...)
 	}
 }
 
