@@ -23,10 +23,11 @@ type typedOrder struct {
 type typedRefund typedOrder
 
 // serving makes a case of a service with one handler.
-func serving[T any](handle func(ctx context.Context, tx pgx.Tx, order T) error) func(*testing.T, *consumertest.Database, *consumertest.Case) {
+func serving[T any](handle func(ctx context.Context, tx pgx.Tx, order T) error, ignored ...string) func(*testing.T, *consumertest.Database, *consumertest.Case) {
 	return func(t *testing.T, db *consumertest.Database, c *consumertest.Case) {
 		s := oncebox.New(oncebox.Pool(db.Pool, postgres.Config{}), oncebox.Config{})
 		oncebox.Handle(s, "billing", "orders", handle)
+		s.Configure(func(c *oncebox.Settings) { c.Ignore = ignored })
 		*c = consumertest.Case{Harness: consumertest.Service(t, s, "billing", nil), Message: consumertest.Value(t, s, typedOrder{"o1"})}
 	}
 }
@@ -36,7 +37,8 @@ var faultyServices = map[string]fault{
 		return oncebox.Publish(ctx, "invoices", o, func(m *outbox.Message) { m.ID = rand.Text() })
 	})},
 	"has a type without a key": {"first delivery", "it has no key", serving(func(context.Context, pgx.Tx, order) error { return nil })},
-	"handles another type":     {"first delivery", "The consumer ignores the message", serving(func(context.Context, pgx.Tx, typedRefund) error { return nil })},
+	"handles another type":     {"first delivery", "has no handler", serving(func(context.Context, pgx.Tx, typedRefund) error { return nil })},
+	"ignores its type":         {"first delivery", "The consumer ignores the message", serving(func(context.Context, pgx.Tx, typedRefund) error { return nil }, "*")},
 }
 
 // ending records how a test is ended.
