@@ -538,10 +538,7 @@ func TestCQRS_ATypeIsNotReportedAsAFingerprint(t *testing.T) {
 	s := &typedShop{shop: openShop(t)}
 	defer s.readModel()()
 	s.acks("h", placed{"o1", 100})
-	reports, err := s.store().Reports(t.Context(), 10)
-	require.NoError(t, err)
-	require.Len(t, reports, 1)
-	require.False(t, reports[0].Settings.Fingerprint)
+	require.False(t, s.onlyReport(t).Settings.Fingerprint)
 }
 
 func TestCQRS_TypesOfAGroupThatRaceRunOnceEach(t *testing.T) {

@@ -293,8 +293,18 @@ func TestReport_SaysWhichTopicsARouterHasGivenIt(t *testing.T) {
 	defer stop()
 	s.publish("placed", "7")
 	s.await("it is handled", func() bool { return len(s.handled()) == 1 })
-	reports, err := s.store().Reports(t.Context(), 10)
-	require.NoError(t, err)
+	require.Equal(t, "placed", s.onlyReport(t).Settings.Topics)
+}
+
+// onlyReport waits for a report, which a slow database takes only after the message that has caused it.
+func (s *shop) onlyReport(t *testing.T) store.Reported {
+	t.Helper()
+	var reports []store.Reported
+	s.await("a report is stored", func() bool {
+		var err error
+		reports, err = s.store().Reports(t.Context(), 10)
+		return err == nil && len(reports) > 0
+	})
 	require.Len(t, reports, 1)
-	require.Equal(t, "placed", reports[0].Settings.Topics)
+	return reports[0]
 }

@@ -84,6 +84,9 @@ func (b *rabbitBroker) Publish(ctx context.Context, topic string, messages ...Me
 }
 
 func (b *rabbitBroker) Subscriber(topic string, r Reading) (message.Subscriber, error) {
+	b.mu.Lock()
+	delete(b.quiet, topic) // it may empty the queue before the statistics show any delivery
+	b.mu.Unlock()
 	config := amqp.Config{
 		URL: b.at.RabbitMQ, Queue: topic, Concurrency: r.Concurrency, OrderingKey: r.OrderingKey, Batch: r.Batch, NackDelay: r.NackDelay, Logger: r.Logger,
 	}

@@ -54,6 +54,7 @@ func TestHandle_KeepsTheClaimsOfAnExistingConsumer(t *testing.T) {
 	require.NoError(t, err)
 
 	forgetful := b.shop()
+	forgetful.lastReport()
 	oncebox.Handle(forgetful.Service, "billing", "orders", notePlaced)
 	require.ErrorContains(t, forgetful.Run(t.Context()), "Configure the Key and the Fingerprint that it had")
 
