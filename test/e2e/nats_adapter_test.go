@@ -89,6 +89,7 @@ func TestNATS_AdapterWithManualAckDoesNotHearAcksAfterClose(t *testing.T) {
 
 	first := next(t, subscribeAdapter(t, adapter))
 	require.NoError(t, adapter.Close())
+	<-first.Context().Done() // until then its callback may still choose the ack
 	require.True(t, first.Ack())
 	require.Eventually(t, func() bool { return !pushState(t, conn).PushBound }, patience, 5*time.Millisecond)
 	again := next(t, subscribeAdapter(t, openAdapter(t, running, "billing", bind...)))
