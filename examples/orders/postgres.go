@@ -91,6 +91,7 @@ func (d *postgresDatabase) claimed(ctx context.Context) (ledger, error) {
 }
 
 func (d *postgresDatabase) firstTry(ctx context.Context, number int) (bool, error) {
+	ctx = context.WithoutCancel(ctx) // this write is meant to outlast the rollback
 	noted, err := d.tries.Exec(ctx, `INSERT INTO `+d.schema+`.tried (number) VALUES ($1) ON CONFLICT DO NOTHING`, number)
 	return noted.RowsAffected() == 1, err
 }
