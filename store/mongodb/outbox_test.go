@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/sealed"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/mongodb"
 )
@@ -219,6 +220,8 @@ func TestLetter_LargerThanADocumentIsKeptRedrivenAndDeletedWhole(t *testing.T) {
 	taken, _, err := b.TakeDeferred(t.Context(), of, 1, time.Minute)
 	require.NoError(t, err)
 	require.True(t, bytes.Equal(letter.Payload, taken[0].Payload))
+	require.NotZero(t, headers.FailedBefore(taken[0].Metadata, letter.MessageID))
+	delete(taken[0].Metadata, headers.Redrive)
 	require.Equal(t, letter.Metadata, taken[0].Metadata)
 	require.NoError(t, b.FinishDeferred(t.Context(), taken[0]))
 	left, err := b.db.Collection("oncebox_parts").CountDocuments(t.Context(), bson.M{})
