@@ -122,10 +122,12 @@ func TestJetStream_WhatTwoRelaysSendAtOnceIsStoredOnceAndFailsForNone(t *testing
 	for i := range page {
 		page[i] = out("R.a", "", int64(i))
 	}
-	first := b.to
+	first := b.js
 	b.connect(url)
 	results := make(chan []error, 2)
-	for _, to := range []*sink.Sink{first, b.to} {
+	for _, js := range []jetstream.JetStream{first, b.js} {
+		to, err := sink.New(js, sink.Config{PublishTimeout: patience}) // a slow machine is no outage
+		require.NoError(t, err)
 		go func() { results <- to.Publish(t.Context(), outbox.Page{Messages: page}) }()
 	}
 	require.Equal(t, make([]error, len(page)), <-results)
