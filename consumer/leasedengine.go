@@ -370,7 +370,11 @@ func (l *Leased) work(ctx context.Context, e *effort) error {
 
 // settleSuccess records the success and runs write in the same transaction.
 func (l *Leased) settleSuccess(ctx context.Context, e *effort, o *owned, reason string, write func(ctx context.Context) error) error {
-	if err := l.settle(ctx, o, l.ending(ctx, e, "", reason), write); err != nil {
+	switch err := l.settle(ctx, o, l.ending(ctx, e, "", reason), write); {
+	case errors.Is(err, store.ErrStale):
+		e.superseded = true
+		return l.park(ctx, e, o)
+	case err != nil:
 		return l.settleFailure(ctx, e, o, &effectDone{err}, evidence{unsettled: true})
 	}
 	failpoint.Hit(failpoint.Settled)

@@ -48,6 +48,21 @@ func TestRecovery_NeitherRunsNorBooksAfterALaterVersion(t *testing.T) {
 	}
 }
 
+func TestLeased_IsNotBookedIfALaterVersionEndsDuringItsCall(t *testing.T) {
+	t.Parallel()
+	b := setupLeased(t, func(config *consumer.LeasedConfig) {
+		config.Version = func(msg *message.Message) (string, int64, error) {
+			return "account", int64(msg.Metadata.Get("order_id")[0]), nil
+		}
+	})
+	b.acked("1", func(msg *message.Message) ([]*message.Message, error) {
+		b.acked("2", b.charge)
+		return nil, consumer.Settle(msg.Context(), func(context.Context) error { t.Error("it is booked"); return nil })
+	})
+	b.dead(dedup.ClassIndeterminate)
+	require.Equal(t, parked.Superseded, b.record("1").Reason)
+}
+
 func TestRecovery_ASuccessThatIsNotBookedKeepsThatReason(t *testing.T) {
 	t.Parallel()
 	for _, path := range []consumer.Recovery{consumer.Manual(), consumer.SafeToRepeat(time.Hour)} {

@@ -31,11 +31,16 @@ type Turns interface {
 //
 // A unit that takes a claim with an Entity waits for other units that have taken one with that entity, and raises the
 // version when it commits the claim. In a batch, the earlier claims that were taken count as applied. On the leased
-// path nothing waits: [Records.Take] compares, and an [Ending] raises if its effect has or may have happened.
+// path nothing waits for a call: [Records.Take] compares, and an [Ending] raises if its effect has or may have happened.
+// A success with a write compares again, in turn with the others of its entity; see [ErrStale].
 type Versioned interface {
 	// AppliedVersion returns the highest version applied to an entity, and whether there is one.
 	AppliedVersion(ctx context.Context, entity [16]byte) (version int64, has bool, err error)
 }
+
+// ErrStale is the error of [Records.SettleRecord] for a success with a write, if a higher version of its entity was applied
+// during its lease. The write has not run, and the record is unchanged.
+var ErrStale = errors.New("a later version of the entity was applied")
 
 // Deferred is a message that waits in the store, whole. Its broker has had an ack, so this is the only copy.
 type Deferred struct {

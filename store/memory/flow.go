@@ -285,6 +285,23 @@ func (s *Store) unlockEntities(w *work) {
 	w.entities = nil
 }
 
+// lockVersion locks the entity of an ending, if it has one. applied is its version, or the ending's if none was applied.
+func (s *Store) lockVersion(ctx context.Context, ending store.Ending) (applied int64, unlock func(), err error) {
+	var w work
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	err = s.lockEntities(ctx, &w, store.Claim{Entity: ending.Entity})
+	applied, has := s.flow.versions[ending.Entity]
+	if !has {
+		applied = ending.Version
+	}
+	return applied, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.unlockEntities(&w)
+	}, err
+}
+
 // AppliedVersion returns the highest version applied to an entity; see [store.Versioned].
 func (s *Store) AppliedVersion(_ context.Context, entity [16]byte) (version int64, has bool, err error) {
 	s.mu.Lock()

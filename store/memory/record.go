@@ -175,7 +175,12 @@ func (s *Store) SettleRecord(ctx context.Context, lease store.RecordLease, endin
 		return fmt.Errorf("settle: %w", err)
 	}
 	settle := func(r *record, now time.Time) error { return r.Settle(lease, ending, now) }
-	return s.changeWith(ctx, lease.ClaimID, lease.Generation, write, settle, func() {
+	applied, unlock, err := s.lockVersion(ctx, ending)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	return s.changeWith(ctx, lease.ClaimID, lease.Generation, rules.UnlessStale(ending, &applied, write), settle, func() {
 		if rules.Raises(ending) {
 			s.flow.apply(lease.Consumer, ending.Entity, ending.Version)
 		}

@@ -225,9 +225,10 @@ func (s *Store) SettleRecord(ctx context.Context, lease store.RecordLease, endin
 	if write == nil && ending.Letter == nil && ending.Who == "" && !rules.Raises(ending) {
 		return s.changeRecord(ctx, "save record", lease.ClaimID, settle)
 	}
-	return s.changeWith(ctx, lease, settle, write, func(ctx context.Context, w *work, r *record) (err error) {
+	var applied int64
+	return s.changeWith(ctx, lease, settle, rules.UnlessStale(ending, &applied, write), func(ctx context.Context, w *work, r *record) (err error) {
 		if rules.Raises(ending) {
-			_, err = writeAll(ctx, s.c.versions, []mongo.WriteModel{raising(lease.Consumer, ending.Entity, ending.Version)})
+			applied, err = s.raise(ctx, lease.Consumer, ending)
 		}
 		if err == nil && ending.Letter != nil {
 			err = w.storeLetter(ctx, *ending.Letter)

@@ -23,6 +23,18 @@ func raising(of store.Consumer, entity id, version int64) mongo.WriteModel {
 	return updateOf(m{"_id": entity}, m{"$max": m{"version": version}, "$set": m{"consumer": of.Name}}).SetUpsert(true)
 }
 
+// raise locks the entity of an ending, raises its version, and returns that.
+func (s *Store) raise(ctx context.Context, of store.Consumer, ending store.Ending) (applied int64, err error) {
+	var doc versionDoc
+	err = s.c.versions.FindOneAndUpdate(ctx, m{"_id": id(ending.Entity)},
+		m{"$max": m{"version": ending.Version}, "$set": m{"consumer": of.Name}, "$inc": m{"locks": 1}},
+		options.FindOneAndUpdate().SetUpsert(true).SetReturnDocument(options.After)).Decode(&doc)
+	if err != nil {
+		return 0, err
+	}
+	return *doc.Version, nil
+}
+
 // Turn returns what was found with a claim; see [store.Turns].
 func (w *work) Turn(claim int) store.Turn { return w.members[claim].turn }
 

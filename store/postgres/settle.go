@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/flow"
 	"github.com/oncebox/oncebox/store/postgres/internal/records"
@@ -29,7 +30,8 @@ func (l *ledger) settle(ctx context.Context, lease store.RecordLease, ending sto
 	if err != nil {
 		return err
 	}
-	first = flow.RaisingCall(&l.flowPart, first, ending)
+	var applied int64
+	first, write = flow.RaisingCall(&l.flowPart, first, ending, &applied), rules.UnlessStale(ending, &applied, write)
 	messages := dedup.NamespacedID(dedup.GenerationID(lease.ClaimID, lease.Generation), lease.Namespace)
 	if ending.Letter == nil && ending.Who == "" {
 		return l.changeWith(ctx, "settle", first, messages, open, write)
@@ -61,6 +63,16 @@ type changed struct {
 	faultFinder
 	on    db.Session
 	owned bool
+}
+
+// noteOwned returns the row callback for an opener's statement.
+func noteOwned(first db.Call, owned *bool) func(func(...any) error) error {
+	return func(scan func(...any) error) error {
+		if *owned = true; first.Each == nil {
+			return nil
+		}
+		return first.Each(scan)
+	}
 }
 
 // changeWith changes a record, and commits what write does with it.
@@ -124,7 +136,7 @@ func (s *Store) leaveRoom(ctx context.Context) (done func()) {
 func (s *Store) openChange(ctx context.Context, first db.Call, messages dedup.ClaimID) (changed, error) {
 	owned := false
 	u, err := s.openUnit(ctx, messages, func(batch *pgx.Batch) {
-		db.Call{SQL: first.SQL, Args: first.Args, Each: db.NoteRow(&owned)}.Queue(batch)
+		db.Call{SQL: first.SQL, Args: first.Args, Each: noteOwned(first, &owned)}.Queue(batch)
 	})
 	if u == nil {
 		return changed{}, err
@@ -162,7 +174,7 @@ func (s *SQLStore) openChange(ctx context.Context, first db.Call, messages dedup
 		return changed{}, err
 	}
 	u, on, owned := s.newUnit(tx, messages), db.SQLSession{On: tx}, false
-	err = on.Rows(ctx, first.SQL, first.Args, db.NoteRow(&owned))
+	err = on.Rows(ctx, first.SQL, first.Args, noteOwned(first, &owned))
 	u.met(err)
 	u.settles = true
 	return changed{u, on, owned}, err

@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"context"
 	"crypto/sha256"
 	"strconv"
 	"sync"
@@ -428,6 +429,24 @@ func versions() []fact {
 				require.NoError(t, b.Records.SettleRecord(t.Context(), lease, store.Ending{Class: one.class, Entity: claim.Entity, Version: claim.Version}, nil))
 			}
 			b.applied("a", 7)
+		}},
+		{"ARecordWritesNothingAfterALaterVersion", withVersioned | withRecords, func(t *testing.T, b bench) {
+			var written []int64
+			take := func(id string, version int64) func() error {
+				claim := store.RecordClaim{Claim: ofVersion(t, id, "a", version), Key: dedup.Key{Scope: dedup.Global, ID: id}, Lease: time.Minute}
+				lease, _, err := b.Records.Take(t.Context(), claim)
+				require.NoError(t, err)
+				return func() error {
+					return b.Records.SettleRecord(t.Context(), lease, store.Ending{Entity: claim.Entity, Version: version},
+						func(context.Context) error { written = append(written, version); return nil })
+				}
+			}
+			older, newer, equal := take("1", -2), take("2", -1), take("3", -1)
+			require.NoError(t, newer())
+			require.ErrorIs(t, older(), store.ErrStale)
+			require.ErrorIs(t, older(), store.ErrStale, "it still has its lease")
+			require.NoError(t, equal())
+			require.Equal(t, []int64{-1, -1}, written)
 		}},
 	}
 }

@@ -2,6 +2,7 @@ package rules
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -143,6 +144,19 @@ func (r *Record) Settle(lease store.RecordLease, ending store.Ending, now time.T
 		return fmt.Errorf("settle: %w", err)
 	}
 	return nil
+}
+
+// UnlessStale returns the write of an ending, which first compares its version. *applied must be set by then.
+func UnlessStale(ending store.Ending, applied *int64, write func(context.Context) error) func(context.Context) error {
+	if write == nil || ending.Entity == [16]byte{} || ending.Class != "" {
+		return write
+	}
+	return func(ctx context.Context) error {
+		if *applied > ending.Version {
+			return store.ErrStale
+		}
+		return write(ctx)
+	}
 }
 
 // Raises reports whether an ending applies its version.

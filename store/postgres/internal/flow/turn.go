@@ -91,14 +91,16 @@ SELECT $entity, consumer, $version
 FROM settled` + keepHigher + `
 RETURNING version`
 
-// RaisingCall returns a call that settles a record, and raises the version of its entity unless it had no effect.
-func RaisingCall(s *Store, settle db.Call, ending store.Ending) db.Call {
+// RaisingCall returns a call that settles a record, and raises the version of its entity unless it had no effect. The
+// call sets applied to the entity's version.
+func RaisingCall(s *Store, settle db.Call, ending store.Ending, applied *int64) db.Call {
 	if ending.Entity == ([16]byte{}) || ending.Class != "" && ending.Class != dedup.ClassIndeterminate {
 		return settle
 	}
 	return db.Call{
 		SQL:  s.wrap(settleVersion, settle.SQL+", consumer", len(settle.Args), "$entity", "$version"),
 		Args: append(slices.Clip(settle.Args), db.UUIDOf(ending.Entity), ending.Version),
+		Each: func(scan func(...any) error) error { return scan(applied) },
 	}
 }
 
