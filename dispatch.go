@@ -206,6 +206,9 @@ func (d *dispatcher) install(config *consumer.Config) {
 func (d *dispatcher) handle(msg *message.Message) error {
 	r, names, err := d.choose(msg)
 	if r == nil && err == nil {
+		if d.fateOf(msg, names) == kept && d.holdsKey(msg, names) {
+			return dedup.Permanent(dedup.NoEffect(unhandledError{names}))
+		}
 		return dedup.NoEffect(fmt.Errorf("type %s has no handler here, but may have one in another deployment: finish the rollout, or Configure the type in Ignore", allShown(names)))
 	}
 	var value reflect.Value

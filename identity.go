@@ -26,6 +26,9 @@ func (d typedKey) Key(msg *message.Message) (dedup.Key, error) {
 		return d.StandIn(msg), nil
 	case r == nil:
 		d.logUnhandled(msg.Context(), "messages of a type without a handler are kept", names)
+		if d.holdsKey(msg, names) {
+			return d.StandIn(msg), nil
+		}
 		return dedup.Key{}, unhandledError{names}
 	case d.settings.Key != nil:
 		return d.settings.Key.Key(msg)

@@ -60,15 +60,13 @@ func (k *kind) orderBy(from func(reflect.Value) (string, error), msg *message.Me
 
 // otherOrderingKey returns the ordering key that another deployment gives a message, so that it keeps its place in a rollout.
 func (d *dispatcher) otherOrderingKey(msg *message.Message, names []payload.Name) string {
-	var other otherType
 	others, _ := d.look(msg.Context())
-	anyOf(names, func(name string) bool { other = others.types[name]; return other.runs })
-	if other.order != nil && other.order.order != nil {
+	other := others.typeOf(names)
+	if other.readsOrder() {
 		return other.order.orderBy(other.order.order, msg)
 	}
 	sent := headers.OrderingKey(msg.Metadata)
-	doubtful := sent == "" || d.routes[0].tenant != nil && !withTenant.MatchString(sent)
-	if other.ordered && doubtful && d.isFirst("unknown ordering key") {
+	if other.runs && other.ordered && !d.fitsLanes(sent) && d.isFirst("unknown ordering key") {
 		d.settings.Logger.WarnContext(msg.Context(), "only another deployment can read the ordering key of a message, so later ones may pass it",
 			"consumer", d.settings.Name, "type", allShown(names), "next", "finish the rollout, or send the type with its ordering key")
 	}
@@ -76,6 +74,11 @@ func (d *dispatcher) otherOrderingKey(msg *message.Message, names []payload.Name
 		sent = unhandledError{names}.KeptAs()
 	}
 	return sendable(sent)
+}
+
+// fitsLanes reports whether a key that a message was sent with can be that of the consumer's own types.
+func (d *dispatcher) fitsLanes(sent string) bool {
+	return sent != "" && (d.routes[0].tenant == nil || withTenant.MatchString(sent))
 }
 
 // withTenant matches the ordering keys that [Publish] gives a type with a Tenant.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/payload"
 )
 
 // noticeWithin is how long a process may take to notice that another one has signed a contract.
@@ -63,8 +64,19 @@ type others struct {
 	beside map[string]string
 	// severalTypes means that the topic is known to have more than one type.
 	severalTypes bool
-	// inherited means that it can't defer, and has always acked unknown types.
-	inherited bool
+	// hasAcked means that it has always acked unknown types. inherited means that it still does, since it can't defer.
+	hasAcked, inherited bool
+}
+
+// typeOf returns what is known of a type with these names. A deployment that runs comes first.
+func (o *others) typeOf(names []payload.Name) (other otherType) {
+	anyOf(names, func(name string) bool {
+		if !other.known || o.types[name].runs {
+			other = o.types[name]
+		}
+		return other.runs
+	})
+	return other
 }
 
 // otherType is a type that another deployment handles, or has handled.
@@ -76,6 +88,8 @@ type otherType struct {
 	ordered bool
 	order   *kind
 }
+
+func (t otherType) readsOrder() bool { return t.order != nil && t.order.order != nil }
 
 // lastSeen returns what was last known, without asking the store.
 func (d *dispatcher) lastSeen() *others { return d.others.Load() }
@@ -98,7 +112,8 @@ func (d *dispatcher) inService() *others {
 
 func (d *dispatcher) othersIn(all contracts, w *wired) *others {
 	o, own := d.inService(), all.of(w.name)
-	o.inherited = !w.defers() && (all.unkept != nil || own.Inherited(w.terms))
+	o.hasAcked = all.unkept != nil || own.Inherited(w.terms)
+	o.inherited = o.hasAcked && !w.defers()
 	self := own.Find(w.terms)
 	for i, one := range own.Deployments {
 		if i != self {
@@ -123,6 +138,8 @@ func (o *others) addDeployment(w *wired, one contract.Deployment, mayBeNewer boo
 		other, order := o.types[name], one.Types[typ].Order
 		if other.known = true; one.Runs() {
 			other.runs, other.mayBeNewer = true, other.mayBeNewer || mayBeNewer
+		}
+		if one.Runs() || !other.runs {
 			other.ordered, other.order = order.From != "", w.kindOf(order)
 		}
 		o.types[name] = other

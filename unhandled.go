@@ -9,6 +9,7 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
+	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/payload"
@@ -50,6 +51,20 @@ func (d *dispatcher) fateOf(msg *message.Message, names []payload.Name) fate {
 		return skipped
 	}
 	return kept
+}
+
+// holdsKey reports whether a message that is kept fails for good in the lane of its ordering key, which HoldKey then holds.
+// A consumer that has always acked unknown types does so only for types that it has handled.
+func (d *dispatcher) holdsKey(msg *message.Message, names []payload.Name) bool {
+	others := d.lastSeen()
+	other := others.typeOf(names)
+	switch {
+	case d.settings.Defer.OnDead != consumer.HoldKey, others.hasAcked && !other.known:
+		return false
+	case d.settings.Defer.OrderingKey != nil:
+		return d.settings.Defer.OrderingKey(msg) != ""
+	}
+	return other.readsOrder() || d.fitsLanes(headers.OrderingKey(msg.Metadata))
 }
 
 // wants is consumer.Config.Wants.

@@ -234,6 +234,53 @@ func TestHandle_AKeptMessageWaitsBehindAHeldKey(t *testing.T) {
 	require.Regexp(t, "f3.*f4", b.book())
 }
 
+func TestHandle_WithHoldKeyAKeptMessageHoldsItsKey(t *testing.T) {
+	t.Parallel()
+	both := []wiring{bills[credit]("Credited"), bills[freeze]("Frozen"), holdsKeys}
+	for _, known := range []string{"from its sender", "from a deployment that has ended"} {
+		t.Run(known, func(t *testing.T) {
+			b := setup(t)
+			if known == "from its sender" {
+				sender := b.deploy(func(s *oncebox.Service[pgx.Tx]) {
+					oncebox.Describe(s, oncebox.Type[freeze]{Name: "Frozen"})
+					oncebox.Handle(s, "shipping", "parcels", nothing[OrderShipped])
+				})
+				send(sender, "orders", freeze{"f1", "a"})
+				require.NoError(t, sender.stop())
+			} else {
+				former := b.deploy(both...)
+				require.NoError(t, former.stop())
+				b.post("Frozen", "f1", "a")
+				endDeployments(t, b.deployment().Store())
+			}
+			s := b.deploy(bills[credit]("Credited"), holdsKeys)
+			s.await("billing dead", 1)
+			b.post("Credited", "c2", "a")
+			b.post("Credited", "c3", "b")
+			s.await("billing claimed", 1)
+
+			s = s.then(both...)
+			b.post("Frozen", "f4", "a")
+			s.redriveWith("has no handler")
+			b.until("all have run", func() bool { return len(b.book()) == 4 })
+			require.Equal(t, []string{"{c3 b}", "{f1 a}", "{c2 a}", "{f4 a}"}, b.book())
+		})
+	}
+}
+
+// endDeployments makes the deployments of all consumers an hour old.
+func endDeployments(t *testing.T, st any) {
+	t.Helper()
+	keeper, _ := st.(store.Contracts)
+	all, err := keeper.Contracts(t.Context())
+	require.NoError(t, err)
+	for _, one := range all {
+		one.Revision++
+		one.Terms = []byte(strings.ReplaceAll(string(one.Terms), `"started":`, `"silent":3600000000000,"started":`))
+		require.NoError(t, keeper.SaveContract(t.Context(), one))
+	}
+}
+
 func TestHandle_AcksATypeThatAnotherServiceHandlesOnItsTopic(t *testing.T) {
 	b := setup(t)
 	b.deploy(func(s *oncebox.Service[pgx.Tx]) { oncebox.Handle(s, "shipping", "orders", nothing[OrderShipped]) })
