@@ -109,9 +109,10 @@ func TestRelay_SaysWhenWhatAFormerOwnerLeftIsBehind(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	sink := &watching{}
-	b.runOn(b.st, sink, nil)
 	for i := range 3 {
-		b.append(text("a", fmt.Sprint(i)))
+		if b.append(text("a", fmt.Sprint(i))); i == 0 { // only the relay's first window is inherited
+			b.runOn(b.st, sink, nil)
+		}
 		b.eventually(func() bool { return len(sink.payloads()) > i }, func() string { return fmt.Sprint(sink.payloads()) })
 	}
 	sink.mu.Lock()
