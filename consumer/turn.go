@@ -107,6 +107,12 @@ func (c *core) hasNoLane(message store.Deferred) bool {
 	return message.Lane == store.DeadLetter{Consumer: c.identity, Topic: message.Topic}.AsDeferred().Lane
 }
 
+// wasUnread reports whether a deferred message was stored by a process that could not read it, and so may be in the wrong lane.
+func (c *core) wasUnread(d *delivery, msg *message.Message) bool {
+	due := d.due()
+	return due.ClaimID.IsZero() || c.hasNoLane(due.Deferred) || due.ClaimID != d.claim.ID && c.isStandIn(msg, due.ClaimID)
+}
+
 // askForTurn adds the questions about its turn to a message's claim.
 func (c *core) askForTurn(d *delivery, msg *message.Message) error {
 	if c.config.Version != nil && !c.identity.Shadow {
@@ -124,7 +130,7 @@ func (c *core) askForTurn(d *delivery, msg *message.Message) error {
 	case due == nil:
 		d.lane = c.laneOf(d, cmp.Or(d.origin.raw, msg))
 		d.claim.Lane = d.lane
-	case (due.ClaimID.IsZero() || c.hasNoLane(due.Deferred)) && d.deferral.config.OrderingKey != nil: // its key was not known when it was stored
+	case d.deferral.config.OrderingKey != nil && c.wasUnread(d, msg):
 		if d.lane = c.laneOf(d, msg); !d.isInLane() {
 			d.claim.Lane = d.lane
 		}

@@ -140,10 +140,11 @@ const readState = `
 SELECT (SELECT json_agg(effect ORDER BY n) FROM effect), (
   SELECT json_object_agg(message_id, waiting)
   FROM (
-    SELECT message_id, false AS letter, '' AS reason, lane, (
-      SELECT class FROM oncebox.inbox_deferred AS first JOIN oncebox.dead_letter ON dead_letter.id = first.letter
-      WHERE first.lane = deferred.lane ORDER BY first.n LIMIT 1)
+    SELECT message_id, false AS letter, holder.reason, lane, holder.class
     FROM oncebox.inbox_deferred AS deferred
+    LEFT JOIN LATERAL (
+      SELECT class, reason FROM oncebox.inbox_deferred AS first JOIN oncebox.dead_letter ON dead_letter.id = first.letter
+      WHERE first.lane = deferred.lane ORDER BY first.n LIMIT 1) AS holder ON true
     WHERE letter IS NULL
     UNION ALL
     SELECT message_id, true, reason, (SELECT lane FROM oncebox.inbox_deferred WHERE letter = dead_letter.id LIMIT 1), class

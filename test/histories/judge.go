@@ -50,6 +50,11 @@ type waiting struct {
 // unread reports whether it waits for a deployment that can read it.
 func (w waiting) unread() bool { return w.Class == dedup.ClassInvalidKey }
 
+// keptInLane reports whether it has no handler and holds its ordering key, or waits behind such a message.
+func (w waiting) keptInLane() bool {
+	return w.Class == dedup.ClassPermanent && strings.Contains(w.Reason, "has no handler:")
+}
+
 // aside reports whether it has left the line of its key.
 func (w waiting) aside() bool { return w.unread() || w.Letter && w.Lane == "" }
 
@@ -149,6 +154,11 @@ func (j *judge) noteRefusal(d *deployment, refusal error) error {
 
 // look returns the first fault that has happened since the last look.
 func (j *judge) look(now state) error {
+	for uuid, w := range now.waiting {
+		if w.keptInLane() && anyHas(j.started, "order-by-owner") && !j.understood(j.find(uuid)) { // its sender's key is the account
+			j.wasAside[j.find(uuid)] = true
+		}
+	}
 	for i := len(j.before.effects); i < len(now.effects); i++ {
 		got := now.effects[i]
 		m, by := j.find(got.UUID), named(j.started, got.Deployment)

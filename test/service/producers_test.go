@@ -241,15 +241,10 @@ func TestHandle_WithHoldKeyAKeptMessageHoldsItsKey(t *testing.T) {
 		t.Run(known, func(t *testing.T) {
 			b := setup(t)
 			if known == "from its sender" {
-				sender := b.deploy(func(s *oncebox.Service[pgx.Tx]) {
-					oncebox.Describe(s, oncebox.Type[freeze]{Name: "Frozen"})
-					oncebox.Handle(s, "shipping", "parcels", nothing[OrderShipped])
-				})
-				send(sender, "orders", freeze{"f1", "a"})
-				require.NoError(t, sender.stop())
+				require.NoError(t, b.deploy(bills[credit]("Credited"), holdsKeys).stop())
+				b.insert(`{"name": "Frozen", "oncebox_ordering_key": "a"}`, `{"id": "f1", "owner": "a"}`)
 			} else {
-				former := b.deploy(both...)
-				require.NoError(t, former.stop())
+				require.NoError(t, b.deploy(both...).stop())
 				b.post("Frozen", "f1", "a")
 				endDeployments(t, b.deployment().Store())
 			}
