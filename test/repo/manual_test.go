@@ -51,7 +51,7 @@ func isTest(file string) bool {
 var exempt = regexp.MustCompile(`<a id="[^"]+">|\b(?:No|Any)Body\b|"nobody"`)
 
 // compared are words of the release in values that are stored or that programs read.
-var compared = map[string]string{"jobs/claim.go": "at work", "cmd/internal/repair/outage.go": "was away", "consumer/telling.go": "comes again"}
+var compared = map[string]string{"jobs/claim.go": "at work", "cmd/internal/repair/outage.go": "was away", "consumer/trace.go": "comes again"}
 
 func TestManual_HasTheWordsOfTheGlossaryAndSoHasTheCode(t *testing.T) {
 	t.Parallel()
