@@ -27,7 +27,7 @@ var errTwice = errors.New("the consumer is around this handler twice: add its Mi
 // refuseDoubleWrap returns an error if the consumer is handling msg already: it would wait for its own claim.
 func (c *core) refuseDoubleWrap(msg *message.Message) error {
 	if seen, ok := msg.Context().Value(witnessKey{}).(*witness); ok && seen.by == c && seen.of == msg {
-		return dedup.NotNow(errTwice)
+		return dedup.NotNow(dedup.NoEffect(errTwice))
 	}
 	return nil
 }

@@ -243,3 +243,11 @@ func TestLeased_BehindInstantAckRunsNoHandler(t *testing.T) {
 	b.dead(dedup.ClassPermanent)
 	require.Contains(t, b.letters()[0].Reason, consumer.ErrAckedEarly.Error())
 }
+
+func TestLeased_AroundAHandlerTwiceIsRefusedByName(t *testing.T) {
+	t.Parallel()
+	b := setupLeased(t, nil)
+	require.ErrorContains(t, b.nacked("1", b.Middleware(b.charge)), "around this handler twice")
+	b.acked("1", b.charge)
+	b.charged(1, "1")
+}

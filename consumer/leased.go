@@ -166,26 +166,15 @@ func (l *Leased) Middleware(next message.HandlerFunc) message.HandlerFunc {
 // wrap is Middleware with a given place.
 func (l *Leased) wrap(at *routercheck.Place, next message.HandlerFunc) message.HandlerFunc {
 	return func(msg *message.Message) (produced []*message.Message, err error) {
-		ctx := msg.Context()
-		defer msg.SetContext(ctx) // an outer retry must not see an ended lease
+		defer msg.SetContext(msg.Context()) // an outer retry must not see an ended lease
 		from := arrivalOf(msg)
-		if err := l.refuseForeignBatch(msg, from, false); err != nil {
-			return nil, fmt.Errorf("consumer %s: %w", l.config.Name, err)
-		}
-		if left, err := l.leaveToDeferral(ctx, msg); left {
+		if ended, err := l.checkWiring(msg, from, false); ended {
 			return nil, err
 		}
 		if refused, err := l.refuseWithoutTransactions(msg); refused {
 			return nil, err
 		}
-		to := l.recipientOf(msg, at)
-
-		came, through := original(msg), false
-		defer func() {
-			if !through {
-				copyOnto(msg, came)
-			}
-		}()
+		to, came := l.recipientOf(msg, at), original(msg)
 		e := l.newEffort(func(ctx context.Context) (store.Answer, error) {
 			if !l.identity.Shadow && closed(msg.Acked()) { // no success could be recorded, and an outer timeout no longer applies
 				return store.Answer{}, dedup.Permanent(dedup.NoEffect(ErrAckedEarly))
@@ -203,32 +192,16 @@ func (l *Leased) wrap(at *routercheck.Place, next message.HandlerFunc) message.H
 				return l.send(outbox.WithIncoming(ctx, came), made)
 			})
 		})
-		e.letter, e.to = l.letterOf(msg), to
-		ctx = l.arrived(despiteEarlyAck(ctx, msg), e.delivery, msg, from)
-		ctx, skipped := l.skipForeignRedrive(ctx, e.delivery, msg)
-		if skipped {
-			return nil, nil
-		}
-		err = l.identifyWatched(ctx, e.delivery, msg)
-		switch {
-		case errors.Is(err, errUnread):
-			return nil, l.interrupted(ctx, e.delivery, err)
-		case errors.Is(err, errUnwanted):
-			l.ignore(ctx, e.delivery, true)
-			return nil, nil
-		case err == nil:
-			if err = l.handle(ctx, e); err != nil {
-				return nil, l.buryIfAckedEarly(ctx, e.delivery, msg, err)
+		e.to = to
+		err = l.admit(e.delivery, msg, came, from, func(ctx context.Context, invalid error) error {
+			if invalid != nil {
+				return l.observe(ctx, e, &classedError{dedup.ClassInvalidKey, invalid})
 			}
-		case l.identity.Shadow:
-			err = l.observe(ctx, e, &classedError{dedup.ClassInvalidKey, err})
-		default:
-			err = l.quarantine(ctx, e.delivery, dedup.ClassInvalidKey, err)
-		}
+			return l.handle(ctx, e)
+		})
 		if err != nil {
 			return nil, err
 		}
-		through = true
 		return produced, nil
 	}
 }

@@ -62,57 +62,36 @@ func (c *Consumer) receive(msg *message.Message, at *routercheck.Place, handler 
 	if from != nil && at != nil && at != c.places.Late() { // code that wraps each message can't take batches
 		defer c.offer(ctx, from, c.between(ctx, from))
 	}
-	if err := c.refuseForeignBatch(msg, from, true); err != nil {
-		return nil, fmt.Errorf("consumer %s: %w", c.config.Name, err)
-	}
-	if left, err := c.leaveToDeferral(ctx, msg); left {
-		return nil, err
-	}
-	if err := c.refuseDoubleWrap(msg); err != nil {
+	if ended, err := c.checkWiring(msg, from, true); ended {
 		return nil, err
 	}
 	if refused, err := c.refuseSeveralHandlers(msg, at); refused {
 		return nil, err
 	}
 	if from == nil || from.batch == nil {
-		return c.receiveOne(ctx, msg, from, handler)
+		return c.receiveOne(msg, from, handler)
 	}
 	c.receiveBatch(ctx, from, handler, all)
 	return nil, nil
 }
 
-// receiveOne derives the claim of a single message, and hands it to the engine. A nil error acks it.
-func (c *Consumer) receiveOne(ctx context.Context, msg *message.Message, from *arrival, handler message.HandlerFunc) (produced []*message.Message, err error) {
-	came, through := original(msg), false
+// receiveOne hands a single message to the engine. A nil error acks it.
+func (c *Consumer) receiveOne(msg *message.Message, from *arrival, handler message.HandlerFunc) (produced []*message.Message, err error) {
+	came := original(msg)
 	d := c.newDelivery(func(ctx context.Context) (err error) {
 		copyOnto(msg, came)
 		produced, err = c.runMessage(ctx, msg, handler)
 		return err
 	})
-	defer func() {
-		if !through { // an outer retry or poison queue must not see the handler's partial changes
-			copyOnto(msg, came)
+	err = c.admit(d, msg, came, from, func(ctx context.Context, invalid error) error {
+		if invalid != nil {
+			c.overruleInvalidKey(ctx, d)
 		}
-	}()
-	d.letter = c.letterOf(msg)
-	ctx = c.arrived(despiteEarlyAck(ctx, msg), d, msg, from)
-	ctx, skipped := c.skipForeignRedrive(ctx, d, msg)
-	if skipped {
-		return nil, nil
+		return c.handle(ctx, d)
+	})
+	if err != nil {
+		return nil, err
 	}
-	switch err := c.identifyWatched(ctx, d, msg); {
-	case errors.Is(err, errUnread):
-		return nil, c.interrupted(ctx, d, err)
-	case errors.Is(err, errUnwanted):
-		c.ignore(ctx, d, true)
-		return nil, nil
-	case err != nil && !c.overruleInvalidKey(ctx, d):
-		return nil, c.quarantine(ctx, d, dedup.ClassInvalidKey, err)
-	}
-	if err := c.handle(ctx, d); err != nil {
-		return nil, c.buryIfAckedEarly(ctx, d, msg, err)
-	}
-	through = true
 	return produced, nil
 }
 
