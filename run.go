@@ -22,6 +22,7 @@ import (
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/namespace"
+	"github.com/oncebox/oncebox/internal/solehandler"
 	"github.com/oncebox/oncebox/outbox"
 )
 
@@ -220,6 +221,7 @@ func (r *run) newRouter() (err error) {
 		protector, err := one.protector(r.db.store)
 		var chain []message.HandlerMiddleware
 		if err == nil {
+			solehandler.Declare(protector)
 			chain, err = consumer.Chain(protector, consumer.ChainConfig{})
 		}
 		if err == nil { // the chain begins with the consumer, and its end notices middleware that retries or hides an error

@@ -14,6 +14,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/routercheck"
 	"github.com/oncebox/oncebox/consumer/internal/wiring"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/solehandler"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -21,6 +22,16 @@ import (
 // router.AddMiddleware. Nothing is acked, and no handler is run.
 var ErrSeveralHandlers = errors.New("each would take the other's messages for duplicates: make a consumer for each, with a Name of its own, " +
 	"and add it by handler.AddMiddleware instead of router.AddMiddleware; one function for several topics is wrapped by Middleware once, and then added for each")
+
+func init() {
+	solehandler.Declare = func(consumer any) {
+		if own, is := consumer.(interface{ declareSole() }); is {
+			own.declareSole()
+		}
+	}
+}
+
+func (c *core) declareSole() { c.places.Sole = true }
 
 var errTwice = errors.New("the consumer is around this handler twice: add its Middleware once, and not at all to a handler that HandleAll has made")
 

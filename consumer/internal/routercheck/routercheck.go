@@ -47,6 +47,8 @@ type Places struct {
 	// Allowed says that the consumer works on several handlers. No message then waits for one of them to stop, so
 	// stopped handlers are looked for only when another has been added. Set it before the first use.
 	Allowed bool
+	// Sole says that one router wraps one handler. No stack is read then, and no message waits. Set it before the first use.
+	Sole bool
 
 	// late stands for all handlers that are wrapped for each message, as by package cqrs. Each of them has its own
 	// place in lates.
@@ -116,6 +118,9 @@ func (p *Places) Late() *Place { return &p.late }
 
 // Enter returns the place of a handler that the calling goroutine is wrapping.
 func (p *Places) Enter() *Place {
+	if p.Sole {
+		return &Place{wrapper: aRouter}
+	}
 	by := wrappedBy()
 	if by == aMessage {
 		return &p.late
@@ -146,7 +151,7 @@ func (p *Places) add(at *Place) {
 
 // note records the loop for which the calling goroutine works.
 func (p *Places) note(at *Place) {
-	if at.known {
+	if at.known && !p.Sole {
 		at.loops[p.stack.loop()] = true
 		at.noted.Store(int64(time.Since(at.wrapped)))
 	}
