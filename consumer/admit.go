@@ -36,21 +36,23 @@ func (c *core) admit(d *delivery, msg, came *message.Message, from *arrival, han
 	}()
 	d.letter = c.letterOf(msg)
 	ctx := c.arrived(despiteEarlyAck(msg.Context(), msg), d, msg, from)
-	ctx, skipped := c.skipForeignRedrive(ctx, d, msg)
-	if skipped {
-		return nil
+	ctx, foreign := c.isForeignRedrive(ctx, d, msg)
+	if foreign {
+		return c.skipForeignRedrive(ctx, d, msg)
 	}
 	invalid := c.identifyWatched(ctx, d, msg)
 	switch {
 	case errors.Is(invalid, errUnread):
 		return c.interrupted(ctx, d, invalid)
 	case errors.Is(invalid, errUnwanted):
+		d.unwanted = true
 		c.ignore(ctx, d, true)
 		return nil
 	case invalid != nil && !c.identity.Shadow:
 		return c.quarantine(ctx, d, dedup.ClassInvalidKey, invalid)
 	}
 	if err := handle(ctx, invalid); err != nil {
+		c.watchForPoisonQueue(ctx, msg, err)
 		return c.buryIfAckedEarly(ctx, d, msg, err)
 	}
 	through = true

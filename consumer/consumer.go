@@ -178,6 +178,8 @@ type core struct {
 	identity store.Consumer
 	// ownerBound leaves the scope out of a claim's identity; see [LeasedConfig.OwnerBound].
 	ownerBound bool
+	// leased means that its claims are records.
+	leased bool
 
 	pause   *pause
 	outage  outage
@@ -197,6 +199,9 @@ type core struct {
 
 	served          served
 	aroundProcessor atomic.Bool // see warnOfProcessor
+	noRetryInside   atomic.Bool // see refuseInnerRetry
+
+	registered atomic.Pointer[time.Time] // when the store first heard of it, once that was read
 
 	beginDeadline, handlerDeadline *deadline.Shared
 }

@@ -40,8 +40,8 @@ type delivery struct {
 	verdict dedup.Verdict
 	// isNew means that the claim was free.
 	isNew bool
-	// invalid means that its key, fingerprint or version can't be read.
-	invalid bool
+	// invalid means that its key, fingerprint or version can't be read, and unwanted that Config.Wants has declined it.
+	invalid, unwanted bool
 	// twin is an earlier delivery in the batch with the same claim; usually nil.
 	twin *delivery
 	// number is the index of the claim in its transaction.

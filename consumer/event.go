@@ -214,6 +214,9 @@ func (c *core) tell(ctx context.Context, d *delivery, event Event) {
 		event.Claiming, event.Waited, event.Running, event.Committing = d.spent[claiming], d.spent[waiting], d.spent[running], d.spent[committing]
 		c.tellSubscriber(ctx, d, &event)
 	}
+	if event.Kind == EventDead {
+		c.tellOuter(ctx, d)
+	}
 	if event.Kind == EventStale && d.claim.Entity != [16]byte{} {
 		c.tellStale(ctx, d.claim)
 	}

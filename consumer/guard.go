@@ -5,7 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
+	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -140,6 +143,19 @@ type witness struct {
 	of   *message.Message // others may inherit its context
 	runs int
 	err  error
+	// handler is the name of the router's handler, and id the message's UUID.
+	handler, id string
+	// buriedBy is a consumer inside the handler that has made a dead letter of the message, or nil.
+	buriedBy atomic.Pointer[core]
+}
+
+// tellOuter fails the run of a consumer around this one, which has made a dead letter. If that consumer completed its claim,
+// no redrive would get past it.
+func (c *core) tellOuter(ctx context.Context, d *delivery) {
+	seen, is := ctx.Value(witnessKey{}).(*witness)
+	if is && d.letter != nil && seen.id == d.letter.MessageID && seen.handler == message.HandlerNameFromCtx(ctx) {
+		seen.buriedBy.Store(c)
+	}
 }
 
 type witnessKey struct{}
@@ -168,7 +184,7 @@ func (c *core) runGuarded(ctx context.Context, msg *message.Message, handler mes
 			err = panicked(fault)
 		}
 	}()
-	seen := witness{by: c, of: msg}
+	seen := witness{by: c, of: msg, handler: message.HandlerNameFromCtx(ctx), id: msg.UUID}
 	poisoned := msg.Metadata.Get(middleware.ReasonForPoisonedKey)
 	ctx = context.WithValue(ctx, witnessKey{}, &seen)
 	msg.SetContext(ctx)
@@ -188,8 +204,49 @@ func (c *core) runGuarded(ctx context.Context, msg *message.Message, handler mes
 		return nil, ErrRanTwice
 	case seen.err != nil, msg.Metadata.Get(middleware.ReasonForPoisonedKey) != poisoned:
 		return nil, ErrSwallowed
+	case seen.buriedBy.Load() != nil:
+		err = fmt.Errorf("consumer %s, inside this one, has made a dead letter of the message: redrive that letter, and then this one", seen.buriedBy.Load().config.Name)
+		if c.leased { // its own effect may have happened, so its recovery path decides
+			return nil, err
+		}
+		return nil, dedup.Permanent(err)
 	}
 	return produced, nil
+}
+
+// refuseInnerRetry is runGuarded in a transaction, where a second run would commit with the writes of the failed first. It
+// stops looking for Watermill's Retry once a handler has succeeded without one.
+func (c *core) refuseInnerRetry(ctx context.Context, msg *message.Message, handler message.HandlerFunc) ([]*message.Message, error) {
+	if c.noRetryInside.Load() || c.identity.Shadow {
+		return c.runGuarded(ctx, msg, handler)
+	}
+	counting := &wiring.Retried{Context: ctx}
+	produced, err := c.runGuarded(counting, msg, handler)
+	switch runs := counting.Runs.Load(); {
+	case err == nil && runs > 1:
+		return nil, ErrRanTwice
+	case err == nil && runs == 0:
+		c.noRetryInside.Store(true)
+	}
+	return produced, err
+}
+
+// watchForPoisonQueue logs it if a PoisonQueue takes a message for an error that says nothing against the message.
+func (c *core) watchForPoisonQueue(ctx context.Context, msg *message.Message, err error) {
+	if !blameless(err) || c.places.Sole || ctx.Done() == nil || closed(msg.Acked()) {
+		return
+	}
+	go func() {
+		select {
+		case <-msg.Acked():
+		case <-msg.Nacked():
+		case <-ctx.Done():
+		}
+		if closed(msg.Acked()) && strings.Contains(msg.Metadata.Get(middleware.ReasonForPoisonedKey), err.Error()) {
+			c.logFault(ctx, slog.LevelError, "a PoisonQueue has taken a healthy message, in an outage or while its claim was busy",
+				"next", "send such messages back from the poison topic, and give the PoisonQueue to consumer.Chain")
+		}
+	}()
 }
 
 // ackedOrNackedEarly returns an error if msg was acked or nacked before COMMIT.
@@ -274,7 +331,7 @@ func (l *Leased) handlerTimeout() time.Duration {
 //	outer → poison queue → retry → oncebox → correlation id → timeout → recoverer → handler
 //
 // Add it to the handler, not to the router: handler.AddMiddleware(chain...). A wrong order is rejected
-// before COMMIT. With Chain, so is a retry inside the transaction.
+// before COMMIT. With Chain, so is a retry inside the transaction by any middleware.
 func Chain(c Protector, config ChainConfig) ([]message.HandlerMiddleware, error) {
 	if c == nil || c.handlerTimeout() == 0 {
 		return nil, errors.New("chain: consumer: missing")

@@ -131,7 +131,7 @@ func NewLeased(st LeasedStore, config LeasedConfig) (*Leased, error) {
 		return nil, fmt.Errorf("new leased consumer: %w", wrong)
 	}
 	l := &Leased{store: st, config: config, core: newCore(st, can, config.Config)}
-	l.ownerBound, l.places.Allowed = config.OwnerBound, true
+	l.ownerBound, l.leased, l.places.Allowed = config.OwnerBound, true, true
 	l.reports.lease(config, st)
 	l.typedHandlers = typedHandlers{l.wrap, l.core}
 	l.warnOfMissingRoles(true)

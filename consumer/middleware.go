@@ -128,7 +128,7 @@ func (c *core) runMessage(ctx context.Context, msg *message.Message, handler mes
 		return nil, dedup.Permanent(ErrAckedEarly)
 	}
 	ctx = outbox.WithIncoming(ctx, msg)
-	produced, err := c.runGuarded(ctx, msg, handler)
+	produced, err := c.refuseInnerRetry(ctx, msg, handler)
 	if err != nil || c.passesOn(ctx) {
 		return produced, err
 	}

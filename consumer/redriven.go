@@ -3,6 +3,7 @@ package consumer
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"time"
 
@@ -20,18 +21,17 @@ import (
 // errRedriven takes a redriven copy out of its batch.
 var errRedriven = errors.New("a redriven message is handled alone")
 
-// isRedriven reports whether a message must be delivered alone, where skipForeignRedrive sees it.
+// isRedriven reports whether a message must be delivered alone, where isForeignRedrive sees it.
 func isRedriven(msg *message.Message) bool { return msg.Metadata[headers.Redrive] != "" }
 
 // admittedKey marks the context of a copy that has reached its consumer. Its value is the copy's header.
 type admittedKey struct{}
 
-// skipForeignRedrive reports whether a message is a copy for another consumer, which this one must not handle. It is
-// then reported as a duplicate, and is to be acked.
+// isForeignRedrive reports whether a message is a copy for another consumer, which this one must not handle.
 //
 // Invariant: it declines only what is certain to be the copy itself. A handler may have passed the header on to its
 // own events, which have no other way to their consumers.
-func (c *core) skipForeignRedrive(ctx context.Context, d *delivery, msg *message.Message) (_ context.Context, skipped bool) {
+func (c *core) isForeignRedrive(ctx context.Context, d *delivery, msg *message.Message) (_ context.Context, foreign bool) {
 	said := msg.Metadata[headers.Redrive]
 	if said == "" || c.identity.Shadow || ctx.Value(admittedKey{}) == said { // a consumer within the addressee's handler runs
 		return ctx, false
@@ -40,12 +40,74 @@ func (c *core) skipForeignRedrive(ctx context.Context, d *delivery, msg *message
 	if sent.Consumer == c.config.Name {
 		return context.WithValue(ctx, admittedKey{}, said), false
 	}
-	if sent.Consumer == "" || sent.ID != "" && sent.ID != headers.Digest(msg.UUID) || !cameThrough(ctx, d, msg, sent.Topic) {
-		return ctx, false
+	return ctx, sent.Consumer != "" && (sent.ID == "" || sent.ID == headers.Digest(msg.UUID)) && cameThrough(ctx, d, msg, sent.Topic)
+}
+
+// skipForeignRedrive acks such a copy as a duplicate. A consumer that may be its addressee under a new name keeps it as a
+// dead letter instead, since nobody else would run it.
+func (c *core) skipForeignRedrive(ctx context.Context, d *delivery, msg *message.Message) error {
+	sent := headers.ParseCopy(msg.Metadata[headers.Redrive])
+	orphaned, err := c.hasFollowed(ctx, sent)
+	if orphaned {
+		orphaned, err = c.isUnclaimed(ctx, d, msg)
+	}
+	switch {
+	case err != nil && !errors.Is(err, store.ErrNoRights) && !errors.Is(err, store.ErrNoTables):
+		event := d.event(EventUnavailable)
+		event.Class = dedup.ClassInfrastructure
+		return c.nack(ctx, d, event, err)
+	case orphaned:
+		return c.quarantine(ctx, d, dedup.ClassPermanent, fmt.Errorf("it was redriven for consumer %s, which has been silent since this one began: "+
+			"if this is that consumer's new name, redrive this letter; if not, drop it", sent.Consumer))
 	}
 	d.verdict = dedup.Replay
 	c.tell(ctx, d, d.event(EventDuplicate))
-	return ctx, true
+	return nil
+}
+
+// rollout is how long a consumer's former name may still run beside its new one.
+const rollout = time.Hour
+
+// hasFollowed reports whether this consumer began after a copy's original had failed, and the copy's addressee has fallen
+// silent. All times are by the store's clock.
+func (c *core) hasFollowed(ctx context.Context, sent headers.Copy) (bool, error) {
+	if since := c.registered.Load(); c.roles.watched == nil || sent.First.IsZero() || since != nil && !since.After(sent.First) {
+		return false, nil
+	}
+	all, err := c.roles.watched.Overview(ctx)
+	stateOf := func(name string) (store.ConsumerState, bool) {
+		for _, one := range all.Consumers {
+			if one.Name == name && !one.Shadow {
+				return one, true
+			}
+		}
+		return store.ConsumerState{Since: sent.At}, false
+	}
+	own, registered := stateOf(c.config.Name)
+	if registered {
+		c.registered.Store(&own.Since)
+	}
+	if own.Forgotten.After(own.Since) && own.Since.Sub(sent.First) < rollout { // the original may have been its first message
+		return false, nil
+	}
+	former, known := stateOf(sent.Consumer)
+	return err == nil && known && own.Since.After(sent.First) && former.SeenAt.Before(sent.At) && former.SeenAt.Sub(own.Since) < rollout, err
+}
+
+// isUnclaimed reports whether the consumer wants a message, and has no claim for it.
+func (c *core) isUnclaimed(ctx context.Context, d *delivery, msg *message.Message) (bool, error) {
+	if err := c.identifyWatched(ctx, d, msg); err != nil {
+		return !errors.Is(err, errUnwanted), nil
+	}
+	if records, has := c.store.(store.Records); has && c.leased {
+		held, err := records.Find(ctx, d.claim.ID, "")
+		return held == nil && err == nil, err
+	}
+	unit, _, err := c.store.Begin(ctx, d.claim)
+	if unit == nil {
+		return false, err
+	}
+	return true, unit.Rollback(ctx)
 }
 
 // cameThrough reports whether a message was published to a topic. A subscription may name a stream, a pattern or a

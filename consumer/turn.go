@@ -52,11 +52,19 @@ func (c *core) leaveToDeferral(ctx context.Context, msg *message.Message) (left 
 		return true, nil
 	case closed(said.of.Acked()): // it won't be redelivered, so c has to handle it or keep it as a dead letter
 	default:
-		if first := said.first.Swap(nil); first != nil && (first.lane != [16]byte{} || first.invalid) && first.verdict != dedup.Proceed {
+		if first := said.first.Swap(nil); first != nil && c.mayOvertake(first, msg) {
 			return true, c.queueFor(ctx, first)
 		}
 	}
 	return false, nil
+}
+
+// mayOvertake reports whether the consumer before c has let a message through without asking for its turn.
+func (c *core) mayOvertake(first *delivery, msg *message.Message) bool {
+	if first.unwanted {
+		return first.orderingKey(first.origin.raw) != "" && (c.config.Wants == nil || c.config.Wants(msg))
+	}
+	return (first.lane != [16]byte{} || first.invalid) && first.verdict != dedup.Proceed
 }
 
 // queueFor defers a message that the consumer before c has not run, such as its duplicate. That one has not asked whether
@@ -69,6 +77,9 @@ func (c *core) queueFor(ctx context.Context, first *delivery) error {
 	message := of.deferred(first)
 	message.Stamp = first.stamp
 	message.ID = digest("oncebox queued 1", string(message.ID[:])) // the message itself may still hold its key, and never reach c
+	if first.unwanted { // with a claim, it counts against the limit
+		message.ClaimID = message.ID
+	}
 	if err := of.putAside(ctx, first, message, 0); err != nil {
 		return c.nackUncounted(ctx, first.origin, err)
 	}
@@ -110,7 +121,7 @@ func (c *core) hasNoLane(message store.Deferred) bool {
 // wasUnread reports whether a deferred message was stored by a process that could not read it, and so may be in the wrong lane.
 func (c *core) wasUnread(d *delivery, msg *message.Message) bool {
 	due := d.due()
-	return due.ClaimID.IsZero() || c.hasNoLane(due.Deferred) || due.ClaimID != d.claim.ID && c.isStandIn(msg, due.ClaimID)
+	return due.ClaimID.IsZero() || due.ClaimID == due.ID || c.hasNoLane(due.Deferred) || due.ClaimID != d.claim.ID && c.isStandIn(msg, due.ClaimID)
 }
 
 // askForTurn adds the questions about its turn to a message's claim.
@@ -151,12 +162,17 @@ func digest(parts ...string) [16]byte {
 	return [16]byte(sum[:16])
 }
 
+// orderingKey returns that of a message from a subscription that defers, or "".
+func (d *delivery) orderingKey(came *message.Message) string {
+	if of := d.deferral.config.OrderingKey; of != nil && d.origin.Lanes == nil {
+		return of(came)
+	}
+	return d.origin.Key
+}
+
 // laneOf returns the lane of a new message. One without an ordering key shares it only with its duplicates.
 func (c *core) laneOf(d *delivery, came *message.Message) [16]byte {
-	key := d.origin.Key
-	if of := d.deferral.config.OrderingKey; of != nil && d.origin.Lanes == nil {
-		key = of(came)
-	}
+	key := d.orderingKey(came)
 	if key == "" {
 		return digest("oncebox own lane 1", d.deferral.topic, string(d.claim.ID[:]))
 	}

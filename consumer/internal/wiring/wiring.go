@@ -54,6 +54,7 @@ func fileOf(function any) string {
 const (
 	router    = "message/router.go"
 	decorator = "message/decorator.go"
+	retry     = "message/router/middleware/retry.go"
 )
 
 // deferring is the Subscribe of consumer.Defer, which passes batches on.
@@ -65,7 +66,7 @@ var harmless = []string{
 	"message/router/middleware/correlation.go",
 	"message/router/middleware/poison.go",
 	"message/router/middleware/recoverer.go",
-	"message/router/middleware/retry.go",
+	retry,
 	"message/router/middleware/timeout.go",
 	"components/metrics/handler.go",
 }

@@ -1,0 +1,120 @@
+package consumer_test
+
+import (
+	"bytes"
+	"log/slog"
+	"maps"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill"
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
+	"github.com/ThreeDotsLabs/watermill/pubsub/gochannel"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/memory"
+)
+
+func TestGuard_RetryInsideIsRefusedWithoutChain(t *testing.T) {
+	t.Parallel()
+	b, runs := setup(t, nil), 0
+	flaky := middleware.Retry{MaxRetries: 3}.Middleware(func(msg *message.Message) ([]*message.Message, error) {
+		if runs++; runs == 2 {
+			return failing(errTax)(msg)
+		}
+		return bill(msg)
+	})
+	b.acked(order("1"), flaky)
+	require.ErrorIs(t, b.nacked(order("2"), flaky), consumer.ErrRanTwice)
+	b.effects("1")
+}
+
+func TestGuard_APoisonQueueThatTakesAHealthyMessageIsLogged(t *testing.T) {
+	t.Parallel()
+	for failure, healthy := range map[error]bool{errTax: false, store.ErrUnavailable: true} {
+		synctest.Test(t, func(t *testing.T) {
+			var log bytes.Buffer
+			b := setup(t, func(c *consumer.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+			poison, err := middleware.PoisonQueue(gochannel.NewGoChannel(gochannel.Config{}, watermill.NopLogger{}), "poison")
+			require.NoError(t, err)
+			msg := order("1")
+			msg.SetContext(t.Context())
+			_, err = poison(b.Middleware(failing(failure)))(msg)
+			require.NoError(t, err)
+			msg.Ack()
+			synctest.Wait()
+			require.Equal(t, healthy, bytes.Contains(log.Bytes(), []byte("has taken a healthy message")))
+		})
+	}
+}
+
+// redriveOnly redrives the only letter of a consumer, and returns its copy.
+func redriveOnly(t *testing.T, st *memory.Store, name string) *message.Message {
+	t.Helper()
+	all, err := st.Letters(t.Context(), name, 10)
+	require.NoError(t, err)
+	require.Len(t, all, 1)
+	letter := all[0]
+	redrive := store.RedriveOrder{LetterOrder: store.LetterOrder{Letter: letter.ID, Who: "operator", Why: "mended"}, Topic: "orders"}
+	_, err = st.Redrive(t.Context(), redrive)
+	require.NoError(t, err)
+	letter.Topic = "orders"
+	sent, err := redrive.Message(letter, time.Since(letter.LastAt))
+	require.NoError(t, err)
+	msg := message.NewMessage(sent.ID, sent.Payload)
+	maps.Copy(msg.Metadata, sent.Headers)
+	return msg
+}
+
+func TestRedriven_TheLetterOfAConsumerInsideAnotherCanBeRun(t *testing.T) {
+	t.Parallel()
+	outer, inner := setup(t, nil), setup(t, func(c *consumer.Config) { c.Name = "mails" })
+	outer.acked(order("1"), inner.Middleware(failing(dedup.Permanent(errTax))))
+	require.Contains(t, outer.dead(dedup.ClassPermanent).Reason, "consumer mails, inside this one")
+	outer.acked(redriveOnly(t, inner.memory, "mails"), inner.Middleware(bill))
+	outer.acked(redriveOnly(t, outer.memory, "billing"), inner.Middleware(bill))
+	inner.effects("1")
+}
+
+func TestRedriven_ARenamedConsumerKeepsTheCopyForItsFormerName(t *testing.T) {
+	eachLedger(t, func(t *testing.T, l *ledger) {
+		deliver := func(name string, msg *message.Message) {
+			l.config.Name = name
+			_, err := l.consumer().Middleware(l.handle)(msg)
+			require.NoError(t, err)
+			time.Sleep(time.Minute)
+		}
+		deliver("older", message.NewMessage("b1", []byte("b1")))
+		l.fail("a1", dedup.Permanent(errNoAccount))
+		deliver("former", message.NewMessage("a1", []byte("a1")))
+		l.fail("a1", nil)
+		deliver("from-the-start", message.NewMessage("a1", []byte("a1")))
+		sent := redriveOnly(t, l.store, "former")
+		for _, name := range []string{"older", "from-the-start", "renamed"} {
+			deliver(name, sent.Copy())
+		}
+		require.Equal(t, 2, l.count(consumer.EventDuplicate))
+		require.Equal(t, []string{"b1", "a1"}, l.after(0))
+		deliver("renamed", redriveOnly(t, l.store, "renamed"))
+		require.Equal(t, []string{"b1", "a1", "a1"}, l.after(0))
+	})
+}
+
+func TestDefer_WhatOneConsumerIgnoresDoesNotOvertakeInTheNext(t *testing.T) {
+	eachLedger(t, func(t *testing.T, l *ledger) {
+		mailed := &ledger{t: t}
+		l.config.Wants = func(msg *message.Message) bool { return msg.UUID != "a2" }
+		l.around = func(own, _ message.HandlerFunc) message.HandlerFunc { return inTurn(own, l.other(mailed.handle)) }
+		l.fail("a1", errNoAccount)
+		l.start()
+		l.send("a1", "a2", "a3")
+		l.after(0)
+		l.fail("a1", nil)
+		require.Equal(t, []string{"a1", "a2", "a3"}, mailed.after(time.Minute))
+	})
+}
