@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
@@ -40,13 +41,14 @@ func (s *Service[Tx]) PublishTx(ctx context.Context, tx Tx, topic string, value 
 }
 
 // Cancel takes back delayed messages in the transaction of ctx, which is as for [Publish], and returns how many were
-// still waiting; see [outbox.Cancel]. Select them by their ordering key, or by an ID that an edit has given them.
+// still waiting; see [outbox.Cancel]. Select them by their ordering key, or by an ID that an edit has given them. The
+// ordering key of a type with a Tenant is dedup.JoinParts(tenant, key).
 func Cancel(ctx context.Context, which outbox.Delayed) (canceled int, err error) {
 	inside, known := ctx.Value(scopeKey{}).(scope)
 	if !known {
 		return 0, fmt.Errorf("cancel delayed messages: the context is not from a service: %w", store.ErrNoTx)
 	}
-	return takeBack(ctx, appenderOf(inside.of.db.store), which)
+	return inside.of.cancel(ctx, appenderOf(inside.of.db.store), which)
 }
 
 // CancelTx is like [Cancel], in a transaction of your own on the service's database.
@@ -54,7 +56,27 @@ func (s *Service[Tx]) CancelTx(ctx context.Context, tx Tx, which outbox.Delayed)
 	if s.unusable {
 		return 0, errors.New("cancel delayed messages: the configuration of the database is wrong; Run says how")
 	}
-	return takeBack(ctx, s.appender(s.db.store, tx), which)
+	return s.cancel(ctx, s.appender(s.db.store, tx), which)
+}
+
+// cancel warns if it finds nothing by a key that may lack its tenant.
+func (c *core) cancel(ctx context.Context, from store.Appender, which outbox.Delayed) (canceled int, err error) {
+	canceled, err = takeBack(ctx, from, which)
+	if err == nil && canceled == 0 && which.Key != "" && !withTenant.MatchString(which.Key) && c.kinds.anyTenant() {
+		const text = "nothing is canceled by an ordering key without a tenant"
+		c.warned.Log(ctx, c.config.Logger, slog.LevelWarn, text, text, "topic", which.Topic,
+			"next", "if the message's type has a Tenant, its ordering key is dedup.JoinParts(tenant, key)")
+	}
+	return canceled, err
+}
+
+func (all *kinds) anyTenant() bool {
+	for _, one := range all.known.Range {
+		if k, _ := one.(*kind); k.tenant != nil {
+			return true
+		}
+	}
+	return false
 }
 
 func (s scope) publish(ctx context.Context, to store.Appender, topic string, value any, edits []func(*outbox.Message)) error {

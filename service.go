@@ -78,6 +78,7 @@ type core struct {
 	db      database
 	kinds   kinds
 	monitor *monitor
+	warned  logs.Tally
 	running atomic.Pointer[run] // nil until it has started
 
 	mu        sync.Mutex // guards the rest until started is set; after that it does not change

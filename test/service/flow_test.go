@@ -249,3 +249,23 @@ func TestService_WithNoDeferStillRetriesWhatWasDeferred(t *testing.T) {
 	s.await("books claimed", 4)
 	require.Equal(t, []string{"b1", "c1", "a1", "a2"}, b.book())
 }
+
+func TestCancel_WarnsOfAKeyWithoutItsTenant(t *testing.T) {
+	b := setup(t)
+	s := b.deploy(func(s *oncebox.Service[pgx.Tx]) {
+		oncebox.Describe(s, ofAcme)
+		oncebox.Handle(s, "billing", "orders", nothing[OrderPlaced])
+	})
+	inTx := func(do func(pgx.Tx) error) { require.NoError(t, pgx.BeginFunc(t.Context(), s.db.Pool, do)) }
+	inTx(func(tx pgx.Tx) error {
+		return s.PublishTx(t.Context(), tx, "orders", OrderPlaced{OrderID: "o1"}, func(m *outbox.Message) { m.Delay = time.Hour })
+	})
+	for want, key := range []string{"o1", dedup.JoinParts("acme", "o1")} {
+		inTx(func(tx pgx.Tx) error {
+			canceled, err := s.CancelTx(t.Context(), tx, outbox.Delayed{Topic: "orders", Key: key})
+			require.Equal(t, want, canceled)
+			return err
+		})
+		require.Contains(t, b.log.String(), "ordering key without a tenant")
+	}
+}
