@@ -215,6 +215,8 @@ func (p *purchase) resolve() {
 		var write func(context.Context) error
 		if found := p.theirs(); len(found) > 0 {
 			said.Verb, write = store.ResolveCompleted, p.book(found[0])
+		} else if p.refused { // a release would keep the call that has answered so
+			said.Verb = store.ResolveFailed
 		}
 		require.NoError(p.t, p.store.Resolve(p.t.Context(), said, write))
 	}

@@ -249,7 +249,7 @@ type ProviderCalls interface {
 
 	// DismissCalls records that no call of the lease's generation had or will have an effect. who and why are
 	// recorded as a resolution; see [Resolver]. It returns [dedup.ErrLeaseLost] unless the caller owns the record.
-	// Unless all the calls have succeeded, the finding is about the others: those that have succeeded stay.
+	// Calls that have succeeded stay as they are; see [provider.Entry.Dismiss].
 	DismissCalls(ctx context.Context, lease RecordLease, who, why string) error
 
 	// Calls returns the calls of a claim, oldest first.

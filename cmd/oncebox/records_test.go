@@ -47,7 +47,7 @@ func TestRecords_OneWithAnUnknownOutcomeIsResolvedAsItWasSeen(t *testing.T) {
 
 func TestRecords_AReleaseSaysWhatBecomesOfCallsThatHaveSucceeded(t *testing.T) {
 	b := setup(t)
-	for second, want := range map[provider.Outcome]string{provider.Completed: "can charge twice", provider.Rejected: "1 of this record's 2 calls succeeded"} {
+	for second, want := range map[provider.Outcome]string{provider.Completed: "2 of this record's 2 calls succeeded", provider.Unknown: "none of those took effect", provider.Rejected: "1 of this record's 2 calls succeeded"} {
 		lease := b.own(string(second), time.Hour)
 		b.call(lease, "secret", provider.Completed)
 		shipping := provider.Call{Provider: "stripe", Step: "shipping", Operation: "POST /charges", Key: "other"}

@@ -65,8 +65,12 @@ func (e Entry) Close(outcome Outcome) Entry {
 	return e
 }
 
-// Dismiss returns the entry updated to record that no try had or will have an effect. The key is kept.
+// Dismiss returns the entry updated to record that no try had or will have an effect. The key is kept. An entry of a
+// call that has succeeded is returned unchanged, so that its window still holds.
 func (e Entry) Dismiss() Entry {
+	if e.Known.tookEffect() {
+		return e
+	}
 	e.Pending, e.Known = 0, Rejected
 	return e
 }

@@ -140,10 +140,10 @@ func calls() []fact {
 				require.Equal(t, map[string]provider.Outcome{charge.Step: provider.Completed, "shipping": provider.Rejected}, fates, by)
 			}
 		}},
-		{"a call that has succeeded is dismissed only if all have, however often that is asked", withRecords | withCalls | withResolver, func(t *testing.T, b bench) {
+		{"a call that has succeeded is never dismissed, however often that is asked", withRecords | withCalls | withResolver, func(t *testing.T, b bench) {
 			for _, by := range []string{"reconciler", "operator"} {
 				for second, want := range map[provider.Outcome]provider.Outcome{
-					provider.Unknown: provider.Completed, provider.Rejected: provider.Completed, provider.Failed: provider.Completed, provider.Replayed: provider.Rejected,
+					provider.Unknown: provider.Rejected, provider.Rejected: provider.Rejected, provider.Failed: provider.Rejected, provider.Replayed: provider.Replayed,
 				} {
 					claim, shipping := recordOf(t, by+string(second)), charge
 					shipping.Step = "shipping"
@@ -168,7 +168,7 @@ func calls() []fact {
 					for _, one := range made {
 						fates[one.Step] = one.Fate()
 					}
-					require.Equal(t, map[string]provider.Outcome{charge.Step: want, "shipping": provider.Rejected}, fates, "%s, beside one that is %s", by, second)
+					require.Equal(t, map[string]provider.Outcome{charge.Step: provider.Completed, "shipping": want}, fates, "%s, beside one that is %s", by, second)
 				}
 			}
 		}},

@@ -22,14 +22,13 @@ func (h *history) truths(of *action, generation int, made []store.MadeCall) (ver
 	case 0:
 		return []store.Verb{store.ResolveReopened, store.ResolveReopened, store.ResolveFailed}
 	}
-	succeeded, others := make(map[string]bool), false
+	succeeded := make(map[string]bool)
 	for _, one := range made {
 		if one.Generation == generation {
 			succeeded[one.Step] = one.Fate() == provider.Completed || one.Fate() == provider.Replayed
-			others = others || !succeeded[one.Step]
 		}
 	}
-	if !others || slices.ContainsFunc(done, func(one call) bool { return !succeeded[one.name] }) {
+	if slices.ContainsFunc(done, func(one call) bool { return !succeeded[one.name] }) {
 		return nil
 	}
 	return []store.Verb{store.ResolveReopened, store.ResolveReopened, store.ResolveFailed}

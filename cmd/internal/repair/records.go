@@ -26,8 +26,8 @@ func RecordsCommand() *cobra.Command {
 		resolveCommand("release", store.ResolveReopened, "Let an intent that has not taken effect run again",
 			"First confirm with the provider that nothing happened. The next delivery runs with the same provider\n"+
 				"keys. If the message is a dead letter, `oncebox dead show` says how to send it again.\n\n"+
-				"Calls that have succeeded stay on record if another call has not. If all have succeeded, they are\n"+
-				"forgotten, and the next run can charge twice: look at --dry-run first."),
+				"Calls that have succeeded stay on record, and are not repeated after their window. All others count as\n"+
+				"never made: if one of them took effect, use `repeat`."),
 		resolveCommand("repeat", store.ResolveRepeated, "Let an intent run again with the same keys, although its outcome is unknown",
 			"Providers recognise the repeated calls. Each provider window still counts from the first call, and\n"+
 				"no call is made after it expires. Other effects of the handler, such as a mail, are repeated. If the\n"+
@@ -240,7 +240,7 @@ func resolveCommand(name string, verb store.Verb, short, long string) *cobra.Com
 			return fmt.Errorf("record %s: %w; find out what happened, then complete, fail or release it", id, err)
 		}
 		if verb == store.ResolveReopened {
-			noteSucceeded(s, one)
+			noteRelease(s, one)
 		}
 		if !o.Dry {
 			err = st.Resolve(ctx, cli.ResolutionOf(one, verb, o), nil)
@@ -263,24 +263,25 @@ func resolveCommand(name string, verb store.Verb, short, long string) *cobra.Com
 	})
 }
 
-// noteSucceeded says what a release does to the calls that are recorded as succeeded; see [store.ProviderCalls].DismissCalls.
-func noteSucceeded(s *cli.Session, one store.RecordState) {
-	var made, succeeded int
+// noteRelease says what a release does to the record's calls; see [store.ProviderCalls].DismissCalls.
+func noteRelease(s *cli.Session, one store.RecordState) {
+	var made, succeeded, unanswered int
 	for _, call := range one.Calls {
 		if call.Generation != one.Record.Generation {
 			continue
 		}
 		made++
-		if call.Fate().Settled() && !call.Fate().Harmless() {
+		if !call.Fate().Settled() {
+			unanswered++
+		} else if !call.Fate().Harmless() {
 			succeeded++
 		}
 	}
-	switch succeeded {
-	case 0:
-	case made:
-		s.Note("each call of this record has succeeded, and a release forgets that: unless the provider has declined them, the next run can charge twice")
-	default:
+	if succeeded > 0 {
 		s.Note("%d of this record's %d calls succeeded; a release keeps those on record, so they are not repeated after their window", succeeded, made)
+	}
+	if unanswered > 0 && made > 1 {
+		s.Note("%d of this record's %d calls had no clear answer; a release declares that none of those took effect", unanswered, made)
 	}
 }
 

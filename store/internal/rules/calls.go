@@ -52,16 +52,11 @@ func (c Calls) Close(of *Record, lease store.RecordLease, asked provider.Call, o
 	return next
 }
 
-// Dismiss records that no call of a generation had an effect. Unless all have succeeded, the finding is about the others, and
-// those that have succeeded stay.
-//
-// Invariant: a second Dismiss changes nothing. A reconciler repeats its finding.
+// Dismiss is [provider.Entry.Dismiss] for the calls of a generation.
 func (c Calls) Dismiss(generation int) Calls {
-	succeeded := func(one store.MadeCall) bool { return one.Fate().Settled() && !one.Fate().Harmless() }
-	all := !slices.ContainsFunc(c, func(one store.MadeCall) bool { return one.Generation == generation && !succeeded(one) })
 	next := slices.Clone(c)
 	for i, one := range next {
-		if one.Generation == generation && (all || !succeeded(one)) {
+		if one.Generation == generation {
 			next[i].Entry = one.Dismiss()
 		}
 	}

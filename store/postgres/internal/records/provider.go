@@ -160,11 +160,9 @@ FROM oncebox.idempotency_store AS record
 WHERE record.claim_id = $1 AND record.lock_version = $2 AND record.` + inProgress + `
   AND made.claim_id = record.claim_id AND made.generation = record.generation` + dismissible
 
-// dismissible spares a call that has succeeded, if another has not: a finding is about that one.
+// dismissible spares a call that has succeeded, as [provider.Entry.Dismiss] does.
 const dismissible = `
-  AND (made.known NOT IN ('completed', 'replayed') OR NOT EXISTS (
-    SELECT FROM oncebox.provider_key AS other
-    WHERE other.claim_id = made.claim_id AND other.generation = made.generation AND other.known NOT IN ('completed', 'replayed')))`
+  AND made.known NOT IN ('completed', 'replayed')`
 
 // DismissCalls records that none of the provider calls had an effect; see [store.ProviderCalls].
 func (s *Store) DismissCalls(ctx context.Context, lease store.RecordLease, who, why string) error {
