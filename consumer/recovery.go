@@ -271,8 +271,8 @@ func FailedPermanently(answer store.Answer, why string) Finding {
 }
 
 // NothingHappened returns the finding that there is no effect and none in flight, so the handler may run again. Calls that
-// are recorded as succeeded stay on record if another call is not. If all are, they count as declined and may take effect again:
-// for a handler that has stopped between two calls, return the zero Finding.
+// are recorded as succeeded stay on record, and are not repeated after their window. For one that the provider has declined in
+// a successful answer, return [FailedPermanently].
 func NothingHappened(why string) Finding {
 	return finding(store.ResolveReopened, store.Answer{}, why)
 }
@@ -301,9 +301,36 @@ type calls struct {
 
 // Open records a call before it is made; see [provider.Ledger].
 func (c calls) Open(ctx context.Context, call provider.Call) (key string, err error) {
+	if err := c.checkProvider(ctx, call); err != nil {
+		return "", err
+	}
 	key, err = c.store.OpenCall(ctx, c.lease, call)
 	failpoint.Hit(failpoint.ProviderKeyKept)
 	return key, err
+}
+
+var errOtherProvider = fmt.Errorf("an earlier run has called another provider, and this run has not repeated that: %w", provider.ErrParametersDiffer)
+
+// checkProvider refuses a new call that may stand for an earlier run's call to another provider, as when two handlers share an
+// intent. No key protects from that.
+func (c calls) checkProvider(ctx context.Context, call provider.Call) error {
+	if c.lease.LockVersion == 1 {
+		return nil
+	}
+	all, err := c.store.Calls(ctx, c.lease.ClaimID)
+	if err != nil {
+		return err
+	}
+	for _, one := range callsOf(all, c.lease.Generation) {
+		switch {
+		case one.Step != call.Step, one.Fate().Harmless():
+		case one.Provider == call.Provider && one.Operation == call.Operation:
+			return nil
+		case one.Provider != call.Provider && !provider.Called(ctx, one.Provider, one.Step, one.Operation):
+			err = errOtherProvider
+		}
+	}
+	return err
 }
 
 // Close records the outcome of a call; see [provider.Ledger].
@@ -325,6 +352,9 @@ func (c calls) Entry(ctx context.Context, call provider.Call) (provider.Entry, e
 
 // Entries returns the stored entries of a step's calls; see [provider.Inventory].
 func (c calls) Entries(ctx context.Context, name, step string) (map[string]provider.Entry, error) {
+	if c.lease.LockVersion == 1 { // the first run knows its own calls
+		return nil, nil
+	}
 	all, err := c.store.Calls(ctx, c.lease.ClaimID)
 	entries := make(map[string]provider.Entry)
 	for _, one := range callsOf(all, c.lease.Generation) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 )
 
@@ -18,12 +17,18 @@ var lettersID = regexp.MustCompile(`^\*$` + // an id with a digit
 	`|_[a-z]{20}` + // pay_ and Base32 at Checkout.com
 	`|@`) // an email address
 
-// alike reports whether two default operations differ only in ids.
+// alike reports whether two default operations may differ only in ids. Any word can be one, such as gold-plan, except a
+// last one that follows an id, a version or nothing: that names what is done.
 func alike(one, other string) bool {
 	first, second := strings.Split(one, "/"), strings.Split(other, "/")
-	return one != other && first[0] == second[0] && slices.EqualFunc(first[1:], second[1:], func(a, b string) bool {
-		return a == b || lettersID.MatchString(a) && lettersID.MatchString(b)
-	})
+	if one == other || first[0] != second[0] || len(first) != len(second) {
+		return false
+	}
+	last := len(first) - 1
+	if first[last] == second[last] || lettersID.MatchString(first[last]) && lettersID.MatchString(second[last]) {
+		return true
+	}
+	return last > 1 && first[last-1] == second[last-1] && !lettersID.MatchString(first[last-1])
 }
 
 // checkIDs returns [ErrParametersDiffer] if call is new, and may be the retry of a call that had other ids in its path.
@@ -31,7 +36,7 @@ func alike(one, other string) bool {
 func (r run) checkIDs(ctx context.Context, call Call) error {
 	ours := r.tally.entries(call.Provider, call.Step)
 	var stored map[string]Entry
-	if inventory, has := r.intent.Ledger.(Inventory); has && !r.intent.Fresh {
+	if inventory, has := r.intent.Ledger.(Inventory); has {
 		var err error
 		if stored, err = inventory.Entries(ctx, call.Provider, call.Step); err != nil {
 			r.tally.refuse(call, err)

@@ -72,7 +72,7 @@ type opening struct {
 	// byPath means that the operation is the result of operationOf.
 	byPath bool
 	// former are the parameters as earlier releases stored them, if they differ.
-	former map[string]dedup.Value
+	former []map[string]dedup.Value
 }
 
 func begin(ctx context.Context, profile Profile, config opening) (*Attempt, error) {
@@ -111,8 +111,11 @@ func begin(ctx context.Context, profile Profile, config opening) (*Attempt, erro
 		}
 	}
 	key, err := found.intent.Ledger.Open(ctx, call)
-	if errors.Is(err, ErrParametersDiffer) && config.former != nil {
-		if call.Parameters, err = digestParameters(config.former); err == nil {
+	for _, former := range config.former {
+		if !errors.Is(err, ErrParametersDiffer) {
+			break
+		}
+		if call.Parameters, err = digestParameters(former); err == nil {
 			key, err = found.intent.Ledger.Open(ctx, call)
 		}
 	}

@@ -17,10 +17,10 @@ import (
 // became of the first one, then settle the claim.
 var ErrWindowOver = errors.New("provider may have forgotten an earlier call, and calling again may charge again; ask it what happened")
 
-// ErrParametersDiffer means that a call was made before with other parameters, so no call was
+// ErrParametersDiffer means that a call was made before with other parameters or credentials, so no call was
 // made. Name the calls by [WithStep] if they are two; else leave out of the parameters what
 // changes between tries.
-var ErrParametersDiffer = errors.New("call was made before with other parameters; name each of several calls by WithStep")
+var ErrParametersDiffer = errors.New("call was made before with other parameters or credentials; name each of several calls by WithStep")
 
 // Ledger durably records provider keys and calls alongside the intent's record. A Rejected call counts as never made.
 // Implementations must be safe for concurrent use.

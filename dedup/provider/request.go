@@ -77,6 +77,16 @@ func dropHeaders(header http.Header, names ...string) {
 	}
 }
 
+// headerOf returns the first value of a header, or "". Some SDKs don't canonicalize header names.
+func headerOf(header http.Header, name string) string {
+	for present, values := range header {
+		if strings.EqualFold(present, name) && len(values) > 0 {
+			return values[0]
+		}
+	}
+	return ""
+}
+
 // headerValues returns the values of the named headers, however their names are written.
 func headerValues(header http.Header, names []string) dedup.Value {
 	all := make([]dedup.Value, len(names))

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
@@ -30,8 +29,8 @@ type TransportConfig struct {
 	Operation func(req *http.Request) string
 	// Parameters returns the values that must be equal on every try. Use body, since req.Body is already consumed.
 	// Defaults to method, path, query and body, ignoring the order of JSON members and form fields. Set it if the SDK
-	// sends times, its own version, or values that could be guessed from a digest. The account that a request to
-	// Stripe names, by Stripe-Account or Stripe-Context, is always compared.
+	// sends times, its own version, or values that could be guessed from a digest. The account that a request names
+	// is always compared, as are its credentials, except for a token that the transport has not seen issued.
 	Parameters func(req *http.Request, body []byte) (map[string]dedup.Value, error)
 	// Harmless reports whether a request has no effect despite its method, such as a search by POST. Such requests
 	// pass through unchanged, as GET, HEAD, OPTIONS, TRACE and OAuth token requests always do. Optional.
@@ -70,6 +69,7 @@ type Transport struct {
 	strict bool
 	// byPath means that operations are named after their paths.
 	byPath bool
+	tokens *tokens
 }
 
 var _ http.RoundTripper = (*Transport)(nil)
@@ -87,7 +87,9 @@ func NewTransport(profile Profile, config TransportConfig) (*Transport, error) {
 	if err := errors.Join(wrong...); err != nil {
 		return nil, fmt.Errorf("new transport: %w", err)
 	}
-	return &Transport{profile: profile, config: config.withDefaults(), strict: config.Parameters == nil, byPath: config.Operation == nil}, nil
+	return &Transport{
+		profile: profile, config: config.withDefaults(), strict: config.Parameters == nil, byPath: config.Operation == nil, tokens: new(tokens),
+	}, nil
 }
 
 // Format prints only the provider's name, for every verb, because the configuration holds a secret.
@@ -107,7 +109,11 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 	sent := copyRequest(req, body)
 	if asksForToken(req, body) {
-		return t.config.Base.RoundTrip(sent)
+		answer, err := t.config.Base.RoundTrip(sent)
+		if err == nil {
+			t.tokens.note(req, body, answer)
+		}
+		return answer, err
 	}
 	own, _ := Reference(req.Context()) // without an intent there is no call
 	holds := t.profile.rulesFor(req.Method+" "+req.URL.EscapedPath(), body)
@@ -117,21 +123,11 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, fmt.Errorf("call %s: %w", t.profile.Name, err)
 	}
 	if found, _ := runFrom(req.Context()); found.intent.Observed {
-		attempt.key = cmp.Or(t.keyOf(req), attempt.key)
+		attempt.key = cmp.Or(headerOf(req.Header, t.profile.Header), attempt.key)
 	}
 	dropHeaders(sent.Header, t.profile.Header)
 	sent.Header.Set(t.profile.Header, attempt.Key())
 	return t.send(req.Context(), sent, holds.Profile, attempt, foreign)
-}
-
-// keyOf returns the key that the caller has set, or "". Some SDKs don't canonicalize header names.
-func (t *Transport) keyOf(req *http.Request) string {
-	for name, values := range req.Header {
-		if strings.EqualFold(name, t.profile.Header) && len(values) > 0 {
-			return values[0]
-		}
-	}
-	return ""
 }
 
 func (t *Transport) begin(req *http.Request, body []byte, profile Profile, repeatable bool) (*Attempt, error) {
@@ -149,9 +145,17 @@ func (t *Transport) begin(req *http.Request, body []byte, profile Profile, repea
 	// Invariant: the account counts even if no header names one. Otherwise such a call would look like one of a
 	// release that did not compare accounts, and its retry could go to any account.
 	if headers := familyOf(profile.builtIn).accounts; len(headers) > 0 && len(parameters) > 0 {
-		call.former, call.Parameters = parameters, with(parameters, "oncebox account", headerValues(req.Header, headers))
+		call.compare("oncebox account", headerValues(req.Header, headers))
+	}
+	if caller, known := t.tokens.callerOf(req.Header); known && len(parameters) > 0 {
+		call.compare("oncebox caller", caller)
 	}
 	return begin(req.Context(), profile, call)
+}
+
+// compare adds a parameter that earlier releases did not store.
+func (o *opening) compare(name string, value dedup.Value) {
+	o.former, o.Parameters = append(o.former, o.Parameters), with(o.Parameters, name, value)
 }
 
 // with returns a copy of parameters that has one more.
