@@ -1,52 +1,30 @@
 package reconcile
 
 import (
-	"strings"
-
 	"github.com/oncebox/oncebox/cmd/internal/statement"
+	"github.com/oncebox/oncebox/internal/operations"
 )
 
-// purpose is what a call does, inferred from the name of its operation.
-type purpose uint8
+// purpose is what a call does, with what that means for its evidence.
+type purpose operations.Purpose
 
 const (
-	pays     purpose = iota // makes a payment; the default
-	confirms                // advances a payment, perhaps only to its authorization
-	captures
-	refunds
-	cancels
-	prepares // moves no money
+	pays     = purpose(operations.Pays)
+	captures = purpose(operations.Captures)
+	refunds  = purpose(operations.Refunds)
+	cancels  = purpose(operations.Cancels)
+	prepares = purpose(operations.Prepares)
 )
 
-// purposeOf classifies an operation by the last name in its path: "POST /*/captures/*/refund" refunds.
-func purposeOf(operation string) purpose {
-	operation = strings.ToLower(operation)
-	last := strings.TrimRight(operation, "/*")
-	last = last[strings.LastIndexByte(last, '/')+1:]
-	switch {
-	case containsAny(operation, "/setup_intents", "/payment_methods", "/paymentmethods", "/vault/", "/catalogs/"):
-		return prepares
-	case containsAny(last, "refund", "revers"):
-		return refunds
-	case containsAny(last, "cancel", "void"):
-		return cancels
-	case containsAny(last, "capture"):
-		return captures
-	case containsAny(last, "confirm", "authoriz", "authoris", "execute", "details"):
-		return confirms
-	case strings.Contains(operation, "/") && containsAny(last, "customers", "products", "prices", "plans", "tokens", "mandates"):
-		return prepares
-	}
-	return pays
+// nature is an [operations.Nature] with such a purpose.
+type nature struct {
+	purpose            purpose
+	optional, outgoing bool
 }
 
-func containsAny(text string, parts ...string) bool {
-	for _, part := range parts {
-		if strings.Contains(text, part) {
-			return true
-		}
-	}
-	return false
+func natureOf(provider, operation string) nature {
+	found := operations.NatureOf(provider, operation)
+	return nature{purpose(found.Purpose), found.Optional, found.Outgoing}
 }
 
 func (p purpose) takes() bool  { return p <= captures }

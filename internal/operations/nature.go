@@ -1,21 +1,22 @@
-package reconcile
+// Package operations says what a call to a provider does with money, by the name of its operation.
+package operations
 
 import (
 	"slices"
 	"strings"
 )
 
-// nature is what the name of an operation says about a call.
-type nature struct {
-	purpose purpose
-	// optional is set if the call may succeed without a payment, or with one that does not bear its reference.
-	optional bool
-	// outgoing is set for a payout or a transfer.
-	outgoing bool
+// Nature is what the name of an operation says about a call.
+type Nature struct {
+	Purpose Purpose
+	// Optional is set if the call may succeed without a payment, or with one that does not bear its reference.
+	Optional bool
+	// Outgoing is set for a payout or a transfer.
+	Outgoing bool
 }
 
-// natureOf classifies an operation of the provider whose profile has this name.
-func natureOf(provider, operation string) nature {
+// NatureOf classifies an operation of the provider whose profile has this name.
+func NatureOf(provider, operation string) Nature {
 	method, path, _ := strings.Cut(strings.ToLower(operation), " /")
 	if path != "" && strings.Contains(strings.ToLower(provider), "stripe") && (strings.HasPrefix(path, "*/") || strings.HasPrefix(path, "v1/")) {
 		return stripeNature(method, strings.Split(strings.TrimRight(path, "/"), "/")[1:])
@@ -23,30 +24,30 @@ func natureOf(provider, operation string) nature {
 	last := strings.TrimRight(path, "/*")
 	switch last[strings.LastIndexByte(last, '/')+1:] {
 	case "track", "trackers", "trackers-batch", "webhooks", "suspend", "activate", "deactivate", "revise", "carddetails", "storedpaymentmethods":
-		return nature{purpose: prepares}
+		return Nature{Purpose: Prepares}
 	case "sessions", "paymentlinks", "payment-links", "payment_links", "subscriptions", "invoices", "amountupdates":
-		return nature{optional: true}
+		return Nature{Optional: true}
 	}
 	if path != "" && method == "patch" {
-		return nature{purpose: prepares}
+		return Nature{Purpose: Prepares}
 	}
-	return nature{purpose: purposeOf(operation)}
+	return Nature{Purpose: purposeOf(operation)}
 }
 
 // stripeOperations are the paths of Stripe's API that move money, or may, without the version. * is any id. The few are
 // listed, since the hundreds of others move none.
 var stripeOperations = []struct {
-	nature
+	Nature
 	paths string
 }{
-	{nature{purpose: pays}, "charges payment_intents"},
-	{nature{purpose: confirms}, "payment_intents/*/confirm"},
-	{nature{purpose: captures}, "charges/*/capture payment_intents/*/capture"},
-	{nature{purpose: refunds}, "refunds charges/*/refund charges/*/refunds transfers/*/reversals payouts/*/reverse"},
-	{nature{purpose: cancels}, "payment_intents/*/cancel payouts/*/cancel"},
-	{nature{outgoing: true}, "payouts transfers"},
-	{nature{purpose: refunds, optional: true}, "application_fees/*/refunds credit_notes terminal/readers/*/refund_payment"},
-	{nature{optional: true}, `invoices invoices/*/pay invoices/*/finalize subscriptions subscriptions/* subscriptions/*/resume subscription_items
+	{Nature{Purpose: Pays}, "charges payment_intents"},
+	{Nature{Purpose: Confirms}, "payment_intents/*/confirm"},
+	{Nature{Purpose: Captures}, "charges/*/capture payment_intents/*/capture"},
+	{Nature{Purpose: Refunds}, "refunds charges/*/refund charges/*/refunds transfers/*/reversals payouts/*/reverse"},
+	{Nature{Purpose: Cancels}, "payment_intents/*/cancel payouts/*/cancel"},
+	{Nature{Outgoing: true}, "payouts transfers"},
+	{Nature{Purpose: Refunds, Optional: true}, "application_fees/*/refunds credit_notes terminal/readers/*/refund_payment"},
+	{Nature{Optional: true}, `invoices invoices/*/pay invoices/*/finalize subscriptions subscriptions/* subscriptions/*/resume subscription_items
 		subscription_items/* subscription_schedules quotes/*/accept checkout/sessions topups payment_intents/*/apply_customer_balance
 		payment_intents/*/increment_authorization payment_intents/*/verify_microdeposits terminal/readers/*/process_payment_intent
 		terminal/readers/*/confirm_payment_intent treasury/outbound_payments treasury/outbound_transfers treasury/inbound_transfers
@@ -60,7 +61,7 @@ var stripePaths = func() map[string][]stripePath {
 	for _, group := range stripeOperations {
 		for path := range strings.FieldsSeq(group.paths) {
 			segments := strings.Split(path, "/")
-			all[segments[0]] = append(all[segments[0]], stripePath{segments, group.nature})
+			all[segments[0]] = append(all[segments[0]], stripePath{segments, group.Nature})
 		}
 	}
 	return all
@@ -68,19 +69,19 @@ var stripePaths = func() map[string][]stripePath {
 
 type stripePath struct {
 	segments []string
-	nature   nature
+	Nature   Nature
 }
 
-func stripeNature(method string, segments []string) nature {
+func stripeNature(method string, segments []string) Nature {
 	for len(segments) > 0 && segments[0] == "*" { // a gateway's prefix
 		segments = segments[1:]
 	}
 	if method == "post" && len(segments) > 0 {
 		for _, known := range stripePaths[segments[0]] {
 			if slices.EqualFunc(known.segments, segments, func(want, got string) bool { return want == "*" || want == got }) {
-				return known.nature
+				return known.Nature
 			}
 		}
 	}
-	return nature{purpose: prepares}
+	return Nature{Purpose: Prepares}
 }
