@@ -78,6 +78,19 @@ func capturesOf(one *call, all []call) (sum statement.Total, count int) {
 	return sum, count
 }
 
+// capturedAgain reports whether the rows of a capture show more captures of one payment than its record has asked for.
+func (e *Export) capturedAgain(one *call, all []call) bool {
+	asked := 0
+	for _, other := range all {
+		if other.purpose == captures && !other.Fate().Harmless() {
+			asked++
+		}
+	}
+	return one.purpose == captures && slices.ContainsFunc(one.effects, func(its effect) bool {
+		return statement.Captures(e.amountsOf(its)) > max(asked, 1)
+	})
+}
+
 // totalOf adds up effects, and counts those with money. With share, it takes only the captures by which they were
 // found.
 func (e *Export) totalOf(effects []effect, of purpose, share bool) (sum statement.Total, parts int) {
@@ -110,11 +123,17 @@ const (
 	noRefunds      statement.Obstacle = "the export has no rows for refunds, so more may have been refunded; compare the events or the balance report"
 )
 
-func (e *Export) moneyOf(one effect, share bool) statement.Total {
+// amountsOf returns the amounts of the rows by which an effect was found.
+func (e *Export) amountsOf(one effect) []statement.Amount {
 	own := make([]statement.Amount, len(one.rows))
 	for i, its := range one.rows {
 		own[i] = e.amounts.of(int(its.number))
 	}
+	return own
+}
+
+func (e *Export) moneyOf(one effect, share bool) statement.Total {
+	own := e.amountsOf(one)
 	if !one.rows[0].linked() {
 		return e.Total(own)
 	}

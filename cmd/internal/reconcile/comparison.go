@@ -134,7 +134,7 @@ func (c *Comparison) judge(record store.RecordState, latest *call, sum tally) (v
 	// An object that moves no money, such as an invoice, proves that the call arrived, but not that it was paid.
 	money := slices.ContainsFunc(sum.effects, func(one effect) bool { return one.kind != statement.Other })
 	doubtful := good && !completed && latest.purpose != prepares && !latest.Fate().Harmless() && (!money || latest.indistinct || !latest.own && !latest.tookEffect())
-	unclear := doubtful || sum.has(statement.Unclear)
+	unclear := doubtful || sum.capturedAgain || sum.has(statement.Unclear)
 	unrecorded := good && money && !unclear && !reversed && (!completed || latest.Fate().Harmless())
 	c.countWeighing(sum.amount)
 

@@ -18,6 +18,8 @@ type tally struct {
 	done bool
 	// amount compares the amount of the latest generation.
 	amount weighing
+	// capturedAgain says that it has a capture too many, which no amount explains.
+	capturedAgain bool
 }
 
 // tally gathers the evidence on the generations of one of a record's calls.
@@ -69,6 +71,7 @@ func (c *Comparison) tally(generations, all []call) (sum tally) {
 	if !c.IgnoreAmounts {
 		sum.amount = c.Export.weigh(latest, sum.effects[len(sum.effects)-len(latest.effects):], all)
 	}
+	sum.capturedAgain = !sum.amount.made() && c.Export.capturedAgain(latest, all)
 	if sum.amount.agrees && sum.amount.parts == sum.paid && sum.given+sum.returns+latest.rivals == 0 && !paidBefore {
 		sum.paid = min(sum.paid, 1) // parts that add up are one payment
 	}

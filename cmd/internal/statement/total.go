@@ -140,6 +140,25 @@ func (s Summary) Share(own, all []Amount) Total {
 	return share
 }
 
+// Captures counts the captures that the amounts of one payment show, without those that have failed.
+func Captures(amounts []Amount) int {
+	parts, totals := make(map[uint32]bool), make(map[int64]bool)
+	for _, one := range amounts {
+		switch {
+		case one.role == running && one.value > 0:
+			totals[one.value] = true
+		case (one.role == partSent || one.role == partPaid) && one.part != 0:
+			parts[one.part] = true
+		}
+	}
+	for _, one := range amounts {
+		if one.role == partLost {
+			delete(parts, one.part)
+		}
+	}
+	return max(len(parts), len(totals))
+}
+
 // best returns a copy of the amounts that say most: what was taken before what was reserved, exact before rough.
 func best(amounts []Amount) []Amount {
 	rank := func(a Amount) int {
