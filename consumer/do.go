@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/dedup/provider"
-	"github.com/oncebox/oncebox/internal/partly"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -164,20 +162,6 @@ func (l *Leased) Perform(ctx context.Context, key dedup.Key, run func(ctx contex
 		return store.Answer{}, dedup.ClassInfrastructure, fmt.Errorf("consumer %s: %w", l.config.Name, unread)
 	}
 	return e.answer, dedup.ClassPermanent, withEffects(err, made)
-}
-
-// withEffects adds to a failure the calls that are known to have taken effect.
-func withEffects(failure error, made []store.MadeCall) error {
-	done := partly.DoneError{Failure: failure}
-	for _, one := range made {
-		if fate := one.Fate(); fate.Settled() && !fate.Harmless() {
-			done.Calls, done.Money = append(done.Calls, strings.TrimSpace(one.Provider+" "+one.Step)), done.Money || one.Amount != provider.Amount{}
-		}
-	}
-	if done.Calls == nil {
-		return failure
-	}
-	return &done
 }
 
 // class returns the class of an effort that ended in an error.

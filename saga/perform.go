@@ -76,7 +76,7 @@ func (e *effort) refusal(ctx context.Context, err error, undo bool) outcome {
 	case undo, !e.found.Undoing && (e.plan.committed(e.found.SagaState) || done.Money && !harmless):
 		return outcome{what: condemned, err: fmt.Errorf("%w; a retry makes no call: finish it by hand, and mark it as done", err)}
 	case harmless:
-	case done.Money:
+	case done.Money, done.Last && e.found.Undoing: // the step may have been cut short
 		return e.keepsMoney(ctx, err)
 	default:
 		e.config.Logger.WarnContext(ctx, "saga turns back from a step that has failed after calls which took effect, and does not undo those",
