@@ -349,7 +349,7 @@ func (c *Consumer) contextFor(ctx context.Context, b *batch) (context.Context, c
 
 // within runs a delivery's handler in the transaction, which it rolls back when that fails.
 func (c *Consumer) within(ctx, handlerCtx context.Context, d *delivery, tx store.Batch, run func(ctx context.Context) error) error {
-	err := run(c.enter(tx.Context(handlerCtx, d.number), d, running))
+	err := run(c.enter(tx.Context(d.withOrigin(handlerCtx), d.number), d, running))
 	c.leave(d, err)
 	if err == nil {
 		c.handlersWorked(ctx)

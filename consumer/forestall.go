@@ -96,7 +96,7 @@ func (l *Leased) Forestall(ctx context.Context, key dedup.Key) (bool, error) {
 	case err != nil:
 		return false, l.notForestalled(e.delivery, err)
 	case o != nil:
-		return l.seal(ctx, e, o)
+		return l.sealNew(ctx, e, o)
 	case e.verdict == dedup.Busy:
 		return false, l.notForestalled(e.delivery, dedup.NotNow(l.busyError(e, held)))
 	}
@@ -104,6 +104,21 @@ func (l *Leased) Forestall(ctx context.Context, key dedup.Key) (bool, error) {
 		return e.verdict == dedup.FailedBefore && forestalled(held), nil
 	}
 	return l.sealFailed(ctx, e, held)
+}
+
+// sealNew prevents an intent that has no effect on record, unless a restore may have lost one.
+func (l *Leased) sealNew(ctx context.Context, e *effort, o *owned) (bool, error) {
+	lost, err := l.mayHaveRun(ctx, e, o)
+	if err == nil && !lost {
+		return l.seal(ctx, e, o)
+	}
+	if err == nil {
+		err = l.settle(ctx, o, store.Ending{Class: dedup.ClassIndeterminate, Reason: e.restored}, nil)
+	}
+	if err != nil {
+		return false, l.leaveUnsealed(ctx, e, o, err)
+	}
+	return false, nil
 }
 
 // sealFailed prevents a failed intent from running again if its dead letter is redriven.
@@ -124,6 +139,10 @@ func (l *Leased) seal(ctx context.Context, e *effort, o *owned) (bool, error) {
 	if err == nil {
 		return true, nil
 	}
+	return false, l.leaveUnsealed(ctx, e, o, err)
+}
+
+func (l *Leased) leaveUnsealed(ctx context.Context, e *effort, o *owned, err error) error {
 	released := l.release(ctx, o, store.Release{Repeatable: true, Reason: "could not be forestalled"})
-	return false, l.notForestalled(e.delivery, errors.Join(err, released))
+	return l.notForestalled(e.delivery, errors.Join(err, released))
 }

@@ -147,6 +147,8 @@ func (l *Leased) remember(ctx context.Context, e *effort, o *owned, failed error
 		return l.unavailable(ctx, e, l.classOf(failed), errors.Join(failed, released))
 	case l.config.Recovery.path == dedup.Reconcile:
 		return l.reconcile(ctx, e, o, event, false)
+	case e.restored != "":
+		return l.park(ctx, e, o)
 	}
 	return l.bury(ctx, e, o, event, dedup.ClassIndeterminate, ErrExpired, nil)
 }

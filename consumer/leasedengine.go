@@ -22,6 +22,7 @@ import (
 // effort is a delivery on the leased path.
 type effort struct {
 	*delivery
+	doubt
 	// work calls the handler.
 	work func(ctx context.Context) (store.Answer, error)
 	// answer is the handler's answer, from this run or an earlier one. recorded is true if this delivery
@@ -162,7 +163,7 @@ func (l *Leased) claim(ctx context.Context, e *effort) (o *owned, held *store.He
 	if take == nil || err != nil || !l.mayTakeNow(ctx, e, held) || !e.mayCall(ctx) {
 		return nil, held, err
 	}
-	e.tried, o.since = e.verdict, time.Now()
+	e.tried, e.before, o.since = e.verdict, held, time.Now()
 	err = l.askStore(ctx, func(ctx context.Context) (err error) {
 		o.lease, err = take(ctx, claim, held.Record.LockVersion)
 		return err
@@ -319,7 +320,7 @@ func (l *Leased) own(ctx context.Context, e *effort, o *owned) error {
 		err = l.park(ctx, e, o)
 	} else if e.repeats {
 		err = l.run(ctx, e, o, false)
-	} else if forgotten, failed := l.forgottenBefore(ctx, o); forgotten || failed != nil {
+	} else if forgotten, failed := l.mayHaveRun(ctx, e, o); forgotten || failed != nil {
 		err = l.remember(ctx, e, o, failed)
 	} else {
 		err = l.run(ctx, e, o, true)
@@ -331,7 +332,7 @@ func (l *Leased) own(ctx context.Context, e *effort, o *owned) error {
 // run runs the handler under the lease and settles the record. fresh says that no earlier run
 // of this generation can have had an effect.
 func (l *Leased) run(ctx context.Context, e *effort, o *owned, fresh bool) error {
-	e.verdict = dedup.Proceed
+	ctx, e.verdict = e.withOrigin(ctx), dedup.Proceed
 	if fresh {
 		e.unbooked = ""
 	}
@@ -342,7 +343,7 @@ func (l *Leased) run(ctx context.Context, e *effort, o *owned, fresh bool) error
 	defer cancel(nil)
 	writes := settlement{of: l.core}
 	handlerCtx = context.WithValue(handlerCtx, settlementKey{}, &writes)
-	handlerCtx = provider.WithIntent(handlerCtx, provider.Intent{
+	handlerCtx = provider.WithIntent(e.withLastingKey(handlerCtx), provider.Intent{
 		Consumer: l.config.Name, Key: e.key, Generation: o.lease.Generation, Fresh: fresh, Ledger: calls{l.store, o.lease},
 		Namespace: o.lease.Namespace,
 	})
@@ -407,7 +408,7 @@ func (unresolvedError) Unwrap() error   { return ErrUnresolved }
 
 // unresolved returns the error for a parked record with this reason.
 func unresolved(reason string) error {
-	if parked.IsUnbooked(reason) || parked.IsSuperseded(reason) {
+	if parked.IsUnbooked(reason) || parked.IsSuperseded(reason) || parked.IsRestored(reason) {
 		return unresolvedError(reason)
 	}
 	return ErrUnresolved
@@ -454,7 +455,7 @@ func (l *Leased) settleFailure(ctx context.Context, e *effort, o *owned, err err
 	case class == dedup.ClassInfrastructure:
 		event.Kind = EventUnavailable
 	}
-	released := l.release(ctx, o, store.Release{Repeatable: harmless, Counted: event.Class.Counted(), Reason: err.Error()})
+	released := l.release(ctx, o, store.Release{Repeatable: harmless, Counted: event.Class.Counted(), Reason: err.Error() + e.cleared})
 	return l.nack(ctx, e.delivery, event, errors.Join(err, released))
 }
 
@@ -466,7 +467,7 @@ func (l *Leased) bury(ctx context.Context, e *effort, o *owned, event Event, cla
 	if e.letter != nil {
 		letter := l.letterOfRun(e.delivery)
 		letter.Class, letter.Reason, letter.Attempts = class, err.Error(), event.Attempts
-		if errors.Is(err, ErrExpired) || e.superseded { // it has not run
+		if errors.Is(err, ErrExpired) || e.superseded || e.restored != "" { // it has not run
 			letter.Holds = nil
 		}
 		ending.Letter = &letter

@@ -57,16 +57,15 @@ func (l *Leased) follow(ctx context.Context, e *effort, o *owned) error {
 	if e.letter != nil {
 		left = l.config.MaxAttempts - o.lease.Attempts
 	}
+	forgotten, err := l.mayHaveRun(ctx, e, o) // the last owner may have died before this check
+	if err != nil {
+		released := l.release(ctx, o, store.Release{Reason: cmp.Or(e.unbooked, "could not tell whether it is new")})
+		return l.unavailable(ctx, e, l.classOf(err), errors.Join(err, released))
+	}
 	switch l.config.Recovery.path {
 	case dedup.SafeToRepeat:
-		if e.superseded {
+		if e.superseded || e.restored != "" {
 			break
-		}
-		// The last owner may have died before this check.
-		forgotten, err := l.forgotten(ctx, e.delivery)
-		if err != nil {
-			released := l.release(ctx, o, store.Release{Reason: "could not tell whether it is new"})
-			return l.unavailable(ctx, e, l.classOf(err), errors.Join(err, released))
 		}
 		if forgotten {
 			return l.bury(ctx, e, o, event, dedup.ClassIndeterminate, ErrExpired, nil)
@@ -89,7 +88,7 @@ func (l *Leased) follow(ctx context.Context, e *effort, o *owned) error {
 
 // park leaves an intent to an operator without running it, and says what is known of it.
 func (l *Leased) park(ctx context.Context, e *effort, o *owned) error {
-	event, reason := e.event(EventFailed), e.unbooked
+	event, reason := e.event(EventFailed), cmp.Or(e.unbooked, e.restored)
 	event.Attempts = o.lease.Attempts
 	if e.superseded {
 		reason = parked.Superseded
@@ -141,11 +140,11 @@ func (l *Leased) reconcile(ctx context.Context, e *effort, o *owned, event Event
 		if event.Class == dedup.ClassInfrastructure {
 			event.Kind = EventUnavailable
 		}
-		released := l.release(ctx, o, store.Release{Counted: counted, Reason: err.Error()})
+		released := l.release(ctx, o, store.Release{Counted: counted, Reason: err.Error() + e.cleared})
 		return l.nack(ctx, e.delivery, event, errors.Join(ErrUnresolved, err, released))
 	}
 	switch {
-	case e.superseded && write != nil:
+	case e.superseded && write != nil, l.distrustsFinding(e, found):
 		return l.park(ctx, e, o)
 	case e.superseded && found.verb == store.ResolveReopened:
 		return l.skipStale(ctx, e, o)
@@ -171,7 +170,7 @@ func (l *Leased) askReconciler(ctx context.Context, e *effort, o *owned) (found 
 	l.whileBeating(asking, o, cancel, func() {
 		found, write, err = l.find(asking, l.config.Recovery.ask, Pending{ClaimID: e.claim.ID, Key: e.key, Generation: o.lease.Generation, Calls: made}, o.lease.Namespace, false)
 	})
-	if err == nil && found.verb == store.ResolveReopened {
+	if err == nil && found.verb == store.ResolveReopened && !l.distrustsFinding(e, found) {
 		err = l.store.DismissCalls(asking, o.lease, reconciler, found.why)
 	}
 	if err != nil {
@@ -196,6 +195,8 @@ func (l *Leased) find(ctx context.Context, ask Reconciler, pending Pending, name
 	switch {
 	case err == nil && found.verb == "":
 		err = errStillUnknown
+	case err == nil && found.verb == store.ResolveReopened && pending.hasMismatch():
+		err = errKeyKnown
 	case found.verb == store.ResolveReopened:
 		write = nil // there is no effect to record
 	}
@@ -547,7 +548,7 @@ func (r *Reconciliation) resolve(ctx context.Context, one store.Unresolved) (res
 	defer cancel()
 	found, write, err := r.leased.find(asking, r.config.Ask,
 		Pending{ClaimID: one.ClaimID, Key: one.Key, Generation: one.Record.Generation, Calls: one.Calls}, one.Namespace, one.Withheld())
-	if err != nil {
+	if err != nil || parked.IsRestored(one.Reason) && found.verb != store.ResolveCompleted { // see distrustsFinding
 		return false, err
 	}
 	err = r.store.Resolve(ctx, store.Resolution{

@@ -13,6 +13,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/restore"
 	"github.com/oncebox/oncebox/internal/wrapper"
 	"github.com/oncebox/oncebox/store"
 )
@@ -30,6 +31,9 @@ type roles struct {
 	// cutoff returns the time up to which a missing claim proves nothing. The policy NewGeneration accepts that of
 	// swept claims, but not of distrusted ones.
 	cutoff func(ctx context.Context, consumer store.Consumer) (time.Time, error)
+	// distrusting is nil if it is missing. distrusted caches its answer for intents without a timestamp.
+	distrusting store.Distrusting
+	distrusted  *restore.Cutoff
 	// noTransactions is set from the start if the store says so, and behind a wrapper from its first refusal.
 	noTransactions *atomic.Bool
 
@@ -83,6 +87,7 @@ func rolesOf(st store.Inbox, config Config) roles {
 		checker:    roleOr[checker](st, noHints{}),
 	}
 	behind, _ := wrapper.Behind(st)
+	r.distrusting, r.distrusted = roleOr[store.Distrusting](behind, nil), new(restore.Cutoff)
 	if bounded, is := behind.(store.Bounded); is {
 		r.bounds = bounded.Bounds()
 	}

@@ -7,13 +7,14 @@ import (
 	"strconv"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/store"
 )
 
 // Headers that commands carry and their answers echo.
 const (
-	headerInstance = "oncebox_saga"
-	headerBegan    = "oncebox_saga_began"
+	headerInstance = headers.SagaInstance
+	headerBegan    = headers.SagaBegan
 	headerStep     = "oncebox_saga_step"
 	// headerDone is the generation of the action, and headerUndone that of its compensation.
 	headerDone   = "oncebox_saga_generation"

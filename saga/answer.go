@@ -8,7 +8,6 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/carry"
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/store"
 )
@@ -54,7 +53,7 @@ func (r *Runner) answer(ctx context.Context, msg *message.Message) error {
 			return out, dedup.NotNow(current.Unreadable)
 		}
 		if out.what == succeeded {
-			ctx = carry.Resume(store.ForSaga(ctx, current.ID), current.Headers) // the service may not have passed them on
+			ctx = resume(ctx, current) // the service may not have passed the trace on
 			out.data, err = d.action(current.SagaState).receive(ctx, current.Data, msg)
 		}
 		failpoint.Hit(failpoint.SagaAnswered)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/carry"
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/store"
 )
@@ -44,7 +43,7 @@ const (
 // work advances an instance until it ends or has to wait.
 func (r *Runner) work(ctx context.Context, taken atHand) {
 	failpoint.Hit(failpoint.SagaTaken)
-	ctx = carry.Resume(store.ForSaga(ctx, taken.ID), taken.Headers)
+	ctx = resume(ctx, taken.Saga)
 	defer func() {
 		if fault := recover(); fault != nil { // its lease runs out, as if the process had died
 			r.config.Logger.ErrorContext(ctx, "runner panicked", "saga", taken.Name, "instance", taken.ID.String(), "fault", fmt.Sprintf("%T", fault))
@@ -93,6 +92,11 @@ func (e *effort) step(ctx context.Context) (on bool) {
 			on = e.save(ctx, outcome{what: failed, err: fmt.Errorf("step panicked with a %T", fault)})
 		}
 	}()
+	if e.plan.kindOf(e.found.SagaState) == commanded {
+		if out := e.holdCommand(ctx); out.err != nil {
+			return e.end(ctx, out)
+		}
+	}
 	if e.plan.kindOf(e.found.SagaState) != leased {
 		return e.transact(ctx)
 	}
@@ -124,7 +128,7 @@ func (e *effort) end(ctx context.Context, out outcome) (on bool) {
 func (e *effort) save(ctx context.Context, out outcome) bool {
 	saving, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTimeout)
 	defer cancel()
-	on, err := e.commit(saving, saveTimeout, func(context.Context, store.Saga) (outcome, error) { return out, nil })
+	on, err := e.commit(saving, store.SagaLock{IdleTimeout: saveTimeout}, func(context.Context, store.Saga) (outcome, error) { return out, nil })
 	if err != nil {
 		e.leave(ctx, err)
 	}
@@ -132,11 +136,12 @@ func (e *effort) save(ctx context.Context, out outcome) bool {
 }
 
 // commit applies the outcome that decide returns, and reports whether to continue immediately. decide may write in the
-// instance's transaction, whose idle timeout is idle.
-func (e *effort) commit(ctx context.Context, idle time.Duration, decide func(ctx context.Context, current store.Saga) (outcome, error)) (on bool, err error) {
+// instance's transaction.
+func (e *effort) commit(ctx context.Context, lock store.SagaLock, decide func(ctx context.Context, current store.Saga) (outcome, error)) (on bool, err error) {
 	var out outcome
 	var timer store.SagaTimer
-	saved, err := e.store.ChangeSaga(ctx, store.SagaLock{ID: e.found.ID, Seen: &e.found, IdleTimeout: idle}, func(ctx context.Context, current store.Saga) (change store.SagaChange, err error) {
+	lock.ID, lock.Seen = e.found.ID, &e.found
+	saved, err := e.store.ChangeSaga(ctx, lock, func(ctx context.Context, current store.Saga) (change store.SagaChange, err error) {
 		if out, err = decide(ctx, current); err != nil {
 			return change, err
 		}

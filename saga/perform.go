@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/partly"
+	"github.com/oncebox/oncebox/internal/restore"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -28,18 +30,21 @@ func began(found store.Saga) string {
 	return at + "." + hex.EncodeToString(id[:8])
 }
 
-// keyOf is the key of a leased action: its own for each instance, step, direction and generation.
-func (d *definition) keyOf(found store.Saga, undo bool, generation int) dedup.Key {
+// keyOf is the key of a leased action: its own for each instance, step, direction and generation. start is from began.
+func (d *definition) keyOf(found store.Saga, start string, undo bool, generation int) dedup.Key {
 	direction := "do"
 	if undo {
 		direction = "undo"
 	}
-	return dedup.Key{Scope: found.Key.Scope, ID: dedup.JoinParts(d.name, found.ID.String(), began(found), found.Step, direction, strconv.Itoa(generation))}
+	return dedup.Key{Scope: found.Key.Scope, ID: dedup.JoinParts(d.name, found.ID.String(), start, found.Step, direction, strconv.Itoa(generation))}
 }
 
 // perform runs a leased action, or retrieves its earlier result.
 func (e *effort) perform(ctx context.Context, action *action, undo bool, generation int) outcome {
-	answer, class, err := action.by.Perform(ctx, e.keyOf(e.found, undo, generation), func(ctx context.Context) (store.Answer, error) {
+	start := began(e.found)
+	key := e.keyOf(e.found, start, undo, generation)
+	ctx = restore.WithLastingID(ctx, key, e.keyOf(e.found, headers.Timeless(start), undo, generation).ID)
+	answer, class, err := action.by.Perform(ctx, key, func(ctx context.Context) (store.Answer, error) {
 		data, err := action.run(ctx, e.found.Data)
 		return store.Answer{Header: map[string][]string{"Content-Type": {wholeData}}, Body: data}, err
 	})
@@ -127,7 +132,7 @@ var errForestalled = errors.New(store.Forestalled)
 // one that has not started never will.
 func (e *effort) lookInto(ctx context.Context) outcome {
 	doing, last := e.definition.step(e.found.SagaState).do, e.found.Done[len(e.found.Done)-1]
-	never, err := doing.by.Forestall(ctx, e.keyOf(e.found, false, last.Generation))
+	never, err := doing.by.Forestall(ctx, e.keyOf(e.found, began(e.found), false, last.Generation))
 	switch {
 	case err != nil:
 		out := e.classify(ctx, err)

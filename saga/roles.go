@@ -6,6 +6,8 @@ import "github.com/oncebox/oncebox/store"
 type roles struct {
 	// watched carries a promise, and is nil if it is missing; see lookForNewer.
 	watched store.Watched
+	// distrusting is nil if it is missing; see holdCommand.
+	distrusting store.Distrusting
 
 	// maxUnits is how many transactions can be open at once; 0 if there is no limit, or none is known. Workers beyond
 	// it only wait for each other.
@@ -17,6 +19,7 @@ type roles struct {
 func rolesOf(st Store) roles {
 	r := roles{next: func(...string) []any { return nil }}
 	r.watched, _ = st.(store.Watched)
+	r.distrusting, _ = st.(store.Distrusting)
 	if limited, is := st.(store.Limited); is {
 		r.maxUnits = limited.MaxUnits()
 	}

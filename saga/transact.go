@@ -13,17 +13,18 @@ import (
 
 // transact runs a local action, or sends a command, in the instance's transaction.
 func (e *effort) transact(ctx context.Context) bool {
-	timeout := sendTimeout
+	timeout, lock := sendTimeout, store.SagaLock{}
 	if e.plan.kindOf(e.found.SagaState) == local {
-		timeout = e.definition.step(e.found.SagaState).timeout
+		timeout, lock.Messages = e.definition.step(e.found.SagaState).timeout, messagesOf(e.found)
 	}
+	lock.IdleTimeout = timeout + time.Second
 	// Steps are short, so one that is in progress at shutdown is allowed to finish.
 	working, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 	began, ofStep := false, false
 	try := func() (bool, error) {
 		ofStep = false
-		return e.commit(working, timeout+time.Second, func(ctx context.Context, current store.Saga) (outcome, error) {
+		return e.commit(working, lock, func(ctx context.Context, current store.Saga) (outcome, error) {
 			began = true
 			out, err := e.act(ctx, current)
 			ofStep = err != nil

@@ -261,6 +261,9 @@ type SagaLock struct {
 	// IdleTimeout ends the transaction when it is left idle for longer, so that a process that is
 	// frozen can't hold the instance. Zero leaves the server's limit.
 	IdleTimeout time.Duration
+	// Messages is the claim from which the change's messages derive their ids, unless it joins a unit. Defaults to one of the
+	// instance's next version.
+	Messages dedup.ClaimID
 }
 
 // SagaChange is an update to an instance.

@@ -105,6 +105,8 @@ type DistrustOrder struct {
 	Consumer string
 	// Until is that time; zero means now.
 	Until time.Time
+	// For moves that time ahead, for intents that return without their age, such as the retries of HTTP clients. Optional.
+	For time.Duration
 	// Lost accepts a consumer that the store does not know, as after Redis was flushed. Only Redis and DynamoDB obey it.
 	Lost bool
 	// Who and Why are the author and the reason, each 1 to 255 bytes. Required.

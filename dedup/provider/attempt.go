@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/restore"
 )
 
 // closeTimeout bounds the recording of an outcome, which outlives a cancelled call. What is not
@@ -86,8 +87,9 @@ func begin(ctx context.Context, profile Profile, config opening) (*Attempt, erro
 	if found.intent.Ledger == nil {
 		return nil, errors.New("Ledger: missing; a call must be remembered before it is made")
 	}
-	step := stepFrom(ctx)
-	derived, err := DeriveKey(profile.Form, config.Secret, found.intent, step, config.Operation)
+	step, lasting := stepFrom(ctx), found.intent
+	lasting.Key = restore.LastingKey(ctx, lasting.Key)
+	derived, err := DeriveKey(profile.Form, config.Secret, lasting, step, config.Operation)
 	if err != nil {
 		return nil, err
 	}

@@ -3,7 +3,7 @@ package provider_test
 import (
 	"crypto/rand"
 	"encoding/base64"
-	"encoding/json"
+	stdjson "encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -41,7 +41,7 @@ func (b *bed) tokenOf(t *testing.T, client string) string {
 	require.NoError(t, err)
 	defer answer.Body.Close()
 	var issued map[string]string
-	require.NoError(t, json.NewDecoder(answer.Body).Decode(&issued))
+	require.NoError(t, stdjson.NewDecoder(answer.Body).Decode(&issued))
 	return "Bearer " + issued["access_token"]
 }
 

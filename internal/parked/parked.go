@@ -1,7 +1,10 @@
 // Package parked has the reasons for which a leased intent waits for an operator, where commands must recognise them.
 package parked
 
-import "strings"
+import (
+	"strings"
+	"time"
+)
 
 // Invariant: stored reasons begin with these texts, so they never change.
 const (
@@ -9,7 +12,14 @@ const (
 	Unbooked = "went through, not booked: "
 	// Superseded is the reason of an intent that may have had an effect, and must not run again.
 	Superseded = "a later version of its entity was applied, so it is neither repeated nor booked; an earlier run may have taken effect"
+	restored   = "it may have taken effect in what a restore has lost: records are distrusted until "
 )
+
+// Restored returns the reason of an intent that began before a cutoff. A decision on it holds only for that cutoff.
+func Restored(until time.Time) string { return restored + until.UTC().Format(time.RFC3339Nano) }
+
+// IsRestored reports whether a reason is one of [Restored].
+func IsRestored(reason string) bool { return strings.HasPrefix(reason, restored) }
 
 // IsUnbooked reports whether the reason of a record or a letter begins with [Unbooked].
 func IsUnbooked(reason string) bool { return strings.HasPrefix(reason, Unbooked) }

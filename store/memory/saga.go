@@ -116,7 +116,7 @@ func (s *Store) ChangeSaga(ctx context.Context, asked store.SagaLock, change fun
 		if asked.Seen != nil && asked.Seen.Version != found.Version {
 			return fmt.Errorf("change saga: %w", store.ErrSagaMoved)
 		}
-		tx.nameMessages(found.Messages())
+		tx.nameMessages(cmp.Or(asked.Messages, found.Messages()))
 		becomes, err := change(ctx, *found.copy())
 		if err != nil {
 			return err

@@ -173,7 +173,7 @@ func (s *Store) Distrust(_ context.Context, order store.DistrustOrder) error {
 	if !order.Until.IsZero() && order.Until.Before(until) {
 		until = order.Until
 	}
-	found.Distrusted = rules.Latest(found.Distrusted, until)
+	found.Distrusted = rules.Latest(found.Distrusted, until.Add(order.For))
 	s.noteRepair(store.RepairEntry{Consumer: order.Consumer, Verb: store.VerbDistrust, Who: order.Who, Why: order.Why})
 	return nil
 }

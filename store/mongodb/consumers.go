@@ -85,7 +85,7 @@ func (s *Store) Distrust(ctx context.Context, order store.DistrustOrder) error {
 		return err
 	}
 	return s.transact(ctx, "distrust claims", func(ctx context.Context, _ *work) error {
-		until := instantOf(rules.Earliest(order.Until, s.clock.Now()))
+		until := instantOf(rules.Earliest(order.Until, s.clock.Now()).Add(order.For))
 		found, err := s.c.consumers.UpdateOne(ctx, consumerID(store.Consumer{Name: order.Consumer}), m{"$max": m{"distrusted": until}})
 		if err != nil || found.MatchedCount == 0 {
 			return cmp.Or(err, store.ErrNoConsumer)

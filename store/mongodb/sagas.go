@@ -100,7 +100,7 @@ func (s *Store) ChangeSaga(ctx context.Context, lock store.SagaLock, change func
 	if err != nil {
 		return changed, failed("change saga", err)
 	}
-	h, w.scope = w.lend(found.Messages()), found.Key.Scope
+	h, w.scope = w.lend(cmp.Or(lock.Messages, found.Messages())), found.Key.Scope
 	err = h.runAndCommit(ctx, func(ctx context.Context) (err error) {
 		changed, err = h.changeSaga(ctx, found, change)
 		return err

@@ -185,6 +185,10 @@ func distrusting() []fact {
 			require.WithinDuration(t, now, b.forgotten(), time.Minute)
 			require.NoError(t, b.Repairs.Distrust(t.Context(), early))
 			require.WithinDuration(t, now, b.forgotten(), time.Minute, "it is never taken back")
+			ahead := order
+			ahead.For = time.Hour
+			require.NoError(t, b.Repairs.Distrust(t.Context(), ahead))
+			require.WithinDuration(t, now.Add(time.Hour), b.forgotten(), time.Minute)
 			b.known(claimOf(t, "1"), true)
 			entries, err := b.Repairs.Repaired(t.Context(), 1)
 			require.NoError(t, err)

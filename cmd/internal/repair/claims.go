@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -102,40 +101,4 @@ func findClaim(ctx context.Context, st store.Repairs, id dedup.ClaimID) (store.F
 		return claim, fmt.Errorf("claim %s is one of the leased path; see `oncebox records show %s`", id, id)
 	}
 	return claim, fmt.Errorf("claim %s: %w: it was never handled, or it was forgotten", id, store.ErrNoClaim)
-}
-
-func distrustClaimsCommand() *cobra.Command {
-	var consumer, until string
-	var lost bool
-	command := &cobra.Command{
-		Use: "distrust", Short: "Declare that a consumer's claims may be missing, as after restoring a backup", Args: cli.NoArguments,
-		Long: "Declare that a consumer's claims may be missing, as after restoring a backup.\n\n" +
-			"An earlier message without a claim may already have been handled. Instead of running it, the\n" +
-			"consumer keeps it for an operator or calls its reconciler. This cannot be undone.\n\n" +
-			"Running consumers need no restart: a leased one obeys at once, a transactional one within a minute.\n" +
-			"This also holds with Expired: dedup.NewGeneration. Messages need the broker's timestamps.\n" +
-			"To allow for its clock, those from the minute after --until count as earlier too.",
-	}
-	command.Flags().StringVar(&consumer, "consumer", "", "the consumer (required)")
-	command.Flags().StringVar(&until, "until", "", "time before which claims may be missing, as in 2026-01-02T15:04:05Z (default now)")
-	command.Flags().BoolVar(&lost, "lost", false, "on Redis and DynamoDB, accept a consumer that the store has lost with its claims")
-	return cli.Changes(command, func(ctx context.Context, s *cli.Session, st store.Repairs, o cli.Order, _ []string) error {
-		asked := store.DistrustOrder{Consumer: consumer, Lost: lost, Who: o.Who, Why: o.Why}
-		if consumer == "" {
-			return cli.WrongUse("--consumer is missing")
-		}
-		if until != "" {
-			var err error
-			if asked.Until, err = time.Parse(time.RFC3339Nano, until); err != nil {
-				return cli.WrongUse("--until is not a time as in 2026-01-02T15:04:05Z")
-			}
-		}
-		said := "are distrusted"
-		if o.Dry {
-			said = "would be distrusted"
-		} else if err := st.Distrust(ctx, asked); err != nil {
-			return err
-		}
-		return s.Print(map[string]string{"consumer": consumer, "claims": said}, "missing claims of "+consumer+" "+said)
-	})
 }

@@ -94,6 +94,8 @@ func viewOfRecord(one store.RecordState) recordView {
 			view.Note = "went through, not booked"
 		} else if parked.IsSuperseded(one.Reason) {
 			view.Note = "stale"
+		} else if parked.IsRestored(one.Reason) {
+			view.Note = "restored"
 		}
 	}
 	if !one.Saga.IsZero() {

@@ -183,7 +183,7 @@ func (s *Store) Distrust(ctx context.Context, order store.DistrustOrder) error {
 			return fmt.Errorf("%w; if the store has lost it with its claims, add --lost", store.ErrNoConsumer)
 		}
 		d = cmp.Or(d, &consumerDoc{Consumer: rules.Consumer{Consumer: store.Consumer{Name: order.Consumer}, Since: e.at}})
-		d.Distrusted = rules.Latest(d.Distrusted, rules.Earliest(order.Until, e.at))
+		d.Distrusted = rules.Latest(d.Distrusted, rules.Earliest(order.Until, e.at).Add(order.For))
 		e.put(d)
 		e.note(store.TrailEntry{About: store.AboutClaim, Consumer: order.Consumer, Verb: store.VerbDistrust, Who: order.Who, Why: order.Why})
 		return nil

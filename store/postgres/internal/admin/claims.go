@@ -152,7 +152,7 @@ func (s *Store) Repaired(ctx context.Context, limit int) ([]store.RepairEntry, e
 const distrustClaims = `
 WITH distrusted AS (
   UPDATE oncebox.consumer
-  SET distrusted = greatest(distrusted, least(coalesce($2::timestamptz, oncebox.clock()), oncebox.clock()))
+  SET distrusted = greatest(distrusted, least(coalesce($2::timestamptz, oncebox.clock()), oncebox.clock()) + make_interval(secs => $5))
   WHERE name = $1 AND NOT shadow
   RETURNING id
 )
@@ -169,7 +169,7 @@ func (s *Store) Distrust(ctx context.Context, order store.DistrustOrder) error {
 	until := pgtype.Timestamptz{Time: order.Until, Valid: !order.Until.IsZero()}
 	err := s.db.Transaction(ctx, func(on db.Session) error {
 		var entry int64
-		return on.Row(ctx, s.sql.repair.distrust, []any{order.Consumer, until, order.Who, order.Why}, &entry)
+		return on.Row(ctx, s.sql.repair.distrust, []any{order.Consumer, until, order.Who, order.Why, order.For.Seconds()}, &entry)
 	})
 	if errors.Is(err, db.ErrNoRows) {
 		return fmt.Errorf("distrust claims: %w", store.ErrNoConsumer)

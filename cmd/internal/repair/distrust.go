@@ -1,0 +1,96 @@
+package repair
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/internal/triage"
+	"github.com/oncebox/oncebox/store"
+)
+
+// longestDistrust bounds the harm of a mistyped --for, which can't be undone.
+const longestDistrust = 24 * time.Hour
+
+func distrustClaimsCommand() *cobra.Command {
+	var flags store.DistrustOrder
+	var until string
+	var all bool
+	command := &cobra.Command{
+		Use: "distrust", Short: "Declare that a consumer's claims may be missing, as after restoring a backup", Args: cli.NoArguments,
+		Long: "Declare that a consumer's claims may be missing, as after restoring a backup.\n\n" +
+			"An earlier message, run of a job or step of a saga may already have taken effect. Instead of running it, the\n" +
+			"consumer keeps it for an operator or calls its reconciler. This cannot be undone.\n\n" +
+			"Running consumers need no restart: a leased one obeys within seconds, a transactional one within a minute.\n" +
+			"This also holds with Expired: dedup.NewGeneration. To allow for clocks, messages and sagas from the minute\n" +
+			"after --until count as earlier too. A client's retry, or a message that is published again, does not show its\n" +
+			"age: --for holds those back, and all new intents with them.",
+	}
+	command.Flags().StringVar(&flags.Consumer, "consumer", "", "the consumer, guard, job or saga")
+	command.Flags().BoolVar(&all, "all", false, "all of them but transactional consumers, whose lost writes must be made again")
+	command.Flags().StringVar(&until, "until", "", "time before which claims may be missing, as in 2026-01-02T15:04:05Z (default now)")
+	command.Flags().DurationVar(&flags.For, "for", 0, "also distrust what arrives within this time, up to 24h")
+	command.Flags().BoolVar(&flags.Lost, "lost", false, "on Redis and DynamoDB, accept a consumer that the store has lost with its claims")
+	return cli.Changes(command, func(ctx context.Context, s *cli.Session, st store.Repairs, o cli.Order, _ []string) (err error) {
+		asked, names := flags, []string{flags.Consumer}
+		asked.Who, asked.Why = o.Who, o.Why
+		switch {
+		case !all && asked.Consumer == "":
+			return cli.WrongUse("--consumer is missing; after a restore, give --all")
+		case all && (asked.Consumer != "" || asked.Lost):
+			return cli.WrongUse("--all goes with neither --consumer nor --lost")
+		case asked.For < 0 || asked.For > longestDistrust || asked.For > 0 && until != "":
+			return cli.WrongUse("--for is from 0 to 24h, and does not go with --until")
+		case until != "":
+			if asked.Until, err = time.Parse(time.RFC3339Nano, until); err != nil {
+				return cli.WrongUse("--until is not a time as in 2026-01-02T15:04:05Z")
+			}
+		}
+		if all {
+			if names, err = withOutsideEffects(ctx, s); err != nil {
+				return err
+			}
+		}
+		said := "would be distrusted"
+		if !o.Dry {
+			said = "are distrusted"
+			for _, asked.Consumer = range names {
+				if err := st.Distrust(ctx, asked); err != nil {
+					return err
+				}
+			}
+		}
+		named := strings.Join(names, ", ")
+		text := "missing claims of " + named + " " + said
+		if named == "" {
+			text = "the store knows no leased consumer, guard, job or saga"
+		}
+		return s.Print(map[string]string{"consumer": named, "claims": said}, text)
+	})
+}
+
+// withOutsideEffects returns the consumers that are not known to be transactional. A saga may have the name of one that is.
+func withOutsideEffects(ctx context.Context, s *cli.Session) (names []string, err error) {
+	st, err := cli.Role[store.Watched](s)
+	if err != nil {
+		return nil, err
+	}
+	whole, err := st.Overview(ctx)
+	if err != nil {
+		return nil, err
+	}
+	reports, err := triage.ReportsOf(ctx, st, "", store.ReportsCurrent)
+	for _, one := range whole.Consumers {
+		reported := func(path string) bool {
+			return slices.ContainsFunc(reports, func(its store.Reported) bool { return its.Consumer.Name == one.Name && its.Settings.Path == path })
+		}
+		if !one.Shadow && (!reported("transactional") || reported("leased") || one.Sagas+one.Parked > 0) {
+			names = append(names, one.Name)
+		}
+	}
+	return names, err
+}

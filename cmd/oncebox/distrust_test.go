@@ -1,0 +1,30 @@
+package main
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/store"
+)
+
+func TestDistrust_AllLeavesOutTransactionalConsumers(t *testing.T) {
+	b := setup(t)
+	named := func(name string) store.Consumer { return store.Consumer{Name: name, Retention: time.Hour} }
+	for name, path := range map[string]string{"invoices": "transactional", "payments": "leased"} {
+		require.NoError(t, b.ReportConsumer(t.Context(), store.Report{Process: [16]byte{1}, Consumer: named(name), Clock: time.Now(), Settings: store.Settings{Path: path}}))
+	}
+	require.NoError(t, b.SaveSagaRules(t.Context(), named("checkout"), 1, []byte("[]")))
+	for _, wrong := range []string{"--consumer=payments", "--for=25h", "--for=-1s", "--lost"} {
+		b.do(cli.StatusWrongUse, "claims", "distrust", "--all", wrong, "--why", "restored")
+	}
+	out, _ := b.do(0, "claims", "distrust", "--all", "--for", "1h", "--why", "restored")
+	require.Equal(t, "missing claims of checkout, payments are distrusted\n", out)
+	for name, want := range map[string]bool{"invoices": false, "payments": true, "checkout": true} {
+		until, err := b.Distrusted(t.Context(), named(name))
+		require.NoError(t, err)
+		require.Equal(t, want, until.After(time.Now()), name)
+	}
+}

@@ -1,0 +1,102 @@
+package consumer
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/parked"
+	"github.com/oncebox/oncebox/internal/restore"
+	"github.com/oncebox/oncebox/store"
+)
+
+// A restore loses records, and the calls that they had. An intent that began before the consumer was distrusted may have
+// had later generations with other keys, and its provider may have forgotten them all. So it waits for an operator.
+
+// doubt is what an effort knows about a restore.
+type doubt struct {
+	// before is the record that it has taken over, or nil.
+	before *store.HeldRecord
+	// restored is the reason for which it must not run.
+	restored string
+	// cleared ends the reason of a failed run, if an operator has released the intent since. Its retry needs no second release.
+	cleared string
+}
+
+// youngAge is less than any restore takes.
+const youngAge = 10 * time.Second
+
+// withOrigin passes the age of a message on to the sagas and calls that its handler starts.
+func (d *delivery) withOrigin(ctx context.Context) context.Context {
+	if d.stamp.IsZero() || time.Since(d.stamp) < youngAge {
+		return ctx
+	}
+	return restore.WithOrigin(ctx, d.stamp.Add(-clockSkew))
+}
+
+// withLastingKey gives the command of a saga the provider keys that it had before its instance was lost.
+func (e *effort) withLastingKey(ctx context.Context) context.Context {
+	if e.letter == nil || e.letter.Metadata[headers.SagaBegan] == "" {
+		return ctx
+	}
+	instance, began := e.letter.Metadata[headers.SagaInstance], e.letter.Metadata[headers.SagaBegan]
+	return restore.WithLastingID(ctx, e.key, strings.Replace(e.key.ID, dedup.JoinParts(instance, began), dedup.JoinParts(instance, headers.Timeless(began)), 1))
+}
+
+// mayHaveRun reports whether the intent of a lease may have had runs that the store has swept or lost.
+func (l *Leased) mayHaveRun(ctx context.Context, e *effort, o *owned) (bool, error) {
+	forgotten, err := l.forgottenBefore(ctx, o)
+	if err != nil || l.roles.distrusting == nil || !forgotten && l.hasCutoff(e.delivery) {
+		return forgotten, err
+	}
+	read := func(ctx context.Context) (time.Time, error) { return l.roles.distrusting.Distrusted(ctx, l.identity) }
+	until := o.lease.Cutoffs.Distrusted
+	var distrusted bool
+	if forgotten {
+		if !o.lease.Cutoffs.Read {
+			until, err = read(ctx)
+		}
+		distrusted = l.before(e.stamp, until)
+	} else {
+		until, err = l.roles.distrusted.Read(ctx, read)
+		distrusted = !until.IsZero() && e.beganBefore(ctx, o, until)
+	}
+	if err != nil || !distrusted {
+		return forgotten, err
+	}
+	reason, cleared := parked.Restored(until), " (released after the restore of "+until.UTC().Format(time.RFC3339Nano)+")"
+	if was := e.before; was != nil && (was.Record.Released && was.Reason == reason || strings.HasSuffix(was.Reason, cleared)) {
+		e.cleared = cleared
+		return false, nil
+	}
+	e.restored = reason
+	return true, nil
+}
+
+// beganBefore reports whether an intent without a broker's timestamp is known to be older than until.
+func (e *effort) beganBefore(ctx context.Context, o *owned, until time.Time) bool {
+	known := []time.Time{o.since.Add(-o.lease.Age), restore.Origin(ctx), e.key.At}
+	if e.verdict == dedup.FailedBefore && e.before != nil {
+		known = append(known, e.before.Record.CompletedAt)
+	}
+	return slices.ContainsFunc(known, func(at time.Time) bool { return !at.IsZero() && at.Before(until) })
+}
+
+// distrustsFinding reports whether a reconciler may have looked for the wrong reference. Each generation has its own, as has
+// each start of a saga.
+func (l *Leased) distrustsFinding(e *effort, found Finding) bool {
+	several := e.letter != nil || e.relied || l.config.AfterFailure == RetryFailure || l.config.Expired == dedup.NewGeneration
+	return e.restored != "" && several && found.verb != store.ResolveCompleted
+}
+
+var errKeyKnown = errors.New("the reconciler has found nothing, but the provider knows the key from a call with other parameters, as after a restore")
+
+// hasMismatch reports whether a provider has said that it knows a key of the current generation from a call that is not on record.
+func (p Pending) hasMismatch() bool {
+	return slices.ContainsFunc(callsOf(p.Calls, p.Generation), func(one store.MadeCall) bool { return one.Known == provider.Mismatch && one.Times == 1 })
+}

@@ -1,0 +1,15 @@
+package headers
+
+import "strings"
+
+// The headers by which a saga's command names its instance.
+const (
+	SagaInstance = "oncebox_saga"
+	SagaBegan    = "oncebox_saga_began"
+)
+
+// Timeless returns a value of [SagaBegan] without its time, which leaves the digest of a namespace or nothing.
+func Timeless(began string) string {
+	_, namespace, _ := strings.Cut(began, ".")
+	return namespace
+}
