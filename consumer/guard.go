@@ -77,7 +77,7 @@ func (l *Leased) recipientOf(msg *message.Message, at *routercheck.Place) recipi
 	several, _ := l.places.Several(despiteEarlyAck(msg.Context(), msg), at)
 	if l.config.Fingerprint == nil && l.places.AnyNamesakes() && !l.warnedOfNamesakes.Swap(true) {
 		l.config.Logger.WarnContext(msg.Context(), "consumer wraps several functions under one handler name", "consumer", l.config.Name,
-			"risk", "one takes the other's key for its own: it acks the message as a duplicate, or repeats an unknown outcome",
+			"risk", "their keys can't be told apart, so each duplicate and each unknown outcome becomes a dead letter",
 			"next", "give each function a consumer with its own Name, or set a Fingerprint that tells their messages apart")
 	}
 	return recipient{name: name, at: at, several: several != "" || l.places.AnySilent()}

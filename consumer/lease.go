@@ -273,9 +273,13 @@ func (l *Leased) release(ctx context.Context, o *owned, ended store.Release) err
 	if ended.Repeatable {
 		times = math.MaxInt
 	}
-	return l.persist(ctx, o, times, func(ctx context.Context) error {
+	err := l.persist(ctx, o, times, func(ctx context.Context) error {
 		return l.store.ReleaseRecord(ctx, o.lease, ended)
 	}, func(context.Context) bool { return true }) // or another owner has it, which is as good
+	if err != nil && ended.Repeatable && o.holder != [16]byte{} && !errors.Is(err, dedup.ErrLeaseLost) {
+		l.owe(o.lease.ClaimID, o.holder, ended)
+	}
+	return err
 }
 
 // persist writes a run's result, which only this process knows, even after ctx is done. While the database

@@ -108,6 +108,7 @@ type Leased struct {
 	config LeasedConfig
 
 	warnedOfNamesakes atomic.Bool
+	owed              owed
 }
 
 // NewLeased returns a leased consumer on st. The error lists every invalid field of config. Only observe mode,
@@ -155,8 +156,8 @@ var (
 // handler may have been renamed. Without Config.Fingerprint, the unknown outcome of another handler is never repeated or
 // reconciled, and an intent that had no effect may be taken over.
 //
-// Handlers are told apart only by their names in the router. Functions that share a name, or are called without a router,
-// take each other's messages for duplicates: give each its own consumer, or set a Config.Fingerprint that differs.
+// Handlers are told apart only by their names in the router. If a process finds two functions under one name, their duplicates are
+// dead-lettered. Without a router, all functions count as one. Give each its own consumer, or set a Config.Fingerprint that differs.
 // One function that is wrapped once and added for several topics is one handler only for the topics from which this
 // process has had a message; set Config.Fingerprint for it.
 func (l *Leased) Middleware(next message.HandlerFunc) message.HandlerFunc {

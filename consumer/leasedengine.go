@@ -45,6 +45,8 @@ type effort struct {
 	unbooked string
 	// tried is the verdict that led to the latest takeover attempt.
 	tried dedup.Verdict
+	// unanswered means that its latest claim has failed, and may have taken a lease all the same.
+	unanswered bool
 	// worker is the one that lanes have given it, or nil. crowded means that it may not call; see mayCall.
 	worker  flow.Worker
 	crowded bool
@@ -58,9 +60,10 @@ func (l *Leased) newEffort(work func(ctx context.Context) (store.Answer, error))
 
 // owned is a lease that this process holds.
 type owned struct {
-	lease store.RecordLease
-	since time.Time // just before the lease was requested
-	of    *delivery // the delivery that took it
+	lease  store.RecordLease
+	since  time.Time // just before the lease was requested
+	of     *delivery // the delivery that took it
+	holder [16]byte  // that of its claim
 }
 
 // handle takes an effort to its outcome: nil acks a message, an error nacks it.
@@ -74,6 +77,7 @@ func (l *Leased) handle(ctx context.Context, e *effort) error {
 	if e.origin != nil && e.origin.Place != (flow.Place{}) { // see rereads
 		copy(e.holder[:], e.origin.Place[:])
 	}
+	defer l.oweUnanswered(e)
 	defer e.endSolo()
 	e.lendWorker(ctx)
 	defer e.endCall(false)
@@ -125,9 +129,13 @@ func (l *Leased) claim(ctx context.Context, e *effort) (o *owned, held *store.He
 	}
 	claim := l.recordClaim(e)
 	claim.Saga, claim.AsksCutoffs = store.SagaOf(ctx), l.hasCutoff(e.delivery)
-	o = &owned{since: time.Now(), of: e.delivery}
+	o = &owned{since: time.Now(), of: e.delivery, holder: e.holder}
 	err = l.askStore(ctx, func(ctx context.Context) (err error) {
+		if err := l.releaseOwed(ctx, claim.ID); err != nil {
+			return err
+		}
 		o.lease, held, err = l.store.Take(ctx, claim)
+		e.unanswered = err != nil && !errors.Is(err, store.ErrFlooded)
 		return err
 	})
 	if err != nil {
@@ -152,6 +160,7 @@ func (l *Leased) claim(ctx context.Context, e *effort) (o *owned, held *store.He
 		held.Record.ExpiresAt = time.Time{}
 	}
 	e.verdict = l.decide(ctx, e.delivery, standingOf(held), held.Now)
+	l.doubtNamesake(e)
 	e.repeats = e.verdict == dedup.Retry && held.Reason == store.Repeated
 	if e.unbooked = ""; parked.IsUnbooked(held.Reason) {
 		e.unbooked = held.Reason
@@ -173,6 +182,7 @@ func (l *Leased) claim(ctx context.Context, e *effort) (o *owned, held *store.He
 		e.verdict = dedup.Busy // another was faster
 		return nil, held, nil
 	case err != nil:
+		e.unanswered = true
 		return nil, nil, err
 	}
 	return o, held, nil

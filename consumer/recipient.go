@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/internal/routercheck"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/parked"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -39,6 +40,17 @@ const renameAdvice = "nothing, if the handler was renamed or shares its intents 
 // does so only if its handler is known to be there to finish it; see below.
 func (c *core) staysWithOther(d *delivery, held dedup.Record) bool {
 	return d.to.several && (held.Status.Terminal() || d.isOfAny(held.Fingerprint, c.places.Names()...))
+}
+
+// doubtNamesake changes the verdict on a record that may be of another function with the same handler name.
+func (l *Leased) doubtNamesake(e *effort) {
+	switch {
+	case !l.recordsHandler(e.delivery) || !l.places.AnyNamesakes():
+	case e.verdict == dedup.Replay:
+		e.verdict = dedup.KeyReused
+	case e.verdict == dedup.Recover:
+		e.to.heldByOther = true
+	}
 }
 
 // recordsHandler reports whether the handler's name stands in for the delivery's fingerprint.
@@ -85,11 +97,8 @@ func (d *delivery) isOfAny(held dedup.Fingerprint, names ...string) bool {
 
 var errOtherHandler = fmt.Errorf("%w: a handler of another name, or with a Fingerprint, has begun it, so this one must not repeat it", ErrUnresolved)
 
-// handedOver is the reason of a generation that a takeover has ended.
-const handedOver = "handed over: it had no effect, and another handler is to run it"
-
 func isHandedOver(held *store.HeldRecord) bool {
-	return held.Record.Status == dedup.Failed && held.Reason == handedOver
+	return held.Record.Status == dedup.Failed && held.Reason == parked.HandedOver
 }
 
 // standingOf returns the record to decide on. One whose takeover is unfinished counts as released.
@@ -132,7 +141,7 @@ func (l *Leased) handOver(ctx context.Context, e *effort, claim store.RecordClai
 	if o.lease, err = l.store.Reclaim(ctx, claim, seen); err != nil {
 		return err
 	}
-	if err := l.settle(ctx, o, store.Ending{Class: dedup.ClassPermanent, Reason: handedOver}, nil); err != nil {
+	if err := l.settle(ctx, o, store.Ending{Class: dedup.ClassPermanent, Reason: parked.HandedOver}, nil); err != nil {
 		return errors.Join(err, l.release(ctx, o, store.Release{Repeatable: true, Reason: "could not be handed over"}))
 	}
 	l.logFault(ctx, slog.LevelWarn, "handler takes over an intent that another handler has tried without effect", "claim", claim.ID.String(),

@@ -12,7 +12,10 @@ const (
 	Unbooked = "went through, not booked: "
 	// Superseded is the reason of an intent that may have had an effect, and must not run again.
 	Superseded = "a later version of its entity was applied, so it is neither repeated nor booked; an earlier run may have taken effect"
-	restored   = "it may have taken effect in what a restore has lost: records are distrusted until "
+	// HandedOver is the reason of a generation that a takeover has ended. The next one keeps its attempts.
+	HandedOver = "handed over: it had no effect, and another handler is to run it"
+
+	restored = "it may have taken effect in what a restore has lost: records are distrusted until "
 )
 
 // Restored returns the reason of an intent that began before a cutoff. A decision on it holds only for that cutoff.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/parked"
 	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
 )
@@ -81,7 +82,11 @@ func (r *Record) NextGeneration(claim store.RecordClaim, seen int64, now time.Ti
 }
 
 func (r *Record) begin(next dedup.Record, now time.Time) {
-	*r = Record{Record: next, ID: r.ID, Consumer: r.Consumer, Key: r.Key, Holder: r.Holder, Saga: r.Saga, CreatedAt: r.CreatedAt, BeganAt: now}
+	attempts := 0
+	if r.Reason == parked.HandedOver {
+		attempts = r.Attempts
+	}
+	*r = Record{Record: next, ID: r.ID, Consumer: r.Consumer, Key: r.Key, Holder: r.Holder, Saga: r.Saga, CreatedAt: r.CreatedAt, BeganAt: now, Attempts: attempts}
 }
 
 // Reissue opens the next generation of a terminal record, and releases it for the next delivery. It leaves others alone.

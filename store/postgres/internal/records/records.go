@@ -18,6 +18,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/parked"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
@@ -277,9 +278,10 @@ WHERE claim_id = $1 AND lock_version = $2 AND ` + inProgress + ` AND locked_unti
 const keyAgain = `
     scope = CASE idempotency_key WHEN $5 THEN $6 ELSE scope END, idempotency_key = CASE idempotency_key WHEN $5 THEN $7 ELSE idempotency_key END`
 
-// nextGeneration resets a record as if it had never run.
+// nextGeneration resets a record as if it had never run. Only a takeover keeps its attempts.
 const nextGeneration = `
-    status = 'PROCESSING', generation = generation + 1, lock_version = lock_version + 1, attempts = 0, began_at = oncebox.clock(),
+    status = 'PROCESSING', generation = generation + 1, lock_version = lock_version + 1, began_at = oncebox.clock(),
+    attempts = CASE last_error WHEN '` + parked.HandedOver + `' THEN attempts ELSE 0 END,
     completed_at = NULL, expires_at = 'infinity', failure_class = NULL, last_error = '',
     response_code = NULL, response_header = NULL, response_body = NULL, response_sealed = false,
     response_omitted = '', response_digest = NULL, response_expires_at = NULL`
