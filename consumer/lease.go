@@ -249,7 +249,7 @@ func (l *Leased) settle(ctx context.Context, o *owned, ending store.Ending, writ
 			recording, done = l.prolong(ctx, recording)
 			defer done()
 		}
-		err := l.settleRecord(l.enter(recording, o.of, committing), o.lease, ending, write)
+		err := l.settleRecord(l.enter(recording, o.of, committing), o.lease, noteVersion(ending), write)
 		l.leave(o.of, err)
 		return err
 	}, func(ctx context.Context) bool {

@@ -76,6 +76,8 @@ func (l *Leased) handle(ctx context.Context, e *effort) error {
 	retries := retries{left: l.config.StoreRetries}
 	if e.origin != nil && e.origin.Place != (flow.Place{}) { // see rereads
 		copy(e.holder[:], e.origin.Place[:])
+	} else if e.letter == nil {
+		copy(e.holder[:], callHolder)
 	}
 	defer l.oweUnanswered(e)
 	defer e.endSolo()
@@ -509,6 +511,9 @@ func (l *Leased) bury(ctx context.Context, e *effort, o *owned, event Event, cla
 
 // ackHeld ends an effort whose intent has ended before.
 func (l *Leased) ackHeld(ctx context.Context, e *effort, held *store.HeldRecord) error {
+	if err := l.applyVersion(ctx, e, held); err != nil {
+		return l.unavailable(ctx, e, l.classOf(err), err)
+	}
 	err := l.replay(ctx, e, held)
 	switch {
 	case err == nil, e.letter != nil && e.verdict == dedup.FailedBefore && forestalled(held):

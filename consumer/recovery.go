@@ -451,8 +451,8 @@ type ReconciliationConfig struct {
 // Reconciliation resolves a leased consumer's unknown outcomes that are never retried, because the client
 // is gone or the message was parked. Several may run concurrently; the first finding for a record wins.
 //
-// If the consumer has a [Config].Version, it resolves only what is parked or abandoned. A record that is still in progress
-// is left to its message, since only that has the version. One that was parked as stale is left to an operator.
+// If the consumer has a [Config].Version, a message's record that is still in progress is left to that message. One that was
+// parked as stale, or whose writes would follow a later version, is left to an operator.
 type Reconciliation struct {
 	leased *Leased
 	store  store.Resolver
@@ -541,7 +541,7 @@ func (r *Reconciliation) resolve(ctx context.Context, one store.Unresolved) (res
 			resolved, err = false, panicked(fault)
 		}
 	}()
-	if r.leased.config.Version != nil && one.Record.Status == dedup.Processing || parked.IsSuperseded(one.Reason) {
+	if r.leased.mayHaveVersion(one.HeldRecord) && one.Record.Status == dedup.Processing || parked.IsSuperseded(one.Reason) {
 		return false, nil
 	}
 	asking, cancel := context.WithTimeout(ctx, r.leased.config.HandlerTimeout)
@@ -555,7 +555,7 @@ func (r *Reconciliation) resolve(ctx context.Context, one store.Unresolved) (res
 		ClaimID: one.ClaimID, Seen: one.Record.LockVersion, Generation: one.Record.Generation,
 		Verb: found.verb, Answer: r.leased.kept(ctx, found.answer, one.ClaimID),
 		Retention: r.leased.config.Retention, Who: r.config.Who, Why: found.why,
-	}, write)
+	}, r.leased.unlessStale(ctx, one.HeldRecord, write))
 	if errors.Is(err, dedup.ErrLeaseLost) {
 		return false, nil
 	}
