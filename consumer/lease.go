@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/oncebox/oncebox/consumer/internal/unavailable"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/store"
 )
 

@@ -16,6 +16,7 @@ import (
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/internal/mask"
 	"github.com/oncebox/oncebox/internal/parked"
+	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -362,6 +363,9 @@ func (l *Leased) run(ctx context.Context, e *effort, o *owned, fresh bool) error
 	var err error
 	l.whileBeating(handlerCtx, o, cancel, func() { err = l.work(handlerCtx, e) })
 	write := writes.close()
+	if e.letter == nil { // blame does this for a message
+		err = unavailable.Mark(err)
+	}
 	failpoint.Hit(failpoint.BeforeSettle)
 	if err != nil {
 		return l.settleFailure(ctx, e, o, l.blame(handlerCtx, e.delivery, l.advise(handlerCtx, writes.explain(err)), nil), evidenceOf(handlerCtx, fresh))

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/consumer/internal/routercheck"
-	"github.com/oncebox/oncebox/consumer/internal/unavailable"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/store"
 )
 

@@ -11,9 +11,9 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 
-	"github.com/oncebox/oncebox/consumer/internal/unavailable"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/conflict"
+	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/store"
 )
 

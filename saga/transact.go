@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/conflict"
 	"github.com/oncebox/oncebox/internal/failpoint"
+	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -40,6 +41,7 @@ func (e *effort) transact(ctx context.Context) bool {
 	case err == nil:
 		return on
 	case ofStep: // its error may be about another instance
+		err = unavailable.Mark(err)
 	case errors.Is(err, store.ErrSagaMoved), errors.Is(err, store.ErrNoSaga), errors.Is(err, store.ErrUnknownOutcome):
 		e.leave(ctx, err)
 		return false

@@ -56,6 +56,15 @@ func Is(err error) bool {
 	return isLate && late.Timeout() || isUnsent && unsent.SafeToRetry() || errors.Is(err, driver.ErrBadConn)
 }
 
+// Mark returns err, marked by [dedup.NotNow] if it is an outage. A connection that was closed or bad before the call is none
+// here: the caller may cause that in every run. If the server is down, the next run can't connect.
+func Mark(err error) error {
+	if err == nil || errors.Is(err, context.Canceled) || errors.Is(err, driver.ErrBadConn) || strings.Contains(err.Error(), "conn closed") || !Is(err) {
+		return err
+	}
+	return dedup.NotNow(err)
+}
+
 // ConnectionFault returns the network error in err, or nil. It ignores errors of HTTP clients.
 func ConnectionFault(err error) *net.OpError {
 	fault, _ := errors.AsType[*net.OpError](err)
