@@ -51,6 +51,9 @@ type SweeperConfig struct {
 	// Published is as outbox.RelayConfig.KeepPublished, for an outbox whose relays don't run all the time. By default
 	// it is left to the relays. Letters, Audit and Published need [store.Expiring], and the rights of [store.UseEraser].
 	Published time.Duration
+	// Streams is how long a message stays in the streams of Postgres as a broker: all in the store's database, as
+	// [store.Streaming] says. It stays longer until every group has read it. Defaults to for ever.
+	Streams time.Duration
 	// Dry counts the rows that would be deleted, without deleting them.
 	Dry bool
 	// OnEvent is called after each chunk that is swept or fails. It must return quickly; a panic in it is
@@ -77,13 +80,14 @@ type SweepEvent struct {
 // Sweeper deletes expired claims, records, answers and sagas in small chunks. Any number of sweepers may run, in the
 // consuming programs or elsewhere: only one at a time sweeps each part. A sweeper keeps running after errors.
 type Sweeper struct {
-	store    store.Sweeping
-	expiring store.Expiring // nil unless config has time limits
-	checker  checker
-	config   SweeperConfig
-	clock    steadyClock
-	rows     int // of the next piece
-	failures int // in a row
+	store     store.Sweeping
+	expiring  store.Expiring  // nil unless config has time limits
+	streaming store.Streaming // likewise
+	checker   checker
+	config    SweeperConfig
+	clock     steadyClock
+	rows      int // of the next piece
+	failures  int // in a row
 }
 
 // NewSweeper returns a sweeper for st. The error lists every invalid field of config.
@@ -99,6 +103,7 @@ func NewSweeper(st store.Sweeping, config SweeperConfig) (*Sweeper, error) {
 	var wrong []error
 	for field, value := range map[string]time.Duration{
 		"Every": config.Every, "Budget": config.Budget, "Outage": config.Outage, "Letters": config.Letters, "Audit": config.Audit, "Published": config.Published,
+		"Streams": config.Streams,
 	} {
 		if value < 0 {
 			wrong = append(wrong, fmt.Errorf("%s: %v is negative", field, value))
@@ -107,6 +112,10 @@ func NewSweeper(st store.Sweeping, config SweeperConfig) (*Sweeper, error) {
 	expiring, expires := st.(store.Expiring)
 	if !expires && max(config.Letters, config.Audit, config.Published) > 0 {
 		wrong = append(wrong, errors.New("Letters, Audit, Published: the store lacks the role store.Expiring"))
+	}
+	streaming, streams := st.(store.Streaming)
+	if !streams && config.Streams > 0 {
+		wrong = append(wrong, errors.New("Streams: the store lacks the role store.Streaming"))
 	}
 	if err := errors.Join(wrong...); err != nil {
 		return nil, fmt.Errorf("new sweeper: %w", err)
@@ -117,7 +126,7 @@ func NewSweeper(st store.Sweeping, config SweeperConfig) (*Sweeper, error) {
 	}
 	config.Logger = logs.Or(config.Logger)
 	return &Sweeper{
-		store: st, expiring: expiring, checker: roleOr[checker](st, noHints{}), config: config, clock: steadyClock{since: time.Now()}, rows: firstPiece,
+		store: st, expiring: expiring, streaming: streaming, checker: roleOr[checker](st, noHints{}), config: config, clock: steadyClock{since: time.Now()}, rows: firstPiece,
 	}, nil
 }
 
@@ -175,7 +184,7 @@ func (s *Sweeper) Once(ctx context.Context) (map[store.SweepPart]int64, error) {
 // limitOf returns the time limit of a part, or 0 if it has none.
 func (s *Sweeper) limitOf(part store.SweepPart) time.Duration {
 	return map[store.SweepPart]time.Duration{
-		store.SweepLetters: s.config.Letters, store.SweepAudit: s.config.Audit, store.SweepPublished: s.config.Published,
+		store.SweepLetters: s.config.Letters, store.SweepAudit: s.config.Audit, store.SweepPublished: s.config.Published, store.SweepStreams: s.config.Streams,
 	}[part]
 }
 
@@ -184,7 +193,7 @@ func (s *Sweeper) parts() []store.SweepPart {
 	limited := func(parts ...store.SweepPart) []store.SweepPart {
 		return slices.DeleteFunc(parts, func(part store.SweepPart) bool { return s.limitOf(part) == 0 })
 	}
-	return slices.Concat(limited(store.SweepLetters), store.SweepParts(), limited(store.SweepAudit, store.SweepPublished))
+	return slices.Concat(limited(store.SweepLetters), store.SweepParts(), limited(store.SweepAudit, store.SweepPublished, store.SweepStreams))
 }
 
 // The chunk size adapts to the previous chunk's duration, because a slow chunk blocks duplicates of the
@@ -238,7 +247,11 @@ func (s *Sweeper) piece(ctx context.Context, part store.SweepPart) (store.Swept,
 	ctx, cancel := context.WithTimeout(ctx, pieceTimeout)
 	defer cancel()
 	if after := s.limitOf(part); after > 0 {
-		done, err := s.expiring.Expire(ctx, store.ExpiryOrder{Part: part, After: after, Clock: s.clock.now(), Dry: s.config.Dry})
+		order := store.ExpiryOrder{Part: part, After: after, Clock: s.clock.now(), Dry: s.config.Dry}
+		if part == store.SweepStreams {
+			return s.streaming.ExpireStreams(ctx, order)
+		}
+		done, err := s.expiring.Expire(ctx, order)
 		return done.Swept, err
 	}
 	return s.store.Sweep(ctx, store.SweepOrder{

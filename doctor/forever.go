@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,9 +21,11 @@ type Kept struct {
 	Limited bool
 }
 
+type keptKind struct{ what, part, until, query string }
+
 // keptKinds are the rows that no retention removes. Each query has one row, with the time of the oldest, if there are
 // any, and reads an index or few rows. part is the one that a sweeper may limit.
-var keptKinds = []struct{ what, part, until, query string }{
+var keptKinds = []keptKind{
 	{"dead letters", "letters", "they are redriven or dropped", `
 SELECT (SELECT min(last_at) FROM oncebox.dead_letter WHERE consumer = consumer.id) AS at FROM oncebox.consumer`},
 	{"audit trail", "audit", "", `
@@ -45,7 +48,7 @@ func keptChecks() []check {
 			Name: "kept-for-ever", Severity: Advice,
 			Means:  "The store holds rows that no time limit removes",
 			Hurts:  "They take space, and any personal data in them stays",
-			Remedy: "Set Letters and Audit of the sweeper, or --letters and --audit of `oncebox sweep`, and KeepPublished of the relay. The others need an operator, or are digests",
+			Remedy: "Set Letters, Audit and Streams of the sweeper, or --letters, --audit and --streams of `oncebox sweep`, and KeepPublished of the relay. The others need an operator, or are digests",
 		}, keptForEver},
 	}
 }
@@ -60,6 +63,9 @@ func keptForEver(f Facts, find finder) {
 			if kind.what == one.What && kind.until != "" {
 				found = "kept until " + kind.until
 			}
+		}
+		if strings.HasPrefix(one.What, ofStream) {
+			found = "kept until every group has read its rows, and a sweeper with Streams deletes them"
 		}
 		if !one.Since.IsZero() {
 			found += "; the oldest for " + span(max(f.Now.Sub(one.Since), 0)) + " so far"
@@ -84,7 +90,7 @@ func keptIn(ctx context.Context, q *questions, schema string) (all []Kept) {
 		return strings.ReplaceAll(sql, "oncebox.", pgx.Identifier{schema}.Sanitize()+".")
 	}
 	forgive := func() {
-		if refused, is := errors.AsType[*pgconn.PgError](q.err); is && (refused.Code == "42501" || refused.Code == "42P01") { // other rules report both
+		if refused, is := errors.AsType[*pgconn.PgError](q.err); is && (refused.Code == "42501" || refused.Code == "42P01" || refused.Code == "42703") { // other rules report these
 			q.err = nil
 		}
 	}
@@ -94,9 +100,13 @@ func keptIn(ctx context.Context, q *questions, schema string) (all []Kept) {
 		Since   *time.Time
 		Limited bool
 	}
-	for _, kind := range keptKinds {
-		sql := strings.Replace(oldestKept, "$query", strings.Replace(kind.query, "outbox_slot", slot, 1), 1)
-		for _, one := range ask(ctx, q, pgx.RowToStructByPos[oldest], in(sql), kind.part) {
+	kinds := slices.Clone(keptKinds)
+	for i := range kinds {
+		kinds[i].query = in(strings.Replace(kinds[i].query, "outbox_slot", slot, 1))
+	}
+	for _, kind := range append(kinds, keptStreams(ctx, q)...) {
+		sql := strings.Replace(in(oldestKept), "$query", kind.query, 1)
+		for _, one := range ask(ctx, q, pgx.RowToStructByPos[oldest], sql, kind.part) {
 			all = append(all, Kept{What: kind.what, Limited: one.Limited})
 			if one.Since != nil {
 				all[len(all)-1].Since = *one.Since

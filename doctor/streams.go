@@ -34,6 +34,24 @@ WHERE id.attname IN ('transaction_id', 'last_processed_transaction_id') AND id.a
   AND has_schema_privilege(class.relnamespace, 'USAGE') AND has_table_privilege(class.oid, 'SELECT')
 ORDER BY 1`
 
+type streamTable struct {
+	Name      string
+	Positions bool
+}
+
+// ofStream begins the name under which a sweeper notes that it limits a stream.
+const ofStream = "stream "
+
+// keptStreams returns a kind of kept rows for each stream.
+func keptStreams(ctx context.Context, q *questions) (kinds []keptKind) {
+	for _, one := range ask(ctx, q, pgx.RowToStructByPos[streamTable], streamTables) {
+		if name := ofStream + one.Name; !one.Positions {
+			kinds = append(kinds, keptKind{what: name, part: name, query: `SELECT created_at::timestamptz AS at FROM ` + one.Name + ` ORDER BY transaction_id LIMIT 1`})
+		}
+	}
+	return kinds
+}
+
 // These are the two signs by which package sqlqueue knows a restored stream.
 const (
 	messageAhead = `
@@ -47,11 +65,7 @@ SELECT EXISTS (
 
 // restoredStreams returns the tables of streams that hold transaction IDs of another cluster.
 func restoredStreams(ctx context.Context, q *questions) (restored []string) {
-	type table struct {
-		Name      string
-		Positions bool
-	}
-	for _, one := range ask(ctx, q, pgx.RowToStructByPos[table], streamTables) {
+	for _, one := range ask(ctx, q, pgx.RowToStructByPos[streamTable], streamTables) {
 		sql := messageAhead
 		if one.Positions {
 			sql = positionAhead

@@ -25,6 +25,9 @@ func (s *session) openWindows(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	var looked, next time.Time
+	var news <-chan struct{}
+	unwatch := func() {}
+	defer func() { unwatch() }()
 	for {
 		select {
 		case <-ctx.Done():
@@ -38,8 +41,11 @@ func (s *session) openWindows(ctx context.Context) error {
 			continue
 		case <-s.rung:
 		case <-s.woken:
+		case <-news:
 		case <-timer.C:
 		}
+		unwatch()
+		news, unwatch = nil, func() {}
 		if soon := minPoll - time.Since(looked); soon > 0 { // frequent commits share a window
 			next = time.Now().Add(soon)
 			timer.Reset(soon)
@@ -58,6 +64,11 @@ func (s *session) openWindows(ctx context.Context) error {
 			wait = minPoll
 		}
 		next = time.Now().Add(wait)
+		if rest := min(watchedPolls*wait, longestWatch); wait == s.config.PollMax && rest > wait && !found && s.mayWatch() {
+			if news, unwatch = s.roles.idling.WatchOutbox(ctx, s.last, wait); news != nil {
+				next = time.Now().Add(rest)
+			}
+		}
 		if s.dueAt.After(looked) && s.dueAt.Before(next) {
 			next = s.dueAt
 		}
@@ -65,11 +76,17 @@ func (s *session) openWindows(ctx context.Context) error {
 	}
 }
 
+// While the store watches for it, a relay polls only to keep its cursors recent: after watchedPolls intervals, or longestWatch.
+const watchedPolls, longestWatch = 60, time.Minute
+
+// mayWatch reports whether the store can watch for all idle buckets. One that becomes idle later asks for a poll.
+func (s *session) mayWatch() bool { return s.roles.idling != nil && s.last.Cur != "" }
+
 // open opens the next window of each idle bucket and hands it to the worker. It reports whether any has
 // messages. It does not block lease renewal.
 func (s *session) open(ctx context.Context) (found bool, err error) {
 	cursors := s.takeIdle()
-	if len(cursors) == 0 {
+	if s.last = (store.Opening{}); len(cursors) == 0 {
 		return false, nil
 	}
 	windows := make(map[int]window)
@@ -81,7 +98,7 @@ func (s *session) open(ctx context.Context) (found bool, err error) {
 	if s.incarnation != "" && s.incarnation != opening.Incarnation {
 		return false, errRestarted
 	}
-	s.incarnation = opening.Incarnation
+	s.incarnation, s.last = opening.Incarnation, opening
 	s.notePoll(opening)
 	if opening.Due {
 		signal(s.due)

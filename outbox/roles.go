@@ -17,6 +17,9 @@ type roles struct {
 	// listening is nil if it is missing; the relay then only polls.
 	listening store.Listening
 
+	// idling is nil if it is missing; an idle relay then polls by itself.
+	idling store.Idling
+
 	// expiring is nil if it is missing; published messages then stay until the store tidies them.
 	expiring store.Expiring
 
@@ -35,6 +38,7 @@ func rolesOf(st store.Outbox) roles {
 	}
 	r.operator, _ = st.(store.Operator)
 	r.expiring, _ = st.(store.Expiring)
+	r.idling, _ = st.(store.Idling)
 	r.listening, _ = st.(store.Listening)
 	if reader, is := st.(store.HoldupReader); is {
 		r.holdups = reader

@@ -49,9 +49,10 @@ type session struct {
 	untidy  atomic.Bool   // a poll asks for tidying
 
 	// Only the opener uses these.
-	dueAt time.Time // when the next delayed message is due
-	high  int64     // of the last poll
-	polls int       // since one asked for tidying
+	dueAt time.Time     // when the next delayed message is due
+	last  store.Opening // of the last poll; zero if no bucket was idle
+	high  int64         // of the last poll
+	polls int           // since one asked for tidying
 
 	// turn guards the rest. renew holds it while saving idle cursors, so that none is saved after its bucket
 	// has advanced. Buckets in opening belong to the opener, which signals opened when it is done with them.

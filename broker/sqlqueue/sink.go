@@ -80,6 +80,8 @@ func (s *sink) write(ctx context.Context, messages ...store.Outgoing) error {
 	err := s.config.Pool.SendBatch(ctx, &trip).Close()
 	if err != nil {
 		s.inserts.Clear() // a table may have changed
+	} else {
+		s.waker.wake(messages)
 	}
 	return classify(err)
 }

@@ -1,6 +1,7 @@
 // Package sqlqueue is Postgres as the broker of a service, so that it needs no other server. A topic is the table
 // watermill_<topic>, in the form of watermill-sql's streams, and a consumer is a group of its name. The relay publishes
-// at least once. Rows stay until you delete them.
+// at least once. It wakes the readers of all processes, each of which listens on one connection beside its pool. Rows stay
+// until the sweeper's time limit for Streams, if that is set.
 package sqlqueue
 
 import (
@@ -20,6 +21,7 @@ import (
 	"github.com/oncebox/oncebox/broker/internal/topics"
 	"github.com/oncebox/oncebox/consumer/sqlqueue"
 	"github.com/oncebox/oncebox/internal/reach"
+	"github.com/oncebox/oncebox/internal/streams"
 	"github.com/oncebox/oncebox/outbox"
 )
 
@@ -30,8 +32,12 @@ type Broker struct {
 	// Create creates the tables of missing topics. Their payload is of type bytea, so it may be JSON or protobuf.
 	Create bool
 	// Subscriber holds further settings. Its Schema and Tables apply to publishing too; Pool and Group are ignored.
+	// PollInterval defaults to 700 ms here, since only the rows of other producers wait for it.
 	Subscriber sqlqueue.Config
 }
+
+// pollInterval lets a row of another producer take effect within a second.
+const pollInterval = 700 * time.Millisecond
 
 // Connect checks a Pool that is not the service's; see [broker.Broker].
 func (b Broker) Connect(ctx context.Context, service broker.Service) (broker.Connection, error) {
@@ -45,7 +51,8 @@ func (b Broker) Connect(ctx context.Context, service broker.Service) (broker.Con
 		}
 	}
 	config.Logger = cmp.Or(config.Logger, watermill.NewSlogLogger(service.Logger))
-	c := &connection{config: config, logger: service.Logger}
+	config.PollInterval = cmp.Or(config.PollInterval, pollInterval)
+	c := &connection{config: config, logger: service.Logger, waker: newWaker(ctx, config.Pool)}
 	if b.Create {
 		c.creator.Create = c.create
 	}
@@ -57,6 +64,12 @@ type connection struct {
 	config  sqlqueue.Config
 	logger  *slog.Logger
 	creator topics.Creator
+	waker   *waker
+}
+
+func (c *connection) Close() error {
+	defer c.waker.stop()
+	return c.Readers.Close()
 }
 
 // maxNameBytes is where Postgres cuts a name, so that two topics could get one table.
@@ -123,21 +136,38 @@ const takeTurns = `SELECT pg_advisory_xact_lock(hashtextextended('oncebox create
 
 func (c *connection) create(ctx context.Context, topic string) error {
 	found, err := c.shapeOf(ctx, topic)
-	if !errors.Is(err, errMissing) {
+	if errors.Is(err, errMissing) {
+		if err := c.createTable(ctx, found.table+streamColumns); err != nil {
+			return fmt.Errorf("create its table: %w", err)
+		}
+		topics.LogCreated(ctx, c.logger, topic)
+	} else if err != nil || !found.stream {
 		return err
 	}
-	err = pgx.BeginFunc(ctx, c.config.Pool, func(tx pgx.Tx) error {
+	c.mark(ctx, found.table)
+	return nil
+}
+
+const mayMark = `SELECT obj_description(oid, 'pg_class') IS NULL AND pg_has_role(relowner, 'USAGE') FROM pg_class WHERE oid = to_regclass($1::text)`
+
+// mark lets the sweeper see that a topic has no group. If it fails, such a topic keeps its rows, and the doctor says so.
+func (c *connection) mark(ctx context.Context, table string) {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	var may bool
+	if c.config.Tables == nil && c.config.Pool.QueryRow(ctx, mayMark, table).Scan(&may) == nil && may {
+		_, _ = c.config.Pool.Exec(ctx, `COMMENT ON TABLE `+table+` IS `+streams.Mark)
+	}
+}
+
+func (c *connection) createTable(ctx context.Context, definition string) error {
+	return pgx.BeginFunc(ctx, c.config.Pool, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, takeTurns); err != nil {
 			return err
 		}
-		_, err := tx.Exec(ctx, `CREATE TABLE IF NOT EXISTS `+found.table+streamColumns)
+		_, err := tx.Exec(ctx, `CREATE TABLE IF NOT EXISTS `+definition)
 		return err
 	})
-	if err != nil {
-		return fmt.Errorf("create its table: %w", err)
-	}
-	topics.LogCreated(ctx, c.logger, topic)
-	return nil
 }
 
 func (c *connection) Horizon(ctx context.Context, topic string) (time.Duration, error) {
@@ -164,7 +194,7 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 	if err != nil {
 		return nil, err
 	}
-	return c.Readers.Subscribe(ctx, sub, to.Topic)
+	return c.Readers.Subscribe(context.WithValue(ctx, streams.Published{}, c.waker.bellOf(to.Topic)), sub, to.Topic)
 }
 
 func (c *connection) Sink(context.Context) (outbox.Sink, error) {

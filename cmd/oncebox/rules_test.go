@@ -196,6 +196,7 @@ func TestRules_EachShowsAlikeInTheLogStuckTopTheConsoleAndTheGauge(t *testing.T)
 
 	causes := slices.Concat(b.causesInOutbox(), b.causesInConsumers(), b.causesInJobs(), []cause{
 		{triage.Unswept, b.sql(`UPDATE oncebox.consumer SET since = since - interval '2 hours'`), nil},
+		b.causeInStream(),
 		{triage.LongTransaction, func() { st.open = time.Hour }, nil},
 	})
 	var caused []triage.Kind

@@ -70,7 +70,7 @@ type Config struct {
 	// run, so it is how long the messages of a killed process wait. Defaults to 10 s.
 	Lease time.Duration
 	// PollInterval is the longest time between two polls. The interval is much shorter after a poll that found a
-	// message. Defaults to 250 ms.
+	// message. The idle streams of a Pool share one statement for it. Defaults to 250 ms.
 	PollInterval time.Duration
 	// NackDelay is the delay before a nacked message is redelivered, unless the consumer requests another.
 	// Meanwhile a queue continues with other messages, and a stream waits, or with lanes only that key. Defaults to 1 s.

@@ -23,6 +23,7 @@ type laneReader struct {
 	config  Config
 	log     *subscription.Log
 	tables  names
+	idler   *idler
 	lanes   *subscription.Lanes[inLane]
 	feeding sync.WaitGroup // has an entry for each tenure that is read, or has handlers running
 
@@ -67,6 +68,9 @@ func newLaneReader(config Config, topic string, tables names, from *stream, outp
 func (r *laneReader) run(ctx, stopping, patience context.Context) {
 	talking, end := outlasting(ctx, patience)
 	defer end()
+	var stop func()
+	r.idler, stop = newIdler(ctx, r.config, r.tables, r.log)
+	defer stop()
 	var err error
 	for stopping.Err() == nil {
 		owning, end := context.WithCancel(stopping)
@@ -109,7 +113,7 @@ func (t *tenure) raise(one inLane, through bool) {
 func (r *laneReader) feed(talking, owning context.Context, t *tenure, source *subscription.Source[inLane]) {
 	var rest time.Duration
 	stream := flow.SourceOf(r.tables.messages)
-	for subscription.Wait(owning, rest) {
+	for owning.Err() == nil {
 		room := source.Room()
 		if room < r.config.Buffer/4 && subscription.Wait(owning, gatherFor) {
 			room = source.Room()
@@ -133,8 +137,10 @@ func (r *laneReader) feed(talking, owning context.Context, t *tenure, source *su
 		case len(taken) > 0:
 			rest = min(firstPoll, r.config.PollInterval)
 		default:
-			rest = min(2*max(rest, firstPoll), r.config.PollInterval)
+			rest = r.idler.wait(owning, min(2*max(rest, firstPoll), r.config.PollInterval))
+			continue
 		}
+		subscription.Wait(owning, rest)
 	}
 }
 
@@ -193,6 +199,7 @@ func (r *laneReader) trip(ctx context.Context, t *tenure, room int) ([]inLane, e
 	}
 	if now.Sub(r.tidied) > r.config.Lease {
 		s.tidy(trip)
+		r.idler.askHolder(trip)
 		r.tidied = now
 	}
 	if err := send(ctx, r.config.Pool, r.log, trip); err != nil {

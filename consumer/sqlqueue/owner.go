@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/oncebox/oncebox/internal/streams"
 )
 
 // uncutBytes is the length below which a name is neither cut nor the result of a cut. Postgres keeps 63 bytes of a
@@ -24,7 +26,7 @@ RETURNING first.taken = ARRAY[$3::bigint], first.messages`
 func own(ctx context.Context, pool *pgxpool.Pool, named names, table, group, owner string) error {
 	var ours bool
 	var row string
-	if err := pool.QueryRow(ctx, named.in(noteOwner), table, group, numberOf(owner)).Scan(&ours, &row); err != nil {
+	if err := pool.QueryRow(ctx, named.in(noteOwner), table, group, streams.Number(owner)).Scan(&ours, &row); err != nil {
 		return fmt.Errorf("note the topic of table %s: %w", table, err)
 	}
 	if !ours {

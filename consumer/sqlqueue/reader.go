@@ -41,6 +41,7 @@ type reader struct {
 	handover *subscription.Handover[*row]
 	deals    chan []*row
 	words    chan word
+	idler    *idler // nil for a queue
 
 	failed *word // the nacked message of a stream; only its single worker uses it
 
@@ -105,6 +106,11 @@ func (r *reader) run(ctx, stopping, patience context.Context) {
 	defer close(r.deals)
 	talking, end := outlasting(ctx, patience)
 	defer end()
+	if r.table.inOrder() {
+		var stop func()
+		r.idler, stop = newIdler(ctx, r.config, r.tables, r.log)
+		defer stop()
+	}
 
 	for stopping.Err() == nil {
 		each := r.each()
@@ -113,7 +119,11 @@ func (r *reader) run(ctx, stopping, patience context.Context) {
 			r.deals <- some
 			r.dealt++
 		}
-		r.listen(stopping, r.rest(len(taken), err))
+		if rest := r.rest(len(taken), err); r.idler != nil && err == nil && r.dealt == 0 && len(r.held) == 0 {
+			r.poll = r.idler.wait(stopping, rest)
+		} else {
+			r.listen(stopping, rest)
+		}
 	}
 	for r.dealt > 0 {
 		r.done = 0
@@ -170,6 +180,9 @@ func (r *reader) trip(ctx context.Context, room int) (taken []*row, err error) {
 		r.table.take(trip, slices.Collect(maps.Keys(r.held)), room, r.config.Lease, func(one *row) { taken = append(taken, one) })
 		if tidies {
 			r.table.tidy(trip)
+		}
+		if tidies && r.idler != nil {
+			r.idler.askHolder(trip)
 		}
 	}
 	if err := send(ctx, r.config.Pool, r.log, trip); err != nil {

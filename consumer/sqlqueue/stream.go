@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/oncebox/oncebox/consumer/internal/flow"
+	"github.com/oncebox/oncebox/internal/streams"
 	"github.com/oncebox/oncebox/outbox"
 )
 
@@ -73,7 +74,7 @@ SELECT EXISTS (SELECT FROM over WHERE taken <> '{}')`
 //
 // Invariants: it runs under the advisory lock, or two readers would hold the group. And it stops at the oldest open
 // transaction of this database, which may still write messages with its lower transaction ID. Transactions of other
-// databases cannot. One that is not in pg_stat_activity is assumed to belong to this database.
+// databases cannot.
 const takeFromStream = `
 WITH reached AS (
   SELECT coalesce(offset_acked, 0) AS "offset", last_processed_transaction_id AS transaction_id FROM {offsets}
@@ -86,11 +87,7 @@ WITH reached AS (
 ), fresh AS (
   SELECT transaction_id, "offset", uuid, payload, metadata, created_at FROM {messages}
   WHERE (transaction_id, "offset") > ((SELECT transaction_id FROM start), (SELECT "offset" FROM start))
-    AND transaction_id < coalesce((
-      SELECT at_work FROM pg_snapshot_xip(pg_current_snapshot()) AS at_work
-      WHERE NOT EXISTS (SELECT FROM pg_stat_activity WHERE backend_xid = at_work::xid AND datname <> current_database())
-      ORDER BY at_work LIMIT 1
-    ), pg_snapshot_xmax(pg_current_snapshot()))
+    AND transaction_id < coalesce((` + streams.OldestWriter + `), pg_snapshot_xmax(pg_current_snapshot()))
   ORDER BY transaction_id, "offset" LIMIT $4::int
 ), free AS (
   SELECT FROM {offsets} WHERE consumer_group = $6 AND EXISTS (SELECT FROM fresh) FOR UPDATE SKIP LOCKED

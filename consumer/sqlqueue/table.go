@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/fnv"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +11,8 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/oncebox/oncebox/internal/streams"
 )
 
 // readingTable records each reader's messages in flight. It is in the schema of the messages.
@@ -55,13 +56,7 @@ func (n names) in(sql string) string {
 }
 
 // lock returns the key of the advisory lock under which messages are taken.
-func (n names) lock() int64 { return numberOf("oncebox reading " + n.messages) }
-
-func numberOf(text string) int64 {
-	sum := fnv.New64a()
-	_, _ = sum.Write([]byte(text))
-	return int64(sum.Sum64())
-}
+func (n names) lock() int64 { return streams.Number("oncebox reading " + n.messages) }
 
 // findTable returns the schema, name and columns of the message table.
 const findTable = `

@@ -15,6 +15,8 @@ type Facts struct {
 	Deferrals []store.Deferrals
 	// Stale are the entities whose messages keep being stale.
 	Stale []store.StaleEntity
+	// Streams are those of Postgres as a broker.
+	Streams []store.StreamState
 	// Reports are sorted newest first, and include [store.ReportsCurrent].
 	Reports []store.Reported
 	// Blocked counts the outbox messages that have been parked for long, and BlockedAt is when the first was, if known.
@@ -22,15 +24,15 @@ type Facts struct {
 	BlockedAt time.Time
 }
 
-// Store is what [Gather] needs. It also asks for [store.DeferralReader], [store.Staleness], [store.ReportFinder] and
-// [store.ParkedCounter].
+// Store is what [Gather] needs. It also asks for [store.DeferralReader], [store.Staleness], [store.ReportFinder],
+// [store.Streaming] and [store.ParkedCounter].
 type Store interface {
 	store.Watched
 	// State is as in [store.Operator].
 	State(ctx context.Context) (store.OutboxState, error)
 }
 
-// Gather reads the facts, with the given set of reports, in five or six short queries.
+// Gather reads the facts, with the given set of reports, in a few short queries.
 func Gather(ctx context.Context, st Store, reports store.ReportSet) (f Facts, err error) {
 	if f.Whole, err = st.Overview(ctx); err != nil {
 		return f, err
@@ -45,6 +47,9 @@ func Gather(ctx context.Context, st Store, reports store.ReportSet) (f Facts, er
 		return f, err
 	}
 	if err := f.FindStale(ctx, st); err != nil {
+		return f, err
+	}
+	if err := f.FindStreams(ctx, st); err != nil {
 		return f, err
 	}
 	return f, f.CountBlocked(ctx, st)

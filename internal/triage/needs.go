@@ -60,7 +60,7 @@ func (k Kind) counted(whose string, count int64, since time.Time) []Need {
 // Needs applies the rules, and returns what they find in their order.
 func (f Facts) Needs() []Need {
 	now := f.Whole.Now
-	needs := slices.Concat(f.ofConsumers(), f.ofBrakes(), f.ofOutbox(), f.ofSweeps(), f.ofStale(), OfDeferrals(now, f.Deferrals...), OfJobs(now, f.Reports))
+	needs := slices.Concat(f.ofConsumers(), f.ofBrakes(), f.ofOutbox(), f.ofSweeps(), f.ofStale(), f.ofStreams(), OfDeferrals(now, f.Deferrals...), OfJobs(now, f.Reports))
 	if open := f.Whole.OldestTransaction; LongTransaction.exceeded(open) {
 		needs = append(needs, LongTransaction.state("database", now.Add(-open), Age(open)))
 	}

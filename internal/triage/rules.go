@@ -29,6 +29,7 @@ const (
 	NoRelay         Kind = "no_relay"
 	SlowOutbox      Kind = "slow_outbox"
 	BlockedMessages Kind = "parked_messages"
+	HeldStream      Kind = "stream_held"
 	Unswept         Kind = "no_sweeper"
 	LongTransaction Kind = "long_transaction"
 )
@@ -150,6 +151,10 @@ var Rules = []Rule{{
 	Kind: BlockedMessages, After: time.Minute, Noun: "messages that can't be published", one: "message that can't be published", Urgent: true,
 	Next: "outbox parked", Alert: generalAlert, Runbook: "parked-messages",
 	Then: "The broker has not accepted them, and later messages of their keys wait too. The relay keeps trying.",
+}, {
+	Kind: HeldStream, After: time.Minute, says: "its messages have waited for %s behind %s", Urgent: true,
+	Next: "doctor", Alert: generalAlert, Runbook: "long-transactions",
+	Then: "A stream is read only up to the oldest open transaction that has written. Let that finish, or end it.",
 }, {
 	Kind: Unswept, After: time.Hour, says: "%s were %s",
 	Next: "sweep status", Alert: "OnceboxCleanupStopped", Runbook: "clean-up",

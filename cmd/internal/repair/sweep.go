@@ -49,14 +49,15 @@ func SweepCommand() *cobra.Command {
 	flags.DurationVar(&config.Published, "published", outbox.DefaultKeepPublished, "delete published messages after this long; 0 leaves them to the relays")
 	flags.DurationVar(&config.Letters, "letters", 0, "drop dead letters after this long; their messages are never handled (default: never)")
 	flags.DurationVar(&config.Audit, "audit", 0, "delete entries of the audit trail after this long (default: never)")
+	flags.DurationVar(&config.Streams, "streams", 0, "delete rows of Postgres streams that every group has read after this long (default: never)")
 	flags.DurationVar(&config.Budget, "budget", consumer.DefaultSweepEvery, "stop after this long; the next sweep resumes there")
 	cli.SessionFlags(command)
 	command.RunE = func(command *cobra.Command, _ []string) error {
 		if config.Outage < 0 || config.Tombstones < 0 || config.Budget <= 0 {
 			return cli.WrongUse("--outage, --tombstones and --budget take lengths of time, such as 720h")
 		}
-		if min(config.Published, config.Letters, config.Audit) < 0 {
-			return cli.WrongUse("--published, --letters and --audit take lengths of time, such as 720h")
+		if min(config.Published, config.Letters, config.Audit, config.Streams) < 0 {
+			return cli.WrongUse("--streams, --published, --letters and --audit take lengths of time, such as 720h")
 		}
 		return cli.InSession(command, func(s *cli.Session, st store.Sweeping) error {
 			config := config // each database has its own
@@ -117,8 +118,10 @@ func sweepOnce(ctx context.Context, s *cli.Session, st store.Sweeping, config co
 	if config.Dry {
 		rows[0][1] = "WOULD BE FORGOTTEN"
 	}
-	limits := map[store.SweepPart]time.Duration{store.SweepLetters: config.Letters, store.SweepAudit: config.Audit, store.SweepPublished: config.Published}
-	for _, part := range append(store.SweepParts(), store.SweepLetters, store.SweepAudit, store.SweepPublished) {
+	limits := map[store.SweepPart]time.Duration{
+		store.SweepLetters: config.Letters, store.SweepAudit: config.Audit, store.SweepPublished: config.Published, store.SweepStreams: config.Streams,
+	}
+	for _, part := range append(store.SweepParts(), store.SweepLetters, store.SweepAudit, store.SweepPublished, store.SweepStreams) {
 		if limit, has := limits[part]; has && limit == 0 {
 			continue
 		}
@@ -147,6 +150,7 @@ var plainParts = map[store.SweepPart]string{
 	store.SweepLetters:   "dead letters",
 	store.SweepAudit:     "the audit trail",
 	store.SweepPublished: "published messages",
+	store.SweepStreams:   "messages of Postgres as a broker",
 }
 
 // sweepProgress says where a sweep is, and how many rows it has deleted in all parts.

@@ -47,8 +47,9 @@ type Retrier struct {
 	busy   atomic.Int64
 	woken  chan struct{} // has a value when next was lowered
 
-	mu   sync.Mutex
-	next time.Time // when to look at the store
+	mu    sync.Mutex
+	next  time.Time // when to look at the store
+	urged bool      // next is sooner than the usual poll
 }
 
 // New returns a retrier, which does nothing until [Retrier.Run].
@@ -77,7 +78,7 @@ func (r *Retrier) lookIn(wait time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if at := time.Now().Add(wait); at.Before(r.next) {
-		r.next = at
+		r.next, r.urged = at, true
 		select {
 		case r.woken <- struct{}{}:
 		default:
@@ -93,7 +94,7 @@ func (r *Retrier) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	var tended time.Time
-	for r.await(ctx) {
+	for idle := false; r.await(ctx, idle); {
 		var err error
 		if every := tendEvery * r.config.PollEvery; time.Since(tended) >= every {
 			if err = r.tend(ctx, every); err == nil {
@@ -107,6 +108,7 @@ func (r *Retrier) Run(ctx context.Context) {
 		if ctx.Err() == nil {
 			r.config.Told(err)
 		}
+		idle = err == nil && len(taken) == 0 && r.count.Load() == 0 && r.busy.Load() == 0
 		for _, due := range taken {
 			r.busy.Add(1)
 			running.Go(func() { r.retry(ctx, due) })
@@ -115,12 +117,15 @@ func (r *Retrier) Run(ctx context.Context) {
 }
 
 // await waits until it is time to look, and sets the time of the look after that. It reports false when ctx has ended.
-func (r *Retrier) await(ctx context.Context) bool {
+func (r *Retrier) await(ctx context.Context, idle bool) bool {
+	if idling, can := r.config.Store.(store.Idling); can && idle {
+		r.rest(ctx, idling)
+	}
 	for ctx.Err() == nil {
 		r.mu.Lock()
 		left := time.Until(r.next)
 		if left <= 0 {
-			r.next = time.Now().Add(r.config.PollEvery)
+			r.next, r.urged = time.Now().Add(r.config.PollEvery), false
 		}
 		r.mu.Unlock()
 		if left <= 0 {
@@ -129,6 +134,33 @@ func (r *Retrier) await(ctx context.Context) bool {
 		wait(ctx, left, r.woken)
 	}
 	return false
+}
+
+// A rest ends after restPolls intervals, or after longestRest: a retrier that has not tended for five minutes counts as gone.
+const restPolls, longestRest = 60, 2 * time.Minute
+
+// rest leaves the polls to the store, while the consumer has no deferred message.
+func (r *Retrier) rest(ctx context.Context, idling store.Idling) {
+	news, stop := idling.WatchDeferred(ctx, r.config.Of, r.config.PollEvery)
+	defer stop()
+	r.mu.Lock()
+	if news == nil || r.urged {
+		r.mu.Unlock()
+		return
+	}
+	length := min(restPolls*r.config.PollEvery, longestRest)
+	r.next = time.Now().Add(length)
+	r.mu.Unlock()
+	select {
+	case <-news:
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.next = time.Time{}
+	case <-r.woken:
+		r.lookIn(r.config.PollEvery)
+	case <-time.After(length):
+	case <-ctx.Done():
+	}
 }
 
 func wait(ctx context.Context, d time.Duration, woken <-chan struct{}) {

@@ -16,14 +16,14 @@ import (
 type bucketStatements struct {
 	origin, renew, forget, rejoin, take, inherit string
 	leased, save, release, leave, gone, states   string
-	refuses                                      string
+	refuses, steady, saveAlike                   string
 }
 
 func newBucketStatements(in func(string) string) bucketStatements {
 	return bucketStatements{
 		origin: in(readOrigin), renew: in(renewRelay), forget: in(forgetRelays), rejoin: in(rejoinBuckets),
 		take: in(takeBuckets), inherit: in(inheritCursors), leased: in(leasedBuckets), save: in(saveCursor), release: in(releaseBucket), leave: in(leaveBuckets), gone: in(forgetRelay),
-		states: in(bucketStates), refuses: in(refusesRelays),
+		states: in(bucketStates), refuses: in(refusesRelays), steady: in(renewSteady), saveAlike: in(saveAlike),
 	}
 }
 
@@ -123,6 +123,12 @@ func (s *Store) Lease(ctx context.Context, request store.LeaseRequest) (lease st
 	}
 	relay, length := db.UUIDOf(request.Relay), db.Seconds(request.For)
 	ours, incarnation, end := false, "", time.Now().Add(request.For)
+	if steady, enough, err := s.renewSteadily(ctx, request); err != nil {
+		return lease, db.Unavailable("lease buckets", err)
+	} else if enough {
+		s.noteLease(steady, end)
+		return steady, nil
+	}
 	calls := []db.Call{
 		{SQL: s.sql.bucket.origin, Each: func(scan func(...any) error) error { return scan(&lease.Origin, &ours) }},
 		{SQL: lockBuckets, Args: []any{s.bucketsLock()}, Each: db.SkipRow},
@@ -133,9 +139,7 @@ func (s *Store) Lease(ctx context.Context, request store.LeaseRequest) (lease st
 		calls = append(calls, db.Call{SQL: s.sql.bucket.rejoin, Args: []any{relay}})
 	}
 	calls = append(calls, db.Call{SQL: s.sql.bucket.take, Args: []any{relay}}, db.Call{SQL: s.sql.bucket.inherit, Args: []any{relay}})
-	for _, cursor := range request.Idle {
-		calls = append(calls, s.save(cursor))
-	}
+	calls = append(calls, s.saveIdle(request.Idle)...)
 	calls = append(calls, db.Call{SQL: s.sql.bucket.leased, Args: []any{relay}, Each: func(scan func(...any) error) error {
 		return scanLeased(scan, request.Relay, &lease, &incarnation)
 	}})

@@ -1,0 +1,16 @@
+package db
+
+import (
+	"context"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/lookout"
+)
+
+// Watch is [lookout.Watch]. news is nil if callers may not share a connection.
+func (d *DB) Watch(ctx context.Context, condition string, every time.Duration) (news <-chan struct{}, stop func()) {
+	if d.sharing == nil {
+		return nil, func() {}
+	}
+	return lookout.Watch(ctx, d.sharing.pool, d.In(condition), every)
+}
