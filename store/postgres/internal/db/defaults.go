@@ -71,6 +71,7 @@ func (s PgxSource) DefaultsOf(ctx context.Context, conn *pgx.Conn) (Defaults, er
 		}
 	}
 	if err == nil {
+		s.seen.surveyed.Do(func() { s.seen.survey(ctx, conn.Config()) })
 		err = s.seen.meet(at)
 	}
 	if err == nil {
@@ -116,6 +117,7 @@ type timeline struct{ cluster, number *int64 }
 // it is the cluster's job, but a store that has seen the new primary also refuses the old one.
 type timelines struct {
 	unanswered atomic.Bool // the server does not let this role ask
+	surveyed   sync.Once
 
 	mu     sync.Mutex // guards the rest
 	newest map[int64]int64
