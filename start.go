@@ -81,7 +81,9 @@ func (r *run) check(ctx context.Context, earlier error) error {
 				sound = note(within(about(one.name), r.keepLonger(ctx, &one.settings.Config, one.topic))) && sound
 			}
 		}
-		note(r.newRelay(ctx))
+		if note(r.newRelay(ctx)) && !r.unusable {
+			note(r.shareOutbox(ctx, false))
+		}
 	}
 	if sound {
 		note(r.newRouter())

@@ -78,6 +78,13 @@ func build(msg *nats.Msg, stream string, number, delivered uint64, stored time.T
 			metadata[name] = subscription.Joined(values)
 		}
 	}
+	if encoded := msg.Header[headers.NATSEncoded]; len(encoded) > 0 {
+		for name, values := range headers.DecodeNATS(nats.Header{headers.NATSEncoded: encoded}) {
+			if headers.IsNATSServers(name) { // it was appended to an outbox, and the server has not seen it
+				metadata[name] = values[0]
+			}
+		}
+	}
 	sequence := strconv.FormatUint(number, 10)
 	metadata[MetadataStream] = stream
 	metadata[MetadataSequence] = sequence

@@ -27,6 +27,35 @@ func IsNATSName(name string) bool {
 	})
 }
 
+// IsNATSServers reports whether a header of this name would instruct the server.
+func IsNATSServers(name string) bool {
+	const prefix = "Nats-"
+	return len(name) >= len(prefix) && strings.EqualFold(name[:len(prefix)], prefix)
+}
+
+// NATSSubjectFault says why no stream would store a subject, or returns "". The client and the server accept some of these.
+func NATSSubjectFault(subject string) string {
+	switch {
+	case strings.ContainsAny(subject, " \t\r\n\f\x00"), strings.Contains("."+subject+".", ".."):
+		return "has a space or an empty part between dots"
+	case strings.HasPrefix(subject, "$JS."), strings.HasPrefix(subject, "$SYS."):
+		return "is a request to the server"
+	}
+	return ""
+}
+
+// NATSSize returns how many bytes the sink sends for a header.
+func NATSSize(name, value string) (size int) {
+	sent, named := NATSValue(value), IsNATSName(name) && !IsNATSServers(name)
+	if named {
+		size = len(name) + len(sent) + len(": \r\n")
+	}
+	if !named || sent != value {
+		size += len(AppendNATSEncoded("", name, value)) + len("&")
+	}
+	return size
+}
+
 // trimmed are the characters that the client removes from both ends of a value.
 const trimmed = " \t\r\n"
 
@@ -47,13 +76,13 @@ var sparing = strings.NewReplacer("%", "%25", "&", "%26", "=", "%3D", ";", "%3B"
 // In [NATSEncoded], a name with this prefix holds only what was trimmed from both ends of a value, with a bar between.
 const margins = ":"
 
-// AppendNATSEncoded adds a header to the value of [NATSEncoded]. If its name is valid, the header must also be sent
-// as [NATSValue] returns it.
+// AppendNATSEncoded adds a header to the value of [NATSEncoded]. If its name is valid and not the server's, it must also
+// be sent as [NATSValue] returns it.
 func AppendNATSEncoded(encoded, name, value string) string {
 	if encoded != "" {
 		encoded += "&"
 	}
-	if before, after, found := strings.Cut(value, NATSValue(value)); found && IsNATSName(name) {
+	if before, after, found := strings.Cut(value, NATSValue(value)); found && IsNATSName(name) && !IsNATSServers(name) {
 		name, value = margins+name, before+"|"+after
 	}
 	return encoded + sparing.Replace(name) + "=" + sparing.Replace(value)

@@ -35,7 +35,7 @@ var floors = [][]string{
 	{"dedup", "migrations", "internal"},
 	{"store"},
 	{"consumer", "outbox", "saga", "jobs", "shards"},
-	{"broker", "console", "doctor", "health", "metrics", "internal/triage"},
+	{"broker", "console", "doctor", "health", "metrics", "internal/triage", "internal/destination"},
 	{".", "consumer/consumertest"},
 	{"cmd", "internal/testing"},
 }
@@ -62,7 +62,7 @@ var importers = map[string][]string{
 	"github.com/ThreeDotsLabs/watermill": {".", "broker", "consumer", "outbox", "saga", "shards", "console", "internal/deathwatch", "internal/testing"},
 	"github.com/jackc/pgx/v5": {
 		".", "broker/.", "broker/sqlqueue", "store/postgres", "migrations", "consumer/consumertest", "consumer/sqlqueue", "shards", "doctor", "metrics", "cmd",
-		"internal/namespace", "internal/testing",
+		"internal/namespace", "internal/lookout", "internal/testing",
 	},
 	"github.com/jackc/tern/v2":                                 {"migrations"},
 	"github.com/nats-io/nats.go":                               {"broker/nats", "consumer/nats", "outbox/sink/jetstream", "cmd"},

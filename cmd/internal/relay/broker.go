@@ -21,10 +21,12 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/internal/destination"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/outbox/sink/amqp"
 	natssink "github.com/oncebox/oncebox/outbox/sink/jetstream"
 	"github.com/oncebox/oncebox/outbox/sink/kafka"
+	"github.com/oncebox/oncebox/store"
 )
 
 const (
@@ -37,6 +39,7 @@ const (
 type broker struct {
 	// name is its kind and its hosts, without user and password.
 	name string
+	to   destination.Broker
 	open func(ctx context.Context) (to outbox.Sink, leave func(), err error)
 }
 
@@ -60,7 +63,7 @@ func (f *brokerFlags) add(to *cobra.Command) {
 
 // broker returns the broker from the flags, or else from the environment. Errors omit the address, which may contain a
 // password.
-func (f *brokerFlags) broker() (broker, error) {
+func (f *brokerFlags) broker(ofServices destination.Broker) (broker, error) {
 	if f.kafka == "" && f.nats == "" && f.amqp == "" {
 		f.kafka, f.nats, f.amqp = os.Getenv(kafkaVariable), os.Getenv(natsVariable), os.Getenv(amqpVariable)
 	}
@@ -74,7 +77,7 @@ func (f *brokerFlags) broker() (broker, error) {
 	case f.nats != "":
 		return toNATS(f.nats)
 	default:
-		return toAMQP(f.amqp)
+		return toAMQP(f.amqp, ofServices.Kind == destination.RabbitMQ)
 	}
 }
 
@@ -88,7 +91,7 @@ func toNATS(address string) (broker, error) {
 			return broker{}, cli.WrongUse("the address of NATS is not of the form nats://host:port")
 		}
 	}
-	return broker{strings.Join(servers, ","), func(context.Context) (outbox.Sink, func(), error) {
+	return broker{strings.Join(servers, ","), destination.Broker{Kind: destination.NATS}, func(context.Context) (outbox.Sink, func(), error) {
 		conn, err := natsgo.Connect(address, natsgo.Name("oncebox relay"),
 			natsgo.ReconnectBufSize(-1),                             // no delayed sends after a reconnect
 			natsgo.MaxReconnects(-1), natsgo.IgnoreAuthErrorAbort(), // --patience ends it
@@ -106,18 +109,24 @@ func toNATS(address string) (broker, error) {
 	}}, nil
 }
 
-func toAMQP(address string) (broker, error) {
+// toAMQP sends to the queue of a topic's name, or to that exchange, as a service does.
+func toAMQP(address string, exchanges bool) (broker, error) {
 	name := withoutUser(address)
-	if _, err := amqpgo.ParseURI(address); err != nil || name == "" {
+	parsed, err := amqpgo.ParseURI(address)
+	if err != nil || name == "" {
 		return broker{}, cli.WrongUse("the address of RabbitMQ is not of the form amqp://host:port/virtual-host")
 	}
-	return broker{name, func(context.Context) (outbox.Sink, func(), error) {
+	config := amqp.Config{URL: address}
+	if exchanges {
+		config.Route = func(one store.Outgoing) (exchange, routingKey string) { return one.Topic, one.Topic }
+	}
+	return broker{name, destination.Broker{Kind: destination.RabbitMQ, Space: parsed.Vhost}, func(context.Context) (outbox.Sink, func(), error) {
 		conn, err := amqpgo.Dial(address) // fail early: the sink would keep retrying
 		if err != nil {
 			return nil, nil, err
 		}
 		_ = conn.Close()
-		to, err := amqp.New(amqp.Config{URL: address})
+		to, err := amqp.New(config)
 		return to, to.Close, err
 	}}, nil
 }
@@ -147,7 +156,7 @@ func toKafka(addresses string, encrypted bool, config kafka.Config) (broker, err
 	if encrypted {
 		config.Options = append(config.Options, kgo.DialTLSConfig(new(tls.Config)))
 	}
-	return broker{"kafka://" + addresses, func(ctx context.Context) (outbox.Sink, func(), error) {
+	return broker{"kafka://" + addresses, destination.Broker{Kind: destination.Kafka}, func(ctx context.Context) (outbox.Sink, func(), error) {
 		login, err := meetKafka(ctx, config, kafkaLogins(encrypted))
 		if err != nil {
 			return nil, nil, err

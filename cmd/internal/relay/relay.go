@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/internal/destination"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/outbox/sink/kafka"
 	"github.com/oncebox/oncebox/store"
@@ -53,6 +54,8 @@ func Command() *cobra.Command {
 			amqpVariable + ", which keeps the password off the command line. Kafka authenticates with\n" +
 			kafkaUserVariable + " and " + kafkaPasswordVariable + ", by SCRAM or, over TLS, also by PLAIN. Addresses\n" +
 			"with tls:// (NATS) or amqps:// use TLS.\n\n" +
+			"If a service has published this outbox, another kind of broker is refused, and on RabbitMQ a topic is\n" +
+			"an exchange instead of a queue.\n\n" +
 			"Topics are not renamed: each needs a JetStream subject or RabbitMQ queue of the same name. On Kafka\n" +
 			"and JetStream, each message is published exactly once, as by your own relay. On Kafka, this creates\n" +
 			"the topic " + kafka.DefaultNumbers + " if it is missing.",
@@ -60,9 +63,18 @@ func Command() *cobra.Command {
 	to.add(command)
 	command.Flags().DurationVar(&patience, "patience", time.Minute, "exit after this long without progress")
 	return cli.Changes(command, func(ctx context.Context, s *cli.Session, st Store, o cli.Order, _ []string) error {
-		at, err := to.broker()
+		last, err := destination.Read(ctx, st)
 		if err != nil {
 			return err
+		}
+		at, err := to.broker(last.Broker)
+		switch {
+		case err != nil:
+			return err
+		case at.to.IsOther(last.Broker):
+			return fmt.Errorf("the services of this database publish to %s, so their consumers would not get what goes to %s", last.Broker, at.name)
+		case last.Broker.OwnRoute:
+			return errors.New("the services of this database have a Sink.Route of their own: start one of them to publish")
 		}
 		if patience <= 0 {
 			return cli.WrongUse("--patience is not positive")

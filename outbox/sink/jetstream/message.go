@@ -33,7 +33,9 @@ func (s *Sink) message(page outbox.Page, one store.Outgoing, origin string) *nat
 		}
 	}
 	for name, value := range one.Headers {
-		if !isSinks(name) && all[name] == nil && (name != HeaderKey || one.Key == "") {
+		if headers.IsNATSServers(name) {
+			encoded = headers.AppendNATSEncoded(encoded, name, value)
+		} else if !isSinks(name) && all[name] == nil && (name != HeaderKey || one.Key == "") {
 			set(name, value)
 		}
 	}

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/outbox"
 )
 
@@ -135,14 +135,10 @@ func (s *Sink) whyNoStream(ctx context.Context, subject string) error {
 	return fmt.Errorf("%w: %w", outbox.ErrTopicOutage, err)
 }
 
-// subjectFault returns an error for an invalid subject. The client and the server accept some of these,
-// but no stream would store the message.
+// subjectFault returns an error for an invalid subject.
 func subjectFault(subject string) error {
-	if strings.ContainsAny(subject, " \t\r\n\f\x00") || strings.Contains("."+subject+".", "..") {
-		return fmt.Errorf("%w: %q has a space or an empty part between dots", natsgo.ErrBadSubject, subject)
-	}
-	if strings.HasPrefix(subject, "$JS.") || strings.HasPrefix(subject, "$SYS.") {
-		return fmt.Errorf("%w: %q is a request to the server", natsgo.ErrBadSubject, subject)
+	if fault := headers.NATSSubjectFault(subject); fault != "" {
+		return fmt.Errorf("%w: %q %s", natsgo.ErrBadSubject, subject, fault)
 	}
 	return nil
 }

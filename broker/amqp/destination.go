@@ -1,0 +1,43 @@
+package amqp
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	rabbitmq "github.com/rabbitmq/amqp091-go"
+
+	"github.com/oncebox/oncebox/consumer/amqp"
+	"github.com/oncebox/oncebox/internal/destination"
+	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/store"
+)
+
+func (c *connection) Destination(context.Context) destination.Broker {
+	address, _ := rabbitmq.ParseURI(c.config.URL) // Connect has checked it
+	return destination.Broker{
+		Kind: destination.RabbitMQ, Hosts: destination.Hosts(c.config.URL), Space: cmp.Or(c.config.Connection.Vhost, address.Vhost), OwnRoute: c.ownRoute,
+	}
+}
+
+// longestProperty is AMQP's limit, in bytes.
+const longestProperty = 255
+
+func (*connection) Refuse(message store.Message) error {
+	for name, value := range message.Headers {
+		switch strings.TrimSuffix(name, headers.Base64) {
+		case amqp.MetadataExchange, amqp.MetadataRoutingKey, amqp.MetadataRedelivered, amqp.MetadataMessageID, amqp.MetadataTimestamp:
+			// A handler has passed on what describes its own delivery. The next one gets new values.
+		case amqp.MetadataContentType, amqp.MetadataCorrelationID, amqp.MetadataType:
+			if len(value) > longestProperty {
+				return fmt.Errorf("Headers: the value of %q has %d bytes, more than AMQP's %d", name, len(value), longestProperty)
+			}
+		default:
+			if name == "CC" || name == "BCC" || strings.HasPrefix(name, "amqp_") {
+				return fmt.Errorf("Headers: the name %q is reserved on RabbitMQ", name)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,32 @@
+package nats
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/oncebox/oncebox/internal/destination"
+	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/store"
+)
+
+func (c *connection) Destination(context.Context) destination.Broker {
+	return destination.Broker{Kind: destination.NATS, Hosts: destination.Hosts(c.config.URL)} // clusters may be joined under several names
+}
+
+// mostHeaderBytes is JetStream's limit, less the most that the sink adds.
+const mostHeaderBytes = 1<<16 - 2000
+
+func (*connection) Refuse(message store.Message) error {
+	if fault := headers.NATSSubjectFault(message.Topic); fault != "" {
+		return errors.New("Topic: as a subject of NATS, it " + fault)
+	}
+	size := 0
+	for name, value := range message.Headers {
+		size += headers.NATSSize(name, value)
+	}
+	if size > mostHeaderBytes {
+		return fmt.Errorf("Headers: encoded for NATS they have %d bytes, more than %d", size, mostHeaderBytes)
+	}
+	return nil
+}

@@ -1,0 +1,81 @@
+package oncebox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/destination"
+	"github.com/oncebox/oncebox/store"
+)
+
+// leaseWithin is how long a service may take from recording its broker to the first lease of its relay.
+const leaseWithin = 3 * time.Second
+
+// shareOutbox refuses a broker that is not that of the running relays. With record, it stores the service's own.
+func (r *run) shareOutbox(ctx context.Context, record bool) error {
+	if r.relay == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	var own destination.Broker
+	if named, is := r.broker.(destination.Named); is {
+		own = named.Destination(ctx)
+	}
+	for {
+		last, err := destination.Read(ctx, r.db.store)
+		if err == nil && own.IsOther(last.Broker) {
+			err = r.mayReplace(ctx, last, own)
+		}
+		if err != nil || !record {
+			return within("outbox", err)
+		}
+		now, err := r.db.store.Now(ctx)
+		if err == nil {
+			err = last.Replace(ctx, own, now)
+		}
+		if errors.Is(err, store.ErrConflict) {
+			continue
+		}
+		if err == nil && !last.At.IsZero() && !own.IsSame(last.Broker) {
+			r.config.Logger.WarnContext(ctx, "the outbox was last published to another address: this relay takes the messages of all services of the database",
+				"was", last.Broker.String(), "is", own.String(), "next", "nothing if it is the same broker, or all services move to it")
+		}
+		return within("outbox", err)
+	}
+}
+
+// mayReplace fails while a relay to the last broker is alive.
+func (r *run) mayReplace(ctx context.Context, last destination.Record, own destination.Broker) error {
+	for began := time.Now(); ; pause(ctx, askEvery) {
+		now, err := r.db.store.Now(ctx)
+		if err != nil {
+			return err
+		}
+		switch state, err := r.db.store.State(ctx); {
+		case err != nil:
+			return err
+		case state.Relays > 0:
+			return fmt.Errorf("a running relay publishes it to %s, and one to %s would take its messages: "+
+				"give this service a schema of its own, or to change the broker, first stop those relays", last.Broker, own)
+		case max(now.Sub(last.At), time.Since(began)) > leaseWithin:
+			return nil
+		}
+	}
+}
+
+// refuse returns why the broker of the running service could never send a message, or nil.
+func (c *core) refuse(message store.Message) error {
+	running := c.running.Load()
+	if running == nil || running.relay == nil { // another relay may route it otherwise
+		return nil
+	}
+	if broker, knows := running.broker.(destination.Refusing); knows {
+		if err := broker.Refuse(message); err != nil {
+			return fmt.Errorf("%w: %w", store.ErrMessage, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,134 @@
+// Package destination records the broker to which the services of a store publish. They share one outbox, and any relay
+// takes any message of it, so a relay to another broker would take messages away from their consumers.
+package destination
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oncebox/oncebox/store"
+)
+
+// The kinds of brokers.
+const (
+	Kafka    = "Kafka"
+	NATS     = "NATS"
+	RabbitMQ = "RabbitMQ"
+	Postgres = "Postgres"
+)
+
+// Named is the role of a broker's connection that knows where it publishes.
+type Named interface {
+	// Destination leaves empty what the broker does not say.
+	Destination(ctx context.Context) Broker
+}
+
+// Refusing is the role of a broker's connection that knows what it could never send.
+type Refusing interface {
+	// Refuse returns why a message would not arrive as it is, or nil. It does no I/O, and is safe for concurrent use.
+	Refuse(message store.Message) error
+}
+
+// Broker identifies a broker. A field is empty if it is unknown. None has a secret.
+type Broker struct {
+	Kind string `json:"kind,omitempty"`
+	// Hosts are those of its address, and Cluster is what it calls itself.
+	Hosts   string `json:"hosts,omitempty"`
+	Cluster string `json:"cluster,omitempty"`
+	// Space is the part of it that has the topics: a virtual host or a database. Schema is a part of that.
+	Space  string `json:"space,omitempty"`
+	Schema string `json:"schema,omitempty"`
+	// OwnRoute means that only the program knows where a topic goes.
+	OwnRoute bool `json:"own_route,omitempty"`
+}
+
+// Hosts returns the hosts of addresses that are separated by commas, without users and passwords.
+func Hosts(addresses string) string {
+	var hosts []string
+	for one := range strings.SplitSeq(addresses, ",") {
+		if one = strings.TrimSpace(one); !strings.Contains(one, "://") {
+			one = "any://" + one
+		}
+		parsed, err := url.Parse(one)
+		if err != nil || strings.Contains(parsed.Path+parsed.RawQuery+parsed.Fragment, "@") {
+			return ""
+		}
+		hosts = append(hosts, parsed.Host)
+	}
+	slices.Sort(hosts)
+	return strings.Join(hosts, ",")
+}
+
+func differ(a, b string) bool { return a != "" && b != "" && a != b }
+
+// IsOther reports whether two brokers are known to differ. A cluster may have several addresses, and may be replaced behind one.
+func (b Broker) IsOther(than Broker) bool {
+	return differ(b.Kind, than.Kind) || differ(b.Space, than.Space) || differ(b.Schema, than.Schema) ||
+		differ(b.Cluster, than.Cluster) && differ(b.Hosts, than.Hosts)
+}
+
+// IsSame reports whether nothing suggests that two brokers differ.
+func (b Broker) IsSame(as Broker) bool {
+	return b.Kind == as.Kind && !b.IsOther(as) && (b.Hosts == as.Hosts || b.Cluster != "" && b.Cluster == as.Cluster)
+}
+
+func (b Broker) String() string {
+	if b.Kind == "" {
+		return "a publisher of the program's own"
+	}
+	return strings.TrimSpace(b.Kind + " " + b.Hosts + " " + b.Space + " " + b.Schema)
+}
+
+// name is that of the record among the contracts. No consumer's name begins with a space.
+const name = " outbox"
+
+// Record is the broker of the service that has started last, and the store's time then. At is zero if there is none.
+type Record struct {
+	Broker Broker    `json:"publishes_to"`
+	At     time.Time `json:"publishes_since"`
+
+	revision int64
+	keeper   store.Contracts // nil if the store keeps none
+}
+
+// Read returns the record of a store. One that lacks the role, its table or the rights has none, and saves none.
+func Read(ctx context.Context, st any) (found Record, err error) {
+	keeper, can := st.(store.Contracts)
+	if !can {
+		return found, nil
+	}
+	all, err := keeper.Contracts(ctx)
+	if err != nil {
+		return found, unlessUnkept(err)
+	}
+	found.keeper = keeper
+	if i := slices.IndexFunc(all, func(one store.Contract) bool { return one.Consumer == name }); i >= 0 {
+		found.revision = all[i].Revision
+		if err := json.Unmarshal(all[i].Terms, &found); err != nil {
+			return found, fmt.Errorf("read the outbox's broker: %w", err)
+		}
+	}
+	return found, nil
+}
+
+// Replace stores the next record. It fails with [store.ErrConflict] if another was stored since r was read.
+func (r Record) Replace(ctx context.Context, by Broker, now time.Time) error {
+	terms, err := json.Marshal(Record{Broker: by, At: now})
+	if err != nil || r.keeper == nil {
+		return err
+	}
+	return unlessUnkept(r.keeper.SaveContract(ctx, store.Contract{Consumer: name, Revision: r.revision + 1, Terms: terms}))
+}
+
+func unlessUnkept(err error) error {
+	if errors.Is(err, store.ErrNoTables) || errors.Is(err, store.ErrNoRights) {
+		return nil
+	}
+	return err
+}

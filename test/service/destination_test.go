@@ -1,0 +1,109 @@
+package service_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox"
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/outbox"
+	"github.com/oncebox/oncebox/store"
+)
+
+func TestOutbox_IsNotSharedWithAnotherBroker(t *testing.T) {
+	b := setup(t)
+	first, second := b.shop(), b.shop()
+	first.start()
+	second.start()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	other := open(b, b.database(), b.config(brokers["NATS"](t)))
+	other.Go(func(context.Context) error { cancel(); return nil })
+	require.ErrorContains(t, other.Run(ctx), "a running relay publishes it to Postgres")
+	require.NotContains(t, b.log.String(), "another address")
+
+	require.NoError(t, first.stop())
+	require.NoError(t, second.stop())
+	open(b, b.database(), b.config(brokers["NATS"](t))).start()
+	require.Contains(t, b.log.String(), "last published to another address")
+}
+
+// oddMessages are valid in an outbox, and hard on some broker.
+func oddMessages() (all []outbox.Message) {
+	for _, name := range []string{
+		" a", "a ", " ", "a b", "ä", "\u00a0a", "a=b&c;d%+", `"a\`, strings.Repeat("n", 255), "a_base64", "Status", "Description",
+		"Nats-Msg-Id", "Nats-Expected-Stream", "nats-rollup", "CC", "BCC", "amqp_type", "amqp_mine", "x-mine", "kafka_mine",
+	} {
+		for _, value := range []string{"", "404", " |ü\u2028\u00a0 ", strings.Repeat("v", 256)} {
+			all = append(all, outbox.Message{Headers: map[string]string{name: value}})
+		}
+	}
+	for _, text := range []string{" ", " a ", "a", "ä#\u00a0", strings.Repeat("i", 255)} {
+		all = append(all, outbox.Message{ID: text, Key: text})
+	}
+	large := strings.Repeat("%", store.MaxHeaderBytes-100)
+	return append(all, outbox.Message{Headers: map[string]string{"a": large}}, outbox.Message{Headers: map[string]string{" a": large}})
+}
+
+func TestPublish_RefusesAMessageOrItArrivesAsItIs(t *testing.T) {
+	t.Parallel()
+	unsendable := map[string][]string{
+		"Postgres": {strings.Repeat("t", 54)}, "NATS": {"a b", "a..b", "$JS.a"}, "Kafka": {"a b", "ä", "..", strings.Repeat("t", 250)}, "RabbitMQ": {},
+	}
+	for name, connect := range brokers {
+		if unsendable[name] == nil {
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			b, topic := setup(t), own("odd")
+			s := open(b, b.database(), b.config(connect(t)))
+			var arrived sync.Map
+			oncebox.Handle(s.Service, own("reader"), topic, func(_ context.Context, _ pgx.Tx, msg *message.Message) error {
+				arrived.Store(msg.Metadata["number"], msg.Copy())
+				return nil
+			})
+			s.Configure(func(c *oncebox.Settings) { c.Key = consumer.Metadata("number") })
+			s.start()
+			publish := func(one outbox.Message) error {
+				return pgx.BeginFunc(t.Context(), b.db.Pool, func(tx pgx.Tx) error {
+					return s.PublishTx(t.Context(), tx, one.Topic, []byte{}, func(m *outbox.Message) { *m = one })
+				})
+			}
+			for _, topic := range unsendable[name] {
+				assert.ErrorIs(t, publish(outbox.Message{Topic: topic}), store.ErrMessage, topic)
+			}
+			var accepted []outbox.Message
+			for i, one := range oddMessages() {
+				if one.Topic = topic; one.Headers == nil {
+					one.Headers = make(map[string]string)
+				}
+				one.Headers["number"] = fmt.Sprint("n", i)
+				if err := publish(one); err == nil {
+					accepted = append(accepted, one)
+				} else {
+					require.ErrorIs(t, err, store.ErrMessage)
+				}
+			}
+			require.Greater(t, len(accepted), len(oddMessages())*3/4)
+			for _, one := range accepted {
+				var got any
+				b.until(fmt.Sprintf("%.20q arrives", one.Headers), func() (there bool) { got, there = arrived.Load(one.Headers["number"]); return there })
+				msg := got.(*message.Message)
+				for name, value := range one.Headers {
+					assert.Equal(t, value, msg.Metadata[name], "header %q", name)
+				}
+				if one.ID != "" {
+					assert.Equal(t, one.ID, msg.UUID)
+				}
+			}
+		})
+	}
+}
