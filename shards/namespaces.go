@@ -4,6 +4,8 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+
+	"github.com/oncebox/oncebox/internal/namespace"
 )
 
 // namespaces finds consumers and sagas that derive the same IDs and keys in two databases. That happens if they were
@@ -27,13 +29,17 @@ func newNamespaces(logger *slog.Logger) *namespaces {
 }
 
 // note warns, once for each consumer and namespace, if another database has the same.
-func (n *namespaces) note(ctx context.Context, database, consumer, namespace string) {
+func (n *namespaces) note(ctx context.Context, database, consumer, has string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	one := deriver{consumer, namespace}
+	one := deriver{consumer, has}
 	switch other, known := n.first[one]; {
 	case !known:
 		n.first[one] = database
+	case other != database && !n.told[one] && consumer == namespace.Outbox:
+		n.told[one] = true
+		n.logger.ErrorContext(ctx, "databases share the identity of their outbox, since one is a copy: a broker mistakes their relays for each other",
+			"database", database, "other", other, "next", "stop the copy's relays, and run oncebox outbox reset --split on it, with the time of copying in --promoted")
 	case other != database && !n.told[one]:
 		n.told[one] = true
 		n.logger.WarnContext(ctx, "databases share a namespace: if both have the same key, they derive the same message IDs and provider keys",

@@ -20,6 +20,9 @@ type Offer struct {
 	Tell func(ctx context.Context, consumer, namespace string)
 }
 
+// Outbox stands for a consumer in [Offer].Tell, when a relay has read the identity of its outbox. No consumer has that name.
+const Outbox = ""
+
 // SameGroup is the key of a context value. It tells a broker that a subscription has the group that the services of all
 // other databases have too.
 type SameGroup struct{}

@@ -125,6 +125,7 @@ func resetCommand() *cobra.Command {
 			said := fmt.Sprintf("would reset the outbox, with %v of messages", view.Outbox.Bytes)
 			if split {
 				said += "; those from before the promotion would be left to the old primary"
+				noteDelayed(s, state.Delayed, 0)
 			}
 			if state.Relays > 0 {
 				said += "; not yet: " + cli.Agreeing(state.Relays, "relay is alive, stop it first", "relays are alive, stop them first")
@@ -140,8 +141,26 @@ func resetCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if split {
+			after, err := st.State(ctx)
+			if err != nil {
+				after = state // any may be left
+			}
+			noteDelayed(s, state.Delayed, after.Delayed)
+		}
 		return s.Print(view, "reset; start the relays")
 	})
+}
+
+// noteDelayed says what a split means for delayed messages, which show neither their tenant nor when they were stored.
+func noteDelayed(s *cli.Session, all, kept int64) {
+	if all > 0 {
+		s.Note("%s: the old primary publishes those from before the promotion, unless they are canceled there", cli.Counted(int(all), "delayed message"))
+	}
+	if kept > 0 {
+		s.Note("kept here, since they may be newer: %d. Both halves publish those that are not, with the same IDs; "+
+			"before you start the relays, delete the rows of outbox_delayed whose message_id the old primary has too", kept)
+	}
 }
 
 // promotionOf reads --promoted; zero when it is not given.

@@ -160,6 +160,7 @@ func (s *Store) Lease(ctx context.Context, request store.LeaseRequest) (lease st
 			return store.Lease{}, fmt.Errorf("lease buckets: %w: they were leased from a server that was started again or is another one", store.ErrUnavailable)
 		}
 	}
+	s.db.NoteOrigin(ctx, lease.Origin)
 	s.noteLease(lease, end)
 	return lease, nil
 }

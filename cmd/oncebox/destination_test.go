@@ -1,0 +1,49 @@
+package main
+
+import (
+	"testing"
+	"time"
+
+	amqpgo "github.com/rabbitmq/amqp091-go"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/internal/destination"
+)
+
+func TestRelay_SendsWhereTheServicesDo(t *testing.T) {
+	b := setup(t)
+	url := server(t, amqpVariable)
+	conn, err := amqpgo.Dial(url)
+	require.NoError(t, err)
+	defer conn.Close()
+	channel, err := conn.Channel()
+	require.NoError(t, err)
+	queue, err := channel.QueueDeclare("", false, false, true, false, nil)
+	require.NoError(t, err)
+	require.NoError(t, channel.ExchangeDeclare(b.db.Schema, amqpgo.ExchangeFanout, false, true, false, false, nil))
+	require.NoError(t, channel.QueueBind(queue.Name, "", b.db.Schema, false, nil))
+	b.send(b.db.Schema, 0, "1")
+	relay := func(status int, ofServices destination.Broker) string {
+		last, err := destination.Read(t.Context(), b.Store)
+		require.NoError(t, err)
+		require.NoError(t, last.Replace(t.Context(), ofServices, time.Now()))
+		_, errOut := b.do(status, "relay", "--amqp", url, "--why", "ours is down")
+		return errOut
+	}
+	require.Contains(t, relay(cli.StatusFailed, destination.Broker{Kind: destination.Kafka}), "publish to Kafka")
+	require.Contains(t, relay(cli.StatusFailed, destination.Broker{Kind: destination.RabbitMQ, OwnRoute: true}), "Sink.Route")
+	relay(0, destination.Broker{Kind: destination.RabbitMQ})
+	_, there, err := channel.Get(queue.Name, true)
+	require.NoError(t, err)
+	require.True(t, there)
+}
+
+func TestOutboxReset_ASplitSaysWhatBecomesOfDelayedMessages(t *testing.T) {
+	b := setup(t)
+	b.send("reminders", time.Hour, "1", "2")
+	_, errOut := b.do(0, "outbox", "reset", "--split", "--dry-run")
+	require.Contains(t, errOut, "2 delayed messages: the old primary publishes")
+	_, errOut = b.do(0, "outbox", "reset", "--split", "--promoted", "2026-01-02T15:04:05Z", "--why", "test")
+	require.Contains(t, errOut, "may be newer: 2")
+}
