@@ -40,7 +40,7 @@ func TestPort_IsAsSmallAsItsPageSays(t *testing.T) {
 			reflect.TypeFor[store.Sweeping](), reflect.TypeFor[store.Watched](), reflect.TypeFor[store.Resolver](),
 			reflect.TypeFor[store.DeadLetters](), reflect.TypeFor[store.Repairs](), reflect.TypeFor[store.Distrusting](),
 			reflect.TypeFor[store.Operator](), reflect.TypeFor[store.Forecasting](), reflect.TypeFor[store.Auditing](),
-			reflect.TypeFor[store.Erasing](), reflect.TypeFor[store.Releasing]()),
+			reflect.TypeFor[store.Erasing](), reflect.TypeFor[store.Releasing](), reflect.TypeFor[store.Streaming]()),
 		"Attention": methods(
 			reflect.TypeFor[store.ReportFinder](), reflect.TypeFor[store.ParkedCounter](), reflect.TypeFor[store.Retiring](),
 			reflect.TypeFor[store.SagaTimers](), reflect.TypeFor[store.DeferralOperator]()),
@@ -48,7 +48,7 @@ func TestPort_IsAsSmallAsItsPageSays(t *testing.T) {
 			reflect.TypeFor[store.Batches](), reflect.TypeFor[store.Batch](), reflect.TypeFor[store.Onward](),
 			reflect.TypeFor[store.HoldupReader](), reflect.TypeFor[store.Limited](), reflect.TypeFor[store.Bounded](), reflect.TypeFor[store.Checking](),
 			reflect.TypeFor[store.Watchful](), reflect.TypeFor[store.Advising](), reflect.TypeFor[store.Leftovers](),
-			reflect.TypeFor[store.Probing](), reflect.TypeFor[store.Listening]()),
+			reflect.TypeFor[store.Probing](), reflect.TypeFor[store.Listening](), reflect.TypeFor[store.Idling]()),
 	} {
 		says := fmt.Sprintf("// %s (%d)", tier, count)
 		require.True(t, bytes.Contains(page, []byte(says)), "doc.go does not say %q", says)
