@@ -158,6 +158,9 @@ var spanOf = [parts]string{claiming: "claim", running: "handle", committing: "co
 // enter starts a phase and returns a context with its span.
 func (c *core) enter(ctx context.Context, d *delivery, next part) context.Context {
 	d.part, d.since = next, time.Now()
+	if next == running && d.origin != nil {
+		d.origin.Runs(d.since, c.config.HandlerTimeout)
+	}
 	if d.span != nil && spanOf[next] != "" {
 		ctx, d.partSpan = c.config.Tracer.Start(trace.ContextWithSpan(ctx, d.span), spanOf[next])
 	}
@@ -174,6 +177,9 @@ func (c *core) leave(d *delivery, err error) {
 	switch {
 	case d.part == running:
 		raise(&c.reports.slowest, int64(took))
+		if d.origin != nil {
+			d.origin.Returned()
+		}
 	case d.part == committing && errors.Is(err, store.ErrUnknownOutcome):
 		d.fault = FaultUnknownCommit
 	}

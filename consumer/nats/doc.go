@@ -41,7 +41,7 @@
 //
 // With an OrderingKey, the messages of one key are handled in stream order, and up to Concurrency keys at once. A
 // nacked message is retried in this process, and delays only its key. Unfinished messages, at most MaxAckPending, are
-// kept in memory and reported as in progress, however long their handler runs.
+// kept in memory and reported as in progress. One whose handler hangs long after its consumer's HandlerTimeout is retried.
 //
 // One subscription at a time reads the durable: the one that the server has pinned. The others stand by. One takes
 // over at once after a clean stop, and within 1.5 times the durable's PinnedTTL after a kill or a freeze. A new

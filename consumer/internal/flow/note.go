@@ -34,6 +34,7 @@ type Note struct {
 	Worker Worker
 
 	outcome atomic.Int32
+	hangsAt atomic.Pointer[time.Time]
 }
 
 // Worker is told by a leased consumer when a delivery only waits for the store, so that it can serve another key

@@ -10,6 +10,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/internal/wiring"
 )
 
@@ -131,7 +132,7 @@ func (h *Handover[M]) one(ctx, stopping, patience context.Context, first *letter
 			return next.msg
 		})
 	}
-	became, away := h.Output.Deliver(stopping, patience, first.msg, h.NackDelay)
+	became, away := h.Output.deliver(stopping, patience, h.Log, first.msg, h.NackDelay)
 	if h.noteRoom(first.feedback, became) == 0 && h.Batch > 1 && became == Acked && !h.Output.wiring.Explained.Load() {
 		h.Output.alone.Do(func() {
 			h.Log.Info("Batch has no effect: the handler takes one message at a time; batches need consumer.New, without observe mode or processors of cqrs", nil)
@@ -144,7 +145,7 @@ func (h *Handover[M]) one(ctx, stopping, patience context.Context, first *letter
 		next.giveBack()
 		next = nil
 	}
-	return h.Settle(all[0], became, away), next
+	return h.Settle(all[0], became.settled(), away), next
 }
 
 // noteRoom records and returns how many messages the handler takes next, once it has answered.
@@ -173,8 +174,12 @@ func (h *Handover[M]) several(ctx, stopping, patience context.Context, some []M)
 		return 0, 0, true
 	}
 	batch := consumer.NewBatch(ctx, stopping.Done(), messages)
+	notes := make([]*flow.Note, len(messages))
+	for i, msg := range messages {
+		notes[i] = flow.NoteOf(msg)
+	}
 	feedback := consumer.FeedbackFor(batch)
-	became, away := h.Output.Deliver(stopping, patience, batch, h.NackDelay)
+	became, away := h.Output.deliver(stopping, patience, h.Log, batch, h.NackDelay, notes...)
 	over := became == Acked || became == Nacked // else its handler may be running
 	room, suspect := h.noteRoom(feedback, became), feedback.ComesAlone()
 	for over && done < len(messages) && messages[done] != suspect && isClosed(messages[done].Acked()) {
@@ -189,7 +194,7 @@ func (h *Handover[M]) several(ctx, stopping, patience context.Context, some []M)
 	}
 	if became != Acked { // all that are left share its fate
 		for ; done < len(messages); done++ {
-			if !h.Settle(some[done], became, away) {
+			if !h.Settle(some[done], became.settled(), away) {
 				return done, -1, false
 			}
 		}

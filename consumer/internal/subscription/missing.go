@@ -7,7 +7,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill"
 )
 
-// lookEvery is the polling interval for a missing topic or queue.
+// lookEvery is the polling interval for a missing topic or queue, and for a handler that hangs.
 const lookEvery = time.Second
 
 // Open opens a subscription. Its context ends when the subscription stops before it is open.

@@ -2,6 +2,7 @@ package subscription
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,6 +27,8 @@ const (
 	Unseen
 	// Abandoned: its handler is still running, and is waited for no longer.
 	Abandoned
+	// hung: its handler ignores its timeout, and is left behind. A [Handover] reports that as Nacked.
+	hung
 )
 
 // Output is where a subscription's messages go.
@@ -35,7 +38,8 @@ type Output struct {
 	wiring    wiring.Subscription
 	room      atomic.Int32 // the handler's latest batch limit
 	singly    atomic.Int64 // batching is suspended until then, in Unix nanoseconds
-	alone     sync.Once    // logs that the handler takes no batches
+	hanging   hanging
+	alone     sync.Once // logs that the handler takes no batches
 }
 
 // roomFor returns how many messages the handler takes at once, from 1 to batch.
@@ -46,11 +50,12 @@ func (o *Output) roomFor(batch int) int {
 	return max(1, min(batch, int(o.room.Load())))
 }
 
-// Deliver delivers a message and waits for its ack or nack. away is the redelivery delay after a nack: the
-// one that the consumer requests, or else nackDelay.
-func (o *Output) Deliver(stopping, patience context.Context, msg *message.Message, nackDelay time.Duration) (became Outcome, away time.Duration) {
+// deliver delivers a message and waits for its ack or nack. away is the redelivery delay after a nack: the
+// one that the consumer requests, or else nackDelay. members are the notes of the messages that it stands for, if it is a batch.
+func (o *Output) deliver(stopping, patience context.Context, log *Log, msg *message.Message, nackDelay time.Duration, members ...*flow.Note) (became Outcome, away time.Duration) {
 	asked := consumer.WithNackDelay(msg)
-	flow.NoteOf(msg).NackDelay = nackDelay
+	note := flow.NoteOf(msg)
+	note.NackDelay = nackDelay
 	if stopping.Err() != nil {
 		return Unseen, 0
 	}
@@ -59,13 +64,21 @@ func (o *Output) Deliver(stopping, patience context.Context, msg *message.Messag
 	case <-stopping.Done():
 		return Unseen, 0
 	}
-	select {
-	case <-msg.Acked():
-		return Acked, 0
-	case <-msg.Nacked():
-		return Nacked, asked.Or(nackDelay)
-	case <-patience.Done():
-		o.abandoned.Add(1)
-		return Abandoned, 0
+	look := time.NewTicker(lookEvery)
+	defer look.Stop()
+	for {
+		select {
+		case <-look.C:
+			if (note.Hangs() || slices.ContainsFunc(members, (*flow.Note).Hangs)) && o.hanging.leave(log, msg) {
+				return hung, nackDelay
+			}
+		case <-msg.Acked():
+			return Acked, 0
+		case <-msg.Nacked():
+			return Nacked, asked.Or(nackDelay)
+		case <-patience.Done():
+			o.abandoned.Add(1)
+			return Abandoned, 0
+		}
 	}
 }
