@@ -3,6 +3,7 @@ package jetstream
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strconv"
 	"sync"
 	"time"
@@ -72,11 +73,22 @@ func (s streaming) between(ctx context.Context, from, to uint64, visit visit) (u
 		through = one.sequence
 		visit(origin, one)
 	})
+	if errors.Is(err, errUndelivered) && ctx.Err() == nil {
+		s.stream.CachedInfo().Config.AllowDirect = false // see readerOf
+		return singly(s).between(ctx, through+1, to, visit)
+	}
 	if err != nil {
 		return through, err
 	}
 	return to, nil
 }
+
+// errUndelivered may mean that a message has the header Status. Without its payload, the client takes it for a word of the
+// server, and fails or waits for ever (nats.go, jetstream/message.go, checkMsg).
+var errUndelivered = errors.New("next message was not delivered")
+
+// deliverWithin is how long a consumer may take for a message that the stream has.
+const deliverWithin = 3 * time.Second
 
 func (s streaming) first(ctx context.Context, since time.Time) (uint64, error) {
 	reader, err := s.stream.OrderedConsumer(ctx, jetstream.OrderedConsumerConfig{
@@ -107,11 +119,16 @@ func (s streaming) read(ctx context.Context, from jetstream.OrderedConsumerConfi
 		return err
 	}
 	defer messages.Stop()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stalled := time.AfterFunc(deliverWithin, cancel)
+	defer stalled.Stop()
 	for left := started.NumPending + started.Delivered.Consumer; left > 0; {
 		msg, err := messages.Next(jetstream.NextContext(ctx))
 		if err != nil {
-			return err
+			return fmt.Errorf("%w: %w", errUndelivered, err)
 		}
+		stalled.Reset(deliverWithin)
 		at, err := msg.Metadata()
 		if err != nil {
 			return err
