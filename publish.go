@@ -18,7 +18,8 @@ import (
 // wraps [store.ErrNoTx]; for a transaction of your own, see [Service.PublishTx].
 //
 // value is encoded as by [Service.Encode]. The message gets an ID that is the same on every run of the handler, and the
-// trace and correlation ID of the handler's message. Each edit may then change it, for example to add a Delay.
+// trace and correlation ID of the handler's message. Each edit may then change it, for example to add a Delay. If the
+// broker could never send its topic or a header, the error wraps [store.ErrMessage].
 func Publish(ctx context.Context, topic string, value any, edits ...func(*outbox.Message)) error {
 	inside, known := ctx.Value(scopeKey{}).(scope)
 	if !known {
@@ -89,6 +90,9 @@ func (s scope) publish(ctx context.Context, to store.Appender, topic string, val
 		for _, edit := range edits {
 			edit(&encoded)
 		}
+		err = s.of.refuse(encoded)
+	}
+	if err == nil {
 		err = to.Append(ctx, encoded)
 	}
 	if err != nil {

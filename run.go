@@ -69,6 +69,9 @@ func (s *Service[Tx]) Run(ctx context.Context) error {
 		err = r.subscribe(reading)
 		keepReading()
 	}
+	if err == nil {
+		err = r.shareOutbox(ctx, true)
+	}
 	switch {
 	case ctx.Err() != nil:
 		return nil

@@ -25,17 +25,17 @@
 //
 // Service (2): [Contracts], with which package oncebox compares a deployment with those before it.
 //
-// Operating (40), each role by itself: [Forgetting], [Sweeping] and [Expiring], for the sweeper; [Watched], for metrics, health and
+// Operating (42), each role by itself: [Forgetting], [Sweeping] and [Expiring], for the sweeper; [Watched], for metrics, health and
 // jobs; [RecordLister], for jobs; [Resolver], for reconciliation; [DeadLetters], [Repairs], [Releasing], [Distrusting], [Operator],
 // [Forecasting], [Auditing] and [Erasing], for the commands and the console. Webhooks use Forecasting too: without it, a
-// retry spends a round trip on each stored event, and a long list may never get further.
+// retry spends a round trip on each stored event, and a long list may never get further. [Streaming] is for a database that is a broker too.
 //
 // Attention (5), each role by itself: [ReportFinder], for whatever reads reports; [ParkedCounter], for the rules of what
 // needs an operator; [Retiring], [SagaTimers] and [DeferralOperator], to retire a job and to end a pause.
 //
-// Speed and hints (20): [Batches] with its [Batch], [Onward] and [HoldupReader] save round trips. [Checking],
+// Speed and hints (22): [Batches] with its [Batch], [Onward] and [HoldupReader] save round trips. [Checking],
 // [Watchful] and [Advising] find mistakes early, or say what to do about them. [Limited], [Bounded], [Leftovers] and
-// [Probing] are explained below. [Listening] wakes a relay when another process commits.
+// [Probing] are explained below. [Listening] wakes a relay when another process commits, and [Idling] saves idle polls.
 //
 // An [AEAD] is no role: it holds the keys of a store that encrypts.
 //

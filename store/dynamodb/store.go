@@ -61,7 +61,7 @@ func (c Config) validate() error {
 }
 
 // Store keeps claims, records, dead letters and an outbox in one table. It has the roles of package store, at which its methods are
-// documented, except those of batches, sagas, deferral and versions, Canceler and Listening.
+// documented, except those of batches, sagas, deferral and versions, Canceler, Listening, Idling and Streaming.
 // It is safe for concurrent use, and need not be closed.
 type Store struct {
 	*roles

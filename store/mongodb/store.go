@@ -63,7 +63,7 @@ func (c Config) validate() error {
 }
 
 // Store keeps claims, records, sagas and an outbox in the collections of a database whose names begin with "oncebox_". It
-// has every role of package store except Onward, Leftovers and Listening. It is safe for concurrent use, and need not be
+// has every role of package store except Onward, Leftovers, Listening, Idling and Streaming. It is safe for concurrent use, and need not be
 // closed.
 type Store struct {
 	users  *mongo.Database // as the program has given it

@@ -140,6 +140,8 @@ type ports interface {
 	store.Outbox
 	store.HoldupReader
 	store.Listening
+	store.Idling
+	store.Streaming
 	store.Operator
 
 	store.Records
