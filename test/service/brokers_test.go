@@ -99,12 +99,12 @@ func TestPostgresBroker_PublishesIntoTablesOfWatermill(t *testing.T) {
 	b := setup(t)
 	b.exec(`CREATE TABLE public.watermill_queue ("offset" serial PRIMARY KEY, uuid varchar(36) NOT NULL, payload json, metadata json, acked boolean DEFAULT false)`)
 	s := b.shop()
-	s.start()
 	require.NoError(t, pgx.BeginFunc(t.Context(), b.db.Pool, func(tx pgx.Tx) error {
 		return errors.Join(
 			s.PublishTx(t.Context(), tx, "queue", []byte("secret, and no JSON")), s.PublishTx(t.Context(), tx, strings.Repeat("long", 15), Invoiced{"o0"}),
 			s.PublishTx(t.Context(), tx, "queue", Invoiced{"o1"}), s.PublishTx(t.Context(), tx, `a"b`, Invoiced{"o2"}))
 	}))
+	s.start() // from now on it would refuse the long topic
 	b.until("one is dead, and one waits", func() bool {
 		return strings.Contains(b.log.String(), "Subscriber.Tables") && len(b.column(`SELECT 'dead' FROM `+b.db.Schema+`.outbox_parked WHERE dead_at IS NOT NULL`)) == 1
 	})

@@ -94,7 +94,7 @@ func (r *Retrier) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	var tended time.Time
-	for idle := false; r.await(ctx, idle); {
+	for quiet := false; r.await(ctx); {
 		var err error
 		if every := tendEvery * r.config.PollEvery; time.Since(tended) >= every {
 			if err = r.tend(ctx, every); err == nil {
@@ -102,25 +102,22 @@ func (r *Retrier) Run(ctx context.Context) {
 			}
 		}
 		var taken []store.Due
-		if err == nil {
+		if err == nil && !quiet {
 			taken, err = r.take(ctx)
 		}
 		if ctx.Err() == nil {
 			r.config.Told(err)
 		}
-		idle = err == nil && len(taken) == 0 && r.count.Load() == 0 && r.busy.Load() == 0
 		for _, due := range taken {
 			r.busy.Add(1)
 			running.Go(func() { r.retry(ctx, due) })
 		}
+		quiet = err == nil && len(taken) == 0 && r.rest(ctx)
 	}
 }
 
 // await waits until it is time to look, and sets the time of the look after that. It reports false when ctx has ended.
-func (r *Retrier) await(ctx context.Context, idle bool) bool {
-	if idling, can := r.config.Store.(store.Idling); can && idle {
-		r.rest(ctx, idling)
-	}
+func (r *Retrier) await(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		r.mu.Lock()
 		left := time.Until(r.next)
@@ -139,14 +136,18 @@ func (r *Retrier) await(ctx context.Context, idle bool) bool {
 // A rest ends after restPolls intervals, or after longestRest: a retrier that has not tended for five minutes counts as gone.
 const restPolls, longestRest = 60, 2 * time.Minute
 
-// rest leaves the polls to the store, while the consumer has no deferred message.
-func (r *Retrier) rest(ctx context.Context, idling store.Idling) {
+// rest leaves the polls to the store, while the consumer has no deferred message. It reports whether none has come.
+func (r *Retrier) rest(ctx context.Context) (quiet bool) {
+	idling, can := r.config.Store.(store.Idling)
+	if !can || r.count.Load() > 0 || r.busy.Load() > 0 {
+		return false
+	}
 	news, stop := idling.WatchDeferred(ctx, r.config.Of, r.config.PollEvery)
 	defer stop()
 	r.mu.Lock()
 	if news == nil || r.urged {
 		r.mu.Unlock()
-		return
+		return false
 	}
 	length := min(restPolls*r.config.PollEvery, longestRest)
 	r.next = time.Now().Add(length)
@@ -159,8 +160,10 @@ func (r *Retrier) rest(ctx context.Context, idling store.Idling) {
 	case <-r.woken:
 		r.lookIn(r.config.PollEvery)
 	case <-time.After(length):
+		return true
 	case <-ctx.Done():
 	}
+	return false
 }
 
 func wait(ctx context.Context, d time.Duration, woken <-chan struct{}) {

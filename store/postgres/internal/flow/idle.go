@@ -13,9 +13,9 @@ import (
 const hasDeferred = `
 SELECT bool_or(id = (SELECT deferred.consumer FROM oncebox.inbox_deferred AS deferred WHERE deferred.consumer >= own.id ORDER BY 1 LIMIT 1)) OR count(*) = 0
 FROM oncebox.consumer AS own
-WHERE name = $1`
+WHERE name = $name`
 
 // WatchDeferred watches for deferred messages; see [store.Idling]. It needs a pool of pgx without hooks.
 func (s *Store) WatchDeferred(ctx context.Context, of store.Retrier, every time.Duration) (news <-chan struct{}, stop func()) {
-	return s.db.Watch(ctx, strings.Replace(hasDeferred, "$1", lookout.Text(of.Consumer.Name), 1), every)
+	return s.db.Watch(ctx, strings.Replace(hasDeferred, "$name", lookout.Text(of.Consumer.Name), 1), every)
 }

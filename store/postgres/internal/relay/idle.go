@@ -15,12 +15,12 @@ import (
 // hasNews is true if a relay that opens a window would have anything to do.
 const hasNews = `
 SELECT high > start OR server <> $2 OR due_in <= $3
-FROM (` + openWindow + `) AS opening (cur, high, server, due_in, prev, start)`
+FROM ($opening) AS opening (cur, high, server, due_in, prev, start)`
 
 // WatchOutbox watches for messages; see [store.Idling]. It needs a pool of pgx without hooks.
 func (s *Store) WatchOutbox(ctx context.Context, beyond store.Opening, every time.Duration) (news <-chan struct{}, stop func()) {
 	given := strings.NewReplacer("$1", lookout.Text(beyond.Cur), "$2", lookout.Text(beyond.Incarnation), "$3", fmt.Sprint(every.Seconds()))
-	return s.db.Watch(ctx, given.Replace(hasNews), every)
+	return s.db.Watch(ctx, given.Replace(strings.Replace(hasNews, "$opening", openWindow, 1)), every)
 }
 
 // renewSteady returns no row if there is more to do than to renew.
