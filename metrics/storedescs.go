@@ -57,9 +57,9 @@ func newStoreDescs() *storeDescs {
 	d.sagaDueFor = desc("oncebox_saga_due_age_seconds", "Longest time that a due instance has waited for a runner; 0 for none.", "saga")
 
 	d.oldest = desc("oncebox_outbox_oldest_age_seconds", "Age of the oldest message that is not published; 0 for none.")
-	d.parked = desc("oncebox_outbox_parked_messages", "Messages that are being retried, or wait behind one that is.")
-	d.dead = desc("oncebox_outbox_dead_messages", "Dead messages, which relays no longer retry.")
-	d.delayed = desc("oncebox_outbox_delayed", "Delayed messages that are not due yet, up to 100,000.")
+	d.parked = desc("oncebox_outbox_parked_messages", "Messages that are being retried, or wait behind one that is. Postgres counts up to 10,000.")
+	d.dead = desc("oncebox_outbox_dead_messages", "Dead messages, which relays no longer retry. Postgres counts up to 10,000.")
+	d.delayed = desc("oncebox_outbox_delayed", "Delayed messages that are not due yet. Postgres counts up to 10,000.")
 	d.relays = desc("oncebox_outbox_relays", "Live relays.")
 	d.unowned = desc("oncebox_outbox_buckets_unowned", "Buckets that no relay publishes.")
 	d.onDisk = desc("oncebox_outbox_bytes", "Size of the outbox on disk.")

@@ -353,7 +353,7 @@ type AuditEntry struct {
 type OutboxState struct {
 	// Buckets are its buckets, in order.
 	Buckets []BucketState
-	// Parked, Dead and Delayed count messages.
+	// Parked, Dead and Delayed count messages. A store may stop at [MaxCount].
 	Parked, Dead, Delayed int64
 	// Relays counts live relays.
 	Relays int

@@ -288,16 +288,18 @@ const awaitReplica = `
 // later retry is right in both cases.
 const heldClaim = `
 SELECT failed, fingerprint, at, oncebox.clock() AS now,` + awaitReplica + ` IS NOT NULL AS awaited
-FROM oncebox.inbox
-WHERE claim_id = asked.claim_id`
+FROM oncebox.inbox` + askedClaim
+
+// askedClaim follows a table of claims, and finds one by its index.
+const askedClaim = db.ByIndex + ` WHERE claim_id = ANY (ARRAY[asked.claim_id::uuid]) ORDER BY claim_id LIMIT 1`
 
 // heldClaimInRing is heldClaim for an intent with a stable time.
 const heldClaimInRing = `
 SELECT failed, fingerprint, at, oncebox.clock() AS now,` + awaitReplica + ` IS NOT NULL AS awaited
 FROM (
-  SELECT failed, fingerprint, at FROM oncebox.inbox WHERE claim_id = asked.claim_id
+  (SELECT failed, fingerprint, at FROM oncebox.inbox` + askedClaim + `)
   UNION ALL
-  SELECT failed, fingerprint, at FROM oncebox.inbox_ring WHERE claim_id = asked.claim_id
+  (SELECT failed, fingerprint, at FROM oncebox.inbox_ring` + askedClaim + `)
 ) AS claim`
 
 func (l *ledger) heldStep(claim store.Claim) step {

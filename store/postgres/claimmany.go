@@ -64,8 +64,6 @@ func (l *ledger) MaxBatch() int { return max(1, int(l.vetting.room.Load())) }
 
 // Old intents cost a batch a few more round trips in total. They are first locked in a separate statement
 // (see tryLock); those that were locked then get the inserts of claimInRing and claimBesideRing.
-//
-// Invariant: OFFSET makes NOT EXISTS a lookup per claim; see lookUpClaims.
 const (
 	lockMany = `
 SELECT asked.claim_id
@@ -77,7 +75,7 @@ INSERT INTO oncebox.inbox_ring (consumer, claim_id, fingerprint, failed)
 SELECT $1, asked.claim_id, asked.fingerprint, false
 FROM unnest($2::uuid[], $3::bigint[], $4::bytea[], $5::timestamptz[]) AS asked (claim_id, lock, fingerprint, at)
 WHERE asked.at >= (SELECT oncebox.clock() - interval '744 hours')
-  AND NOT EXISTS (SELECT FROM oncebox.inbox WHERE inbox.claim_id = asked.claim_id OFFSET 0)
+  AND (SELECT claim_id FROM oncebox.inbox` + askedClaim + `) IS NULL
 ON CONFLICT DO NOTHING
 RETURNING claim_id`
 
@@ -86,7 +84,7 @@ INSERT INTO oncebox.inbox (consumer, claim_id, fingerprint, failed)
 SELECT $1, asked.claim_id, asked.fingerprint, false
 FROM unnest($2::uuid[], $3::bigint[], $4::bytea[], $5::timestamptz[]) AS asked (claim_id, lock, fingerprint, at)
 WHERE asked.at < (SELECT oncebox.clock() - interval '744 hours')
-  AND NOT EXISTS (SELECT FROM oncebox.inbox_ring AS ring WHERE ring.claim_id = asked.claim_id OFFSET 0)
+  AND (SELECT claim_id FROM oncebox.inbox_ring` + askedClaim + `) IS NULL
 ON CONFLICT DO NOTHING
 RETURNING claim_id`
 )
@@ -306,6 +304,10 @@ func lookAtTimes(claims []store.Claim, held []*store.Held, now time.Time) error 
 
 // giveBack are the statements that give claims back, in the transaction that has taken them.
 func (l *ledger) giveBack(claims []store.Claim, dropped []int) (steps []step) {
+	if len(dropped) == 0 {
+		return nil
+	}
+	steps = []step{{sql: db.KeepScans}}
 	wanted := make([]bool, len(claims))
 	for _, number := range dropped {
 		wanted[number] = true
@@ -317,7 +319,7 @@ func (l *ledger) giveBack(claims []store.Claim, dropped []int) (steps []step) {
 		}
 		steps = append(steps, step{l.sql.giveBack, ids}) // where old intents are, too
 	}
-	return steps
+	return append(steps, step{sql: db.RestoreScans})
 }
 
 // finder finds claims by ID. It is fastest if rows arrive in the order requested, as they usually do.

@@ -127,7 +127,9 @@ func (t *trip) load(u *unit) {
 	t.put(ofStore, u.before...)
 	if u.last != nil {
 		u.last.Queue(&t.Batch)
-		t.by = append(t.by, ofStore)
+		for len(t.by) < t.Len() {
+			t.by = append(t.by, ofStore)
+		}
 	}
 	for _, one := range u.shared.takeMessages(nil) {
 		t.send(one)

@@ -46,29 +46,25 @@ type countingConn struct {
 	assigned *atomic.Int64
 }
 
-func (c countingConn) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx, error) {
-	tx, err := c.Conn.BeginTx(ctx, options)
-	return countingTx{tx, c}, err
+func (c countingConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	if query == `COMMIT` {
+		if err := c.count(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return c.Conn.ExecContext(ctx, query, args)
 }
 
-type countingTx struct {
-	driver.Tx
-	conn countingConn
-}
-
-func (t countingTx) Commit() error {
-	rows, err := t.conn.QueryContext(context.Background(), `SELECT 1 WHERE pg_current_xact_id_if_assigned() IS NOT NULL`, nil)
+func (c countingConn) count(ctx context.Context) error {
+	rows, err := c.QueryContext(ctx, `SELECT 1 WHERE pg_current_xact_id_if_assigned() IS NOT NULL`, nil)
 	if err != nil {
 		return err
 	}
 	row := make([]driver.Value, 1)
 	if err := rows.Next(row); err == nil {
-		t.conn.assigned.Add(1)
+		c.assigned.Add(1)
 	} else if !errors.Is(err, io.EOF) {
 		return err
 	}
-	if err := rows.Close(); err != nil {
-		return err
-	}
-	return t.Tx.Commit()
+	return rows.Close()
 }

@@ -55,7 +55,7 @@ FROM (SELECT oncebox.clock() - $1::timestamptz AS age OFFSET 0) AS intent
 WHERE current_setting('oncebox_claim.locked') = 'true'
   AND age >= interval '-24 hours'
   AND age <= interval '744 hours'
-  AND NOT EXISTS (SELECT FROM oncebox.inbox WHERE claim_id = $3)`
+  AND (SELECT claim_id FROM oncebox.inbox` + db.ByIndex + ` WHERE claim_id = ANY (ARRAY[$3::uuid]) ORDER BY claim_id LIMIT 1) IS NULL`
 
 const claimBesideRing = `
 INSERT INTO oncebox.inbox (consumer, claim_id, fingerprint, failed)
@@ -63,4 +63,4 @@ SELECT $2, $3, $4, $5
 FROM (SELECT oncebox.clock() - $1::timestamptz AS age OFFSET 0) AS intent
 WHERE current_setting('oncebox_claim.locked') = 'true'
   AND age > interval '744 hours'
-  AND NOT EXISTS (SELECT FROM oncebox.inbox_ring WHERE claim_id = $3)`
+  AND (SELECT claim_id FROM oncebox.inbox_ring` + db.ByIndex + ` WHERE claim_id = ANY (ARRAY[$3::uuid]) ORDER BY claim_id LIMIT 1) IS NULL`

@@ -89,7 +89,7 @@ func (s *SQLStore) openSaga(ctx context.Context, lock db.Call, found *store.Saga
 }
 
 func (u *sqlUnit) save(ctx context.Context, last db.Call, due bool) error {
-	u.last = &last
+	u.last = new(u.store.db.InOneTrip(last))
 	u.tx.sagaDue(due)
 	return u.Commit(ctx)
 }

@@ -178,6 +178,9 @@ func (t *handlerTx) run(ctx context.Context, calls ...db.Call) error {
 	if calls[0].SQL == saveHere {
 		t.guard(ctx)
 	}
+	for i := 0; t.unit != nil && i < len(calls); i++ {
+		calls[i] = t.unit.store.db.InOneTrip(calls[i])
+	}
 	first, rest := asHandler(calls)
 	err := db.SQLSession{On: t}.Run(ctx, first...)
 	if err == nil && len(rest) > 0 {

@@ -136,7 +136,7 @@ func (s *Store) leaveRoom(ctx context.Context) (done func()) {
 func (s *Store) openChange(ctx context.Context, first db.Call, messages dedup.ClaimID) (changed, error) {
 	owned := false
 	u, err := s.openUnit(ctx, messages, func(batch *pgx.Batch) {
-		db.Call{SQL: first.SQL, Args: first.Args, Each: noteOwned(first, &owned)}.Queue(batch)
+		db.Call{SQL: first.SQL, Args: first.Args, Each: noteOwned(first, &owned), Searches: true}.Queue(batch)
 	})
 	if u == nil {
 		return changed{}, err
@@ -174,7 +174,7 @@ func (s *SQLStore) openChange(ctx context.Context, first db.Call, messages dedup
 		return changed{}, err
 	}
 	u, on, owned := s.newUnit(tx, messages), db.SQLSession{On: tx}, false
-	err = on.Rows(ctx, first.SQL, first.Args, noteOwned(first, &owned))
+	err = on.Run(ctx, s.db.InOneTrip(db.Call{SQL: first.SQL, Args: first.Args, Each: noteOwned(first, &owned), Searches: true}))
 	u.met(err)
 	u.settles = true
 	return changed{u, on, owned}, err

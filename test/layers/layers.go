@@ -55,7 +55,7 @@ var layers = []*layer{
 	core,
 	{
 		name: "postgres", servers: "postgres nats", programs: []programs.Program{programs.PgBouncer},
-		packages: "store/postgres shards test/differential test/differential/rig test/histories test/handlers test/databases/... test/failover test/calls test/appending",
+		packages: "store/postgres shards test/differential test/differential/rig test/histories test/handlers test/databases/... test/failover test/calls test/appending test/growth",
 		subjects: "store/postgres/... migrations " + ofEveryStore,
 	},
 	{
@@ -161,7 +161,7 @@ var shortForms = map[string]string{
 
 	// These wait for a change of their own, of their subject, or of what they read. `make vet` compiles them.
 	"test/cluster": "", "test/session": "", "test/surroundings": "", "test/env": "", "test/browser": "", "test/sweep": "", "test/stores": "",
-	"test/bench": "", "test/sinks": "", "test/console/bench": "", "examples/dynamodb": "",
+	"test/bench": "", "test/sinks": "", "test/console/bench": "", "examples/dynamodb": "", "test/growth": "",
 	"test/peers/consume": "", "test/peers/flow": "", "test/peers/relay": "", "test/peers/saga": "",
 }
 

@@ -76,6 +76,7 @@ func newRepairStatements(in func(string) string) repairStatements {
 // OR" would keep the planner from using an index.
 type filter struct {
 	conditions string
+	order      string
 	args       []any
 }
 
@@ -91,7 +92,15 @@ func (f *filter) and(wanted bool, condition string, args ...any) {
 	f.conditions += " AND " + condition
 }
 
-// into puts the conditions where a statement has $filter.
+// lead adds that a column has a value, if it is wanted, and puts the column into the order. Only an index with that column
+// then spares a sort. It compares by a range, since the planner drops a column from the order that is compared by =.
+func (f *filter) lead(wanted bool, column, value string, arg any) {
+	if f.and(wanted, column+" BETWEEN "+value+" AND "+value, arg, arg); wanted {
+		f.order += column + ", "
+	}
+}
+
+// into puts the conditions where a statement has $filter, and the leading columns where it has $order.
 func (f *filter) into(sql string) string {
-	return strings.ReplaceAll(sql, "$filter", "true"+f.conditions)
+	return strings.NewReplacer("$filter", "true"+f.conditions, "$order", f.order).Replace(sql)
 }

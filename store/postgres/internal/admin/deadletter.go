@@ -31,9 +31,19 @@ SELECT letter.id, letter.claim_id, letter.class, letter.reason, letter.attempts,
 	letterTail = `, letter.seen, letter.first_at, letter.last_at, consumer.name, consumer.shadow`
 )
 
+// askedLetter is the letter with the ID asked. While the table seems empty, the planner would as soon read all of an index
+// that ends with the ID.
+const askedLetter = `
+CROSS JOIN LATERAL (
+  SELECT own.ctid AS place, own.* FROM oncebox.dead_letter AS own` + db.ByIndex + ` WHERE id = ANY (ARRAY[asked]) ORDER BY id LIMIT 1
+) AS letter`
+
+const fromLetter = `
+FROM (SELECT $1::uuid) AS one (asked)` + askedLetter
+
 const listLetters = wholeLetter + `
-FROM oncebox.dead_letter AS letter
-JOIN oncebox.consumer ON consumer.id = letter.consumer
+FROM oncebox.consumer
+CROSS JOIN LATERAL (SELECT * FROM oncebox.dead_letter WHERE dead_letter.consumer = consumer.id ORDER BY last_at DESC, id LIMIT $2) AS letter
 WHERE consumer.name = $1
 ORDER BY letter.last_at DESC, letter.id
 LIMIT $2`
@@ -44,13 +54,11 @@ func (s *Store) Letters(ctx context.Context, consumer string, limit int) ([]stor
 		return nil, fmt.Errorf("list dead letters: limit: %d is not from 1 to %d", limit, maxLetters)
 	}
 	var letters []store.StoredLetter
-	err := s.db.Query(ctx, func(on db.Session) error {
-		return on.Rows(ctx, s.sql.listLetters, []any{consumer, limit}, func(scan func(...any) error) error {
-			letter, _, err := s.scanLetter(scan)
-			letters = append(letters, letter)
-			return cmp.Or(err, letter.Unreadable) // a caller may send it on
-		})
-	})
+	err := s.db.Pipeline(ctx, db.InOrder, db.Call{SQL: s.sql.listLetters, Args: []any{consumer, limit}, Each: func(scan func(...any) error) error {
+		letter, _, err := s.scanLetter(scan)
+		letters = append(letters, letter)
+		return cmp.Or(err, letter.Unreadable) // a caller may send it on
+	}})
 	return letters, db.RepairError("list dead letters", err)
 }
 
@@ -79,18 +87,20 @@ func (s *Store) scanLetter(scan func(...any) error) (letter store.StoredLetter, 
 // findLetters takes a page of each consumer from an index, and reads the newest of these.
 const findLetters = briefLetter + `
 FROM (
-  SELECT newest.id
+  SELECT newest.id AS asked
   FROM oncebox.consumer
   CROSS JOIN LATERAL (
-    SELECT id, last_at FROM oncebox.dead_letter WHERE dead_letter.consumer = consumer.id AND $filter ORDER BY last_at DESC, id LIMIT $2
+    SELECT id, last_at FROM oncebox.dead_letter WHERE dead_letter.consumer = consumer.id AND $filter ORDER BY $order last_at DESC, id LIMIT $2
   ) AS newest
   WHERE $1 = '' OR consumer.name = $1
   ORDER BY newest.last_at DESC, newest.id
   LIMIT $2
-) AS page
-CROSS JOIN LATERAL (SELECT * FROM oncebox.dead_letter WHERE id = page.id OFFSET 0) AS letter
+) AS page` + askedLetter + `
 JOIN oncebox.consumer ON consumer.id = letter.consumer
 ORDER BY letter.last_at DESC, letter.id`
+
+// filterSettings have a page planned for its filters: a plan for any class takes each to be as common as the others.
+const filterSettings = WatchSettings + `, set_config('plan_cache_mode', 'force_custom_plan', true)`
 
 // ListLetters returns dead letters without their metadata and payload; see [store.Repairs].
 func (s *Store) ListLetters(ctx context.Context, which store.LetterQuery, limit int) ([]store.StoredLetter, error) {
@@ -98,12 +108,14 @@ func (s *Store) ListLetters(ctx context.Context, which store.LetterQuery, limit 
 		return nil, fmt.Errorf("list dead letters: limit: %d is not from 1 to %d", limit, maxLetters)
 	}
 	only, topic := filter{args: []any{which.Consumer, limit}}, db.EncodeText(which.Topic)
-	only.and(which.Class != "", `class = ?`, string(which.Class))
-	only.and(which.Topic != "", `left(topic, 255) = left(?, 255) AND topic = ?`, topic, topic)
-	only.and(!which.ClaimID.IsZero(), `claim_id = ?`, db.UUIDOf(which.ClaimID))
+	only.lead(!which.ClaimID.IsZero(), `claim_id`, `?`, db.UUIDOf(which.ClaimID))
+	only.and(which.Class != "" && which.Topic != "", `class = ?`, string(which.Class)) // only an index's first range ends its scan
+	only.lead(which.Class != "" && which.Topic == "", `class`, `?`, string(which.Class))
+	only.lead(which.Topic != "", `left(topic, 255)`, `left(?, 255)`, topic)
+	only.and(which.Topic != "", `topic = ?`, topic)
 	only.and(!which.Before.IsZero(), `last_at <= ? AND (last_at < ? OR id > ?)`, which.Before, which.Before, db.UUIDOf(which.BeforeID))
 	var letters []store.StoredLetter
-	err := s.db.Pipeline(ctx, db.Call{SQL: WatchSettings, Each: db.SkipRow}, db.Call{SQL: only.into(s.sql.repair.letters), Args: only.args, Each: func(scan func(...any) error) error {
+	err := s.db.Pipeline(ctx, db.Call{SQL: filterSettings, Each: db.SkipRow}, db.Call{SQL: only.into(s.sql.repair.letters), Args: only.args, Each: func(scan func(...any) error) error {
 		letter, _, err := s.scanLetter(scan)
 		letter.Metadata, letter.Payload = nil, nil
 		letters = append(letters, letter)
@@ -131,10 +143,8 @@ func (s *Store) scanAged(scan func(...any) error) (agedLetter, error) {
 }
 
 // findLetter is followed by lockingLetter if the letter is to be changed.
-const findLetter = wholeLetter + letterTimes + `
-FROM oncebox.dead_letter AS letter
-JOIN oncebox.consumer ON consumer.id = letter.consumer
-WHERE letter.id = $1`
+const findLetter = wholeLetter + letterTimes + fromLetter + `
+JOIN oncebox.consumer ON consumer.id = letter.consumer`
 
 const lockingLetter = `
 FOR UPDATE OF letter`
@@ -159,9 +169,11 @@ func (s *Store) findLetter(ctx context.Context, on db.Session, sql string, id [1
 }
 
 // dropLetter removes a letter and writes the audit entry in one statement.
+//
+// Invariant: an earlier statement has locked the letter, so it stays in its place.
 const dropLetter = `
 WITH dropped AS (
-  DELETE FROM oncebox.dead_letter WHERE id = $1 RETURNING id, claim_id, consumer
+  DELETE FROM oncebox.dead_letter WHERE ctid = (SELECT place` + fromLetter + `) RETURNING id, claim_id, consumer
 )
 INSERT INTO oncebox.claim_audit (at, claim_id, letter, consumer, verb, who, why)
 SELECT oncebox.clock(), claim_id, id, consumer, $2, $3, $4
@@ -182,6 +194,8 @@ func (s *Store) DropLetter(ctx context.Context, order store.LetterOrder) error {
 			if err != nil {
 				return err
 			}
+		} else if _, err := on.Exec(ctx, s.sql.repair.letterOf+lockingLetter, []any{db.UUIDOf(order.Letter)}); err != nil {
+			return err
 		}
 		return s.dropLetter(ctx, on, order, store.VerbDrop)
 	}))
@@ -198,7 +212,7 @@ func (s *Store) dropLetter(ctx context.Context, on db.Session, order store.Lette
 	return flow.Drop(ctx, s.flow, on, order.Letter)
 }
 
-const claimOfLetter = `SELECT claim_id FROM oncebox.dead_letter WHERE id = $1`
+const claimOfLetter = `SELECT claim_id` + fromLetter
 
 // Redrive sends a letter's message again; see [store.Repairs].
 func (s *Store) Redrive(ctx context.Context, order store.RedriveOrder) (kept time.Duration, err error) {

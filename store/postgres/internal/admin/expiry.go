@@ -15,14 +15,19 @@ const expiredBefore = `(SELECT least(oncebox.clock(), $2::timestamptz) - make_in
 
 // oldLetters spares the message of an unknown outcome, which may have to run when that is resolved.
 const oldLetters = `
-FROM oncebox.dead_letter AS old
-WHERE consumer = ANY (ARRAY(SELECT id FROM oncebox.consumer)) AND last_at < ` + expiredBefore + `
-  AND NOT EXISTS (SELECT FROM oncebox.idempotency_store AS record WHERE record.claim_id = old.claim_id AND failure_class = 'indeterminate')`
+FROM oncebox.consumer
+CROSS JOIN LATERAL (
+  SELECT id
+  FROM oncebox.dead_letter AS letter
+  WHERE letter.consumer = consumer.id AND last_at < ` + expiredBefore + `
+    AND (SELECT failure_class FROM oncebox.idempotency_store WHERE claim_id = letter.claim_id) IS DISTINCT FROM 'indeterminate'
+  ORDER BY last_at
+) AS aged`
 
 // lockOldLetters takes few, since each may lock a lane.
-const lockOldLetters = `SELECT id` + oldLetters + `
+const lockOldLetters = `SELECT aged.id` + oldLetters + `
 LIMIT 200
-FOR UPDATE SKIP LOCKED`
+FOR UPDATE OF aged SKIP LOCKED`
 
 // oldEntries are the old rows of each table of the trail. A saga's entries go with it.
 var oldEntries = []struct{ table, rows string }{
@@ -51,7 +56,7 @@ func Expire(ctx context.Context, s *Store, order store.ExpiryOrder) (done store.
 		args[1] = order.Clock
 	}
 	err = s.db.Transaction(ctx, func(on db.Session) (err error) {
-		if err = db.Run(ctx, on, db.Unhurried, db.Call{SQL: expirySettings, Each: db.SkipRow}); err != nil {
+		if err = db.Run(ctx, on, db.Unhurried, db.InOrder, db.Call{SQL: expirySettings, Each: db.SkipRow}); err != nil {
 			return err
 		}
 		switch {

@@ -24,9 +24,8 @@ const oneInstant = `SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY`
 // can be decrypted ($2).
 const forecastLetters = letterHead + `letter.metadata::text,
        CASE WHEN $2 AND jsonb_typeof(letter.metadata) <> 'object' THEN letter.payload ELSE '' END` + letterTail + letterTimes + `, octet_length(letter.payload)
-FROM oncebox.dead_letter AS letter
-JOIN oncebox.consumer ON consumer.id = letter.consumer
-WHERE letter.id = ANY ($1::uuid[])`
+FROM unnest($1::uuid[]) AS asked` + askedLetter + `
+JOIN oncebox.consumer ON consumer.id = letter.consumer`
 
 // findClaims is findClaim for many, each in the table of its day ($2) and beside the ring. Which tables are read
 // for a claim is decided before any is, since day is a constant of each. It spells out the view claims, which a service may

@@ -124,8 +124,7 @@ CROSS JOIN LATERAL (
 ORDER BY consumer.name COLLATE "C", consumer.shadow`
 
 // WatchSettings keeps the planner from scanning tables, until the transaction ends.
-const WatchSettings = `
-SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true)`
+const WatchSettings = db.PageSettings
 
 // Overview returns the state of the whole store, in one round trip on pgx; see [store.Watched].
 // OldestTransaction covers only the store's own role, unless that role is a member of pg_read_all_stats.

@@ -31,7 +31,7 @@ FROM oncebox.outbox_audit`,
 // listTrail takes a page of each table, and of these the newest.
 func listTrail() string {
 	const page = `
-ORDER BY at DESC, id COLLATE "C" DESC
+ORDER BY $order at DESC, id COLLATE "C" DESC
 LIMIT $1`
 	parts := make([]string, len(trails))
 	for i, one := range trails {
@@ -52,7 +52,7 @@ func (s *Store) Trail(ctx context.Context, which store.TrailQuery, limit int) (e
 	}
 	only := filter{args: []any{limit}}
 	only.and(which.About != "", `about = ?`, string(which.About))
-	only.and(!which.ClaimID.IsZero(), `claim = ?`, db.UUIDOf(which.ClaimID))
+	only.lead(!which.ClaimID.IsZero(), `claim`, `?`, db.UUIDOf(which.ClaimID))
 	only.and(which.Consumer != "", s.sql.repair.ofConsumer, which.Consumer)
 	only.and(which.Who != "", `who = ?`, which.Who)
 	only.and(!which.Before.IsZero(), `at <= ? AND (at < ? OR id COLLATE "C" < ?)`, which.Before, which.Before, which.BeforeID)

@@ -3,7 +3,7 @@
 // Start with [DB] in db.go. It runs a [Call] (session.go) through the [Source] of a driver (pgx.go, sql.go), and knows
 // the consumers that this process has registered (registry.go). error.go says whose fault an error is; text.go and
 // values.go turn values into arguments and back, and sealed.go encrypts them. gather.go
-// lets concurrent callers share a round trip.
+// lets concurrent callers share a round trip. plans.go keeps statements from reading whole tables.
 package db
 
 import (
@@ -205,20 +205,13 @@ func List[T any](ctx context.Context, d *DB, doing string, limit int, sql string
 		return nil, fmt.Errorf("%s: limit: %d is not from 1 to %d", doing, limit, MaxListed)
 	}
 	var listed []T
-	err := d.Query(ctx, func(on Session) error {
-		return on.Rows(ctx, sql, args, func(scan func(...any) error) error {
-			one, err := read(scan)
-			listed = append(listed, one)
-			return err
-		})
-	})
+	err := d.Pipeline(ctx, InOrder, Call{SQL: sql, Args: args, Each: func(scan func(...any) error) error {
+		one, err := read(scan)
+		listed = append(listed, one)
+		return err
+	}})
 	return listed, Unavailable(doing, err)
 }
-
-// PageSettings leaves the planner no choice but to read an index in its order, until the transaction ends.
-const PageSettings = `
-SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
-       set_config('enable_sort', 'off', true)`
 
 // OrderingLock returns the advisory lock of an ordering key.
 func OrderingLock(schema, key string) int64 {

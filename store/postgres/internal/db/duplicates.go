@@ -67,15 +67,20 @@ func (r *Registered) MetAll(held []*store.Held) {
 
 // WasDropped is true if an operator has dropped a deferred message of the claim $id. That message has no claim, so the
 // trail's entry keeps a redelivery from running: for as long as a claim would, or until a redrive or the like.
-const WasDropped = `(
-  SELECT coalesce(max(id) FILTER (WHERE verb = 'drop' AND letter IS NULL AND at >= (SELECT forgotten FROM oncebox.consumer WHERE id = entry.consumer)), 0)
-       > coalesce(max(id) FILTER (WHERE verb IN ('redrive', 'redrive as new', 'forget')), 0)
-  FROM oncebox.claim_audit AS entry
-  WHERE entry.claim_id = $id)`
+const WasDropped = `((
+  SELECT id
+  FROM oncebox.claim_audit AS entry` + ByIndex + `
+  WHERE claim_id = ANY (ARRAY[$id::uuid]) AND verb = 'drop' AND letter IS NULL
+    AND at >= (SELECT forgotten FROM oncebox.consumer WHERE id = entry.consumer)
+    AND (SELECT id
+         FROM oncebox.claim_audit` + ByIndex + `
+         WHERE claim_id = ANY (ARRAY[entry.claim_id]) AND id > entry.id AND verb IN ('redrive', 'redrive as new', 'forget')
+         ORDER BY claim_id LIMIT 1) IS NULL
+  ORDER BY claim_id LIMIT 1) IS NOT NULL)`
 
 // InUse and InUseEnd stand around a lane, and are true if it has deferred messages. With EXISTS, one long lane would make
 // the planner expect a match in the first rows, and read the whole table for each lane that is empty.
 const (
-	InUse    = `((SELECT n FROM oncebox.inbox_deferred WHERE lane = `
+	InUse    = `((SELECT n FROM oncebox.inbox_deferred` + ByIndex + ` WHERE lane = `
 	InUseEnd = ` ORDER BY n LIMIT 1) IS NOT NULL)`
 )

@@ -56,7 +56,11 @@ func (s PgxSource) acquireFunc(ctx context.Context, use func(*pgxpool.Conn) erro
 // Query runs statements outside of a transaction; see [Source].
 func (s PgxSource) Query(ctx context.Context, run func(Session) error) error {
 	return s.acquireFunc(ctx, func(conn *pgxpool.Conn) error {
-		err := run(PgxSession{conn})
+		err := run(reader{PgxSession{conn}, func(ctx context.Context, calls ...Call) error {
+			var batch pgx.Batch // the server runs it as one transaction
+			queueOwn(&batch, calls)
+			return conn.SendBatch(ctx, &batch).Close()
+		}})
 		closeUseless(ctx, conn.Conn(), err)
 		return err
 	})
@@ -65,7 +69,7 @@ func (s PgxSource) Query(ctx context.Context, run func(Session) error) error {
 // Transaction commits if run returns nil; see [Source].
 func (s PgxSource) Transaction(ctx context.Context, run func(Session) error) error {
 	return s.acquireFunc(ctx, func(conn *pgxpool.Conn) error {
-		err := pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{IsoLevel: pgx.ReadCommitted}, func(tx pgx.Tx) error {
+		err := pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: beginAlongIndexes}, func(tx pgx.Tx) error {
 			return run(PgxSession{tx})
 		})
 		closeUseless(ctx, conn.Conn(), err)
@@ -97,9 +101,7 @@ func (s PgxSource) pipelineOf(ctx context.Context, calls func() []Call) error {
 	return s.acquireFunc(ctx, func(pooled *pgxpool.Conn) error {
 		var batch pgx.Batch
 		batch.BeginTx(pgx.TxOptions{IsoLevel: pgx.ReadCommitted})
-		for _, one := range calls() {
-			one.Queue(&batch)
-		}
+		queueOwn(&batch, calls())
 		batch.Queue(`COMMIT`)
 		conn := pooled.Conn()
 		results := conn.SendBatch(ctx, &batch)
@@ -112,6 +114,16 @@ func (s PgxSource) pipelineOf(ctx context.Context, calls func() []Call) error {
 		}
 		return err
 	})
+}
+
+// queueOwn adds the calls of a transaction that no handler shares.
+func queueOwn(batch *pgx.Batch, calls []Call) {
+	if lackSettings(calls) {
+		batch.Queue(AlongIndexes)
+	}
+	for _, one := range calls {
+		one.Queue(batch)
+	}
 }
 
 // eachRow calls each for every row, or until it returns ErrEnough.

@@ -41,10 +41,16 @@ type Call struct {
 	// Needless reports whether the answers so far make the call unnecessary. It is asked only if calls run one by one.
 	// Optional.
 	Needless func() bool
+	// Searches marks an UPDATE or DELETE in a handler's transaction, which must not scan its table; see plans.go.
+	Searches bool
 }
 
 // Queue adds the call to a batch of pgx.
 func (c Call) Queue(batch *pgx.Batch) {
+	if c.Searches {
+		batch.Queue(KeepScans)
+		defer batch.Queue(RestoreScans)
+	}
 	queued := batch.Queue(c.SQL, c.Args...)
 	if c.Each != nil {
 		queued.Query(func(rows pgx.Rows) error { return eachRow(rows, c.Each) })
@@ -57,17 +63,25 @@ func Run(ctx context.Context, on Session, calls ...Call) error {
 		if one.Needless != nil && one.Needless() {
 			continue
 		}
-		var err error
-		if one.Each != nil {
-			err = on.Rows(ctx, one.SQL, one.Args, one.Each)
-		} else {
-			_, err = on.Exec(ctx, one.SQL, one.Args)
-		}
-		if err != nil {
+		if err := one.run(ctx, on); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (c Call) run(ctx context.Context, on Session) error {
+	switch _, onPgx := on.(PgxSession); {
+	case c.Searches && onPgx:
+		return c.replanned().run(ctx, on)
+	case c.Searches:
+		c.Searches = false
+		return Run(ctx, on, Call{SQL: KeepScans}, c, Call{SQL: RestoreScans})
+	case c.Each != nil:
+		return on.Rows(ctx, c.SQL, c.Args, c.Each)
+	}
+	_, err := on.Exec(ctx, c.SQL, c.Args)
+	return err
 }
 
 // NoteRow returns a row callback that sets there.

@@ -17,27 +17,56 @@ type SQLSource struct{ DB *sql.DB }
 
 // Query runs statements outside of a transaction; see [Source].
 func (s SQLSource) Query(_ context.Context, run func(Session) error) error {
-	return run(SQLSession{s.DB})
+	return run(reader{SQLSession{s.DB}, s.Pipeline})
 }
 
 // Transaction commits if run returns nil; see [Source].
-func (s SQLSource) Transaction(ctx context.Context, run func(Session) error) (err error) {
-	tx, err := s.DB.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+func (s SQLSource) Transaction(ctx context.Context, run func(Session) error) error {
+	return s.transaction(ctx, beginAlongIndexes, run)
+}
+
+// transaction uses no [sql.Tx], whose BEGIN can't take settings along.
+//
+// Invariant: the connection goes back to the pool only if its transaction is known to have ended.
+func (s SQLSource) transaction(ctx context.Context, begin string, run func(Session) error) (err error) {
+	conn, err := s.begin(ctx, begin)
 	if err != nil {
 		return err
 	}
+	committed := false
 	defer func() {
-		if err != nil {
-			_ = tx.Rollback() // the first error is the one to report
-			if SQLState(err) == ReadOnlyTransaction {
-				s.CloseReadOnly(ctx)
+		if !committed {
+			ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), DefaultEndTimeout)
+			defer cancel()
+			if _, failed := conn.ExecContext(ending, `ROLLBACK`); failed != nil || SQLState(err) == ReadOnlyTransaction {
+				Discard(ending, conn)
 			}
 		}
+		_ = conn.Close() // gives it back
 	}()
-	if err := run(SQLSession{tx}); err != nil {
+	if err := run(SQLSession{conn}); err != nil {
 		return err
 	}
-	return tx.Commit()
+	_, err = conn.ExecContext(ctx, `COMMIT`)
+	committed = err == nil
+	return err
+}
+
+// begin passes over idle connections that turn out to be broken, as [sql.DB.BeginTx] does.
+func (s SQLSource) begin(ctx context.Context, begin string) (*sql.Conn, error) {
+	for left := s.DB.Stats().Idle; ; left-- {
+		conn, err := s.DB.Conn(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if _, err = conn.ExecContext(ctx, begin); err == nil {
+			return conn, nil
+		}
+		Discard(ctx, conn)
+		if left <= 0 || !errors.Is(err, driver.ErrBadConn) {
+			return nil, err
+		}
+	}
 }
 
 // CloseReadOnly closes the connection that was given back last if nothing can be written on it:
@@ -67,9 +96,11 @@ func Discard(ctx context.Context, conn *sql.Conn) {
 
 // Pipeline runs the calls in one transaction; see [Source].
 func (s SQLSource) Pipeline(ctx context.Context, calls ...Call) error {
-	return s.Transaction(ctx, func(on Session) error {
-		return on.(SQLSession).Run(ctx, calls...)
-	})
+	first := begin
+	if lackSettings(calls) {
+		first = beginAlongIndexes
+	}
+	return s.transaction(ctx, first, func(on Session) error { return Run(ctx, on, calls...) })
 }
 
 // SQLSession is a session on a database or a transaction of database/sql.

@@ -34,7 +34,7 @@ var (
 	// recordStays lets a released record go: it has had no effect, and no retry may ever come.
 	recordStays = `
 CASE WHEN ` + doubtful + ` THEN ` + stay(store.StaysUnresolved) + `
-     WHEN record.status = 'PROCESSING' AND NOT record.released OR EXISTS (SELECT FROM oncebox.saga WHERE id = record.saga AND ended_at IS NULL)
+     WHEN record.status = 'PROCESSING' AND NOT record.released OR EXISTS (SELECT FROM oncebox.saga WHERE id = record.saga AND ended_at IS NULL OFFSET 0)
      THEN ` + stay(store.StaysRunning) + `
 END`
 
@@ -46,7 +46,7 @@ WHERE record.claim_id = one.claim_id)`
 
 	// incomingStays keeps the message by which an unknown outcome may still be booked.
 	incomingStays = `
-CASE WHEN EXISTS (SELECT FROM oncebox.idempotency_store AS record WHERE record.claim_id = one.claim_id AND ` + doubtful + `)
+CASE WHEN (SELECT ` + doubtful + ` FROM oncebox.idempotency_store AS record WHERE record.claim_id = one.claim_id)
      THEN ` + stay(store.StaysUnresolved) + ` ELSE ` + stay(store.StaysUndelivered) + `
 END`
 
@@ -76,7 +76,7 @@ WHERE schemaname = (parse_ident('oncebox.x'))[1] AND atttypid = ANY ('{text,json
 func places() []place {
 	delayed := place{
 		name: "outbox_delayed", kind: "delayed message", key: "id:bigint", id: "'d' || one.id", fields: outgoingFields,
-		stays: stay(store.StaysUndelivered), open: openOutgoing, erase: deleting,
+		stays: stay(store.StaysUndelivered), open: openOutgoing, erase: dropDelayed,
 	}
 	all := []place{delayed}
 	for slot := range 64 {
@@ -94,7 +94,7 @@ func undelivered() []place {
 		stays: stay(store.StaysUndelivered), open: openOutgoing, erase: dropParked,
 	}, {
 		name: "inbox_deferred", kind: "deferred message", key: "id:uuid", fields: incomingFields, needsFlow: true,
-		only:  `NOT EXISTS (SELECT FROM oncebox.dead_letter WHERE id = one.letter)`, // a letter's copy goes with it
+		only:  `NOT EXISTS (SELECT FROM oncebox.dead_letter WHERE id = ANY (ARRAY[one.letter]) ORDER BY id OFFSET 0)`, // a letter's copy goes with it
 		stays: incomingStays, open: openDeferred, erase: dropDeferred,
 	}, {
 		name: "dead_letter", kind: "dead letter", key: "id:uuid", fields: incomingFields + " reason",
@@ -234,4 +234,13 @@ func arguments(key []string, more ...any) []any {
 		all = append(all, part)
 	}
 	return append(all, more...)
+}
+
+const deleteDelayed = `
+DELETE FROM oncebox.outbox_delayed
+WHERE ctid = (SELECT own.ctid FROM oncebox.outbox_delayed AS own` + db.ByIndex + ` WHERE id = ANY (ARRAY[$1::text::bigint]) ORDER BY id LIMIT 1)
+RETURNING 1`
+
+func dropDelayed(ctx context.Context, s *Store, _ place, order store.ErasureOrder) (bool, error) {
+	return s.change(ctx, s.db.In(deleteDelayed), arguments(order.Key))
 }

@@ -19,8 +19,8 @@ import (
 // chunkRows keeps each snapshot short.
 const chunkRows = 1000
 
-// searchSettings keep the planner's penalties from turning the compiler on, and make bytes that are read as text decodable.
-const searchSettings = `SELECT set_config('jit', 'off', true), set_config('bytea_output', 'hex', true)`
+// searchSettings make bytes that are read as text decodable.
+const searchSettings = `SELECT set_config('bytea_output', 'hex', true)`
 
 // query reads a chunk along the key, so that a row that is changed meanwhile is still met once.
 func (p place) query(first bool) string {

@@ -1,4 +1,4 @@
-// Package flow keeps what lets many keys flow past each other: deferred messages (deferred.go, and letters.go for those
+// Package flow keeps what lets many keys flow past each other: deferred messages (deferred.go, tending.go, and letters.go for those
 // of dead letters), the questions that go with a claim (turn.go), the marks of runs (runs.go), and what operators see
 // of it (reading.go, stale.go). Its tables are those of migrations 10 and 12.
 package flow
@@ -26,11 +26,12 @@ type Store struct {
 	db     *db.DB
 	narrow *atomic.Bool // the database may refuse characters beyond ASCII
 	texts  *sync.Map    // statements with the schema put in
+	tended *sync.Map    // of places, by source
 }
 
 // New returns that part of a database.
 func New(on *db.DB, narrow *atomic.Bool) Store {
-	return Store{db: on, narrow: narrow, texts: new(sync.Map)}
+	return Store{db: on, narrow: narrow, texts: new(sync.Map), tended: new(sync.Map)}
 }
 
 // call returns a statement with the schema put in.
@@ -59,10 +60,9 @@ func sourceOf(consumer, topic string) pgtype.UUID {
 func orNull(id [16]byte) pgtype.UUID { return pgtype.UUID{Bytes: id, Valid: id != [16]byte{}} }
 
 // lockLane orders all changes to which row of a lane is the first. The statement after it sees those before. The
-// transaction's COMMIT waits for the disk, since a row may be the only copy, and a frozen process loses the lock. Its
-// statements use indexes, whatever the size of the table when they were planned.
+// transaction's COMMIT waits for the disk, since a row may be the only copy, and a frozen process loses the lock.
 const lockLane = `
-SELECT set_config('idle_in_transaction_session_timeout', '10s', true), set_config('enable_seqscan', 'off', true),
+SELECT set_config('idle_in_transaction_session_timeout', '10s', true),
        set_config('synchronous_commit', CASE setting WHEN 'off' THEN 'on' ELSE setting END, true), pg_advisory_xact_lock($1)
 FROM current_setting('synchronous_commit') AS setting`
 
@@ -81,7 +81,7 @@ const insertDeferred = `
 INSERT INTO oncebox.inbox_deferred AS deferred
   (id, lane, source, consumer, claim_id, stamp, place, broker, topic, message_id, metadata, payload, letter, redriven, due)
 VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14,
-  CASE WHEN $13::uuid IS NULL AND NOT EXISTS (SELECT FROM oncebox.inbox_deferred WHERE lane = $2)
+  CASE WHEN $13::uuid IS NULL AND NOT ` + db.InUse + `$2` + db.InUseEnd + `
     THEN oncebox.clock() + make_interval(secs => $15) END)
 ON CONFLICT ON CONSTRAINT inbox_deferred_once`
 
@@ -155,11 +155,6 @@ WHERE source = $1 AND due IS NOT NULL
 ORDER BY due
 LIMIT 1`
 
-// alongIndexes is db.PageSettings for statements that sort a few rows. Their cost would otherwise be high enough to
-// have them compiled.
-const alongIndexes = `
-SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true)`
-
 // TakeDeferred takes messages that are due; see [store.Deferring].
 func (s *Store) TakeDeferred(ctx context.Context, of store.Retrier, limit int, lease time.Duration) (taken []store.Due, next time.Duration, err error) {
 	if limit < 1 || lease <= 0 {
@@ -168,7 +163,7 @@ func (s *Store) TakeDeferred(ctx context.Context, of store.Retrier, limit int, l
 	var token [16]byte
 	_, _ = rand.Read(token[:]) // never fails
 	source, seconds := sourceOf(of.Consumer.Name, of.Topic), lease.Seconds()
-	err = s.db.Pipeline(ctx, db.Call{SQL: alongIndexes, Each: db.SkipRow},
+	err = s.db.Pipeline(ctx, db.InOrder,
 		s.call(takeDeferred, func(scan func(...any) error) error {
 			one, err := s.scanDue(scan)
 			one.Consumer, one.Topic, one.Lease = of.Consumer, of.Topic, token
@@ -208,8 +203,7 @@ WHERE id = $1 AND lease = $2`
 
 // ReturnDeferred makes a message due again later; see [store.Deferring].
 func (s *Store) ReturnDeferred(ctx context.Context, message store.Due, delay time.Duration) error {
-	err := s.db.Pipeline(ctx, db.Call{SQL: alongIndexes, Each: db.SkipRow},
-		s.call(returnDeferred, nil, db.UUIDOf(message.ID), db.UUIDOf(message.Lease), db.Seconds(max(delay, 0))))
+	err := s.db.Pipeline(ctx, s.call(returnDeferred, nil, db.UUIDOf(message.ID), db.UUIDOf(message.Lease), db.Seconds(max(delay, 0))))
 	return db.Unavailable("return deferred message", err)
 }
 
@@ -220,95 +214,4 @@ func (s *Store) FinishDeferred(ctx context.Context, message store.Due) error {
 	err := s.db.Pipeline(ctx, s.lock(message.Lane),
 		s.call(finishDeferred, nil, db.UUIDOf(message.ID), db.UUIDOf(message.Lease)), s.call(wakeLane, nil, db.UUIDOf(message.Lane)))
 	return db.Unavailable("finish deferred message", err)
-}
-
-// noteRetrier returns a row for one caller in each interval.
-const noteRetrier = `
-INSERT INTO oncebox.inbox_retrier AS retrier (source, consumer, topic)
-VALUES ($1, $2, $3)
-ON CONFLICT ON CONSTRAINT inbox_retrier_once
-DO UPDATE SET at = excluded.at
-WHERE retrier.at NOT BETWEEN excluded.at - make_interval(secs => $4) AND excluded.at + interval '1 minute'
-RETURNING consumer`
-
-// countDeferred counts up to $2 rows with a claim, and up to $3 further ones. Their order takes it along an index in
-// which it meets no others.
-const countDeferred = `
-SELECT claimed, (SELECT count(*) FROM (SELECT FROM oncebox.inbox_deferred WHERE consumer = $1 LIMIT claimed + $3) AS own) - claimed
-FROM (
-  SELECT count(*) AS claimed
-  FROM (SELECT FROM oncebox.inbox_deferred WHERE consumer = $1 AND claim_id IS NOT NULL ORDER BY claim_id LIMIT $2) AS deferred
-  WHERE EXISTS (SELECT FROM oncebox.inbox_deferred WHERE consumer = $1)
-) AS counted`
-
-// manyUncounted is the number of uncounted rows from which a consumer's rows are no longer all read.
-const manyUncounted = 1000
-
-// freeLanes deletes the rows that hold a lane for nothing: their letter was removed by hand or by an earlier release, or
-// their outcome is known by now.
-const freeLanes = `
-DELETE FROM oncebox.inbox_deferred
-WHERE id = ANY (ARRAY(
-  SELECT id
-  FROM oncebox.inbox_deferred AS deferred
-  WHERE source = $1 AND letter IS NOT NULL AND NOT EXISTS (
-    SELECT
-    FROM oncebox.dead_letter AS letter
-    WHERE letter.id = deferred.letter AND NOT (letter.class = 'indeterminate' AND EXISTS (
-      SELECT
-      FROM oncebox.idempotency_store AS record
-      WHERE record.claim_id = letter.claim_id AND record.status <> 'PROCESSING' AND record.failure_class IS DISTINCT FROM 'indeterminate'
-      OFFSET 0))
-    OFFSET 0)
-  FOR UPDATE SKIP LOCKED))`
-
-// wakeLanes is wakeLane for those whose first row was deleted without the lock, as by freeLanes or an erasure.
-const wakeLanes = `
-UPDATE oncebox.inbox_deferred
-SET due = oncebox.clock()
-WHERE id = ANY (ARRAY(
-  SELECT id
-  FROM oncebox.inbox_deferred
-  WHERE due IS NULL AND letter IS NULL AND id = ANY (ARRAY(
-    SELECT id
-    FROM first
-    WHERE consumer = $1 AND due IS NULL AND letter IS NULL))
-  FOR UPDATE SKIP LOCKED))`
-
-// wakeShortLanes reads all rows of the consumer.
-const wakeShortLanes = `
-WITH first AS (
-  SELECT DISTINCT ON (lane) id, consumer, due, letter
-  FROM (SELECT lane, n, id, consumer, due, letter FROM oncebox.inbox_deferred WHERE consumer = $1 OFFSET 0) AS own
-  ORDER BY lane, n
-)` + wakeLanes
-
-// wakeLongLanes jumps from one lane to the next, through those of all consumers.
-const wakeLongLanes = `
-WITH RECURSIVE first AS (
-  (SELECT lane, id, consumer, due, letter FROM oncebox.inbox_deferred ORDER BY lane, n LIMIT 1)
-  UNION ALL
-  SELECT next.lane, next.id, next.consumer, next.due, next.letter
-  FROM first
-  CROSS JOIN LATERAL (SELECT lane, id, consumer, due, letter FROM oncebox.inbox_deferred WHERE lane > first.lane ORDER BY lane, n LIMIT 1) AS next
-)` + wakeLanes
-
-// TendDeferred notes a retrier, frees lanes and counts; see [store.Deferring].
-func (s *Store) TendDeferred(ctx context.Context, of store.Retrier, every time.Duration, most int) (count int, err error) {
-	consumer, err := s.db.Register(ctx, of.Consumer)
-	if err != nil {
-		return 0, err
-	}
-	source, mine, uncounted := sourceOf(of.Consumer.Name, of.Topic), false, 0
-	err = s.db.Pipeline(ctx, db.Call{SQL: db.PageSettings + `, set_config('jit', 'off', true)`, Each: db.SkipRow},
-		s.call(noteRetrier, db.NoteRow(&mine), source, consumer.ID, s.encode(of.Topic), db.Seconds(every)),
-		s.call(countDeferred, func(scan func(...any) error) error { return scan(&count, &uncounted) }, consumer.ID, max(most, 1), manyUncounted))
-	if err == nil && mine && count+uncounted > 0 {
-		wake := wakeShortLanes
-		if uncounted == manyUncounted {
-			wake = wakeLongLanes
-		}
-		err = s.db.Pipeline(ctx, db.Call{SQL: alongIndexes, Each: db.SkipRow}, s.call(freeLanes, nil, source), s.call(wake, nil, consumer.ID))
-	}
-	return min(count, most), db.Unavailable("tend deferred messages", err)
 }

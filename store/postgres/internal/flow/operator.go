@@ -10,8 +10,13 @@ import (
 
 // pausing are the chosen messages that wait for their time. The due of one that is taken is the end of its lease.
 const pausing = `
-WHERE consumer = (SELECT id FROM oncebox.consumer WHERE name = $1 AND NOT shadow) AND ($2::uuid IS NULL OR claim_id = $2::uuid)
-  AND due > (SELECT oncebox.clock()) AND lease IS NULL`
+WHERE id = ANY (ARRAY(
+    (SELECT id FROM oncebox.inbox_deferred WHERE claim_id = ANY (ARRAY[$2::uuid]) ORDER BY claim_id)
+    UNION ALL
+    SELECT id FROM oncebox.inbox_deferred WHERE $2::uuid IS NULL AND ` + ofConsumer + `))
+  AND (` + ofConsumer + ` AND due > (SELECT oncebox.clock()) AND lease IS NULL) IS TRUE`
+
+const ofConsumer = `consumer = (SELECT id FROM oncebox.consumer WHERE name = $1 AND NOT shadow)`
 
 const countPausing = `SELECT count(*) FROM oncebox.inbox_deferred` + pausing
 
@@ -41,7 +46,7 @@ func (s *Store) RetryDeferred(ctx context.Context, order store.DeferralOrder) (c
 	}
 	has, err := s.hasTables(ctx)
 	if has {
-		err = s.db.Pipeline(ctx, call)
+		err = s.db.Pipeline(ctx, db.InOrder, call)
 	}
 	return count, db.Unavailable("retry deferred messages", err)
 }

@@ -27,7 +27,7 @@ func (s *Store) hasTables(ctx context.Context) (has bool, err error) {
 func (s *Store) read(ctx context.Context, doing string, query db.Call) error {
 	has, err := s.hasTables(ctx)
 	if has {
-		err = s.db.Pipeline(ctx, db.Call{SQL: alongIndexes, Each: db.SkipRow}, query)
+		err = s.db.Pipeline(ctx, db.InOrder, query)
 	}
 	return db.Unanswered(doing, err)
 }
@@ -103,7 +103,7 @@ const countBehind = `
 const findDeferred = `
 SELECT consumer.name, deferred.at, oncebox.clock(), deferred.due, deferred.lease IS NOT NULL, deferred.redriven, first.claim_id, first.letter,
        (SELECT count(*) FROM (SELECT FROM oncebox.inbox_deferred WHERE lane = deferred.lane AND n < deferred.n LIMIT $2::bigint) AS ahead),` + countBehind + `
-FROM (SELECT n, lane, consumer, at, due, lease, redriven FROM oncebox.inbox_deferred WHERE claim_id = $1 ORDER BY n LIMIT 100) AS deferred
+FROM (SELECT n, lane, consumer, at, due, lease, redriven FROM oncebox.inbox_deferred WHERE claim_id = ANY (ARRAY[$1::uuid]) ORDER BY claim_id, n LIMIT 100) AS deferred
 JOIN oncebox.consumer ON consumer.id = deferred.consumer
 CROSS JOIN LATERAL (SELECT claim_id, letter FROM oncebox.inbox_deferred WHERE lane = deferred.lane ORDER BY n LIMIT 1) AS first
 ORDER BY deferred.n`

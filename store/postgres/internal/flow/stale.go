@@ -97,7 +97,7 @@ func (s *Store) ResetVersions(ctx context.Context, order store.VersionOrder) (co
 		return 0, fmt.Errorf("reset versions: %w", err)
 	}
 	counted, entity := func(scan func(...any) error) error { return scan(&count) }, orNull(order.Entity)
-	calls := []db.Call{db.Unhurried, {SQL: alongIndexes, Each: db.SkipRow}}
+	calls := []db.Call{db.Unhurried}
 	if order.Dry {
 		calls = append(calls, s.call(countVersions, counted, order.Consumer, entity))
 	} else {

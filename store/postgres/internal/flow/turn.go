@@ -233,7 +233,12 @@ func (b *Batch) Raise(dropped []int) []db.Call {
 	return []db.Call{b.of.call(raiseVersions, nil, db.UUIDArray(entities), versions.End(), b.consumer)}
 }
 
-const appliedVersion = `SELECT version FROM oncebox.inbox_version WHERE entity = $1 AND version > $2`
+const appliedVersion = `
+SELECT version
+FROM oncebox.inbox_version` + db.ByIndex + `
+WHERE entity = ANY (ARRAY[$1::uuid]) AND version > $2
+ORDER BY entity
+LIMIT 1`
 
 // AppliedVersion returns the highest version applied to an entity; see [store.Versioned].
 func (s *Store) AppliedVersion(ctx context.Context, entity [16]byte) (version int64, has bool, err error) {

@@ -40,19 +40,19 @@ func (s *Store) FindRecord(ctx context.Context, id dedup.ClaimID) (store.RecordS
 
 // Each choice matches an index; see its definition. Only the latest terminal records are searched.
 const (
+	chosenConsumers = `SELECT id FROM oncebox.consumer WHERE $1 IN ('', name)`
+
 	chooseUnresolved = `
 SELECT record.claim_id
-FROM oncebox.idempotency_store AS record
-JOIN oncebox.consumer ON consumer.id = record.consumer AND NOT consumer.shadow
-WHERE ($1 = '' OR consumer.name = $1)` + outcomeUnknown + `
+FROM ` + unsettled + ` AS record
+WHERE record.consumer = ANY (ARRAY(` + chosenConsumers + ` AND NOT shadow))` + outcomeUnknown + `
 ORDER BY record.created_at, record.claim_id
 LIMIT $2`
 
 	chooseProcessing = `
 SELECT record.claim_id
 FROM oncebox.idempotency_store AS record
-JOIN oncebox.consumer ON consumer.id = record.consumer
-WHERE record.status = 'PROCESSING' AND ($1 = '' OR consumer.name = $1)
+WHERE record.status = 'PROCESSING' AND record.consumer = ANY (ARRAY(` + chosenConsumers + `))
 ORDER BY record.locked_until, record.claim_id
 LIMIT $2`
 
@@ -65,8 +65,7 @@ FROM (
   ORDER BY expires_at DESC
   LIMIT 100000
 ) AS record
-JOIN oncebox.consumer ON consumer.id = record.consumer
-WHERE record.status = $status AND ($1 = '' OR consumer.name = $1)
+WHERE record.status = $status AND record.consumer = ANY (ARRAY(` + chosenConsumers + `))
 ORDER BY record.completed_at DESC, record.claim_id
 LIMIT $2`
 )
@@ -97,20 +96,19 @@ func (s *Store) chosenRecords(ctx context.Context, limit int, choice string, arg
 	if limit < 1 || limit > db.MaxListed {
 		return nil, fmt.Errorf("list records: limit: %d is not from 1 to %d", limit, db.MaxListed)
 	}
-	err = s.db.Query(ctx, func(on db.Session) error {
-		var ids []dedup.ClaimID
-		err := on.Rows(ctx, choice, args, func(scan func(...any) error) error {
-			var id pgtype.UUID
-			err := scan(&id)
-			ids = append(ids, id.Bytes)
+	var ids []dedup.ClaimID
+	err = s.db.Pipeline(ctx, db.InOrder, db.Call{SQL: choice, Args: args, Each: func(scan func(...any) error) error {
+		var id pgtype.UUID
+		err := scan(&id)
+		ids = append(ids, id.Bytes)
+		return err
+	}})
+	if err == nil && len(ids) > 0 {
+		err = s.db.Query(ctx, func(on db.Session) (err error) {
+			listed, err = s.recordStates(ctx, on, ids)
 			return err
 		})
-		if err != nil || len(ids) == 0 {
-			return err
-		}
-		listed, err = s.recordStates(ctx, on, ids)
-		return err
-	})
+	}
 	return listed, db.Unavailable("list records", err)
 }
 

@@ -62,11 +62,20 @@ const outcomeUnknown = `
   AND (record.status = 'PROCESSING' AND NOT record.released AND record.locked_until <= oncebox.clock() - make_interval(secs => $grace)
        OR record.failure_class = 'indeterminate')`
 
+// unsettled are the records among which those are, each kind by its index.
+const unsettled = `(
+  SELECT * FROM oncebox.idempotency_store WHERE status = 'PROCESSING' AND locked_until <= (SELECT oncebox.clock())
+  UNION ALL
+  SELECT * FROM oncebox.idempotency_store WHERE failure_class = 'indeterminate'
+  OFFSET 0
+)`
+
+const namedConsumer = ` FROM oncebox.consumer WHERE name = $1 AND NOT shadow`
+
 const unresolvedRecords = `
-SELECT record.claim_id, record.idempotency_key, ` + db.OwnNamespace + `, ` + recordColumns + `
-FROM oncebox.idempotency_store AS record
-JOIN oncebox.consumer ON consumer.id = record.consumer AND consumer.name = $1 AND NOT consumer.shadow
-WHERE true` + outcomeUnknown + `
+SELECT record.claim_id, record.idempotency_key, (SELECT ` + db.OwnNamespace + namedConsumer + `), ` + recordColumns + `
+FROM ` + unsettled + ` AS record
+WHERE record.consumer = (SELECT id` + namedConsumer + `)` + outcomeUnknown + `
 ORDER BY record.created_at, record.claim_id
 LIMIT $3
 OFFSET $4`
@@ -131,7 +140,7 @@ WITH resolved AS (
   UPDATE oncebox.provider_key AS made
   SET pending = 0, known = 'rejected'
   FROM resolved
-  WHERE $3 = 'reopen' AND made.claim_id = resolved.claim_id AND made.generation = resolved.generation` + dismissible + `
+  WHERE $3 = 'reopen' AND made.claim_id = $1 AND made.generation = resolved.generation` + dismissible + `
 )
 INSERT INTO oncebox.idempotency_audit (at, claim_id, verb, who, why)
 SELECT oncebox.clock(), claim_id, $3, $4, $5

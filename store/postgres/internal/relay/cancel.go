@@ -24,8 +24,8 @@ RETURNING 1`
 func CancelCall(s *Store, which store.Delayed, canceled *int) db.Call {
 	count := func(func(...any) error) error { *canceled++; return nil }
 	if which.ID == "" {
-		return db.Call{SQL: s.db.In(cancelByKey), Args: []any{which.Topic, which.Key}, Each: count}
+		return db.Call{SQL: s.db.In(cancelByKey), Args: []any{which.Topic, which.Key}, Each: count, Searches: true}
 	}
 	copied := dedup.CopyMessageID(which.ID, which.Topic)
-	return db.Call{SQL: s.db.In(cancelByID), Args: []any{which.Topic, which.Key, which.ID, copied}, Each: count}
+	return db.Call{SQL: s.db.In(cancelByID), Args: []any{which.Topic, which.Key, which.ID, copied}, Each: count, Searches: true}
 }

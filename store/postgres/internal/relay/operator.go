@@ -20,14 +20,17 @@ SELECT id, message_id, topic, coalesce(ordering_key, ''), headers::text, payload
        bucket, attempts, last_error, dead_at IS NOT NULL, released, parked_at,
        extract(epoch FROM next_at - oncebox.clock())::float8
 FROM oncebox.outbox_parked
-WHERE id > $1 AND (dead_at IS NOT NULL OR NOT $2)
+WHERE id > $1 AND $which
 ORDER BY id
-LIMIT $3`
+LIMIT $2`
 
 // ListParked returns parked messages; see [store.Operator].
 func (s *Store) ListParked(ctx context.Context, after int64, limit int, dead bool) ([]store.ParkedMessage, error) {
-	args := []any{after, dead, limit}
-	return db.List(ctx, s.db, "list parked messages", limit, s.sql.parked.list, args, func(scan func(...any) error) (one store.ParkedMessage, err error) {
+	sql := s.sql.parked.list
+	if dead {
+		sql = s.sql.parked.listDead
+	}
+	return db.List(ctx, s.db, "list parked messages", limit, sql, []any{after, limit}, func(scan func(...any) error) (one store.ParkedMessage, err error) {
 		var left float64
 		var textErr error
 		one.Outgoing, err = s.scanOutgoing(scan, &one.Bucket, &one.Attempts, &one.Error, &one.Dead, &one.Released, &one.ParkedAt, &left)
@@ -48,7 +51,7 @@ RETURNING message_id, topic`
 	skipParked = `
 UPDATE oncebox.outbox_parked
 SET released = true
-WHERE id = $1 AND dead_at IS NOT NULL AND NOT released
+WHERE id = $1 AND (dead_at IS NOT NULL AND NOT released) IS TRUE
 RETURNING message_id, topic`
 
 	dropParked = `
@@ -180,11 +183,11 @@ func (s *Store) Audit(ctx context.Context, limit int) ([]store.AuditEntry, error
 	})
 }
 
-// outboxState counts what is small and estimates what may be large.
+// outboxState counts up to $1 messages of each kind. Only a dead message can be released.
 const outboxState = `
-SELECT (SELECT count(*) FROM oncebox.outbox_parked WHERE dead_at IS NULL),
-       (SELECT count(*) FROM oncebox.outbox_parked WHERE dead_at IS NOT NULL),
-       (SELECT count(*) FROM (SELECT FROM oncebox.outbox_delayed LIMIT 100000) AS waiting),
+SELECT (SELECT count(*) FROM (SELECT FROM oncebox.outbox_parked WHERE dead_at IS NULL AND NOT released LIMIT $1) AS parked),
+       (SELECT count(*) FROM (SELECT FROM oncebox.outbox_parked WHERE dead_at IS NOT NULL LIMIT $1) AS dead),
+       (SELECT count(*) FROM (SELECT FROM oncebox.outbox_delayed LIMIT $1) AS waiting),
        (SELECT count(*) FROM oncebox.outbox_relay WHERE` + alive + `)::int,
        (SELECT sum(pg_total_relation_size(inhrelid)) FROM pg_inherits WHERE inhparent = 'oncebox.outbox'::regclass)::bigint`
 
@@ -213,7 +216,7 @@ func (s *Store) State(ctx context.Context) (state store.OutboxState, err error) 
 	var cursors []store.Cursor
 	var beginnings []string
 	err = s.db.Query(ctx, func(on db.Session) error {
-		err := on.Row(ctx, s.sql.parked.state, nil, &state.Parked, &state.Dead, &state.Delayed, &state.Relays, &state.Bytes)
+		err := on.Row(ctx, s.sql.parked.state, []any{store.MaxCount}, &state.Parked, &state.Dead, &state.Delayed, &state.Relays, &state.Bytes)
 		if err != nil {
 			return err
 		}

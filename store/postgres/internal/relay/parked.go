@@ -15,7 +15,7 @@ import (
 // parkedStatements are about messages that could not be published.
 type parkedStatements struct {
 	hold, insert, keys, due, runs, remove, postpone string
-	list, retry, skip, drop, edit, audit            string
+	list, listDead, retry, skip, drop, edit, audit  string
 	lock, read, log, state, unparked                string
 }
 
@@ -23,7 +23,8 @@ func newParkedStatements(in func(string) string) parkedStatements {
 	return parkedStatements{
 		hold: in(holdBucket), insert: in(insertParked), keys: in(heldKeys), due: in(dueParked), runs: in(parkedRuns),
 		remove: in(removeParked), postpone: in(postponeParked),
-		list: in(listParked), retry: in(retryParked), skip: in(skipParked), drop: in(dropParked), edit: in(editParked),
+		list: in(strings.ReplaceAll(listParked, "$which", "true")), listDead: in(strings.ReplaceAll(listParked, "$which", "dead_at IS NOT NULL")),
+		retry: in(retryParked), skip: in(skipParked), drop: in(dropParked), edit: in(editParked),
 		lock: in(lockParked), read: in(readParked), audit: in(insertAudit), log: in(listAudit), state: in(outboxState), unparked: in(unparkedBuckets),
 	}
 }
@@ -73,12 +74,12 @@ func (s *Store) Park(ctx context.Context, cursor store.Cursor, parked []store.Pa
 
 func leaseArgs(c store.Cursor) []any { return []any{c.Bucket, db.UUIDOf(c.Relay), c.Epoch} }
 
-// unparkedBuckets takes a bit for each bucket. Its ORDER BY makes the planner use the index.
+// unparkedBuckets takes a bit for each bucket.
 const unparkedBuckets = `
 SELECT asked
 FROM generate_series(0, 15) AS asked
 WHERE CASE WHEN ($1::int >> asked) & 1 = 1 THEN
-  (SELECT id FROM oncebox.outbox_parked WHERE bucket = asked AND NOT released ORDER BY ordering_key, id LIMIT 1) IS NULL
+  (SELECT id FROM oncebox.outbox_parked` + db.ByIndex + ` WHERE bucket = asked AND NOT released ORDER BY ordering_key, id LIMIT 1) IS NULL
 END`
 
 // unparked returns a call that fills lease.Unparked.
@@ -97,58 +98,68 @@ func (s *Store) unparked(buckets []int, lease *store.Lease) db.Call {
 	}}
 }
 
-// headsOfKeys skips along the index to the first blocking message of each key, however many wait behind it.
-const headsOfKeys = `
-WITH RECURSIVE head AS (
-  (
-    SELECT ordering_key, id
-    FROM oncebox.outbox_parked
-    WHERE bucket = $1 AND NOT released AND ordering_key IS NOT NULL
-    ORDER BY ordering_key, id
-    LIMIT 1
-  )
+// heldKeys skips along the index from one key to the next, however many messages each has.
+const heldKeys = `
+WITH RECURSIVE held (key) AS (
+  SELECT ''::text
   UNION ALL
-  SELECT following.ordering_key, following.id
-  FROM head
-  CROSS JOIN LATERAL (
-    SELECT ordering_key, id
+  SELECT (SELECT ordering_key FROM oncebox.outbox_parked WHERE bucket = $1 AND NOT released AND ordering_key > key ORDER BY ordering_key LIMIT 1)
+  FROM held
+  WHERE key IS NOT NULL
+)
+SELECT key FROM held WHERE key <> ''`
+
+// retriedKeys is heldKeys for the keys that have a message which is not dead. With the index of migration 13, it meets no others.
+const retriedKeys = `
+WITH RECURSIVE retried (key) AS (
+  SELECT ''::text
+  UNION ALL
+  SELECT (
+    SELECT ordering_key
     FROM oncebox.outbox_parked
-    WHERE bucket = $1 AND NOT released AND ordering_key > head.ordering_key
-    ORDER BY ordering_key, id
-    LIMIT 1
-  ) AS following
+    WHERE bucket = $1 AND NOT released AND dead_at IS NULL AND ordering_key > key
+    ORDER BY ordering_key
+    LIMIT 1)
+  FROM retried
+  WHERE key IS NOT NULL
 )`
 
-const heldKeys = headsOfKeys + `
-SELECT ordering_key FROM head`
+// headsOfKeys are the messages that are not dead and wait for no other: the first of a key, and those without one.
+const headsOfKeys = retriedKeys + `, head AS (
+  SELECT id, ordering_key, topic, next_at, parked_at
+  FROM retried
+  CROSS JOIN LATERAL (
+    SELECT id, ordering_key, topic, next_at, parked_at, dead_at
+    FROM oncebox.outbox_parked
+    WHERE bucket = $1 AND NOT released AND ordering_key >= key
+    ORDER BY ordering_key, id
+    LIMIT 1
+  ) AS first
+  WHERE key <> '' AND dead_at IS NULL
+  UNION ALL
+  SELECT id, ordering_key, topic, next_at, parked_at
+  FROM oncebox.outbox_parked
+  WHERE bucket = $1 AND NOT released AND dead_at IS NULL AND ordering_key IS NULL
+)`
 
-// dueParked are the heads that are not dead, and messages without a key, by their turn.
+// dueParked are the heads, by their turn.
 const dueParked = headsOfKeys + `
 SELECT id, message_id, topic, coalesce(ordering_key, ''), headers::text, payload, at,
        extract(epoch FROM oncebox.clock() - at)::float8,
        attempts, last_error, extract(epoch FROM next_at - oncebox.clock())::float8
 FROM oncebox.outbox_parked
-WHERE bucket = $1 AND NOT released AND dead_at IS NULL
-  AND id IN (
-    SELECT id FROM head
-    UNION ALL
-    SELECT id FROM oncebox.outbox_parked WHERE bucket = $1 AND NOT released AND ordering_key IS NULL
-  )
-ORDER BY next_at, id
-LIMIT $2`
+WHERE id = ANY (ARRAY(SELECT id FROM head ORDER BY next_at, id LIMIT $2))
+ORDER BY next_at, id`
 
 // parkedRuns returns the due heads, except those of some topics, each with the following messages of
 // its key, and the head that is due next. A run ends at a message that is not ready. The runs share the
 // limit, so a single key drains as fast as many.
+//
+// Invariant: a key is compared as a range. With =, its messages could be searched for along the primary key.
 const parkedRuns = headsOfKeys + `, first AS MATERIALIZED (
   SELECT id, ordering_key, next_at, next_at <= oncebox.clock() AS due
-  FROM oncebox.outbox_parked
-  WHERE bucket = $1 AND NOT released AND dead_at IS NULL AND topic <> ALL (string_to_array($4, E'\n'))
-    AND id IN (
-      SELECT id FROM head
-      UNION ALL
-      SELECT id FROM oncebox.outbox_parked WHERE bucket = $1 AND NOT released AND ordering_key IS NULL
-    )
+  FROM head
+  WHERE topic <> ALL (string_to_array($4, E'\n'))
   ORDER BY next_at, id
   LIMIT $2
 ), turn AS (
@@ -167,8 +178,9 @@ const parkedRuns = headsOfKeys + `, first AS MATERIALIZED (
     (
       SELECT *
       FROM oncebox.outbox_parked
-      WHERE bucket = $1 AND NOT released AND ordering_key = turn.ordering_key AND id > turn.id
-      ORDER BY id
+      WHERE bucket = $1 AND NOT released AND ordering_key BETWEEN turn.ordering_key AND turn.ordering_key
+      ORDER BY ordering_key, id
+      OFFSET 1
       LIMIT turn.more
     )
   ) AS one
@@ -188,8 +200,13 @@ func (s *Store) ReadHoldup(ctx context.Context, bucket int, limit store.Limit, e
 	if err := s.db.Pipeline(ctx, s.unparked([]int{bucket}, &lease)); err != nil || len(lease.Unparked) > 0 {
 		return held, db.Unavailable("read parked messages", err)
 	}
+	err = s.db.Pipeline(ctx, db.InOrder, s.heldKeys(bucket, &held), s.runs(bucket, limit, except, &held))
+	return held, db.Unavailable("read parked messages", err)
+}
+
+func (s *Store) runs(bucket int, limit store.Limit, except []string, held *store.Holdup) db.Call {
 	stopped := make(map[string]bool)
-	err = s.db.Pipeline(ctx, s.heldKeys(bucket, &held), db.Call{
+	return db.Call{
 		SQL: s.sql.parked.runs, Args: []any{bucket, limit.Messages, limit.Bytes, strings.Join(except, "\n")},
 		Each: func(scan func(...any) error) error {
 			var one store.Parked
@@ -211,8 +228,7 @@ func (s *Store) ReadHoldup(ctx context.Context, bucket int, limit store.Limit, e
 			}
 			return nil
 		},
-	})
-	return held, db.Unavailable("read parked messages", err)
+	}
 }
 
 func (s *Store) heldKeys(bucket int, held *store.Holdup) db.Call {
@@ -226,7 +242,7 @@ func (s *Store) heldKeys(bucket int, held *store.Holdup) db.Call {
 
 // Parked returns a bucket's blocked keys and due parked messages, one per key; see [store.Outbox].
 func (s *Store) Parked(ctx context.Context, bucket, limit int) (held store.Holdup, err error) {
-	err = s.db.Pipeline(ctx,
+	err = s.db.Pipeline(ctx, db.InOrder,
 		s.heldKeys(bucket, &held),
 		db.Call{SQL: s.sql.parked.due, Args: []any{bucket, limit}, Each: func(scan func(...any) error) error {
 			var one store.Parked

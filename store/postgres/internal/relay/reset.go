@@ -159,7 +159,7 @@ func (s *Store) resetOutbox(ctx context.Context, order store.Order, verb string,
 	}
 	err := s.db.Transaction(ctx, func(on db.Session) error {
 		in := s.db.In
-		if err := db.ExecAll(ctx, on, db.Unhurried.SQL, in(lockOutbox)); err != nil {
+		if err := db.ExecAll(ctx, on, db.Unhurried.SQL, db.WholeTables, in(lockOutbox)); err != nil {
 			return err
 		}
 		running := false

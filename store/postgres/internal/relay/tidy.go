@@ -145,7 +145,7 @@ func (s *Store) emptyPassed(ctx context.Context, slot int) (emptied bool, err er
 		if err != nil {
 			return err
 		}
-		if err := db.ExecAll(ctx, on, db.Unhurried.SQL, giveUpLock, sql.lock); err != nil {
+		if err := db.ExecAll(ctx, on, db.Unhurried.SQL, db.WholeTables, giveUpLock, sql.lock); err != nil {
 			return err
 		}
 		passed := false

@@ -38,9 +38,9 @@ func newWindowStatements(in func(string) string) windowStatements {
 // predate the snapshot. So a tick has its own transaction ID, assigned after the sequence was read.
 const openWindow = `
 SELECT pg_current_snapshot()::text, sequence.last_value,` + thisServer + `,
-       (SELECT least(extract(epoch FROM due_at) - extract(epoch FROM oncebox.clock()), 3600)::float8 FROM oncebox.outbox_delayed ORDER BY due_at, id LIMIT 1),
+       (SELECT least(extract(epoch FROM due_at) - extract(epoch FROM oncebox.clock()), 3600)::float8 FROM oncebox.outbox_delayed` + db.ByIndex + ` ORDER BY due_at, id LIMIT 1),
        coalesce(asked.prev::text, ''),
-       coalesce((SELECT tick.last_id FROM oncebox.outbox_tick AS tick WHERE tick.xid <= asked.first ORDER BY tick.xid DESC LIMIT 1), 0)
+       coalesce((SELECT tick.last_id FROM oncebox.outbox_tick AS tick` + db.ByIndex + ` WHERE tick.xid <= asked.first ORDER BY tick.xid DESC LIMIT 1), 0)
 FROM oncebox.outbox_id AS sequence
 LEFT JOIN LATERAL (
   SELECT prev, least(pg_snapshot_xmax(prev), (
@@ -107,14 +107,14 @@ WITH turn AS MATERIALIZED (
   SELECT pg_try_advisory_xact_lock($1) AS mine
 ), due AS (
   DELETE FROM oncebox.outbox_delayed
-  WHERE id IN (
-    SELECT waiting.id
-    FROM oncebox.outbox_delayed AS waiting, turn
-    WHERE turn.mine AND waiting.due_at <= (SELECT oncebox.clock())
-    ORDER BY waiting.due_at, waiting.id
+  WHERE ctid = ANY (ARRAY(
+    SELECT ctid
+    FROM oncebox.outbox_delayed
+    WHERE (SELECT mine FROM turn) AND due_at <= (SELECT oncebox.clock())
+    ORDER BY due_at, id
     LIMIT $2
-    FOR UPDATE OF waiting SKIP LOCKED
-  )
+    FOR UPDATE SKIP LOCKED
+  ))
   RETURNING bucket, message_id, topic, ordering_key, headers, payload, due_at, id
 )
 INSERT INTO oncebox.outbox (id, slot, bucket, message_id, topic, ordering_key, headers, payload)

@@ -30,7 +30,7 @@ WITH opened AS (
   FROM oncebox.consumer
   CROSS JOIN (SELECT oncebox.clock() AS now OFFSET 0) AS clock
   WHERE consumer.name = $1 AND consumer.shadow = $2 AND consumer.retention >= make_interval(secs => $3)
-    AND NOT EXISTS (SELECT FROM oncebox.saga WHERE id = $4)
+    AND (SELECT id FROM oncebox.saga` + db.ByIndex + ` WHERE id = ANY (ARRAY[$4::uuid]) ORDER BY id LIMIT 1) IS NULL
   ON CONFLICT ON CONSTRAINT saga_once DO NOTHING
   RETURNING id, created_at, ended_at, version, definition, consumer
 ), timed AS (
@@ -94,10 +94,8 @@ func openingArgs(o store.SagaOpening, data string) []any {
 // left idle.
 const lockSaga = `
 SELECT ` + sagaColumns + `,
-       set_config('idle_in_transaction_session_timeout', coalesce($2, current_setting('idle_in_transaction_session_timeout')), true)
-FROM oncebox.saga
-WHERE saga.id = $1
-FOR NO KEY UPDATE`
+       set_config('idle_in_transaction_session_timeout', coalesce($2, current_setting('idle_in_transaction_session_timeout')), true)` + fromSaga + `
+FOR NO KEY UPDATE OF saga`
 
 // LockCall locks an instance and reads it. idle is from [db.Limit]. It leaves into as it is when there is none.
 func LockCall(s *Store, id dedup.ClaimID, idle any, into *store.Saga) db.Call {
@@ -140,7 +138,7 @@ const (
   UPDATE oncebox.saga_timer AS timer
   SET definition = saved.definition
   FROM saved
-  WHERE timer.saga_id = saved.id
+  WHERE timer.saga_id = $1
 )`
 	removeTimer timerWrite = `, timed AS (
   DELETE FROM oncebox.saga_timer
@@ -179,5 +177,5 @@ func SaveCall(s *Store, found, next store.Saga, change store.SagaChange, at *tim
 	case next.Definition != found.Definition:
 		timer = moveTimer
 	}
-	return db.Call{SQL: s.sql.save[timer], Args: args, Each: func(scan func(...any) error) error { return scan(at) }}, nil
+	return db.Call{SQL: s.sql.save[timer], Args: args, Searches: true, Each: func(scan func(...any) error) error { return scan(at) }}, nil
 }

@@ -95,7 +95,7 @@ func decodeDone(encoded string) (done []store.DoneStep, err error) {
 // sagaHeaders are the headers of the row called saga, or NULL. They are the reason of its log entry for version 1,
 // which no change writes. Earlier releases leave that entry as it is, and sweep it with the instance.
 const sagaHeaders = `
-       (SELECT reason FROM oncebox.saga_log WHERE saga_log.saga_id = saga.id AND saga_log.version = 1) AS headers`
+       (SELECT reason FROM oncebox.saga_log` + db.ByIndex + ` WHERE saga_id = saga.id AND version <= 1 ORDER BY version LIMIT 1) AS headers`
 
 // encodeHeaders returns NULL if there are none. It writes ASCII, so that no encoding of a database refuses the instance.
 func encodeHeaders(headers map[string]string) any {

@@ -51,10 +51,15 @@ func newStatements(in func(string) string) statements {
 	return ready
 }
 
+// fromSaga finds the instance $1, also in a handler's transaction.
+const fromSaga = `
+FROM oncebox.saga` + db.ByIndex + `
+WHERE saga.id = ANY (ARRAY[$1::uuid])
+ORDER BY saga.id
+LIMIT 1`
+
 const findSaga = `
-SELECT ` + sagaColumns + `
-FROM oncebox.saga
-WHERE saga.id = $1`
+SELECT ` + sagaColumns + fromSaga
 
 // FindSaga returns an instance; see [store.Sagas].
 func (s *Store) FindSaga(ctx context.Context, id dedup.ClaimID) (store.Saga, error) {
@@ -83,7 +88,7 @@ OFFSET $3`
 const liveSagas = `
 SELECT ` + sagaColumns + `
 FROM oncebox.saga_timer AS timer
-JOIN oncebox.saga ON saga.id = timer.saga_id
+CROSS JOIN LATERAL (SELECT * FROM oncebox.saga WHERE id = timer.saga_id OFFSET 0) AS saga
 WHERE timer.consumer = (SELECT id FROM oncebox.consumer WHERE name = $1 AND NOT shadow)
 ORDER BY timer.due_at
 LIMIT $2

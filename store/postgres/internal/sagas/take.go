@@ -108,9 +108,10 @@ func (s *Store) PostponeSaga(ctx context.Context, taken store.TakenSaga, after t
 // no take, but only between two steps: seen and attempts are then 0.
 const sagaPauses = `
 SELECT
-FROM oncebox.saga_timer AS timer
-JOIN oncebox.saga ON saga.id = timer.saga_id
-WHERE timer.saga_id = $1 AND (timer.seen = -1 OR timer.takes = 0 AND (timer.seen > 0 OR saga.attempts > 0))`
+FROM oncebox.saga_timer` + db.ByIndex + `
+WHERE saga_id = ANY (ARRAY[$1::uuid]) AND (seen = -1 OR takes = 0 AND (seen > 0 OR (SELECT attempts` + fromSaga + `) > 0))
+ORDER BY saga_id
+LIMIT 1`
 
 // Pauses reports whether an instance waits for its next try; see [store.SagaTimers].
 func Pauses(ctx context.Context, s *Store, run runner, id dedup.ClaimID) (pauses bool, err error) {

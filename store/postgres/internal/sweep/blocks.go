@@ -33,18 +33,18 @@ func (s *Store) sweepBlocks(ctx context.Context, on db.Session, order store.Swee
 }
 
 // A claim is kept as long as its dead letter or its deferred message: sent again, the message is still known.
+//
+// Invariant: here and in the other parts, OFFSET makes EXISTS a search for each expired row. It could read all letters.
 const doomedClaims = `
-claim.at < due.until
-AND NOT (claim.failed AND EXISTS (SELECT FROM oncebox.dead_letter AS letter WHERE letter.claim_id = claim.claim_id))
+claim.at < $until(claim)
+AND NOT (claim.failed AND EXISTS (SELECT FROM oncebox.dead_letter AS letter WHERE letter.claim_id = claim.claim_id OFFSET 0))
 AND NOT $deferred(claim)`
 
 // deleteClaims must read only the chunk's blocks; a test checks its plan.
 const deleteClaims = `
 WITH gone AS (
   DELETE FROM oncebox.inbox AS claim
-  USING $due AS due
-  WHERE claim.ctid >= $1::text::tid AND claim.ctid < $2::text::tid
-    AND due.id = claim.consumer AND $doomed
+  WHERE claim.ctid >= $1::text::tid AND claim.ctid < $2::text::tid AND $doomed
   RETURNING claim.consumer
 )
 SELECT count(*) FROM gone`
@@ -52,16 +52,15 @@ SELECT count(*) FROM gone`
 const countClaims = given + `
 SELECT count(*)
 FROM oncebox.inbox AS claim
-JOIN $due AS due ON due.id = claim.consumer
 WHERE $doomed`
 
 // given declares both parameters, which not every statement uses.
 const given = `WITH given AS (SELECT $1::float8, $2::float8)`
 
 // doomedAnswers are kept for a shorter time than their records. What a step has changed in its saga is
-// in its answer.
+// in its answer. It does not name the status, whose index the planner could read instead of the chunk's blocks.
 const doomedAnswers = `
-record.status <> 'PROCESSING' AND least(record.response_expires_at, record.expires_at) <= ` + soberNow + `
+record.completed_at IS NOT NULL AND least(record.response_expires_at, record.expires_at) <= ` + soberNow + `
 AND (record.response_body IS NOT NULL OR record.response_header IS NOT NULL)` + sagaHasEnded
 
 const dropAnswers = `
@@ -78,15 +77,13 @@ SELECT count(*)
 FROM oncebox.idempotency_store AS record
 WHERE $doomed`
 
-const doomedSagas = `saga.ended_at < ` + soberNow + ` - consumer.retention`
+const doomedSagas = `saga.ended_at IS NOT NULL AND saga.ended_at < ` + soberNow + ` - (SELECT retention FROM oncebox.consumer WHERE id = saga.consumer)`
 
 // deleteSagas deletes their logs too.
 const deleteSagas = `
 WITH gone AS (
   DELETE FROM oncebox.saga
-  USING oncebox.consumer
-  WHERE saga.ctid >= $1::text::tid AND saga.ctid < $2::text::tid
-    AND consumer.id = saga.consumer AND $doomed
+  WHERE saga.ctid >= $1::text::tid AND saga.ctid < $2::text::tid AND $doomed
   RETURNING saga.id
 ), logs AS (
   DELETE FROM oncebox.saga_log AS entry
@@ -97,5 +94,4 @@ SELECT count(*) FROM gone`
 const countSagas = given + `
 SELECT count(*)
 FROM oncebox.saga
-JOIN oncebox.consumer ON consumer.id = saga.consumer
 WHERE $doomed`

@@ -23,18 +23,16 @@ SELECT (SELECT to_timestamp(('x' || left(translate(claim_id::text, '-', ''), 12)
 SELECT NOT EXISTS (
   SELECT
   FROM (SELECT consumer, at FROM oncebox.inbox_ring LIMIT 1000) AS claim
-  JOIN $due AS due ON due.id = claim.consumer
-  WHERE claim.at >= due.until)`
+  WHERE claim.at >= $until(claim))`
 	dayOver = `
-SELECT coalesce(bool_and(claim.at < due.until), true), count(*), count(*) FILTER (WHERE claim.failed OR $deferred(claim))
-FROM oncebox.inbox_ring AS claim
-JOIN $due AS due ON due.id = claim.consumer`
+SELECT coalesce(bool_and(claim.at < $until(claim)), true), count(*), count(*) FILTER (WHERE claim.failed OR $deferred(claim))
+FROM oncebox.inbox_ring AS claim`
 	// keepDay copies the claims of dead letters and deferred messages to inbox, where intents of that age are also looked up.
 	keepDay = `
 INSERT INTO oncebox.inbox (at, consumer, failed, claim_id, fingerprint)
 SELECT at, consumer, failed, claim_id, fingerprint
 FROM oncebox.inbox_ring AS claim
-WHERE failed AND EXISTS (SELECT FROM oncebox.dead_letter AS letter WHERE letter.claim_id = claim.claim_id) OR $deferred(claim)
+WHERE failed AND EXISTS (SELECT FROM oncebox.dead_letter AS letter WHERE letter.claim_id = claim.claim_id OFFSET 0) OR $deferred(claim)
 ON CONFLICT DO NOTHING`
 	// keepClaimsAway waits for the table's writers, and blocks new ones.
 	keepClaimsAway = `LOCK TABLE oncebox.inbox_ring IN SHARE MODE`

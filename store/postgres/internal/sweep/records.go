@@ -4,12 +4,14 @@ import "github.com/oncebox/oncebox/store"
 
 // recordKept spares an expired record whose message is deferred or may be redriven, or whose saga may still need it.
 const recordKept = `
-AND NOT EXISTS (SELECT FROM oncebox.dead_letter AS letter WHERE letter.claim_id = record.claim_id)
+AND NOT EXISTS (SELECT FROM oncebox.dead_letter AS letter WHERE letter.claim_id = record.claim_id OFFSET 0)
 AND NOT $deferred(record)` + sagaHasEnded
 
 // sagaHasEnded also holds for records of no saga.
 const sagaHasEnded = `
-AND NOT (record.saga IS NOT NULL AND EXISTS (SELECT FROM oncebox.saga WHERE saga.id = record.saga AND saga.ended_at IS NULL))`
+AND NOT (record.saga IS NOT NULL AND EXISTS (SELECT FROM oncebox.saga WHERE saga.id = record.saga AND saga.ended_at IS NULL OFFSET 0))`
+
+const observed = `record.consumer IN (SELECT id FROM oncebox.consumer WHERE shadow)`
 
 // doomedRecords have ended. Invariant: the first two lines are the predicate and the order of
 // idempotency_store_expired, which is read for them; a clock outside of a SELECT is not looked up in
@@ -18,14 +20,14 @@ AND NOT (record.saga IS NOT NULL AND EXISTS (SELECT FROM oncebox.saga WHERE saga
 const doomedRecords = `
 record.status <> 'PROCESSING'
 AND record.expires_at <= (SELECT ` + soberNow + ` - make_interval(secs => $2))
-AND record.completed_at < due.until
-AND (consumer.shadow OR record.failure_class IS DISTINCT FROM 'indeterminate')` + recordKept
+AND record.completed_at < $until(record)
+AND (` + observed + ` OR record.failure_class IS DISTINCT FROM 'indeterminate')` + recordKept
 
 // doomedReleased selects PROCESSING records that have no owner and had no effect: their message was never redelivered.
 const doomedReleased = `
 record.status = 'PROCESSING'
-AND record.locked_until < due.until
-AND (record.released AND record.last_error <> '` + store.Repeated + `' OR consumer.shadow)` + recordKept
+AND record.locked_until < (SELECT max(until) FROM $due AS due) AND record.locked_until < $until(record)
+AND (record.released AND record.last_error <> '` + store.Repeated + `' OR ` + observed + `)` + recordKept
 
 // deleteRecords deletes records in $first order, with their provider keys, and skips locked ones.
 // Invariant: an array instead of a join leaves the planner no choice but the index.
@@ -33,8 +35,6 @@ const deleteRecords = `
 WITH given AS (SELECT $1::bigint, $2::float8), doomed AS (
   SELECT record.claim_id
   FROM oncebox.idempotency_store AS record
-  JOIN oncebox.consumer ON consumer.id = record.consumer
-  JOIN $due AS due ON due.id = record.consumer
   WHERE $doomed
   ORDER BY record.$first
   LIMIT $1
@@ -52,11 +52,9 @@ SELECT count(*) FROM gone`
 const countRecords = given + `
 SELECT count(*)
 FROM oncebox.idempotency_store AS record
-JOIN oncebox.consumer ON consumer.id = record.consumer
-JOIN $due AS due ON due.id = record.consumer
 WHERE $doomed`
 
-// deleteRemains and countRemains are for small tables; "remains" in them stands for one.
+// deleteRemains and countRemains read a whole table; "remains" in them stands for one.
 const (
 	deleteRemains = `
 WITH given AS (SELECT $1::bigint, $2::float8), gone AS (
@@ -64,7 +62,6 @@ WITH given AS (SELECT $1::bigint, $2::float8), gone AS (
   WHERE ctid = ANY (ARRAY(
     SELECT remains.ctid
     FROM oncebox.remains AS remains
-    JOIN $due AS due ON due.id = remains.consumer
     WHERE $doomed
     LIMIT $1))
   RETURNING remains.consumer
@@ -73,7 +70,6 @@ SELECT count(*) FROM gone`
 	countRemains = given + `
 SELECT count(*)
 FROM oncebox.remains AS remains
-JOIN $due AS due ON due.id = remains.consumer
 WHERE $doomed`
 )
 
@@ -82,10 +78,10 @@ WHERE $doomed`
 // minutes; and reports of processes that are gone, except each consumer's last.
 var doomedRemains = []struct{ table, doomed string }{
 	{"inbox_attempt", `
-remains.last_at < due.until
-AND NOT EXISTS (SELECT FROM oncebox.dead_letter AS letter WHERE letter.claim_id = remains.claim_id)
+remains.last_at < $until(remains)
+AND NOT EXISTS (SELECT FROM oncebox.dead_letter AS letter WHERE letter.claim_id = remains.claim_id OFFSET 0)
 AND NOT $deferred(remains)`},
-	{"inbox_run", `remains.at < due.until`},
+	{"inbox_run", `remains.at < $until(remains)`},
 	{"idempotency_scope", `remains.minute < oncebox.clock() - interval '1 hour'`},
 	{"report", `
 remains.at > ` + latestNow + ` + interval '1 day' OR remains.at < ` + soberNow + ` - interval '1 day'

@@ -34,18 +34,30 @@ const (
 )
 
 // deferred stands for whether the claim of a row, such as $deferred(record), has a deferred message.
-var deferred = regexp.MustCompile(`\$deferred\((\w+)\)`)
+var deferred = regexp.MustCompile(`\$deferred\((?P<row>\w+)\)`)
+
+// cutoff stands for the time in $due of a row's consumer, such as $until(record).
+var cutoff = regexp.MustCompile(`\$until\((?P<row>\w+)\)`)
+
+// cutoffOfRow reads the consumers once. A join may be planned to read them for each row, or the rows for each of them.
+const cutoffOfRow = `(ARRAY(SELECT until FROM $$due AS due ORDER BY id))[array_position(ARRAY(SELECT id FROM oncebox.consumer ORDER BY id), $row.consumer)]`
+
+// hasDeferred searches for no claim while nothing is deferred.
+const hasDeferred = `(
+  (SELECT claim_id FROM oncebox.inbox_deferred` + db.ByIndex + ` ORDER BY claim_id LIMIT 1) IS NOT NULL AND
+  (SELECT n FROM oncebox.inbox_deferred` + db.ByIndex + ` WHERE claim_id = ANY (ARRAY[$row.claim_id]) ORDER BY claim_id LIMIT 1) IS NOT NULL)`
 
 // newStatements returns those for a schema with the tables of migration 10, or without.
 func newStatements(inSchema func(string) string, hasFlow bool) *statements {
 	isDeferred := "false"
 	if hasFlow {
-		isDeferred = `EXISTS (SELECT FROM oncebox.inbox_deferred AS deferred WHERE deferred.claim_id = $1.claim_id AND deferred.claim_id IS NOT NULL)`
+		isDeferred = hasDeferred
 	}
 	in := func(text string) string { return inSchema(deferred.ReplaceAllString(text, isDeferred)) }
 	outage := func(text string) string { return strings.ReplaceAll(text, "$outage", "$1") }
 	fill := func(text, until, doomed string) string {
-		return in(outage(strings.ReplaceAll(strings.ReplaceAll(text, "$doomed", doomed), "$due", until)))
+		text = cutoff.ReplaceAllString(strings.ReplaceAll(text, "$doomed", doomed), cutoffOfRow)
+		return in(outage(strings.ReplaceAll(text, "$due", until)))
 	}
 	both := func(deletes, counts, doomed string) sweeping {
 		return sweeping{fill(deletes, forgottenNow, doomed), fill(counts, forgottenThen, doomed)}
