@@ -81,16 +81,29 @@ func TestRegistry_AFailingHandlerWithTheLastConnectionUsesUpOneNumberForEachNewN
 		db.Counts(t, `SELECT name, count(*) FROM %s JOIN `+table(db, "consumer")+` AS known ON known.id = consumer GROUP BY name`, "inbox"))
 }
 
+func TestRegistry_UnusedNumbersAreGivenOutWhenTheSequenceEnds(t *testing.T) {
+	t.Parallel()
+	db := setup(t)
+	execIn(t, db, `SELECT setval('oncebox.consumer_id_seq', 32767)`)
+	for _, retention := range []time.Duration{time.Hour, 2 * time.Hour} {
+		claim := claimOf(t, dedup.Key{ID: retention.String()})
+		claim.Consumer.Retention = retention
+		require.NoError(t, begin(t, open(t, db), claim).Commit(t.Context()))
+	}
+	st, saga := open(t, db), sagaOf(t, "1")
+	_, err := st.OpenSaga(t.Context(), saga)
+	require.ErrorIs(t, err, store.ErrUnavailable, "the transaction that finds the end is lost")
+	_, err = st.OpenSaga(t.Context(), saga)
+	require.NoError(t, err)
+	require.Equal(t, map[string]int{"billing": 1, saga.Saga.Name: 2}, db.Counts(t, `SELECT name, id FROM %s`, "consumer"))
+}
+
 func TestRegistry_WithoutANumberLeftMessagesWaitAndTheErrorSaysWhy(t *testing.T) {
 	t.Parallel()
 	db := setup(t)
 	st := open(t, db)
-	lastUsed := func(number int) {
-		_, err := db.Pool.Exec(t.Context(), `SELECT setval($1::text::regclass, $2)`, table(db, "consumer_id_seq"), number)
-		require.NoError(t, err)
-	}
 	unit, ctx := take(t, st, "1")
-	lastUsed(32_767)
+	execIn(t, db, `INSERT INTO oncebox.consumer (name, shadow, retention) SELECT i, false, '1 day' FROM generate_series(2, 32767) AS i`)
 	newcomer := claimOf(t, dedup.Key{ID: "2"})
 	newcomer.Consumer.Name = "reserving"
 	_, _, begun := st.Begin(t.Context(), newcomer)
@@ -99,12 +112,12 @@ func TestRegistry_WithoutANumberLeftMessagesWaitAndTheErrorSaysWhy(t *testing.T)
 	require.NoError(t, unit.Rollback(t.Context()))
 	for name, err := range map[string]error{"consumer": begun, "forestalled": forestalled, "saga": started} {
 		assert.Equal(t, dedup.ClassInfrastructure, st.Classify(err), "%s: %v", name, err)
-		assert.ErrorContains(t, err, "consumer_id_seq", name)
+		assert.ErrorContains(t, err, "at most 32,767", name)
 	}
 	unit, _ = take(t, open(t, db), "1")
 	require.NoError(t, unit.Commit(t.Context()), "a known consumer in a new process")
 
-	lastUsed(1)
+	execIn(t, db, `DELETE FROM oncebox.consumer WHERE id = 7`)
 	require.NoError(t, begin(t, st, newcomer).Commit(t.Context()))
 }
 

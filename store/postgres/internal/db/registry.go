@@ -18,6 +18,7 @@ type registry struct {
 	find, insert, insertAs string // statements
 	vet                    func(ctx context.Context, consumer int16) error
 	offer                  namespace.Offer // for new consumers
+	usedUp                 atomic.Bool     // the sequence of IDs is
 
 	mu    sync.RWMutex // guards the rest
 	known map[store.Consumer]*Registered
@@ -81,6 +82,29 @@ var registerAs = strings.NewReplacer(
 	"shadow, retention)", "shadow, retention, id) OVERRIDING SYSTEM VALUE", "$3)", "$3), $5::smallint",
 ).Replace(registerConsumer)
 
+// freeID is the consumer's own ID, or else the lowest that no row has. If there is none, it violates the primary key.
+const freeID = `coalesce(
+  (SELECT id FROM oncebox.consumer WHERE name = $1 AND shadow = $2),
+  (SELECT generate_series(1, 32767) EXCEPT SELECT id FROM oncebox.consumer ORDER BY 1 LIMIT 1),
+  1)`
+
+// registerInGap is registerConsumer once the sequence is used up. Each rollback and each longer retention has left a gap.
+var registerInGap = strings.Replace(registerAs, "$5::smallint", freeID, 1)
+
+// sequenceUsedUp is a SQLSTATE.
+const sequenceUsedUp = "2200H"
+
+// NoteRegistration takes the error of a [DB.RegisterCall], so that the next one looks for a gap if it must.
+func (d *DB) NoteRegistration(err error) error {
+	switch state := SQLState(err); {
+	case state == sequenceUsedUp:
+		d.consumers.usedUp.Store(true)
+	case state == UniqueViolation && d.consumers.usedUp.Load():
+		return fmt.Errorf("no number was free: a schema holds at most 32,767 consumers, sagas, jobs and webhooks: %w", err)
+	}
+	return err
+}
+
 // ConsumerArgs are a consumer as columns: name, shadow, and retention in seconds.
 func ConsumerArgs(consumer store.Consumer) []any {
 	return []any{consumer.Name, consumer.Shadow, Seconds(consumer.Retention)}
@@ -103,7 +127,9 @@ func (d *DB) RegisterCall(consumer store.Consumer, id *int16) Call {
 	}}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if drawn := r.drawn[consumer]; len(drawn) > 0 {
+	if r.usedUp.Load() {
+		call.SQL, r.drawn[consumer] = d.In(registerInGap), nil
+	} else if drawn := r.drawn[consumer]; len(drawn) > 0 {
 		call.SQL, call.Args, r.drawn[consumer] = r.insertAs, append(call.Args, drawn[0]), drawn[1:]
 	}
 	return call
@@ -139,10 +165,16 @@ func (d *DB) register(ctx context.Context, consumer store.Consumer) (*Registered
 	var id int16
 	var namespace string
 	err := d.Query(ctx, func(s Session) error { return s.Row(ctx, r.find, ConsumerArgs(consumer), &id, &namespace) })
+	insert := func(sql string) error {
+		return d.NoteRegistration(d.Transaction(ctx, func(s Session) error {
+			return s.Row(ctx, sql, append(ConsumerArgs(consumer), r.offer.Name), &id, &namespace)
+		}))
+	}
 	if errors.Is(err, ErrNoRows) {
-		err = d.Transaction(ctx, func(s Session) error {
-			return s.Row(ctx, r.insert, append(ConsumerArgs(consumer), r.offer.Name), &id, &namespace)
-		})
+		err = insert(r.insert)
+	}
+	if SQLState(err) == sequenceUsedUp {
+		err = insert(d.In(registerInGap))
 	}
 	if err == nil {
 		err = r.vet(ctx, id)
@@ -229,7 +261,7 @@ func (d *DB) RegisterInside(ctx context.Context, on Session, consumer store.Cons
 			return 0, err
 		}
 		insert := d.RegisterCall(consumer, &id)
-		err = on.Rows(ctx, insert.SQL, insert.Args, insert.Each)
+		err = d.NoteRegistration(Run(ctx, on, insert))
 	}
 	if err == nil {
 		err = d.consumers.vet(ctx, id)

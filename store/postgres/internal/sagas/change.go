@@ -69,6 +69,9 @@ func Open(ctx context.Context, s *Store, run runner, opening store.SagaOpening) 
 			calls = []db.Call{s.db.RegisterCall(opening.Saga, new(int16)), call}
 		}
 		if err := run(ctx, calls...); err != nil {
+			if step == registering {
+				err = s.db.NoteRegistration(err)
+			}
 			return nil, db.Unavailable("open saga", err)
 		}
 		switch {
