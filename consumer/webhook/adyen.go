@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/oncebox/oncebox/dedup"
@@ -100,10 +101,14 @@ func readAdyen(r *Request) ([]Event, error) {
 		ID:    []Place{field("eventCode"), field("pspReference"), field("success")},
 		Scope: field("merchantAccountCode"), Type: field("eventCode"),
 	}.Read(r)
+	if err != nil {
+		return events, err
+	}
+	events[0].recurs = slices.Contains([]string{"CAPTURE_FAILED", "REFUND", "REFUND_FAILED"}, events[0].Type)
 	// A capture that Adyen repeats after CAPTURE_FAILED may differ from the first in its reason only. That is not
 	// signed, so it selects one further id and no more.
-	if err == nil && events[0].Type == "CAPTURE" && strings.Contains(strings.ToLower(r.Field(adyenItem+".reason")), "recaptured") {
-		events[0].ID = append(events[0].ID, "recaptured")
+	if events[0].Type == "CAPTURE" && strings.Contains(strings.ToLower(r.Field(adyenItem+".reason")), "recaptured") {
+		events[0].ID, events[0].recurs = append(events[0].ID, "recaptured"), true
 	}
-	return events, err
+	return events, nil
 }

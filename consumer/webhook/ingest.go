@@ -72,7 +72,8 @@ func (i *Ingest) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	i.tell(ctx, said.status)
 }
 
-// log logs why a request was refused. Invalid requests that any client can send, without a signature, are Info.
+// log logs why a request was refused. Invalid requests that any client can send, without a signature, are Info,
+// unless they cost a call to the sender.
 func (i *Ingest) log(ctx context.Context, said answer) {
 	level, text := slog.LevelInfo, "webhook is refused"
 	switch {
@@ -83,7 +84,7 @@ func (i *Ingest) log(ctx context.Context, said answer) {
 	case said.status == http.StatusServiceUnavailable:
 		level, text = slog.LevelWarn, "webhook is not stored, and its sender is asked to try again"
 	case said.status == http.StatusBadRequest && !errors.Is(said.reason, errChallenge), errors.Is(said.reason, store.ErrMessage),
-		errors.Is(said.reason, errTooMuch):
+		errors.Is(said.reason, errTooMuch), errors.Is(said.reason, errNoPayment):
 		level = slog.LevelWarn
 	}
 	kind := level.String() + strconv.Itoa(said.status) // so that unsigned requests cannot suppress a warning

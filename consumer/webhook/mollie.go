@@ -41,6 +41,10 @@ func (m mollieAPI) check() error { return m.Keys.check() }
 
 var molliePayment = regexp.MustCompile(`^tr_[0-9A-Za-z_-]{1,64}$`)
 
+// errNoPayment is logged as a warning: either events are being lost, or strangers use up the rate limit at Mollie.
+var errNoPayment = fmt.Errorf("%w: none of the API keys finds the payment; add its profile's key or, if strangers send this, "+
+	"move the endpoint to a secret path", ErrSignature)
+
 // Verify does not answer 200 for an unknown payment: with a wrong key all events would be lost
 // without a trace.
 func (m mollieAPI) Verify(ctx context.Context, r *Request) error {
@@ -48,7 +52,7 @@ func (m mollieAPI) Verify(ctx context.Context, r *Request) error {
 	if !molliePayment.MatchString(form.Get("id")) {
 		return fmt.Errorf("%w: request names no payment", ErrSignature)
 	}
-	fault := fmt.Errorf("%w: none of the API keys finds the payment", ErrSignature)
+	fault := errNoPayment
 	for _, key := range m.Keys {
 		payment, err := m.from.fetch(ctx, "https://api.mollie.com/v2/payments/"+form.Get("id")+"?embed=refunds,chargebacks", key)
 		if err == nil {
@@ -83,6 +87,6 @@ func readMollie(r *Request) ([]Event, error) {
 	}
 	return []Event{{
 		ID:    []string{payment.Field("id"), payment.Field("status"), r.part([]byte(dedup.JoinParts(state...))).contentID()},
-		Scope: payment.Field("profileId"), Type: payment.Field("status"), Payload: payment.Body,
+		Scope: payment.Field("profileId"), Type: payment.Field("status"), Payload: payment.Body, recurs: true,
 	}}, nil
 }

@@ -93,6 +93,7 @@ type Event struct {
 	Payload []byte
 
 	global bool // ID is unique by itself, and Scope is no part of the event's identity
+	recurs bool // ID names a state to which its object can return, and that looks like a retry
 }
 
 // checked is a Verifier or Reader whose configuration [New] validates.

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"math"
 	"slices"
@@ -36,6 +37,7 @@ const (
 type entry struct {
 	key     dedup.Key
 	message store.Message
+	recurs  bool // as in Event
 }
 
 var errNoID = errors.New("event has no id")
@@ -83,7 +85,7 @@ func (i *Ingest) entry(event Event) (entry, error) {
 		}
 	}
 	encodeUnsendable(headers)
-	one := entry{key, store.Message{Topic: i.config.Topic, Key: i.config.OrderingKey(event), Headers: headers, Payload: event.Payload}}
+	one := entry{key, store.Message{Topic: i.config.Topic, Key: i.config.OrderingKey(event), Headers: headers, Payload: event.Payload}, event.recurs}
 	return one, one.message.Validate(math.MaxInt) // the store enforces the size limit
 }
 
@@ -165,7 +167,10 @@ func (i *Ingest) withoutStored(ctx context.Context, entries []entry) (left []ent
 func (i *Ingest) storeInOrder(ctx context.Context, queue []entry) (tooLarge, failure error) {
 	for _, one := range queue {
 		err := i.outage.bridge(ctx, func() error {
-			_, err := i.claims.Do(ctx, one.key, func(ctx context.Context) error { return i.store.Append(ctx, one.message) })
+			verdict, err := i.claims.Do(ctx, one.key, func(ctx context.Context) error { return i.store.Append(ctx, one.message) })
+			if err == nil && verdict == dedup.Replay && one.recurs {
+				i.warnOfReturn(ctx, one)
+			}
 			return err
 		})
 		if errors.Is(err, store.ErrMessage) {
@@ -175,6 +180,14 @@ func (i *Ingest) storeInOrder(ctx context.Context, queue []entry) (tooLarge, fai
 		}
 	}
 	return tooLarge, nil
+}
+
+// warnOfReturn reports a duplicate that may be a new event. Only its sender knows.
+func (i *Ingest) warnOfReturn(ctx context.Context, one entry) {
+	claim, _ := dedup.NewClaimID(i.config.Name, one.key) // both have been checked
+	i.tally.Log(ctx, i.config.Logger, slog.LevelWarn, "return", "webhook repeats an earlier state, and is not stored again",
+		"webhook", i.config.Name, "claim", claim.String(), "risk", "if it is no retry, the last stored event of its object is outdated",
+		"next", "look at the sender's log of webhooks for this time")
 }
 
 const (
