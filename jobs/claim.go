@@ -75,8 +75,9 @@ func (w *watch) mostBeside(due plan) int {
 
 // stateOf interprets the error of a run that did not start.
 func stateOf(err error) (state, error) {
+	_, early := errors.AsType[earlyError](err)
 	switch {
-	case err == nil, errors.Is(err, errMissed), errors.Is(err, errTried), errors.Is(err, errLater), errors.Is(err, consumer.ErrBusy),
+	case err == nil, early, errors.Is(err, errMissed), errors.Is(err, errTried), errors.Is(err, errLater), errors.Is(err, consumer.ErrBusy),
 		errors.Is(err, consumer.ErrFailedBefore), errors.Is(err, consumer.ErrUnresolved), errors.Is(err, consumer.ErrExpired):
 		return settled, nil
 	case errors.Is(err, errBeside):
@@ -186,6 +187,8 @@ func (r *run) handle(ctx context.Context) error {
 		return givenUp(errLater, held)
 	case held.Attempts >= r.config.MaxAttempts:
 		return givenUp(errTried, held)
+	case delayIn(held.Reason) > 0 && held.Record.LockVersion != r.seen+1: // another process has tried it meanwhile
+		return dedup.NotNow(dedup.NoEffect(earlyError(held.Reason)))
 	}
 	if !r.config.Overlap {
 		// Processes with different schedules may have claimed different times at the same moment. The one that has
@@ -212,7 +215,7 @@ func (r *run) handle(ctx context.Context) error {
 	case errors.Is(err, errors.ErrUnsupported) && !store.HasTransactions(r.store): // Settle would refuse each rerun too
 		return dedup.Permanent(err)
 	}
-	return dedup.NoEffect(err) // no effect that forbids a retry
+	return dedup.NoEffect(withDelay(err)) // no effect that forbids a retry
 }
 
 // givenUp returns the permanent error of an abandoned run, with the reason for its last failure, if known.

@@ -25,6 +25,8 @@ type watch struct {
 	through time.Time
 	// reported is the time of the last report. It is zero until a change of the status has been stored.
 	reported time.Time
+	// doubted is since when a lease has seemed too long, by this machine's clock; see shortenLeases.
+	doubted  time.Time
 	process  [16]byte
 	troubles troubles
 
@@ -154,6 +156,7 @@ func (w *watch) resume(ctx context.Context) (next time.Time, err error) {
 	records, err := w.processing(ctx)
 	if err == nil {
 		w.noteRefusals(records)
+		err = w.shortenLeases(ctx, records)
 	}
 	slices.SortFunc(records, func(a, b store.RecordState) int { return a.CreatedAt.Compare(b.CreatedAt) })
 	for i, one := range records {
@@ -169,14 +172,14 @@ func (w *watch) resume(ctx context.Context) (next time.Time, err error) {
 		if err != nil {
 			return next, err
 		}
-		if left == nil {
+		if left == nil || !left.Silent && !replaced && left.Record.LockedUntil.Add(delayIn(left.Reason)).After(left.Now) {
 			continue
 		}
 		at, err := timeOf(left)
 		if err != nil {
 			continue // it is no run of a job
 		}
-		if _, err := w.claim(ctx, plan{at: w.schedule.local(at), replaced: replaced}); err != nil {
+		if _, err := w.claim(ctx, plan{at: w.schedule.local(at), replaced: replaced, seen: left.Record.LockVersion}); err != nil {
 			return next, err
 		}
 	}
@@ -217,6 +220,8 @@ type plan struct {
 	late bool
 	// replaced means that a later run replaces this one.
 	replaced bool
+	// seen is the lock version of the record whose retry is due; zero for a first try.
+	seen int64
 }
 
 // due plans the next run after w.through.
