@@ -72,7 +72,7 @@ func (l *Leased) observe(ctx context.Context, e *effort, refused error) error {
 		err = l.writeUnclaimed(ctx, writes.close())
 	}
 	if o != nil {
-		l.settleShadow(ctx, o, err)
+		l.settleShadow(ctx, o, e.answer.Code, err)
 	}
 	if err != nil {
 		event := e.event(EventFailed)
@@ -105,12 +105,13 @@ func (l *Leased) writeUnclaimed(ctx context.Context, write func(ctx context.Cont
 }
 
 // settleShadow records the first run's result for later verdicts. It is best effort.
-func (l *Leased) settleShadow(ctx context.Context, o *owned, failed error) {
+func (l *Leased) settleShadow(ctx context.Context, o *owned, code int, failed error) {
 	if failed != nil {
 		_ = l.release(ctx, o, store.Release{Repeatable: true})
 		return
 	}
-	_ = l.settle(ctx, o, store.Ending{Answer: store.Answer{Omitted: store.OmittedByPolicy}}, nil)
+	answer := l.kept(ctx, store.Answer{Code: code, Omitted: store.OmittedByPolicy}, o.lease.ClaimID)
+	_ = l.settle(ctx, o, store.Ending{Answer: answer}, nil)
 }
 
 // forgetful is a ledger that keeps nothing.

@@ -57,11 +57,11 @@ func (m *recording) CloseNotify() <-chan bool {
 }
 
 // errStopped makes the outcome of an answer that may be incomplete unknown.
-var errStopped = errors.New("handler was stopped by HandlerTimeout while it was answering")
+var errStopped = errors.New("handler has failed, or was stopped by HandlerTimeout, while it was answering")
 
-// stopped reports whether a success may be only a part, because CloseNotify has told the handler to stop.
+// stopped reports whether a success may be only a part, because the handler has failed, or CloseNotify has told it to stop.
 func (m *recording) stopped() bool {
-	return m.listening.Load() && m.request.Context().Err() != nil && m.code < http.StatusMultipleChoices
+	return (m.broken || m.listening.Load() && m.request.Context().Err() != nil) && m.code < http.StatusMultipleChoices
 }
 
 func notifyAfter(ctx context.Context) <-chan bool {

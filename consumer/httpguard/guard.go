@@ -26,6 +26,7 @@ type Guard struct {
 	request dedup.Schema
 	fields  dedup.Schema
 	omitted map[string]bool
+	floods  floods
 	tally   logs.Tally
 }
 
@@ -39,7 +40,7 @@ func New(st consumer.LeasedStore, config Config) (*Guard, error) {
 	return &Guard{
 		config: config, leased: leased,
 		request: newSchema(config.Pepper, requestFields...), fields: newSchema(config.Pepper, config.Fields...),
-		omitted: omittedHeaders(config.OmitHeaders),
+		omitted: omittedHeaders(config.OmitHeaders), floods: floods{store: st},
 	}, nil
 }
 
@@ -86,8 +87,12 @@ func (g *Guard) serve(w http.ResponseWriter, r *http.Request, next http.Handler)
 		}
 		return made.answer(g.omitted), failure
 	}
+	asked := time.Now()
 	reply, err := g.follow(r, request, work)
 	returned = true
+	if made == nil && request.large && errors.Is(err, store.ErrFlooded) {
+		g.floods.note(r.Context(), request.Key.Scope, asked)
+	}
 	if made != nil && final(failure) && !reply.Recorded && err != nil {
 		cause := mask.Pattern(err.Error())
 		g.tally.Log(r.Context(), g.config.Logger, slog.LevelError, "settle", "request was handled, but its outcome is not recorded", "guard", g.config.Name, "cause", cause)
@@ -113,6 +118,8 @@ type intent struct {
 	// former is the fingerprint that earlier releases stored for it, if that differs. They ignored Config.Fields in a
 	// body above dedup.MaxJSONBytes.
 	former dedup.Fingerprint
+	// large means that its body exceeds largeBody.
+	large bool
 }
 
 // read returns the request's key and fingerprint.
@@ -123,6 +130,9 @@ func (g *Guard) read(r *http.Request) (request intent, refused *problem) {
 	body, refused := g.readBody(r)
 	if refused != nil {
 		return request, refused
+	}
+	if request.large = len(body) > largeBody; request.large && g.isOneTooMany(r.Context(), request.Key) {
+		return request, g.problemOf(dedup.RetryAfter(store.ErrFlooded, time.Minute))
 	}
 	var err error
 	if request.Fingerprint, err = g.fingerprint(r, body, len(body)); err != nil {

@@ -25,6 +25,7 @@ func (g *Guard) observe(w http.ResponseWriter, r *http.Request, next http.Handle
 	// The settlement needs the context after the handler, however long that takes.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(r.Context()))
 	defer cancel()
+	ctx, reuse := g.holdReuse(ctx)
 	waiting := time.AfterFunc(storeTimeout, cancel)
 	seen := &observed{ResponseWriter: w, request: r}
 	ran := false
@@ -33,8 +34,16 @@ func (g *Guard) observe(w http.ResponseWriter, r *http.Request, next http.Handle
 		if ran = waiting.Stop(); !ran {
 			return store.Answer{}, store.ErrUnavailable
 		}
+		if reuse != nil && reuse.Verdict == dedup.KeyReused {
+			if follows, _ := g.wasSentOn(r, request.Key); !follows { // in doubt it is reported
+				g.tellReuse(r.Context(), reuse)
+			}
+		}
 		g.watch(seen, r.WithContext(withValues{r.Context(), context.WithoutCancel(ctx)}), next)
 		failure = g.meaning(cmp.Or(seen.code, http.StatusOK))
+		if resends(seen.code) { // for wasSentOn
+			return store.Answer{Code: seen.code}, failure
+		}
 		return store.Answer{}, failure
 	})
 	if !ran {

@@ -31,6 +31,7 @@ type recording struct {
 	dropped hash.Hash // of the bytes that were sent and are no longer held; nil if there are none
 
 	begun, flushed, live bool
+	broken               bool        // the handler has failed after it began to answer
 	listening            atomic.Bool // the handler has called CloseNotify
 }
 
@@ -47,7 +48,8 @@ func (m *recording) WriteHeader(code int) {
 		panic(fmt.Sprintf("status code %d has not three digits", code)) // as net/http does, which would do it too late
 	}
 	switch {
-	case m.code != 0:
+	case m.code != 0: // recovery middleware writes 500 after a panic; a timeout's status may follow a whole answer
+		m.broken = m.broken || code == http.StatusInternalServerError || code > http.StatusInternalServerError && m.live
 	case code == http.StatusContinue, code == http.StatusSwitchingProtocols: // the body is read, and Hijack refused
 	case code < http.StatusOK:
 		replace(m.to.Header(), m.header)

@@ -27,7 +27,8 @@ func holdingReuse(onEvent func(context.Context, consumer.Event)) func(context.Co
 		return nil
 	}
 	return func(ctx context.Context, event consumer.Event) {
-		if event.Kind == consumer.EventFailed && event.Class == dedup.ClassKeyReused {
+		if event.Kind == consumer.EventFailed && event.Class == dedup.ClassKeyReused ||
+			event.Kind == consumer.EventObserved && event.Verdict == dedup.KeyReused {
 			if held, ok := ctx.Value(reuseKey{}).(*consumer.Event); ok {
 				*held = event
 				return
