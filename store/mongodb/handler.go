@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -182,7 +181,8 @@ type commitsKey struct{}
 
 // Guard makes a client stop a write that a handler sends with its context but in a session of its own, as WithTransaction
 // does. Such a write would commit by itself, and again with each retry. The run fails instead, with an error that says so.
-// It also recognises a conflict whose error the handler has flattened or ignored. Call it last, since it adds to the command monitor that the options have:
+// It also fails a run in which a write has failed, even if the handler flattens or ignores the error.
+// Call it last, since it adds to the command monitor that the options have:
 //
 //	client, err := mongo.Connect(mongodb.Guard(options.Client().ApplyURI(url)))
 func Guard(client *options.ClientOptions) *options.ClientOptions {
@@ -190,16 +190,22 @@ func Guard(client *options.ClientOptions) *options.ClientOptions {
 	if client.Monitor != nil {
 		monitor = *client.Monitor
 	}
-	next, nextFailed := monitor.Started, monitor.Failed
+	next, nextFailed, nextSucceeded := monitor.Started, monitor.Failed, monitor.Succeeded
+	monitor.Succeeded = func(ctx context.Context, command *event.CommandSucceededEvent) {
+		if noteRefusal(ctx, command); nextSucceeded != nil {
+			nextSucceeded(ctx, command)
+		}
+	}
 	monitor.Failed = func(ctx context.Context, command *event.CommandFailedEvent) {
-		if noteConflict(ctx, command.Failure); nextFailed != nil {
+		if noteFailure(ctx, command); nextFailed != nil {
 			nextFailed(ctx, command)
 		}
 	}
 	monitor.Started = func(ctx context.Context, command *event.CommandStartedEvent) {
-		switch command.CommandName {
-		case "insert", "update", "delete", "findAndModify", "bulkWrite":
+		if isWrite(command.CommandName) {
 			stopIfStray(ctx)
+		}
+		switch command.CommandName {
 		case "aggregate":
 			if writesItsResult(command.Command) {
 				stopIfStray(ctx)
@@ -253,16 +259,6 @@ func stopIfStray(ctx context.Context) {
 		cause = errStrayWrite
 	}
 	_ = handler.of.doom(cause)
-}
-
-// noteConflict remembers that the server has aborted a handler's transaction for another. The type of failure is experimental.
-func noteConflict(ctx context.Context, failure error) {
-	if failure == nil || !strings.HasPrefix(failure.Error(), "(WriteConflict)") {
-		return
-	}
-	if handler := guardedHandler(ctx); handler != nil && mongo.SessionFromContext(ctx) == handler.of.lent {
-		_ = handler.of.doom(store.ErrConflict)
-	}
 }
 
 // usage counts the committed runs of a consumer's handler, and those that did not use their transaction.

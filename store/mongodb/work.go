@@ -58,6 +58,7 @@ type work struct {
 	mu        sync.Mutex // guards the rest, and the members' ids and further claims
 	sent      []pending
 	doomed    error // why it can't commit
+	seen      mishaps
 	sagaIsDue bool
 }
 
@@ -221,7 +222,7 @@ func (w *work) explain(err error) error {
 		return store.ErrUnavailable
 	case !hasCode(err, codeNoSuchTransaction) && !wasAbortedHere(err):
 		return nil
-	case len(w.members) > 0 && !w.unsure && (wasAbortedHere(err) || w.s.doubtful.Add(w.members[0].ids.Claim, 1) > spareAborts):
+	case len(w.members) > 0 && !w.unsure && w.isHandlersAbort(err):
 		return store.ErrAborted
 	}
 	return store.ErrUnavailable
@@ -242,6 +243,9 @@ func (w *work) Fault(_ context.Context, err error) error {
 		return obstacle
 	}
 	fault := w.explain(err)
+	if fault == nil && w.mishaps().outage && w.spares(spareAborts) { // the handler has flattened the error
+		fault, w.unsure = store.ErrUnavailable, true
+	}
 	w.unsure = w.unsure || isDown(err)
 	return fault
 }
@@ -256,6 +260,9 @@ func (w *work) Commit(ctx context.Context) error {
 	defer cancel()
 	ctx = w.in(ctx)
 	err := w.obstacle()
+	if err == nil {
+		err = w.failedWrite()
+	}
 	if err == nil {
 		err = w.blamed("commit", w.finishClaims(ctx))
 	}
