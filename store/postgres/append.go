@@ -249,8 +249,7 @@ func (s *SQLStore) Append(ctx context.Context, messages ...store.Message) error 
 	return tx.mustHaveRun(tx.roles.asStore(ctx, tx, func() error { return s.appendNow(ctx, tx.Tx, added) }))
 }
 
-// Tx returns an Appender for tx, which may be your own transaction or a handler's; see [Store.Tx]. A handler's is
-// recognized only with the handler's context. With another, it counts as your own, and empty IDs become random.
+// Tx returns an Appender for tx, which may be your own transaction or a handler's; see [Store.Tx].
 func (s *SQLStore) Tx(tx *sql.Tx) store.Appender { return sqlTxAppender{s, tx} }
 
 type sqlTxAppender struct {
@@ -259,7 +258,7 @@ type sqlTxAppender struct {
 }
 
 func (a sqlTxAppender) Append(ctx context.Context, messages ...store.Message) error {
-	if handlers, ok := ctx.Value(sqlTxKey{}).(*handlerTx); ok && handlers.Tx == a.tx {
+	if ctx, is := handlersContext(ctx, a.tx); is {
 		return a.store.Append(ctx, messages...)
 	}
 	if err := a.store.checkMessages(messages); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/sqltext"
@@ -28,8 +29,12 @@ const (
 	whichTx = `SELECT pg_current_xact_id()::text, EXISTS (SELECT FROM pg_cursors WHERE name = 'oncebox_guard')`
 )
 
-// errEnded is the error of all that follows the end of a transaction by its handler.
-var errEnded = fmt.Errorf("the handler ended it: %w", store.ErrManagedTx)
+var (
+	// errClosed follows a call of Commit or Rollback on database/sql, which then refuses all statements.
+	errClosed = fmt.Errorf("the handler ended it: %w", store.ErrManagedTx)
+	// errEnded follows a statement that has ended the transaction. It allows no retry, which would repeat the later writes.
+	errEnded = dedup.Permanent(fmt.Errorf("%w; some of its writes may have committed, so check them before it runs again", errClosed))
+)
 
 // refusal is the error of a statement that would end the transaction.
 func refusal(said *sqltext.Gist) error {
@@ -60,6 +65,7 @@ func (t *managedTx) hasEnded() bool {
 
 // exposure is what is known of a transaction whose connection a handler has asked for.
 type exposure struct {
+	lent     bool   // a handler has it
 	xid      string // of the transaction; empty until it was read
 	declared bool   // the guard was declared for this reason, and not for a batch
 }
@@ -67,7 +73,7 @@ type exposure struct {
 // expose guards the transaction each time that a handler gets its connection, since a rollback to a savepoint may have
 // removed the guard. nested means that there may be a savepoint. Its caller holds the mutex.
 func (t *managedTx) expose(ctx context.Context, nested bool) error {
-	if t.given || t.inner.Conn().PgConn().IsBusy() {
+	if t.exposed.lent = true; t.given || t.inner.Conn().PgConn().IsBusy() {
 		return nil
 	}
 	err := t.guard(ctx)
@@ -95,6 +101,16 @@ func (t *managedTx) guard(ctx context.Context) error {
 	t.exposed.declared = true
 	_, err := t.inner.Exec(ctx, refuseCommit)
 	return err
+}
+
+// wasEnded reports whether a handler that has failed has ended the transaction before.
+func (u *unit) wasEnded(ctx context.Context) bool {
+	u.shared.mu.Lock()
+	defer u.shared.mu.Unlock()
+	if u.shared.exposed.xid != "" && !u.tx.hasEnded() {
+		_ = u.tx.expose(u.end.Within(ctx), true) // it notices another transaction
+	}
+	return u.tx.hasEnded()
 }
 
 // unguard fails unless a transaction whose connection a handler has had is still the same, and then allows COMMIT.
@@ -142,4 +158,15 @@ func (t *handlerTx) stillOpen(ctx context.Context) error {
 	}
 	t.dropped = cmp.Or(t.dropped, errEnded)
 	return fmt.Errorf("use transaction: %w", errEnded)
+}
+
+// wasEnded reports whether a handler that has failed has ended the transaction by a statement before.
+func (u *sqlUnit) wasEnded(ctx context.Context) bool {
+	if _, busy := u.Done(0); busy != nil || !u.tx.guarded.Load() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), db.DefaultEndTimeout)
+	defer cancel()
+	_, err := u.tx.ExecContext(ctx, isOpen)
+	return db.SQLState(err) == db.InvalidCursorName
 }

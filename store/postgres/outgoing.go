@@ -233,7 +233,7 @@ func (s *SQLStore) Cancel(ctx context.Context, which store.Delayed) (canceled in
 }
 
 func (a sqlTxAppender) Cancel(ctx context.Context, which store.Delayed) (canceled int, err error) {
-	if handlers, ok := ctx.Value(sqlTxKey{}).(*handlerTx); ok && handlers.Tx == a.tx {
+	if ctx, is := handlersContext(ctx, a.tx); is {
 		return a.store.Cancel(ctx, which)
 	}
 	return a.store.cancelOn(ctx, db.SQLSession{On: a.tx}, which)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
@@ -53,8 +54,18 @@ type faultFinder interface {
 
 // Fault implements [faultFinder]. After a missing grant it also has the next runs watch their role.
 func (u *unit) Fault(ctx context.Context, err error) error {
+	u.shared.mu.Lock()
 	u.store.roles.met(err, &u.shared)
-	if u.ended || !refusedWrite(err) || !u.couldWrite() {
+	denied := u.shared.roles.denied
+	u.shared.mu.Unlock()
+	switch {
+	case u.ended:
+		return nil
+	case u.wasEnded(ctx):
+		return errEnded
+	case denied && db.Classify(err).Counted():
+		return errRoleUnchecked
+	case !refusedWrite(err), !u.couldWrite():
 		return nil
 	}
 	u.shared.mu.Lock()
@@ -96,13 +107,25 @@ func (t *managedTx) sendWhileWritable(ctx context.Context, next *sqltext.Gist) e
 	return t.sendBut(ctx, nil)
 }
 
-// Fault implements [faultFinder]. It misses a read-only savepoint that was rolled back, since database/sql does not
-// show the handler's statements.
+// Fault implements [faultFinder]. It can't tell a read-only savepoint that was rolled back from another database, since
+// database/sql does not show the handler's statements. So it warns of both.
 func (u *sqlUnit) Fault(ctx context.Context, err error) error {
-	if u.ended || !u.couldWrite() || !refusedWrite(err) || !refusesWrites(ctx, db.SQLSession{On: u.tx}) {
+	switch {
+	case u.ended:
 		return nil
+	case u.wasEnded(ctx):
+		return errEnded
+	case u.unchecked.Load() && db.Classify(err).Counted():
+		return errRoleUnchecked
+	case !refusedWrite(err), !u.couldWrite():
+		return nil
+	case refusesWrites(ctx, db.SQLSession{On: u.tx}):
+		return db.ErrMadeReadOnly
 	}
-	return db.ErrMadeReadOnly
+	u.store.warnings.Log(ctx, u.store.logger, slog.LevelWarn, "read-only", "a handler's write was refused as read-only, although the store's database takes writes",
+		"claim", u.tx.outgoing.ids.Claim.String(), "risk", "it is retried without end, as in an outage of another database",
+		"next", "if the handler has written in a read-only savepoint, correct that, or mark the error with dedup.Permanent")
+	return nil
 }
 
 // hasWritten reports whether the unit began with a write of the store's.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
@@ -15,6 +16,9 @@ import (
 // because deferred triggers run at COMMIT. Afterwards the session has its original role.
 //
 // On pgx the store sees the handler's statements; on database/sql it has to query the role.
+
+// errRoleUnchecked keeps a run from being counted, whatever its handler has done with the error of the store's statement.
+var errRoleUnchecked = fmt.Errorf("%w: a right was missing, and the next run checks whether the handler switches roles", store.ErrUnavailable)
 
 // identity is a role with its session user, which SET SESSION AUTHORIZATION changes. Both are names or, where a
 // statement is built, expressions.
@@ -71,6 +75,7 @@ type roleUse struct {
 	undone  bool // saving it failed, or a rollback to a savepoint may have discarded it since
 	watched bool // see unseen of roles
 	taken   bool // the role was different at COMMIT
+	denied  bool // see errRoleUnchecked
 }
 
 // noteRole remembers the role of the transaction before a handler may change it. Its caller holds the mutex.
@@ -88,7 +93,11 @@ func (t *managedTx) noteRole(ctx context.Context) error {
 // rights on the schema. Its caller holds the mutex.
 func (t *managedTx) asStore(ctx context.Context, run func() error) error {
 	if !t.roles.changed {
-		return run()
+		err := run()
+		if !t.roles.watched && db.SQLState(err) == db.InsufficientPrivilege && !errors.Is(err, db.ErrQueued) {
+			t.roles.denied = true
+		}
+		return err
 	}
 	err := sendSteps(ctx, t.inner, []step{{sql: ownRole}})
 	if err != nil {
@@ -113,7 +122,7 @@ type roles struct {
 // met updates unseen from the outcome of a pgx unit, to catch role changes that no statement revealed.
 func (r *roles) met(err error, in *shared) {
 	switch left := r.unseen.Load(); {
-	case db.SQLState(err) == db.InsufficientPrivilege, err == nil && in.roles.watched && in.roles.taken:
+	case db.SQLState(err) == db.InsufficientPrivilege, in.roles.denied, err == nil && in.roles.watched && in.roles.taken:
 		r.unseen.Store(enoughAlike)
 	case err == nil && in.roles.watched && left > 0:
 		r.unseen.Store(left - 1)
@@ -134,7 +143,7 @@ var (
 func (r *roles) trusted() bool { return r.alike.Load() >= enoughAlike }
 
 // asStore runs what writes to the store's tables in a handler's transaction.
-func (r *roles) asStore(ctx context.Context, on db.SQLQuerier, run func() error) error {
+func (r *roles) asStore(ctx context.Context, on *handlerTx, run func() error) error {
 	if r == nil {
 		return run()
 	}
@@ -143,6 +152,7 @@ func (r *roles) asStore(ctx context.Context, on db.SQLQuerier, run func() error)
 		err := run()
 		if db.SQLState(err) == db.InsufficientPrivilege {
 			r.alike.Store(0) // the message is redelivered
+			on.unit.unchecked.Store(own != nil)
 		}
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
@@ -29,6 +31,9 @@ import (
 type SQLStore struct {
 	ledger
 	pool *sql.DB
+
+	logger   *slog.Logger
+	warnings *logs.Tally
 }
 
 // MaxUnits returns the connection limit of db; see [store.Limited].
@@ -49,7 +54,7 @@ func NewSQL(db *sql.DB, config Config) (*SQLStore, error) {
 }
 
 func newSQLStore(pool *sql.DB, config Config) *SQLStore {
-	s := &SQLStore{pool: pool}
+	s := &SQLStore{pool: pool, logger: logs.Or(config.Logger), warnings: new(logs.Tally)}
 	s.open(config, db.SQLSource{DB: pool}, carriedOnSQL, namespace.Offer{Name: config.Namespace})
 	return s
 }
@@ -106,7 +111,8 @@ func (t *handlerTx) isClosed() bool {
 //
 // Don't commit the transaction or roll it back. Either way it is rolled back, and the message fails with
 // [store.ErrManagedTx]. The first call takes a round trip to ensure that. After a COMMIT or ROLLBACK statement,
-// database/sql still runs the handler's statements, outside of the transaction, and their writes stay.
+// database/sql still runs the handler's statements, outside of the transaction, and their writes stay. So that
+// failure is permanent.
 //
 // The handlers of a batch use the same transaction in turn. Unlike with [TxFrom], it can't be closed
 // when each returns, so a handler's late writes count as the next handler's. Only a late call to
@@ -119,11 +125,7 @@ func SQLTxFrom(ctx context.Context) (*sql.Tx, error) {
 		}
 		if tx.unit != nil {
 			tx.unit.signs.asked.Store(true)
-		}
-		if !tx.guarded.Load() {
-			tx.mu.Lock()
-			defer tx.mu.Unlock()
-			tx.guard(ctx)
+			tx.lend(ctx)
 		}
 		return tx.Tx, nil
 	}
@@ -220,6 +222,8 @@ type sqlUnit struct {
 	signs signs
 	strayWrites
 
+	unchecked atomic.Bool // see errRoleUnchecked
+
 	useless bool // its connection is
 	settles bool // it records the end of a leased intent
 	locks   bool // it began by locking the instance of a saga
@@ -230,6 +234,7 @@ type sqlUnit struct {
 
 // release gives the connection of a consumer's unit back, or closes it if it is [db.Useless].
 func (u *sqlUnit) release() {
+	lent.Delete(u.tx.Tx)
 	if u.conn != nil && u.useless {
 		db.Discard(context.Background(), u.conn)
 	}
@@ -289,6 +294,9 @@ func (u *sqlUnit) Commit(ctx context.Context) error {
 		u.unwatch()
 	}
 	err := u.finish(ctx)
+	if u.unchecked.Load() && errors.Is(err, store.ErrAborted) {
+		return ownFault(errRoleUnchecked, err)
+	}
 	if err != nil && refusedWrite(err) && u.couldWrite() {
 		return madeReadOnly(err)
 	}

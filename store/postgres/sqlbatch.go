@@ -131,7 +131,7 @@ func (b *sqlBatch) committable() (err error) {
 		case conn.TxStatus() == 'E':
 			err = fmt.Errorf("commit: %w", store.ErrAborted)
 		case conn.TxStatus() != 'T':
-			err = uncommittable(sql.ErrTxDone)
+			known = false // only a statement shows how it was ended
 		}
 	})
 	if known {
@@ -153,7 +153,9 @@ func uncommittable(err error) error {
 // cannotGoOn is the cause in the error of uncommittable.
 func cannotGoOn(err error) error {
 	switch {
-	case errors.Is(err, sql.ErrTxDone), errors.Is(err, errEnded), db.SQLState(err) == db.InvalidCursorName:
+	case errors.Is(err, sql.ErrTxDone):
+		return errClosed
+	case errors.Is(err, errEnded), db.SQLState(err) == db.InvalidCursorName:
 		return errEnded
 	case db.SQLState(err) == db.InFailedTransaction:
 		return store.ErrAborted

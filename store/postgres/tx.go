@@ -249,6 +249,9 @@ func (t *managedTx) Rollback(ctx context.Context) error {
 		}
 		// Invariant: statements queued before the savepoint were sent with it.
 		t.root().queued, t.root().cause, t.root().roles.undone = nil, nil, true
+		if t.root().exposed.lent { // the guard may have gone with the savepoint
+			return t.root().expose(ctx, true)
+		}
 		return nil
 	})
 }
@@ -444,8 +447,8 @@ func WithTx(ctx context.Context, tx pgx.Tx) context.Context {
 // WithSQLTx is like [WithTx], for handlers that call [SQLTxFrom]. They receive tx itself, so Commit and
 // Rollback succeed, whereas under a consumer the message would fail with [store.ErrManagedTx].
 func WithSQLTx(ctx context.Context, tx *sql.Tx) context.Context {
-	if handlers, is := ctx.Value(sqlTxKey{}).(*handlerTx); is && handlers.Tx == tx {
-		return ctx
+	if own, is := handlersContext(ctx, tx); is {
+		return own
 	}
 	if tx == nil {
 		return context.WithValue(ctx, sqlTxKey{}, nil)
