@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/headers"
 )
 
 // Base is the role that every backend has. All methods are safe for concurrent use.
@@ -153,7 +154,8 @@ type DeadLetters interface {
 
 // ID returns the letter's id, which is the same whenever one consumer dead-letters the same message under the same
 // claim. Metadata is excluded, because brokers change it on redelivery. The exception is a message without an id:
-// metadata may be all that distinguishes it, and storing it twice is better than losing it.
+// metadata may be all that distinguishes it, and storing it twice is better than losing it. So is one without a
+// claim of its own, for the metadata that its producer has set.
 func (l DeadLetter) ID() [16]byte {
 	hash := sha256.New()
 	part := func(b []byte) {
@@ -166,10 +168,12 @@ func (l DeadLetter) ID() [16]byte {
 	part([]byte(l.Topic))
 	part([]byte(l.MessageID))
 	part(l.Payload)
-	if l.MessageID == "" {
+	if l.MessageID == "" || l.ClaimID.IsZero() || l.Class == dedup.ClassKeyReused {
 		for _, name := range slices.Sorted(maps.Keys(l.Metadata)) {
-			part([]byte(name))
-			part([]byte(l.Metadata[name]))
+			if l.MessageID == "" || !headers.IsOfDelivery(name) {
+				part([]byte(name))
+				part([]byte(l.Metadata[name]))
+			}
 		}
 	}
 	return [16]byte(hash.Sum(nil)[:16])

@@ -9,6 +9,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/oncebox/oncebox/internal/erased"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/internal/rules"
 )
@@ -69,6 +70,10 @@ func dropParked(ctx context.Context, w *work, own m, order store.ErasureOrder) (
 func dropLetter(ctx context.Context, w *work, own m, order store.ErasureOrder) (bool, error) {
 	doc, err := findOne[letterDoc](ctx, w.s.c.letters, own, options.FindOne().SetProjection(withoutContent))
 	if doc == nil {
+		return false, err
+	}
+	mark := erased.Mark(doc.ID, doc.head().ClaimID, doc.Class)
+	if err := w.s.note(ctx, trailDoc{About: store.AboutLetter, Consumer: doc.Consumer, Letter: mark, Verb: store.VerbDrop, Who: order.Who, Why: order.Why}); err != nil {
 		return false, err
 	}
 	return true, w.dropLetter(ctx, *doc, store.LetterOrder{Who: order.Who, Why: order.Why}, store.VerbDrop)

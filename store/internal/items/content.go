@@ -77,7 +77,7 @@ func randomID() (id [16]byte) {
 	return id
 }
 
-// split stores a value with its owner. What would not fit into one write is written ahead, and stays if the process dies then.
+// split stores a value with its owner. What would not fit into one write is written ahead; see looseDoc.
 func (e *edit) split(ctx context.Context, group int, fields func(*codec)) (content, error) {
 	value := encode(fields)
 	if len(value) <= inlineBytes {
@@ -85,13 +85,17 @@ func (e *edit) split(ctx context.Context, group int, fields func(*codec)) (conte
 	}
 	parts := slices.Collect(slices.Chunk(value, e.config.ItemBytes))
 	v := content{ID: randomID(), Parts: len(parts)}
+	if len(parts) > partsAtOnce {
+		if err := e.announce(ctx, group, v); err != nil {
+			return v, err
+		}
+	}
 	for i, key := range v.keys(group) {
 		part := Setting(Item{Key: key, Revision: 1, Value: parts[i]})
 		if len(parts) <= partsAtOnce {
 			e.write.Changes = append(e.write.Changes, part)
 			continue
 		}
-		e.ahead = append(e.ahead, key)
 		if err := e.table.Write(ctx, Write{Changes: []Change{part}}); err != nil {
 			return v, err
 		}
@@ -117,22 +121,12 @@ func (s *Store) join(ctx context.Context, group int, v content, fields func(*cod
 // discard deletes the parts with their owner, or after it if they are many.
 func (e *edit) discard(group int, v content) {
 	if v.Parts > partsAtOnce {
-		e.then = append(e.then, func(ctx context.Context) { e.deleteEach(ctx, v.keys(group)) })
+		d := &looseDoc{Group: group, Content: v, At: e.at}
+		e.put(d)
+		e.then = append(e.then, func(ctx context.Context) { e.tidy(ctx, d) })
 		return
 	}
 	for _, key := range v.keys(group) {
 		e.unset(key)
-	}
-}
-
-// deleteEach deletes parts that nothing refers to.
-func (s *Store) deleteEach(ctx context.Context, parts []Key) {
-	if len(parts) == 0 {
-		return
-	}
-	ctx, cancel := toTheEnd(ctx)
-	defer cancel()
-	for _, key := range parts {
-		_ = s.table.Write(ctx, Write{Changes: []Change{Setting(Item{Key: key})}, Hasty: true}) // they only take room
 	}
 }

@@ -83,7 +83,7 @@ type edit struct {
 	known    []Item
 	guessing bool
 	// ahead are parts that are written already.
-	ahead []Key
+	ahead []*looseDoc
 	// then are called after the write has succeeded.
 	then []func(ctx context.Context)
 }
@@ -144,7 +144,7 @@ func (s *Store) change(ctx context.Context, doing string, build func(e *edit) er
 			}
 			changed, is := errors.AsType[*ChangedError](err)
 			if err != nil && (!writes || !errors.Is(err, store.ErrUnknownOutcome)) {
-				s.deleteEach(ctx, e.ahead)
+				s.tidy(ctx, e.ahead...)
 			}
 			if !writes && e.guessing { // nothing has confirmed the guess
 				e = &edit{Store: s}

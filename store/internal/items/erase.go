@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/erased"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/internal/rules"
 )
@@ -53,6 +54,7 @@ func inList[D any, P docOf[D]](s *Store, list List, show func(ctx context.Contex
 func (s *Store) places() []place {
 	return []place{
 		{"letters", inList(s, lettersByConsumer, s.showLetter), s.eraseLetter},
+		{"loose parts", inList(s, looseParts, s.showLoose), s.eraseLoose},
 		{"open records", inList(s, openRecords, s.showRecord), s.eraseRecord},
 		{"released records", inList(s, releasedRecords, s.showRecord), s.eraseRecord},
 		{"ended records", inList(s, endedRecords, s.showRecord), s.eraseRecord},
@@ -153,18 +155,20 @@ func (s *Store) showLetter(ctx context.Context, d *letterDoc, see func(piece)) e
 	return err
 }
 
-func (s *Store) eraseLetter(ctx context.Context, key Key, order store.ErasureOrder) (erased bool, err error) {
+func (s *Store) eraseLetter(ctx context.Context, key Key, order store.ErasureOrder) (done bool, err error) {
 	err = s.change(ctx, "erase dead letter", func(e *edit) (err error) {
 		var r repair
 		if r.letter, err = load[letterDoc](ctx, e, key); r.letter != nil {
 			r.intent, err = e.intent(ctx, r.letter.ClaimID)
 		}
-		if erased = r.intent != nil && !r.intent.isDoubtful(s); erased {
+		if done = r.intent != nil && !r.intent.isDoubtful(s); done {
 			e.removeLetter(r, store.VerbDrop, store.LetterOrder{Who: order.Who, Why: order.Why})
+			mark := erased.Mark(r.letter.ID, r.letter.ClaimID, r.letter.Class)
+			e.note(store.TrailEntry{About: store.AboutLetter, Consumer: r.letter.Consumer.Name, Letter: mark, Verb: store.VerbDrop, Who: order.Who, Why: order.Why})
 		}
 		return err
 	})
-	return erased, err
+	return done, err
 }
 
 // stays returns why a record can't be erased now; with calls, why those can't.

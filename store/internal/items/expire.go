@@ -30,7 +30,7 @@ func (s *Store) Expire(ctx context.Context, order store.ExpiryOrder) (done store
 		before := rules.Earliest(order.Clock, s.now()).Add(-order.After)
 		switch order.Part {
 		case store.SweepLetters:
-			err = s.expireLetters(ctx, order, before, &done.Swept)
+			err = errors.Join(s.expireLetters(ctx, order, before, &done.Swept), s.expireLoose(ctx, order, before, &done.Swept))
 		case store.SweepAudit:
 			err = s.expireEntries(ctx, order, before, &done.Swept)
 		}

@@ -28,6 +28,7 @@ var (
 	trailByClaim = List{Name: "u", Slot: 1}
 	trailOfDrops = List{Name: "v", Slot: 2}
 
+	looseParts   = List{Name: "x"}
 	scopeCounts  = List{Name: "s"}
 	allConsumers = List{Name: "c", Small: true}
 	allReports   = List{Name: "w", Small: true}

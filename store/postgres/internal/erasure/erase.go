@@ -8,7 +8,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/jackc/pgx/v5/pgtype"
+
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/erased"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/internal/rules"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
@@ -52,8 +55,33 @@ func deleting(ctx context.Context, s *Store, p place, order store.ErasureOrder) 
 	return s.change(ctx, "DELETE FROM "+p.from+" AS one WHERE "+p.compared("=")+" RETURNING 1", arguments(order.Key))
 }
 
+const (
+	readLetter = `SELECT claim_id, consumer, class FROM oncebox.dead_letter WHERE id = $1`
+	markErased = `
+INSERT INTO oncebox.claim_audit (at, letter, consumer, verb, who, why)
+VALUES (oncebox.clock(), $1, $2, 'drop', $3, $4)`
+)
+
+// dropLetter leaves the mark first, so that no copy is stored in between.
 func dropLetter(ctx context.Context, s *Store, _ place, order store.ErasureOrder) (bool, error) {
-	err := s.drops.Letter(ctx, store.LetterOrder{Letter: idOf(order.Key), Who: order.Who, Why: order.Why})
+	letter := idOf(order.Key)
+	err := s.db.Transaction(ctx, func(on db.Session) error {
+		var claim pgtype.UUID
+		var consumer int16
+		var class string
+		if err := on.Row(ctx, s.db.In(readLetter), []any{db.UUIDOf(letter)}, &claim, &consumer, &class); err != nil {
+			return err
+		}
+		mark := erased.Mark(letter, claim.Bytes, dedup.Class(class))
+		_, err := on.Exec(ctx, s.db.In(markErased), []any{db.UUIDOf(mark), consumer, order.Who, order.Why})
+		return err
+	})
+	if errors.Is(err, db.ErrNoRows) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	err = s.drops.Letter(ctx, store.LetterOrder{Letter: letter, Who: order.Who, Why: order.Why})
 	return err == nil, err
 }
 
