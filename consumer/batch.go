@@ -258,7 +258,11 @@ func (c *Consumer) failedBatch(ctx context.Context, b *batch, err error) {
 	if fault, ok := errors.AsType[*store.ClaimError](err); ok {
 		b.suspect = b.claimed(fault.Claim)
 	}
-	if b.handleAll != nil && errors.Is(err, store.ErrAborted) && dedup.ClassOf(err) == dedup.ClassPermanent {
+	if endedItself(err) {
+		c.logFault(ctx, slog.LevelError, "a handler has ended the transaction of its batch", "messages", len(b.all), "claim", b.all[0].claim.ID.String(),
+			"risk", "their writes may be missing or doubled", "next", "check their writes, and remove COMMIT and ROLLBACK from the handler")
+	}
+	if b.handleAll != nil && (endedItself(err) || errors.Is(err, store.ErrAborted) && dedup.ClassOf(err) == dedup.ClassPermanent) {
 		c.sharing.rest() // as after a write that the store could not stop, which each smaller batch would repeat
 	}
 	c.sharing.size.failed(len(b.all))

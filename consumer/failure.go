@@ -90,12 +90,20 @@ func (c *Consumer) recordFailure(ctx context.Context, d *delivery, event Event, 
 		c.tell(ctx, d, event)
 		return nil
 	}
+	if settled.Held != nil && settled.Held.Record.Status == dedup.Completed && endedItself(err) { // the claim may stand for half an effect
+		return c.quarantine(ctx, d, dedup.ClassPermanent, err)
+	}
 	if settled.Held != nil {
 		if d.verdict = c.decide(ctx, d, settled.Held.Record, settled.Held.Now); d.verdict != dedup.Busy {
 			return c.ackHeld(ctx, d)
 		}
 	}
 	return c.nack(ctx, d, event, err)
+}
+
+// endedItself reports whether a handler has ended its transaction in a way that the store could not stop.
+func endedItself(err error) bool {
+	return errors.Is(err, store.ErrManagedTx) && dedup.ClassOf(err) == dedup.ClassPermanent
 }
 
 // quarantine stores the message as a dead letter without touching a claim, and acks it.
@@ -119,10 +127,11 @@ func (c *core) quarantine(ctx context.Context, d *delivery, class dedup.Class, r
 	letter.Class, letter.Reason = class, reason.Error()
 	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()
-	if c.wasDropped(recording, d, letter) {
+	if c.staysRemoved(recording, d, letter) {
 		c.tell(ctx, d, d.event(EventDuplicate))
 		return nil
 	}
+	d.letter.Class = class // the ID in the log may depend on it
 	err := c.store.Quarantine(recording, letter)
 	c.noteStore(ctx, err)
 	if err != nil {
