@@ -273,7 +273,7 @@ func (b batchOfOne) Context(parent context.Context, _ int) context.Context {
 	return b.Unit.Context(parent)
 }
 func (b batchOfOne) Done(claim int) (last bool, err error) {
-	if checked, is := b.Unit.(interface{ Done(int) (bool, error) }); is {
+	if checked, is := b.Unit.(store.Finishing); is {
 		return checked.Done(claim)
 	}
 	return false, nil // its Commit finds out
@@ -364,13 +364,7 @@ func (c *Consumer) within(ctx, handlerCtx context.Context, d *delivery, tx store
 // faultIn asks an open transaction whether its handler has caused err there, although err looks like an outage. If so,
 // the result wraps [store.ErrAborted]; if another transaction has, [store.ErrConflict]. It is nil if the store can't tell.
 func faultIn(ctx context.Context, tx store.Batch, err error) error {
-	var unit any = tx
-	if one, is := tx.(batchOfOne); is {
-		unit = one.Unit
-	}
-	if finder, is := unit.(interface {
-		Fault(ctx context.Context, err error) error
-	}); is {
+	if finder, is := unitRole[store.Blaming](tx); is {
 		return finder.Fault(ctx, err)
 	}
 	return nil

@@ -86,7 +86,7 @@ func (r *reports) lease(config LeasedConfig, of store.Inbox) {
 	r.settings.Path, r.settings.Lease, r.settings.NoHeartbeat = "leased", config.Lease, config.NoHeartbeat
 	r.settings.Recovery = string(config.Recovery.path)
 	r.settings.Answers, r.settings.Sealed = string(config.Answers.Policy), seal.Encrypts(config.Answers.Encryption)
-	if st, tells := of.(interface{ Encrypts() bool }); tells && st.Encrypts() {
+	if st, tells := of.(store.Encrypting); tells && st.Encrypts() {
 		r.settings.Sealed = true
 	}
 }

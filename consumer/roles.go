@@ -2,7 +2,6 @@ package consumer
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -93,7 +92,7 @@ func rolesOf(st store.Inbox, config Config) roles {
 	}
 	r.noTransactions = new(atomic.Bool)
 	r.noTransactions.Store(!hasTransactions(st))
-	_, r.onSQL = st.(interface{ Tx(*sql.Tx) store.Appender })
+	_, r.onSQL = st.(store.OnSQL)
 	if config.Mode != dedup.Observe { // a batch takes no shadow claims
 		r.batches = roleOr[store.Batches](st, nil)
 	}
@@ -156,9 +155,9 @@ func (c *core) warnOfMissingRoles(leased bool) {
 	}
 }
 
-// The roles of a transaction can be known only when it is open. Without store.Onward, store.Watchful or Done, a round
-// trip or a hint is lost. Only store.Leftovers carries a promise, and a store whose handlers can leave nothing behind
-// does not have it.
+// The roles of a transaction can be known only when it is open. Without store.Onward, store.Watchful or
+// store.Finishing, a round trip or a hint is lost. store.Blaming and store.Leftovers carry a promise, but not every
+// store needs them.
 
 // unitRole returns the role of a transaction, if it has that.
 func unitRole[Role any](tx store.Batch) (role Role, has bool) {

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"time"
 )
@@ -73,6 +74,35 @@ type Watchful interface {
 	// Aside is called after Commit. It returns a human-readable observation and remedy. Both are empty if nothing
 	// suspicious was seen, or the consumer was already reported.
 	Aside() (seen, remedy string)
+}
+
+// Blaming is the role of a [Unit] or [Batch] that knows more about its handler's error than the error says. Without it, a
+// handler's fault that looks like an outage is retried for ever, uncounted.
+type Blaming interface {
+	// Fault is given the handler's error before Rollback. Its result wraps [ErrAborted] if the handler is the cause,
+	// [ErrConflict] if another transaction is, and [ErrUnavailable] if the store is. It is permanent if a retry would
+	// repeat a write, and nil if the unit can't tell.
+	Fault(ctx context.Context, err error) error
+}
+
+// Finishing is the role of a [Unit] that checks what its handler has left, such as open rows, before the handler's
+// context ends. Without it, only Commit finds that out.
+type Finishing interface {
+	// Done is as in [Batch], for the claim 0.
+	Done(claim int) (last bool, err error)
+}
+
+// OnSQL is the role of a store whose handlers get a transaction of database/sql. Without it, a handler that sends a
+// statement while its rows are open is retried for ever, uncounted.
+type OnSQL interface {
+	// Tx returns an Appender for tx.
+	Tx(tx *sql.Tx) Appender
+}
+
+// Encrypting is the role of a store that can have keys. Without it, the doctor takes stored answers for unencrypted.
+type Encrypting interface {
+	// Encrypts reports whether new content is encrypted.
+	Encrypts() bool
 }
 
 // Limited is the role of a store with limits. Consumers check their configuration against them at startup.

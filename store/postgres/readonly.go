@@ -47,9 +47,7 @@ func refusesWrites(ctx context.Context, on db.Session) bool {
 // faultFinder is a unit that can tell an outage from a fault of its handler that looks like one.
 type faultFinder interface {
 	store.Unit
-	// Fault is given the handler's error before Rollback. It returns an error that wraps [store.ErrAborted] if the
-	// handler has caused the failure in this transaction, and otherwise nil.
-	Fault(ctx context.Context, err error) error
+	store.Blaming
 }
 
 // Fault implements [faultFinder]. After a missing grant it also has the next runs watch their role.
