@@ -109,7 +109,7 @@ func deadLetters() []fact {
 			letter.ClaimID = dedup.ClaimID{}
 			for range 3 {
 				require.NoError(t, b.Inbox.Quarantine(t.Context(), letter))
-				letter.Metadata = map[string]string{"redelivered": "true"}
+				letter.Metadata = map[string]string{"order_id": "1", "amqp_redelivered": "true"}
 			}
 			other := letter
 			other.MessageID = "m-2"
