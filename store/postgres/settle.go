@@ -99,7 +99,7 @@ func (l *ledger) changeIn(ctx context.Context, doing string, first db.Call, mess
 		if own == nil && errors.Is(err, driver.ErrBadConn) { // as when rows are open
 			own = l.setbacks.lost(messages)
 		}
-		if errors.Is(own, db.ErrOwnFault) || errors.Is(own, db.ErrMadeReadOnly) {
+		if errors.Is(own, db.ErrOwnFault) || errors.Is(own, db.ErrMadeReadOnly) || errors.Is(own, errEnded) || errors.Is(own, errRoleUnchecked) {
 			return ownFault(own, err)
 		}
 		return err
