@@ -103,8 +103,8 @@ var (
 const (
 	nothingTested = "nothing was tested: the Backend lacks the roles"
 	// neverTested are the roles of package store that no fact is about.
-	neverTested = "Advising, Auditing, Bounded, Checking, DeferralOperator, DeferralReader, Erasing, Idling, Leftovers, Limited, " +
-		"Listening, ParkedCounter, Probing, Releasing, ReportFinder, Retiring, SagaTimers, Streaming, Watchful"
+	neverTested = "Advising, Auditing, Blaming, Bounded, Checking, DeferralOperator, DeferralReader, Encrypting, Erasing, Finishing, Idling, Leftovers, Limited, " +
+		"Listening, OnSQL, ParkedCounter, Probing, Releasing, ReportFinder, Retiring, SagaTimers, Streaming, Watchful"
 )
 
 // runPart runs some of the tiers. Released programs call it on any store with transactions, whatever its other roles.
