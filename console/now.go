@@ -39,6 +39,7 @@ var advices = map[triage.Kind]advice{
 	triage.SlowOutbox:      {"The outbox is slow", "outbox", "See what waits"},
 	triage.BlockedMessages: {"Outbox messages are held up", "outbox", "See what blocks the outbox"},
 	triage.HeldStream:      {Title: "Messages wait behind a transaction"},
+	triage.WrongClock:      {Title: "A clock is wrong"},
 	triage.Unswept:         {Title: "Clean-up is not running"},
 	triage.LongTransaction: {Title: "A transaction stays open"},
 }

@@ -195,6 +195,7 @@ func TestRules_EachShowsAlikeInTheLogStuckTopTheConsoleAndTheGauge(t *testing.T)
 	require.Empty(t, shownByStuck(t, st), "it has just started")
 
 	causes := slices.Concat(b.causesInOutbox(), b.causesInConsumers(), b.causesInJobs(), []cause{
+		{triage.WrongClock, b.sql(`UPDATE oncebox.report SET clock = clock + interval '8 days'`), nil},
 		{triage.Unswept, b.sql(`UPDATE oncebox.consumer SET since = since - interval '2 hours'`), nil},
 		b.causeInStream(),
 		{triage.LongTransaction, func() { st.open = time.Hour }, nil},

@@ -292,7 +292,7 @@ groups:
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#jobs
 
       - alert: OnceboxNeedsOperator
-        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"dead_letters|deferred_behind|deferred_long|parked_messages|stale_entities|stream_held"}) > 0
+        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"dead_letters|deferred_behind|deferred_long|parked_messages|stale_entities|wrong_clock|stream_held"}) > 0
         for: 15m
         labels: {severity: warn}
         annotations:

@@ -60,7 +60,7 @@ func (k Kind) counted(whose string, count int64, since time.Time) []Need {
 // Needs applies the rules, and returns what they find in their order.
 func (f Facts) Needs() []Need {
 	now := f.Whole.Now
-	needs := slices.Concat(f.ofConsumers(), f.ofBrakes(), f.ofOutbox(), f.ofSweeps(), f.ofStale(), f.ofStreams(), OfDeferrals(now, f.Deferrals...), OfJobs(now, f.Reports))
+	needs := slices.Concat(f.ofConsumers(), f.ofBrakes(), f.ofClocks(), f.ofOutbox(), f.ofSweeps(), f.ofStale(), f.ofStreams(), OfDeferrals(now, f.Deferrals...), OfJobs(now, f.Reports))
 	if open := f.Whole.OldestTransaction; LongTransaction.exceeded(open) {
 		needs = append(needs, LongTransaction.state("database", now.Add(-open), Age(open)))
 	}
@@ -102,6 +102,21 @@ func (f Facts) ofBrakes() (needs []Need) {
 		}
 	}
 	return needs
+}
+
+// ofClocks finds a store whose clock shortens the life of claims. One that is behind dates them back. One that is ahead does
+// harm only where claims expire without a sweeper, which has a clock of its own.
+func (f Facts) ofClocks() []Need {
+	for _, one := range f.Reports {
+		switch {
+		case one.Clock.IsZero(), f.Whole.Now.Sub(one.At).Abs() > Silent:
+		case WrongClock.exceeded(one.Skew):
+			return []Need{WrongClock.state("database", time.Time{}, Age(one.Skew), "behind")}
+		case WrongClock.exceeded(one.Skew.Abs()) && len(f.Whole.Sweeps) == 0:
+			return []Need{WrongClock.state("database", time.Time{}, Age(one.Skew.Abs()), "ahead of")}
+		}
+	}
+	return nil
 }
 
 // alive reports whether the process of a report still counts as running.

@@ -30,6 +30,7 @@ const (
 	SlowOutbox      Kind = "slow_outbox"
 	BlockedMessages Kind = "parked_messages"
 	HeldStream      Kind = "stream_held"
+	WrongClock      Kind = "wrong_clock"
 	Unswept         Kind = "no_sweeper"
 	LongTransaction Kind = "long_transaction"
 )
@@ -155,6 +156,10 @@ var Rules = []Rule{{
 	Kind: HeldStream, After: time.Minute, says: "its messages have waited for %s behind %s", Urgent: true,
 	Next: "doctor", Alert: generalAlert, Runbook: "long-transactions",
 	Then: "A stream is read only up to the oldest open transaction that has written. Let that finish, or end it.",
+}, {
+	Kind: WrongClock, After: time.Hour, says: "its clock is %s %s that of a consumer",
+	Next: "doctor", Alert: generalAlert, Runbook: "wrong-clock",
+	Then: "If the store's clock is the wrong one, claims go that much too early, and duplicates may run.",
 }, {
 	Kind: Unswept, After: time.Hour, says: "%s were %s",
 	Next: "sweep status", Alert: "OnceboxCleanupStopped", Runbook: "clean-up",
