@@ -400,7 +400,7 @@ func (s scene) erase(ctx context.Context) {
 			continue
 		}
 		must(s.st.Search(ctx, place, key, func(store.Content) {}))
-		if place != "outbox_slot_0" && place != "outbox_parked" && place != "dead_letter" && place != "inbox_deferred" {
+		if place != "outbox_slot_0" && place != "outbox_parked" && place != "inbox_deferred" {
 			must(s.st.Erase(ctx, store.ErasureOrder{Place: place, Key: key, Fields: map[string]string{"why": ""}, Who: who, Why: why}))
 		}
 	}

@@ -56,7 +56,7 @@ func deleting(ctx context.Context, s *Store, p place, order store.ErasureOrder) 
 }
 
 const (
-	readLetter = `SELECT claim_id, consumer, class FROM oncebox.dead_letter WHERE id = $1`
+	readLetter = `SELECT claim_id, consumer, class FROM oncebox.dead_letter` + db.ByIndex + ` WHERE id = ANY (ARRAY[$1::uuid]) ORDER BY id LIMIT 1`
 	markErased = `
 INSERT INTO oncebox.claim_audit (at, letter, consumer, verb, who, why)
 VALUES (oncebox.clock(), $1, $2, 'drop', $3, $4)`
