@@ -92,6 +92,9 @@ type Config struct {
 	// Logger receives the errors that cannot be returned. A broker outage logs one line when it begins and one when
 	// it ends. Defaults to slog.Default at the time of logging; watermill.NopLogger{} disables logging.
 	Logger watermill.LoggerAdapter
+
+	// limit is the queue's delivery limit, or 0 if that is unknown.
+	limit int
 }
 
 func (c Config) withDefaults() Config {

@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,6 +34,9 @@ func (c Config) checkQueue(server string) (Config, error) {
 		if major(server) >= firstWithLimit && !c.Make { // Make creates the queue without a limit
 			c.Logger.Info("Quorum queues of this server give a message up after 20 returns by default; set ManagementURL to have the queue's limit checked", nil)
 		}
+		if c.Make {
+			c.limit = unlimited
+		}
 		return c, nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), openTimeout)
@@ -41,7 +45,8 @@ func (c Config) checkQueue(server string) (Config, error) {
 	if err != nil {
 		return c, fmt.Errorf("ask the management API: %w", err)
 	}
-	if limit := described.limit(server); limit > c.MaxAttempts && c.OrderingKey != nil {
+	c.limit = described.limit(server)
+	if limit := c.limit; limit > c.MaxAttempts && c.OrderingKey != nil {
 		c.Logger.Info("Queue has a delivery limit: every shutdown, and every wait in a lane of half of AckTimeout, counts against it for all unfinished messages",
 			watermill.LogFields{"queue": c.Queue, "limit": limit})
 	} else if limit > c.MaxAttempts {
@@ -61,6 +66,20 @@ func (c Config) checkQueue(server string) (Config, error) {
 		return c, err
 	}
 	return c, described.checkOrder()
+}
+
+// warnOfLimit logs a message that has used up half of the queue's delivery limit, or of the default if that is unknown
+// and Make has not created the queue. Only a quorum queue counts returns.
+func (r *reader) warnOfLimit(one *arrival) {
+	returns, _ := one.Headers["x-delivery-count"].(int64)
+	if limit := cmp.Or(r.config.limit, newDefaultLimit); !one.Redelivered || limit < 0 || 2*int(returns) < limit {
+		return
+	}
+	fields := watermill.LogFields{"returns": returns, "limit": r.config.limit}
+	if r.config.limit == 0 {
+		fields["limit"] = "unknown without ManagementURL; 20 by default since RabbitMQ 4.0"
+	}
+	r.log.Fault("limit", "Message keeps returning to the queue; the broker removes it at the delivery limit, so give the queue none", nil, fields)
 }
 
 // check refuses a queue that would lose messages.

@@ -153,6 +153,9 @@ func (r *reader) logAbandoned() {
 
 // message builds the message for one delivery, or returns nil.
 func (r *reader) message(ctx context.Context, one *arrival) *message.Message {
+	if r.lanes == nil {
+		r.warnOfLimit(one)
+	}
 	made, err := Unmarshal(one.Delivery)
 	if err != nil {
 		r.log.Fault("read", "Message can't be read", err, nil)
