@@ -19,7 +19,7 @@ type result struct {
 }
 
 // until asks again and again until the answer is yes. What fails meanwhile does so because of the trouble.
-func (s *shop) until(ctx context.Context, is func() (bool, error)) error {
+func until(ctx context.Context, is func() (bool, error)) error {
 	for {
 		yes, err := is()
 		if yes && err == nil {
@@ -55,7 +55,7 @@ func (s *shop) handledSince(ctx context.Context, before int) (bool, error) {
 func (s *shop) count(ctx context.Context, found *result) error {
 	s.endOrders()
 	found.orders = s.ordered()
-	err := s.until(ctx, func() (bool, error) { return s.settled(ctx, found) })
+	err := until(ctx, func() (bool, error) { return s.settled(ctx, found) })
 	if err != nil {
 		fmt.Printf("not all orders have become something in time: %v\n", err)
 	}

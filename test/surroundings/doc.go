@@ -13,6 +13,8 @@
 //	shop.go     the servers, and the orders
 //	service.go  a service as a team would write it
 //	books.go    what has become of the orders
+//	restore.go  a dump is restored, and the payments since then are asked for again
+//	till.go     the ways in which those are made
 //
 // Run it by `make surroundings`.
 package main

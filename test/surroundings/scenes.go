@@ -15,11 +15,11 @@ import (
 type scene struct {
 	name, what string
 	broker     string
-	replica    bool // of Postgres, which waits for it at COMMIT
-	trouble    func(s *shop) trouble.Trouble
+	replica    bool                          // of Postgres, which waits for it at COMMIT
+	trouble    func(s *shop) trouble.Trouble // nil for a restore
 }
 
-var scenes = slices.Concat(databases(), ofBroker(brokers.Kafka, "Kafka"), ofBroker(brokers.NATS, "NATS"), ofBroker(brokers.RabbitMQ, "RabbitMQ"))
+var scenes = slices.Concat(databases(), ofBroker(brokers.Kafka, "Kafka"), ofBroker(brokers.NATS, "NATS"), ofBroker(brokers.RabbitMQ, "RabbitMQ"), restores)
 
 // databases are the scenes in which Postgres misbehaves.
 func databases() []scene {
@@ -60,12 +60,15 @@ const patience = 3 * time.Minute
 func (one scene) play(ctx context.Context, s settings) (found result, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, patience+s.Lasts, fmt.Errorf("it takes more than %v", patience))
 	defer cancel()
+	if one.trouble == nil {
+		return playRestore(ctx, one.name == lateRestore)
+	}
 	at, err := openShop(ctx, one, s)
 	if err != nil {
 		return found, err
 	}
 	defer func() { err = errors.Join(err, at.close()) }()
-	if err := at.until(ctx, func() (bool, error) { return at.handledSince(ctx, s.Rate) }); err != nil { // it is well first
+	if err := until(ctx, func() (bool, error) { return at.handledSince(ctx, s.Rate) }); err != nil { // it is well first
 		return found, fmt.Errorf("before the trouble: %w", err)
 	}
 	at.restarts.Store(0)
@@ -78,7 +81,7 @@ func (one scene) play(ctx context.Context, s settings) (found result, err error)
 		return found, fmt.Errorf("end: %w", err)
 	}
 	over, next := time.Now(), at.ordered()
-	if err := at.until(ctx, func() (bool, error) { return at.handledSince(ctx, next) }); err != nil {
+	if err := until(ctx, func() (bool, error) { return at.handledSince(ctx, next) }); err != nil {
 		return found, fmt.Errorf("after the trouble: %w", err)
 	}
 	found.back = time.Since(over)

@@ -1,0 +1,15 @@
+package main
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestSurroundings_ARestoreChargesNothingTwice(t *testing.T) {
+	var out bytes.Buffer
+	err := run(t.Context(), []string{"-only", "restore,restore-late"}, &out)
+	t.Log(&out)
+	require.NoError(t, err)
+}
