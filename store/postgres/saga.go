@@ -29,7 +29,11 @@ type sagaOpener func(ctx context.Context, lock db.Call, found *store.Saga) (saga
 
 // nameMessages gives the messages of a change their ids. Those of version 1 may be taken by the
 // unit that has opened the instance, if it has the same claim.
-func (o *outgoing) nameMessages(found store.Saga) { o.ids.Claim = nextChange(found) }
+func (o *outgoing) nameMessages(lock store.SagaLock, found store.Saga) {
+	if o.ids.Claim = nextChange(found); !lock.Messages.IsZero() {
+		o.ids.Claim = dedup.NamespacedID(lock.Messages, found.Namespace)
+	}
+}
 
 // nextChange identifies the change that follows a version of an instance.
 func nextChange(found store.Saga) dedup.ClaimID {
@@ -44,7 +48,7 @@ func (s *Store) ChangeSaga(ctx context.Context, lock store.SagaLock, change func
 		if u == nil {
 			return nil, err
 		}
-		u.tx.outgoing.nameMessages(*found)
+		u.tx.outgoing.nameMessages(lock, *found)
 		return u, err
 	})
 }
@@ -72,19 +76,21 @@ func (u *unit) save(ctx context.Context, last db.Call, due bool) error {
 
 // ChangeSaga changes an instance; see [store.Sagas].
 func (s *SQLStore) ChangeSaga(ctx context.Context, lock store.SagaLock, change func(ctx context.Context, found store.Saga) (store.SagaChange, error)) (store.Saga, error) {
-	return s.changeSaga(ctx, lock, change, s.openSaga)
+	return s.changeSaga(ctx, lock, change, func(ctx context.Context, first db.Call, found *store.Saga) (sagaWork, error) {
+		return s.openSaga(ctx, lock, first, found)
+	})
 }
 
-func (s *SQLStore) openSaga(ctx context.Context, lock db.Call, found *store.Saga) (sagaWork, error) {
+func (s *SQLStore) openSaga(ctx context.Context, lock store.SagaLock, first db.Call, found *store.Saga) (sagaWork, error) {
 	tx, err := s.beginTx(ctx)
 	if err != nil {
 		return nil, err
 	}
 	u := s.newUnit(tx, dedup.ClaimID{})
 	u.locks = true
-	err = db.SQLSession{On: tx}.Run(ctx, lock)
+	err = db.SQLSession{On: tx}.Run(ctx, first)
 	u.met(err)
-	u.tx.outgoing.nameMessages(*found)
+	u.tx.outgoing.nameMessages(lock, *found)
 	return u, err
 }
 
