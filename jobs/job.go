@@ -8,6 +8,8 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/restore"
+	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/internal/wrapper"
 	"github.com/oncebox/oncebox/store"
 )
@@ -24,7 +26,7 @@ type Job struct {
 	store    Store
 	config   Config
 	schedule schedule
-	runs     *consumer.Leased
+	runs     dated
 	pace     pace
 	// next returns the log attribute with the command that an operator runs next, if the store knows it.
 	next func(arguments ...string) []any
@@ -47,6 +49,18 @@ type unreported struct {
 	wrapper.Own
 }
 
+// dated tells the consumer the time of each run, so that one from before a restore waits for an operator.
+type dated struct{ *consumer.Leased }
+
+// Do is [consumer.Leased.Do] for a key of keyOf.
+func (d dated) Do(ctx context.Context, run consumer.Request, fn func(context.Context) (store.Answer, error)) (consumer.Reply, error) {
+	at, err := time.Parse(time.RFC3339, run.Key.Scope)
+	if err != nil {
+		return consumer.Reply{}, err
+	}
+	return d.Leased.Do(restore.WithOrigin(ctx, at), run, fn)
+}
+
 // New returns a job that stores its runs in st. The error lists every invalid field of config.
 func New(st Store, config Config) (*Job, error) {
 	if st == nil {
@@ -61,8 +75,10 @@ func New(st Store, config Config) (*Job, error) {
 	if err != nil {
 		return nil, fmt.Errorf("new job: %w", err)
 	}
+	do := config.Do
+	config.Do = func(ctx context.Context, at time.Time) error { return unavailable.Mark(do(ctx, at)) }
 	return &Job{
-		store: st, config: config, schedule: times, runs: runs, next: adviceOf(st),
+		store: st, config: config, schedule: times, runs: dated{runs}, next: adviceOf(st),
 		pace: pace{clock: 10 * time.Second, report: time.Minute}, wall: time.Now,
 	}, nil
 }
