@@ -38,6 +38,7 @@ type roles interface {
 	store.Retiring
 	store.ParkedCounter
 	store.Outbox
+	store.Idling
 	store.HoldupReader
 	store.Operator
 	store.Repairs
@@ -327,6 +328,7 @@ func (s scene) outbox(ctx context.Context) {
 		must(s.st.SaveAndRead(ctx, cursor, limit))
 		if cursor.Bucket == 0 {
 			s.parked(ctx, cursor)
+			s.idle(ctx, cursor.Finish())
 		}
 		check(s.st.Release(ctx, cursor.Finish()))
 	}
