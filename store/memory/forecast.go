@@ -4,10 +4,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/internal/rules"
 )
@@ -69,14 +67,9 @@ func (s *Store) Forecast(ctx context.Context, letters []store.StoredLetter) ([]s
 // forecast implements Forecast for one letter. The store is locked.
 func (s *Store) forecast(ctx context.Context, letter *store.StoredLetter) store.Forecast {
 	message, direct, refusal := s.wayOf(store.RedriveOrder{}, letter)
-	forecast := store.Forecast{Letter: *letter, Topic: message.Topic, Kept: message.Delay, Direct: direct}
-	forecast.FailedBefore = headers.FailedBefore(letter.Metadata, letter.MessageID)
-	if forecast.Letter.Metadata, forecast.Letter.Payload = nil, nil; direct {
-		forecast.Topic = letter.Topic
-	}
-	if forecast.Prospect, forecast.Until = s.standing(ctx, letter).Prospect(*letter); refusal != nil && forecast.Prospect.Sent() {
-		forecast.Prospect, forecast.Until = store.Unsendable, time.Time{}
-	}
+	forecast := store.Forecast{Letter: *letter, Direct: direct}
+	forecast.Prospect, forecast.Until = s.standing(ctx, letter).Prospect(*letter)
+	rules.Foresee(&forecast, *letter, message, refusal)
 	if holds := s.heldBy(letter.ID); len(holds) > 0 {
 		lane := s.flow.lanes[holds[0].Lane]
 		forecast.Holds, forecast.Behind = true, min(int64(len(lane)-slices.Index(lane, holds[0])-1), store.MaxCount)

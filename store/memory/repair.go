@@ -36,6 +36,12 @@ func (s *Store) foundClaim(id dedup.ClaimID) *store.FoundClaim {
 	}
 }
 
+// isInFlight reports whether an open transaction has taken a claim, or relies on its failure.
+func (s *Store) isInFlight(id dedup.ClaimID) bool {
+	held := s.claims[id]
+	return held != nil && (s.foundClaim(id) == nil || held.relying > 0)
+}
+
 // ForgetClaim removes a claim; see [store.Repairs].
 func (s *Store) ForgetClaim(_ context.Context, order store.ClaimOrder) error {
 	if err := (store.Order{Who: order.Who, Why: order.Why}).Validate(); err != nil {
@@ -43,19 +49,13 @@ func (s *Store) ForgetClaim(_ context.Context, order store.ClaimOrder) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	hasLetter := false
 	for _, letter := range s.letters {
-		if letter.ClaimID == order.ClaimID && letter.Class != dedup.ClassKeyReused {
-			return fmt.Errorf("forget claim: %w", rules.ErrHasLetter)
-		}
+		hasLetter = hasLetter || letter.ClaimID == order.ClaimID && letter.Class != dedup.ClassKeyReused
 	}
 	found := s.foundClaim(order.ClaimID)
-	switch {
-	case found == nil && s.claims[order.ClaimID] != nil, found != nil && s.claims[order.ClaimID].relying > 0:
-		return fmt.Errorf("forget claim: %w", rules.ErrInProgress)
-	case found == nil:
-		return fmt.Errorf("forget claim: %w", store.ErrNoClaim)
-	case found.Forgettable() != nil:
-		return fmt.Errorf("forget claim: %w", found.Forgettable())
+	if err := rules.MayForget(found, s.isInFlight(order.ClaimID), hasLetter); err != nil {
+		return fmt.Errorf("forget claim: %w", err)
 	}
 	s.freeClaim(order.ClaimID)
 	s.noteRepair(store.RepairEntry{Consumer: found.Consumer, ClaimID: order.ClaimID, Verb: store.VerbForget, Who: order.Who, Why: order.Why})
@@ -134,8 +134,7 @@ func (s *Store) DropLetter(ctx context.Context, order store.LetterOrder) error {
 	if letter == nil {
 		return fmt.Errorf("drop dead letter: %w", store.ErrNoLetter)
 	}
-	prospect, _ := s.standing(ctx, letter).Prospect(*letter)
-	if err := order.Holds(*letter, prospect); err != nil {
+	if err := rules.MayDrop(order, *letter, s.standing(ctx, letter), s.isInFlight(letter.ClaimID)); err != nil {
 		return fmt.Errorf("drop dead letter: %w", err)
 	}
 	s.dropLetter(letter, order, store.VerbDrop)
@@ -178,11 +177,7 @@ func (s *Store) redrive(ctx context.Context, order store.RedriveOrder) (time.Dur
 		return 0, store.ErrNoLetter
 	}
 	now := s.clock.now()
-	known := s.standing(ctx, letter)
-	if held := s.claims[letter.ClaimID]; held != nil && (known.Claim == nil || held.relying > 0) {
-		return 0, rules.ErrInProgress
-	}
-	if err := order.Allows(*letter, known); err != nil {
+	if err := rules.MayRedrive(order, *letter, s.standing(ctx, letter), s.isInFlight(letter.ClaimID)); err != nil {
 		return 0, err
 	}
 	message, deferring, err := s.wayOf(order, letter)

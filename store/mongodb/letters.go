@@ -154,8 +154,14 @@ func (s *Store) DropLetter(ctx context.Context, order store.LetterOrder) error {
 		if err != nil {
 			return err
 		}
-		prospect, _ := known.Prospect(doc.head())
-		if err := order.Holds(doc.head(), prospect); err != nil {
+		inFlight := false
+		if rules.Conditional(order) {
+			inFlight, err = s.isInFlight(ctx, doc, known)
+		}
+		if err != nil {
+			return err
+		}
+		if err := rules.MayDrop(order, doc.head(), known.Standing, inFlight); err != nil {
 			return err
 		}
 		return w.dropLetter(ctx, doc, order, store.VerbDrop)

@@ -10,7 +10,6 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/internal/rules"
 )
@@ -74,14 +73,19 @@ func (s *Store) ForgetClaim(ctx context.Context, order store.ClaimOrder) error {
 	}
 	claim := id(order.ClaimID)
 	return s.transact(ctx, "forget claim", func(ctx context.Context, _ *work) error {
-		if letters, err := countUpTo(ctx, s.c.letters, m{"claim": claim, "class": m{"$ne": dedup.ClassKeyReused}}, 1); err != nil || letters > 0 {
-			return cmp.Or(err, rules.ErrHasLetter)
+		letters, err := countUpTo(ctx, s.c.letters, m{"claim": claim, "class": m{"$ne": dedup.ClassKeyReused}}, 1)
+		if err != nil {
+			return err
 		}
+		var found *store.FoundClaim
+		free := true
 		doc, err := findOne[claimDoc](ctx, s.c.claims, m{"_id": claim})
-		if doc == nil {
-			return cmp.Or(err, store.ErrNoClaim)
+		if doc != nil {
+			found = doc.found()
+		} else if err == nil { // an order has no scope, so a claim in flight on another shard is refused as missing
+			free, err = s.areFree(ctx, store.Claim{ID: order.ClaimID, Scope: dedup.Global})
 		}
-		if err := doc.found().Forgettable(); err != nil {
+		if err := cmp.Or(err, rules.MayForget(found, !free, letters > 0)); err != nil {
 			return err
 		}
 		if err := s.freeClaim(ctx, claim, doc); err != nil {
@@ -134,8 +138,12 @@ func (w *work) redrive(ctx context.Context, order store.RedriveOrder) (kept time
 	if err != nil {
 		return 0, err
 	}
+	inFlight, err := s.isInFlight(ctx, doc, known)
+	if err != nil {
+		return 0, err
+	}
 	letter, err := s.wholeLetter(ctx, doc)
-	if err = cmp.Or(err, order.Allows(letter, known.Standing)); err != nil {
+	if err = cmp.Or(err, rules.MayRedrive(order, letter, known.Standing, inFlight)); err != nil {
 		return 0, err
 	}
 	way, err := s.wayOf(ctx, order, letter)
@@ -167,13 +175,16 @@ func (w *work) reissue(ctx context.Context, letter letterDoc, known intent) erro
 			return err
 		}
 	}
-	if known.claim == nil && known.record == nil && !letter.Claim.IsZero() {
-		free, err := w.s.areFree(ctx, store.Claim{ID: dedup.ClaimID(letter.Claim), Scope: string(letter.Scope)})
-		if !free {
-			return cmp.Or(err, rules.ErrInProgress)
-		}
-	}
 	return w.s.freeClaim(ctx, letter.Claim, known.claim)
+}
+
+// isInFlight reports whether an open transaction has taken a letter's claim. Only a write can tell.
+func (s *Store) isInFlight(ctx context.Context, letter letterDoc, known intent) (bool, error) {
+	if known.claim != nil || known.record != nil || letter.Claim.IsZero() {
+		return false, nil
+	}
+	free, err := s.areFree(ctx, store.Claim{ID: dedup.ClaimID(letter.Claim), Scope: string(letter.Scope)})
+	return !free, err
 }
 
 // way is how a redrive would send a letter.
@@ -255,15 +266,10 @@ func (s *Store) forecast(ctx context.Context, asked store.StoredLetter, known st
 		return store.Forecast{}, err
 	}
 	way, err := s.wayOf(ctx, store.RedriveOrder{}, letter)
-	forecast := store.Forecast{Letter: doc.head(), Topic: way.message.Topic, Kept: way.message.Delay, Direct: way.direct, Holds: len(way.holds) > 0}
-	forecast.FailedBefore = headers.FailedBefore(letter.Metadata, letter.MessageID)
-	if forecast.Letter.Unreadable = letter.Unreadable; way.direct {
-		forecast.Topic = letter.Topic
-	}
+	forecast := store.Forecast{Letter: doc.head(), Direct: way.direct, Holds: len(way.holds) > 0}
 	known.Forgotten = cutoffs[rules.NameOf(letter.Consumer)]
-	if forecast.Prospect, forecast.Until = known.Prospect(letter); way.refusal != nil && forecast.Prospect.Sent() {
-		forecast.Prospect, forecast.Until = store.Unsendable, time.Time{}
-	}
+	forecast.Prospect, forecast.Until = known.Prospect(letter)
+	rules.Foresee(&forecast, letter, way.message, way.refusal)
 	if forecast.Holds && err == nil {
 		forecast.Behind, err = s.countBehind(ctx, way.holds[0])
 	}

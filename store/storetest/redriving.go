@@ -153,6 +153,20 @@ func redriving() []fact {
 			require.NoError(t, unit.Rollback(t.Context()))
 			b.redriven(redrive(letter))
 		}},
+		{"a claim in flight is the first reason to refuse a repair", withUnits | withOutbox | withRepairs, func(t *testing.T, b bench) {
+			if !b.Expects {
+				return
+			}
+			claim := claimOf(t, "1")
+			outdated := redrive(b.quarantined(letterOf(claim), dedup.ClassPermanent))
+			outdated.Expect = store.AlreadyDone
+			b.take(claim)
+			_, err := b.Repairs.Redrive(t.Context(), outdated)
+			for _, err := range []error{err, b.Repairs.DropLetter(t.Context(), outdated.LetterOrder), b.Repairs.ForgetClaim(t.Context(), forget(claim))} {
+				require.ErrorIs(t, err, store.ErrClaimTaken)
+				require.Regexp(t, inProgress, err.Error())
+			}
+		}},
 		{"what was undone since never runs, if its undoing was committed", withUnits | withOutbox | withRepairs, func(t *testing.T, b bench) {
 			letter := b.bury(claimOf(t, "do"))
 			for _, committed := range []bool{false, true} {

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/internal/rules"
@@ -285,9 +284,7 @@ func (t *Transactions) Redrive(ctx context.Context, order store.RedriveOrder) (k
 		}
 		letter, was, err := t.wholeLetter(ctx, r.letter)
 		message, refusal := t.way(order, letter)
-		if err = cmp.Or(err, order.Allows(letter, r.known), refusal); err == nil && r.intent.isMarked(e.at) {
-			err = rules.ErrInProgress
-		}
+		err = cmp.Or(err, rules.MayRedrive(order, letter, r.known, r.intent.isMarked(e.at)), refusal)
 		if kept = message.Delay; err != nil || order.Dry {
 			return err
 		}
@@ -317,10 +314,7 @@ func (t *Transactions) Forecast(ctx context.Context, letters []store.StoredLette
 			return nil
 		}
 		message, refusal := t.way(store.RedriveOrder{}, letter)
-		forecast.FailedBefore = headers.FailedBefore(letter.Metadata, letter.MessageID)
-		if forecast.Letter.Unreadable, forecast.Topic, forecast.Kept = letter.Unreadable, message.Topic, message.Delay; refusal != nil && forecast.Prospect.Sent() {
-			forecast.Prospect, forecast.Until = store.Unsendable, time.Time{}
-		}
+		rules.Foresee(forecast, letter, message, refusal)
 		return err
 	})
 }

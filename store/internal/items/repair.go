@@ -52,9 +52,6 @@ func (e *edit) removeLetter(r repair, verb string, order store.LetterOrder) {
 // reissue lets the next delivery of an intent run.
 func (e *edit) reissue(ctx context.Context, r repair) (err error) {
 	d := r.intent
-	if d.isMarked(e.at) {
-		return rules.ErrInProgress
-	}
 	d.Claim, d.Marker, d.Attempts = nil, nil, 0
 	if d.Record == nil || !d.Record.Status.Terminal() {
 		return nil
@@ -77,9 +74,9 @@ func (s *Store) DropLetter(ctx context.Context, order store.LetterOrder) error {
 		if err != nil {
 			return err
 		}
-		prospect, _ := r.known.Prospect(r.letter.head())
+		refusal := rules.MayDrop(order, r.letter.head(), r.known, r.intent.isMarked(e.at))
 		e.removeLetter(r, store.VerbDrop, order)
-		return order.Holds(r.letter.head(), prospect)
+		return refusal
 	})
 }
 
@@ -98,7 +95,7 @@ func (s *Store) ReleaseLetter(ctx context.Context, order store.RedriveOrder) err
 	return s.change(ctx, doing, func(e *edit) error {
 		r, err := e.repairOf(ctx, order.Letter)
 		if err == nil {
-			err = order.Allows(r.letter.head(), r.known)
+			err = rules.MayRedrive(order, r.letter.head(), r.known, r.intent.isMarked(e.at))
 		}
 		if err != nil || order.Dry {
 			return err
@@ -130,21 +127,17 @@ func (s *Store) ForgetClaim(ctx context.Context, order store.ClaimOrder) error {
 	}
 	return s.change(ctx, "forget claim", func(e *edit) error {
 		d, err := e.intent(ctx, order.ClaimID)
-		switch {
-		case err != nil:
+		if err == nil {
+			err = rules.MayForget(d.standing(e.at).Claim, d.isMarked(e.at), d.Letters > 0)
+		}
+		if err != nil {
 			return err
-		case d.Letters > 0:
-			return rules.ErrHasLetter
-		case d.Claim == nil:
-			return store.ErrNoClaim
-		case d.isMarked(e.at):
-			return rules.ErrInProgress
 		}
 		was := d.Claim
 		d.Claim, d.Marker, d.Attempts = nil, nil, 0
 		e.save(d)
 		e.note(store.TrailEntry{About: store.AboutClaim, Consumer: was.Consumer, ClaimID: d.ID, Verb: store.VerbForget, Who: order.Who, Why: order.Why})
-		return was.Forgettable()
+		return nil
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
@@ -95,12 +96,9 @@ func (s *Store) ForgetClaim(ctx context.Context, order store.ClaimOrder) error {
 		if err := on.Row(ctx, s.sql.repair.standing, []any{db.UUIDOf(order.ClaimID)}, &stands); err != nil {
 			return err
 		}
-		if stands {
-			return fmt.Errorf("%w: a dead letter stands for it; redrive or drop that", store.ErrClaimTaken)
-		}
 		found, err := s.findClaim(ctx, on, order.ClaimID)
-		if err == nil && found != nil {
-			err = found.Forgettable()
+		if err == nil {
+			err = rules.MayForget(found, false, stands) // holdClaim has refused one in flight
 		}
 		if err != nil {
 			return err

@@ -12,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/flow"
 	"github.com/oncebox/oncebox/store/postgres/internal/records"
@@ -185,11 +186,10 @@ func (s *Store) DropLetter(ctx context.Context, order store.LetterOrder) error {
 		return fmt.Errorf("drop dead letter: %w", err)
 	}
 	return db.RepairError("drop dead letter", s.db.Transaction(ctx, func(on db.Session) error {
-		if order.Expect != "" || !order.Until.IsZero() {
+		if rules.Conditional(order) {
 			letter, known, err := s.holdLetter(ctx, on, order.Letter)
 			if err == nil {
-				prospect, _ := known.Prospect(letter.StoredLetter)
-				err = order.Holds(letter.StoredLetter, prospect)
+				err = rules.MayDrop(order, letter.StoredLetter, known, false)
 			}
 			if err != nil {
 				return err
@@ -233,7 +233,7 @@ func (s *Store) Redrive(ctx context.Context, order store.RedriveOrder) (kept tim
 }
 
 // holdLetter locks the claim, the record and then the letter, in the same order as dead-lettering does;
-// another order could deadlock. A letter's claim never changes.
+// another order could deadlock. A letter's claim never changes. It fails while the intent is in flight.
 func (s *Store) holdLetter(ctx context.Context, on db.Session, id [16]byte) (letter agedLetter, known store.Standing, err error) {
 	var claim pgtype.UUID
 	err = on.Row(ctx, s.sql.repair.letterOf, []any{db.UUIDOf(id)}, &claim)
@@ -264,11 +264,8 @@ func (s *Store) redrive(ctx context.Context, on db.Session, order store.RedriveO
 	if err != nil {
 		return 0, err
 	}
-	if err := order.Allows(letter.StoredLetter, known); err != nil {
+	if err := rules.MayRedrive(order, letter.StoredLetter, known, false); err != nil {
 		return 0, err
-	}
-	if letter.Unreadable != nil {
-		return 0, letter.Unreadable
 	}
 	route, err := flow.RouteOf(ctx, s.flow, on, letter.StoredLetter)
 	if err != nil {

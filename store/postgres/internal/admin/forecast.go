@@ -5,13 +5,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/flow"
 	"github.com/oncebox/oncebox/store/postgres/internal/records"
@@ -97,14 +96,11 @@ func (s *Store) forecast(letter agedLetter, known store.Standing, routes *flow.R
 	known.Forgotten = letter.forgotten
 	message, err := s.resent(store.RedriveOrder{}, letter)
 	forecast := routes.Forecast(letter.StoredLetter)
-	if forecast.Topic, forecast.Kept = message.Topic, message.Delay; forecast.Direct {
-		forecast.Topic, forecast.Kept, err = letter.Topic, 0, nil
+	if forecast.Direct {
+		err = nil
 	}
-	forecast.FailedBefore = headers.FailedBefore(letter.Metadata, letter.MessageID)
-	forecast.Letter.Metadata, forecast.Letter.Payload = nil, nil
-	if forecast.Prospect, forecast.Until = known.Prospect(letter.StoredLetter); err != nil && forecast.Prospect.Sent() {
-		forecast.Prospect, forecast.Until = store.Unsendable, time.Time{}
-	}
+	forecast.Prospect, forecast.Until = known.Prospect(letter.StoredLetter)
+	rules.Foresee(&forecast, letter.StoredLetter, message, err)
 	return forecast
 }
 
