@@ -23,6 +23,9 @@ const (
 	parkedShare = 20
 	// parkedQuick is how fast a poll must be for the renewal of the lease to take it over.
 	parkedQuick = 250 * time.Millisecond
+	// manyKeys is the number of blocked keys from which a poll leaves them out, for up to keysEvery.
+	manyKeys  = 100
+	keysEvery = time.Minute
 )
 
 // holdup is a worker's view of its bucket's parked messages. keys is a superset of the blocked keys in
@@ -32,6 +35,9 @@ type holdup struct {
 	lookAt time.Time
 	looked time.Time       // time of the last poll
 	works  <-chan struct{} // closed when a topic that was unavailable then recovers
+
+	keysUntil time.Time // up to when many keys need not be read again
+	freed     bool      // a parked message was published since they were read
 
 	// rests means that the last poll found no message, and none was parked since. Each renewal of the lease then
 	// looks instead, for all buckets at once: an operator can bring back a message that was skipped.
@@ -122,17 +128,9 @@ func (w *worker) publishParked(ctx context.Context) error {
 		w.parked.works = w.session.topics.works()
 		began, resting := time.Now(), w.session.topics.resting()
 		w.parked.looked = began
-		held, err := w.session.store.ReadHoldup(ctx, w.bucket, w.session.limit(), resting)
+		held, err := w.poll(ctx, resting)
 		if err != nil {
 			return err
-		}
-		before := len(w.parked.keys)
-		w.parked.keys = make(map[string]bool, len(held.Keys))
-		for _, key := range held.Keys {
-			w.parked.keys[key] = true
-		}
-		if len(held.Keys) > 0 || before > 0 {
-			w.session.tell(ctx, Event{Kind: EventHeldUp, Bucket: w.bucket, Count: len(held.Keys)})
 		}
 		waiting := len(held.Due)+len(resting) > 0 || held.Next > 0 // a dead message was refused, and holds the rest of its key
 		w.inherits = waiting && (w.inherits || w.cursor.Ahead < 0)
@@ -141,7 +139,7 @@ func (w *worker) publishParked(ctx context.Context) error {
 			next := w.session.topics.next(parkedEvery)
 			if held.Next > 0 {
 				next = min(next, held.Next)
-			} else if len(held.Keys)+len(held.Due)+len(resting) == 0 {
+			} else if len(w.parked.keys)+len(held.Due)+len(resting) == 0 {
 				w.unsure = false
 				w.parked.rests.Store(mayRest(began))
 			}
@@ -156,6 +154,35 @@ func (w *worker) publishParked(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// poll reads the due messages, and brings the blocked keys up to date. A key that an operator has freed may stay among
+// them: its next message is then parked, and published by the following poll.
+func (w *worker) poll(ctx context.Context, resting []string) (store.Holdup, error) {
+	h := &w.parked
+	if reader, is := w.session.store.holdups.(store.RetryReader); is && len(h.keys) >= manyKeys && time.Now().Before(h.keysUntil) {
+		brief, cancel := context.WithTimeout(ctx, w.session.store.limit)
+		defer cancel()
+		held, err := reader.ReadRetries(brief, w.bucket, w.session.limit(), resting)
+		for _, one := range held.Due { // an operator may have brought it back
+			h.hold(one.Outgoing, 0, false)
+		}
+		if err != nil || len(held.Due) > 0 || !h.freed {
+			return held, err
+		}
+	}
+	held, err := w.session.store.ReadHoldup(ctx, w.bucket, w.session.limit(), resting)
+	if err != nil {
+		return held, err
+	}
+	if len(held.Keys)+len(h.keys) > 0 {
+		w.session.tell(ctx, Event{Kind: EventHeldUp, Bucket: w.bucket, Count: len(held.Keys)})
+	}
+	h.keys, h.keysUntil, h.freed = make(map[string]bool, len(held.Keys)), time.Now().Add(keysEvery), false
+	for _, key := range held.Keys {
+		h.keys[key] = true
+	}
+	return held, nil
 }
 
 func isUnreadable(one store.Outgoing) bool { return one.Unreadable != nil }
@@ -267,6 +294,7 @@ func (w *worker) settle(ctx context.Context, due []store.Parked, results []error
 	w.cursor = after
 	w.round++
 	if sorted.confirmed > 0 {
+		w.parked.freed = true
 		w.session.tell(ctx, Event{Kind: EventPublished, Bucket: w.bucket, Count: sorted.confirmed, Age: due[0].Age})
 	}
 	w.tellDead(ctx, dead)

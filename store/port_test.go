@@ -45,7 +45,7 @@ func TestPort_IsAsSmallAsItsPageSays(t *testing.T) {
 			reflect.TypeFor[store.ReportFinder](), reflect.TypeFor[store.ParkedCounter](), reflect.TypeFor[store.Retiring](),
 			reflect.TypeFor[store.SagaTimers](), reflect.TypeFor[store.DeferralOperator]()),
 		"Speed and hints": methods(
-			reflect.TypeFor[store.Batches](), reflect.TypeFor[store.Batch](), reflect.TypeFor[store.Onward](),
+			reflect.TypeFor[store.Batches](), reflect.TypeFor[store.Batch](), reflect.TypeFor[store.Onward](), reflect.TypeFor[store.RetryReader](),
 			reflect.TypeFor[store.HoldupReader](), reflect.TypeFor[store.Limited](), reflect.TypeFor[store.Bounded](), reflect.TypeFor[store.Checking](),
 			reflect.TypeFor[store.Watchful](), reflect.TypeFor[store.Advising](), reflect.TypeFor[store.Leftovers](),
 			reflect.TypeFor[store.Blaming](), reflect.TypeFor[store.Finishing](), reflect.TypeFor[store.OnSQL](), reflect.TypeFor[store.Encrypting](),

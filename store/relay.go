@@ -266,6 +266,13 @@ type HoldupReader interface {
 	ReadHoldup(ctx context.Context, bucket int, limit Limit, except []string) (Holdup, error)
 }
 
+// RetryReader is a [HoldupReader] that finds the due messages without reading every blocked key. It is optional:
+// without it, each look of a relay costs in proportion to the dead messages.
+type RetryReader interface {
+	// ReadRetries is ReadHoldup with empty Keys.
+	ReadRetries(ctx context.Context, bucket int, limit Limit, except []string) (Holdup, error)
+}
+
 // Outcome is the result of retrying a parked message.
 type Outcome struct {
 	// Number identifies the message.

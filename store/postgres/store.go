@@ -92,7 +92,7 @@ func (c Config) withDefaults() (Config, error) {
 // Most of its methods are not listed here, but with the roles that it implements:
 //
 //   - consumers: [store.Inbox], [store.Appender], [store.Batches], [store.Limited], [store.Advising], [store.Distrusting]
-//   - relays: [store.Outbox], [store.HoldupReader], [store.Listening]
+//   - relays: [store.Outbox], [store.HoldupReader], [store.RetryReader], [store.Listening]
 //   - leased consumers: [store.Records], [store.ProviderCalls], [store.Resolver]
 //   - sagas and sweepers: [store.Sagas], [store.Sweeping]
 //   - operators: [store.Operator], [store.DeadLetters], [store.Repairs], [store.RecordLister], [store.Forecasting],
@@ -139,6 +139,7 @@ type ports interface {
 
 	store.Outbox
 	store.HoldupReader
+	store.RetryReader
 	store.Listening
 	store.Idling
 	store.Streaming

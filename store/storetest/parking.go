@@ -64,6 +64,11 @@ func parking() []fact {
 				held, err := reader.ReadHoldup(t.Context(), cursor.Bucket, limit, except)
 				require.NoError(t, err)
 				require.Equal(t, []string{"a"}, held.Keys)
+				if brief, is := reader.(store.RetryReader); is {
+					retries, err := brief.ReadRetries(t.Context(), cursor.Bucket, limit, except)
+					require.NoError(t, err)
+					require.Equal(t, due(held), due(retries))
+				}
 				return held
 			}
 			plenty := store.Limit{Messages: 10, Bytes: 1000}

@@ -291,7 +291,7 @@ func TestRun_CountsOnlyTheFactsThatWereSelected(t *testing.T) {
 
 func TestReport_AccountsForEveryRoleOfThePort(t *testing.T) {
 	t.Parallel()
-	tested := strings.Fields(`Base Inbox Unit Appender Forgetting Records ProviderCalls DeadLetters Outbox HoldupReader Operator Sagas
+	tested := strings.Fields(`Base Inbox Unit Appender Forgetting Records ProviderCalls DeadLetters Outbox HoldupReader RetryReader Operator Sagas
 		Sweeping Watched Resolver Repairs RecordLister Distrusting Batches Batch Onward Deferring Versioned Turns Marking Drops Canceler
 		Expiring Forecasting Contracts Staleness AEAD`) // the last is no role
 	files, err := filepath.Glob("../*.go")

@@ -40,6 +40,7 @@ type roles interface {
 	store.Outbox
 	store.Idling
 	store.HoldupReader
+	store.RetryReader
 	store.Operator
 	store.Repairs
 	store.Auditing
@@ -344,6 +345,7 @@ func (s scene) parked(ctx context.Context, cursor store.Cursor) {
 	}
 	must(s.st.Parked(ctx, 0, page))
 	must(s.st.ReadHoldup(ctx, 0, limit, nil))
+	must(s.st.ReadRetries(ctx, 0, limit, nil))
 	check(s.st.Settle(ctx, cursor, []store.Outcome{{Number: cursor.High, Dead: true}, {Number: cursor.High - 2, Published: true}}))
 	order := store.Order{Number: cursor.High, Who: who, Why: why, Expect: store.ParkedDead}
 	check(s.st.EditHeaders(ctx, order, map[string]string{"a": "b"}, nil))

@@ -204,6 +204,12 @@ func (s *Store) ReadHoldup(ctx context.Context, bucket int, limit store.Limit, e
 	return held, db.Unavailable("read parked messages", err)
 }
 
+// ReadRetries is ReadHoldup without the keys; see [store.RetryReader].
+func (s *Store) ReadRetries(ctx context.Context, bucket int, limit store.Limit, except []string) (held store.Holdup, err error) {
+	err = s.db.Pipeline(ctx, db.InOrder, s.runs(bucket, limit, except, &held))
+	return held, db.Unavailable("read parked messages", err)
+}
+
 func (s *Store) runs(bucket int, limit store.Limit, except []string, held *store.Holdup) db.Call {
 	stopped := make(map[string]bool)
 	return db.Call{
