@@ -7,11 +7,12 @@ import (
 
 	"github.com/oncebox/oncebox/internal/lookout"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // hasDeferred asks in the order of an index. With an equality, the planner might scan the rows of other consumers.
 const hasDeferred = `
-SELECT bool_or(id = (SELECT deferred.consumer FROM oncebox.inbox_deferred AS deferred WHERE deferred.consumer >= own.id ORDER BY 1 LIMIT 1)) OR count(*) = 0
+SELECT bool_or(id = (SELECT deferred.consumer FROM oncebox.inbox_deferred AS deferred` + db.ByIndex + ` WHERE deferred.consumer >= own.id ORDER BY 1 LIMIT 1)) OR count(*) = 0
 FROM oncebox.consumer AS own
 WHERE name = $name`
 

@@ -23,8 +23,7 @@ func (s *Store) WatchOutbox(ctx context.Context, beyond store.Opening, every tim
 	return s.db.Watch(ctx, given.Replace(strings.Replace(hasNews, "$opening", openWindow, 1)), every)
 }
 
-// renewSteady returns no row if there is more to do than to renew. It reads at most one parked row with any plan; ONLY
-// keeps the store from sending planner settings with it.
+// renewSteady returns no row if there is more to do than to renew.
 //
 // Invariant: the lease is tested after the lock is taken. The snapshot is older than the lock, but no other relay has
 // taken a bucket of one that is still alive.
@@ -32,7 +31,8 @@ const renewSteady = `
 WITH renewed AS (
   UPDATE oncebox.outbox_relay
   SET alive_until = oncebox.clock() + make_interval(secs => least($2::float8, 82800))
-  WHERE relay = $1 AND current_setting('transaction_isolation') = 'read committed' AND NOT EXISTS (SELECT FROM ONLY oncebox.outbox_parked)
+  WHERE relay = $1 AND current_setting('transaction_isolation') = 'read committed'
+    AND (SELECT id FROM oncebox.outbox_parked` + db.ByIndex + ` ORDER BY id LIMIT 1) IS NULL
     AND CASE WHEN pg_try_advisory_xact_lock($3) THEN` + alive + ` END
   RETURNING relay
 )

@@ -70,7 +70,7 @@ SELECT NOT EXISTS (
 // Tidy records the position of the message sequence, deletes old cursors and empties fully published
 // slots (outbox tables); see [store.Outbox].
 func (s *Store) Tidy(ctx context.Context) (done store.Tidied, err error) {
-	err = s.db.Pipeline(ctx,
+	err = s.db.Pipeline(ctx, db.InOrder,
 		db.Call{SQL: s.sql.window.ticked, Each: db.SkipRow}, db.Call{SQL: s.sql.window.tick}, db.Call{SQL: s.sql.window.forgetTicks})
 	if err != nil {
 		return done, db.Unavailable("note a tick", err)
