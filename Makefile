@@ -126,6 +126,11 @@ picture/console: ## Draw docs/console.png, with chromium
 bench/sweep: ## Measure clean-up while writers claim, beside a plain DELETE (ARGS='-expired 1000000')
 	@$(ENV) -postgres -durable -- go run ./test/sweep $(ARGS)
 
+.PHONY: bench/growth
+bench/growth: ## Count the rows that each statement on Postgres reads of 100,000, and the statements of an idle service
+	@go test -c -o .bin/growth ./test/growth
+	@$(ENV) -postgres -- sh -c 'cd test/growth && ../../.bin/growth -report'
+
 .PHONY: bench/reconcile
 bench/reconcile: ## Measure oncebox reconcile with a million rows and calls, in each format (ARGS='-only camt')
 	@go build -o .bin/oncebox ./cmd/oncebox
