@@ -157,8 +157,8 @@ func (r *run) expectEvents() {
 	r.monitor.expect(r.others...)
 }
 
-// defaultLookEvery is half the shortest threshold of the rules.
-const defaultLookEvery = 30 * time.Second
+// defaultLookEvery is the shortest threshold of the rules.
+const defaultLookEvery = time.Minute
 
 // logNeeds logs what begins and ends to need an operator, until ctx ends. It does not depend on scrapes of the metrics.
 // Its first look comes after an interval, since the other processes of a deployment may be starting too.

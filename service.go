@@ -44,7 +44,7 @@ type Config struct {
 	// NoMetrics records no metrics, and NoSignals leaves SIGTERM and SIGINT to the program.
 	NoMetrics, NoSignals bool
 	// LookEvery is how often the service looks for what `oncebox stuck` lists, to log when each thing begins and ends. A
-	// look takes five or six short queries. Defaults to 30 s; negative: never.
+	// look takes a few short queries. Defaults to a minute; negative: never.
 	LookEvery time.Duration
 
 	// Console adds the web console to [Service.Handler]. The zero console.Config is read-only. Defaults to none.

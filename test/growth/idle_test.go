@@ -32,7 +32,7 @@ func idlePerMinute(t *testing.T) int64 {
 	defer pool.Close()
 
 	type order struct {
-		ID string `once:"key"`
+		ID string `once:"key,nofingerprint"`
 	}
 	s := oncebox.New(oncebox.Pool(pool, postgres.Config{}), oncebox.Config{Broker: sqlqueue.Broker{Create: true}, Logger: slog.New(slog.DiscardHandler)})
 	for _, name := range []string{"billing", "shipping", "mailing"} {
