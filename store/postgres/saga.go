@@ -30,9 +30,15 @@ type sagaOpener func(ctx context.Context, lock db.Call, found *store.Saga) (saga
 // nameMessages gives the messages of a change their ids. Those of version 1 may be taken by the
 // unit that has opened the instance, if it has the same claim.
 func (o *outgoing) nameMessages(lock store.SagaLock, found store.Saga) {
-	if o.ids.Claim = nextChange(found); !lock.Messages.IsZero() {
-		o.ids.Claim = dedup.NamespacedID(lock.Messages, found.Namespace)
+	o.ids.Claim = nameOfChange(lock, found)
+}
+
+// nameOfChange is what a change's messages and setbacks go by.
+func nameOfChange(lock store.SagaLock, found store.Saga) dedup.ClaimID {
+	if lock.Messages.IsZero() {
+		return nextChange(found)
 	}
+	return dedup.NamespacedID(lock.Messages, found.Namespace)
 }
 
 // nextChange identifies the change that follows a version of an instance.
@@ -55,7 +61,7 @@ func (s *Store) ChangeSaga(ctx context.Context, lock store.SagaLock, change func
 
 // openSaga begins with the statement that locks the instance, unless the caller has seen it and no run has had a setback.
 func (s *Store) openSaga(ctx context.Context, lock store.SagaLock, first db.Call) (*unit, error) {
-	if lock.Seen != nil && !s.setbacks.Has(nextChange(*lock.Seen)) {
+	if lock.Seen != nil && !s.setbacks.Has(nameOfChange(lock, *lock.Seen)) {
 		return s.openLate(ctx, dedup.ClaimID{}, lock.IdleTimeout)
 	}
 	u, err := s.openUnit(ctx, dedup.ClaimID{}, first.Queue)
