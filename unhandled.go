@@ -53,7 +53,7 @@ func (d *dispatcher) fateOf(msg *message.Message, names []payload.Name) fate {
 	return kept
 }
 
-// holdsKey reports whether a message that is kept fails for good in the lane of its ordering key, which HoldKey then holds.
+// holdsKey reports whether a message that is kept fails permanently in the lane of its ordering key, which HoldKey then holds.
 // A consumer that has always acked unknown types does so only for types that it has handled.
 func (d *dispatcher) holdsKey(msg *message.Message, names []payload.Name) bool {
 	others := d.lastSeen()

@@ -44,7 +44,7 @@ func (c *core) isForeignRedrive(ctx context.Context, d *delivery, msg *message.M
 }
 
 // skipForeignRedrive acks such a copy as a duplicate. A consumer that may be its addressee under a new name keeps it as a
-// dead letter instead, since nobody else would run it.
+// dead letter instead, since no other would run it.
 func (c *core) skipForeignRedrive(ctx context.Context, d *delivery, msg *message.Message) error {
 	sent := headers.ParseCopy(msg.Metadata[headers.Redrive])
 	orphaned, err := c.hasFollowed(ctx, sent)
