@@ -77,8 +77,8 @@ func (c *core) queueFor(ctx context.Context, first *delivery) error {
 	message := of.deferred(first)
 	message.Stamp = first.stamp
 	message.ID = digest("oncebox queued 1", string(message.ID[:])) // the message itself may still hold its key, and never reach c
-	if first.unwanted { // with a claim, it counts against the limit
-		message.ClaimID = message.ID
+	if first.unwanted {
+		message.ClaimID = message.ID // with a claim, it counts against the limit
 	}
 	if err := of.putAside(ctx, first, message, 0); err != nil {
 		return c.nackUncounted(ctx, first.origin, err)

@@ -90,11 +90,12 @@ func viewOfRecord(one store.RecordState) recordView {
 	}
 	if view.State == "unresolved" {
 		view.ExpiresAt = cli.Instant{} // kept until it is resolved
-		if isUnbooked(one) {
+		switch {
+		case isUnbooked(one):
 			view.Note = "went through, not booked"
-		} else if parked.IsSuperseded(one.Reason) {
+		case parked.IsSuperseded(one.Reason):
 			view.Note = "stale"
-		} else if parked.IsRestored(one.Reason) {
+		case parked.IsRestored(one.Reason):
 			view.Note = "restored"
 		}
 	}

@@ -9,7 +9,7 @@ import (
 // Retried is a context that counts how often Watermill's Retry middleware runs a handler with it. Retry calls Done before
 // each run (message/router/middleware/retry.go); a test fails if that changes.
 type Retried struct {
-	context.Context
+	context.Context //nolint:containedctx // it is that context
 	// Runs stays 0 without such a middleware.
 	Runs atomic.Int32
 }
