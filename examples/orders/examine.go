@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/oncebox/oncebox/doctor"
 )
@@ -18,7 +19,9 @@ func examine(ctx context.Context, db database) (findings []string, err error) {
 		return nil, err
 	}
 	for _, one := range doctor.Diagnose(facts) {
-		if !slices.Contains(expected, one.Rule) {
+		// The demo drops its own streams, and the others are those of other programs.
+		ofStream := one.Rule == "kept-for-ever" && strings.HasPrefix(one.Subject, "stream ")
+		if !ofStream && !slices.Contains(expected, one.Rule) {
 			findings = append(findings, one.Rule+" "+one.Subject+": "+one.Found)
 		}
 	}
