@@ -64,8 +64,8 @@ type others struct {
 	beside map[string]string
 	// severalTypes means that the topic is known to have more than one type.
 	severalTypes bool
-	// hasAcked means that it has always acked unknown types. inherited means that it still does, since it can't defer.
-	hasAcked, inherited bool
+	// inherited means that it can't defer, and has always acked unknown types.
+	inherited bool
 }
 
 // typeOf returns what is known of a type with these names. A deployment that runs comes first.
@@ -112,8 +112,7 @@ func (d *dispatcher) inService() *others {
 
 func (d *dispatcher) othersIn(all contracts, w *wired) *others {
 	o, own := d.inService(), all.of(w.name)
-	o.hasAcked = all.unkept != nil || own.Inherited(w.terms)
-	o.inherited = o.hasAcked && !w.defers()
+	o.inherited = !w.defers() && (all.unkept != nil || own.Inherited(w.terms))
 	self := own.Find(w.terms)
 	for i, one := range own.Deployments {
 		if i != self {

@@ -54,12 +54,11 @@ func (d *dispatcher) fateOf(msg *message.Message, names []payload.Name) fate {
 }
 
 // holdsKey reports whether a message that is kept fails permanently in the lane of its ordering key, which HoldKey then holds.
-// A consumer that has always acked unknown types does so only for types that it has handled.
+// That takes a type that the consumer has handled before: any other may not be for it at all.
 func (d *dispatcher) holdsKey(msg *message.Message, names []payload.Name) bool {
-	others := d.lastSeen()
-	other := others.typeOf(names)
+	other := d.lastSeen().typeOf(names)
 	switch {
-	case d.settings.Defer.OnDead != consumer.HoldKey, others.hasAcked && !other.known:
+	case d.settings.Defer.OnDead != consumer.HoldKey, !other.known:
 		return false
 	case d.settings.Defer.OrderingKey != nil:
 		return d.settings.Defer.OrderingKey(msg) != ""

@@ -22,7 +22,7 @@
 //
 // # What may happen
 //
-// Later messages may pass a letter that does not hold its key, and a kept message whose ordering key is not known. After
+// Later messages may pass a letter that does not hold its key, and a kept message that holds none. After
 // KeysMayChange, an intent may run under each of its keys. Two more ways to pass a message are counted apart, if the service
 // has warned of them: deployments with different ordering keys, and the rollout of a type that has a Tenant.
 //

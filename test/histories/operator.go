@@ -194,7 +194,7 @@ func (l *life) finish(ctx context.Context, s step) error {
 			return err
 		}
 		for _, m := range l.messages {
-			if l.before.waiting[m.uuid].Letter && before[m.uuid].Letter && (l.needless(m) || m.kind() == foreign && before[m.uuid].keptInLane()) {
+			if l.before.waiting[m.uuid].Letter && before[m.uuid].Letter && l.needless(m) {
 				if err := l.drop(ctx, step{name: m.uuid}); err != nil {
 					return err
 				}

@@ -234,33 +234,23 @@ func TestHandle_AKeptMessageWaitsBehindAHeldKey(t *testing.T) {
 	require.Regexp(t, "f3.*f4", b.book())
 }
 
-func TestHandle_WithHoldKeyAKeptMessageHoldsItsKey(t *testing.T) {
-	t.Parallel()
+func TestHandle_WithHoldKeyATypeThatHasLostItsHandlerHoldsItsKey(t *testing.T) {
+	b := setup(t)
 	both := []wiring{bills[credit]("Credited"), bills[freeze]("Frozen"), holdsKeys}
-	for _, known := range []string{"from its sender", "from a deployment that has ended"} {
-		t.Run(known, func(t *testing.T) {
-			b := setup(t)
-			if known == "from its sender" {
-				require.NoError(t, b.deploy(bills[credit]("Credited"), holdsKeys).stop())
-				b.insert(`{"name": "Frozen", "oncebox_ordering_key": "a"}`, `{"id": "f1", "owner": "a"}`)
-			} else {
-				require.NoError(t, b.deploy(both...).stop())
-				b.post("Frozen", "f1", "a")
-				endDeployments(t, b.deployment().Store())
-			}
-			s := b.deploy(bills[credit]("Credited"), holdsKeys)
-			s.await("billing dead", 1)
-			b.post("Credited", "c2", "a")
-			b.post("Credited", "c3", "b")
-			s.await("billing claimed", 1)
+	require.NoError(t, b.deploy(both...).stop())
+	b.post("Frozen", "f1", "a")
+	endDeployments(t, b.deployment().Store())
+	s := b.deploy(bills[credit]("Credited"), holdsKeys)
+	s.await("billing dead", 1)
+	b.post("Credited", "c2", "a")
+	b.post("Credited", "c3", "b")
+	s.await("billing claimed", 1)
 
-			s = s.then(both...)
-			b.post("Frozen", "f4", "a")
-			s.redriveWith("has no handler")
-			b.until("all have run", func() bool { return len(b.book()) == 4 })
-			require.Equal(t, []string{"{c3 b}", "{f1 a}", "{c2 a}", "{f4 a}"}, b.book())
-		})
-	}
+	s = s.then(both...)
+	b.post("Frozen", "f4", "a")
+	s.redriveWith("has no handler")
+	b.until("all have run", func() bool { return len(b.book()) == 4 })
+	require.Equal(t, []string{"{c3 b}", "{f1 a}", "{c2 a}", "{f4 a}"}, b.book())
 }
 
 // endDeployments makes the deployments of all consumers an hour old.
