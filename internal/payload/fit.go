@@ -22,26 +22,51 @@ func Trim(document []byte) []byte {
 // Fit returns a document in which each field has at most one member, under its exact name. That is the given one if it
 // needs no change. absent are the tagged fields that it lacks, and that have never come. Time is linear in its size.
 func (p *Plan) Fit(document []byte) (fitted []byte, absent []*Field, err error) {
+	return p.fit(document, new(fitting))
+}
+
+// FitLeniently is like Fit, but refuses only what is no JSON, and changes nothing that encoding/json would read. It still fills
+// the fields that would be left at zero. doubt is the error of Fit, or says that Fit would choose another member.
+func (p *Plan) FitLeniently(document []byte) (fitted []byte, absent []*Field, doubt, err error) {
+	f := &fitting{lenient: true}
+	fitted, absent, err = p.fit(document, f)
+	return fitted, absent, f.doubt, err
+}
+
+func (p *Plan) fit(document []byte, f *fitting) (fitted []byte, absent []*Field, err error) {
 	document = bytes.TrimPrefix(document, byteOrderMark)
 	root, err := jsontree.Parse(document)
 	if err != nil {
 		return nil, nil, fmt.Errorf("payload of %d bytes is not JSON in UTF-8: %w", len(document), err)
 	}
-	var f fitting
-	if err := f.value(p, root); err != nil {
-		if slices.Reverse(f.path); len(f.path) == 0 {
-			return nil, nil, fmt.Errorf("payload %w", err)
-		}
-		return nil, nil, fmt.Errorf("JSON field %q: %w", strings.Join(f.path, "."), err)
+	f.value(p, root)
+	switch slices.Reverse(f.path); {
+	case f.doubt == nil:
+	case len(f.path) == 0:
+		f.doubt = fmt.Errorf("payload %w", f.doubt)
+	default:
+		f.doubt = fmt.Errorf("JSON field %q: %w", strings.Join(f.path, "."), f.doubt)
+	}
+	if f.doubt != nil && !f.lenient {
+		return nil, nil, f.doubt
 	}
 	return f.apply(document), f.absent, nil
 }
 
 // fitting is one call of Fit.
 type fitting struct {
-	edits  []edit
-	absent []*Field
-	path   []string // to the error, innermost first
+	lenient bool
+	edits   []edit
+	absent  []*Field
+	doubt   error    // the first
+	path    []string // to the doubt, innermost first
+}
+
+// object notes a doubt, or nil.
+func (f *fitting) object(doubt error) {
+	if f.doubt == nil {
+		f.doubt = doubt
+	}
 }
 
 // edit replaces a name or a number.
@@ -75,22 +100,20 @@ var (
 	errSpellings   = errors.New("is in the payload in two other spellings, with different values: give the field the exact name of one, and redrive")
 )
 
-func (f *fitting) value(p *Plan, n jsontree.Node) error {
+func (f *fitting) value(p *Plan, n jsontree.Node) {
 	switch {
 	case p.opaque && p.kind == reflect.Slice && !p.compared: // a json.RawMessage keeps every byte
-		return nil
 	case n.IsString():
-		return checkText(n, p.compared)
+		f.object(checkText(n, p.compared))
 	case n.IsObject() && p.kind == reflect.Struct && !p.opaque:
-		return f.fields(p, n)
+		f.fields(p, n)
 	case n.IsObject(), n.IsList():
-		return f.collection(p, n)
+		f.collection(p, n)
 	case p.kind >= reflect.Int && p.kind <= reflect.Uint64 && !p.opaque:
 		if whole, fraction, has := bytes.Cut(n.Raw(), []byte(".")); has && len(bytes.Trim(fraction, "0")) == 0 && len(whole) <= exactDigits {
 			f.edits = append(f.edits, edit{n, whole})
 		}
 	}
-	return nil
 }
 
 // exactDigits is how many digits a number keeps in a producer that has held it as a float.
@@ -105,30 +128,23 @@ func checkText(n jsontree.Node, compared bool) error {
 }
 
 // collection fits a list, or an object whose members are not known in advance.
-func (f *fitting) collection(p *Plan, n jsontree.Node) error {
+func (f *fitting) collection(p *Plan, n jsontree.Node) {
 	items := p.items
 	if items == nil || p.opaque {
 		items = &Plan{kind: reflect.Interface, compared: p.compared}
 	}
 	for item := range n.Items() {
-		if err := f.value(items, item); err != nil {
-			return err
-		}
+		f.value(items, item)
 	}
 	seen := make(map[string]jsontree.Node)
 	for name, value := range n.Members() {
-		if first, twice := seen[string(name.ExactText())]; twice && (p.compared || differ(first, value)) {
-			return errTwiceWithin
+		if first, twice := seen[string(name.ExactText())]; twice && differ(first, value) {
+			f.object(errTwiceWithin)
 		}
 		seen[string(name.ExactText())] = value
-		if err := checkText(name, p.compared); err != nil {
-			return err
-		}
-		if err := f.value(items, value); err != nil {
-			return err
-		}
+		f.object(checkText(name, p.compared))
+		f.value(items, value)
 	}
-	return nil
 }
 
 func differ(a, b jsontree.Node) bool { return !bytes.Equal(a.Raw(), b.Raw()) }
@@ -136,12 +152,14 @@ func differ(a, b jsontree.Node) bool { return !bytes.Equal(a.Raw(), b.Raw()) }
 // choice is the member that a field gets.
 type choice struct {
 	name, value jsontree.Node
-	exact       bool
-	doubt       error
+	// exact means that the member has the field's name, and plain that encoding/json finds it.
+	exact, plain bool
+	doubt        error
 }
 
-// fields fits an object to a struct. A member with the exact name wins over all other spellings.
-func (f *fitting) fields(p *Plan, object jsontree.Node) error {
+// fields fits an object to a struct. A member with the exact name wins over all other spellings. If it is lenient, all
+// members that encoding/json finds stay as they are, so that the last of them wins.
+func (f *fitting) fields(p *Plan, object jsontree.Node) {
 	var room [16]choice
 	chosen := slices.Grow(room[:0], len(p.fields))[:len(p.fields)]
 	for name, value := range object.Members() {
@@ -150,10 +168,15 @@ func (f *fitting) fields(p *Plan, object jsontree.Node) error {
 			continue
 		}
 		c, loser := &chosen[i], name
+		plain := f.lenient && (exact || bytes.EqualFold(name.ExactText(), []byte(p.fields[i].name)))
 		switch {
-		case !c.name.Exists(), exact && !c.exact:
-			loser, *c = c.name, choice{name: name, value: value, exact: exact}
-		case exact && (p.fields[i].plan.compared || differ(c.value, value)):
+		case plain && c.plain:
+			if loser = (jsontree.Node{}); differ(c.value, value) {
+				c.doubt = errTwice
+			}
+		case !c.name.Exists(), exact && !c.exact, plain:
+			loser, *c = c.name, choice{name: name, value: value, exact: exact, plain: plain}
+		case exact && differ(c.value, value):
 			c.doubt = errTwice
 		case !c.exact && differ(c.value, value):
 			c.doubt = errSpellings
@@ -163,15 +186,14 @@ func (f *fitting) fields(p *Plan, object jsontree.Node) error {
 		}
 	}
 	for i, field := range p.fields {
-		if err := f.field(field, chosen[i]); err != nil {
+		sure := f.doubt == nil
+		if f.field(field, chosen[i]); sure && f.doubt != nil {
 			f.path = append(f.path, field.name)
-			return err
 		}
 	}
-	return nil
 }
 
-func (f *fitting) field(field *Field, c choice) error {
+func (f *fitting) field(field *Field, c choice) {
 	switch {
 	case field.patience == 0, field.hasCome.Load():
 	case c.name.Exists() && string(c.value.Raw()) != "null":
@@ -179,11 +201,33 @@ func (f *fitting) field(field *Field, c choice) error {
 	case !slices.Contains(f.absent, field):
 		f.absent = append(f.absent, field)
 	}
-	if !c.name.Exists() || c.doubt != nil {
-		return c.doubt
+	if f.object(c.doubt); !c.name.Exists() || c.doubt != nil && !c.plain {
+		return
 	}
-	if !c.exact {
+	if !c.exact && !c.plain {
 		f.edits = append(f.edits, edit{c.name, jsontree.AppendString(nil, field.name)})
 	}
-	return f.value(field.plan, c.value)
+	f.value(field.plan, c.value)
 }
+
+// Pieces yields documents that each have one member of an object, so that a wrong member spoils only its own. If yield returns
+// false for a member that is an object, its members follow in the same way.
+func Pieces(document []byte, yield func(piece []byte) bool) {
+	root, _ := jsontree.Parse(Trim(document)) // what is no JSON has no members
+	pieces(root, nil, 1, yield)
+}
+
+// deepestPiece bounds how often a byte is yielded.
+const deepestPiece = 4
+
+func pieces(object jsontree.Node, above []byte, depth int, yield func([]byte) bool) {
+	for name, value := range object.Members() {
+		opening := slices.Concat(above, []byte("{"), name.Raw(), []byte(":"))
+		if !yield(slices.Concat(opening, value.Raw(), bytes.Repeat([]byte("}"), depth))) && depth < deepestPiece && len(opening) < longestOpening {
+			pieces(value, opening, depth+1, yield)
+		}
+	}
+}
+
+// longestOpening bounds the bytes that are repeated for each member of an inner object.
+const longestOpening = 256

@@ -11,7 +11,7 @@ import (
 type Name struct {
 	// Source is the header or the envelope that has it. One source may name a class and its base classes.
 	Source string
-	// Spellings are the ways in which a program may know it, the most exact first.
+	// Spellings are the ways in which a program may know it: as it was sent, and perhaps a guess at its last word.
 	Spellings []string
 }
 
@@ -86,7 +86,7 @@ func appendClasses(names []Name, source, list string) []Name {
 			names = append(names, Name{source, []string{full}})
 		default:
 			full, _, _ = strings.Cut(full, ",")
-			simple := full[strings.LastIndexAny(full, `.:+$\`)+1:]
+			simple := full[strings.LastIndexAny(full, classMarks)+1:]
 			if simple == strings.ToLower(simple) || full == strings.ToUpper(full) { // it is no class
 				simple = cmp.Or(inOneWord(full), full)
 			}
@@ -94,6 +94,34 @@ func appendClasses(names []Name, source, list string) []Name {
 		}
 	}
 	return names
+}
+
+// FullName returns a name in the form that all frameworks' ways to write its class share, or "" if it is only one word. So
+// "urn:message:Shop:Paid" and "Shop.Paid, Shop" are both "Shop.Paid".
+func FullName(name string) string {
+	names := appendClasses(nil, "", name)
+	if len(names) != 1 || len(names[0].Spellings) == 1 {
+		return ""
+	}
+	return strings.Map(func(r rune) rune {
+		if strings.ContainsRune(classMarks, r) {
+			return '.'
+		}
+		return r
+	}, strings.TrimPrefix(names[0].Spellings[0], "urn:message:"))
+}
+
+// classMarks stand between the name of a class and its namespace or outer class.
+const classMarks = `.:+$\`
+
+// PlainNameIn returns the first name in a header for plain names, in that header's usual spelling, or none.
+func PlainNameIn(metadata map[string]string) []Name {
+	for _, header := range nameHeaders {
+		if metadata[header] != "" {
+			return []Name{{header, []string{metadata[header]}}}
+		}
+	}
+	return nil
 }
 
 // inOneWord spells "order.placed" and "ORDER_PLACED" as Go does.

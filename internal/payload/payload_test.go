@@ -48,19 +48,20 @@ func read(document string) (got order, err error) {
 func TestFit_EachFieldGetsItsOwnMember(t *testing.T) {
 	t.Parallel()
 	for document, want := range map[string]order{
-		`{"totalCents": 5}`:                                     {Cents: 5},
-		`{"TOTAL-CENTS": 5.00}`:                                 {Cents: 5},
-		"\ufeff\r\n" + `{"total\u005fcents": 5}`:                {Cents: 5},
-		`{"totalCents": 5, "TotalCents": 5}`:                    {Cents: 5},
-		`{"totalCents": 4, "TotalCents": 3, "total_cents": 5}`:  {Cents: 5},
-		`{"id": "a", "ID": 7}`:                                  {head: head{"a"}},
-		`{"ID": "b", "id": "a"}`:                                {head: head{"a"}},
-		`{"_id": "a"}`:                                          {},
-		`{"m": 1, "M": 2}`:                                      {Small: 1, Large: 2},
-		`{"Lines": [{"parts": [{"skuId": "a"}]}]}`:              {Lines: []line{{Parts: []line{{SKU: "a"}}}}},
-		`{"tags": {"a": "1", "A": "2"}}`:                        {Tags: map[string]any{"a": "1", "A": "2"}},
-		`{"note": "cut \ud83d", "x": 1, "x": "` + "\xfc" + `"}`: {Note: "cut \ufffd"},
-		`{"raw": {"a":1,"a":2}}`:                                {Raw: json.RawMessage(`{"a":1,"a":2}`)},
+		`{"totalCents": 5}`:                                                  {Cents: 5},
+		`{"TOTAL-CENTS": 5.00}`:                                              {Cents: 5},
+		"\ufeff\r\n" + `{"total\u005fcents": 5}`:                             {Cents: 5},
+		`{"totalCents": 5, "TotalCents": 5}`:                                 {Cents: 5},
+		`{"totalCents": 4, "TotalCents": 3, "total_cents": 5}`:               {Cents: 5},
+		`{"id": "a", "ID": 7}`:                                               {head: head{"a"}},
+		`{"ID": "b", "id": "a"}`:                                             {head: head{"a"}},
+		`{"total_cents": 5, "total_cents": 5, "tags": {"a": "1", "a": "1"}}`: {Cents: 5, Tags: map[string]any{"a": "1"}},
+		`{"_id": "a"}`:                                                       {},
+		`{"m": 1, "M": 2}`:                                                   {Small: 1, Large: 2},
+		`{"Lines": [{"parts": [{"skuId": "a"}]}]}`:                           {Lines: []line{{Parts: []line{{SKU: "a"}}}}},
+		`{"tags": {"a": "1", "A": "2"}}`:                                     {Tags: map[string]any{"a": "1", "A": "2"}},
+		`{"note": "cut \ud83d", "x": 1, "x": "` + "\xfc" + `"}`:              {Note: "cut \ufffd"},
+		`{"raw": {"a":1,"a":2}}`:                                             {Raw: json.RawMessage(`{"a":1,"a":2}`)},
 	} {
 		got, err := read(document)
 		require.NoError(t, err, document)
@@ -71,11 +72,11 @@ func TestFit_EachFieldGetsItsOwnMember(t *testing.T) {
 func TestFit_RefusesWhatCanBeReadInTwoWays(t *testing.T) {
 	t.Parallel()
 	for document, said := range map[string]string{
-		`{"id": "secret", "id": "secret"}`:                   `"id": is in the payload twice`,
+		`{"id": "secret", "id": "secret2"}`:                  `"id": is in the payload twice`,
 		`{"note": "secret", "n\u006fte": "b"}`:               `"note": is in the payload twice`,
 		`{"totalCents": 1, "TotalCents": 2}`:                 `"total_cents": is in the payload in two other spellings`,
 		`{"lines": [{"sku_id": "a", "sku_id": "b"}]}`:        `"lines.sku_id": is in the payload twice`,
-		`{"tags": {"secret": [{"secret": 1, "secret": 1}]}}`: `"tags": has a member twice`,
+		`{"tags": {"secret": [{"secret": 1, "secret": 2}]}}`: `"tags": has a member twice`,
 		`{"note": "secret` + "\xfc" + `"}`:                   `"note": has text that is not UTF-8`,
 		`{"lines": [{"sku_id": "secret\ud83d"}]}`:            `"lines.sku_id": has text that is not UTF-8`,
 		`{"total_cents": 9007199254740993.0}`:                `total_cents`,
@@ -85,6 +86,40 @@ func TestFit_RefusesWhatCanBeReadInTwoWays(t *testing.T) {
 		_, err := read(document)
 		require.ErrorContains(t, err, said)
 		require.NotContains(t, err.Error(), "secret")
+	}
+}
+
+// Whatever encoding/json gives a field, the field gets.
+func FuzzFitLeniently(f *testing.F) {
+	for _, document := range []string{
+		`{"id": "a", "ID": "b"}`, `{"ID": "b", "id": "a"}`, `{"total_cents": 1, "total_cents": 2, "totalCents": 3}`, `{"totalCents": 3, "TOTAL_CENTS": 1}`,
+		`{"note": "M` + "\xfc" + `ller", "noTe": null}`, `{"m": 1, "M": 2, "m": 3}`, `{"totalCents": 1, "TotalCents": 2, "id": "a"}`,
+	} {
+		f.Add(document)
+	}
+	f.Fuzz(func(t *testing.T, document string) {
+		var plain, got order
+		if json.Unmarshal([]byte(document), &plain) != nil {
+			return
+		}
+		fitted, _, _, err := planOf[order]("id", "total_cents").FitLeniently([]byte(document))
+		require.NoError(t, err)
+		if json.Unmarshal(fitted, &got) != nil { // a service then takes the plain value
+			return
+		}
+		for i, pair := range [][2]any{{plain.ID, got.ID}, {plain.Cents, got.Cents}, {plain.Note, got.Note}, {plain.Small, got.Small}, {plain.Large, got.Large}} {
+			require.True(t, reflect.ValueOf(pair[0]).IsZero() || pair[0] == pair[1], "field %d: %v", i, pair)
+		}
+	})
+}
+
+func TestFullName_IsTheSameHoweverAFrameworkWritesIt(t *testing.T) {
+	t.Parallel()
+	for name, full := range map[string]string{
+		"Shop.Paid": "Shop.Paid", "Shop.Paid, Shop, Version=1.0": "Shop.Paid", "urn:message:Shop:Paid": "Shop.Paid", "Shop+Paid": "Shop.Paid", `Shop\Paid`: "Shop.Paid",
+		"order.paid": "order.paid", "ORDER_PAID": "ORDER_PAID", "Paid": "", "": "",
+	} {
+		require.Equal(t, full, payload.FullName(name), name)
 	}
 }
 

@@ -15,6 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 	"unicode"
+
+	"github.com/oncebox/oncebox/internal/tags"
 )
 
 // Plan says which members a Go type takes. It is safe for concurrent use.
@@ -37,7 +39,9 @@ type Field struct {
 	// Path is its dotted name in JSON.
 	Path string
 	name string
-	plan *Plan
+	// former is the name that its member has had before, or "". It takes that member too.
+	former string
+	plan   *Plan
 	// tagged means that it has the tag "once", or holds a field that has.
 	tagged bool
 	// patience is how many messages may lack it before that is worth a report; 0 for any number.
@@ -89,7 +93,7 @@ func (p *planner) plan(t reflect.Type, path string, compared bool) *Plan {
 	}
 	plan.exact, plan.loose = make(map[string]int), make(map[string]int)
 	for i, one := range membersOf(t) {
-		field := &Field{Path: below(path, one.name), name: one.name}
+		field := &Field{Path: below(path, one.name), name: one.name, former: one.former}
 		field.tagged = leadsTo(field.Path, p.tagged)
 		field.plan = p.plan(one.of, field.Path, compared || slices.Contains(p.tagged, field.Path))
 		switch {
@@ -106,6 +110,12 @@ func (p *planner) plan(t reflect.Type, path string, compared bool) *Plan {
 		}
 		plan.loose[loose] = i
 	}
+	for i, field := range plan.fields {
+		loose := string(spelled(nil, []byte(field.former)))
+		if _, taken := plan.loose[loose]; field.former != "" && !taken {
+			plan.loose[loose] = i
+		}
+	}
 	return plan
 }
 
@@ -114,6 +124,20 @@ func (p *Plan) DecodesItself() bool { return p.opaque }
 
 // ComparesByMethod reports whether keys or fingerprints may call a method of the program's.
 func (p *Plan) ComparesByMethod() bool { return p.encoded }
+
+// StoredPath returns the path under which keys and contracts know the field that takes the member with this path. Without
+// such a field, that is the path itself.
+func (p *Plan) StoredPath(path string) string {
+	var names []string
+	for name := range strings.SplitSeq(path, ".") {
+		i, _ := p.find([]byte(name))
+		if i < 0 || string(spelled(nil, []byte(name))) != string(spelled(nil, []byte(cmp.Or(p.fields[i].former, p.fields[i].name)))) {
+			return path
+		}
+		names, p = append(names, cmp.Or(p.fields[i].former, p.fields[i].name)), p.fields[i].plan
+	}
+	return strings.Join(names, ".")
+}
 
 // find returns the index of the field that a member is for, or -1.
 func (p *Plan) find(name []byte) (index int, exact bool) {
@@ -166,9 +190,9 @@ func decodesItself(t reflect.Type) bool {
 
 // member is a field as encoding/json sees it.
 type member struct {
-	name, options string
-	of            reflect.Type
-	rank          int // of those with one name, the lowest counts
+	name, former, options string
+	of                    reflect.Type
+	rank                  int // of those with one name, the lowest counts
 }
 
 // membersOf returns the members of a struct, with those of embedded ones by the rules of [json.Marshal].
@@ -196,7 +220,7 @@ func candidatesOf(t reflect.Type, above []reflect.Type) (all []member) {
 		case embeds && name == "":
 			all = append(all, candidatesOf(indirect(field.Type), append(above, t))...)
 		case embeds, field.IsExported():
-			one := member{cmp.Or(name, field.Name), options, field.Type, 2 * len(above)}
+			one := member{cmp.Or(name, field.Name), tags.Former(field), options, field.Type, 2 * len(above)}
 			if name == "" {
 				one.rank++
 			}

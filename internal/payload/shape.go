@@ -1,6 +1,7 @@
 package payload
 
 import (
+	"cmp"
 	"encoding"
 	"encoding/json"
 	"fmt"
@@ -23,6 +24,17 @@ type Shape struct {
 	// JSON and Once are the tags of a field.
 	JSON string `json:"json,omitempty"`
 	Once string `json:"once,omitempty"`
+	// Now is the present name of a member that has had the one in JSON before.
+	Now string `json:"now,omitempty"`
+}
+
+// Equal reports whether two shapes give equal values for the same message, whatever its members are called now. Either may be nil.
+func (s *Shape) Equal(other *Shape) bool {
+	if s == nil || other == nil {
+		return s == other
+	}
+	return s.Kind == other.Kind && s.Len == other.Len && s.JSON == other.JSON && s.Once == other.Once &&
+		slices.EqualFunc(s.Parts, other.Parts, func(a, b Shape) bool { return a.Equal(&b) })
 }
 
 // Leaves are the types that a shape can only name, such as those that encode themselves.
@@ -74,7 +86,11 @@ func (l Leaves) whole(t reflect.Type, met map[reflect.Type]int) Shape {
 		l[t.String()] = t
 		return Shape{Kind: t.String()}
 	case kind == reflect.Struct:
-		return structOf(membersOf(t), func(one member) Shape { return l.whole(one.of, met) })
+		members := membersOf(t)
+		for i := range members {
+			members[i].former = "" // within a value, a fingerprint has the present names
+		}
+		return structOf(members, func(one member) Shape { return l.whole(one.of, met) })
 	case kind == reflect.Slice:
 		return Shape{Kind: "list", Parts: []Shape{l.whole(t.Elem(), met)}}
 	case kind == reflect.Array:
@@ -90,11 +106,13 @@ func (l Leaves) whole(t reflect.Type, met map[reflect.Type]int) Shape {
 }
 
 func structOf(members []member, of func(member) Shape) Shape {
-	slices.SortFunc(members, func(a, b member) int { return strings.Compare(a.name, b.name) })
+	slices.SortFunc(members, func(a, b member) int { return strings.Compare(cmp.Or(a.former, a.name), cmp.Or(b.former, b.name)) })
 	shape := Shape{Kind: "struct"}
 	for _, one := range members {
 		part := of(one)
-		part.JSON = one.name + "," + one.options
+		if part.JSON = cmp.Or(one.former, one.name) + "," + one.options; one.former != "" {
+			part.Now = one.name
+		}
 		shape.Parts = append(shape.Parts, part)
 	}
 	return shape
@@ -107,6 +125,9 @@ func (l Leaves) Build(shape *Shape) reflect.Type {
 	}
 	parts := make([]reflect.StructField, len(shape.Parts))
 	for i, one := range shape.Parts {
+		if former, options, _ := strings.Cut(one.JSON, ","); one.Now != "" {
+			one.JSON, one.Once = one.Now+","+options, strings.TrimPrefix(one.Once+",was="+former, ",")
+		}
 		tag := fmt.Sprintf("json:%q", one.JSON)
 		if one.Once != "" {
 			tag += fmt.Sprintf(" once:%q", one.Once)

@@ -17,7 +17,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// Type is what the tags of a struct say. Its fields are in the order of their paths, so that neither moving nor
+// Type is what the tags of a struct say. Its fields are in the order of their stored paths, so that neither moving nor
 // renaming a field in Go changes a key.
 type Type struct {
 	Key, Same, Order []Field
@@ -32,8 +32,9 @@ type Type struct {
 
 // Field is a tagged field, at any depth.
 type Field struct {
-	// Path is its dotted name in JSON.
-	Path string
+	// Path is its dotted name in JSON. Stored is the same with the former name of each member that has one; keys,
+	// fingerprints and contracts know the field by that.
+	Path, Stored string
 	// Of is its type, behind any pointers.
 	Of    reflect.Type
 	index []int
@@ -63,7 +64,7 @@ func Read(of reflect.Type) (Type, error) {
 			r.Key[0].owner, r.Key[i].owner))
 	}
 	for _, fields := range [][]Field{r.Key, r.Same, r.Order} {
-		slices.SortFunc(fields, func(a, b Field) int { return strings.Compare(a.Path, b.Path) })
+		slices.SortFunc(fields, func(a, b Field) int { return strings.Compare(a.Stored, b.Stored) })
 	}
 	if r.NoFingerprint && len(r.Same) > 0 {
 		r.wrong = append(r.wrong, errors.New(`it has both "same" and "nofingerprint"`))
@@ -103,13 +104,21 @@ func (r *reader) walk(of reflect.Type, parent Field, above []reflect.Type) {
 	for i := range of.NumField() {
 		field := of.Field(i)
 		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-		at := Field{parent.Path, indirect(field.Type), append(slices.Clone(parent.index), i), parent.owner}
+		at := Field{parent.Path, parent.Stored, indirect(field.Type), append(slices.Clone(parent.index), i), parent.owner}
 		inlined := field.Anonymous && name == "" && indirect(field.Type).Kind() == reflect.Struct
+		former := Former(field)
 		if !inlined {
 			at.Path = strings.TrimPrefix(parent.Path+"."+cmp.Or(name, field.Name), ".")
+			at.Stored = strings.TrimPrefix(parent.Stored+"."+cmp.Or(former, name, field.Name), ".")
 		}
 		decoded := (field.IsExported() || inlined) && field.Tag.Get("json") != "-"
 		words, tagged := field.Tag.Lookup("once")
+		if former != "" && isTaken(of, former, i) {
+			r.wrong = append(r.wrong, fmt.Errorf("field %s: another field has its former name %q, so earlier messages would fill the wrong one", field.Name, former))
+		}
+		if former != "" && strings.TrimSpace(words) == formerly+former && !inlined { // the tags inside it count
+			tagged = false
+		}
 		switch {
 		case words == "-":
 		case tagged && (!decoded || inlined):
@@ -129,6 +138,27 @@ func (r *reader) walk(of reflect.Type, parent Field, above []reflect.Type) {
 	}
 }
 
+// formerly begins the word of a tag that has the name which its member has had before.
+const formerly = "was="
+
+// Former returns the name that a field's member has had before, or "".
+func Former(field reflect.StructField) string {
+	for word := range strings.SplitSeq(field.Tag.Get("once"), ",") {
+		if name, has := strings.CutPrefix(strings.TrimSpace(word), formerly); has {
+			return name
+		}
+	}
+	return ""
+}
+
+// isTaken reports whether another field of a struct has a name, or has had it.
+func isTaken(of reflect.Type, name string, own int) bool {
+	return slices.ContainsFunc(reflect.VisibleFields(of), func(other reflect.StructField) bool {
+		current, _, _ := strings.Cut(other.Tag.Get("json"), ",")
+		return other.Index[0] != own && other.IsExported() && (cmp.Or(current, other.Name) == name || Former(other) == name)
+	})
+}
+
 func isCollection(of reflect.Type) bool {
 	return of.Kind() == reflect.Slice || of.Kind() == reflect.Array || of.Kind() == reflect.Map
 }
@@ -145,6 +175,9 @@ func (r *reader) refuseElements(of reflect.Type, at Field, above []reflect.Type)
 func (r *reader) note(word string, field Field, of reflect.Type) error {
 	if name, has := strings.CutPrefix(word, "version="); has && name != "" {
 		word, r.Entity = "version", name
+	}
+	if name, has := strings.CutPrefix(word, formerly); has && name != "" {
+		return nil
 	}
 	switch word {
 	case "key":
@@ -166,7 +199,7 @@ func (r *reader) note(word string, field Field, of reflect.Type) error {
 		r.NoFingerprint = true
 		return nil
 	}
-	return fmt.Errorf(`%q is none of "key", "same", "order", "version" and "nofingerprint"`, word)
+	return fmt.Errorf(`%q is none of "key", "same", "order", "version", "nofingerprint" and "was=NAME"`, word)
 }
 
 func vetPart(of reflect.Type) error {
