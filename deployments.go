@@ -1,6 +1,8 @@
 package oncebox
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -28,7 +30,8 @@ import (
 type contracts struct {
 	byName    map[string]*contract.Contract
 	revisions map[string]int64
-	reports   map[string]store.Reported // the last of each consumer, if reports were read
+	// reports has the last of each consumer, and observers the last in observe mode, if reports were read.
+	reports, observers map[string]store.Reported
 	// unkept is why the store keeps no contracts, or nil. They are then made of the last day's reports.
 	unkept error
 }
@@ -44,7 +47,10 @@ var errNoContracts = lack{"contracts (store.Contracts)", "a wrapper must pass th
 
 // readContracts reads all contracts. withReports adds the deployments that have signed none.
 func readContracts(ctx context.Context, st roles, withReports bool) (all contracts, err error) {
-	all = contracts{make(map[string]*contract.Contract), make(map[string]int64), make(map[string]store.Reported), errNoContracts}
+	all = contracts{
+		byName: make(map[string]*contract.Contract), revisions: make(map[string]int64), unkept: errNoContracts,
+		reports: make(map[string]store.Reported), observers: make(map[string]store.Reported),
+	}
 	var stored []store.Contract
 	if keeper, can := st.(store.Contracts); can {
 		if stored, all.unkept = keeper.Contracts(ctx); all.unkept != nil && !isUnprepared(all.unkept) {
@@ -67,10 +73,18 @@ func isUnprepared(err error) bool {
 	return errors.Is(err, store.ErrNoTables) || errors.Is(err, store.ErrNoRights)
 }
 
+func unlessUnprepared(err error) error {
+	if isUnprepared(err) {
+		return nil
+	}
+	return err
+}
+
 func (all contracts) adoptReports(ctx context.Context, st roles) error {
 	reports, err := triage.ReportsOf(ctx, st, "", store.ReportsDistinct)
 	for _, one := range slices.Backward(reports) {
 		if one.Consumer.Shadow {
+			all.observers[one.Consumer.Name] = one
 			continue
 		}
 		terms := contract.Terms{Leased: one.Settings.Path == "leased", Keys: make(map[string]string)}
@@ -81,18 +95,27 @@ func (all contracts) adoptReports(ctx context.Context, st roles) error {
 		if !strings.Contains(one.Settings.Topics, "\n") {
 			terms.Topic = one.Settings.Topics
 		}
-		all.of(one.Consumer.Name).Adopt(terms)
+		all.of(one.Consumer.Name).Adopt(terms, one.At)
 		all.reports[one.Consumer.Name] = one
 	}
 	return err
 }
 
-// save stores the contract of a consumer, if the store keeps any. Errors include [store.ErrConflict].
-func (all contracts) save(ctx context.Context, st roles, name string) error {
-	if keeper, can := st.(store.Contracts); can && all.unkept == nil {
-		return keeper.SaveContract(ctx, store.Contract{Consumer: name, Revision: all.revisions[name] + 1, Terms: all.of(name).Encode(store.MaxContractBytes)})
+// change applies an edit to the contract of a consumer, and stores the result if that differs and the store keeps any. Errors
+// include [store.ErrConflict].
+func (all contracts) change(ctx context.Context, st roles, name string, edit func(*contract.Contract)) error {
+	before := all.of(name).Encode(store.MaxContractBytes)
+	edit(all.of(name))
+	after := all.of(name).Encode(store.MaxContractBytes)
+	keeper, can := st.(store.Contracts)
+	if !can || all.unkept != nil || bytes.Equal(before, after) {
+		return nil
 	}
-	return nil
+	err := keeper.SaveContract(ctx, store.Contract{Consumer: name, Revision: all.revisions[name] + 1, Terms: after})
+	if err == nil {
+		all.revisions[name]++
+	}
+	return err
 }
 
 // deployment is a consumer as this process runs it.
@@ -100,32 +123,51 @@ type deployment struct {
 	settings *Settings
 	terms    contract.Terms
 	leaves   payload.Leaves
+	plans    map[string]*payload.Plan // of its types, by their names
+	// unlessLenient is a mistake that release a31056e4 has let pass, or nil.
+	unlessLenient error
 }
 
-// compare holds a deployment against the contracts.
-func (r *run) compare(ctx context.Context, all contracts, d deployment) (verdict contract.Verdict) {
+// compare holds a deployment against the contracts. began are the rules under which its consumer began.
+func (r *run) compare(ctx context.Context, all contracts, d deployment, now time.Time) (verdict contract.Verdict, began contract.Reading) {
 	name := d.settings.Name
-	own, start := all.of(name), contract.Start{Terms: d.terms, Accepts: d.settings.KeysMayChange, Leaves: d.leaves}
+	own := all.of(name)
+	began, err := all.readingOf(ctx, r.db.store, name)
+	start := contract.Start{Terms: d.terms, At: now, Lenient: d.rules(began) == contract.Lenient, Accepts: d.settings.KeysMayChange, Leaves: d.leaves, Plans: d.plans}
 	_, start.HasRun = all.reports[name]
-	if err := r.hasQueueAlone(all, d); err != nil {
-		return contract.Verdict{Refusals: []error{err}}
-	}
-	if own.Last() == nil {
-		for _, former := range slices.Sorted(maps.Keys(all.byName)) {
-			if _, hasRun := all.reports[former]; r.subscriberOf(former) == nil && all.of(former).Last() != nil {
-				verdict.CompareName(name, start, former, all.of(former).Last().Terms, hasRun)
-			}
-		}
-		return verdict
-	}
-	if reader, can := r.db.store.(store.DeferralReader); can && !own.IsLast(d.terms) {
-		deferrals, err := reader.Deferrals(ctx)
-		if err != nil && !isUnprepared(err) {
-			return contract.Verdict{Refusals: []error{within("database", err)}}
-		}
+	if reader, can := r.db.store.(store.DeferralReader); can && err == nil && own.Last() != nil && !own.IsLast(d.terms) {
+		var deferrals []store.Deferrals
+		deferrals, err = reader.Deferrals(ctx)
 		start.Waiting = slices.ContainsFunc(deferrals, func(of store.Deferrals) bool { return of.Consumer == name && of.Messages > 0 })
 	}
-	return own.Compare(start)
+	if err = cmp.Or(within("database", unlessUnprepared(err)), r.hasQueueAlone(all, d)); err != nil {
+		return contract.Verdict{Refusals: []error{err}}, began
+	}
+	verdict = own.Compare(start)
+	_, observes := all.observers[name]
+	start.Accepts = start.Accepts || own.Last() == nil && (observes || began == contract.Lenient && all.unkept == nil) // it is not new
+	own.CompareTopic(&verdict, name, start, r.neighbours(all, name))
+	if d.unlessLenient != nil && start.Lenient {
+		verdict.Warnings = append(verdict.Warnings, d.unlessLenient)
+	} else if d.unlessLenient != nil {
+		verdict.Refusals = append(verdict.Refusals, d.unlessLenient)
+	}
+	return verdict, began
+}
+
+// neighbours returns the consumers beside the named one.
+func (r *run) neighbours(all contracts, name string) (others []contract.Neighbour) {
+	for _, other := range slices.Sorted(maps.Keys(all.byName)) {
+		one := contract.Neighbour{Contract: all.of(other), Name: other}
+		_, one.HasRun = all.reports[other]
+		if i := slices.IndexFunc(r.wired, func(w *wired) bool { return w.name == other }); i >= 0 {
+			one.Next = &r.wired[i].terms
+		}
+		if other != name {
+			others = append(others, one)
+		}
+	}
+	return others
 }
 
 // isSameQueue takes a name for any URL that ends in it. Queues of two accounts that share a name both need their URLs.
@@ -147,14 +189,14 @@ func (r *run) hasQueueAlone(all contracts, d deployment) error {
 		if last != nil && isSameQueue(last.Topic, own.Topic) {
 			own.Topic = last.Topic
 		}
-		return last != nil && last.ReadsAs(own)
+		return last != nil && last.ReadsAs(own) && all.of(name).Retired.IsZero()
 	}
 	if d.settings.KeysMayChange || reads(d.settings.Name) {
 		return nil
 	}
 	for _, other := range slices.Sorted(maps.Keys(all.byName)) {
 		if r.subscriberOf(other) == nil && reads(other) {
-			return fmt.Errorf("%s of another deployment reads its queue, so %s; if that one is gone, Configure KeysMayChange", about(other), harm)
+			return fmt.Errorf("%s of another deployment reads its queue, so %s; if that one is gone, retire it with `oncebox consumers retire`, or Configure KeysMayChange", about(other), harm)
 		}
 	}
 	return nil
@@ -167,7 +209,7 @@ func (r *run) keepsContracts(ctx context.Context) (err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	all, err := readContracts(ctx, r.db.store, true)
+	all, now, err := readAt(ctx, r.db.store, true)
 	if err != nil {
 		return within("database", err)
 	}
@@ -176,41 +218,84 @@ func (r *run) keepsContracts(ctx context.Context) (err error) {
 	}
 	wrong := make([]error, len(r.wired))
 	for i, one := range r.wired {
-		wrong[i] = within(about(one.name), r.compare(ctx, all, one.deployment).Refusals...)
+		verdict, _ := r.compare(ctx, all, one.deployment, now)
+		wrong[i] = within(about(one.name), verdict.Refusals...)
 	}
 	return errors.Join(wrong...)
 }
 
+// readAt is readContracts with the store's time.
+func readAt(ctx context.Context, st roles, withReports bool) (all contracts, now time.Time, err error) {
+	if now, err = st.Now(ctx); err == nil {
+		all, err = readContracts(ctx, st, withReports)
+	}
+	return all, now.UTC(), err
+}
+
+// signed is the result of sign.
+type signed struct {
+	contracts
+	at    time.Time
+	began map[string]contract.Reading // the rules under which each consumer began
+	news  bool                        // running processes must learn of it
+}
+
 // sign stores the terms of deployments, and returns the contracts with them. It compares each again, since another process may
-// have signed meanwhile. news means that running processes must learn of it.
-func (r *run) sign(ctx context.Context, unsigned ...deployment) (all contracts, news bool, err error) {
+// have signed meanwhile.
+func (r *run) sign(ctx context.Context, unsigned ...deployment) (s signed, err error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	all, err = readContracts(ctx, r.db.store, true)
+	s.began = make(map[string]contract.Reading)
+	s.contracts, s.at, err = readAt(ctx, r.db.store, true)
 	for err == nil && len(unsigned) > 0 {
 		d := unsigned[0]
-		name, verdict := d.settings.Name, r.compare(ctx, all, d)
+		name := d.settings.Name
+		verdict, began := r.compare(ctx, s.contracts, d, s.at)
 		if len(verdict.Refusals) > 0 {
-			return all, false, within(about(name), verdict.Refusals...)
+			return s, within(about(name), verdict.Refusals...)
 		}
-		if d.settings.Mode != dedup.Observe { // its claims are separate
-			if all.of(name).IsNews(d.terms) && d.terms.Topic != "" {
-				news, err = true, r.announce(ctx, all, d)
-			}
-			if err == nil && all.of(name).Sign(d.terms) {
-				err = all.save(ctx, r.db.store, name)
-			}
+		if d.signs() && s.of(name).IsNews(d.terms) && d.terms.Topic != "" {
+			s.news, err = true, r.announce(ctx, s.contracts, d)
+		}
+		if err == nil {
+			err = s.change(ctx, r.db.store, name, func(c *contract.Contract) { r.enter(c, d, began, s.at) })
 		}
 		if errors.Is(err, store.ErrConflict) {
-			all, err = readContracts(ctx, r.db.store, true)
+			s.contracts, err = readContracts(ctx, r.db.store, true)
 			continue
 		}
 		for _, change := range verdict.Warnings {
 			d.settings.Logger.WarnContext(ctx, "consumer differs from an earlier deployment", "consumer", name, "change", change)
 		}
-		unsigned = unsigned[1:]
+		s.began[name], unsigned = began, unsigned[1:]
 	}
-	return all, news, within("database", err)
+	return s, within("database", err)
+}
+
+// signs is false for an observer, whose claims are separate.
+func (d deployment) signs() bool { return d.settings.Mode != dedup.Observe }
+
+// enter writes a deployment into its contract.
+func (r *run) enter(c *contract.Contract, d deployment, began contract.Reading, now time.Time) {
+	if !c.IsSigned() {
+		if c.Reading = began; began != contract.Lenient && len(c.Deployments) == 0 {
+			c.Since = now
+		}
+	}
+	if !d.signs() {
+		return
+	}
+	own := c.Sign(d.terms)
+	if d.terms.Topic == "" { // a handler of package cqrs gives no signs of life
+		return
+	}
+	own.See(now)
+	own.With = nil
+	for _, other := range r.wired {
+		if other.name != d.settings.Name {
+			own.With = append(own.With, other.name)
+		}
+	}
 }
 
 // signAll signs for the service's own consumers, and gives running processes the time to notice.
@@ -222,11 +307,23 @@ func (r *run) signAll(ctx context.Context) error {
 	for i, one := range r.wired {
 		unsigned[i] = one.deployment
 	}
-	all, news, err := r.sign(ctx, unsigned...)
+	s, err := r.sign(ctx, unsigned...)
 	if err != nil {
 		return err
 	}
-	if r.peers.show(all); news {
+	for _, one := range r.wired {
+		one.began = s.began[one.name]
+		if d := one.dispatcher; d != nil {
+			d.follow(one.rules(one.began))
+			d.remember(s.of(one.name).Had)
+		}
+		if one.dispatcher != nil && one.settings.Reading == "" && one.began == contract.Lenient {
+			one.settings.Logger.WarnContext(ctx, "consumer keeps the lenient rules of release a31056e4: it acks unknown types, and reads few names of types",
+				"consumer", one.name, "next", "see docs/types.md, and Configure Reading: oncebox.Strict, or oncebox.Lenient to keep them without this line")
+		}
+	}
+	r.peers.advance(s.at)
+	if r.peers.show(s.contracts); s.news {
 		deadline.Sleep(ctx, noticeWithin)
 	}
 	return nil
@@ -250,25 +347,88 @@ func (r *run) announce(ctx context.Context, all contracts, d deployment) error {
 
 // renewContracts says that this deployment still runs, with or without messages, until ctx ends.
 func (r *run) renewContracts(ctx context.Context) {
-	for deadline.Sleep(ctx, contract.RenewEvery) {
-		r.renewOnce(ctx)
+	beat := time.NewTicker(contract.RenewEvery)
+	defer beat.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-beat.C:
+			r.renewOnce(ctx)
+		case <-r.firsts:
+			r.amend(ctx, startTimeout, r.noteTypes)
+		}
 	}
 }
 
 func (r *run) renewOnce(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	for again := true; again; { // the consumers report an outage
-		again = errors.Is(r.renew(ctx), store.ErrConflict)
+	if now := r.amend(ctx, startTimeout, r.renew); !now.IsZero() {
+		r.peers.advance(now)
 	}
 	r.peers.refresh(ctx)
 }
 
-func (r *run) renew(ctx context.Context) error {
-	all, err := readContracts(ctx, r.peers.store, false)
+// signOff says that this process has ended. If that fails, others notice its silence.
+func (r *run) signOff(ctx context.Context) {
+	r.amend(context.WithoutCancel(ctx), noticeWithin, func(ctx context.Context, all contracts, now time.Time) error {
+		return r.changeOwn(ctx, all, func(c *contract.Contract, w *wired) { c.Stop(w.terms, now) })
+	})
+}
+
+// amend applies a change to the contracts until it meets no other, and returns the store's time then. After a failure that is
+// zero: the consumers report an outage.
+func (r *run) amend(ctx context.Context, timeout time.Duration, change func(context.Context, contracts, time.Time) error) time.Time {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for len(r.wired) > 0 {
+		all, now, err := readAt(ctx, r.peers.store, false)
+		if err == nil && all.unkept == nil {
+			err = change(ctx, all, now)
+		}
+		if err == nil {
+			return now
+		} else if !errors.Is(err, store.ErrConflict) {
+			break
+		}
+	}
+	return time.Time{}
+}
+
+// changeOwn edits the contracts of the service's consumers, and notes the types that each has had.
+func (r *run) changeOwn(ctx context.Context, all contracts, edit func(*contract.Contract, *wired)) (err error) {
 	for _, one := range r.wired {
-		if err == nil && one.settings.Mode != dedup.Observe && all.of(one.name).Renew(one.terms, time.Now()) {
-			err = all.save(ctx, r.peers.store, one.name)
+		if err == nil && one.signs() {
+			err = all.change(ctx, r.peers.store, one.name, func(c *contract.Contract) {
+				if edit(c, one); one.dispatcher != nil && c.IsSigned() {
+					c.Note(one.dispatcher.had()...)
+				}
+			})
+		}
+	}
+	return err
+}
+
+func (r *run) noteTypes(ctx context.Context, all contracts, _ time.Time) error {
+	return r.changeOwn(ctx, all, func(*contract.Contract, *wired) {})
+}
+
+// renew gives a sign of life, and asks the other consumers of its topics for one.
+func (r *run) renew(ctx context.Context, all contracts, now time.Time) error {
+	err := r.changeOwn(ctx, all, func(c *contract.Contract, w *wired) {
+		if !c.IsSigned() { // as after a restore
+			c.Reading = w.began
+		}
+		for _, topic := range c.Renew(w.terms, now) {
+			w.settings.Logger.WarnContext(ctx, "the consumer's last deployment on another topic has ended: what is left there is not handled", "consumer", w.name, "topic", topic)
+		}
+	})
+	for _, name := range slices.Sorted(maps.Keys(all.byName)) {
+		if err == nil && r.subscriberOf(name) == nil {
+			err = all.change(ctx, r.peers.store, name, func(c *contract.Contract) {
+				for _, one := range r.wired {
+					c.Ask(one.terms, now)
+				}
+			})
 		}
 	}
 	return err

@@ -17,6 +17,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/store"
 )
@@ -31,6 +32,12 @@ type dispatcher struct {
 	beside   map[string]string // the types of the service's other consumers of its topic, by each of their names
 	others   atomic.Pointer[others]
 
+	rules     contract.Reading
+	inService map[string]bool // the names of the types that the service's other consumers handle, on any topic
+
+	tookNameless atomic.Bool     // a message without a type has gone to its only handler
+	firsts       chan<- struct{} // tells the service that the consumer has had the first message of a type
+
 	mu     sync.Mutex
 	logged map[string]bool // what is logged only once
 }
@@ -39,15 +46,53 @@ type dispatcher struct {
 type route struct {
 	handler
 	*kind
+	had     atomic.Bool                  // a message of its type
+	guessed atomic.Pointer[payload.Name] // the first full name that a guess has led here
+}
+
+// noteFirst sets a flag that the contract must learn of.
+func (d *dispatcher) noteFirst(flag *atomic.Bool) {
+	if !flag.Swap(true) {
+		select {
+		case d.firsts <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// remember takes over the types that the contract knows the consumer to have had.
+func (d *dispatcher) remember(had []string) {
+	d.tookNameless.Store(slices.Contains(had, contract.Nameless))
+	for _, r := range d.routes {
+		r.had.Store(slices.Contains(had, r.name))
+	}
+}
+
+// had returns the types of which the consumer has had a message.
+func (d *dispatcher) had() (types []string) {
+	for _, r := range d.routes {
+		if r.had.Load() {
+			types = append(types, r.name)
+		}
+	}
+	if d.tookNameless.Load() {
+		types = append(types, contract.Nameless)
+	}
+	return types
 }
 
 // Wiring returns the consumer of that name as the service has wired it, for tests: its configuration, and the handler
-// that it protects. leased says whether it is for consumer.NewLeased. Horizon is not set, since no broker is asked. The
-// error lists every mistake of the service that shows without a connection. See consumertest.Service.
+// that it protects. leased says whether it is for consumer.NewLeased. Horizon is not set, since no broker is asked, and
+// the consumer counts as new. The error lists every mistake of the service that shows without a connection. See consumertest.Service.
 func (s *Service[Tx]) Wiring(name string) (config consumer.LeasedConfig, handler message.HandlerFunc, leased bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all, err := s.wire()
+	for _, one := range all { // no store is asked, so each is new
+		if one.rules(contract.Strict) != contract.Lenient {
+			err = errors.Join(err, within(about(one.name), one.unlessLenient))
+		}
+	}
 	if i := slices.IndexFunc(all, func(one *wired) bool { return one.name == name }); i >= 0 && err == nil {
 		handler = all[i].handle
 		for _, around := range slices.Backward(all[i].settings.Middleware) {
@@ -65,6 +110,7 @@ type wired struct {
 	dispatcher *dispatcher                                     // nil for a handler of undecoded messages
 	handle     message.HandlerFunc                             // without its Middleware
 	handleAll  func(context.Context, []*message.Message) error // only if it takesAll
+	began      contract.Reading                                // the rules under which it began, once it has signed
 	// hasDeferred is known only if a consumer of the service does not defer.
 	hasDeferred bool
 	mayDefer    bool // its store can, and its process runs all the time
@@ -79,8 +125,8 @@ func (c *core) wireOne(sub *subscriber) (*wired, error) {
 	if sub.takesAll() {
 		wrong = errors.Join(wrong, settings.fitBatches(c.db.store))
 	}
-	d := &dispatcher{settings: *settings, scope: scope{of: c, outbox: settings.Outbox}, logged: make(map[string]bool)}
-	w := &wired{subscriber: sub, deployment: deployment{settings: settings, leaves: payload.NewLeaves()}}
+	d := &dispatcher{settings: *settings, scope: scope{of: c, outbox: settings.Outbox}, logged: make(map[string]bool), firsts: c.firsts}
+	w := &wired{subscriber: sub, deployment: deployment{settings: settings, leaves: payload.NewLeaves(), plans: make(map[string]*payload.Plan)}}
 	orderingKey := d.orderingKey
 	if first := sub.handlers[0]; first.isRaw() {
 		d.raw, orderingKey = &route{handler: first}, d.sentKey
@@ -91,13 +137,16 @@ func (c *core) wireOne(sub *subscriber) (*wired, error) {
 	} else {
 		wrong = errors.Join(wrong, d.route(&c.kinds, sub.handlers))
 		d.install(&settings.Config)
-		w.dispatcher, d.beside = d, c.handledBeside(sub)
-		d.others.Store(d.inService())
+		w.dispatcher = d
+		d.beside, d.inService = c.handledBeside(sub)
 	}
 	for _, r := range d.routes {
 		maps.Copy(w.leaves, r.leaves)
+		w.plans[r.name], w.unlessLenient = r.plan, errors.Join(w.unlessLenient, r.hasVersions(&d.settings), d.sharesVersions(r))
 	}
 	w.terms = c.termsOf(sub, &d.settings, d.routes)
+	d.others.Store(d.othersInService(w.terms))
+	d.follow(w.rules(contract.Strict)) // until its contract is read
 	settings.Types = w.terms.Keys
 	if settings.Defer.OrderingKey == nil {
 		settings.Defer.OrderingKey = orderingKey
@@ -117,21 +166,24 @@ func (c *core) wireOne(sub *subscriber) (*wired, error) {
 	return w, within(about(sub.name), wrong, reasons(err))
 }
 
-// handledBeside returns the types that the service's other consumers of a topic handle, by each of their names.
-func (c *core) handledBeside(sub *subscriber) map[string]string {
-	types := make(map[string]string)
+// handledBeside returns the types that the service's other consumers of a topic handle, by each of their names. anywhere has the
+// names on all topics.
+func (c *core) handledBeside(sub *subscriber) (types map[string]string, anywhere map[string]bool) {
+	types, anywhere = make(map[string]string), make(map[string]bool)
 	for _, other := range c.consumers {
-		if other == sub || other.topic != sub.topic || other.handlers[0].isRaw() {
+		if other == sub || other.handlers[0].isRaw() {
 			continue
 		}
 		for _, one := range other.handlers {
 			k := c.kinds.of(one.of)
 			for _, name := range k.names() {
-				types[name] = k.name
+				if anywhere[name] = true; other.topic == sub.topic {
+					types[name] = k.name
+				}
 			}
 		}
 	}
-	return types
+	return types, anywhere
 }
 
 // protector is a consumer of either kind.
@@ -171,7 +223,7 @@ func (d *dispatcher) route(known *kinds, handlers []handler) error {
 	var wrong []error
 	d.byName = make(map[string]*route)
 	for _, one := range handlers {
-		r := &route{one, known.of(one.of)}
+		r := &route{handler: one, kind: known.of(one.of)}
 		d.routes, wrong = append(d.routes, r), append(wrong, r.fitForHandler(&d.settings))
 		if other := d.byName[r.name]; other != nil {
 			wrong = append(wrong, fmt.Errorf("types %v and %v are both named %q: Describe each with a Name of its own", other.kind.of, r.kind.of, r.name))
@@ -184,7 +236,6 @@ func (d *dispatcher) route(known *kinds, handlers []handler) error {
 	}
 	claimed := make(map[string][]*route)
 	for _, r := range d.routes {
-		wrong = append(wrong, d.sharesVersions(r))
 		for _, alias := range slices.Compact(slices.Sorted(slices.Values(r.names()))) {
 			claimed[alias] = append(claimed[alias], r)
 		}

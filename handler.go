@@ -170,10 +170,15 @@ type Settings struct {
 	// that runs the rest too. A type that a newer deployment of the consumer handles is left to that one.
 	// If two running deployments disagree about a type, only the Ignore of the newer deployment counts.
 	Ignore []string
+	// Reading selects the rules by which messages are read. By default a consumer keeps those under which it began, and a
+	// new one is [Strict].
+	Reading Reading
 	// KeysMayChange starts the consumer although Run would refuse it for a change since its last deployment: other keys,
-	// with which earlier messages are handled again if they return, or another name, topic, fingerprint, order or entity.
-	// The change is logged instead. One deployment needs it. Run still refuses to leave deferred messages on a former
+	// with which earlier messages are handled again if they return, a type that another consumer has had, or another name,
+	// topic, fingerprint, order or entity. The change is logged instead.
+	// One deployment needs it. Run still refuses to leave deferred messages on a former
 	// topic, and to take a version from another field. Give such versions a new name, as in once:"version=account2".
+	// If only the name of a member has changed, its tag says so, as in once:"key,was=order_id".
 	KeysMayChange bool
 	// Middleware runs around each handler, outermost first, inside its claim. If it retries or hides an error, the message
 	// fails with consumer.ErrRanTwice or consumer.ErrSwallowed.
@@ -233,6 +238,9 @@ func (c *core) settingsOf(name string, recovery *consumer.Recovery) (*Settings, 
 	}
 	if settings.NoDefer && settings.Defer.OnDead == consumer.HoldKey {
 		wrong = append(wrong, errors.New("NoDefer: a key can't be held without deferral"))
+	}
+	if settings.Reading != "" && settings.Reading != Strict && settings.Reading != Lenient {
+		wrong = append(wrong, errors.New("Reading: unknown value; use oncebox.Strict or oncebox.Lenient"))
 	}
 	if settings.Batch < 0 {
 		wrong = append(wrong, fmt.Errorf("Batch: %d is negative", settings.Batch))

@@ -31,7 +31,10 @@ func (d typedKey) Key(msg *message.Message) (dedup.Key, error) {
 			return d.StandIn(msg), nil
 		}
 		return dedup.Key{}, unhandledError{names}
-	case d.settings.Key != nil:
+	case !r.had.Load():
+		d.noteFirst(&r.had)
+	}
+	if d.settings.Key != nil {
 		return d.settings.Key.Key(msg)
 	}
 	return through(r.kind, msg, false, func(value reflect.Value) (dedup.Key, error) {
@@ -55,16 +58,27 @@ func (d typedKey) Unhandled(msg *message.Message) error {
 }
 
 func (d typedKey) TypeNames(msg *message.Message) []string {
-	if r := d.routeOf(msg); r != nil {
+	switch r := d.routeOf(msg); {
+	case r == nil:
+		return nil
+	case d.isLenient(): // a claim has only the type in the metadata "name"
+		return append(r.names(), msg.Metadata[nameMetadata])
+	default:
 		return r.names()
 	}
-	return nil
 }
 
 func (d typedKey) OtherFingerprints(msg *message.Message) (all []dedup.Fingerprint) {
 	r := d.routeOf(msg)
 	if r == nil {
 		return nil
+	}
+	if d.isLenient() && r.ownDecode == nil && !r.generated && d.settings.Fingerprint == nil { // release a31056e4 has missed other spellings
+		if value, accepted := r.decodePlainly(msg.Payload); accepted {
+			if plain, err := r.fingerprint(d.settings.Name, value); err == nil {
+				all = append(all, plain)
+			}
+		}
 	}
 	others, _ := d.look(msg.Context())
 	content, _, _ := r.unwrap(msg.Payload) // it has been decoded

@@ -135,6 +135,7 @@ type kind struct {
 	plan          *payload.Plan
 	generated     bool                                // it is a proto.Message
 	ownDecode     func([]byte) (reflect.Value, error) // nil unless the program has one
+	tolerate      func(doubt error)                   // nil unless it is read leniently
 	encode        func(reflect.Value) ([]byte, error)
 	keyedBy       string // says how its key is made
 	keyIsEntity   bool   // all versions of an entity have one key
@@ -227,7 +228,7 @@ func newKind(t reflect.Type) *kind {
 		}
 	}
 	for _, field := range tagged.Same {
-		k.same = append(k.same, compared{field.Path, func(v reflect.Value) (part any, _ error) {
+		k.same = append(k.same, compared{field.Stored, func(v reflect.Value) (part any, _ error) {
 			if v = field.In(v); v.IsValid() {
 				part = v.Addr().Interface() // MarshalJSON may have a pointer receiver
 			}
@@ -261,18 +262,23 @@ func (k *kind) fitForHandler(settings *Settings) error {
 		wrong = append(wrong, errors.New(`it has no fingerprint, so a different message with a known key would be dropped: tag the fields that must be `+
 			`equal under one key with once:"same", or accept that with once:"key,nofingerprint"; Describe has Same and NoFingerprint`))
 	}
-	if k.keyIsEntity && k.terms.Entity == "" && settings.Key == nil && settings.Version == nil {
-		wrong = append(wrong, errKeyIsEntity)
-	}
 	if _, err := (dedup.Key{Scope: k.name, ID: "any"}).Canonical(); err != nil || !headers.IsPlain(strings.Join(k.names(), "")) {
 		wrong = append(wrong, fmt.Errorf("it has no name of 1 to %d bytes of text: Describe the type with a Name", dedup.MaxScopeBytes))
 	}
 	return within(fmt.Sprintf("type %v", k.of), wrong...)
 }
 
+// hasVersions refuses a type whose versions could never differ under one key.
+func (k *kind) hasVersions(settings *Settings) error {
+	if k.keyIsEntity && k.terms.Entity == "" && settings.Key == nil && settings.Version == nil {
+		return fmt.Errorf("type %v: %w", k.of, errKeyIsEntity)
+	}
+	return nil
+}
+
 // errKeyIsEntity is about a type whose versions no other type shares. One that opens an entity may have that as its key.
 var errKeyIsEntity = errors.New(`its key is its entity, so every version after the first would count as a duplicate: tag the version once:"key,version", ` +
-	`or the ID of the event once:"key"`)
+	`or the ID of the event once:"key"` + ifLenient)
 
 // fingerprint digests what must be equal under one key. For plain fields it equals consumer.JSONFingerprint with the
 // consumer's name as Action.

@@ -82,6 +82,7 @@ func (f *function) call(ctx context.Context, kind metered.Call, deliver func(con
 		cancel()
 	}
 	work := func(ctx context.Context) error {
+		defer f.noteFirsts(ctx, r)
 		defer f.wakeRelays(ctx)
 		return deliver(ctx)
 	}
@@ -89,6 +90,17 @@ func (f *function) call(ctx context.Context, kind metered.Call, deliver func(con
 		return work(ctx)
 	}
 	return r.relay.RunAround(kind.In(ctx), work)
+}
+
+// noteFirsts tells the contracts of types whose first message has come in this call.
+func (f *function) noteFirsts(ctx context.Context, r *run) {
+	select {
+	case <-f.firsts:
+		ctx, cancel := shareOf(ctx, 0.25)
+		defer cancel()
+		r.amend(ctx, startTimeout, r.noteTypes)
+	default:
+	}
 }
 
 // wakeRelays does at once what Postgres's store would do after the call.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/store"
@@ -41,12 +42,42 @@ func (d *dispatcher) orderingKey(msg *message.Message) string {
 	case r == nil:
 		return d.otherOrderingKey(msg, names)
 	case r.order != nil:
-		return r.orderBy(r.order, msg)
+		return d.entityOf(r.kind, msg)
 	}
 	if sent := d.sentKey(msg); sent != "" || r.key == nil {
 		return sent
 	}
 	return r.orderBy(r.key, msg)
+}
+
+// entityOf returns the ordering key of a type that has one. With HoldKey, a message that can't be decoded has that of its
+// readable members.
+func (d *dispatcher) entityOf(k *kind, msg *message.Message) string {
+	if d.settings.Defer.OnDead == consumer.HoldKey {
+		if _, err := k.read(msg); err != nil {
+			if key := k.orderOfPart(k.salvage(msg.Payload)); key != "" && key != k.orderOfPart(reflect.New(k.of)) {
+				return sendable(key)
+			}
+		}
+	}
+	return k.orderBy(k.order, msg)
+}
+
+// orderOfPart returns the ordering key of a value that lacks fields, or "". The program's functions need not expect that.
+func (k *kind) orderOfPart(value reflect.Value) (key string) {
+	defer func() { _ = recover() }()
+	if key, err := k.inTenant(k.order)(value); err == nil {
+		return key
+	}
+	return ""
+}
+
+// HoldsUnread is for package consumer, which describes it.
+func (d typedKey) HoldsUnread(msg *message.Message) bool {
+	if d.rules != contract.Strict {
+		d.tellLenience(msg.Context(), "later messages pass one of their ordering key that can't be read, in spite of HoldKey")
+	}
+	return d.rules == contract.Strict
 }
 
 // orderBy returns the ordering key that a function of its type gives a message.
@@ -91,7 +122,7 @@ func (d *dispatcher) sharesVersions(r *route) error {
 	for _, other := range d.routes {
 		theirs := other.termsUnder(&d.settings)
 		if !own.CountsAs(theirs) {
-			return fmt.Errorf("type %v: its version is %s, and that of %v under the same name is %s", r.kind.of, own.Version.From, other.kind.of, theirs.Version.From)
+			return fmt.Errorf("type %v: its version is %s, and that of %v under the same name is %s"+ifLenient, r.kind.of, own.Version.From, other.kind.of, theirs.Version.From)
 		}
 		shared = shared || other != r && theirs.Entity == own.Entity
 	}

@@ -24,6 +24,17 @@ type peers struct {
 	mu        sync.Mutex // guards the rest, and is held while contracts are read
 	readAt    time.Time
 	revisions map[string]int64
+	now       time.Time // by which others are judged; see advance
+}
+
+// advance lets time pass for the others, up to the store's. After an outage they get the time to give a sign of life too.
+func (p *peers) advance(to time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if most := p.now.Add(2 * contract.RenewEvery); !p.now.IsZero() && to.After(most) {
+		to = most
+	}
+	p.now, p.revisions, p.readAt = to, nil, time.Time{}
 }
 
 // refresh reads the contracts if they may have changed unnoticed, and reports whether they are known.
@@ -41,7 +52,7 @@ func (p *peers) refresh(ctx context.Context) bool {
 	if err != nil {
 		return false
 	}
-	if all.unkept != nil || !maps.Equal(all.revisions, p.revisions) {
+	if p.revisions == nil || all.unkept != nil || !maps.Equal(all.revisions, p.revisions) {
 		p.show(all)
 	}
 	p.readAt, p.revisions = began, all.revisions
@@ -51,7 +62,7 @@ func (p *peers) refresh(ctx context.Context) bool {
 func (p *peers) show(all contracts) {
 	for _, one := range p.of {
 		if d := one.dispatcher; d != nil {
-			d.others.Store(d.othersIn(all, one, p.onQueues))
+			d.others.Store(d.othersIn(all, one, p.onQueues, p.now))
 		}
 	}
 }
@@ -64,11 +75,15 @@ type others struct {
 	fingerprints map[string][]*kind
 	// beside has the types of other consumers, by each of their names.
 	beside map[string]string
-	// severalTypes means that the topic is known to have more than one type.
-	severalTypes bool
+	// fullNames has for each name of all these types the full names that their programs have stated.
+	fullNames map[string][]string
+	// severalTypes says who shows that the topic has more than one type: a consumer, or ownProgram. Otherwise it is empty.
+	severalTypes string
 	// inherited means that it can't defer, and has always acked unknown types.
 	inherited bool
 }
+
+const ownProgram = "this service"
 
 // typeOf returns what is known of a type with these names. A deployment that runs comes first.
 func (o *others) typeOf(names []payload.Name) (other otherType) {
@@ -84,6 +99,8 @@ func (o *others) typeOf(names []payload.Name) (other otherType) {
 // otherType is a type that another deployment handles, or has handled.
 type otherType struct {
 	known, runs bool
+	// expected means that more than a canary has handled it, so that it is meant for this consumer.
+	expected bool
 	// mayBeNewer means that a running deployment with it may be replacing this one, in a rollout or a rollback.
 	mayBeNewer bool
 	// ordered means that it has an ordering key of its own. order reads that, or is nil if only its deployment can.
@@ -103,41 +120,63 @@ func (d *dispatcher) look(ctx context.Context) (_ *others, fresh bool) {
 	return d.lastSeen(), fresh
 }
 
-// inService returns what the consumer knows without any contract.
-func (d *dispatcher) inService() *others {
+// othersInService returns what the consumer knows without any contract.
+func (d *dispatcher) othersInService(own contract.Terms) *others {
+	o := &others{types: make(map[string]otherType), fingerprints: make(map[string][]*kind), beside: maps.Clone(d.beside), fullNames: own.FullNames()}
 	ignores := slices.ContainsFunc(d.settings.Ignore, func(name string) bool { return name != allOthers })
-	return &others{
-		types: make(map[string]otherType), fingerprints: make(map[string][]*kind), beside: maps.Clone(d.beside),
-		severalTypes: len(d.routes) > 1 || ignores || slices.ContainsFunc(slices.Collect(maps.Values(d.beside)), d.isForOthers),
+	if len(d.routes) > 1 || ignores || slices.ContainsFunc(slices.Collect(maps.Values(d.beside)), d.isForOthers) {
+		o.severalTypes = ownProgram
 	}
+	return o
 }
 
-func (d *dispatcher) othersIn(all contracts, w *wired, onQueue bool) *others {
-	o, own := d.inService(), all.of(w.name)
-	o.inherited = !w.defers() && (all.unkept != nil || own.Inherited(w.terms))
+// remembered is how long release a31056e4 has known a deployment that has ended.
+const remembered = 24 * time.Hour
+
+func (d *dispatcher) othersIn(all contracts, w *wired, onQueue bool, now time.Time) *others {
+	o, own := d.othersInService(w.terms), all.of(w.name)
+	o.inherited = d.rules == contract.Guessing && !w.defers() && (all.unkept != nil || own.Inherited(w.terms))
 	self := own.Find(w.terms)
 	for i, one := range own.Deployments {
-		if i != self {
-			o.addDeployment(w, one, self >= 0 && (i > self || one.Started > own.Deployments[self].Started))
+		if i == self {
+			continue
+		}
+		o.addFingerprints(w, one)
+		later := self >= 0 && one.Started > own.Deployments[self].Started
+		switch {
+		case one.Runs() && one.Topic != "" && one.Topic != w.topic && !onQueue: // it is another region
+		case d.isLenient() && !one.MayRun(now) && now.Sub(one.Seen) > remembered:
+		default:
+			o.addTypes(w, one, self >= 0 && i > self || later, later && !one.Runs())
 		}
 	}
-	for name, of := range all.byName {
-		for _, one := range of.Deployments {
-			if one.Runs() && one.ReadsAs(w.terms) {
-				o.severalTypes = o.severalTypes || len(one.Types) > 1
-				if name != w.name && !onQueue {
-					maps.Copy(o.beside, one.Handled())
-				}
+	for _, name := range slices.Sorted(maps.Keys(all.byName)) {
+		for _, one := range all.byName[name].Readers(w.terms, now) {
+			// Of a consumer that has never given a sign of life, nobody knows that it was more than a preview.
+			if o.severalTypes == "" && len(one.Types) > 1 && (one.MayRun(now) || name != w.name && !one.Seen.IsZero()) {
+				o.severalTypes = about(name)
+			}
+			if name != w.name && !onQueue {
+				o.addBeside(one.Terms)
 			}
 		}
 	}
 	return o
 }
 
-func (o *others) addDeployment(w *wired, one contract.Deployment, mayBeNewer bool) {
+func (o *others) addBeside(terms contract.Terms) {
+	maps.Copy(o.beside, terms.Handled())
+	for name, stated := range terms.FullNames() {
+		if _, taken := o.fullNames[name]; !taken {
+			o.fullNames[name] = stated
+		}
+	}
+}
+
+func (o *others) addTypes(w *wired, one contract.Deployment, mayBeNewer, wasCanary bool) {
 	for name, typ := range one.Handled() {
 		other, order := o.types[name], one.Types[typ].Order
-		if other.known = true; one.Runs() {
+		if other.known, other.expected = true, other.expected || !wasCanary; one.Runs() {
 			other.runs, other.mayBeNewer = true, other.mayBeNewer || mayBeNewer
 		}
 		if one.Runs() || !other.runs {
@@ -145,6 +184,9 @@ func (o *others) addDeployment(w *wired, one contract.Deployment, mayBeNewer boo
 		}
 		o.types[name] = other
 	}
+}
+
+func (o *others) addFingerprints(w *wired, one contract.Deployment) {
 	for name, typ := range w.terms.Types {
 		if same := one.Types[name].Same; !same.Equal(typ.Same) {
 			if k := w.kindOf(same); k != nil && !slices.ContainsFunc(o.fingerprints[name], func(has *kind) bool { return has.of == k.of }) {
@@ -155,9 +197,9 @@ func (o *others) addDeployment(w *wired, one contract.Deployment, mayBeNewer boo
 }
 
 // kindOf returns a type with the tagged fields of another deployment's, or nil if this program can't read them.
-func (d deployment) kindOf(source contract.Source) *kind {
-	if built := d.leaves.Build(source.Public()); built != nil {
-		return newKind(built)
+func (w *wired) kindOf(source contract.Source) *kind {
+	if built := w.leaves.Build(source.Public()); built != nil {
+		return w.dispatcher.reader(newKind(built))
 	}
 	return nil
 }

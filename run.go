@@ -32,8 +32,9 @@ import (
 // Run checks the service, and runs it until ctx ends or the process gets SIGTERM or SIGINT. It can be called once.
 //
 // Before it reads a message, it returns all mistakes of the configuration together, one on each line. A wrong password
-// is such a mistake. If it knows of none, it waits without a limit for a database or a broker that is not up, logs that once,
-// and is not ready meanwhile. Later outages are logged and waited out too.
+// is such a mistake. If it knows of none, it waits for a database or a broker that is not up, logs that once, and is not ready
+// meanwhile. It returns their error when [Config].WaitForServers is over, or the deadline of ctx. Later outages are logged and
+// waited out.
 //
 // It stops in this order, and then returns nil: /ready answers 503; no more messages or requests are taken, and running
 // handlers, steps, jobs and requests get 10 s to end; the relay gets 10 s to publish what they have left; the sweeper
@@ -68,6 +69,7 @@ func (s *Service[Tx]) Run(ctx context.Context) error {
 		err = r.signAll(ctx)
 	}
 	if err == nil {
+		defer r.signOff(ctx)
 		keepReading := context.AfterFunc(ctx, stopReading) // it may wait for the broker
 		err = r.subscribe(reading)
 		keepReading()
@@ -76,7 +78,7 @@ func (s *Service[Tx]) Run(ctx context.Context) error {
 		err = r.shareOutbox(ctx, true)
 	}
 	switch {
-	case ctx.Err() != nil:
+	case errors.Is(ctx.Err(), context.Canceled), ctx.Err() != nil && err == nil:
 		return nil
 	case err != nil:
 		return fmt.Errorf("the service can't start:\n%w", err)
@@ -94,6 +96,7 @@ type run struct {
 	source    broker.Broker
 	broker    broker.Connection // to source
 	awaited   sync.Map          // the servers of which the log says that they are not up
+	began     time.Time         // the wait for them
 	router    *message.Router
 	feeds     []*feed // one for each of wired
 	relay     *outbox.Relay
@@ -270,6 +273,7 @@ func (r *run) longestGrace() (longest time.Duration) {
 // subscribe opens all subscriptions before the router reads from any.
 func (r *run) subscribe(ctx context.Context) error {
 	ctx = horizon.With(ctx, func() time.Duration { return 0 }) // check has dealt with it, so subscribers need not
+	r.began = time.Now()                                       // a migration may have taken long
 	wrong := make([]error, len(r.feeds))
 	for i, one := range r.feeds {
 		var err error

@@ -31,6 +31,10 @@ type Config struct {
 	// Migrate creates or upgrades the tables of oncebox at the start. That takes a role that may, and a connection
 	// without a pooler in transaction mode. Otherwise Run names the command if the tables are missing or too old.
 	Migrate bool
+	// WaitForServers is how long Run waits at its start for a database or a broker that is not up, before it returns their
+	// error. Defaults to 2 minutes; negative: without a limit. With time.Nanosecond it asks only once. By default, a service
+	// whose consumers began under release e0af4f26 waits for its broker without a limit.
+	WaitForServers time.Duration
 	// Listen is the address for operators, such as "localhost:8080", at which the service serves [Service.Handler].
 	// That has no login, so keep it from the public. Defaults to none.
 	Listen string
@@ -80,6 +84,7 @@ type core struct {
 	monitor *monitor
 	warned  logs.Tally
 	running atomic.Pointer[run] // nil until it has started
+	firsts  chan struct{}       // has a value if a consumer has had the first message of a type
 
 	mu        sync.Mutex // guards the rest until started is set; after that it does not change
 	started   bool
@@ -102,7 +107,7 @@ type core struct {
 func New[Tx any](db Database[Tx], config Config) *Service[Tx] {
 	s := &Service[Tx]{txFrom: db.txFrom, appender: db.appender}
 	config.Logger = logs.Or(config.Logger)
-	s.config, s.runner = config, sync.OnceValues(s.newRunner)
+	s.config, s.runner, s.firsts = config, sync.OnceValues(s.newRunner), make(chan struct{}, 1)
 	err := errors.New("missing; use Postgres, Pool, SQL or On")
 	if db.open != nil {
 		s.db, err = db.open(config)

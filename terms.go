@@ -95,14 +95,14 @@ func (k *kind) noteTerms(tagged tags.Type) {
 		if field.Of == reflect.TypeFor[time.Time]() {
 			unit = contract.ByTime
 		}
-		k.terms.Version.From, k.terms.Entity = unit+strconv.Quote(field.Path)+" of "+listed(tagged.Order), tagged.Entity
+		k.terms.Version.From, k.terms.Entity = unit+strconv.Quote(field.Stored)+" of "+listed(tagged.Order), tagged.Entity
 	}
 }
 
 func listed(fields []tags.Field) string {
-	paths := tags.Paths(fields)
-	for i := range paths {
-		paths[i] = strconv.Quote(paths[i])
+	paths := make([]string, len(fields))
+	for i, field := range fields {
+		paths[i] = strconv.Quote(field.Stored)
 	}
 	return strings.Join(paths, ",")
 }

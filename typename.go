@@ -1,13 +1,16 @@
 package oncebox
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
+	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/payload"
 )
 
@@ -16,41 +19,101 @@ const nameMetadata = "name"
 
 var errNoType = errors.New(`message names no type, and its topic has several: send the type as the metadata "name", or Configure a TypeOf`)
 
+// noName stands for the names of a message that has none.
+var noName = []payload.Name{{Source: nameMetadata, Spellings: []string{""}}}
+
 // choose returns the route of a message. For a type that has no handler here, it returns the names that the message gives it.
 func (d *dispatcher) choose(msg *message.Message) (r *route, names []payload.Name, err error) {
-	if d.settings.TypeOf == nil {
-		if r = d.byName[msg.Metadata[nameMetadata]]; r != nil {
-			return r, nil, nil
+	if d.settings.TypeOf != nil {
+		if name := d.settings.TypeOf(msg); name != "" {
+			names = []payload.Name{{Source: "TypeOf", Spellings: []string{name}}}
 		}
+	} else if r = d.byName[msg.Metadata[nameMetadata]]; r != nil {
+		return r, nil, nil
+	} else if d.isLenient() {
+		names = payload.PlainNameIn(msg.Metadata)
+	} else {
 		names = d.namesOf(msg)
-	} else if name := d.settings.TypeOf(msg); name != "" {
-		names = []payload.Name{{Source: nameMetadata, Spellings: []string{name}}}
 	}
-	switch {
+	switch several := d.lastSeen().severalTypes; {
+	case d.isLenient():
+		r, names, err = d.chooseLeniently(msg, names)
 	case len(names) > 0:
 		r, err = d.routeByNames(names)
-		return r, names, err
 	case slices.Contains(d.settings.Ignore, ""):
-		return nil, []payload.Name{{Source: nameMetadata, Spellings: []string{""}}}, nil
-	case d.lastSeen().severalTypes:
+		return nil, noName, nil
+	case len(d.routes) > 1:
 		return nil, nil, errNoType
+	case several != "" && (several == ownProgram || !d.tookNameless.Load()):
+		return nil, nil, fmt.Errorf("%w. The others are those of %s%s", errNoType, several, ifLenient)
+	default:
+		r = d.routes[0]
 	}
-	return d.routes[0], nil, nil
+	if r != nil && len(names) == 0 && !d.tookNameless.Load() {
+		d.noteFirst(&d.tookNameless)
+	}
+	if r != nil {
+		d.watchGuess(msg.Context(), r, names)
+	}
+	return r, names, err
 }
 
 // namesOf returns the types that a message names in its headers, and unless one of those has a handler, in its envelope.
 func (d *dispatcher) namesOf(msg *message.Message) []payload.Name {
-	names := payload.NamesIn(msg.Metadata)
+	names := d.withoutWrongGuesses(payload.NamesIn(msg.Metadata))
 	if r, _ := d.routeByNames(names); r != nil {
 		return names
 	}
-	inBody := payload.NamesInBody(msg.Payload)
+	inBody := d.withoutWrongGuesses(payload.NamesInBody(msg.Payload))
 	if len(inBody) > 0 && len(d.routes) == 1 && len(names) == 0 && !d.ignores(inBody) {
 		if _, described, _ := d.routes[0].unwrap(msg.Payload); described { // its handler takes envelopes, whatever they hold
 			return []payload.Name{{Spellings: []string{d.routes[0].name}}}
 		}
 	}
 	return append(names, inBody...)
+}
+
+// withoutWrongGuesses drops each guess that leads to a type for which the program has stated other full names.
+func (d *dispatcher) withoutWrongGuesses(names []payload.Name) []payload.Name {
+	for i, name := range names {
+		if d.rules != contract.Guessing && d.contradicts(name) {
+			names[i].Spellings = name.Spellings[:1]
+		}
+	}
+	return names
+}
+
+func (d *dispatcher) contradicts(name payload.Name) bool {
+	if len(name.Spellings) < 2 {
+		return false
+	}
+	stated := d.lastSeen().fullNames[name.Spellings[1]]
+	return len(stated) > 0 && !slices.Contains(stated, payload.FullName(name.Spellings[0]))
+}
+
+// watchGuess warns if guesses lead two full names to one handler.
+func (d *dispatcher) watchGuess(ctx context.Context, r *route, names []payload.Name) {
+	i := slices.IndexFunc(names, func(name payload.Name) bool {
+		return slices.ContainsFunc(name.Spellings, func(spelling string) bool { return d.byName[spelling] == r })
+	})
+	if i < 0 || d.byName[names[i].Spellings[0]] == r {
+		return
+	}
+	sent := names[i]
+	if r.guessed.Load() == nil {
+		r.guessed.CompareAndSwap(nil, &sent)
+	}
+	first := r.guessed.Load()
+	isSecond := first.Spellings[0] != sent.Spellings[0] && payload.FullName(first.Spellings[0]) != payload.FullName(sent.Spellings[0])
+	if (isSecond || d.contradicts(sent)) && d.isFirst("guess "+shown(sent)) {
+		other := shown(*first)
+		if stated := d.lastSeen().fullNames[r.name]; len(stated) > 0 {
+			other = strings.Join(stated, ", ")
+		}
+		d.settings.Logger.WarnContext(ctx, "one handler gets messages with different full names, which may be different types", "consumer", d.settings.Name,
+			"type", r.name, "name", plainly(shown(sent)), "beside", plainly(other),
+			"next", "Describe the type with each full name that is its own among its Aliases, and Configure Reading: oncebox.Strict")
+	}
 }
 
 // routeByNames returns the route of the first name that has one. An unknown name before it may mean something else, as
@@ -68,8 +131,8 @@ func (d *dispatcher) routeByNames(names []payload.Name) (*route, error) {
 			case other == nil, other.Source == name.Source:
 				return r, nil
 			default:
-				return nil, fmt.Errorf("message names the type %s in %s, and the type %q in %s: Configure a TypeOf that says which counts",
-					shown(other.Spellings[0]), other.Source, r.name, name.Source)
+				return nil, fmt.Errorf("message names the type %s in %s, and the type %q in %s: Configure a TypeOf that says which counts"+ifLenient,
+					shown(*other), other.Source, r.name, name.Source)
 			}
 			if slices.Contains(d.settings.Ignore, spelling) || d.isForOthers(d.lastSeen().beside[spelling]) {
 				other = &names[i]
@@ -93,12 +156,20 @@ func (d *dispatcher) ignores(names []payload.Name) bool {
 	return anyOf(names, func(spelling string) bool { return slices.Contains(d.settings.Ignore, spelling) })
 }
 
-var plainType = regexp.MustCompile(`^[\w.:/+*$\\-]{1,255}$`)
+var (
+	plainType = regexp.MustCompile(`^[\pL\pN\pM_.:/+*$\\#=&()<>\[\]` + "`" + `, -]+$`)
+	// personal may be a person's name, which metadata called "name" may as well hold.
+	personal = regexp.MustCompile(`^[\pL\pM-]+\.?,?( [\pL\pM-]+\.?)+$`)
+)
 
 // shown quotes the name of a type, unless it looks like something else.
-func shown(name string) string {
-	if plainType.MatchString(name) {
-		return fmt.Sprintf("%q", name)
+func shown(name payload.Name) string {
+	sent := name.Spellings[0]
+	if len(sent) <= longestType && plainType.MatchString(sent) && (!strings.EqualFold(name.Source, nameMetadata) || !personal.MatchString(sent)) {
+		return fmt.Sprintf("%q", sent)
 	}
-	return fmt.Sprintf("(a name of %d bytes)", len(name))
+	return fmt.Sprintf("(a name of %d bytes in %s)", len(sent), name.Source)
 }
+
+// plainly is for a log, which has quotes of its own.
+func plainly(shown string) string { return strings.ReplaceAll(shown, `"`, "") }

@@ -13,7 +13,6 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/payload"
-	"github.com/oncebox/oncebox/internal/spelling"
 )
 
 // A message that is acked without a handler is gone for its consumer. So that happens only if the program has said so, or
@@ -40,13 +39,15 @@ func (d *dispatcher) fateOf(msg *message.Message, names []payload.Name) fate {
 	case ignored:
 		return skipped
 	case d.settings.Mode == dedup.Observe: // it stores no message
-	case msg.Metadata[headers.Redrive] != "", anyOf(names, func(name string) bool { return others.types[name].known }):
+	case msg.Metadata[headers.Redrive] != "", anyOf(names, func(name string) bool { return others.types[name].expected }):
 		return kept
 	}
-	if anyOf(names, func(name string) bool { return d.isForOthers(others.beside[name]) }) {
+	if anyOf(names, func(name string) bool {
+		return d.isForOthers(others.beside[name]) || d.isLenient() && d.inService[name]
+	}) {
 		return skipped
 	}
-	if d.settings.Mode == dedup.Observe || others.inherited && d.wasSkipped(names[0]) {
+	if d.settings.Mode == dedup.Observe || d.isLenient() || others.inherited && names[0].IsPlain() && d.resembles(names[0].Spellings[0]) == nil {
 		d.logUnhandled(msg.Context(), "messages of a type without a handler are acked", names)
 		return skipped
 	}
@@ -76,7 +77,7 @@ func (d *dispatcher) wants(msg *message.Message) bool {
 type unhandledError struct{ names []payload.Name }
 
 func (e unhandledError) Error() string {
-	return fmt.Sprintf("type %s has no handler: add one, Describe a type with this among its Aliases, or Configure it in Ignore; then redrive", allShown(e.names))
+	return fmt.Sprintf("type %s has no handler: add one, Describe a type with this among its Aliases, or Configure it in Ignore; then redrive"+ifLenient, allShown(e.names))
 }
 
 // KeptAs is the same for all messages of its type.
@@ -93,14 +94,14 @@ func allShown(names []payload.Name) string {
 	var all []string
 	for i, name := range names {
 		if i == 0 || name.Source != names[i-1].Source {
-			all = append(all, shown(name.Spellings[0]))
+			all = append(all, shown(name))
 		}
 	}
 	return strings.Join(slices.Compact(all), " or type ")
 }
 
 func (d *dispatcher) logUnhandled(ctx context.Context, text string, names []payload.Name) {
-	name := strings.ReplaceAll(allShown(names), `"`, "")
+	name := plainly(allShown(names))
 	if d.isFirst(name) {
 		d.settings.Logger.WarnContext(ctx, text, "consumer", d.settings.Name, "type", name, "handled", slices.Sorted(maps.Keys(d.byName)),
 			"next", "if they are not for this consumer, Configure the type in Ignore; if they are, add a handler, or Describe a type with this among its Aliases")
@@ -119,20 +120,4 @@ func (d *dispatcher) isFirst(what string) bool {
 		d.logged[what] = true
 	}
 	return first
-}
-
-// wasSkipped reports whether a service without a contract has acked this type. It did unless the name contained a handler's,
-// or differed from it in one letter. Only consumers that have run so, and have no deferral to keep messages in, still do.
-func (d *dispatcher) wasSkipped(named payload.Name) bool {
-	const short = 8 // below that, one letter makes another word
-	name := spelling.Letters(named.Spellings[0])
-	for _, r := range d.routes {
-		for _, known := range r.names() {
-			known = spelling.Letters(known)
-			if known != "" && strings.Contains(name, known) || len(known) >= short && len(name) <= len(known)+1 && spelling.Distance(name, known) <= 1 {
-				return false
-			}
-		}
-	}
-	return named.IsPlain()
 }

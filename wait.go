@@ -1,13 +1,18 @@
 package oncebox
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"math"
+	"slices"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/broker"
+	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/reach"
 )
@@ -15,6 +20,8 @@ import (
 const (
 	// firstTimeout bounds the first question to a server, so that the log soon says what the service waits for.
 	firstTimeout = 5 * time.Second
+	// defaultWait lets a database recover, or a cluster of brokers form.
+	defaultWait = 2 * time.Minute
 	// askEvery is the pause between two questions to a server that is not up.
 	askEvery = 500 * time.Millisecond
 )
@@ -22,22 +29,58 @@ const (
 // isNotUp reports whether err may pass when a server has started.
 func isNotUp(err error) bool { return reach.IsDown(err) || reach.IsSilent(err) }
 
-// awaitServers reaches the database and the broker. If patient, it waits for those that are not up, until ctx ends or one
-// of them refuses the service.
+// awaitServers reaches the database and the broker. If patient, it waits for those that are not up, until ctx ends, the
+// wait is over, or one of them refuses the service.
 func (r *run) awaitServers(ctx context.Context, patient bool) (ofDatabase, ofBroker error) {
 	refuses := func(err error) bool { return err != nil && !isNotUp(err) }
-	for timeout := firstTimeout; ; timeout = startTimeout {
+	r.began = time.Now()
+	for timeout := firstTimeout; ; timeout = max(firstTimeout, min(startTimeout, r.leftToWait())) {
+		earlier := [2]error{ofDatabase, ofBroker}
 		if !r.unusable {
 			ofDatabase = r.db.answers(ctx, timeout)
 		}
 		ofBroker = r.brokerAnswers(ctx, timeout, ofDatabase == nil)
-		if ofDatabase == nil && ofBroker == nil || !patient || refuses(ofDatabase) || refuses(ofBroker) || ctx.Err() != nil {
+		switch {
+		case ctx.Err() != nil && cmp.Or(earlier[:]...) != nil: // they say more than its end
+			return earlier[0], earlier[1]
+		case ofDatabase == nil && ofBroker == nil, !patient, refuses(ofDatabase), refuses(ofBroker), ctx.Err() != nil:
 			return ofDatabase, ofBroker
+		case r.leftToWait() <= 0 && (ofDatabase != nil || !r.hasAlwaysWaited(ctx)):
+			return r.gaveUp(ofDatabase), r.gaveUp(ofBroker)
 		}
 		r.tellWait(ctx, "database", ofDatabase)
 		r.tellWait(ctx, "broker", ofBroker)
 		deadline.Sleep(ctx, askEvery)
 	}
+}
+
+// leftToWait returns how long the start may still wait for a server.
+func (r *run) leftToWait() time.Duration {
+	if r.config.WaitForServers < 0 {
+		return math.MaxInt64
+	}
+	return cmp.Or(r.config.WaitForServers, defaultWait) - time.Since(r.began)
+}
+
+// hasAlwaysWaited lifts the default limit if a consumer began under release e0af4f26, which has none.
+func (r *run) hasAlwaysWaited(ctx context.Context) bool {
+	if r.config.WaitForServers != 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, firstTimeout)
+	defer cancel()
+	all, err := readContracts(ctx, r.db.store, false)
+	r.began = time.Now() // if it goes on, it asks again after another wait
+	return err == nil && slices.ContainsFunc(r.wired, func(one *wired) bool {
+		return all.of(one.name).IsSigned() && all.of(one.name).Reading == contract.Guessing
+	})
+}
+
+func (r *run) gaveUp(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w (it was not up within %v; to wait without a limit, set Config.WaitForServers to -1)", err, cmp.Or(r.config.WaitForServers, defaultWait))
 }
 
 // brokerAnswers connects to the broker, unless that is done. A cluster takes connections before it knows its topics, so it
@@ -70,6 +113,9 @@ func (r *run) awaitSubscription(ctx context.Context, to broker.Subscription) (<-
 		messages, err := r.broker.Subscribe(ctx, to)
 		if !reach.IsDown(err) || ctx.Err() != nil {
 			return messages, err
+		}
+		if r.leftToWait() <= 0 && !r.hasAlwaysWaited(ctx) {
+			return nil, r.gaveUp(err)
 		}
 		r.tellWait(ctx, "broker", err)
 		deadline.Sleep(ctx, askEvery)

@@ -6,8 +6,6 @@ import (
 	"fmt"
 
 	"github.com/ThreeDotsLabs/watermill/message"
-
-	"github.com/oncebox/oncebox/dedup"
 )
 
 // Every message enters here, whichever kind of consumer it is for. So a check that is added reaches both.
@@ -49,7 +47,7 @@ func (c *core) admit(d *delivery, msg, came *message.Message, from *arrival, han
 		c.ignore(ctx, d, true)
 		return nil
 	case invalid != nil && !c.identity.Shadow:
-		return c.quarantine(ctx, d, dedup.ClassInvalidKey, invalid)
+		return c.refuseUnread(ctx, d, msg, invalid)
 	}
 	if err := handle(ctx, invalid); err != nil {
 		c.watchForPoisonQueue(ctx, msg, err)

@@ -68,7 +68,7 @@ const (
 	// ContinueKey lets the later messages pass the letter.
 	ContinueKey DeadPolicy = "continue"
 	// HoldKey defers the later messages until the letter is redriven, which runs it first, or dropped, or its unknown
-	// outcome is resolved. Only a message whose own run has failed holds its key.
+	// outcome is resolved. Only a message whose own run has failed holds its key, and in a service one that can't be read.
 	HoldKey DeadPolicy = "hold"
 )
 

@@ -22,6 +22,8 @@ type typedKeyer interface {
 	StandIn(msg *message.Message) dedup.Key
 	// Unhandled returns a [keptError] for a message that has no handler.
 	Unhandled(msg *message.Message) error
+	// HoldsUnread reports whether HoldKey applies to a message that can't be read.
+	HoldsUnread(msg *message.Message) bool
 	// TypeNames returns all names of a message's type, its own first; nil if it has no handler.
 	TypeNames(msg *message.Message) []string
 	// OtherFingerprints returns those that other deployments give a message.
@@ -75,7 +77,7 @@ func (c *core) keptLane(d *delivery, reason error) (lane [16]byte, is bool) {
 	return digest("oncebox kept lane 1", c.config.Name, d.deferral.topic, kept.KeptAs()), true
 }
 
-// keep ends the delivery of a message from the broker that has no handler.
+// keep ends the delivery of a message from the broker that has no handler, or can't be read.
 func (c *core) keep(ctx context.Context, d *delivery, lane [16]byte) error {
 	c.report(ctx, d)
 	d.lane = lane
@@ -90,6 +92,35 @@ func (c *core) letterOfKept(d *delivery, lane [16]byte) store.DeadLetter {
 	letter := d.letterInLane()
 	letter.Holds = new(c.deferred(d))
 	return letter
+}
+
+// A message that can't be read holds its ordering key in the same way: it waits in that lane, and becomes a dead letter when
+// it is the first there.
+
+// laneOfUnread returns the lane that such a message must hold. holds is false if there is none.
+func (c *core) laneOfUnread(d *delivery, msg *message.Message, reason error) (lane [16]byte, holds bool) {
+	typed, is := c.config.Key.(typedKeyer)
+	if _, kept := c.keptLane(d, reason); kept || !is || d.deferral == nil || d.deferral.config.OnDead != HoldKey {
+		return lane, false
+	}
+	came := cmp.Or(d.origin.raw, msg)
+	if d.orderingKey(came) == "" || !typed.HoldsUnread(msg) {
+		return lane, false
+	}
+	lane = c.laneOf(d, came)
+	return lane, d.due() == nil && d.origin.raw != nil || d.due() != nil && d.due().Lane == lane
+}
+
+// refuseUnread ends the delivery of a message without a claim.
+func (c *core) refuseUnread(ctx context.Context, d *delivery, msg *message.Message, reason error) error {
+	if lane, holds := c.laneOfUnread(d, msg, reason); holds && d.due() == nil {
+		d.invalid, d.claim.ID = true, dedup.ClaimID{}
+		return c.keep(ctx, d, lane)
+	} else if holds {
+		d.lane = lane
+		d.letter.Holds = new(c.deferred(d))
+	}
+	return c.quarantine(ctx, d, dedup.ClassInvalidKey, reason)
 }
 
 // isSameType reports whether a claim was made for the type of a delivery, under another of its names.

@@ -4,22 +4,29 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/oncebox/oncebox/internal/payload"
-	"github.com/oncebox/oncebox/internal/spelling"
 )
 
 // Start is a process that asks to run a consumer.
 type Start struct {
 	Terms
+	// At is the store's time.
+	At time.Time
+	// Lenient means that it keeps the rules of release a31056e4, which refused only other keys.
+	Lenient bool
 	// Accepts means that its program accepts changes that it would otherwise be refused for.
 	Accepts bool
 	// HasRun means that the consumer is known to have had a message, and Waiting that it has deferred ones.
 	HasRun, Waiting bool
-	// Leaves are those of its types.
+	// Leaves are those of its types, and Plans has the plan of each type by its name.
 	Leaves payload.Leaves
+	Plans  map[string]*payload.Plan
 }
 
 // Verdict says what a start would break. It may go ahead if there are no Refusals.
@@ -46,9 +53,11 @@ func (c *Contract) Compare(now Start) (v Verdict) {
 	}
 	known := c.Find(now.Terms) >= 0
 	now.Accepts = now.Accepts || known
-	if err := c.findsClaims(now.Terms); err != nil {
+	c = c.asSeenBy(now)
+	if err := c.findsClaims(now); err != nil {
 		v.object(now.Accepts || c.latest(now.hasKeysOf) != nil, "%w. Earlier messages would be handled again if they return", err)
 	}
+	now.Accepts = now.Accepts || now.Lenient
 	c.comparePlace(&v, now)
 	for _, name := range slices.Sorted(maps.Keys(now.Types)) {
 		if then := c.latest(func(t Terms) bool { return t.Types[name].Names != nil }); then != nil {
@@ -64,6 +73,46 @@ func (c *Contract) Compare(now Start) (v Verdict) {
 	return v
 }
 
+// asSeenBy returns the deployments that a start must agree with, with its own spellings of their members. It leaves out the
+// types of a canary that has ended without a message of them.
+func (c *Contract) asSeenBy(now Start) *Contract {
+	seen, last := &Contract{Deployments: slices.Clone(c.Deployments)}, c.Last()
+	for i, d := range seen.Deployments {
+		d.Keys, d.Types = maps.Clone(d.Keys), maps.Clone(d.Types)
+		for name, typ := range d.Types {
+			if d.Started > last.Started && d.hasEnded(now.At) && !c.mayHaveHad(name, now.HasRun) {
+				delete(d.Keys, name)
+				delete(d.Types, name)
+				continue
+			}
+			typ.Key, typ.Order.From, typ.Version.From = now.respell(name, typ.Key), now.respell(name, typ.Order.From), now.respell(name, typ.Version.From)
+			d.Types[name] = typ
+		}
+		for name, key := range d.Keys {
+			d.Keys[name] = now.respell(name, key)
+		}
+		seen.Deployments[i] = d
+	}
+	return seen
+}
+
+var quotedPath = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
+
+// respell gives each path in a text of a type the spelling of the field that would now take its member.
+func (s Start) respell(typ, text string) string {
+	plan := s.Plans[typ]
+	if plan == nil {
+		return text
+	}
+	return quotedPath.ReplaceAllStringFunc(text, func(quoted string) string {
+		path, _ := strconv.Unquote(quoted) // it was written so
+		return strconv.Quote(plan.StoredPath(path))
+	})
+}
+
+// ifRenamed follows a change of fields, which may be only that of a name.
+const ifRenamed = `(if only a member's name has changed, add was=NAME with the former one to its tag "once")`
+
 // differ reports whether two texts are both known, and not equal.
 func differ(a, b string) bool { return a != "" && b != "" && a != b }
 
@@ -72,10 +121,23 @@ func (t Terms) ReadsAs(other Terms) bool {
 	return t.Topic != "" && t.Topic == other.Topic && !differ(t.Broker, other.Broker)
 }
 
+// readsBeside reports whether a deployment is up, and reads elsewhere than one that starts.
+func (d Deployment) readsBeside(now Start) bool {
+	return !d.Reported && d.IsUp(now.At) && (differ(d.Topic, now.Topic) || differ(d.Broker, now.Broker))
+}
+
+func (t Terms) place() string {
+	return strings.TrimSuffix(fmt.Sprintf("the topic %q of %s", t.Topic, t.Broker), " of ")
+}
+
 func (c *Contract) comparePlace(v *Verdict, now Start) {
 	last := c.Last()
 	accepted := now.Accepts || !now.HasRun || last.Reported || c.latest(now.ReadsAs) != nil
 	switch {
+	case last.readsBeside(now): // it may be another region; if not, its end is reported
+		if c.latest(now.ReadsAs) == nil {
+			v.object(true, "reads %s, and a running deployment reads %s. If this one replaces it, let it first handle all that is left there", now.place(), last.place())
+		}
 	case differ(last.Topic, now.Topic) && now.Waiting && !last.Reported && c.latest(now.ReadsAs) == nil:
 		v.refuse("has read the topic %q, and now reads %q. Its deferred messages would never be retried: run the last deployment until "+
 			"they are gone, and redrive or drop the letters that hold them", last.Topic, now.Topic)
@@ -92,16 +154,16 @@ func (c *Contract) comparePlace(v *Verdict, now Start) {
 func compareType(v *Verdict, now Start, name string, then Terms) {
 	was, is := then.Types[name], now.Types[name]
 	if differ(was.Key, is.Key) {
-		v.object(now.Accepts, "the key of %q was %s, and now is %s. Earlier messages would be handled again if they return", name, was.Key, is.Key)
+		v.object(now.Accepts, "the key of %q was %s, and now is %s %s. Earlier messages would be handled again if they return", name, was.Key, is.Key, ifRenamed)
 	}
 	if was.Same.From != "" && is.Same.From != "" && !was.Same.Equal(is.Same) && now.Leaves.Build(was.Same.Public()) == nil {
 		v.object(now.Accepts, "the fingerprint of %q has changed (it was made from %s, and now is from %s), and this program can't compute the former. "+
-			"Deferred messages go on, but others that return would be dead letters as reused keys: first redrive its letters, and let its retries end",
+			"Deferred messages go on, but others that return would be dead letters as reused keys: first redrive its letters, and let its retries end "+ifRenamed,
 			name, was.Same.From, is.Same.From)
 	}
 	if before, after := then.orderText(name), now.orderText(name); before != after && now.Topic != "" {
 		v.object(now.Accepts || !now.Waiting, "the ordering key of %q was %s, and now is %s. New messages would pass those that the last deployment "+
-			"has deferred: make this change when none is left, and stop that deployment first", name, before, after)
+			"has deferred: make this change when none is left, and stop that deployment first "+ifRenamed, name, before, after)
 	}
 	switch {
 	case was.Version.From == "", is.Version.From == "":
@@ -172,47 +234,9 @@ func (c *Contract) compareVersions(v *Verdict, now Start, name string) {
 		for other, was := range d.Types {
 			if is.Entity != "" && was.Entity == is.Entity && (other == name && was.Version.From != is.Version.From || !is.CountsAs(was)) {
 				v.refuse(`the version of %q is %s, but the stored ones are %s. Later messages could all be acked as stale: give the versions `+
-					`a new name, as in once:"version=%s2", and Configure KeysMayChange`, name, is.Version.From, was.Version.From, is.Entity)
+					`a new name, as in once:"version=%s2", and Configure KeysMayChange `+ifRenamed, name, is.Version.From, was.Version.From, is.Entity)
 				return
 			}
 		}
 	}
-}
-
-// CompareName holds a consumer without a past against one that its service lacks. The same topic and type may be a second
-// reaction in another service; with the same group, or a name that differs by a slip, they are not.
-// hasRun means that the former has had a message.
-func (v *Verdict) CompareName(name string, now Start, former string, then Terms, hasRun bool) {
-	shares := len(then.Keys) == 0 // it takes every message
-	for typ := range now.Keys {
-		shares = shares || then.hasType(typ)
-	}
-	if shares && now.ReadsAs(then) {
-		v.object(now.Accepts || !hasRun || now.Group != then.Group && !isSlip(name, former),
-			"is new, and has the topic and types of consumer %q, which this service lacks. If that was renamed, give it its name back: "+
-				"a new name has no claims, and handles again all that the topic holds", former)
-	}
-}
-
-// isSlip reports whether two names differ only in letter case, in marks, in one letter, or by two letters that are swapped.
-// Names that differ in a number or in a short suffix, as "cache-1" and "zone-a" do, are a series.
-func isSlip(a, b string) bool {
-	const short = 5 // below that, one letter makes another word
-	if stem, numbered := stemOf(a); numbered {
-		if other, too := stemOf(b); too && other == stem {
-			return false
-		}
-	}
-	a, b = spelling.Letters(a), spelling.Letters(b)
-	distance := spelling.Distance(a, b)
-	swapped := distance == 2 && slices.Equal(slices.Sorted(slices.Values([]rune(a))), slices.Sorted(slices.Values([]rune(b))))
-	return distance == 0 || max(len(a), len(b)) >= short && (distance == 1 || swapped)
-}
-
-func stemOf(name string) (stem string, numbered bool) {
-	if i := strings.LastIndexAny(name, "-_. "); i > 0 && len(name)-i <= len("-eu") {
-		return name[:i], true
-	}
-	stem = strings.Join(strings.FieldsFunc(name, func(r rune) bool { return r >= '0' && r <= '9' }), "")
-	return stem, stem != name
 }

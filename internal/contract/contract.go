@@ -3,7 +3,8 @@
 // Each deployment signs its [Terms] before its first message. The [Contract] then shows a new deployment what it would
 // break, and an old one which messages it must leave to the new one.
 //
-// Invariant: stores hold the JSON of these types, and their texts. Neither changes.
+// Invariant: stores hold the JSON of these types, and their texts. Neither changes. Release e0af4f26 drops the members that
+// it does not know when it saves a contract, so the zero value of each later one means what that release does.
 package contract
 
 import (
@@ -21,7 +22,31 @@ type Contract struct {
 	Deployments []Deployment `json:"deployments"`
 	// Renewed is the time of the last renewal, by the clock of a process.
 	Renewed time.Time `json:"renewed,omitzero"`
+	// Reading has the rules under which the consumer began. They never change.
+	Reading Reading `json:"reading,omitempty"`
+	// Since is when it began, by the store's clock; zero if an earlier release has run it.
+	Since time.Time `json:"since,omitzero"`
+	// Had lists the types of which it has had a message, sorted. [Nameless] may be among them.
+	Had []string `json:"had,omitempty"`
+	// Retired is when an operator has declared it out of use; zero if none has, or if it has run since.
+	Retired time.Time `json:"retired,omitzero"`
 }
+
+// Reading is a set of rules by which a consumer reads its messages.
+type Reading string
+
+// The sets of rules.
+const (
+	// Lenient are the rules of release a31056e4.
+	Lenient Reading = "lenient"
+	// Guessing are those of release e0af4f26: the strict ones, except that a guessed name counts beside a stated one.
+	Guessing Reading = ""
+	// Strict are those of a new consumer.
+	Strict Reading = "strict"
+)
+
+// Nameless stands in [Contract].Had for messages that name no type.
+const Nameless = ""
 
 // Deployment is a version of a consumer's program.
 type Deployment struct {
@@ -30,6 +55,14 @@ type Deployment struct {
 	Started int `json:"started"`
 	// Silent is how long others have run without hearing of it.
 	Silent time.Duration `json:"silent,omitempty"`
+	// Seen is its last sign of life, by the store's clock. Release e0af4f26 gives none; Asked is since when others have waited
+	// for one.
+	Seen  time.Time `json:"seen,omitzero"`
+	Asked time.Time `json:"asked,omitzero"`
+	// Stopped means that the last sign was the end of a process. If it has another, that soon gives the next sign.
+	Stopped bool `json:"stopped,omitempty"`
+	// With names the other consumers of its service.
+	With []string `json:"with,omitempty"`
 }
 
 // Terms are what a consumer's claims, versions and waiting messages depend on.
@@ -78,7 +111,7 @@ func (s Source) Public() *payload.Shape {
 }
 
 // Equal reports whether two sources are known to give the same value, as far as that can be seen without their functions.
-func (s Source) Equal(other Source) bool { return s.From == other.From && alike(s.Shape, other.Shape) }
+func (s Source) Equal(other Source) bool { return s.From == other.From && s.Shape.Equal(other.Shape) }
 
 func alike[T any](a, b T) bool { return bytes.Equal(encoded(a), encoded(b)) }
 
@@ -108,82 +141,75 @@ func (c *Contract) Find(terms Terms) int {
 	return slices.IndexFunc(c.Deployments, func(d Deployment) bool { return alike(d.Terms, terms) })
 }
 
-// latest returns the deployment that has started last among those that fit, or nil.
+// latest returns the most recent deployment among those that fit, or nil.
 func (c *Contract) latest(fits func(Terms) bool) (found *Deployment) {
 	for i, d := range c.Deployments {
-		if fits(d.Terms) && (found == nil || d.Started > found.Started) {
+		if fits(d.Terms) && (found == nil || d.follows(*found)) {
 			found = &c.Deployments[i]
 		}
 	}
 	return found
 }
 
-// Last returns the deployment that has started last, or nil.
+// follows reports whether a deployment has outlasted another one, or else has started later. So a canary that has ended
+// does not follow the deployment that it ran beside.
+func (d Deployment) follows(other Deployment) bool {
+	switch {
+	case d.Runs() != other.Runs():
+		return d.Runs()
+	case d.Seen.IsZero(), other.Seen.IsZero(), d.Reported, other.Reported:
+	case d.Stopped != other.Stopped:
+		return other.Stopped
+	case d.Stopped && !d.Seen.Equal(other.Seen):
+		return d.Seen.After(other.Seen)
+	}
+	return d.Started > other.Started
+}
+
+// Last returns the most recent deployment, or nil.
 func (c *Contract) Last() *Deployment { return c.latest(func(Terms) bool { return true }) }
 
-// IsLast reports whether these are the terms of the deployment that has started last, and that still runs.
+// IsLast reports whether these are the terms of the most recent deployment, and that still runs.
 func (c *Contract) IsLast(terms Terms) bool {
 	last := c.Last()
 	return last != nil && last.Runs() && alike(last.Terms, terms)
 }
 
-// Sign records the start of a process, and reports whether that has changed anything.
-func (c *Contract) Sign(terms Terms) bool {
-	if c.IsLast(terms) && c.Last().Silent == 0 {
-		return false
-	}
-	started, i := 1, c.Find(terms)
-	if last := c.Last(); last != nil {
-		started += last.Started
+// IsSigned reports whether a release that keeps contracts has run the consumer.
+func (c *Contract) IsSigned() bool {
+	return c.Reading != Guessing || !c.Since.IsZero() || slices.ContainsFunc(c.Deployments, func(d Deployment) bool { return !d.Reported })
+}
+
+// Sign records the start of a process, and returns its deployment.
+func (c *Contract) Sign(terms Terms) *Deployment {
+	i, started := c.Find(terms), 0
+	for _, d := range c.Deployments {
+		started = max(started, d.Started)
 	}
 	if i < 0 {
-		i, c.Deployments = len(c.Deployments), append(c.Deployments, Deployment{Terms: terms})
+		i, c.Deployments = len(c.Deployments), append(c.Deployments, Deployment{Terms: terms, Started: started + 1})
+	} else if !c.IsLast(terms) {
+		c.Deployments[i].Started = started + 1
 	}
-	c.Deployments[i].Started, c.Deployments[i].Silent = started, 0
-	return true
+	c.Deployments[i].Silent, c.Retired = 0, time.Time{}
+	return &c.Deployments[i]
 }
 
-// Adopt adds a deployment that is known only from its report, unless one with its keys is there.
-func (c *Contract) Adopt(terms Terms) {
-	if terms.Reported = true; c.latest(terms.hasKeysOf) == nil {
-		c.Sign(terms)
+// Adopt adds a deployment that is known only from its report of that time, unless one with its keys and its topic is there.
+func (c *Contract) Adopt(terms Terms, at time.Time) {
+	terms.Reported = true
+	if at.After(c.Retired) && c.latest(func(t Terms) bool { return terms.hasKeysOf(t) && !differ(t.Topic, terms.Topic) }) == nil {
+		c.Sign(terms).Seen = at
 	}
-}
-
-const (
-	// RenewEvery is how often a running process calls Renew.
-	RenewEvery = time.Minute
-	// endsAfter lets a deployment miss several renewals.
-	endsAfter = 5 * RenewEvery
-)
-
-// Runs reports whether the deployment may still have a process.
-func (d Deployment) Runs() bool { return d.Silent < endsAfter }
-
-// Renew records that a deployment still runs, and reports whether that has changed anything. The others age by at most
-// RenewEvery, so that neither an outage nor a clock that jumps can end one that runs.
-func (c *Contract) Renew(terms Terms, now time.Time) (changed bool) {
-	own := c.Find(terms)
-	if own < 0 { // as after a restore
-		return c.Sign(terms)
-	}
-	passed := min(max(now.Sub(c.Renewed), 0), RenewEvery)
-	for i, d := range c.Deployments {
-		switch {
-		case i == own && d.Silent > 0:
-			c.Deployments[i].Silent, changed = 0, true
-		case i != own && d.Runs() && passed > 0:
-			c.Deployments[i].Silent, c.Renewed, changed = d.Silent+passed, now, true
-		}
-	}
-	return changed
 }
 
 // Encode returns the contract as it is stored. Beyond most bytes, it forgets the deployments that have started least
 // recently, except for the last.
 func (c *Contract) Encode(most int) []byte {
 	for len(encoded(c)) > most && len(c.Deployments) > 1 {
-		oldest := slices.MinFunc(c.Deployments, func(a, b Deployment) int { return a.Started - b.Started })
+		last := c.Last().Started
+		earlier := slices.DeleteFunc(slices.Clone(c.Deployments), func(d Deployment) bool { return d.Started == last })
+		oldest := slices.MinFunc(earlier, func(a, b Deployment) int { return a.Started - b.Started })
 		c.Deployments = slices.DeleteFunc(c.Deployments, func(d Deployment) bool { return d.Started == oldest.Started })
 	}
 	return encoded(c)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -94,43 +93,6 @@ func TestCompare_HoldsANewTypeAgainstThoseThatAreGone(t *testing.T) {
 	alike := c.Compare(with("Locked", "main.Locked", "seq"))
 	require.Empty(t, alike.Refusals)
 	require.ErrorContains(t, errors.Join(alike.Warnings...), "If it was renamed")
-}
-
-func TestCompareName_RefusesASlipAndShowsAnyOtherName(t *testing.T) {
-	t.Parallel()
-	for names, refused := range map[[2]string]bool{
-		{"billing", "biling"}: true, {"billing", "Billing"}: true, {"billing", "bililng"}: true, {"pay-out", "pay_out"}: true, {"billing", "billing2"}: true,
-		{"billing", "shipping"}: false, {"cache1", "cache2"}: false, {"zone-a", "zone-b"}: false,
-	} {
-		var v contract.Verdict
-		v.CompareName(names[1], changed(func(s *start, _ *typ) { s.Group = names[1] }), names[0], first().Terms, true)
-		require.Equal(t, refused, len(v.Refusals) == 1, names)
-		require.Equal(t, !refused, len(v.Warnings) == 1, names)
-	}
-}
-
-func TestRenew_OnlySilenceBesideOthersEndsADeployment(t *testing.T) {
-	t.Parallel()
-	old, standby := first().Terms, changed(func(s *start, _ *typ) { s.Keys["Refunded"] = `"id"` }).Terms
-	c, now := signed(old, standby), time.Unix(0, 0)
-	pass := func(length time.Duration, by contract.Terms) (changed bool) {
-		now = now.Add(length)
-		return c.Renew(by, now)
-	}
-	for range 100 {
-		pass(24*time.Hour, old)
-		for range 50 { // its other processes
-			pass(time.Second, old)
-		}
-		require.True(t, c.Deployments[1].Runs())
-		pass(0, standby)
-	}
-	for range 5 {
-		pass(contract.RenewEvery, old)
-	}
-	require.False(t, c.Deployments[1].Runs())
-	require.False(t, pass(contract.RenewEvery, old), "a deployment that is alone writes nothing")
-	require.True(t, c.IsNews(standby))
 }
 
 func TestEncode_KeepsItsFormatAndItsNewestDeployments(t *testing.T) {

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+
+	"github.com/oncebox/oncebox/internal/payload"
 )
 
 // How a key is made, beside the paths of tagged fields. Reports hold these texts too.
@@ -63,8 +65,12 @@ func (c *Contract) keepsNames(now Terms) error {
 }
 
 // findsClaims returns an error if a deployment would not find the claims of the earlier ones.
-func (c *Contract) findsClaims(now Terms) error {
-	last := c.Last().Terms
+func (c *Contract) findsClaims(start Start) error {
+	now, last := start.Terms, c.Last().Terms
+	inRegion := c.Last().readsBeside(start)
+	if here := c.latest(now.ReadsAs); inRegion && here != nil {
+		last, inRegion = here.Terms, false
+	}
 	switch {
 	case now.Leased != last.Leased:
 		return errors.New("changes between Handle and HandleLeased, whose claims are separate")
@@ -78,7 +84,11 @@ func (c *Contract) findsClaims(now Terms) error {
 			if name != OfCQRS && name != ByMarshaler {
 				shown = strconv.Quote(name)
 			}
-			return fmt.Errorf("the key of %s was %s, and now is %s", shown, then.Keys[name], now.Keys[name])
+			err := fmt.Errorf("the key of %s was %s, and now is %s", shown, then.Keys[name], now.Keys[name])
+			if quotedPath.MatchString(then.Keys[name]) && quotedPath.MatchString(now.Keys[name]) {
+				err = fmt.Errorf("%w %s", err, ifRenamed)
+			}
+			return err
 		}
 	}
 	if err := c.keepsNames(now); err != nil && now.source() == "its types" {
@@ -86,7 +96,7 @@ func (c *Contract) findsClaims(now Terms) error {
 	}
 	gone := slices.DeleteFunc(now.lacks(last), func(name string) bool { return slices.Contains(now.Ignore, name) })
 	switch added := last.lacks(now); {
-	case len(gone) == 0 || len(added) == 0:
+	case len(gone) == 0 || len(added) == 0 || inRegion:
 	case now.Keys[""] == CQRSKey && !slices.Contains(gone, ByMarshaler) && !slices.Contains(added, ByMarshaler):
 		return fmt.Errorf("has handled %q, and now handles %q instead. A type's name is part of its claims: let the marshaler's "+
 			"GenerateName return the former one", gone, added)
@@ -95,4 +105,19 @@ func (c *Contract) findsClaims(now Terms) error {
 			"Describe it with its former Name; if not, Configure the former in Ignore", gone, added)
 	}
 	return nil
+}
+
+// FullNames returns for each name of a type those of its stated names that are more than a word, as [payload.FullName] writes them.
+func (t Terms) FullNames() map[string][]string {
+	handled, byType := t.Handled(), make(map[string][]string)
+	for stated := range t.Keys {
+		if full := payload.FullName(stated); full != "" && handled[stated] != "" {
+			byType[handled[stated]] = append(byType[handled[stated]], full)
+		}
+	}
+	all := make(map[string][]string, len(handled))
+	for name, typ := range handled {
+		all[name] = byType[typ]
+	}
+	return all
 }

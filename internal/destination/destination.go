@@ -89,8 +89,8 @@ func (b Broker) String() string {
 	return strings.TrimSpace(b.Kind + " " + b.Hosts + " " + b.Space + " " + b.Schema)
 }
 
-// name is that of the record among the contracts. No consumer's name begins with a space.
-const name = " outbox"
+// RecordName is that of the record among the contracts. No consumer's name begins with a space.
+const RecordName = " outbox"
 
 // Record is the broker of the service that has started last, and the store's time then. At is zero if there is none.
 type Record struct {
@@ -112,7 +112,7 @@ func Read(ctx context.Context, st any) (found Record, err error) {
 		return found, unlessUnkept(err)
 	}
 	found.keeper = keeper
-	if i := slices.IndexFunc(all, func(one store.Contract) bool { return one.Consumer == name }); i >= 0 {
+	if i := slices.IndexFunc(all, func(one store.Contract) bool { return one.Consumer == RecordName }); i >= 0 {
 		found.revision = all[i].Revision
 		if err := json.Unmarshal(all[i].Terms, &found); err != nil {
 			return found, fmt.Errorf("read the outbox's broker: %w", err)
@@ -127,7 +127,7 @@ func (r Record) Replace(ctx context.Context, by Broker, now time.Time) error {
 	if err != nil || r.keeper == nil {
 		return err
 	}
-	return unlessUnkept(r.keeper.SaveContract(ctx, store.Contract{Consumer: name, Revision: r.revision + 1, Terms: terms}))
+	return unlessUnkept(r.keeper.SaveContract(ctx, store.Contract{Consumer: RecordName, Revision: r.revision + 1, Terms: terms}))
 }
 
 func unlessUnkept(err error) error {

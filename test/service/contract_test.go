@@ -3,6 +3,8 @@ package service_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,7 +14,6 @@ import (
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/store"
 )
 
 // refusalOf returns the error with which a deployment does not start.
@@ -60,8 +61,123 @@ func TestContract_RefusesAMistypedNameOrTopic(t *testing.T) {
 	require.ErrorContains(t, b.refusalOf(as("biling", "orders")), `has the topic and types of consumer "billing"`)
 	require.ErrorContains(t, b.refusalOf(as("billing", "ordres")), `now reads "ordres"`)
 	require.Len(t, b.book(), 1)
+	require.ErrorContains(t, b.refusalOf(as("invoicing", "orders")), "If that was renamed")
+	b.deploy(as("billing", "orders"))
 	b.deploy(as("invoicing", "orders"))
+	b.deploy(as("billing", "orders-us"))
 	require.Contains(t, b.log.String(), "If that was renamed")
+	require.Contains(t, b.log.String(), "If this one replaces it")
+}
+
+// reads adds a consumer of "orders" that does nothing with a T.
+func reads[T any](consumer string) wiring {
+	return func(s *oncebox.Service[pgx.Tx]) { oncebox.Handle(s, consumer, "orders", nothing[T]) }
+}
+
+func TestContract_RefusesATypeThatMovesToAnotherConsumer(t *testing.T) {
+	b := setup(t)
+	s := b.deploy(billsOrders, reads[OrderPaid]("billing"), reads[OrderShipped]("billing"))
+	send(s, "orders", OrderPaid{"o1", 1})
+	s.await("billing claimed", 1)
+	b.until("the contract knows of the message", func() bool { return strings.Contains(b.contractOf("billing"), `"had":["OrderPaid"]`) })
+	const refusal = `takes over the type "OrderPaid" from consumer "billing"`
+	require.ErrorContains(t, b.refusalOf(billsOrders, reads[OrderPaid]("thanking")), refusal)
+	s = s.then(billsOrders, reads[OrderShipped]("shipping")) // that type has had no message
+	require.ErrorContains(t, b.refusalOf(billsOrders, reads[OrderShipped]("shipping"), reads[OrderPaid]("shipping")), refusal)
+	require.ErrorContains(t, b.refusalOf(reads[OrderPaid]("thanking")), refusal)
+	require.Zero(t, s.count("shipping claimed"))
+}
+
+func (b *bed) contractOf(consumer string) string {
+	return strings.Join(b.column(`SELECT convert_from(terms, 'UTF8') FROM `+b.db.Schema+`.consumer_contract WHERE name = '`+consumer+`'`), "")
+}
+
+func TestContract_APreviewChangesNothingForAConsumerThatRuns(t *testing.T) {
+	b := setup(t)
+	s := b.deploy(billsOrders)
+	b.insert(`{}`, `{"order_id": "o1", "cents": 1}`)
+	s.await("billing claimed", 1)
+	b.deploy(reads[OrderPlaced]("preview"), reads[OrderShipped]("preview"))
+	s = s.then(billsOrders)
+	b.insert(`{}`, `{"order_id": "o2", "cents": 1}`)
+	b.until("it has ended", func() bool { return s.count("billing claimed")+s.count("billing dead") > 0 })
+	require.Len(t, b.book(), 2)
+}
+
+func TestContract_APreviewThatHasEndedStopsCounting(t *testing.T) {
+	b := setup(t)
+	advance := b.db.Clock()
+	require.NoError(t, b.deploy(reads[OrderPaid]("preview"), reads[OrderShipped]("preview")).stop())
+	s := b.deploy(billsOrders)
+	b.insert(`{}`, `{"order_id": "o1", "cents": 1}`)
+	send(s, "orders", OrderShipped{"o1"})
+	s.await("billing dead", 1)
+	s.await("billing ignored", 1)
+	require.Contains(t, s.reasons("billing"), `those of consumer "preview"`)
+
+	require.NoError(t, s.stop())
+	require.NoError(t, advance(t.Context(), 5*time.Minute))
+	s = b.deploy(billsOrders)
+	b.insert(`{}`, `{"order_id": "o2", "cents": 1}`)
+	b.insert(`{"name": "OrderShipped"}`, `{"order_id": "o2"}`)
+	s.await("billing dead", 1)
+	s.await("billing claimed", 1)
+	require.Contains(t, s.reasons("billing"), `"OrderShipped" has no handler`)
+}
+
+func TestContract_AMemberKeepsItsKeysAndVersionsUnderAnotherName(t *testing.T) {
+	type party = struct {
+		Ref string `json:"ref" once:"key"`
+	}
+	type before struct {
+		Account string `json:"account_id" once:"order"`
+		Seq     int    `json:"seq" once:"key,version"`
+		Party   party  `json:"party"`
+		Cents   int    `json:"total_cents" once:"same"`
+	}
+	type respelled struct {
+		Account string `json:"accountId" once:"order"`
+		Seq     int    `json:"Seq" once:"key,version,was=seq"`
+		Party   party  `json:"party"`
+		Cents   int    `json:"totalCents" once:"same"`
+	}
+	type renamed struct {
+		Account string `json:"customer" once:"order,was=account_id"`
+		Seq     int    `json:"number" once:"key,version,was=seq"`
+		Party   party  `json:"who" once:"was=party"`
+		Cents   int    `json:"amount" once:"same,was=total_cents"`
+	}
+	type moved struct {
+		Account string `json:"customer" once:"order"`
+		Seq     int    `json:"number" once:"key,version"`
+		Party   party  `json:"who"`
+		Cents   int    `json:"amount" once:"same"`
+	}
+	b := setup(t)
+	s := b.deploy(bills[before]("Changed"))
+	ends := func(outcome, form string, seq int) {
+		t.Helper()
+		count := s.count("billing " + outcome)
+		b.insert(`{}`, fmt.Sprintf(form, seq))
+		s.await("billing "+outcome, count+1)
+	}
+	const first = `{"account_id": "a", "seq": %d, "party": {"ref": "r"}, "total_cents": 1}`
+	ends("claimed", first, 5)
+	require.ErrorContains(t, b.refusalOf(bills[moved]("Changed")), "was=NAME")
+	for i, next := range []struct {
+		wiring
+		form string
+	}{
+		{bills[respelled]("Changed"), `{"accountId": "a", "Seq": %d, "party": {"ref": "r"}, "totalCents": 1}`},
+		{bills[renamed]("Changed"), `{"customer": "a", "number": %d, "who": {"ref": "r"}, "amount": 1}`},
+	} {
+		s = s.then(next.wiring)
+		ends("duplicate", next.form, 5+i)
+		ends("duplicate", first, 5)
+		ends("stale", next.form, 1+i)
+		ends("claimed", next.form, 6+i)
+	}
+	require.Len(t, b.book(), 3)
 }
 
 func TestContract_AdmitsOneOfTwoThatStartTogetherWithDifferentKeys(t *testing.T) {
@@ -172,24 +288,6 @@ func TestContract_ADeferredMessageOutlivesItsHandler(t *testing.T) {
 	s.redriveWith("has no handler")
 	b.until("all have run", func() bool { return len(b.book()) == 3 })
 	require.Equal(t, []string{"{c1 a}", "{f2 a}", "{c3 a}"}, b.book())
-}
-
-func TestContract_AnEarlierConsumerWithoutDeferralGoesOnSkipping(t *testing.T) {
-	b := setup(t)
-	noDefer := configured(func(c *oncebox.Settings) { c.NoDefer = true })
-	s := b.deployment(billsOrders, noDefer)
-	require.NoError(t, s.Store().ReportConsumer(t.Context(), store.Report{
-		Process: [16]byte{1}, Consumer: store.Consumer{Name: "billing", Retention: consumer.DefaultRetention}, Clock: time.Now(),
-		Settings: store.Settings{Path: "transactional", Types: "OrderPlaced\t\"order_id\""},
-	}))
-	s.start()
-	b.post("Frozen", "f1", "a")
-	b.post("shop.order.placed", "o1", "a")
-	s.await("billing dead", 1)
-	require.Equal(t, 1, s.count("billing ignored"))
-	s = s.then(billsOrders, noDefer, ignoring("Frozen"))
-	b.post("Credited", "c1", "a")
-	s.await("billing dead", 1)
 }
 
 func TestContract_ReportsStandInWithoutItsTable(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/ThreeDotsLabs/watermill/pubsub/gochannel"
@@ -120,6 +121,25 @@ func TestRun_WaitsForASubscriberOfWatermill(t *testing.T) {
 			}}, up)
 		})
 	}
+}
+
+func TestRun_ReturnsTheErrorOfAServerThatNeverComes(t *testing.T) {
+	b := setup(t)
+	down := doorTo(t, pgtest.Empty(t)).url.String()
+	never := pubsub.Broker{Horizon: day, Subscriber: func(string) (message.Subscriber, error) { return nil, io.EOF }}
+	run := func(ctx context.Context, db oncebox.Database[pgx.Tx], on broker.Broker, wait time.Duration) error {
+		config := b.config(on)
+		config.WaitForServers, config.NoRelay = wait, true
+		s := open(b, db, config)
+		oncebox.Handle(s.Service, "billing", "orders", notePlaced)
+		return s.Run(ctx)
+	}
+	require.ErrorContains(t, run(t.Context(), oncebox.Postgres(down), tables(), time.Nanosecond), "set Config.WaitForServers")
+	require.NotContains(t, b.log.String(), waitsLine)
+	require.ErrorIs(t, run(t.Context(), b.database(), never, time.Millisecond), io.EOF)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	require.ErrorContains(t, run(ctx, oncebox.Postgres(down), tables(), -1), "database: ")
 }
 
 func TestRun_WaitsForNothingAfterAMistake(t *testing.T) {

@@ -1,0 +1,170 @@
+package contract
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/spelling"
+)
+
+// Claims belong to one consumer. So a type that leaves one consumer of a topic for another comes to claims that know none of
+// its messages. A second consumer that handles the type beside the first is meant to handle them too.
+
+// Neighbour is another consumer of the same store.
+type Neighbour struct {
+	*Contract
+	Name string
+	// HasRun means that it has reported a message.
+	HasRun bool
+	// Next has the terms with which the same service starts it; nil if that service lacks it.
+	Next *Terms
+}
+
+// CompareTopic holds the types that a start gains against the other consumers of its topic, and adds what it finds to v.
+func (c *Contract) CompareTopic(v *Verdict, name string, now Start, all []Neighbour) {
+	now.Accepts = now.Accepts || c.Find(now.Terms) >= 0
+	for _, other := range all {
+		if other.latest(now.ReadsAs) == nil {
+			continue
+		}
+		gained := slices.DeleteFunc(other.shares(now.Terms), func(typ shared) bool { return c.keeps(typ.as, now.Terms, now.At) })
+		if len(gained) == 0 {
+			continue
+		}
+		moved := slices.IndexFunc(gained, func(typ shared) bool {
+			return (typ.theirs == anyType && other.HasRun || other.mayHaveHad(typ.theirs, other.HasRun)) && other.hasLeft(typ, name, now, all)
+		})
+		isNew := len(c.Deployments) == 0 && other.Next == nil && other.Retired.IsZero() && other.keeps(gained[0].theirs, now.Terms, now.At)
+		switch {
+		case isNew:
+			sure := moved >= 0 || other.HasRun && (now.Group == other.Last().Group || isSlip(name, other.Name))
+			v.object(now.Accepts || !sure, "is new, and has the topic and types of consumer %q, which this service lacks. If that was renamed, give it its name back: "+
+				"a new name has no claims, and handles again all that the topic holds", other.Name)
+		case moved >= 0:
+			v.object(now.Accepts || !other.Retired.IsZero(), "takes over %s from consumer %q, whose claims it does not get. Messages that the topic still holds, or that "+
+				"return, would be handled again: leave the type with %[2]q, or first give this consumer a topic of its own", gained[moved], other.Name)
+		}
+	}
+}
+
+// anyType stands for the types of a consumer that takes every message as it came.
+const anyType = "*"
+
+// shared is a type of a neighbour, with the name that it has for a start.
+type shared struct{ theirs, as string }
+
+func (s shared) String() string {
+	if s.theirs == anyType {
+		return "its messages"
+	}
+	return `the type "` + s.theirs + `"`
+}
+
+// shares returns the types of all deployments on a topic whose messages a start would handle.
+func (n Neighbour) shares(now Terms) (all []shared) {
+	ours := now.Handled()
+	for _, d := range n.Deployments {
+		isLast, theirs := d.Started == n.Last().Started, d.Handled()
+		switch {
+		case !d.ReadsAs(now):
+			continue
+		case len(d.Keys) == 0 && isLast && len(now.Keys) == 0:
+			all = append(all, shared{anyType, anyType})
+		case len(d.Keys) == 0 && isLast:
+			for _, typ := range slices.Sorted(maps.Keys(now.Types)) {
+				all = append(all, shared{anyType, typ})
+			}
+		}
+		for _, name := range slices.Sorted(maps.Keys(theirs)) {
+			switch sole := slices.Collect(maps.Keys(now.Types)); {
+			case ours[name] != "" && (d.Keys[name] != "" || now.Keys[name] != ""): // the names of Go types alone say little
+				all = append(all, shared{theirs[name], ours[name]})
+			case !isLast:
+			case len(now.Keys) == 0:
+				all = append(all, shared{theirs[name], anyType})
+			case len(sole) == 1 && len(d.Types) == 1 && slices.Contains(n.Had, Nameless):
+				all = append(all, shared{theirs[name], sole[0]})
+			}
+		}
+	}
+	return all
+}
+
+// takes reports whether a deployment handles a type on a topic. One that is known only from a report may name no topic.
+func (t Terms) takes(typ string, on Terms) bool {
+	return (t.ReadsAs(on) || t.Topic == "") && (len(t.Keys) == 0 || t.Handled()[typ] != "")
+}
+
+// keeps reports whether the consumer's last deployment on a topic handles a type, or one that is up.
+func (c *Contract) keeps(typ string, on Terms, now time.Time) bool {
+	last := c.latest(func(t Terms) bool { return t.ReadsAs(on) || t.Topic == "" })
+	if last != nil && last.Started != c.Last().Started && last.hasEnded(now) { // it has moved to another topic
+		return false
+	}
+	return last != nil && last.takes(typ, on) || slices.ContainsFunc(c.Deployments, func(d Deployment) bool { return d.IsUp(now) && d.takes(typ, on) })
+}
+
+// hasLeft reports whether a neighbour no longer handles a type once the service of a start runs.
+func (n Neighbour) hasLeft(typ shared, name string, now Start, all []Neighbour) bool {
+	switch {
+	case n.Next != nil && typ.theirs == anyType:
+		return !n.Next.takes(typ.as, now.Terms)
+	case n.Next != nil:
+		return !n.Next.takes(typ.theirs, now.Terms)
+	case !n.keeps(typ.theirs, now.Terms, now.At):
+		return true
+	case isSeries(name, n.Name), n.wasPreview(typ.theirs, now, all):
+		return false
+	}
+	inService := func(with string) bool {
+		return with == name || slices.ContainsFunc(all, func(one Neighbour) bool { return one.Name == with && one.Next != nil })
+	}
+	ended := !slices.ContainsFunc(n.Deployments, func(d Deployment) bool { return !d.Reported && !d.hasEnded(now.At) }) && n.IsSigned()
+	return ended || slices.ContainsFunc(n.Last().With, inService) // this service replaces the one that had it
+}
+
+// wasPreview reports whether a neighbour has only run briefly, beside an older consumer that still handles the type.
+func (n Neighbour) wasPreview(typ string, now Start, all []Neighbour) bool {
+	return !n.lasts() && slices.ContainsFunc(all, func(older Neighbour) bool {
+		if older.Last() == nil || !older.Since.Before(n.Since) {
+			return false
+		}
+		if older.Next != nil {
+			return older.Next.takes(typ, now.Terms) && older.keeps(typ, now.Terms, now.At)
+		}
+		return slices.ContainsFunc(older.Readers(now.Terms, now.At), func(d Deployment) bool { return d.takes(typ, now.Terms) })
+	})
+}
+
+// isSlip reports whether two names differ only in letter case, in marks, in one letter, or by two letters that are swapped.
+func isSlip(a, b string) bool {
+	const short = 5 // below that, one letter makes another word
+	if isSeries(a, b) {
+		return false
+	}
+	a, b = spelling.Letters(a), spelling.Letters(b)
+	distance := spelling.Distance(a, b)
+	swapped := distance == 2 && slices.Equal(slices.Sorted(slices.Values([]rune(a))), slices.Sorted(slices.Values([]rune(b))))
+	return distance == 0 || max(len(a), len(b)) >= short && (distance == 1 || swapped)
+}
+
+func stemOf(name string) (stem string, numbered bool) {
+	if i := strings.LastIndexAny(name, "-_. "); i > 0 && len(name)-i <= len("-eu") {
+		return name[:i], true
+	}
+	stem = strings.Join(strings.FieldsFunc(name, func(r rune) bool { return r >= '0' && r <= '9' }), "")
+	return stem, stem != name
+}
+
+// isSeries reports whether two names look as if one program had made them, as "cache-1" and "cache-2" or "zone-a" and "zone-b".
+// So do the names of two pods, which share their first word and have digits after it.
+func isSeries(a, b string) bool {
+	stem, numbered := stemOf(a)
+	other, too := stemOf(b)
+	first, rest, _ := strings.Cut(a, "-")
+	second, others, _ := strings.Cut(b, "-")
+	const digits = "0123456789"
+	return numbered && too && stem == other || first == second && strings.ContainsAny(rest, digits) && strings.ContainsAny(others, digits)
+}

@@ -1,0 +1,121 @@
+package contract_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/internal/contract"
+)
+
+// handling returns the terms of a consumer of "orders". Without types it takes every message.
+func handling(group string, types ...string) contract.Terms {
+	terms := contract.Terms{Topic: "orders", Group: group, Keys: map[string]string{}, Types: map[string]typ{}}
+	for _, name := range types {
+		terms.Keys[name], terms.Types[name] = `"id"`, typ{Names: []string{name}}
+	}
+	return terms
+}
+
+// scene is a start of "refunds" with the type Returned, beside "billing", which is up and has had Placed and Returned.
+type scene struct {
+	name    string
+	own     *contract.Contract
+	now     start
+	billing contract.Neighbour
+	others  []contract.Neighbour
+}
+
+func (s *scene) stop() { s.billing.Stop(s.billing.Last().Terms, noon) }
+
+func (s *scene) dropInService() { s.billing.Next = new(handling("billing", "Placed")) }
+
+func (s *scene) verdict() (v contract.Verdict) {
+	s.own.CompareTopic(&v, s.name, s.now, append(s.others, s.billing))
+	return v
+}
+
+func newScene() *scene {
+	s := &scene{name: "refunds", own: new(contract.Contract), now: start{At: noon, Terms: handling("refunds", "Returned")}}
+	s.billing = contract.Neighbour{Contract: running(handling("billing", "Placed", "Returned")), Name: "billing", HasRun: true}
+	s.billing.Note("Placed", "Returned")
+	return s
+}
+
+func TestCompareTopic_RefusesATypeThatComesToOtherClaims(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*scene){
+		"in one service":          (*scene).dropInService,
+		"to an existing consumer": func(s *scene) { s.dropInService(); s.own = running(handling("refunds", "Canceled")) },
+		"to a raw handler":        func(s *scene) { s.dropInService(); s.now.Terms = handling("refunds") },
+		"from a raw handler":      func(s *scene) { s.dropInService(); s.billing.Contract = running(handling("billing")) },
+		"in two steps":            func(s *scene) { s.stop(); s.billing.Sign(handling("billing", "Placed")).See(noon) },
+		"under an alias": func(s *scene) {
+			s.dropInService()
+			s.now.Terms = handling("refunds", "Refunded")
+			s.now.Keys["Returned"], s.now.Types["Refunded"] = contract.AliasOnly, typ{Names: []string{"Refunded", "Returned"}}
+		},
+		"while the other moves to another topic": func(s *scene) {
+			s.billing.Next = new(handling("billing", "Placed", "Returned"))
+			s.billing.Next.Topic = "sales"
+		},
+		"by a rename":               (*scene).stop,
+		"by a rename after a crash": func(s *scene) { s.now.At = noon.Add(time.Hour) },
+		"by a merge in a rollout": func(s *scene) {
+			s.own, s.billing.Last().With = running(handling("refunds", "Canceled")), []string{"refunds"}
+		},
+		"with the group of a running one": func(s *scene) { s.now.Group = "billing" },
+		"from one of an earlier release":  func(s *scene) { s.dropInService(); s.billing.Since, s.billing.Had = time.Time{}, []string{"Placed"} },
+		"as messages without a type": func(s *scene) {
+			s.billing.Contract = running(handling("billing", "Placed"))
+			s.billing.Note("Placed", contract.Nameless)
+			s.stop()
+		},
+	} {
+		s := newScene()
+		change(s)
+		require.Len(t, s.verdict().Refusals, 1, name)
+		s.now.Accepts = true
+		require.Empty(t, s.verdict().Refusals, name)
+		require.Len(t, s.verdict().Warnings, 1, name)
+	}
+}
+
+func TestCompareTopic_LetsStartWhatDoesNoHarm(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*scene){
+		"a second reaction in the service": func(s *scene) { s.billing.Next = new(handling("billing", "Placed", "Returned")) },
+		"one in another service":           func(*scene) {},
+		"one beside an earlier release":    func(s *scene) { s.billing.Contract = signed(handling("billing", "Placed", "Returned")) },
+		"a type that has had no message":   func(s *scene) { s.dropInService(); s.billing.Had = []string{"Placed"} },
+		"another topic":                    func(s *scene) { s.dropInService(); s.now.Topic = "returns" },
+		"a type that it has already":       func(s *scene) { s.dropInService(); s.own = running(handling("refunds", "Returned", "Canceled")) },
+		"a rollback":                       func(s *scene) { s.dropInService(); s.own = running(s.now.Terms, handling("refunds", "Canceled")) },
+		"the type of a retired consumer":   func(s *scene) { s.billing.Retire(noon) },
+		"the consumer of the next pod":     func(s *scene) { s.stop(); s.name, s.billing.Name = "cache-7d9f8-xk2pq", "cache-5c6b4-mm9zt" },
+		"the type of a preview, beside the consumer that it copied": func(s *scene) {
+			s.stop()
+			older := running(handling("paying", "Returned"))
+			older.Since = noon.Add(-time.Hour)
+			s.others = []contract.Neighbour{{Contract: older, Name: "paying"}}
+		},
+	} {
+		s := newScene()
+		change(s)
+		require.Empty(t, s.verdict().Refusals, name)
+	}
+}
+
+func TestCompareTopic_RefusesASlipAndShowsAnyOtherName(t *testing.T) {
+	t.Parallel()
+	for names, refused := range map[[2]string]bool{
+		{"billing", "biling"}: true, {"billing", "Billing"}: true, {"billing", "bililng"}: true, {"pay-out", "pay_out"}: true, {"billing", "billing2"}: true,
+		{"billing", "shipping"}: false, {"cache1", "cache2"}: false, {"zone-a", "zone-b"}: false,
+	} {
+		s := newScene()
+		s.billing.Name, s.name = names[0], names[1]
+		require.Equal(t, refused, len(s.verdict().Refusals) == 1, names)
+		require.Equal(t, !refused, len(s.verdict().Warnings) == 1, names)
+	}
+}
