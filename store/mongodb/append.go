@@ -68,11 +68,13 @@ type pending struct {
 	ordered bool
 }
 
-func isOrdered(one store.Message) bool { return one.Key != "" && one.Delay <= 0 }
+func (s *Store) isOrdered(one store.Message) bool {
+	return one.Key != "" && one.Delay <= 0 && s.locksAll()
+}
 
 // Append stores messages in the transaction of ctx: a handler's, or one of your own on the store's client, as in
-// WithTransaction; see [store.Appender]. A message with a key and no delay behaves as with LockKey, except under [Outside].
-// So a transaction of your own can fail with an error that WithTransaction retries.
+// WithTransaction; see [store.Appender]. With [LockAll], a message with a key and no delay behaves as with LockKey, except
+// under [Outside]. So a transaction of your own can fail with an error that WithTransaction retries.
 func (s *Store) Append(ctx context.Context, messages ...store.Message) error {
 	h, borrowed, err := s.joined(ctx)
 	if err != nil {
@@ -90,7 +92,7 @@ func (s *Store) Append(ctx context.Context, messages ...store.Message) error {
 	h.mu.Lock()
 	messages = h.ids.Assign(messages)
 	for _, one := range messages {
-		if one.LockKey || isOrdered(one) {
+		if one.LockKey || s.isOrdered(one) {
 			h.keys = append(h.keys, one.Key)
 		}
 	}
@@ -114,7 +116,7 @@ func (w *work) send(one store.Message, wasSealed bool) (err error) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.sent = append(w.sent, pending{doc, one.Delay, one.LockKey, isOrdered(one)})
+	w.sent = append(w.sent, pending{doc, one.Delay, one.LockKey, w.s.isOrdered(one)})
 	return nil
 }
 
@@ -136,6 +138,7 @@ func (w *work) storeMessages(ctx context.Context) error {
 	err := w.lockKeys(ctx, w.keysToLock(ctx))
 	if isConflict(err) {
 		s.contests.remember(w)
+		err = w.withWayOut(err)
 	}
 	if err == nil && len(waiting) > 0 {
 		_, err = s.c.outbox.InsertMany(ctx, waiting)

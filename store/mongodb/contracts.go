@@ -32,6 +32,9 @@ func (s *Store) SaveContract(ctx context.Context, contract store.Contract) error
 	}
 	saved := false
 	err := s.do(ctx, "save contract", func(ctx context.Context) error {
+		if err := s.settleLocking(ctx); err != nil {
+			return err
+		}
 		before := m{"_id": "contract " + contract.Consumer, "revision": contract.Revision - 1}
 		result, err := s.c.meta.UpdateOne(ctx, before, m{"$set": contractDoc(contract)}, upsert().SetUpsert(contract.Revision == 1))
 		if hasCode(err, codeDuplicateKey) {

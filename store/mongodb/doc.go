@@ -14,6 +14,7 @@
 //
 // A message's transaction is in claims.go, work.go and handler.go, in that order. guard.go and mishap.go watch its commands.
 // pulse.go and sessions.go end the transactions that are left open.
-// The outbox is written in append.go, and read in windows.go and buckets.go. layout.go lists the collections, prepare.go
-// makes them, and shard.go spreads them. The decisions that need no query are in store/internal/rules.
+// The outbox is written in append.go, under the locks of locking.go and locks.go, and read in windows.go and buckets.go.
+// layout.go lists the collections, prepare.go makes them, and shard.go spreads them.
+// The decisions that need no query are in store/internal/rules.
 package mongodb

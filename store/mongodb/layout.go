@@ -89,6 +89,8 @@ type layoutDoc struct {
 	Version int `bson:"version"`
 	// Origin identifies the outbox to sinks.
 	Origin string `bson:"origin"`
+	// Locking is the default of [Config]. It is empty until settleLocking has seen the database of an earlier release.
+	Locking Locking `bson:"locking"`
 }
 
 var layoutID = m{"_id": "layout"}

@@ -34,6 +34,9 @@ func (s *Store) prepare(ctx context.Context) error {
 	if err != nil || layout != nil && layout.Version > layoutVersion { // Check refuses that
 		return err
 	}
+	if err := s.settleLocking(ctx); err != nil {
+		return err
+	}
 	missing, err := s.missingCollections(ctx)
 	if err != nil {
 		return err
@@ -50,7 +53,7 @@ func (s *Store) prepare(ctx context.Context) error {
 	}
 	origin := make([]byte, 16)
 	_, _ = rand.Read(origin) // never fails
-	return only(s.c.meta.UpdateOne(ctx, layoutID, m{"$setOnInsert": layoutDoc{layoutVersion, hex.EncodeToString(origin)}}, upsert()))
+	return only(s.c.meta.UpdateOne(ctx, layoutID, m{"$setOnInsert": layoutDoc{layoutVersion, hex.EncodeToString(origin), LockAll}}, upsert()))
 }
 
 // create changes nothing in a database that is whole, since even a needless createIndexes can wait for open transactions.

@@ -44,6 +44,9 @@ type Config struct {
 	// TransactionLifetime is the servers' transactionLifetimeLimitSeconds, at least 4 s. A handler may take three quarters
 	// of it. Defaults to a minute, as the servers do.
 	TransactionLifetime time.Duration
+	// Locking says which ordering keys are locked. Defaults to [LockAll], or to [LockAsked] on a database that release
+	// a31056e4 has used, and e0af4f26 has not.
+	Locking Locking
 	// Encryption encrypts the headers and payloads of messages and dead letters, sagas' data and answers. Package
 	// consumer/sealed has keys for it. Defaults to none.
 	Encryption store.AEAD
@@ -58,6 +61,9 @@ func (c Config) validate() error {
 	}
 	if c.TransactionLifetime < 4*time.Second {
 		wrong = append(wrong, fmt.Errorf("TransactionLifetime: %v is less than 4s", c.TransactionLifetime))
+	}
+	if c.Locking != "" && c.Locking != LockAll && c.Locking != LockAsked {
+		wrong = append(wrong, fmt.Errorf("Locking: %q is neither LockAll nor LockAsked", c.Locking))
 	}
 	return errors.Join(wrong...)
 }
@@ -80,6 +86,7 @@ type Store struct {
 	guard         atomic.Pointer[guard] // nil unless the client has a [Guard]
 	probed        atomic.Bool           // the servers have passed probeTransactions
 	indexedStale  atomic.Bool
+	locking       atomic.Pointer[Locking] // nil until it is settled
 
 	registered sync.Map // of store.Consumer
 	usage      sync.Map // of *usage, by the consumer's name
