@@ -5,9 +5,12 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/mask"
+	"github.com/oncebox/oncebox/internal/parked"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -21,8 +24,18 @@ type Letters interface {
 const Newest = 10_000
 
 // CauseID returns a digest of a letter's consumer, class, topic and [Pattern], as 12 hexadecimal digits.
-func CauseID(letter store.StoredLetter) string {
-	sum := sha256.Sum256([]byte(dedup.JoinParts(letter.Consumer.Name, string(letter.Class), letter.Topic, PatternOf(letter))))
+func CauseID(letter store.StoredLetter) string { return causeID(letter, PatternOf(letter)) }
+
+// formerCauseID is the ID that release a31056e4 gives to the same failure, which scripts may still name.
+func formerCauseID(letter store.StoredLetter) string {
+	if cause, is := strings.CutPrefix(letter.Reason, parked.Unbooked); is {
+		letter.Reason = "settle: " + cause
+	}
+	return causeID(letter, mask.Plain(letter.Reason))
+}
+
+func causeID(letter store.StoredLetter, pattern string) string {
+	sum := sha256.Sum256([]byte(dedup.JoinParts(letter.Consumer.Name, string(letter.Class), letter.Topic, pattern)))
 	return hex.EncodeToString(sum[:6])
 }
 
@@ -111,7 +124,23 @@ func (s Selection) Flags() (flags []string) {
 
 // Each visits up to limit letters with their forecasts, newest first. Cause, Prospect and Holding are not indexed, so
 // filtering by them reads every letter that the other fields select.
+//
+// A Cause that none of those letters has may be an ID of release a31056e4, whose causes are wider.
 func (s Selection) Each(ctx context.Context, st Letters, limit int, visit func(store.Forecast)) error {
+	var current, former bool
+	err := s.each(ctx, st, limit, visit, func(one store.StoredLetter) bool {
+		has := CauseID(one) == s.Cause
+		current = current || has
+		former = former || !current && formerCauseID(one) == s.Cause
+		return has
+	})
+	if err != nil || current || !former {
+		return err
+	}
+	return s.each(ctx, st, limit, visit, func(one store.StoredLetter) bool { return formerCauseID(one) == s.Cause })
+}
+
+func (s Selection) each(ctx context.Context, st Letters, limit int, visit func(store.Forecast), hasCause func(store.StoredLetter) bool) error {
 	query := store.LetterQuery{Consumer: s.Consumer, Class: s.Class, Topic: s.Topic, Before: s.Until} // each id comes after the zero BeforeID
 	byForecast := s.Prospect != "" || s.Holding
 	for more := true; more && limit > 0; {
@@ -126,7 +155,7 @@ func (s Selection) Each(ctx context.Context, st Letters, limit int, visit func(s
 		last := letters[len(letters)-1]
 		query.Before, query.BeforeID, more = last.LastAt, last.ID, len(letters) == page && !last.LastAt.Before(s.Since)
 		letters = slices.DeleteFunc(letters, func(one store.StoredLetter) bool {
-			return one.LastAt.Before(s.Since) || s.Cause != "" && CauseID(one) != s.Cause
+			return one.LastAt.Before(s.Since) || s.Cause != "" && !hasCause(one)
 		})
 		if !byForecast {
 			letters = letters[:min(len(letters), limit)]
