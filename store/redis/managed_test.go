@@ -175,6 +175,17 @@ func TestStore_WorksWithTheRightsThatTheManualNames(t *testing.T) {
 	}
 }
 
+func TestStore_WorksWithTheRightsThatAnEarlierManualNames(t *testing.T) {
+	t.Parallel()
+	const rights = "~{oncebox:* +@connection +@scripting +get +set +getrange +del +bitfield +zadd +zrem +zrange +time +info +wait +config|get"
+	server := start(t, "")
+	do(t, server, strings.Fields("ACL SETUSER shop reset on >secret "+rights)...)
+	client := goredis.NewClient(&goredis.Options{Addr: server.Address(), Username: "shop", Password: "secret", ReadTimeout: patience})
+	st := open(t, closing(t, client), redis.Config{Prefix: redis.DefaultPrefix, Keeps: redis.ByService})
+	require.NoError(t, st.Check(t.Context(), store.UseService))
+	works(t, st)
+}
+
 func TestCheck_NamesEachRightThatIsMissing(t *testing.T) {
 	t.Parallel()
 	for _, program := range []string{"", valkey(t)} {
