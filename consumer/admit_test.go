@@ -34,6 +34,30 @@ func TestGuard_RetryInsideIsRefusedWithoutChain(t *testing.T) {
 	b.effects("1")
 }
 
+func TestGuard_RetryInsideIsOnlyLoggedIfTheFailedRunsHaveLeftNothing(t *testing.T) {
+	t.Parallel()
+	var log bytes.Buffer
+	b, runs := setup(t, nil), 0
+	var err error
+	b.Consumer, err = consumer.New(b.memory, consumer.Config{ // the bed's own store hides the role of its units
+		Name: "billing", Key: consumer.Metadata("order_id"), NackDelay: -1, Logger: slog.New(slog.NewTextHandler(&log, nil)),
+	})
+	require.NoError(t, err)
+	flaky := middleware.Retry{MaxRetries: 3}.Middleware(func(msg *message.Message) ([]*message.Message, error) {
+		switch runs++; runs {
+		case 1, 2, 4:
+			return nil, errTax
+		case 5:
+			return failing(errTax)(msg)
+		}
+		return bill(msg)
+	})
+	b.acked(order("1"), flaky)
+	require.Contains(t, log.String(), "put Retry outside")
+	require.ErrorIs(t, b.nacked(order("2"), flaky), consumer.ErrRanTwice)
+	b.effects("1")
+}
+
 func TestGuard_APoisonQueueThatTakesAHealthyMessageIsLogged(t *testing.T) {
 	t.Parallel()
 	for failure, healthy := range map[error]bool{errTax: false, store.ErrUnavailable: true} {

@@ -78,11 +78,12 @@ func (c *Consumer) receiveBatch(ctx context.Context, from *arrival, handler mess
 		}
 		said.deferral, said.Brake = from.deferral, cmp.Or(from.Brake, said.Brake)
 		said.reached.Store(true)
-		d := c.newDelivery(func(ctx context.Context) error {
+		d := c.newDelivery(nil)
+		d.run = func(ctx context.Context) error {
 			copyOnto(msg, said.came)
-			_, err := c.runMessage(said.withDecoded(ctx), msg, handler)
+			_, err := c.runMessage(said.withDecoded(ctx), d, msg, handler)
 			return err
-		})
+		}
 		err := c.enlist(ctx, d, said, suspects[msg] > 0)
 		if errors.Is(err, errUnwanted) {
 			unwanted = append(unwanted, unwantedDelivery{d, msg, len(b.all)})

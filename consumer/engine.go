@@ -45,6 +45,8 @@ type delivery struct {
 	invalid, unwanted bool
 	// twin is an earlier delivery in the batch with the same claim; usually nil.
 	twin *delivery
+	// tracked is the transaction of its latest run, or nil if that can't tell whether it was used.
+	tracked store.Tracking
 	// number is the index of the claim in its transaction.
 	number int
 
@@ -365,6 +367,11 @@ func (c *Consumer) contextFor(ctx context.Context, b *batch) (context.Context, c
 
 // within runs a delivery's handler in the transaction, which it rolls back when that fails.
 func (c *Consumer) within(ctx, handlerCtx context.Context, d *delivery, tx store.Batch, run func(ctx context.Context) error) error {
+	if one, is := tx.(batchOfOne); is {
+		d.tracked, _ = one.Unit.(store.Tracking)
+	} else { // others have used it, and a message that fails is retried alone
+		d.tracked = nil
+	}
 	err := run(c.enter(tx.Context(d.withOrigin(handlerCtx), d.number), d, running))
 	c.leave(d, err)
 	if err == nil {

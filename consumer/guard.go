@@ -79,7 +79,7 @@ func (c *core) refuseSeveralHandlers(msg *message.Message, at *routercheck.Place
 }
 
 // recipientOf returns the router's handler that has received msg, or the zero value if there is none.
-func (l *Leased) recipientOf(msg *message.Message, at *routercheck.Place) recipient {
+func (l *Leased) recipientOf(msg *message.Message, at *routercheck.Place, function string) recipient {
 	name := message.HandlerNameFromCtx(msg.Context())
 	if at == nil || name == "" {
 		return recipient{}
@@ -88,10 +88,14 @@ func (l *Leased) recipientOf(msg *message.Message, at *routercheck.Place) recipi
 	several, _ := l.places.Several(despiteEarlyAck(msg.Context(), msg), at)
 	if l.config.Fingerprint == nil && l.places.AnyNamesakes() && !l.warnedOfNamesakes.Swap(true) {
 		l.config.Logger.WarnContext(msg.Context(), "consumer wraps several functions under one handler name", "consumer", l.config.Name,
-			"risk", "their keys can't be told apart, so each duplicate and each unknown outcome becomes a dead letter",
+			"risk", "a duplicate or an unknown outcome becomes a dead letter unless it is known to be of the same function and topic",
 			"next", "give each function a consumer with its own Name, or set a Fingerprint that tells their messages apart")
 	}
-	return recipient{name: name, at: at, several: several != "" || l.places.AnySilent()}
+	to := recipient{name: name, at: at, several: several != "" || l.places.AnySilent()}
+	if l.config.Fingerprint == nil && !l.places.Sole && at != l.places.Late() {
+		to.tag = l.tagOf(at, function, message.SubscribeTopicFromCtx(msg.Context()))
+	}
+	return to
 }
 
 // Handlers modify messages, for example by decrypting the payload in place or adding metadata. The
@@ -226,16 +230,20 @@ func (c *core) runGuarded(ctx context.Context, msg *message.Message, handler mes
 }
 
 // refuseInnerRetry is runGuarded in a transaction, where a second run would commit with the writes of the failed first. It
-// stops looking for Watermill's Retry once a handler has succeeded without one.
-func (c *core) refuseInnerRetry(ctx context.Context, msg *message.Message, handler message.HandlerFunc) ([]*message.Message, error) {
+// only warns if the failed runs have not used tx. It stops looking for Watermill's Retry once a handler has succeeded without one.
+func (c *core) refuseInnerRetry(ctx context.Context, tx store.Tracking, msg *message.Message, handler message.HandlerFunc) ([]*message.Message, error) {
 	if c.noRetryInside.Load() || c.identity.Shadow {
 		return c.runGuarded(ctx, msg, handler)
 	}
-	counting := &wiring.Retried{Context: ctx}
+	counting := &wiring.Retried{Context: ctx, Transaction: tx}
 	produced, err := c.runGuarded(counting, msg, handler)
 	switch runs := counting.Runs.Load(); {
-	case err == nil && runs > 1:
+	case err == nil && counting.Tainted.Load():
 		return nil, ErrRanTwice
+	case err == nil && runs > 1:
+		c.logFault(ctx, slog.LevelWarn, "a Retry has run the handler again in its transaction",
+			"risk", "if a failed run has used the transaction, all is rolled back, and an attempt is counted",
+			"next", "put Retry outside the consumer; see consumer.Chain")
 	case err == nil && runs == 0:
 		c.noRetryInside.Store(true)
 	}

@@ -5,6 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
+	"runtime"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -109,6 +112,7 @@ type Leased struct {
 	config LeasedConfig
 
 	warnedOfNamesakes atomic.Bool
+	tags              sync.Map // by [tag]: a weak pointer to its only place, or nil
 	owed              owed
 	endpoint          *endpointEngine // nil unless it keeps the records of a transactional endpoint
 }
@@ -158,8 +162,9 @@ var (
 // handler may have been renamed. Without Config.Fingerprint, the unknown outcome of another handler is never repeated or
 // reconciled, and an intent that had no effect may be taken over.
 //
-// Handlers are told apart only by their names in the router. If a process finds two functions under one name, their duplicates are
-// dead-lettered. Without a router, all functions count as one. Give each its own consumer, or set a Config.Fingerprint that differs.
+// Handlers are told apart by their names in the router. If a process finds two functions under one name, it tells them apart by
+// their Go names and topics, and dead-letters a duplicate that may be the other's.
+// Without a router, all functions count as one. Give each its own consumer, or set a Config.Fingerprint that differs.
 // One function that is wrapped once and added for several topics is one handler only for the topics from which this
 // process has had a message; set Config.Fingerprint for it.
 //
@@ -172,6 +177,7 @@ func (l *Leased) Middleware(next message.HandlerFunc) message.HandlerFunc {
 
 // wrap is Middleware with a given place.
 func (l *Leased) wrap(at *routercheck.Place, next message.HandlerFunc) message.HandlerFunc {
+	function := runtime.FuncForPC(reflect.ValueOf(next).Pointer()).Name()
 	return func(msg *message.Message) (produced []*message.Message, err error) {
 		defer msg.SetContext(msg.Context()) // an outer retry must not see an ended lease
 		from := arrivalOf(msg)
@@ -181,7 +187,7 @@ func (l *Leased) wrap(at *routercheck.Place, next message.HandlerFunc) message.H
 		if refused, err := l.refuseWithoutTransactions(msg); refused {
 			return nil, err
 		}
-		to, came := l.recipientOf(msg, at), original(msg)
+		to, came := l.recipientOf(msg, at, function), original(msg)
 		e := l.newEffort(func(ctx context.Context) (store.Answer, error) {
 			if !l.identity.Shadow && bell.Closed(msg.Acked()) { // no success could be recorded, and an outer timeout no longer applies
 				return store.Answer{}, dedup.Permanent(dedup.NoEffect(ErrAckedEarly))

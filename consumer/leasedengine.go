@@ -81,6 +81,9 @@ func (l *Leased) handle(ctx context.Context, e *effort) error {
 	} else if e.letter == nil {
 		copy(e.holder[:], callHolder)
 	}
+	if e.to.tag != (tag{}) {
+		*tagIn(&e.holder) = e.to.tag
+	}
 	defer l.oweUnanswered(e)
 	defer e.endSolo()
 	e.lendWorker(ctx)
@@ -167,7 +170,8 @@ func (l *Leased) claim(ctx context.Context, e *effort) (o *owned, held *store.He
 		held.Record.ExpiresAt = time.Time{}
 	}
 	e.verdict = l.decide(ctx, e.delivery, standingOf(held), held.Now)
-	l.doubtNamesake(e)
+	l.doubtNamesake(e, held)
+	claim.Holder, o.holder = e.holder, e.holder
 	e.repeats = e.verdict == dedup.Retry && held.Reason == store.Repeated
 	if e.unbooked = ""; parked.IsUnbooked(held.Reason) {
 		e.unbooked = held.Reason

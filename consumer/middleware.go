@@ -79,11 +79,12 @@ func (c *Consumer) receive(msg *message.Message, at *routercheck.Place, handler 
 // receiveOne hands a single message to the engine. A nil error acks it.
 func (c *Consumer) receiveOne(msg *message.Message, from *arrival, handler message.HandlerFunc) (produced []*message.Message, err error) {
 	came := original(msg)
-	d := c.newDelivery(func(ctx context.Context) (err error) {
+	d := c.newDelivery(nil)
+	d.run = func(ctx context.Context) (err error) {
 		copyOnto(msg, came)
-		produced, err = c.runMessage(ctx, msg, handler)
+		produced, err = c.runMessage(ctx, d, msg, handler)
 		return err
-	})
+	}
 	err = c.admit(d, msg, came, from, func(ctx context.Context, invalid error) error {
 		if invalid != nil {
 			c.overruleInvalidKey(ctx, d)
@@ -124,12 +125,12 @@ func (c *core) arrived(ctx context.Context, d *delivery, msg *message.Message, f
 
 // runMessage runs the handler of a message in the transaction that ctx carries, in which it stores what the
 // handler returns.
-func (c *core) runMessage(ctx context.Context, msg *message.Message, handler message.HandlerFunc) ([]*message.Message, error) {
+func (c *core) runMessage(ctx context.Context, d *delivery, msg *message.Message, handler message.HandlerFunc) ([]*message.Message, error) {
 	if !c.identity.Shadow && bell.Closed(msg.Acked()) { // nothing could be committed, and an outer timeout no longer applies
 		return nil, dedup.Permanent(ErrAckedEarly)
 	}
 	ctx = outbox.WithIncoming(ctx, msg)
-	produced, err := c.refuseInnerRetry(ctx, msg, handler)
+	produced, err := c.refuseInnerRetry(ctx, d.tracked, msg, handler)
 	if err != nil || c.passesOn(ctx) {
 		return produced, err
 	}

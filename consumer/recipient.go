@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"slices"
 	"time"
+	"weak"
 
 	"github.com/oncebox/oncebox/consumer/internal/routercheck"
 	"github.com/oncebox/oncebox/dedup"
@@ -31,6 +32,8 @@ type recipient struct {
 	several bool
 	// heldByOther means that the claim was last found to have a fingerprint that is not this handler's.
 	heldByOther bool
+	// tag tells it from its namesakes. It is zero if the handler is not recorded.
+	tag tag
 }
 
 // renameAdvice is the way out for a handler that has met the claim of another.
@@ -42,14 +45,37 @@ func (c *core) staysWithOther(d *delivery, held dedup.Record) bool {
 	return d.to.several && (held.Status.Terminal() || d.isOfAny(held.Fingerprint, c.places.Names()...))
 }
 
+// tag is a digest of a wrapped function's name and its topic, which tells apart functions with one handler name. It ends the
+// holder of a record, since other releases would take a longer fingerprint for a reused key.
+type tag [2]byte
+
+// tagOf returns the tag of a function that has received a message of a topic, and notes its place.
+func (l *Leased) tagOf(at *routercheck.Place, function, topic string) tag {
+	sum := digest("oncebox function 1", function, topic)
+	own := tag{sum[0] | 1, sum[1]}
+	if first, _ := l.tags.LoadOrStore(own, weak.Make(at)); first != weak.Make(at) {
+		l.tags.Store(own, nil) // it is that of several
+	}
+	return own
+}
+
+func tagIn(holder *[16]byte) *tag { return (*tag)(holder[len(holder)-len(tag{}):]) }
+
+// isOwnTag reports whether a record is known to have been taken last by the delivery's own function.
+func (l *Leased) isOwnTag(e *effort, held *store.HeldRecord) bool {
+	sole, _ := l.tags.Load(e.to.tag)
+	return sole != nil && *tagIn(&held.Holder) == e.to.tag
+}
+
 // doubtNamesake changes the verdict on a record that may be of another function with the same handler name.
-func (l *Leased) doubtNamesake(e *effort) {
+func (l *Leased) doubtNamesake(e *effort, held *store.HeldRecord) {
 	switch {
-	case !l.recordsHandler(e.delivery) || !l.places.AnyNamesakes():
+	case !l.recordsHandler(e.delivery) || !l.places.AnyNamesakes() || l.isOwnTag(e, held):
 	case e.verdict == dedup.Replay:
 		e.verdict = dedup.KeyReused
 	case e.verdict == dedup.Recover:
 		e.to.heldByOther = true
+		*tagIn(&e.holder) = tag{} // taking the record to park it must not make it its own
 	}
 }
 

@@ -35,10 +35,10 @@
 // Attention (5), each role by itself: [ReportFinder], for whatever reads reports; [ParkedCounter], for the rules of what
 // needs an operator; [Retiring], [SagaTimers] and [DeferralOperator], to retire a job and to end a pause.
 //
-// Speed and hints (28): [Batches] with its [Batch], [BatchDeferring], [Onward], [HoldupReader] and [RetryReader] save work. [Checking],
+// Speed and hints (29): [Batches] with its [Batch], [BatchDeferring], [Onward], [HoldupReader] and [RetryReader] save work. [Checking],
 // [Watchful] and [Advising] find mistakes early, or say what to do about them. [Limited], [Bounded], [Leftovers] and
 // [Probing] are explained below. [Listening] wakes a relay when another process commits, and [Idling] saves idle polls.
-// [Blaming], [Finishing], [OnSQL] and [Encrypting] say at their types what is lost without them; that is not logged.
+// [Blaming], [Finishing], [OnSQL], [Tracking] and [Encrypting] say at their types what is lost without them; that is not logged.
 //
 // An [AEAD] is no role: it holds the keys of a store that encrypts.
 //

@@ -76,6 +76,13 @@ type Watchful interface {
 	Aside() (seen, remedy string)
 }
 
+// Tracking is the role of a [Unit] that knows whether its handler has used it. Without it, a consumer commits no run in which
+// a middleware has retried the handler.
+type Tracking interface {
+	// Used reports false only if the transaction is known to hold nothing of the handler's so far.
+	Used() bool
+}
+
 // Blaming is the role of a [Unit] or [Batch] that knows more about its handler's error than the error says. Without it, a
 // handler's fault that looks like an outage is retried for ever, uncounted.
 type Blaming interface {

@@ -48,7 +48,7 @@ func TestPort_IsAsSmallAsItsPageSays(t *testing.T) {
 		"Speed and hints": methods(
 			reflect.TypeFor[store.Batches](), reflect.TypeFor[store.Batch](), reflect.TypeFor[store.Onward](), reflect.TypeFor[store.RetryReader](),
 			reflect.TypeFor[store.HoldupReader](), reflect.TypeFor[store.Limited](), reflect.TypeFor[store.Bounded](), reflect.TypeFor[store.Checking](),
-			reflect.TypeFor[store.Watchful](), reflect.TypeFor[store.Advising](), reflect.TypeFor[store.Leftovers](),
+			reflect.TypeFor[store.Watchful](), reflect.TypeFor[store.Advising](), reflect.TypeFor[store.Leftovers](), reflect.TypeFor[store.Tracking](),
 			reflect.TypeFor[store.Blaming](), reflect.TypeFor[store.Finishing](), reflect.TypeFor[store.OnSQL](), reflect.TypeFor[store.Encrypting](),
 			reflect.TypeFor[store.Probing](), reflect.TypeFor[store.Listening](), reflect.TypeFor[store.Idling](), reflect.TypeFor[store.BatchDeferring]()),
 	} {

@@ -157,6 +157,7 @@ type sagaLock struct {
 // inTx runs run in the transaction that ctx carries, or else in one that is committed after it.
 func (s *Store) inTx(ctx context.Context, run func(ctx context.Context, tx *Tx) error) error {
 	if tx, err := TxFrom(ctx); err == nil {
+		tx.used.Store(true)
 		return run(ctx, tx)
 	}
 	tx := s.newTx(dedup.ClaimID{})

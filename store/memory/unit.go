@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
@@ -31,6 +32,7 @@ type Tx struct {
 // work is what is done in a transaction, by one handler, or by several one after another.
 type work struct {
 	store *Store
+	used  atomic.Bool // by a handler
 
 	mu      sync.Mutex // guards the rest, and each Tx of it
 	writes  []write
@@ -81,6 +83,7 @@ func (t *Tx) use(step func()) error {
 	if t.closed || t.ended {
 		return store.ErrTxClosed
 	}
+	t.used.Store(true)
 	step()
 	return nil
 }
@@ -167,6 +170,13 @@ func (u *unit) askForTurn(ctx context.Context, asked store.Claim) error {
 
 // Turn returns what was found with the claim; see [store.Turns].
 func (u *unit) Turn(int) store.Turn { return u.turn }
+
+// Used reports whether the handler has changed anything; see [store.Tracking].
+func (u *unit) Used() bool {
+	u.tx.store.mu.Lock()
+	defer u.tx.store.mu.Unlock()
+	return u.tx.used.Load() || len(u.tx.also) > 0
+}
 
 // Context returns parent with the transaction in it.
 func (u *unit) Context(parent context.Context) context.Context {

@@ -81,6 +81,9 @@ type unit struct{ *work }
 
 func (u unit) Context(parent context.Context) context.Context { return u.work.Context(parent, 0) }
 
+// Used reports whether the handler has passed its context to the driver or the store; see [store.Tracking].
+func (u unit) Used() bool { return u.members[0].used.Load() }
+
 // Begin opens a transaction and takes the claim in it; see [store.Inbox].
 func (s *Store) Begin(ctx context.Context, claim store.Claim) (store.Unit, *store.Held, error) {
 	if err := s.admit(ctx, claim); err != nil {

@@ -64,3 +64,9 @@ func (s *signs) ofCaller() (sign *atomic.Bool) {
 	}
 	return sign
 }
+
+// Used reports whether the handler has sent or queued anything; see [store.Tracking].
+func (u *unit) Used() bool { return u.tx.used.Load() }
+
+// Used is true once the handler has the transaction, since database/sql hides its statements; see [store.Tracking].
+func (u *sqlUnit) Used() bool { return u.tx.used.Load() || u.signs.asked.Load() }

@@ -51,6 +51,20 @@ func appending() []fact {
 			require.NoError(t, unit.Rollback(t.Context()))
 			require.Empty(t, reader.payloads())
 		}},
+		{"a unit that tracks its use knows of a write and of a message", withUnits | withOutbox, func(t *testing.T, b bench) {
+			for name, use := range map[string]func(store.Unit){
+				"write":   func(unit store.Unit) { require.NoError(t, b.Write(unit.Context(t.Context()), "1")) },
+				"message": func(unit store.Unit) { b.send(unit, note("a", "1")) },
+			} {
+				unit := b.take(claimOf(t, name))
+				if tracking, is := unit.(store.Tracking); is {
+					require.False(t, tracking.Used(), name)
+					use(unit)
+					require.True(t, tracking.Used(), name)
+				}
+				require.NoError(t, unit.Rollback(t.Context()))
+			}
+		}},
 		{"an aborted unit leaves no message", withUnits | withOutbox, func(t *testing.T, b bench) {
 			reader := b.reader()
 			unit := b.take(claimOf(t, "1"))

@@ -12,12 +12,16 @@ type Retried struct {
 	context.Context //nolint:containedctx // it is that context
 	// Runs stays 0 without such a middleware.
 	Runs atomic.Int32
+	// Transaction is that of the runs, or nil if it can't tell whether it was used.
+	Transaction interface{ Used() bool }
+	// Tainted is set if a run may have begun on what a failed one has left in the transaction.
+	Tainted atomic.Bool
 }
 
 // Done is that of the inner context.
 func (r *Retried) Done() <-chan struct{} {
-	if _, file, _, _ := runtime.Caller(1); file == watermill+retry {
-		r.Runs.Add(1)
+	if _, file, _, _ := runtime.Caller(1); file == watermill+retry && r.Runs.Add(1) > 1 && (r.Transaction == nil || r.Transaction.Used()) {
+		r.Tainted.Store(true)
 	}
 	return r.Context.Done()
 }

@@ -258,6 +258,13 @@ func (u *Unit) Rollback(ctx context.Context) error {
 	return err
 }
 
+// Used reports whether the handler has added anything; see [store.Tracking].
+func (u *Unit) Used() bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return len(u.foreign)+len(u.sent)+len(u.also) > 0
+}
+
 // unusedUnits is after how many units without a write a consumer is reported.
 const unusedUnits = 10
 
