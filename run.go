@@ -301,6 +301,7 @@ func (s subscription) Subscribe(ctx context.Context, topic string) (<-chan *mess
 	}
 	return s.in.awaitSubscription(ctx, broker.Subscription{
 		Group: set.Group, Topic: topic, Batch: set.Batch, Concurrency: set.Concurrency, OrderingKey: set.Defer.OrderingKey, Ordered: s.of.ordered(&s.in.kinds),
+		Lenient:        Reading(s.of.rules(s.of.began)) == Lenient,
 		HandlerTimeout: cmp.Or(set.HandlerTimeout, consumer.DefaultHandlerTimeout), MaxAttempts: cmp.Or(set.MaxAttempts, consumer.DefaultMaxAttempts),
 	})
 }

@@ -13,6 +13,8 @@ import (
 	"github.com/oncebox/oncebox/internal/reach"
 )
 
+var errLenient = errors.New("its durable is not pinned, so that release a31056e4 can read it: pin it, and set Concurrency")
+
 // newSubscriber keeps the order of keys if the consumer relies on it and NATS allows it, or if its durable is pinned, and so
 // can't be read otherwise.
 //
@@ -29,9 +31,12 @@ func (c *connection) newSubscriber(ctx context.Context, config nats.Config, to b
 	case !to.Ordered:
 		return nats.NewSubscriber(config)
 	}
-	sub, refusal := nats.NewSubscriber(ordered)
-	if refusal == nil || mayPass(refusal) { // a durable that is made without order stays so
-		return sub, refusal
+	refusal := errLenient
+	if !to.Lenient {
+		var sub *nats.Subscriber
+		if sub, refusal = nats.NewSubscriber(ordered); refusal == nil || mayPass(refusal) { // a durable that is made without order stays so
+			return sub, refusal
+		}
 	}
 	sub, err := nats.NewSubscriber(config)
 	if err == nil {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
+	natsgo "github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox"
@@ -18,6 +20,7 @@ import (
 	subscriber "github.com/oncebox/oncebox/consumer/sqlqueue"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
+	"github.com/oncebox/oncebox/store"
 )
 
 const unorderedLine = "order is not kept"
@@ -86,6 +89,27 @@ func survivesRollbacks(t *testing.T, on broker.Broker) {
 func TestOrderTag_TakesADurableAsItIs(t *testing.T) {
 	t.Parallel()
 	survivesRollbacks(t, brokers["NATS"](t))
+}
+
+// Without Concurrency, release a31056e4 refuses a durable with priority groups.
+func TestOrderTag_LeavesTheNewDurableOfALenientConsumerReadableWithoutOrder(t *testing.T) {
+	b, url := setup(t), server(t, "ONCEBOX_NATS_URL")
+	s, name, topic := open(b, b.database(), b.config(nats.Broker{URL: url, Create: true})), own("books"), own("bookings")
+	b.ranLeniently(store.Consumer{Name: name}, "Booked\t\"id\"")
+	oncebox.Handle(s.Service, name, topic, nothing[Booked])
+	s.Configure(func(c *oncebox.Settings) { c.KeysMayChange = true })
+	s.start()
+	send(s, topic, Booked{"a1", "a"})
+	s.await(name+" claimed", 1)
+	require.Regexp(t, unorderedLine+".*a31056e4", b.log.String())
+	conn, err := natsgo.Connect(url)
+	require.NoError(t, err)
+	defer conn.Close()
+	js, err := jetstream.New(conn)
+	require.NoError(t, err)
+	durable, err := js.Consumer(t.Context(), topic, name)
+	require.NoError(t, err)
+	require.Empty(t, durable.CachedInfo().Config.PriorityGroups)
 }
 
 func TestOrderTag_NamesASettingThatIsInItsWay(t *testing.T) {
