@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/deadline"
@@ -37,6 +38,11 @@ func (r *run) shareOutbox(ctx context.Context, record bool) error {
 		if err == nil && own.IsOther(last.Broker) {
 			err = r.mayReplace(ctx, last, own)
 		}
+		if errors.Is(err, errOtherRelay) && r.mayOnlyRead(ctx) {
+			r.config.Logger.WarnContext(ctx, "service runs without a relay, and can't publish", "error", err)
+			r.relay, r.unpublished = nil, err
+			return nil
+		}
 		if err != nil || !record {
 			return within("outbox", err)
 		}
@@ -55,6 +61,18 @@ func (r *run) shareOutbox(ctx context.Context, record bool) error {
 	}
 }
 
+var errOtherRelay = errors.New("a running relay publishes it")
+
+// mayOnlyRead reports whether the service may be one that release a31056e4 has run beside another broker's, and that has
+// never published.
+func (r *run) mayOnlyRead(ctx context.Context) bool {
+	all, err := readContracts(ctx, r.db.store, true)
+	return err == nil && len(r.sagas) == 0 && slices.ContainsFunc(r.wired, func(one *wired) bool {
+		began, err := all.readingOf(ctx, r.db.store, one.name)
+		return err == nil && Reading(one.rules(began)) == Lenient
+	})
+}
+
 // mayReplace fails while a relay to the last broker is alive.
 func (r *run) mayReplace(ctx context.Context, last destination.Record, own destination.Broker) error {
 	for began := time.Now(); ; deadline.Sleep(ctx, askEvery) {
@@ -66,17 +84,20 @@ func (r *run) mayReplace(ctx context.Context, last destination.Record, own desti
 		case err != nil:
 			return err
 		case state.Relays > 0:
-			return fmt.Errorf("a running relay publishes it to %s, and one to %s would take its messages: "+
-				"give this service a schema of its own, or to change the broker, first stop those relays", last.Broker, own)
+			return fmt.Errorf("%w to %s, and one to %s would take its messages: "+
+				"give this service a schema of its own, or to change the broker, first stop those relays", errOtherRelay, last.Broker, own)
 		case max(now.Sub(last.At), time.Since(began)) > leaseWithin:
 			return nil
 		}
 	}
 }
 
-// refuse returns why the broker of the running service could never send a message, or nil.
+// refuse returns why the broker of the running service could not send a message, or nil.
 func (c *core) refuse(message store.Message) error {
 	running := c.running.Load()
+	if running != nil && running.unpublished != nil {
+		return fmt.Errorf("%w: outbox: %w", store.ErrUnavailable, running.unpublished)
+	}
 	if running == nil || running.relay == nil { // another relay may route it otherwise
 		return nil
 	}

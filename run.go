@@ -103,6 +103,8 @@ type run struct {
 	sweeper   *consumer.Sweeper
 	operators net.Listener
 	listeners []net.Listener // one for each of servers
+
+	unpublished error // why it can't publish; see mayOnlyRead
 }
 
 // all runs the parts. The relay stops after those that publish, and the sweeper after the relay.
