@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill"
@@ -66,6 +67,8 @@ type connection struct {
 	sink    *sink.Sink
 	// ownRoute means that a topic need not be an exchange.
 	ownRoute bool
+
+	warnedOfHeader atomic.Bool
 }
 
 // codesDown are those of a connection that is cut as it opens, or whose virtual host has not started.
