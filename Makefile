@@ -182,7 +182,7 @@ else
 endif
 
 .PHONY: histories
-histories: ## Draw lives of a service at random, and check the end of each message (ARGS='-histories 2000', ARGS='-against COMMIT')
+histories: ## Draw lives of a service at random, and check the end of each message (ARGS='-histories 2000', ARGS='-against COMMIT'; upgrades: ARGS='-from COMMIT')
 	@$(ENV) -postgres -- go run ./test/histories $(ARGS)
 
 .PHONY: surroundings

@@ -54,15 +54,15 @@ var traits = []trait{
 }
 
 func (t trait) toggled(w words) words {
-	if w.has(t.name) {
-		return w.without(t.name)
+	if w.Has(t.name) {
+		return w.Without(t.name)
 	}
 	for _, other := range traits {
 		if t.group != "" && other.group == t.group {
-			w = w.without(other.name)
+			w = w.Without(other.name)
 		}
 	}
-	return w.with(t.name)
+	return w.With(t.name)
 }
 
 // deployment is one version of the program. Its words are traits, and "keys-may-change".
@@ -74,48 +74,48 @@ type deployment struct {
 const topic = "events"
 
 func (d *deployment) consumer() string {
-	if d.has("renamed") {
+	if d.Has("renamed") {
 		return "ledgers"
 	}
 	return "ledger"
 }
 
 func (d *deployment) differs(other *deployment, in ...string) bool {
-	return slices.ContainsFunc(traits, func(t trait) bool { return words(in).has(t.changes) && d.has(t.name) != other.has(t.name) })
+	return slices.ContainsFunc(traits, func(t trait) bool { return words(in).Has(t.changes) && d.Has(t.name) != other.Has(t.name) })
 }
 
 func (d *deployment) ordersOtherwise(other *deployment) bool {
-	return d.differs(other, ofOrder) || d.has("tenant") != other.has("tenant")
+	return d.differs(other, ofOrder) || d.Has("tenant") != other.Has("tenant")
 }
 
 func (d *deployment) handles(kind string) bool {
-	return kind == credited || kind == changed || d.has(kind)
+	return kind == credited || kind == changed || d.Has(kind)
 }
 
 // gains reports whether d handles a type that other does not.
 func (d *deployment) gains(other *deployment) bool {
-	return d.has(frozen) && !other.has(frozen) || d.has(creditedV2) && !other.has(creditedV2)
+	return d.Has(frozen) && !other.Has(frozen) || d.Has(creditedV2) && !other.Has(creditedV2)
 }
 
 // understands reports whether d has to run a message, and may not make a letter of it for its form.
 func (d *deployment) understands(m *sent) bool {
-	return d.handles(m.kind()) && (m.spelling() == "" || m.how.hasAny("pretty", "cloudevent", "capitals") || m.how.has("aliases") && d.has("aliases"))
+	return d.handles(m.kind()) && (m.spelling() == "" || m.how.HasAny("pretty", "cloudevent", "capitals") || m.how.Has("aliases") && d.Has("aliases"))
 }
 
 // ignores reports whether the program has said that a message is to be skipped.
 func (d *deployment) ignores(m *sent) bool {
-	otherName := m.how.hasAny("spring", "nservicebus") || m.how.has("aliases") && !d.has("aliases")
-	return d.has("ignore-"+strings.ToLower(m.kind())) || d.has("ignore-others") && (!d.handles(m.kind()) || otherName)
+	otherName := m.how.HasAny("spring", "nservicebus") || m.how.Has("aliases") && !d.Has("aliases")
+	return d.Has("ignore-"+strings.ToLower(m.kind())) || d.Has("ignore-others") && (!d.handles(m.kind()) || otherName)
 }
 
 // orderedBy says where the ordering key of a message comes from, or is "" if it has none.
 func (d *deployment) orderedBy(m *sent) string {
 	switch {
-	case m.kind() == changed, !d.hasAny("order-by-owner", "unordered"):
+	case m.kind() == changed, !d.HasAny("order-by-owner", "unordered"):
 		return "account"
-	case d.has("order-by-owner"):
+	case d.Has("order-by-owner"):
 		return "owner"
-	case m.how.has("keyed"):
+	case m.how.Has("keyed"):
 		return "sender"
 	}
 	return ""
@@ -135,11 +135,11 @@ func (p program) build() {
 	handleEntry[second](p, frozen)
 	handleEntry[third](p, creditedV2)
 	switch {
-	case p.has("version-by-time"):
+	case p.Has("version-by-time"):
 		handle[versionByTime](p, changed)
-	case p.has("named-entity"):
+	case p.Has("named-entity"):
 		handle[namedEntity](p, changed)
-	case p.has("key-is-entity"):
+	case p.Has("key-is-entity"):
 		handle[keyIsEntity](p, changed)
 	default:
 		handle[versionBySeq](p, changed)
@@ -150,18 +150,18 @@ func (p program) build() {
 func (p program) configure(c *oncebox.Settings) {
 	c.MaxAttempts, c.NackDelay, c.Defer.PollEvery, c.Defer.Concurrency = 4, 20*time.Millisecond, 200*time.Millisecond, 2
 	c.Retention = 1000 * day // longer than any story
-	c.NoDefer, c.KeysMayChange = p.has("no-defer"), p.has("keys-may-change")
-	if p.has("hold") {
+	c.NoDefer, c.KeysMayChange = p.Has("no-defer"), p.Has("keys-may-change")
+	if p.Has("hold") {
 		c.Defer.OnDead = consumer.HoldKey
 	}
-	if p.has("lanes") {
+	if p.Has("lanes") {
 		c.Concurrency = 2
 	}
-	if p.has("batch") && !p.life.uses.has("leases") {
+	if p.Has("batch") && !p.life.uses.Has("leases") {
 		c.Batch = 10
 	}
 	for _, one := range [][2]string{{"ignore-frozen", frozen}, {"ignore-shipped", foreign}, {"ignore-others", "*"}} {
-		if p.has(one[0]) {
+		if p.Has(one[0]) {
 			c.Ignore = append(c.Ignore, one[1])
 		}
 	}
@@ -169,13 +169,13 @@ func (p program) configure(c *oncebox.Settings) {
 
 func handleEntry[N any](p program, kind string) {
 	switch {
-	case p.has("key-by-ref"):
+	case p.Has("key-by-ref"):
 		handle[keyByRef[N]](p, kind)
-	case p.has("order-by-owner"):
+	case p.Has("order-by-owner"):
 		handle[orderByOwner[N]](p, kind)
-	case p.has("unordered"):
+	case p.Has("unordered"):
 		handle[unordered[N]](p, kind)
-	case p.has("more-same"):
+	case p.Has("more-same"):
 		handle[moreSame[N]](p, kind)
 	default:
 		handle[usual[N]](p, kind)
@@ -185,22 +185,22 @@ func handleEntry[N any](p program, kind string) {
 // handle describes a type, and adds the handlers that the deployment has for it.
 func handle[T any](p program, kind string) {
 	described := oncebox.Type[T]{Name: kind}
-	if p.has("aliases") {
+	if p.Has("aliases") {
 		described.Aliases = []string{aliasOf(kind)}
 	}
-	if p.has("tenant") {
+	if p.Has("tenant") {
 		described.Tenant = func(T) string { return "bank" }
 	}
 	oncebox.Describe(p.service, described)
 	for name, reads := range map[string]string{"neighbour": topic, "stranger": "risks"} {
-		if kind == frozen && p.has(name) {
+		if kind == frozen && p.Has(name) {
 			oncebox.Handle(p.service, name, reads, func(context.Context, pgx.Tx, T) error { return nil })
-			p.service.Configure(func(c *oncebox.Settings) { c.KeysMayChange = p.has("keys-may-change") }, name)
+			p.service.Configure(func(c *oncebox.Settings) { c.KeysMayChange = p.Has("keys-may-change") }, name)
 		}
 	}
 	switch {
 	case !p.handles(kind):
-	case p.life.uses.has("leases"):
+	case p.life.uses.Has("leases"):
 		oncebox.HandleLeased(p.service, p.consumer(), topic, consumer.SafeToRepeat(23*time.Hour),
 			func(ctx context.Context, _ T) (struct{}, error) { return struct{}{}, p.call(ctx) },
 			func(ctx context.Context, tx pgx.Tx, one T, _ struct{}) error { return p.book(ctx, tx, kind, one) })

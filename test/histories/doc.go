@@ -20,6 +20,8 @@
 //	make histories ARGS='-replay "start A hold; send m1 broken; send m2; read A; finish"'
 //	make histories ARGS='-against a31056e4'
 //
+// With -from it checks upgrades of the library instead; see package upgrades.
+//
 // # What may happen
 //
 // Later messages may pass a letter that does not hold its key, and a kept message that holds none. After

@@ -62,7 +62,7 @@ func (d *drawing) maybe(percent int, word string) words {
 }
 
 func (d *drawing) add(verb, name string, more ...string) {
-	d.story = append(d.story, step{verb, name, more})
+	d.story = append(d.story, step{Verb: verb, Name: name, Words: more})
 }
 
 func (d *drawing) start(with words) {
@@ -78,7 +78,7 @@ func (d *drawing) rollOut() {
 			switch {
 			case risky != (one.changes != ""):
 				return 0
-			case d.types.has(one.name), d.spellings.has(one.name), d.types.has(changed) && one.changes == ofVersions:
+			case d.types.Has(one.name), d.spellings.Has(one.name), d.types.Has(changed) && one.changes == ofVersions:
 				return 3 * one.weight
 			}
 			return one.weight
@@ -91,10 +91,10 @@ func (d *drawing) rollOut() {
 	if d.chance(25) {
 		risky := change(true)
 		if next = risky.toggled(next); risky.changes == ofKeys && d.chance(60) {
-			d.traits, next = next, next.with("keys-may-change")
+			d.traits, next = next, next.With("keys-may-change")
 		}
 	}
-	d.start(next.with(d.maybe(30, "alone")...))
+	d.start(next.With(d.maybe(30, "alone")...))
 	d.incidents()
 	d.traffic()
 	switch former := d.among(d.deployments[:len(d.deployments)-1]...); d.random.IntN(3) {
@@ -115,23 +115,23 @@ func (d *drawing) traffic() {
 			said = d.maybe(30, d.among(d.spellings...))
 		}
 		if d.keyed {
-			said = said.with("keyed")
+			said = said.With("keyed")
 		}
 		if len(d.messages) > 0 && d.chance(15) {
 			d.add("resend", d.among(d.messages...), said...)
 			continue
 		}
 		name, of := fmt.Sprint("m", len(d.messages)+1), d.among(d.types...)
-		said = words{of}.without(credited).with(said...).with(d.maybe(20, "other-account")...).with(d.maybe(d.broken, "broken")...).with(d.maybe(15, "flaky")...)
+		said = words{of}.Without(credited).With(said...).With(d.maybe(20, "other-account")...).With(d.maybe(d.broken, "broken")...).With(d.maybe(15, "flaky")...)
 		if of == changed {
-			said = said.with(d.maybe(20, "late")...)
+			said = said.With(d.maybe(20, "late")...)
 		}
 		d.messages = append(d.messages, name)
 		if d.add("send", name, said...); d.chance(2) {
 			d.add("forestall", name)
 		}
 	}
-	d.add("read", d.among(d.deployments.with("all")...))
+	d.add("read", d.among(d.deployments.With("all")...))
 }
 
 func (d *drawing) incidents() {

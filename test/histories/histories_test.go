@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/testing/extent"
+	"github.com/oncebox/oncebox/test/histories/script"
 )
 
 func TestHistories_EachMessageEndsAsPromised(t *testing.T) {
@@ -81,5 +82,5 @@ func TestShrink_LeavesWhatTheFaultNeeds(t *testing.T) {
 	wrong := func(s story) bool {
 		return strings.Contains(s.String(), "hold") && strings.Contains(s.String(), "broken")
 	}
-	require.Equal(t, "start A hold; send m2 broken", shrink(s, wrong).String())
+	require.Equal(t, "start A hold; send m2 broken", script.Shrink(s, wrong).String())
 }

@@ -103,11 +103,11 @@ func named(all []*deployment, name string) *deployment {
 }
 
 func anyHas(all []*deployment, trait string) bool {
-	return slices.ContainsFunc(all, func(d *deployment) bool { return d.has(trait) })
+	return slices.ContainsFunc(all, func(d *deployment) bool { return d.Has(trait) })
 }
 
 func allHave(all []*deployment, trait string) bool {
-	return !slices.ContainsFunc(all, func(d *deployment) bool { return !d.has(trait) })
+	return !slices.ContainsFunc(all, func(d *deployment) bool { return !d.Has(trait) })
 }
 
 func (j *judge) find(uuid string) *sent {
@@ -119,9 +119,9 @@ func (j *judge) find(uuid string) *sent {
 
 func (j *judge) noteSent(s step) *sent {
 	number := len(j.messages) + 1
-	m := &sent{&intent{s.name, number, s.words}, s.name, s.words}
-	if original := j.find(s.name); original != nil {
-		m.intent, m.uuid = original.intent, fmt.Sprint(s.name, ".", number)
+	m := &sent{&intent{s.Name, number, s.Words}, s.Name, s.Words}
+	if original := j.find(s.Name); original != nil {
+		m.intent, m.uuid = original.intent, fmt.Sprint(s.Name, ".", number)
 	}
 	j.messages = append(j.messages, m)
 	return m
@@ -140,10 +140,10 @@ func (j *judge) noteRefusal(d *deployment, refusal error) error {
 	reason := func(other *deployment) bool {
 		mayRename := d.gains(other) && other.gains(d)
 		return deferred && d.ordersOtherwise(other) ||
-			!rollback && (d.differs(other, ofVersions, ofName) || !d.has("keys-may-change") && (d.differs(other, ofKeys) || mayRename))
+			!rollback && (d.differs(other, ofVersions, ofName) || !d.Has("keys-may-change") && (d.differs(other, ofKeys) || mayRename))
 	}
 	switch {
-	case d.has("key-is-entity"), slices.ContainsFunc(j.started, reason):
+	case d.Has("key-is-entity"), slices.ContainsFunc(j.started, reason):
 		j.refused = true
 		return nil
 	case rollback:
@@ -202,7 +202,7 @@ func (j *judge) once(m *sent, by *deployment) error {
 }
 
 func (j *judge) newest(m *sent, by *deployment) error {
-	sameEntity := func(d *deployment) bool { return d.has("tenant") == by.has("tenant") || j.sameKeys(d, by) }
+	sameEntity := func(d *deployment) bool { return d.Has("tenant") == by.Has("tenant") || j.sameKeys(d, by) }
 	for _, other := range j.messages {
 		if other.supersedes(m.intent) && slices.ContainsFunc(j.done[other.intent], sameEntity) {
 			kind := "an older version has followed a newer one"
@@ -275,7 +275,7 @@ func (j *judge) passing(m, earlier *sent, is waiting) string {
 // asks for it too, until the service has said that it has none.
 func (j *judge) shareKey(a, b *sent) bool {
 	return a.account() == b.account() && !slices.ContainsFunc(j.started, func(d *deployment) bool {
-		return d.orderedBy(a) != d.orderedBy(b) || d.orderedBy(a) == "" && (!d.has("hold") || strings.Contains(j.logged(), "no ordering key"))
+		return d.orderedBy(a) != d.orderedBy(b) || d.orderedBy(a) == "" && (!d.Has("hold") || strings.Contains(j.logged(), "no ordering key"))
 	})
 }
 

@@ -63,7 +63,7 @@ func (b *bed) play(ctx context.Context, s story) (result, error) {
 		return eu, err
 	}
 	us, err := b.playIn(ctx, "us", s)
-	if us.fault == nil && words(us.events).hasAny(eu.events...) {
+	if us.fault == nil && words(us.events).HasAny(eu.events...) {
 		us.fault = &fault{vanished, "events of two shards have one ID, so a broker drops the second", "in the outbox"}
 	}
 	return us, err
@@ -77,8 +77,8 @@ func (b *bed) playIn(ctx context.Context, shard string, s story) (found result, 
 	}
 	for ; err == nil && found.steps < len(s); found.steps++ {
 		fmt.Fprintln(&l.log, ">", s[found.steps])
-		if one := s[found.steps]; len(l.running) > 0 || one.verb == "use" || one.verb == "start" {
-			err = verbs[one.verb](l, ctx, one)
+		if one := s[found.steps]; len(l.running) > 0 || one.Verb == "use" || one.Verb == "start" {
+			err = verbs[one.Verb](l, ctx, one)
 		}
 	}
 	if errors.As(err, &found.fault) {
@@ -122,18 +122,18 @@ func (l *life) settle(ctx context.Context) error {
 
 func (l *life) use(_ context.Context, s step) error {
 	if len(l.started) == 0 {
-		l.uses = l.uses.with(s.name)
+		l.uses = l.uses.With(s.Name)
 	}
 	return nil
 }
 
 func (l *life) start(ctx context.Context, s step) error {
-	return l.deploy(ctx, &deployment{s.name, s.without("alone")}, s.has("alone"))
+	return l.deploy(ctx, &deployment{s.Name, s.Without("alone")}, s.Has("alone"))
 }
 
 func (l *life) restart(ctx context.Context, s step) error {
-	if d := named(l.started, s.name); d != nil {
-		return l.deploy(ctx, d, s.has("alone"))
+	if d := named(l.started, s.Name); d != nil {
+		return l.deploy(ctx, d, s.Has("alone"))
 	}
 	return nil
 }
@@ -177,23 +177,23 @@ func (l *life) stop(_ context.Context, s step) error {
 	if len(l.running) == 1 {
 		return nil
 	}
-	return l.halt(named(l.running, s.name))
+	return l.halt(named(l.running, s.Name))
 }
 
 func (l *life) latest() *process { return l.processes[l.running[len(l.running)-1]] }
 
 func (l *life) send(ctx context.Context, s step) error {
-	if s.has("flaky") {
-		l.flaky.Store(s.name, true)
+	if s.Has("flaky") {
+		l.flaky.Store(s.Name, true)
 	}
-	if s.has("broken") {
-		l.broken.Store(s.name, true)
+	if s.Has("broken") {
+		l.broken.Store(s.Name, true)
 	}
 	return l.bed.publish(ctx, l.noteSent(s).message())
 }
 
 func (l *life) resend(ctx context.Context, s step) error {
-	if l.find(s.name) == nil {
+	if l.find(s.Name) == nil {
 		return nil
 	}
 	return l.bed.publish(ctx, l.noteSent(s).message())
@@ -201,7 +201,7 @@ func (l *life) resend(ctx context.Context, s step) error {
 
 func (l *life) read(ctx context.Context, s step) error {
 	readers := l.running
-	if d := named(readers, s.name); d != nil {
+	if d := named(readers, s.Name); d != nil {
 		readers = []*deployment{d}
 	}
 	if err := l.drain(ctx, readers); err != nil {
@@ -235,7 +235,7 @@ func (l *life) drain(ctx context.Context, readers []*deployment) error {
 
 // days moves the store's clock by a little more than they last. With the word "swept", a sweeper then runs.
 func (l *life) days(ctx context.Context, s step) error {
-	days, err := strconv.Atoi(s.name)
+	days, err := strconv.Atoi(s.Name)
 	if err == nil {
 		err = l.bed.pass(ctx, time.Duration(days)*day+time.Hour)
 	}
@@ -243,10 +243,10 @@ func (l *life) days(ctx context.Context, s step) error {
 		return err
 	}
 	sweeper, err := consumer.NewSweeper(l.operator, consumer.SweeperConfig{Pause: -1, Logger: silent})
-	if err == nil && s.has("swept") {
+	if err == nil && s.Has("swept") {
 		_, err = sweeper.Once(ctx)
 	}
-	if i := slices.IndexFunc(l.running, func(d *deployment) bool { return !d.has("no-defer") }); err == nil && i >= 0 {
+	if i := slices.IndexFunc(l.running, func(d *deployment) bool { return !d.Has("no-defer") }); err == nil && i >= 0 {
 		err = l.await(ctx, "no process looks for deferred messages", isTended, l.running[i].consumer())
 	}
 	if err != nil {

@@ -20,24 +20,34 @@ import (
 
 	"github.com/oncebox/oncebox/internal/testing/embedpg"
 	"github.com/oncebox/oncebox/test/differential/rig"
+	"github.com/oncebox/oncebox/test/histories/script"
+	"github.com/oncebox/oncebox/test/histories/upgrades"
 )
 
 func main() {
 	var s settings
 	flag.IntVar(&s.histories, "histories", 0, "how many histories to run (default 500, or 1 with -replay)")
 	flag.Uint64Var(&s.seed, "seed", 1, "the seed of the first history; the others follow it")
-	flag.IntVar(&s.workers, "workers", 40, "histories that run at once, each with a database and about six connections")
+	flag.IntVar(&s.workers, "workers", 0, "histories that run at once, each with databases of its own (default 40, or 12 with -from)")
 	flag.IntVar(&s.shrinks, "shrink", 30, "how many kinds of faults to shrink a story for")
 	flag.StringVar(&s.replay, "replay", "", "run this story, as a report has printed it")
 	flag.BoolVar(&s.verbose, "v", false, "print the steps of each history, the states after them, and the log of its services")
 	against := flag.String("against", "", "run with the library of this commit")
+	from := flag.String("from", "", "compare the release of this commit with an upgrade from it; see package upgrades")
+	to := flag.String("to", "", "with -from: upgrade to the library of this commit, and not to this tree")
 	flag.Parse()
 	debug.SetGCPercent(400) // the heap is small
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	var err error
 	switch {
-	case flag.NArg() > 0 || s.histories < 0 || s.workers < 1:
+	case flag.NArg() > 0 || s.histories < 0 || s.workers < 0:
 		err = errors.New("it takes only flags, and -histories and -workers must be positive")
+	case *from == "" && *to != "", *from != "" && *against != "":
+		err = errors.New("-to needs -from, and -against goes with neither")
+	case *from != "":
+		err = upgrades.Run(ctx, upgrades.Config{
+			From: *from, To: *to, Histories: s.count(), Seed: s.seed, Beds: cmp.Or(s.workers, 12), Shrinks: s.shrinks, Replay: s.replay, Verbose: s.verbose,
+		}, os.Stdout)
 	case *against != "":
 		err = runAgainst(ctx, *against, os.Args[1:])
 	default:
@@ -57,6 +67,14 @@ type settings struct {
 	verbose                     bool
 }
 
+// count is how many histories are run.
+func (s settings) count() int {
+	if s.replay != "" {
+		return max(s.histories, 1)
+	}
+	return cmp.Or(s.histories, 500)
+}
+
 var errWrong = errors.New("not every message has ended as promised")
 
 // run prints each wrong history, and the tally. It fails with errWrong if there was one.
@@ -67,10 +85,10 @@ func run(ctx context.Context, s settings, out io.Writer) error {
 		if err != nil {
 			return err
 		}
-		s.histories, storyOf = max(s.histories, 1), func(uint64) story { return given }
+		storyOf = func(uint64) story { return given }
 	}
-	s.histories = cmp.Or(s.histories, 500)
-	beds, release, err := openBeds(ctx, min(s.workers, s.histories))
+	s.histories = s.count()
+	beds, release, err := openBeds(ctx, min(cmp.Or(s.workers, 40), s.histories))
 	if err != nil {
 		return err
 	}
@@ -196,7 +214,7 @@ const shrinkFor = 3 * time.Minute
 
 func (e *example) shrink(ctx context.Context, b *bed) (err error) {
 	began := time.Now()
-	e.story = shrink(e.story, func(s story) bool {
+	e.story = script.Shrink(e.story, func(s story) bool {
 		var again result
 		if err == nil && time.Since(began) < shrinkFor {
 			again, err = b.play(ctx, s)

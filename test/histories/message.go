@@ -31,12 +31,12 @@ type intent struct {
 	words
 }
 
-func (i *intent) kind() string    { return i.oneOf(credited, changed, frozen, creditedV2, foreign) }
-func (i *intent) account() string { return i.oneOf("account", "other-account") }
+func (i *intent) kind() string    { return i.OneOf(credited, changed, frozen, creditedV2, foreign) }
+func (i *intent) account() string { return i.OneOf("account", "other-account") }
 func (i *intent) cents() int64    { return int64(100 + i.number) }
 
 func (i *intent) version() int {
-	if i.has("late") {
+	if i.Has("late") {
 		return 10*i.number + 5
 	}
 	return 10*i.number + 30
@@ -101,13 +101,13 @@ func (s *sent) message() *message.Message {
 	w := wire{header: "name", kind: s.kind(), payload: fmt.Sprintf(`{"id":%q,"ref":%q,"account":%q,"owner":%q,"total_cents":%d,"seq":%d,"at":%q}`,
 		s.id, refOf(s.id), s.account(), "owner of "+s.account(), s.cents(), s.version(), at)}
 	for _, one := range spellings {
-		if s.how.has(one.name) {
+		if s.how.Has(one.name) {
 			one.apply(&w)
 		}
 	}
 	msg := message.NewMessage(s.uuid, []byte(w.payload))
 	msg.Metadata[w.header], msg.Metadata[w.otherHeader] = w.kind, w.otherValue
-	if delete(msg.Metadata, ""); s.how.has("keyed") {
+	if delete(msg.Metadata, ""); s.how.Has("keyed") {
 		msg.Metadata[outbox.MetadataKey] = s.account()
 	}
 	return msg
@@ -119,7 +119,7 @@ func refOf(id string) string { return "(" + id + ")" }
 // spelling returns its name, or "" for the usual one.
 func (s *sent) spelling() string {
 	for _, one := range spellings {
-		if s.how.has(one.name) {
+		if s.how.Has(one.name) {
 			return one.name
 		}
 	}

@@ -37,7 +37,7 @@ func (l *life) redrive(ctx context.Context, s step) error {
 	if err != nil || len(chosen) == 0 {
 		return err
 	}
-	switch s.name {
+	switch s.Name {
 	case "one":
 		chosen = chosen[:1]
 	case "invalid":
@@ -64,7 +64,7 @@ func (l *life) redrive(ctx context.Context, s step) error {
 // repeat lets the calls of those letters be repeated whose outcomes are unknown. If it is too late for that, the operator
 // finds that they have had no effect.
 func (l *life) repeat(ctx context.Context, letters []store.StoredLetter) error {
-	if !l.uses.has("leases") {
+	if !l.uses.Has("leases") {
 		return nil
 	}
 	unknown, err := l.operator.Unresolved(ctx, l.latest().consumer(), 0, 0, 1000)
@@ -83,14 +83,14 @@ func (l *life) repeat(ctx context.Context, letters []store.StoredLetter) error {
 
 func (l *life) drop(ctx context.Context, s step) error {
 	all, err := l.letters(ctx)
-	i := slices.IndexFunc(all, func(one store.StoredLetter) bool { return one.MessageID == s.name })
+	i := slices.IndexFunc(all, func(one store.StoredLetter) bool { return one.MessageID == s.Name })
 	if err != nil || i < 0 {
 		return err
 	}
 	if err := l.operator.DropLetter(ctx, orderFor(all[i])); err != nil {
 		return err
 	}
-	l.removed[l.find(s.name).intent] = true
+	l.removed[l.find(s.Name).intent] = true
 	return l.settle(ctx)
 }
 
@@ -100,7 +100,7 @@ func (l *life) erase(ctx context.Context, s step) error {
 		var orders []store.ErasureOrder
 		_, err := l.operator.Search(ctx, place, nil, func(piece store.Content) { // one chunk has all of a history
 			for _, field := range piece.Fields {
-				if bytes.Contains(field.Value, []byte(refOf(s.name))) && (piece.Stays == "" || piece.Stays == store.StaysUndelivered) {
+				if bytes.Contains(field.Value, []byte(refOf(s.Name))) && (piece.Stays == "" || piece.Stays == store.StaysUndelivered) {
 					orders = append(orders, store.ErasureOrder{Place: place, Key: slices.Clone(piece.Key), Fields: map[string]string{field.Name: ""}, Who: who, Why: why})
 				}
 			}
@@ -114,7 +114,7 @@ func (l *life) erase(ctx context.Context, s step) error {
 				return err
 			}
 			if erased {
-				l.removed[l.find(s.name).intent] = true
+				l.removed[l.find(s.Name).intent] = true
 			}
 		}
 	}
@@ -123,7 +123,7 @@ func (l *life) erase(ctx context.Context, s step) error {
 
 // forestall compensates an intent, as the latest deployment would.
 func (l *life) forestall(ctx context.Context, s step) error {
-	m, p := l.find(s.name), l.latest()
+	m, p := l.find(s.Name), l.latest()
 	if m == nil || !p.handles(m.kind()) || l.forestalled[m.intent] != nil {
 		return nil
 	}
@@ -176,14 +176,14 @@ func (l *life) finish(ctx context.Context, s step) error {
 	}
 	last := l.latest().words
 	if anyHas(l.started, "keys-may-change") { // a type may return whose keys were made otherwise
-		last = last.with("keys-may-change")
+		last = last.With("keys-may-change")
 	}
 	for _, m := range l.messages {
 		if _, waits := l.before.waiting[m.uuid]; waits && m.kind() != foreign && !l.latest().understands(m) {
-			last = last.without("ignore-frozen").with(frozen, creditedV2, "aliases")
+			last = last.Without("ignore-frozen").With(frozen, creditedV2, "aliases")
 		}
 	}
-	if len(l.running) > 1 || len(last.without(l.latest().words...)) > 0 {
+	if len(l.running) > 1 || len(last.Without(l.latest().words...)) > 0 {
 		if err := l.deploy(ctx, &deployment{"Z", last}, true); err != nil {
 			return err
 		}
@@ -195,7 +195,7 @@ func (l *life) finish(ctx context.Context, s step) error {
 		}
 		for _, m := range l.messages {
 			if l.before.waiting[m.uuid].Letter && before[m.uuid].Letter && l.needless(m) {
-				if err := l.drop(ctx, step{name: m.uuid}); err != nil {
+				if err := l.drop(ctx, step{Name: m.uuid}); err != nil {
 					return err
 				}
 			}

@@ -27,7 +27,7 @@ type process struct {
 // launch returns once the deployment runs, or with the error by which Run refuses it.
 func (l *life) launch(ctx context.Context, d *deployment) (*process, error) {
 	stream := sqlqueue.Broker{}
-	if d.has("buffer") {
+	if d.Has("buffer") {
 		stream.Subscriber.Buffer = 100
 	}
 	p := &process{program: program{deployment: d, life: l}, gate: &gate{stream: stream, group: d.consumer()}}
@@ -52,7 +52,7 @@ func (l *life) launch(ctx context.Context, d *deployment) (*process, error) {
 	}
 }
 
-func (l *life) inShards() bool { return l.uses.hasAny("shards", "shards-by-address") }
+func (l *life) inShards() bool { return l.uses.HasAny("shards", "shards-by-address") }
 
 // onDatabase calls run once. Outside shards, all processes share the bed's pool, since new connections would cost more than
 // the history.
@@ -61,7 +61,7 @@ func (l *life) onDatabase(ctx context.Context, logger *slog.Logger, run func(con
 		return run(ctx, oncebox.Pool(l.bed.pool, postgres.Config{}))
 	}
 	inShard := func(ctx context.Context, db shards.Database) error {
-		if l.uses.has("shards-by-address") {
+		if l.uses.Has("shards-by-address") {
 			return run(ctx, oncebox.Postgres(db.Address))
 		}
 		pool, err := db.Pool(ctx)

@@ -54,8 +54,8 @@ var (
 var layers = []*layer{
 	core,
 	{
-		name: "postgres", servers: "postgres nats", programs: []programs.Program{programs.PgBouncer},
-		packages: "store/postgres shards test/differential test/differential/rig test/histories test/handlers test/databases/... test/failover test/calls test/appending test/growth",
+		name: "postgres", servers: "postgres nats", programs: []programs.Program{programs.PgBouncer, programs.Git},
+		packages: "store/postgres shards test/differential test/differential/rig test/histories/... test/handlers test/databases/... test/failover test/calls test/appending test/growth",
 		subjects: "store/postgres/... migrations " + ofEveryStore,
 	},
 	{
@@ -125,12 +125,12 @@ var borrowed = map[string]string{
 // writtenFor are the tests that stand elsewhere than the packages or files that they are about. A change to those runs
 // them in full.
 var writtenFor = map[string]map[string]string{
-	". broker/...":          {"test/service": "Test", "test/histories": "Test", "cmd/internal/design/files": "TestMake_"},
+	". broker/...":          {"test/service": "Test", "test/histories": "Test", "test/histories/upgrades": "Test", "cmd/internal/design/files": "TestMake_"},
 	"consumer/consumertest": {"test/service": "TestBilling_ TestPayments_", "cmd/internal/design/files": "TestMake_"},
 	"consumer/httpguard":    {"test/endpoints": "Test"},
-	"dedup/provider":        {"test/crash": "TestPay_[^O]", "test/calls": "Test"},
+	"dedup/provider":        {"test/crash": "TestPay_[^O]", "test/calls": "Test", "test/histories/upgrades": "Test"},
 	"outbox":                {"test/order": "Test", "test/e2e": "TestOutbox_ TestRelay_ TestJetStream_ TestSinks_ TestKafkaExactlyOnce_"},
-	"saga":                  {"test/crash": "TestSaga_[^O]", "test/calls": "Test"},
+	"saga":                  {"test/crash": "TestSaga_[^O]", "test/calls": "Test", "test/histories/upgrades": "Test"},
 	"console":               {"test/console": "Test", "cmd/oncebox": "TestConsole_"},
 	"metrics":               {"test/monitoring": "Test"},
 	"internal/triage":       {"test/monitoring": "Test", "test/session": "Test", "cmd/oncebox": "Test"},
@@ -157,6 +157,7 @@ var shortForms = map[string]string{
 	"test/service":              "TestService_(TakesEffect|Runs|Defers) TestRun_(Publishes|AShutdown|Fails|Migrates) TestHandle",
 	"test/differential":         "TestDifferential_NoOptionChangesTheBooks$",
 	"test/histories":            "TestHistories_",
+	"test/histories/upgrades":   "TestUpgrades_Keep",
 	"test/lambda":               "TestLambda_(Answers|Holds|Instances|TheScheduled|Starts)",
 	"examples/lambda":           "TestFunction_IsOneFile",
 	"test/failover":             "TestRelay_",
