@@ -188,7 +188,8 @@ func (o *others) addTypes(w *wired, one contract.Deployment, mayBeNewer, wasCana
 
 func (o *others) addFingerprints(w *wired, one contract.Deployment) {
 	for name, typ := range w.terms.Types {
-		if same := one.Types[name].Same; !same.Equal(typ.Same) {
+		if same := one.Types[name].Same; !same.Equal(typ.Same) && same.Shape != nil {
+			same.Shape = new(w.plans[name].Renamed(*same.Shape))
 			if k := w.kindOf(same); k != nil && !slices.ContainsFunc(o.fingerprints[name], func(has *kind) bool { return has.of == k.of }) {
 				o.fingerprints[name] = append(o.fingerprints[name], k)
 			}

@@ -76,19 +76,23 @@ func (d *dispatcher) namesOf(msg *message.Message) []payload.Name {
 // withoutWrongGuesses drops each guess that leads to a type for which the program has stated other full names.
 func (d *dispatcher) withoutWrongGuesses(names []payload.Name) []payload.Name {
 	for i, name := range names {
-		if d.rules != contract.Guessing && d.contradicts(name) {
+		if d.rules != contract.Guessing && slices.ContainsFunc(d.statedInstead(name), name.Rivals) {
 			names[i].Spellings = name.Spellings[:1]
 		}
 	}
 	return names
 }
 
-func (d *dispatcher) contradicts(name payload.Name) bool {
+// statedInstead returns the full names of the type that a name's guess leads to, unless the name is one of them.
+func (d *dispatcher) statedInstead(name payload.Name) []string {
 	if len(name.Spellings) < 2 {
-		return false
+		return nil
 	}
 	stated := d.lastSeen().fullNames[name.Spellings[1]]
-	return len(stated) > 0 && !slices.Contains(stated, payload.FullName(name.Spellings[0]))
+	if len(stated) == 0 || slices.Contains(stated, payload.FullName(name.Spellings[0])) {
+		return nil
+	}
+	return stated
 }
 
 // watchGuess warns if guesses lead two full names to one handler.
@@ -103,13 +107,12 @@ func (d *dispatcher) watchGuess(ctx context.Context, r *route, names []payload.N
 	if r.guessed.Load() == nil {
 		r.guessed.CompareAndSwap(nil, &sent)
 	}
-	first := r.guessed.Load()
-	isSecond := first.Spellings[0] != sent.Spellings[0] && payload.FullName(first.Spellings[0]) != payload.FullName(sent.Spellings[0])
-	if (isSecond || d.contradicts(sent)) && d.isFirst("guess "+shown(sent)) {
-		other := shown(*first)
-		if stated := d.lastSeen().fullNames[r.name]; len(stated) > 0 {
-			other = strings.Join(stated, ", ")
-		}
+	other := strings.Join(d.statedInstead(sent), ", ")
+	if first := r.guessed.Load(); len(d.lastSeen().fullNames[r.name]) == 0 && first.Spellings[0] != sent.Spellings[0] &&
+		payload.FullName(first.Spellings[0]) != payload.FullName(sent.Spellings[0]) {
+		other = shown(*first)
+	}
+	if other != "" && d.isFirst("guess "+sent.Spellings[0][:min(len(sent.Spellings[0]), longestType)]) {
 		d.settings.Logger.WarnContext(ctx, "one handler gets messages with different full names, which may be different types", "consumer", d.settings.Name,
 			"type", r.name, "name", plainly(shown(sent)), "beside", plainly(other),
 			"next", "Describe the type with each full name that is its own among its Aliases, and Configure Reading: oncebox.Strict")

@@ -118,6 +118,26 @@ func structOf(members []member, of func(member) Shape) Shape {
 	return shape
 }
 
+// Renamed returns another deployment's shape with the names that its members have in this type, if they have new ones.
+func (p *Plan) Renamed(shape Shape) Shape {
+	shape.Parts = slices.Clone(shape.Parts)
+	for i, part := range shape.Parts {
+		name, _, _ := strings.Cut(part.JSON, ",")
+		if shape.Kind == "pointer" {
+			shape.Parts[i] = p.Renamed(part)
+		} else if at, _ := p.find([]byte(name)); at >= 0 && shape.Kind == "struct" {
+			if field := p.fields[at]; field.former != "" && field.name != name {
+				part.Now = field.name
+			}
+			if part.Once == "" { // a fingerprint has the names within a tagged value
+				part = p.fields[at].plan.Renamed(part)
+			}
+			shape.Parts[i] = part
+		}
+	}
+	return shape
+}
+
 // Build returns a type that has a shape. It returns nil for no shape, or if it lacks one of its leaves.
 func (l Leaves) Build(shape *Shape) reflect.Type {
 	if shape == nil {

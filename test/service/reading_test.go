@@ -180,6 +180,12 @@ func TestHandle_WarnsOfASecondFullNameThatItGuesses(t *testing.T) {
 	}
 }
 
+func TestHandle_StillGuessesAClassBesideTheNameOfAnEvent(t *testing.T) {
+	b := setup(t)
+	require.Equal(t, "claimed", b.deploy(billsSales("shop.sold.v1")).outcomeOf(`{"__TypeId__": "com.shop.OrderPlaced"}`, sale))
+	require.Contains(t, b.log.String(), "name=com.shop.OrderPlaced beside=shop.sold.v1")
+}
+
 func TestHandle_ALetterShowsTheNameOfItsTypeButNoPerson(t *testing.T) {
 	b := setup(t)
 	s := b.deploy(billsOrders)
