@@ -41,6 +41,7 @@
 //	nofingerprint  the type has no such field: any message with a known key is a duplicate
 //	order          messages with equal values are published and handled in order
 //	version        an integer or a time; a message is skipped if a later version with its "order" value was applied
+//	was=NAME       the member has had this name before; its keys, fingerprints and versions stay
 //	-              the tags within the field don't count
 //
 // Generated types have no tags; see [Describe]. docs/types.md has the rules for types.

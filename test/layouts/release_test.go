@@ -1,6 +1,7 @@
 package layouts_test
 
 import (
+	"context"
 	"crypto/rand"
 	"flag"
 	"fmt"
@@ -16,8 +17,8 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// release is the first with these stores.
-const release = "a31056e4"
+// builds has the releases with these stores.
+var builds = map[string]func() ([]byte, error){"a31056e4": buildOnce("a31056e4"), "e0af4f26": buildOnce("e0af4f26")}
 
 var (
 	stepFlag  = flag.String("step", "", "the only step to take, as the release does")
@@ -37,12 +38,14 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// buildRelease compiles these tests with the release's code. With -trimpath, Go's cache keeps its packages.
-var buildRelease = sync.OnceValues(func() ([]byte, error) {
-	const script = `git -C ../.. archive -o "$1/tree.tar" "$2" && tar -xf "$1/tree.tar" -C "$1" && cp -R . "$1/test/layouts" &&
-		cd "$1" && go test -c -vet=off -trimpath -ldflags='-s -w' -o released ./test/layouts`
-	return exec.Command("sh", "-c", script, "sh", scratch, release).CombinedOutput()
-})
+// buildOnce returns what compiles these tests with a release's code. With -trimpath, Go's cache keeps its packages.
+func buildOnce(release string) func() ([]byte, error) {
+	const script = `mkdir "$1" && git -C ../.. archive -o "$1/tree.tar" "$2" && tar -xf "$1/tree.tar" -C "$1" && cp -R . "$1/test/ours" &&
+		cd "$1" && go test -c -vet=off -trimpath -ldflags='-s -w' -o released ./test/ours`
+	return sync.OnceValues(func() ([]byte, error) {
+		return exec.CommandContext(context.Background(), "sh", "-c", script, "sh", filepath.Join(scratch, release), release).CombinedOutput()
+	})
+}
 
 // opener returns the store in a place, and what removes that place. keys may be nil.
 type opener func(t *testing.T, place string, keys store.AEAD) (st backend, remove func())
@@ -55,13 +58,19 @@ func handOver(t *testing.T, open opener) {
 		takeStep(t, open)
 		return
 	}
-	out, err := buildRelease()
-	require.NoError(t, err, "build %s, which needs a clone with its history: %s", release, out)
+	for release, build := range builds {
+		out, err := build()
+		require.NoError(t, err, "build %s, which needs a clone with its history: %s", release, out)
+		handOverWith(t, release, open)
+	}
+}
+
+func handOverWith(t *testing.T, release string, open opener) {
 	test := t.Name()
 	for name, way := range map[string]struct{ encrypts, back bool }{
 		"upgrade": {}, "upgrade with encryption": {encrypts: true}, "rollback with encryption": {encrypts: true, back: true},
 	} {
-		t.Run(name, func(t *testing.T) {
+		t.Run(release+" "+name, func(t *testing.T) {
 			t.Parallel()
 			var keys store.AEAD
 			place, keyset := "test_"+rand.Text()[:10], ""
@@ -71,7 +80,7 @@ func handOver(t *testing.T, open opener) {
 			st, remove := open(t, place, keys)
 			t.Cleanup(remove)
 			released := func(step string) {
-				command := exec.CommandContext(t.Context(), filepath.Join(scratch, "released"), "-test.v", "-test.run=^"+test+"$", "-step", step, "-place", place)
+				command := exec.CommandContext(t.Context(), filepath.Join(scratch, release, "released"), "-test.v", "-test.run=^"+test+"$", "-step", step, "-place", place)
 				command.Env = append(os.Environ(), sealed.DefaultVariable+"="+keyset)
 				out, err := command.CombinedOutput()
 				require.NoError(t, err, "%s, step %s:\n%s", release, step, out)

@@ -94,7 +94,8 @@ func (r *reader) tagged(kind types.Type, word string, depth int) (paths []design
 		if slices.Contains(strings.Split(strings.ReplaceAll(words, " ", ""), ","), word) {
 			paths = append(paths, fact(name, r.at(&ast.Ident{NamePos: field.Pos()})))
 		}
-		if has || name == "-" || depth == deepest || !field.Exported() && !field.Embedded() {
+		onlyRenamed := strings.HasPrefix(words, "was=") && !strings.Contains(words, ",")
+		if has && !onlyRenamed || name == "-" || depth == deepest || !field.Exported() && !field.Embedded() {
 			continue
 		}
 		for _, below := range r.tagged(field.Type(), word, depth+1) {
