@@ -273,6 +273,8 @@ func (d *dispatcher) handle(msg *message.Message) error {
 	return r.run(inside.in(msg.Context()), value)
 }
 
+var errContractsUnread = errors.New("its type has no handler here, and the store has not said whether another deployment has one")
+
 // open returns the route of a message, and the value for its handler.
 func (d *dispatcher) open(msg *message.Message) (_ *route, value reflect.Value, _ error) {
 	if d.raw != nil {
@@ -280,8 +282,12 @@ func (d *dispatcher) open(msg *message.Message) (_ *route, value reflect.Value, 
 	}
 	r, names, err := d.choose(msg)
 	if r == nil && err == nil {
-		if d.fateOf(msg, names) == kept && d.holdsKey(msg, names) {
+		fate := d.fateOf(msg, names)
+		if fate == kept && d.holdsKey(msg, names) {
 			return nil, value, dedup.Permanent(dedup.NoEffect(unhandledError{names}))
+		}
+		if fate == unknown || fate == skipped { // it is not the message's fault
+			return nil, value, dedup.NotNow(dedup.NoEffect(errContractsUnread))
 		}
 		return nil, value, dedup.NoEffect(fmt.Errorf("type %s has no handler here, but may have one in another deployment: finish the rollout, or Configure the type in Ignore", allShown(names)))
 	}

@@ -23,7 +23,7 @@ func (d typedKey) Key(msg *message.Message) (dedup.Key, error) {
 	switch {
 	case err != nil:
 		return dedup.Key{}, err
-	case r == nil && d.fateOf(msg, names) == left:
+	case r == nil && d.fateOf(msg, names) != kept: // one that is skipped now was not when Wants was asked
 		return d.StandIn(msg), nil
 	case r == nil:
 		d.logUnhandled(msg.Context(), "messages of a type without a handler are kept", names)

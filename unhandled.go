@@ -25,6 +25,7 @@ const (
 	kept    fate = iota // until an operator decides
 	left                // to another deployment: it fails here, and is retried
 	skipped             // it is acked
+	unknown             // the store does not answer: it is retried, and uses no attempt
 )
 
 // allOthers stands in Ignore for every type without a handler.
@@ -34,7 +35,9 @@ func (d *dispatcher) fateOf(msg *message.Message, names []payload.Name) fate {
 	others, fresh := d.look(msg.Context())
 	ignored := d.ignores(names) || slices.Contains(d.settings.Ignore, allOthers)
 	switch {
-	case !fresh, anyOf(names, func(name string) bool { return others.types[name].runs && (!ignored || others.types[name].mayBeNewer) }):
+	case !fresh:
+		return unknown
+	case anyOf(names, func(name string) bool { return others.types[name].runs && (!ignored || others.types[name].mayBeNewer) }):
 		return left
 	case ignored:
 		return skipped
