@@ -22,7 +22,8 @@ const versionTable = "schema_version"
 //go:embed *.sql
 var files embed.FS
 
-// FS holds the SQL files, as templates in which {{.schema}} stands for the quoted schema.
+// FS holds the SQL files, as templates in which {{.schema}} stands for the quoted schema. To upgrade tables that are in use,
+// prefer [Up] or [Print]: their migration 12 also notes which consumers and sagas keep their former rules.
 func FS() fs.FS { return files }
 
 // Options configures [Up], [Status] and [Print].
@@ -135,8 +136,20 @@ func load(migrator *migrate.Migrator, schema string) error {
 	if err := migrator.LoadMigrations(files); err != nil {
 		return fmt.Errorf("load migrations: %w", err)
 	}
+	migrator.Migrations[withContracts-1].UpSQL += fmt.Sprintf(noteLenient, qualified(schema, "consumer_contract"), qualified(schema, "consumer"))
 	return nil
 }
+
+// withContracts is the first migration that release a31056e4 lacks.
+const withContracts = 12
+
+// noteLenient ends that migration, whose file is released. Nothing else tells later which release a database has come from.
+const noteLenient = `
+-- The consumers and sagas that have run so far keep the rules under which they have run.
+INSERT INTO %s (revision, name, terms)
+SELECT DISTINCT 1, name, '{"reading":"lenient"}'::bytea FROM %s
+ON CONFLICT DO NOTHING;
+`
 
 func qualified(schema, table string) string { return pgx.Identifier{schema, table}.Sanitize() }
 

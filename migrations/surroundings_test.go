@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/tern/v2/migrate"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/internal/lenient"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/migrations"
 )
@@ -122,6 +123,34 @@ func TestUp_MakesNoSchemaThatIsThere(t *testing.T) {
 		require.NoError(t, migrations.Up(t.Context(), conn, migrations.Options{}))
 		upToDate(t, conn, true)
 		exec(t, conn, `RESET ROLE; REVOKE CREATE ON SCHEMA oncebox FROM `+role+`; SET ROLE `+role)
+	}
+}
+
+func TestUpAndPrint_NoteWhoHasRunBeforeContracts(t *testing.T) {
+	t.Parallel()
+	var printed bytes.Buffer
+	require.NoError(t, migrations.Print(&printed, migrations.Options{}))
+	for name, c := range map[string]struct {
+		from    int32
+		printed bool
+		noted   []string
+	}{
+		"Up from 11":    {11, false, []string{"checkout " + lenient.Terms}},
+		"Print from 11": {11, true, []string{"checkout " + lenient.Terms}},
+		"Up from 12":    {12, false, []string{}},
+	} {
+		conn := dial(t, pgtest.Empty(t))
+		upTo(t, conn, c.from)
+		exec(t, conn, `INSERT INTO oncebox.consumer (name, shadow, retention) VALUES ('checkout', false, '1 day'), ('checkout', true, '1 day')`)
+		if c.printed {
+			exec(t, conn, printed.String()[strings.Index(printed.String(), "\n-- 0012_"):])
+		} else {
+			require.NoError(t, migrations.Up(t.Context(), conn, migrations.Options{}))
+		}
+		rows, _ := conn.Query(t.Context(), `SELECT name || ' ' || convert_from(terms, 'UTF8') FROM oncebox.consumer_contract`)
+		noted, err := pgx.CollectRows(rows, pgx.RowTo[string])
+		require.NoError(t, err)
+		require.Equal(t, c.noted, noted, name)
 	}
 }
 

@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 // stands for all packages in it, unless a longer name is listed too.
 var floors = [][]string{
 	{"dedup", "migrations", "internal"},
-	{"store", "internal/metered"},
+	{"store", "internal/lenient", "internal/metered"},
 	{"consumer", "outbox", "saga", "jobs", "shards"},
 	{"broker", "console", "doctor", "health", "metrics", "internal/triage", "internal/destination", "internal/ondemand"},
 	{".", "consumer/consumertest", "consumer/sqs"},
