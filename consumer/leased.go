@@ -16,6 +16,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/routercheck"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/bell"
+	"github.com/oncebox/oncebox/internal/lenient"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -111,10 +112,12 @@ type Leased struct {
 	store  LeasedStore
 	config LeasedConfig
 
-	warnedOfNamesakes atomic.Bool
-	tags              sync.Map // by [tag]: a weak pointer to its only place, or nil
-	owed              owed
-	endpoint          *endpointEngine // nil unless it keeps the records of a transactional endpoint
+	lenient             lenient.Fact
+	warnedOfCredentials atomic.Bool
+	warnedOfNamesakes   atomic.Bool
+	tags                sync.Map // by [tag]: a weak pointer to its only place, or nil
+	owed                owed
+	endpoint            *endpointEngine // nil unless it keeps the records of a transactional endpoint
 }
 
 // NewLeased returns a leased consumer on st. The error lists every invalid field of config. Only observe mode,

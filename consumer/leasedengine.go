@@ -361,15 +361,18 @@ func (l *Leased) run(ctx context.Context, e *effort, o *owned, fresh bool) error
 	if err := l.freshen(ctx, o); err != nil {
 		return l.settleFailure(ctx, e, o, dedup.NoEffect(err), evidenceOf(ctx, fresh))
 	}
-	handlerCtx, cancel := l.handlerContext(ctx)
+	keyed, err := l.withLastingKey(ctx, e)
+	if err != nil {
+		return l.settleFailure(ctx, e, o, dedup.NoEffect(err), evidenceOf(ctx, fresh))
+	}
+	handlerCtx, cancel := l.handlerContext(keyed)
 	defer cancel(nil)
 	writes := settlement{of: l.core}
 	handlerCtx = context.WithValue(handlerCtx, settlementKey{}, &writes)
-	handlerCtx = provider.WithIntent(e.withLastingKey(handlerCtx), provider.Intent{
-		Consumer: l.config.Name, Key: e.key, Generation: o.lease.Generation, Fresh: fresh, Ledger: calls{l.core, l.store, o.lease},
+	handlerCtx = provider.WithIntent(handlerCtx, provider.Intent{
+		Consumer: l.config.Name, Key: e.key, Generation: o.lease.Generation, Fresh: fresh, Ledger: calls{l, l.store, o.lease},
 		Namespace: o.lease.Namespace,
 	})
-	var err error
 	l.whileBeating(handlerCtx, o, cancel, func() { err = l.work(handlerCtx, e) })
 	write := writes.close()
 	if e.letter == nil { // blame does this for a message

@@ -303,7 +303,7 @@ func FailedForGood(answer store.Answer, why string) Finding { return FailedPerma
 
 // calls records a leased handler's provider calls in the store.
 type calls struct {
-	of    *core
+	of    *Leased
 	store store.ProviderCalls
 	lease store.RecordLease
 }
@@ -338,6 +338,7 @@ func (c calls) checkProvider(ctx context.Context, call provider.Call) error {
 	own := slices.IndexFunc(made, func(one store.MadeCall) bool {
 		return one.Provider == call.Provider && one.Step == call.Step && one.Operation == call.Operation
 	})
+	var leftOut, inDoubt bool
 	for i, one := range made {
 		switch {
 		case one.Step != call.Step, one.Fate().Harmless():
@@ -346,16 +347,59 @@ func (c calls) checkProvider(ctx context.Context, call provider.Call) error {
 		case one.Fate().Settled() && own >= 0 && made[own].FirstAt.After(one.FirstAt): // one run has made both
 		case operations.NatureOf("", one.Operation).Purpose == operations.Prepares: // by its name, not for lack of one on a list
 		case one.Provider != call.Provider && !provider.Called(ctx, one.Provider, one.Step, one.Operation):
-			err = errOtherProvider
+			leftOut, inDoubt = true, inDoubt || !one.Fate().Settled()
 		}
 	}
-	return err
+	if !leftOut {
+		return nil
+	}
+	if !inDoubt {
+		if waived, err := c.Waives(ctx, operations.SameCalls); waived || err != nil {
+			return err
+		}
+	}
+	return errOtherProvider
+}
+
+// Waives exempts a consumer that has run under release a31056e4 from a later rule; see [operations.Waiver].
+func (c calls) Waives(ctx context.Context, rule operations.Rule) (bool, error) {
+	is, err := c.of.isLenient(ctx)
+	switch {
+	case !is:
+	case rule == operations.SameCalls:
+		c.of.logFault(ctx, slog.LevelWarn, "retry leaves out a call that has succeeded, and makes another: if one stands for the other, it takes effect twice",
+			"claim", c.lease.ClaimID.String(), "next", "if they are different calls, give the second its own provider.WithStep once no retry is open")
+	case !c.of.warnedOfCredentials.Swap(true):
+		c.of.config.Logger.WarnContext(ctx, "consumer has run under an earlier release, so its retries may use other credentials", "consumer", c.of.config.Name,
+			"risk", "a retry under another account charges again", "next", "list the account's API key in provider.TransportConfig.SameAccount")
+	}
+	return is, err
+}
+
+// isLenient reports whether the consumer keeps the rules of release a31056e4 for its calls.
+func (l *Leased) isLenient(ctx context.Context) (bool, error) {
+	return l.lenient.Read(ctx, l.store, l.config.Name)
 }
 
 // Close records the outcome of a call; see [provider.Ledger].
 func (c calls) Close(ctx context.Context, call provider.Call, outcome provider.Outcome) error {
 	failpoint.Hit(failpoint.ProviderAnswered)
-	return c.store.CloseCall(ctx, c.lease, call, outcome)
+	err := c.store.CloseCall(ctx, c.lease, call, outcome)
+	if err == nil && c.lease.LockVersion == 1 && (outcome == provider.Replayed || outcome == provider.Mismatch) {
+		c.warnOfKnownKey(ctx, call)
+	}
+	return err
+}
+
+// warnOfKnownKey is for a call whose key the provider knew. If that was its first try, the key has come from elsewhere.
+func (c calls) warnOfKnownKey(ctx context.Context, call provider.Call) {
+	made, _ := c.store.Calls(ctx, c.lease.ClaimID) // it only serves the warning
+	if slices.ContainsFunc(made, func(one store.MadeCall) bool {
+		return one.Provider == call.Provider && one.Step == call.Step && one.Operation == call.Operation && one.Times == 1
+	}) {
+		c.of.logFault(ctx, slog.LevelWarn, "provider knows the key of a first call: if another database has sent it, this payment was not made",
+			"claim", c.lease.ClaimID.String(), "next", "nothing after a restore or a broken connection; otherwise see Namespaces in docs/scale.md")
+	}
 }
 
 // Entry returns the stored entry of a call; see [provider.History].

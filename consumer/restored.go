@@ -58,15 +58,21 @@ func withOldestOrigin(ctx context.Context, all []*delivery) context.Context {
 	return oldest.withOrigin(ctx)
 }
 
-// withLastingKey gives the command of a saga the provider keys that it had before its instance was lost.
-func (e *effort) withLastingKey(ctx context.Context) context.Context {
-	if e.letter == nil || e.letter.Metadata[headers.SagaBegan] == "" {
-		return ctx
+// withLastingKey gives the command of a saga the provider keys that it had before its instance was lost. A lenient consumer does
+// so only if the saga asks for it, since the commands of two databases might get equal keys.
+func (l *Leased) withLastingKey(ctx context.Context, e *effort) (context.Context, error) {
+	if e.letter == nil || e.letter.Metadata[headers.SagaBegan] == "" || e.letter.Metadata[headers.SagaRetention] == "" {
+		return ctx, nil
+	}
+	if e.letter.Metadata[headers.SagaLasting] == "" {
+		if is, err := l.isLenient(ctx); is || err != nil {
+			return ctx, err
+		}
 	}
 	instance, began := e.letter.Metadata[headers.SagaInstance], e.letter.Metadata[headers.SagaBegan]
 	id := strings.Replace(e.key.ID, dedup.JoinParts(instance, began), dedup.JoinParts(instance, headers.Timeless(began)), 1)
-	retention, _ := time.ParseDuration(e.letter.Metadata[headers.SagaRetention]) // zero if an earlier release has sent it
-	return restore.WithLastingID(ctx, e.key, id, retention)
+	retention, _ := time.ParseDuration(e.letter.Metadata[headers.SagaRetention]) // zero gives no lasting keys
+	return restore.WithLastingID(ctx, e.key, id, retention), nil
 }
 
 // mayHaveRun reports whether the intent of a lease may have had runs that the store has swept or lost.

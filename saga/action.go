@@ -31,8 +31,8 @@ type Action[T any] struct {
 // A run that makes its transaction read-only fails, because the instance is saved in that transaction. A run that
 // loses its connection counts as failed after a few uncounted runs have ruled out an outage.
 //
-// The derived IDs of the messages that run appends depend on how often the instance has changed. A counted failure is
-// a change.
+// The derived IDs of the messages that run appends depend on the instance and the step. Without lasting keys they depend on
+// how often the instance has changed, and a counted failure is a change; see [Definition].LastingKeys.
 func Local[T any](run func(ctx context.Context, data *T) error) Action[T] {
 	return Action[T]{kind: local, run: run}
 }

@@ -19,6 +19,8 @@ type effort struct {
 	taken store.TakenSaga
 	found store.Saga // current, unless it was changed concurrently
 	since time.Time  // before it was taken, or its lease extended
+	// lastingKeys is the result of hasLastingKeys, from the first step on.
+	lastingKeys bool
 }
 
 // outcome is the result of a step.
@@ -94,6 +96,10 @@ func (e *effort) step(ctx context.Context) (on bool) {
 	}()
 	if out := e.holdStep(ctx); out.err != nil {
 		return e.end(ctx, out)
+	}
+	var err error
+	if e.lastingKeys, err = e.hasLastingKeys(ctx); err != nil {
+		return e.end(ctx, outcome{err: err, delay: outageDelay})
 	}
 	if e.plan.kindOf(e.found.SagaState) != leased {
 		return e.transact(ctx)

@@ -43,7 +43,9 @@ func (d *definition) keyOf(found store.Saga, start string, undo bool, generation
 func (e *effort) perform(ctx context.Context, action *action, undo bool, generation int) outcome {
 	start := began(e.found)
 	key := e.keyOf(e.found, start, undo, generation)
-	ctx = restore.WithLastingID(ctx, key, e.keyOf(e.found, headers.Timeless(start), undo, generation).ID, e.retention)
+	if e.lastingKeys {
+		ctx = restore.WithLastingID(ctx, key, e.keyOf(e.found, headers.Timeless(start), undo, generation).ID, e.retention)
+	}
 	answer, class, err := action.by.Perform(ctx, key, func(ctx context.Context) (store.Answer, error) {
 		data, err := action.run(ctx, e.found.Data)
 		return store.Answer{Header: map[string][]string{"Content-Type": {wholeData}}, Body: data}, err

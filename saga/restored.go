@@ -7,10 +7,13 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/carry"
+	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/lenient"
 	reasons "github.com/oncebox/oncebox/internal/parked"
 	"github.com/oncebox/oncebox/internal/restore"
 	"github.com/oncebox/oncebox/store"
@@ -27,25 +30,51 @@ const headerOrigin = "oncebox_saga_origin"
 const startLag = time.Minute
 
 // headersOf returns the headers of an instance that is started in ctx.
-func headersOf(ctx context.Context) map[string]string {
+func (d *definition) headersOf(ctx context.Context) map[string]string {
 	kept := carry.Headers(ctx, false)
 	if at := restore.Origin(ctx); !at.IsZero() {
 		kept[headerOrigin] = at.UTC().Format(time.RFC3339Nano)
+	}
+	if d.lasting {
+		kept[headers.SagaLasting] = "true"
 	}
 	return kept
 }
 
 // resume returns the context for the steps of an instance.
 func resume(ctx context.Context, found store.Saga) context.Context {
-	origin, kept := found.CreatedAt.Add(-startLag), found.Headers
-	if text, has := kept[headerOrigin]; has {
-		if at, err := time.Parse(time.RFC3339Nano, text); err == nil {
-			origin = at
-		}
-		kept = maps.Clone(kept)
-		delete(kept, headerOrigin)
+	origin, kept := found.CreatedAt.Add(-startLag), maps.Clone(found.Headers)
+	if at, err := time.Parse(time.RFC3339Nano, kept[headerOrigin]); err == nil {
+		origin = at
 	}
+	delete(kept, headerOrigin)
+	delete(kept, headers.SagaLasting)
 	return restore.WithOrigin(carry.Resume(store.ForSaga(ctx, found.ID), kept), origin)
+}
+
+// past is what a runner knows of the history of one saga.
+type past struct {
+	cutoff  restore.Cutoff
+	lenient lenient.Fact
+	warned  atomic.Bool // that it is lenient
+}
+
+// hasLastingKeys reports whether the instance's provider keys, and the IDs of its local steps' messages, are those that it would have
+// again after a restore. A lenient saga keeps those of release a31056e4, which differ between databases.
+func (e *effort) hasLastingKeys(ctx context.Context) (bool, error) {
+	if e.found.Headers[headers.SagaLasting] != "" {
+		return true, nil
+	}
+	reading, cancel := context.WithTimeout(ctx, saveTimeout)
+	defer cancel()
+	past := e.pasts[e.name]
+	is, err := past.lenient.Read(reading, e.store, e.name)
+	if is && !e.definition.lasting && !past.warned.Swap(true) {
+		e.config.Logger.WarnContext(ctx, "saga keeps the provider keys of an earlier release", "saga", e.name,
+			"risk", "an instance that starts again after a restore has new keys",
+			"next", "set Definition.LastingKeys; if another database can have the same key, give each a namespace first")
+	}
+	return !is, err
 }
 
 // messagesOf names the messages of a local step by that step. The instance's version also counts failures, so it may differ
@@ -122,7 +151,7 @@ func (e *effort) distrustedUntil(ctx context.Context) (time.Time, error) {
 	if e.roles.distrusting == nil {
 		return time.Time{}, nil
 	}
-	return e.cutoffs[e.name].Read(ctx, func(ctx context.Context) (time.Time, error) {
+	return e.pasts[e.name].cutoff.Read(ctx, func(ctx context.Context) (time.Time, error) {
 		return e.roles.distrusting.Distrusted(ctx, store.Consumer{Name: e.name, Retention: e.retention})
 	})
 }

@@ -9,7 +9,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/internal/deadline"
-	"github.com/oncebox/oncebox/internal/restore"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -17,12 +16,12 @@ import (
 type Runner struct {
 	// Operator uses the runner's definitions, and needs no stored rules.
 	Operator
-	store   Store
-	roles   roles
-	known   versions
-	config  RunnerConfig
-	voice   voice
-	cutoffs map[string]*restore.Cutoff // by saga
+	store  Store
+	roles  roles
+	known  versions
+	config RunnerConfig
+	voice  voice
+	pasts  map[string]*past // by saga
 }
 
 // Runnable is a *[Saga] with any data type.
@@ -48,9 +47,9 @@ func NewRunner(st Store, config RunnerConfig, sagas ...Runnable) (*Runner, error
 	if err := config.validate(known); err != nil {
 		return nil, fmt.Errorf("new saga runner: %w", err)
 	}
-	r := &Runner{store: st, roles: can, known: known, config: config, cutoffs: make(map[string]*restore.Cutoff)}
+	r := &Runner{store: st, roles: can, known: known, config: config, pasts: make(map[string]*past)}
 	for _, one := range sagas {
-		r.cutoffs[one.runnable().name] = new(restore.Cutoff)
+		r.pasts[one.runnable().name] = new(past)
 	}
 	r.Operator = Operator{sagas: st, told: r.tell, by: func(_ context.Context, current store.Saga) (*definition, error) {
 		return known.of(current)

@@ -82,7 +82,7 @@ func (s *Saga[T]) Start(ctx context.Context, key dedup.Key, data T) (Instance[T]
 func (s *Saga[T]) start(ctx context.Context, key dedup.Key, data T) (none Instance[T], err error) {
 	opening := store.SagaOpening{
 		Saga: store.Consumer{Name: s.name, Retention: s.retention}, Definition: s.version, State: s.plan.begin(),
-		Headers: headersOf(ctx), MaxDataBytes: s.maxBytes,
+		Headers: s.headersOf(ctx), MaxDataBytes: s.maxBytes,
 	}
 	if opening.ID, opening.Key, err = s.identify(key); err != nil {
 		return none, err

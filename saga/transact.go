@@ -17,7 +17,10 @@ import (
 func (e *effort) transact(ctx context.Context) bool {
 	timeout, lock := sendTimeout, store.SagaLock{}
 	if e.plan.kindOf(e.found.SagaState) == local {
-		timeout, lock.Messages = e.definition.step(e.found.SagaState).timeout, messagesOf(e.found)
+		timeout = e.definition.step(e.found.SagaState).timeout
+		if e.lastingKeys {
+			lock.Messages = messagesOf(e.found)
+		}
 	}
 	lock.IdleTimeout = timeout + time.Second
 	// Steps are short, so one that is in progress at shutdown is allowed to finish.
@@ -70,7 +73,12 @@ func (e *effort) act(ctx context.Context, current store.Saga) (outcome, error) {
 		return outcome{}, err
 	}
 	command.Headers = addressOf(current).onto(command.Headers)
-	command.Headers[headers.SagaRetention] = e.retention.String()
+	if e.lastingKeys {
+		command.Headers[headers.SagaRetention] = e.retention.String()
+	}
+	if asked := current.Headers[headers.SagaLasting]; asked != "" {
+		command.Headers[headers.SagaLasting] = asked
+	}
 	err = outbox.Append(ctx, e.store, command)
 	failpoint.Hit(failpoint.SagaWritten)
 	return outcome{what: sent, data: data}, err

@@ -11,7 +11,8 @@ type definition struct {
 	name      string
 	version   int
 	retention time.Duration
-	maxBytes  int // of the data
+	lasting   bool // its new instances ask for lasting keys
+	maxBytes  int  // of the data
 	plan      plan
 	steps     []step
 }
@@ -24,7 +25,7 @@ type step struct {
 }
 
 func (d Definition[T]) untyped() definition {
-	made := definition{name: d.Name, version: d.Version, retention: d.Retention, maxBytes: d.MaxDataBytes}
+	made := definition{name: d.Name, version: d.Version, retention: d.Retention, lasting: d.LastingKeys, maxBytes: d.MaxDataBytes}
 	for i, s := range d.Steps {
 		last := i == len(d.Steps)-1
 		made.steps = append(made.steps, step{s.Do.untyped(d.MaxDataBytes), s.Compensate.untyped(d.MaxDataBytes), s.Retry, s.Timeout})

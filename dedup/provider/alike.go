@@ -4,7 +4,10 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
+
+	"github.com/oncebox/oncebox/internal/operations"
 )
 
 // An id without a digit stays in the default operation, and so in the key. That can't change, since every release must
@@ -31,6 +34,13 @@ func alike(one, other string) bool {
 	return last > 1 && first[last-1] == second[last-1] && !lettersID.MatchString(first[last-1])
 }
 
+// onlyIDsDiffer is alike for the ids that their form gives away.
+func onlyIDsDiffer(one, other string) bool {
+	return slices.EqualFunc(strings.Split(one, "/"), strings.Split(other, "/"), func(a, b string) bool {
+		return a == b || lettersID.MatchString(a) && lettersID.MatchString(b)
+	})
+}
+
 // checkIDs returns [ErrParametersDiffer] if call is new, and may be the retry of a call that had other ids in its path.
 // It is no such retry if a run has made both calls, and has not lost the answer.
 func (r run) checkIDs(ctx context.Context, call Call) error {
@@ -54,7 +64,17 @@ func (r run) checkIDs(ctx context.Context, call Call) error {
 	}
 	for operation, made := range stored {
 		inOneRun := made.Fate().Settled() && stored[call.Operation].FirstAt.After(made.FirstAt)
-		if _, repeated := ours[operation]; !repeated && !inOneRun && mayHaveEffect(made) && alike(operation, call.Operation) {
+		if _, repeated := ours[operation]; repeated || inOneRun || !mayHaveEffect(made) || !alike(operation, call.Operation) {
+			continue
+		}
+		if !made.Fate().Settled() || onlyIDsDiffer(operation, call.Operation) {
+			return refuse(operation)
+		}
+		switch waived, err := r.waives(ctx, operations.SameCalls); {
+		case err != nil:
+			r.tally.refuse(call, err)
+			return err
+		case !waived:
 			return refuse(operation)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/operations"
 	"github.com/oncebox/oncebox/internal/restore"
 )
 
@@ -73,7 +74,63 @@ type opening struct {
 	// byPath means that the operation is the result of operationOf.
 	byPath bool
 	// former are the parameters as earlier releases stored them, if they differ.
-	former []map[string]dedup.Value
+	former map[string]dedup.Value
+	// caller makes the call, and sameAccount is as in [TransportConfig].
+	caller      caller
+	sameAccount []string
+}
+
+// forms returns the parameters in each form in which an earlier try may have stored them. A new call stores the first.
+//
+// Invariant: the first is the one that the consumer's former release stores, so that it can retry the call after a rollback.
+func (o opening) forms(comparesCaller bool) []map[string]dedup.Value {
+	all := []map[string]dedup.Value{o.Parameters}
+	if o.caller != (caller{}) {
+		if all = append(all, o.caller.among(o.Parameters)); comparesCaller {
+			slices.Reverse(all)
+		}
+	}
+	for _, other := range o.caller.others(o.sameAccount) {
+		all = append(all, other.among(o.Parameters))
+	}
+	if o.former != nil {
+		all = append(all, o.former)
+	}
+	return all
+}
+
+// open records a call in the ledger, and sets its parameters to the form that is stored.
+func (r run) open(ctx context.Context, call *Call, config opening) (key string, err error) {
+	waived := false
+	if config.caller != (caller{}) && len(config.sameAccount) == 0 {
+		if waived, err = r.waives(ctx, operations.SameCredentials); err != nil {
+			return "", err
+		}
+	}
+	request := call.Parameters
+	for _, form := range config.forms(!waived) {
+		if call.Parameters, err = digestParameters(form); err == nil {
+			key, err = r.intent.Ledger.Open(ctx, *call)
+		}
+		if !errors.Is(err, ErrParametersDiffer) {
+			return key, err
+		}
+	}
+	switch {
+	case r.tally.hasOther(*call, request):
+		return "", err
+	case config.caller != (caller{}):
+		return "", errOtherCredentials
+	}
+	return "", errOtherParameters
+}
+
+// waives reports whether the consumer is exempt from a rule.
+func (r run) waives(ctx context.Context, rule operations.Rule) (bool, error) {
+	if waiver, is := r.intent.Ledger.(operations.Waiver); is {
+		return waiver.Waives(ctx, rule)
+	}
+	return false, nil
 }
 
 func begin(ctx context.Context, profile Profile, config opening) (*Attempt, error) {
@@ -112,15 +169,7 @@ func begin(ctx context.Context, profile Profile, config opening) (*Attempt, erro
 			return nil, err
 		}
 	}
-	key, err := found.intent.Ledger.Open(ctx, call)
-	for _, former := range config.former {
-		if !errors.Is(err, ErrParametersDiffer) {
-			break
-		}
-		if call.Parameters, err = digestParameters(former); err == nil {
-			key, err = found.intent.Ledger.Open(ctx, call)
-		}
-	}
+	key, err := found.open(ctx, &call, config)
 	if errors.Is(err, ErrWindowOver) {
 		err = profile.withFind(err)
 	}
@@ -128,7 +177,7 @@ func begin(ctx context.Context, profile Profile, config opening) (*Attempt, erro
 		found.tally.refuse(call, err)
 		return nil, err
 	}
-	found.tally.open(call)
+	found.tally.open(call, parameters)
 	attempt := &Attempt{
 		call: call, key: key, ledger: found.intent.Ledger, tally: found.tally, keepsFailures: profile.KeepsFailures == Yes,
 		once: !config.repeatable || profile.RemembersErrors != Yes || profile.Replay == NoReplay,

@@ -65,12 +65,38 @@ func (t *tokens) isForeign(header http.Header) bool {
 	return authorization != "" && t.ownerOf(authorization) == ""
 }
 
-// callerOf returns a digest of who makes a request, if its headers show that. It is too short to confirm a guessed secret.
-func (t *tokens) callerOf(header http.Header) (caller dedup.Value, known bool) {
-	who := t.ownerOf(headerOf(header, "Authorization"))
-	key, merchant := headerOf(header, "X-API-Key"), merchantOf(headerOf(header, "PayPal-Auth-Assertion"))
-	sum := sha256.Sum256([]byte(dedup.JoinParts(who, key, merchant)))
-	return dedup.Bytes(sum[:4]), who != "" || key != "" || merchant != ""
+// caller is who makes a request. It is zero if the headers don't show that.
+type caller struct{ who, key, merchant string }
+
+func (t *tokens) callerOf(header http.Header) caller {
+	return caller{t.ownerOf(headerOf(header, "Authorization")), headerOf(header, "X-API-Key"), merchantOf(headerOf(header, "PayPal-Auth-Assertion"))}
+}
+
+// among returns parameters with a digest of the caller, which is too short to confirm a guessed secret.
+func (c caller) among(parameters map[string]dedup.Value) map[string]dedup.Value {
+	sum := sha256.Sum256([]byte(dedup.JoinParts(c.who, c.key, c.merchant)))
+	return with(parameters, "oncebox caller", dedup.Bytes(sum[:4]))
+}
+
+// others returns the caller with each other credential of its account, if its own is among them.
+func (c caller) others(sameAccount []string) (all []caller) {
+	for _, own := range sameAccount {
+		for _, other := range sameAccount {
+			if one := (caller{swapped(c.who, own, other), swapped(c.key, own, other), c.merchant}); one != c {
+				all = append(all, one)
+			}
+		}
+	}
+	return all
+}
+
+// swapped returns the value of a header with another credential in the place of own.
+func swapped(value, own, other string) string {
+	scheme, encoded, _ := strings.Cut(value, " ")
+	if text, err := base64.StdEncoding.DecodeString(encoded); err == nil && strings.EqualFold(scheme, "basic") {
+		return scheme + " " + base64.StdEncoding.EncodeToString([]byte(strings.Replace(string(text), own, other, 1)))
+	}
+	return strings.Replace(value, own, other, 1)
 }
 
 // merchantOf returns the merchant for whom a platform calls PayPal. The assertion is a JWT, whose other claims may vary.

@@ -69,6 +69,46 @@ func TestTransport_ARetryUnderOtherCredentialsIsNotSent(t *testing.T) {
 	}
 }
 
+func TestTransport_ARetryUnderAnotherKeyOfTheSameAccountIsSent(t *testing.T) {
+	t.Parallel()
+	basic := func(user string) string { return "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":")) }
+	for name, credential := range map[string]func(*bed, string) (header, value string){
+		"secret key": func(_ *bed, key string) (string, string) { return "Authorization", "Bearer " + key },
+		"password":   func(_ *bed, key string) (string, string) { return "Authorization", basic(key) },
+		"API key":    func(_ *bed, key string) (string, string) { return "X-API-Key", key },
+		"token":      func(b *bed, client string) (string, string) { return "Authorization", b.tokenOf(t, client) },
+	} {
+		plain := setup(t, provider.StripeV1(), provider.TransportConfig{Base: issuer{}})
+		told := setup(t, provider.StripeV1(), provider.TransportConfig{Base: issuer{}, SameAccount: []string{"sk_old", "", "sk_new"}})
+		told.ledger = plain.ledger
+		call := func(b *bed, key string) error {
+			header, value := credential(b, key)
+			return b.rerun(t, b.path, header, value)
+		}
+		require.NoError(t, call(plain, "sk_old"), name)
+		refused := call(plain, "sk_new")
+		require.ErrorIs(t, refused, provider.ErrParametersDiffer, name)
+		require.ErrorContains(t, refused, "TransportConfig.SameAccount", name)
+		require.NotRegexp(t, "WithStep|sk_", refused.Error(), name)
+		require.ErrorIs(t, call(told, "sk_stranger"), provider.ErrParametersDiffer, name)
+		require.NoError(t, call(told, "sk_new"), name)
+		require.Equal(t, []string{plain.ledger.keys[0], plain.ledger.keys[0]}, plain.ledger.keys, name)
+	}
+}
+
+func TestTransport_AdvisesAStepOnlyForTwoCallsOfOneRun(t *testing.T) {
+	t.Parallel()
+	b := setup(t, provider.StripeV1(), provider.TransportConfig{Base: issuer{}})
+	run := b.run(t)
+	_, _, err := b.pay(run, charge)
+	require.NoError(t, err)
+	_, _, err = b.pay(run, otherCharge)
+	require.ErrorContains(t, err, "WithStep")
+	_, _, err = b.pay(b.run(t), otherCharge)
+	require.ErrorIs(t, err, provider.ErrParametersDiffer)
+	require.NotContains(t, err.Error(), "WithStep")
+}
+
 func TestTransport_ARetryWithAnotherWordAsIDIsNotSent(t *testing.T) {
 	t.Parallel()
 	b := setup(t, provider.StripeV1(), provider.TransportConfig{Base: issuer{}})

@@ -18,9 +18,23 @@ import (
 var ErrWindowOver = errors.New("provider may have forgotten an earlier call, and calling again may charge again; ask it what happened")
 
 // ErrParametersDiffer means that a call was made before with other parameters or credentials, so no call was
-// made. Name the calls by [WithStep] if they are two; else leave out of the parameters what
-// changes between tries.
+// made. Name the calls by [WithStep] only if they are two: each step has its own key, so a retry would charge again. Else
+// leave out of the parameters what changes between tries, or list a rotated key in [TransportConfig.SameAccount].
 var ErrParametersDiffer = errors.New("call was made before with other parameters or credentials; name each of several calls by WithStep")
+
+// retryError is an [ErrParametersDiffer] for a retry, which must not get a step of its own.
+type retryError string
+
+func (e retryError) Error() string { return string(e) }
+func (retryError) Unwrap() error   { return ErrParametersDiffer }
+
+// One digest stands for both parameters and credentials, so it is unknown which of them differ.
+const (
+	errOtherCredentials retryError = "call was made before with other parameters or credentials, so its retry is not sent; " +
+		"if a key of the same account was rotated, list the old and the new one in TransportConfig.SameAccount"
+	errOtherParameters retryError = "call was made before with other parameters or credentials, so its retry is not sent; " +
+		"make the same call, or leave out of Parameters what varies between tries"
+)
 
 // Ledger durably records provider keys and calls alongside the intent's record. A Rejected call counts as never made.
 // Implementations must be safe for concurrent use.

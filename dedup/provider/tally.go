@@ -30,13 +30,23 @@ func (c Call) id() callID { return callID{c.Provider, c.Step, c.Operation} }
 
 func newTally() *tally { return &tally{calls: make(map[callID]Entry)} }
 
-func (t *tally) open(call Call) {
+// open records a try. request is the digest of its parameters, without the caller.
+func (t *tally) open(call Call, request [32]byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	made := t.calls[call.id()]
 	made.Pending++
+	made.Parameters = request
 	t.calls[call.id()] = made
 	t.last = reply{outcome: Unknown}
+}
+
+// hasOther reports whether this run has made the call with another request, so that the two may be different calls.
+func (t *tally) hasOther(call Call, request [32]byte) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	made := t.calls[call.id()].Parameters
+	return made != [32]byte{} && made != request
 }
 
 func (t *tally) close(call Call, said reply) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -34,6 +35,11 @@ type TransportConfig struct {
 	// is always compared, as are its credentials, except for a token that the transport has not seen issued. The
 	// consumer warns of such a token unless Parameters is set, which should then name the account.
 	Parameters func(req *http.Request, body []byte) (map[string]dedup.Value, error)
+	// SameAccount lists API keys, passwords or OAuth client IDs that belong to one account. A call that was made with one of
+	// them may be retried with another, so list the old and the new key when you rotate. Don't list keys of different
+	// accounts: a retry would charge again. A consumer that has run under release a31056e4 compares credentials only if this
+	// has an entry. Empty entries are ignored. Optional.
+	SameAccount []string
 	// Harmless reports whether a request has no effect despite its method, such as a search by POST. Such requests
 	// pass through unchanged, as GET, HEAD, OPTIONS, TRACE and OAuth token requests always do. Optional.
 	Harmless func(req *http.Request) bool
@@ -51,6 +57,7 @@ func (c TransportConfig) withDefaults() TransportConfig {
 	if c.Parameters == nil {
 		c.Parameters = parametersOf
 	}
+	c.SameAccount = slices.DeleteFunc(slices.Clone(c.SameAccount), func(one string) bool { return one == "" })
 	if c.Harmless == nil {
 		c.Harmless = func(*http.Request) bool { return false }
 	}
@@ -152,21 +159,16 @@ func (t *Transport) begin(req *http.Request, body []byte, profile Profile, repea
 	// Invariant: the account counts even if no header names one. Otherwise such a call would look like one of a
 	// release that did not compare accounts, and its retry could go to any account.
 	if headers := familyOf(profile.builtIn).accounts; len(headers) > 0 && len(parameters) > 0 {
-		call.compare("oncebox account", headerValues(req.Header, headers))
+		call.former, call.Parameters = parameters, with(parameters, "oncebox account", headerValues(req.Header, headers))
 	}
-	if caller, known := t.tokens.callerOf(req.Header); known && len(parameters) > 0 {
-		call.compare("oncebox caller", caller)
+	if len(parameters) > 0 {
+		call.caller, call.sameAccount = t.tokens.callerOf(req.Header), t.config.SameAccount
 	}
 	ctx := req.Context()
 	if t.strict && t.tokens.isForeign(req.Header) { // otherwise the program says what is compared
 		ctx = context.WithValue(ctx, operations.ForeignToken{}, true)
 	}
 	return begin(ctx, profile, call)
-}
-
-// compare adds a parameter that earlier releases did not store.
-func (o *opening) compare(name string, value dedup.Value) {
-	o.former, o.Parameters = append(o.former, o.Parameters), with(o.Parameters, name, value)
 }
 
 // with returns a copy of parameters that has one more.
