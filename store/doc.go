@@ -32,8 +32,8 @@
 // [Forecasting], [Auditing] and [Erasing], for the commands and the console. Webhooks use Forecasting too: without it, a
 // retry spends a round trip on each stored event, and a long list may never get further. [Streaming] is for a database that is a broker too.
 //
-// Attention (5), each role by itself: [ReportFinder], for whatever reads reports; [ParkedCounter], for the rules of what
-// needs an operator; [Retiring], [SagaTimers] and [DeferralOperator], to retire a job and to end a pause.
+// Attention (9), each role by itself: [ReportFinder], for whatever reads reports; [ParkedCounter] and [Grouping], for the rules of what
+// needs an operator; [Retiring] and [ConsumerRetiring], to retire a job or a consumer; [SagaTimers] and [DeferralOperator], to end a pause.
 //
 // Speed and hints (29): [Batches] with its [Batch], [BatchDeferring], [Onward], [HoldupReader] and [RetryReader] save work. [Checking],
 // [Watchful] and [Advising] find mistakes early, or say what to do about them. [Limited], [Bounded], [Leftovers] and

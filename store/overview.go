@@ -54,7 +54,7 @@ type Retiring interface {
 	RetireJob(ctx context.Context, name, who, why string) error
 }
 
-// VerbRetire is the verb of [Retiring].RetireJob in the audit trail.
+// VerbRetire is the verb of [Retiring] and [ConsumerRetiring] in the audit trail.
 const VerbRetire = "retire"
 
 // ErrNoJob means that no process has reported a job of that name.
@@ -122,6 +122,8 @@ type Settings struct {
 	Fingerprint bool `json:"fingerprint,omitempty"`
 	// Braking means that all recent messages of a subscription have failed, so that only few are tried.
 	Braking bool `json:"braking,omitempty"`
+	// Retired means that an operator has declared the consumer out of use since this report; see [ConsumerRetiring].
+	Retired bool `json:"retired,omitempty"`
 	// Job is the state of a scheduled job; nil for other consumers.
 	Job *JobReport `json:"job,omitempty"`
 }

@@ -44,7 +44,8 @@ func TestPort_IsAsSmallAsItsPageSays(t *testing.T) {
 			reflect.TypeFor[store.Erasing](), reflect.TypeFor[store.Releasing](), reflect.TypeFor[store.Streaming](), reflect.TypeFor[store.Excluding]()),
 		"Attention": methods(
 			reflect.TypeFor[store.ReportFinder](), reflect.TypeFor[store.ParkedCounter](), reflect.TypeFor[store.Retiring](),
-			reflect.TypeFor[store.SagaTimers](), reflect.TypeFor[store.DeferralOperator]()),
+			reflect.TypeFor[store.SagaTimers](), reflect.TypeFor[store.DeferralOperator](),
+			reflect.TypeFor[store.Grouping](), reflect.TypeFor[store.ConsumerRetiring]()),
 		"Speed and hints": methods(
 			reflect.TypeFor[store.Batches](), reflect.TypeFor[store.Batch](), reflect.TypeFor[store.Onward](), reflect.TypeFor[store.RetryReader](),
 			reflect.TypeFor[store.HoldupReader](), reflect.TypeFor[store.Limited](), reflect.TypeFor[store.Bounded](), reflect.TypeFor[store.Checking](),

@@ -374,7 +374,7 @@ type Subject string
 const (
 	// AboutLetter: a dead letter was redriven, dropped or shown.
 	AboutLetter Subject = "letter"
-	// AboutClaim: claims were forgotten or distrusted, or something of an intent was shown.
+	// AboutClaim: claims were forgotten or distrusted, a consumer was retired, or something of an intent was shown.
 	AboutClaim Subject = "claim"
 	// AboutRecord: an unknown outcome was resolved.
 	AboutRecord Subject = "record"
@@ -417,7 +417,7 @@ type TrailEntry struct {
 	Number  int64
 	// Verb, Who and Why are the action, its author and the reason.
 	Verb, Who, Why string
-	// Detail is the step of a saga, the topic of a parked message, or the counts of an erasure.
+	// Detail is the step of a saga, the topic of a parked message, the counts of an erasure, or what was retired.
 	Detail string
 }
 

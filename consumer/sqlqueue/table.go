@@ -124,6 +124,9 @@ func find(ctx context.Context, config Config, topic, reader string) (names, tabl
 		}
 	}
 	found, err := enter(ctx, config, named, reader)
+	if err == nil {
+		err = endRetirement(ctx, config, named, topic, offsets)
+	}
 	return named, found, err
 }
 
@@ -143,7 +146,8 @@ VALUES ($1, 0, '0') ON CONFLICT DO NOTHING`, config.Group)
 	return found, commit(ctx, config.Pool, trip)
 }
 
-// makeReading defines the table of leases. It has a row per reader and per delayed message, and those of noteOwner.
+// makeReading defines the table of leases. It has a row per reader and per delayed message, those of noteOwner,
+// and those of retired groups.
 const makeReading = ` (
   messages       text        NOT NULL, -- their table
   consumer_group text        NOT NULL, -- empty for queues

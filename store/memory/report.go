@@ -94,3 +94,40 @@ func (s *Store) RetireJob(_ context.Context, name, who, why string) error {
 	}
 	return err
 }
+
+var _ store.ConsumerRetiring = (*Store)(nil)
+
+// Retriers returns when subscriptions have last tended their deferred messages; see [store.ConsumerRetiring].
+func (s *Store) Retriers(context.Context) (all []store.RetrierState, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for of, at := range s.flow.tended {
+		all = append(all, store.RetrierState{Consumer: of.consumer, Topic: of.topic, At: at})
+	}
+	return all, nil
+}
+
+// RetireConsumer declares a consumer out of use; see [store.ConsumerRetiring].
+func (s *Store) RetireConsumer(_ context.Context, order store.RetireOrder) error {
+	if err := rules.CheckRetirement(order); err != nil || order.Dry {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.eachDeferred(func(one *deferred) {
+		if order.DropDeferred && one.Consumer.Name == order.Consumer && one.letter == [16]byte{} {
+			s.remove(one.Lane, func(other *deferred) bool { return other == one })
+			s.noteRepair(store.RepairEntry{Consumer: order.Consumer, ClaimID: one.ClaimID, Verb: store.VerbDrop, Who: order.Who, Why: order.Why})
+		}
+	})
+	s.noteRepair(store.RepairEntry{Consumer: order.Consumer, Verb: store.VerbRetire, Who: order.Who, Why: order.Why})
+	s.watched.mu.Lock()
+	defer s.watched.mu.Unlock()
+	for by, one := range s.watched.reports {
+		if by.consumer.Name == order.Consumer {
+			one.Settings.Retired = true
+			s.watched.reports[by] = one
+		}
+	}
+	return nil
+}

@@ -132,6 +132,8 @@ func (d reportDoc) report() rules.Report {
 	_ = json.Unmarshal([]byte(d.Settings), &one.Settings) // they were made from that type
 	if d.Retired && one.Settings.Job != nil {
 		one.Settings.Job.Retired = true
+	} else if d.Retired {
+		one.Settings.Retired = true
 	}
 	return one
 }
@@ -210,4 +212,46 @@ func (s *Store) RetireJob(ctx context.Context, name, who, why string) error {
 		}
 		return s.note(ctx, trailDoc{About: store.AboutClaim, Consumer: name, Verb: store.VerbRetire, Who: who, Why: why})
 	})
+}
+
+// Retriers returns when subscriptions have last tended their deferred messages; see [store.ConsumerRetiring].
+func (s *Store) Retriers(ctx context.Context) (all []store.RetrierState, err error) {
+	err = s.do(ctx, "list retriers", func(ctx context.Context) error {
+		docs, err := findAll[retrierDoc](ctx, s.c.retriers, m{}, options.Find())
+		all = rules.Mapped(docs, func(one retrierDoc) store.RetrierState {
+			return store.RetrierState{Consumer: one.Consumer, Topic: string(one.Topic), At: one.At.time()}
+		})
+		return err
+	})
+	return all, err
+}
+
+// droppedAtOnce keeps a transaction far below the server's time limit.
+const droppedAtOnce = 100
+
+// RetireConsumer declares a consumer out of use; see [store.ConsumerRetiring]. It drops deferred messages in
+// transactions of their own.
+func (s *Store) RetireConsumer(ctx context.Context, order store.RetireOrder) error {
+	const doing = "retire consumer"
+	if err := rules.CheckRetirement(order); err != nil || order.Dry {
+		return err
+	}
+	err := s.transact(ctx, doing, func(ctx context.Context, _ *work) error {
+		if _, err := s.c.reports.UpdateMany(ctx, m{"consumer": order.Consumer}, m{"$set": m{"retired": true}}); err != nil {
+			return err
+		}
+		return s.note(ctx, trailDoc{About: store.AboutClaim, Consumer: order.Consumer, Verb: store.VerbRetire, Who: order.Who, Why: order.Why, Detail: text(order.Detail)})
+	})
+	for more := order.DropDeferred; more && err == nil; {
+		err = s.transact(ctx, doing, func(ctx context.Context, w *work) error {
+			some, err := findAll[deferredDoc](ctx, s.c.deferred, m{"consumer": order.Consumer, "letter": nil},
+				options.Find().SetLimit(droppedAtOnce).SetProjection(m{"_id": 1}))
+			more = len(some) == droppedAtOnce
+			for i := 0; i < len(some) && err == nil; i++ {
+				_, err = dropDeferred(ctx, w, m{"_id": some[i].ID}, store.ErasureOrder{Who: order.Who, Why: order.Why})
+			}
+			return err
+		})
+	}
+	return err
 }

@@ -132,6 +132,7 @@ var _ interface {
 	store.Watched
 	store.ReportFinder
 	store.Retiring
+	store.ConsumerRetiring
 	store.Checking
 	store.Advising
 	store.Probing

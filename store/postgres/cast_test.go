@@ -71,6 +71,10 @@ func (c cast) Expire(ctx context.Context, order store.ExpiryOrder) (store.Expire
 	return c.eraser.Expire(ctx, order)
 }
 
+func (c cast) RetireConsumer(ctx context.Context, order store.RetireOrder) error {
+	return c.operator.RetireConsumer(ctx, order)
+}
+
 func (c cast) Letters(ctx context.Context, consumer string, limit int) ([]store.StoredLetter, error) {
 	return c.reader.Letters(ctx, consumer, limit)
 }

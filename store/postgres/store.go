@@ -143,6 +143,7 @@ type ports interface {
 	store.Listening
 	store.Idling
 	store.Streaming
+	store.Grouping
 	store.Operator
 
 	store.Records
@@ -167,6 +168,7 @@ type ports interface {
 	store.Marking
 	store.Drops
 	store.Contracts
+	store.ConsumerRetiring
 	store.Staleness
 	store.DeferralReader
 }

@@ -89,7 +89,7 @@ var (
 		{"StaleMessages", staleMessages},
 	}}
 	serviceTier   = tier{"service", []part{{"Contracts", contracts}}}
-	operatingTier = tier{"operating", slices.Concat(upkeepParts, recordRepairParts, []part{{"Operators", operators}})}
+	operatingTier = tier{"operating", slices.Concat(upkeepParts, recordRepairParts, []part{{"Operators", operators}, {"RetiringConsumers", retiringConsumers}})}
 	speedTier     = tier{"speed", slices.Concat(batchParts, []part{{"GoingOn", goingOn}, {"DeferringTogether", deferringTogether}})}
 
 	upkeepParts = []part{
@@ -104,8 +104,8 @@ var (
 const (
 	nothingTested = "nothing was tested: the Backend lacks the roles"
 	// neverTested are the roles of package store that no fact is about.
-	neverTested = "Advising, Auditing, Bounded, DeferralOperator, DeferralReader, Encrypting, Erasing, Excluding, Finishing, Idling, Leftovers, Limited, " +
-		"Listening, OnSQL, ParkedCounter, ReportFinder, Retiring, SagaTimers, Streaming, Watchful"
+	neverTested = "Advising, Auditing, Bounded, DeferralOperator, DeferralReader, Encrypting, Erasing, Excluding, Finishing, Grouping, " +
+		"Idling, Leftovers, Limited, Listening, OnSQL, ParkedCounter, ReportFinder, Retiring, SagaTimers, Streaming, Watchful"
 )
 
 // runPart runs some of the tiers. Released programs call it on any store with transactions, whatever its other roles.
@@ -250,6 +250,7 @@ const (
 	withIncomplete
 	withAnswering
 	withBatchDeferring
+	withRetiring
 )
 
 // fields tells the author of a backend how to supply each role.
@@ -263,6 +264,7 @@ var fields = map[roles]string{
 	withDeferring: "store.Deferring in Inbox", withVersioned: "store.Versioned in Inbox", withMarking: "store.Marking in Inbox",
 	withDrops: "store.Drops in Inbox", withCanceler: "store.Canceler in Outbox", withExpiring: "store.Expiring in Sweeping",
 	withForecasting: "store.Forecasting in Repairs", withContracts: "store.Contracts in Inbox", withStaleness: "store.Staleness in Inbox",
+	withRetiring: "store.ConsumerRetiring in Inbox",
 	withResend:   "Outbox, or store.Releasing in Repairs",
 	withRejected: "Troubles.Rejected", withDenied: "Troubles.Denied", withDisconnected: "Troubles.Disconnected",
 	withUnreachable: "Troubles.Unreachable", withUnprivileged: "Troubles.Unprivileged",
@@ -296,7 +298,7 @@ func rolesOf(t *testing.T, b Backend) (has roles) {
 		withDeferring: is[store.Deferring](b.Inbox), withVersioned: is[store.Versioned](b.Inbox),
 		withMarking: is[store.Marking](b.Inbox), withDrops: is[store.Drops](b.Inbox), withCanceler: is[store.Canceler](b.Outbox),
 		withExpiring: is[store.Expiring](b.Sweeping), withForecasting: is[store.Forecasting](b.Repairs),
-		withContracts: is[store.Contracts](b.Inbox), withStaleness: is[store.Staleness](b.Inbox),
+		withContracts: is[store.Contracts](b.Inbox), withStaleness: is[store.Staleness](b.Inbox), withRetiring: is[store.ConsumerRetiring](b.Inbox),
 		withResend:   b.Outbox != nil || is[store.Releasing](b.Repairs),
 		withRejected: b.Troubles.Rejected != nil, withDenied: b.Troubles.Denied != nil, withDisconnected: b.Troubles.Disconnected != nil,
 		withUnreachable: b.Troubles.Unreachable != nil, withUnprivileged: b.Troubles.Unprivileged != nil,

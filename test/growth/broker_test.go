@@ -143,6 +143,12 @@ func (s brokerScene) administer(ctx context.Context) {
 	must(older.Exec(ctx, `SELECT pg_current_xact_id()`))
 	must(s.owner.Exec(ctx, `INSERT INTO watermill_stream DEFAULT VALUES`))
 	require.NotEmpty(s.t, must(st.Streams(ctx))[0].HeldBy)
+	must(s.owner.Exec(ctx, `INSERT INTO watermill_offsets_stream VALUES ('gone', 0, '0') ON CONFLICT DO NOTHING`))
+	must(st.ExpireStreams(ctx, store.ExpiryOrder{Part: store.SweepStreams, After: time.Microsecond}))
+	must(st.StreamWaits(ctx))
+	groups := must2(st.StreamGroups(ctx))
+	check(st.RetireConsumer(ctx, store.RetireOrder{Groups: groups[:1], Who: who, Why: why}))
+	must(s.owner.Exec(ctx, `DELETE FROM oncebox_reading WHERE messages = 'retired from watermill_offsets_stream'; DELETE FROM watermill_offsets_stream WHERE consumer_group = 'gone'`))
 	for _, dry := range []bool{true, false} {
 		must(st.ExpireStreams(ctx, store.ExpiryOrder{Part: store.SweepStreams, After: day, Dry: dry}))
 	}

@@ -58,6 +58,7 @@ var allowed = map[string]job{
 	"relay.countSlot":     {whole, "counts a table before it is emptied"},
 
 	"admin.countRead":        {whole, "a sweeper's dry run"},
+	"admin.listGroups":       {2*store.MaxCount + few, "counts up to 10,000 rows of each group"},
 	"admin.deleteRead":       {2*5000 + few, "a page of 5,000 rows"},
 	"sqlqueue.findFirst":     {many/20 + few, "passes a queue's acked rows, which Watermill's index includes"},
 	"sqlqueue.takeFromQueue": {many/20 + few, "passes them too, until findFirst has run twice"},

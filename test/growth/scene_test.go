@@ -37,6 +37,7 @@ type roles interface {
 	store.Watched
 	store.ReportFinder
 	store.Retiring
+	store.ConsumerRetiring
 	store.ParkedCounter
 	store.Outbox
 	store.Idling
@@ -133,6 +134,8 @@ func (s scene) register(ctx context.Context) {
 	must(s.owner.Exec(ctx, `DELETE FROM consumer WHERE name = 'lost'`)) // it has taken the last number
 	check(s.st.SaveSagaRules(ctx, store.Consumer{Name: "late", Retention: day}, 1, []byte(`{}`)))
 	check(s.st.RetireJob(ctx, quiet.Name, who, why))
+	check(s.st.RetireConsumer(ctx, store.RetireOrder{Consumer: quiet.Name, DropDeferred: true, Who: who, Why: why}))
+	must(s.st.Retriers(ctx))
 	check(s.st.Distrust(ctx, store.DistrustOrder{Consumer: quiet.Name, Who: who, Why: why}))
 	must(s.st.Forgotten(ctx, billing))
 	name := rand.Text()

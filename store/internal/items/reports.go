@@ -144,11 +144,19 @@ func (s *Store) RetireJob(ctx context.Context, name, who, why string) error {
 	if err != nil || len(docs) == 0 {
 		return failed(doing, cmp.Or(err, store.ErrNoJob))
 	}
+	if err := s.changeSettings(ctx, doing, docs, func(of *store.Settings) { of.Job.Retired = true }); err != nil {
+		return err
+	}
+	return s.record(ctx, doing, store.TrailEntry{About: store.AboutClaim, Consumer: name, Verb: store.VerbRetire, Who: who, Why: why})
+}
+
+// changeSettings changes reports one by one, except those that were replaced since they were read.
+func (s *Store) changeSettings(ctx context.Context, doing string, docs []*reportDoc, change func(*store.Settings)) error {
 	for _, seen := range docs {
 		err := s.change(ctx, doing, func(e *edit) error {
 			d, err := load[reportDoc](ctx, e, seen.key())
 			if d != nil && d.At.Equal(seen.At) {
-				d.Settings.Job.Retired = true
+				change(&d.Settings)
 				e.put(d)
 			}
 			return err
@@ -157,7 +165,31 @@ func (s *Store) RetireJob(ctx context.Context, name, who, why string) error {
 			return err
 		}
 	}
-	return s.record(ctx, doing, store.TrailEntry{About: store.AboutClaim, Consumer: name, Verb: store.VerbRetire, Who: who, Why: why})
+	return nil
+}
+
+var _ store.ConsumerRetiring = (*Store)(nil)
+
+// Retriers returns none, since no message is deferred here; see [store.ConsumerRetiring].
+func (*Store) Retriers(context.Context) ([]store.RetrierState, error) { return nil, nil }
+
+// RetireConsumer declares a consumer out of use; see [store.ConsumerRetiring].
+func (s *Store) RetireConsumer(ctx context.Context, order store.RetireOrder) error {
+	const doing = "retire consumer"
+	if err := rules.CheckRetirement(order); err != nil || order.Dry {
+		return err
+	}
+	docs, err := s.reportDocs(ctx, order.Consumer)
+	if err != nil {
+		return failed(doing, err)
+	}
+	docs = slices.DeleteFunc(docs, func(d *reportDoc) bool { return d.Consumer.Name != order.Consumer })
+	if err := s.changeSettings(ctx, doing, docs, func(of *store.Settings) { of.Retired = true }); err != nil {
+		return err
+	}
+	return s.record(ctx, doing, store.TrailEntry{
+		About: store.AboutClaim, Consumer: order.Consumer, Verb: store.VerbRetire, Who: order.Who, Why: order.Why, Detail: order.Detail,
+	})
 }
 
 // Overview returns the state of the consumers; see [store.Watched]. It has no tables, sweeps and connections.

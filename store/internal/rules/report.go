@@ -189,3 +189,15 @@ func distinctOf(all []store.Reported) (distinct []store.Reported) {
 func StillTended(tended, reported time.Time) bool {
 	return !tended.IsZero() && !reported.After(tended.Add(5*time.Minute))
 }
+
+// CheckRetirement validates an order for a store without streams.
+func CheckRetirement(order store.RetireOrder) error {
+	err := order.Validate()
+	if len(order.Groups) > 0 {
+		err = errors.New("Groups: this store has no streams")
+	}
+	if err != nil {
+		return fmt.Errorf("retire consumer: %w", err)
+	}
+	return nil
+}

@@ -2,7 +2,8 @@
 //
 // Start with deadletter.go, where letters are listed, dropped and redriven; forecast.go says beforehand what a redrive
 // would do. claims.go finds and forgets claims, and trail.go lists who has changed what. overview.go and report.go are
-// for monitoring, and rights.go says which privileges each role needs.
+// for monitoring. streams.go and groups.go are about Postgres as a broker, retire.go retires consumers, and rights.go
+// says which privileges each role needs.
 package admin
 
 import (

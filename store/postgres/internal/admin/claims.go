@@ -130,7 +130,7 @@ func (s *Store) holdClaim(ctx context.Context, on db.Session, id dedup.ClaimID) 
 }
 
 const listRepairs = `
-SELECT audit.at, consumer.name, audit.claim_id, audit.letter, audit.verb, audit.who, audit.why
+SELECT audit.at, consumer.name, audit.claim_id, audit.letter, split_part(audit.verb, chr(9), 1), audit.who, audit.why
 FROM oncebox.claim_audit AS audit
 JOIN oncebox.consumer ON consumer.id = audit.consumer
 ORDER BY audit.id DESC

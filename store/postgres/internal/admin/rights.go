@@ -27,7 +27,7 @@ var needs = []struct{ on, service, relay, sweeper, reader, operator string }{
 	{"clock()", "X", "X", "X", "X", "X"},
 	{"schema_version", "", "", "", "r", "r"},
 	{"consumer", "arw", "", "rw", "r", "arw"},
-	{"consumer_contract", "arw", "", "", "r", "r"},
+	{"consumer_contract", "arw", "", "", "r", "arw"},
 	{"claims", "", "", "", "r", "r"},
 	{"inbox", "ard", "", "rd", "r", "rd"},
 	{"inbox_day_*", "ard", "", "rD", "r", "rd"},
@@ -89,6 +89,9 @@ var dispensable = []right{{"outbox_delayed", "DELETE"}, {"outbox_delayed", "UPDA
 
 // registering is what operators were not granted up to release a31056e4. They need it only to distrust a lost consumer.
 var registering = right{"consumer", "INSERT"}
+
+// retiring is what operators were not granted up to release e0af4f26. They need it only to retire a consumer.
+var retiring = []right{{"consumer_contract", "INSERT"}, {"consumer_contract", "UPDATE"}}
 
 // privileges are in the order in which grants name them.
 var privileges = []struct {
@@ -237,7 +240,7 @@ func (l lacking) of(uses ...store.Use) string {
 		count, first := l.on(one)
 		switch {
 		case count == 0, slices.Contains(dispensable, one) && !slices.Contains(uses, store.UseRelay),
-			(one == registering || l[before12] && one.on == "inbox_version") && !slices.Contains(uses, store.UseService):
+			(one == registering || slices.Contains(retiring, one) || l[before12] && one.on == "inbox_version") && !slices.Contains(uses, store.UseService):
 			continue
 		case one.on == last:
 			names[len(names)-1] = one.privilege + ", " + names[len(names)-1]

@@ -15,26 +15,30 @@ import (
 type stream struct {
 	store.StreamState
 	schema, relation string // unquoted
+	usualOffsets     string // likewise, whether or not it is missing
 	offsets, reading string
 	marked           bool // see streams.Mark
 	mayWait          bool // the database has an open transaction that could hold it up
 }
 
+// isStream is a condition on pg_class AS class.
+const isStream = `relname > 'watermill_' AND relname < 'watermilla' AND relkind = 'r' AND NOT relispartition AND relpersistence <> 't'
+    AND 3 = (SELECT count(*) FROM pg_attribute WHERE attrelid = class.oid
+             AND (attname IN ('offset', 'created_at') OR attname = 'transaction_id' AND atttypid = 'xid8'::regtype))`
+
 // listStreams estimates as tableStates does. It skips a locked table, whose size it would have to wait for.
 const listStreams = `
 WITH found AS MATERIALIZED (
-  SELECT class.oid, nspname, relname, reltuples, relpages
+  SELECT class.oid, nspname, relname, reltuples, relpages, ('watermill_offsets_' || substr(relname, 11))::name AS offsets
   FROM pg_class AS class
   JOIN pg_namespace AS space ON space.oid = relnamespace
-  WHERE relname > 'watermill_' AND relname < 'watermilla' AND relkind = 'r' AND NOT relispartition AND relpersistence <> 't'
-    AND 3 = (SELECT count(*) FROM pg_attribute WHERE attrelid = class.oid
-             AND (attname IN ('offset', 'created_at') OR attname = 'transaction_id' AND atttypid = 'xid8'::regtype))
+  WHERE ` + isStream + `
     AND has_schema_privilege(relnamespace, 'USAGE') AND has_table_privilege(class.oid, 'SELECT')
     AND class.oid NOT IN (SELECT relation FROM pg_locks WHERE locktype = 'relation' AND mode = 'AccessExclusiveLock'
                           AND database = (SELECT oid FROM pg_database WHERE datname = current_database()))
 )
-SELECT format('%I.%I', nspname, relname), nspname::text, relname::text,
-       coalesce((SELECT name FROM format('%I.%I', nspname, ('watermill_offsets_' || substr(relname, 11))::name) AS name WHERE to_regclass(name) IS NOT NULL), ''),
+SELECT format('%I.%I', nspname, relname), nspname::text, relname::text, offsets::text,
+       coalesce((SELECT name FROM format('%I.%I', nspname, offsets) AS name WHERE to_regclass(name) IS NOT NULL), ''),
        coalesce((SELECT name FROM format('%I.oncebox_reading', nspname) AS name WHERE to_regclass(name) IS NOT NULL), ''),
        obj_description(oid, 'pg_class') IS NOT DISTINCT FROM ` + streams.Mark + `, EXISTS (` + streams.OldestWriter + `),
        coalesce(CASE WHEN reltuples > 0 AND relpages > 0 THEN reltuples / relpages * (pg_relation_size(oid) / current_setting('block_size')::bigint) END,
@@ -47,7 +51,8 @@ func (s *Store) listStreams(ctx context.Context) (all []stream, err error) {
 	err = s.db.Query(ctx, func(on db.Session) error {
 		return on.Rows(ctx, listStreams, nil, func(scan func(...any) error) error {
 			var one stream
-			err := scan(&one.Name, &one.schema, &one.relation, &one.offsets, &one.reading, &one.marked, &one.mayWait, &one.Rows, &one.DeadRows, &one.Bytes, &one.Inserted)
+			err := scan(&one.Name, &one.schema, &one.relation, &one.usualOffsets, &one.offsets, &one.reading, &one.marked, &one.mayWait,
+				&one.Rows, &one.DeadRows, &one.Bytes, &one.Inserted)
 			all = append(all, one)
 			return err
 		})
@@ -82,7 +87,7 @@ func (s *Store) Streams(ctx context.Context) ([]store.StreamState, error) {
 }
 
 // ExpireStreams deletes old rows that every group has read; see [store.Streaming]. It needs DELETE on the streams, and
-// SELECT on their offsets and on oncebox_reading.
+// SELECT on their offsets and on oncebox_reading. It does not wait for a retired group, and notes the others that it waits for.
 func (s *Store) ExpireStreams(ctx context.Context, order store.ExpiryOrder) (done store.Swept, err error) {
 	if order.After <= 0 {
 		return done, fmt.Errorf("expire streams: After: %v is not positive", order.After)
@@ -113,28 +118,12 @@ func (s *Store) ExpireStreams(ctx context.Context, order store.ExpiryOrder) (don
 	return done, errors.Join(failed...)
 }
 
-// otherOffsets lists the tables that subscribers with names of their own have noted for the stream $2.
-const otherOffsets = `
-SELECT DISTINCT format('%I.%I', $1::text, substr(messages, 10))
-FROM {reading}
-WHERE messages LIKE 'owner of %' AND consumer_group <> '' AND taken = ARRAY[$2::bigint]`
-
 const (
-	// noGroup is a position beyond all rows.
-	noGroup = `SELECT pg_snapshot_xmax(pg_current_snapshot()) AS transaction_id, 0::bigint AS "offset"`
-	// andGroups takes a position from another cluster for the beginning: it names a later transaction than the one that
-	// wrote it, and would pass unread rows.
-	andGroups = `
-UNION ALL
-SELECT CASE WHEN last_processed_transaction_id::text::bigint > next - ((next - xmin::text::bigint) & 4294967295) THEN '0'
-       ELSE last_processed_transaction_id END, coalesce(offset_acked, 0)
-FROM (SELECT pg_snapshot_xmax(pg_current_snapshot())::text::bigint) AS here (next), `
-
 	// readByAll are the rows up to the slowest group.
 	readByAll = `
 FROM {messages}
 WHERE (transaction_id, "offset") <= ((SELECT transaction_id FROM slowest), (SELECT "offset" FROM slowest))`
-	withSlowest = `WITH slowest AS ({offsets} ORDER BY 1, 2 LIMIT 1) `
+	withSlowest = `WITH slowest AS (SELECT transaction_id, "offset" FROM ({offsets}) AS place WHERE NOT retired ORDER BY 1, 2 LIMIT 1) `
 	countRead   = withSlowest + `SELECT count(*)` + readByAll + ` AND created_at < ` + expiredBefore
 	// deleteRead looks only at the first rows, since their times have no index.
 	deleteRead = withSlowest + `
@@ -144,26 +133,17 @@ WHERE ctid = ANY (ARRAY(SELECT ctid` + readByAll + ` ORDER BY transaction_id, "o
 )
 
 func (s *Store) expireStream(ctx context.Context, on db.Session, one stream, order store.ExpiryOrder) (removed int64, err error) {
-	positions, args := noGroup, []any{db.Seconds(order.After), nil}
+	args := []any{db.Seconds(order.After), nil}
 	if !order.Clock.IsZero() {
 		args[1] = order.Clock
 	}
-	if one.offsets != "" {
-		positions += andGroups + one.offsets
-	}
-	calls := []db.Call{db.Unhurried, {SQL: expirySettings, Each: db.SkipRow}, {SQL: WatchSettings, Each: db.SkipRow}}
-	if one.reading != "" {
-		calls = append(calls, db.Call{SQL: one.in(otherOffsets), Args: []any{one.schema, streams.Number(one.relation)}, Each: func(scan func(...any) error) error {
-			var table string
-			err := scan(&table)
-			positions += andGroups + table
-			return err
-		}})
-	}
-	if err := db.Run(ctx, on, calls...); err != nil {
+	if err := db.Run(ctx, on, db.Unhurried, db.Call{SQL: expirySettings, Each: db.SkipRow}, db.Call{SQL: WatchSettings, Each: db.SkipRow}); err != nil {
 		return 0, err
 	}
-	if one.offsets = positions; order.Dry {
+	if one, err = one.withPositions(ctx, on); err != nil {
+		return 0, err
+	}
+	if order.Dry {
 		err = on.Row(ctx, one.in(s.db.In(countRead)), args, &removed)
 		return removed, err
 	}
@@ -171,7 +151,10 @@ func (s *Store) expireStream(ctx context.Context, on db.Session, one stream, ord
 		return 0, err
 	}
 	kept := false
-	if err := on.Row(ctx, one.in(s.db.In(keepsOld)), args, &kept); err != nil || kept && removed == 0 {
+	if err := on.Row(ctx, one.in(s.db.In(keepsOld)), args, &kept); err != nil {
+		return 0, err
+	}
+	if err := s.noteWaits(ctx, on, one, kept, args); err != nil || kept && removed == 0 {
 		return 0, err // a group is behind, so the doctor goes on showing the stream
 	}
 	_, err = on.Exec(ctx, s.db.In(noteExpiry), []any{"stream " + one.Name, removed})

@@ -14,7 +14,7 @@ import (
 // trails are the four tables in which changes are recorded, each with the columns of an entry.
 var trails = []string{`
 SELECT at, 'c' || lpad(id::text, 19, '0'), CASE WHEN letter IS NULL THEN 'claim' ELSE 'letter' END, consumer,
-       claim_id, letter, 0::bigint, verb, who, why, ''::text
+       claim_id, letter, 0::bigint, split_part(verb, chr(9), 1), who, why, split_part(verb, chr(9), 2)
 FROM oncebox.claim_audit`, `
 SELECT at, 'r' || lpad(id::text, 19, '0'), 'record'::text, (SELECT consumer FROM oncebox.idempotency_store WHERE claim_id = audit.claim_id),
        claim_id, NULL::uuid, 0::bigint, verb, who, why, ''::text
