@@ -41,6 +41,7 @@ var advices = map[triage.Kind]advice{
 	triage.HeldStream:      {Title: "Messages wait behind a transaction"},
 	triage.WrongClock:      {Title: "A clock is wrong"},
 	triage.Unswept:         {Title: "Clean-up is not running"},
+	triage.UnreadStream:    {Title: "Clean-up waits for a group"},
 	triage.LongTransaction: {Title: "A transaction stays open"},
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -46,10 +47,10 @@ func cleanupChecks() []check {
 			Name: "consumer-behind", Severity: Risky,
 			Means:  "A consumer is behind by more than half its Retention, or has received no message for that long",
 			Hurts:  "The claims that its backlog needs are close to expiry. The sweeper delays their deletion by at most its Outage setting, and the store grows meanwhile",
-			Remedy: "Start the consumer, or run more processes. If it is retired or idle, ignore this",
+			Remedy: "Start the consumer, or run more processes. If it was removed, run `oncebox consumers retire`. If it is idle, ignore this",
 		}, func(f Facts, find finder) {
 			for _, one := range f.Overview.Consumers {
-				if one.SeenAt.IsZero() || one.Shadow || f.Now.Sub(one.SeenAt) > forgottenAfter {
+				if one.SeenAt.IsZero() || one.Shadow || f.Now.Sub(one.SeenAt) > forgottenAfter || triage.IsRetired(f.Reports, one.Name) {
 					continue
 				}
 				switch silent := f.Now.Sub(one.SeenAt); {

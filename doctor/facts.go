@@ -28,6 +28,8 @@ type Facts struct {
 	Ungranted []store.Ungranted
 	// Kept lists the rows that no retention removes, by kind.
 	Kept []Kept
+	// StreamWaits lists the groups for which a sweeper keeps rows of streams beyond their time limit.
+	StreamWaits []store.StreamWait
 	// Untimed is the estimated number of claims without a stable time.
 	Untimed int64
 	// Server describes the Postgres server.
@@ -120,7 +122,7 @@ func (f Facts) current() (reports []store.Reported) {
 		if one.At.After(latest[who]) {
 			latest[who] = one.At
 		}
-		if latest[who].Sub(one.At) <= together && f.Now.Sub(one.At) <= forgottenAfter {
+		if latest[who].Sub(one.At) <= together && f.Now.Sub(one.At) <= forgottenAfter && !one.Settings.Retired {
 			reports = append(reports, one)
 		}
 	}

@@ -3,6 +3,8 @@ package doctor
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -48,12 +50,19 @@ func keptChecks() []check {
 			Name: "kept-for-ever", Severity: Advice,
 			Means:  "The store holds rows that no time limit removes",
 			Hurts:  "They take space, and any personal data in them stays",
-			Remedy: "Set Letters, Audit and Streams of the sweeper, or --letters, --audit and --streams of `oncebox sweep`, and KeepPublished of the relay. The others need an operator, or are digests",
+			Remedy: "Set Letters, Audit and Streams of the sweeper, or --letters, --audit and --streams of `oncebox sweep`, and KeepPublished of the relay. If a group holds a stream back, start its consumer, or run `oncebox consumers retire`. The others need an operator, or are digests",
 		}, keptForEver},
 	}
 }
 
 func keptForEver(f Facts, find finder) {
+	waits := make(map[string][]string)
+	for _, one := range f.StreamWaits {
+		waits[one.Stream] = append(waits[one.Stream], fmt.Sprintf("group %q, for %s so far", one.Group, span(max(f.Now.Sub(one.Since), 0))))
+	}
+	for _, stream := range slices.Sorted(maps.Keys(waits)) { // the first finding about a subject stands
+		find(ofStream+stream, "the sweeper keeps its old rows for %s", strings.Join(waits[stream], ", and for "))
+	}
 	for _, one := range f.Kept {
 		if one.Limited {
 			continue

@@ -79,6 +79,9 @@ func (f *Facts) fromStore(ctx context.Context, st Store) (err error) {
 	} else if !f.noServer {
 		f.leftOut = append(f.leftOut, leftOut{"outbox-restored", "the method Restored"})
 	}
+	if f.StreamWaits, err = triage.StreamWaitsOf(ctx, st); err != nil {
+		return err
+	}
 	f.releases = triage.Releases(st)
 	_, unwrapped := st.(store.Inbox)
 	_, defers := st.(store.Deferring)

@@ -31,7 +31,7 @@ type StoreConfig struct {
 	// scrape_timeout. Defaults to 3 s.
 	Timeout time.Duration
 	// Outage is how long a consumer's lag and report age are exported after its last report. After that it counts as
-	// retired. Defaults to 30 days.
+	// retired, as it does at once after `oncebox consumers retire`. Defaults to 30 days.
 	Outage time.Duration
 	// Logger receives a warning when a read finds that something needs an operator, and a line when that has ended.
 	// Defaults to the current slog.Default.
@@ -116,7 +116,7 @@ func (c *storeCollector) look() []prometheus.Metric {
 	}
 	needs := facts.Needs()
 	c.journal.Note(ctx, facts.Whole.Now, needs)
-	return slices.Concat([]prometheus.Metric{gauge(c.descs.up, 1)}, c.whole(facts.Whole), c.ofConsumers(facts.Whole),
+	return slices.Concat([]prometheus.Metric{gauge(c.descs.up, 1)}, c.whole(facts.Whole), c.ofConsumers(facts.Whole, facts.Reports),
 		c.ofDeferrals(facts.Deferrals), c.ofReports(facts.Reports), c.ofOutbox(facts.Outbox), c.ofNeeds(facts.Whole, needs))
 }
 

@@ -31,12 +31,12 @@ func (c *storeCollector) whole(view store.Overview) (found []prometheus.Metric) 
 
 // ofConsumers returns one set of metrics per name. An observing consumer shares its name with the enforcing one, and
 // all consumers beyond the limit share one. Their counts are summed, and the latest report gives the lag.
-func (c *storeCollector) ofConsumers(view store.Overview) (found []prometheus.Metric) {
+func (c *storeCollector) ofConsumers(view store.Overview, reports []store.Reported) (found []prometheus.Metric) {
 	merged := make(map[string]store.ConsumerState)
 	for _, one := range view.Consumers {
 		name := c.consumers.of(one.Name)
 		sum := merged[name]
-		if one.SeenAt.After(sum.SeenAt) {
+		if one.SeenAt.After(sum.SeenAt) && !triage.IsRetired(reports, one.Name) {
 			sum.SeenAt, sum.Behind = one.SeenAt, one.Behind
 		}
 		sum.Letters += one.Letters

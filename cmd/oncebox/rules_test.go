@@ -197,7 +197,7 @@ func TestRules_EachShowsAlikeInTheLogStuckTopTheConsoleAndTheGauge(t *testing.T)
 	causes := slices.Concat(b.causesInOutbox(), b.causesInConsumers(), b.causesInJobs(), []cause{
 		{triage.WrongClock, b.sql(`UPDATE oncebox.report SET clock = clock + interval '8 days'`), nil},
 		{triage.Unswept, b.sql(`UPDATE oncebox.consumer SET since = since - interval '2 hours'`), nil},
-		b.causeInStream(),
+		b.causeInStream(), b.causeInGroup(),
 		{triage.LongTransaction, func() { st.open = time.Hour }, nil},
 	})
 	var caused []triage.Kind

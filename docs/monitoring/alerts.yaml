@@ -166,7 +166,7 @@ groups:
         labels: {severity: warn}
         annotations:
           summary: '{{ $labels.consumer }} has received nothing for much longer than usual, or has never received anything'
-          description: '`oncebox top` shows when it was last seen. Check that it runs, its topic and its backlog at the broker, and then its producer.'
+          description: '`oncebox top` shows when it was last seen. Check that it runs, its topic and its backlog at the broker, and then its producer. If it was removed on purpose, run `oncebox consumers retire {{ $labels.consumer }}`.'
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#consumer-behind
 
       - alert: OnceboxReconciliationsPending
@@ -307,7 +307,7 @@ groups:
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#jobs
 
       - alert: OnceboxNeedsOperator
-        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"dead_letters|deferred_behind|deferred_long|parked_messages|stale_entities|wrong_clock|stream_held"}) > 0
+        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"dead_letters|deferred_behind|deferred_long|parked_messages|stale_entities|wrong_clock|stream_held|stream_unread"}) > 0
         for: 15m
         labels: {severity: warn}
         annotations:

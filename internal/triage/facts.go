@@ -17,6 +17,8 @@ type Facts struct {
 	Stale []store.StaleEntity
 	// Streams are those of Postgres as a broker.
 	Streams []store.StreamState
+	// Waits are the groups for which the clean-up of those waits.
+	Waits []store.StreamWait
 	// Reports are sorted newest first, and include [store.ReportsCurrent].
 	Reports []store.Reported
 	// Blocked counts the outbox messages that have been parked for long, and BlockedAt is when the first was, if known.
@@ -25,7 +27,7 @@ type Facts struct {
 }
 
 // Store is what [Gather] needs. It also asks for [store.DeferralReader], [store.Staleness], [store.ReportFinder],
-// [store.Streaming] and [store.ParkedCounter].
+// [store.Streaming], [store.Grouping] and [store.ParkedCounter].
 type Store interface {
 	store.Watched
 	// State is as in [store.Operator].

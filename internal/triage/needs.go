@@ -87,7 +87,7 @@ func (f Facts) ofConsumers() (needs []Need) {
 		if UntakenSagas.exceeded(f.Whole.Now.Sub(one.DueAt)) {
 			needs = append(needs, UntakenSagas.counted(one.Name, one.Due, one.DueAt)...)
 		}
-		if Lags(one.Behind, f.Whole.Now.Sub(one.SeenAt)) {
+		if Lags(one.Behind, f.Whole.Now.Sub(one.SeenAt)) && !IsRetired(f.Reports, one.Name) {
 			needs = append(needs, Lagging.state(one.Name, time.Time{}, Age(one.Behind)))
 		}
 	}
@@ -97,7 +97,7 @@ func (f Facts) ofConsumers() (needs []Need) {
 func (f Facts) ofBrakes() (needs []Need) {
 	told := make(map[string]bool)
 	for _, one := range f.Reports {
-		if name := one.Consumer.Name; one.Settings.Braking && alive(f.Whole.Now, one) && !told[name] {
+		if name := one.Consumer.Name; one.Settings.Braking && !one.Settings.Retired && alive(f.Whole.Now, one) && !told[name] {
 			told[name], needs = true, append(needs, Braking.state(name, time.Time{}))
 		}
 	}

@@ -32,6 +32,7 @@ const (
 	HeldStream      Kind = "stream_held"
 	WrongClock      Kind = "wrong_clock"
 	Unswept         Kind = "no_sweeper"
+	UnreadStream    Kind = "stream_unread"
 	LongTransaction Kind = "long_transaction"
 )
 
@@ -164,6 +165,11 @@ var Rules = []Rule{{
 	Kind: Unswept, After: time.Hour, says: "%s were %s",
 	Next: "sweep status", Alert: "OnceboxCleanupStopped", Runbook: "clean-up",
 	Then: "Tables grow meanwhile. Start the service that runs the sweeper, or sweep once with oncebox sweep.",
+}, {
+	// A group may run once a day, and need not keep up with a short time limit.
+	Kind: UnreadStream, After: day, says: "this group has held back the clean-up of %s for %s",
+	Next: "consumers retire --dry-run …", Alert: generalAlert, Runbook: "retiring-a-consumer",
+	Then: "The stream grows meanwhile. Start the group's consumer. If that was removed, or has another Group now, retire the group.",
 }, {
 	Kind: LongTransaction, After: 30 * time.Minute, says: "a transaction has been open for %s, and keeps space from being freed",
 	Next: "doctor", Alert: "OnceboxTransactionOpen", Runbook: "long-transactions",

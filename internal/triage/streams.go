@@ -7,11 +7,22 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// FindStreams sets Streams, once Whole is set, and adds their sum to its tables.
+// StreamWaitsOf returns the groups for which the clean-up of streams waits; none if the store lacks the role [store.Grouping].
+func StreamWaitsOf(ctx context.Context, st any) ([]store.StreamWait, error) {
+	if role, has := st.(store.Grouping); has {
+		return role.StreamWaits(ctx)
+	}
+	return nil, nil
+}
+
+// FindStreams sets Streams and Waits, once Whole is set, and adds their sum to its tables.
 func (f *Facts) FindStreams(ctx context.Context, st any) (err error) {
 	role, has := st.(store.Streaming)
 	if !has {
 		return nil
+	}
+	if f.Waits, err = StreamWaitsOf(ctx, st); err != nil {
+		return err
 	}
 	if f.Streams, err = role.Streams(ctx); len(f.Streams) == 0 {
 		return err
@@ -28,6 +39,11 @@ func (f Facts) ofStreams() (needs []Need) {
 	for _, one := range f.Streams {
 		if HeldStream.exceeded(one.HeldFor) {
 			needs = append(needs, HeldStream.state(one.Name, f.Whole.Now.Add(-one.HeldFor), Age(one.HeldFor), one.HeldBy))
+		}
+	}
+	for _, one := range f.Waits {
+		if waited := f.Whole.Now.Sub(one.Since); UnreadStream.exceeded(waited) {
+			needs = append(needs, UnreadStream.state(one.Group, one.Since, one.Stream, Age(waited)))
 		}
 	}
 	return needs

@@ -94,6 +94,7 @@ func TestService_WithEncryptionAndOnlyTheRoleReadWriteIsOperated(t *testing.T) {
 	require.Contains(t, command.run(0, "dead", "show", letter, "--payload"), customer)
 	require.Equal(t, "none\n", command.run(0, "saga", "list"))
 	require.Contains(t, command.run(0, "top", "--once"), "paying")
+	require.Regexp(t, `paying +running`, command.run(0, "consumers"))
 	rotated, err := keys.Rotate()
 	for range 2 {
 		require.NoError(t, err)

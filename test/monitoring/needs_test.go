@@ -73,7 +73,9 @@ func TestRules_TheRunbookListsThem(t *testing.T) {
 		require.Contains(t, cells[4], "(#"+one.Runbook+")")
 		require.Contains(t, entries, one.Runbook)
 		var minutes []string
-		if one.After > 0 {
+		if one.After == 24*time.Hour {
+			require.Contains(t, cells[1], "for a day")
+		} else if one.After > 0 {
 			minutes = []string{fmt.Sprint(one.After.Minutes(), " min")}
 		}
 		require.Equal(t, minutes, regexp.MustCompile(`\d+ min`).FindAllString(cells[1], -1), one.Kind)

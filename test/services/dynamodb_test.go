@@ -67,6 +67,7 @@ func TestService_OnDynamoDBIsOperated(t *testing.T) {
 	s.isErased(o, st, place)
 	stop()
 	o.run(0, "jobs", "retire", "report", "--why", "unread")
+	o.retires("paying")
 	place(Order{"o5", 100, ""})
 	require.Contains(t, o.run(0, "relay", "--why", "the service is down"), "1 published")
 }

@@ -59,6 +59,7 @@ func TestService_OnRedisIsOperated(t *testing.T) {
 	s.isErased(o, st, place)
 	stop()
 	o.run(0, "jobs", "retire", "report", "--why", "unread")
+	o.retires("paying")
 }
 
 func TestService_OnRedisRefusesWhatNeedsATransaction(t *testing.T) {

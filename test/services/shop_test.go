@@ -105,6 +105,13 @@ func (s *shop[Tx]) isCalm(o operator) {
 	o.run(0, "stuck")
 }
 
+// retires retires a consumer whose service has stopped.
+func (o operator) retires(name string) {
+	require.Regexp(o.t, name+` +stopped`, o.run(0, "consumers"))
+	o.run(0, "consumers", "retire", name, "--why", "removed")
+	require.Regexp(o.t, name+` +retired`, o.run(0, "consumers"))
+}
+
 // trade leaves one order charged, one refused and one unknown. It returns the letter of the second.
 func (s *shop[Tx]) trade(letters store.DeadLetters, place func(Order)) (refused string) {
 	for _, one := range []Order{{"o1", 100, ""}, {"o1", 100, ""}, {"o2", -1, customer}, {"o3", 0, customer}} {

@@ -12,6 +12,7 @@ import (
 // roles are those of package store that commands ask for. A role comes before any that embeds it.
 var roles = []reflect.Type{
 	reflect.TypeFor[store.Auditing](),
+	reflect.TypeFor[store.ConsumerRetiring](),
 	reflect.TypeFor[store.DeferralOperator](),
 	reflect.TypeFor[store.Expiring](),
 	reflect.TypeFor[store.Erasing](),

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/cmd/internal/consumers"
 	"github.com/oncebox/oncebox/cmd/internal/erase"
 	"github.com/oncebox/oncebox/cmd/internal/keys"
 	"github.com/oncebox/oncebox/cmd/internal/reconcile"
@@ -63,7 +64,7 @@ func Root(own Own) *cobra.Command {
 	group("Look",
 		repair.ConsoleCommand(), own.Doctor, repair.StoryCommand(), top.StuckCommand(), top.Command(), repair.TrailCommand())
 	group("Repair",
-		repair.ClaimsCommand(), repair.DeadCommand(), repair.DeferredCommand(), erase.Command(), repair.JobsCommand(),
+		repair.ClaimsCommand(), consumers.Command(), repair.DeadCommand(), repair.DeferredCommand(), erase.Command(), repair.JobsCommand(),
 		repair.OutboxCommand(), reconcile.Command(), repair.RecordsCommand(),
 		relay.Command(), repair.ResendCommand(), repair.SagaCommand(), repair.VersionsCommand())
 	group("Set up", keys.KeysetCommand(), own.Migrate, repair.SweepCommand())

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -162,22 +164,60 @@ func sweepProgress(part store.SweepPart, removed int64, dry bool) string {
 	return fmt.Sprintf("%s %s; %s %s so far", doing, plainParts[part], cli.Counted(int(removed), "row"), done)
 }
 
+// partView is the state of a part, with those for whom it keeps rows beyond their time.
+type partView struct {
+	cli.SweepStateView
+	Waits []waitView `json:"waits,omitempty"`
+}
+
+type waitView struct {
+	Whose string      `json:"whose"`
+	Why   string      `json:"why"`
+	Since cli.Instant `json:"since"`
+	Next  string      `json:"next"`
+}
+
 func sweepStatusCommand() *cobra.Command {
-	command := &cobra.Command{Use: "status", Short: "Show when each part was swept last, by any sweeper", Args: cli.NoArguments}
-	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st store.Watched, _ []string) error {
-		whole, err := st.Overview(ctx)
-		if err != nil {
+	command := &cobra.Command{Use: "status", Short: "Show when each part was swept last, by any sweeper, and for whom it waits", Args: cli.NoArguments}
+	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st store.Watched, _ []string) (err error) {
+		var facts triage.Facts
+		if facts.Whole, err = st.Overview(ctx); err != nil {
 			return err
 		}
-		views, rows := []cli.SweepStateView{}, cli.Table{{"PART", "SWEPT", "AGO", "FORGOTTEN EVER", "HOLDS"}}
-		for _, one := range whole.Sweeps {
-			view := cli.ViewOfSweep(one, whole.Now)
+		if facts.Deferrals, err = triage.DeferralsOf(ctx, st); err != nil && !errors.Is(err, store.ErrNoRights) { // as for a sweeper's role
+			return err
+		}
+		if facts.Waits, err = triage.StreamWaitsOf(ctx, st); err != nil {
+			return err
+		}
+		views, rows := []partView{}, cli.Table{{"PART", "SWEPT", "AGO", "FORGOTTEN EVER", "HOLDS"}}
+		for _, one := range facts.Whole.Sweeps {
+			view := cli.ViewOfSweep(one, facts.Whole.Now)
 			done := fmt.Sprint(view.DoneAt)
 			if one.DoneAt.IsZero() {
 				done = "never"
 			}
-			views, rows = append(views, view), append(rows, []any{view.Part, done, view.Ago, view.Removed, plainParts[one.Part]})
+			views, rows = append(views, partView{SweepStateView: view}), append(rows, []any{view.Part, done, view.Ago, view.Removed, plainParts[one.Part]})
 		}
-		return s.Print(views, rows)
+		views, waits := withWaits(s, views, facts)
+		if len(waits) == 1 {
+			return s.Print(views, rows)
+		}
+		return s.Print(views, rows, "", waits)
 	})
+}
+
+// withWaits adds the waits to their parts, and returns them as a table too.
+func withWaits(s *cli.Session, views []partView, facts triage.Facts) ([]partView, cli.Table) {
+	rows := cli.Table{{"PART", "WAITS FOR", "SO FAR", "WHY", "NEXT"}}
+	for _, one := range facts.CleanUpWaits() {
+		at := slices.IndexFunc(views, func(view partView) bool { return view.Part == one.Part })
+		if at < 0 {
+			at, views = len(views), append(views, partView{SweepStateView: cli.SweepStateView{Part: one.Part}})
+		}
+		view := waitView{one.Whose, one.Why, cli.Instant(one.Since), s.Here(triage.CommandOf(one.Next...))}
+		views[at].Waits = append(views[at].Waits, view)
+		rows = append(rows, []any{one.Part, view.Whose, cli.Since(facts.Whole.Now, one.Since), view.Why, view.Next})
+	}
+	return views, rows
 }

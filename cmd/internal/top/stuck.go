@@ -34,7 +34,9 @@ func StuckCommand() *cobra.Command {
 			"after a minute; until then, see `oncebox outbox parked`. Sagas without a runner are also listed\n" +
 			"after a minute: either no runner has their version, or there are too few runners.\n\n" +
 			"Deferred messages are listed if a dead letter holds their key, if no process has retried them for 5\n" +
-			"minutes, if retries are 15 minutes behind, or if one has been deferred for an hour.",
+			"minutes, if retries are 15 minutes behind, or if one has been deferred for an hour.\n\n" +
+			"A group of a Postgres stream is listed once it has held back the clean-up for a day. For shorter and\n" +
+			"harmless waits, see `oncebox sweep status`.",
 	}
 	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st watched, _ []string) error {
 		now, err := triage.Gather(ctx, st, store.ReportsCurrent)
