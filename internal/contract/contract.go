@@ -196,10 +196,15 @@ func (c *Contract) Sign(terms Terms) *Deployment {
 }
 
 // Adopt adds a deployment that is known only from its report of that time, unless one with its keys and its topic is there.
+// For that one, a later report is a sign of life: it has gone back to a release that gives no other.
 func (c *Contract) Adopt(terms Terms, at time.Time) {
 	terms.Reported = true
-	if at.After(c.Retired) && c.latest(func(t Terms) bool { return terms.hasKeysOf(t) && !differ(t.Topic, terms.Topic) }) == nil {
+	switch known := c.latest(func(t Terms) bool { return terms.hasKeysOf(t) && !differ(t.Topic, terms.Topic) }); {
+	case !at.After(c.Retired):
+	case known == nil:
 		c.Sign(terms).Seen = at
+	case !known.Seen.IsZero() && at.Sub(known.Seen) > upFor:
+		known.Seen, known.Stopped = at, false
 	}
 }
 

@@ -81,6 +81,16 @@ func TestReaders_APreviewEndsAndAnEstablishedConsumerPauses(t *testing.T) {
 	require.Len(t, c.Readers(terms, noon.Add(1000*time.Hour)), 1)
 }
 
+func TestAdopt_AReportShowsThatADeploymentRunsAfterARollback(t *testing.T) {
+	t.Parallel()
+	c, later := running(first().Terms), noon.Add(time.Hour)
+	c.Stop(first().Terms, noon)
+	c.Adopt(first().Terms, noon.Add(time.Second))
+	require.False(t, c.Last().IsUp(noon), "that report was on its way")
+	c.Adopt(first().Terms, later)
+	require.True(t, c.Last().IsUp(later))
+}
+
 func TestAsk_EndsADeploymentOfAnEarlierReleaseUnlessItAnswers(t *testing.T) {
 	t.Parallel()
 	terms := first().Terms
