@@ -1,6 +1,7 @@
 package upgrades
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -89,7 +90,7 @@ func createTemplate(ctx context.Context, dsn string, release *worker) (*rig.Serv
 	}
 	config := server.Config.Copy()
 	config.ConnConfig.Database = server.Name
-	if err := release.do("Migrate", addressOf(config)); err != nil {
+	if err := cmp.Or(release.do("Migrate", addressOf(config)), release.do("Disconnect", addressOf(config))); err != nil {
 		return nil, err
 	}
 	return server, rig.ExecOnce(ctx, config, tables)

@@ -18,7 +18,7 @@ type play struct {
 	*bed
 	databases    []*database // those that the story uses
 	consumers    script.Story
-	release, new *worker
+	release, new *worker // new is nil if the release runs alone
 	verbose      bool
 
 	upgraded map[string]bool      // by service
@@ -193,13 +193,16 @@ func (p *play) deploy(ctx context.Context, step script.Step) error {
 			return errUnknown
 		}
 	}
-	if step.Has("migrate") && p.new != p.release {
+	if p.new == nil {
+		return nil
+	}
+	if step.Has("migrate") {
 		if err := p.inEach(func(d *database) error { return p.new.do("Migrate", d.address) }); err != nil {
 			return err
 		}
 	}
 	for _, service := range services {
-		if step.Name != service && step.Name != "all" {
+		if step.Name != service && step.Name != "all" || p.upgraded[service] == (step.Verb == "upgrade") {
 			continue
 		}
 		former := p.running[service]

@@ -145,7 +145,7 @@ func (r *run) compare(ctx context.Context, b *bed, s script.Story, tries int) (c
 	consumers := consumersOf(s)
 	for c.story = s; ; tries-- {
 		var err error
-		alone, err = (&play{bed: b, release: r.release, new: r.release, verbose: r.Verbose}).run(ctx, c.story)
+		alone, err = (&play{bed: b, release: r.release, verbose: r.Verbose}).run(ctx, c.story)
 		if _, is := errors.AsType[*fault](err); is || errors.Is(err, errUnknown) {
 			c.wrong, err = err, nil
 		}

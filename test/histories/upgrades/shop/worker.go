@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/oncebox/oncebox"
@@ -55,14 +54,22 @@ func (w *Worker) pool(address string) (*pgxpool.Pool, error) {
 }
 
 // Migrate is `oncebox migrate up`.
-func (*Worker) Migrate(address string, _ *bool) error {
-	ctx := context.Background()
-	conn, err := pgx.Connect(ctx, address)
+func (w *Worker) Migrate(address string, _ *bool) error {
+	pool, err := w.pool(address)
 	if err != nil {
 		return err
 	}
-	defer conn.Close(ctx)
-	return migrations.Up(ctx, conn, migrations.Options{})
+	ctx := context.Background()
+	return pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return migrations.Up(ctx, conn.Conn(), migrations.Options{}) })
+}
+
+// Disconnect closes the connections to a database, so that it can be copied.
+func (w *Worker) Disconnect(address string, _ *bool) error {
+	pool, err := w.pool(address)
+	if err == nil {
+		pool.Reset()
+	}
+	return err
 }
 
 // Sweep deletes what has expired.
