@@ -61,7 +61,8 @@ func wants(consumer script.Step, m sent) bool {
 }
 
 // intended counts the items that the producers have asked for. The first sound message of an intent counts, unless it is stale.
-// needless has the messages that repeat what it says, the stale ones, and the foreign ones of a consumer that ignores all others.
+// needless has the messages that need not be kept if the books are right: those that agree with it, the stale ones, and the
+// foreign ones of a consumer that ignores all others.
 func intended(consumers script.Story, all []sent) (items map[item]int, needless map[leftover]bool) {
 	items, needless = map[item]int{}, map[leftover]bool{}
 	for _, consumer := range consumers {
@@ -73,8 +74,8 @@ func intended(consumers script.Story, all []sent) (items map[item]int, needless 
 			}
 			intent, entity := fmt.Sprint(m.database(), m.kind(), m.Name), fmt.Sprint(m.database(), m.account())
 			stale := m.kind() == shop.Changes && m.version() < versions[entity]
+			needless[leftover{m.database(), consumer.Name, m.uuid, ""}] = stale || cmp.Or(amounts[intent], m.cents()) == m.cents()
 			if amounts[intent] != "" || stale {
-				needless[leftover{m.database(), consumer.Name, m.uuid, ""}] = stale || amounts[intent] == m.cents()
 				continue
 			}
 			amounts[intent], versions[entity] = m.cents(), m.version()

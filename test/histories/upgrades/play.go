@@ -37,7 +37,7 @@ type process struct {
 
 var services = []string{"first", "second"}
 
-// verbs are what a step can do. A service starts when a step needs it.
+// verbs are what a step can do. A stopped service starts when a step needs it.
 var verbs = map[string]func(*play, context.Context, script.Step) error{
 	"consumer": func(*play, context.Context, script.Step) error { return nil }, // it is there from the start
 	"send":     (*play).send,
@@ -71,6 +71,9 @@ func (p *play) run(ctx context.Context, s script.Story) (_ books, err error) {
 	p.bank.empty()
 	defer func() { err = cmp.Or(err, p.stop(services...)) }()
 	if err := p.inEach(func(d *database) error { return d.empty(ctx) }); err != nil {
+		return p.books, err
+	}
+	if err := p.rest(ctx); err != nil { // or it would be chance whether a service knows of the other at its first message
 		return p.books, err
 	}
 	for _, one := range append(slices.Clone(s), script.Step{Verb: "mend"}) {
@@ -180,7 +183,7 @@ func (p *play) send(ctx context.Context, step script.Step) error {
 }
 
 func (p *play) deploy(ctx context.Context, step script.Step) error {
-	if len(p.running) > 0 || p.starts == 0 {
+	if len(p.running) > 0 {
 		if err := p.rest(ctx); err != nil {
 			return err
 		}
