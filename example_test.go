@@ -153,3 +153,30 @@ func ExampleService_Encode() {
 	fmt.Println(string(msg.Payload), msg.Metadata)
 	// Output: {"order_id":"o1","cents":1250} map[name:OrderPlaced oncebox_ordering_key:o1]
 }
+
+// A consumer that has run under an earlier release opts in to the strict rules.
+func ExampleReading() {
+	s := oncebox.New(oncebox.Postgres(os.Getenv("ONCEBOX_POSTGRES_DSN")), oncebox.Config{Broker: sqlqueue.Broker{}})
+	oncebox.Describe(s, oncebox.Type[OrderPlaced]{Aliases: []string{"order.created"}})
+	oncebox.Handle(s, "billing", "orders", bill)
+	s.Configure(func(c *oncebox.Settings) { c.Reading = oncebox.Strict })
+	if err := s.Run(context.Background()); err != nil {
+		log.Fatal(err)
+	}
+}
+
+// The member "account_id" is now called "customer". The consumer keeps its order, and reads messages with either name.
+func Example_renamedMember() {
+	type PlanChanged struct {
+		ID      string `json:"id" once:"key,nofingerprint"`
+		Account string `json:"customer" once:"order,was=account_id"`
+	}
+	s := oncebox.New(oncebox.Postgres(os.Getenv("ONCEBOX_POSTGRES_DSN")), oncebox.Config{Broker: sqlqueue.Broker{}})
+	oncebox.Handle(s, "billing", "plans", func(ctx context.Context, tx pgx.Tx, p PlanChanged) error {
+		_, err := tx.Exec(ctx, `UPDATE account SET changes = changes + 1 WHERE id = $1`, p.Account)
+		return err
+	})
+	if err := s.Run(context.Background()); err != nil {
+		log.Fatal(err)
+	}
+}
