@@ -87,15 +87,7 @@ func (all contracts) adoptReports(ctx context.Context, st roles) error {
 			all.observers[one.Consumer.Name] = one
 			continue
 		}
-		terms := contract.Terms{Leased: one.Settings.Path == "leased", Keys: make(map[string]string)}
-		for line := range strings.Lines(one.Settings.Types) {
-			name, key, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "\t")
-			terms.Keys[name] = key
-		}
-		if !strings.Contains(one.Settings.Topics, "\n") {
-			terms.Topic = one.Settings.Topics
-		}
-		all.of(one.Consumer.Name).Adopt(terms, one.At)
+		all.of(one.Consumer.Name).Adopt(contract.Reported(one.Settings.Path, one.Settings.Topics, one.Settings.Types), one.At)
 		all.reports[one.Consumer.Name] = one
 	}
 	return err
@@ -340,7 +332,7 @@ func (r *run) announce(ctx context.Context, all contracts, d deployment) error {
 		lines = append(lines, name+"\t"+d.terms.Keys[name])
 	}
 	report := store.Report{Consumer: last.Consumer, Clock: time.Now(), Settings: last.Settings}
-	report.Settings.Types, report.Settings.Braking = strings.Join(lines, "\n"), false
+	report.Settings.Types, report.Settings.Braking, report.Settings.Retired = strings.Join(lines, "\n"), false, false
 	_, _ = rand.Read(report.Process[:]) // never fails
 	return r.db.store.ReportConsumer(ctx, report)
 }

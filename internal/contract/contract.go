@@ -11,6 +11,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/payload"
@@ -193,6 +194,19 @@ func (c *Contract) Sign(terms Terms) *Deployment {
 	}
 	c.Deployments[i].Silent, c.Retired = 0, time.Time{}
 	return &c.Deployments[i]
+}
+
+// Reported returns the terms that a report shows, from those of its settings.
+func Reported(path, topics, types string) Terms {
+	terms := Terms{Leased: path == "leased", Keys: make(map[string]string)}
+	for line := range strings.Lines(types) {
+		name, key, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "\t")
+		terms.Keys[name] = key
+	}
+	if !strings.Contains(topics, "\n") {
+		terms.Topic = topics
+	}
+	return terms
 }
 
 // Adopt adds a deployment that is known only from its report of that time, unless one with its keys and its topic is there.

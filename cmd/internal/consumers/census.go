@@ -116,17 +116,8 @@ func linesOf(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r == '\n' })
 }
 
-// termsOf returns what a report says of its deployment, as a service reads it.
 func termsOf(report store.Settings) contract.Terms {
-	terms := contract.Terms{Leased: report.Path == "leased", Keys: make(map[string]string)}
-	for _, line := range linesOf(report.Types) {
-		name, key, _ := strings.Cut(line, "\t")
-		terms.Keys[name] = key
-	}
-	if topics := linesOf(report.Topics); len(topics) == 1 {
-		terms.Topic = topics[0]
-	}
-	return terms
+	return contract.Reported(report.Path, report.Topics, report.Types)
 }
 
 func (c *census) readDeferred(ctx context.Context, st store.Watched) error {
