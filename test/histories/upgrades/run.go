@@ -173,7 +173,26 @@ func (r *run) compare(ctx context.Context, b *bed, s script.Story, tries int) (c
 	} else if c.fault, _ = errors.AsType[*fault](err); c.fault != nil {
 		err = nil
 	}
+	if err == nil && c.fault != nil && c.fault.verdict == "surplus" {
+		c.wrong, err = r.luck(ctx, b, c)
+	}
 	return c, err
+}
+
+// luck returns the surplus of an upgrade if the release alone has it too, once that intent repeats no member. Then the program
+// takes another's message for its own, and the release has only failed to decode it.
+func (r *run) luck(ctx context.Context, b *bed, c comparison) (wrong, _ error) {
+	plain := slices.Clone(c.story)
+	for i, one := range plain {
+		if one.Verb == "send" && one.Name == c.fault.intent {
+			plain[i].Words = one.Without("repeated", "repeated-key")
+		}
+	}
+	alone, err := (&play{bed: b, release: r.release}).run(ctx, plain)
+	if err == nil && slices.ContainsFunc(alone.faults(consumersOf(plain)), func(f *fault) bool { return *f == *c.fault }) {
+		return fmt.Errorf("only its form keeps the release from the same: %w", c.fault), nil
+	}
+	return nil, err
 }
 
 // mostLeftOut is how many stories in a row may be left out before the release counts as broken, or the test.
