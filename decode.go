@@ -86,9 +86,13 @@ func (k *kind) decode(sent []byte) (value reflect.Value, absent []*payload.Field
 		return value, nil, fmt.Errorf("%w%s", err, ifLenient)
 	case k.generated:
 		value, err = k.decodeProtobuf(content)
-		return value, nil, err
+	default:
+		value, absent, err = k.decodeJSON(content)
 	}
-	return k.decodeJSON(content)
+	if err == nil && k.admits != nil {
+		err = k.admits(sent)
+	}
+	return value, absent, err
 }
 
 // unwrap takes a message out of its envelopes. described means that the type, or its decoder, is made for the envelope.

@@ -28,6 +28,7 @@ type dispatcher struct {
 	scope    scope
 	routes   []*route
 	raw      *route // in place of routes, for a handler of undecoded messages
+	nameless *route // the only one, as it takes a message without a type; nil unless it is lenient
 	byName   map[string]*route
 	beside   map[string]string // the types of the service's other consumers of its topic, by each of their names
 	others   atomic.Pointer[others]
@@ -46,7 +47,7 @@ type dispatcher struct {
 type route struct {
 	handler
 	*kind
-	had     atomic.Bool                  // a message of its type
+	had     *atomic.Bool                 // a message of its type
 	guessed atomic.Pointer[payload.Name] // the first full name that a guess has led here
 }
 
@@ -223,7 +224,7 @@ func (d *dispatcher) route(known *kinds, handlers []handler) error {
 	var wrong []error
 	d.byName = make(map[string]*route)
 	for _, one := range handlers {
-		r := &route{handler: one, kind: known.of(one.of)}
+		r := &route{handler: one, kind: known.of(one.of), had: new(atomic.Bool)}
 		d.routes, wrong = append(d.routes, r), append(wrong, r.fitForHandler(&d.settings))
 		if other := d.byName[r.name]; other != nil {
 			wrong = append(wrong, fmt.Errorf("types %v and %v are both named %q: Describe each with a Name of its own", other.kind.of, r.kind.of, r.name))

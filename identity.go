@@ -32,7 +32,7 @@ func (d typedKey) Key(msg *message.Message) (dedup.Key, error) {
 		}
 		return dedup.Key{}, unhandledError{names}
 	case !r.had.Load():
-		d.noteFirst(&r.had)
+		d.noteFirst(r.had)
 	}
 	if d.settings.Key != nil {
 		return d.settings.Key.Key(msg)

@@ -136,6 +136,7 @@ type kind struct {
 	generated     bool                                // it is a proto.Message
 	ownDecode     func([]byte) (reflect.Value, error) // nil unless the program has one
 	tolerate      func(doubt error)                   // nil unless it is read leniently
+	admits        func(sent []byte) error             // nil unless a payload that can be read may still be refused
 	encode        func(reflect.Value) ([]byte, error)
 	keyedBy       string // says how its key is made
 	keyIsEntity   bool   // all versions of an entity have one key

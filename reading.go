@@ -39,10 +39,10 @@ const ifLenient = "; for the rules of release a31056e4, Configure Reading: onceb
 
 // readingOf returns the rules under which a consumer began.
 func (all contracts) readingOf(ctx context.Context, st roles, name string) (contract.Reading, error) {
-	switch own := all.of(name); {
-	case errors.Is(all.unkept, store.ErrNoTables): // the schema is still that of release a31056e4
+	if errors.Is(all.unkept, store.ErrNoTables) { // the schema is still that of release a31056e4
 		return contract.Lenient, nil
-	case all.unkept != nil, own.IsSigned():
+	}
+	if hidden, own := all.unkept != nil, all.of(name); hidden || own.IsSigned() {
 		return own.Reading, nil
 	}
 	last, hasRun := all.reports[name]
@@ -87,6 +87,34 @@ func (d *dispatcher) follow(rules contract.Reading) {
 	for _, r := range d.routes {
 		r.kind = d.reader(r.kind)
 	}
+	if d.isLenient() && len(d.routes) == 1 {
+		sole := *d.routes[0].kind
+		sole.admits = d.admitsNameless
+		d.nameless = &route{handler: d.routes[0].handler, kind: &sole, had: d.routes[0].had}
+	}
+}
+
+// admitsNameless refuses what release a31056e4 could not read. Nothing says that such a message is of the handler's type, so
+// an envelope or another spelling must not make it one.
+func (d *dispatcher) admitsNameless(sent []byte) error {
+	k := d.routes[0].kind
+	content, _, _ := k.unwrap(sent) // a lenient one has no error
+	if k.generated && len(content) == len(sent) {
+		return nil
+	}
+	value, fits := k.decodePlainly(sent)
+	if fits && d.settings.Key == nil {
+		_, err := k.key(value)
+		fits = err == nil
+	}
+	if fits && d.settings.Version == nil && k.version != nil {
+		_, err := k.version(value)
+		fits = err == nil
+	}
+	if !fits {
+		return fmt.Errorf("message names no type, and is no %v as it was sent: name its type, or Configure Reading: oncebox.Strict", k.of)
+	}
+	return nil
 }
 
 func (d *dispatcher) isLenient() bool { return d.rules == contract.Lenient }
@@ -147,7 +175,7 @@ func (d *dispatcher) chooseNameless(msg *message.Message) (*route, []payload.Nam
 	case d.lastSeen().severalTypes != "":
 		d.tellLenience(msg.Context(), "the only handler gets a message without a type, although its topic has several")
 	}
-	return d.routes[0], nil, nil
+	return d.nameless, nil, nil
 }
 
 // longestType bounds the work for a name that a producer has chosen.

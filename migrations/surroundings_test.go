@@ -143,7 +143,9 @@ func TestUpAndPrint_NoteWhoHasRunBeforeContracts(t *testing.T) {
 		upTo(t, conn, c.from)
 		exec(t, conn, `INSERT INTO oncebox.consumer (name, shadow, retention) VALUES ('checkout', false, '1 day'), ('checkout', true, '1 day')`)
 		if c.printed {
-			exec(t, conn, printed.String()[strings.Index(printed.String(), "\n-- 0012_"):])
+			_, fromTwelve, found := strings.Cut(printed.String(), "\n-- 0012_")
+			require.True(t, found)
+			exec(t, conn, "-- 0012_"+fromTwelve)
 		} else {
 			require.NoError(t, migrations.Up(t.Context(), conn, migrations.Options{}))
 		}

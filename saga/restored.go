@@ -69,7 +69,7 @@ func (e *effort) hasLastingKeys(ctx context.Context) (bool, error) {
 	defer cancel()
 	past := e.pasts[e.name]
 	is, err := past.lenient.Read(reading, e.store, e.name)
-	if is && !e.definition.lasting && !past.warned.Swap(true) {
+	if is && !e.lasting && !past.warned.Swap(true) {
 		e.config.Logger.WarnContext(ctx, "saga keeps the provider keys of an earlier release", "saga", e.name,
 			"risk", "an instance that starts again after a restore has new keys",
 			"next", "set Definition.LastingKeys; if another database can have the same key, give each a namespace first")
