@@ -12,7 +12,6 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
-	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -127,9 +126,7 @@ func (c *hookedConsumer) sign(ctx context.Context, in *run, as called, k *kind) 
 	if _, done := c.signed.Load(as); done {
 		return nil
 	}
-	_, err := in.sign(ctx, deployment{
-		settings: &c.settings, terms: cqrsTerms(k, as, &c.settings), plans: map[string]*payload.Plan{as.typ: k.plan}, unlessLenient: k.hasVersions(&c.settings),
-	})
+	_, err := in.sign(ctx, deployment{settings: &c.settings, terms: cqrsTerms(k, as, &c.settings), unlessLenient: k.hasVersions(&c.settings)})
 	if err == nil {
 		c.signed.Store(as, true)
 	}

@@ -115,7 +115,6 @@ type deployment struct {
 	settings *Settings
 	terms    contract.Terms
 	leaves   payload.Leaves
-	plans    map[string]*payload.Plan // of its types, by their names
 	// unlessLenient is a mistake that release a31056e4 has let pass, or nil.
 	unlessLenient error
 }
@@ -125,7 +124,7 @@ func (r *run) compare(ctx context.Context, all contracts, d deployment, now time
 	name := d.settings.Name
 	own := all.of(name)
 	began, err := all.readingOf(ctx, r.db.store, name)
-	start := contract.Start{Terms: d.terms, At: now, Lenient: d.rules(began) == contract.Lenient, Accepts: d.settings.KeysMayChange, Leaves: d.leaves, Plans: d.plans}
+	start := contract.Start{Terms: d.terms, At: now, Lenient: d.rules(began) == contract.Lenient, Accepts: d.settings.KeysMayChange, Leaves: d.leaves}
 	_, start.HasRun = all.reports[name]
 	if reader, can := r.db.store.(store.DeferralReader); can && err == nil && own.Last() != nil && !own.IsLast(d.terms) {
 		var deferrals []store.Deferrals
@@ -149,11 +148,18 @@ func (r *run) compare(ctx context.Context, all contracts, d deployment, now time
 
 // neighbours returns the consumers beside the named one.
 func (r *run) neighbours(all contracts, name string) (others []contract.Neighbour) {
+	for other := range all.observers {
+		all.of(other)
+	}
 	for _, other := range slices.Sorted(maps.Keys(all.byName)) {
 		one := contract.Neighbour{Contract: all.of(other), Name: other}
 		_, one.HasRun = all.reports[other]
 		if i := slices.IndexFunc(r.wired, func(w *wired) bool { return w.name == other }); i >= 0 {
 			one.Next = &r.wired[i].terms
+		}
+		if last, observes := all.observers[other]; observes && one.Last() == nil && one.Next != nil { // its handlers have run too
+			one.Contract, one.HasRun = new(contract.Contract), true
+			one.Adopt(contract.Reported(last.Settings.Path, one.Next.Topic, last.Settings.Types), last.At) // an observer reports no topic
 		}
 		if other != name {
 			others = append(others, one)
@@ -210,10 +216,27 @@ func (r *run) keepsContracts(ctx context.Context) (err error) {
 	}
 	wrong := make([]error, len(r.wired))
 	for i, one := range r.wired {
+		r.keepSpellings(all.of(one.name), one)
 		verdict, _ := r.compare(ctx, all, one.deployment, now)
 		wrong[i] = within(about(one.name), verdict.Refusals...)
 	}
 	return errors.Join(wrong...)
+}
+
+// keepSpellings lets a consumer know a member that is spelled otherwise as it has before. The order of a key's parts and the
+// fingerprint depend on that.
+func (r *run) keepSpellings(own *contract.Contract, w *wired) {
+	d := w.dispatcher
+	if d == nil {
+		return
+	}
+	for _, one := range d.routes {
+		if stored := own.Spellings(w.terms, one.name, one.plan); len(stored) > 0 {
+			one.kind = one.respelled(stored)
+		}
+	}
+	w.terms = r.termsOf(w.subscriber, &d.settings, d.routes)
+	w.settings.Types = w.terms.Keys
 }
 
 // readAt is readContracts with the store's time.
@@ -250,7 +273,11 @@ func (r *run) sign(ctx context.Context, unsigned ...deployment) (s signed, err e
 			s.news, err = true, r.announce(ctx, s.contracts, d)
 		}
 		if err == nil {
-			err = s.change(ctx, r.db.store, name, func(c *contract.Contract) { r.enter(c, d, began, s.at) })
+			err = s.change(ctx, r.db.store, name, func(c *contract.Contract) {
+				if r.enter(c, d, began, s.at); d.signs() {
+					c.Took = slices.Compact(slices.Sorted(slices.Values(slices.Concat(c.Took, verdict.Took))))
+				}
+			})
 		}
 		if errors.Is(err, store.ErrConflict) {
 			s.contracts, err = readContracts(ctx, r.db.store, true)

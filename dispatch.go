@@ -127,7 +127,7 @@ func (c *core) wireOne(sub *subscriber) (*wired, error) {
 		wrong = errors.Join(wrong, settings.fitBatches(c.db.store))
 	}
 	d := &dispatcher{settings: *settings, scope: scope{of: c, outbox: settings.Outbox}, logged: make(map[string]bool), firsts: c.firsts}
-	w := &wired{subscriber: sub, deployment: deployment{settings: settings, leaves: payload.NewLeaves(), plans: make(map[string]*payload.Plan)}}
+	w := &wired{subscriber: sub, deployment: deployment{settings: settings, leaves: payload.NewLeaves()}}
 	orderingKey := d.orderingKey
 	if first := sub.handlers[0]; first.isRaw() {
 		d.raw, orderingKey = &route{handler: first}, d.sentKey
@@ -143,7 +143,7 @@ func (c *core) wireOne(sub *subscriber) (*wired, error) {
 	}
 	for _, r := range d.routes {
 		maps.Copy(w.leaves, r.leaves)
-		w.plans[r.name], w.unlessLenient = r.plan, errors.Join(w.unlessLenient, r.hasVersions(&d.settings), d.sharesVersions(r))
+		w.unlessLenient = errors.Join(w.unlessLenient, r.hasVersions(&d.settings), d.sharesVersions(r))
 	}
 	w.terms = c.termsOf(sub, &d.settings, d.routes)
 	d.others.Store(d.othersInService(w.terms))

@@ -60,11 +60,12 @@ type Type[T any] struct {
 // Call it before Run, once for each type.
 func Describe[T, Tx any](s *Service[Tx], description Type[T]) {
 	s.add(func() error {
-		k := newKind(reflect.TypeFor[T]())
+		k := newKind(reflect.TypeFor[T](), nil)
 		if _, twice := s.kinds.known.LoadOrStore(k.of, k); twice {
 			return fmt.Errorf("type %v: is described twice, or after it was published", k.of)
 		}
-		description.apply(k)
+		k.describe = description.apply
+		k.describe(k)
 		return nil
 	})
 }
@@ -138,8 +139,9 @@ type kind struct {
 	tolerate      func(doubt error)                   // nil unless it is read leniently
 	admits        func(sent []byte) error             // nil unless a payload that can be read may still be refused
 	encode        func(reflect.Value) ([]byte, error)
-	keyedBy       string // says how its key is made
-	keyIsEntity   bool   // all versions of an entity have one key
+	describe      func(*kind) // nil unless the program has described it
+	keyedBy       string      // says how its key is made
+	keyIsEntity   bool        // all versions of an entity have one key
 	terms         contract.Type
 	leaves        payload.Leaves // of the shapes in terms
 	// wrong keeps the type from being published too, and the others only from being handled.
@@ -167,7 +169,7 @@ type kinds struct{ known sync.Map } // reflect.Type → *kind
 func (all *kinds) of(t reflect.Type) *kind {
 	found, known := all.known.Load(base(t))
 	if !known {
-		found, _ = all.known.LoadOrStore(base(t), newKind(t))
+		found, _ = all.known.LoadOrStore(base(t), newKind(t, nil))
 	}
 	k, _ := found.(*kind)
 	return k
@@ -203,10 +205,20 @@ func pointerTo(value any) (reflect.Value, error) {
 	return pointer, nil
 }
 
-// newKind reads a type's tags.
-func newKind(t reflect.Type) *kind {
+// respelled returns the type with other stored paths for some of its fields.
+func (k *kind) respelled(stored map[string]string) *kind {
+	other := newKind(k.of, stored)
+	if other.describe = k.describe; k.describe != nil {
+		k.describe(other)
+	}
+	return other
+}
+
+// newKind reads a type's tags. stored is as for [tags.Type.Respell].
+func newKind(t reflect.Type, stored map[string]string) *kind {
 	t = base(t)
 	tagged, wrong := tags.Read(t)
+	tagged.Respell(stored)
 	k := &kind{of: t, noFingerprint: tagged.NoFingerprint, wrong: wrong, unclearKey: tagged.UnclearKey, unclearSame: tagged.UnclearSame}
 	if t.PkgPath() != "" { // "string" is no type of message
 		k.name = t.Name()

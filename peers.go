@@ -98,7 +98,10 @@ func (o *others) typeOf(names []payload.Name) (other otherType) {
 
 // otherType is a type that another deployment handles, or has handled.
 type otherType struct {
+	name        string
 	known, runs bool
+	// moved means that another consumer has taken it over, which counts as if it were in Ignore.
+	moved bool
 	// expected means that more than a canary has handled it, so that it is meant for this consumer.
 	expected bool
 	// mayBeNewer means that a running deployment with it may be replacing this one, in a rollout or a rollback.
@@ -158,6 +161,7 @@ func (d *dispatcher) othersIn(all contracts, w *wired, onQueue bool, now time.Ti
 			}
 			if name != w.name && !onQueue {
 				o.addBeside(one.Terms)
+				o.addMoves(w.name, all.byName[name].Took, one.Terms)
 			}
 		}
 	}
@@ -173,10 +177,25 @@ func (o *others) addBeside(terms contract.Terms) {
 	}
 }
 
+// addMoves notes the types that a reader of the topic has taken over from a consumer.
+func (o *others) addMoves(from string, took []string, reader contract.Terms) {
+	if len(took) == 0 {
+		return
+	}
+	handled := reader.Handled()
+	for name, other := range o.types {
+		if slices.Contains(took, contract.Move(from, other.name)) && (len(handled) == 0 || handled[name] != "" || handled[other.name] != "") {
+			other.moved = true
+			o.types[name] = other
+		}
+	}
+}
+
 func (o *others) addTypes(w *wired, one contract.Deployment, mayBeNewer, wasCanary bool) {
 	for name, typ := range one.Handled() {
 		other, order := o.types[name], one.Types[typ].Order
-		if other.known, other.expected = true, other.expected || !wasCanary; one.Runs() {
+		other.name, other.known, other.expected = typ, true, other.expected || !wasCanary
+		if one.Runs() && (mayBeNewer || !one.Stopped) { // nothing is left to one that is being replaced
 			other.runs, other.mayBeNewer = true, other.mayBeNewer || mayBeNewer
 		}
 		if one.Runs() || !other.runs {
@@ -189,7 +208,7 @@ func (o *others) addTypes(w *wired, one contract.Deployment, mayBeNewer, wasCana
 func (o *others) addFingerprints(w *wired, one contract.Deployment) {
 	for name, typ := range w.terms.Types {
 		if same := one.Types[name].Same; !same.Equal(typ.Same) && same.Shape != nil {
-			same.Shape = new(w.plans[name].Renamed(*same.Shape))
+			same.Shape = new(w.dispatcher.byName[name].plan.Renamed(*same.Shape))
 			if k := w.kindOf(same); k != nil && !slices.ContainsFunc(o.fingerprints[name], func(has *kind) bool { return has.of == k.of }) {
 				o.fingerprints[name] = append(o.fingerprints[name], k)
 			}
@@ -200,7 +219,7 @@ func (o *others) addFingerprints(w *wired, one contract.Deployment) {
 // kindOf returns a type with the tagged fields of another deployment's, or nil if this program can't read them.
 func (w *wired) kindOf(source contract.Source) *kind {
 	if built := w.leaves.Build(source.Public()); built != nil {
-		return w.dispatcher.reader(newKind(built))
+		return w.dispatcher.reader(newKind(built, nil))
 	}
 	return nil
 }

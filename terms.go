@@ -88,8 +88,8 @@ func cqrsTerms(k *kind, as called, set *Settings) contract.Terms {
 // noteTerms records what a type's tags say.
 func (k *kind) noteTerms(tagged tags.Type) {
 	k.keyedBy, k.leaves = listed(tagged.Key), payload.NewLeaves()
-	k.terms.Same = contract.Source{From: listed(tagged.Same), Shape: k.leaves.ShapeOf(k.of, "same", tags.Paths(tagged.Same))}
-	k.terms.Order = contract.Source{From: listed(tagged.Order), Shape: k.leaves.ShapeOf(k.of, "order", tags.Paths(tagged.Order))}
+	k.terms.Same = contract.Source{From: listed(tagged.Same), Shape: k.leaves.ShapeOf(k.of, "same", tagged.Same)}
+	k.terms.Order = contract.Source{From: listed(tagged.Order), Shape: k.leaves.ShapeOf(k.of, "order", tagged.Order)}
 	for _, field := range tagged.Version {
 		unit := contract.ByNumber
 		if field.Of == reflect.TypeFor[time.Time]() {

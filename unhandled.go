@@ -33,7 +33,7 @@ const allOthers = "*"
 
 func (d *dispatcher) fateOf(msg *message.Message, names []payload.Name) fate {
 	others, fresh := d.look(msg.Context())
-	ignored := d.ignores(names) || slices.Contains(d.settings.Ignore, allOthers)
+	ignored := d.ignores(names) || slices.Contains(d.settings.Ignore, allOthers) || anyOf(names, func(name string) bool { return others.types[name].moved })
 	switch {
 	case !fresh:
 		return unknown

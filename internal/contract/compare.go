@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -24,13 +22,16 @@ type Start struct {
 	Accepts bool
 	// HasRun means that the consumer is known to have had a message, and Waiting that it has deferred ones.
 	HasRun, Waiting bool
-	// Leaves are those of its types, and Plans has the plan of each type by its name.
+	// Leaves are those of its types.
 	Leaves payload.Leaves
-	Plans  map[string]*payload.Plan
 }
 
 // Verdict says what a start would break. It may go ahead if there are no Refusals.
-type Verdict struct{ Refusals, Warnings []error }
+type Verdict struct {
+	Refusals, Warnings []error
+	// Took is what the start adds to [Contract].Took.
+	Took []string
+}
 
 // object adds a change that a program can accept.
 func (v *Verdict) object(accepted bool, format string, args ...any) {
@@ -73,41 +74,21 @@ func (c *Contract) Compare(now Start) (v Verdict) {
 	return v
 }
 
-// asSeenBy returns the deployments that a start must agree with, with its own spellings of their members. It leaves out the
-// types of a canary that has ended without a message of them.
+// asSeenBy returns the deployments that a start must agree with. It leaves out the types of a canary that has ended without a
+// message of them.
 func (c *Contract) asSeenBy(now Start) *Contract {
 	seen, last := &Contract{Deployments: slices.Clone(c.Deployments)}, c.Last()
 	for i, d := range seen.Deployments {
 		d.Keys, d.Types = maps.Clone(d.Keys), maps.Clone(d.Types)
-		for name, typ := range d.Types {
+		for name := range d.Types {
 			if d.Started > last.Started && d.hasEnded(now.At) && !c.mayHaveHad(name, now.HasRun) {
 				delete(d.Keys, name)
 				delete(d.Types, name)
-				continue
 			}
-			typ.Key, typ.Order.From, typ.Version.From = now.respell(name, typ.Key), now.respell(name, typ.Order.From), now.respell(name, typ.Version.From)
-			d.Types[name] = typ
-		}
-		for name, key := range d.Keys {
-			d.Keys[name] = now.respell(name, key)
 		}
 		seen.Deployments[i] = d
 	}
 	return seen
-}
-
-var quotedPath = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
-
-// respell gives each path in a text of a type the spelling of the field that would now take its member.
-func (s Start) respell(typ, text string) string {
-	plan := s.Plans[typ]
-	if plan == nil {
-		return text
-	}
-	return quotedPath.ReplaceAllStringFunc(text, func(quoted string) string {
-		path, _ := strconv.Unquote(quoted) // it was written so
-		return strconv.Quote(plan.StoredPath(path))
-	})
 }
 
 // ifRenamed follows a change of fields, which may be only that of a name.

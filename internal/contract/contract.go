@@ -29,6 +29,8 @@ type Contract struct {
 	Since time.Time `json:"since,omitzero"`
 	// Had lists the types of which it has had a message, sorted. [Nameless] may be among them.
 	Had []string `json:"had,omitempty"`
+	// Took lists the types that it has taken over from other consumers, sorted; see [Move].
+	Took []string `json:"took,omitempty"`
 	// Retired is when an operator has declared it out of use; zero if none has, or if it has run since.
 	Retired time.Time `json:"retired,omitzero"`
 }

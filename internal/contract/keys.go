@@ -4,8 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/oncebox/oncebox/internal/payload"
 )
@@ -120,4 +122,23 @@ func (t Terms) FullNames() map[string][]string {
 		all[name] = byType[typ]
 	}
 	return all
+}
+
+var quotedPath = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
+
+// Spellings returns the paths under which the consumer has known the tagged fields of a type, by the paths that a start would
+// give them. It has only those that differ. A start that has run before keeps its own.
+func (c *Contract) Spellings(now Terms, name string, plan *payload.Plan) map[string]string {
+	then := c.latest(func(t Terms) bool { return t.hasType(name) })
+	if then == nil || c.Find(now) >= 0 || then.Reported && c.latest(now.hasKeysOf) != nil {
+		return nil
+	}
+	stored, typ := make(map[string]string), then.Types[name]
+	for _, quoted := range quotedPath.FindAllString(strings.Join([]string{then.Keys[name], typ.Same.From, typ.Order.From, typ.Version.From}, " "), -1) {
+		path, _ := strconv.Unquote(quoted) // it was written so
+		if own := plan.StoredPath(path); own != path {
+			stored[own] = path
+		}
+	}
+	return stored
 }

@@ -33,9 +33,15 @@ func (c *Contract) CompareTopic(v *Verdict, name string, now Start, all []Neighb
 		if len(gained) == 0 {
 			continue
 		}
-		moved := slices.IndexFunc(gained, func(typ shared) bool {
-			return (typ.theirs == anyType && other.HasRun || other.mayHaveHad(typ.theirs, other.HasRun)) && other.hasLeft(typ, name, now, all)
-		})
+		moved := -1
+		for i, typ := range slices.Backward(gained) {
+			if !other.hasLeft(typ, name, now, all) {
+				continue
+			}
+			if v.Took = append(v.Took, Move(other.Name, typ.theirs)); typ.theirs == anyType && other.HasRun || other.mayHaveHad(typ.theirs, other.HasRun) {
+				moved = i
+			}
+		}
 		isNew := len(c.Deployments) == 0 && other.Next == nil && other.Retired.IsZero() && other.keeps(gained[0].theirs, now.Terms, now.At)
 		switch {
 		case isNew:
@@ -48,6 +54,9 @@ func (c *Contract) CompareTopic(v *Verdict, name string, now Start, all []Neighb
 		}
 	}
 }
+
+// Move names a type that has left a consumer.
+func Move(from, typ string) string { return from + "\t" + typ }
 
 // anyType stands for the types of a consumer that takes every message as it came.
 const anyType = "*"

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/payload"
+	"github.com/oncebox/oncebox/internal/tags"
 )
 
 type line struct {
@@ -241,17 +242,24 @@ func TestNamesIn_ReadsTheHeadersOfOtherFrameworks(t *testing.T) {
 	}
 }
 
+func fields(paths ...string) (all []tags.Field) {
+	for _, path := range paths {
+		all = append(all, tags.Field{Path: path, Stored: path})
+	}
+	return all
+}
+
 func TestShape_LetsAnotherProgramReadTheTaggedFields(t *testing.T) {
 	t.Parallel()
 	owner := payload.NewLeaves()
-	shape := owner.ShapeOf(reflect.TypeFor[order](), "same", []string{"id", "lines", "tags"})
+	shape := owner.ShapeOf(reflect.TypeFor[order](), "same", fields("id", "lines", "tags"))
 	value := reflect.New(owner.Build(shape)).Interface()
 	require.NoError(t, json.Unmarshal([]byte(`{"id": "a", "note": "b", "lines": [{"x": 1}]}`), value))
 	encoded, err := json.Marshal(value)
 	require.NoError(t, err)
 	require.JSONEq(t, `{"id": "a", "lines": [{"sku_id": ""}], "tags": null}`, string(encoded))
 
-	shape = owner.ShapeOf(reflect.TypeFor[struct{ From netip.Addr }](), "same", []string{"From"})
+	shape = owner.ShapeOf(reflect.TypeFor[struct{ From netip.Addr }](), "same", fields("From"))
 	require.NotNil(t, owner.Build(shape))
 	require.Nil(t, payload.NewLeaves().Build(shape), "it lacks the methods")
 }

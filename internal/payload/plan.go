@@ -6,6 +6,7 @@
 package payload
 
 import (
+	"bytes"
 	"cmp"
 	"encoding"
 	"encoding/json"
@@ -39,8 +40,8 @@ type Field struct {
 	// Path is its dotted name in JSON.
 	Path string
 	name string
-	// former is the name that its member has had before, or "". It takes that member too.
-	former string
+	// former are the names that its member has had before, oldest first. It takes those members too.
+	former []string
 	plan   *Plan
 	// tagged means that it has the tag "once", or holds a field that has.
 	tagged bool
@@ -111,9 +112,11 @@ func (p *planner) plan(t reflect.Type, path string, compared bool) *Plan {
 		plan.loose[loose] = i
 	}
 	for i, field := range plan.fields {
-		loose := string(spelled(nil, []byte(field.former)))
-		if _, taken := plan.loose[loose]; field.former != "" && !taken {
-			plan.loose[loose] = i
+		for _, name := range field.former {
+			loose := string(spelled(nil, []byte(name)))
+			if _, taken := plan.loose[loose]; !taken {
+				plan.loose[loose] = i
+			}
 		}
 	}
 	return plan
@@ -125,16 +128,20 @@ func (p *Plan) DecodesItself() bool { return p.opaque }
 // ComparesByMethod reports whether keys or fingerprints may call a method of the program's.
 func (p *Plan) ComparesByMethod() bool { return p.encoded }
 
-// StoredPath returns the path under which keys and contracts know the field that takes the member with this path. Without
-// such a field, that is the path itself.
+// StoredPath returns the stored path of the field that takes the member with this path, if that is only spelled otherwise.
+// In any other case it returns the path itself.
 func (p *Plan) StoredPath(path string) string {
 	var names []string
 	for name := range strings.SplitSeq(path, ".") {
 		i, _ := p.find([]byte(name))
-		if i < 0 || string(spelled(nil, []byte(name))) != string(spelled(nil, []byte(cmp.Or(p.fields[i].former, p.fields[i].name)))) {
+		if i < 0 {
 			return path
 		}
-		names, p = append(names, cmp.Or(p.fields[i].former, p.fields[i].name)), p.fields[i].plan
+		first := cmp.Or(cmp.Or(p.fields[i].former...), p.fields[i].name)
+		if !bytes.Equal(spelled(nil, []byte(name)), spelled(nil, []byte(first))) {
+			return path
+		}
+		names, p = append(names, first), p.fields[i].plan
 	}
 	return strings.Join(names, ".")
 }
@@ -190,9 +197,10 @@ func decodesItself(t reflect.Type) bool {
 
 // member is a field as encoding/json sees it.
 type member struct {
-	name, former, options string
-	of                    reflect.Type
-	rank                  int // of those with one name, the lowest counts
+	name, options string
+	former        []string
+	of            reflect.Type
+	rank          int // of those with one name, the lowest counts
 }
 
 // membersOf returns the members of a struct, with those of embedded ones by the rules of [json.Marshal].
@@ -220,7 +228,7 @@ func candidatesOf(t reflect.Type, above []reflect.Type) (all []member) {
 		case embeds && name == "":
 			all = append(all, candidatesOf(indirect(field.Type), append(above, t))...)
 		case embeds, field.IsExported():
-			one := member{cmp.Or(name, field.Name), tags.Former(field), options, field.Type, 2 * len(above)}
+			one := member{cmp.Or(name, field.Name), options, tags.Former(field), field.Type, 2 * len(above)}
 			if name == "" {
 				one.rank++
 			}

@@ -1,7 +1,6 @@
 package payload
 
 import (
-	"cmp"
 	"encoding"
 	"encoding/json"
 	"fmt"
@@ -9,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/oncebox/oncebox/internal/tags"
 )
 
 // Shape describes some tagged fields of a type, so that a program without that type can read them as its owner does.
@@ -49,26 +50,35 @@ func NewLeaves() Leaves {
 	return leaves
 }
 
-// ShapeOf returns the shape of a struct that has only the fields with these paths, each with the tag word. It adds their
-// leaves to l. Without paths it returns nil.
-func (l Leaves) ShapeOf(t reflect.Type, word string, paths []string) *Shape {
-	if len(paths) == 0 {
+// ShapeOf returns the shape of a struct that has only these fields, each with the tag word. It adds their leaves to l. Without
+// fields it returns nil.
+func (l Leaves) ShapeOf(t reflect.Type, word string, fields []tags.Field) *Shape {
+	if len(fields) == 0 {
 		return nil
 	}
-	return new(l.pruned(t, "", word, paths))
+	return new(l.pruned(t, "", word, fields))
 }
 
-func (l Leaves) pruned(t reflect.Type, path, word string, paths []string) Shape {
+func (l Leaves) pruned(t reflect.Type, path, word string, fields []tags.Field) Shape {
+	paths := tags.Paths(fields)
 	switch {
 	case slices.Contains(paths, path), indirect(t).Kind() != reflect.Struct:
 		shape := l.whole(t, make(map[reflect.Type]int))
 		shape.Once = word
 		return shape
 	case t.Kind() == reflect.Pointer:
-		return Shape{Kind: "pointer", Parts: []Shape{l.pruned(t.Elem(), path, word, paths)}}
+		return Shape{Kind: "pointer", Parts: []Shape{l.pruned(t.Elem(), path, word, fields)}}
 	}
 	kept := slices.DeleteFunc(membersOf(t), func(one member) bool { return !leadsTo(below(path, one.name), paths) })
-	return structOf(kept, func(one member) Shape { return l.pruned(one.of, below(path, one.name), word, paths) })
+	storedName := func(one member) string {
+		own := below(path, one.name)
+		field := fields[slices.IndexFunc(paths, func(tagged string) bool { return leadsTo(own, []string{tagged}) })]
+		if names := strings.Split(field.Stored, "."); len(names) == strings.Count(field.Path, ".")+1 && !strings.Contains(one.name, ".") {
+			return names[strings.Count(own, ".")]
+		}
+		return one.name
+	}
+	return structOf(kept, storedName, func(one member) Shape { return l.pruned(one.of, below(path, one.name), word, fields) })
 }
 
 // mostRepeats is how often one type is spelled out in a field. It ends recursion, and bounds the size of a shape.
@@ -86,11 +96,7 @@ func (l Leaves) whole(t reflect.Type, met map[reflect.Type]int) Shape {
 		l[t.String()] = t
 		return Shape{Kind: t.String()}
 	case kind == reflect.Struct:
-		members := membersOf(t)
-		for i := range members {
-			members[i].former = "" // within a value, a fingerprint has the present names
-		}
-		return structOf(members, func(one member) Shape { return l.whole(one.of, met) })
+		return structOf(membersOf(t), func(one member) string { return one.name }, func(one member) Shape { return l.whole(one.of, met) })
 	case kind == reflect.Slice:
 		return Shape{Kind: "list", Parts: []Shape{l.whole(t.Elem(), met)}}
 	case kind == reflect.Array:
@@ -105,12 +111,12 @@ func (l Leaves) whole(t reflect.Type, met map[reflect.Type]int) Shape {
 	return Shape{Kind: kind.String()}
 }
 
-func structOf(members []member, of func(member) Shape) Shape {
-	slices.SortFunc(members, func(a, b member) int { return strings.Compare(cmp.Or(a.former, a.name), cmp.Or(b.former, b.name)) })
+func structOf(members []member, storedName func(member) string, of func(member) Shape) Shape {
+	slices.SortFunc(members, func(a, b member) int { return strings.Compare(storedName(a), storedName(b)) })
 	shape := Shape{Kind: "struct"}
 	for _, one := range members {
 		part := of(one)
-		if part.JSON = cmp.Or(one.former, one.name) + "," + one.options; one.former != "" {
+		if part.JSON = storedName(one) + "," + one.options; storedName(one) != one.name {
 			part.Now = one.name
 		}
 		shape.Parts = append(shape.Parts, part)
@@ -126,7 +132,7 @@ func (p *Plan) Renamed(shape Shape) Shape {
 		if shape.Kind == "pointer" {
 			shape.Parts[i] = p.Renamed(part)
 		} else if at, _ := p.find([]byte(name)); at >= 0 && shape.Kind == "struct" {
-			if field := p.fields[at]; field.former != "" && field.name != name {
+			if field := p.fields[at]; len(field.former) > 0 && field.name != name {
 				part.Now = field.name
 			}
 			if part.Once == "" { // a fingerprint has the names within a tagged value

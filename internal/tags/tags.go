@@ -32,7 +32,7 @@ type Type struct {
 
 // Field is a tagged field, at any depth.
 type Field struct {
-	// Path is its dotted name in JSON. Stored is the same with the former name of each member that has one; keys,
+	// Path is its dotted name in JSON. Stored is the same with the first name of each member that has one; keys,
 	// fingerprints and contracts know the field by that.
 	Path, Stored string
 	// Of is its type, behind any pointers.
@@ -55,6 +55,16 @@ func (t Type) KeyIsEntity() bool {
 	return len(t.Version) > 0 && len(t.Key) > 0 && !slices.ContainsFunc(t.Key, func(one Field) bool { return !slices.Contains(Paths(t.Order), one.Path) })
 }
 
+// Respell gives some fields another stored path, by their present one, and puts all in order.
+func (t Type) Respell(stored map[string]string) {
+	for _, fields := range [][]Field{t.Key, t.Same, t.Order, t.Version} {
+		for i, one := range fields {
+			fields[i].Stored = cmp.Or(stored[one.Stored], one.Stored)
+		}
+		slices.SortFunc(fields, func(a, b Field) int { return strings.Compare(a.Stored, b.Stored) })
+	}
+}
+
 // Read returns the tags of a struct or of a pointer to one. Other types have none. The error names every wrong tag.
 func Read(of reflect.Type) (Type, error) {
 	var r reader
@@ -63,9 +73,7 @@ func Read(of reflect.Type) (Type, error) {
 		r.UnclearKey = errors.Join(r.UnclearKey, fmt.Errorf(`both %v and %v have a key: tag the field that holds the inner one with once:"-", or Describe a Key`,
 			r.Key[0].owner, r.Key[i].owner))
 	}
-	for _, fields := range [][]Field{r.Key, r.Same, r.Order} {
-		slices.SortFunc(fields, func(a, b Field) int { return strings.Compare(a.Stored, b.Stored) })
-	}
+	r.Respell(nil)
 	if r.NoFingerprint && len(r.Same) > 0 {
 		r.wrong = append(r.wrong, errors.New(`it has both "same" and "nofingerprint"`))
 	}
@@ -109,14 +117,14 @@ func (r *reader) walk(of reflect.Type, parent Field, above []reflect.Type) {
 		former := Former(field)
 		if !inlined {
 			at.Path = strings.TrimPrefix(parent.Path+"."+cmp.Or(name, field.Name), ".")
-			at.Stored = strings.TrimPrefix(parent.Stored+"."+cmp.Or(former, name, field.Name), ".")
+			at.Stored = strings.TrimPrefix(parent.Stored+"."+cmp.Or(cmp.Or(former...), name, field.Name), ".")
 		}
 		decoded := (field.IsExported() || inlined) && field.Tag.Get("json") != "-"
 		words, tagged := field.Tag.Lookup("once")
-		if former != "" && isTaken(of, former, i) {
-			r.wrong = append(r.wrong, fmt.Errorf("field %s: another field has its former name %q, so earlier messages would fill the wrong one", field.Name, former))
+		if j := slices.IndexFunc(former, func(name string) bool { return isTaken(of, name, i) }); j >= 0 {
+			r.wrong = append(r.wrong, fmt.Errorf("field %s: another field has its former name %q, so earlier messages would fill the wrong one", field.Name, former[j]))
 		}
-		if former != "" && strings.TrimSpace(words) == formerly+former && !inlined { // the tags inside it count
+		if len(former) == strings.Count(words, ",")+1 && !inlined { // it has only former names, so the tags inside it count
 			tagged = false
 		}
 		switch {
@@ -141,21 +149,21 @@ func (r *reader) walk(of reflect.Type, parent Field, above []reflect.Type) {
 // formerly begins the word of a tag that has the name which its member has had before.
 const formerly = "was="
 
-// Former returns the name that a field's member has had before, or "".
-func Former(field reflect.StructField) string {
+// Former returns the names that a field's member has had before, oldest first.
+func Former(field reflect.StructField) (names []string) {
 	for word := range strings.SplitSeq(field.Tag.Get("once"), ",") {
-		if name, has := strings.CutPrefix(strings.TrimSpace(word), formerly); has {
-			return name
+		if name, has := strings.CutPrefix(strings.TrimSpace(word), formerly); has && name != "" {
+			names = append(names, name)
 		}
 	}
-	return ""
+	return names
 }
 
 // isTaken reports whether another field of a struct has a name, or has had it.
 func isTaken(of reflect.Type, name string, own int) bool {
 	return slices.ContainsFunc(reflect.VisibleFields(of), func(other reflect.StructField) bool {
 		current, _, _ := strings.Cut(other.Tag.Get("json"), ",")
-		return other.Index[0] != own && other.IsExported() && (cmp.Or(current, other.Name) == name || Former(other) == name)
+		return other.Index[0] != own && other.IsExported() && (cmp.Or(current, other.Name) == name || slices.Contains(Former(other), name))
 	})
 }
 

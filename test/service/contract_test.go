@@ -88,6 +88,33 @@ func TestContract_RefusesATypeThatMovesToAnotherConsumer(t *testing.T) {
 	require.Zero(t, s.count("shipping claimed"))
 }
 
+func TestContract_ATypeWhoseMoveWasAcceptedIsAckedByItsFormerConsumer(t *testing.T) {
+	b := setup(t)
+	before := []wiring{billsOrders, bills[OrderPaid]("OrderPaid")}
+	s := b.deploy(before...)
+	require.Equal(t, "claimed", s.outcomeOf(`{"name": "OrderPaid"}`, sale))
+	s = s.then(billsOrders, reads[OrderPaid]("thanking"), func(s *oncebox.Service[pgx.Tx]) {
+		s.Configure(func(c *oncebox.Settings) { c.KeysMayChange = true })
+	})
+	require.Equal(t, "ignored", s.outcomeOf(`{"name": "OrderPaid"}`, `{"order_id": "o2", "cents": 1}`), "a rollback would run a kept copy")
+}
+
+func TestContract_ARemovedHandlerLeavesNothingToADeploymentThatHasStopped(t *testing.T) {
+	b := setup(t)
+	s := b.deploy(billsOrders, bills[OrderPaid]("OrderPaid"), reads[OrderPaid]("thanking")).then(billsOrders, reads[OrderPaid]("thanking"))
+	require.Equal(t, "dead", s.outcomeOf(`{"name": "OrderPaid"}`, sale))
+	require.Zero(t, s.count("billing failed"))
+}
+
+func TestContract_RefusesATypeThatLeavesAnObserver(t *testing.T) {
+	b := setup(t)
+	observes := configured(func(c *oncebox.Settings) { c.Mode = dedup.Observe })
+	s := b.deploy(billsOrders, reads[OrderPaid]("billing"), observes)
+	send(s, "orders", OrderPaid{"o1", 1})
+	s.lastReport()
+	require.ErrorContains(t, b.refusalOf(billsOrders, observes, reads[OrderPaid]("thanking")), "takes over")
+}
+
 func (b *bed) contractOf(consumer string) string {
 	return strings.Join(b.column(`SELECT convert_from(terms, 'UTF8') FROM `+b.db.Schema+`.consumer_contract WHERE name = '`+consumer+`'`), "")
 }
@@ -137,7 +164,7 @@ func TestContract_AMemberKeepsItsKeysAndVersionsUnderAnotherName(t *testing.T) {
 	}
 	type respelled struct {
 		Account string `json:"accountId" once:"order"`
-		Seq     int    `json:"Seq" once:"key,version,was=seq"`
+		Seq     int    `json:"Seq" once:"key,version"` // it now sorts first
 		Party   party  `json:"party"`
 		Cents   int    `json:"totalCents" once:"same"`
 	}
@@ -145,7 +172,7 @@ func TestContract_AMemberKeepsItsKeysAndVersionsUnderAnotherName(t *testing.T) {
 		Account string `json:"customer" once:"order,was=account_id"`
 		Seq     int    `json:"number" once:"key,version,was=seq"`
 		Party   party  `json:"who" once:"was=party"`
-		Cents   int    `json:"amount" once:"same,was=total_cents"`
+		Cents   int    `json:"amount" once:"same,was=total_cents,was=sum"`
 	}
 	type moved struct {
 		Account string `json:"customer" once:"order"`
@@ -177,6 +204,8 @@ func TestContract_AMemberKeepsItsKeysAndVersionsUnderAnotherName(t *testing.T) {
 		ends("stale", next.form, 1+i)
 		ends("claimed", next.form, 6+i)
 	}
+	ends("duplicate", `{"customer": "a", "number": %d, "who": {"ref": "r"}, "sum": 1}`, 7)
+	require.NotContains(t, b.log.String(), "differs from an earlier deployment")
 	require.Len(t, b.book(), 3)
 }
 

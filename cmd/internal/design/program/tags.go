@@ -94,7 +94,7 @@ func (r *reader) tagged(kind types.Type, word string, depth int) (paths []design
 		if slices.Contains(strings.Split(strings.ReplaceAll(words, " ", ""), ","), word) {
 			paths = append(paths, fact(name, r.at(&ast.Ident{NamePos: field.Pos()})))
 		}
-		onlyRenamed := strings.HasPrefix(words, "was=") && !strings.Contains(words, ",")
+		onlyRenamed := strings.Count(words, "was=") == strings.Count(words, ",")+1
 		if has && !onlyRenamed || name == "-" || depth == deepest || !field.Exported() && !field.Embedded() {
 			continue
 		}
