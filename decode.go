@@ -80,19 +80,20 @@ func (k *kind) decode(sent []byte) (value reflect.Value, absent []*payload.Field
 		value, err = k.ownDecode(sent)
 		return value, nil, err
 	}
+	if k.unnamed {
+		if value, done, err := k.decodeUnnamed(sent); done {
+			return value, nil, err
+		}
+	}
 	content, _, err := k.unwrap(sent)
 	switch {
 	case err != nil:
 		return value, nil, fmt.Errorf("%w%s", err, ifLenient)
 	case k.generated:
 		value, err = k.decodeProtobuf(content)
-	default:
-		value, absent, err = k.decodeJSON(content)
+		return value, nil, err
 	}
-	if err == nil && k.admits != nil {
-		err = k.admits(sent)
-	}
-	return value, absent, err
+	return k.decodeJSON(content)
 }
 
 // unwrap takes a message out of its envelopes. described means that the type, or its decoder, is made for the envelope.

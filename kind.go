@@ -137,7 +137,7 @@ type kind struct {
 	generated     bool                                // it is a proto.Message
 	ownDecode     func([]byte) (reflect.Value, error) // nil unless the program has one
 	tolerate      func(doubt error)                   // nil unless it is read leniently
-	admits        func(sent []byte) error             // nil unless a payload that can be read may still be refused
+	unnamed       bool                                // it is read leniently from messages that name no type
 	encode        func(reflect.Value) ([]byte, error)
 	describe      func(*kind) // nil unless the program has described it
 	keyedBy       string      // says how its key is made

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -89,32 +90,35 @@ func (d *dispatcher) follow(rules contract.Reading) {
 	}
 	if d.isLenient() && len(d.routes) == 1 {
 		sole := *d.routes[0].kind
-		sole.admits = d.admitsNameless
+		sole.unnamed = true
 		d.nameless = &route{handler: d.routes[0].handler, kind: &sole, had: d.routes[0].had}
 	}
 }
 
-// admitsNameless refuses what release a31056e4 could not read. Nothing says that such a message is of the handler's type, so
-// an envelope or another spelling must not make it one.
-func (d *dispatcher) admitsNameless(sent []byte) error {
-	k := d.routes[0].kind
-	content, _, _ := k.unwrap(sent) // a lenient one has no error
-	if k.generated && len(content) == len(sent) {
-		return nil
+// decodeUnnamed returns a payload as release a31056e4 has read it, with done set, unless its key and version are there.
+// Nothing says that the message is of this type, so an envelope or another spelling must not make it one.
+func (k *kind) decodeUnnamed(sent []byte) (value reflect.Value, done bool, err error) {
+	if k.generated {
+		value, err = k.decodeProtobuf(sent)
+		return value, true, err
 	}
 	value, fits := k.decodePlainly(sent)
-	if fits && d.settings.Key == nil {
-		_, err := k.key(value)
-		fits = err == nil
-	}
-	if fits && d.settings.Version == nil && k.version != nil {
-		_, err := k.version(value)
-		fits = err == nil
-	}
 	if !fits {
-		return fmt.Errorf("message names no type, and is no %v as it was sent: name its type, or Configure Reading: oncebox.Strict", k.of)
+		if _, _, err = k.decodeJSON(sent); err == nil {
+			err = fmt.Errorf("message names no type, and does not fit %v as it was sent: name its type, or Configure Reading: oncebox.Strict", k.of)
+		}
+		return value, true, err
 	}
-	return nil
+	if k.key != nil {
+		_, err = k.key(value)
+	}
+	if k.version != nil && err == nil {
+		_, err = k.version(value)
+	}
+	if err != nil {
+		value, _ = k.decodePlainly(sent) // the program's functions may have changed it
+	}
+	return value, err != nil, nil
 }
 
 func (d *dispatcher) isLenient() bool { return d.rules == contract.Lenient }
@@ -156,26 +160,29 @@ func (d *dispatcher) chooseLeniently(msg *message.Message, names []payload.Name)
 	return nil, names, nil
 }
 
-// chooseNameless is for a message without a name in the lenient places. Where that would make it a dead letter, the others count.
+// chooseNameless is for a message without a name in the lenient places.
 func (d *dispatcher) chooseNameless(msg *message.Message) (*route, []payload.Name, error) {
-	if slices.Contains(d.settings.Ignore, "") {
+	switch {
+	case slices.Contains(d.settings.Ignore, ""):
 		return nil, noName, nil
+	case len(d.routes) > 1:
+		return nil, nil, fmt.Errorf("%w; to read the headers and envelopes of other frameworks, Configure Reading: oncebox.Strict", errNoType)
+	case d.settings.Reading == "" && d.settings.TypeOf == nil:
+		d.doubtNameless(msg)
 	}
-	var names []payload.Name
-	if d.settings.TypeOf == nil {
-		names = d.namesOf(msg)
-	}
+	return d.nameless, nil, nil
+}
+
+// doubtNameless warns of a message that the strict rules would not give to the only handler.
+func (d *dispatcher) doubtNameless(msg *message.Message) {
+	names := d.namesOf(msg)
 	switch r, _ := d.routeByNames(names); {
 	case r != nil:
-		return r, names, nil
-	case len(d.routes) > 1:
-		return nil, nil, errNoType
 	case len(names) > 0:
 		d.tellLenience(msg.Context(), "the only handler gets a message that may be of another type", "type", plainly(allShown(names)))
 	case d.lastSeen().severalTypes != "":
 		d.tellLenience(msg.Context(), "the only handler gets a message without a type, although its topic has several")
 	}
-	return d.nameless, nil, nil
 }
 
 // longestType bounds the work for a name that a producer has chosen.

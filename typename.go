@@ -73,12 +73,10 @@ func (d *dispatcher) namesOf(msg *message.Message) []payload.Name {
 	return append(names, inBody...)
 }
 
-// withoutWrongGuesses drops each guess that leads to a type for which the program has stated other full names. A lenient
-// consumer has never guessed, and does not begin to.
+// withoutWrongGuesses drops each guess that leads to a type for which the program has stated other full names.
 func (d *dispatcher) withoutWrongGuesses(names []payload.Name) []payload.Name {
 	for i, name := range names {
-		unstated := d.isLenient() && len(name.Spellings) > 1 && !slices.Contains(d.lastSeen().fullNames[name.Spellings[1]], payload.FullName(name.Spellings[0]))
-		if unstated || d.rules == contract.Strict && slices.ContainsFunc(d.statedInstead(name), name.Rivals) {
+		if d.rules != contract.Guessing && slices.ContainsFunc(d.statedInstead(name), name.Rivals) {
 			names[i].Spellings = name.Spellings[:1]
 		}
 	}

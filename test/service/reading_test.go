@@ -103,7 +103,7 @@ func TestReading_LenientlyHasTheResultsOfItsRelease(t *testing.T) {
 		{`{}`, `{"orderId": "o5", "cents": 5.0}`, "dead"},
 		{`{"name": "OrderPlaced"}`, `{"orderId": "o5", "cents": 5.0}`, "claimed"},
 		{`{}`, `{"specversion": "1.0", "type": "x", "data": {"order_id": "o6", "cents": 6}}`, "dead"},
-		{`{}`, `{"specversion": "1.0", "type": "OrderPlaced", "data": {"order_id": "o6", "cents": 6}}`, "claimed"},
+		{`{"ce_type": "OrderPlaced"}`, `{"specversion": "1.0", "type": "OrderPlaced", "data": {"order_id": "o6", "cents": 6}}`, "claimed"},
 		{`{"name": "ParcelScanned", "eventType": "OrderPlaced"}`, `{"order_id": "o7"}`, "ignored"},
 		{`{"name": "ParcelScanned"}`, `{}`, "ignored"},
 		{`{"name": "OrderPlacedV2"}`, `{"order_id": "o8"}`, "dead"},
