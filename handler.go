@@ -175,10 +175,9 @@ type Settings struct {
 	Reading Reading
 	// KeysMayChange starts the consumer although Run would refuse it for a change since its last deployment: other keys,
 	// with which earlier messages are handled again if they return, a type that another consumer has had, or another name,
-	// topic, fingerprint, order or entity. The change is logged instead.
-	// One deployment needs it. Run still refuses to leave deferred messages on a former
-	// topic, and to take a version from another field. Give such versions a new name, as in once:"version=account2".
-	// If only the name of a member has changed, its tag says so, as in once:"key,was=order_id".
+	// topic, fingerprint, order or entity. The change is logged instead. One deployment needs it. Run still refuses to leave
+	// deferred messages on a former topic, and to take a version from another field. Give such versions a new name, as in
+	// once:"version=account2". If only the name of a member has changed, its tag says so, as in once:"key,was=order_id".
 	KeysMayChange bool
 	// Middleware runs around each handler, outermost first, inside its claim. If it retries or hides an error, the message
 	// fails with consumer.ErrRanTwice or consumer.ErrSwallowed.

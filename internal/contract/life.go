@@ -117,7 +117,8 @@ func (c *Contract) Note(types ...string) {
 	c.Had = slices.Compact(slices.Sorted(slices.Values(slices.Concat(c.Had, types))))
 }
 
-// mayHaveHad reports whether the consumer may have claims of a type. hasRun means that it has reported a message.
+// mayHaveHad reports whether the consumer may have claims of a type. hasRun means that it has reported a message, which is
+// all that an earlier release has noted.
 func (c *Contract) mayHaveHad(typ string, hasRun bool) bool {
-	return slices.Contains(c.Had, typ) || hasRun && (c.Since.IsZero() || len(c.Had) == 0)
+	return slices.Contains(c.Had, typ) || hasRun && c.Since.IsZero()
 }

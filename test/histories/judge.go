@@ -139,8 +139,9 @@ func (j *judge) noteRefusal(d *deployment, refusal error) error {
 	deferred := slices.ContainsFunc(j.messages, func(m *sent) bool { return j.before.waiting[m.uuid].Lane != "" })
 	reason := func(other *deployment) bool {
 		mayRename := d.gains(other) && other.gains(d)
+		moves := d.Has("neighbour") && !d.Has(frozen) && other.Has(frozen) && slices.ContainsFunc(j.messages, func(m *sent) bool { return m.kind() == frozen })
 		return deferred && d.ordersOtherwise(other) ||
-			!rollback && (d.differs(other, ofVersions, ofName) || !d.Has("keys-may-change") && (d.differs(other, ofKeys) || mayRename))
+			!rollback && (d.differs(other, ofVersions, ofName) || !d.Has("keys-may-change") && (d.differs(other, ofKeys) || mayRename || moves))
 	}
 	switch {
 	case d.Has("key-is-entity"), slices.ContainsFunc(j.started, reason):
