@@ -43,8 +43,8 @@ func (all contracts) readingOf(ctx context.Context, st roles, name string) (cont
 	if errors.Is(all.unkept, store.ErrNoTables) { // the schema is still that of release a31056e4
 		return contract.Lenient, nil
 	}
-	if hidden, own := all.unkept != nil, all.of(name); hidden || own.IsSigned() {
-		return own.Reading, nil
+	if own := all.of(name); all.unkept != nil || own.IsSigned() {
+		return own.Reading, nil //nolint:nilerr // a store that hides its contracts tells nothing
 	}
 	last, hasRun := all.reports[name]
 	observed, observes := all.observers[name]
