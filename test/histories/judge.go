@@ -352,10 +352,22 @@ func (j *judge) circumstances(m *sent) string {
 	return "a type without a handler is acked"
 }
 
+// isHeldByMalformed reports whether HoldKey keeps a message behind the letter of one that no deployment has to read. Only
+// dropping that letter ends the wait.
+func (j *judge) isHeldByMalformed(w waiting) bool {
+	if w.Letter || !w.unread() || strings.Contains(w.Reason, "has no handler") || !anyHas(j.started, "hold") {
+		return false
+	}
+	return slices.ContainsFunc(j.messages, func(m *sent) bool {
+		holder := j.before.waiting[m.uuid]
+		return holder.Letter && holder.Lane == w.Lane && !j.understood(m)
+	})
+}
+
 // lookAtTheEnd returns a fault if a message still waits, though nothing is wrong with it.
 func (j *judge) lookAtTheEnd() error {
 	for _, m := range j.messages {
-		if w, waits := j.before.waiting[m.uuid]; waits && j.understood(m) && !j.needless(m) {
+		if w, waits := j.before.waiting[m.uuid]; waits && j.understood(m) && !j.needless(m) && !j.isHeldByMalformed(w) {
 			return &fault{stalled, "no redrive runs a sound message, for a letter of class " + string(w.Class), fmt.Sprintf("%s: %+v", m.uuid, w)}
 		}
 	}
