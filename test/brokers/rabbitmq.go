@@ -6,11 +6,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 	"sync"
-	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	amqp091 "github.com/rabbitmq/amqp091-go"
@@ -29,7 +27,7 @@ type rabbitBroker struct {
 	mu        sync.Mutex // guards the rest
 	channel   *amqp091.Channel
 	published map[string][]Message // by topic
-	quiet     map[string]quiet     // by topic
+	samples   map[string]samples   // by topic, since the last publish
 }
 
 func openRabbitMQ(_ context.Context, at Addresses) (Broker, error) {
@@ -41,7 +39,7 @@ func openRabbitMQ(_ context.Context, at Addresses) (Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &rabbitBroker{at: at, conn: conn, channel: channel, published: make(map[string][]Message), quiet: make(map[string]quiet)}, channel.Confirm(false)
+	return &rabbitBroker{at: at, conn: conn, channel: channel, published: make(map[string][]Message), samples: make(map[string]samples)}, channel.Confirm(false)
 }
 
 func (b *rabbitBroker) Make(_ context.Context, topic string) error {
@@ -61,6 +59,7 @@ func (b *rabbitBroker) Remove(_ context.Context, topic string) error {
 func (b *rabbitBroker) Publish(ctx context.Context, topic string, messages ...Message) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	delete(b.samples, topic)
 	confirms := make([]*amqp091.DeferredConfirmation, len(messages))
 	for i, one := range messages {
 		headers := make(amqp091.Table, len(one.Headers))
@@ -84,9 +83,6 @@ func (b *rabbitBroker) Publish(ctx context.Context, topic string, messages ...Me
 }
 
 func (b *rabbitBroker) Subscriber(topic string, r Reading) (message.Subscriber, error) {
-	b.mu.Lock()
-	delete(b.quiet, topic) // it may empty the queue before the statistics show any delivery
-	b.mu.Unlock()
 	config := amqp.Config{
 		URL: b.at.RabbitMQ, Queue: topic, Concurrency: r.Concurrency, OrderingKey: r.OrderingKey, Batch: r.Batch, NackDelay: r.NackDelay, Logger: r.Logger,
 	}
@@ -96,23 +92,25 @@ func (b *rabbitBroker) Subscriber(topic string, r Reading) (message.Subscriber, 
 	return amqp.NewSubscriber(config)
 }
 
-// quiet records the last observed change of a queue.
-type quiet struct {
-	state string
-	since time.Time
+// samples counts the different statistics of a queue that were read. A quorum queue reports them every five seconds, and its
+// count of reductions, which is Erlang's measure of work, differs each time.
+type samples struct {
+	count      int
+	reductions int64
 }
 
-// statisticsEvery is the maximum age of the management API's statistics, plus a margin.
-const statisticsEvery = 6 * time.Second
+// freshSample is the first sample that was surely taken after the counting began. The first may be old, and so may the second:
+// the management API collects them on a timer of its own.
+const freshSample = 3
 
-// Progress counts acks. The broker forgets some that come just before their connection ends; then
-// the queue must be empty, and nothing out for delivery for longer than its statistics take.
+// Progress counts acks. The broker forgets some that come just before their connection ends. Then statistics that are younger
+// than the last publish must show a queue without messages, ready or delivered.
 func (b *rabbitBroker) Progress(ctx context.Context, topic string) (done, total int, err error) {
 	var queue struct {
-		Unacked int `json:"messages_unacknowledged"`
-		Stats   struct {
-			Ack     int `json:"ack"`
-			Deliver int `json:"deliver"`
+		Messages   int   `json:"messages"`
+		Reductions int64 `json:"reductions"` // 0 until the first sample
+		Stats      struct {
+			Ack int `json:"ack"`
 		} `json:"message_stats"`
 	}
 	err = b.manage(ctx, http.MethodGet, "/api/queues/%2F/"+topic, &queue)
@@ -122,17 +120,11 @@ func (b *rabbitBroker) Progress(ctx context.Context, topic string) (done, total 
 	if err != nil {
 		return 0, total, err
 	}
-	before := b.quiet[topic]
-	if state := fmt.Sprint(queue); state != before.state {
-		before = quiet{state, time.Now()}
-		b.quiet[topic] = before
+	if seen := b.samples[topic]; queue.Reductions != 0 && queue.Reductions != seen.reductions {
+		b.samples[topic] = samples{seen.count + 1, queue.Reductions}
 	}
-	if queue.Unacked > 0 || time.Since(before.since) < statisticsEvery {
+	if queue.Messages > 0 || b.samples[topic].count < freshSample {
 		return queue.Stats.Ack, total, nil
-	}
-	live, err := b.channel.QueueDeclarePassive(topic, true, false, false, false, nil)
-	if err != nil || live.Messages > 0 {
-		return queue.Stats.Ack, total, err
 	}
 	return total, total, nil
 }
