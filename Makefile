@@ -2,7 +2,7 @@
 # by ./test/env. What other targets need besides, they name.
 
 ENV      := go run ./test/env
-MODULES  := ./... ./consumer/sqs/... ./store/mongodb/... ./store/redis/... ./store/dynamodb/... ./cmd/mongodb/... ./cmd/redis/... ./cmd/dynamodb/... ./cmd/test/... ./test/... ./test/brokers/... ./test/databases/... ./test/peers/... ./examples/...
+MODULES  := ./... ./consumer/sqs/... ./store/mongodb/... ./store/redis/... ./store/dynamodb/... ./cmd/mongodb/... ./cmd/redis/... ./cmd/dynamodb/... ./cmd/test/... ./test/... ./test/kit/brokers/... ./test/databases/... ./test/peers/... ./examples/...
 TAGS     := -tags failpoint
 FUZZTIME ?= 10s
 ARGS     ?=
@@ -231,5 +231,5 @@ fmt: ## Format the code
 
 .PHONY: tidy
 tidy: ## Tidy every module but those of the commands, which make pin tidies
-	@for module in . consumer/sqs store/mongodb store/redis store/dynamodb test/brokers test cmd/test test/databases test/peers test/containers examples tools; do (cd $$module && echo "tidy $$module" && GOWORK=off go mod tidy) || exit 1; done
+	@for module in . consumer/sqs store/mongodb store/redis store/dynamodb test/kit/brokers test cmd/test test/databases test/peers test/containers examples tools; do (cd $$module && echo "tidy $$module" && GOWORK=off go mod tidy) || exit 1; done
 	go work sync

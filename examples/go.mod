@@ -80,7 +80,7 @@ require (
 	github.com/oncebox/oncebox/consumer/sqs v0.0.0
 	github.com/oncebox/oncebox/store/dynamodb v0.0.0
 	github.com/oncebox/oncebox/store/redis v0.0.0
-	github.com/oncebox/oncebox/test/brokers v0.0.0
+	github.com/oncebox/oncebox/test/kit/brokers v0.0.0
 	github.com/pierrec/lz4/v4 v4.1.34 // indirect
 	github.com/pkg/errors v0.9.1 // indirect
 	github.com/shopspring/decimal v1.4.0 // indirect
@@ -102,7 +102,7 @@ require (
 
 replace github.com/oncebox/oncebox => ../
 
-replace github.com/oncebox/oncebox/test/brokers => ../test/brokers
+replace github.com/oncebox/oncebox/test/kit/brokers => ../test/kit/brokers
 
 replace github.com/oncebox/oncebox/store/mongodb => ../store/mongodb
 

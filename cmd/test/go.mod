@@ -75,7 +75,7 @@ replace github.com/oncebox/oncebox => ../..
 
 replace github.com/oncebox/oncebox/test => ../../test
 
-replace github.com/oncebox/oncebox/test/brokers => ../../test/brokers
+replace github.com/oncebox/oncebox/test/kit/brokers => ../../test/kit/brokers
 
 replace github.com/oncebox/oncebox/store/mongodb => ../../store/mongodb
 

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 // programs are what the service processes run.

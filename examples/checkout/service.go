@@ -14,7 +14,7 @@ import (
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store/postgres"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 // The topics between the services.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/testing/dynamotest"
 	"github.com/oncebox/oncebox/store/dynamodb"
-	"github.com/oncebox/oncebox/test/brokers/sqstest"
+	"github.com/oncebox/oncebox/test/kit/brokers/sqstest"
 )
 
 const invoices = "invoices"

@@ -12,7 +12,7 @@ import (
 	awssqs "github.com/aws/aws-sdk-go-v2/service/sqs"
 	sqstypes "github.com/aws/aws-sdk-go-v2/service/sqs/types"
 
-	"github.com/oncebox/oncebox/test/brokers/lambdatest"
+	"github.com/oncebox/oncebox/test/kit/brokers/lambdatest"
 )
 
 // bodyOf is an order, and also its event. Its total is 1, so its invoice shows how often it was billed.

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/internal/deadline"
-	"github.com/oncebox/oncebox/test/brokers/lambdatest"
+	"github.com/oncebox/oncebox/test/kit/brokers/lambdatest"
 )
 
 const (

@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/broker/nats"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 // serviceBrokers return the broker of a service, with the short timeouts that the other columns have. The consumer's

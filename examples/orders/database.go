@@ -6,7 +6,7 @@ import (
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/doctor"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 // The values of --store.

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 // settings are the same for all columns.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/testing/extent"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 func TestMain(m *testing.M) {

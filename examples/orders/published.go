@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 // published are the events of a column, as they stand in their topic.

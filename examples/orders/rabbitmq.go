@@ -6,7 +6,7 @@ import (
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/broker/amqp"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 func init() {

@@ -5,8 +5,8 @@ package main
 import (
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/consumer/sqs"
-	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/brokers/sqstest"
+	"github.com/oncebox/oncebox/test/kit/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers/sqstest"
 )
 
 func init() {

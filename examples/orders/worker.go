@@ -8,7 +8,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 const (

@@ -16,8 +16,8 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/test/brokers"
 	"github.com/oncebox/oncebox/test/env/mongod"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 // scene is a kind of fault. It has one act for each call of underLoad.

@@ -17,8 +17,8 @@ import (
 
 	"github.com/oncebox/oncebox/internal/testing/daemon"
 	"github.com/oncebox/oncebox/store/mongodb"
-	"github.com/oncebox/oncebox/test/brokers"
 	"github.com/oncebox/oncebox/test/env/mongod"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 const (

@@ -19,7 +19,7 @@ import (
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store/mongodb"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 // workerVariable holds a worker's job.

@@ -20,7 +20,7 @@ import (
 	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/store/postgres"
-	"github.com/oncebox/oncebox/test/browser"
+	"github.com/oncebox/oncebox/test/kit/browser"
 )
 
 const patience = 2 * time.Minute

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/testing/brokenshop"
-	"github.com/oncebox/oncebox/test/browser"
+	"github.com/oncebox/oncebox/test/kit/browser"
 )
 
 // tour shows each kind of page of a shop with several unknown outcomes.

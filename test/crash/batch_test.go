@@ -18,7 +18,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/sqlqueue"
 	"github.com/oncebox/oncebox/internal/failpoint"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/failpoint"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 var points = []string{failpoint.Claimed, failpoint.Written, failpoint.BeforeCommit, failpoint.Committed}

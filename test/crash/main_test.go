@@ -8,7 +8,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/oncebox/oncebox/test/matrix"
+	"github.com/oncebox/oncebox/test/kit/matrix"
 )
 
 // shown is what the tests of this package show on each broker.

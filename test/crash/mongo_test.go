@@ -12,7 +12,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/failpoint"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 func TestCrash_OnMongoDB(t *testing.T) {

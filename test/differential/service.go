@@ -22,7 +22,7 @@ import (
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
-	"github.com/oncebox/oncebox/test/pgproxy"
+	"github.com/oncebox/oncebox/test/kit/pgproxy"
 )
 
 // Topics of the messages that come in and go out.

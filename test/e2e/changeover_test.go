@@ -20,7 +20,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/testing/embedpg"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 // A service is taken over from one of Watermill's own adapters while orders come: its processes are

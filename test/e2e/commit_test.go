@@ -12,7 +12,7 @@ import (
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
-	"github.com/oncebox/oncebox/test/pgproxy"
+	"github.com/oncebox/oncebox/test/kit/pgproxy"
 )
 
 func TestOnce_ConnectionCutAtCommit(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/testing/daemon"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 // laneWorkerVariable holds a laneWorker as JSON, for a process that is to be one.

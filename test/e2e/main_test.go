@@ -7,9 +7,9 @@ import (
 	"os"
 	"testing"
 
-	"github.com/oncebox/oncebox/test/brokers"
 	"github.com/oncebox/oncebox/test/hygiene"
-	"github.com/oncebox/oncebox/test/matrix"
+	"github.com/oncebox/oncebox/test/kit/brokers"
+	"github.com/oncebox/oncebox/test/kit/matrix"
 )
 
 // shown is what the tests of this package show on each broker.

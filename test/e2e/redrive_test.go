@@ -29,7 +29,7 @@ import (
 	kafkasink "github.com/oncebox/oncebox/outbox/sink/kafka"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 // relayed runs a relay until the test ends.

@@ -19,7 +19,7 @@ import (
 	"github.com/oncebox/oncebox/internal/testing/redisd"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store/postgres"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 // told counts what a relay tells.

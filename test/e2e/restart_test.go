@@ -16,11 +16,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/testing/redisd"
-	"github.com/oncebox/oncebox/test/brokers"
 	"github.com/oncebox/oncebox/test/env/kafkad"
 	"github.com/oncebox/oncebox/test/env/natsd"
 	"github.com/oncebox/oncebox/test/env/rabbitd"
-	"github.com/oncebox/oncebox/test/pgproxy"
+	"github.com/oncebox/oncebox/test/kit/brokers"
+	"github.com/oncebox/oncebox/test/kit/pgproxy"
 )
 
 // startPrivate starts a broker of the test's own. restart kills it, as far as it is a process, and

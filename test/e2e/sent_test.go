@@ -16,7 +16,7 @@ import (
 
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store/postgres"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 func TestOutbox_WhatHandlersSendArrivesOnEachBroker(t *testing.T) {

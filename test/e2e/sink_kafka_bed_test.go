@@ -20,7 +20,7 @@ import (
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/kafka"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 func kafkaBrokers(t *testing.T) []string {

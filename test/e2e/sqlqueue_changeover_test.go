@@ -16,7 +16,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/sqlqueue"
 	"github.com/oncebox/oncebox/internal/testing/embedpg"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 // watermillSQL reads the broker's topics as a service does that knows only watermill-sql.

@@ -17,7 +17,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/webhook"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/store/postgres"
-	"github.com/oncebox/oncebox/test/pgproxy"
+	"github.com/oncebox/oncebox/test/kit/pgproxy"
 )
 
 func TestWebhook_EventIsStoredOnceWhileItsSenderWaits(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/test/brokers/lambdatest"
+	"github.com/oncebox/oncebox/test/kit/brokers/lambdatest"
 )
 
 func TestLambda_AnswersWithItsUnfinishedMessages(t *testing.T) {

@@ -17,8 +17,8 @@ import (
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/test/brokers/lambdatest"
-	"github.com/oncebox/oncebox/test/brokers/sqstest"
+	"github.com/oncebox/oncebox/test/kit/brokers/lambdatest"
+	"github.com/oncebox/oncebox/test/kit/brokers/sqstest"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/test/brokers/lambdatest"
+	"github.com/oncebox/oncebox/test/kit/brokers/lambdatest"
 )
 
 // atOnce is onEach for tests that mostly wait. They take no turns, however few cores there are.

@@ -33,7 +33,7 @@ import (
 	"github.com/oncebox/oncebox/store/mongodb"
 	"github.com/oncebox/oncebox/store/postgres"
 	"github.com/oncebox/oncebox/store/redis"
-	"github.com/oncebox/oncebox/test/brokers/sqstest"
+	"github.com/oncebox/oncebox/test/kit/brokers/sqstest"
 )
 
 // The stores. On Redis the handler is leased, and publishes nothing.

@@ -15,7 +15,7 @@ import (
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/test/brokers/sqstest"
+	"github.com/oncebox/oncebox/test/kit/brokers/sqstest"
 )
 
 func (b *bed) outbox(f *function) store.OutboxState {

@@ -15,7 +15,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/sqs"
 	"github.com/oncebox/oncebox/store/postgres"
-	"github.com/oncebox/oncebox/test/brokers/sqstest"
+	"github.com/oncebox/oncebox/test/kit/brokers/sqstest"
 )
 
 func TestLambda_RefusesWhatWouldRunBetweenCalls(t *testing.T) {

@@ -44,7 +44,7 @@ var (
 	repo  = &layer{name: "repo", packages: "test/repo test/layers", programs: []programs.Program{programs.Git}}
 	tools = &layer{ // the tests of what tests and benchmarks are made with
 		name: "tools", servers: allServers, programs: forAll,
-		packages: `internal/testing/... test/env/... test/brokers/... test/matrix test/pgproxy test/trouble test/browser test/tiers test/upgrade/...
+		packages: `internal/testing/... test/env/... test/kit/... test/tiers test/upgrade/...
 			test/bench test/sinks test/sweep test/stores test/reconcile test/console/bench test/peers/...`,
 		guests: map[string]string{"test/layers": "TestPortable_"},
 	}
@@ -174,7 +174,7 @@ var shortForms = map[string]string{
 	"examples/orders":           "TestDemo_BooksOfOnceboxBalance$",
 
 	// These wait for a change of their own, of their subject, or of what they read. `make vet` compiles them.
-	"test/cluster": "", "test/session": "", "test/surroundings": "", "test/env": "", "test/browser": "", "test/sweep": "", "test/stores": "",
+	"test/cluster": "", "test/session": "", "test/surroundings": "", "test/env": "", "test/kit/browser": "", "test/sweep": "", "test/stores": "",
 	"test/bench": "", "test/sinks": "", "test/console/bench": "", "examples/dynamodb": "", "test/growth": "", "test/layouts": "",
 	"test/peers/consume": "", "test/peers/flow": "", "test/peers/relay": "", "test/peers/saga": "",
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/amqp"
 	"github.com/oncebox/oncebox/consumer/kafka"
 	"github.com/oncebox/oncebox/consumer/nats"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 func TestLogs_ABrokerThatIsAwayIsTwoLines(t *testing.T) {

@@ -24,7 +24,7 @@ import (
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 func TestLogs_NothingWhileMessagesAreHandled(t *testing.T) {

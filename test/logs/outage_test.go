@@ -22,7 +22,7 @@ import (
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store/postgres"
-	"github.com/oncebox/oncebox/test/pgproxy"
+	"github.com/oncebox/oncebox/test/kit/pgproxy"
 )
 
 // deliver has messages handled until each is acked, as a broker does.

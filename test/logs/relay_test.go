@@ -11,7 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/jetstream"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 // publish runs a relay to NATS.

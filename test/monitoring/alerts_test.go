@@ -11,8 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/test/kit/pgproxy"
 	"github.com/oncebox/oncebox/test/monitoring"
-	"github.com/oncebox/oncebox/test/pgproxy"
 )
 
 // One Prometheus sees how four services run, and then how each breaks in ways of its own.

@@ -14,7 +14,7 @@ import (
 	"github.com/oncebox/oncebox/jobs"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/test/pgproxy"
+	"github.com/oncebox/oncebox/test/kit/pgproxy"
 )
 
 // services are the programs that Prometheus scrapes.

@@ -14,7 +14,7 @@ import (
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/testing/fakeprovider"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/test/pgproxy"
+	"github.com/oncebox/oncebox/test/kit/pgproxy"
 )
 
 // reuseKeys gets one key for many amounts.

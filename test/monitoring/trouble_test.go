@@ -13,7 +13,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 	"github.com/oncebox/oncebox/saga"
-	"github.com/oncebox/oncebox/test/pgproxy"
+	"github.com/oncebox/oncebox/test/kit/pgproxy"
 )
 
 // sendAgain is a producer that repeats itself.

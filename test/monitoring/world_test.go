@@ -18,7 +18,7 @@ import (
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/metrics"
 	"github.com/oncebox/oncebox/store/postgres"
-	"github.com/oncebox/oncebox/test/pgproxy"
+	"github.com/oncebox/oncebox/test/kit/pgproxy"
 )
 
 // service is a program with a database of its own, which Prometheus scrapes under its name.

@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/oncebox/oncebox/store/postgres"
-	"github.com/oncebox/oncebox/test/trouble"
+	"github.com/oncebox/oncebox/test/kit/trouble"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/trouble"
+	"github.com/oncebox/oncebox/test/kit/brokers"
+	"github.com/oncebox/oncebox/test/kit/trouble"
 )
 
 // duplicateWindow is short, so that relays often take over later than that.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 // settings describe a run.

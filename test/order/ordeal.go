@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/trouble"
+	"github.com/oncebox/oncebox/test/kit/brokers"
+	"github.com/oncebox/oncebox/test/kit/trouble"
 )
 
 // ordeal is what database and broker do to the relays, one thing after another on each side.

@@ -13,7 +13,7 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/oncebox/oncebox v0.0.0
 	github.com/oncebox/oncebox/test v0.0.0
-	github.com/oncebox/oncebox/test/brokers v0.0.0
+	github.com/oncebox/oncebox/test/kit/brokers v0.0.0
 	github.com/rabbitmq/amqp091-go v1.17.0
 	github.com/stretchr/testify v1.12.1
 	github.com/twmb/franz-go v1.22.4
@@ -104,7 +104,7 @@ require (
 
 replace github.com/oncebox/oncebox/test => ../
 
-replace github.com/oncebox/oncebox/test/brokers => ../brokers
+replace github.com/oncebox/oncebox/test/kit/brokers => ../kit/brokers
 
 replace github.com/oncebox/oncebox/store/mongodb => ../../store/mongodb
 

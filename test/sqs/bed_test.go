@@ -20,8 +20,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer/sqs"
-	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/brokers/sqstest"
+	"github.com/oncebox/oncebox/test/kit/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers/sqstest"
 )
 
 const patience = 2 * time.Minute

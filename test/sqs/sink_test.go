@@ -13,7 +13,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/test/brokers/sqstest"
+	"github.com/oncebox/oncebox/test/kit/brokers/sqstest"
 )
 
 // messages have the first letter of their payload as their key.

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer/sqs"
-	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/brokers/sqstest"
+	"github.com/oncebox/oncebox/test/kit/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers/sqstest"
 )
 
 func TestSubscriber_EachWrongFieldIsNamed(t *testing.T) {

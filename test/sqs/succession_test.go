@@ -13,9 +13,9 @@ import (
 	"github.com/oncebox/oncebox/consumer/sqs"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/brokers/lambdatest"
-	"github.com/oncebox/oncebox/test/brokers/sqstest"
+	"github.com/oncebox/oncebox/test/kit/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers/lambdatest"
+	"github.com/oncebox/oncebox/test/kit/brokers/sqstest"
 )
 
 func TestLambda_RunsALetterThatIsRedrivenSoonAfterItWasAService(t *testing.T) {

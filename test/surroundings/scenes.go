@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/trouble"
+	"github.com/oncebox/oncebox/test/kit/brokers"
+	"github.com/oncebox/oncebox/test/kit/trouble"
 )
 
 // scene is something that misbehaves.

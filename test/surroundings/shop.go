@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/oncebox/oncebox/store/postgres"
-	"github.com/oncebox/oncebox/test/brokers"
-	"github.com/oncebox/oncebox/test/trouble"
+	"github.com/oncebox/oncebox/test/kit/brokers"
+	"github.com/oncebox/oncebox/test/kit/trouble"
 )
 
 const (

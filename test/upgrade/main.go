@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/consumer/sealed"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 // released is the oldest release that has to work beside this tree.
@@ -96,8 +96,9 @@ func build(ctx context.Context, commit, dir, into string) error {
 		{tree, "git", "checkout", "--quiet", commit},
 		{"", "cp", tree + "/test/go.mod", tree + "/test/go.sum", service},
 		{service, "go", "mod", "edit", "-module", "service", "-replace", "github.com/oncebox/oncebox=" + tree,
-			// The service needs neither of these, and a commit has only one.
-			"-droprequire", "github.com/oncebox/oncebox/internal/brokers", "-droprequire", "github.com/oncebox/oncebox/test/brokers"},
+			// The service needs none of these, and a commit has only one.
+			"-droprequire", "github.com/oncebox/oncebox/internal/brokers", "-droprequire", "github.com/oncebox/oncebox/test/brokers",
+			"-droprequire", "github.com/oncebox/oncebox/test/kit/brokers"},
 		{service, "go", "build", "-mod=mod", "-o", into, "."},
 	}
 	for _, step := range steps {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/sealed"
 	"github.com/oncebox/oncebox/store/postgres"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 // shop is a schema and two topics, which begin with its name.

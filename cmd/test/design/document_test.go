@@ -16,7 +16,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/design/designtest"
 	"github.com/oncebox/oncebox/cmd/internal/document"
 	"github.com/oncebox/oncebox/saga"
-	"github.com/oncebox/oncebox/test/browser"
+	"github.com/oncebox/oncebox/test/kit/browser"
 )
 
 // chromium is one for all tests.

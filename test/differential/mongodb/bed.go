@@ -23,7 +23,7 @@ import (
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/mongodb"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 // bed is what all programs share.

@@ -18,7 +18,7 @@ import (
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/mongodb"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 const (

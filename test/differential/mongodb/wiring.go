@@ -15,7 +15,7 @@ import (
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/mongodb"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 // wire returns the router of a trial, with the program's options.

@@ -12,7 +12,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/kafka"
 	"github.com/oncebox/oncebox/consumer/nats"
 	"github.com/oncebox/oncebox/consumer/sqlqueue"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 	"github.com/oncebox/oncebox/test/peers/internal/bed"
 )
 

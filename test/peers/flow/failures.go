@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 var (

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/oncebox/oncebox/test/brokers"
 	"github.com/oncebox/oncebox/test/env/kafkad"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 // kafka has its clients log in again every few seconds: nobody can close their connections.

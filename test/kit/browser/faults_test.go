@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/test/browser"
+	"github.com/oncebox/oncebox/test/kit/browser"
 )
 
 // chromium is one for all tests.

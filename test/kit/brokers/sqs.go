@@ -19,7 +19,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/sqs"
 	"github.com/oncebox/oncebox/outbox"
-	"github.com/oncebox/oncebox/test/brokers/sqstest"
+	"github.com/oncebox/oncebox/test/kit/brokers/sqstest"
 )
 
 func init() { openers[SQS], openers[SQSFIFO] = openSQS, openSQS }

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/oncebox/oncebox/test/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 // user is who services log in as at a broker, by password.

@@ -8,8 +8,8 @@ import (
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/oncebox/oncebox/test/brokers"
 	"github.com/oncebox/oncebox/test/env/natsd"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 // nats has its users in its configuration, which it loads again.

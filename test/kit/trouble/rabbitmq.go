@@ -15,8 +15,8 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store/memory"
-	"github.com/oncebox/oncebox/test/brokers"
 	"github.com/oncebox/oncebox/test/env/rabbitd"
+	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 // rabbitMQ is changed by its management API.
