@@ -2,7 +2,7 @@
 # by ./test/env. What other targets need besides, they name.
 
 ENV      := go run ./test/env
-MODULES  := ./... ./consumer/sqs/... ./store/mongodb/... ./store/redis/... ./store/dynamodb/... ./cmd/mongodb/... ./cmd/redis/... ./cmd/dynamodb/... ./cmd/test/... ./test/... ./test/kit/brokers/... ./test/databases/... ./test/peers/... ./examples/...
+MODULES  := ./... ./consumer/sqs/... ./store/mongodb/... ./store/redis/... ./store/dynamodb/... ./cmd/mongodb/... ./cmd/redis/... ./cmd/dynamodb/... ./cmd/test/... ./test/... ./test/kit/brokers/... ./test/databases/... ./test/measure/peers/... ./examples/...
 TAGS     := -tags failpoint
 FUZZTIME ?= 10s
 ARGS     ?=
@@ -82,42 +82,42 @@ fuzz: ## Run each fuzz test for FUZZTIME (10s)
 
 .PHONY: bench
 bench: ## Measure what oncebox costs, on a durable Postgres
-	@$(ENV) -postgres -durable -- go run ./test/bench $(ARGS)
+	@$(ENV) -postgres -durable -- go run ./test/measure/bench $(ARGS)
 
 .PHONY: bench/consume
 bench/consume: ## Measure the way from Kafka into Postgres: a plain handler, oncebox singly, and in batches
-	@$(ENV) -postgres -kafka -durable -- go run ./test/peers/consume $(ARGS)
+	@$(ENV) -postgres -kafka -durable -- go run ./test/measure/peers/consume $(ARGS)
 
 .PHONY: bench/door
 bench/door: ## Measure typed handlers and HTTP endpoints, each beside the same code without oncebox
-	@$(ENV) -postgres -kafka -durable -- go run ./test/peers/consume -door $(ARGS)
+	@$(ENV) -postgres -kafka -durable -- go run ./test/measure/peers/consume -door $(ARGS)
 
 .PHONY: bench/flow
 bench/flow: ## Measure handlers that wait or fail, beside Confluent's Parallel Consumer (ARGS='-only later,outage,memory')
-	@$(ENV) -postgres -nats -kafka -rabbitmq -durable -- go run ./test/peers/flow $(ARGS)
+	@$(ENV) -postgres -nats -kafka -rabbitmq -durable -- go run ./test/measure/peers/flow $(ARGS)
 
 .PHONY: bench/outbox
 bench/outbox: ## Measure the outbox: what sending costs, and the relay beside Watermill's forwarder
-	@$(ENV) -postgres -durable -- sh -c 'go run ./test/bench -connections 16 && go run ./test/peers/relay $(ARGS)'
+	@$(ENV) -postgres -durable -- sh -c 'go run ./test/measure/bench -connections 16 && go run ./test/measure/peers/relay $(ARGS)'
 
 .PHONY: bench/sinks
 bench/sinks: ## Measure the outbox into real brokers, beside raw clients of the same rows
-	@$(ENV) -postgres -nats -kafka -rabbitmq -durable -- go run ./test/sinks $(ARGS)
+	@$(ENV) -postgres -nats -kafka -rabbitmq -durable -- go run ./test/measure/sinks $(ARGS)
 
 .PHONY: bench/saga
 bench/saga: ## Measure sagas, beside workflows of DBOS with the same steps
-	@$(ENV) -postgres -durable -- go run ./test/peers/saga $(ARGS)
+	@$(ENV) -postgres -durable -- go run ./test/measure/peers/saga $(ARGS)
 
 .PHONY: bench/console
 bench/console: ## Measure the console, with a million dead letters of 50 consumers (ARGS='-letters 100000')
-	@$(ENV) -postgres -- go run ./test/console/bench $(ARGS)
+	@$(ENV) -postgres -- go run ./test/measure/console $(ARGS)
 
 .PHONY: bench/stores
 bench/stores: ## Measure consumers on MongoDB beside a plain write, the guard on Redis beside Postgres, and the requests to DynamoDB
-	@$(ENV) -mongodb -durable -- go run ./test/stores $(ARGS)
-	@$(ENV) -mongodb-sharded -durable -- go run ./test/stores $(ARGS)
-	@$(ENV) -postgres -redis -durable -- go run ./test/stores $(ARGS)
-	@$(ENV) -dynamodb -- go run ./test/stores $(ARGS)
+	@$(ENV) -mongodb -durable -- go run ./test/measure/stores $(ARGS)
+	@$(ENV) -mongodb-sharded -durable -- go run ./test/measure/stores $(ARGS)
+	@$(ENV) -postgres -redis -durable -- go run ./test/measure/stores $(ARGS)
+	@$(ENV) -dynamodb -- go run ./test/measure/stores $(ARGS)
 
 .PHONY: picture
 picture: ## Draw docs/monitoring/dashboard.png, with chromium, in 12 minutes
@@ -129,22 +129,22 @@ picture/console: ## Draw docs/console.png, with chromium
 
 .PHONY: bench/sweep
 bench/sweep: ## Measure clean-up while writers claim, beside a plain DELETE (ARGS='-expired 1000000')
-	@$(ENV) -postgres -durable -- go run ./test/sweep $(ARGS)
+	@$(ENV) -postgres -durable -- go run ./test/measure/sweep $(ARGS)
 
 .PHONY: bench/growth
 bench/growth: ## Count the rows that each statement on Postgres reads of 100,000, and the statements of an idle service
-	@go test -c -o .bin/growth ./test/growth
-	@$(ENV) -postgres -- sh -c 'cd test/growth && ../../.bin/growth -report'
+	@go test -c -o .bin/growth ./test/measure/growth
+	@$(ENV) -postgres -- sh -c 'cd test/measure/growth && ../../../.bin/growth -report'
 
 .PHONY: bench/reconcile
 bench/reconcile: ## Measure oncebox reconcile with a million rows and calls, in each format (ARGS='-only camt')
 	@go build -o .bin/oncebox ./cmd/oncebox
-	@$(ENV) -postgres -- go run ./test/reconcile $(ARGS)
+	@$(ENV) -postgres -- go run ./test/measure/reconcile $(ARGS)
 
 .PHONY: bench/limits
 bench/limits: ## Measure each input of docs/limits.md at its usual size and at ten times that, and the worst requests of 1 MiB
 	@go build -o .bin/oncebox ./cmd/oncebox
-	@$(ENV) -postgres -- go run ./test/limits -oncebox .bin/oncebox $(ARGS)
+	@$(ENV) -postgres -- go run ./test/measure/limits -oncebox .bin/oncebox $(ARGS)
 
 # The documents say nothing of a database: none is asked.
 .PHONY: design
@@ -231,5 +231,5 @@ fmt: ## Format the code
 
 .PHONY: tidy
 tidy: ## Tidy every module but those of the commands, which make pin tidies
-	@for module in . consumer/sqs store/mongodb store/redis store/dynamodb test/kit/brokers test cmd/test test/databases test/peers test/containers examples tools; do (cd $$module && echo "tidy $$module" && GOWORK=off go mod tidy) || exit 1; done
+	@for module in . consumer/sqs store/mongodb store/redis store/dynamodb test/kit/brokers test cmd/test test/databases test/measure/peers test/containers examples tools; do (cd $$module && echo "tidy $$module" && GOWORK=off go mod tidy) || exit 1; done
 	go work sync

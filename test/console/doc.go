@@ -1,2 +1,2 @@
-// Package console tests the web console with a real Chromium, on a shop that has had a bad night. bench measures it.
+// Package console tests the web console with a real Chromium, on a shop that has had a bad night. test/measure/console measures it.
 package console

@@ -45,7 +45,7 @@ var (
 	tools = &layer{ // the tests of what tests and benchmarks are made with
 		name: "tools", servers: allServers, programs: forAll,
 		packages: `internal/testing/... test/env/... test/kit/... test/tiers test/upgrade/...
-			test/bench test/sinks test/sweep test/stores test/reconcile test/console/bench test/peers/...`,
+			test/measure/bench test/measure/sinks test/measure/sweep test/measure/stores test/measure/reconcile test/measure/console test/measure/peers/...`,
 		guests: map[string]string{"test/layers": "TestPortable_"},
 	}
 )
@@ -55,7 +55,7 @@ var layers = []*layer{
 	core,
 	{
 		name: "postgres", servers: "postgres nats", programs: []programs.Program{programs.PgBouncer, programs.Git},
-		packages: "store/postgres shards test/differential test/differential/rig test/histories/... test/handlers test/databases/... test/failover test/calls test/appending test/growth",
+		packages: "store/postgres shards test/differential test/differential/rig test/histories/... test/handlers test/databases/... test/failover test/calls test/appending test/measure/growth",
 		subjects: "store/postgres/... migrations " + ofEveryStore,
 	},
 	{
@@ -105,7 +105,7 @@ var layers = []*layer{
 	},
 	{ // what the manual shows
 		name: "manual", servers: "postgres", programs: []programs.Program{programs.Prometheus, programs.Promtool, programs.Chromium},
-		packages: "test/session test/monitoring test/console test/clients test/limits",
+		packages: "test/session test/monitoring test/console test/clients test/measure/limits",
 		guests:   map[string]string{"cmd/oncebox": "TestDocs_ TestOperations_ TestSizing_ TestKubernetes_ TestDesign_(IsPutInto|Examples)", "examples": "TestFirst_"},
 	},
 	{name: "examples", servers: allServers, programs: append([]programs.Program{programs.MongoDB}, forBrokers...), packages: "examples/..."},
@@ -174,9 +174,9 @@ var shortForms = map[string]string{
 	"examples/orders":           "TestDemo_BooksOfOnceboxBalance$",
 
 	// These wait for a change of their own, of their subject, or of what they read. `make vet` compiles them.
-	"test/cluster": "", "test/session": "", "test/surroundings": "", "test/env": "", "test/kit/browser": "", "test/sweep": "", "test/stores": "",
-	"test/bench": "", "test/sinks": "", "test/console/bench": "", "examples/dynamodb": "", "test/growth": "", "test/layouts": "",
-	"test/peers/consume": "", "test/peers/flow": "", "test/peers/relay": "", "test/peers/saga": "",
+	"test/cluster": "", "test/session": "", "test/surroundings": "", "test/env": "", "test/kit/browser": "", "test/measure/sweep": "", "test/measure/stores": "",
+	"test/measure/bench": "", "test/measure/sinks": "", "test/measure/console": "", "examples/dynamodb": "", "test/measure/growth": "", "test/layouts": "",
+	"test/measure/peers/consume": "", "test/measure/peers/flow": "", "test/measure/peers/relay": "", "test/measure/peers/saga": "",
 }
 
 // The build tags. Those of the core leave out every client but those of Postgres and NATS.

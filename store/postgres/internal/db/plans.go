@@ -21,7 +21,7 @@ import (
 // While a table seems empty, all of its indexes cost the same. An ORDER BY then chooses the right one, and "(…) IS TRUE"
 // hides a condition that would lead to another.
 //
-// test/growth counts the rows that each statement reads.
+// test/measure/growth counts the rows that each statement reads.
 
 // AlongIndexes keeps the planner from scanning tables, until the transaction ends. Its penalty for a scan that it can't
 // avoid would otherwise have the statement compiled.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/oncebox/oncebox/test/peers/internal/bed"
+	"github.com/oncebox/oncebox/test/measure/peers/internal/bed"
 )
 
 // backlog is the topic of a kind, and what its turns gave.

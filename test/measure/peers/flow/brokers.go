@@ -13,7 +13,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/nats"
 	"github.com/oncebox/oncebox/consumer/sqlqueue"
 	"github.com/oncebox/oncebox/test/kit/brokers"
-	"github.com/oncebox/oncebox/test/peers/internal/bed"
+	"github.com/oncebox/oncebox/test/measure/peers/internal/bed"
 )
 
 // everyBroker has those with lanes.

@@ -15,7 +15,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/oncebox/oncebox/test/peers/internal/bed"
+	"github.com/oncebox/oncebox/test/measure/peers/internal/bed"
 )
 
 func main() {

@@ -55,7 +55,7 @@ func TestRequests_OfOneMebibyteAllocateLessThan64MB(t *testing.T) {
 }
 
 func TestInputs_CoverEachRowOfTheManual(t *testing.T) {
-	page, err := os.ReadFile("../../docs/limits.md")
+	page, err := os.ReadFile("../../../docs/limits.md")
 	require.NoError(t, err)
 	var stated, measured []string
 	for line := range strings.Lines(string(page)) {

@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/oncebox/oncebox/test/peers/internal/bed"
+	"github.com/oncebox/oncebox/test/measure/peers/internal/bed"
 )
 
 const (

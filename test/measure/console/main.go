@@ -1,4 +1,4 @@
-// Command bench measures the console over HTTP, with a million dead letters of 50 consumers. Run `make bench/console`.
+// Command console measures the console over HTTP, with a million dead letters of 50 consumers. Run `make bench/console`.
 package main
 
 import (

@@ -17,7 +17,7 @@ import (
 	"strings"
 
 	"github.com/oncebox/oncebox/test/env/maven"
-	"github.com/oncebox/oncebox/test/peers/internal/bed"
+	"github.com/oncebox/oncebox/test/measure/peers/internal/bed"
 )
 
 // peerName has the version of jars.txt.

@@ -42,7 +42,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	}
 	dsn := os.Getenv("ONCEBOX_POSTGRES_DSN")
 	if dsn == "" {
-		return errors.New("ONCEBOX_POSTGRES_DSN is not set; run `go run ./test/env -postgres -durable -- go run ./test/peers/saga`")
+		return errors.New("ONCEBOX_POSTGRES_DSN is not set; run `go run ./test/env -postgres -durable -- go run ./test/measure/peers/saga`")
 	}
 	b := &bed{dsn: dsn, connections: *connections}
 	peers := []*peer{{name: "oncebox", open: openOurs}, {name: "DBOS", open: openDBOS}}

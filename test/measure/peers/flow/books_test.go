@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/test/peers/internal/bed"
+	"github.com/oncebox/oncebox/test/measure/peers/internal/bed"
 )
 
 func TestAudit(t *testing.T) {
