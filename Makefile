@@ -69,7 +69,7 @@ race: test/race ## Run only the tests that have the race detector
 
 .PHONY: crash
 crash: ## Kill workers at each failpoint
-	$(ENV) -- go test $(TAGS) -count=1 -v ./test/crash/...
+	$(ENV) -- go test $(TAGS) -count=1 -v ./test/faults/crash/...
 
 .PHONY: fuzz
 fuzz: ## Run each fuzz test for FUZZTIME (10s)
@@ -163,35 +163,35 @@ session: ## Break a small shop and repair it by the runbook (ARGS=-write puts th
 
 .PHONY: order
 order: ## Try to make the outbox lose, double or reorder (ARGS='-broker kafka -messages 1000000')
-	@go run $(TAGS) ./test/order $(ARGS)
+	@go run $(TAGS) ./test/random/order $(ARGS)
 
 .PHONY: cluster
 cluster: ## Break a sharded MongoDB under load, and check the books (ARGS='-only chunks,primary -messages 2000')
-	@$(ENV) -nats -kafka -- go run $(TAGS) ./test/cluster $(ARGS)
+	@$(ENV) -nats -kafka -- go run $(TAGS) ./test/faults/cluster $(ARGS)
 
 .PHONY: races
 races: ## Race deliveries on Redis and DynamoDB, also in failovers (ARGS='-only crowd,failover'; credits is slow on minidyn)
-	@$(ENV) -redis -dynamodb -- go run ./test/races $(ARGS)
+	@$(ENV) -redis -dynamodb -- go run ./test/random/races $(ARGS)
 
 .PHONY: differential
 differential: ## Write programs at random, and compare their books with the plain driver (ARGS='-programs 20000', STORE=mongodb, redis or dynamodb)
 ifneq ($(filter redis dynamodb,$(STORE)),)
-	@$(ENV) -$(STORE) -- go run ./test/differential/items -store $(STORE) $(ARGS)
+	@$(ENV) -$(STORE) -- go run ./test/random/differential/items -store $(STORE) $(ARGS)
 else
-	@$(ENV) $(if $(STORE),-mongodb -mongodb-sharded -nats,-postgres -pgbouncer) -- go run ./test/differential$(if $(STORE),/$(STORE)) $(ARGS)
+	@$(ENV) $(if $(STORE),-mongodb -mongodb-sharded -nats,-postgres -pgbouncer) -- go run ./test/random/differential$(if $(STORE),/$(STORE)) $(ARGS)
 endif
 
 .PHONY: histories
 histories: ## Draw lives of a service at random, and check the end of each message (ARGS='-histories 2000', ARGS='-against COMMIT'; upgrades: ARGS='-from COMMIT')
-	@$(ENV) -postgres -- go run ./test/histories $(ARGS)
+	@$(ENV) -postgres -- go run ./test/random/histories $(ARGS)
 
 .PHONY: surroundings
 surroundings: ## Inject database and broker faults into a small shop, and count its effects (ARGS='-only failover')
-	@go run ./test/surroundings $(ARGS)
+	@go run ./test/faults/surroundings $(ARGS)
 
 .PHONY: upgrade
 upgrade: ## Replace the processes of a release by those of this tree, under load (ARGS='-from COMMIT')
-	@$(ENV) -postgres -nats -- go run ./test/upgrade $(ARGS)
+	@$(ENV) -postgres -nats -- go run ./test/compat/upgrade $(ARGS)
 
 .PHONY: check
 check: format vet lint api test test/changed ## Everything that must pass before a change lands

@@ -43,7 +43,7 @@ func TestDoctor_FindsWhatServicesReport(t *testing.T) {
 	}
 }
 
-// PgBouncer knows prepared statements; test/failover has one that does not.
+// PgBouncer knows prepared statements; test/faults/failover has one that does not.
 func TestDoctor_APoolerIsNoFindingByItself(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -22,7 +22,7 @@ func TestDocs_AreTrueToTheCode(t *testing.T) {
 	for _, piece := range regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(page, -1) {
 		require.True(t, strings.Contains(programs, unindented(piece[1])), "neither in examples/checkout nor in an example:\n%s", piece[1])
 	}
-	tests := read(t, "*_test.go") + read(t, "../test/crash/*_test.go")
+	tests := read(t, "*_test.go") + read(t, "../test/faults/crash/*_test.go")
 	for _, named := range regexp.MustCompile(`\bTest\w+`).FindAllString(page, -1) {
 		require.True(t, strings.Contains(tests, "func "+named+"("), "there is no %s", named)
 	}

@@ -44,7 +44,7 @@ var (
 	repo  = &layer{name: "repo", packages: "test/repo test/layers", programs: []programs.Program{programs.Git}}
 	tools = &layer{ // the tests of what tests and benchmarks are made with
 		name: "tools", servers: allServers, programs: forAll,
-		packages: `internal/testing/... test/env/... test/kit/... test/tiers test/upgrade/...
+		packages: `internal/testing/... test/env/... test/kit/... test/compat/tiers test/compat/upgrade/...
 			test/measure/bench test/measure/sinks test/measure/sweep test/measure/stores test/measure/reconcile test/measure/console test/measure/peers/...`,
 		guests: map[string]string{"test/layers": "TestPortable_"},
 	}
@@ -55,7 +55,7 @@ var layers = []*layer{
 	core,
 	{
 		name: "postgres", servers: "postgres nats", programs: []programs.Program{programs.PgBouncer, programs.Git},
-		packages: "store/postgres shards test/differential test/differential/rig test/histories/... test/handlers test/databases/... test/failover test/calls test/appending test/measure/growth",
+		packages: "store/postgres shards test/random/differential test/random/rig test/random/histories/... test/handlers test/databases/... test/faults/failover test/random/calls test/appending test/measure/growth",
 		subjects: "store/postgres/... migrations " + ofEveryStore,
 	},
 	{
@@ -66,7 +66,7 @@ var layers = []*layer{
 	{
 		name: "brokers", servers: allBrokers + " sqs", programs: forBrokers,
 		packages: `consumer/kafka consumer/amqp consumer/sqlqueue consumer/redis outbox/sink/...
-			test/e2e test/crash test/order test/service/... test/surroundings test/logs test/redrive`,
+			test/e2e test/faults/crash test/random/order test/service/... test/faults/surroundings test/logs test/redrive`,
 		subjects: `broker/... consumer/kafka consumer/nats consumer/amqp consumer/sqlqueue consumer/redis consumer/internal/subscription
 			consumer/sqs outbox/sink/...`,
 	},
@@ -82,14 +82,14 @@ var layers = []*layer{
 	},
 	{
 		name: "mongodb", servers: "mongodb mongodb-sharded nats kafka", programs: []programs.Program{programs.MongoDB, programs.Java},
-		packages: "store/mongodb cmd/mongodb/... test/differential/mongodb test/cluster test/mongodb",
-		guests:   map[string]string{"test/crash": `\w+_OnMongoDB`, "test/layouts": `\w+_OnMongoDB`, "test/endpoints": `\w+_OnMongoDB`},
+		packages: "store/mongodb cmd/mongodb/... test/random/differential/mongodb test/faults/cluster test/mongodb",
+		guests:   map[string]string{"test/faults/crash": `\w+_OnMongoDB`, "test/compat/layouts": `\w+_OnMongoDB`, "test/endpoints": `\w+_OnMongoDB`},
 		subjects: "store/mongodb cmd/mongodb/... " + ofEveryStore,
 	},
 	{
 		name: "items", servers: "redis dynamodb nats", programs: []programs.Program{programs.Redis, programs.Valkey},
-		packages: "store/redis store/dynamodb cmd/redis/... cmd/dynamodb/... test/services test/layouts test/differential/items test/races/... examples/dynamodb",
-		guests:   map[string]string{"test/crash": `\w+_OnRedis \w+_OnDynamoDB`},
+		packages: "store/redis store/dynamodb cmd/redis/... cmd/dynamodb/... test/services test/compat/layouts test/random/differential/items test/random/races/... examples/dynamodb",
+		guests:   map[string]string{"test/faults/crash": `\w+_OnRedis \w+_OnDynamoDB`},
 		subjects: "store/redis store/dynamodb store/internal/items cmd/redis/... cmd/dynamodb/... " + ofEveryStore,
 	},
 	{
@@ -115,22 +115,22 @@ var layers = []*layer{
 
 // borrowed are the tests of other layers that `make test` runs too, by the beginnings of their names.
 var borrowed = map[string]string{
-	"store/postgres":    "TestStore_KeepsTheContract$",
-	"test/service":      "TestService_(TakesEffect|Runs|Defers) TestRun_(ReportsAll|Publishes|AShutdown) TestHandle_(Several|What) TestHandleLeased_ TestTags_",
-	"test/e2e":          `TestOnce_(Producer|Replayed|Failing|MessageWithout|Redelivered|Connection|Fifty|Duplicator|Shutdown) TestOutbox_ TestLeased_ TestLanes_EachKey`,
-	"test/crash":        "TestCrash_(EachOrder|WhatIsLeft|Failures) TestPay_KilledAnywhere",
-	"test/differential": "TestDifferential_NoOptionChangesTheBooksWithoutAPooler",
+	"store/postgres":           "TestStore_KeepsTheContract$",
+	"test/service":             "TestService_(TakesEffect|Runs|Defers) TestRun_(ReportsAll|Publishes|AShutdown) TestHandle_(Several|What) TestHandleLeased_ TestTags_",
+	"test/e2e":                 `TestOnce_(Producer|Replayed|Failing|MessageWithout|Redelivered|Connection|Fifty|Duplicator|Shutdown) TestOutbox_ TestLeased_ TestLanes_EachKey`,
+	"test/faults/crash":        "TestCrash_(EachOrder|WhatIsLeft|Failures) TestPay_KilledAnywhere",
+	"test/random/differential": "TestDifferential_NoOptionChangesTheBooksWithoutAPooler",
 }
 
 // writtenFor are the tests that stand elsewhere than the packages or files that they are about. A change to those runs
 // them in full.
 var writtenFor = map[string]map[string]string{
-	". broker/...":          {"test/service": "Test", "test/histories": "Test", "test/histories/upgrades": "Test", "cmd/internal/design/files": "TestMake_"},
+	". broker/...":          {"test/service": "Test", "test/random/histories": "Test", "test/random/histories/upgrades": "Test", "cmd/internal/design/files": "TestMake_"},
 	"consumer/consumertest": {"test/service": "TestBilling_ TestPayments_", "cmd/internal/design/files": "TestMake_"},
 	"consumer/httpguard":    {"test/endpoints": "Test"},
-	"dedup/provider":        {"test/crash": "TestPay_[^O]", "test/calls": "Test", "test/histories/upgrades": "Test"},
-	"outbox":                {"test/order": "Test", "test/e2e": "TestOutbox_ TestRelay_ TestJetStream_ TestSinks_ TestKafkaExactlyOnce_"},
-	"saga":                  {"test/crash": "TestSaga_[^O]", "test/calls": "Test", "test/histories/upgrades": "Test"},
+	"dedup/provider":        {"test/faults/crash": "TestPay_[^O]", "test/random/calls": "Test", "test/random/histories/upgrades": "Test"},
+	"outbox":                {"test/random/order": "Test", "test/e2e": "TestOutbox_ TestRelay_ TestJetStream_ TestSinks_ TestKafkaExactlyOnce_"},
+	"saga":                  {"test/faults/crash": "TestSaga_[^O]", "test/random/calls": "Test", "test/random/histories/upgrades": "Test"},
 	"console":               {"test/console": "Test", "cmd/oncebox": "TestConsole_"},
 	"metrics":               {"test/monitoring": "Test"},
 	"internal/triage":       {"test/monitoring": "Test", "test/session": "Test", "cmd/oncebox": "Test"},
@@ -153,29 +153,29 @@ var shortForms = map[string]string{
 
 	"test/e2e": `TestOnce_(Producer|Failing|Redelivered|Connection|Fifty|Shutdown|Database) TestOutbox_ TestLeased_ TestLanes_(EachKey|FailingKey)
 		TestRedrive_ TestKafka_PoisonInABatch TestNATS_OnePoison TestAMQP_WhatWaitsShares`,
-	"test/crash":                "TestCrash_(EachOrder|Failures|OnDynamoDB) TestPay_(AZombie|OnDynamoDB|OnRedis) TestSaga_TwoProcesses",
-	"test/service":              "TestService_(TakesEffect|Runs|Defers) TestRun_(Publishes|AShutdown|Fails|Migrates) TestHandle",
-	"test/differential":         "TestDifferential_NoOptionChangesTheBooks$",
-	"test/histories":            "TestHistories_",
-	"test/histories/upgrades":   "TestUpgrades_Keep",
-	"test/lambda":               "TestLambda_(Answers|Holds|Instances|TheScheduled|Starts)",
-	"examples/lambda":           "TestFunction_IsOneFile",
-	"test/failover":             "TestRelay_",
-	"test/mongodb":              "TestConsumertest_",
-	"test/services":             "TestService_On",
-	"test/races":                "TestCrowd_",
-	"test/monitoring":           "TestAlerts_CommandsThat",
-	"test/console":              "TestPages_OfAHeldKey",
-	"test/logs":                 "TestLogs_Nothing",
-	"test/databases":            "Test[^P]",
-	"cmd/test/design":           "TestItems_",
-	"cmd/internal/design/files": "Test[^M]",
-	"examples":                  "TestFirst_Bills TestWebhook_",
-	"examples/orders":           "TestDemo_BooksOfOnceboxBalance$",
+	"test/faults/crash":              "TestCrash_(EachOrder|Failures|OnDynamoDB) TestPay_(AZombie|OnDynamoDB|OnRedis) TestSaga_TwoProcesses",
+	"test/service":                   "TestService_(TakesEffect|Runs|Defers) TestRun_(Publishes|AShutdown|Fails|Migrates) TestHandle",
+	"test/random/differential":       "TestDifferential_NoOptionChangesTheBooks$",
+	"test/random/histories":          "TestHistories_",
+	"test/random/histories/upgrades": "TestUpgrades_Keep",
+	"test/lambda":                    "TestLambda_(Answers|Holds|Instances|TheScheduled|Starts)",
+	"examples/lambda":                "TestFunction_IsOneFile",
+	"test/faults/failover":           "TestRelay_",
+	"test/mongodb":                   "TestConsumertest_",
+	"test/services":                  "TestService_On",
+	"test/random/races":              "TestCrowd_",
+	"test/monitoring":                "TestAlerts_CommandsThat",
+	"test/console":                   "TestPages_OfAHeldKey",
+	"test/logs":                      "TestLogs_Nothing",
+	"test/databases":                 "Test[^P]",
+	"cmd/test/design":                "TestItems_",
+	"cmd/internal/design/files":      "Test[^M]",
+	"examples":                       "TestFirst_Bills TestWebhook_",
+	"examples/orders":                "TestDemo_BooksOfOnceboxBalance$",
 
 	// These wait for a change of their own, of their subject, or of what they read. `make vet` compiles them.
-	"test/cluster": "", "test/session": "", "test/surroundings": "", "test/env": "", "test/kit/browser": "", "test/measure/sweep": "", "test/measure/stores": "",
-	"test/measure/bench": "", "test/measure/sinks": "", "test/measure/console": "", "examples/dynamodb": "", "test/measure/growth": "", "test/layouts": "",
+	"test/faults/cluster": "", "test/session": "", "test/faults/surroundings": "", "test/env": "", "test/kit/browser": "", "test/measure/sweep": "", "test/measure/stores": "",
+	"test/measure/bench": "", "test/measure/sinks": "", "test/measure/console": "", "examples/dynamodb": "", "test/measure/growth": "", "test/compat/layouts": "",
 	"test/measure/peers/consume": "", "test/measure/peers/flow": "", "test/measure/peers/relay": "", "test/measure/peers/saga": "",
 }
 
@@ -195,11 +195,11 @@ const (
 var (
 	// alone kill by the clock, which is more work the longer it takes, or wait for MongoDB, which yields its core after each
 	// command. Beside other tests, they take two or three times as long in full.
-	alone = []string{"store/mongodb", "test/crash", "test/cluster", "test/order", "examples/orders"}
+	alone = []string{"store/mongodb", "test/faults/crash", "test/faults/cluster", "test/random/order", "examples/orders"}
 	// slowest start first, so that no core is idle at the end.
 	slowest = []string{
-		"test/e2e", "store/postgres", "cmd/oncebox", "outbox", "consumer", "test/crash", "test/service", "store/dynamodb", "store/redis",
-		"examples", "test/monitoring", "test/env", "test/session", "test/failover", "test/differential", "cmd/internal/design/files",
+		"test/e2e", "store/postgres", "cmd/oncebox", "outbox", "consumer", "test/faults/crash", "test/service", "store/dynamodb", "store/redis",
+		"examples", "test/monitoring", "test/env", "test/session", "test/faults/failover", "test/random/differential", "cmd/internal/design/files",
 	}
 	// outside are modules that are not in the workspace, and have no tests that can run.
 	outside = []string{"tools", "test/containers"}

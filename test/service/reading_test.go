@@ -14,7 +14,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// The real releases run in test/histories. These tests store what each leaves behind.
+// The real releases run in test/random/histories. These tests store what each leaves behind.
 
 // ranLeniently stores the report of a consumer of release a31056e4.
 func (b *bed) ranLeniently(of store.Consumer, types string) {

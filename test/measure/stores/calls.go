@@ -20,7 +20,7 @@ import (
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store/dynamodb"
-	"github.com/oncebox/oncebox/test/races/rig"
+	"github.com/oncebox/oncebox/test/random/races/rig"
 )
 
 // measureCalls counts the requests of an idle service in a minute, and those of a call on Lambda, also beside delayed messages.

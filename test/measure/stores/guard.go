@@ -21,7 +21,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/httpguard"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store/postgres"
-	"github.com/oncebox/oncebox/test/races/rig"
+	"github.com/oncebox/oncebox/test/random/races/rig"
 )
 
 // scopes is so many that none reaches the default limit of new keys.

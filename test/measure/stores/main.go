@@ -31,7 +31,7 @@ import (
 	"github.com/oncebox/oncebox/internal/testing/dynamotest"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store/mongodb"
-	"github.com/oncebox/oncebox/test/races/rig"
+	"github.com/oncebox/oncebox/test/random/races/rig"
 )
 
 const batchSize = 25

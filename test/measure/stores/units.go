@@ -14,7 +14,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store/dynamodb"
-	"github.com/oncebox/oncebox/test/races/rig"
+	"github.com/oncebox/oncebox/test/random/races/rig"
 )
 
 // counter is a sink that counts.

@@ -1,0 +1,222 @@
+// Command upgrade replaces the processes of a release by those of this tree, one after another and under load, and
+// goes a step back in between. It then turns encryption on while a process of the release still runs, and rotates the
+// key. Each order must have one invoice and one event in plain text at the end.
+//
+// The release is a commit of this repository. Its service is built from the same file as ours, which uses what both
+// have. Run it by `make upgrade`.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/oncebox/oncebox/consumer/sealed"
+	"github.com/oncebox/oncebox/test/kit/brokers"
+)
+
+// released is the oldest release that has to work beside this tree.
+const released = "1bfadef"
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	err := run(ctx, os.Args[1:], os.Stdout)
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "upgrade:", err)
+		os.Exit(1)
+	}
+}
+
+func run(ctx context.Context, args []string, out io.Writer) (err error) {
+	flags := flag.NewFlagSet("upgrade", flag.ContinueOnError)
+	from := flags.String("from", released, "commit of the release that runs first")
+	if err := flags.Parse(args); err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp("", "oncebox-upgrade-")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	before, after := filepath.Join(dir, "before"), filepath.Join(dir, "after")
+	fmt.Fprintln(os.Stderr, "building the service of", *from, "and ours …")
+	if err := build(ctx, *from, dir, before); err != nil {
+		return err
+	}
+	if err := command(ctx, "", "go", "build", "-o", after, "./test/compat/upgrade/service"); err != nil {
+		return err
+	}
+	s, err := open(ctx, fmt.Sprintf("upgrade_%d", time.Now().UnixNano()), before)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, s.close(context.WithoutCancel(ctx))) }()
+	if err := s.replace(ctx, before, after); err != nil {
+		return err
+	}
+	found, err := s.count(ctx)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintln(out, found)
+	if found.lost+found.doubled+found.buried+found.ciphertext > 0 {
+		return errors.New("not each order has had its effect once")
+	}
+	if found.keys != 2 {
+		return errors.New("the outbox was not encrypted with two keys: the run proves nothing")
+	}
+	return nil
+}
+
+// build builds the service with the library of a commit.
+func build(ctx context.Context, commit, dir, into string) error {
+	tree, service := filepath.Join(dir, "tree"), filepath.Join(dir, "service")
+	if err := os.MkdirAll(service, 0o755); err != nil {
+		return err
+	}
+	source, err := os.ReadFile("test/compat/upgrade/service/main.go")
+	if err != nil {
+		return fmt.Errorf("run it in the top folder of the repository: %w", err)
+	}
+	if err := os.WriteFile(filepath.Join(service, "main.go"), source, 0o644); err != nil {
+		return err
+	}
+	steps := [][]string{
+		{"", "git", "clone", "--quiet", "--shared", "--no-checkout", ".", tree},
+		{tree, "git", "checkout", "--quiet", commit},
+		{"", "cp", tree + "/test/go.mod", tree + "/test/go.sum", service},
+		{service, "go", "mod", "edit", "-module", "service", "-replace", "github.com/oncebox/oncebox=" + tree,
+			// The service needs none of these, and a commit has only one.
+			"-droprequire", "github.com/oncebox/oncebox/internal/brokers", "-droprequire", "github.com/oncebox/oncebox/test/brokers",
+			"-droprequire", "github.com/oncebox/oncebox/test/kit/brokers"},
+		{service, "go", "build", "-mod=mod", "-o", into, "."},
+	}
+	for _, step := range steps {
+		if err := command(ctx, step[0], step[1:]...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// command runs one in a folder.
+func command(ctx context.Context, dir string, words ...string) error {
+	one := exec.CommandContext(ctx, words[0], words[1:]...)
+	one.Dir = dir
+	if dir != "" {
+		one.Env = append(os.Environ(), "GOWORK=off")
+	}
+	if said, err := one.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w\n%s", strings.Join(words, " "), err, said)
+	}
+	return nil
+}
+
+// processes is how many services there are, and pause how long each step is watched.
+const (
+	processes = 3
+	pause     = 2 * time.Second
+)
+
+// replace replaces each process, one of them by SIGKILL, while orders come.
+func (s *shop) replace(ctx context.Context, before, after string) error {
+	var old, fresh []*exec.Cmd
+	defer func() {
+		for _, one := range append(old, fresh...) {
+			end(one, syscall.SIGTERM)
+		}
+	}()
+	start := func(program string, among *[]*exec.Cmd) error {
+		one, err := s.start(program)
+		*among = append(*among, one)
+		return err
+	}
+	for range processes {
+		if err := start(before, &old); err != nil {
+			return err
+		}
+	}
+	ordering, enough := context.WithCancel(ctx)
+	defer enough()
+	ordered := make(chan error, 1)
+	go func() { ordered <- s.order(ordering) }()
+	time.Sleep(pause)
+	if err := s.run(ctx, after, "migrate"); err != nil {
+		return err
+	}
+	for i, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL, syscall.SIGTERM} {
+		if err := start(after, &fresh); err != nil {
+			return err
+		}
+		time.Sleep(pause)
+		end(old[i], signal)
+		time.Sleep(pause)
+	}
+	if err := start(before, &old); err != nil { // as when a release is taken back
+		return err
+	}
+	time.Sleep(pause)
+	end(fresh[0], syscall.SIGKILL)
+	time.Sleep(pause)
+	running := []*exec.Cmd{fresh[1], fresh[2], old[processes]}
+	err := s.encrypt(after, running)
+	fresh = append(fresh, running...)
+	enough()
+	return errors.Join(err, <-ordered, s.settle(ctx))
+}
+
+// encrypt restarts the running processes one by one with a keyset, and again with its rotation.
+func (s *shop) encrypt(program string, running []*exec.Cmd) error {
+	keys, err := sealed.New()
+	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
+		if err == nil {
+			s.keyset, err = keys.Reveal()
+		}
+		for i := 0; i < len(running) && err == nil; i++ {
+			end(running[i], signal)
+			running[i], err = s.start(program)
+			time.Sleep(pause)
+		}
+		if err == nil {
+			keys, err = keys.Rotate()
+		}
+	}
+	return err
+}
+
+// end ends a process, unless it has ended.
+func end(one *exec.Cmd, signal syscall.Signal) {
+	if one != nil && one.Process != nil && one.ProcessState == nil {
+		_ = one.Process.Signal(signal)
+		_ = one.Wait()
+	}
+}
+
+// order sends orders until ctx ends, some of them twice.
+func (s *shop) order(ctx context.Context) error {
+	for number := 0; ctx.Err() == nil; number++ {
+		for _, one := range []int{number, number / 2} {
+			if one != number && number%5 > 0 {
+				continue
+			}
+			id := fmt.Sprint(one)
+			err := s.broker.Publish(context.WithoutCancel(ctx), s.name+"_orders", brokers.Message{Key: id, Headers: map[string]string{"order_id": id}, Payload: []byte("{}")})
+			if err != nil {
+				return fmt.Errorf("order: %w", err)
+			}
+		}
+		s.orders = number + 1
+		time.Sleep(time.Millisecond)
+	}
+	return nil
+}

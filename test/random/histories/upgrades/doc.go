@@ -1,0 +1,23 @@
+// Package upgrades checks that a program keeps its results when only its library is upgraded.
+//
+// A story (draw.go) has a program (package shop), and what its producers send (message.go). The program is built with a release
+// and with the new library (build.go). The story is played twice (play.go), on a real Postgres with a stream in it as the
+// broker (bed.go), and with a model of a payment provider (bank.go). The first time, the release runs alone, and upgrades and
+// rollbacks do nothing. The judge (judge.go) knows the producers' intents, and nothing of the library:
+//
+//   - Each consumer must have booked each of its intents once, and each payment must be charged once.
+//   - The same messages must be left as dead letters or waiting rows as with the release alone.
+//
+// Stories are drawn alike for all releases. Intents that the release alone gets wrong are taken out of the story. If that does not
+// make its books right, the history is left out. A broken one is printed with its seed, and the shortest of each kind is shrunk:
+//
+//	make histories ARGS='-from a31056e4 -histories 1000'
+//	make histories ARGS='-from a31056e4 -to e0af4f26'
+//	make histories ARGS='-from a31056e4 -v -replay "consumer billing; send o1; upgrade all migrate; send o2 event_type alias"'
+//
+// # What is left out
+//
+// Each consumer has booked something before the first upgrade. Otherwise nothing in its database says that it has run.
+// Services change only at rest, and none is killed; see test/compat/upgrade for that. There is no relay, no operator, and no other store
+// or broker.
+package upgrades
