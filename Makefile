@@ -2,7 +2,7 @@
 # by ./test/env. What other targets need besides, they name.
 
 ENV      := go run ./test/env
-MODULES  := ./... ./consumer/sqs/... ./store/mongodb/... ./store/redis/... ./store/dynamodb/... ./cmd/mongodb/... ./cmd/redis/... ./cmd/dynamodb/... ./cmd/test/... ./test/... ./test/kit/brokers/... ./test/databases/... ./test/measure/peers/... ./examples/...
+MODULES  := ./... ./consumer/sqs/... ./store/mongodb/... ./store/redis/... ./store/dynamodb/... ./cmd/mongodb/... ./cmd/redis/... ./cmd/dynamodb/... ./cmd/test/... ./test/... ./test/kit/brokers/... ./test/libraries/databases/... ./test/measure/peers/... ./examples/...
 TAGS     := -tags failpoint
 FUZZTIME ?= 10s
 ARGS     ?=
@@ -121,11 +121,11 @@ bench/stores: ## Measure consumers on MongoDB beside a plain write, the guard on
 
 .PHONY: picture
 picture: ## Draw docs/monitoring/dashboard.png, with chromium, in 12 minutes
-	$(ENV) -postgres -prometheus -- go test -tags picture -count=1 -timeout 1h -run TestPicture ./test/monitoring
+	$(ENV) -postgres -prometheus -- go test -tags picture -count=1 -timeout 1h -run TestPicture ./test/operations/monitoring
 
 .PHONY: picture/console
 picture/console: ## Draw docs/console.png, with chromium
-	$(ENV) -postgres -chromium -- go test -tags picture -count=1 -run TestPicture ./test/console
+	$(ENV) -postgres -chromium -- go test -tags picture -count=1 -run TestPicture ./test/operations/console
 
 .PHONY: bench/sweep
 bench/sweep: ## Measure clean-up while writers claim, beside a plain DELETE (ARGS='-expired 1000000')
@@ -159,7 +159,7 @@ design: ## Regenerate docs/example-design from the programs in examples
 
 .PHONY: session
 session: ## Break a small shop and repair it by the runbook (ARGS=-write puts the answers into the page)
-	@$(ENV) -postgres -prometheus -- go run ./test/session $(ARGS)
+	@$(ENV) -postgres -prometheus -- go run ./test/operations/session $(ARGS)
 
 .PHONY: order
 order: ## Try to make the outbox lose, double or reorder (ARGS='-broker kafka -messages 1000000')
@@ -204,7 +204,7 @@ format:
 vet:
 	go vet $(TAGS) $(MODULES)
 	go vet $(LEAN) ./examples/orders ./test/env
-	cd test/containers && GOWORK=off go vet ./...
+	cd test/libraries/containers && GOWORK=off go vet ./...
 
 .PHONY: lint
 lint: ## Run golangci-lint on the code that is new since the last release
@@ -231,5 +231,5 @@ fmt: ## Format the code
 
 .PHONY: tidy
 tidy: ## Tidy every module but those of the commands, which make pin tidies
-	@for module in . consumer/sqs store/mongodb store/redis store/dynamodb test/kit/brokers test cmd/test test/databases test/measure/peers test/containers examples tools; do (cd $$module && echo "tidy $$module" && GOWORK=off go mod tidy) || exit 1; done
+	@for module in . consumer/sqs store/mongodb store/redis store/dynamodb test/kit/brokers test cmd/test test/libraries/databases test/measure/peers test/libraries/containers examples tools; do (cd $$module && echo "tidy $$module" && GOWORK=off go mod tidy) || exit 1; done
 	go work sync

@@ -34,7 +34,7 @@ func blocks(t *testing.T, page string) map[string][]string {
 // pages are all of the documentation, for people and for machines.
 func pages(t *testing.T) []string {
 	t.Helper()
-	found := []string{"../../README.md", "../../CHANGELOG.md", "../../test/session/README.md"}
+	found := []string{"../../README.md", "../../CHANGELOG.md", "../../test/operations/session/README.md"}
 	require.NoError(t, filepath.WalkDir(docs, func(path string, _ fs.DirEntry, err error) error {
 		if slices.Contains([]string{".md", ".yaml"}, filepath.Ext(path)) {
 			found = append(found, path)

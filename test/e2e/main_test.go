@@ -7,9 +7,9 @@ import (
 	"os"
 	"testing"
 
-	"github.com/oncebox/oncebox/test/hygiene"
 	"github.com/oncebox/oncebox/test/kit/brokers"
 	"github.com/oncebox/oncebox/test/kit/matrix"
+	"github.com/oncebox/oncebox/test/operations/hygiene"
 )
 
 // shown is what the tests of this package show on each broker.

@@ -55,46 +55,46 @@ var layers = []*layer{
 	core,
 	{
 		name: "postgres", servers: "postgres nats", programs: []programs.Program{programs.PgBouncer, programs.Git},
-		packages: "store/postgres shards test/random/differential test/random/rig test/random/histories/... test/handlers test/databases/... test/faults/failover test/random/calls test/appending test/measure/growth",
+		packages: "store/postgres shards test/random/differential test/random/rig test/random/histories/... test/service/handlers test/libraries/databases/... test/faults/failover test/random/calls test/libraries/appending test/measure/growth",
 		subjects: "store/postgres/... migrations " + ofEveryStore,
 	},
 	{
 		name: "features", servers: "postgres",
 		packages: `consumer/consumertest consumer/sealed consumer/webhook consumer/httpguard jobs console metrics internal/triage internal/seal
-			test/routers test/endpoints`,
+			test/http/routers test/http/endpoints`,
 	},
 	{
 		name: "brokers", servers: allBrokers + " sqs", programs: forBrokers,
 		packages: `consumer/kafka consumer/amqp consumer/sqlqueue consumer/redis outbox/sink/...
-			test/e2e test/faults/crash test/random/order test/service/... test/faults/surroundings test/logs test/redrive`,
+			test/e2e test/faults/crash test/random/order test/service test/service/pb test/faults/surroundings test/operations/logs test/e2e/redrive`,
 		subjects: `broker/... consumer/kafka consumer/nats consumer/amqp consumer/sqlqueue consumer/redis consumer/internal/subscription
 			consumer/sqs outbox/sink/...`,
 	},
 	{
 		name: "sqs", servers: "postgres sqs", programs: []programs.Program{programs.Java},
-		packages: "consumer/sqs test/sqs",
+		packages: "consumer/sqs test/e2e/sqs",
 		subjects: "consumer/sqs consumer/internal/subscription internal/ondemand",
 	},
 	{
 		name: "lambda", servers: "postgres redis dynamodb mongodb sqs", programs: []programs.Program{programs.Java, programs.Redis, programs.MongoDB},
-		packages: "test/lambda examples/lambda/...",
+		packages: "test/service/lambda examples/lambda/...",
 		subjects: "consumer/sqs internal/ondemand internal/metered",
 	},
 	{
 		name: "mongodb", servers: "mongodb mongodb-sharded nats kafka", programs: []programs.Program{programs.MongoDB, programs.Java},
-		packages: "store/mongodb cmd/mongodb/... test/random/differential/mongodb test/faults/cluster test/mongodb",
-		guests:   map[string]string{"test/faults/crash": `\w+_OnMongoDB`, "test/compat/layouts": `\w+_OnMongoDB`, "test/endpoints": `\w+_OnMongoDB`},
+		packages: "store/mongodb cmd/mongodb/... test/random/differential/mongodb test/faults/cluster test/service/mongodb",
+		guests:   map[string]string{"test/faults/crash": `\w+_OnMongoDB`, "test/compat/layouts": `\w+_OnMongoDB`, "test/http/endpoints": `\w+_OnMongoDB`},
 		subjects: "store/mongodb cmd/mongodb/... " + ofEveryStore,
 	},
 	{
 		name: "items", servers: "redis dynamodb nats", programs: []programs.Program{programs.Redis, programs.Valkey},
-		packages: "store/redis store/dynamodb cmd/redis/... cmd/dynamodb/... test/services test/compat/layouts test/random/differential/items test/random/races/... examples/dynamodb",
+		packages: "store/redis store/dynamodb cmd/redis/... cmd/dynamodb/... test/service/items test/compat/layouts test/random/differential/items test/random/races/... examples/dynamodb",
 		guests:   map[string]string{"test/faults/crash": `\w+_OnRedis \w+_OnDynamoDB`},
 		subjects: "store/redis store/dynamodb store/internal/items cmd/redis/... cmd/dynamodb/... " + ofEveryStore,
 	},
 	{
 		name: "command", servers: allBrokers, programs: forBrokers,
-		packages: "cmd/oncebox cmd/internal/... doctor/... test/hygiene",
+		packages: "cmd/oncebox cmd/internal/... doctor/... test/operations/hygiene",
 		subjects: "cmd/internal/... doctor/...",
 	},
 	{
@@ -105,7 +105,7 @@ var layers = []*layer{
 	},
 	{ // what the manual shows
 		name: "manual", servers: "postgres", programs: []programs.Program{programs.Prometheus, programs.Promtool, programs.Chromium},
-		packages: "test/session test/monitoring test/console test/clients test/measure/limits",
+		packages: "test/operations/session test/operations/monitoring test/operations/console test/http/clients test/measure/limits",
 		guests:   map[string]string{"cmd/oncebox": "TestDocs_ TestOperations_ TestSizing_ TestKubernetes_ TestDesign_(IsPutInto|Examples)", "examples": "TestFirst_"},
 	},
 	{name: "examples", servers: allServers, programs: append([]programs.Program{programs.MongoDB}, forBrokers...), packages: "examples/..."},
@@ -127,15 +127,15 @@ var borrowed = map[string]string{
 var writtenFor = map[string]map[string]string{
 	". broker/...":          {"test/service": "Test", "test/random/histories": "Test", "test/random/histories/upgrades": "Test", "cmd/internal/design/files": "TestMake_"},
 	"consumer/consumertest": {"test/service": "TestBilling_ TestPayments_", "cmd/internal/design/files": "TestMake_"},
-	"consumer/httpguard":    {"test/endpoints": "Test"},
+	"consumer/httpguard":    {"test/http/endpoints": "Test"},
 	"dedup/provider":        {"test/faults/crash": "TestPay_[^O]", "test/random/calls": "Test", "test/random/histories/upgrades": "Test"},
 	"outbox":                {"test/random/order": "Test", "test/e2e": "TestOutbox_ TestRelay_ TestJetStream_ TestSinks_ TestKafkaExactlyOnce_"},
 	"saga":                  {"test/faults/crash": "TestSaga_[^O]", "test/random/calls": "Test", "test/random/histories/upgrades": "Test"},
-	"console":               {"test/console": "Test", "cmd/oncebox": "TestConsole_"},
-	"metrics":               {"test/monitoring": "Test"},
-	"internal/triage":       {"test/monitoring": "Test", "test/session": "Test", "cmd/oncebox": "Test"},
+	"console":               {"test/operations/console": "Test", "cmd/oncebox": "TestConsole_"},
+	"metrics":               {"test/operations/monitoring": "Test"},
+	"internal/triage":       {"test/operations/monitoring": "Test", "test/operations/session": "Test", "cmd/oncebox": "Test"},
 	"cmd/internal/...":      {"cmd/oncebox": "Test"},
-	"docs/...":              {"test/monitoring": "TestRunbook_", "cmd/internal/design/chapters": "TestWrite_BriefLinks"},
+	"docs/...":              {"test/operations/monitoring": "TestRunbook_", "cmd/internal/design/chapters": "TestWrite_BriefLinks"},
 }
 
 // shortForms are the tests that a package runs when it only imports what has changed. Other packages run all their tests
@@ -158,23 +158,23 @@ var shortForms = map[string]string{
 	"test/random/differential":       "TestDifferential_NoOptionChangesTheBooks$",
 	"test/random/histories":          "TestHistories_",
 	"test/random/histories/upgrades": "TestUpgrades_Keep",
-	"test/lambda":                    "TestLambda_(Answers|Holds|Instances|TheScheduled|Starts)",
+	"test/service/lambda":            "TestLambda_(Answers|Holds|Instances|TheScheduled|Starts)",
 	"examples/lambda":                "TestFunction_IsOneFile",
 	"test/faults/failover":           "TestRelay_",
-	"test/mongodb":                   "TestConsumertest_",
-	"test/services":                  "TestService_On",
+	"test/service/mongodb":           "TestConsumertest_",
+	"test/service/items":             "TestService_On",
 	"test/random/races":              "TestCrowd_",
-	"test/monitoring":                "TestAlerts_CommandsThat",
-	"test/console":                   "TestPages_OfAHeldKey",
-	"test/logs":                      "TestLogs_Nothing",
-	"test/databases":                 "Test[^P]",
+	"test/operations/monitoring":     "TestAlerts_CommandsThat",
+	"test/operations/console":        "TestPages_OfAHeldKey",
+	"test/operations/logs":           "TestLogs_Nothing",
+	"test/libraries/databases":       "Test[^P]",
 	"cmd/test/design":                "TestItems_",
 	"cmd/internal/design/files":      "Test[^M]",
 	"examples":                       "TestFirst_Bills TestWebhook_",
 	"examples/orders":                "TestDemo_BooksOfOnceboxBalance$",
 
 	// These wait for a change of their own, of their subject, or of what they read. `make vet` compiles them.
-	"test/faults/cluster": "", "test/session": "", "test/faults/surroundings": "", "test/env": "", "test/kit/browser": "", "test/measure/sweep": "", "test/measure/stores": "",
+	"test/faults/cluster": "", "test/operations/session": "", "test/faults/surroundings": "", "test/env": "", "test/kit/browser": "", "test/measure/sweep": "", "test/measure/stores": "",
 	"test/measure/bench": "", "test/measure/sinks": "", "test/measure/console": "", "examples/dynamodb": "", "test/measure/growth": "", "test/compat/layouts": "",
 	"test/measure/peers/consume": "", "test/measure/peers/flow": "", "test/measure/peers/relay": "", "test/measure/peers/saga": "",
 }
@@ -187,7 +187,7 @@ const (
 
 const (
 	// raced run the library's goroutines, and so run under the race detector, except in `make test`.
-	raced = `store/... consumer/... outbox/... saga jobs shards console metrics health internal/... cmd/oncebox test/e2e test/service test/endpoints test/sqs test/lambda`
+	raced = `store/... consumer/... outbox/... saga jobs shards console metrics health internal/... cmd/oncebox test/e2e test/service test/http/endpoints test/e2e/sqs test/service/lambda`
 	// machinery says how tests run. A change to it runs the tools in full, and every other layer in short form.
 	machinery = "Makefile go.work .ci/... tools/... test/layers/... test/env/..."
 )
@@ -199,10 +199,10 @@ var (
 	// slowest start first, so that no core is idle at the end.
 	slowest = []string{
 		"test/e2e", "store/postgres", "cmd/oncebox", "outbox", "consumer", "test/faults/crash", "test/service", "store/dynamodb", "store/redis",
-		"examples", "test/monitoring", "test/env", "test/session", "test/faults/failover", "test/random/differential", "cmd/internal/design/files",
+		"examples", "test/operations/monitoring", "test/env", "test/operations/session", "test/faults/failover", "test/random/differential", "cmd/internal/design/files",
 	}
 	// outside are modules that are not in the workspace, and have no tests that can run.
-	outside = []string{"tools", "test/containers"}
+	outside = []string{"tools", "test/libraries/containers"}
 	// inert files matter only to the tests that read them, and to the layer repo. A changed go.mod is read line by line.
 	inert = regexp.MustCompile(`^docs/|\.md$|(^|/)go\.(mod|sum|work\.sum)$|^(LICENSE|\.gitignore|\.golangci\.yaml)$`)
 )

@@ -18,7 +18,7 @@ import (
 // tellEvery is how long nothing is said at most.
 const tellEvery = 10 * time.Second
 
-// secret matches what test/hygiene marks.
+// secret matches what test/operations/hygiene marks.
 var secret = regexp.MustCompile(`canary[A-Z2-7]{26}`)
 
 // report reads the output of go test -json. It prints a line for each package, and the output of what fails.

@@ -237,7 +237,7 @@ func TestLayout_OnlyPackagesForABrokerDownloadItsClient(t *testing.T) {
 }
 
 // generated holds what ent and sqlc generate.
-const generated = "test/databases/internal"
+const generated = "test/libraries/databases/internal"
 
 // eachFile calls visit for each Go file of the repository, with its folder; generated ones are left out.
 func eachFile(t *testing.T, visit func(file, dir string)) {

@@ -15,7 +15,7 @@ import (
 )
 
 // endpointForm runs the handler in a transactional endpoint. Its client is a leased consumer, which sends each request twice,
-// and counts the failures. A status does not tell whose fault a failure was, so the form has no faults; see test/endpoints.
+// and counts the failures. A status does not tell whose fault a failure was, so the form has no faults; see test/http/endpoints.
 func endpointForm(name string) *option {
 	form := formed("leased", 6, 0, disturbs|acksEarly|isInside|needsMessage, form{routes: billing, add: func(s *service) error {
 		guard, err := httpguard.NewTransactional(s.store, httpguard.Config{

@@ -1,2 +1,0 @@
-// Package services tests a service and the command on the stores that lack some roles: Redis and DynamoDB.
-package services
