@@ -5,7 +5,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -16,6 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 )
 
@@ -69,8 +69,7 @@ func TestFirst_BillsAnOrderOnceOnAnEmptyDatabaseAndStopsCleanly(t *testing.T) {
 	_, err = pool.Exec(t.Context(), `CREATE TABLE invoice (order_id text, cents bigint)`)
 	require.NoError(t, err)
 
-	service := exec.CommandContext(t.Context(), built)
-	service.Env, service.Stderr = append(os.Environ(), "ONCEBOX_POSTGRES_DSN="+dsn), os.Stderr
+	service := child.Command(t.Context(), built, "ONCEBOX_POSTGRES_DSN="+dsn)
 	require.NoError(t, free.Close())
 	require.NoError(t, service.Start())
 	awaitPage(t, "http://"+address+"/ready", "")

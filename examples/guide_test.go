@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -19,6 +18,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 )
 
@@ -76,8 +76,7 @@ func TestFirst_BillsCreditsAndChargesAfterTheStepsOfTheGuide(t *testing.T) {
 	require.NoError(t, err)
 	defer pool.Close()
 	built, addresses := buildShop(t)
-	service := exec.CommandContext(t.Context(), built)
-	service.Env, service.Stderr = append(os.Environ(), "ONCEBOX_POSTGRES_DSN="+dsn), os.Stderr
+	service := child.Command(t.Context(), built, "ONCEBOX_POSTGRES_DSN="+dsn)
 	require.NoError(t, service.Start())
 	awaitPage(t, addresses.Replace("http://localhost:8080/ready"), "")
 

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/jobs"
 	"github.com/oncebox/oncebox/store"
@@ -119,10 +119,7 @@ func openFarm(t *testing.T) *farm {
 func (f *farm) start(m machine) (kill func()) {
 	f.t.Helper()
 	m.DSN, m.Schema = f.DSN, f.Schema
-	told, err := json.Marshal(m)
-	require.NoError(f.t, err)
-	process := exec.CommandContext(f.t.Context(), os.Args[0])
-	process.Env = append(os.Environ(), machineVariable+"="+string(told))
+	process := child.Self(f.t.Context(), child.JSON(machineVariable, m))
 	var said bytes.Buffer
 	process.Stderr = &said
 	require.NoError(f.t, process.Start())

@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"log"
 	"os"
-	"os/exec"
 	"runtime"
 	"runtime/pprof"
 	"slices"
@@ -20,6 +19,7 @@ import (
 	sdk "github.com/aws/aws-sdk-go-v2/service/dynamodb"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/internal/testing/dynamotest"
 )
 
@@ -87,8 +87,7 @@ type instance struct {
 }
 
 func start(t *testing.T, table string) *instance {
-	command := exec.CommandContext(t.Context(), os.Args[0])
-	command.Env, command.Stderr = append(os.Environ(), tableVariable+"="+table), os.Stderr
+	command := child.Self(t.Context(), tableVariable+"="+table)
 	in, err := command.StdinPipe()
 	require.NoError(t, err)
 	out, err := command.StdoutPipe()

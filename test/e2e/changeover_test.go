@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"syscall"
@@ -19,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/internal/testing/embedpg"
 	"github.com/oncebox/oncebox/test/kit/brokers"
 )
@@ -120,25 +120,24 @@ func (p post) hold(moment string) {
 
 // process is one of the service.
 type process struct {
-	*exec.Cmd
+	*child.Process
 	held chan struct{} // closed when it stands still
 }
 
 func (q *queue) start(release, hold string) *process {
 	q.t.Helper()
-	told, err := json.Marshal(post{release, q.topic, q.db.Schema, q.db.DSN, hold})
-	require.NoError(q.t, err)
-	one := &process{exec.Command(os.Args[0], "-test.run=^"+q.t.Name()+"$"), make(chan struct{})}
 	directory := q.t.TempDir()
-	one.Env = append(os.Environ(), postVariable+"="+string(told), "TMPDIR="+directory, embedpg.DSNVariable+"="+q.tables)
-	one.Stderr = os.Stderr
+	command := child.Rerun(context.Background(), q.t,
+		child.JSON(postVariable, post{release, q.topic, q.db.Schema, q.db.DSN, hold}), "TMPDIR="+directory, embedpg.DSNVariable+"="+q.tables)
 	if release == before { // some adapters race or panic when they end, which must not pass for this process's doing
-		one.Env, one.Stderr = append(one.Env, "GORACE=log_path="+filepath.Join(directory, "races")), q.t.Output()
+		command.Env, command.Stderr = append(command.Env, "GORACE=log_path="+filepath.Join(directory, "races")), q.t.Output()
 	}
-	said, err := one.StdoutPipe()
+	said, err := command.StdoutPipe()
 	require.NoError(q.t, err)
-	require.NoError(q.t, one.Start())
-	q.t.Cleanup(func() { one.end(syscall.SIGKILL) })
+	one := &process{held: make(chan struct{})}
+	one.Process, err = child.Start(command)
+	require.NoError(q.t, err)
+	q.t.Cleanup(func() { one.End(syscall.SIGKILL) })
 	go func() {
 		for lines := bufio.NewScanner(said); lines.Scan(); {
 			if lines.Text() == hold {
@@ -148,14 +147,6 @@ func (q *queue) start(release, hold string) *process {
 		}
 	}()
 	return one
-}
-
-// end sends a signal and waits for the end.
-func (p *process) end(by os.Signal) {
-	if p.ProcessState == nil {
-		_ = p.Process.Signal(by)
-		_ = p.Wait()
-	}
 }
 
 // publishUntil goes on to publish orders, some of them twice, until fact is closed. It returns all.
@@ -213,15 +204,15 @@ func changeOver(t *testing.T, broker string, old, replacement release) {
 
 	replacement.ready(q)
 	third := q.start(after, written)
-	first.end(syscall.SIGKILL)
+	first.End(syscall.SIGKILL)
 	if broker == brokers.SQL {
-		second.end(syscall.SIGTERM)
+		second.End(syscall.SIGTERM)
 	}
 	orders = q.publishUntil(orders, third.held) // it has work while an old process lives
 
 	q.start(after, "")
-	third.end(syscall.SIGKILL)
-	second.end(syscall.SIGTERM)
+	third.End(syscall.SIGKILL)
+	second.End(syscall.SIGTERM)
 	q.publish("last")
 	q.settled()
 	q.onceEach(append(orders, "last")...)

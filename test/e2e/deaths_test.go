@@ -9,6 +9,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/internal/testing/child"
 )
 
 // killerAttempts is MaxAttempts of a worker that has a killer.
@@ -22,8 +24,8 @@ func (b *laneBed) supervise(told laneWorker) (deaths func() int) {
 	ctx, stop := context.WithCancel(b.t.Context())
 	running.Go(func() {
 		for ctx.Err() == nil {
-			said, err := b.command(ctx, told).CombinedOutput()
-			if ctx.Err() != nil || !assert.ErrorAs(b.t, err, new(*exec.ExitError)) || !assert.Contains(b.t, string(said), "panic: out of ink") {
+			said, err := child.Output(b.command(ctx, told))
+			if ctx.Err() != nil || !assert.ErrorAs(b.t, err, new(*exec.ExitError)) || !assert.Contains(b.t, said, "panic: out of ink") {
 				return
 			}
 			mu.Lock()

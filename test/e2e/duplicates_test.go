@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/testing/child"
 )
 
 // claimantVariable holds the schema for a process that claims.
@@ -67,9 +68,7 @@ func TestOnce_FiftyGoroutinesInFourProcessesOneEffect(t *testing.T) {
 	bed := setup(t)
 	claimants := make([]*exec.Cmd, claimantProcesses)
 	for i := range claimants {
-		claimants[i] = exec.CommandContext(t.Context(), os.Args[0])
-		claimants[i].Env = append(os.Environ(), claimantVariable+"="+bed.db.Schema, "ONCEBOX_POSTGRES_DSN="+bed.db.DSN)
-		claimants[i].Stderr = os.Stderr
+		claimants[i] = child.Self(t.Context(), claimantVariable+"="+bed.db.Schema, "ONCEBOX_POSTGRES_DSN="+bed.db.DSN)
 		require.NoError(t, claimants[i].Start())
 	}
 	for _, claimant := range claimants {

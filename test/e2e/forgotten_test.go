@@ -20,7 +20,7 @@ func (q *queue) serveUntil(done func() bool) {
 	q.t.Helper()
 	one := q.start(before, "")
 	require.Eventually(q.t, done, patience, 20*time.Millisecond)
-	one.end(syscall.SIGTERM)
+	one.End(syscall.SIGTERM)
 }
 
 // A topic is read again from its start when the claims of its messages are long forgotten. Only the stamp

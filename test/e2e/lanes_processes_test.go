@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/internal/testing/daemon"
 	"github.com/oncebox/oncebox/test/kit/brokers"
 )
@@ -110,10 +111,8 @@ func (w laneWorker) subscriber(ctx context.Context, billing *consumer.Consumer) 
 // command returns the command of a worker on the bed's first topic.
 func (b *laneBed) command(ctx context.Context, told laneWorker) *exec.Cmd {
 	told.Broker, told.Topic, told.DSN, told.Schema = b.kind.name, b.topics[0], b.db.DSN, b.db.Schema
-	encoded, err := json.Marshal(told)
-	assert.NoError(b.t, err)
-	worker := exec.CommandContext(ctx, os.Args[0])
-	worker.Env, worker.SysProcAttr = append(os.Environ(), laneWorkerVariable+"="+string(encoded)), daemon.Attributes(nil, syscall.SIGKILL)
+	worker := child.Self(ctx, child.JSON(laneWorkerVariable, told))
+	worker.SysProcAttr = daemon.Attributes(nil, syscall.SIGKILL)
 	return worker
 }
 

@@ -3,7 +3,6 @@ package e2e_test
 import (
 	"context"
 	"os"
-	"os/exec"
 	"testing"
 	"time"
 
@@ -12,6 +11,8 @@ import (
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/internal/testing/child"
 )
 
 // crashing marks the process that runs a test which is expected to crash.
@@ -24,11 +25,9 @@ func crashes(t *testing.T, reason string) bool {
 	if os.Getenv(crashing) != "" {
 		return false
 	}
-	again := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
-	again.Env = append(os.Environ(), crashing+"=1", "TMPDIR="+t.TempDir()) // it does not clean up
-	output, err := again.CombinedOutput()
+	output, err := child.Output(child.Rerun(t.Context(), t, crashing+"=1", "TMPDIR="+t.TempDir())) // it does not clean up
 	require.Error(t, err)
-	require.Contains(t, string(output), reason)
+	require.Contains(t, output, reason)
 	return true
 }
 

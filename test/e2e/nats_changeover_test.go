@@ -148,7 +148,7 @@ func TestNATS_AKilledAdapterLeavesItsDurableToThoseThatBind(t *testing.T) {
 			durable, err := js.ConsumerInfo(q.topic, "billing")
 			return err == nil && durable.AckFloor.Stream == uint64(10*(i+1))
 		}, patience, 20*time.Millisecond)
-		one.end(syscall.SIGKILL)
+		one.End(syscall.SIGKILL)
 		require.Eventually(t, func() bool { // or the next message is pushed to the dead process
 			durable, err := js.ConsumerInfo(q.topic, "billing")
 			return err == nil && !durable.PushBound

@@ -14,6 +14,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/internal/testing/child"
 )
 
 // The variables that turn a run of the test below into one of its readers.
@@ -31,10 +33,8 @@ type natsReader struct {
 
 func (b *natsBook) startReader(url string) natsReader {
 	b.t.Helper()
-	process := exec.CommandContext(b.t.Context(), os.Args[0], "-test.run=^"+b.t.Name()+"$")
-	process.Env = append(os.Environ(), natsReaderURL+"="+url, natsReaderSchema+"="+b.db.Schema,
+	process := child.Rerun(b.t.Context(), b.t, natsReaderURL+"="+url, natsReaderSchema+"="+b.db.Schema,
 		natsReaderDSN+"="+b.db.Pool.Config().ConnString(), "GORACE=halt_on_error=1 atexit_sleep_ms=0")
-	process.Stderr = os.Stderr
 	input, err := process.StdinPipe()
 	require.NoError(b.t, err)
 	require.NoError(b.t, process.Start())

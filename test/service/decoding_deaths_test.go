@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -20,6 +19,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	natssub "github.com/oncebox/oncebox/consumer/nats"
 	subscriber "github.com/oncebox/oncebox/consumer/sqlqueue"
+	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 )
@@ -57,18 +57,16 @@ func (m mortal) addTo(s *oncebox.Service[pgx.Tx], topic string, dies bool) {
 
 // live runs a process until it dies or done holds.
 func (mortal) live(b *bed, topic string, done func() bool) (died bool) {
-	process := exec.CommandContext(b.t.Context(), os.Args[0], "-test.run=^"+strings.ReplaceAll(b.t.Name(), "/", "$/^")+"$")
-	process.Env = append(os.Environ(), mortalVariable+"="+topic+" "+b.db.Schema+" "+b.db.Pool.Config().ConnString())
-	process.Stdout, process.Stderr = &b.log, &b.log
-	require.NoError(b.t, process.Start())
-	ended := make(chan error, 1)
-	go func() { ended <- process.Wait() }()
-	b.until("it has died or finished", func() bool { return len(ended) > 0 || done() })
-	_ = process.Process.Signal(os.Interrupt) // it may have ended
-	if <-ended == nil {
+	command := child.Rerun(b.t.Context(), b.t, mortalVariable+"="+topic+" "+b.db.Schema+" "+b.db.Pool.Config().ConnString())
+	command.Stdout, command.Stderr = &b.log, &b.log
+	process, err := child.Start(command)
+	require.NoError(b.t, err)
+	b.until("it has died or finished", func() bool { return process.Ended() || done() })
+	process.Signal(os.Interrupt)
+	if process.Wait() == nil {
 		return false
 	}
-	require.Equal(b.t, deathStatus, process.ProcessState.ExitCode(), b.log.String())
+	require.Equal(b.t, deathStatus, command.ProcessState.ExitCode(), b.log.String())
 	return true
 }
 

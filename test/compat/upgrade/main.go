@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/consumer/sealed"
+	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
@@ -130,13 +131,13 @@ const (
 
 // replace replaces each process, one of them by SIGKILL, while orders come.
 func (s *shop) replace(ctx context.Context, before, after string) error {
-	var old, fresh []*exec.Cmd
+	var old, fresh []*child.Process
 	defer func() {
 		for _, one := range append(old, fresh...) {
 			end(one, syscall.SIGTERM)
 		}
 	}()
-	start := func(program string, among *[]*exec.Cmd) error {
+	start := func(program string, among *[]*child.Process) error {
 		one, err := s.start(program)
 		*among = append(*among, one)
 		return err
@@ -168,7 +169,7 @@ func (s *shop) replace(ctx context.Context, before, after string) error {
 	time.Sleep(pause)
 	end(fresh[0], syscall.SIGKILL)
 	time.Sleep(pause)
-	running := []*exec.Cmd{fresh[1], fresh[2], old[processes]}
+	running := []*child.Process{fresh[1], fresh[2], old[processes]}
 	err := s.encrypt(after, running)
 	fresh = append(fresh, running...)
 	enough()
@@ -176,7 +177,7 @@ func (s *shop) replace(ctx context.Context, before, after string) error {
 }
 
 // encrypt restarts the running processes one by one with a keyset, and again with its rotation.
-func (s *shop) encrypt(program string, running []*exec.Cmd) error {
+func (s *shop) encrypt(program string, running []*child.Process) error {
 	keys, err := sealed.New()
 	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 		if err == nil {
@@ -194,11 +195,10 @@ func (s *shop) encrypt(program string, running []*exec.Cmd) error {
 	return err
 }
 
-// end ends a process, unless it has ended.
-func end(one *exec.Cmd, signal syscall.Signal) {
-	if one != nil && one.Process != nil && one.ProcessState == nil {
-		_ = one.Process.Signal(signal)
-		_ = one.Wait()
+// end ends a process, unless it could not be started.
+func end(one *child.Process, signal syscall.Signal) {
+	if one != nil {
+		one.End(signal)
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"strconv"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/oncebox/oncebox/consumer/sealed"
+	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/store/postgres"
 	"github.com/oncebox/oncebox/test/kit/brokers"
 )
@@ -55,9 +55,8 @@ func (s *shop) close(ctx context.Context) error {
 }
 
 func (s *shop) command(program string, arguments ...string) *exec.Cmd {
-	one := exec.Command(program, arguments...)
-	one.Env = append(os.Environ(), "UPGRADE_NAME="+s.name, sealed.DefaultVariable+"="+s.keyset)
-	one.Stderr = os.Stderr
+	one := child.Command(context.Background(), program, "UPGRADE_NAME="+s.name, sealed.DefaultVariable+"="+s.keyset)
+	one.Args = append(one.Args, arguments...)
 	return one
 }
 
@@ -65,10 +64,7 @@ func (s *shop) run(_ context.Context, program string, arguments ...string) error
 	return s.command(program, arguments...).Run()
 }
 
-func (s *shop) start(program string) (*exec.Cmd, error) {
-	one := s.command(program)
-	return one, one.Start()
-}
+func (s *shop) start(program string) (*child.Process, error) { return child.Start(s.command(program)) }
 
 // settle waits until nothing is on its way.
 func (s *shop) settle(ctx context.Context) error {

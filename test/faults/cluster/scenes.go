@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"syscall"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/failpoint"
+	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/test/env/mongod"
 	"github.com/oncebox/oncebox/test/kit/brokers"
@@ -119,11 +119,10 @@ func (s *stage) dieAt(point string) {
 	s.publish(s.messages / s.acts / 4)
 	dead := -1
 	s.until("a worker reaches "+point, func(context.Context) (bool, error) {
-		dead = slices.IndexFunc(s.workers[:], (*worker).hasEnded)
+		dead = slices.IndexFunc(s.workers[:], (*child.Process).Ended)
 		return dead >= 0, nil
 	})
-	status, _ := s.workers[dead].ProcessState.Sys().(syscall.WaitStatus)
-	s.show(status.Signal() == syscall.SIGKILL, "killed at %s", point)
+	s.show(child.Killed(s.workers[dead].Wait()), "killed at %s", point)
 	for i := range s.workers {
 		s.start(i, "")
 	}

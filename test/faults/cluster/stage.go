@@ -3,18 +3,17 @@ package main
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"strings"
 	"syscall"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/internal/testing/daemon"
 	"github.com/oncebox/oncebox/store/mongodb"
 	"github.com/oncebox/oncebox/test/env/mongod"
@@ -41,7 +40,7 @@ type stage struct {
 	broker  brokers.Broker
 	job     job
 	log     *os.File
-	workers [2]*worker
+	workers [2]*child.Process
 
 	messages, acts, sent int
 	shown                []string
@@ -111,7 +110,7 @@ func (s *stage) administer(command bson.D) {
 func (s *stage) clear() {
 	for _, one := range s.workers {
 		if one != nil {
-			one.kill()
+			one.End(syscall.SIGKILL)
 		}
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(s.ctx), 10*time.Second)
@@ -128,41 +127,16 @@ func (s *stage) clear() {
 	}
 }
 
-type worker struct {
-	*exec.Cmd
-	ended chan struct{}
-}
-
-func (w *worker) kill() {
-	_ = w.Process.Kill()
-	<-w.ended
-}
-
 // start replaces a worker by one that kills itself at the failpoint, if there is one.
 func (s *stage) start(number int, failpoint string) {
 	if s.workers[number] != nil {
-		s.workers[number].kill()
+		s.workers[number].End(syscall.SIGKILL)
 	}
 	told := s.job
 	told.Member = fmt.Sprint("worker-", number)
-	w := &worker{exec.Command(got(os.Executable())), make(chan struct{})}
-	w.Env = append(os.Environ(), workerVariable+"="+string(got(json.Marshal(told))), "ONCEBOX_FAILPOINT="+failpoint)
-	w.Stderr, w.SysProcAttr = s.log, daemon.Attributes(nil, syscall.SIGKILL)
-	must(w.Start())
-	go func() {
-		defer close(w.ended)
-		_ = w.Wait() // ProcessState has the result
-	}()
-	s.workers[number] = w
-}
-
-func (w *worker) hasEnded() bool {
-	select {
-	case <-w.ended:
-		return true
-	default:
-		return false
-	}
+	worker := child.Self(context.Background(), child.JSON(workerVariable, told), "ONCEBOX_FAILPOINT="+failpoint)
+	worker.Stderr, worker.SysProcAttr = s.log, daemon.Attributes(nil, syscall.SIGKILL)
+	s.workers[number] = got(child.Start(worker))
 }
 
 // until waits for a fact. Errors count as "not yet", since the cluster is being broken.

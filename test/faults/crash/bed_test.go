@@ -3,9 +3,7 @@
 package crash_test
 
 import (
-	"encoding/json"
-	"os"
-	"os/exec"
+	"context"
 	"sync"
 	"syscall"
 	"testing"
@@ -13,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
@@ -54,34 +53,24 @@ func (b *bed) publish(order, payload string) {
 }
 
 // start runs a worker that dies at the failpoint; none when it is empty.
-func (b *bed) start(failpoint string) *exec.Cmd {
+func (b *bed) start(failpoint string) *child.Process {
 	b.t.Helper()
-	told, err := json.Marshal(b.job)
+	worker, err := child.Start(child.Self(context.Background(), child.JSON(workerVariable, b.job), "ONCEBOX_FAILPOINT="+failpoint))
 	require.NoError(b.t, err)
-	worker := exec.Command(os.Args[0])
-	worker.Env = append(os.Environ(), workerVariable+"="+string(told), "ONCEBOX_FAILPOINT="+failpoint)
-	worker.Stderr = os.Stderr
-	require.NoError(b.t, worker.Start())
-	b.t.Cleanup(func() {
-		_ = worker.Process.Kill()
-		_ = worker.Wait()
-	})
+	b.t.Cleanup(func() { worker.End(syscall.SIGKILL) })
 	return worker
 }
 
 // killed waits until the worker has died by SIGKILL.
-func (b *bed) killed(worker *exec.Cmd) {
+func (b *bed) killed(worker *child.Process) {
 	b.t.Helper()
-	died := make(chan error, 1)
-	go func() { died <- worker.Wait() }()
 	select {
-	case <-died:
+	case <-worker.Done():
 	case <-time.After(patience):
 		done, total, err := b.broker.Progress(b.t.Context(), b.job.Topic)
 		b.t.Fatalf("the worker did not reach its failpoint; %d of %d messages are acked; %v", done, total, err)
 	}
-	status := worker.ProcessState.Sys().(syscall.WaitStatus)
-	require.True(b.t, status.Signaled() && status.Signal() == syscall.SIGKILL, "the worker ended by %v", worker.ProcessState)
+	require.True(b.t, child.Killed(worker.Wait()), "the worker ended by %v", worker.Wait())
 }
 
 // drained waits until every message is acked.

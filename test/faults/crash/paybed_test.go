@@ -4,17 +4,14 @@ package crash_test
 
 import (
 	"cmp"
-	"encoding/json"
-	"errors"
-	"os"
 	"os/exec"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/internal/testing/fakeprovider"
 )
 
@@ -65,13 +62,7 @@ func (b *till) payment(profile provider.Profile, path string, orders ...string) 
 
 // worker is a process that pays the orders, and dies at its failpoint if it has one.
 func (b *till) worker(profile provider.Profile, path, failpoint string, orders ...string) *exec.Cmd {
-	b.t.Helper()
-	told, err := json.Marshal(b.payment(profile, path, orders...))
-	require.NoError(b.t, err)
-	worker := exec.CommandContext(b.t.Context(), os.Args[0])
-	worker.Env = append(os.Environ(), payVariable+"="+string(told), "ONCEBOX_FAILPOINT="+failpoint)
-	worker.Stderr = os.Stderr
-	return worker
+	return child.Self(b.t.Context(), child.JSON(payVariable, b.payment(profile, path, orders...)), "ONCEBOX_FAILPOINT="+failpoint)
 }
 
 // run lets a worker pay, and reports whether it was killed at its failpoint.
@@ -83,14 +74,8 @@ func (b *till) run(profile provider.Profile, path, failpoint string, orders ...s
 // killed reports whether a worker that has ended so was killed at its failpoint.
 func (b *till) killed(err error) bool {
 	b.t.Helper()
-	if err == nil {
-		return false
-	}
-	died, ok := errors.AsType[*exec.ExitError](err)
-	require.True(b.t, ok, "%v", err)
-	status := died.Sys().(syscall.WaitStatus)
-	require.True(b.t, status.Signaled() && status.Signal() == syscall.SIGKILL, "the worker ended by %v", died)
-	return true
+	require.True(b.t, err == nil || child.Killed(err), "the worker ended by %v", err)
+	return err != nil
 }
 
 // books are what became of an order.

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"strconv"
 	"testing"
 	"time"
@@ -20,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/internal/testing/extent"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/saga"
@@ -151,14 +151,10 @@ func TestSaga_TwoProcessesFinishACrowdAndTheBooksBalance(t *testing.T) {
 	}
 	require.NoError(t, opening.Wait())
 
-	told, err := json.Marshal(c)
-	require.NoError(t, err)
 	began := time.Now()
 	var working errgroup.Group
 	for range 2 {
-		worker := exec.CommandContext(t.Context(), os.Args[0])
-		worker.Env, worker.Stderr = append(os.Environ(), crowdVariable+"="+string(told)), os.Stderr
-		working.Go(worker.Run)
+		working.Go(child.Self(t.Context(), child.JSON(crowdVariable, c)).Run)
 	}
 	require.NoError(t, working.Wait())
 	took := time.Since(began)

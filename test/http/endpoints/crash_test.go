@@ -12,7 +12,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -23,6 +22,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/httpguard"
 	"github.com/oncebox/oncebox/internal/failpoint"
+	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/internal/testing/extent"
 )
 
@@ -69,15 +69,13 @@ func startServer(t *testing.T, at place, point string, deaths int64) (url string
 	require.NoError(t, err)
 	socket, err := listener.File()
 	require.NoError(t, err)
-	told, err := json.Marshal(at)
-	require.NoError(t, err)
 	died = new(atomic.Int64)
 	var keeper sync.WaitGroup
 	t.Cleanup(func() { keeper.Wait(); require.NoError(t, errors.Join(socket.Close(), listener.Close())) })
 	keeper.Go(func() {
 		for ; t.Context().Err() == nil && died.Load() <= deaths; died.Add(1) {
-			process := exec.CommandContext(t.Context(), os.Args[0])
-			process.Env, process.ExtraFiles, process.Stderr = append(os.Environ(), placeVariable+"="+string(told)), []*os.File{socket}, os.Stderr
+			process := child.Self(t.Context(), child.JSON(placeVariable, at))
+			process.ExtraFiles = []*os.File{socket}
 			if died.Load() < deaths {
 				process.Env = append(process.Env, "ONCEBOX_FAILPOINT="+point+":3")
 			}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/internal/testing/child"
 )
 
 // program is the command oncebox, with a password and a keyset in its environment.
@@ -25,8 +27,7 @@ func (s *shop) program(t *testing.T) *program {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "oncebox")
 	// With the tag of `make test` nearly all of it is compiled already.
-	said, err := exec.CommandContext(t.Context(), "go", "build", "-tags", "failpoint", "-o", path, "github.com/oncebox/oncebox/cmd/oncebox").CombinedOutput()
-	require.NoError(t, err, "%s", said)
+	require.NoError(t, child.Build(t.Context(), "-tags", "failpoint", "-o", path, "github.com/oncebox/oncebox/cmd/oncebox"))
 	return &program{s, path, append(os.Environ(),
 		"ONCEBOX_POSTGRES_DSN="+s.address(t), "ONCEBOX_ANSWER_KEYS="+s.reveal(t, s.keys(t)), "ONCEBOX_OPERATOR=ada")}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/test/env/programs"
 )
 
@@ -71,8 +72,7 @@ func TestAlerts_EachIsTestedAndSaysWhatToDo(t *testing.T) {
 func TestAlerts_CommandsThatTheyNameExist(t *testing.T) {
 	t.Parallel()
 	program := filepath.Join(t.TempDir(), "oncebox")
-	said, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, "github.com/oncebox/oncebox/cmd/oncebox").CombinedOutput()
-	require.NoError(t, err, string(said))
+	require.NoError(t, child.Build(t.Context(), "-o", program, "github.com/oncebox/oncebox/cmd/oncebox"))
 	page, err := os.ReadFile(folder + "README.md")
 	require.NoError(t, err)
 	texts := string(page)

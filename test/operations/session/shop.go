@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/internal/testing/daemon"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store/postgres"
@@ -66,10 +66,7 @@ func (s *shop) openFolder(ctx context.Context) (err error) {
 	if s.dir, err = os.MkdirTemp("", "oncebox-session-"); err != nil {
 		return err
 	}
-	if built, err := exec.CommandContext(ctx, "go", "build", "-o", s.dir, commandLine).CombinedOutput(); err != nil {
-		return fmt.Errorf("build %s: %w\n%s", commandLine, err, built)
-	}
-	return nil
+	return child.Build(ctx, "-o", s.dir, commandLine)
 }
 
 func (s *shop) openDatabase(ctx context.Context) (err error) {

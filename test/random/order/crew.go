@@ -2,10 +2,9 @@ package main
 
 import (
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"os/exec"
 	"slices"
 	"sync"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/failpoint"
+	"github.com/oncebox/oncebox/internal/testing/child"
 )
 
 // points are where relays die.
@@ -31,7 +31,7 @@ type crew struct {
 	once   sync.Once
 
 	mu     sync.Mutex // guards the rest
-	relays []*process
+	relays []*child.Process
 	kills  int
 	frozen int
 }
@@ -68,11 +68,11 @@ func (c *crew) keep(ctx context.Context) error {
 	if !calm && len(c.relays) > 0 {
 		c.hurt(ctx)
 	}
-	c.relays = slices.DeleteFunc(c.relays, func(one *process) bool {
-		if one.ended() && one.killed() {
+	c.relays = slices.DeleteFunc(c.relays, func(one *child.Process) bool {
+		if one.Ended() && signaled(one) {
 			c.kills++
 		}
-		return one.ended()
+		return one.Ended()
 	})
 	for len(c.relays) < c.bed.Relays {
 		one, err := c.start(!calm)
@@ -86,7 +86,7 @@ func (c *crew) keep(ctx context.Context) error {
 
 func (c *crew) killAll() {
 	for _, one := range c.relays {
-		one.kill()
+		one.End(syscall.SIGKILL)
 	}
 }
 
@@ -101,12 +101,11 @@ func (c *crew) rest(ctx context.Context, do func(context.Context) error) error {
 		if err != nil {
 			return err
 		}
-		for done := false; !done && !last.ended(); sleep(ctx, 20*time.Millisecond) {
+		for done := false; !done && !last.Ended(); sleep(ctx, 20*time.Millisecond) {
 			done, _ = c.bed.publishedSince(ctx, began) // the database may be in trouble, too
 		}
-		last.signal(syscall.SIGTERM)
-		<-last.done
-		if last.command.ProcessState.Success() {
+		last.Signal(syscall.SIGTERM)
+		if last.Wait() == nil {
 			return do(ctx)
 		}
 	}
@@ -117,14 +116,14 @@ func (c *crew) hurt(ctx context.Context) {
 	victim := c.relays[c.random.IntN(len(c.relays))]
 	switch c.random.IntN(8) {
 	case 0, 1:
-		victim.kill()
+		victim.End(syscall.SIGKILL)
 	case 2, 3:
-		victim.signal(syscall.SIGTERM) // hands over, or dies while it does
+		victim.Signal(syscall.SIGTERM) // hands over, or dies while it does
 	case 4:
 		// Longer than the lease: when it wakes, another relay has its buckets.
-		victim.signal(syscall.SIGSTOP)
+		victim.Signal(syscall.SIGSTOP)
 		c.frozen++
-		time.AfterFunc(1300*time.Millisecond, func() { victim.signal(syscall.SIGCONT) })
+		time.AfterFunc(1300*time.Millisecond, func() { victim.Signal(syscall.SIGCONT) })
 	case 5:
 		if c.random.IntN(4) > 0 {
 			return
@@ -136,17 +135,8 @@ func (c *crew) hurt(ctx context.Context) {
 }
 
 // start runs a relay, which dies at a failpoint sooner or later if it is doomed.
-func (c *crew) start(doomed bool) (*process, error) {
-	self, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
-	command := exec.Command(self)
-	told, err := json.Marshal(job{c.bed.database.Service(), c.bed.Broker, c.bed.broker.server.Service})
-	if err != nil {
-		return nil, err
-	}
-	command.Env = append(os.Environ(), relayVariable+"="+string(told))
+func (c *crew) start(doomed bool) (*child.Process, error) {
+	command := child.Self(context.Background(), child.JSON(relayVariable, job{c.bed.database.Service(), c.bed.Broker, c.bed.broker.server.Service}))
 	if doomed {
 		point := points[c.random.IntN(len(points))]
 		command.Env = append(command.Env, fmt.Sprintf("ONCEBOX_FAILPOINT=%s:%d", point, 1+c.random.IntN(mostHits)))
@@ -154,33 +144,13 @@ func (c *crew) start(doomed bool) (*process, error) {
 			command.Env = append(command.Env, "ONCEBOX_FAILPOINT="+point)
 		}
 	}
-	command.Stderr = os.Stderr
-	if err := command.Start(); err != nil {
-		return nil, err
-	}
-	one := &process{command: command, done: make(chan struct{})}
-	go func() { _ = command.Wait(); close(one.done) }()
-	return one, nil
+	return child.Start(command)
 }
 
-// process is a relay process.
-type process struct {
-	command *exec.Cmd
-	done    chan struct{}
-}
-
-func (p *process) signal(s os.Signal) { _ = p.command.Process.Signal(s) }
-
-func (p *process) ended() bool { return isClosed(p.done) }
-
-func (p *process) kill() {
-	_ = p.command.Process.Kill()
-	<-p.done
-}
-
-func (p *process) killed() bool {
-	status, ok := p.command.ProcessState.Sys().(syscall.WaitStatus)
-	return ok && status.Signaled()
+// signaled reports whether any signal has ended a relay, which has then handed nothing over.
+func signaled(relay *child.Process) bool {
+	exit, ok := errors.AsType[*exec.ExitError](relay.Wait())
+	return ok && !exit.Exited()
 }
 
 func isClosed(done <-chan struct{}) bool {

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/httpguard"
+	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/store/dynamodb"
 	"github.com/oncebox/oncebox/test/random/races/rig"
 )
@@ -89,8 +89,7 @@ type server struct {
 }
 
 func startServer(ctx context.Context, kind, name string) (*server, error) {
-	process := exec.CommandContext(ctx, os.Args[0])
-	process.Env, process.Stderr = append(os.Environ(), serverVariable+"="+kind+" "+name), os.Stderr
+	process := child.Self(ctx, serverVariable+"="+kind+" "+name)
 	input, err := process.StdinPipe()
 	if err != nil {
 		return nil, err

@@ -27,6 +27,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer/sealed"
+	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/internal/testing/dynamotest"
 	"github.com/oncebox/oncebox/store/dynamodb"
 	"github.com/oncebox/oncebox/store/redis"
@@ -55,10 +56,7 @@ func TestMain(m *testing.M) {
 func built(kind string) func() (string, error) {
 	return sync.OnceValues(func() (string, error) {
 		path := filepath.Join(scratch, kind)
-		if out, err := exec.CommandContext(context.Background(), "go", "build", "-o", path, "../../../cmd/"+kind+"/oncebox").CombinedOutput(); err != nil {
-			return "", fmt.Errorf("%w: %s", err, out)
-		}
-		return path, nil
+		return path, child.Build(context.Background(), "-o", path, "../../../cmd/"+kind+"/oncebox")
 	})
 }
 

@@ -16,6 +16,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
+	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/store/mongodb"
 	"github.com/oncebox/oncebox/test/env/mongod"
 )
@@ -39,8 +40,8 @@ func TestMain(m *testing.M) {
 	os.Exit(status)
 }
 
-var buildCommand = sync.OnceValues(func() ([]byte, error) {
-	return exec.CommandContext(context.Background(), "go", "build", "-o", scratch, "../../../cmd/mongodb/oncebox").CombinedOutput()
+var buildCommand = sync.OnceValue(func() error {
+	return child.Build(context.Background(), "-o", scratch, "../../../cmd/mongodb/oncebox")
 })
 
 // operator runs the command with an environment.
@@ -50,8 +51,7 @@ type operator struct {
 }
 
 func operatorOf(t *testing.T, url string, env ...string) operator {
-	out, err := buildCommand()
-	require.NoError(t, err, "%s", out)
+	require.NoError(t, buildCommand())
 	return operator{t, append(env, "ONCEBOX_MONGODB_URL="+url, "ONCEBOX_OPERATOR=test")}
 }
 
