@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/internal/testing/embedpg"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/internal/testing/timers"
@@ -36,13 +37,7 @@ func (l *listed) read(context.Context) ([]shards.Database, error) {
 // next waits for something that a program tells.
 func next[T any](t *testing.T, told <-chan T) T {
 	t.Helper()
-	select {
-	case one := <-told:
-		return one
-	case <-time.After(patience):
-		require.Fail(t, "nothing was told")
-		panic("unreachable")
-	}
+	return await.Receive(t, patience, told, "nothing was told")
 }
 
 func TestRun_AProgramThatEndsIsStartedAgainHoweverItEnds(t *testing.T) {

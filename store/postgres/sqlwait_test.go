@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 )
@@ -35,12 +36,7 @@ func TestSQLStore_WaitsForAConnectionAsLongAsItsCaller(t *testing.T) {
 		defer cancel()
 		answered := make(chan error, 1)
 		go func() { answered <- ask(ctx) }()
-		select {
-		case err := <-answered:
-			require.ErrorIs(t, err, store.ErrUnavailable, name)
-		case <-time.After(patience):
-			require.Fail(t, "waits for ever", name)
-		}
+		require.ErrorIs(t, await.Receive(t, patience, answered, name+" waits for ever"), store.ErrUnavailable, name)
 	}
 	require.NoError(t, busy.Close())
 	require.NoError(t, st.SettleRecord(t.Context(), lease, store.Ending{}, func(context.Context) error { return nil }))

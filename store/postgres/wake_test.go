@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/namespace"
+	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
@@ -37,11 +38,7 @@ func listenOn(t *testing.T, st store.Listening) <-chan struct{} {
 
 func awaitWake(t *testing.T, heard <-chan struct{}) {
 	t.Helper()
-	select {
-	case <-heard:
-	case <-time.After(time.Minute):
-		t.Fatal("not woken")
-	}
+	await.Receive(t, time.Minute, heard, "not woken")
 }
 
 // wakeCounter counts the wake-ups that a pool sends.

@@ -3,6 +3,7 @@
 package e2e_test
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncebox/oncebox/consumer/kafka"
+	"github.com/oncebox/oncebox/internal/testing/await"
 )
 
 // kafkaGroup is a topic of the test's own, and a consumer group that reads it.
@@ -126,18 +128,12 @@ func (g *kafkaGroup) members(want int) {
 // eventually waits until wrong finds nothing more to complain of.
 func (g *kafkaGroup) eventually(wrong func() string) {
 	g.t.Helper()
-	deadline := time.Now().Add(patience)
-	for {
-		complaint := wrong()
-		if complaint == "" {
-			return
+	await.NoError(g.t, patience, 20*time.Millisecond, func() error {
+		if complaint := wrong(); complaint != "" {
+			return errors.New(complaint)
 		}
-		require.True(g.t, time.Now().Before(deadline), complaint)
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-g.t.Context().Done():
-		}
-	}
+		return nil
+	})
 }
 
 // partitionOf is the partition of a message.

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncebox/oncebox/consumer/kafka"
+	"github.com/oncebox/oncebox/internal/testing/await"
 )
 
 // leaving waits until the group has decided which partition is to move, and returns it: one that
@@ -154,11 +155,7 @@ func TestKafka_MemberThatIsThoughtDeadCommitsNothingMore(t *testing.T) {
 	}
 	inWork[0].Ack()
 	network.thaw()
-	select {
-	case <-inWork[1].Context().Done(): // it has learned of its death
-	case <-time.After(patience):
-		require.Fail(t, "the handler goes on")
-	}
+	await.Receive(t, patience, inWork[1].Context().Done(), "the handler goes on") // it has learned of its death
 	inWork[1].Ack()
 	require.NoError(t, dead.Close())
 	require.Zero(t, g.offset(0), "it is where the partition was taken over")

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/test/env/natsd"
 )
 
@@ -98,16 +99,10 @@ func (o ordersStream) settled(t *testing.T) {
 	t.Helper()
 	info, err := o.Info(t.Context())
 	require.NoError(t, err)
-	deadline := time.Now().Add(patience)
-	for {
-		state := o.state(t)
-		if state.AckFloor.Stream >= info.State.LastSeq && state.NumAckPending == 0 {
-			return
+	await.NoError(t, patience, 5*time.Millisecond, func() error {
+		if state := o.state(t); state.AckFloor.Stream < info.State.LastSeq || state.NumAckPending != 0 {
+			return fmt.Errorf("last state: %+v", state)
 		}
-		require.True(t, time.Now().Before(deadline), "last state: %+v", state)
-		select {
-		case <-time.After(5 * time.Millisecond):
-		case <-t.Context().Done():
-		}
-	}
+		return nil
+	})
 }

@@ -2,6 +2,7 @@ package e2e_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
@@ -97,18 +99,13 @@ func (q *queue) route(box consumer.Protector, handle message.HandlerFunc, around
 // settled waits until the consumer has done with every message.
 func (q *queue) settled() {
 	q.t.Helper()
-	deadline := time.Now().Add(2 * patience)
-	for {
+	await.NoError(q.t, 2*patience, 20*time.Millisecond, func() error {
 		done, total, err := q.broker.Progress(q.t.Context(), q.topic)
-		if err == nil && done >= total {
-			return
+		if err != nil || done < total {
+			return errors.Join(fmt.Errorf("%d of %d messages are settled", done, total), err)
 		}
-		require.True(q.t, time.Now().Before(deadline), "%d of %d messages are settled; %v", done, total, err)
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-q.t.Context().Done():
-		}
-	}
+		return nil
+	})
 }
 
 // workOff runs the handler until every message is settled.

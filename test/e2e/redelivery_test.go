@@ -3,10 +3,11 @@ package e2e_test
 import (
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/internal/testing/await"
 )
 
 // overtaken sees when a delivery comes while another one of its order is in work.
@@ -62,11 +63,7 @@ func TestOnce_RedeliveredWhileTheHandlerWorks(t *testing.T) {
 		<-started
 		require.NoError(q.t, q.broker.Redeliver(q.t.Context(), q.topic))
 		stopSecond := q.route(box, q.write, redelivered.middleware)
-		select {
-		case <-redelivered.seen:
-		case <-time.After(patience):
-			require.Fail(q.t, "nothing came again")
-		}
+		await.Receive(q.t, patience, redelivered.seen, "nothing came again")
 		q.settled()
 		stopFirst()
 		stopSecond()

@@ -24,6 +24,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/nats"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/internal/testing/extent"
 	"github.com/oncebox/oncebox/outbox"
 	kafkasink "github.com/oncebox/oncebox/outbox/sink/kafka"
@@ -180,12 +181,7 @@ func TestRedrive_OtherConsumersAckTheCopyOnEachBroker(t *testing.T) {
 			})
 			require.NoError(t, err)
 			q.route(mails, func(*message.Message) ([]*message.Message, error) { return nil, nil }, onlyRedriven)
-			select {
-			case kind := <-outcome:
-				require.Equal(t, consumer.EventDuplicate, kind)
-			case <-time.After(patience):
-				t.Fatal("the copy has not arrived")
-			}
+			require.Equal(t, consumer.EventDuplicate, await.Receive(t, patience, outcome, "the copy has not arrived"))
 		})
 	}
 }

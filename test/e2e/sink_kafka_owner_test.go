@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/kafka"
 )
@@ -93,11 +94,6 @@ func TestKafkaSink_GivesUpWhenItsTimeIsOver(t *testing.T) {
 	network.freeze()
 	answered := make(chan []error, 1)
 	go func() { answered <- to.Publish(t.Context(), page(2, 2)) }()
-	select {
-	case results := <-answered:
-		require.ErrorIs(t, results[0], outbox.ErrOutage)
-	case <-time.After(patience):
-		require.Fail(t, "it waits for the broker")
-	}
+	require.ErrorIs(t, await.Receive(t, patience, answered, "it waits for the broker")[0], outbox.ErrOutage)
 	network.thaw()
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/oncebox/oncebox/broker/sqlqueue"
 	"github.com/oncebox/oncebox/consumer"
 	subscriber "github.com/oncebox/oncebox/consumer/sqlqueue"
+	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
@@ -160,9 +161,7 @@ func (s *shop[Tx]) get(path string) *httptest.ResponseRecorder {
 
 func (b *bed) until(what string, holds func() bool) {
 	b.t.Helper()
-	for began := time.Now(); !holds(); time.Sleep(10 * time.Millisecond) {
-		require.Less(b.t, time.Since(began), patience, "waiting until %s; the log:\n%s", what, &b.log)
-	}
+	await.True(b.t, patience, 10*time.Millisecond, holds, "waiting until %s; the log:\n%s", what, &b.log)
 }
 
 // await waits until there were at least so many of an outcome, such as "billing claimed".

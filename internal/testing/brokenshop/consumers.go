@@ -14,6 +14,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/outbox"
 )
 
@@ -45,7 +46,7 @@ func (s *Shop) consume(ctx context.Context) error {
 	router.AddConsumerHandler("refunds", "returns"+s.config.Suffix, s.broker, s.refund).AddMiddleware(refunds.Middleware)
 	router.AddConsumerHandler("payments", "renewals"+s.config.Suffix, s.broker, s.pay(&http.Client{Transport: stripe})).AddMiddleware(payments.Middleware)
 	s.start(ctx, router.Run)
-	return await(ctx, func() (bool, error) { return router.IsRunning(), nil })
+	return await.Until(ctx, pause, func() (bool, error) { return router.IsRunning(), nil })
 }
 
 func (s *Shop) bill(*message.Message) error {

@@ -10,6 +10,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
@@ -32,7 +33,7 @@ func (s *Shop) StopRelay(ctx context.Context) error {
 }
 
 func (s *Shop) awaitRelays(ctx context.Context, alive int) error {
-	return await(ctx, func() (bool, error) {
+	return await.Until(ctx, pause, func() (bool, error) {
 		state, err := s.store.State(ctx)
 		return state.Relays == alive, err
 	})
@@ -84,7 +85,7 @@ func (s *Shop) checkOut(ctx context.Context) error {
 			return err
 		}
 	}
-	return await(ctx, func() (bool, error) {
+	return await.Until(ctx, pause, func() (bool, error) {
 		if _, err := s.store.SagaRules(ctx, name, 1); errors.Is(err, store.ErrNoSagaRules) {
 			return false, nil
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/internal/testing/fakeprovider"
 	"github.com/oncebox/oncebox/store/postgres"
 )
@@ -122,7 +123,7 @@ func (s *Shop) sell(ctx context.Context) (err error) {
 	if err = errors.Join(err, s.Send("renewals", halfDone, 900), s.Send("returns", "return-1", 700)); err != nil {
 		return err
 	}
-	return await(ctx, func() (bool, error) {
+	return await.Until(ctx, pause, func() (bool, error) {
 		state, err := s.store.State(ctx)
 		return state.Dead == int64(s.config.Refunds) && state.Parked == state.Dead, err
 	})
@@ -136,15 +137,5 @@ func (s *Shop) fault(format string, args ...any) error {
 	return dedup.Permanent(errors.New(fmt.Sprintf(format, args...) + s.config.Suffix))
 }
 
-func await(ctx context.Context, holds func() (bool, error)) error {
-	for {
-		if done, err := holds(); done || err != nil {
-			return err
-		}
-		select {
-		case <-time.After(10 * time.Millisecond):
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-}
+// pause is the time between two looks at a fact.
+const pause = 10 * time.Millisecond

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/oncebox/oncebox/internal/testing/await"
 )
 
 // Replica starts a server that follows s by streaming replication, from a copy of what s holds now,
@@ -124,17 +126,8 @@ func (s *Server) order(ctx context.Context, doing string, do func(*pgx.Conn) err
 
 // until asks until the answer is true, or ctx ends.
 func until(ctx context.Context, conn *pgx.Conn, question string, args ...any) error {
-	again := time.NewTicker(10 * time.Millisecond)
-	defer again.Stop()
-	for {
-		var is bool
-		if err := conn.QueryRow(ctx, question, args...).Scan(&is); err != nil || is {
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-again.C:
-		}
-	}
+	return await.Until(ctx, 10*time.Millisecond, func() (is bool, err error) {
+		err = conn.QueryRow(ctx, question, args...).Scan(&is)
+		return is, err
+	})
 }

@@ -2,7 +2,6 @@ package redisd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -11,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/internal/testing/daemon"
 )
 
@@ -50,17 +50,15 @@ func Valkey(ctx context.Context) (string, error) {
 func (s *Server) Await(ctx context.Context, text string, words ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	for {
-		said, err := s.Do(ctx, words...)
-		if err == nil && strings.Contains(said, text) {
-			return nil
-		}
-		select {
-		case <-time.After(5 * time.Millisecond):
-		case <-ctx.Done():
-			return errors.Join(fmt.Errorf("%v has no %q: %s", words, text, said), err)
-		}
+	var said string
+	err := await.DespiteErrors(ctx, 5*time.Millisecond, func() (_ bool, err error) {
+		said, err = s.Do(ctx, words...)
+		return strings.Contains(said, text), err
+	})
+	if err != nil {
+		return fmt.Errorf("%v has no %q: %s: %w", words, text, said, err)
 	}
+	return nil
 }
 
 // Follow makes the server a replica of the one at a loopback port, and waits until it has caught up.

@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer/sqs"
+	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/test/kit/brokers"
 	"github.com/oncebox/oncebox/test/kit/brokers/sqstest"
 )
@@ -66,9 +67,7 @@ func (b *bed) logger() *slog.Logger { return slog.New(slog.NewTextHandler(&b.log
 
 func (b *bed) until(what string, holds func() bool) {
 	b.t.Helper()
-	for began := time.Now(); !holds(); time.Sleep(20 * time.Millisecond) {
-		require.Less(b.t, time.Since(began), patience, "waiting until %s; the log:\n%s", what, &b.log)
-	}
+	await.True(b.t, patience, 20*time.Millisecond, holds, "waiting until %s; the log:\n%s", what, &b.log)
 }
 
 func (b *bed) untilLogged(text string) {
@@ -173,13 +172,7 @@ func (b *bed) subscribe(config sqs.Config) reader {
 
 func (r reader) next() *message.Message {
 	r.t.Helper()
-	select {
-	case msg := <-r.messages:
-		return msg
-	case <-time.After(patience):
-		r.t.Fatal("no message has come")
-		return nil
-	}
+	return await.Receive(r.t, patience, r.messages, "no message has come")
 }
 
 // ack returns the payloads of the next messages.

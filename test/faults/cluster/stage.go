@@ -13,6 +13,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/internal/testing/daemon"
 	"github.com/oncebox/oncebox/store/mongodb"
@@ -159,15 +160,7 @@ func (s *stage) until(what string, holds func(ctx context.Context) (bool, error)
 func (s *stage) poll(holds func(ctx context.Context) (bool, error)) error {
 	ctx, cancel := context.WithTimeout(s.ctx, patience)
 	defer cancel()
-	for again := time.Tick(50 * time.Millisecond); ; <-again {
-		is, err := holds(ctx)
-		if is && err == nil {
-			return nil
-		}
-		if ctx.Err() != nil {
-			return errors.Join(err, ctx.Err())
-		}
-	}
+	return await.DespiteErrors(ctx, 50*time.Millisecond, func() (bool, error) { return holds(ctx) })
 }
 
 // publish sends further payments. Each is sent again with the following ones of its tenant, so both workers meet it.

@@ -2,12 +2,12 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -20,17 +20,7 @@ type result struct {
 
 // until asks again and again until the answer is yes. What fails meanwhile does so because of the trouble.
 func until(ctx context.Context, is func() (bool, error)) error {
-	for {
-		yes, err := is()
-		if yes && err == nil {
-			return nil
-		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-ctx.Done():
-			return errors.Join(context.Cause(ctx), err)
-		}
-	}
+	return await.DespiteErrors(ctx, 20*time.Millisecond, is)
 }
 
 // handledSince reports whether an order has its invoice and its event that came when there were so many before it.

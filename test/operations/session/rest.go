@@ -1,12 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/oncebox/oncebox/internal/testing/await"
 )
 
 // rests reports whether each process that runs has done what there is to do, so that nothing changes
@@ -62,23 +64,10 @@ func (s *shop) swept(ctx context.Context) (bool, error) {
 
 // until waits for a fact.
 func until(ctx context.Context, fact string, holds func() (bool, error)) error {
-	again := time.NewTicker(20 * time.Millisecond)
-	defer again.Stop()
-	for {
-		is, err := holds()
-		switch {
-		case ctx.Err() != nil:
-			return fmt.Errorf("wait until %s: %w", fact, errors.Join(err, ctx.Err()))
-		case err != nil:
-			return fmt.Errorf("wait until %s: %w", fact, err)
-		case is:
-			return nil
-		}
-		select {
-		case <-again.C:
-		case <-ctx.Done():
-		}
+	if err := cmp.Or(await.Until(ctx, 20*time.Millisecond, holds), ctx.Err()); err != nil {
+		return fmt.Errorf("wait until %s: %w", fact, err)
 	}
+	return nil
 }
 
 // root is the folder of the repository, in which or below which the program runs.

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox"
+	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/test/kit/brokers/lambdatest"
@@ -137,9 +138,7 @@ func (b *bed) send(ids ...string) {
 // until repeats a step until it reports a fact.
 func (b *bed) until(fact string, step func() bool) {
 	b.t.Helper()
-	for end := time.Now().Add(patience); !step(); time.Sleep(50 * time.Millisecond) {
-		require.True(b.t, time.Now().Before(end), "waited in vain until %s", fact)
-	}
+	await.True(b.t, patience, 50*time.Millisecond, step, "waited in vain until %s", fact)
 }
 
 // try makes one call through the mapping, and returns the orders that its answer names.

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
@@ -144,11 +145,7 @@ func (b *bed) await(fact func() bool) {
 func (b *bed) wait(all ...<-chan struct{}) {
 	b.t.Helper()
 	for _, over := range all {
-		select {
-		case <-over:
-		case <-time.After(patience):
-			b.t.Fatal("a call has not returned")
-		}
+		await.Receive(b.t, patience, over, "a call has not returned")
 	}
 }
 

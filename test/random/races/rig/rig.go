@@ -12,6 +12,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/store/redis"
 )
 
@@ -31,12 +32,8 @@ func Name() string { return "test_" + strings.ToLower(rand.Text()[:12]) }
 func Until(ctx context.Context, fact string, holds func() bool) error {
 	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()
-	for !holds() {
-		select {
-		case <-time.After(2 * time.Millisecond):
-		case <-ctx.Done():
-			return fmt.Errorf("wait until %s: %w", fact, context.Cause(ctx))
-		}
+	if err := await.Until(ctx, 2*time.Millisecond, func() (bool, error) { return holds(), nil }); err != nil {
+		return fmt.Errorf("wait until %s: %w", fact, err)
 	}
 	return nil
 }
