@@ -44,9 +44,8 @@ var (
 	repo  = &layer{name: "repo", packages: "test/repo test/layers", programs: []programs.Program{programs.Git}}
 	tools = &layer{ // the tests of what tests and benchmarks are made with
 		name: "tools", servers: allServers, programs: forAll,
-		packages: `internal/testing/... test/env/... test/kit/... test/compat/tiers test/compat/upgrade/...
-			test/measure/bench test/measure/sinks test/measure/sweep test/measure/stores test/measure/reconcile test/measure/console test/measure/peers/...`,
-		guests: map[string]string{"test/layers": "TestPortable_"},
+		packages: `internal/testing/... test/env/... test/kit/... test/compat/tiers test/compat/upgrade/... test/measure/...`,
+		guests:   map[string]string{"test/layers": "TestPortable_"},
 	}
 )
 
@@ -55,7 +54,8 @@ var layers = []*layer{
 	core,
 	{
 		name: "postgres", servers: "postgres nats", programs: []programs.Program{programs.PgBouncer, programs.Git},
-		packages: "store/postgres shards test/random/differential test/random/rig test/random/histories/... test/service/handlers test/libraries/databases/... test/faults/failover test/random/calls test/libraries/appending test/measure/growth",
+		packages: `store/postgres shards test/random/differential test/random/rig test/random/histories/... test/random/calls
+			test/service/handlers test/libraries/databases/... test/libraries/appending test/faults/failover test/measure/growth`,
 		subjects: "store/postgres/... migrations " + ofEveryStore,
 	},
 	{
@@ -66,7 +66,7 @@ var layers = []*layer{
 	{
 		name: "brokers", servers: allBrokers + " sqs", programs: forBrokers,
 		packages: `consumer/kafka consumer/amqp consumer/sqlqueue consumer/redis outbox/sink/...
-			test/e2e test/faults/crash test/random/order test/service test/service/pb test/faults/surroundings test/operations/logs test/e2e/redrive`,
+			test/e2e test/e2e/redrive test/service test/service/pb test/faults/crash test/faults/surroundings test/random/order test/operations/logs`,
 		subjects: `broker/... consumer/kafka consumer/nats consumer/amqp consumer/sqlqueue consumer/redis consumer/internal/subscription
 			consumer/sqs outbox/sink/...`,
 	},
@@ -88,7 +88,8 @@ var layers = []*layer{
 	},
 	{
 		name: "items", servers: "redis dynamodb nats", programs: []programs.Program{programs.Redis, programs.Valkey},
-		packages: "store/redis store/dynamodb cmd/redis/... cmd/dynamodb/... test/service/items test/compat/layouts test/random/differential/items test/random/races/... examples/dynamodb",
+		packages: `store/redis store/dynamodb cmd/redis/... cmd/dynamodb/... examples/dynamodb
+			test/service/items test/compat/layouts test/random/differential/items test/random/races/...`,
 		guests:   map[string]string{"test/faults/crash": `\w+_OnRedis \w+_OnDynamoDB`},
 		subjects: "store/redis store/dynamodb store/internal/items cmd/redis/... cmd/dynamodb/... " + ofEveryStore,
 	},
@@ -174,9 +175,11 @@ var shortForms = map[string]string{
 	"examples/orders":                "TestDemo_BooksOfOnceboxBalance$",
 
 	// These wait for a change of their own, of their subject, or of what they read. `make vet` compiles them.
-	"test/faults/cluster": "", "test/operations/session": "", "test/faults/surroundings": "", "test/env": "", "test/kit/browser": "", "test/measure/sweep": "", "test/measure/stores": "",
-	"test/measure/bench": "", "test/measure/sinks": "", "test/measure/console": "", "examples/dynamodb": "", "test/measure/growth": "", "test/compat/layouts": "",
-	"test/measure/peers/consume": "", "test/measure/peers/flow": "", "test/measure/peers/relay": "", "test/measure/peers/saga": "",
+	"test/env": "", "test/kit/browser": "", "test/faults/cluster": "", "test/faults/surroundings": "", "test/operations/session": "",
+	"test/compat/layouts": "", "examples/dynamodb": "",
+	"test/measure/bench": "", "test/measure/sinks": "", "test/measure/console": "", "test/measure/growth": "", "test/measure/sweep": "",
+	"test/measure/stores": "", "test/measure/peers/consume": "", "test/measure/peers/flow": "", "test/measure/peers/relay": "",
+	"test/measure/peers/saga": "",
 }
 
 // The build tags. Those of the core leave out every client but those of Postgres and NATS.
@@ -187,7 +190,8 @@ const (
 
 const (
 	// raced run the library's goroutines, and so run under the race detector, except in `make test`.
-	raced = `store/... consumer/... outbox/... saga jobs shards console metrics health internal/... cmd/oncebox test/e2e test/service test/http/endpoints test/e2e/sqs test/service/lambda`
+	raced = `store/... consumer/... outbox/... saga jobs shards console metrics health internal/... cmd/oncebox
+		test/e2e test/e2e/sqs test/service test/service/lambda test/http/endpoints`
 	// machinery says how tests run. A change to it runs the tools in full, and every other layer in short form.
 	machinery = "Makefile go.work .ci/... tools/... test/layers/... test/env/..."
 )
@@ -199,7 +203,8 @@ var (
 	// slowest start first, so that no core is idle at the end.
 	slowest = []string{
 		"test/e2e", "store/postgres", "cmd/oncebox", "outbox", "consumer", "test/faults/crash", "test/service", "store/dynamodb", "store/redis",
-		"examples", "test/operations/monitoring", "test/env", "test/operations/session", "test/faults/failover", "test/random/differential", "cmd/internal/design/files",
+		"examples", "test/operations/monitoring", "test/env", "test/operations/session", "test/faults/failover", "test/random/differential",
+		"cmd/internal/design/files",
 	}
 	// outside are modules that are not in the workspace, and have no tests that can run.
 	outside = []string{"tools", "test/libraries/containers"}
