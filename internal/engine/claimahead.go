@@ -1,0 +1,129 @@
+//go:build ignore
+
+package engine
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/store"
+)
+
+// A round trip to the database costs several times more than its statements. If a subscriber knows the next
+// message, its claim is sent with the previous COMMIT, and its handler starts with an open transaction: two
+// round trips per message instead of three.
+
+// begun is a transaction that waits for its message.
+type begun struct {
+	by    *Consumer
+	claim store.Claim
+	unit  store.Unit
+	late  *time.Timer // gives it back
+}
+
+// end rolls the transaction back. That wastes a round trip, so none is opened in advance for a while.
+func (b *begun) end() {
+	b.late.Stop()
+	b.by.claimAhead.rest()
+	_ = b.unit.Rollback(context.Background()) // else it ends with its connection
+}
+
+// WithNext lets a subscriber announce the message that follows msg if msg is acked, so that the consumer
+// can claim it in advance. next is called at most once, before the ack, and returns nil if the message is
+// unknown. The subscriber must deliver the returned message next, or call [Feedback.GiveBack] for it.
+func WithNext(msg *message.Message, next func() *message.Message) { arrive(msg).next = next }
+
+// claimAhead says when no transaction is opened in advance. If a middleware delays or drops messages, as a throttle
+// does, each message opens its own.
+type claimAhead struct {
+	resting atomic.Int64 // until then, in Unix nanoseconds
+	length  atomic.Int64 // of that rest
+}
+
+// rest begins a rest, which is longer if the last one has ended recently. So a moment in which the process stood still costs little.
+func (a *claimAhead) rest() {
+	now, until, length := time.Now().UnixNano(), a.resting.Load(), int64(longestWait)
+	if now-until < int64(longestRest) {
+		length = min(max(4*a.length.Load(), length), int64(longestRest))
+	}
+	if now >= until && a.resting.CompareAndSwap(until, now+length) { // all workers may have met that moment
+		a.length.Store(length)
+	}
+}
+
+const (
+	// longestWait is how long a transaction waits for its message.
+	longestWait = 50 * time.Millisecond
+	longestRest = 10 * time.Second
+	// quickHandler is the longest handler run for which saving a round trip matters. Slower handlers would keep the
+	// connection from other workers, as when a pooler has fewer connections than there are workers.
+	quickHandler = 20 * time.Millisecond
+)
+
+// commitAndClaimAhead commits a delivery's unit of work, and begins that of the next one if it is known.
+func (c *Consumer) commitAndClaimAhead(ctx context.Context, d *delivery, unit store.Unit) error {
+	can, is := unit.(store.Onward)
+	if !is || d.from == nil || d.from.next == nil || !d.from.KilledAt.IsZero() || c.identity.Shadow || d.spent[running] > quickHandler ||
+		time.Now().UnixNano() < c.claimAhead.resting.Load() {
+		return unit.Commit(ctx)
+	}
+	msg := d.from.next()
+	d.from.next = nil
+	if msg == nil || isRedriven(msg) {
+		return unit.Commit(ctx)
+	}
+	next := &delivery{claim: c.blankClaim(), origin: arrive(msg), deferral: d.deferral}
+	if next.origin.MayHaveKilled() || c.lookAt(ctx, next, msg) != nil { // reported when the message is delivered
+		return unit.Commit(ctx)
+	}
+	opened, err := can.CommitAndBegin(ctx, next.claim)
+	if opened != nil {
+		Feedback{next.origin}.keep(&begun{by: c, claim: next.claim, unit: opened})
+	}
+	return err
+}
+
+// lookAt is identifyMessage for the handler's next message. It runs in the current message's context, and
+// recovers a panic so that the current message is unaffected.
+func (c *core) lookAt(ctx context.Context, d *delivery, msg *message.Message) (err error) {
+	own := msg.Context()
+	defer msg.SetContext(own)
+	msg.SetContext(d.origin.inside(ctx))
+	defer func() {
+		if fault := recover(); fault != nil {
+			err = panicked(fault)
+		}
+	}()
+	return c.identifyMessage(d, msg)
+}
+
+// keep lets a transaction wait for its message.
+func (f Feedback) keep(waiting *begun) {
+	since := time.Now()
+	waiting.late = time.AfterFunc(longestWait, f.GiveBack)
+	f.said.begun.Store(waiting)
+	if time.Since(since) >= longestWait { // the timer may have found nothing
+		f.GiveBack()
+	}
+}
+
+// claimedAhead returns the transaction opened in advance for a delivery, or nil.
+func (c *Consumer) claimedAhead(all []*delivery) store.Batch {
+	d := all[0]
+	if len(all) > 1 || d.from == nil {
+		return nil
+	}
+	switch found := d.from.begun.Swap(nil); {
+	case found == nil:
+		return nil
+	case found.by != c || found.claim != d.claim:
+		found.end()
+		return nil
+	default:
+		found.late.Stop()
+		return batchOfOne{found.unit, c, d}
+	}
+}

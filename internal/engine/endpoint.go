@@ -1,0 +1,334 @@
+//go:build ignore
+
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+
+	"github.com/oncebox/oncebox/consumer/internal/endpoint"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/failpoint"
+	"github.com/oncebox/oncebox/store"
+)
+
+// A transactional endpoint has the records of a leased consumer, and no lease:
+//
+//	take     BEGIN, and the key is held    → or the record that it has, or another request is running
+//	handle   in that transaction           → its writes, its events and its answer
+//	commit   all of them, with the record
+//
+// A refusal is rolled back, and takes the key again for its record alone. If a duplicate has taken it in between, the
+// answer of that one counts.
+
+func init() {
+	endpoint.Open = func(leased any, config endpoint.Config) (endpoint.Run, error) {
+		l, _ := leased.(*Leased)
+		answering, can := l.store.(store.Answering)
+		if !can {
+			return nil, errNoAnswering
+		}
+		l.endpoint = &endpointEngine{Leased: l, answering: answering, waits: config}
+		l.reports.settings.Path, l.reports.settings.Lease, l.reports.settings.Recovery = "transactional", 0, ""
+		return l.endpoint.do, l.config.keeps(l.roles.bounds)
+	}
+}
+
+var errNoAnswering = fmt.Errorf("store: can't commit an answer with a handler's writes (store.Answering): %w; "+
+	"use Postgres or MongoDB, or a guard with a Recovery", errors.ErrUnsupported)
+
+type endpointEngine struct {
+	*Leased
+	answering store.Answering
+	waits     endpoint.Config
+	// running has the *flight of each claim that this process is working on. Its duplicates wait for that, and don't poll.
+	running sync.Map
+	// lookups are shared, or one would take another for a running request.
+	lookups singleflight.Group
+}
+
+// exchange is a request on its way to an answer.
+type exchange struct {
+	*effort
+	repeatable, ran bool
+	// refusal is the error of a run whose answer is final, and has yet to be recorded.
+	refusal error
+	// stands means that the handler's own answer is the result.
+	stands bool
+	// flight is its entry in running, or nil.
+	flight *flight
+}
+
+// flight is a request that has its key.
+type flight struct {
+	ended chan struct{}
+	// until is when the store may have freed the key of a handler that hangs.
+	until time.Time
+}
+
+// rival returns the request of this process that has the key of x, or nil.
+func (n *endpointEngine) rival(x *exchange) *flight {
+	found, _ := n.running.Load(x.claim.ID)
+	if other, runs := found.(*flight); runs && x.flight == nil && time.Now().Before(other.until) {
+		return other
+	}
+	return nil
+}
+
+func (x *exchange) hasKey() bool { return x.key.ID != "" }
+
+// do is an [endpoint.Run].
+func (n *endpointEngine) do(ctx context.Context, request endpoint.Request, work func(context.Context) (store.Answer, error)) (endpoint.Reply, error) {
+	x := &exchange{effort: n.newEffort(work), repeatable: request.Repeatable}
+	x.claim.ID, x.claim.Fingerprint = x.holder, request.Fingerprint
+	if request.Key != (dedup.Key{}) {
+		x.stamp = sentOf(ctx)
+		if err := n.identify(x.delivery, request.Key); err != nil {
+			return endpoint.Reply{}, fmt.Errorf("consumer %s: key: %w", n.config.Name, err)
+		}
+	}
+	ctx, returned := n.traceCall(ctx, x.delivery), false
+	defer func() {
+		if n.wakeDuplicates(x); !returned { // panicking
+			n.tell(ctx, x.delivery, x.event(EventFailed))
+		}
+	}()
+	err := n.serve(ctx, x)
+	if returned = true; x.verdict == dedup.Proceed && !x.stands {
+		x.verdict = ""
+	}
+	return endpoint.Reply{Verdict: x.verdict, Answer: x.answer, Recorded: x.recorded}, err
+}
+
+// serve takes a request to its outcome.
+func (n *endpointEngine) serve(ctx context.Context, x *exchange) error {
+	n.report(ctx, x.delivery)
+	busy, retries := busyWait{hold: n.waits.BusyHold}, retries{left: n.config.StoreRetries}
+	conflicts := conflicts{within: n.config.HandlerTimeout}
+	for {
+		held, err := n.attempt(ctx, x)
+		mayRun := !x.ran || x.repeatable || x.refusal != nil
+		switch {
+		case x.stands:
+			return n.conclude(ctx, x, err)
+		case errors.Is(err, errRefused):
+		case errors.Is(err, store.ErrFlooded):
+			return n.nack(ctx, x.delivery, x.event(EventFlooded), dedup.RetryAfter(err, time.Minute))
+		case errors.Is(err, ErrForeignKey):
+			return n.quarantine(ctx, x.delivery, dedup.ClassKeyReused, err)
+		case mayRun && !conflicts.haveLasted(err) && conflicts.again(ctx, err):
+		case err != nil && !x.ran && n.isWorthAnotherTry(err) && retries.again(ctx):
+		case err != nil:
+			return n.giveUp(ctx, x, err)
+		case x.verdict == dedup.Recover: // from the time when the endpoint was leased
+			return n.quarantine(ctx, x.delivery, dedup.ClassIndeterminate, ErrUnresolved)
+		case x.verdict != dedup.Busy:
+			return n.ackHeld(ctx, x.effort, held)
+		case !n.await(ctx, x, &busy):
+			return n.nack(ctx, x.delivery, x.event(EventBusy), dedup.RetryAfter(ErrBusy, time.Second))
+		}
+	}
+}
+
+// isWorthAnotherTry is true after a broken connection, and not once the time for the store is over.
+func (n *endpointEngine) isWorthAnotherTry(err error) bool {
+	return n.classOf(err) == dedup.ClassInfrastructure && !errors.Is(err, context.DeadlineExceeded)
+}
+
+// conclude ends a request that gets its handler's answer. err is the handler's.
+func (n *endpointEngine) conclude(ctx context.Context, x *exchange, err error) error {
+	if err != nil {
+		return n.unavailable(ctx, x.effort, n.classOf(err), err)
+	}
+	n.tell(ctx, x.delivery, x.event(EventClaimed))
+	return nil
+}
+
+// giveUp ends a request that the store has failed, or could not commit.
+func (n *endpointEngine) giveUp(ctx context.Context, x *exchange, err error) error {
+	class := n.classOf(err)
+	switch {
+	case errors.Is(err, store.ErrConflict):
+		class = dedup.ClassInfrastructure
+	case class == dedup.ClassInfrastructure && !errors.Is(err, store.ErrUnavailable):
+		err = fmt.Errorf("%w: %w", store.ErrUnavailable, err)
+	case x.ran && class == dedup.ClassTransient:
+		err = fmt.Errorf("%w: %w", endpoint.ErrRolledBack, err)
+	}
+	x.verdict = ""
+	return n.unavailable(ctx, x.effort, class, err)
+}
+
+// errRefused asks for the attempt that records a refusal.
+var errRefused = errors.New("the request is refused, and rolled back")
+
+// attempt takes a request through one transaction. If it does not get the key, the verdict says why.
+func (n *endpointEngine) attempt(ctx context.Context, x *exchange) (*store.HeldRecord, error) {
+	if n.rival(x) != nil {
+		x.verdict = dedup.Busy
+		return nil, nil
+	}
+	unit, held, err := n.take(n.enter(ctx, x.delivery, claiming), x)
+	if n.leave(x.delivery, err); unit == nil {
+		return held, err
+	}
+	ctx = context.WithoutCancel(ctx)
+	defer func() { _ = unit.Rollback(ctx) }() // also after a panic
+	if x.flight == nil {
+		x.flight = &flight{make(chan struct{}), time.Now().Add(n.config.HandlerTimeout)}
+		n.running.Store(x.claim.ID, x.flight)
+	}
+	failpoint.Hit(failpoint.Claimed)
+	if x.refusal != nil {
+		return nil, cmp.Or(n.commit(ctx, x, unit, n.classOf(x.refusal), x.refusal.Error()), x.refusal)
+	}
+	handling, end := context.WithCancel(n.handlerDeadline.Within(ctx))
+	defer end()
+	inside := unit.Context(x.withOrigin(handling))
+	if forgotten, err := n.forgotten(inside, x.delivery); err != nil || forgotten && held == nil {
+		x.verdict = dedup.Expired
+		return new(store.HeldRecord), err
+	}
+	return nil, n.handleIn(ctx, inside, x, unit)
+}
+
+// take returns a unit that holds the key, with the record that it replaces, if any. Without a unit, it sets the verdict.
+func (n *endpointEngine) take(ctx context.Context, x *exchange) (unit store.RecordUnit, held *store.HeldRecord, err error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), n.waits.StoreTimeout)
+	defer cancel()
+	defer func() { n.noteStore(ctx, err) }()
+	claim := n.recordClaim(x.effort)
+	x.verdict = dedup.Proceed
+	unit, held, err = n.answering.BeginRecord(ctx, claim, nil)
+	switch x.isNew = held == nil; {
+	case held == nil:
+		return unit, nil, err
+	case held.Scope == "": // it is in flight
+		x.verdict = dedup.Busy
+		return nil, held, nil
+	case n.foreign(x.effort, held):
+		return nil, held, ErrForeignKey
+	}
+	x.verdict = n.decide(ctx, x.delivery, standingOf(held), held.Now)
+	if renews := x.verdict == dedup.Expired && n.config.Expired == dedup.NewGeneration; !renews && x.verdict != dedup.Retry {
+		return nil, held, nil
+	}
+	x.verdict, x.repeats = dedup.Busy, held.Reason == store.Repeated
+	if unit, _, err = n.answering.BeginRecord(ctx, claim, &held.Record); unit != nil {
+		x.verdict = dedup.Proceed
+	}
+	return unit, held, err
+}
+
+// handleIn runs the handler with inside, and ends its unit.
+func (n *endpointEngine) handleIn(ctx, inside context.Context, x *exchange, unit store.RecordUnit) error {
+	x.ran = true
+	writes := settlement{of: n.core}
+	failure := n.work(context.WithValue(inside, settlementKey{}, &writes), x.effort)
+	late := errors.Is(context.Cause(inside), errHandlerTimeout)
+	var fault error
+	switch write := writes.close(); {
+	case failure != nil:
+		fault = unit.Rollback(ctx)
+	case write != nil:
+		if err := write(inside); err != nil {
+			fault = cmp.Or(unit.Rollback(ctx), fmt.Errorf("settle: %s", err.Error())) // its class would pass for the store's
+			break
+		}
+		fallthrough
+	default:
+		fault = n.commit(ctx, x, unit, "", "")
+	}
+	final := failure != nil && dedup.ClassOf(failure) == dedup.ClassPermanent
+	switch {
+	case fault != nil && dedup.ClassOf(fault) == dedup.ClassPermanent && x.hasKey(): // a retry would repeat stray writes
+		return x.park(fault)
+	case failure == nil, errors.Is(fault, store.ErrConflict), final && errors.Is(fault, store.ErrUnavailable):
+		return fault
+	case final && late: // it may have taken its timeout for the client's mistake
+		return errHandlerTimeout
+	case final && x.repeats: // it says nothing about the leased run before it
+		return x.park(failure)
+	case final && x.hasKey():
+		x.refusal = failure
+		return errRefused
+	}
+	x.stands = true
+	return failure
+}
+
+// park has the next attempt record that the outcome is unknown.
+func (x *exchange) park(why error) error {
+	x.answer, x.refusal = store.Answer{}, &classedError{dedup.ClassIndeterminate, fmt.Errorf("%w: %w", ErrUnresolved, why)}
+	return errRefused
+}
+
+// commit records the answer with all that the unit has written.
+func (n *endpointEngine) commit(ctx context.Context, x *exchange, unit store.RecordUnit, class dedup.Class, reason string) error {
+	failpoint.Hit(failpoint.BeforeCommit)
+	if err := endpoint.Fault(ctx); err != nil {
+		return err
+	}
+	err := unit.Settle(n.enter(ctx, x.delivery, committing), n.ending(ctx, x.effort, class, reason))
+	if n.leave(x.delivery, err); err != nil {
+		return err
+	}
+	failpoint.Hit(failpoint.Committed)
+	x.stands, x.recorded, x.created = class != dedup.ClassIndeterminate, x.hasKey(), x.isNew && x.hasKey()
+	if watchful, is := unit.(store.Watchful); is {
+		n.warnOfAside(ctx, watchful)
+	}
+	return nil
+}
+
+func (n *endpointEngine) wakeDuplicates(x *exchange) {
+	if x.flight != nil {
+		n.running.CompareAndDelete(x.claim.ID, x.flight)
+		close(x.flight.ended)
+		x.flight = nil
+	}
+}
+
+// await waits until the key may be free. It reports false when BusyHold is over, or the client has gone.
+func (n *endpointEngine) await(ctx context.Context, x *exchange, busy *busyWait) bool {
+	n.wakeDuplicates(x)
+	left := n.waits.BusyHold - time.Since(x.began)
+	if left <= 0 {
+		return false
+	}
+	other := n.rival(x)
+	if other == nil {
+		return n.awaitClaim(ctx, x.delivery, busy)
+	}
+	n.enter(ctx, x.delivery, waiting)
+	defer n.leave(x.delivery, nil)
+	deadline.SleepOr(ctx, min(left, time.Until(other.until)), other.ended)
+	return ctx.Err() == nil
+}
+
+// whyUnknown is the error of a lookup that has found no record. A request that is running has none yet, and no known owner.
+func (n *endpointEngine) whyUnknown(ctx context.Context, e *effort) error {
+	if n.config.OwnerBound {
+		return ErrUnknownKey
+	}
+	_, err, _ := n.lookups.Do(string(e.claim.ID[:]), func() (any, error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), n.waits.StoreTimeout) // others may wait for it
+		defer cancel()
+		claim := n.recordClaim(e)
+		claim.NewKeys = 0
+		unit, _, err := n.answering.BeginRecord(ctx, claim, nil)
+		if unit == nil {
+			return nil, cmp.Or(err, dedup.RetryAfter(ErrBusy, time.Second))
+		}
+		_ = unit.Rollback(ctx) // it was only opened to look
+		return nil, ErrUnknownKey
+	})
+	return err
+}

@@ -1,0 +1,156 @@
+//go:build ignore
+
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
+)
+
+// clockSkew is how far a broker's clock may be ahead of the database's.
+const clockSkew = time.Minute
+
+// preventRerun uses the broker's timestamps to detect new claims that may have existed and been swept. Their
+// verdict becomes Expired; observe mode only reports that. For an event of a group it also checks the
+// claim of the bare key.
+//
+// Invariant: it runs after the claim. A sweeper records its cutoff before it deletes, so a delivery that
+// takes a deleted claim sees that cutoff.
+func (c *Consumer) preventRerun(ctx context.Context, all []*delivery, tx store.Batch) error {
+	var until *time.Time
+	for _, d := range all {
+		if d.isNew && d.kind.bare != nil {
+			if err := c.claimBareToo(tx.Context(ctx, d.number), d); err != nil {
+				return err
+			}
+			if d.verdict != dedup.Proceed {
+				continue
+			}
+		}
+		if !d.isNew || d.stamp.IsZero() || until == nil && !c.maybeForgotten(d) {
+			continue
+		}
+		if until == nil {
+			said, err := c.readCutoff(tx.Context(ctx, d.number), d)
+			if err != nil {
+				return err
+			}
+			until = &said
+		}
+		if !c.before(d.stamp, *until) {
+			continue
+		}
+		d.verdict = dedup.Expired
+		c.overruleVerdict(ctx, d)
+	}
+	return nil
+}
+
+// forgotten reports whether an earlier record of the message may have been swept, or is distrusted. It always asks
+// the store: an outside effect must not be repeated.
+func (l *Leased) forgotten(ctx context.Context, d *delivery) (bool, error) {
+	if !l.hasCutoff(d) {
+		return false, nil
+	}
+	until, err := l.roles.cutoff(ctx, l.identity)
+	return err == nil && l.before(d.stamp, until), err
+}
+
+// forgottenBefore is forgotten for a lease that was just taken, and may have come with the store's answer.
+func (l *Leased) forgottenBefore(ctx context.Context, o *owned) (bool, error) {
+	switch came := o.lease.Cutoffs; {
+	case !came.Read || !l.hasCutoff(o.of):
+		return l.forgotten(ctx, o.of)
+	case l.config.Expired == dedup.NewGeneration:
+		return l.before(o.of.stamp, came.Distrusted), nil
+	default:
+		return l.before(o.of.stamp, came.Forgotten), nil
+	}
+}
+
+// hasCutoff reports whether the store has a cutoff with which the delivery can be compared.
+func (c *core) hasCutoff(d *delivery) bool { return c.roles.cutoff != nil && !d.stamp.IsZero() }
+
+// reading is the cutoff as a transactional consumer has last read it.
+type reading struct {
+	until time.Time
+	at    time.Time // when it was read
+	stamp time.Time // of the message for which it was read
+}
+
+// An operator may distrust claims at any time, so a reading does not last. A message is fresh if it is younger than
+// freshAge. Others are part of a backlog or a replay, as after a restore.
+const (
+	freshAge     = time.Minute
+	freshLasts   = time.Minute
+	backlogLasts = time.Second
+)
+
+// maybeForgotten reports whether the cutoff must be queried. Most messages skip that: once the store
+// knows this consumer, it sweeps nothing within the retention. Half the retention is allowed for local
+// clock error. The cutoff of earlier sweeps, perhaps under a shorter retention, is in the last reading.
+func (c *core) maybeForgotten(d *delivery) bool {
+	if !c.hasCutoff(d) {
+		return false
+	}
+	last, age := c.horizon.Load(), time.Since(d.stamp)
+	switch {
+	case last == nil, c.before(d.stamp, last.until):
+		return true
+	case age >= c.config.Retention/2 && c.config.Expired != dedup.NewGeneration:
+		return true
+	case age < freshAge:
+		return time.Since(last.at) >= freshLasts
+	}
+	return time.Since(last.at) >= backlogLasts || last.stamp.Sub(d.stamp) >= freshAge // the latter when a replay begins
+}
+
+// readCutoff queries the cutoff for a delivery, and keeps the reading.
+func (c *core) readCutoff(ctx context.Context, d *delivery) (time.Time, error) {
+	asked := time.Now()
+	until, err := c.roles.cutoff(ctx, c.identity)
+	if err == nil {
+		c.horizon.Store(&reading{until, asked, d.stamp})
+	}
+	return until, err
+}
+
+// MayHaveForgotten reports whether a claim that c took at or after since may have been swept. Call it after
+// [Consumer.Forestall] if the original action may be older than the retention.
+func (c *core) MayHaveForgotten(ctx context.Context, since time.Time) (bool, error) {
+	if c.roles.forgetting == nil {
+		return false, nil
+	}
+	until, err := c.roles.forgetting.Forgotten(ctx, c.identity)
+	if err != nil {
+		return false, fmt.Errorf("consumer %s: %w", c.config.Name, err)
+	}
+	return c.before(since, until), nil
+}
+
+// before reports whether the claim of a message with this stamp may have been swept. A very short retention
+// allows less clock skew, or every message would look old.
+func (c *core) before(stamp, horizon time.Time) bool {
+	return !horizon.IsZero() && stamp.Before(horizon.Add(min(clockSkew, c.config.Retention/2)))
+}
+
+// remember handles a new record whose predecessor may have been swept. It calls the reconciler if there is
+// one, and otherwise parks the intent. failed is the error of the sweep check, if any.
+func (l *Leased) remember(ctx context.Context, e *effort, o *owned, failed error) error {
+	event := e.event(EventFailed)
+	switch {
+	case failed != nil:
+		released := l.release(ctx, o, store.Release{Repeatable: true, Reason: "could not tell whether it is new"})
+		return l.unavailable(ctx, e, l.classOf(failed), errors.Join(failed, released))
+	case l.config.Recovery.path == dedup.Reconcile:
+		return l.reconcile(ctx, e, o, event, false)
+	case e.restored != "":
+		return l.park(ctx, e, o)
+	}
+	return l.bury(ctx, e, o, event, dedup.ClassIndeterminate, ErrExpired, nil)
+}

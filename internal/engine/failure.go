@@ -1,0 +1,284 @@
+//go:build ignore
+
+package engine
+
+import (
+	"context"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"time"
+
+	"github.com/oncebox/oncebox/consumer/internal/flow"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/failpoint"
+	"github.com/oncebox/oncebox/internal/unavailable"
+	"github.com/oncebox/oncebox/store"
+)
+
+// settleTimeout bounds the writes that record a run's result. They outlive the message's context, or a
+// shutdown would lose them.
+const settleTimeout = 10 * time.Second
+
+// ackOrNack ends a delivery that failed. It is acked only as a dead letter, or if its intent has taken effect meanwhile.
+func (c *Consumer) ackOrNack(ctx context.Context, d *delivery, class dedup.Class, err error) error {
+	class = c.unlessSelfCancelled(ctx, d, class)
+	event := d.event(EventFailed)
+	event.Class = class
+	switch {
+	case errors.Is(err, store.ErrFutureTime) && time.Until(d.claim.At) < 23*time.Hour: // it is the store's clock that is wrong
+		event.Kind, event.Class = EventUnavailable, dedup.ClassInfrastructure
+		return c.nack(ctx, d, event, err)
+	case errors.Is(err, store.ErrFutureTime) && c.mayBury(d):
+		return c.quarantine(ctx, d, dedup.ClassInvalidKey, err)
+	case class == dedup.ClassInfrastructure:
+		event.Kind = EventUnavailable
+		return c.nack(ctx, d, event, err)
+	case class == dedup.ClassCanceled, !c.mayBury(d):
+		return c.nack(ctx, d, event, err)
+	}
+	return c.recordFailure(ctx, d, event, err)
+}
+
+// countPanic is deferred by handle. It counts a panic during an attempt, which then goes on to the router unless the
+// message has become a dead letter.
+func (c *Consumer) countPanic(ctx context.Context, d *delivery, attempting *bool, outcome *error) {
+	switch {
+	case !*attempting:
+	case !c.mayBury(d):
+		c.tell(ctx, d, d.event(EventFailed))
+	default:
+		if fault := recover(); fault != nil {
+			if *outcome = c.ackOrNack(ctx, d, dedup.ClassTransient, panicked(fault)); *outcome != nil {
+				panic(fault)
+			}
+		}
+	}
+}
+
+// spareRuns is how often a message may fail uncounted with an error that could be its own or not. One is
+// context.Canceled while the message's context lives: the program may be stopping in a way of its own.
+const spareRuns = 5
+
+// unlessSelfCancelled returns the class of a failure, which is a counted one if the handler keeps cancelling itself.
+func (c *core) unlessSelfCancelled(ctx context.Context, d *delivery, class dedup.Class) dedup.Class {
+	if class == dedup.ClassCanceled && d.letter != nil && ctx.Err() == nil && c.doubtful.Add(d.claim.ID, 1) > spareRuns {
+		return dedup.ClassTransient
+	}
+	return class
+}
+
+// recordFailure counts the failure, and dead-letters the message after its last attempt.
+func (c *Consumer) recordFailure(ctx context.Context, d *delivery, event Event, err error) error {
+	letter := c.letterOfRun(d)
+	letter.Reason = err.Error()
+	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
+	defer cancel()
+	settled, recordErr := c.store.Fail(recording, store.Failure{
+		Claim: d.claim, Class: event.Class, MaxAttempts: c.config.MaxAttempts, Letter: letter,
+	})
+	if recordErr != nil {
+		event.Kind, event.Class = EventUnavailable, c.classOf(recordErr)
+		return c.nack(ctx, d, event, errors.Join(err, recordErr))
+	}
+	if settled.Held == nil { // otherwise the failure is left to another delivery
+		failpoint.Hit(failpoint.Failed)
+	}
+	event.Attempts = settled.Attempts
+	if settled.Buried {
+		d.created = true
+		event.Kind, event.Class = EventDead, event.Class.After(settled.Attempts, c.config.MaxAttempts)
+		c.logDeadLetter(ctx, d, event)
+		c.tell(ctx, d, event)
+		return nil
+	}
+	if settled.Held != nil && settled.Held.Record.Status == dedup.Completed && endedItself(err) { // the claim may stand for half an effect
+		return c.quarantine(ctx, d, dedup.ClassPermanent, err)
+	}
+	if settled.Held != nil {
+		if d.verdict = c.decide(ctx, d, settled.Held.Record, settled.Held.Now); d.verdict != dedup.Busy {
+			return c.ackHeld(ctx, d)
+		}
+	}
+	return c.nack(ctx, d, event, err)
+}
+
+// endedItself reports whether a handler has ended its transaction in a way that the store could not stop.
+func endedItself(err error) bool {
+	return errors.Is(err, store.ErrManagedTx) && dedup.ClassOf(err) == dedup.ClassPermanent
+}
+
+// quarantine stores the message as a dead letter without touching a claim, and acks it.
+// Without a message, as in Do, the reason is the caller's error.
+func (c *core) quarantine(ctx context.Context, d *delivery, class dedup.Class, reason error) error {
+	event := d.event(EventDead)
+	event.Class = class
+	if d.letter == nil {
+		event.Kind = EventFailed
+		d.failed = new(event)
+		c.tell(ctx, d, event)
+		return reason
+	}
+	d.invalid = class == dedup.ClassInvalidKey
+	letter := d.letterInLane()
+	if lane, kept := c.keptLane(d, reason); kept && d.due() != nil {
+		letter = c.letterOfKept(d, lane)
+	} else if kept && d.origin.raw != nil {
+		return c.keep(ctx, d, lane)
+	}
+	letter.Class, letter.Reason = class, reason.Error()
+	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
+	defer cancel()
+	if c.staysRemoved(recording, d, letter) {
+		c.tell(ctx, d, d.event(EventDuplicate))
+		return nil
+	}
+	d.letter.Class = class // the ID in the log may depend on it
+	err := c.store.Quarantine(recording, letter)
+	c.noteStore(ctx, err)
+	if err != nil {
+		event.Kind, event.Class = EventUnavailable, c.classOf(err)
+		return c.nack(ctx, d, event, errors.Join(reason, err))
+	}
+	c.logDeadLetter(ctx, d, event)
+	c.tell(ctx, d, event)
+	return nil
+}
+
+// nack reports the outcome, delays redelivery, and returns the error that nacks the message. It returns nil if it has
+// deferred the message instead.
+func (c *core) nack(ctx context.Context, d *delivery, event Event, err error) error {
+	event.Deferred = c.deferFailed(ctx, d, event, err)
+	d.failed = new(event)
+	if c.tell(ctx, d, event); event.Deferred {
+		return nil
+	}
+	if d.letter != nil { // the caller of Do decides when to retry
+		if event.Kind == EventUnavailable {
+			c.handlersFailed(ctx, err)
+		}
+		delayRedelivery(ctx, d.from, c.paceOf(event, err))
+		if event.Kind != EventFailed || event.Class == dedup.ClassCanceled || event.Class == dedup.ClassInfrastructure {
+			err = blamelessError{err}
+		}
+	}
+	if d.claim.ID.IsZero() {
+		return fmt.Errorf("consumer %s: %w", c.config.Name, err)
+	}
+	return fmt.Errorf("consumer %s: claim %s: %w", c.config.Name, d.claim.ID, err)
+}
+
+// interrupted ends a delivery whose context ended while it waited.
+func (c *core) interrupted(ctx context.Context, d *delivery, err error) error {
+	event := d.event(EventFailed)
+	event.Class = dedup.ClassCanceled
+	return c.nack(ctx, d, event, err)
+}
+
+// Causes for which a handler's context ends.
+var (
+	errHandlerTimeout = errors.New("handler timeout is over")
+	errBeginTimeout   = errors.New("time for the claim is over")
+	errShutdown       = fmt.Errorf("shutdown grace is over: %w", context.Canceled) // net/http returns the cause in place of ctx.Err
+	errDeadline       = errors.New("deadline of the message is over")
+	errCallTimeout    = fmt.Errorf("%w, since the call of the function is near its deadline", errHandlerTimeout)
+)
+
+// handlerContext outlives the delivery's context by the shutdown grace, and ends after the
+// handler timeout. The handler's database work is thus not torn down in the moment in
+// which the router closes.
+func (c *core) handlerContext(ctx context.Context) (context.Context, context.CancelCauseFunc) {
+	return c.outlive(ctx, c.config.ShutdownGrace)
+}
+
+// outlive is handlerContext with another grace for a context that ends by its deadline, as from middleware.Timeout.
+func (c *core) outlive(ctx context.Context, pastDeadline time.Duration) (context.Context, context.CancelCauseFunc) {
+	handlerCtx, cancel := context.WithCancelCause(c.handlerDeadline.Within(ctx))
+	stop := context.AfterFunc(ctx, func() {
+		grace, cause := c.config.ShutdownGrace, errShutdown
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			grace, cause = pastDeadline, errDeadline
+		}
+		if call, is := errors.AsType[*flow.LastStartError](context.Cause(ctx)); is {
+			grace, cause = time.Until(call.Timeout), errCallTimeout
+		}
+		if deadline.Sleep(handlerCtx, grace) {
+			cancel(cause)
+		}
+	})
+	return handlerCtx, func(cause error) {
+		stop()
+		cancel(cause)
+	}
+}
+
+// blame classifies a handler's error by its circumstances, where the error alone is not enough.
+func (c *core) blame(handlerCtx context.Context, d *delivery, err, undone error) error {
+	cause := context.Cause(handlerCtx)
+	isMessage := d.letter != nil || d.from != nil // callers, such as a saga that compensates, need the error at once
+	switch {
+	case c.store.Classify(err) == dedup.ClassPermanent:
+		return err
+	case undone != nil && dedup.ClassOf(undone) == dedup.ClassPermanent:
+		return errors.Join(undone, err)
+	case errors.Is(cause, errShutdown), errors.Is(cause, errDeadline) && !isMessage:
+		return &classedError{dedup.ClassCanceled, err}
+	case errors.Is(cause, errHandlerTimeout), errors.Is(cause, errDeadline):
+		class := dedup.ClassTransient
+		if isMessage && c.notLetIn(err) {
+			class = dedup.ClassInfrastructure
+		}
+		if errors.Is(cause, errDeadline) || errors.Is(cause, errCallTimeout) {
+			return &classedError{class, fmt.Errorf("%w: %w", cause, err)}
+		}
+		return &classedError{class, fmt.Errorf("%w after %v: %w", errHandlerTimeout, c.config.HandlerTimeout, err)}
+	case errors.Is(undone, store.ErrAborted):
+		return &classedError{dedup.ClassTransient, errors.Join(err, undone)}
+	case errors.Is(undone, store.ErrConflict):
+		return &classedError{dedup.ClassInfrastructure, errors.Join(err, undone)}
+	case errors.Is(undone, store.ErrUnavailable) && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled):
+		return &classedError{dedup.ClassInfrastructure, errors.Join(err, undone)}
+	case isMessage && undone == nil && c.blocksOwnConnection(d, err):
+		return &classedError{dedup.ClassTransient, fmt.Errorf("%w; close rows before the next statement", err)}
+	case isMessage && unavailable.Is(err) && !errors.Is(err, context.Canceled):
+		return &classedError{dedup.ClassInfrastructure, err}
+	}
+	return err
+}
+
+// blocksOwnConnection reports whether a message keeps meeting a "bad connection" on a database/sql transaction that
+// then rolls back well. That is all that pgx's driver says about a statement while rows are open.
+func (c *core) blocksOwnConnection(d *delivery, err error) bool {
+	return c.roles.onSQL && errors.Is(err, driver.ErrBadConn) && c.doubtful.Add(d.claim.ID, 1) > spareRuns
+}
+
+// classedError carries a class that can't be derived from the error alone.
+type classedError struct {
+	class dedup.Class
+	err   error
+}
+
+func (e *classedError) Error() string { return e.err.Error() }
+func (e *classedError) Unwrap() error { return e.err }
+
+func (c *core) classOf(err error) dedup.Class {
+	if classed, ok := errors.AsType[*classedError](err); ok {
+		return classed.class
+	}
+	return c.store.Classify(err)
+}
+
+// panicked converts a panic to an error with a stack trace. For a value that is neither an error nor a
+// string it includes only the type.
+func panicked(fault any) error {
+	text := fmt.Sprintf("%T", fault)
+	switch fault := fault.(type) {
+	case error:
+		text = fault.Error()
+	case string:
+		text = fault
+	}
+	return errors.New("panic: " + text + "\n" + string(debug.Stack()))
+}

@@ -1,0 +1,211 @@
+//go:build ignore
+
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/oncebox/oncebox/consumer/internal/routercheck"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/unavailable"
+	"github.com/oncebox/oncebox/store"
+)
+
+// voice is the state that suppresses repeated log lines.
+type voice struct {
+	store logs.Outage // the store is down or refuses all requests
+	needs logs.Outage // a dependency of the handlers is unavailable
+	tally logs.Tally
+
+	unnoted atomic.Pointer[time.Time] // when the note of a stale message last failed
+
+	mu      sync.Mutex // guards letters
+	letters map[[16]byte]bool
+}
+
+// maxLetters bounds how many letters are remembered.
+const maxLetters = 1000
+
+// tells records a dead letter and reports whether to log it. A duplicate of a failed intent, such as a
+// producer's resend, has the same letter and is not logged again.
+func (v *voice) tells(letter [16]byte, verdict dedup.Verdict) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if verdict == dedup.FailedBefore && v.letters[letter] {
+		return false
+	}
+	if v.letters == nil || len(v.letters) >= maxLetters {
+		v.letters = make(map[[16]byte]bool)
+	}
+	v.letters[letter] = true
+	return true
+}
+
+// logDeadLetter reports a message that was dead-lettered, with the command that shows it. The reason is not
+// logged: it may hold data.
+func (c *core) logDeadLetter(ctx context.Context, d *delivery, event Event) {
+	id := d.letter.ID()
+	if !c.voice.tells(id, event.Verdict) {
+		return
+	}
+	letter := dedup.ClaimID(id).String() // which has the form of a UUID, too
+	c.logEnd(ctx, d, "message is dead-lettered", event, []any{"letter", letter}, "dead", "show", letter)
+}
+
+// logAbandoned reports a message that was acked although it is unknown whether it has taken effect.
+func (c *core) logAbandoned(ctx context.Context, d *delivery, event Event) {
+	c.logEnd(ctx, d, "message is abandoned: its outcome is unknown", event, nil, "records", "show", d.claim.ID.String())
+}
+
+func (c *core) logEnd(ctx context.Context, d *delivery, text string, event Event, about []any, next ...string) {
+	facts := []any{"consumer", c.config.Name}
+	if d.letter.Topic != "" {
+		facts = append(facts, "topic", d.letter.Topic)
+	}
+	facts = append(facts, "class", event.Class)
+	if event.Attempts > 0 {
+		facts = append(facts, "attempts", event.Attempts)
+	}
+	if !d.claim.ID.IsZero() {
+		facts = append(facts, "claim", d.claim.ID.String())
+	}
+	facts = append(facts, about...)
+	facts = append(facts, c.roles.next(next...)...)
+	c.config.Logger.WarnContext(ctx, text, facts...)
+}
+
+// noteStore logs the start and the end of a store outage, given the result of a store call.
+func (c *core) noteStore(ctx context.Context, err error) {
+	switch {
+	case err == nil:
+		if took, ends := c.voice.store.Worked(); ends {
+			c.config.Logger.InfoContext(ctx, "store can be used again", "consumer", c.config.Name, "after", took)
+		}
+	case errors.Is(err, store.ErrUnavailable) && !errors.Is(err, context.Canceled):
+		if c.voice.store.Failed() {
+			c.config.Logger.WarnContext(ctx, "store can't be used: nothing is handled until it can, and no attempt is counted",
+				"consumer", c.config.Name, "error", c.named(ctx, err))
+		}
+	}
+}
+
+// named replaces a permission error with one that names the missing privilege. The store has just
+// responded, so it can be queried.
+func (c *core) named(ctx context.Context, err error) error {
+	if !errors.Is(err, store.ErrNoRights) {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookTimeout)
+	defer cancel()
+	if named := c.roles.checker.Check(ctx, store.UseService); errors.Is(named, store.ErrNoRights) {
+		return named
+	}
+	return err
+}
+
+// handlersFailed logs the start of an outage of a handler's dependency; handlersWorked logs its end. Only
+// the network error is logged, because the rest may hold data.
+func (c *core) handlersFailed(ctx context.Context, err error) {
+	if errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknownOutcome) || errors.Is(err, errNoTransactions) || !c.voice.needs.Failed() {
+		return
+	}
+	facts := []any{"consumer", c.config.Name}
+	if fault := unavailable.ConnectionFault(err); fault != nil {
+		facts = append(facts, "error", fault)
+	}
+	c.config.Logger.WarnContext(ctx, "handlers fail since something that they need is unavailable: their messages come back, and no attempt is counted", facts...)
+}
+
+func (c *core) handlersWorked(ctx context.Context) {
+	c.outage.over()
+	if took, ends := c.voice.needs.Worked(); ends {
+		c.config.Logger.InfoContext(ctx, "handlers work again", "consumer", c.config.Name, "after", took)
+	}
+}
+
+// logFault logs a fault that may recur with every message.
+func (c *core) logFault(ctx context.Context, level slog.Level, text string, about ...any) {
+	c.voice.tally.Log(ctx, c.config.Logger, level, text, text, append([]any{"consumer", c.config.Name}, about...)...)
+}
+
+// advise adds a hint to a timeout error if the pool is exhausted: each claim holds a connection, so
+// handlers that need a second one deadlock.
+func (c *core) advise(ctx context.Context, err error) error {
+	cause := context.Cause(ctx)
+	if err == nil || !errors.Is(cause, errHandlerTimeout) && !errors.Is(cause, errBeginTimeout) {
+		return err
+	}
+	switch all := c.roles.advising.AllInUse(); {
+	case all == 1:
+		return fmt.Errorf("%w: the only connection is in use: does the handler use the pool instead of its claim's transaction?", err)
+	case all > 1:
+		return fmt.Errorf("%w: all %d connections are in use: does the handler use the pool instead of its claim's transaction?", err, all)
+	}
+	return err
+}
+
+// Setup mistakes are logged once, as early as possible: missing tables and privileges when the router
+// starts, and a handler that writes outside its transaction on its first message.
+
+const (
+	// tablesMayCome is how long after starting its router a program may create the tables without a warning.
+	tablesMayCome = 2 * time.Second
+	// lookTimeout bounds the setup checks.
+	lookTimeout = 15 * time.Second
+)
+
+// newPlace returns the place of a handler that is being wrapped. A router's first call starts the setup check.
+func (c *core) newPlace() *routercheck.Place {
+	at := c.places.Enter()
+	if c.roles.watched != nil && at.OfRouter() {
+		c.started.Do(func() { go c.lookForTables() })
+	}
+	return at
+}
+
+// lookForTables logs missing tables, because an idle program would otherwise look healthy. It returns by
+// itself, immediately if the tables exist, and does not repeat what a message has already logged. Outages
+// are logged when a message runs into them.
+func (c *core) lookForTables() {
+	ctx, cancel := context.WithTimeout(context.Background(), lookTimeout)
+	defer cancel()
+	switch err := c.roles.checkSetup(ctx); {
+	case err == nil, errors.Is(err, store.ErrUnavailable):
+		return
+	case !errors.Is(err, store.ErrNoTables):
+		c.config.Logger.ErrorContext(ctx, "store is not set up for all that is to come; when it is, no restart is needed",
+			"consumer", c.config.Name, "error", err)
+		return
+	}
+	c.voice.store.Failed()
+	if !deadline.Sleep(ctx, tablesMayCome) {
+		return
+	}
+	if err := c.roles.checkSetup(ctx); errors.Is(err, store.ErrNoTables) && c.voice.store.Failed() {
+		c.config.Logger.ErrorContext(ctx, "messages wait until the tables are there", "consumer", c.config.Name, "error", err)
+	}
+}
+
+// warnOfStrayWrites runs after each COMMIT and logs if the store suspects a write outside the transaction.
+func (c *core) warnOfStrayWrites(ctx context.Context, tx store.Batch) {
+	if watchful, is := unitRole[store.Watchful](tx); is {
+		c.warnOfAside(ctx, watchful)
+	}
+}
+
+func (c *core) warnOfAside(ctx context.Context, watchful store.Watchful) {
+	if seen, remedy := watchful.Aside(); seen != "" {
+		c.reports.next.Store(0) // for the doctor
+		c.config.Logger.WarnContext(ctx, "handler may write outside of its claim",
+			"consumer", c.config.Name, "seen", seen,
+			"risk", "after an error or a crash such a write is made again", "next", remedy)
+	}
+}

@@ -1,0 +1,190 @@
+//go:build ignore
+
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/erased"
+	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/store"
+)
+
+// A redrive publishes a copy of a dead letter to its topic, where every reader gets it. The others have had the
+// original: they have handled it, or have a letter of their own. Their claims may be swept by now, so they must not
+// take the copy for a new message.
+
+// errRedriven takes a redriven copy out of its batch.
+var errRedriven = errors.New("a redriven message is handled alone")
+
+// isRedriven reports whether a message must be delivered alone, where isForeignRedrive sees it.
+func isRedriven(msg *message.Message) bool { return msg.Metadata[headers.Redrive] != "" }
+
+// admittedKey marks the context of a copy that has reached its consumer. Its value is the copy's header.
+type admittedKey struct{}
+
+// isForeignRedrive reports whether a message is a copy for another consumer, which this one must not handle.
+//
+// Invariant: it declines only what is certain to be the copy itself. A handler may have passed the header on to its
+// own events, which have no other way to their consumers.
+func (c *core) isForeignRedrive(ctx context.Context, d *delivery, msg *message.Message) (_ context.Context, foreign bool) {
+	said := msg.Metadata[headers.Redrive]
+	if said == "" || c.identity.Shadow || ctx.Value(admittedKey{}) == said { // a consumer within the addressee's handler runs
+		return ctx, false
+	}
+	sent := headers.ParseCopy(said)
+	if sent.Consumer == c.config.Name {
+		return context.WithValue(ctx, admittedKey{}, said), false
+	}
+	return ctx, sent.Consumer != "" && (sent.ID == "" || sent.ID == headers.Digest(msg.UUID)) && cameThrough(ctx, d, msg, sent.Topic)
+}
+
+// skipForeignRedrive acks such a copy as a duplicate. A consumer that may be its addressee under a new name keeps it as a
+// dead letter instead, since no other would run it.
+func (c *core) skipForeignRedrive(ctx context.Context, d *delivery, msg *message.Message) error {
+	sent := headers.ParseCopy(msg.Metadata[headers.Redrive])
+	orphaned, err := c.hasFollowed(ctx, sent)
+	if orphaned {
+		orphaned, err = c.isUnclaimed(ctx, d, msg)
+	}
+	switch {
+	case err != nil && !errors.Is(err, store.ErrNoRights) && !errors.Is(err, store.ErrNoTables):
+		event := d.event(EventUnavailable)
+		event.Class = dedup.ClassInfrastructure
+		return c.nack(ctx, d, event, err)
+	case orphaned:
+		return c.quarantine(ctx, d, dedup.ClassPermanent, fmt.Errorf("it was redriven for consumer %s, which has been silent since this one began: "+
+			"if this is that consumer's new name, redrive this letter; if not, drop it", sent.Consumer))
+	}
+	d.verdict = dedup.Replay
+	c.tell(ctx, d, d.event(EventDuplicate))
+	return nil
+}
+
+// rollout is how long a consumer's former name may still run beside its new one.
+const rollout = time.Hour
+
+// longSilence spans several reports of a consumer that gets messages.
+const longSilence = 5 * time.Minute
+
+// hasFollowed reports whether this consumer began after a copy's original had failed or in a rollout before, and the copy's
+// addressee has fallen silent. All times are by the store's clock.
+func (c *core) hasFollowed(ctx context.Context, sent headers.Copy) (bool, error) {
+	if since := c.registered.Load(); c.roles.watched == nil || sent.First.IsZero() || since != nil && sent.First.Sub(*since) > rollout {
+		return false, nil
+	}
+	all, err := c.roles.watched.Overview(ctx)
+	stateOf := func(name string) (store.ConsumerState, bool) {
+		for _, one := range all.Consumers {
+			if one.Name == name && !one.Shadow {
+				return one, true
+			}
+		}
+		return store.ConsumerState{Since: sent.At}, false
+	}
+	own, registered := stateOf(c.config.Name)
+	if registered {
+		c.registered.Store(&own.Since)
+	}
+	if own.Forgotten.After(own.Since) && own.Since.Sub(sent.First) < rollout { // the original may have been its first message
+		return false, nil
+	}
+	former, known := stateOf(sent.Consumer)
+	overlapped := sent.First.Sub(own.Since) < rollout && own.Since.After(former.Since) && sent.At.Sub(former.SeenAt) > longSilence
+	return err == nil && known && (own.Since.After(sent.First) || overlapped) && former.SeenAt.Before(sent.At) && former.SeenAt.Sub(own.Since) < rollout, err
+}
+
+// isUnclaimed reports whether the consumer wants a message, and has no claim for it.
+func (c *core) isUnclaimed(ctx context.Context, d *delivery, msg *message.Message) (bool, error) {
+	if err := c.identifyWatched(ctx, d, msg); err != nil {
+		return !errors.Is(err, errUnwanted), nil
+	}
+	if records, has := c.store.(store.Records); has && c.leased {
+		held, err := records.Find(ctx, d.claim.ID, "")
+		return held == nil && err == nil, err
+	}
+	unit, _, err := c.store.Begin(ctx, d.claim)
+	if unit == nil {
+		return false, err
+	}
+	return true, unit.Rollback(ctx)
+}
+
+// cameThrough reports whether a message was published to a topic. A subscription may name a stream, a pattern or a
+// queue instead, so what its subscriber says of the delivery comes first. Without a router, topics don't exist.
+func cameThrough(ctx context.Context, d *delivery, msg *message.Message, topic string) bool {
+	switch {
+	case d.source == headers.NATS && msg.Metadata["nats_subject"] != "":
+		return msg.Metadata["nats_subject"] == topic
+	case d.source == headers.Kafka && msg.Metadata["kafka_topic"] != "":
+		return msg.Metadata["kafka_topic"] == topic
+	case d.source == headers.AMQP && (msg.Metadata["amqp_routing_key"] == topic || msg.Metadata["amqp_exchange"] == topic):
+		return true
+	}
+	subscribed := message.SubscribeTopicFromCtx(ctx)
+	return subscribed == topic || subscribed == ""
+}
+
+// renewRedriven makes a copy as young as its redrive, which has checked that the intent may run. Its stamp may still
+// be the original's. Once the claim of its run is swept, the copy is too old like any other message.
+func (c *core) renewRedriven(d *delivery, msg *message.Message) {
+	claim := msg.Metadata[store.HeaderRedriven]
+	if claim == "" || d.stamp.IsZero() || claim != d.claim.ID.String() {
+		return
+	}
+	// Earlier releases did not record the time. Then only the broker's own timestamp can tell.
+	var at time.Time
+	if d.from != nil {
+		at = d.from.at
+	}
+	if sent := headers.ParseCopy(msg.Metadata[headers.Redrive]).At; !sent.IsZero() {
+		at = sent.Add(min(clockSkew, c.config.Retention/2)) // the cutoff is by the same clock: this cancels what before allows
+	}
+	if at.After(d.stamp) {
+		d.stamp = at
+	}
+}
+
+// keptMetadata returns the metadata of a message's dead letter, with what its subscriber has noted for a redrive.
+func keptMetadata(msg *message.Message) map[string]string {
+	wire := headers.WireFrom(msg.Context(), msg)
+	if wire == msg.Metadata[headers.OnWire] {
+		return msg.Metadata
+	}
+	kept := make(map[string]string, len(msg.Metadata)+1)
+	maps.Copy(kept, msg.Metadata)
+	if kept[headers.OnWire] = wire; wire == "" {
+		delete(kept, headers.OnWire)
+	}
+	return kept
+}
+
+// staysRemoved reports whether storing a letter would undo an operator's drop or erasure.
+func (c *core) staysRemoved(ctx context.Context, d *delivery, letter store.DeadLetter) bool {
+	forms, former := []store.DeadLetter{letter}, letter
+	if former.Metadata = nil; letter.MessageID != "" && former.ID() != letter.ID() { // its ID in earlier releases
+		forms = append(forms, former)
+	}
+	return slices.ContainsFunc(forms, func(one store.DeadLetter) bool { return c.wasDropped(ctx, d, one) || c.wasErased(ctx, d, one) })
+}
+
+// wasErased reports whether a letter has the mark of an erasure. If that can't be known, the letter is stored.
+func (c *core) wasErased(ctx context.Context, d *delivery, letter store.DeadLetter) bool {
+	if c.roles.drops == nil {
+		return false
+	}
+	var failed dedup.ClaimID // a later failure or an unknown outcome needs its letter
+	if d.verdict == dedup.FailedBefore && letter.Class == dedup.ClassPermanent {
+		failed = letter.ClaimID
+	}
+	at, err := c.roles.drops.Dropped(ctx, erased.Mark(letter.ID(), failed, letter.Class))
+	return err == nil && !at.IsZero()
+}

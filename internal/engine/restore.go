@@ -1,0 +1,143 @@
+//go:build ignore
+
+package engine
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/parked"
+	"github.com/oncebox/oncebox/internal/restore"
+	"github.com/oncebox/oncebox/store"
+)
+
+// A restore loses records, and the calls that they had. An intent that began before the consumer was distrusted may have
+// had later generations with other keys, and its provider may have forgotten them all. So it waits for an operator.
+
+// doubt is what an effort knows about a restore.
+type doubt struct {
+	// before is the record that it has taken over, or nil.
+	before *store.HeldRecord
+	// restored is the reason for which it must not run.
+	restored string
+	// cleared ends the reason of a failed run, if an operator has released the intent since. Its retry needs no second release.
+	cleared string
+}
+
+// youngAge is less than any restore takes.
+const youngAge = 10 * time.Second
+
+// withOrigin passes the age of a message on to the sagas and calls that its handler starts.
+func (d *delivery) withOrigin(ctx context.Context) context.Context {
+	if at := d.earliest(); !at.IsZero() {
+		return restore.WithOrigin(ctx, at)
+	}
+	return ctx
+}
+
+// earliest returns when the intent of a message may have begun, or zero if it is young or has no timestamp.
+func (d *delivery) earliest() time.Time {
+	if d.stamp.IsZero() || time.Since(d.stamp) < youngAge {
+		return time.Time{}
+	}
+	return d.stamp.Add(-clockSkew)
+}
+
+// withOldestOrigin is withOrigin for a whole batch, whose handler may start a saga for any of its messages.
+func withOldestOrigin(ctx context.Context, all []*delivery) context.Context {
+	oldest := all[0]
+	for _, d := range all[1:] {
+		if oldest.stamp.IsZero() || !d.stamp.IsZero() && d.stamp.Before(oldest.stamp) {
+			oldest = d
+		}
+	}
+	return oldest.withOrigin(ctx)
+}
+
+// withLastingKey gives the command of a saga the provider keys that it had before its instance was lost. A lenient consumer does
+// so only if the saga asks for it, since the commands of two databases might get equal keys.
+func (l *Leased) withLastingKey(ctx context.Context, e *effort) (context.Context, error) {
+	if e.letter == nil || e.letter.Metadata[headers.SagaBegan] == "" || e.letter.Metadata[headers.SagaRetention] == "" {
+		return ctx, nil
+	}
+	if e.letter.Metadata[headers.SagaLasting] == "" {
+		if is, err := l.isLenient(ctx); is || err != nil {
+			return ctx, err
+		}
+	}
+	instance, began := e.letter.Metadata[headers.SagaInstance], e.letter.Metadata[headers.SagaBegan]
+	id := strings.Replace(e.key.ID, dedup.JoinParts(instance, began), dedup.JoinParts(instance, headers.Timeless(began)), 1)
+	retention, _ := time.ParseDuration(e.letter.Metadata[headers.SagaRetention]) // zero gives no lasting keys
+	return restore.WithLastingID(ctx, e.key, id, retention), nil
+}
+
+// mayHaveRun reports whether the intent of a lease may have had runs that the store has swept or lost.
+func (l *Leased) mayHaveRun(ctx context.Context, e *effort, o *owned) (bool, error) {
+	forgotten, err := l.forgottenBefore(ctx, o)
+	if err != nil || l.roles.distrusting == nil || !forgotten && l.hasCutoff(e.delivery) {
+		return forgotten, err
+	}
+	read := func(ctx context.Context) (time.Time, error) { return l.roles.distrusting.Distrusted(ctx, l.identity) }
+	until := o.lease.Cutoffs.Distrusted
+	var distrusted bool
+	if forgotten {
+		if !o.lease.Cutoffs.Read {
+			until, err = read(ctx)
+		}
+		distrusted = l.before(e.stamp, until)
+	} else {
+		until, err = l.roles.distrusted.Read(ctx, read)
+		distrusted = !until.IsZero() && e.beganBefore(ctx, o, until)
+	}
+	if err != nil {
+		return forgotten, err
+	}
+	if !distrusted { // a call keeps its time, while a redrive renews that of a message
+		return forgotten && (e.letter != nil || !e.wasReleased(ErrExpired.Error(), " (released after its retention)")), nil
+	}
+	reason, cleared := parked.Restored(until), " (released after the restore of "+until.UTC().Format(time.RFC3339Nano)+")"
+	if e.wasReleased(reason, cleared) {
+		return false, nil
+	}
+	e.restored = reason
+	return true, nil
+}
+
+// wasReleased reports whether an operator has released the intent since it was parked for the reason, and then sets e.cleared.
+func (e *effort) wasReleased(reason, cleared string) bool {
+	was := e.before
+	released := was != nil && (was.Record.Released && was.Reason == reason || strings.HasSuffix(was.Reason, cleared))
+	if released {
+		e.cleared = cleared
+	}
+	return released
+}
+
+// beganBefore reports whether an intent without a broker's timestamp is known to be older than until.
+func (e *effort) beganBefore(ctx context.Context, o *owned, until time.Time) bool {
+	known := []time.Time{o.since.Add(-o.lease.Age), restore.Origin(ctx), e.key.At}
+	if e.verdict == dedup.FailedBefore && e.before != nil {
+		known = append(known, e.before.Record.CompletedAt)
+	}
+	return slices.ContainsFunc(known, func(at time.Time) bool { return !at.IsZero() && at.Before(until) })
+}
+
+// distrustsFinding reports whether a reconciler may have looked for the wrong reference. Each generation has its own, as has
+// each start of a saga.
+func (l *Leased) distrustsFinding(e *effort, found Finding) bool {
+	several := e.letter != nil || e.relied || l.config.AfterFailure == RetryFailure || l.config.Expired == dedup.NewGeneration
+	return e.restored != "" && several && found.verb != store.ResolveCompleted
+}
+
+var errKeyKnown = errors.New("the reconciler has found nothing, but the provider knows the key from a call with other parameters, as after a restore")
+
+// hasMismatch reports whether a provider has said that it knows a key of the current generation from a call that is not on record.
+func (p Pending) hasMismatch() bool {
+	return slices.ContainsFunc(callsOf(p.Calls, p.Generation), func(one store.MadeCall) bool { return one.Known == provider.Mismatch && one.Times == 1 })
+}

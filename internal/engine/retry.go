@@ -1,0 +1,304 @@
+//go:build ignore
+
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/conflict"
+	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/unavailable"
+	"github.com/oncebox/oncebox/store"
+)
+
+// pause blocks a consumer's messages while its database is unavailable. One message probes the database
+// about once a second, and the others resume when it responds.
+type pause struct {
+	mu     sync.Mutex // guards the rest
+	growth *backoff.ExponentialBackOff
+	until  time.Time     // time of the next probe; zero when there is no pause
+	over   chan struct{} // closed at the end of the pause
+}
+
+func newPause() *pause {
+	growth := backoff.NewExponentialBackOff()
+	growth.InitialInterval, growth.MaxInterval = 100*time.Millisecond, time.Second
+	return &pause{growth: growth}
+}
+
+// lengthen starts or prolongs the pause. Failures of messages that were under way when it
+// began do not.
+func (p *pause) lengthen() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.until.IsZero() {
+		p.over = make(chan struct{})
+	}
+	if now := time.Now(); !now.Before(p.until) {
+		p.until = now.Add(p.growth.NextBackOff())
+	}
+}
+
+// end is called when the database has answered.
+func (p *pause) end() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.until.IsZero() {
+		close(p.over)
+		p.until = time.Time{}
+		p.growth.Reset()
+	}
+}
+
+// pending reports whether the database is still considered unavailable.
+func (p *pause) pending() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return !p.until.IsZero()
+}
+
+// wait blocks until the database responds, it is the caller's turn to probe, or ctx is done.
+func (p *pause) wait(ctx context.Context) error {
+	for {
+		left, over := p.turn()
+		if left <= 0 {
+			return ctx.Err()
+		}
+		timer := time.NewTimer(left)
+		select {
+		case <-timer.C:
+		case <-over:
+		case <-ctx.Done():
+		}
+		timer.Stop()
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+	}
+}
+
+// turn returns the time until the next probe. If it is not positive, the caller has taken this turn.
+func (p *pause) turn() (left time.Duration, over <-chan struct{}) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.until.IsZero() {
+		return 0, nil
+	}
+	if left = time.Until(p.until); left <= 0 {
+		p.until = time.Now().Add(p.growth.NextBackOff())
+	}
+	return left, p.over
+}
+
+// left is how long the pause goes on; not positive when there is none.
+func (p *pause) left() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return time.Until(p.until)
+}
+
+// ask calls claim with a timeout, and updates the pause from the result.
+func (c *core) ask(ctx context.Context, claim func(ctx context.Context) error) error {
+	bounded, cancel := context.WithCancel(c.beginDeadline.Within(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, cancel)()
+	err := claim(bounded)
+	switch {
+	case err == nil:
+		c.pause.end()
+	case errors.Is(err, unavailable.ErrFull): // a pause would hold up duplicates, which it answers
+		c.pause.end()
+		c.logFault(ctx, slog.LevelWarn, "store is full: only duplicates are answered, and no attempt is counted", "next", "give the server more memory")
+		return err
+	case errors.Is(err, store.ErrUnavailable) && !errors.Is(err, context.Canceled):
+		err = c.advise(bounded, err)
+		c.pause.lengthen()
+	}
+	c.noteStore(ctx, err)
+	return err
+}
+
+// ErrBusy means that another delivery is handling the same intent, or that lanes have no room for a leased call. It does
+// not count as a failure: the message is redelivered later.
+var ErrBusy = errors.New("another delivery is working on this intent")
+
+// busyWait paces the polling of a claim that is in flight.
+type busyWait struct {
+	hold   time.Duration
+	end    time.Time
+	growth *backoff.ExponentialBackOff // nil until it is needed
+}
+
+// again waits until the next poll. It reports false when the hold is over or ctx ended.
+func (b *busyWait) again(ctx context.Context) bool {
+	if b.growth == nil {
+		b.end = time.Now().Add(b.hold)
+		b.growth = backoff.NewExponentialBackOff()
+		b.growth.InitialInterval, b.growth.MaxInterval = 10*time.Millisecond, 500*time.Millisecond
+	}
+	left := time.Until(b.end)
+	if left <= 0 {
+		return false
+	}
+	return deadline.Sleep(ctx, min(left, b.growth.NextBackOff()))
+}
+
+// awaitClaim waits before the next poll of a claim that is in flight.
+func (c *core) awaitClaim(ctx context.Context, d *delivery, busy *busyWait) (again bool) {
+	c.enter(ctx, d, waiting)
+	defer c.leave(d, nil)
+	return busy.again(ctx)
+}
+
+// wouldBlockOthers reports whether waiting for the database would hold up workers that other consumers need.
+func (c *core) wouldBlockOthers(ctx context.Context, d *delivery) bool {
+	return c.sharesWorkers(ctx, d) && c.pause.left() > 0
+}
+
+// worthRetrying reports whether a failed attempt may be repeated in the same delivery. One that has used up its time
+// may not.
+func worthRetrying(class dedup.Class, err error) bool {
+	return class == dedup.ClassInfrastructure && !errors.Is(err, errHandlerTimeout) && !errors.Is(err, errDeadline)
+}
+
+// retries paces fresh runs after a failure of the database.
+type retries struct {
+	left   int
+	growth *backoff.ExponentialBackOff // nil until it is needed
+}
+
+// again waits before the next run. It reports false when none is left or ctx ended.
+func (r *retries) again(ctx context.Context) bool {
+	if r.left <= 0 {
+		return false
+	}
+	r.left--
+	if r.growth == nil {
+		r.growth = backoff.NewExponentialBackOff()
+		r.growth.InitialInterval, r.growth.MaxInterval = 20*time.Millisecond, time.Second
+	}
+	return deadline.Sleep(ctx, r.growth.NextBackOff())
+}
+
+// conflicts paces fresh runs after [store.ErrConflict].
+type conflicts struct {
+	within time.Duration
+	end    time.Time
+	pauses conflict.Pauses
+}
+
+// haveLasted reports whether err is a conflict, and the time for those is over.
+func (c *conflicts) haveLasted(err error) bool {
+	return !c.end.IsZero() && time.Now().After(c.end) && errors.Is(err, store.ErrConflict)
+}
+
+// again waits before the next run. It reports false for another error, and when ctx has ended.
+func (c *conflicts) again(ctx context.Context, err error) bool {
+	if !errors.Is(err, store.ErrConflict) {
+		return false
+	}
+	if c.end.IsZero() {
+		c.end = time.Now().Add(c.within)
+	}
+	return c.pauses.Wait(ctx)
+}
+
+// paceOf returns the redelivery delay for an outcome.
+func (c *core) paceOf(event Event, err error) pace {
+	if asked := dedup.DelayOf(err); asked > 0 {
+		return pace{first: asked}
+	}
+	failures := event.Attempts
+	paused := errors.Is(err, store.ErrUnavailable) && !errors.Is(err, unavailable.ErrFull)
+	if event.Class == dedup.ClassInfrastructure && !paused {
+		failures = c.outage.failures(cmp.Or(c.config.NackDelay, DefaultNackDelay))
+	}
+	return growing(c.config.NackDelay, failures)
+}
+
+// pace is a redelivery delay.
+type pace struct {
+	// first is the delay after the first failure; zero leaves it to the subscriber, negative is none.
+	first time.Duration
+	// doublings is how often it has doubled since.
+	doublings int
+	// spared is the jitter: the fraction subtracted to spread out messages that failed together.
+	spared float64
+}
+
+// maxSpared spreads out a burst but keeps each delay longer than the previous one.
+const maxSpared = 0.25
+
+// growing returns the delay after the given number of failures.
+func growing(first time.Duration, failures int) pace {
+	if failures <= 1 {
+		return pace{first: first}
+	}
+	return pace{first, failures - 1, rand.Float64() * maxSpared}
+}
+
+// delay doubles up to MaxNackHold, or what the first delay is if that is longer.
+func (p pace) delay(fallback time.Duration) time.Duration {
+	delay := max(cmp.Or(p.first, fallback), 0)
+	most := max(delay, MaxNackHold)
+	for doubled := 0; doubled < p.doublings && delay > 0 && delay < most; doubled++ {
+		delay = min(2*delay, most)
+	}
+	return delay - time.Duration(p.spared*float64(delay))
+}
+
+// delayRedelivery delays redelivery: in the broker if possible, otherwise by blocking for at most [MaxNackHold] or
+// until ctx is done. When it blocks, the delay defaults to [DefaultNackDelay].
+func delayRedelivery(ctx context.Context, from *arrival, asked pace) {
+	if from != nil && from.delays {
+		from.delay.asked.Store(&asked)
+		return
+	}
+	deadline.Sleep(ctx, min(asked.delay(DefaultNackDelay), MaxNackHold)) // a shutdown nacks at once
+}
+
+// notLetIn reports whether a handler timed out while connecting to a server.
+func (c *core) notLetIn(err error) bool {
+	if fault := unavailable.ConnectionFault(err); fault != nil {
+		return fault.Op == "dial"
+	}
+	own := errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknownOutcome) || errors.Is(err, store.ErrConflict)
+	return !own && c.store.Classify(err) == dedup.ClassInfrastructure
+}
+
+// outage records since when handlers have had only infrastructure failures. It lets redeliveries back off
+// although no attempt is counted.
+type outage struct{ since atomic.Pointer[time.Time] }
+
+// failures is how many a message would have had since the outage began, with delays that double.
+func (o *outage) failures(first time.Duration) int {
+	now := time.Now()
+	if o.since.CompareAndSwap(nil, &now) {
+		return 1
+	}
+	began, failures := o.since.Load(), 1
+	if began == nil {
+		return 1
+	}
+	for delay := first; delay > 0 && delay < MaxNackHold && now.Sub(*began) >= delay; delay *= 2 {
+		failures++
+	}
+	return failures
+}
+
+// over is called when a handler has succeeded.
+func (o *outage) over() {
+	if o.since.Load() != nil {
+		o.since.Store(nil)
+	}
+}

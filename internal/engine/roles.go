@@ -1,0 +1,289 @@
+//go:build ignore
+
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/restore"
+	"github.com/oncebox/oncebox/internal/wrapper"
+	"github.com/oncebox/oncebox/store"
+)
+
+// roles is what a store can do beyond what a constructor demands. It is found out once.
+type roles struct {
+	// These carry a promise, and are nil if they are missing; see warnOfMissingRoles.
+	forgetting store.Forgetting
+	watched    store.Watched
+	limited    store.Limited
+	appender   store.Appender
+	resolver   store.Resolver
+	// bounds are zero if the store states none.
+	bounds store.Bounds
+	// cutoff returns the time up to which a missing claim proves nothing. The policy NewGeneration accepts that of
+	// swept claims, but not of distrusted ones.
+	cutoff func(ctx context.Context, consumer store.Consumer) (time.Time, error)
+	// distrusting is nil if it is missing. distrusted caches its answer for intents without a timestamp.
+	distrusting store.Distrusting
+	distrusted  *restore.Cutoff
+	// noTransactions is set from the start if the store says so, and behind a wrapper from its first refusal.
+	noTransactions *atomic.Bool
+
+	// These are nil if they are missing. Defer refuses a store without the first.
+	deferring store.Deferring
+	runs      store.Marking
+	drops     store.Drops
+	finder    store.ReportFinder
+
+	// batches is nil if messages go one by one.
+	batches store.Batches
+
+	// These give hints, and are never nil.
+	advising store.Advising
+	checker  checker
+	// onSQL means that handlers get a transaction of database/sql.
+	onSQL bool
+}
+
+// checker is the part of [store.Checking] that consumers and sweepers use.
+type checker interface {
+	Check(ctx context.Context, use store.Use) error
+}
+
+// noHints stands in for the hints that a store lacks.
+type noHints struct{}
+
+func (noHints) Check(context.Context, store.Use) error { return nil }
+func (noHints) AllInUse() int                          { return 0 }
+func (noHints) Command(...string) string               { return "" }
+
+// roleOr returns of as a Role, or the stand-in if it is none.
+func roleOr[Role any](of any, standIn Role) Role {
+	if role, is := of.(Role); is {
+		return role
+	}
+	return standIn
+}
+
+// rolesOf expects the defaults of config to be filled in.
+func rolesOf(st store.Inbox, config Config) roles {
+	r := roles{
+		forgetting: roleOr[store.Forgetting](st, nil),
+		watched:    roleOr[store.Watched](st, nil),
+		limited:    roleOr[store.Limited](st, nil),
+		appender:   roleOr[store.Appender](st, nil),
+		resolver:   roleOr[store.Resolver](st, nil),
+		deferring:  roleOr[store.Deferring](st, nil),
+		runs:       roleOr[store.Marking](st, nil),
+		drops:      roleOr[store.Drops](st, nil),
+		finder:     roleOr[store.ReportFinder](st, nil),
+		advising:   roleOr[store.Advising](st, noHints{}),
+		checker:    roleOr[checker](st, noHints{}),
+	}
+	behind, _ := wrapper.Behind(st)
+	r.distrusting, r.distrusted = roleOr[store.Distrusting](behind, nil), new(restore.Cutoff)
+	if bounded, is := behind.(store.Bounded); is {
+		r.bounds = bounded.Bounds()
+	}
+	r.noTransactions = new(atomic.Bool)
+	r.noTransactions.Store(!hasTransactions(st))
+	_, r.onSQL = st.(store.OnSQL)
+	if config.Mode != dedup.Observe { // a batch takes no shadow claims
+		r.batches = roleOr[store.Batches](st, nil)
+	}
+	switch distrusting, can := st.(store.Distrusting); {
+	case config.Expired == dedup.NewGeneration && can:
+		r.cutoff = distrusting.Distrusted
+	case config.Expired != dedup.NewGeneration && r.forgetting != nil:
+		r.cutoff = r.forgetting.Forgotten
+	}
+	return r
+}
+
+// next returns the log attribute with the command that an operator runs next, if the store knows it.
+func (r *roles) next(arguments ...string) []any {
+	if command := r.advising.Command(arguments...); command != "" {
+		return []any{"next", command}
+	}
+	return nil
+}
+
+// checkSetup returns what the store lacks for a service. It needs the role watched.
+func (r *roles) checkSetup(ctx context.Context) error {
+	if _, lacks := r.checker.(noHints); !lacks {
+		return r.checker.Check(ctx, store.UseService)
+	}
+	_, err := r.watched.Reports(ctx, 1) // a table of the latest migration
+	return err
+}
+
+// passOnAdvice is the way out for a role that a wrapper hides.
+const passOnAdvice = "implement these roles. A wrapper must pass them on: embed the store's own type, such as *postgres.Store, instead of an interface"
+
+// warnOfMissingRoles logs which promises the store can't keep. leased says which path the consumer is on. A missing
+// store.Resolver is not among them: NewReconciliation refuses it.
+func (c *core) warnOfMissingRoles(leased bool) {
+	if _, own := wrapper.Behind(c.store); own {
+		return
+	}
+	var missing, off []string
+	lacks := func(role, effect string) { missing, off = append(missing, role), append(off, effect) }
+	r := &c.roles
+	if r.forgetting == nil {
+		lacks("store.Forgetting", "a message whose claim was swept runs again")
+	}
+	if r.cutoff == nil && c.config.Expired == dedup.NewGeneration {
+		lacks("store.Distrusting", "a message runs although an operator has distrusted its claim")
+	}
+	if r.watched == nil {
+		lacks("store.Watched", "the sweeper takes the consumer for down, and keeps its claims longer")
+	}
+	if r.limited == nil && !leased && (c.config.Concurrency > 0 || timed(c.config.Key)) {
+		lacks("store.Limited", "Concurrency and Retention are not checked against the store's limits")
+	}
+	if _, getsNone := c.config.Key.(noMessages); r.appender == nil && !getsNone && !r.noTransactions.Load() {
+		lacks("store.Appender", "a handler that returns messages fails")
+	}
+	if len(missing) > 0 {
+		c.config.Logger.Warn("store lacks roles, and what they promise is off", "consumer", c.config.Name,
+			"missing", strings.Join(missing, ", "), "risk", strings.Join(off, "; "), "next", passOnAdvice)
+	}
+}
+
+// The roles of a transaction can be known only when it is open. Without store.Onward, store.Watchful or
+// store.Finishing, a round trip or a hint is lost. store.Blaming and store.Leftovers carry a promise, but not every
+// store needs them.
+
+// unitRole returns the role of a transaction, if it has that.
+func unitRole[Role any](tx store.Batch) (role Role, has bool) {
+	if one, is := tx.(batchOfOne); is {
+		role, has = one.Unit.(Role)
+		return role, has
+	}
+	role, has = tx.(Role)
+	return role, has
+}
+
+// hidesLeftovers is given batches without [store.Leftovers]. It reports whether they wrap one that has the role, and
+// warns of that once.
+func (c *Consumer) hidesLeftovers(ctx context.Context, tx store.Batch) bool {
+	c.sharing.inspect.Do(func() {
+		if c.sharing.hidden = wrapper.Holds[store.Batch, store.Leftovers](tx); c.sharing.hidden {
+			c.config.Logger.WarnContext(ctx, "messages are handled one by one: the store's batches lack a role", "consumer", c.config.Name,
+				"missing", "store.Leftovers", "next", "a wrapper of a store.Batch must pass its method Leftover on")
+		}
+	})
+	return c.sharing.hidden
+}
+
+// What needs a transaction is refused on a store that has none as early as both facts are known: by the constructor,
+// before the handler, by Settle, or when the record is settled.
+
+var (
+	// errNoTransactions refuses a store that embeds [store.NoTransactions].
+	errNoTransactions = fmt.Errorf("store: has no transactions (store.NoTransactions): %w", errors.ErrUnsupported)
+	// errNoWrites refuses the writes of a leased handler on such a store.
+	errNoWrites = fmt.Errorf("%w; %s", errNoTransactions, adviseNoSettle)
+)
+
+// What to do with such a store.
+const (
+	adviseLeased   = "use NewLeased, or a store with transactions"
+	adviseWebhook  = "an event commits with its claim, so use a store with transactions"
+	adviseEnforce  = "observe mode needs one for a handler's writes: use dedup.Enforce, or a store with transactions"
+	adviseNoSettle = "Settle and returned messages need one: write and publish in the handler itself, or use a store with transactions"
+	adviseNoTopic  = "a handler with a topic to publish to needs one: add it by AddConsumerHandler and publish in it, or use a store with transactions"
+)
+
+// hasTransactions is [store.HasTransactions] that sees through oncebox's own wrappers.
+func hasTransactions(st store.Inbox) bool {
+	behind, _ := wrapper.Behind(st)
+	return store.HasTransactions(roleOr(behind, st))
+}
+
+// needTransactions returns an error with the advice if st is known to have no transactions.
+func needTransactions(st store.Inbox, advice string) error {
+	if hasTransactions(st) {
+		return nil
+	}
+	return fmt.Errorf("%w; %s", errNoTransactions, advice)
+}
+
+// isUnsupported reports whether a store has refused to open a transaction because it has none.
+func isUnsupported(err error) bool {
+	return errors.Is(err, errors.ErrUnsupported) && !errors.Is(err, store.ErrUnavailable) // the latter may come from a system call
+}
+
+// explainUnsupported is given the result of opening a transaction. If a wrapper has hidden that the store has none,
+// it logs that, and returns an error that is not counted against the message, however the store would classify it.
+func (c *core) explainUnsupported(ctx context.Context, err error, advice string) error {
+	if !isUnsupported(err) {
+		return err
+	}
+	c.roles.noTransactions.Store(true)
+	if advice == adviseLeased && c.config.Front == "webhook" { // it has no leased form
+		advice = adviseWebhook
+	}
+	return c.refuseUncounted(ctx, advice)
+}
+
+// refuseUncounted logs that the store has no transactions, and returns the error for which no attempt is counted.
+func (c *core) refuseUncounted(ctx context.Context, advice string) error {
+	c.logFault(ctx, slog.LevelError, "store has no transactions (store.NoTransactions): messages come back, and no attempt is counted", "next", advice)
+	return &classedError{dedup.ClassInfrastructure, fmt.Errorf("%w; %s", errNoTransactions, advice)}
+}
+
+// refuseWithoutTransactions refuses a message before its handler has an effect, if its end would need a transaction
+// that the store does not have. outcome is then the handler's result.
+func (l *Leased) refuseWithoutTransactions(msg *message.Message) (refused bool, outcome error) {
+	if !l.roles.noTransactions.Load() {
+		return false, nil
+	}
+	ctx, advice := despiteEarlyAck(msg.Context(), msg), adviseNoTopic
+	if l.identity.Shadow {
+		advice = adviseEnforce
+	} else if message.PublishTopicFromCtx(ctx) == "" {
+		return false, nil
+	}
+	d := l.newDelivery(nil)
+	d.letter, d.from = l.letterOf(msg), arrivalOf(msg)
+	event := d.event(EventFailed)
+	event.Class = dedup.ClassInfrastructure
+	return true, l.buryIfAckedEarly(ctx, d, msg, l.nack(ctx, d, event, l.refuseUncounted(ctx, advice)))
+}
+
+// refuseWrites logs that a leased handler's writes can't be made, and returns errNoWrites. The handler may drop the
+// error, as one behind the HTTP guard must.
+func (c *core) refuseWrites(ctx context.Context) error {
+	c.logFault(ctx, slog.LevelError, "store has no transactions (store.NoTransactions): writes and messages of a handler are refused", "next", adviseNoSettle)
+	return errNoWrites
+}
+
+// settleRecord is [store.Records.SettleRecord]. It notices a store that refuses the write for want of a transaction.
+func (l *Leased) settleRecord(ctx context.Context, lease store.RecordLease, ending store.Ending, write func(ctx context.Context) error) error {
+	if write == nil {
+		return l.store.SettleRecord(ctx, lease, ending, nil)
+	}
+	called := false
+	err := l.store.SettleRecord(ctx, lease, ending, func(ctx context.Context) error {
+		called = true
+		return write(ctx)
+	})
+	if called || !isUnsupported(err) {
+		return err
+	}
+	l.roles.noTransactions.Store(true)
+	return &classedError{dedup.ClassTransient, l.refuseWrites(ctx)}
+}
+
+// cantSettle reports whether a run has failed for a reason that each rerun would meet again after its effect.
+func cantSettle(err error) bool { return errors.Is(err, errNoWrites) || errors.Is(err, ErrNoOutbox) }
