@@ -68,7 +68,6 @@ func (s *Settings) fitBatches(st roles) error {
 	return nil
 }
 
-// BatchHandler is for package consumertest, which describes it.
 func (d typedKey) BatchHandler() func(context.Context, []*message.Message) error {
 	if d.routes[0].runAll == nil {
 		return nil

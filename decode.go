@@ -9,70 +9,11 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/ThreeDotsLabs/watermill/message"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/oncebox/oncebox/internal/decoded"
 	"github.com/oncebox/oncebox/internal/payload"
 )
-
-// read returns a message with its value, which nothing may change. It decodes only if its delivery has not done so yet.
-func (k *kind) read(msg *message.Message) (_ *decoded.Message, err error) {
-	slot := cmp.Or(decoded.SlotOf(msg.Context()), new(decoded.Slot))
-	if kept := slot.Load(); k.hasDecoded(kept, msg) {
-		return kept, nil
-	}
-	fresh := &decoded.Message{By: k, Sent: bytes.Clone(msg.Payload)}
-	if fresh.Value, fresh.Absent, err = k.decode(fresh.Sent); err != nil {
-		return nil, err
-	}
-	slot.Store(fresh)
-	return fresh, nil
-}
-
-// take is decode for a handler, which may change its value. So a run that is repeated decodes again.
-func (k *kind) take(msg *message.Message) (value reflect.Value, absent []*payload.Field, err error) {
-	if slot := decoded.SlotOf(msg.Context()); slot != nil {
-		if kept := slot.Swap(nil); k.hasDecoded(kept, msg) {
-			return kept.Value, kept.Absent, nil
-		}
-	}
-	return k.decode(msg.Payload)
-}
-
-func (k *kind) hasDecoded(kept *decoded.Message, msg *message.Message) bool {
-	return kept != nil && kept.By == k && bytes.Equal(kept.Sent, msg.Payload)
-}
-
-// through returns what a function of its type says of a message. The program's own code gets a copy, since it may
-// change its argument, as by sorting a list. callsMethods means that of calls such code in the fields.
-func through[T any](k *kind, msg *message.Message, callsMethods bool, of func(reflect.Value) (T, error)) (said T, err error) {
-	kept, err := k.read(msg)
-	if err != nil {
-		return said, err
-	}
-	if !k.hasFunctions && !callsMethods {
-		return of(kept.Value)
-	}
-	value, copied := decoded.Copy(kept.Value, k.ownDecode != nil)
-	if !copied {
-		if value, _, err = k.decode(bytes.Clone(msg.Payload)); err != nil {
-			return said, err
-		}
-	}
-	return of(value)
-}
-
-// withSlot gives a slot to the messages of a subscriber that is not oncebox's.
-func withSlot(next message.HandlerFunc) message.HandlerFunc {
-	return func(msg *message.Message) ([]*message.Message, error) {
-		if ctx := msg.Context(); decoded.SlotOf(ctx) == nil {
-			msg.SetContext(decoded.With(ctx, new(decoded.Slot)))
-		}
-		return next(msg)
-	}
-}
 
 // decode returns the value in a payload, and the tagged fields that it lacks and that have never come.
 func (k *kind) decode(sent []byte) (value reflect.Value, absent []*payload.Field, err error) {

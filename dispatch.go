@@ -18,6 +18,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/store"
 )
@@ -47,8 +48,9 @@ type dispatcher struct {
 type route struct {
 	handler
 	*kind
-	had     *atomic.Bool                 // a message of its type
-	guessed atomic.Pointer[payload.Name] // the first full name that a guess has led here
+	dispatcher *dispatcher
+	had        *atomic.Bool                 // a message of its type
+	guessed    atomic.Pointer[payload.Name] // the first full name that a guess has led here
 }
 
 // noteFirst sets a flag that the contract must learn of.
@@ -190,6 +192,7 @@ func (c *core) handledBeside(sub *subscriber) (types map[string]string, anywhere
 // protector is a consumer of either kind.
 type protector interface {
 	consumer.Protector
+	engine.Holder
 	Defer(sub message.Subscriber, config consumer.DeferConfig) (message.Subscriber, error)
 }
 
@@ -224,7 +227,7 @@ func (d *dispatcher) route(known *kinds, handlers []handler) error {
 	var wrong []error
 	d.byName = make(map[string]*route)
 	for _, one := range handlers {
-		r := &route{handler: one, kind: known.of(one.of), had: new(atomic.Bool)}
+		r := &route{handler: one, kind: known.of(one.of), dispatcher: d, had: new(atomic.Bool)}
 		d.routes, wrong = append(d.routes, r), append(wrong, r.fitForHandler(&d.settings))
 		if other := d.byName[r.name]; other != nil {
 			wrong = append(wrong, fmt.Errorf("types %v and %v are both named %q: Describe each with a Name of its own", other.kind.of, r.kind.of, r.name))
@@ -249,17 +252,6 @@ func (d *dispatcher) route(known *kinds, handlers []handler) error {
 	return errors.Join(wrong...)
 }
 
-// install makes the consumer ask the dispatcher.
-func (d *dispatcher) install(config *consumer.Config) {
-	if config.Version == nil && slices.ContainsFunc(d.routes, func(r *route) bool { return r.version != nil }) {
-		config.Version = d.version
-	}
-	if config.Key != nil || config.Fingerprint != nil || slices.ContainsFunc(d.routes, func(r *route) bool { return len(r.same) > 0 }) {
-		config.Fingerprint = d.fingerprint
-	}
-	config.Wants, config.Key = d.wants, typedKey{d}
-}
-
 func (d *dispatcher) handle(msg *message.Message) error {
 	r, value, err := d.open(msg)
 	if err != nil {
@@ -281,11 +273,12 @@ func (d *dispatcher) open(msg *message.Message) (_ *route, value reflect.Value, 
 	if d.raw != nil {
 		return d.raw, reflect.ValueOf(msg), nil
 	}
-	r, names, err := d.choose(msg)
+	m := d.read(msg)
+	r, names, err := m.route, m.names, m.err
 	if r == nil && err == nil {
-		fate := d.fateOf(msg, names)
+		fate := m.ownFate()
 		if fate == kept && d.holdsKey(msg, names) {
-			return nil, value, dedup.Permanent(dedup.NoEffect(unhandledError{names}))
+			return nil, value, dedup.Permanent(dedup.NoEffect(unhandled(names)))
 		}
 		if fate == unknown || fate == skipped { // it is not the message's fault
 			return nil, value, dedup.NotNow(dedup.NoEffect(errContractsUnread))
@@ -294,7 +287,7 @@ func (d *dispatcher) open(msg *message.Message) (_ *route, value reflect.Value, 
 	}
 	var absent []*payload.Field
 	if err == nil {
-		value, absent, err = r.take(msg)
+		value, absent, err = m.take()
 	}
 	if err != nil { // middleware has changed it
 		return nil, value, dedup.Permanent(dedup.NoEffect(err))

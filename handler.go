@@ -12,7 +12,6 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/namespace"
-	"github.com/oncebox/oncebox/internal/parked"
 	"github.com/oncebox/oncebox/outbox"
 )
 
@@ -89,14 +88,6 @@ type subscriber struct {
 
 func (s *subscriber) books() bool {
 	return slices.ContainsFunc(s.handlers, func(one handler) bool { return one.books })
-}
-
-// expectBooking lets the consumer report a reconciler that books nothing.
-func (s *subscriber) expectBooking(next message.HandlerFunc) message.HandlerFunc {
-	return func(msg *message.Message) ([]*message.Message, error) {
-		msg.SetContext(context.WithValue(msg.Context(), parked.Books{}, s.name))
-		return next(msg)
-	}
 }
 
 func (c *core) subscribe(name, topic string, recovery *consumer.Recovery, missing bool, h handler) {

@@ -18,23 +18,21 @@ import (
 // leaseInCall is short, because all calls wait for the buckets of an instance that was killed while it published.
 const leaseInCall = 5 * time.Second
 
-func init() {
-	ondemand.Take = func(service any, replace func(broker.Broker) (broker.Broker, error)) ondemand.Service {
-		own, _ := service.(interface{ untyped() *core })
-		c := own.untyped()
-		f := &function{core: c, needs: triage.NewJournal(c.db.store, c.config.Logger)}
-		c.add(func() (err error) {
-			c.started, c.onDemand = true, true
-			c.config.Relay.LeaseFor = cmp.Or(c.config.Relay.LeaseFor, leaseInCall)
-			f.broker, err = replace(c.config.Broker)
-			f.unfit = errors.Join(within("Broker", err), c.needsProcess())
-			return nil
-		})
-		return f
-	}
-}
+// asFunction is an alias, so that embedding it adds no exported field.
+type asFunction = ondemand.Handle
 
-func (c *core) untyped() *core { return c }
+// becomeFunction is what [ondemand.Take] does.
+func (c *core) becomeFunction(replace ondemand.Replace) ondemand.Service {
+	f := &function{core: c, needs: triage.NewJournal(c.db.store, c.config.Logger)}
+	c.add(func() (err error) {
+		c.started, c.onDemand = true, true
+		c.config.Relay.LeaseFor = cmp.Or(c.config.Relay.LeaseFor, leaseInCall)
+		f.broker, err = replace(c.config.Broker)
+		f.unfit = errors.Join(within("Broker", err), c.needsProcess())
+		return nil
+	})
+	return f
+}
 
 // needsProcess names the parts that would have to run between calls.
 func (c *core) needsProcess() error {

@@ -1,6 +1,7 @@
 package oncebox
 
 import (
+	"context"
 	"crypto/sha256"
 	"fmt"
 	"reflect"
@@ -11,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/decoded"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/store"
@@ -37,30 +39,52 @@ func (d *dispatcher) sentKey(msg *message.Message) string {
 // orderingKey returns what a message's type says about its order, or else the key that it was sent with, or else the key of
 // its intent. For what [Publish] has sent, these agree.
 func (d *dispatcher) orderingKey(msg *message.Message) string {
-	r, names, _ := d.choose(msg) // its key has the error
-	switch {
+	m := d.read(msg) // its key has the error
+	switch r := m.route; {
 	case r == nil:
-		return d.otherOrderingKey(msg, names)
+		return d.otherOrderingKey(msg, m.names)
 	case r.order != nil:
-		return d.entityOf(r.kind, msg)
+		return m.entity()
 	}
-	if sent := d.sentKey(msg); sent != "" || r.key == nil {
+	if sent := d.sentKey(msg); sent != "" || m.route.key == nil {
+		if m.decoded == nil { // only a service asks, and nothing changes its messages before the consumer
+			m.keep(&decoded.Message{Route: m.route, Sent: m.sent})
+		}
 		return sent
 	}
-	return r.orderBy(r.key, msg)
+	value, err := m.value(false)
+	return m.route.orderBy(m.route.key, msg, value, err)
 }
 
-// entityOf returns the ordering key of a type that has one. With HoldKey, a message that can't be decoded has that of its
+// entity returns the ordering key of a message whose type has one. With HoldKey, a message that can't be decoded has that of its
 // readable members.
-func (d *dispatcher) entityOf(k *kind, msg *message.Message) string {
-	if d.settings.Defer.OnDead == consumer.HoldKey {
-		if _, err := k.read(msg); err != nil {
-			if key := k.orderOfPart(k.salvage(msg.Payload)); key != "" && key != k.orderOfPart(reflect.New(k.of)) {
-				return sendable(key)
-			}
+func (m *typedMessage) entity() string {
+	k := m.route.kind
+	value, err := m.value(false)
+	if err != nil && m.settings.Defer.OnDead == consumer.HoldKey {
+		if key := k.orderOfPart(k.salvage(m.sent.Payload)); key != "" && key != k.orderOfPart(reflect.New(k.of)) {
+			return sendable(key)
 		}
 	}
-	return k.orderBy(k.order, msg)
+	return k.orderBy(k.order, m.msg, value, err)
+}
+
+// orderBy returns the ordering key that a function of its type gives a message. value and err are from decoding it.
+func (k *kind) orderBy(from func(reflect.Value) (string, error), msg *message.Message, value reflect.Value, err error) (key string) {
+	if err == nil {
+		key, err = k.inTenant(from)(value)
+	}
+	if err != nil { // it becomes a dead letter, or has only its sender's order
+		key = headers.OrderingKey(msg.Metadata)
+	}
+	return sendable(key)
+}
+
+func (d typedKey) HoldsUnread(ctx context.Context) bool {
+	if d.rules != contract.Strict {
+		d.tellLenience(ctx, "later messages pass one of their ordering key that can't be read, in spite of HoldKey")
+	}
+	return d.rules == contract.Strict
 }
 
 // orderOfPart returns the ordering key of a value that lacks fields, or "". The program's functions need not expect that.
@@ -72,29 +96,13 @@ func (k *kind) orderOfPart(value reflect.Value) (key string) {
 	return ""
 }
 
-// HoldsUnread is for package consumer, which describes it.
-func (d typedKey) HoldsUnread(msg *message.Message) bool {
-	if d.rules != contract.Strict {
-		d.tellLenience(msg.Context(), "later messages pass one of their ordering key that can't be read, in spite of HoldKey")
-	}
-	return d.rules == contract.Strict
-}
-
-// orderBy returns the ordering key that a function of its type gives a message.
-func (k *kind) orderBy(from func(reflect.Value) (string, error), msg *message.Message) string {
-	key, err := through(k, msg, false, k.inTenant(from))
-	if err != nil { // it becomes a dead letter, or has only its sender's order
-		key = headers.OrderingKey(msg.Metadata)
-	}
-	return sendable(key)
-}
-
 // otherOrderingKey returns the ordering key that another deployment gives a message, so that it keeps its place in a rollout.
 func (d *dispatcher) otherOrderingKey(msg *message.Message, names []payload.Name) string {
 	others, _ := d.look(msg.Context())
 	other := others.typeOf(names)
 	if other.readsOrder() {
-		return other.order.orderBy(other.order.order, msg)
+		value, _, err := other.order.decode(msg.Payload)
+		return other.order.orderBy(other.order.order, msg, value, err)
 	}
 	sent := headers.OrderingKey(msg.Metadata)
 	if other.runs && other.ordered && !d.fitsLanes(sent) && d.isFirst("unknown ordering key") {
@@ -102,7 +110,7 @@ func (d *dispatcher) otherOrderingKey(msg *message.Message, names []payload.Name
 			"consumer", d.settings.Name, "type", allShown(names), "next", "finish the rollout, or send the type with its ordering key")
 	}
 	if sent == "" && len(names) > 0 && d.fateOf(msg, names) != skipped { // those of its type at least stay in order
-		sent = unhandledError{names}.KeptAs()
+		sent = unhandled(names).Type
 	}
 	return sendable(sent)
 }
@@ -155,27 +163,8 @@ func (k *kind) ofTenant(v reflect.Value, name string) string {
 	return dedup.JoinParts(k.tenant(v), name)
 }
 
-// routeOf returns the route of a message that has a handler here, and otherwise nil.
-func (d *dispatcher) routeOf(msg *message.Message) *route {
-	r, _, _ := d.choose(msg) // its key has the error
-	return r
-}
-
 // versioned is the version of an entity.
 type versioned struct {
 	entity  string
 	version int64
-}
-
-// version is consumer.Config.Version for the types that have one.
-func (d *dispatcher) version(msg *message.Message) (entity string, version int64, err error) {
-	r := d.routeOf(msg)
-	if r == nil || r.version == nil {
-		return "", 0, nil
-	}
-	said, err := through(r.kind, msg, false, func(v reflect.Value) (versioned, error) {
-		said, err := r.version(v)
-		return versioned{r.ofTenant(v, said.entity), said.version}, err
-	})
-	return said.entity, said.version, err
 }

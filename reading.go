@@ -91,7 +91,7 @@ func (d *dispatcher) follow(rules contract.Reading) {
 	if d.isLenient() && len(d.routes) == 1 {
 		sole := *d.routes[0].kind
 		sole.unnamed = true
-		d.nameless = &route{handler: d.routes[0].handler, kind: &sole, had: d.routes[0].had}
+		d.nameless = &route{handler: d.routes[0].handler, kind: &sole, dispatcher: d, had: d.routes[0].had}
 	}
 }
 

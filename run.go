@@ -18,14 +18,12 @@ import (
 
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/internal/deathwatch"
 	"github.com/oncebox/oncebox/internal/destination"
-	"github.com/oncebox/oncebox/internal/horizon"
+	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/metered"
-	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/internal/payload"
-	"github.com/oncebox/oncebox/internal/solehandler"
 	"github.com/oncebox/oncebox/outbox"
 )
 
@@ -239,7 +237,7 @@ func (r *run) newRouter() (err error) {
 		protector, err := one.protector(r.db.store)
 		var chain []message.HandlerMiddleware
 		if err == nil {
-			solehandler.Declare(protector)
+			engine.CoreOf(protector).JoinService(engine.Service{Runs: true, Books: one.books()})
 			chain, err = consumer.Chain(protector, consumer.ChainConfig{})
 		}
 		if err == nil { // the chain begins with the consumer, and its end notices middleware that retries or hides an error
@@ -254,10 +252,6 @@ func (r *run) newRouter() (err error) {
 			handle, chain = one.batchHandler(transactional, chain[1:]), nil
 		}
 		from.handler = r.router.AddHandler(one.name, one.topic, from, "", nil, handle)
-		from.handler.AddMiddleware(withSlot)
-		if one.books() {
-			from.handler.AddMiddleware(one.expectBooking)
-		}
 		from.handler.AddMiddleware(chain...)
 		r.feeds, wrong = append(r.feeds, from), append(wrong, within(about(one.name), err))
 	}
@@ -274,8 +268,7 @@ func (r *run) longestGrace() (longest time.Duration) {
 
 // subscribe opens all subscriptions before the router reads from any.
 func (r *run) subscribe(ctx context.Context) error {
-	ctx = horizon.With(ctx, func() time.Duration { return 0 }) // check has dealt with it, so subscribers need not
-	r.began = time.Now()                                       // a migration may have taken long
+	r.began = time.Now() // a migration may have taken long
 	wrong := make([]error, len(r.feeds))
 	for i, one := range r.feeds {
 		var err error
@@ -293,11 +286,9 @@ type subscription struct {
 }
 
 func (s subscription) Subscribe(ctx context.Context, topic string) (<-chan *message.Message, error) {
-	ctx = deathwatch.With(ctx, deathwatch.For(s.by))
-	set := s.of.settings
-	if set.sameGroup {
-		ctx = context.WithValue(ctx, namespace.SameGroup{}, true)
-	}
+	set, told := s.of.settings, feedback.SubscriptionOf(ctx)
+	told.Watch, told.InService, told.SameGroup = engine.CoreOf(s.by).WatchLanes, true, set.sameGroup
+	ctx = feedback.WithSubscription(ctx, told)
 	if s.of.dispatcher != nil {
 		ctx = context.WithValue(ctx, payload.Typed{}, true)
 	}

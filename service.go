@@ -18,6 +18,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/health"
 	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/ondemand"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
@@ -78,6 +79,7 @@ type Service[Tx any] struct {
 
 // core is the part of a service that does not depend on the type of its transaction.
 type core struct {
+	asFunction
 	config  Config
 	db      database
 	kinds   kinds
@@ -106,6 +108,7 @@ type core struct {
 // New returns a service on db. It connects to nothing yet.
 func New[Tx any](db Database[Tx], config Config) *Service[Tx] {
 	s := &Service[Tx]{txFrom: db.txFrom, appender: db.appender}
+	s.asFunction = ondemand.HandleOf(s.becomeFunction)
 	config.Logger = logs.Or(config.Logger)
 	s.config, s.runner, s.firsts = config, sync.OnceValues(s.newRunner), make(chan struct{}, 1)
 	err := errors.New("missing; use Postgres, Pool, SQL or On")

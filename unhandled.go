@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/payload"
 )
@@ -22,10 +23,11 @@ import (
 type fate int
 
 const (
-	kept    fate = iota // until an operator decides
-	left                // to another deployment: it fails here, and is retried
-	skipped             // it is acked
-	unknown             // the store does not answer: it is retried, and uses no attempt
+	undecided fate = iota
+	kept           // until an operator decides
+	left           // to another deployment: it fails here, and is retried
+	skipped        // it is acked
+	unknown        // the store does not answer: it is retried, and uses no attempt
 )
 
 // allOthers stands in Ignore for every type without a handler.
@@ -70,26 +72,17 @@ func (d *dispatcher) holdsKey(msg *message.Message, names []payload.Name) bool {
 	return other.readsOrder() || d.fitsLanes(headers.OrderingKey(msg.Metadata))
 }
 
-// wants is consumer.Config.Wants.
-func (d *dispatcher) wants(msg *message.Message) bool {
-	r, names, err := d.choose(msg)
-	return r != nil || err != nil || d.fateOf(msg, names) != skipped
-}
-
-// unhandledError keeps a message. The consumer makes a dead letter of the first of its type, and defers the rest behind that.
-type unhandledError struct{ names []payload.Name }
-
-func (e unhandledError) Error() string {
-	return fmt.Sprintf("type %s has no handler: add one, Describe a type with this among its Aliases, or Configure it in Ignore; then redrive"+ifLenient, allShown(e.names))
-}
-
-// KeptAs is the same for all messages of its type.
-func (e unhandledError) KeptAs() string {
-	parts := make([]string, len(e.names))
-	for i, name := range e.names {
+// unhandled returns the error that keeps a message. The engine makes a dead letter of the first of its type, and defers the rest
+// behind that.
+func unhandled(names []payload.Name) *engine.UnhandledError {
+	parts := make([]string, len(names))
+	for i, name := range names {
 		parts[i] = name.Spellings[0]
 	}
-	return dedup.JoinParts(parts...)
+	return &engine.UnhandledError{
+		Reason: fmt.Sprintf("type %s has no handler: add one, Describe a type with this among its Aliases, or Configure it in Ignore; then redrive"+ifLenient, allShown(names)),
+		Type:   dedup.JoinParts(parts...),
+	}
 }
 
 // allShown shows the first name of each header or envelope.

@@ -1,13 +1,10 @@
 package consumer
 
 import (
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"time"
 
-	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -81,56 +78,4 @@ func (c AnswerConfig) validate(retention time.Duration) error {
 		wrong = append(wrong, fmt.Errorf("Answers.For: %v is not from 0 to the Retention %v", c.For, retention))
 	}
 	return errors.Join(wrong...)
-}
-
-// keep returns the form in which answer is stored.
-func (c AnswerConfig) keep(answer store.Answer, claim dedup.ClaimID) (store.Answer, error) {
-	switch size := answerBytes(answer); {
-	case c.Policy == KeepNothing:
-		return store.Answer{Omitted: store.OmittedByPolicy}, nil
-	case c.Policy == KeepCode, answer.Omitted != "":
-		return store.Answer{Code: answer.Code, Omitted: orPolicy(answer.Omitted), Digest: answer.Digest}, nil
-	case size > c.MaxBytes:
-		digest := sha256.Sum256(answer.Body)
-		return store.Answer{Code: answer.Code, Omitted: store.OmittedSize, Digest: digest[:]}, nil
-	case !seal.Encrypts(c.Encryption) || size == 0:
-		return answer, nil
-	}
-	sealed, err := seal.Answer(c.Encryption, claim, answer.Header, answer.Body)
-	if err != nil {
-		return store.Answer{}, fmt.Errorf("answer: %w", err)
-	}
-	return store.Answer{Code: answer.Code, Body: sealed, Sealed: true}, nil
-}
-
-func orPolicy(omitted store.Omission) store.Omission {
-	if omitted == "" {
-		return store.OmittedByPolicy
-	}
-	return omitted
-}
-
-func answerBytes(answer store.Answer) int {
-	size := len(answer.Body)
-	for name, values := range answer.Header {
-		for _, value := range values {
-			size += len(name) + len(value)
-		}
-	}
-	return size
-}
-
-// errNotReadable means that the key of a stored answer is unavailable.
-var errNotReadable = errors.New("stored answer can't be decrypted: is the key that it was encrypted with still in the configuration?")
-
-// read decrypts a stored answer. On error it still returns the unencrypted part.
-func (c AnswerConfig) read(answer store.Answer, claim dedup.ClaimID) (store.Answer, error) {
-	if !answer.Sealed {
-		return answer, nil
-	}
-	header, body, err := seal.OpenAnswer(c.Encryption, claim, answer.Body)
-	if err != nil {
-		return store.Answer{Code: answer.Code, Omitted: store.OmittedKey}, errNotReadable
-	}
-	return store.Answer{Code: answer.Code, Header: header, Body: body}, nil
 }

@@ -10,10 +10,10 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/internal/decoded"
-	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/internal/engine"
 )
 
-// arrival carries information about a message between its subscriber and the consumer.
+// arrival carries information about a message between its subscriber and the consumer. The engine's part is in the note.
 type arrival struct {
 	flow.Note
 
@@ -24,11 +24,7 @@ type arrival struct {
 	// came is the message before any handler changed it, with its subscriber's context. It is set only in a batch.
 	came *message.Message
 
-	at     time.Time // the broker's timestamp
-	broker string
-
-	delay  NackDelay
-	delays bool // the broker can delay redelivery
+	delay NackDelay
 
 	batch  []*arrival      // of the messages that it represents, whose contexts lose them when they run
 	ending <-chan struct{} // closed when no more of them may start
@@ -40,16 +36,10 @@ type arrival struct {
 	shared   atomic.Bool            // it has reached a second one, or a leased one
 	refuse   atomic.Pointer[func()] // logs why room is 0
 
-	deferral *deferral        // the subscription that may defer it, or nil
-	raw      *message.Message // as that has found it; nil in a batch and in a retry
-	due      *store.Due       // the deferred message that it retries, or nil
-	reached  atomic.Bool      // it has reached the consumer of deferral
-	putAside atomic.Bool      // that has deferred it
-	// first is its delivery to that consumer, until a consumer after that has looked at it.
-	first atomic.Pointer[delivery]
+	deferral *deferral   // the subscription that may defer it, or nil
+	reached  atomic.Bool // it has reached the consumer of deferral
 
-	next  func() *message.Message // see WithNext
-	begun atomic.Pointer[begun]   // transaction opened for it in advance
+	next func() *message.Message // see WithNext
 }
 
 type arrivalKey = flow.Key
@@ -101,13 +91,6 @@ func (c *arrivalContext) Value(key any) any {
 	return c.Context.Value(key)
 }
 
-// asSent returns a message of a batch as it is to be stored.
-func (a *arrival) asSent() *message.Message {
-	copyOnto(a.of, a.came)
-	a.of.SetContext(a.came.Context())
-	return &message.Message{UUID: a.of.UUID, Payload: a.of.Payload, Metadata: keptMetadata(a.of)}
-}
-
 // withDecoded gives the context of a batch the value of this message, if it has one.
 func (a *arrival) withDecoded(ctx context.Context) context.Context {
 	if a.Decoded.Load() == nil {
@@ -121,49 +104,23 @@ func (a *arrival) withDecoded(ctx context.Context) context.Context {
 // timestamp. Consumers use it to measure their lag and to detect messages whose claims may have been swept.
 func WithStamp(msg *message.Message, at time.Time, broker string) {
 	said := arrive(msg)
-	said.at, said.broker = at, broker
-}
-
-// stampOf returns the message's timestamp and broker; each is zero if unknown.
-func (c *core) stampOf(msg *message.Message, from *arrival) (at time.Time, broker string) {
-	if from != nil {
-		at, broker = from.at, from.broker
-	}
-	if c.config.Stamp != nil {
-		at = c.config.Stamp(msg)
-	}
-	if at.Unix() <= 0 { // how brokers encode a missing timestamp
-		at = time.Time{}
-	}
-	return at, broker
+	said.Stamp, said.Broker = at, broker
 }
 
 // WithFreeNacks returns the context for all messages of a subscription whose nacks delay no other message
 // and count against no limit. If its handler dispatches to several consumers, such as one per tenant, a
 // consumer whose database is unavailable nacks immediately instead of blocking all workers.
 func WithFreeNacks(ctx context.Context) context.Context {
-	return context.WithValue(ctx, takersKey{}, new(takers))
+	return context.WithValue(ctx, workersKey{}, new(engine.Workers))
 }
 
-type takersKey struct{}
+// workersKey is the context key of the *engine.Workers that the released [WithFreeNacks] attaches.
+type workersKey struct{}
 
-// takers are the consumers of such a subscription.
-type takers struct {
-	first   atomic.Pointer[core]
-	several atomic.Bool
-}
-
-// sharesWorkers notes that the consumer has a delivery, and reports whether other consumers would wait with it.
-func (c *core) sharesWorkers(ctx context.Context, d *delivery) bool {
-	all, known := ctx.Value(takersKey{}).(*takers)
-	if !known || d.from == nil {
-		return false
-	}
-	if !all.first.CompareAndSwap(nil, c) && all.first.Load() != c {
-		all.several.Store(true)
-	}
-	return all.several.Load()
-}
+// WithNext lets a subscriber announce the message that follows msg if msg is acked, so that the consumer
+// can claim it in advance. next is called at most once, before the ack, and returns nil if the message is
+// unknown. The subscriber must deliver the returned message next, or call [Feedback.GiveBack] for it.
+func WithNext(msg *message.Message, next func() *message.Message) { arrive(msg).next = next }
 
 // NewBatch wraps messages in a single message so that they can share a transaction. It is for subscribers.
 // Pass at most [Feedback.Room] messages, in order and all for one handler. ctx replaces their own contexts.
@@ -216,32 +173,27 @@ func (f Feedback) ComesAlone() *message.Message { return f.said.alone.Load() }
 // GiveBack rolls back the transaction opened in advance for a message that will not reach its handler; see
 // [WithNext]. It does nothing after the handler has run.
 func (f Feedback) GiveBack() {
-	if waiting := f.said.begun.Swap(nil); waiting != nil {
-		waiting.end()
-	}
+	f.said.GiveBack()
 }
 
 // NackDelay holds the redelivery delay that a consumer requests with a nack. If a broker can delay
 // redelivery, its subscriber attaches one to each message with [WithNackDelay], and the consumer leaves the
 // waiting to the broker. It is safe for concurrent use.
 type NackDelay struct {
-	asked atomic.Pointer[pace]
+	asked engine.Delay
 }
 
 // WithNackDelay attaches a [NackDelay] to the context of msg and returns it.
 func WithNackDelay(msg *message.Message) *NackDelay {
 	said := arrive(msg)
-	said.delays = true
+	said.Delay = &said.delay.asked
 	return &said.delay
 }
 
 // Or returns the most recently requested delay. If the consumer configures none, it uses fallback, the
 // subscriber's own delay, increased for each failure of the message. Zero means nack immediately.
 func (d *NackDelay) Or(fallback time.Duration) time.Duration {
-	if asked := d.asked.Load(); asked != nil {
-		return asked.delay(fallback)
-	}
-	return fallback
+	return d.asked.Or(fallback)
 }
 
 // Answers is the former name of [Feedback]. It is unrelated to stored answers.

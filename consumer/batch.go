@@ -1,323 +1,108 @@
 package consumer
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
-	"log/slog"
-	"slices"
-	"sync"
-	"sync/atomic"
-	"time"
+	"maps"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/oncebox/oncebox/consumer/internal/wiring"
-	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/bell"
-	"github.com/oncebox/oncebox/internal/restore"
+	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
 
-// Messages share a transaction only where that is known to change no row, event or dead letter, or where the program
-// has promised it. Two things must be known: that nothing between subscriber and consumer needs to see each message,
-// and that no handler leaves anything in the transaction for the next.
+// A batch crosses the router as one empty message. So there are batches only where nothing between subscriber and consumer
+// needs to see each message, or where the program has promised that. The engine checks the rest.
 
-// sharing decides how many messages of a consumer share a transaction.
-type sharing struct {
-	size    atOnce
-	resting atomic.Int64 // there are no batches until then, in Unix nanoseconds
-	said    sync.Map     // the advice that was logged
-	inspect sync.Once    // sets hidden; see hidesLeftovers
-	hidden  bool
-}
-
-// receiveBatch acks those messages of a batch that have an outcome. The others are redelivered.
-func (c *Consumer) receiveBatch(ctx context.Context, from *arrival, handler message.HandlerFunc, all func(context.Context, []*message.Message) error) {
-	b := &batch{all: make([]*delivery, 0, len(from.batch)), ending: from.ending}
-	if all != nil {
-		b.handleAll = func(ctx context.Context, tx store.Batch, fresh []*delivery) error {
-			messages := make([]*message.Message, len(fresh))
-			ctx = withOldestOrigin(ctx, fresh)
-			aged := !restore.Origin(ctx).IsZero()
-			for i, d := range fresh {
-				messages[i] = d.from.of
-				copyOnto(d.from.of, d.from.came)
-				own := ctx
-				if i > 0 && d.span != nil { // ctx is in the first one's trace
-					own = trace.ContextWithSpan(ctx, d.span)
-				}
-				if aged {
-					own = restore.WithOrigin(own, d.earliest())
-				}
-				messages[i].SetContext(outbox.WithIncoming(tx.Context(d.from.withDecoded(own), d.number), messages[i]))
-			}
-			err := all(ctx, messages)
-			for _, d := range fresh {
-				if early := ackedOrNackedEarly(d.from.of); early != nil {
-					b.suspect = d
-					return early
-				}
-			}
-			return err
-		}
-	}
-	ctx = c.apart(ctx)
-	first := make(map[dedup.ClaimID]*delivery, len(from.batch))
-	var unwanted []unwantedDelivery
-	suspects, endWatch := c.watchEnlisting(ctx, from.batch)
-	for _, said := range from.batch {
-		msg := said.of
-		if said.came == nil {
-			said.came = original(msg)
-			said.came.SetContext(msg.Context())
-		} else { // an outer middleware passes the batch again, and its handlers may have changed it
-			copyOnto(msg, said.came)
-		}
-		said.deferral, said.Brake = from.deferral, cmp.Or(from.Brake, said.Brake)
-		said.reached.Store(true)
-		d := c.newDelivery(nil)
-		d.run = func(ctx context.Context) error {
-			copyOnto(msg, said.came)
-			_, err := c.runMessage(said.withDecoded(ctx), d, msg, handler)
-			return err
-		}
-		err := c.enlist(ctx, d, said, suspects[msg] > 0)
-		if errors.Is(err, errUnwanted) {
-			unwanted = append(unwanted, unwantedDelivery{d, msg, len(b.all)})
-			continue
-		}
-		if err != nil {
-			b.suspect = d // it is dead-lettered when redelivered alone
-			break
-		}
-		if d.twin = first[d.claim.ID]; d.twin == nil {
-			first[d.claim.ID] = d
-		}
-		b.all = append(b.all, d)
-	}
-	endWatch()
-	unwanted = c.ignoreUpTo(ctx, unwanted, 0)
-	done := c.handleBatch(ctx, b)
-	for _, one := range c.ignoreUpTo(ctx, unwanted, done) {
-		one.endForRedelivery()
-	}
-	for _, d := range b.all[:done] {
-		d.from.of.Ack()
-	}
-	if done < len(b.all) && bell.Closed(b.all[done].from.of.Acked()) { // by its handler: nothing of it is committed
-		b.suspect = b.all[done]
-	}
-	if b.suspect != nil {
-		from.alone.Store(b.suspect.from.of)
-	}
-}
-
-// unwantedDelivery is one that [Config].Wants has declined, behind so many others of its batch.
-type unwantedDelivery struct {
-	*delivery
-	msg    *message.Message
-	behind int
-}
-
-// ignoreUpTo acks those behind no more than done others, and returns the rest. A subscriber delivers the rest again
-// even if they are acked, so they would be counted twice.
-func (c *Consumer) ignoreUpTo(ctx context.Context, all []unwantedDelivery, done int) []unwantedDelivery {
-	for ; len(all) > 0 && all[0].behind <= done; all = all[1:] {
-		c.ignore(ctx, all[0].delivery, done == 0)
-		all[0].msg.Ack()
-	}
-	return all
-}
-
-// enlist derives the claim of a batched message. After an error or a panic it must be redelivered alone.
-func (c *core) enlist(ctx context.Context, d *delivery, said *arrival, suspect bool) (err error) {
-	defer func() {
-		if fault := recover(); fault != nil {
-			err = panicked(fault)
-		}
-		if err != nil && !errors.Is(err, errUnwanted) {
-			d.endForRedelivery()
-		}
-	}()
-	msg := said.of
-	msg.SetContext(said.inside(ctx)) // the key may depend on the router's context values
-	c.arrived(ctx, d, msg, said)
-	if isRedriven(msg) {
-		return errRedriven
-	}
-	if suspect || said.Deadly != nil {
-		return errSuspect
-	}
-	return c.identifyMessage(d, msg)
-}
-
-// handleBatch runs several deliveries in one transaction and returns how many leading ones have an outcome.
-// The rest are redelivered; the one that stopped the batch, if any, is redelivered alone.
-func (c *Consumer) handleBatch(ctx context.Context, b *batch) (done int) {
-	defer func() {
-		if fault := recover(); fault != nil { // reported when the message panics again, alone
-			c.failedBatch(ctx, b, panicked(fault))
-		}
-		for _, d := range b.all[done:] {
-			d.endForRedelivery()
-		}
-	}()
-	switch {
-	case len(b.all) == 0, bell.Closed(b.ending), ctx.Err() != nil:
-		return 0
-	case c.pause.pending(): // one is enough to find out when the database is back
-		c.sharing.size.failed(1)
-		return 0
-	}
-	c.report(ctx, b.all[0])
-	for _, d := range b.all {
-		if observed, err := c.wasObserved(ctx, d); observed || err != nil { // it is ended when it comes alone
-			b.suspect = d
-			c.sharing.size.failed(1)
-			return 0
-		}
-	}
-	defer c.unmark(ctx, b.all...)
-	through, err := c.attempt(ctx, b)
-	for errors.Is(err, errUnmarked) {
-		if !c.watchBatch(ctx, b) {
-			return 0
-		}
-		through, err = c.attempt(ctx, b)
-	}
-	if errors.Is(err, store.ErrUnknownOutcome) { // the claims show whether it committed
-		through, err = c.attempt(ctx, b)
-	}
-	switch {
-	case errors.Is(err, errBehind):
-		return c.deferAndGoOn(ctx, b)
-	case err != nil:
-		c.failedBatch(ctx, b, err)
-		return 0
-	case through == len(b.all):
-		c.sharing.size.worked(through)
-	case b.all[through].verdict != dedup.Proceed && b.all[through].verdict != dedup.Replay:
-		b.suspect = b.all[through]
-	default: // the batch ended early
-		c.sharing.size.failed(2 * through)
-	}
-	for _, d := range b.all[:through] {
-		if d.verdict == dedup.Replay {
-			c.tell(ctx, d, d.replayed())
-		} else {
-			c.tell(ctx, d, d.event(EventClaimed))
-		}
-	}
-	return through
-}
-
-// limitSharing returns how many of b.all[:through] may share the transaction, judging before any handler has run.
-func (c *Consumer) limitSharing(ctx context.Context, b *batch, through int, tx store.Batch) (int, error) {
-	if len(b.all) == 1 {
-		return through, nil
-	}
-	may := false
-	err := c.ask(ctx, func(ctx context.Context) (err error) {
-		may, err = c.mayShare(ctx, tx)
-		return err
-	})
-	if may || err != nil {
-		return through, err
-	}
-	c.sharing.rest()
-	return min(through, 1+slices.IndexFunc(b.all, func(d *delivery) bool { return d.isNew })), nil
-}
-
-// LongestBatch is the time after which a batch starts no further handler. It limits how long other
+// LongestBatch, 1 s, is the time after which a batch starts no further handler. It limits how long other
 // transactions wait for the batch's locks. A running handler may still finish.
-const LongestBatch = time.Second
+const LongestBatch = engine.LongestBatch
 
-// endsBatch reports whether the handler that has just returned must be the last. last is what the store has said.
-func (c *Consumer) endsBatch(ctx context.Context, tx store.Batch, last bool) bool {
-	may, _ := c.mayShare(ctx, tx) // only the first call can fail
-	if may && last {
-		c.explain(ctx, "the handler leaves a lock, a named savepoint, a setting or a saga in its transaction", adviseEnds)
+// batchHandler is the argument of [Consumer.HandleAll].
+type batchHandler = func(context.Context, []*message.Message) error
+
+// receiveBatch acks those messages of a batch that have an outcome. The others are redelivered. all is nil unless it takes the
+// place of handler.
+func (c *Consumer) receiveBatch(ctx context.Context, from *arrival, handler message.HandlerFunc, all batchHandler) {
+	if c.config.Tracer != nil { // each message is in a trace of its own
+		ctx = trace.ContextWithSpan(ctx, nil)
 	}
-	return last || !may
+	members, publishes := make([]*incoming, len(from.batch)), message.PublishTopicFromCtx(ctx) != ""
+	batch := engine.Batch{Inputs: make([]engine.Input, len(members)), Ending: from.ending}
+	for i, said := range from.batch {
+		in := c.newMember(ctx, from, said)
+		members[i], batch.Inputs[i] = in, engine.Input{Message: &in.Message, Publishes: publishes}
+		batch.Inputs[i].Run = func(ctx context.Context, tx store.Tracking) (store.Answer, error) {
+			_, err := in.runInTransaction(said.withDecoded(ctx), tx, handler)
+			return store.Answer{}, err
+		}
+	}
+	culprit := -1
+	if all != nil {
+		batch.RunAll = func(ctx context.Context, fresh []engine.Member) (err error) {
+			culprit, err = runAll(ctx, members, fresh, all)
+			return err
+		}
+	}
+	done, alone := c.engine.HandleBatch(ctx, batch)
+	for _, in := range members[:done] {
+		in.msg.Ack()
+	}
+	switch {
+	case done < len(members) && bell.Closed(members[done].msg.Acked()): // by its handler: nothing of it is committed
+		from.alone.Store(members[done].msg)
+	case culprit >= 0:
+		from.alone.Store(members[culprit].msg)
+	case alone >= 0:
+		from.alone.Store(members[alone].msg)
+	}
 }
 
-// handleAtOnce calls handleAll with the new deliveries, and records the same duration for each.
-func (c *Consumer) handleAtOnce(ctx context.Context, b *batch, through []*delivery, tx store.Batch) error {
-	fresh := slices.DeleteFunc(slices.Clone(through), func(d *delivery) bool { return d.verdict != dedup.Proceed })
-	if len(fresh) == 0 {
-		return nil
+// newMember describes a message of a batch.
+func (c *core) newMember(ctx context.Context, batch, said *arrival) *incoming {
+	msg := said.of
+	if came := said.came; came == nil {
+		said.came = &message.Message{UUID: msg.UUID, Payload: msg.Payload, Metadata: msg.Metadata}
+		said.came.SetContext(msg.Context())
+	} else { // an outer middleware passes the batch again, and its handlers may have changed it
+		msg.UUID, msg.Payload, msg.Metadata = came.UUID, bytes.Clone(came.Payload), maps.Clone(came.Metadata)
 	}
-	handling, end := c.contextFor(ctx, b)
-	defer end(nil)
-	err := c.within(ctx, handling, fresh[0], tx, func(ctx context.Context) error { return b.handleAll(ctx, tx, fresh) })
-	for _, d := range fresh[1:] {
-		d.spent[running] = fresh[0].spent[running]
-	}
-	if err != nil || len(fresh) == 1 {
-		return err
-	}
-	if may, _ := c.mayShare(ctx, tx); !may { // only the first call can fail
-		c.sharing.rest()
-		_ = tx.Rollback(ctx)
-		return errNotShared
-	}
-	return nil
+	said.deferral, said.Deferral, said.Brake = batch.deferral, batch.Deferral, cmp.Or(batch.Brake, said.Brake)
+	said.reached.Store(true)
+	msg.SetContext(said.inside(ctx)) // the key may depend on the router's context values
+	return c.newIncoming(msg, dispatch{})
 }
 
-// failedBatch identifies the delivery that failed a batch. Its error is reported when it is redelivered
-// alone. The rollback is logged so that operators can see why batching is ineffective.
-func (c *Consumer) failedBatch(ctx context.Context, b *batch, err error) {
-	if errors.Is(err, errCallTimeout) { // the call has no time for smaller ones, and the next would try the same batch
-		c.sharing.size.failed(1)
+// runAll calls a batch handler with the new messages. culprit is the index of a member that it has acked or nacked, or -1.
+func runAll(ctx context.Context, members []*incoming, fresh []engine.Member, handle batchHandler) (culprit int, err error) {
+	messages := make([]*message.Message, len(fresh))
+	for i, one := range fresh {
+		in := members[one.Index]
+		in.reset()
+		in.msg.SetContext(outbox.WithIncoming(in.arrival.withDecoded(one.Context), in.msg))
+		messages[i] = in.msg
 	}
-	if ctx.Err() != nil || errors.Is(err, errNotShared) { // neither is a message's fault
-		return
+	err = handle(ctx, messages)
+	for _, one := range fresh {
+		if early := ackedOrNackedEarly(members[one.Index].msg); early != nil {
+			return one.Index, early
+		}
 	}
-	if fault, ok := errors.AsType[*store.ClaimError](err); ok {
-		b.suspect = b.claimed(fault.Claim)
-	}
-	if endedItself(err) {
-		c.logFault(ctx, slog.LevelError, "a handler has ended the transaction of its batch", "messages", len(b.all), "claim", b.all[0].claim.ID.String(),
-			"risk", "their writes may be missing or doubled", "next", "check their writes, and remove COMMIT and ROLLBACK from the handler")
-	}
-	if b.handleAll != nil && (endedItself(err) || errors.Is(err, store.ErrAborted) && dedup.ClassOf(err) == dedup.ClassPermanent) {
-		c.sharing.rest() // as after a write that the store could not stop, which each smaller batch would repeat
-	}
-	c.sharing.size.failed(len(b.all))
-	c.logFault(ctx, slog.LevelInfo, "batch is rolled back: its messages are redelivered, in smaller ones or alone", "messages", len(b.all), "class", c.classOf(err))
+	return -1, err
 }
-
-// claimed returns the delivery with the given claim number.
-func (b *batch) claimed(number int) *delivery {
-	i := slices.IndexFunc(b.all, func(d *delivery) bool { return d.number == number })
-	if i < 0 {
-		return nil
-	}
-	return b.all[i]
-}
-
-// batchRest is how long a consumer makes no batches after it has found that none can succeed.
-const batchRest = time.Minute
 
 // What a program can change to get batches.
 const (
 	adviseOuter = "put that code inside the consumer, as in AddMiddleware(billing.Middleware, yours); " +
 		"if it passes on every message unchanged, whatever its content, set Config.OuterCodePassesThrough"
-	adviseState = "if no message can affect the next one that way, set Config.HandlerLeavesNoState"
-	adviseTwo   = "give each consumer a handler and a subscription of its own"
-	adviseEnds  = "set Batch to 1, unless only few messages do that"
+	adviseTwo = "give each consumer a handler and a subscription of its own"
 )
-
-// explain logs why messages come one by one, once for each advice.
-func (c *Consumer) explain(ctx context.Context, why, advice string) {
-	if _, said := c.sharing.said.LoadOrStore(advice, true); !said {
-		c.config.Logger.WarnContext(ctx, "messages are handled one by one, since a batch could change their effects",
-			"consumer", c.config.Name, "why", why, "next", advice)
-	}
-}
 
 // ownFrames are those between the router and the call of wiring.AfterRouter: between, receive, and the function that
 // wrap or HandleAll returns.
@@ -339,7 +124,7 @@ func (c *Consumer) between(ctx context.Context, from *arrival) string {
 
 // offer tells the subscriber how many messages the consumer takes next.
 func (c *Consumer) offer(ctx context.Context, from *arrival, between string) {
-	room := c.room()
+	room := c.engine.Room()
 	if room == 0 || between == "" && !from.shared.Load() {
 		from.room.Store(int32(room))
 		return
@@ -350,9 +135,9 @@ func (c *Consumer) offer(ctx context.Context, from *arrival, between string) {
 			of.Explained.Store(true)
 		}
 		if from.shared.Load() {
-			c.explain(ctx, "its messages also reach another consumer", adviseTwo)
+			c.engine.ExplainSingles(ctx, "its messages also reach another consumer", adviseTwo)
 		} else {
-			c.explain(ctx, between+" stands before the consumer, and would not see the messages of a batch", adviseOuter)
+			c.engine.ExplainSingles(ctx, between+" stands before the consumer, and would not see the messages of a batch", adviseOuter)
 		}
 	}
 	from.refuse.Store(&refuse)
@@ -378,64 +163,4 @@ func (c *core) refuseForeignBatch(msg *message.Message, from *arrival, takesBatc
 	}
 	from.alone.Store(from.batch[0].of)
 	return errBatchShared
-}
-
-// room returns the size limit of the next batch, or 0 if batches are unsupported.
-func (c *Consumer) room() int {
-	switch {
-	case c.roles.batches == nil:
-		return 0
-	case time.Now().UnixNano() < c.sharing.resting.Load():
-		return 1
-	}
-	return c.sharing.size.limit(c.roles.batches.MaxBatch())
-}
-
-// rest suspends batches.
-func (s *sharing) rest() { s.resting.Store(time.Now().Add(batchRest).UnixNano()) }
-
-// mayShare reports whether a further message may use the transaction, after what its handlers have done so far.
-func (c *Consumer) mayShare(ctx context.Context, tx store.Batch) (bool, error) {
-	if c.config.HandlerLeavesNoState {
-		return true, nil
-	}
-	watched, can := tx.(store.Leftovers)
-	if !can {
-		return !c.hidesLeftovers(ctx, tx), nil
-	}
-	left, err := watched.Leftover(ctx)
-	if left != "" {
-		c.explain(ctx, left, adviseState)
-	}
-	return left == "" && err == nil, err
-}
-
-// errNoBatches fails a batch for which the consumer has offered no room.
-var errNoBatches = errors.New("consumer takes no batches")
-
-// errNotShared rolls back a call of a batch handler whose messages may have affected each other.
-var errNotShared = errors.New("messages may have affected each other")
-
-// atOnce is the adaptive batch size. It halves after a failure and grows by an eighth after each full
-// batch, so that batches stay small while they keep failing.
-type atOnce struct{ eighths atomic.Int32 } // 0: any number
-
-func (a *atOnce) limit(room int) int {
-	if most := int(a.eighths.Load() / 8); most > 0 {
-		return min(most, room)
-	}
-	return room
-}
-
-func (a *atOnce) failed(size int) { a.eighths.Store(int32(8 * max(size/2, 1))) }
-
-func (a *atOnce) worked(size int) {
-	most := a.eighths.Load()
-	switch {
-	case most == 0 || int32(size) < most/8:
-	case most > 1<<16:
-		a.eighths.Store(0)
-	default:
-		a.eighths.CompareAndSwap(most, most+most/8)
-	}
 }

@@ -15,10 +15,10 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/internal/routercheck"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/decoded"
+	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/greeting"
 	"github.com/oncebox/oncebox/internal/logs"
-	"github.com/oncebox/oncebox/internal/repeats"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -34,11 +34,11 @@ const (
 	DefaultHandlerTimeout = 30 * time.Second
 	// DefaultShutdownGrace is below the 30 s that orchestrators give a process to stop.
 	DefaultShutdownGrace = 10 * time.Second
-	// DefaultBusyHold is long enough for most handlers to end.
-	DefaultBusyHold = 5 * time.Second
-	// DefaultNackDelay keeps a failing message from being delivered a thousand times a second,
+	// DefaultBusyHold, 5 s, is long enough for most handlers to end.
+	DefaultBusyHold = engine.DefaultBusyHold
+	// DefaultNackDelay, 1 s, keeps a failing message from being delivered a thousand times a second,
 	// where the subscriber has no delay of its own.
-	DefaultNackDelay = time.Second
+	DefaultNackDelay = engine.DefaultNackDelay
 	// DefaultStoreRetries is enough for a deadlock or a short failover.
 	DefaultStoreRetries = 3
 )
@@ -139,16 +139,15 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// MaxNackHold is the longest that a consumer holds a message before a nack, whatever delay the handler
+// MaxNackHold, 30 s, is the longest that a consumer holds a message before a nack, whatever delay the handler
 // requests: the broker would redeliver it meanwhile. It also caps the backoff of failing messages.
-const MaxNackHold = 30 * time.Second
+const MaxNackHold = engine.MaxNackHold
 
 // Consumer runs handlers once per intent. It is safe for concurrent use and needs no closing.
 type Consumer struct {
 	typedHandlers
 	*core
-	sharing    sharing
-	claimAhead claimAhead
+	engine *engine.Transactional
 }
 
 // New returns a consumer that stores its claims in st, which must have transactions. The error lists every invalid
@@ -161,69 +160,84 @@ func New(st store.Inbox, config Config) (*Consumer, error) {
 		return nil, errors.New("new consumer: store: missing")
 	}
 	config = config.withDefaults()
-	can := rolesOf(st, config)
-	if err := errors.Join(needTransactions(st, adviseLeased), config.validate(nil), config.fits(can.limited), config.keeps(can.bounds), config.needs(st)); err != nil {
+	err := errors.Join(engine.CheckTransactions(st, false), config.validate(nil), config.fits(st), engine.CheckHandlerTimeout(st, config.HandlerTimeout), config.needs(st))
+	if err != nil {
 		return nil, fmt.Errorf("new consumer: %w", err)
 	}
-	c := &Consumer{core: newCore(st, can, config)}
+	c := &Consumer{core: newCore(st, config)}
+	c.engine = engine.NewTransactional(st, c.engineConfig())
+	c.attach(c.engine.Core, nil)
 	c.typedHandlers = typedHandlers{c.wrap, c.core}
-	c.warnOfMissingRoles(false)
 	return c, nil
 }
 
-// core is what transactional and leased consumers share: identity, backoff and reporting.
+// core is what transactional and leased consumers share: the side of the engine that faces Watermill.
 type core struct {
-	store    store.Inbox
-	roles    roles
-	config   Config
-	identity store.Consumer
-	// ownerBound leaves the scope out of a claim's identity; see [LeasedConfig.OwnerBound].
-	ownerBound bool
-	// leased means that its claims are records.
+	engineOf
+	shared *engine.Core
+	store  store.Inbox
+	config Config
 	leased bool
+	typed  bool // its key is a decoded.Keyer
+	// identify reads a message's identity by the functions of config.
+	identify func(*message.Message, *engine.Identity) error
 
-	pause   *pause
-	outage  outage
-	horizon atomic.Pointer[reading]
-
-	doubtful  repeats.Counts[dedup.ClaimID] // see spareRuns
-	keyPanics repeats.Counts[string]        // by message ID
-
-	defers    sync.Map     // the topics that it defers now
-	unwatched atomic.Int64 // no run is marked until then, in Unix nanoseconds
-	leftovers leftovers
-
-	voice     voice
-	reports   *reports
-	observers observers
-	places    routercheck.Places
-	started   sync.Once // by a router
+	places routercheck.Places
+	defers sync.Map // the topics that it defers now
 
 	served          served
 	aroundProcessor atomic.Bool // see warnOfProcessor
 	noRetryInside   atomic.Bool // see refuseInnerRetry
-
-	registered atomic.Pointer[time.Time] // when the store first heard of it, once that was read
-
-	beginDeadline, handlerDeadline *deadline.Shared
 }
 
+// engineOf is an alias, so that embedding it adds no exported field.
+type engineOf = engine.Handle
+
 // newCore expects a validated configuration with its defaults filled in.
-func newCore(st store.Inbox, can roles, config Config) *core {
+func newCore(st store.Inbox, config Config) *core {
 	if greeting.Accepts(config.OnEvent) {
 		config.OnEvent(context.Background(), Event{Consumer: config.Name})
 	}
-	return &core{
-		store:    st,
-		roles:    can,
-		config:   config,
-		identity: store.Consumer{Name: config.Name, Retention: config.Retention, Shadow: config.Mode == dedup.Observe},
-		pause:    newPause(),
-		reports:  newReports(config),
-
-		beginDeadline:   deadline.New(config.HandlerTimeout+config.Wait, errBeginTimeout),
-		handlerDeadline: deadline.New(config.HandlerTimeout, errHandlerTimeout),
+	c := &core{store: st, config: config, identify: config.identify}
+	if key, ok := config.Key.(decoded.Keyer); ok {
+		c.typed = true
+		c.identify = key.Identifier(decoded.Functions{Wants: config.Wants, Fingerprint: config.Fingerprint, Version: config.version()})
 	}
+	return c
+}
+
+// attach gives the consumer its engine. leased is nil for a transactional one.
+func (c *core) attach(shared *engine.Core, leased *engine.Leased) {
+	c.engineOf, c.shared, c.leased = engine.HandleOf(shared, leased), shared, leased != nil
+}
+
+// engineConfig returns the configuration without what concerns Watermill.
+func (c *core) engineConfig() engine.Config {
+	own := &c.config
+	_, onlyCalls := own.Key.(noMessages)
+	config := engine.Config{
+		Name: own.Name, Front: own.Front, Types: own.Types, Mode: own.Mode, Expired: own.Expired,
+		Retention: own.Retention, Horizon: own.Horizon, HandlerTimeout: own.HandlerTimeout, ShutdownGrace: own.ShutdownGrace,
+		Wait: own.Wait, BusyHold: own.BusyHold, NackDelay: own.NackDelay,
+		MaxAttempts: own.MaxAttempts, StoreRetries: own.StoreRetries, Concurrency: own.Concurrency,
+		HandlerLeavesNoState: own.HandlerLeavesNoState, Tracer: own.Tracer, Logger: own.Logger,
+		OnEvent: func(ctx context.Context, event engine.Event) { own.OnEvent(ctx, eventOf(own.Name, event)) },
+
+		HasFingerprint: own.Fingerprint != nil, HasVersion: own.Version != nil, Selects: own.Wants != nil,
+		TimedKeys: timed(own.Key), OnlyCalls: onlyCalls, Topics: c.places.Topics,
+	}
+	if key, ok := own.Key.(decoded.Keyer); ok {
+		config.HoldsUnread = key.HoldsUnread
+	}
+	return config
+}
+
+func (c *core) observes() bool { return c.config.Mode == dedup.Observe }
+
+// MayHaveForgotten reports whether a claim that c took at or after since may have been swept. Call it after
+// [Consumer.Forestall] if the original action may be older than the retention.
+func (c *core) MayHaveForgotten(ctx context.Context, since time.Time) (bool, error) {
+	return c.shared.MayHaveForgotten(ctx, since)
 }
 
 func (c Config) withDefaults() Config {
@@ -266,22 +280,15 @@ func (c Config) validate(leased *dedup.LeasePolicy) error {
 // needs returns an error if the store lacks a role that a setting needs.
 func (c Config) needs(st store.Inbox) error {
 	if _, has := st.(store.Versioned); c.Version != nil && c.Mode != dedup.Observe && !has {
-		return errors.New("Version: the store lacks the role store.Versioned; " + passOnAdvice)
-	}
-	return nil
-}
-
-// keeps refuses a timeout that the store's transactions would not last.
-func (c Config) keeps(bounds store.Bounds) error {
-	if bounds.Handler > 0 && c.HandlerTimeout > bounds.Handler {
-		return fmt.Errorf("HandlerTimeout: %v is longer than %v, the store's limit for a transaction; use NewLeased for slow work", c.HandlerTimeout, bounds.Handler)
+		return errors.New("Version: the store lacks the role store.Versioned; " + engine.PassOnAdvice)
 	}
 	return nil
 }
 
 // fits compares the configuration with the limits of the store, if it has any.
-func (c Config) fits(limited store.Limited) error {
-	if limited == nil {
+func (c Config) fits(st store.Inbox) error {
+	limited, ok := st.(store.Limited)
+	if !ok {
 		return nil
 	}
 	var wrong []error

@@ -13,13 +13,12 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/internal/routercheck"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/typedkey"
-	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/internal/engine"
 )
 
 // typedHandlers provides the hooks that package cqrs calls instead of a middleware.
 type typedHandlers struct {
-	protect func(at *routercheck.Place, next message.HandlerFunc) message.HandlerFunc
+	protect func(at *routercheck.Place, told dispatch, next message.HandlerFunc) message.HandlerFunc
 	of      *core
 }
 
@@ -28,7 +27,7 @@ type typedHandlers struct {
 // case give each handler its own consumer, and select it in OnHandle by params.Handler.HandlerName().
 // An event whose key was used by an event of another type is dead-lettered.
 func (h typedHandlers) HandleEvent(params cqrs.EventProcessorOnHandleParams) error {
-	return h.handle(h.of.places.Late(), dispatch{eventHook, params.EventName, params.Message}, func(ctx context.Context) error {
+	return h.handle(h.of.places.Late(), dispatch{engine.EventHook, params.EventName}, params.Message, func(ctx context.Context) error {
 		return params.Handler.Handle(ctx, params.Event)
 	})
 }
@@ -41,10 +40,10 @@ func (h typedHandlers) HandleEvent(params cqrs.EventProcessorOnHandleParams) err
 // both from one handler, or give each its own consumer and select it in OnHandle by params.Handler.
 func (h typedHandlers) HandleGroupEvent(params cqrs.EventGroupProcessorOnHandleParams) error {
 	c, msg := h.of, params.Message
-	if !c.identity.Shadow && c.served.other(msg, params.Handler) {
-		return c.refuseSecond(msg, params.GroupName)
+	if !c.observes() && c.served.other(msg, params.Handler) {
+		return c.shared.Refuse(msg.Context(), &c.newIncoming(msg, dispatch{}).Message, dedup.ClassInfrastructure, secondHandlerError{params.GroupName})
 	}
-	err := h.handle(c.places.Late(), dispatch{groupHook, params.EventName, msg}, func(ctx context.Context) error {
+	err := h.handle(c.places.Late(), dispatch{engine.GroupHook, params.EventName}, msg, func(ctx context.Context) error {
 		return params.Handler.Handle(ctx, params.Event)
 	})
 	if err == nil {
@@ -59,25 +58,19 @@ func (h typedHandlers) HandleGroupEvent(params cqrs.EventGroupProcessorOnHandleP
 //
 // Leave the processor's AckCommandHandlingErrors off: it would also ack commands that have to be redelivered.
 func (h typedHandlers) HandleCommand(params cqrs.CommandProcessorOnHandleParams) error {
-	return h.handle(nil, dispatch{commandHook, params.CommandName, params.Message}, func(ctx context.Context) error {
+	return h.handle(nil, dispatch{engine.CommandHook, params.CommandName}, params.Message, func(ctx context.Context) error {
 		return params.Handler.Handle(ctx, params.Command)
 	})
 }
 
-type dispatchKey struct{}
-
 // dispatch is what a processor has told a hook about a message.
 type dispatch struct {
-	hook hook
-	name string           // of the message's type
-	of   *message.Message // others may inherit its context
+	hook engine.Hook
+	name string // of the message's type
 }
 
-func (h typedHandlers) handle(at *routercheck.Place, told dispatch, handle func(context.Context) error) error {
-	msg := told.of
-	defer msg.SetContext(msg.Context())
-	msg.SetContext(context.WithValue(msg.Context(), dispatchKey{}, told))
-	_, err := h.protect(at, watch(func(msg *message.Message) ([]*message.Message, error) {
+func (h typedHandlers) handle(at *routercheck.Place, told dispatch, msg *message.Message, handle func(context.Context) error) error {
+	_, err := h.protect(at, told, watch(func(msg *message.Message) ([]*message.Message, error) {
 		return nil, handle(msg.Context())
 	}))(msg)
 	return err
@@ -94,73 +87,6 @@ func (c *core) warnOfProcessor(given context.Context, msg *message.Message) {
 	c.config.Logger.WarnContext(given, "Middleware is around a processor of package cqrs", "consumer", c.config.Name,
 		"risk", "a message that the processor ignores takes its key, and a later one with that key is not handled",
 		"next", "set the processor's OnHandle to HandleEvent, HandleGroupEvent or HandleCommand instead")
-}
-
-// In a group of event handlers, each type is an intent of its own, whose key includes the type. Its message IDs and
-// provider keys are therefore the same in whatever order the types come.
-//
-// Earlier releases claimed the bare key, and what they have handled must not run again. So a new event also looks at
-// that claim. A transactional consumer takes it if it is free, so that processes of those releases see duplicates.
-
-// bareClaim is the claim of an event's key without its type.
-type bareClaim struct {
-	id  dedup.ClaimID
-	key dedup.Key
-}
-
-// identifyInGroup moves the event to the claim of its type. A redriven message returns to the claim of its dead letter.
-func (c *core) identifyInGroup(d *delivery, msg *message.Message) error {
-	bare := &bareClaim{d.claim.ID, d.key}
-	if msg.Metadata.Get(store.HeaderRedriven) == bare.id.String() {
-		return nil
-	}
-	if !c.identity.Shadow {
-		d.kind.bare = bare
-	}
-	return c.identify(d, typedkey.InGroup(d.kind.name, d.key))
-}
-
-// mayBeOwn reports whether the bare claim, which has this fingerprint, may have been taken for the delivery's intent.
-func (d *delivery) mayBeOwn(held dedup.Fingerprint) bool {
-	theirs, typed := markOf(held)
-	return !typed || theirs.typ == d.kind.mark.typ
-}
-
-// moveToBare makes the bare claim that of the delivery.
-func (d *delivery) moveToBare() {
-	d.claim.ID, d.key, d.kind.bare = d.kind.bare.id, d.kind.bare.key, nil
-	if d.letter != nil {
-		d.letter.ClaimID = d.claim.ID
-	}
-}
-
-// claimBareToo takes the bare claim for a new event. If it may be the event's own, it decides the verdict. ctx carries
-// the transaction.
-func (c *Consumer) claimBareToo(ctx context.Context, d *delivery) error {
-	bare := d.claim
-	bare.ID = d.kind.bare.id
-	held, err := c.store.ClaimAlso(ctx, bare)
-	if held == nil || !d.mayBeOwn(held.Record.Fingerprint) {
-		return err
-	}
-	if d.verdict = c.decide(ctx, d, held.Record, held.Now); d.verdict != dedup.Busy {
-		d.moveToBare()
-	}
-	return nil
-}
-
-// findBare moves an event of a group to the record of its bare key, if that exists and may be its own.
-func (l *Leased) findBare(ctx context.Context, e *effort) error {
-	if e.kind.bare == nil {
-		return nil
-	}
-	return l.ask(ctx, func(ctx context.Context) error {
-		held, err := l.store.Find(ctx, e.kind.bare.id, "")
-		if held != nil && e.mayBeOwn(held.Record.Fingerprint) {
-			e.moveToBare()
-		}
-		return err
-	})
 }
 
 // secondHandlerError refuses the second handler that a group has for one event. Handlers of a group have no names,
@@ -192,13 +118,4 @@ func (s *served) note(msg *message.Message, handler cqrs.GroupEventHandler) {
 	if _, found := s.by.LoadOrStore(key, reflect.ValueOf(handler)); !found {
 		runtime.AddCleanup(msg, func(key weak.Pointer[message.Message]) { s.by.Delete(key) }, key)
 	}
-}
-
-// refuseSecond nacks a message without counting an attempt.
-func (c *core) refuseSecond(msg *message.Message, group string) error {
-	d := c.newDelivery(nil)
-	d.letter, d.from = c.letterOf(msg), arrivalOf(msg)
-	event := d.event(EventFailed)
-	event.Class = dedup.ClassInfrastructure
-	return c.nack(msg.Context(), d, event, secondHandlerError{group})
 }

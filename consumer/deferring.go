@@ -11,18 +11,16 @@ import (
 	"reflect"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
 
-	"github.com/oncebox/oncebox/consumer/internal/flow"
-	"github.com/oncebox/oncebox/consumer/internal/retrier"
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/deadline"
-	"github.com/oncebox/oncebox/internal/deathwatch"
-	"github.com/oncebox/oncebox/internal/decoded"
+	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/internal/engine/retrier"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/store"
 )
@@ -120,10 +118,10 @@ func (c *core) Defer(sub message.Subscriber, config DeferConfig) (message.Subscr
 	if sub != nil && config.OrderingKey == nil && !isOwn(sub) {
 		wrong = append(wrong, fmt.Errorf(`OrderingKey: missing, and %T tells none: any message would pass a failing one; return "" if that is wanted`, sub))
 	}
-	if c.roles.deferring == nil {
-		wrong = append(wrong, errors.New("store: lacks the role store.Deferring; "+passOnAdvice))
+	if _, ok := c.store.(store.Deferring); !ok {
+		wrong = append(wrong, errors.New("store: lacks the role store.Deferring; "+engine.PassOnAdvice))
 	}
-	if c.identity.Shadow {
+	if c.observes() {
 		wrong = append(wrong, errors.New("Mode: a consumer that only observes defers nothing"))
 	}
 	if err := errors.Join(wrong...); err != nil {
@@ -153,10 +151,8 @@ type deferring struct {
 type deferral struct {
 	*deferring
 	topic    string
-	retrier  *retrier.Retrier
-	brake    flow.Brake
+	engine   *engine.Deferral
 	messages chan *message.Message
-	delay    atomic.Int64 // the inner subscriber's own nack delay, once that is known
 }
 
 // Subscribe delivers the inner subscriber's messages and the deferred ones.
@@ -167,20 +163,32 @@ func (s *deferring) Subscribe(ctx context.Context, topic string) (<-chan *messag
 	if err := d.enter(); err != nil {
 		return nil, fmt.Errorf("subscribe: %w", err)
 	}
-	from, err := s.inner.Subscribe(deathwatch.With(flow.WithBrake(ctx, &d.brake), s.of.laneWatch()), topic)
+	stopping, stop := context.WithCancel(ctx)
+	d.engine = s.of.shared.NewDeferral(ctx, engine.DeferralConfig{
+		Topic: topic, After: s.config.After, PollEvery: s.config.PollEvery, Limit: s.config.Limit, Concurrency: s.config.Concurrency,
+		HoldKey: s.config.OnDead == HoldKey, LogFailure: failuresTo(s.config.Logger),
+		Deliver: func(due store.Due) retrier.Answer { return d.redeliver(ctx, stopping, due) },
+	})
+	told := feedback.SubscriptionOf(ctx)
+	told.Brake, told.Watch = d.engine.Brake(), s.of.shared.WatchLanes
+	from, err := s.inner.Subscribe(feedback.WithSubscription(ctx, told), topic)
 	if err != nil {
+		stop()
 		d.leave()
 		return nil, err
 	}
-	stopping, stop := context.WithCancel(ctx)
-	d.retrier = retrier.New(retrier.Config{
-		Store: s.of.roles.deferring, Of: store.Retrier{Consumer: s.of.identity, Topic: topic},
-		Concurrency: s.config.Concurrency, Limit: s.config.Limit, PollEvery: s.config.PollEvery, Lease: d.lease(),
-		Brake: &d.brake, Interval: d.interval, Told: func(err error) { s.of.noteRetrier(ctx, err) },
-		Deliver: func(due store.Due) retrier.Answer { return d.redeliver(ctx, stopping, due) },
-	})
 	go d.run(stopping, stop, from) // it ends with the inner subscription
 	return d.messages, nil
+}
+
+// failuresTo returns what logs a deferred failure with the router's fields, or nil if logger is nil.
+func failuresTo(logger watermill.LoggerAdapter) func(*engine.Message, error) {
+	if logger == nil {
+		return nil
+	}
+	return func(failed *engine.Message, err error) {
+		logger.Error("Handler returned error; its message is deferred", err, watermill.LogFields{"handler_name": failed.Handler, "message_uuid": failed.ID})
+	}
 }
 
 // enter refuses a second subscription of a topic: each would get deferred messages of the other's handler.
@@ -207,7 +215,7 @@ func (d *deferral) run(stopping context.Context, stop context.CancelFunc, from <
 	var others sync.WaitGroup
 	others.Go(func() {
 		defer d.leave()
-		d.retrier.Run(stopping)
+		d.engine.Run(stopping)
 	})
 	others.Go(func() {
 		select {
@@ -233,13 +241,11 @@ func (d *deferral) attach(msg *message.Message, due *store.Due) *arrival {
 	if said == nil || said.deferral != nil {
 		said = arrive(msg)
 	}
-	said.deferral, said.due, said.Brake = d, due, &d.brake
+	said.deferral = d
+	d.engine.Attach(&said.Arrival, due)
 	if said.batch == nil && due == nil {
-		said.raw = &message.Message{UUID: msg.UUID, Payload: bytes.Clone(msg.Payload), Metadata: maps.Clone(keptMetadata(msg))}
-		said.raw.SetContext(decoded.With(context.Background(), &said.Decoded))
-	}
-	if said.NackDelay > 0 {
-		d.delay.Store(int64(said.NackDelay))
+		metadata := withWire(msg.Metadata, headers.WireFrom(msg.Context(), msg))
+		said.Raw = &feedback.Envelope{ID: msg.UUID, Payload: bytes.Clone(msg.Payload), Metadata: maps.Clone(metadata)}
 	}
 	return said
 }
@@ -259,24 +265,10 @@ func (d *deferral) send(stopping context.Context, msg *message.Message) bool {
 	}
 }
 
-// lease is the longest that a delivery takes in which all goes well. A longer one may meet its own redelivery, which
-// finds the claim in flight.
-func (d *deferral) lease() time.Duration { return d.of.config.HandlerTimeout + DefaultBusyHold }
-
-// nackDelay is the delay after a first failure if the consumer has none of its own.
-func (d *deferral) nackDelay() time.Duration {
-	return cmp.Or(time.Duration(d.delay.Load()), DefaultNackDelay)
-}
-
-// interval paces the brake.
-func (d *deferral) interval() time.Duration {
-	return cmp.Or(max(d.of.config.NackDelay, 0), d.nackDelay())
-}
-
 // redeliver delivers a deferred message, as a subscriber does.
 func (d *deferral) redeliver(ctx, stopping context.Context, due store.Due) retrier.Answer {
 	if due.Unreadable != nil {
-		d.of.logFault(ctx, slog.LevelError, "deferred message waits for a process that has its key", "claim", due.ClaimID.String(), "error", due.Unreadable)
+		d.of.shared.LogFault(ctx, slog.LevelError, "deferred message waits for a process that has its key", "claim", due.ClaimID.String(), "error", due.Unreadable)
 		return retrier.Answer{Delay: d.config.PollEvery}
 	}
 	ctx, end := context.WithCancel(ctx)
@@ -291,19 +283,19 @@ func (d *deferral) redeliver(ctx, stopping context.Context, due store.Due) retri
 	}
 	msg.SetContext(headers.WithWire(ctx, msg, headers.Decode[headers.Wire](due.Metadata[headers.OnWire])))
 	said := d.attach(msg, &due)
-	said.broker, said.delays, said.Again = due.Broker, true, due.Again
+	said.Broker, said.Delay, said.Again = due.Broker, &said.delay.asked, due.Again
 	copy(said.Place[:], due.Place)
 	if stopping.Err() != nil || !d.send(stopping, msg) {
 		return retrier.Answer{}
 	}
 	patience, giveUp := context.WithCancel(context.WithoutCancel(ctx))
 	defer giveUp()
-	defer context.AfterFunc(stopping, func() { deadline.Sleep(patience, max(d.of.config.ShutdownGrace, 0)+settleTimeout); giveUp() })()
+	defer context.AfterFunc(stopping, func() { deadline.Sleep(patience, d.engine.Patience()); giveUp() })()
 	select {
 	case <-msg.Acked():
 		return retrier.Answer{Acked: true, Outcome: said.Outcome()}
 	case <-msg.Nacked():
-		return retrier.Answer{Delay: said.delay.Or(d.nackDelay())}
+		return retrier.Answer{Delay: said.delay.Or(d.engine.NackDelay())}
 	case <-patience.Done():
 		return retrier.Answer{Abandoned: true}
 	}
@@ -320,13 +312,36 @@ func (s *deferring) Close() error {
 	return s.inner.Close()
 }
 
-// noteRetrier logs why deferred messages can't be retried. An outage is logged once, with that of the deliveries.
-func (c *core) noteRetrier(ctx context.Context, err error) {
-	switch {
-	case err == nil:
-	case errors.Is(err, store.ErrUnavailable):
-		c.noteStore(ctx, err)
+// errOtherDeferral keeps a deferred message from being acked by a consumer that has not deferred it.
+var errOtherDeferral = errors.New("its subscriber defers for another consumer, whose messages this one would take: call Defer of the consumer that the handler has")
+
+// errHoldsForOne refuses a second consumer in a handler: a message that holds its key can't be retried for that one.
+var errHoldsForOne = errors.New("the consumer before it in this handler defers with HoldKey, and this one would lose the messages that hold a key: " +
+	adviseTwo + ", or use ContinueKey")
+
+// leaveToDeferral reports whether c must leave a message to another consumer of its handler, which defers. outcome is then
+// its result. c can't come first: the other may be inside it, and c would commit its claim although the message has not
+// run. If it comes after, it gets a deferred message with its retry, and has had a redriven one.
+func (c *core) leaveToDeferral(msg *message.Message) (left bool, outcome error) {
+	ctx := msg.Context()
+	switch said := arrivalOfCopy(ctx, msg); {
+	case said == nil || said.deferral == nil:
+	case c.observes(): // it refuses nothing, but would run again with the retry
+		return said.PutAside.Load(), nil
+	case said.deferral.of == c:
+		said.reached.Store(true)
+	case !said.reached.Load():
+		return true, c.shared.NackUnseen(ctx, &said.Arrival, errOtherDeferral)
+	case ctx.Value(witnessKey{}) != nil: // c is inside the handler of the other
+	case said.Due != nil && said.Due.Redriven:
+		return true, nil
+	case said.deferral.config.OnDead == HoldKey && !bell.Closed(said.of.Acked()):
+		return true, c.shared.NackUnseen(ctx, &said.Arrival, errHoldsForOne)
+	case said.PutAside.Load():
+		return true, nil
+	case bell.Closed(said.of.Acked()): // it won't be redelivered, so c has to handle it or keep it as a dead letter
 	default:
-		c.logFault(ctx, slog.LevelError, "deferred messages can't be retried", "error", err)
+		return c.shared.KeepOrder(ctx, &said.Arrival, func() bool { return c.config.Wants == nil || c.config.Wants(msg) })
 	}
+	return false, nil
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 )
@@ -615,7 +616,7 @@ func TestDefer_AnObservedConsumerAfterTheOneThatDefersRunsOnlyWithTheRetry(t *te
 func inPlace(id string, offset uint64, sent time.Time) *message.Message {
 	msg := message.NewMessage(id, []byte(id))
 	consumer.WithStamp(msg, sent, "kafka")
-	flow.NoteOf(msg).Place = flow.SourceOf("bookings/0").At(offset)
+	flow.NoteOf(msg).Place = feedback.SourceOf("bookings/0").At(offset)
 	return msg
 }
 

@@ -1,19 +1,18 @@
 package consumer
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
 
+	"github.com/ThreeDotsLabs/watermill/message"
+
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/store"
 )
-
-type sentKey struct{}
 
 // WithSent returns a context that tells [Consumer.Do], [Leased.Do], [Leased.Perform] and the HTTP guard when their request was
 // first sent, as SQS's SentTimestamp does. at must be the same for each retry; zero means that it is unknown. Calls within
@@ -26,12 +25,7 @@ func WithSent(ctx context.Context, at time.Time) context.Context {
 	if at.Unix() <= 0 { // how brokers encode a missing timestamp
 		at = time.Time{}
 	}
-	return context.WithValue(ctx, sentKey{}, at)
-}
-
-func sentOf(ctx context.Context) time.Time {
-	at, _ := ctx.Value(sentKey{}).(time.Time)
-	return at
+	return engine.WithSent(ctx, at)
 }
 
 // Do runs fn once for key, for code that does not use Watermill. The context of fn carries the claim's
@@ -43,14 +37,37 @@ func sentOf(ctx context.Context) time.Time {
 //
 // Use [WithSent], or fn runs again if its claim was swept or lost.
 func (c *Consumer) Do(ctx context.Context, key dedup.Key, fn func(ctx context.Context) error) (dedup.Verdict, error) {
-	d := c.newDelivery(fn)
-	d.stamp = sentOf(ctx)
-	if err := c.identify(d, key); err != nil {
-		return "", fmt.Errorf("consumer %s: key: %w", c.config.Name, err)
-	}
-	err := c.handle(c.traceCall(ctx, d), d)
-	return d.verdict, err
+	result, err := c.engine.Handle(ctx, callOf(ctx, Request{Key: key}, func(ctx context.Context, _ store.Tracking) (store.Answer, error) {
+		return store.Answer{}, fn(ctx)
+	}))
+	return result.Verdict, err
 }
+
+// callOf describes a call to the engine.
+func callOf(ctx context.Context, request Request, run engine.Run) engine.Input {
+	return engine.Input{
+		Run: run, Key: request.Key, Fingerprint: request.Fingerprint, Sent: engine.SentOf(ctx), Publishes: message.PublishTopicFromCtx(ctx) != "",
+	}
+}
+
+// answering returns the function of a leased call as the engine runs it.
+func answering(fn func(ctx context.Context) (store.Answer, error)) engine.Run {
+	return func(ctx context.Context, _ store.Tracking) (store.Answer, error) { return fn(ctx) }
+}
+
+// Errors that [Consumer.Do] returns when the claim already exists. A message is dead-lettered instead.
+var (
+	// ErrKeyReused means that the key is held by an intent with another fingerprint. It is [dedup.ErrKeyReused].
+	ErrKeyReused = engine.ErrKeyReused
+	// ErrFailedBefore means that the intent failed permanently earlier.
+	ErrFailedBefore = engine.ErrFailedBefore
+	// ErrExpired means that the claim is past its retention, or may have been swept.
+	ErrExpired = engine.ErrExpired
+)
+
+// ErrBusy means that another delivery is handling the same intent, or that lanes have no room for a leased call. It does
+// not count as a failure: the message is redelivered later.
+var ErrBusy = engine.ErrBusy
 
 // clocksDiffer exceeds the skew of synchronized clocks, but leaves a call at 23:59:59 in its own day.
 const clocksDiffer = 500 * time.Millisecond
@@ -113,50 +130,20 @@ type Reply struct {
 //
 // Use [WithSent], or fn runs again if its record was swept or lost.
 func (l *Leased) Do(ctx context.Context, request Request, fn func(ctx context.Context) (store.Answer, error)) (Reply, error) {
-	e := l.newEffort(fn)
-	e.stamp = sentOf(ctx)
-	if err := l.identify(e.delivery, request.Key); err != nil {
-		return Reply{}, fmt.Errorf("consumer %s: key: %w", l.config.Name, err)
-	}
-	e.claim.Fingerprint = request.Fingerprint
-	err := l.handle(l.traceCall(ctx, e.delivery), e)
-	return Reply{Verdict: e.verdict, Answer: e.answer, Recorded: e.recorded}, err
+	result, err := l.engine.Handle(ctx, callOf(ctx, request, answering(fn)))
+	return Reply(result), err
 }
 
 // Lookup returns the stored result for key without running anything. It returns [ErrUnknownKey] if the key
 // is unused or, with OwnerBound, belongs to another scope. It returns [ErrBusy] if the intent has not
 // ended, with a delay in [dedup.DelayOf] while it is in progress. Other results are as for [Leased.Do].
 func (l *Leased) Lookup(ctx context.Context, key dedup.Key) (Reply, error) {
-	e := l.newEffort(nil)
-	if err := l.identify(e.delivery, key); err != nil {
-		return Reply{}, fmt.Errorf("consumer %s: key: %w", l.config.Name, err)
-	}
-	scope, _ := l.recordClaim(e).KeptKey()
-	held, err := l.store.Find(ctx, e.claim.ID, scope)
-	if erased := erasedScope(e.key); err == nil && held == nil && erased != scope {
-		held, err = l.store.Find(ctx, e.claim.ID, erased)
-	}
-	if err != nil {
-		return Reply{}, err
-	}
-	if held == nil && l.endpoint != nil {
-		return Reply{}, l.endpoint.whyUnknown(ctx, e)
-	}
-	if held == nil {
-		return Reply{}, ErrUnknownKey
-	}
-	e.verdict = dedup.Decide(held.Record, e.claim.Fingerprint, held.Now)
-	switch e.verdict {
-	case dedup.Busy, dedup.Recover, dedup.Retry:
-		e.verdict = dedup.Busy
-		return Reply{Verdict: e.verdict}, dedup.RetryAfter(ErrBusy, held.Record.LockedUntil.Sub(held.Now))
-	}
-	err = l.replay(ctx, e, held)
-	return Reply{Verdict: e.verdict, Answer: e.answer}, err
+	result, err := l.engine.Lookup(ctx, key)
+	return Reply(result), err
 }
 
 // ErrUnknownKey means that nothing is stored for a key.
-var ErrUnknownKey = errors.New("nothing is stored for this key")
+var ErrUnknownKey = engine.ErrUnknownKey
 
 // Perform is like [Leased.Do], for callers that act on the outcome, such as those that compensate only what
 // has taken effect. It returns a class, so that they need not inspect this package's errors:
@@ -176,37 +163,47 @@ var ErrUnknownKey = errors.New("nothing is stored for this key")
 // An outcome is final: [LeasedConfig].Expired and AfterFailure are ignored, so a rerun needs a new key. In
 // observe mode run is called every time, and the class is that of its own error.
 func (l *Leased) Perform(ctx context.Context, key dedup.Key, run func(ctx context.Context) (store.Answer, error)) (store.Answer, dedup.Class, error) {
-	e := l.newEffort(run)
-	e.relied, e.stamp = true, sentOf(ctx)
-	if err := l.identify(e.delivery, key); err != nil {
-		return store.Answer{}, dedup.ClassInvalidKey, fmt.Errorf("consumer %s: key: %w", l.config.Name, err)
-	}
-	err := l.handle(l.traceCall(ctx, e.delivery), e)
-	switch {
-	case err == nil:
-		return e.answer, "", nil
-	case e.class() != dedup.ClassPermanent || l.identity.Shadow:
-		return e.answer, e.class(), err
-	}
-	made, unread := l.store.Calls(ctx, e.claim.ID)
-	if unread != nil {
-		return store.Answer{}, dedup.ClassInfrastructure, fmt.Errorf("consumer %s: %w", l.config.Name, unread)
-	}
-	return e.answer, dedup.ClassPermanent, withEffects(err, made)
+	return l.engine.Perform(ctx, callOf(ctx, Request{Key: key}, answering(run)))
 }
 
-// class returns the class of an effort that ended in an error.
+// Forestall prevents c from ever running the intent of key, unless it has already taken effect. Call it in
+// the compensating handler, on the consumer of the original action. It takes that consumer's claim in the
+// handler's transaction:
 //
-// Invariant: it uses the reported event, not the error, which may come from another consumer that the handler called.
-func (e *effort) class() dedup.Class {
-	failed := cmp.Or(e.failed, &Event{})
-	switch failed.Kind {
-	case EventBusy, EventFlooded, EventLeaseLost, EventUnavailable:
-		return dedup.ClassInfrastructure
-	}
-	class := failed.Class
-	if e.verdict == dedup.Recover && !e.recorded && class != dedup.ClassCanceled {
-		return dedup.ClassIndeterminate // regardless of why the reconciler failed
-	}
-	return class
+//	never, err := reserving.Forestall(msg.Context(), key)
+//	if err != nil || never {
+//		return err // nothing was reserved, and nothing will be
+//	}
+//	// take the reservation back
+//
+// It returns true if there is no effect. Once the transaction commits there will be none: the intent's message is
+// acked as a duplicate. It returns false if the intent has taken effect, or if another message has forestalled it
+// before: the claim looks the same, so give all compensations of one intent the same key. While c's handler is running it returns
+// [ErrBusy]; return that from your handler to get a redelivery without counting an attempt.
+//
+// The result is valid only while c keeps its claims; see [Config].Retention. If the intent may be older,
+// call [Consumer.MayHaveForgotten] after a true result: the effect may exist although its claim is gone.
+//
+// key must equal the key that c derives from the intent's message, including its stable time, and both
+// consumers must use the same store. In observe mode Forestall claims nothing and returns false.
+func (c *Consumer) Forestall(ctx context.Context, key dedup.Key) (bool, error) {
+	return c.engine.Forestall(ctx, key)
+}
+
+// ErrObserves is returned by [Leased.Forestall] in observe mode, which can't prevent an effect.
+var ErrObserves = engine.ErrObserves
+
+// Forestall prevents l from ever running the intent of key, unless it may already have taken effect. It
+// needs no transaction and commits immediately.
+//
+// It returns true if there is no effect and never will be: the record is FAILED, and a later message of the
+// intent is acked. It returns false, and leaves the record unchanged, if the intent has taken effect or its
+// outcome is unknown. To distinguish these cases, call [Leased.Perform] with the original action: it
+// returns the stored answer or follows the [Recovery], which Forestall never does. An intent that has failed or was released counts
+// as having no effect even if some of its provider calls have succeeded; the error of Perform names those.
+//
+// Errors: [ErrBusy] and [store.ErrFlooded], marked by [dedup.NotNow] and with the time to wait in [dedup.DelayOf];
+// [ErrForeignKey]; [ErrObserves]; store errors. The call is safe to retry after any of them.
+func (l *Leased) Forestall(ctx context.Context, key dedup.Key) (bool, error) {
+	return l.engine.Forestall(ctx, key)
 }

@@ -1,18 +1,10 @@
 package consumer
 
 import (
-	"context"
-	"errors"
-	"log/slog"
 	"time"
 
-	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/codes"
-	"go.opentelemetry.io/otel/trace"
-
-	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/internal/engine"
 )
 
 // EventKind is the outcome of a delivery.
@@ -119,148 +111,11 @@ type Lanes struct {
 	Braking bool
 }
 
-// outcome reports whether k is the final event of a delivery.
-func (k EventKind) outcome() bool { return k != EventObserved && k != EventReclaimed }
-
-// journal collects the timings, faults and spans of a delivery.
-type journal struct {
-	// began is when the delivery arrived.
-	began time.Time
-	// created means that the claim was taken for the first time, and committed.
-	created bool
-	// fault is as in [Event].
-	fault Fault
-	// failed is the event that was reported if the delivery ended in an error, or nil.
-	failed *Event
-
-	part  part // under way
-	since time.Time
-	spent [parts]time.Duration
-
-	span, partSpan trace.Span // nil without a tracer
-}
-
-// part is a timed phase of a delivery.
-type part int
-
-const (
-	atRest part = iota
-	claiming
-	waiting // for another delivery of the intent
-	running
-	committing
-	parts
-)
-
-// spanOf are the names of the parts that have a span.
-var spanOf = [parts]string{claiming: "claim", running: "handle", committing: "commit"}
-
-// enter starts a phase and returns a context with its span.
-func (c *core) enter(ctx context.Context, d *delivery, next part) context.Context {
-	d.part, d.since = next, time.Now()
-	if next == running && d.origin != nil {
-		d.origin.Runs(d.since, c.config.HandlerTimeout)
-	}
-	if d.span != nil && spanOf[next] != "" {
-		ctx, d.partSpan = c.config.Tracer.Start(trace.ContextWithSpan(ctx, d.span), spanOf[next])
-	}
-	return ctx
-}
-
-// errPanicked ends a part that has not returned.
-var errPanicked = errors.New("panic")
-
-// leave ends the current phase and records its result.
-func (c *core) leave(d *delivery, err error) {
-	took := time.Since(d.since)
-	d.spent[d.part] += took
-	switch {
-	case d.part == running:
-		raise(&c.reports.slowest, int64(took))
-		if d.origin != nil {
-			d.origin.Returned()
-		}
-	case d.part == committing && errors.Is(err, store.ErrUnknownOutcome):
-		d.fault = FaultUnknownCommit
-	}
-	d.part = atRest
-	if d.partSpan == nil {
-		return
-	}
-	if err != nil {
-		class := err.Error()
-		if !errors.Is(err, errPanicked) { // whose text holds nothing of the message
-			class = string(c.classOf(err))
-			d.partSpan.SetAttributes(attribute.String("error.type", class))
-		}
-		d.partSpan.SetStatus(codes.Error, class)
-	}
-	d.partSpan.End()
-	d.partSpan = nil
-}
-
-// event returns an event for the delivery; tell adds the timings.
-func (d *delivery) event(kind EventKind) Event {
-	return Event{Kind: kind, ClaimID: d.claim.ID, Verdict: d.verdict}
-}
-
-// tell reports an event to the span and to OnEvent. A panic in the hook must not affect the message.
-func (c *core) tell(ctx context.Context, d *delivery, event Event) {
-	defer func() {
-		if fault := recover(); fault != nil {
-			c.logFault(ctx, slog.LevelError, "OnEvent panicked", "kind", event.Kind)
-		}
-	}()
-	event.Consumer, event.Elapsed = c.config.Name, time.Since(d.began)
-	if event.Kind.outcome() {
-		if d.part != atRest {
-			c.leave(d, errPanicked)
-		}
-		event.New, event.Fault = d.created, d.fault
-		event.Claiming, event.Waited, event.Running, event.Committing = d.spent[claiming], d.spent[waiting], d.spent[running], d.spent[committing]
-		c.tellSubscriber(ctx, d, &event)
-	}
-	if event.Kind == EventDead {
-		c.tellOuter(ctx, d)
-	}
-	if event.Kind == EventStale && d.claim.Entity != [16]byte{} {
-		c.tellStale(ctx, d.claim)
-	}
-	if d.span != nil {
-		d.trace(event)
-	}
-	c.config.OnEvent(ctx, event)
-}
-
-// tellSubscriber gives a delivery's outcome to its subscriber and to its brake, and adds the state of its lanes.
-func (c *core) tellSubscriber(ctx context.Context, d *delivery, event *Event) {
-	from := d.origin
-	if from == nil || c.identity.Shadow || !isOutermost(ctx) {
-		return
-	}
-	outcome := flow.Neutral
-	switch {
-	case event.Kind == EventClaimed:
-		outcome = flow.Worked
-	case event.Kind == EventFailed && event.Class != dedup.ClassCanceled, event.Deferred:
-		outcome = flow.Failed
-	}
-	from.Tell(outcome)
-	if from.Brake == nil {
-		return
-	}
-	line := from.Brake.Note(d.claim.ID, outcome)
-	if line == flow.BrakeOn {
-		c.config.Logger.WarnContext(ctx, line, "consumer", c.config.Name)
-	} else if line != "" {
-		c.config.Logger.InfoContext(ctx, line, "consumer", c.config.Name)
-	}
-	event.Lanes.Braking = from.Brake.On()
-	c.reports.noteBrake(event.Lanes.Braking, line != "")
-	if lanes := from.Lanes; lanes != nil {
-		event.Lanes.Waiting, event.Lanes.Filled = lanes.Waiting, lanes.Filled
-		if !lanes.Floor.IsZero() {
-			event.Lanes.Oldest = max(time.Since(lanes.Floor), 0)
-		}
+// eventOf converts an event of the engine, whose kinds and faults have the same texts.
+func eventOf(consumer string, e engine.Event) Event {
+	return Event{
+		Kind: EventKind(e.Kind), Consumer: consumer, ClaimID: e.ClaimID, Verdict: e.Verdict, New: e.New, Class: e.Class,
+		Attempts: e.Attempts, Deferred: e.Deferred, Elapsed: e.Elapsed, Fault: Fault(e.Fault),
+		Claiming: e.Claiming, Waited: e.Waited, Running: e.Running, Committing: e.Committing, Lanes: Lanes(e.Lanes),
 	}
 }

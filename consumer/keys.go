@@ -16,6 +16,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/decoded"
 )
 
 // ErrNoKey means that the key is absent from a message. [FirstOf] then tries its next Keyer; if there is
@@ -36,6 +37,18 @@ type KeyFunc func(msg *message.Message) (dedup.Key, error)
 
 // Key calls f.
 func (f KeyFunc) Key(msg *message.Message) (dedup.Key, error) { return f(msg) }
+
+// FingerprintFunc digests the fields that must be equal in all messages with one key. An error dead-letters
+// the message.
+type FingerprintFunc func(msg *message.Message) (dedup.Fingerprint, error)
+
+// ownKey returns the key that the program has set, which is nil if a service takes it from the types.
+func ownKey(key Keyer) Keyer {
+	if typed, ok := key.(decoded.Keyer); ok {
+		return typed.Own()
+	}
+	return key
+}
 
 // checkedKeyer is a Keyer whose constructor arguments [New] validates.
 type checkedKeyer interface {

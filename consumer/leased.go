@@ -10,13 +10,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"weak"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer/internal/routercheck"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/bell"
-	"github.com/oncebox/oncebox/internal/lenient"
+	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -25,8 +26,8 @@ import (
 const (
 	// DefaultLease is how long a message waits after its process has died.
 	DefaultLease = 30 * time.Second
-	// DefaultNewKeys is more new keys per minute than people and ordinary clients need.
-	DefaultNewKeys = 100
+	// DefaultNewKeys, 100, is more new keys per minute than people and ordinary clients need.
+	DefaultNewKeys = engine.DefaultNewKeys
 )
 
 // LeasedConfig is the configuration of a leased consumer.
@@ -109,15 +110,11 @@ type LeasedStore interface {
 type Leased struct {
 	typedHandlers
 	*core
-	store  LeasedStore
+	engine *engine.Leased
 	config LeasedConfig
 
-	lenient             lenient.Fact
-	warnedOfCredentials atomic.Bool
-	warnedOfNamesakes   atomic.Bool
-	tags                sync.Map // by [tag]: a weak pointer to its only place, or nil
-	owed                owed
-	endpoint            *endpointEngine // nil unless it keeps the records of a transactional endpoint
+	warnedOfNamesakes atomic.Bool
+	tags              sync.Map // by [engine.Tag]: a weak pointer to its only place, or nil
 }
 
 // NewLeased returns a leased consumer on st. The error lists every invalid field of config. Only observe mode,
@@ -129,31 +126,37 @@ func NewLeased(st LeasedStore, config LeasedConfig) (*Leased, error) {
 	}
 	chosen := config.Answers.MaxBytes != 0
 	config = config.withDefaults()
-	can := rolesOf(st, config.Config)
-	if !chosen && can.bounds.ValueBytes > 0 {
-		config.Answers.MaxBytes = min(config.Answers.MaxBytes, can.bounds.ValueBytes)
+	bounds := engine.BoundsOf(st)
+	if !chosen && bounds.ValueBytes > 0 {
+		config.Answers.MaxBytes = min(config.Answers.MaxBytes, bounds.ValueBytes)
 	}
-	wrong := errors.Join(config.validate(), config.needs(st), config.Answers.keeps(can.bounds))
+	wrong := errors.Join(config.validate(), config.needs(st), config.Answers.keeps(bounds))
 	if config.Mode == dedup.Observe {
-		wrong = errors.Join(needTransactions(st, adviseEnforce), config.keeps(can.bounds), wrong)
+		wrong = errors.Join(engine.CheckTransactions(st, true), engine.CheckHandlerTimeout(st, config.HandlerTimeout), wrong)
 	}
 	if wrong != nil {
 		return nil, fmt.Errorf("new leased consumer: %w", wrong)
 	}
-	l := &Leased{store: st, config: config, core: newCore(st, can, config.Config)}
-	l.ownerBound, l.leased, l.places.Allowed = config.OwnerBound, true, true
-	l.reports.lease(config, st)
+	l := &Leased{config: config, core: newCore(st, config.Config)}
+	answers := config.Answers
+	l.engine = engine.NewLeased(st, engine.LeasedConfig{
+		Config: l.engineConfig(), Lease: config.Lease, NoHeartbeat: config.NoHeartbeat, NewKeys: config.NewKeys,
+		WithholdKeys: config.WithholdKeys, OwnerBound: config.OwnerBound, RetryFailure: config.AfterFailure == RetryFailure,
+		Recovery: engine.Recovery{Path: config.Recovery.path, Window: config.Recovery.window, Ask: forEngine(config.Recovery.ask)},
+		Answers:  engine.AnswerConfig{Policy: string(answers.Policy), MaxBytes: answers.MaxBytes, For: answers.For, Encryption: answers.Encryption},
+	})
+	l.attach(l.engine.Core, l.engine)
+	l.places.Allowed = true
 	l.typedHandlers = typedHandlers{l.wrap, l.core}
-	l.warnOfMissingRoles(true)
 	return l, nil
 }
 
 // Errors that [Leased.Do] returns in addition to those of [Consumer.Do].
 var (
 	// ErrUnresolved means that the intent's outcome is unknown. An operator or a reconciler must resolve it.
-	ErrUnresolved = errors.New("outcome of this intent is unknown: it has to be reconciled")
+	ErrUnresolved = engine.ErrUnresolved
 	// ErrForeignKey means that the key belongs to another scope. Don't reveal this to the client.
-	ErrForeignKey = errors.New("key belongs to another scope")
+	ErrForeignKey = engine.ErrForeignKey
 )
 
 // Middleware makes next take effect once per intent. Messages that next returns are stored in the outbox in
@@ -175,49 +178,105 @@ var (
 // name. An intent that the new name takes over gets new provider keys. Removing a Fingerprint can act like a rename.
 // A reconciler gets the records of all handlers.
 func (l *Leased) Middleware(next message.HandlerFunc) message.HandlerFunc {
-	return l.wrap(l.newPlace(), next)
+	return l.wrap(l.newPlace(), dispatch{}, next)
 }
 
 // wrap is Middleware with a given place.
-func (l *Leased) wrap(at *routercheck.Place, next message.HandlerFunc) message.HandlerFunc {
-	function := runtime.FuncForPC(reflect.ValueOf(next).Pointer()).Name()
+func (l *Leased) wrap(at *routercheck.Place, told dispatch, next message.HandlerFunc) message.HandlerFunc {
+	function := &wrapped{of: l, at: at, name: runtime.FuncForPC(reflect.ValueOf(next).Pointer()).Name()}
 	return func(msg *message.Message) (produced []*message.Message, err error) {
 		defer msg.SetContext(msg.Context()) // an outer retry must not see an ended lease
-		from := arrivalOf(msg)
-		if ended, err := l.checkWiring(msg, from, false); ended {
+		if ended, err := l.checkWiring(msg, arrivalOf(msg), false); ended {
 			return nil, err
 		}
-		if refused, err := l.refuseWithoutTransactions(msg); refused {
-			return nil, err
-		}
-		to, came := l.recipientOf(msg, at, function), original(msg)
-		e := l.newEffort(func(ctx context.Context) (store.Answer, error) {
-			if !l.identity.Shadow && bell.Closed(msg.Acked()) { // no success could be recorded, and an outer timeout no longer applies
-				return store.Answer{}, dedup.Permanent(dedup.NoEffect(ErrAckedEarly))
-			}
-			copyOnto(msg, came)
-			made, err := l.runGuarded(ctx, msg, next)
-			if err != nil || len(made) == 0 {
-				return store.Answer{}, err
-			}
-			if l.passesOn(ctx) {
-				produced = made
-				return store.Answer{}, nil
-			}
-			return store.Answer{}, Settle(ctx, func(ctx context.Context) error {
-				return l.send(outbox.WithIncoming(ctx, came), made)
-			})
-		})
-		e.to = to
-		err = l.admit(e.delivery, msg, came, from, func(ctx context.Context, invalid error) error {
-			if invalid != nil {
-				return l.observe(ctx, e, &classedError{dedup.ClassInvalidKey, invalid})
-			}
-			return l.handle(ctx, e)
+		in := l.newIncoming(msg, told)
+		in.Recipient = function.recipientOf(in)
+		err = in.deliver(l.engine.Handle, func(ctx context.Context, _ store.Tracking) (_ store.Answer, err error) {
+			produced, err = in.runLeased(ctx, next)
+			return store.Answer{}, err
 		})
 		if err != nil {
 			return nil, err
 		}
 		return produced, nil
 	}
+}
+
+// runLeased runs the handler of a message under its lease. What the handler returns is stored with its success, or else passed on.
+func (in *incoming) runLeased(ctx context.Context, handler message.HandlerFunc) (passedOn []*message.Message, err error) {
+	c := in.of
+	if !c.observes() && bell.Closed(in.msg.Acked()) { // no success could be recorded, and an outer timeout no longer applies
+		return nil, dedup.Permanent(dedup.NoEffect(ErrAckedEarly))
+	}
+	in.reset()
+	made, err := in.runGuarded(ctx, handler)
+	if err != nil || len(made) == 0 {
+		return nil, err
+	}
+	if c.passesOn(ctx) {
+		return made, nil
+	}
+	return nil, Settle(ctx, func(ctx context.Context) error {
+		return c.send(outbox.WithIncoming(ctx, messageOf(in.Envelope)), made)
+	})
+}
+
+// wrapped is a function that a leased consumer has wrapped. It is the [engine.Handlers] of its messages.
+type wrapped struct {
+	of   *Leased
+	at   *routercheck.Place
+	name string // in Go
+}
+
+// recipientOf returns the router's handler that has received a message, or the zero value if there is none.
+func (w *wrapped) recipientOf(in *incoming) engine.Recipient {
+	l := w.of
+	if w.at == nil || in.Handler == "" {
+		return engine.Recipient{}
+	}
+	// After an error the message's context has ended, so its handler does not run.
+	several, _ := l.places.Several(despiteEarlyAck(in.msg), w.at)
+	if l.config.Fingerprint == nil && l.places.AnyNamesakes() && !l.warnedOfNamesakes.Swap(true) {
+		l.config.Logger.WarnContext(in.msg.Context(), "consumer wraps several functions under one handler name", "consumer", l.config.Name,
+			"risk", "a duplicate or an unknown outcome becomes a dead letter unless it is known to be of the same function and topic",
+			"next", "give each function a consumer with its own Name, or set a Fingerprint that tells their messages apart")
+	}
+	to := engine.Recipient{Name: in.Handler, Several: several != "" || l.places.AnySilent(), PerMessage: w.at == l.places.Late(), Handlers: w}
+	if l.config.Fingerprint == nil && !l.shared.InService() && !to.PerMessage {
+		to.Tag = engine.TagOf(w.name, in.Topic)
+		if first, _ := l.tags.LoadOrStore(to.Tag, weak.Make(w.at)); first != weak.Make(w.at) {
+			l.tags.Store(to.Tag, nil) // it is that of several
+		}
+	}
+	return to
+}
+
+func (w *wrapped) OwnNames() []string { return w.at.Names() }
+func (w *wrapped) AllNames() []string { return w.of.places.Names() }
+func (w *wrapped) AnyNamesakes() bool { return w.of.places.AnyNamesakes() }
+
+func (w *wrapped) IsUnique(tag engine.Tag) bool {
+	place, _ := w.of.tags.Load(tag)
+	return place != nil
+}
+
+// Errors of [Settle].
+var (
+	// ErrNotLeased means that the context is not that of a leased handler.
+	ErrNotLeased = engine.ErrNotLeased
+	// ErrSettled means that the handler has returned.
+	ErrSettled = engine.ErrSettled
+)
+
+// Settle registers write to run in the transaction that records a leased handler's success. The context of
+// write carries that transaction, so its database writes and outbox messages commit atomically with the
+// record. Writes run in registration order after the handler returns nil, and again if the transaction is
+// retried. They get as long as the handler, and at least 10 s. In a [Reconciler] they commit with the finding.
+//
+// On a store without transactions ([store.NoTransactions]) it logs the cause, and returns an error that wraps
+// [errors.ErrUnsupported]. If the handler then fails and may have had an effect, [SafeToRepeat] parks the intent
+// instead of repeating it. Behind a wrapper that hides the lack, the first write is refused only after its handler has
+// returned, with the same result.
+func Settle(ctx context.Context, write func(ctx context.Context) error) error {
+	return engine.Settle(ctx, write)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/routercheck"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/bell"
+	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -23,13 +24,13 @@ import (
 // [ErrSeveralHandlers]. To use one function for several topics, wrap it once and add the result for each topic. To
 // share intents between different handlers, give each its own consumer with the same Name.
 func (c *Consumer) Middleware(next message.HandlerFunc) message.HandlerFunc {
-	return c.wrap(c.newPlace(), next)
+	return c.wrap(c.newPlace(), dispatch{}, next)
 }
 
 // wrap is Middleware with a given place.
-func (c *Consumer) wrap(at *routercheck.Place, next message.HandlerFunc) message.HandlerFunc {
+func (c *Consumer) wrap(at *routercheck.Place, told dispatch, next message.HandlerFunc) message.HandlerFunc {
 	return func(msg *message.Message) ([]*message.Message, error) {
-		return c.receive(msg, at, next, nil)
+		return c.receive(msg, at, told, next, nil)
 	}
 }
 
@@ -48,14 +49,14 @@ func (c *Consumer) HandleAll(handle func(ctx context.Context, messages []*messag
 		return nil, handle(msg.Context(), []*message.Message{msg})
 	}
 	return func(msg *message.Message) error {
-		_, err := c.receive(msg, at, one, handle)
+		_, err := c.receive(msg, at, dispatch{}, one, handle)
 		return err
 	}
 }
 
 // receive handles a message or a batch. It returns messages only in observe mode, which behaves as if
 // oncebox were absent.
-func (c *Consumer) receive(msg *message.Message, at *routercheck.Place, handler message.HandlerFunc, all func(context.Context, []*message.Message) error) ([]*message.Message, error) {
+func (c *Consumer) receive(msg *message.Message, at *routercheck.Place, told dispatch, handler message.HandlerFunc, all batchHandler) ([]*message.Message, error) {
 	growStack(false)
 	ctx := msg.Context()
 	defer msg.SetContext(ctx) // an outer retry must not see a closed transaction
@@ -70,26 +71,17 @@ func (c *Consumer) receive(msg *message.Message, at *routercheck.Place, handler 
 		return nil, err
 	}
 	if from == nil || from.batch == nil {
-		return c.receiveOne(msg, from, handler)
+		return c.receiveOne(c.newIncoming(msg, told), handler)
 	}
 	c.receiveBatch(ctx, from, handler, all)
 	return nil, nil
 }
 
 // receiveOne hands a single message to the engine. A nil error acks it.
-func (c *Consumer) receiveOne(msg *message.Message, from *arrival, handler message.HandlerFunc) (produced []*message.Message, err error) {
-	came := original(msg)
-	d := c.newDelivery(nil)
-	d.run = func(ctx context.Context) (err error) {
-		copyOnto(msg, came)
-		produced, err = c.runMessage(ctx, d, msg, handler)
-		return err
-	}
-	err = c.admit(d, msg, came, from, func(ctx context.Context, invalid error) error {
-		if invalid != nil {
-			c.overruleInvalidKey(ctx, d)
-		}
-		return c.handle(ctx, d)
+func (c *Consumer) receiveOne(in *incoming, handler message.HandlerFunc) (produced []*message.Message, err error) {
+	err = in.deliver(c.engine.Handle, func(ctx context.Context, tx store.Tracking) (_ store.Answer, err error) {
+		produced, err = in.runInTransaction(ctx, tx, handler)
+		return store.Answer{}, err
 	})
 	if err != nil {
 		return nil, err
@@ -97,50 +89,33 @@ func (c *Consumer) receiveOne(msg *message.Message, from *arrival, handler messa
 	return produced, nil
 }
 
-// letterOf captures the whole message in case it is dead-lettered.
-func (c *core) letterOf(msg *message.Message) *store.DeadLetter {
-	return &store.DeadLetter{
-		Consumer: c.identity, Topic: message.SubscribeTopicFromCtx(msg.Context()), MessageID: msg.UUID,
-		Metadata: keptMetadata(msg), Payload: msg.Payload, // handlers change copies of them
-	}
-}
-
-// arrived records a message's origin and returns a context with its span.
-func (c *core) arrived(ctx context.Context, d *delivery, msg *message.Message, from *arrival) context.Context {
-	if d.from, d.origin = from, from; from == nil {
-		d.origin = arrivalOfCopy(msg.Context(), msg)
-	}
-	d.stamp, d.source = c.stampOf(msg, d.origin)
-	d.deferral, d.doubted = c.deferralOf(d.origin), c.mayHaveKilled(ctx, d)
-	switch due := d.due(); {
-	case due != nil: // the sweeper has kept its claim since
-		d.stamp = due.Stamp
-	case d.deferral != nil:
-		d.origin.first.Store(d)
-	case d.origin != nil && d.origin.due != nil && d.stamp.IsZero(): // another consumer has deferred it
-		d.stamp = d.origin.due.Stamp
-	}
-	return c.traceMessage(ctx, d, msg)
-}
-
-// runMessage runs the handler of a message in the transaction that ctx carries, in which it stores what the
+// runInTransaction runs the handler of a message in the transaction that ctx carries, in which it stores what the
 // handler returns.
-func (c *core) runMessage(ctx context.Context, d *delivery, msg *message.Message, handler message.HandlerFunc) ([]*message.Message, error) {
-	if !c.identity.Shadow && bell.Closed(msg.Acked()) { // nothing could be committed, and an outer timeout no longer applies
+func (in *incoming) runInTransaction(ctx context.Context, tx store.Tracking, handler message.HandlerFunc) ([]*message.Message, error) {
+	c := in.of
+	in.reset()
+	if !c.observes() && bell.Closed(in.msg.Acked()) { // nothing could be committed, and an outer timeout no longer applies
 		return nil, dedup.Permanent(ErrAckedEarly)
 	}
-	ctx = outbox.WithIncoming(ctx, msg)
-	produced, err := c.refuseInnerRetry(ctx, d.tracked, msg, handler)
+	ctx = outbox.WithIncoming(ctx, in.msg)
+	produced, err := in.refuseInnerRetry(ctx, tx, handler)
 	if err != nil || c.passesOn(ctx) {
 		return produced, err
 	}
 	return nil, c.send(ctx, produced)
 }
 
+// passesOn reports whether the handler's messages go to the router as if oncebox were not
+// there: in observe mode, unless its publisher is an outbox, which takes them only inside the
+// transaction.
+func (c *core) passesOn(ctx context.Context) bool {
+	return c.observes() && message.PublisherNameFromCtx(ctx) != fmt.Sprintf("%T", outbox.Publisher{})
+}
+
 // Errors for messages that a handler returns. Such messages are never published outside the transaction.
 var (
 	// ErrNoOutbox means that the store has no outbox.
-	ErrNoOutbox = errors.New("handler returned messages, and the store has no outbox for them")
+	ErrNoOutbox = engine.ErrNoOutbox
 	// ErrNoTopic means that the handler was added without a topic to publish to.
 	ErrNoTopic = errors.New("handler returned messages, and has no topic to publish them to: add it by AddHandler, or publish through outbox.Publisher")
 )
@@ -151,7 +126,8 @@ func (c *core) send(ctx context.Context, produced []*message.Message) error {
 	if len(produced) == 0 {
 		return nil
 	}
-	if c.roles.appender == nil {
+	appender, ok := c.store.(store.Appender)
+	if !ok {
 		return ErrNoOutbox
 	}
 	topic := message.PublishTopicFromCtx(ctx)
@@ -162,7 +138,7 @@ func (c *core) send(ctx context.Context, produced []*message.Message) error {
 	if err != nil {
 		return fmt.Errorf("send: %w", err)
 	}
-	return c.roles.appender.Append(ctx, encoded...)
+	return appender.Append(ctx, encoded...)
 }
 
 // growStack grows the goroutine's stack to what a message needs, while it has few frames to copy. The router starts a

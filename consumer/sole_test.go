@@ -10,7 +10,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/pubsub/gochannel"
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/solehandler"
+	"github.com/oncebox/oncebox/internal/engine"
 )
 
 func TestSoleHandler_ItsFirstMessageDoesNotWaitForOtherHandlers(t *testing.T) {
@@ -19,8 +19,8 @@ func TestSoleHandler_ItsFirstMessageDoesNotWaitForOtherHandlers(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			transactional, leased := setup(t, nil).Consumer, setupLeased(t, nil).Leased
 			if sole {
-				solehandler.Declare(transactional)
-				solehandler.Declare(leased)
+				engine.CoreOf(transactional).JoinService(engine.Service{Runs: true})
+				engine.CoreOf(leased).JoinService(engine.Service{Runs: true})
 			}
 			require.Equal(t, sole, waitOfFirst(t, transactional.Middleware) == 0)
 			require.Equal(t, sole, waitOfFirst(t, leased.Middleware) == 0)

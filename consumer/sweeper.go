@@ -12,6 +12,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/store"
 )
@@ -84,11 +85,19 @@ type Sweeper struct {
 	store     store.Sweeping
 	expiring  store.Expiring  // nil unless config has time limits
 	streaming store.Streaming // likewise
-	checker   checker
+	checker   checker         // nil if the store has no such hints
 	config    SweeperConfig
 	clock     steadyClock
 	rows      int // of the next piece
 	failures  int // in a row
+}
+
+// checkTimeout bounds the check of the store at the start.
+const checkTimeout = 15 * time.Second
+
+// checker is the part of [store.Checking] that a sweeper uses.
+type checker interface {
+	Check(ctx context.Context, use store.Use) error
 }
 
 // NewSweeper returns a sweeper for st. The error lists every invalid field of config.
@@ -126,8 +135,9 @@ func NewSweeper(st store.Sweeping, config SweeperConfig) (*Sweeper, error) {
 		config.OnEvent = func(context.Context, SweepEvent) {}
 	}
 	config.Logger = logs.Or(config.Logger)
+	checker, _ := st.(checker)
 	return &Sweeper{
-		store: st, expiring: expiring, streaming: streaming, checker: roleOr[checker](st, noHints{}), config: config, clock: steadyClock{since: time.Now()}, rows: firstPiece,
+		store: st, expiring: expiring, streaming: streaming, checker: checker, config: config, clock: steadyClock{since: time.Now()}, rows: firstPiece,
 	}, nil
 }
 
@@ -156,7 +166,10 @@ func (s *Sweeper) Run(ctx context.Context) error {
 
 // checkStore logs setup problems, such as missing privileges that are needed only once a day.
 func (s *Sweeper) checkStore(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	if s.checker == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	if err := s.checker.Check(ctx, store.UseSweeper); err != nil && ctx.Err() == nil && !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrNoTables) {
 		s.config.Logger.ErrorContext(ctx, "sweeping fails in part until the store is set up for it; no restart is needed then", "error", err)
@@ -292,7 +305,7 @@ func (c *steadyClock) judge(wall time.Time, running time.Duration) time.Time {
 	steady := c.since.Round(0).Add(running + c.gained)
 	gained := wall.Sub(steady)
 	switch {
-	case gained.Abs() < clockSkew:
+	case gained.Abs() < engine.ClockSkew:
 		c.jumped = 0
 	case c.jumped == 0:
 		c.jumped = running

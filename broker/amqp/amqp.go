@@ -20,7 +20,7 @@ import (
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/broker/internal/topics"
 	"github.com/oncebox/oncebox/consumer/amqp"
-	"github.com/oncebox/oncebox/internal/namespace"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/reach"
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/amqp"
@@ -99,7 +99,7 @@ func isMissing(err error) bool {
 func (*connection) Horizon(context.Context, string) (time.Duration, error) { return 0, nil }
 
 func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-chan *message.Message, error) {
-	if ctx.Value(namespace.SameGroup{}) != nil {
+	if feedback.SubscriptionOf(ctx).SameGroup {
 		return nil, fmt.Errorf("the services of all databases would share the queue %q, and take each other's messages: Configure a Group with the database's name", to.Group)
 	}
 	config := c.config.Subscriber

@@ -9,14 +9,9 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/bell"
+	"github.com/oncebox/oncebox/internal/decoded"
 	"github.com/oncebox/oncebox/store"
 )
-
-// batchKeyer is the key of a typed consumer in a service.
-type batchKeyer interface {
-	// BatchHandler is nil unless its handlers were added with oncebox.HandleAll.
-	BatchHandler() func(context.Context, []*message.Message) error
-}
 
 var errCutShort = errors.New("the batch has ended early, or was rolled back: Deliver the first message that is left to see why")
 
@@ -26,7 +21,7 @@ var errCutShort = errors.New("the batch has ended early, or was rolled back: Del
 func (h *Harness) DeliverBatch(msgs ...*message.Message) (acked int, err error) {
 	h.t.Helper()
 	_, shares := h.store.(store.Batches)
-	typed, is := h.config.Key.(batchKeyer)
+	typed, is := h.config.Key.(decoded.Keyer)
 	if !is || typed.BatchHandler() == nil || !shares || len(msgs) == 0 {
 		h.t.Fatal("consumertest: DeliverBatch needs a typed handler of oncebox.HandleAll, a store with batches, and a message")
 	}

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/consumer/internal/endpoint"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/mask"
 	"github.com/oncebox/oncebox/store"
@@ -30,7 +30,7 @@ type Guard struct {
 	floods  floods
 	tally   logs.Tally
 	// transact is nil unless it is transactional.
-	transact endpoint.Run
+	transact *engine.Endpoint
 }
 
 // New returns a Guard that keeps its records in st, or an error that names every invalid field of config. Its

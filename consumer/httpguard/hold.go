@@ -8,6 +8,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/internal/endpoint"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -21,8 +22,12 @@ const (
 // BusyHold or until the client disconnects, because many clients treat a 409 as final.
 func (g *Guard) do(client context.Context, request intent, work func(context.Context) (store.Answer, error)) (consumer.Reply, error) {
 	if g.transact != nil { // only the store knows whether such a key is in progress
-		reply, err := g.transact(client, endpoint.Request{Key: request.Key, Fingerprint: request.Fingerprint, Repeatable: request.repeatable}, work)
-		return consumer.Reply(reply), err
+		run := func(ctx context.Context, _ store.Tracking) (store.Answer, error) { return work(ctx) }
+		result, err := g.transact.Handle(client, engine.Request{
+			Input:      engine.Input{Run: run, Key: request.Key, Fingerprint: request.Fingerprint, Sent: engine.SentOf(client)},
+			Repeatable: request.repeatable, BeforeCommit: endpoint.FaultOf(client),
+		})
+		return consumer.Reply(result), err
 	}
 	try := func() (consumer.Reply, error) {
 		ctx, cancel := untilBegun(client)

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/consumer/internal/endpoint"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -67,7 +67,7 @@ func (g *Guard) problemOf(err error) *problem {
 		return refuse(http.StatusNotFound, "key_unknown", "There is nothing for this key.")
 	case is(store.ErrFlooded):
 		return refuse(http.StatusTooManyRequests, "too_many_keys", "Too many new keys within a minute.").after(dedup.DelayOf(err))
-	case is(endpoint.ErrRolledBack):
+	case is(engine.ErrRolledBack):
 		return refuse(http.StatusInternalServerError, "rolled_back", "This request has had no effect. Send it again, with the same key.")
 	case is(store.ErrConflict):
 		return refuse(http.StatusServiceUnavailable, "unavailable", "Send this request again, with the same key.").after(time.Second)

@@ -10,8 +10,8 @@ import (
 	"reflect"
 
 	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/consumer/internal/endpoint"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/mask"
 	"github.com/oncebox/oncebox/store"
 )
@@ -37,7 +37,7 @@ func NewTransactional(st consumer.LeasedStore, config Config) (*Guard, error) {
 	config.Recovery, config.Lease = consumer.Manual(), 0
 	g, err := newGuard(st, config)
 	if err == nil {
-		g.transact, err = endpoint.Open(g.leased, endpoint.Config{BusyHold: g.config.BusyHold, StoreTimeout: storeTimeout})
+		g.transact, err = engine.NewEndpoint(engine.LeasedOf(g.leased), engine.EndpointConfig{BusyHold: g.config.BusyHold, StoreTimeout: storeTimeout})
 	}
 	if err := errors.Join(append(wrong, err)...); err != nil {
 		return nil, fmt.Errorf("new HTTP guard: %w", err)
@@ -96,7 +96,7 @@ func (g *Guard) serveInTransaction(w http.ResponseWriter, r *http.Request, next 
 	})
 	switch {
 	case reply.Verdict == dedup.Proceed && made.stopped():
-		return "", g.problemOf(endpoint.ErrRolledBack)
+		return "", g.problemOf(engine.ErrRolledBack)
 	case reply.Verdict == dedup.Proceed:
 		made.send()
 		return AnsweredNew, nil

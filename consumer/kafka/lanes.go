@@ -10,8 +10,8 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 )
 
 // inLane is a record with the worker of its partition.
@@ -39,7 +39,7 @@ func (t *team) feed(ctx, stopping, patience context.Context, w *worker) {
 		}
 	}})
 	defer source.Close()
-	partition := flow.SourceOf(t.topic + "/" + strconv.Itoa(int(w.marks.partition)))
+	partition := feedback.SourceOf(t.topic + "/" + strconv.Itoa(int(w.marks.partition)))
 	for w.line != nil {
 		entries := make([]subscription.Entry[inLane], len(w.line))
 		for i, record := range w.line {

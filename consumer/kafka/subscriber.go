@@ -16,6 +16,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/horizon"
 )
 
@@ -78,7 +79,9 @@ func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *messa
 			return nil, err
 		}
 		return func(ctx, stopping, patience context.Context) {
-			ctx = horizon.With(ctx, func() time.Duration { return horizonOf(stopping, client, topic) })
+			if !feedback.SubscriptionOf(ctx).InService {
+				ctx = horizon.With(ctx, func() time.Duration { return horizonOf(stopping, client, topic) })
+			}
 			team.run(ctx, stopping, patience, client, end)
 		}, nil
 	}

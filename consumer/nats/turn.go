@@ -16,6 +16,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 )
 
 // pullBytes limits what one request brings. The server cuts off a client that is 64 MB behind.
@@ -122,7 +123,7 @@ func (o *ordered) keepPin(ctx context.Context, subject string, changed <-chan na
 
 // feed moves messages into the lanes until reading ends or fails.
 func (t *turn) feed(reading context.Context, from *pull, source *subscription.Source[*delivery]) error {
-	stream := flow.SourceOf(t.config.Stream)
+	stream := feedback.SourceOf(t.config.Stream)
 	for room := source.Room(); room > 0; room = source.Room() {
 		all, failed := from.next(reading, room)
 		entries := make([]subscription.Entry[*delivery], 0, len(all))

@@ -11,9 +11,9 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 )
 
 // gatherFor is how long a poll waits for more room in a window that is nearly full, so that it is not made for one row.
@@ -113,7 +113,7 @@ func (t *tenure) raise(one inLane, through bool) {
 // feed moves rows into the lanes until owning ends.
 func (r *laneReader) feed(talking, owning context.Context, t *tenure, source *subscription.Source[inLane]) {
 	var rest time.Duration
-	stream := flow.SourceOf(r.tables.messages)
+	stream := feedback.SourceOf(r.tables.messages)
 	for owning.Err() == nil {
 		room := source.Room()
 		if room < r.config.Buffer/4 && deadline.Sleep(owning, gatherFor) {

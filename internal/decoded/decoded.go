@@ -7,16 +7,22 @@ import (
 	"reflect"
 	"sync/atomic"
 
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/payload"
 )
 
-// Message is a payload with its value. None of the program's code has had that value yet.
+// Message is what a service has found out about a message. None of the program's code has had its value yet.
 type Message struct {
-	// By is what has decoded it, and Sent a copy of the payload. Other messages may inherit the context, and middleware
-	// may change the payload, so compare both.
-	By   any
-	Sent []byte
-	// Value points to the value. Absent is as from [payload.Plan.Fit].
+	// Route is the handler that its type leads to.
+	Route any
+	// Sent is the message that was read. Other messages may inherit the context, and middleware may change the message, so
+	// compare it.
+	Sent feedback.Envelope
+	// Value points to the value, or is invalid if the payload is not decoded yet. Absent is as from [payload.Plan.Fit].
 	Value  reflect.Value
 	Absent []*payload.Field
 }
@@ -36,4 +42,31 @@ func With(ctx context.Context, slot *Slot) context.Context {
 func SlotOf(ctx context.Context) *Slot {
 	slot, _ := ctx.Value(Key{}).(*Slot)
 	return slot
+}
+
+// Keyer is the Key in the configuration of a typed consumer. The released Service.Wiring returns a plain configuration, so the
+// key is the one place through which a service can tell its consumer more.
+type Keyer interface {
+	Key(msg *message.Message) (dedup.Key, error)
+	// Own returns the key that the program has set. If that is nil, keys come from the types.
+	Own() OwnKey
+	// Identifier returns the function that reads a message's whole identity. It calls those of given that the program has
+	// replaced since Wiring, and leaves out those that are nil.
+	Identifier(given Functions) func(*message.Message, *engine.Identity) error
+	// HoldsUnread is as in [engine.Config].
+	HoldsUnread(ctx context.Context) bool
+	// BatchHandler is for package consumertest. It is nil unless the handlers were added with oncebox.HandleAll.
+	BatchHandler() func(context.Context, []*message.Message) error
+}
+
+// OwnKey is a consumer.Keyer.
+type OwnKey interface {
+	Key(msg *message.Message) (dedup.Key, error)
+}
+
+// Functions are those of a consumer.Config that read a message, apart from its key.
+type Functions struct {
+	Wants       func(*message.Message) bool
+	Fingerprint func(*message.Message) (dedup.Fingerprint, error)
+	Version     func(*message.Message) (entity string, version int64, err error)
 }

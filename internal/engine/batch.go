@@ -1,9 +1,6 @@
-//go:build ignore
-
 package engine
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -12,20 +9,93 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ThreeDotsLabs/watermill/message"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/oncebox/oncebox/consumer/internal/wiring"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/bell"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/restore"
-	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
 
 // Messages share a transaction only where that is known to change no row, event or dead letter, or where the program
-// has promised it. Two things must be known: that nothing between subscriber and consumer needs to see each message,
-// and that no handler leaves anything in the transaction for the next.
+// has promised it. The entrance must know that nothing before it needs to see each message. The engine must know that no
+// handler leaves anything in the transaction for the next.
+
+// Batch is messages that may share a transaction.
+type Batch struct {
+	// Inputs are in their order. Each has a Message with an Arrival.
+	Inputs []Input
+	// RunAll handles all new messages in one call, in place of the Run of each. It may be nil.
+	RunAll func(ctx context.Context, fresh []Member) error
+	// Ending is closed when no further handler is to begin. It may be nil.
+	Ending <-chan struct{}
+}
+
+// Member is a new message of a batch, as RunAll gets it.
+type Member struct {
+	// Index is its place in [Batch].Inputs.
+	Index int
+	// Context has the transaction, and the message's own trace.
+	Context context.Context //nolint:containedctx // one call has a context for each message
+}
+
+// HandleBatch returns how many leading messages have an outcome, and are to be acked. The others are to be redelivered. alone
+// is the index of the message that has stopped the batch, or -1. It must come again by itself, which counts as an attempt.
+func (c *Transactional) HandleBatch(ctx context.Context, in Batch) (done, alone int) {
+	b := &batch{all: make([]*delivery, 0, len(in.Inputs)), ending: in.Ending}
+	if in.RunAll != nil {
+		b.handleAll = func(ctx context.Context, tx store.Batch, fresh []*delivery) error {
+			ctx = withOldestOrigin(ctx, fresh)
+			return in.RunAll(ctx, membersOf(ctx, tx, fresh))
+		}
+	}
+	unwanted := c.admitBatch(ctx, b, in.Inputs)
+	done = len(b.all) + len(unwanted)
+	unwanted = c.ignoreUpTo(ctx, unwanted, 0)
+	through := c.handleBatch(ctx, b)
+	for _, one := range c.ignoreUpTo(ctx, unwanted, through) {
+		one.endForRedelivery()
+	}
+	if through < len(b.all) {
+		done = b.all[through].index
+	}
+	if b.suspect == nil {
+		return done, -1
+	}
+	return done, b.suspect.index
+}
+
+// membersOf gives each new delivery its own context. ctx is in the trace of the first, and has the age of the oldest.
+func membersOf(ctx context.Context, tx store.Batch, fresh []*delivery) []Member {
+	members, aged := make([]Member, len(fresh)), !restore.Origin(ctx).IsZero()
+	for i, d := range fresh {
+		own := ctx
+		if i > 0 && d.span != nil {
+			own = trace.ContextWithSpan(ctx, d.span)
+		}
+		if aged {
+			own = restore.WithOrigin(own, d.earliest())
+		}
+		members[i] = Member{d.index, tx.Context(own, d.number)}
+	}
+	return members
+}
+
+// unwantedDelivery is a message of a batch that is not for this consumer. behind is how many wanted ones come before it.
+type unwantedDelivery struct {
+	*delivery
+	behind int
+}
+
+// ignoreUpTo ends the unwanted deliveries that follow no more than done others, and returns the rest. A subscriber delivers
+// the rest again even if they are acked, so they would be counted twice.
+func (c *Transactional) ignoreUpTo(ctx context.Context, all []unwantedDelivery, done int) []unwantedDelivery {
+	for ; len(all) > 0 && all[0].behind <= done; all = all[1:] {
+		c.ignore(ctx, all[0].delivery, done == 0)
+	}
+	return all
+}
 
 // sharing decides how many messages of a consumer share a transaction.
 type sharing struct {
@@ -36,132 +106,12 @@ type sharing struct {
 	hidden  bool
 }
 
-// receiveBatch acks those messages of a batch that have an outcome. The others are redelivered.
-func (c *Consumer) receiveBatch(ctx context.Context, from *arrival, handler message.HandlerFunc, all func(context.Context, []*message.Message) error) {
-	b := &batch{all: make([]*delivery, 0, len(from.batch)), ending: from.ending}
-	if all != nil {
-		b.handleAll = func(ctx context.Context, tx store.Batch, fresh []*delivery) error {
-			messages := make([]*message.Message, len(fresh))
-			ctx = withOldestOrigin(ctx, fresh)
-			aged := !restore.Origin(ctx).IsZero()
-			for i, d := range fresh {
-				messages[i] = d.from.of
-				copyOnto(d.from.of, d.from.came)
-				own := ctx
-				if i > 0 && d.span != nil { // ctx is in the first one's trace
-					own = trace.ContextWithSpan(ctx, d.span)
-				}
-				if aged {
-					own = restore.WithOrigin(own, d.earliest())
-				}
-				messages[i].SetContext(outbox.WithIncoming(tx.Context(d.from.withDecoded(own), d.number), messages[i]))
-			}
-			err := all(ctx, messages)
-			for _, d := range fresh {
-				if early := ackedOrNackedEarly(d.from.of); early != nil {
-					b.suspect = d
-					return early
-				}
-			}
-			return err
-		}
-	}
-	ctx = c.apart(ctx)
-	first := make(map[dedup.ClaimID]*delivery, len(from.batch))
-	var unwanted []unwantedDelivery
-	suspects, endWatch := c.watchEnlisting(ctx, from.batch)
-	for _, said := range from.batch {
-		msg := said.of
-		if said.came == nil {
-			said.came = original(msg)
-			said.came.SetContext(msg.Context())
-		} else { // an outer middleware passes the batch again, and its handlers may have changed it
-			copyOnto(msg, said.came)
-		}
-		said.deferral, said.Brake = from.deferral, cmp.Or(from.Brake, said.Brake)
-		said.reached.Store(true)
-		d := c.newDelivery(nil)
-		d.run = func(ctx context.Context) error {
-			copyOnto(msg, said.came)
-			_, err := c.runMessage(said.withDecoded(ctx), d, msg, handler)
-			return err
-		}
-		err := c.enlist(ctx, d, said, suspects[msg] > 0)
-		if errors.Is(err, errUnwanted) {
-			unwanted = append(unwanted, unwantedDelivery{d, msg, len(b.all)})
-			continue
-		}
-		if err != nil {
-			b.suspect = d // it is dead-lettered when redelivered alone
-			break
-		}
-		if d.twin = first[d.claim.ID]; d.twin == nil {
-			first[d.claim.ID] = d
-		}
-		b.all = append(b.all, d)
-	}
-	endWatch()
-	unwanted = c.ignoreUpTo(ctx, unwanted, 0)
-	done := c.handleBatch(ctx, b)
-	for _, one := range c.ignoreUpTo(ctx, unwanted, done) {
-		one.endForRedelivery()
-	}
-	for _, d := range b.all[:done] {
-		d.from.of.Ack()
-	}
-	if done < len(b.all) && bell.Closed(b.all[done].from.of.Acked()) { // by its handler: nothing of it is committed
-		b.suspect = b.all[done]
-	}
-	if b.suspect != nil {
-		from.alone.Store(b.suspect.from.of)
-	}
-}
-
-// unwantedDelivery is one that [Config].Wants has declined, behind so many others of its batch.
-type unwantedDelivery struct {
-	*delivery
-	msg    *message.Message
-	behind int
-}
-
-// ignoreUpTo acks those behind no more than done others, and returns the rest. A subscriber delivers the rest again
-// even if they are acked, so they would be counted twice.
-func (c *Consumer) ignoreUpTo(ctx context.Context, all []unwantedDelivery, done int) []unwantedDelivery {
-	for ; len(all) > 0 && all[0].behind <= done; all = all[1:] {
-		c.ignore(ctx, all[0].delivery, done == 0)
-		all[0].msg.Ack()
-	}
-	return all
-}
-
-// enlist derives the claim of a batched message. After an error or a panic it must be redelivered alone.
-func (c *core) enlist(ctx context.Context, d *delivery, said *arrival, suspect bool) (err error) {
-	defer func() {
-		if fault := recover(); fault != nil {
-			err = panicked(fault)
-		}
-		if err != nil && !errors.Is(err, errUnwanted) {
-			d.endForRedelivery()
-		}
-	}()
-	msg := said.of
-	msg.SetContext(said.inside(ctx)) // the key may depend on the router's context values
-	c.arrived(ctx, d, msg, said)
-	if isRedriven(msg) {
-		return errRedriven
-	}
-	if suspect || said.Deadly != nil {
-		return errSuspect
-	}
-	return c.identifyMessage(d, msg)
-}
-
 // handleBatch runs several deliveries in one transaction and returns how many leading ones have an outcome.
 // The rest are redelivered; the one that stopped the batch, if any, is redelivered alone.
-func (c *Consumer) handleBatch(ctx context.Context, b *batch) (done int) {
+func (c *Transactional) handleBatch(ctx context.Context, b *batch) (done int) {
 	defer func() {
 		if fault := recover(); fault != nil { // reported when the message panics again, alone
-			c.failedBatch(ctx, b, panicked(fault))
+			c.failedBatch(ctx, b, Panicked(fault))
 		}
 		for _, d := range b.all[done:] {
 			d.endForRedelivery()
@@ -182,7 +132,7 @@ func (c *Consumer) handleBatch(ctx context.Context, b *batch) (done int) {
 			return 0
 		}
 	}
-	defer c.unmark(ctx, b.all...)
+	defer c.recordRunEnd(ctx, b.all...)
 	through, err := c.attempt(ctx, b)
 	for errors.Is(err, errUnmarked) {
 		if !c.watchBatch(ctx, b) {
@@ -217,7 +167,7 @@ func (c *Consumer) handleBatch(ctx context.Context, b *batch) (done int) {
 }
 
 // limitSharing returns how many of b.all[:through] may share the transaction, judging before any handler has run.
-func (c *Consumer) limitSharing(ctx context.Context, b *batch, through int, tx store.Batch) (int, error) {
+func (c *Transactional) limitSharing(ctx context.Context, b *batch, through int, tx store.Batch) (int, error) {
 	if len(b.all) == 1 {
 		return through, nil
 	}
@@ -233,28 +183,26 @@ func (c *Consumer) limitSharing(ctx context.Context, b *batch, through int, tx s
 	return min(through, 1+slices.IndexFunc(b.all, func(d *delivery) bool { return d.isNew })), nil
 }
 
-// LongestBatch is the time after which a batch starts no further handler. It limits how long other
-// transactions wait for the batch's locks. A running handler may still finish.
-const LongestBatch = time.Second
-
 // endsBatch reports whether the handler that has just returned must be the last. last is what the store has said.
-func (c *Consumer) endsBatch(ctx context.Context, tx store.Batch, last bool) bool {
+func (c *Transactional) endsBatch(ctx context.Context, tx store.Batch, last bool) bool {
 	may, _ := c.mayShare(ctx, tx) // only the first call can fail
 	if may && last {
-		c.explain(ctx, "the handler leaves a lock, a named savepoint, a setting or a saga in its transaction", adviseEnds)
+		c.ExplainSingles(ctx, "the handler leaves a lock, a named savepoint, a setting or a saga in its transaction", adviseEnds)
 	}
 	return last || !may
 }
 
 // handleAtOnce calls handleAll with the new deliveries, and records the same duration for each.
-func (c *Consumer) handleAtOnce(ctx context.Context, b *batch, through []*delivery, tx store.Batch) error {
+func (c *Transactional) handleAtOnce(ctx context.Context, b *batch, through []*delivery, tx store.Batch) error {
 	fresh := slices.DeleteFunc(slices.Clone(through), func(d *delivery) bool { return d.verdict != dedup.Proceed })
 	if len(fresh) == 0 {
 		return nil
 	}
 	handling, end := c.contextFor(ctx, b)
 	defer end(nil)
-	err := c.within(ctx, handling, fresh[0], tx, func(ctx context.Context) error { return b.handleAll(ctx, tx, fresh) })
+	err := c.within(ctx, handling, fresh[0], tx, func(ctx context.Context, _ store.Tracking) (store.Answer, error) {
+		return store.Answer{}, b.handleAll(ctx, tx, fresh)
+	})
 	for _, d := range fresh[1:] {
 		d.spent[running] = fresh[0].spent[running]
 	}
@@ -271,7 +219,7 @@ func (c *Consumer) handleAtOnce(ctx context.Context, b *batch, through []*delive
 
 // failedBatch identifies the delivery that failed a batch. Its error is reported when it is redelivered
 // alone. The rollback is logged so that operators can see why batching is ineffective.
-func (c *Consumer) failedBatch(ctx context.Context, b *batch, err error) {
+func (c *Transactional) failedBatch(ctx context.Context, b *batch, err error) {
 	if errors.Is(err, errCallTimeout) { // the call has no time for smaller ones, and the next would try the same batch
 		c.sharing.size.failed(1)
 	}
@@ -282,14 +230,14 @@ func (c *Consumer) failedBatch(ctx context.Context, b *batch, err error) {
 		b.suspect = b.claimed(fault.Claim)
 	}
 	if endedItself(err) {
-		c.logFault(ctx, slog.LevelError, "a handler has ended the transaction of its batch", "messages", len(b.all), "claim", b.all[0].claim.ID.String(),
+		c.LogFault(ctx, slog.LevelError, "a handler has ended the transaction of its batch", "messages", len(b.all), "claim", b.all[0].claim.ID.String(),
 			"risk", "their writes may be missing or doubled", "next", "check their writes, and remove COMMIT and ROLLBACK from the handler")
 	}
 	if b.handleAll != nil && (endedItself(err) || errors.Is(err, store.ErrAborted) && dedup.ClassOf(err) == dedup.ClassPermanent) {
 		c.sharing.rest() // as after a write that the store could not stop, which each smaller batch would repeat
 	}
 	c.sharing.size.failed(len(b.all))
-	c.logFault(ctx, slog.LevelInfo, "batch is rolled back: its messages are redelivered, in smaller ones or alone", "messages", len(b.all), "class", c.classOf(err))
+	c.LogFault(ctx, slog.LevelInfo, "batch is rolled back: its messages are redelivered, in smaller ones or alone", "messages", len(b.all), "class", c.classOf(err))
 }
 
 // claimed returns the delivery with the given claim number.
@@ -306,84 +254,20 @@ const batchRest = time.Minute
 
 // What a program can change to get batches.
 const (
-	adviseOuter = "put that code inside the consumer, as in AddMiddleware(billing.Middleware, yours); " +
-		"if it passes on every message unchanged, whatever its content, set Config.OuterCodePassesThrough"
 	adviseState = "if no message can affect the next one that way, set Config.HandlerLeavesNoState"
-	adviseTwo   = "give each consumer a handler and a subscription of its own"
 	adviseEnds  = "set Batch to 1, unless only few messages do that"
 )
 
-// explain logs why messages come one by one, once for each advice.
-func (c *Consumer) explain(ctx context.Context, why, advice string) {
+// ExplainSingles logs why messages come one by one, once for each advice.
+func (c *Transactional) ExplainSingles(ctx context.Context, why, advice string) {
 	if _, said := c.sharing.said.LoadOrStore(advice, true); !said {
 		c.config.Logger.WarnContext(ctx, "messages are handled one by one, since a batch could change their effects",
 			"consumer", c.config.Name, "why", why, "next", advice)
 	}
 }
 
-// ownFrames are those between the router and the call of wiring.AfterRouter: between, receive, and the function that
-// wrap or HandleAll returns.
-const ownFrames = 3
-
-// between names the code between subscriber and consumer that may need to see each message, or returns "". Only receive
-// may call it.
-func (c *Consumer) between(ctx context.Context, from *arrival) string {
-	switch of := wiring.Of(ctx); {
-	case c.config.OuterCodePassesThrough, from.batch != nil:
-		return ""
-	case of == nil:
-		return "a subscriber that is not oncebox's"
-	case of.Between != "":
-		return of.Between
-	}
-	return wiring.AfterRouter(ownFrames)
-}
-
-// offer tells the subscriber how many messages the consumer takes next.
-func (c *Consumer) offer(ctx context.Context, from *arrival, between string) {
-	room := c.room()
-	if room == 0 || between == "" && !from.shared.Load() {
-		from.room.Store(int32(room))
-		return
-	}
-	from.room.Store(0)
-	refuse := func() {
-		if of := wiring.Of(ctx); of != nil {
-			of.Explained.Store(true)
-		}
-		if from.shared.Load() {
-			c.explain(ctx, "its messages also reach another consumer", adviseTwo)
-		} else {
-			c.explain(ctx, between+" stands before the consumer, and would not see the messages of a batch", adviseOuter)
-		}
-	}
-	from.refuse.Store(&refuse)
-}
-
-// errBatchShared reports a batch that has reached a leased consumer, or a second one.
-var errBatchShared = errors.New("a message that stands for several has reached a leased consumer or a second one; they are redelivered one by one")
-
-// refuseForeignBatch records that a message has reached c. If it stands for a batch that c must not take, all
-// its messages are redelivered, even those that another consumer has acked.
-func (c *core) refuseForeignBatch(msg *message.Message, from *arrival, takesBatches bool) error {
-	switch {
-	case from == nil && copiesBatch(msg):
-		return errBatchCopied
-	case from == nil:
-		return nil
-	case !takesBatches, !from.consumer.CompareAndSwap(nil, c) && from.consumer.Load() != c:
-		from.shared.Store(true)
-		from.room.Store(0)
-	}
-	if from.batch == nil || !from.shared.Load() {
-		return nil
-	}
-	from.alone.Store(from.batch[0].of)
-	return errBatchShared
-}
-
-// room returns the size limit of the next batch, or 0 if batches are unsupported.
-func (c *Consumer) room() int {
+// Room returns the size limit of the next batch, or 0 if batches are unsupported.
+func (c *Transactional) Room() int {
 	switch {
 	case c.roles.batches == nil:
 		return 0
@@ -397,7 +281,7 @@ func (c *Consumer) room() int {
 func (s *sharing) rest() { s.resting.Store(time.Now().Add(batchRest).UnixNano()) }
 
 // mayShare reports whether a further message may use the transaction, after what its handlers have done so far.
-func (c *Consumer) mayShare(ctx context.Context, tx store.Batch) (bool, error) {
+func (c *Transactional) mayShare(ctx context.Context, tx store.Batch) (bool, error) {
 	if c.config.HandlerLeavesNoState {
 		return true, nil
 	}
@@ -407,7 +291,7 @@ func (c *Consumer) mayShare(ctx context.Context, tx store.Batch) (bool, error) {
 	}
 	left, err := watched.Leftover(ctx)
 	if left != "" {
-		c.explain(ctx, left, adviseState)
+		c.ExplainSingles(ctx, left, adviseState)
 	}
 	return left == "" && err == nil, err
 }
@@ -471,7 +355,7 @@ func split(all []*delivery) (behind, others []*delivery) {
 }
 
 // deferAndGoOn is handleBatch after errBehind. A message that is stored but not acked is redelivered, which changes nothing.
-func (c *Consumer) deferAndGoOn(ctx context.Context, b *batch) (done int) {
+func (c *Transactional) deferAndGoOn(ctx context.Context, b *batch) (done int) {
 	behind, others := split(b.all)
 	if len(behind) == 0 { // the limit was reached meanwhile
 		return 0
@@ -503,10 +387,10 @@ func (c *Consumer) deferAndGoOn(ctx context.Context, b *batch) (done int) {
 }
 
 // putAllAside stores messages of a batch at the ends of their lanes.
-func (c *core) putAllAside(ctx context.Context, all []*delivery) error {
+func (c *Core) putAllAside(ctx context.Context, all []*delivery) error {
 	messages := make([]store.Deferred, len(all))
 	for i, d := range all {
-		messages[i] = c.deferredAs(d, d.from.asSent())
+		messages[i] = c.deferredAs(d, feedback.Envelope{ID: d.message.ID, Metadata: d.message.StoredMetadata(), Payload: d.message.Payload})
 	}
 	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()

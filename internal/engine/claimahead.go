@@ -1,13 +1,9 @@
-//go:build ignore
-
 package engine
 
 import (
 	"context"
 	"sync/atomic"
 	"time"
-
-	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/store"
 )
@@ -18,7 +14,7 @@ import (
 
 // begun is a transaction that waits for its message.
 type begun struct {
-	by    *Consumer
+	by    *Transactional
 	claim store.Claim
 	unit  store.Unit
 	late  *time.Timer // gives it back
@@ -30,11 +26,6 @@ func (b *begun) end() {
 	b.by.claimAhead.rest()
 	_ = b.unit.Rollback(context.Background()) // else it ends with its connection
 }
-
-// WithNext lets a subscriber announce the message that follows msg if msg is acked, so that the consumer
-// can claim it in advance. next is called at most once, before the ack, and returns nil if the message is
-// unknown. The subscriber must deliver the returned message next, or call [Feedback.GiveBack] for it.
-func WithNext(msg *message.Message, next func() *message.Message) { arrive(msg).next = next }
 
 // claimAhead says when no transaction is opened in advance. If a middleware delays or drops messages, as a throttle
 // does, each message opens its own.
@@ -64,54 +55,57 @@ const (
 )
 
 // commitAndClaimAhead commits a delivery's unit of work, and begins that of the next one if it is known.
-func (c *Consumer) commitAndClaimAhead(ctx context.Context, d *delivery, unit store.Unit) error {
+func (c *Transactional) commitAndClaimAhead(ctx context.Context, d *delivery, unit store.Unit) error {
 	can, is := unit.(store.Onward)
-	if !is || d.from == nil || d.from.next == nil || !d.from.KilledAt.IsZero() || c.identity.Shadow || d.spent[running] > quickHandler ||
+	if !is || d.from == nil || !d.from.KilledAt.IsZero() || c.identity.Shadow || d.spent[running] > quickHandler ||
 		time.Now().UnixNano() < c.claimAhead.resting.Load() {
 		return unit.Commit(ctx)
 	}
-	msg := d.from.next()
-	d.from.next = nil
-	if msg == nil || isRedriven(msg) {
+	message := d.message.Next()
+	if message == nil || message.isRedriven() {
 		return unit.Commit(ctx)
 	}
-	next := &delivery{claim: c.blankClaim(), origin: arrive(msg), deferral: d.deferral}
-	if next.origin.MayHaveKilled() || c.lookAt(ctx, next, msg) != nil { // reported when the message is delivered
+	next := &delivery{claim: c.blankClaim(), message: message, origin: message.Arrival, deferral: d.deferral}
+	if next.origin.MayHaveKilled() || c.lookAt(ctx, next) != nil { // reported when the message is delivered
 		return unit.Commit(ctx)
 	}
 	opened, err := can.CommitAndBegin(ctx, next.claim)
 	if opened != nil {
-		Feedback{next.origin}.keep(&begun{by: c, claim: next.claim, unit: opened})
+		next.origin.keep(&begun{by: c, claim: next.claim, unit: opened})
 	}
 	return err
 }
 
-// lookAt is identifyMessage for the handler's next message. It runs in the current message's context, and
-// recovers a panic so that the current message is unaffected.
-func (c *core) lookAt(ctx context.Context, d *delivery, msg *message.Message) (err error) {
-	own := msg.Context()
-	defer msg.SetContext(own)
-	msg.SetContext(d.origin.inside(ctx))
+// lookAt identifies the handler's next message. It runs in the current message's context, and recovers a panic so that the
+// current message is unaffected.
+func (c *Core) lookAt(ctx context.Context, d *delivery) (err error) {
 	defer func() {
 		if fault := recover(); fault != nil {
-			err = panicked(fault)
+			err = Panicked(fault)
 		}
 	}()
-	return c.identifyMessage(d, msg)
+	return c.identify(ctx, d)
+}
+
+// GiveBack rolls back the transaction that was opened in advance for a message, if there is one.
+func (a *Arrival) GiveBack() {
+	if waiting := a.begun.Swap(nil); waiting != nil {
+		waiting.end()
+	}
 }
 
 // keep lets a transaction wait for its message.
-func (f Feedback) keep(waiting *begun) {
+func (a *Arrival) keep(waiting *begun) {
 	since := time.Now()
-	waiting.late = time.AfterFunc(longestWait, f.GiveBack)
-	f.said.begun.Store(waiting)
+	waiting.late = time.AfterFunc(longestWait, a.GiveBack)
+	a.begun.Store(waiting)
 	if time.Since(since) >= longestWait { // the timer may have found nothing
-		f.GiveBack()
+		a.GiveBack()
 	}
 }
 
 // claimedAhead returns the transaction opened in advance for a delivery, or nil.
-func (c *Consumer) claimedAhead(all []*delivery) store.Batch {
+func (c *Transactional) claimedAhead(all []*delivery) store.Batch {
 	d := all[0]
 	if len(all) > 1 || d.from == nil {
 		return nil

@@ -1,5 +1,3 @@
-//go:build ignore
-
 package engine
 
 import (
@@ -11,15 +9,13 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"sync/atomic"
 	"time"
 
-	"github.com/ThreeDotsLabs/watermill"
-	"github.com/ThreeDotsLabs/watermill/message"
-
-	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/internal/engine/retrier"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/store"
 )
@@ -28,55 +24,95 @@ import (
 // its entity was applied. The store answers both with the claim, in the same round trip. No answer is cached, since
 // another process may have the same messages.
 
-// errOtherDeferral keeps a deferred message from being acked by a consumer that has not deferred it.
-var errOtherDeferral = errors.New("its subscriber defers for another consumer, whose messages this one would take: call Defer of the consumer that the handler has")
+// DeferralConfig is the configuration of a [Deferral]; see consumer.DeferConfig. All fields but LogFailure are required.
+type DeferralConfig struct {
+	Topic              string
+	After, PollEvery   time.Duration
+	Limit, Concurrency int
+	// HoldKey means that a dead letter holds up the later messages of its ordering key.
+	HoldKey bool
+	// Deliver hands a deferred message to the entrance again, and blocks until it has an answer.
+	Deliver func(due store.Due) retrier.Answer
+	// LogFailure gets the error of a run whose message is deferred.
+	LogFailure func(message *Message, err error)
+}
 
-// errHoldsForOne refuses a second consumer in a handler: a message that holds its key can't be retried for that one.
-var errHoldsForOne = errors.New("the consumer before it in this handler defers with HoldKey, and this one would lose the messages that hold a key: " +
-	adviseTwo + ", or use ContinueKey")
+// Deferral keeps the failed messages of one subscription in the store, and has them delivered again when they are due.
+type Deferral struct {
+	of      *Core
+	config  DeferralConfig
+	retrier *retrier.Retrier
+	brake   feedback.Brake
+	delay   atomic.Int64 // the subscriber's own nack delay, once that is known
+}
 
-// leaveToDeferral reports whether c must leave a message to another consumer of its handler, which defers. outcome is then
-// its result. c can't come first: the other may be inside it, and c would commit its claim although the message has not
-// run. If it comes after, it gets a deferred message with its retry, and has had a redriven one.
-func (c *core) leaveToDeferral(ctx context.Context, msg *message.Message) (left bool, outcome error) {
-	switch said := arrivalOfCopy(ctx, msg); {
-	case said == nil || said.deferral == nil:
-	case c.identity.Shadow: // it refuses nothing, but would run again with the retry
-		return said.putAside.Load(), nil
-	case said.deferral.of == c:
-		said.reached.Store(true)
-	case !said.reached.Load():
-		return true, c.nackUncounted(ctx, said, errOtherDeferral)
-	case !isOutermost(ctx):
-	case said.due != nil && said.due.Redriven:
-		return true, nil
-	case said.deferral.config.OnDead == HoldKey && !bell.Closed(said.of.Acked()):
-		return true, c.nackUncounted(ctx, said, errHoldsForOne)
-	case said.putAside.Load():
-		return true, nil
-	case bell.Closed(said.of.Acked()): // it won't be redelivered, so c has to handle it or keep it as a dead letter
+// NewDeferral returns the deferral of a subscription. The store must have the role [store.Deferring]. ctx is only for logging.
+func (c *Core) NewDeferral(ctx context.Context, config DeferralConfig) *Deferral {
+	d := &Deferral{of: c, config: config}
+	d.retrier = retrier.New(retrier.Config{
+		Store: c.roles.deferring, Of: store.Retrier{Consumer: c.identity, Topic: config.Topic},
+		Concurrency: config.Concurrency, Limit: config.Limit, PollEvery: config.PollEvery,
+		// A delivery that takes longer may meet its own redelivery, which finds the claim in flight.
+		Lease: c.config.HandlerTimeout + DefaultBusyHold,
+		Brake: &d.brake, Interval: d.interval, Deliver: config.Deliver, Told: func(err error) { c.noteRetrier(ctx, err) },
+	})
+	return d
+}
+
+// Run retries deferred messages until ctx ends, and then waits for those that are running.
+func (d *Deferral) Run(ctx context.Context) { d.retrier.Run(ctx) }
+
+// Brake returns that of the subscription.
+func (d *Deferral) Brake() *feedback.Brake { return &d.brake }
+
+// Attach lets the engine defer a message. due is the deferred message that it retries, or nil.
+func (d *Deferral) Attach(to *Arrival, due *store.Due) {
+	to.Deferral, to.Due, to.Brake = d, due, &d.brake
+	if to.NackDelay > 0 {
+		d.delay.Store(int64(to.NackDelay))
+	}
+}
+
+// NackDelay is the delay after a first failure if the consumer has none of its own.
+func (d *Deferral) NackDelay() time.Duration {
+	return cmp.Or(time.Duration(d.delay.Load()), DefaultNackDelay)
+}
+
+// Patience is how long a running message may take to end after its subscription has stopped.
+func (d *Deferral) Patience() time.Duration { return max(d.of.config.ShutdownGrace, 0) + settleTimeout }
+
+// interval paces the brake.
+func (d *Deferral) interval() time.Duration {
+	return cmp.Or(max(d.of.config.NackDelay, 0), d.NackDelay())
+}
+
+// noteRetrier logs why deferred messages can't be retried. An outage is logged once, with that of the deliveries.
+func (c *Core) noteRetrier(ctx context.Context, err error) {
+	switch {
+	case err == nil:
+	case errors.Is(err, store.ErrUnavailable):
+		c.noteStore(ctx, err)
 	default:
-		if first := said.first.Swap(nil); first != nil && c.mayOvertake(first, msg) {
-			return true, c.queueFor(ctx, first)
-		}
+		c.LogFault(ctx, slog.LevelError, "deferred messages can't be retried", "error", err)
 	}
-	return false, nil
 }
 
-// mayOvertake reports whether the consumer before c has let a message through without asking for its turn.
-func (c *core) mayOvertake(first *delivery, msg *message.Message) bool {
-	if first.unwanted {
-		return first.orderingKey(first.origin.raw) != "" && (c.config.Wants == nil || c.config.Wants(msg))
+// KeepOrder is for a consumer that follows a deferring one in the same handler. The first consumer may have let the message
+// through without asking for its turn, as it does with its own duplicates. For c the message may be new, so it is deferred
+// behind the others of its key. If deferred is true, outcome is the result of the delivery. wanted says whether c wants it.
+func (c *Core) KeepOrder(ctx context.Context, arrival *Arrival, wanted func() bool) (deferred bool, outcome error) {
+	first := arrival.first.Swap(nil)
+	switch {
+	case first == nil:
+		return false, nil
+	case first.unwanted && (first.orderingKey() == "" || !wanted()):
+		return false, nil
+	case !first.unwanted && (first.lane == [16]byte{} && !first.invalid || first.verdict == dedup.Proceed):
+		return false, nil
 	}
-	return (first.lane != [16]byte{} || first.invalid) && first.verdict != dedup.Proceed
-}
-
-// queueFor defers a message that the consumer before c has not run, such as its duplicate. That one has not asked whether
-// it is the message's turn, and for c it may be new.
-func (c *core) queueFor(ctx context.Context, first *delivery) error {
 	of := first.deferral.of
 	if first.lane == ([16]byte{}) {
-		first.lane = of.laneOf(first, first.origin.raw)
+		first.lane = of.laneOf(first)
 	}
 	message := of.deferred(first)
 	message.Stamp = first.stamp
@@ -85,23 +121,15 @@ func (c *core) queueFor(ctx context.Context, first *delivery) error {
 		message.ClaimID = message.ID // with a claim, it counts against the limit
 	}
 	if err := of.putAside(ctx, first, message, 0); err != nil {
-		return c.nackUncounted(ctx, first.origin, err)
+		return true, c.NackUnseen(ctx, arrival, err)
 	}
-	return nil
+	return true, nil
 }
 
-// nackUncounted returns the error for a message that c does not look at.
-func (c *core) nackUncounted(ctx context.Context, said *arrival, err error) error {
-	delayRedelivery(ctx, said, pace{first: c.config.NackDelay})
+// NackUnseen returns the error for a message that c does not look at. No attempt is counted, and no event is reported.
+func (c *Core) NackUnseen(ctx context.Context, arrival *Arrival, err error) error {
+	delayRedelivery(ctx, arrival, pace{first: c.config.NackDelay})
 	return fmt.Errorf("consumer %s: %w", c.config.Name, dedup.NotNow(err))
-}
-
-// deferralOf returns the subscription through which c may defer a message, or nil.
-func (c *core) deferralOf(said *arrival) *deferral {
-	if said == nil || said.deferral == nil || said.deferral.of != c {
-		return nil
-	}
-	return said.deferral
 }
 
 // due returns the deferred message that the delivery retries, or nil.
@@ -109,7 +137,7 @@ func (d *delivery) due() *store.Due {
 	if d.deferral == nil {
 		return nil
 	}
-	return d.origin.due
+	return d.origin.Due
 }
 
 var errKeyChanged = errors.New("it is not the one with which the message was deferred: Key must depend only on UUID, metadata and payload; if Key was changed, redrive the letter")
@@ -118,44 +146,55 @@ var errKeyChanged = errors.New("it is not the one with which the message was def
 func (d *delivery) isInLane() bool { return d.due() != nil && d.due().Lane == d.lane }
 
 // hasNoLane reports whether a message is a redriven letter that had no lane. Those share one, which stands for no key.
-func (c *core) hasNoLane(message store.Deferred) bool {
+func (c *Core) hasNoLane(message store.Deferred) bool {
 	return message.Lane == store.DeadLetter{Consumer: c.identity, Topic: message.Topic}.AsDeferred().Lane
 }
 
 // wasUnread reports whether a deferred message was stored by a process that could not read it, and so may be in the wrong lane.
-func (c *core) wasUnread(d *delivery, msg *message.Message) bool {
+func (c *Core) wasUnread(d *delivery) bool {
 	due := d.due()
-	return due.ClaimID.IsZero() || due.ClaimID == due.ID || c.hasNoLane(due.Deferred) || due.ClaimID != d.claim.ID && c.isStandIn(msg, due.ClaimID)
+	return due.ClaimID.IsZero() || due.ClaimID == due.ID || c.hasNoLane(due.Deferred) || due.ClaimID != d.claim.ID && c.isStandIn(d, due.ClaimID)
 }
 
 // askForTurn adds the questions about its turn to a message's claim.
-func (c *core) askForTurn(d *delivery, msg *message.Message) error {
-	if c.config.Version != nil && !c.identity.Shadow {
-		entity, version, err := c.config.Version(msg)
-		if err != nil {
-			return fmt.Errorf("version: %w", err)
-		}
-		if entity != "" {
-			d.claim.Entity, d.claim.Version = digest("oncebox entity 1", c.config.Name, entity), version
-		}
+func (c *Core) askForTurn(d *delivery) error {
+	if d.id.Entity != "" && !c.identity.Shadow {
+		d.claim.Entity, d.claim.Version = digest("oncebox entity 1", c.config.Name, d.id.Entity), d.id.Version
 	}
 	switch due := d.due(); {
 	case d.deferral == nil:
 		return nil
 	case due == nil:
-		d.lane = c.laneOf(d, cmp.Or(d.origin.raw, msg))
+		d.lane = c.laneOf(d)
 		d.claim.Lane = d.lane
-	case d.deferral.config.OrderingKey != nil && c.wasUnread(d, msg):
-		if d.lane = c.laneOf(d, msg); !d.isInLane() {
+	case d.id.OrderingKey != nil && c.wasUnread(d):
+		if d.lane = c.laneOf(d); !d.isInLane() {
 			d.claim.Lane = d.lane
 		}
-	case due.ClaimID != d.claim.ID && !due.Redriven && ownKey(c.config.Key) != nil && !c.isStandIn(msg, due.ClaimID, d.claim.ID):
+	case due.ClaimID != d.claim.ID && !due.Redriven && !d.id.keyHasType() && !c.isStandIn(d, due.ClaimID, d.claim.ID):
 		// A duplicate from the broker would run too. The key of a type changes only with a deployment, for those as well.
 		return fmt.Errorf("key: %w", errKeyChanged)
 	default: // it is the first of its lane
 		d.lane = due.Lane
 	}
 	return nil
+}
+
+// orderingKey returns that of a message from a subscription that defers, or "".
+func (d *delivery) orderingKey() string {
+	if d.id.OrderingKey != nil {
+		return d.id.OrderingKey()
+	}
+	return d.origin.Key
+}
+
+// laneOf returns the lane of a new message. One without an ordering key shares it only with its duplicates.
+func (c *Core) laneOf(d *delivery) [16]byte {
+	key := d.orderingKey()
+	if key == "" {
+		return digest("oncebox own lane 1", d.deferral.config.Topic, string(d.claim.ID[:]))
+	}
+	return digest("oncebox lane 1", c.config.Name, d.deferral.config.Topic, key)
 }
 
 // digest returns what is stored in place of some texts.
@@ -166,28 +205,11 @@ func digest(parts ...string) [16]byte {
 	return [16]byte(sum[:16])
 }
 
-// orderingKey returns that of a message from a subscription that defers, or "".
-func (d *delivery) orderingKey(came *message.Message) string {
-	if of := d.deferral.config.OrderingKey; of != nil && d.origin.Lanes == nil {
-		return of(came)
-	}
-	return d.origin.Key
-}
-
-// laneOf returns the lane of a new message. One without an ordering key shares it only with its duplicates.
-func (c *core) laneOf(d *delivery, came *message.Message) [16]byte {
-	key := d.orderingKey(came)
-	if key == "" {
-		return digest("oncebox own lane 1", d.deferral.topic, string(d.claim.ID[:]))
-	}
-	return digest("oncebox lane 1", c.config.Name, d.deferral.topic, key)
-}
-
 // errNoTurns is the error for a wrapper that hides the answers.
 var errNoTurns = dedup.NotNow(errors.New("the store's transactions lack the role store.Turns, which Defer and Version need: a wrapper must pass its method Turn on"))
 
 // takeTurns applies the store's answers to the new deliveries. A stale one commits its claim like a duplicate would.
-// One that is behind is busy; see behind.go.
+// One that is behind is busy; see errBehind.
 func takeTurns(all []*delivery, tx store.Batch) error {
 	for _, d := range all {
 		if !d.isNew || d.verdict != dedup.Proceed || d.claim.Lane == ([16]byte{}) && d.claim.Entity == ([16]byte{}) {
@@ -223,7 +245,7 @@ func (d *delivery) replayed() Event {
 }
 
 // deferred returns a delivery's message as it is stored.
-func (c *core) deferred(d *delivery) store.Deferred {
+func (c *Core) deferred(d *delivery) store.Deferred {
 	if due := d.due(); due != nil {
 		message := due.Deferred
 		if !d.isInLane() && d.lane != ([16]byte{}) { // it moves to the lane of its key
@@ -232,16 +254,16 @@ func (c *core) deferred(d *delivery) store.Deferred {
 		}
 		return message
 	}
-	return c.deferredAs(d, d.origin.raw)
+	return c.deferredAs(d, *d.origin.Raw)
 }
 
 // deferredAs is deferred for a message from the broker, which its subscriber has given as raw.
-func (c *core) deferredAs(d *delivery, raw *message.Message) store.Deferred {
+func (c *Core) deferredAs(d *delivery, raw feedback.Envelope) store.Deferred {
 	message := store.Deferred{
-		Lane: d.lane, Consumer: c.identity, ClaimID: d.claim.ID, Topic: d.deferral.topic,
-		MessageID: raw.UUID, Metadata: raw.Metadata, Payload: raw.Payload, Broker: d.source,
+		Lane: d.lane, Consumer: c.identity, ClaimID: d.claim.ID, Topic: d.deferral.config.Topic,
+		MessageID: raw.ID, Metadata: raw.Metadata, Payload: raw.Payload, Broker: d.source,
 	}
-	if d.origin.Place != (flow.Place{}) {
+	if d.origin.Place != (feedback.Place{}) {
 		message.Place = d.origin.Place[:]
 	}
 	message.ID = deferredID(message, d.claim.Fingerprint)
@@ -257,24 +279,24 @@ func deferredID(of store.Deferred, fingerprint dedup.Fingerprint) [16]byte {
 var errDeferLimit = errors.New("the consumer has reached its limit of deferred messages")
 
 // putAside stores a message that has come from the broker.
-func (c *core) putAside(ctx context.Context, d *delivery, message store.Deferred, delay time.Duration) error {
+func (c *Core) putAside(ctx context.Context, d *delivery, message store.Deferred, delay time.Duration) error {
 	if d.deferral.retrier.Full() {
 		facts := append([]any{"limit", d.deferral.config.Limit}, c.roles.next("stuck")...)
-		c.logFault(ctx, slog.LevelWarn, "too many messages are deferred: further ones stay with the broker, and may hold others up", facts...)
+		c.LogFault(ctx, slog.LevelWarn, "too many messages are deferred: further ones stay with the broker, and may hold others up", facts...)
 		return errDeferLimit
 	}
 	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()
 	err := d.deferral.retrier.Defer(recording, message, delay)
 	if c.noteStore(ctx, err); err == nil {
-		d.origin.putAside.Store(true)
+		d.origin.PutAside.Store(true)
 	}
 	return err
 }
 
 // deferBehind ends a delivery that is behind deferred messages of its key. stamp is zero if its claim is known not to
 // have been swept; from now on the sweeper keeps it.
-func (c *core) deferBehind(ctx context.Context, d *delivery, stamp time.Time) error {
+func (c *Core) deferBehind(ctx context.Context, d *delivery, stamp time.Time) error {
 	message := c.deferred(d)
 	message.Stamp = stamp
 	switch err := c.putAside(ctx, d, message, 0); {
@@ -291,24 +313,23 @@ func (c *core) deferBehind(ctx context.Context, d *delivery, stamp time.Time) er
 
 // deferFailed stores a message whose run has failed, and reports whether it has. It never does for a claim in flight, a
 // shutdown or an outage, which are not the message's own trouble.
-func (c *core) deferFailed(ctx context.Context, d *delivery, event Event, err error) bool {
+func (c *Core) deferFailed(ctx context.Context, d *delivery, event Event, err error) bool {
 	counted := event.Kind == EventFailed && event.Class.Counted() && event.Attempts > 0
 	asked := event.Kind == EventUnavailable && dedup.DelayOf(err) > 0 && !errors.Is(err, store.ErrUnavailable)
-	if d.deferral == nil || d.isInLane() || d.due() == nil && d.origin.raw == nil || d.lane == ([16]byte{}) || !counted && !asked {
+	if d.deferral == nil || d.isInLane() || d.due() == nil && d.origin.Raw == nil || d.lane == ([16]byte{}) || !counted && !asked {
 		return false
 	}
-	delay := c.paceOf(event, err).delay(d.deferral.nackDelay())
+	delay := c.paceOf(event, err).delay(d.deferral.NackDelay())
 	if after := d.deferral.config.After; after > 0 && delay <= after {
 		return false
 	}
 	if c.putAside(ctx, d, c.deferred(d), delay) != nil {
 		return false
 	}
-	if to := d.deferral.config.Logger; to != nil { // with the router's fields
-		to.Error("Handler returned error; its message is deferred", fmt.Errorf("consumer %s: claim %s: %w", c.config.Name, d.claim.ID, err),
-			watermill.LogFields{"handler_name": message.HandlerNameFromCtx(ctx), "message_uuid": d.letter.MessageID})
+	if log := d.deferral.config.LogFailure; log != nil {
+		log(d.message, fmt.Errorf("consumer %s: claim %s: %w", c.config.Name, d.claim.ID, err))
 	} else {
-		c.logFault(ctx, slog.LevelInfo, "message has failed, and is deferred", "claim", d.claim.ID.String())
+		c.LogFault(ctx, slog.LevelInfo, "message has failed, and is deferred", "claim", d.claim.ID.String())
 	}
 	if d.origin.Lanes == nil && d.deferral.brake.On() { // lanes obey it themselves; here a late ack slows the subscriber down
 		deadline.Sleep(ctx, min(d.deferral.interval(), DefaultBusyHold))
@@ -317,9 +338,9 @@ func (c *core) deferFailed(ctx context.Context, d *delivery, event Event, err er
 }
 
 // letterOfRun returns the dead letter of a message whose own run has failed.
-func (c *core) letterOfRun(d *delivery) store.DeadLetter {
+func (c *Core) letterOfRun(d *delivery) store.DeadLetter {
 	letter := d.letterInLane()
-	if d.deferral != nil && d.deferral.config.OnDead == HoldKey && d.lane != ([16]byte{}) {
+	if d.deferral != nil && d.deferral.config.HoldKey && d.lane != ([16]byte{}) {
 		if held := c.deferred(d); !c.hasNoLane(held) {
 			letter.Holds = &held
 		}
@@ -338,29 +359,4 @@ func (d *delivery) letterInLane() store.DeadLetter {
 		letter.Metadata[headers.Lane] = hex.EncodeToString(d.lane[:])
 	}
 	return letter
-}
-
-// Lanes commit only their floor, so a new owner reads again what was finished long ago. That is harmless, except in the
-// two cases below.
-
-// wasDropped reports whether a message is the reread of one whose dead letter an operator has dropped, perhaps to erase it.
-// If that can't be known, the letter is stored.
-func (c *core) wasDropped(ctx context.Context, d *delivery, letter store.DeadLetter) bool {
-	var sent time.Time
-	if due := d.due(); due != nil {
-		sent = due.At
-	} else if d.origin != nil && d.origin.Place != (flow.Place{}) {
-		sent = d.origin.at
-	}
-	if sent.Unix() <= 0 || c.roles.drops == nil {
-		return false
-	}
-	dropped, err := c.roles.drops.Dropped(ctx, letter.ID())
-	return err == nil && dropped.After(sent) && dropped.After(d.stamp)
-}
-
-// rereads reports whether the record was last taken for this very message, or for a later one of its source. Only a new
-// message may open a generation, whose new provider keys would charge again.
-func (e *effort) rereads(held *store.HeldRecord) bool {
-	return e.origin != nil && e.origin.Place != (flow.Place{}) && flow.Place(held.Holder[:len(flow.Place{})]).Passed(e.origin.Place)
 }

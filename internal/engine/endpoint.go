@@ -1,5 +1,3 @@
-//go:build ignore
-
 package engine
 
 import (
@@ -12,7 +10,6 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
-	"github.com/oncebox/oncebox/consumer/internal/endpoint"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/failpoint"
@@ -28,36 +25,56 @@ import (
 // A refusal is rolled back, and takes the key again for its record alone. If a duplicate has taken it in between, the
 // answer of that one counts.
 
-func init() {
-	endpoint.Open = func(leased any, config endpoint.Config) (endpoint.Run, error) {
-		l, _ := leased.(*Leased)
-		answering, can := l.store.(store.Answering)
-		if !can {
-			return nil, errNoAnswering
-		}
-		l.endpoint = &endpointEngine{Leased: l, answering: answering, waits: config}
-		l.reports.settings.Path, l.reports.settings.Lease, l.reports.settings.Recovery = "transactional", 0, ""
-		return l.endpoint.do, l.config.keeps(l.roles.bounds)
-	}
-}
-
-var errNoAnswering = fmt.Errorf("store: can't commit an answer with a handler's writes (store.Answering): %w; "+
-	"use Postgres or MongoDB, or a guard with a Recovery", errors.ErrUnsupported)
-
-type endpointEngine struct {
+// Endpoint runs requests in the transaction of their record. It is safe for concurrent use.
+type Endpoint struct {
 	*Leased
 	answering store.Answering
-	waits     endpoint.Config
+	waits     EndpointConfig
 	// running has the *flight of each claim that this process is working on. Its duplicates wait for that, and don't poll.
 	running sync.Map
 	// lookups are shared, or one would take another for a running request.
 	lookups singleflight.Group
 }
 
+// EndpointConfig is what an endpoint needs beyond the configuration of its records.
+type EndpointConfig struct {
+	// BusyHold is how long a request waits for another with its key, and StoreTimeout how long for the store.
+	BusyHold, StoreTimeout time.Duration
+}
+
+// NewEndpoint returns an endpoint with the records of l, which must not have been used. From then on, l reports itself as
+// transactional, and its Lookup knows of running requests. If the store lacks the role [store.Answering], the error wraps
+// [errors.ErrUnsupported].
+func NewEndpoint(l *Leased, config EndpointConfig) (*Endpoint, error) {
+	answering, ok := l.store.(store.Answering)
+	if !ok {
+		return nil, errNoAnswering
+	}
+	l.endpoint = &Endpoint{Leased: l, answering: answering, waits: config}
+	l.reports.settings.Path, l.reports.settings.Lease, l.reports.settings.Recovery = "transactional", 0, ""
+	return l.endpoint, CheckHandlerTimeout(l.store, l.config.HandlerTimeout)
+}
+
+// Request is a call of an [Endpoint]. With the zero Key, Run gets a transaction and nothing is recorded.
+type Request struct {
+	Input
+	// Repeatable means that Run may be called again after a conflict.
+	Repeatable bool
+	// BeforeCommit may be nil. Its error fails the commit; package consumertest uses that.
+	BeforeCommit func() error
+}
+
+// ErrRolledBack means that a request's handler has answered, and its transaction is known not to have committed.
+var ErrRolledBack = errors.New("the transaction of the request is rolled back")
+
+var errNoAnswering = fmt.Errorf("store: can't commit an answer with a handler's writes (store.Answering): %w; "+
+	"use Postgres or MongoDB, or a guard with a Recovery", errors.ErrUnsupported)
+
 // exchange is a request on its way to an answer.
 type exchange struct {
-	*effort
+	*leasedDelivery
 	repeatable, ran bool
+	beforeCommit    func() error // may be nil
 	// refusal is the error of a run whose answer is final, and has yet to be recorded.
 	refusal error
 	// stands means that the handler's own answer is the result.
@@ -74,7 +91,7 @@ type flight struct {
 }
 
 // rival returns the request of this process that has the key of x, or nil.
-func (n *endpointEngine) rival(x *exchange) *flight {
+func (n *Endpoint) rival(x *exchange) *flight {
 	found, _ := n.running.Load(x.claim.ID)
 	if other, runs := found.(*flight); runs && x.flight == nil && time.Now().Before(other.until) {
 		return other
@@ -82,33 +99,35 @@ func (n *endpointEngine) rival(x *exchange) *flight {
 	return nil
 }
 
-func (x *exchange) hasKey() bool { return x.key.ID != "" }
+func (x *exchange) hasKey() bool { return !x.keyless }
 
-// do is an [endpoint.Run].
-func (n *endpointEngine) do(ctx context.Context, request endpoint.Request, work func(context.Context) (store.Answer, error)) (endpoint.Reply, error) {
-	x := &exchange{effort: n.newEffort(work), repeatable: request.Repeatable}
-	x.claim.ID, x.claim.Fingerprint = x.holder, request.Fingerprint
-	if request.Key != (dedup.Key{}) {
-		x.stamp = sentOf(ctx)
-		if err := n.identify(x.delivery, request.Key); err != nil {
-			return endpoint.Reply{}, fmt.Errorf("consumer %s: key: %w", n.config.Name, err)
-		}
+// Handle takes a request to its outcome. The context of Run has the transaction. The end of ctx ends the waiting, and not Run.
+// An error of Run rolls back; if it is permanent, its answer is recorded all the same. The verdict is Proceed only if the
+// answer of the last call of Run may be sent.
+func (n *Endpoint) Handle(ctx context.Context, in Request) (Result, error) {
+	x := &exchange{leasedDelivery: n.newLeasedDelivery(in.Input), repeatable: in.Repeatable, beforeCommit: in.BeforeCommit}
+	if in.Key == (dedup.Key{}) {
+		x.keyless, x.claim.ID = true, x.holder
 	}
-	ctx, returned := n.traceCall(ctx, x.delivery), false
-	defer func() {
-		if n.wakeDuplicates(x); !returned { // panicking
-			n.tell(ctx, x.delivery, x.event(EventFailed))
-		}
-	}()
-	err := n.serve(ctx, x)
-	if returned = true; x.verdict == dedup.Proceed && !x.stands {
+	err := n.admit(ctx, x.delivery, in.Input, func(ctx context.Context, _ error) error {
+		returned := false
+		defer func() {
+			if n.wakeDuplicates(x); !returned { // panicking
+				n.tell(ctx, x.delivery, x.event(EventFailed))
+			}
+		}()
+		err := n.serve(ctx, x)
+		returned = true
+		return err
+	})
+	if x.verdict == dedup.Proceed && !x.stands {
 		x.verdict = ""
 	}
-	return endpoint.Reply{Verdict: x.verdict, Answer: x.answer, Recorded: x.recorded}, err
+	return x.result(), err
 }
 
 // serve takes a request to its outcome.
-func (n *endpointEngine) serve(ctx context.Context, x *exchange) error {
+func (n *Endpoint) serve(ctx context.Context, x *exchange) error {
 	n.report(ctx, x.delivery)
 	busy, retries := busyWait{hold: n.waits.BusyHold}, retries{left: n.config.StoreRetries}
 	conflicts := conflicts{within: n.config.HandlerTimeout}
@@ -130,7 +149,7 @@ func (n *endpointEngine) serve(ctx context.Context, x *exchange) error {
 		case x.verdict == dedup.Recover: // from the time when the endpoint was leased
 			return n.quarantine(ctx, x.delivery, dedup.ClassIndeterminate, ErrUnresolved)
 		case x.verdict != dedup.Busy:
-			return n.ackHeld(ctx, x.effort, held)
+			return n.ackHeld(ctx, x.leasedDelivery, held)
 		case !n.await(ctx, x, &busy):
 			return n.nack(ctx, x.delivery, x.event(EventBusy), dedup.RetryAfter(ErrBusy, time.Second))
 		}
@@ -138,21 +157,21 @@ func (n *endpointEngine) serve(ctx context.Context, x *exchange) error {
 }
 
 // isWorthAnotherTry is true after a broken connection, and not once the time for the store is over.
-func (n *endpointEngine) isWorthAnotherTry(err error) bool {
+func (n *Endpoint) isWorthAnotherTry(err error) bool {
 	return n.classOf(err) == dedup.ClassInfrastructure && !errors.Is(err, context.DeadlineExceeded)
 }
 
 // conclude ends a request that gets its handler's answer. err is the handler's.
-func (n *endpointEngine) conclude(ctx context.Context, x *exchange, err error) error {
+func (n *Endpoint) conclude(ctx context.Context, x *exchange, err error) error {
 	if err != nil {
-		return n.unavailable(ctx, x.effort, n.classOf(err), err)
+		return n.unavailable(ctx, x.leasedDelivery, n.classOf(err), err)
 	}
 	n.tell(ctx, x.delivery, x.event(EventClaimed))
 	return nil
 }
 
 // giveUp ends a request that the store has failed, or could not commit.
-func (n *endpointEngine) giveUp(ctx context.Context, x *exchange, err error) error {
+func (n *Endpoint) giveUp(ctx context.Context, x *exchange, err error) error {
 	class := n.classOf(err)
 	switch {
 	case errors.Is(err, store.ErrConflict):
@@ -160,17 +179,17 @@ func (n *endpointEngine) giveUp(ctx context.Context, x *exchange, err error) err
 	case class == dedup.ClassInfrastructure && !errors.Is(err, store.ErrUnavailable):
 		err = fmt.Errorf("%w: %w", store.ErrUnavailable, err)
 	case x.ran && class == dedup.ClassTransient:
-		err = fmt.Errorf("%w: %w", endpoint.ErrRolledBack, err)
+		err = fmt.Errorf("%w: %w", ErrRolledBack, err)
 	}
 	x.verdict = ""
-	return n.unavailable(ctx, x.effort, class, err)
+	return n.unavailable(ctx, x.leasedDelivery, class, err)
 }
 
 // errRefused asks for the attempt that records a refusal.
 var errRefused = errors.New("the request is refused, and rolled back")
 
 // attempt takes a request through one transaction. If it does not get the key, the verdict says why.
-func (n *endpointEngine) attempt(ctx context.Context, x *exchange) (*store.HeldRecord, error) {
+func (n *Endpoint) attempt(ctx context.Context, x *exchange) (*store.HeldRecord, error) {
 	if n.rival(x) != nil {
 		x.verdict = dedup.Busy
 		return nil, nil
@@ -200,11 +219,11 @@ func (n *endpointEngine) attempt(ctx context.Context, x *exchange) (*store.HeldR
 }
 
 // take returns a unit that holds the key, with the record that it replaces, if any. Without a unit, it sets the verdict.
-func (n *endpointEngine) take(ctx context.Context, x *exchange) (unit store.RecordUnit, held *store.HeldRecord, err error) {
+func (n *Endpoint) take(ctx context.Context, x *exchange) (unit store.RecordUnit, held *store.HeldRecord, err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), n.waits.StoreTimeout)
 	defer cancel()
 	defer func() { n.noteStore(ctx, err) }()
-	claim := n.recordClaim(x.effort)
+	claim := n.recordClaim(x.leasedDelivery)
 	x.verdict = dedup.Proceed
 	unit, held, err = n.answering.BeginRecord(ctx, claim, nil)
 	switch x.isNew = held == nil; {
@@ -213,7 +232,7 @@ func (n *endpointEngine) take(ctx context.Context, x *exchange) (unit store.Reco
 	case held.Scope == "": // it is in flight
 		x.verdict = dedup.Busy
 		return nil, held, nil
-	case n.foreign(x.effort, held):
+	case n.foreign(x.leasedDelivery, held):
 		return nil, held, ErrForeignKey
 	}
 	x.verdict = n.decide(ctx, x.delivery, standingOf(held), held.Now)
@@ -228,10 +247,10 @@ func (n *endpointEngine) take(ctx context.Context, x *exchange) (unit store.Reco
 }
 
 // handleIn runs the handler with inside, and ends its unit.
-func (n *endpointEngine) handleIn(ctx, inside context.Context, x *exchange, unit store.RecordUnit) error {
+func (n *Endpoint) handleIn(ctx, inside context.Context, x *exchange, unit store.RecordUnit) error {
 	x.ran = true
-	writes := settlement{of: n.core}
-	failure := n.work(context.WithValue(inside, settlementKey{}, &writes), x.effort)
+	writes := settlement{of: n.Core}
+	failure := n.work(context.WithValue(inside, settlementKey{}, &writes), x.leasedDelivery)
 	late := errors.Is(context.Cause(inside), errHandlerTimeout)
 	var fault error
 	switch write := writes.close(); {
@@ -271,24 +290,26 @@ func (x *exchange) park(why error) error {
 }
 
 // commit records the answer with all that the unit has written.
-func (n *endpointEngine) commit(ctx context.Context, x *exchange, unit store.RecordUnit, class dedup.Class, reason string) error {
+func (n *Endpoint) commit(ctx context.Context, x *exchange, unit store.RecordUnit, class dedup.Class, reason string) error {
 	failpoint.Hit(failpoint.BeforeCommit)
-	if err := endpoint.Fault(ctx); err != nil {
-		return err
+	if x.beforeCommit != nil {
+		if err := x.beforeCommit(); err != nil {
+			return err
+		}
 	}
-	err := unit.Settle(n.enter(ctx, x.delivery, committing), n.ending(ctx, x.effort, class, reason))
+	err := unit.Settle(n.enter(ctx, x.delivery, committing), n.ending(ctx, x.leasedDelivery, class, reason))
 	if n.leave(x.delivery, err); err != nil {
 		return err
 	}
 	failpoint.Hit(failpoint.Committed)
 	x.stands, x.recorded, x.created = class != dedup.ClassIndeterminate, x.hasKey(), x.isNew && x.hasKey()
-	if watchful, is := unit.(store.Watchful); is {
+	if watchful, ok := unit.(store.Watchful); ok {
 		n.warnOfAside(ctx, watchful)
 	}
 	return nil
 }
 
-func (n *endpointEngine) wakeDuplicates(x *exchange) {
+func (n *Endpoint) wakeDuplicates(x *exchange) {
 	if x.flight != nil {
 		n.running.CompareAndDelete(x.claim.ID, x.flight)
 		close(x.flight.ended)
@@ -297,7 +318,7 @@ func (n *endpointEngine) wakeDuplicates(x *exchange) {
 }
 
 // await waits until the key may be free. It reports false when BusyHold is over, or the client has gone.
-func (n *endpointEngine) await(ctx context.Context, x *exchange, busy *busyWait) bool {
+func (n *Endpoint) await(ctx context.Context, x *exchange, busy *busyWait) bool {
 	n.wakeDuplicates(x)
 	left := n.waits.BusyHold - time.Since(x.began)
 	if left <= 0 {
@@ -314,7 +335,7 @@ func (n *endpointEngine) await(ctx context.Context, x *exchange, busy *busyWait)
 }
 
 // whyUnknown is the error of a lookup that has found no record. A request that is running has none yet, and no known owner.
-func (n *endpointEngine) whyUnknown(ctx context.Context, e *effort) error {
+func (n *Endpoint) whyUnknown(ctx context.Context, e *leasedDelivery) error {
 	if n.config.OwnerBound {
 		return ErrUnknownKey
 	}

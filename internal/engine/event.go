@@ -1,5 +1,3 @@
-//go:build ignore
-
 package engine
 
 import (
@@ -12,112 +10,63 @@ import (
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/store"
 )
 
-// EventKind is the outcome of a delivery.
+// EventKind is the outcome of a delivery. consumer.EventKind describes each.
 type EventKind string
 
-// Each delivery has exactly one outcome. EventObserved (in observe mode) and EventReclaimed (after a
-// takeover) are additional events that precede it.
+// The kinds of events.
 const (
-	// EventClaimed: the handler ran and its effect is committed.
-	EventClaimed EventKind = "claimed"
-	// EventDuplicate: the intent had taken effect before; acked.
-	EventDuplicate EventKind = "duplicate"
-	// EventIgnored: [Config].Wants has declined the message; acked.
-	EventIgnored EventKind = "ignored"
-	// EventStale: a higher version of its entity was applied before, see [Config].Version, or an erasure has dropped the
-	// message while it was deferred; acked.
-	EventStale EventKind = "stale"
-	// EventDeferred: earlier messages of its ordering key are deferred, so it was stored behind them; acked.
-	EventDeferred EventKind = "deferred"
-	// EventBusy: another delivery is working on the intent, or lanes have no room for a leased call; nacked.
-	EventBusy EventKind = "busy"
-	// EventFailed: the handler failed, or was interrupted; nacked, or deferred and acked.
-	EventFailed EventKind = "failed"
-	// EventDead: the message was stored as a dead letter; acked.
-	EventDead EventKind = "dead"
-	// EventUnavailable: the database failed; nacked, not counted.
+	EventClaimed     EventKind = "claimed"
+	EventDuplicate   EventKind = "duplicate"
+	EventIgnored     EventKind = "ignored"
+	EventStale       EventKind = "stale"
+	EventDeferred    EventKind = "deferred"
+	EventBusy        EventKind = "busy"
+	EventFailed      EventKind = "failed"
+	EventDead        EventKind = "dead"
 	EventUnavailable EventKind = "unavailable"
-	// EventReclaimed: a record with an unknown outcome was taken over; another event follows.
-	EventReclaimed EventKind = "reclaimed"
-	// EventLeaseLost: another owner took the record over, and the handler's writes were discarded; nacked.
-	EventLeaseLost EventKind = "lease_lost"
-	// EventReconciled: a reconciler found that the intent had taken effect; acked.
-	EventReconciled EventKind = "reconciled"
-	// EventAbandoned: the outcome is unknown, and the recovery path is Abandon; acked.
-	EventAbandoned EventKind = "abandoned"
-	// EventFlooded: its scope has used too many new keys; nacked, not counted.
-	EventFlooded EventKind = "flooded"
-	// EventObserved: the verdict or the class shows what Enforce would have done.
-	EventObserved EventKind = "observed"
+	EventReclaimed   EventKind = "reclaimed"
+	EventLeaseLost   EventKind = "lease_lost"
+	EventReconciled  EventKind = "reconciled"
+	EventAbandoned   EventKind = "abandoned"
+	EventFlooded     EventKind = "flooded"
+	EventObserved    EventKind = "observed"
 )
 
-// Fault is a problem that occurred during a delivery, regardless of its outcome.
+// Fault is a problem that occurred during a delivery, regardless of its outcome. consumer.Fault describes each.
 type Fault string
 
 // The faults. The zero Fault is none.
 const (
-	// FaultUnknownCommit: the response to a COMMIT was lost. The next attempt to claim reveals the result,
-	// so the delivery may be reported as a duplicate of its own run.
 	FaultUnknownCommit Fault = "unknown_commit"
-	// FaultWindowOver: a call or a repeated run was skipped because the provider would no longer recognise its key.
-	FaultWindowOver Fault = "window_over"
-	// FaultHeartbeat: a lease could not be extended while its handler ran. It may have been extended
-	// in time later.
-	FaultHeartbeat Fault = "heartbeat"
+	FaultWindowOver    Fault = "window_over"
+	FaultHeartbeat     Fault = "heartbeat"
 )
 
-// Event describes the outcome of a delivery, for metrics and traces. It holds no message content.
+// Event is the outcome of a delivery. Package consumer converts it to its own Event, which describes the fields.
 type Event struct {
-	// Kind is the outcome.
-	Kind EventKind
-	// Consumer is the consumer's name.
-	Consumer string
-	// ClaimID is the claim's id; zero when the message gave no usable key.
-	ClaimID dedup.ClaimID
-	// Verdict is the decision on the delivery's claim.
-	Verdict dedup.Verdict
-	// New reports whether this delivery was the first to claim the intent. It is set only in the final event.
-	New bool
-	// Class is the class of the failure, if there was one.
-	Class dedup.Class
-	// Attempts is the number of failed runs so far, if this failure was counted.
+	Kind     EventKind
+	ClaimID  dedup.ClaimID
+	Verdict  dedup.Verdict
+	New      bool
+	Class    dedup.Class
 	Attempts int
-	// Deferred reports whether the message was deferred after this failure, and acked.
 	Deferred bool
-	// Elapsed is the time since the delivery arrived, waits included.
-	Elapsed time.Duration
+	Fault    Fault
+	Lanes    Lanes
 
-	// The remaining fields are set only in the final event. Durations are summed over the delivery's retries.
-
-	// Fault is the last problem that occurred during the delivery.
-	Fault Fault
-	// Claiming is how long it took to get the claim or the lease, or to find it held.
-	Claiming time.Duration
-	// Waited is how long the delivery waited for another delivery of the same intent.
-	Waited time.Duration
-	// Running is how long the handler ran; zero when it did not.
-	Running time.Duration
-	// Committing is how long COMMIT took, or the settlement of a record.
-	Committing time.Duration
-	// Lanes is the state of the subscription's lanes. Without lanes it is zero, except that deferral brakes too.
-	Lanes Lanes
+	Elapsed, Claiming, Waited, Running, Committing time.Duration
 }
 
-// Lanes describes a subscription that handles many ordering keys at once, as one of its deliveries has found it.
+// Lanes is the state of a subscription's lanes. It converts to consumer.Lanes, which describes the fields.
 type Lanes struct {
-	// Oldest is the age of the oldest unfinished message, by its broker's timestamp; zero if it has none.
-	Oldest time.Duration
-	// Waiting is how many keys wait in memory for a retry.
+	Oldest  time.Duration
 	Waiting int
-	// Filled is the used share of the fullest window, above 0 and up to 1. While it is 1, a partition or a queue is read
-	// only as fast as its unfinished messages end.
-	Filled float64
-	// Braking means that all recent messages have failed, so that only few are tried.
+	Filled  float64
 	Braking bool
 }
 
@@ -158,7 +107,7 @@ const (
 var spanOf = [parts]string{claiming: "claim", running: "handle", committing: "commit"}
 
 // enter starts a phase and returns a context with its span.
-func (c *core) enter(ctx context.Context, d *delivery, next part) context.Context {
+func (c *Core) enter(ctx context.Context, d *delivery, next part) context.Context {
 	d.part, d.since = next, time.Now()
 	if next == running && d.origin != nil {
 		d.origin.Runs(d.since, c.config.HandlerTimeout)
@@ -173,7 +122,7 @@ func (c *core) enter(ctx context.Context, d *delivery, next part) context.Contex
 var errPanicked = errors.New("panic")
 
 // leave ends the current phase and records its result.
-func (c *core) leave(d *delivery, err error) {
+func (c *Core) leave(d *delivery, err error) {
 	took := time.Since(d.since)
 	d.spent[d.part] += took
 	switch {
@@ -207,13 +156,13 @@ func (d *delivery) event(kind EventKind) Event {
 }
 
 // tell reports an event to the span and to OnEvent. A panic in the hook must not affect the message.
-func (c *core) tell(ctx context.Context, d *delivery, event Event) {
+func (c *Core) tell(ctx context.Context, d *delivery, event Event) {
 	defer func() {
 		if fault := recover(); fault != nil {
-			c.logFault(ctx, slog.LevelError, "OnEvent panicked", "kind", event.Kind)
+			c.LogFault(ctx, slog.LevelError, "OnEvent panicked", "kind", event.Kind)
 		}
 	}()
-	event.Consumer, event.Elapsed = c.config.Name, time.Since(d.began)
+	event.Elapsed = time.Since(d.began)
 	if event.Kind.outcome() {
 		if d.part != atRest {
 			c.leave(d, errPanicked)
@@ -223,7 +172,7 @@ func (c *core) tell(ctx context.Context, d *delivery, event Event) {
 		c.tellSubscriber(ctx, d, &event)
 	}
 	if event.Kind == EventDead {
-		c.tellOuter(ctx, d)
+		d.message.Buried()
 	}
 	if event.Kind == EventStale && d.claim.Entity != [16]byte{} {
 		c.tellStale(ctx, d.claim)
@@ -235,24 +184,24 @@ func (c *core) tell(ctx context.Context, d *delivery, event Event) {
 }
 
 // tellSubscriber gives a delivery's outcome to its subscriber and to its brake, and adds the state of its lanes.
-func (c *core) tellSubscriber(ctx context.Context, d *delivery, event *Event) {
+func (c *Core) tellSubscriber(ctx context.Context, d *delivery, event *Event) {
 	from := d.origin
-	if from == nil || c.identity.Shadow || !isOutermost(ctx) {
+	if from == nil || c.identity.Shadow || d.message.Nested {
 		return
 	}
-	outcome := flow.Neutral
+	outcome := feedback.Neutral
 	switch {
 	case event.Kind == EventClaimed:
-		outcome = flow.Worked
+		outcome = feedback.Worked
 	case event.Kind == EventFailed && event.Class != dedup.ClassCanceled, event.Deferred:
-		outcome = flow.Failed
+		outcome = feedback.Failed
 	}
 	from.Tell(outcome)
 	if from.Brake == nil {
 		return
 	}
 	line := from.Brake.Note(d.claim.ID, outcome)
-	if line == flow.BrakeOn {
+	if line == feedback.BrakeOn {
 		c.config.Logger.WarnContext(ctx, line, "consumer", c.config.Name)
 	} else if line != "" {
 		c.config.Logger.InfoContext(ctx, line, "consumer", c.config.Name)

@@ -1,5 +1,3 @@
-//go:build ignore
-
 package engine
 
 import (
@@ -12,8 +10,8 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// clockSkew is how far a broker's clock may be ahead of the database's.
-const clockSkew = time.Minute
+// ClockSkew is how far a broker's clock may be ahead of the database's.
+const ClockSkew = time.Minute
 
 // preventRerun uses the broker's timestamps to detect new claims that may have existed and been swept. Their
 // verdict becomes Expired; observe mode only reports that. For an event of a group it also checks the
@@ -21,7 +19,7 @@ const clockSkew = time.Minute
 //
 // Invariant: it runs after the claim. A sweeper records its cutoff before it deletes, so a delivery that
 // takes a deleted claim sees that cutoff.
-func (c *Consumer) preventRerun(ctx context.Context, all []*delivery, tx store.Batch) error {
+func (c *Transactional) preventRerun(ctx context.Context, all []*delivery, tx store.Batch) error {
 	var until *time.Time
 	for _, d := range all {
 		if d.isNew && d.kind.bare != nil {
@@ -74,7 +72,7 @@ func (l *Leased) forgottenBefore(ctx context.Context, o *owned) (bool, error) {
 }
 
 // hasCutoff reports whether the store has a cutoff with which the delivery can be compared.
-func (c *core) hasCutoff(d *delivery) bool { return c.roles.cutoff != nil && !d.stamp.IsZero() }
+func (c *Core) hasCutoff(d *delivery) bool { return c.roles.cutoff != nil && !d.stamp.IsZero() }
 
 // reading is the cutoff as a transactional consumer has last read it.
 type reading struct {
@@ -94,7 +92,7 @@ const (
 // maybeForgotten reports whether the cutoff must be queried. Most messages skip that: once the store
 // knows this consumer, it sweeps nothing within the retention. Half the retention is allowed for local
 // clock error. The cutoff of earlier sweeps, perhaps under a shorter retention, is in the last reading.
-func (c *core) maybeForgotten(d *delivery) bool {
+func (c *Core) maybeForgotten(d *delivery) bool {
 	if !c.hasCutoff(d) {
 		return false
 	}
@@ -111,7 +109,7 @@ func (c *core) maybeForgotten(d *delivery) bool {
 }
 
 // readCutoff queries the cutoff for a delivery, and keeps the reading.
-func (c *core) readCutoff(ctx context.Context, d *delivery) (time.Time, error) {
+func (c *Core) readCutoff(ctx context.Context, d *delivery) (time.Time, error) {
 	asked := time.Now()
 	until, err := c.roles.cutoff(ctx, c.identity)
 	if err == nil {
@@ -120,9 +118,8 @@ func (c *core) readCutoff(ctx context.Context, d *delivery) (time.Time, error) {
 	return until, err
 }
 
-// MayHaveForgotten reports whether a claim that c took at or after since may have been swept. Call it after
-// [Consumer.Forestall] if the original action may be older than the retention.
-func (c *core) MayHaveForgotten(ctx context.Context, since time.Time) (bool, error) {
+// MayHaveForgotten reports whether a claim that was taken at or after since may have been swept.
+func (c *Core) MayHaveForgotten(ctx context.Context, since time.Time) (bool, error) {
 	if c.roles.forgetting == nil {
 		return false, nil
 	}
@@ -135,19 +132,19 @@ func (c *core) MayHaveForgotten(ctx context.Context, since time.Time) (bool, err
 
 // before reports whether the claim of a message with this stamp may have been swept. A very short retention
 // allows less clock skew, or every message would look old.
-func (c *core) before(stamp, horizon time.Time) bool {
-	return !horizon.IsZero() && stamp.Before(horizon.Add(min(clockSkew, c.config.Retention/2)))
+func (c *Core) before(stamp, horizon time.Time) bool {
+	return !horizon.IsZero() && stamp.Before(horizon.Add(min(ClockSkew, c.config.Retention/2)))
 }
 
 // remember handles a new record whose predecessor may have been swept. It calls the reconciler if there is
 // one, and otherwise parks the intent. failed is the error of the sweep check, if any.
-func (l *Leased) remember(ctx context.Context, e *effort, o *owned, failed error) error {
+func (l *Leased) remember(ctx context.Context, e *leasedDelivery, o *owned, failed error) error {
 	event := e.event(EventFailed)
 	switch {
 	case failed != nil:
 		released := l.release(ctx, o, store.Release{Repeatable: true, Reason: "could not tell whether it is new"})
 		return l.unavailable(ctx, e, l.classOf(failed), errors.Join(failed, released))
-	case l.config.Recovery.path == dedup.Reconcile:
+	case l.config.Recovery.Path == dedup.Reconcile:
 		return l.reconcile(ctx, e, o, event, false)
 	case e.restored != "":
 		return l.park(ctx, e, o)

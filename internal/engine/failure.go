@@ -1,5 +1,3 @@
-//go:build ignore
-
 package engine
 
 import (
@@ -10,9 +8,9 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/store"
@@ -23,7 +21,7 @@ import (
 const settleTimeout = 10 * time.Second
 
 // ackOrNack ends a delivery that failed. It is acked only as a dead letter, or if its intent has taken effect meanwhile.
-func (c *Consumer) ackOrNack(ctx context.Context, d *delivery, class dedup.Class, err error) error {
+func (c *Transactional) ackOrNack(ctx context.Context, d *delivery, class dedup.Class, err error) error {
 	class = c.unlessSelfCancelled(ctx, d, class)
 	event := d.event(EventFailed)
 	event.Class = class
@@ -44,14 +42,14 @@ func (c *Consumer) ackOrNack(ctx context.Context, d *delivery, class dedup.Class
 
 // countPanic is deferred by handle. It counts a panic during an attempt, which then goes on to the router unless the
 // message has become a dead letter.
-func (c *Consumer) countPanic(ctx context.Context, d *delivery, attempting *bool, outcome *error) {
+func (c *Transactional) countPanic(ctx context.Context, d *delivery, attempting *bool, outcome *error) {
 	switch {
 	case !*attempting:
 	case !c.mayBury(d):
 		c.tell(ctx, d, d.event(EventFailed))
 	default:
 		if fault := recover(); fault != nil {
-			if *outcome = c.ackOrNack(ctx, d, dedup.ClassTransient, panicked(fault)); *outcome != nil {
+			if *outcome = c.ackOrNack(ctx, d, dedup.ClassTransient, Panicked(fault)); *outcome != nil {
 				panic(fault)
 			}
 		}
@@ -63,15 +61,15 @@ func (c *Consumer) countPanic(ctx context.Context, d *delivery, attempting *bool
 const spareRuns = 5
 
 // unlessSelfCancelled returns the class of a failure, which is a counted one if the handler keeps cancelling itself.
-func (c *core) unlessSelfCancelled(ctx context.Context, d *delivery, class dedup.Class) dedup.Class {
-	if class == dedup.ClassCanceled && d.letter != nil && ctx.Err() == nil && c.doubtful.Add(d.claim.ID, 1) > spareRuns {
+func (c *Core) unlessSelfCancelled(ctx context.Context, d *delivery, class dedup.Class) dedup.Class {
+	if class == dedup.ClassCanceled && !d.isCall() && ctx.Err() == nil && c.doubtful.Add(d.claim.ID, 1) > spareRuns {
 		return dedup.ClassTransient
 	}
 	return class
 }
 
 // recordFailure counts the failure, and dead-letters the message after its last attempt.
-func (c *Consumer) recordFailure(ctx context.Context, d *delivery, event Event, err error) error {
+func (c *Transactional) recordFailure(ctx context.Context, d *delivery, event Event, err error) error {
 	letter := c.letterOfRun(d)
 	letter.Reason = err.Error()
 	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
@@ -112,10 +110,10 @@ func endedItself(err error) bool {
 
 // quarantine stores the message as a dead letter without touching a claim, and acks it.
 // Without a message, as in Do, the reason is the caller's error.
-func (c *core) quarantine(ctx context.Context, d *delivery, class dedup.Class, reason error) error {
+func (c *Core) quarantine(ctx context.Context, d *delivery, class dedup.Class, reason error) error {
 	event := d.event(EventDead)
 	event.Class = class
-	if d.letter == nil {
+	if d.isCall() {
 		event.Kind = EventFailed
 		d.failed = new(event)
 		c.tell(ctx, d, event)
@@ -125,7 +123,7 @@ func (c *core) quarantine(ctx context.Context, d *delivery, class dedup.Class, r
 	letter := d.letterInLane()
 	if lane, kept := c.keptLane(d, reason); kept && d.due() != nil {
 		letter = c.letterOfKept(d, lane)
-	} else if kept && d.origin.raw != nil {
+	} else if kept && d.origin.Raw != nil {
 		return c.keep(ctx, d, lane)
 	}
 	letter.Class, letter.Reason = class, reason.Error()
@@ -149,13 +147,13 @@ func (c *core) quarantine(ctx context.Context, d *delivery, class dedup.Class, r
 
 // nack reports the outcome, delays redelivery, and returns the error that nacks the message. It returns nil if it has
 // deferred the message instead.
-func (c *core) nack(ctx context.Context, d *delivery, event Event, err error) error {
+func (c *Core) nack(ctx context.Context, d *delivery, event Event, err error) error {
 	event.Deferred = c.deferFailed(ctx, d, event, err)
 	d.failed = new(event)
 	if c.tell(ctx, d, event); event.Deferred {
 		return nil
 	}
-	if d.letter != nil { // the caller of Do decides when to retry
+	if !d.isCall() { // the caller of Do decides when to retry
 		if event.Kind == EventUnavailable {
 			c.handlersFailed(ctx, err)
 		}
@@ -171,7 +169,7 @@ func (c *core) nack(ctx context.Context, d *delivery, event Event, err error) er
 }
 
 // interrupted ends a delivery whose context ended while it waited.
-func (c *core) interrupted(ctx context.Context, d *delivery, err error) error {
+func (c *Core) interrupted(ctx context.Context, d *delivery, err error) error {
 	event := d.event(EventFailed)
 	event.Class = dedup.ClassCanceled
 	return c.nack(ctx, d, event, err)
@@ -189,19 +187,19 @@ var (
 // handlerContext outlives the delivery's context by the shutdown grace, and ends after the
 // handler timeout. The handler's database work is thus not torn down in the moment in
 // which the router closes.
-func (c *core) handlerContext(ctx context.Context) (context.Context, context.CancelCauseFunc) {
+func (c *Core) handlerContext(ctx context.Context) (context.Context, context.CancelCauseFunc) {
 	return c.outlive(ctx, c.config.ShutdownGrace)
 }
 
 // outlive is handlerContext with another grace for a context that ends by its deadline, as from middleware.Timeout.
-func (c *core) outlive(ctx context.Context, pastDeadline time.Duration) (context.Context, context.CancelCauseFunc) {
+func (c *Core) outlive(ctx context.Context, pastDeadline time.Duration) (context.Context, context.CancelCauseFunc) {
 	handlerCtx, cancel := context.WithCancelCause(c.handlerDeadline.Within(ctx))
 	stop := context.AfterFunc(ctx, func() {
 		grace, cause := c.config.ShutdownGrace, errShutdown
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			grace, cause = pastDeadline, errDeadline
 		}
-		if call, is := errors.AsType[*flow.LastStartError](context.Cause(ctx)); is {
+		if call, ok := errors.AsType[*feedback.LastStartError](context.Cause(ctx)); ok {
 			grace, cause = time.Until(call.Timeout), errCallTimeout
 		}
 		if deadline.Sleep(handlerCtx, grace) {
@@ -215,9 +213,9 @@ func (c *core) outlive(ctx context.Context, pastDeadline time.Duration) (context
 }
 
 // blame classifies a handler's error by its circumstances, where the error alone is not enough.
-func (c *core) blame(handlerCtx context.Context, d *delivery, err, undone error) error {
+func (c *Core) blame(handlerCtx context.Context, d *delivery, err, undone error) error {
 	cause := context.Cause(handlerCtx)
-	isMessage := d.letter != nil || d.from != nil // callers, such as a saga that compensates, need the error at once
+	isMessage := !d.isCall() // callers, such as a saga that compensates, need the error at once
 	switch {
 	case c.store.Classify(err) == dedup.ClassPermanent:
 		return err
@@ -250,7 +248,7 @@ func (c *core) blame(handlerCtx context.Context, d *delivery, err, undone error)
 
 // blocksOwnConnection reports whether a message keeps meeting a "bad connection" on a database/sql transaction that
 // then rolls back well. That is all that pgx's driver says about a statement while rows are open.
-func (c *core) blocksOwnConnection(d *delivery, err error) bool {
+func (c *Core) blocksOwnConnection(d *delivery, err error) bool {
 	return c.roles.onSQL && errors.Is(err, driver.ErrBadConn) && c.doubtful.Add(d.claim.ID, 1) > spareRuns
 }
 
@@ -263,16 +261,16 @@ type classedError struct {
 func (e *classedError) Error() string { return e.err.Error() }
 func (e *classedError) Unwrap() error { return e.err }
 
-func (c *core) classOf(err error) dedup.Class {
+func (c *Core) classOf(err error) dedup.Class {
 	if classed, ok := errors.AsType[*classedError](err); ok {
 		return classed.class
 	}
 	return c.store.Classify(err)
 }
 
-// panicked converts a panic to an error with a stack trace. For a value that is neither an error nor a
+// Panicked converts a panic to an error with a stack trace. For a value that is neither an error nor a
 // string it includes only the type.
-func panicked(fault any) error {
+func Panicked(fault any) error {
 	text := fmt.Sprintf("%T", fault)
 	switch fault := fault.(type) {
 	case error:
@@ -281,4 +279,55 @@ func panicked(fault any) error {
 		text = fault
 	}
 	return errors.New("panic: " + text + "\n" + string(debug.Stack()))
+}
+
+// Refuse nacks a message that the entrance does not let in, without counting an attempt.
+func (c *Core) Refuse(ctx context.Context, message *Message, class dedup.Class, err error) error {
+	d, event := c.refusal(message, class)
+	return c.nack(ctx, d, event, err)
+}
+
+// RefuseOrBury is Refuse for a message that may have been acked already. That becomes a dead letter, and the result is nil.
+func (c *Core) RefuseOrBury(ctx context.Context, message *Message, class dedup.Class, err error) error {
+	d, event := c.refusal(message, class)
+	return c.buryIfAckedEarly(ctx, d, c.nack(ctx, d, event, err))
+}
+
+// refusal returns a delivery that tells its subscriber nothing but when to redeliver, and its event.
+func (c *Core) refusal(message *Message, class dedup.Class) (*delivery, Event) {
+	d := c.newDelivery(Input{Message: message})
+	d.letter, d.origin = c.letterOf(message), nil
+	event := d.event(EventFailed)
+	event.Class = class
+	return d, event
+}
+
+// buryIfAckedEarly returns the error that nacks a message. If something has acked the message already, it will not be
+// redelivered, so it is stored as a dead letter instead.
+func (c *Core) buryIfAckedEarly(ctx context.Context, d *delivery, err error) error {
+	if err == nil || c.identity.Shadow || !d.message.IsAcked(ctx) {
+		return err
+	}
+	return c.quarantine(ctx, d, dedup.ClassPermanent, fmt.Errorf("%w: %w", ErrAckedEarly, err))
+}
+
+// letterOf captures the whole message in case it is dead-lettered.
+func (c *Core) letterOf(message *Message) *store.DeadLetter {
+	return &store.DeadLetter{
+		Consumer: c.identity, Topic: message.Topic, MessageID: message.ID, Metadata: message.StoredMetadata(), Payload: message.Payload,
+	}
+}
+
+// blamelessError is that of a nack which the engine has not counted.
+type blamelessError struct{ error }
+
+func (e blamelessError) Unwrap() error { return e.error }
+
+// IsBlameless reports whether the error of a nack says nothing against its message.
+func IsBlameless(err error) bool {
+	if _, ok := errors.AsType[blamelessError](err); ok || err != nil && dedup.ClassOf(err) == dedup.ClassInfrastructure {
+		return true
+	}
+	return errors.Is(err, context.Canceled) || errors.Is(err, ErrBusy) || errors.Is(err, dedup.ErrLeaseLost) ||
+		errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrFlooded)
 }

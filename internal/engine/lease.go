@@ -1,5 +1,3 @@
-//go:build ignore
-
 package engine
 
 import (
@@ -88,21 +86,21 @@ func (l *Leased) freshen(ctx context.Context, o *owned) error {
 }
 
 // lendWorker lets the lanes, if there are any, claim for another key while e is claimed.
-func (e *effort) lendWorker(ctx context.Context) {
-	if e.origin != nil && e.origin.Worker != nil && isOutermost(ctx) {
+func (e *leasedDelivery) lendWorker() {
+	if e.origin != nil && e.origin.Worker != nil && !e.message.Nested {
 		e.worker = e.origin.Worker
 		e.worker.Claim()
 	}
 }
 
 // mayCall reports whether the lanes have room for another call.
-func (e *effort) mayCall(ctx context.Context) bool {
+func (e *leasedDelivery) mayCall(ctx context.Context) bool {
 	e.crowded = e.worker != nil && !e.worker.Call(ctx)
 	return !e.crowded
 }
 
 // endCall gives that room to the next.
-func (e *effort) endCall(succeeded bool) {
+func (e *leasedDelivery) endCall(succeeded bool) {
 	if e.worker != nil {
 		e.worker.Called(succeeded)
 	}
@@ -114,9 +112,9 @@ type crowdedError struct{}
 func (crowdedError) Error() string   { return "as many calls are under way as Concurrency allows" }
 func (crowdedError) Unwrap() []error { return []error{ErrBusy, context.Canceled} }
 
-// comeAgain ends an effort for whose call there is no room. o is nil, or the lease of a new record. Its release
-// is tried for as long as it lasts: once it has run out, nothing says that the handler has not begun.
-func (l *Leased) comeAgain(ctx context.Context, e *effort, o *owned) error {
+// releaseAndNack gives up the lease and nacks, because no worker is free to run the handler. o is nil, or the lease of a new
+// record. The release is tried for as long as the lease lasts: once that has run out, nothing says that the handler has not begun.
+func (l *Leased) releaseAndNack(ctx context.Context, e *leasedDelivery, o *owned) error {
 	var released error
 	for again := o != nil; again; {
 		released = l.release(ctx, o, store.Release{Repeatable: true, Reason: "waited for other calls before the handler began"})
@@ -144,34 +142,20 @@ func (l *Leased) extend(ctx context.Context, o *owned) error {
 	return err
 }
 
-// Errors of [Settle].
-var (
-	// ErrNotLeased means that the context is not that of a leased handler.
-	ErrNotLeased = errors.New("no leased handler in this context: use the transaction of the context itself, or the context that the handler was given")
-	// ErrSettled means that the handler has returned.
-	ErrSettled = errors.New("handler has returned: call Settle before it returns")
-)
-
 // settlement collects what is to be written when a leased handler has succeeded.
 type settlement struct {
-	of      *core
+	of      *Core
 	mu      sync.Mutex
 	writes  []func(ctx context.Context) error
 	closed  bool
 	refused error // what Settle has returned on a store without transactions
 }
 
+// settlementKey is a context key because the released consumer.Settle has nothing but the handler's context.
 type settlementKey struct{}
 
-// Settle registers write to run in the transaction that records a leased handler's success. The context of
-// write carries that transaction, so its database writes and outbox messages commit atomically with the
-// record. Writes run in registration order after the handler returns nil, and again if the transaction is
-// retried. They get as long as the handler, and at least 10 s. In a [Reconciler] they commit with the finding.
-//
-// On a store without transactions ([store.NoTransactions]) it logs the cause, and returns an error that wraps
-// [errors.ErrUnsupported]. If the handler then fails and may have had an effect, [SafeToRepeat] parks the intent
-// instead of repeating it. Behind a wrapper that hides the lack, the first write is refused only after its handler has
-// returned, with the same result.
+// Settle registers write to run in the transaction that records the success of the leased handler that was given ctx.
+// consumer.Settle describes it.
 func Settle(ctx context.Context, write func(ctx context.Context) error) error {
 	s, ok := ctx.Value(settlementKey{}).(*settlement)
 	if !ok {
@@ -223,11 +207,11 @@ func (s *settlement) close() func(ctx context.Context) error {
 const reconciler = "reconciler of the recovery path"
 
 // ending is how the intent ended, with the answer as it is to be kept.
-func (l *Leased) ending(ctx context.Context, e *effort, class dedup.Class, reason string) store.Ending {
+func (l *Leased) ending(ctx context.Context, e *leasedDelivery, class dedup.Class, reason string) store.Ending {
 	ending := store.Ending{Class: class, Reason: reason, Answer: l.kept(ctx, e.answer, e.claim.ID), AnswerKept: l.config.Answers.For}
 	ending.Entity, ending.Version = e.claim.Entity, e.claim.Version
-	if class != dedup.ClassIndeterminate && e.found.verb == ending.Verb() {
-		ending.Who, ending.Why = reconciler, e.found.why
+	if class != dedup.ClassIndeterminate && e.finding.verb == ending.Verb() {
+		ending.Who, ending.Why = reconciler, e.finding.why
 	}
 	return ending
 }
@@ -239,7 +223,7 @@ func (l *Leased) ending(ctx context.Context, e *effort, class dedup.Class, reaso
 func (l *Leased) kept(ctx context.Context, answer store.Answer, claim dedup.ClaimID) store.Answer {
 	kept, err := l.config.Answers.keep(answer, claim)
 	if err != nil {
-		l.logFault(ctx, slog.LevelError, "answer is not stored", "claim", claim.String(), "error", err)
+		l.LogFault(ctx, slog.LevelError, "answer is not stored", "claim", claim.String(), "error", err)
 		return store.Answer{Code: answer.Code, Omitted: store.OmittedByPolicy}
 	}
 	return kept

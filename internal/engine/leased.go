@@ -1,5 +1,3 @@
-//go:build ignore
-
 package engine
 
 import (
@@ -10,56 +8,109 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"time"
 
-	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/failpoint"
+	"github.com/oncebox/oncebox/internal/lenient"
 	"github.com/oncebox/oncebox/internal/mask"
 	"github.com/oncebox/oncebox/internal/parked"
 	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/store"
 )
 
-// effort is a delivery on the leased path.
-type effort struct {
+// Leased runs handlers whose effect is outside the database. No transaction is open while a handler runs: a lease keeps other
+// deliveries out, and a recovery path deals with unknown outcomes. It is safe for concurrent use.
+type Leased struct {
+	*Core
+	store  LeasedStore
+	config LeasedConfig
+
+	lenient             lenient.Fact
+	warnedOfCredentials atomic.Bool
+	owed                owed
+	endpoint            *Endpoint // nil unless it keeps the records of a transactional endpoint
+}
+
+// NewLeased returns an engine on st. config must be valid, with its defaults filled in.
+func NewLeased(st LeasedStore, config LeasedConfig) *Leased {
+	l := &Leased{store: st, config: config, Core: newCore(st, config.Config)}
+	l.ownerBound, l.leased = config.OwnerBound, true
+	l.reports.lease(config, st)
+	l.warnOfMissingRoles()
+	return l
+}
+
+// Handle takes a message or a call to its outcome. For a message, a nil error means ack, and any other means nack.
+func (l *Leased) Handle(ctx context.Context, in Input) (Result, error) {
+	e := l.newLeasedDelivery(in)
+	if advice := l.lacksTransactionFor(in); advice != "" {
+		return Result{}, l.RefuseOrBury(ctx, in.Message, dedup.ClassInfrastructure, l.refuseUncounted(ctx, advice))
+	}
+	err := l.admit(ctx, e.delivery, in, func(ctx context.Context, invalid error) error {
+		if invalid != nil {
+			return l.observe(ctx, e, &classedError{dedup.ClassInvalidKey, invalid})
+		}
+		return l.handle(ctx, e)
+	})
+	return e.result(), err
+}
+
+// leasedDelivery is one delivery to a leased consumer, with what it has learned from the stored record.
+type leasedDelivery struct {
 	*delivery
-	doubt
-	// work calls the handler.
-	work func(ctx context.Context) (store.Answer, error)
+	request
+	foundRecord
+	restoreDoubt
+
 	// answer is the handler's answer, from this run or an earlier one. recorded is true if this delivery
 	// stored it for duplicates.
 	answer   store.Answer
 	recorded bool
-	// holder identifies this delivery in its record.
+	// finding is the reconciler's, if one was called.
+	finding Finding
+
+	// worker is the one that lanes have given the delivery, or nil. crowded means that they have no room for its call.
+	worker  feedback.Worker
+	crowded bool
+}
+
+// request is what a delivery asks of its record.
+type request struct {
+	// holder identifies the delivery in the record.
 	holder [16]byte
-	// found is the reconciler's finding, if one was called.
-	found Finding
 	// relied means that the caller acts on the outcome, so no policy may open a new generation.
 	relied bool
 	// forestalls means that nothing is to be run, nor any recovery path followed.
 	forestalls bool
-	// repeats means that an operator lets it run although an earlier run may have had an effect.
+}
+
+// foundRecord is what a delivery has learned by trying to take its record.
+type foundRecord struct {
+	// repeats means that an operator lets the handler run although an earlier run may have had an effect.
 	repeats bool
-	// superseded means that it is stale, and that an earlier run may have had an effect.
+	// superseded means that the message is stale, and that an earlier run may have had an effect.
 	superseded bool
 	// unbooked is the record's reason, if that says that an earlier run has succeeded.
 	unbooked string
-	// tried is the verdict that led to the latest takeover attempt.
+	// tried is the verdict that led to the latest attempt to take the record over.
 	tried dedup.Verdict
-	// unanswered means that its latest claim has failed, and may have taken a lease all the same.
+	// unanswered means that the latest claim has failed, and may have taken a lease all the same.
 	unanswered bool
-	// worker is the one that lanes have given it, or nil. crowded means that it may not call; see mayCall.
-	worker  flow.Worker
-	crowded bool
 }
 
-func (l *Leased) newEffort(work func(ctx context.Context) (store.Answer, error)) *effort {
-	e := &effort{delivery: l.newDelivery(nil), work: work}
+func (l *Leased) newLeasedDelivery(in Input) *leasedDelivery {
+	e := &leasedDelivery{delivery: l.newDelivery(in)}
 	_, _ = rand.Read(e.holder[:]) // never fails
 	return e
+}
+
+func (e *leasedDelivery) result() Result {
+	return Result{Verdict: e.verdict, Answer: e.answer, Recorded: e.recorded}
 }
 
 // owned is a lease that this process holds.
@@ -70,28 +121,28 @@ type owned struct {
 	holder [16]byte  // that of its claim
 }
 
-// handle takes an effort to its outcome: nil acks a message, an error nacks it.
-func (l *Leased) handle(ctx context.Context, e *effort) error {
+// handle takes a delivery to its outcome: nil acks a message, an error nacks it.
+func (l *Leased) handle(ctx context.Context, e *leasedDelivery) error {
 	l.report(ctx, e.delivery)
 	if l.identity.Shadow {
 		return l.observe(ctx, e, nil)
 	}
 	busy := busyWait{hold: l.config.BusyHold}
 	retries := retries{left: l.config.StoreRetries}
-	if e.origin != nil && e.origin.Place != (flow.Place{}) { // see rereads
+	if e.origin != nil && e.origin.Place != (feedback.Place{}) { // see rereads
 		copy(e.holder[:], e.origin.Place[:])
-	} else if e.letter == nil {
+	} else if e.isCall() {
 		copy(e.holder[:], callHolder)
 	}
-	if e.to.tag != (tag{}) {
-		*tagIn(&e.holder) = e.to.tag
+	if e.to.Tag != (Tag{}) {
+		*tagIn(&e.holder) = e.to.Tag
 	}
 	defer l.oweUnanswered(e)
-	defer e.endSolo()
-	e.lendWorker(ctx)
+	defer e.unlockSuspect()
+	e.lendWorker()
 	defer e.endCall(false)
 	for {
-		if left := l.pause.left(); (l.sharesWorkers(ctx, e.delivery) || e.letter == nil) && left > 0 {
+		if left := l.pause.left(); (l.sharesWorkers(e.delivery) || e.isCall()) && left > 0 {
 			return l.unavailable(ctx, e, dedup.ClassInfrastructure, dedup.RetryAfter(store.ErrUnavailable, left))
 		}
 		if err := l.pause.wait(ctx); err != nil {
@@ -116,7 +167,7 @@ func (l *Leased) handle(ctx context.Context, e *effort) error {
 			failpoint.Hit(failpoint.LeaseTaken)
 			return l.own(ctx, e, o)
 		case e.crowded:
-			return l.comeAgain(ctx, e, o)
+			return l.releaseAndNack(ctx, e, o)
 		case e.turn.Behind:
 			return l.deferBehind(ctx, e)
 		case e.turn.Stale:
@@ -132,7 +183,7 @@ func (l *Leased) handle(ctx context.Context, e *effort) error {
 
 // claim takes the record, or takes it over if permitted. If it gets no lease, held is the existing record
 // and e.verdict the decision on it.
-func (l *Leased) claim(ctx context.Context, e *effort) (o *owned, held *store.HeldRecord, err error) {
+func (l *Leased) claim(ctx context.Context, e *leasedDelivery) (o *owned, held *store.HeldRecord, err error) {
 	if err := l.findBare(ctx, e); err != nil {
 		return nil, nil, err
 	}
@@ -202,7 +253,7 @@ func (l *Leased) claim(ctx context.Context, e *effort) (o *owned, held *store.He
 }
 
 // isSuperseded reports whether a later version was applied while an effect of this one may exist.
-func (l *Leased) isSuperseded(ctx context.Context, e *effort, held *store.HeldRecord) (bool, error) {
+func (l *Leased) isSuperseded(ctx context.Context, e *leasedDelivery, held *store.HeldRecord) (bool, error) {
 	switch {
 	case !held.Turn.Stale, e.claim.Entity == [16]byte{}, e.forestalls:
 		return false, nil
@@ -214,36 +265,36 @@ func (l *Leased) isSuperseded(ctx context.Context, e *effort, held *store.HeldRe
 	return false, nil
 }
 
-// mayTakeNow reports whether it is the turn of an effort that may take a record over. If not, it sets the verdict.
-func (l *Leased) mayTakeNow(ctx context.Context, e *effort, held *store.HeldRecord) bool {
+// mayTakeNow reports whether it is the turn of a delivery that may take a record over. If not, it sets the verdict.
+func (l *Leased) mayTakeNow(ctx context.Context, e *leasedDelivery, held *store.HeldRecord) bool {
 	turn := held.Turn
 	turn.Stale = turn.Stale && e.verdict != dedup.Recover && !e.repeats && !e.superseded // an unknown outcome must be found out
 	if e.takeTurn(turn); turn != (store.Turn{}) {
 		return false
 	}
-	if e.verdict == dedup.Recover && l.awaitsSolo(ctx, e, held) {
+	if e.verdict == dedup.Recover && l.awaitsSuspectLock(ctx, e, held) {
 		e.verdict = dedup.Busy
 		return false
 	}
 	return true
 }
 
-// deferBehind ends an effort that is behind deferred messages of its key.
-func (l *Leased) deferBehind(ctx context.Context, e *effort) error {
+// deferBehind ends a delivery that is behind deferred messages of its key.
+func (l *Leased) deferBehind(ctx context.Context, e *leasedDelivery) error {
 	if forgotten, err := l.forgotten(ctx, e.delivery); forgotten || err != nil {
-		return l.core.deferBehind(ctx, e.delivery, e.stamp)
+		return l.Core.deferBehind(ctx, e.delivery, e.stamp)
 	}
-	return l.core.deferBehind(ctx, e.delivery, time.Time{})
+	return l.Core.deferBehind(ctx, e.delivery, time.Time{})
 }
 
 // recordClaim builds the store's claim for e.
-func (l *Leased) recordClaim(e *effort) store.RecordClaim {
+func (l *Leased) recordClaim(e *leasedDelivery) store.RecordClaim {
 	claim := store.RecordClaim{Claim: e.claim, Key: e.key, Holder: e.holder, WithholdKey: l.config.WithholdKeys, Lease: e.withinCall(l.config.Lease)}
 	claim.IdleTimeout = e.withinCall(claim.IdleTimeout)
 	claim.At = time.Time{} // it orders claims of the transactional path
 	switch {
 	case e.key.Scope == dedup.Global:
-	case l.config.NewKeys == 0 && e.letter == nil && !e.relied:
+	case l.config.NewKeys == 0 && e.isCall() && !e.relied:
 		claim.NewKeys = DefaultNewKeys
 	default:
 		claim.NewKeys = max(l.config.NewKeys, 0)
@@ -267,7 +318,7 @@ func (l *Leased) askStore(ctx context.Context, claim func(ctx context.Context) e
 }
 
 // foreign reports whether the key belongs to a scope other than the caller's.
-func (l *Leased) foreign(e *effort, held *store.HeldRecord) bool {
+func (l *Leased) foreign(e *leasedDelivery, held *store.HeldRecord) bool {
 	if !l.config.OwnerBound {
 		return false
 	}
@@ -285,13 +336,13 @@ func erasedScope(key dedup.Key) string {
 type taking func(ctx context.Context, claim store.RecordClaim, seen int64) (store.RecordLease, error)
 
 // howToTake returns the function that takes over a held record, or nil if that is not permitted.
-func (l *Leased) howToTake(ctx context.Context, e *effort, held *store.HeldRecord) (taking, error) {
+func (l *Leased) howToTake(ctx context.Context, e *leasedDelivery, held *store.HeldRecord) (taking, error) {
 	switch {
 	case e.repeats && e.forestalls:
 		return nil, nil
 	case e.verdict == dedup.Retry && isHandedOver(held):
 		return l.store.Renew, nil
-	case e.verdict == dedup.Retry && e.to.heldByOther && !l.identity.Shadow:
+	case e.verdict == dedup.Retry && e.heldByOther && !l.identity.Shadow:
 		return l.howToTakeOver(ctx, e, held)
 	case e.verdict == dedup.Retry:
 		return l.store.Reclaim, nil
@@ -303,7 +354,7 @@ func (l *Leased) howToTake(ctx context.Context, e *effort, held *store.HeldRecor
 		return nil, nil
 	case e.verdict == dedup.Expired && l.config.Expired == dedup.NewGeneration:
 		return l.store.Renew, nil
-	case e.relied || e.verdict != dedup.FailedBefore || l.config.AfterFailure != RetryFailure:
+	case e.relied || e.verdict != dedup.FailedBefore || !l.config.RetryFailure:
 		return nil, nil
 	case held.Record.Failure == dedup.ClassIndeterminate || forestalled(held):
 		return nil, nil
@@ -316,19 +367,19 @@ func (l *Leased) howToTake(ctx context.Context, e *effort, held *store.HeldRecor
 }
 
 // mayHaveCalled reports whether a provider call of the record's generation may have had an effect.
-func (l *Leased) mayHaveCalled(ctx context.Context, e *effort, held *store.HeldRecord) (bool, error) {
+func (l *Leased) mayHaveCalled(ctx context.Context, e *leasedDelivery, held *store.HeldRecord) (bool, error) {
 	made, err := l.store.Calls(ctx, e.claim.ID)
 	return mayHaveEffect(made, held.Record.Generation), err
 }
 
-// giveBack ends an effort whose context ended before its handler began.
-func (l *Leased) giveBack(ctx context.Context, e *effort, o *owned) error {
+// giveBack ends a delivery whose context ended before its handler began.
+func (l *Leased) giveBack(ctx context.Context, e *leasedDelivery, o *owned) error {
 	released := l.release(ctx, o, store.Release{Repeatable: e.verdict != dedup.Recover && !e.repeats, Reason: "interrupted before the handler began"})
 	return l.interrupted(ctx, e.delivery, errors.Join(ctx.Err(), released))
 }
 
-// own continues an effort once this process holds the lease.
-func (l *Leased) own(ctx context.Context, e *effort, o *owned) error {
+// own continues a delivery once this process holds the lease.
+func (l *Leased) own(ctx context.Context, e *leasedDelivery, o *owned) error {
 	ended := false
 	defer func() {
 		if !ended { // panicking: the outcome is unknown
@@ -355,7 +406,7 @@ func (l *Leased) own(ctx context.Context, e *effort, o *owned) error {
 
 // run runs the handler under the lease and settles the record. fresh says that no earlier run
 // of this generation can have had an effect.
-func (l *Leased) run(ctx context.Context, e *effort, o *owned, fresh bool) error {
+func (l *Leased) run(ctx context.Context, e *leasedDelivery, o *owned, fresh bool) error {
 	ctx, e.verdict = e.withOrigin(ctx), dedup.Proceed
 	if fresh {
 		e.unbooked = ""
@@ -369,7 +420,7 @@ func (l *Leased) run(ctx context.Context, e *effort, o *owned, fresh bool) error
 	}
 	handlerCtx, cancel := l.handlerContext(keyed)
 	defer cancel(nil)
-	writes := settlement{of: l.core}
+	writes := settlement{of: l.Core}
 	handlerCtx = context.WithValue(handlerCtx, settlementKey{}, &writes)
 	handlerCtx = provider.WithIntent(handlerCtx, provider.Intent{
 		Consumer: l.config.Name, Key: e.key, Generation: o.lease.Generation, Fresh: fresh, Ledger: calls{l, l.store, o.lease},
@@ -377,7 +428,7 @@ func (l *Leased) run(ctx context.Context, e *effort, o *owned, fresh bool) error
 	})
 	l.whileBeating(handlerCtx, o, cancel, func() { err = l.work(handlerCtx, e) })
 	write := writes.close()
-	if e.letter == nil { // blame does this for a message
+	if e.isCall() { // blame does this for a message
 		err = unavailable.Mark(err)
 	}
 	failpoint.Hit(failpoint.BeforeSettle)
@@ -388,10 +439,10 @@ func (l *Leased) run(ctx context.Context, e *effort, o *owned, fresh bool) error
 	return l.settleSuccess(ctx, e, o, "", write)
 }
 
-// work runs the handler, whose answer it leaves in the effort.
-func (l *Leased) work(ctx context.Context, e *effort) error {
+// work runs the handler, whose answer it leaves in the delivery.
+func (l *Leased) work(ctx context.Context, e *leasedDelivery) error {
 	var err error
-	e.answer, err = e.work(l.enter(ctx, e.delivery, running))
+	e.answer, err = e.run(l.enter(ctx, e.delivery, running), nil)
 	l.leave(e.delivery, err)
 	if err == nil {
 		l.handlersWorked(ctx)
@@ -400,7 +451,7 @@ func (l *Leased) work(ctx context.Context, e *effort) error {
 }
 
 // settleSuccess records the success and runs write in the same transaction.
-func (l *Leased) settleSuccess(ctx context.Context, e *effort, o *owned, reason string, write func(ctx context.Context) error) error {
+func (l *Leased) settleSuccess(ctx context.Context, e *leasedDelivery, o *owned, reason string, write func(ctx context.Context) error) error {
 	switch err := l.settle(ctx, o, l.ending(ctx, e, "", reason), write); {
 	case errors.Is(err, store.ErrStale):
 		e.superseded = true
@@ -445,7 +496,7 @@ func unresolved(reason string) error {
 }
 
 // stillUnbooked keeps a later failure from hiding that an earlier run has succeeded.
-func (e *effort) stillUnbooked(err error) error {
+func (e *leasedDelivery) stillUnbooked(err error) error {
 	if e.unbooked == "" || parked.IsUnbooked(err.Error()) {
 		return err
 	}
@@ -453,7 +504,7 @@ func (e *effort) stillUnbooked(err error) error {
 }
 
 // settleFailure ends a run that has failed.
-func (l *Leased) settleFailure(ctx context.Context, e *effort, o *owned, err error, seen evidence) error {
+func (l *Leased) settleFailure(ctx context.Context, e *leasedDelivery, o *owned, err error, seen evidence) error {
 	event := e.event(EventFailed)
 	event.Class = l.unlessSelfCancelled(ctx, e.delivery, l.classOf(err))
 	if errors.Is(err, provider.ErrWindowOver) {
@@ -468,7 +519,7 @@ func (l *Leased) settleFailure(ctx context.Context, e *effort, o *owned, err err
 		event.Attempts = o.lease.Attempts + 1
 	}
 	class := event.Class
-	if e.letter != nil {
+	if !e.isCall() {
 		class = class.After(event.Attempts, l.config.MaxAttempts)
 	}
 	harmless := dedup.HadNoEffect(err) && seen.fresh && !seen.unsettled
@@ -476,7 +527,7 @@ func (l *Leased) settleFailure(ctx context.Context, e *effort, o *owned, err err
 	inVain := errors.Is(err, provider.ErrWindowOver) || errors.Is(err, provider.ErrFinalError) // no retry can succeed
 	inVain = inVain || cantSettle(err) && !harmless && !said
 	switch {
-	case inVain && l.config.Recovery.path == dedup.SafeToRepeat:
+	case inVain && l.config.Recovery.Path == dedup.SafeToRepeat:
 		return l.bury(ctx, e, o, event, dedup.ClassIndeterminate, err, nil)
 	case class.Final() && said && e.unbooked == "" && l.knowsAll(ctx, o, seen):
 		return l.bury(ctx, e, o, event, class, err, nil)
@@ -491,10 +542,10 @@ func (l *Leased) settleFailure(ctx context.Context, e *effort, o *owned, err err
 
 // bury records the intent as FAILED, dead-letters the message and runs write, in one transaction. Without a
 // message it returns err.
-func (l *Leased) bury(ctx context.Context, e *effort, o *owned, event Event, class dedup.Class, err error, write func(ctx context.Context) error) error {
+func (l *Leased) bury(ctx context.Context, e *leasedDelivery, o *owned, event Event, class dedup.Class, err error, write func(ctx context.Context) error) error {
 	event.Class = class
 	ending := l.ending(ctx, e, class, err.Error())
-	if e.letter != nil {
+	if !e.isCall() {
 		letter := l.letterOfRun(e.delivery)
 		letter.Class, letter.Reason, letter.Attempts = class, err.Error(), event.Attempts
 		if errors.Is(err, ErrExpired) || e.superseded || e.restored != "" { // it has not run
@@ -508,7 +559,7 @@ func (l *Leased) bury(ctx context.Context, e *effort, o *owned, event Event, cla
 		return l.nack(ctx, e.delivery, event, errors.Join(err, settleErr))
 	}
 	failpoint.Hit(failpoint.Settled)
-	if e.letter == nil {
+	if e.isCall() {
 		e.failed = new(event)
 		l.tell(ctx, e.delivery, event)
 		e.recorded = class != dedup.ClassIndeterminate
@@ -519,25 +570,25 @@ func (l *Leased) bury(ctx context.Context, e *effort, o *owned, event Event, cla
 	}
 	event.Kind = EventDead
 	l.logDeadLetter(ctx, e.delivery, event)
-	if cause, is := strings.CutPrefix(err.Error(), parked.Unbooked); is {
+	if cause, ok := strings.CutPrefix(err.Error(), parked.Unbooked); ok {
 		facts := append([]any{"claim", e.claim.ID.String(), "cause", mask.Pattern(cause)}, l.roles.next("dead", "causes")...)
-		l.logFault(ctx, slog.LevelError, "payment or other call went through, and is not booked", facts...)
+		l.LogFault(ctx, slog.LevelError, "payment or other call went through, and is not booked", facts...)
 	}
 	l.tell(ctx, e.delivery, event)
 	return nil
 }
 
-// ackHeld ends an effort whose intent has ended before.
-func (l *Leased) ackHeld(ctx context.Context, e *effort, held *store.HeldRecord) error {
+// ackHeld ends a delivery whose intent has ended before.
+func (l *Leased) ackHeld(ctx context.Context, e *leasedDelivery, held *store.HeldRecord) error {
 	if err := l.applyVersion(ctx, e, held); err != nil {
 		return l.unavailable(ctx, e, l.classOf(err), err)
 	}
 	err := l.replay(ctx, e, held)
 	switch {
-	case err == nil, e.letter != nil && e.verdict == dedup.FailedBefore && forestalled(held):
+	case err == nil, !e.isCall() && e.verdict == dedup.FailedBefore && forestalled(held):
 		l.tell(ctx, e.delivery, e.event(EventDuplicate))
 		return nil
-	case errors.Is(err, ErrUnresolved) && l.config.Recovery.path == dedup.Abandon && e.letter != nil:
+	case errors.Is(err, ErrUnresolved) && l.config.Recovery.Path == dedup.Abandon && !e.isCall():
 		l.tell(ctx, e.delivery, e.event(EventAbandoned))
 		return nil
 	case errors.Is(err, ErrUnresolved):
@@ -551,16 +602,16 @@ func (l *Leased) ackHeld(ctx context.Context, e *effort, held *store.HeldRecord)
 }
 
 // replay loads the stored answer and returns the caller's error for a held record.
-func (l *Leased) replay(ctx context.Context, e *effort, held *store.HeldRecord) error {
+func (l *Leased) replay(ctx context.Context, e *leasedDelivery, held *store.HeldRecord) error {
 	switch e.verdict {
 	case dedup.KeyReused:
-		return e.reused()
+		return l.reused(e.delivery)
 	case dedup.Expired:
 		return ErrExpired
 	}
 	answer, err := l.config.Answers.read(held.Answer, e.claim.ID)
 	if err != nil {
-		l.logFault(ctx, slog.LevelWarn, err.Error(), "claim", e.claim.ID.String())
+		l.LogFault(ctx, slog.LevelWarn, err.Error(), "claim", e.claim.ID.String())
 	}
 	e.answer = answer
 	switch {
@@ -573,15 +624,15 @@ func (l *Leased) replay(ctx context.Context, e *effort, held *store.HeldRecord) 
 }
 
 // busyError returns ErrBusy. For direct callers it adds the remaining lease time, at least a second.
-func (l *Leased) busyError(e *effort, held *store.HeldRecord) error {
-	if e.letter != nil {
+func (l *Leased) busyError(e *leasedDelivery, held *store.HeldRecord) error {
+	if !e.isCall() {
 		return ErrBusy
 	}
 	return dedup.RetryAfter(ErrBusy, max(time.Second, held.Record.LockedUntil.Sub(held.Now)))
 }
 
-// unavailable ends an effort after a store error.
-func (l *Leased) unavailable(ctx context.Context, e *effort, class dedup.Class, err error) error {
+// unavailable ends a delivery after a store error.
+func (l *Leased) unavailable(ctx context.Context, e *leasedDelivery, class dedup.Class, err error) error {
 	event := e.event(EventUnavailable)
 	event.Class = class
 	if class != dedup.ClassInfrastructure {

@@ -1,16 +1,145 @@
-//go:build ignore
-
 package engine
 
 import (
+	"context"
+	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/internal/operations"
 	"github.com/oncebox/oncebox/internal/partly"
 	"github.com/oncebox/oncebox/store"
 )
+
+// calls records a leased handler's provider calls in the store.
+type calls struct {
+	of    *Leased
+	store store.ProviderCalls
+	lease store.RecordLease
+}
+
+// Open records a call before it is made; see [provider.Ledger].
+func (c calls) Open(ctx context.Context, call provider.Call) (key string, err error) {
+	if err := c.checkProvider(ctx, call); err != nil {
+		return "", err
+	}
+	if c.lease.LockVersion > 1 && ctx.Value(operations.ForeignToken{}) != nil {
+		c.of.LogFault(ctx, slog.LevelWarn, "retry carries a token of an unknown account: under another account it would charge again",
+			"claim", c.lease.ClaimID.String(), "next", "fetch tokens through the transport, or name the account in TransportConfig.Parameters")
+	}
+	key, err = c.store.OpenCall(ctx, c.lease, call)
+	failpoint.Hit(failpoint.ProviderKeyKept)
+	return key, err
+}
+
+var errOtherProvider = fmt.Errorf("an earlier run has called another provider, and this run has not repeated that: %w", provider.ErrParametersDiffer)
+
+// checkProvider refuses a new call that may stand for an earlier run's call to another provider, as when two handlers share an
+// intent. No key protects from that.
+func (c calls) checkProvider(ctx context.Context, call provider.Call) error {
+	if c.lease.LockVersion == 1 {
+		return nil
+	}
+	all, err := c.store.Calls(ctx, c.lease.ClaimID)
+	if err != nil {
+		return err
+	}
+	made := callsOf(all, c.lease.Generation)
+	own := slices.IndexFunc(made, func(one store.MadeCall) bool {
+		return one.Provider == call.Provider && one.Step == call.Step && one.Operation == call.Operation
+	})
+	var leftOut, inDoubt bool
+	for i, one := range made {
+		switch {
+		case one.Step != call.Step, one.Fate().Harmless():
+		case i == own:
+			return nil
+		case one.Fate().Settled() && own >= 0 && made[own].FirstAt.After(one.FirstAt): // one run has made both
+		case operations.NatureOf("", one.Operation).Purpose == operations.Prepares: // by its name, not for lack of one on a list
+		case one.Provider != call.Provider && !provider.Called(ctx, one.Provider, one.Step, one.Operation):
+			leftOut, inDoubt = true, inDoubt || !one.Fate().Settled()
+		}
+	}
+	if !leftOut {
+		return nil
+	}
+	if !inDoubt {
+		if waived, err := c.Waives(ctx, operations.SameCalls); waived || err != nil {
+			return err
+		}
+	}
+	return errOtherProvider
+}
+
+// Waives exempts a consumer that has run under release a31056e4 from a later rule; see [operations.Waiver].
+func (c calls) Waives(ctx context.Context, rule operations.Rule) (bool, error) {
+	is, err := c.of.isLenient(ctx)
+	switch {
+	case !is:
+	case rule == operations.SameCalls:
+		c.of.LogFault(ctx, slog.LevelWarn, "retry leaves out a call that has succeeded, and makes another: if one stands for the other, it takes effect twice",
+			"claim", c.lease.ClaimID.String(), "next", "if they are different calls, give the second its own provider.WithStep once no retry is open")
+	case !c.of.warnedOfCredentials.Swap(true):
+		c.of.config.Logger.WarnContext(ctx, "consumer has run under an earlier release, so its retries may use other credentials", "consumer", c.of.config.Name,
+			"risk", "a retry under another account charges again", "next", "list the account's API key in provider.TransportConfig.SameAccount")
+	}
+	return is, err
+}
+
+// isLenient reports whether the consumer keeps the rules of release a31056e4 for its calls.
+func (l *Leased) isLenient(ctx context.Context) (bool, error) {
+	return l.lenient.Read(ctx, l.store, l.config.Name)
+}
+
+// Close records the outcome of a call; see [provider.Ledger].
+func (c calls) Close(ctx context.Context, call provider.Call, outcome provider.Outcome) error {
+	failpoint.Hit(failpoint.ProviderAnswered)
+	err := c.store.CloseCall(ctx, c.lease, call, outcome)
+	if err == nil && c.lease.LockVersion == 1 && (outcome == provider.Replayed || outcome == provider.Mismatch) {
+		c.warnOfKnownKey(ctx, call)
+	}
+	return err
+}
+
+// warnOfKnownKey is for a call whose key the provider knew. If that was its first try, the key has come from elsewhere.
+func (c calls) warnOfKnownKey(ctx context.Context, call provider.Call) {
+	made, _ := c.store.Calls(ctx, c.lease.ClaimID) // it only serves the warning
+	if slices.ContainsFunc(made, func(one store.MadeCall) bool {
+		return one.Provider == call.Provider && one.Step == call.Step && one.Operation == call.Operation && one.Times == 1
+	}) {
+		c.of.LogFault(ctx, slog.LevelWarn, "provider knows the key of a first call: if another database has sent it, this payment was not made",
+			"claim", c.lease.ClaimID.String(), "next", "nothing after a restore or a broken connection; otherwise see Namespaces in docs/scale.md")
+	}
+}
+
+// Entry returns the stored entry of a call; see [provider.History].
+func (c calls) Entry(ctx context.Context, call provider.Call) (provider.Entry, error) {
+	all, err := c.store.Calls(ctx, c.lease.ClaimID)
+	for _, one := range callsOf(all, c.lease.Generation) {
+		if one.Provider == call.Provider && one.Step == call.Step && one.Operation == call.Operation {
+			return one.Entry, err
+		}
+	}
+	return provider.Entry{}, err
+}
+
+// Entries returns the stored entries of a step's calls; see [provider.Inventory].
+func (c calls) Entries(ctx context.Context, name, step string) (map[string]provider.Entry, error) {
+	if c.lease.LockVersion == 1 { // the first run knows its own calls
+		return nil, nil
+	}
+	all, err := c.store.Calls(ctx, c.lease.ClaimID)
+	entries := make(map[string]provider.Entry)
+	for _, one := range callsOf(all, c.lease.Generation) {
+		if one.Provider == name && one.Step == step {
+			entries[one.Operation] = one.Entry
+		}
+	}
+	return entries, err
+}
 
 // withEffects adds to a failure the calls that are known to have taken effect.
 func withEffects(failure error, made []store.MadeCall) error {

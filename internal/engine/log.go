@@ -1,5 +1,3 @@
-//go:build ignore
-
 package engine
 
 import (
@@ -11,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/oncebox/oncebox/consumer/internal/routercheck"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/logs"
@@ -51,7 +48,7 @@ func (v *voice) tells(letter [16]byte, verdict dedup.Verdict) bool {
 
 // logDeadLetter reports a message that was dead-lettered, with the command that shows it. The reason is not
 // logged: it may hold data.
-func (c *core) logDeadLetter(ctx context.Context, d *delivery, event Event) {
+func (c *Core) logDeadLetter(ctx context.Context, d *delivery, event Event) {
 	id := d.letter.ID()
 	if !c.voice.tells(id, event.Verdict) {
 		return
@@ -61,11 +58,11 @@ func (c *core) logDeadLetter(ctx context.Context, d *delivery, event Event) {
 }
 
 // logAbandoned reports a message that was acked although it is unknown whether it has taken effect.
-func (c *core) logAbandoned(ctx context.Context, d *delivery, event Event) {
+func (c *Core) logAbandoned(ctx context.Context, d *delivery, event Event) {
 	c.logEnd(ctx, d, "message is abandoned: its outcome is unknown", event, nil, "records", "show", d.claim.ID.String())
 }
 
-func (c *core) logEnd(ctx context.Context, d *delivery, text string, event Event, about []any, next ...string) {
+func (c *Core) logEnd(ctx context.Context, d *delivery, text string, event Event, about []any, next ...string) {
 	facts := []any{"consumer", c.config.Name}
 	if d.letter.Topic != "" {
 		facts = append(facts, "topic", d.letter.Topic)
@@ -83,7 +80,7 @@ func (c *core) logEnd(ctx context.Context, d *delivery, text string, event Event
 }
 
 // noteStore logs the start and the end of a store outage, given the result of a store call.
-func (c *core) noteStore(ctx context.Context, err error) {
+func (c *Core) noteStore(ctx context.Context, err error) {
 	switch {
 	case err == nil:
 		if took, ends := c.voice.store.Worked(); ends {
@@ -99,7 +96,7 @@ func (c *core) noteStore(ctx context.Context, err error) {
 
 // named replaces a permission error with one that names the missing privilege. The store has just
 // responded, so it can be queried.
-func (c *core) named(ctx context.Context, err error) error {
+func (c *Core) named(ctx context.Context, err error) error {
 	if !errors.Is(err, store.ErrNoRights) {
 		return err
 	}
@@ -113,7 +110,7 @@ func (c *core) named(ctx context.Context, err error) error {
 
 // handlersFailed logs the start of an outage of a handler's dependency; handlersWorked logs its end. Only
 // the network error is logged, because the rest may hold data.
-func (c *core) handlersFailed(ctx context.Context, err error) {
+func (c *Core) handlersFailed(ctx context.Context, err error) {
 	if errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknownOutcome) || errors.Is(err, errNoTransactions) || !c.voice.needs.Failed() {
 		return
 	}
@@ -124,21 +121,21 @@ func (c *core) handlersFailed(ctx context.Context, err error) {
 	c.config.Logger.WarnContext(ctx, "handlers fail since something that they need is unavailable: their messages come back, and no attempt is counted", facts...)
 }
 
-func (c *core) handlersWorked(ctx context.Context) {
+func (c *Core) handlersWorked(ctx context.Context) {
 	c.outage.over()
 	if took, ends := c.voice.needs.Worked(); ends {
 		c.config.Logger.InfoContext(ctx, "handlers work again", "consumer", c.config.Name, "after", took)
 	}
 }
 
-// logFault logs a fault that may recur with every message.
-func (c *core) logFault(ctx context.Context, level slog.Level, text string, about ...any) {
+// LogFault logs a fault that may recur with every message, at most once a minute.
+func (c *Core) LogFault(ctx context.Context, level slog.Level, text string, about ...any) {
 	c.voice.tally.Log(ctx, c.config.Logger, level, text, text, append([]any{"consumer", c.config.Name}, about...)...)
 }
 
 // advise adds a hint to a timeout error if the pool is exhausted: each claim holds a connection, so
 // handlers that need a second one deadlock.
-func (c *core) advise(ctx context.Context, err error) error {
+func (c *Core) advise(ctx context.Context, err error) error {
 	cause := context.Cause(ctx)
 	if err == nil || !errors.Is(cause, errHandlerTimeout) && !errors.Is(cause, errBeginTimeout) {
 		return err
@@ -162,19 +159,17 @@ const (
 	lookTimeout = 15 * time.Second
 )
 
-// newPlace returns the place of a handler that is being wrapped. A router's first call starts the setup check.
-func (c *core) newPlace() *routercheck.Place {
-	at := c.places.Enter()
-	if c.roles.watched != nil && at.OfRouter() {
+// CheckSetup starts the setup checks in the background, once. The entrance calls it when a router starts.
+func (c *Core) CheckSetup() {
+	if c.roles.watched != nil {
 		c.started.Do(func() { go c.lookForTables() })
 	}
-	return at
 }
 
 // lookForTables logs missing tables, because an idle program would otherwise look healthy. It returns by
 // itself, immediately if the tables exist, and does not repeat what a message has already logged. Outages
 // are logged when a message runs into them.
-func (c *core) lookForTables() {
+func (c *Core) lookForTables() {
 	ctx, cancel := context.WithTimeout(context.Background(), lookTimeout)
 	defer cancel()
 	switch err := c.roles.checkSetup(ctx); {
@@ -195,13 +190,13 @@ func (c *core) lookForTables() {
 }
 
 // warnOfStrayWrites runs after each COMMIT and logs if the store suspects a write outside the transaction.
-func (c *core) warnOfStrayWrites(ctx context.Context, tx store.Batch) {
-	if watchful, is := unitRole[store.Watchful](tx); is {
+func (c *Core) warnOfStrayWrites(ctx context.Context, tx store.Batch) {
+	if watchful, ok := unitRole[store.Watchful](tx); ok {
 		c.warnOfAside(ctx, watchful)
 	}
 }
 
-func (c *core) warnOfAside(ctx context.Context, watchful store.Watchful) {
+func (c *Core) warnOfAside(ctx context.Context, watchful store.Watchful) {
 	if seen, remedy := watchful.Aside(); seen != "" {
 		c.reports.next.Store(0) // for the doctor
 		c.config.Logger.WarnContext(ctx, "handler may write outside of its claim",

@@ -1,22 +1,15 @@
-//go:build ignore
-
 package engine
 
 import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/ThreeDotsLabs/watermill/message"
-
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
-	"github.com/oncebox/oncebox/internal/headers"
-	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -24,7 +17,7 @@ import (
 
 // overruleVerdict is called for each verdict on a claim that is not new. In observe mode it reports the verdict, and
 // lets the handler run.
-func (c *core) overruleVerdict(ctx context.Context, d *delivery) {
+func (c *Core) overruleVerdict(ctx context.Context, d *delivery) {
 	if c.identity.Shadow {
 		c.tell(ctx, d, d.event(EventObserved))
 		d.verdict = dedup.Proceed
@@ -32,7 +25,7 @@ func (c *core) overruleVerdict(ctx context.Context, d *delivery) {
 }
 
 // overruleInvalidKey reports whether a message without a usable key is to be handled, as it is in observe mode.
-func (c *core) overruleInvalidKey(ctx context.Context, d *delivery) bool {
+func (c *Core) overruleInvalidKey(ctx context.Context, d *delivery) bool {
 	if !c.identity.Shadow {
 		return false
 	}
@@ -46,11 +39,11 @@ func (c *core) overruleInvalidKey(ctx context.Context, d *delivery) bool {
 
 // mayBury reports whether the failures of a delivery are counted, and can make it a dead letter. Those of a call, and
 // those in observe mode, are only returned.
-func (c *core) mayBury(d *delivery) bool { return d.letter != nil && !c.identity.Shadow }
+func (c *Core) mayBury(d *delivery) bool { return !d.isCall() && !c.identity.Shadow }
 
 // observe runs the handler regardless of the record or store errors, and reports what Enforce would have done.
 // refused is why the delivery has no claim, or nil. Derived provider keys differ on each run, so they block nothing.
-func (l *Leased) observe(ctx context.Context, e *effort, refused error) error {
+func (l *Leased) observe(ctx context.Context, e *leasedDelivery, refused error) error {
 	var o *owned
 	if refused == nil && l.pause.left() > 0 {
 		refused = store.ErrUnavailable
@@ -69,7 +62,7 @@ func (l *Leased) observe(ctx context.Context, e *effort, refused error) error {
 	e.verdict = dedup.Proceed
 	handlerCtx, cancel := l.handlerContext(ctx)
 	defer cancel(nil)
-	writes := settlement{of: l.core}
+	writes := settlement{of: l.Core}
 	handlerCtx = context.WithValue(handlerCtx, settlementKey{}, &writes)
 	handlerCtx = provider.WithIntent(handlerCtx, provider.Intent{
 		Consumer: l.config.Name, Key: dedup.Key{Scope: dedup.Global, ID: rand.Text()}, Generation: 1, Ledger: forgetful{}, Observed: true,
@@ -128,13 +121,6 @@ func (forgetful) Open(_ context.Context, call provider.Call) (string, error) { r
 
 func (forgetful) Close(context.Context, provider.Call, provider.Outcome) error { return nil }
 
-// passesOn reports whether the handler's messages go to the router as if oncebox were not
-// there: in observe mode, unless its publisher is an outbox, which takes them only inside the
-// transaction.
-func (c *core) passesOn(ctx context.Context) bool {
-	return c.identity.Shadow && message.PublisherNameFromCtx(ctx) != fmt.Sprintf("%T", outbox.Publisher{})
-}
-
 // A message that was handled in observe mode may be redelivered after the switch to Enforce. So one whose timestamp is from the
 // time of observing is compared with its shadow claim. Later ones are not: the key that was on trial may have been wrong.
 
@@ -149,7 +135,7 @@ type observers struct {
 }
 
 // observedUntil reads the reports. An observer makes one when a message arrives, unless it has done so within reportEvery.
-func (c *core) observedUntil(ctx context.Context) time.Time {
+func (c *Core) observedUntil(ctx context.Context) time.Time {
 	o := &c.observers
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -160,7 +146,7 @@ func (c *core) observedUntil(ctx context.Context) time.Time {
 	defer cancel()
 	reports, err := c.roles.finder.FindReports(ctx, c.config.Name, store.ReportsCurrent)
 	for _, one := range reports {
-		if until := one.At.Add(2*reportEvery + clockSkew); one.Consumer.Shadow && until.After(o.until) {
+		if until := one.At.Add(2*reportEvery + ClockSkew); one.Consumer.Shadow && until.After(o.until) {
 			o.until = until
 		}
 	}
@@ -172,13 +158,13 @@ func (c *core) observedUntil(ctx context.Context) time.Time {
 }
 
 // shadowOf returns the shadow claim of a message that an observer may have handled.
-func (c *core) shadowOf(ctx context.Context, d *delivery) (shadow store.Claim, may bool) {
+func (c *Core) shadowOf(ctx context.Context, d *delivery) (shadow store.Claim, may bool) {
 	switch {
 	case c.observers.none.Load(), c.identity.Shadow, c.roles.finder == nil, d.stamp.IsZero():
 		return shadow, false
-	case d.letter != nil && d.letter.Metadata[headers.Redrive] != "":
+	case !d.isCall() && d.message.isRedriven():
 		return shadow, false
-	case message.PublishTopicFromCtx(ctx) != "": // the router may have failed to publish after the commit; see passesOn
+	case d.publishes: // an observer leaves that to the router, which may have failed after the commit
 		return shadow, false
 	case !d.stamp.Before(c.observedUntil(ctx)):
 		return shadow, false
@@ -191,7 +177,7 @@ func (c *core) shadowOf(ctx context.Context, d *delivery) (shadow store.Claim, m
 }
 
 // yieldsTo reports whether an observer has handled the message, or is doing so. It then sets the verdict.
-func (c *core) yieldsTo(ctx context.Context, d *delivery, shadow *store.Held) bool {
+func (c *Core) yieldsTo(ctx context.Context, d *delivery, shadow *store.Held) bool {
 	verdict := c.decide(ctx, d, shadow.Record, shadow.Now)
 	if verdict != dedup.Replay && verdict != dedup.Busy {
 		return false
@@ -201,7 +187,7 @@ func (c *core) yieldsTo(ctx context.Context, d *delivery, shadow *store.Held) bo
 }
 
 // wasObserved is yieldsTo for a transactional consumer. It comes before the claim, since it needs a connection.
-func (c *Consumer) wasObserved(ctx context.Context, d *delivery) (yields bool, err error) {
+func (c *Transactional) wasObserved(ctx context.Context, d *delivery) (yields bool, err error) {
 	shadow, may := c.shadowOf(ctx, d)
 	if !may {
 		return false, nil
@@ -218,7 +204,7 @@ func (c *Consumer) wasObserved(ctx context.Context, d *delivery) (yields bool, e
 }
 
 // observedRecord returns the shadow record to which a message yields, or nil.
-func (l *Leased) observedRecord(ctx context.Context, e *effort) (held *store.HeldRecord, err error) {
+func (l *Leased) observedRecord(ctx context.Context, e *leasedDelivery) (held *store.HeldRecord, err error) {
 	shadow, may := l.shadowOf(ctx, e.delivery)
 	if !may {
 		return nil, nil

@@ -1,5 +1,3 @@
-//go:build ignore
-
 package engine
 
 import (
@@ -50,8 +48,8 @@ func (o *owed) first(claim dedup.ClaimID) *owedRelease {
 	return nil
 }
 
-// oweUnanswered ends an effort that may have taken a lease without learning of it.
-func (l *Leased) oweUnanswered(e *effort) {
+// oweUnanswered ends a delivery that may have taken a lease without learning of it.
+func (l *Leased) oweUnanswered(e *leasedDelivery) {
 	if e.unanswered && e.tried != dedup.Recover && !e.repeats {
 		l.owe(e.claim.ID, e.holder, store.Release{Repeatable: true, Reason: "the store was unavailable before the handler began"})
 	}

@@ -1,5 +1,3 @@
-//go:build ignore
-
 package engine
 
 import (
@@ -10,9 +8,7 @@ import (
 	"log/slog"
 	"slices"
 	"time"
-	"weak"
 
-	"github.com/oncebox/oncebox/consumer/internal/routercheck"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/parked"
 	"github.com/oncebox/oncebox/store"
@@ -22,20 +18,34 @@ import (
 // second handler may turn up at any time, so without Config.Fingerprint every claim records its handler, in one of
 // two forms:
 //
-//   - A [mark], which has no type if the message has none. It matches any fingerprint that is set later.
+//   - A [typedFingerprint], which has no type if the message has none. It matches any fingerprint that is set later.
 //   - The [nameFingerprint] of the handler, for a message without a type where there may be several handlers. Release
-//     1f313ed stores and expects this form once it knows of several, and would take a mark for a reused key.
+//     1f313ed stores and expects this form once it knows of several, and would take the first form for a reused key.
 
-// recipient is the router's handler that has received a message.
-type recipient struct {
-	name string
-	at   *routercheck.Place
-	// several means that the consumer may be on another handler of this process too.
-	several bool
-	// heldByOther means that the claim was last found to have a fingerprint that is not this handler's.
-	heldByOther bool
-	// tag tells it from its namesakes. It is zero if the handler is not recorded.
-	tag tag
+// Recipient is the router's handler that has received a message of a leased consumer. The zero value stands for none.
+type Recipient struct {
+	// Name is the handler's name in the router.
+	Name string
+	// Several means that the consumer may be on another handler of this process too.
+	Several bool
+	// PerMessage means that the handler is wrapped anew for each message, as by package cqrs.
+	PerMessage bool
+	// Tag tells the handler from its namesakes. It is zero if the handler is not recorded.
+	Tag Tag
+	// Handlers is asked only if a record is found.
+	Handlers Handlers
+}
+
+// Handlers is what a process knows about the handlers that one consumer is on, as one wrapped function sees them.
+type Handlers interface {
+	// OwnNames returns the names of the handlers that have this function.
+	OwnNames() []string
+	// AllNames returns the names of all running handlers.
+	AllNames() []string
+	// AnyNamesakes reports whether two functions have had messages under one handler name.
+	AnyNamesakes() bool
+	// IsUnique reports whether exactly one function has the tag.
+	IsUnique(tag Tag) bool
 }
 
 // renameAdvice is the way out for a handler that has met the claim of another.
@@ -43,74 +53,69 @@ const renameAdvice = "nothing, if the handler was renamed or shares its intents 
 
 // staysWithOther reports whether a record of another handler makes the delivery's key a reused one. An unfinished record
 // does so only if its handler is known to be there to finish it; see below.
-func (c *core) staysWithOther(d *delivery, held dedup.Record) bool {
-	return d.to.several && (held.Status.Terminal() || d.isOfAny(held.Fingerprint, c.places.Names()...))
+func (d *delivery) staysWithOther(held dedup.Record) bool {
+	return d.to.Several && (held.Status.Terminal() || d.isOfAny(held.Fingerprint, d.to.Handlers.AllNames()...))
 }
 
-// tag is a digest of a wrapped function's name and its topic, which tells apart functions with one handler name. It ends the
+// Tag is a digest of a wrapped function's name and its topic, which tells apart functions with one handler name. It ends the
 // holder of a record, since other releases would take a longer fingerprint for a reused key.
-type tag [2]byte
+type Tag [2]byte
 
-// tagOf returns the tag of a function that has received a message of a topic, and notes its place.
-func (l *Leased) tagOf(at *routercheck.Place, function, topic string) tag {
+// TagOf returns the tag of a function, by its Go name, for the messages of a topic.
+func TagOf(function, topic string) Tag {
 	sum := digest("oncebox function 1", function, topic)
-	own := tag{sum[0] | 1, sum[1]}
-	if first, _ := l.tags.LoadOrStore(own, weak.Make(at)); first != weak.Make(at) {
-		l.tags.Store(own, nil) // it is that of several
-	}
-	return own
+	return Tag{sum[0] | 1, sum[1]}
 }
 
-func tagIn(holder *[16]byte) *tag { return (*tag)(holder[len(holder)-len(tag{}):]) }
+func tagIn(holder *[16]byte) *Tag { return (*Tag)(holder[len(holder)-len(Tag{}):]) }
 
 // isOwnTag reports whether a record is known to have been taken last by the delivery's own function.
-func (l *Leased) isOwnTag(e *effort, held *store.HeldRecord) bool {
-	sole, _ := l.tags.Load(e.to.tag)
-	return sole != nil && *tagIn(&held.Holder) == e.to.tag
+func (e *leasedDelivery) isOwnTag(held *store.HeldRecord) bool {
+	return e.to.Handlers.IsUnique(e.to.Tag) && *tagIn(&held.Holder) == e.to.Tag
 }
 
 // doubtNamesake changes the verdict on a record that may be of another function with the same handler name.
-func (l *Leased) doubtNamesake(e *effort, held *store.HeldRecord) {
+func (l *Leased) doubtNamesake(e *leasedDelivery, held *store.HeldRecord) {
 	switch {
-	case !l.recordsHandler(e.delivery) || !l.places.AnyNamesakes() || l.isOwnTag(e, held):
+	case !l.recordsHandler(e.delivery) || !e.to.Handlers.AnyNamesakes() || e.isOwnTag(held):
 	case e.verdict == dedup.Replay:
 		e.verdict = dedup.KeyReused
 	case e.verdict == dedup.Recover:
-		e.to.heldByOther = true
-		*tagIn(&e.holder) = tag{} // taking the record to park it must not make it its own
+		e.heldByOther = true
+		*tagIn(&e.holder) = Tag{} // taking the record to park it must not make it its own
 	}
 }
 
 // recordsHandler reports whether the handler's name stands in for the delivery's fingerprint.
-func (c *core) recordsHandler(d *delivery) bool {
-	return d.to.name != "" && c.config.Fingerprint == nil
+func (c *Core) recordsHandler(d *delivery) bool {
+	return d.to.Name != "" && !c.config.HasFingerprint
 }
 
 // handlerFingerprint returns the fingerprint that records the handler of a message without a type.
-func (c *core) handlerFingerprint(d *delivery) (dedup.Fingerprint, error) {
-	if d.to.several || d.to.at == c.places.Late() { // such handlers are found one by one, also by other processes
-		return nameFingerprint("handler", d.to.name)
+func (d *delivery) handlerFingerprint() (dedup.Fingerprint, error) {
+	if d.to.Several || d.to.PerMessage { // such handlers are found one by one, also by other processes
+		return nameFingerprint("handler", d.to.Name)
 	}
-	return newUntypedMark(d.key, d.to.name).fingerprint()
+	return newHandlerFingerprint(d.key, d.to.Name).fingerprint()
 }
 
 // isOfOwnHandler reports whether a claim's fingerprint records the delivery's handler, or one that has the same wrapped
 // function.
 func (d *delivery) isOfOwnHandler(held dedup.Fingerprint) bool {
-	if d.to.name == "" {
+	if d.to.Name == "" {
 		return false
 	}
-	theirs, _ := markOf(held)
-	// The mark of an event in a group is made before its key gets the type.
-	return theirs.hasHandler() && theirs.handler == d.kind.mark.handler || d.isOfAny(held, d.to.name) || d.isOfAny(held, d.to.at.Names()...)
+	theirs, _ := splitFingerprint(held)
+	// The fingerprint of an event in a group is made before its key gets the type.
+	return theirs.hasHandler() && theirs.handler == d.kind.parts.handler || d.isOfAny(held, d.to.Name) || d.isOfAny(held, d.to.Handlers.OwnNames()...)
 }
 
 // isOfAny reports whether a claim's fingerprint records one of the named handlers.
 func (d *delivery) isOfAny(held dedup.Fingerprint, names ...string) bool {
-	theirs, _ := markOf(held)
+	theirs, _ := splitFingerprint(held)
 	return slices.ContainsFunc(names, func(name string) bool {
 		if theirs.hasHandler() {
-			return theirs.handler == newUntypedMark(d.key, name).handler
+			return theirs.handler == newHandlerFingerprint(d.key, name).handler
 		}
 		return isOfName(held, "handler", name)
 	})
@@ -138,7 +143,7 @@ func standingOf(held *store.HeldRecord) dedup.Record {
 }
 
 // howToTakeOver is howToTake for a released record of another handler.
-func (l *Leased) howToTakeOver(ctx context.Context, e *effort, held *store.HeldRecord) (taking, error) {
+func (l *Leased) howToTakeOver(ctx context.Context, e *leasedDelivery, held *store.HeldRecord) (taking, error) {
 	called, err := l.mayHaveCalled(ctx, e, held)
 	if err != nil {
 		return nil, err
@@ -163,8 +168,8 @@ func (l *Leased) howToTakeOver(ctx context.Context, e *effort, held *store.HeldR
 }
 
 // handOver ends the generation of a released record.
-func (l *Leased) handOver(ctx context.Context, e *effort, claim store.RecordClaim, seen int64) (err error) {
-	_, _ = rand.Read(claim.Holder[:]) // after a lost answer, Take must not give the effort this lease to run on
+func (l *Leased) handOver(ctx context.Context, e *leasedDelivery, claim store.RecordClaim, seen int64) (err error) {
+	_, _ = rand.Read(claim.Holder[:]) // after a lost answer, Take must not give the delivery this lease to run on
 	o := &owned{since: time.Now(), of: e.delivery}
 	if o.lease, err = l.store.Reclaim(ctx, claim, seen); err != nil {
 		return err
@@ -172,7 +177,7 @@ func (l *Leased) handOver(ctx context.Context, e *effort, claim store.RecordClai
 	if err := l.settle(ctx, o, store.Ending{Class: dedup.ClassPermanent, Reason: parked.HandedOver}, nil); err != nil {
 		return errors.Join(err, l.release(ctx, o, store.Release{Repeatable: true, Reason: "could not be handed over"}))
 	}
-	l.logFault(ctx, slog.LevelWarn, "handler takes over an intent that another handler has tried without effect", "claim", claim.ID.String(),
+	l.LogFault(ctx, slog.LevelWarn, "handler takes over an intent that another handler has tried without effect", "claim", claim.ID.String(),
 		"next", renameAdvice)
 	return nil
 }

@@ -1,18 +1,14 @@
-//go:build ignore
-
 package engine
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
-	"github.com/ThreeDotsLabs/watermill/message"
-
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/erased"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/store"
@@ -26,34 +22,42 @@ import (
 var errRedriven = errors.New("a redriven message is handled alone")
 
 // isRedriven reports whether a message must be delivered alone, where isForeignRedrive sees it.
-func isRedriven(msg *message.Message) bool { return msg.Metadata[headers.Redrive] != "" }
-
-// admittedKey marks the context of a copy that has reached its consumer. Its value is the copy's header.
-type admittedKey struct{}
+func (m *Message) isRedriven() bool { return m.Metadata[headers.Redrive] != "" }
 
 // isForeignRedrive reports whether a message is a copy for another consumer, which this one must not handle.
 //
 // Invariant: it declines only what is certain to be the copy itself. A handler may have passed the header on to its
 // own events, which have no other way to their consumers.
-func (c *core) isForeignRedrive(ctx context.Context, d *delivery, msg *message.Message) (_ context.Context, foreign bool) {
-	said := msg.Metadata[headers.Redrive]
-	if said == "" || c.identity.Shadow || ctx.Value(admittedKey{}) == said { // a consumer within the addressee's handler runs
-		return ctx, false
+func (c *Core) isForeignRedrive(d *delivery) bool {
+	message := d.message
+	if !message.isRedriven() || c.identity.Shadow || message.InsideAddressee {
+		return false
 	}
-	sent := headers.ParseCopy(said)
-	if sent.Consumer == c.config.Name {
-		return context.WithValue(ctx, admittedKey{}, said), false
+	sent := headers.ParseCopy(message.Metadata[headers.Redrive])
+	return sent.Consumer != "" && sent.Consumer != c.config.Name && (sent.ID == "" || sent.ID == headers.Digest(message.ID)) && d.cameThrough(sent.Topic)
+}
+
+// cameThrough reports whether a message was published to a topic. A subscription may name a stream, a pattern or a
+// queue instead, so what its subscriber says of the delivery comes first. Without a router, topics don't exist.
+func (d *delivery) cameThrough(topic string) bool {
+	switch metadata := d.message.Metadata; {
+	case d.source == headers.NATS && metadata["nats_subject"] != "":
+		return metadata["nats_subject"] == topic
+	case d.source == headers.Kafka && metadata["kafka_topic"] != "":
+		return metadata["kafka_topic"] == topic
+	case d.source == headers.AMQP && (metadata["amqp_routing_key"] == topic || metadata["amqp_exchange"] == topic):
+		return true
 	}
-	return ctx, sent.Consumer != "" && (sent.ID == "" || sent.ID == headers.Digest(msg.UUID)) && cameThrough(ctx, d, msg, sent.Topic)
+	return d.message.Topic == topic || d.message.Topic == ""
 }
 
 // skipForeignRedrive acks such a copy as a duplicate. A consumer that may be its addressee under a new name keeps it as a
 // dead letter instead, since no other would run it.
-func (c *core) skipForeignRedrive(ctx context.Context, d *delivery, msg *message.Message) error {
-	sent := headers.ParseCopy(msg.Metadata[headers.Redrive])
+func (c *Core) skipForeignRedrive(ctx context.Context, d *delivery) error {
+	sent := headers.ParseCopy(d.message.Metadata[headers.Redrive])
 	orphaned, err := c.hasFollowed(ctx, sent)
 	if orphaned {
-		orphaned, err = c.isUnclaimed(ctx, d, msg)
+		orphaned, err = c.isUnclaimed(ctx, d)
 	}
 	switch {
 	case err != nil && !errors.Is(err, store.ErrNoRights) && !errors.Is(err, store.ErrNoTables):
@@ -77,7 +81,7 @@ const longSilence = 5 * time.Minute
 
 // hasFollowed reports whether this consumer began after a copy's original had failed or in a rollout before, and the copy's
 // addressee has fallen silent. All times are by the store's clock.
-func (c *core) hasFollowed(ctx context.Context, sent headers.Copy) (bool, error) {
+func (c *Core) hasFollowed(ctx context.Context, sent headers.Copy) (bool, error) {
 	if since := c.registered.Load(); c.roles.watched == nil || sent.First.IsZero() || since != nil && sent.First.Sub(*since) > rollout {
 		return false, nil
 	}
@@ -103,11 +107,11 @@ func (c *core) hasFollowed(ctx context.Context, sent headers.Copy) (bool, error)
 }
 
 // isUnclaimed reports whether the consumer wants a message, and has no claim for it.
-func (c *core) isUnclaimed(ctx context.Context, d *delivery, msg *message.Message) (bool, error) {
-	if err := c.identifyWatched(ctx, d, msg); err != nil {
-		return !errors.Is(err, errUnwanted), nil
+func (c *Core) isUnclaimed(ctx context.Context, d *delivery) (bool, error) {
+	if err := c.identifyWatched(ctx, d); err != nil {
+		return !errors.Is(err, ErrUnwanted), nil
 	}
-	if records, has := c.store.(store.Records); has && c.leased {
+	if records, ok := c.store.(store.Records); ok && c.leased {
 		held, err := records.Find(ctx, d.claim.ID, "")
 		return held == nil && err == nil, err
 	}
@@ -118,57 +122,28 @@ func (c *core) isUnclaimed(ctx context.Context, d *delivery, msg *message.Messag
 	return true, unit.Rollback(ctx)
 }
 
-// cameThrough reports whether a message was published to a topic. A subscription may name a stream, a pattern or a
-// queue instead, so what its subscriber says of the delivery comes first. Without a router, topics don't exist.
-func cameThrough(ctx context.Context, d *delivery, msg *message.Message, topic string) bool {
-	switch {
-	case d.source == headers.NATS && msg.Metadata["nats_subject"] != "":
-		return msg.Metadata["nats_subject"] == topic
-	case d.source == headers.Kafka && msg.Metadata["kafka_topic"] != "":
-		return msg.Metadata["kafka_topic"] == topic
-	case d.source == headers.AMQP && (msg.Metadata["amqp_routing_key"] == topic || msg.Metadata["amqp_exchange"] == topic):
-		return true
-	}
-	subscribed := message.SubscribeTopicFromCtx(ctx)
-	return subscribed == topic || subscribed == ""
-}
-
 // renewRedriven makes a copy as young as its redrive, which has checked that the intent may run. Its stamp may still
 // be the original's. Once the claim of its run is swept, the copy is too old like any other message.
-func (c *core) renewRedriven(d *delivery, msg *message.Message) {
-	claim := msg.Metadata[store.HeaderRedriven]
+func (c *Core) renewRedriven(d *delivery) {
+	claim := d.message.Metadata[store.HeaderRedriven]
 	if claim == "" || d.stamp.IsZero() || claim != d.claim.ID.String() {
 		return
 	}
 	// Earlier releases did not record the time. Then only the broker's own timestamp can tell.
 	var at time.Time
 	if d.from != nil {
-		at = d.from.at
+		at = d.from.Stamp
 	}
-	if sent := headers.ParseCopy(msg.Metadata[headers.Redrive]).At; !sent.IsZero() {
-		at = sent.Add(min(clockSkew, c.config.Retention/2)) // the cutoff is by the same clock: this cancels what before allows
+	if sent := headers.ParseCopy(d.message.Metadata[headers.Redrive]).At; !sent.IsZero() {
+		at = sent.Add(min(ClockSkew, c.config.Retention/2)) // the cutoff is by the same clock: this cancels what before allows
 	}
 	if at.After(d.stamp) {
 		d.stamp = at
 	}
 }
 
-// keptMetadata returns the metadata of a message's dead letter, with what its subscriber has noted for a redrive.
-func keptMetadata(msg *message.Message) map[string]string {
-	wire := headers.WireFrom(msg.Context(), msg)
-	if wire == msg.Metadata[headers.OnWire] {
-		return msg.Metadata
-	}
-	kept := make(map[string]string, len(msg.Metadata)+1)
-	maps.Copy(kept, msg.Metadata)
-	if kept[headers.OnWire] = wire; wire == "" {
-		delete(kept, headers.OnWire)
-	}
-	return kept
-}
-
 // staysRemoved reports whether storing a letter would undo an operator's drop or erasure.
-func (c *core) staysRemoved(ctx context.Context, d *delivery, letter store.DeadLetter) bool {
+func (c *Core) staysRemoved(ctx context.Context, d *delivery, letter store.DeadLetter) bool {
 	forms, former := []store.DeadLetter{letter}, letter
 	if former.Metadata = nil; letter.MessageID != "" && former.ID() != letter.ID() { // its ID in earlier releases
 		forms = append(forms, former)
@@ -177,7 +152,7 @@ func (c *core) staysRemoved(ctx context.Context, d *delivery, letter store.DeadL
 }
 
 // wasErased reports whether a letter has the mark of an erasure. If that can't be known, the letter is stored.
-func (c *core) wasErased(ctx context.Context, d *delivery, letter store.DeadLetter) bool {
+func (c *Core) wasErased(ctx context.Context, d *delivery, letter store.DeadLetter) bool {
 	if c.roles.drops == nil {
 		return false
 	}
@@ -187,4 +162,29 @@ func (c *core) wasErased(ctx context.Context, d *delivery, letter store.DeadLett
 	}
 	at, err := c.roles.drops.Dropped(ctx, erased.Mark(letter.ID(), failed, letter.Class))
 	return err == nil && !at.IsZero()
+}
+
+// Lanes commit only their floor, so a new owner reads again what was finished long ago. That is harmless, except in the
+// two cases below.
+
+// wasDropped reports whether a message is the reread of one whose dead letter an operator has dropped, perhaps to erase it.
+// If that can't be known, the letter is stored.
+func (c *Core) wasDropped(ctx context.Context, d *delivery, letter store.DeadLetter) bool {
+	var sent time.Time
+	if due := d.due(); due != nil {
+		sent = due.At
+	} else if d.origin != nil && d.origin.Place != (feedback.Place{}) {
+		sent = d.origin.Stamp
+	}
+	if sent.Unix() <= 0 || c.roles.drops == nil {
+		return false
+	}
+	dropped, err := c.roles.drops.Dropped(ctx, letter.ID())
+	return err == nil && dropped.After(sent) && dropped.After(d.stamp)
+}
+
+// rereads reports whether the record was last taken for this very message, or for a later one of its source. Only a new
+// message may open a generation, whose new provider keys would charge again.
+func (e *leasedDelivery) rereads(held *store.HeldRecord) bool {
+	return e.origin != nil && e.origin.Place != (feedback.Place{}) && feedback.Place(held.Holder[:len(feedback.Place{})]).AtOrAfter(e.origin.Place)
 }

@@ -1,5 +1,3 @@
-//go:build ignore
-
 package engine
 
 import (
@@ -59,7 +57,7 @@ func newReports(config Config) *reports {
 	return &reports{since: time.Now(), settings: store.Settings{
 		Path: "transactional", Front: config.Front, Retention: config.Retention, Horizon: config.Horizon,
 		HandlerTimeout: config.HandlerTimeout, Concurrency: config.Concurrency,
-		StableTime: timed(config.Key), Fingerprint: config.Fingerprint != nil,
+		StableTime: config.TimedKeys, Fingerprint: config.HasFingerprint,
 		Types: strings.Join(types, "\n"),
 	}}
 }
@@ -86,8 +84,8 @@ func (r *reports) braking() bool {
 // lease adds what only a leased consumer has.
 func (r *reports) lease(config LeasedConfig, of store.Inbox) {
 	r.settings.Path, r.settings.Lease, r.settings.NoHeartbeat = "leased", config.Lease, config.NoHeartbeat
-	r.settings.Recovery = string(config.Recovery.path)
-	r.settings.Answers, r.settings.Sealed = string(config.Answers.Policy), seal.Encrypts(config.Answers.Encryption)
+	r.settings.Recovery = string(config.Recovery.Path)
+	r.settings.Answers, r.settings.Sealed = config.Answers.Policy, seal.Encrypts(config.Answers.Encryption)
 	if st, tells := of.(store.Encrypting); tells && st.Encrypts() {
 		r.settings.Sealed = true
 	}
@@ -95,7 +93,7 @@ func (r *reports) lease(config LeasedConfig, of store.Inbox) {
 
 // report sends a report if one is due. It runs before a delivery claims, while that holds no connection.
 // A service knows a deployment only by its reports, so neither a failed one nor the first waits for another delivery.
-func (c *core) report(ctx context.Context, d *delivery) {
+func (c *Core) report(ctx context.Context, d *delivery) {
 	r := c.reports
 	if c.roles.watched == nil || d.due() != nil { // a retry says nothing about the broker's backlog
 		return
@@ -114,17 +112,17 @@ func (c *core) report(ctx context.Context, d *delivery) {
 	if outage && r.stored.Load() || !r.next.CompareAndSwap(due, int64(now+reportEvery)) {
 		return
 	}
-	if keeps := horizon.Of(ctx); keeps >= c.config.Retention && !r.outlived.Swap(true) {
+	if keeps := d.horizon(); keeps >= c.config.Retention && !c.service.Runs && !r.outlived.Swap(true) {
 		c.config.Logger.WarnContext(ctx, "the topic keeps messages for longer than their claims", "consumer", c.config.Name, "keeps", horizon.Text(keeps),
 			"retention", c.config.Retention.String(), "risk", "older messages can't be recognised if they are replayed; see Config.Expired",
 			"next", "raise Config.Retention, or lower the topic's")
 	}
 	settings, front := r.settings, "calls"
-	if d.letter != nil || d.from != nil {
+	if !d.isCall() {
 		front = "messages"
 	}
 	settings.Front, settings.Broker = cmp.Or(settings.Front, front), d.source
-	settings.Topics, settings.Braking = c.places.Topics(), r.braking()
+	settings.Topics, settings.Braking = c.config.Topics(), r.braking()
 	settings.Fingerprint = settings.Fingerprint || d.comparesContent()
 	r.latest.Store(&settings)
 
@@ -140,7 +138,7 @@ func (c *core) report(ctx context.Context, d *delivery) {
 
 // retryReport sends a report after a pause, and again after longer ones, until it is stored or a newer one replaces it.
 // It leaves out the tries that fall into an outage.
-func (c *core) retryReport(settings *store.Settings, asOf, after time.Duration) {
+func (c *Core) retryReport(settings *store.Settings, asOf, after time.Duration) {
 	time.AfterFunc(after, func() {
 		if c.reports.latest.Load() != settings {
 			return
@@ -154,7 +152,7 @@ func (c *core) retryReport(settings *store.Settings, asOf, after time.Duration) 
 
 // sendReport stores the settings with the progress since the last report, which is kept for the next if that fails. asOf
 // is when its delivery arrived, after reports.since. A later time would tell the sweeper of progress that was not made.
-func (c *core) sendReport(ctx context.Context, settings store.Settings, asOf, timeout time.Duration) error {
+func (c *Core) sendReport(ctx context.Context, settings store.Settings, asOf, timeout time.Duration) error {
 	r := c.reports
 	oldest, slowest := r.oldest.Swap(0), r.slowest.Swap(0)
 	report := store.Report{Process: process(), Consumer: c.identity, Clock: time.Now(), Slowest: time.Duration(slowest), Settings: settings}

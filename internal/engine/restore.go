@@ -1,5 +1,3 @@
-//go:build ignore
-
 package engine
 
 import (
@@ -20,8 +18,8 @@ import (
 // A restore loses records, and the calls that they had. An intent that began before the consumer was distrusted may have
 // had later generations with other keys, and its provider may have forgotten them all. So it waits for an operator.
 
-// doubt is what an effort knows about a restore.
-type doubt struct {
+// restoreDoubt is what a leased delivery knows about a restore.
+type restoreDoubt struct {
 	// before is the record that it has taken over, or nil.
 	before *store.HeldRecord
 	// restored is the reason for which it must not run.
@@ -46,7 +44,7 @@ func (d *delivery) earliest() time.Time {
 	if d.stamp.IsZero() || time.Since(d.stamp) < youngAge {
 		return time.Time{}
 	}
-	return d.stamp.Add(-clockSkew)
+	return d.stamp.Add(-ClockSkew)
 }
 
 // withOldestOrigin is withOrigin for a whole batch, whose handler may start a saga for any of its messages.
@@ -62,23 +60,23 @@ func withOldestOrigin(ctx context.Context, all []*delivery) context.Context {
 
 // withLastingKey gives the command of a saga the provider keys that it had before its instance was lost. A lenient consumer does
 // so only if the saga asks for it, since the commands of two databases might get equal keys.
-func (l *Leased) withLastingKey(ctx context.Context, e *effort) (context.Context, error) {
-	if e.letter == nil || e.letter.Metadata[headers.SagaBegan] == "" || e.letter.Metadata[headers.SagaRetention] == "" {
+func (l *Leased) withLastingKey(ctx context.Context, e *leasedDelivery) (context.Context, error) {
+	if e.isCall() || e.message.Metadata[headers.SagaBegan] == "" || e.message.Metadata[headers.SagaRetention] == "" {
 		return ctx, nil
 	}
-	if e.letter.Metadata[headers.SagaLasting] == "" {
+	if e.message.Metadata[headers.SagaLasting] == "" {
 		if is, err := l.isLenient(ctx); is || err != nil {
 			return ctx, err
 		}
 	}
-	instance, began := e.letter.Metadata[headers.SagaInstance], e.letter.Metadata[headers.SagaBegan]
+	instance, began := e.message.Metadata[headers.SagaInstance], e.message.Metadata[headers.SagaBegan]
 	id := strings.Replace(e.key.ID, dedup.JoinParts(instance, began), dedup.JoinParts(instance, headers.Timeless(began)), 1)
-	retention, _ := time.ParseDuration(e.letter.Metadata[headers.SagaRetention]) // zero gives no lasting keys
+	retention, _ := time.ParseDuration(e.message.Metadata[headers.SagaRetention]) // zero gives no lasting keys
 	return restore.WithLastingID(ctx, e.key, id, retention), nil
 }
 
 // mayHaveRun reports whether the intent of a lease may have had runs that the store has swept or lost.
-func (l *Leased) mayHaveRun(ctx context.Context, e *effort, o *owned) (bool, error) {
+func (l *Leased) mayHaveRun(ctx context.Context, e *leasedDelivery, o *owned) (bool, error) {
 	forgotten, err := l.forgottenBefore(ctx, o)
 	if err != nil || l.roles.distrusting == nil || !forgotten && l.hasCutoff(e.delivery) {
 		return forgotten, err
@@ -99,7 +97,7 @@ func (l *Leased) mayHaveRun(ctx context.Context, e *effort, o *owned) (bool, err
 		return forgotten, err
 	}
 	if !distrusted { // a call keeps its time, while a redrive renews that of a message
-		return forgotten && (e.letter != nil || !e.wasReleased(ErrExpired.Error(), " (released after its retention)")), nil
+		return forgotten && (!e.isCall() || !e.wasReleased(ErrExpired.Error(), " (released after its retention)")), nil
 	}
 	reason, cleared := parked.Restored(until), " (released after the restore of "+until.UTC().Format(time.RFC3339Nano)+")"
 	if e.wasReleased(reason, cleared) {
@@ -110,7 +108,7 @@ func (l *Leased) mayHaveRun(ctx context.Context, e *effort, o *owned) (bool, err
 }
 
 // wasReleased reports whether an operator has released the intent since it was parked for the reason, and then sets e.cleared.
-func (e *effort) wasReleased(reason, cleared string) bool {
+func (e *leasedDelivery) wasReleased(reason, cleared string) bool {
 	was := e.before
 	released := was != nil && (was.Record.Released && was.Reason == reason || strings.HasSuffix(was.Reason, cleared))
 	if released {
@@ -120,7 +118,7 @@ func (e *effort) wasReleased(reason, cleared string) bool {
 }
 
 // beganBefore reports whether an intent without a broker's timestamp is known to be older than until.
-func (e *effort) beganBefore(ctx context.Context, o *owned, until time.Time) bool {
+func (e *leasedDelivery) beganBefore(ctx context.Context, o *owned, until time.Time) bool {
 	known := []time.Time{o.since.Add(-o.lease.Age), restore.Origin(ctx), e.key.At}
 	if e.verdict == dedup.FailedBefore && e.before != nil {
 		known = append(known, e.before.Record.CompletedAt)
@@ -130,8 +128,8 @@ func (e *effort) beganBefore(ctx context.Context, o *owned, until time.Time) boo
 
 // distrustsFinding reports whether a reconciler may have looked for the wrong reference. Each generation has its own, as has
 // each start of a saga.
-func (l *Leased) distrustsFinding(e *effort, found Finding) bool {
-	several := e.letter != nil || e.relied || l.config.AfterFailure == RetryFailure || l.config.Expired == dedup.NewGeneration
+func (l *Leased) distrustsFinding(e *leasedDelivery, found Finding) bool {
+	several := !e.isCall() || e.relied || l.config.RetryFailure || l.config.Expired == dedup.NewGeneration
 	return e.restored != "" && several && found.verb != store.ResolveCompleted
 }
 

@@ -1,5 +1,3 @@
-//go:build ignore
-
 package engine
 
 import (
@@ -108,7 +106,7 @@ func (p *pause) left() time.Duration {
 }
 
 // ask calls claim with a timeout, and updates the pause from the result.
-func (c *core) ask(ctx context.Context, claim func(ctx context.Context) error) error {
+func (c *Core) ask(ctx context.Context, claim func(ctx context.Context) error) error {
 	bounded, cancel := context.WithCancel(c.beginDeadline.Within(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, cancel)()
@@ -118,7 +116,7 @@ func (c *core) ask(ctx context.Context, claim func(ctx context.Context) error) e
 		c.pause.end()
 	case errors.Is(err, unavailable.ErrFull): // a pause would hold up duplicates, which it answers
 		c.pause.end()
-		c.logFault(ctx, slog.LevelWarn, "store is full: only duplicates are answered, and no attempt is counted", "next", "give the server more memory")
+		c.LogFault(ctx, slog.LevelWarn, "store is full: only duplicates are answered, and no attempt is counted", "next", "give the server more memory")
 		return err
 	case errors.Is(err, store.ErrUnavailable) && !errors.Is(err, context.Canceled):
 		err = c.advise(bounded, err)
@@ -127,10 +125,6 @@ func (c *core) ask(ctx context.Context, claim func(ctx context.Context) error) e
 	c.noteStore(ctx, err)
 	return err
 }
-
-// ErrBusy means that another delivery is handling the same intent, or that lanes have no room for a leased call. It does
-// not count as a failure: the message is redelivered later.
-var ErrBusy = errors.New("another delivery is working on this intent")
 
 // busyWait paces the polling of a claim that is in flight.
 type busyWait struct {
@@ -154,15 +148,34 @@ func (b *busyWait) again(ctx context.Context) bool {
 }
 
 // awaitClaim waits before the next poll of a claim that is in flight.
-func (c *core) awaitClaim(ctx context.Context, d *delivery, busy *busyWait) (again bool) {
+func (c *Core) awaitClaim(ctx context.Context, d *delivery, busy *busyWait) (again bool) {
 	c.enter(ctx, d, waiting)
 	defer c.leave(d, nil)
 	return busy.again(ctx)
 }
 
 // wouldBlockOthers reports whether waiting for the database would hold up workers that other consumers need.
-func (c *core) wouldBlockOthers(ctx context.Context, d *delivery) bool {
-	return c.sharesWorkers(ctx, d) && c.pause.left() > 0
+func (c *Core) wouldBlockOthers(d *delivery) bool {
+	return c.sharesWorkers(d) && c.pause.left() > 0
+}
+
+// Workers stands for those of a subscription whose nacks delay no other message. It notes which consumers they serve. The zero
+// value is ready.
+type Workers struct {
+	first   atomic.Pointer[Core]
+	several atomic.Bool
+}
+
+// sharesWorkers notes that the consumer has a delivery, and reports whether other consumers would wait with it.
+func (c *Core) sharesWorkers(d *delivery) bool {
+	if d.from == nil || d.message.Workers == nil {
+		return false
+	}
+	workers := d.message.Workers
+	if !workers.first.CompareAndSwap(nil, c) && workers.first.Load() != c {
+		workers.several.Store(true)
+	}
+	return workers.several.Load()
 }
 
 // worthRetrying reports whether a failed attempt may be repeated in the same delivery. One that has used up its time
@@ -214,7 +227,7 @@ func (c *conflicts) again(ctx context.Context, err error) bool {
 }
 
 // paceOf returns the redelivery delay for an outcome.
-func (c *core) paceOf(event Event, err error) pace {
+func (c *Core) paceOf(event Event, err error) pace {
 	if asked := dedup.DelayOf(err); asked > 0 {
 		return pace{first: asked}
 	}
@@ -257,18 +270,29 @@ func (p pace) delay(fallback time.Duration) time.Duration {
 	return delay - time.Duration(p.spared*float64(delay))
 }
 
+// Delay holds the redelivery delay that the engine asks for with a nack. The zero value is ready, and safe for concurrent use.
+type Delay struct{ asked atomic.Pointer[pace] }
+
+// Or returns the delay that was asked for last. fallback is the subscriber's own, which stands in for one that is not configured.
+func (d *Delay) Or(fallback time.Duration) time.Duration {
+	if asked := d.asked.Load(); asked != nil {
+		return asked.delay(fallback)
+	}
+	return fallback
+}
+
 // delayRedelivery delays redelivery: in the broker if possible, otherwise by blocking for at most [MaxNackHold] or
 // until ctx is done. When it blocks, the delay defaults to [DefaultNackDelay].
-func delayRedelivery(ctx context.Context, from *arrival, asked pace) {
-	if from != nil && from.delays {
-		from.delay.asked.Store(&asked)
+func delayRedelivery(ctx context.Context, from *Arrival, asked pace) {
+	if from != nil && from.Delay != nil {
+		from.Delay.asked.Store(&asked)
 		return
 	}
 	deadline.Sleep(ctx, min(asked.delay(DefaultNackDelay), MaxNackHold)) // a shutdown nacks at once
 }
 
 // notLetIn reports whether a handler timed out while connecting to a server.
-func (c *core) notLetIn(err error) bool {
+func (c *Core) notLetIn(err error) bool {
 	if fault := unavailable.ConnectionFault(err); fault != nil {
 		return fault.Op == "dial"
 	}

@@ -1,5 +1,3 @@
-//go:build ignore
-
 package engine
 
 import (
@@ -10,8 +8,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
-
-	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/restore"
@@ -27,8 +23,6 @@ type roles struct {
 	limited    store.Limited
 	appender   store.Appender
 	resolver   store.Resolver
-	// bounds are zero if the store states none.
-	bounds store.Bounds
 	// cutoff returns the time up to which a missing claim proves nothing. The policy NewGeneration accepts that of
 	// swept claims, but not of distrusted ones.
 	cutoff func(ctx context.Context, consumer store.Consumer) (time.Time, error)
@@ -54,7 +48,7 @@ type roles struct {
 	onSQL bool
 }
 
-// checker is the part of [store.Checking] that consumers and sweepers use.
+// checker is the part of [store.Checking] that the engine uses.
 type checker interface {
 	Check(ctx context.Context, use store.Use) error
 }
@@ -68,7 +62,7 @@ func (noHints) Command(...string) string               { return "" }
 
 // roleOr returns of as a Role, or the stand-in if it is none.
 func roleOr[Role any](of any, standIn Role) Role {
-	if role, is := of.(Role); is {
+	if role, ok := of.(Role); ok {
 		return role
 	}
 	return standIn
@@ -91,9 +85,6 @@ func rolesOf(st store.Inbox, config Config) roles {
 	}
 	behind, _ := wrapper.Behind(st)
 	r.distrusting, r.distrusted = roleOr[store.Distrusting](behind, nil), new(restore.Cutoff)
-	if bounded, is := behind.(store.Bounded); is {
-		r.bounds = bounded.Bounds()
-	}
 	r.noTransactions = new(atomic.Bool)
 	r.noTransactions.Store(!hasTransactions(st))
 	_, r.onSQL = st.(store.OnSQL)
@@ -126,12 +117,12 @@ func (r *roles) checkSetup(ctx context.Context) error {
 	return err
 }
 
-// passOnAdvice is the way out for a role that a wrapper hides.
-const passOnAdvice = "implement these roles. A wrapper must pass them on: embed the store's own type, such as *postgres.Store, instead of an interface"
+// PassOnAdvice is the way out for a role that a wrapper hides.
+const PassOnAdvice = "implement these roles. A wrapper must pass them on: embed the store's own type, such as *postgres.Store, instead of an interface"
 
-// warnOfMissingRoles logs which promises the store can't keep. leased says which path the consumer is on. A missing
+// warnOfMissingRoles logs which promises the store can't keep. A missing
 // store.Resolver is not among them: NewReconciliation refuses it.
-func (c *core) warnOfMissingRoles(leased bool) {
+func (c *Core) warnOfMissingRoles() {
 	if _, own := wrapper.Behind(c.store); own {
 		return
 	}
@@ -147,15 +138,15 @@ func (c *core) warnOfMissingRoles(leased bool) {
 	if r.watched == nil {
 		lacks("store.Watched", "the sweeper takes the consumer for down, and keeps its claims longer")
 	}
-	if r.limited == nil && !leased && (c.config.Concurrency > 0 || timed(c.config.Key)) {
+	if r.limited == nil && !c.leased && (c.config.Concurrency > 0 || c.config.TimedKeys) {
 		lacks("store.Limited", "Concurrency and Retention are not checked against the store's limits")
 	}
-	if _, getsNone := c.config.Key.(noMessages); r.appender == nil && !getsNone && !r.noTransactions.Load() {
+	if r.appender == nil && !c.config.OnlyCalls && !r.noTransactions.Load() {
 		lacks("store.Appender", "a handler that returns messages fails")
 	}
 	if len(missing) > 0 {
 		c.config.Logger.Warn("store lacks roles, and what they promise is off", "consumer", c.config.Name,
-			"missing", strings.Join(missing, ", "), "risk", strings.Join(off, "; "), "next", passOnAdvice)
+			"missing", strings.Join(missing, ", "), "risk", strings.Join(off, "; "), "next", PassOnAdvice)
 	}
 }
 
@@ -165,7 +156,7 @@ func (c *core) warnOfMissingRoles(leased bool) {
 
 // unitRole returns the role of a transaction, if it has that.
 func unitRole[Role any](tx store.Batch) (role Role, has bool) {
-	if one, is := tx.(batchOfOne); is {
+	if one, ok := tx.(batchOfOne); ok {
 		role, has = one.Unit.(Role)
 		return role, has
 	}
@@ -175,7 +166,7 @@ func unitRole[Role any](tx store.Batch) (role Role, has bool) {
 
 // hidesLeftovers is given batches without [store.Leftovers]. It reports whether they wrap one that has the role, and
 // warns of that once.
-func (c *Consumer) hidesLeftovers(ctx context.Context, tx store.Batch) bool {
+func (c *Transactional) hidesLeftovers(ctx context.Context, tx store.Batch) bool {
 	c.sharing.inspect.Do(func() {
 		if c.sharing.hidden = wrapper.Holds[store.Batch, store.Leftovers](tx); c.sharing.hidden {
 			c.config.Logger.WarnContext(ctx, "messages are handled one by one: the store's batches lack a role", "consumer", c.config.Name,
@@ -210,12 +201,32 @@ func hasTransactions(st store.Inbox) bool {
 	return store.HasTransactions(roleOr(behind, st))
 }
 
-// needTransactions returns an error with the advice if st is known to have no transactions.
-func needTransactions(st store.Inbox, advice string) error {
-	if hasTransactions(st) {
+// CheckTransactions returns an error if st is known to have no transactions. A leased consumer needs them in observe mode.
+func CheckTransactions(st store.Inbox, leased bool) error {
+	switch {
+	case hasTransactions(st):
 		return nil
+	case leased:
+		return fmt.Errorf("%w; %s", errNoTransactions, adviseEnforce)
 	}
-	return fmt.Errorf("%w; %s", errNoTransactions, advice)
+	return fmt.Errorf("%w; %s", errNoTransactions, adviseLeased)
+}
+
+// BoundsOf returns the limits that a store states, also behind oncebox's own wrappers. They are zero if it states none.
+func BoundsOf(st store.Inbox) store.Bounds {
+	behind, _ := wrapper.Behind(st)
+	if bounded, ok := behind.(store.Bounded); ok {
+		return bounded.Bounds()
+	}
+	return store.Bounds{}
+}
+
+// CheckHandlerTimeout refuses a timeout that the store's transactions would not last.
+func CheckHandlerTimeout(st store.Inbox, timeout time.Duration) error {
+	if longest := BoundsOf(st).Handler; longest > 0 && timeout > longest {
+		return fmt.Errorf("HandlerTimeout: %v is longer than %v, the store's limit for a transaction; use NewLeased for slow work", timeout, longest)
+	}
+	return nil
 }
 
 // isUnsupported reports whether a store has refused to open a transaction because it has none.
@@ -225,7 +236,7 @@ func isUnsupported(err error) bool {
 
 // explainUnsupported is given the result of opening a transaction. If a wrapper has hidden that the store has none,
 // it logs that, and returns an error that is not counted against the message, however the store would classify it.
-func (c *core) explainUnsupported(ctx context.Context, err error, advice string) error {
+func (c *Core) explainUnsupported(ctx context.Context, err error, advice string) error {
 	if !isUnsupported(err) {
 		return err
 	}
@@ -237,34 +248,29 @@ func (c *core) explainUnsupported(ctx context.Context, err error, advice string)
 }
 
 // refuseUncounted logs that the store has no transactions, and returns the error for which no attempt is counted.
-func (c *core) refuseUncounted(ctx context.Context, advice string) error {
-	c.logFault(ctx, slog.LevelError, "store has no transactions (store.NoTransactions): messages come back, and no attempt is counted", "next", advice)
+func (c *Core) refuseUncounted(ctx context.Context, advice string) error {
+	c.LogFault(ctx, slog.LevelError, "store has no transactions (store.NoTransactions): messages come back, and no attempt is counted", "next", advice)
 	return &classedError{dedup.ClassInfrastructure, fmt.Errorf("%w; %s", errNoTransactions, advice)}
 }
 
-// refuseWithoutTransactions refuses a message before its handler has an effect, if its end would need a transaction
-// that the store does not have. outcome is then the handler's result.
-func (l *Leased) refuseWithoutTransactions(msg *message.Message) (refused bool, outcome error) {
-	if !l.roles.noTransactions.Load() {
-		return false, nil
+// lacksTransactionFor returns advice if the end of a message would need a transaction that the store does not have, and
+// otherwise "". The message must then be refused before its handler has an effect.
+func (l *Leased) lacksTransactionFor(in Input) (advice string) {
+	switch {
+	case in.Message == nil, !l.roles.noTransactions.Load():
+		return ""
+	case l.identity.Shadow:
+		return adviseEnforce
+	case in.Publishes:
+		return adviseNoTopic
 	}
-	ctx, advice := despiteEarlyAck(msg.Context(), msg), adviseNoTopic
-	if l.identity.Shadow {
-		advice = adviseEnforce
-	} else if message.PublishTopicFromCtx(ctx) == "" {
-		return false, nil
-	}
-	d := l.newDelivery(nil)
-	d.letter, d.from = l.letterOf(msg), arrivalOf(msg)
-	event := d.event(EventFailed)
-	event.Class = dedup.ClassInfrastructure
-	return true, l.buryIfAckedEarly(ctx, d, msg, l.nack(ctx, d, event, l.refuseUncounted(ctx, advice)))
+	return ""
 }
 
 // refuseWrites logs that a leased handler's writes can't be made, and returns errNoWrites. The handler may drop the
 // error, as one behind the HTTP guard must.
-func (c *core) refuseWrites(ctx context.Context) error {
-	c.logFault(ctx, slog.LevelError, "store has no transactions (store.NoTransactions): writes and messages of a handler are refused", "next", adviseNoSettle)
+func (c *Core) refuseWrites(ctx context.Context) error {
+	c.LogFault(ctx, slog.LevelError, "store has no transactions (store.NoTransactions): writes and messages of a handler are refused", "next", adviseNoSettle)
 	return errNoWrites
 }
 

@@ -1,12 +1,9 @@
-//go:build ignore
-
 package engine
 
 import (
 	"cmp"
 	"context"
 
-	"github.com/ThreeDotsLabs/watermill/message"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/propagation"
@@ -14,18 +11,18 @@ import (
 )
 
 // traceMessage starts a message's span as a child of the span in ctx, or else of the one in its metadata.
-func (c *core) traceMessage(ctx context.Context, d *delivery, msg *message.Message) context.Context {
+func (c *Core) traceMessage(ctx context.Context, d *delivery) context.Context {
 	if c.config.Tracer == nil {
 		return ctx
 	}
 	if !trace.SpanContextFromContext(ctx).IsValid() {
-		ctx = propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier(msg.Metadata))
+		ctx = propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier(d.message.Metadata))
 	}
 	about := []attribute.KeyValue{
 		attribute.String("messaging.operation.name", "process"),
 		attribute.String("messaging.operation.type", "process"),
 	}
-	if topic := message.SubscribeTopicFromCtx(ctx); topic != "" {
+	if topic := d.message.Topic; topic != "" {
 		about = append(about, attribute.String("messaging.destination.name", topic))
 	}
 	if d.source != "" {
@@ -34,16 +31,8 @@ func (c *core) traceMessage(ctx context.Context, d *delivery, msg *message.Messa
 	return c.traceDelivery(ctx, d, trace.SpanKindConsumer, about...)
 }
 
-// apart returns ctx without its span: each message of a batch is in a trace of its own.
-func (c *core) apart(ctx context.Context) context.Context {
-	if c.config.Tracer == nil {
-		return ctx
-	}
-	return trace.ContextWithSpan(ctx, nil)
-}
-
 // traceCall starts the span of a call that has no message.
-func (c *core) traceCall(ctx context.Context, d *delivery) context.Context {
+func (c *Core) traceCall(ctx context.Context, d *delivery) context.Context {
 	if c.config.Tracer == nil {
 		return ctx
 	}
@@ -51,7 +40,7 @@ func (c *core) traceCall(ctx context.Context, d *delivery) context.Context {
 }
 
 // traceDelivery begins a span that ends with the delivery's outcome.
-func (c *core) traceDelivery(ctx context.Context, d *delivery, kind trace.SpanKind, about ...attribute.KeyValue) context.Context {
+func (c *Core) traceDelivery(ctx context.Context, d *delivery, kind trace.SpanKind, about ...attribute.KeyValue) context.Context {
 	ctx, d.span = c.config.Tracer.Start(ctx, "process "+c.config.Name, trace.WithSpanKind(kind),
 		trace.WithAttributes(attribute.String("oncebox.consumer", c.config.Name)), trace.WithAttributes(about...))
 	return ctx

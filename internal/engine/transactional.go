@@ -1,5 +1,3 @@
-//go:build ignore
-
 package engine
 
 import (
@@ -10,85 +8,36 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/store"
 )
 
-// delivery is one delivery of a message, or one call of Do. It is independent of Watermill.
-type delivery struct {
-	claim store.Claim
-	// key is the key from which the claim was derived.
-	key dedup.Key
-	// kind is the type of its message, if that has one.
-	kind kind
-	// to is the router's handler that has received its message. Only a leased consumer sets it.
-	to recipient
-	// run calls the handler in the transaction that ctx carries, and the guards.
-	run func(ctx context.Context) error
-	// letter is the message as a dead letter; nil when there is none, as in Do.
-	letter *store.DeadLetter
-	// from is what the subscriber attached to the message, or nil.
-	from *arrival
-	// origin is from, or else the arrival of the message of which a middleware has made this one a copy.
-	origin *arrival
-	// stamp is when its broker stamped the message; zero when that is not known.
-	stamp time.Time
-	// source is what the message came from, such as "kafka"; empty when that is not known.
-	source string
-
-	// verdict is the result of the latest attempt to claim.
-	verdict dedup.Verdict
-	// isNew means that the claim was free.
-	isNew bool
-	// invalid means that its key, fingerprint or version can't be read, and unwanted that Config.Wants has declined it.
-	invalid, unwanted bool
-	// twin is an earlier delivery in the batch with the same claim; usually nil.
-	twin *delivery
-	// tracked is the transaction of its latest run, or nil if that can't tell whether it was used.
-	tracked store.Tracking
-	// number is the index of the claim in its transaction.
-	number int
-
-	// deferral is the subscription that may defer its message, or nil. lane is then the message's, once it has a claim.
-	deferral *deferral
-	lane     [16]byte
-	// turn is why it does not run although its claim is free.
-	turn store.Turn
-
-	watching
-	journal
+// Transactional runs handlers in the transaction that takes their claims. It is safe for concurrent use.
+type Transactional struct {
+	*Core
+	sharing    sharing
+	claimAhead claimAhead
 }
 
-func (c *core) newDelivery(run func(ctx context.Context) error) *delivery {
-	return &delivery{claim: c.blankClaim(), run: run, journal: journal{began: time.Now()}}
+// NewTransactional returns an engine on st, which must have transactions. config must be valid, with its defaults filled in.
+func NewTransactional(st store.Inbox, config Config) *Transactional {
+	c := &Transactional{Core: newCore(st, config)}
+	c.warnOfMissingRoles()
+	return c
 }
 
-// blankClaim returns what all claims of the consumer have in common.
-func (c *core) blankClaim() store.Claim {
-	return store.Claim{
-		Consumer: c.identity, Wait: c.config.Wait,
-		// The handler's own deadline comes first; this frees the key if it ignores that.
-		IdleTimeout: c.config.HandlerTimeout + c.config.HandlerTimeout/4,
-	}
-}
-
-// withinCall cuts the time for which a key is held from now, so that it is free when a function is killed at its deadline.
-func (d *delivery) withinCall(held time.Duration) time.Duration {
-	if d.origin == nil || d.origin.KilledAt.IsZero() {
-		return held
-	}
-	return min(held, max(time.Until(d.origin.KilledAt), time.Second))
-}
-
-// lanes returns the state of the lanes that have delivered the message, or nil.
-func (d *delivery) lanes() *flow.Lanes {
-	if d.origin == nil {
-		return nil
-	}
-	return d.origin.Lanes
+// Handle takes a message or a call to its outcome. For a message, a nil error means ack, and any other means nack.
+func (c *Transactional) Handle(ctx context.Context, in Input) (Result, error) {
+	d := c.newDelivery(in)
+	err := c.admit(ctx, d, in, func(ctx context.Context, invalid error) error {
+		if invalid != nil {
+			c.overruleInvalidKey(ctx, d)
+		}
+		return c.handle(ctx, d)
+	})
+	return Result{Verdict: d.verdict}, err
 }
 
 // batch holds the deliveries that share a transaction, in order. Usually there is one.
@@ -104,16 +53,16 @@ type batch struct {
 
 // handle takes one delivery to its outcome, and so to the last step: nil acks it, an error nacks it. It repeats the
 // attempt while the database fails, other transactions are faster or the claim is in flight, each for a limited time.
-func (c *Consumer) handle(ctx context.Context, d *delivery) (outcome error) {
+func (c *Transactional) handle(ctx context.Context, d *delivery) (outcome error) {
 	c.report(ctx, d)
 	busy := busyWait{hold: c.config.BusyHold}
 	retries := retries{left: c.config.StoreRetries}
 	conflicts := conflicts{within: c.config.HandlerTimeout}
 	attempting := false
-	defer c.unmark(ctx, d)
+	defer c.recordRunEnd(ctx, d)
 	defer c.countPanic(ctx, d, &attempting, &outcome)
 	for {
-		if c.wouldBlockOthers(ctx, d) {
+		if c.wouldBlockOthers(d) {
 			return c.ackOrNack(ctx, d, dedup.ClassInfrastructure, store.ErrUnavailable)
 		}
 		if err := c.pause.wait(ctx); err != nil {
@@ -162,7 +111,7 @@ func (c *Consumer) handle(ctx context.Context, d *delivery) (outcome error) {
 //
 // It returns the number of leading deliveries that have taken effect, now or earlier. The verdict of the
 // next one explains the stop. On error nothing is committed.
-func (c *Consumer) attempt(ctx context.Context, b *batch) (done int, err error) {
+func (c *Transactional) attempt(ctx context.Context, b *batch) (done int, err error) {
 	tx, err := c.take(ctx, b.all)
 	if tx == nil || err != nil {
 		return b.through(), err
@@ -193,7 +142,7 @@ func (c *Consumer) attempt(ctx context.Context, b *batch) (done int, err error) 
 
 // holdBack keeps new deliveries from running if they may have run before, if it is not their turn, or if they must be
 // marked first.
-func (c *Consumer) holdBack(ctx context.Context, all []*delivery, tx store.Batch) error {
+func (c *Transactional) holdBack(ctx context.Context, all []*delivery, tx store.Batch) error {
 	if err := c.preventRerun(ctx, all, tx); err != nil {
 		return err
 	}
@@ -221,7 +170,7 @@ func (b *batch) through() int {
 
 // take opens a transaction and takes all claims in it. Each delivery gets its verdict. Without any claim
 // there is no transaction.
-func (c *Consumer) take(ctx context.Context, all []*delivery) (tx store.Batch, err error) {
+func (c *Transactional) take(ctx context.Context, all []*delivery) (tx store.Batch, err error) {
 	asking := ctx
 	for _, d := range all {
 		d.verdict, d.isNew, d.turn = "", false, store.Turn{}
@@ -258,7 +207,7 @@ func (c *Consumer) take(ctx context.Context, all []*delivery) (tx store.Batch, e
 }
 
 // begin opens the transaction. Every store supports a single claim; several need store.Batches.
-func (c *Consumer) begin(ctx context.Context, all []*delivery) (store.Batch, []*store.Held, error) {
+func (c *Transactional) begin(ctx context.Context, all []*delivery) (store.Batch, []*store.Held, error) {
 	if len(all) == 1 {
 		d := all[0]
 		unit, held, err := c.store.Begin(ctx, d.claim)
@@ -285,7 +234,7 @@ func (c *Consumer) begin(ctx context.Context, all []*delivery) (store.Batch, []*
 // batchOfOne is a unit of work with one claim.
 type batchOfOne struct {
 	store.Unit
-	by *Consumer
+	by *Transactional
 	of *delivery
 }
 
@@ -293,7 +242,7 @@ func (b batchOfOne) Context(parent context.Context, _ int) context.Context {
 	return b.Unit.Context(parent)
 }
 func (b batchOfOne) Done(claim int) (last bool, err error) {
-	if checked, is := b.Unit.(store.Finishing); is {
+	if checked, ok := b.Unit.(store.Finishing); ok {
 		return checked.Done(claim)
 	}
 	return false, nil // its Commit finds out
@@ -305,7 +254,7 @@ func (b batchOfOne) Commit(ctx context.Context) error {
 
 // handleNew runs the handlers of the new deliveries in b.all[:through] and returns how many deliveries are
 // done. It rolls back if a handler fails or panics.
-func (c *Consumer) handleNew(ctx context.Context, b *batch, through int, tx store.Batch) (done int, err error) {
+func (c *Transactional) handleNew(ctx context.Context, b *batch, through int, tx store.Batch) (done int, err error) {
 	returned := false
 	defer func() {
 		if !returned { // panicking
@@ -360,21 +309,20 @@ func (c *Consumer) handleNew(ctx context.Context, b *batch, through int, tx stor
 }
 
 // contextFor returns the context for the handlers of b. A message's own deadline ends it at once.
-func (c *Consumer) contextFor(ctx context.Context, b *batch) (context.Context, context.CancelCauseFunc) {
-	if d := b.all[0]; d.letter == nil && d.from == nil { // a call of Do
+func (c *Transactional) contextFor(ctx context.Context, b *batch) (context.Context, context.CancelCauseFunc) {
+	if b.all[0].isCall() {
 		return c.handlerContext(ctx)
 	}
 	return c.outlive(ctx, 0)
 }
 
 // within runs a delivery's handler in the transaction, which it rolls back when that fails.
-func (c *Consumer) within(ctx, handlerCtx context.Context, d *delivery, tx store.Batch, run func(ctx context.Context) error) error {
-	if one, is := tx.(batchOfOne); is {
-		d.tracked, _ = one.Unit.(store.Tracking)
-	} else { // others have used it, and a message that fails is retried alone
-		d.tracked = nil
+func (c *Transactional) within(ctx, handlerCtx context.Context, d *delivery, tx store.Batch, run Run) error {
+	var tracked store.Tracking // in a batch, others have used the transaction, and a message that fails is retried alone
+	if one, ok := tx.(batchOfOne); ok {
+		tracked, _ = one.Unit.(store.Tracking)
 	}
-	err := run(c.enter(tx.Context(d.withOrigin(handlerCtx), d.number), d, running))
+	_, err := run(c.enter(tx.Context(d.withOrigin(handlerCtx), d.number), d, running), tracked)
 	c.leave(d, err)
 	if err == nil {
 		c.handlersWorked(ctx)
@@ -389,14 +337,14 @@ func (c *Consumer) within(ctx, handlerCtx context.Context, d *delivery, tx store
 // faultIn asks an open transaction whether its handler has caused err there, although err looks like an outage. If so,
 // the result wraps [store.ErrAborted]; if another transaction has, [store.ErrConflict]. It is nil if the store can't tell.
 func faultIn(ctx context.Context, tx store.Batch, err error) error {
-	if finder, is := unitRole[store.Blaming](tx); is {
+	if finder, ok := unitRole[store.Blaming](tx); ok {
 		return finder.Fault(ctx, err)
 	}
 	return nil
 }
 
 // commit commits all[:done] and drops the claims of the rest.
-func (c *Consumer) commit(ctx context.Context, all []*delivery, done int, tx store.Batch) error {
+func (c *Transactional) commit(ctx context.Context, all []*delivery, done int, tx store.Batch) error {
 	for _, d := range all[done:] {
 		if d.isNew {
 			tx.Drop(d.number)
@@ -414,24 +362,14 @@ func (c *Consumer) commit(ctx context.Context, all []*delivery, done int, tx sto
 	return err
 }
 
-// Errors that [Consumer.Do] returns when the claim already exists. A message is dead-lettered instead.
-var (
-	// ErrKeyReused means that the key is held by an intent with another fingerprint. It is [dedup.ErrKeyReused].
-	ErrKeyReused = dedup.ErrKeyReused
-	// ErrFailedBefore means that the intent failed permanently earlier.
-	ErrFailedBefore = errors.New("intent has already failed permanently")
-	// ErrExpired means that the claim is past its retention, or may have been swept.
-	ErrExpired = errors.New("claim is past its retention: it is unknown whether this is new")
-)
-
 // ackHeld ends a delivery whose claim is held and not in flight, as a duplicate or a dead letter.
-func (c *Consumer) ackHeld(ctx context.Context, d *delivery) error {
+func (c *Transactional) ackHeld(ctx context.Context, d *delivery) error {
 	switch d.verdict {
 	case dedup.Replay:
 		c.tell(ctx, d, d.replayed())
 		return nil
 	case dedup.KeyReused:
-		return c.quarantine(ctx, d, dedup.ClassKeyReused, d.reused())
+		return c.quarantine(ctx, d, dedup.ClassKeyReused, c.reused(d))
 	case dedup.FailedBefore:
 		return c.quarantine(ctx, d, dedup.ClassPermanent, ErrFailedBefore)
 	case dedup.Expired:

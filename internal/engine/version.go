@@ -1,5 +1,3 @@
-//go:build ignore
-
 package engine
 
 import (
@@ -17,12 +15,12 @@ import (
 //
 // Invariant: callHolder and the layout of noteVersion are stored, and never change.
 
-// callHolder begins the holder of a call, which has no version. No flow.Place begins with an even byte.
+// callHolder begins the holder of a call, which has no version. No feedback.Place begins with an even byte.
 const callHolder = "\x00call"
 
 // mayHaveVersion reports whether a record in progress may be that of a message with a version.
 func (l *Leased) mayHaveVersion(held store.HeldRecord) bool {
-	return l.config.Version != nil && !bytes.HasPrefix(held.Holder[:], []byte(callHolder))
+	return l.config.HasVersion && !bytes.HasPrefix(held.Holder[:], []byte(callHolder))
 }
 
 // noteVersion keeps the entity and version of an unknown outcome in its answer, which a message does not use.
@@ -58,7 +56,7 @@ func (l *Leased) unlessStale(ctx context.Context, held store.HeldRecord, write f
 
 // applyVersion records the version of a duplicate whose record an operator has completed. A store raises a version only
 // with a claim, so it commits an empty one.
-func (l *Leased) applyVersion(ctx context.Context, e *effort, held *store.HeldRecord) error {
+func (l *Leased) applyVersion(ctx context.Context, e *leasedDelivery, held *store.HeldRecord) error {
 	versions, has := l.store.(store.Versioned)
 	if !has || e.verdict != dedup.Replay || e.claim.Entity == [16]byte{} || held.Record.LockVersion == 1 || held.Turn.Stale {
 		return nil
@@ -87,9 +85,9 @@ const (
 )
 
 // tellStale logs a stale message, and counts it in the store for operators. Its outcome does not depend on that.
-func (c *core) tellStale(ctx context.Context, claim store.Claim) {
+func (c *Core) tellStale(ctx context.Context, claim store.Claim) {
 	facts := []any{"entity", dedup.ClaimID(claim.Entity).String(), "claim", claim.ID.String()}
-	c.logFault(ctx, slog.LevelInfo, "message is stale, and is acked without running",
+	c.LogFault(ctx, slog.LevelInfo, "message is stale, and is acked without running",
 		append(facts, c.roles.next("versions", "list", "--consumer", c.config.Name)...)...)
 	noting, has := c.store.(store.Staleness)
 	if failed := c.voice.unnoted.Load(); !has || failed != nil && time.Since(*failed) < notePause {
@@ -99,6 +97,6 @@ func (c *core) tellStale(ctx context.Context, claim store.Claim) {
 	defer cancel()
 	if err := noting.NoteStale(recording, claim); err != nil {
 		c.voice.unnoted.Store(new(time.Now()))
-		c.logFault(ctx, slog.LevelInfo, "stale messages are not counted in the store", "error", err)
+		c.LogFault(ctx, slog.LevelInfo, "stale messages are not counted in the store", "error", err)
 	}
 }

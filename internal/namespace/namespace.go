@@ -23,10 +23,6 @@ type Offer struct {
 // Outbox stands for a consumer in [Offer].Tell, when a relay has read the identity of its outbox. No consumer has that name.
 const Outbox = ""
 
-// SameGroup is the key of a context value. It tells a broker that a subscription has the group that the services of all
-// other databases have too.
-type SameGroup struct{}
-
 var offers sync.Map // of Offer, by weak.Pointer[pgxpool.Pool]
 
 // Attach makes pool carry offer for as long as the pool exists.

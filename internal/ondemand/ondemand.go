@@ -17,6 +17,18 @@ type Service interface {
 	Tend(ctx context.Context) error
 }
 
-// Take takes an *oncebox.Service in place of its Run. replace is given its broker, and returns one whose subscriptions
-// fetch nothing. Package oncebox sets it.
-var Take func(service any, replace func(broker.Broker) (broker.Broker, error)) Service
+// Replace is given the broker of a service, and returns one whose subscriptions fetch nothing.
+type Replace func(broker.Broker) (broker.Broker, error)
+
+// Handle is embedded in oncebox.Service. Through it, [Take] reaches the service, and users see no method for that.
+type Handle struct{ take func(Replace) Service }
+
+// HandleOf returns the handle of a service that take turns into a function.
+func HandleOf(take func(Replace) Service) Handle { return Handle{take} }
+
+func (h Handle) onDemandHandle() Handle { return h }
+
+// Take takes an *oncebox.Service in place of its Run.
+func Take(service interface{ onDemandHandle() Handle }, replace Replace) Service {
+	return service.onDemandHandle().take(replace)
+}

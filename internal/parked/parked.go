@@ -29,6 +29,3 @@ func IsUnbooked(reason string) bool { return strings.HasPrefix(reason, Unbooked)
 
 // IsSuperseded reports whether it begins with [Superseded].
 func IsSuperseded(reason string) bool { return strings.HasPrefix(reason, Superseded) }
-
-// Books is the key of a context value: every success of the consumer that it names has writes to book.
-type Books struct{}

@@ -47,8 +47,6 @@ type Places struct {
 	// Allowed says that the consumer works on several handlers. No message then waits for one of them to stop, so
 	// stopped handlers are looked for only when another has been added. Set it before the first use.
 	Allowed bool
-	// Sole says that one router wraps one handler. No stack is read then, and no message waits. Set it before the first use.
-	Sole bool
 
 	// late stands for all handlers that are wrapped for each message, as by package cqrs. Each of them has its own
 	// place in lates.
@@ -74,6 +72,7 @@ type Places struct {
 // Place is a handler as a consumer has wrapped it. A program may add it for several topics.
 type Place struct {
 	wrapper wrapper
+	sole    bool // see Sole
 	wrapped time.Time
 	noted   atomic.Int64                // when its loop was last noted, as time.Duration after wrapped
 	seen    atomic.Pointer[[]handlerOf] // whose messages came here
@@ -83,6 +82,10 @@ type Place struct {
 	known bool          // it is in Places.known
 	loops map[loop]bool // that deliver to it
 }
+
+// Sole returns the place of a handler that is known to be its consumer's only one, on one router. No stack is read for it, and no
+// message waits.
+func Sole() *Place { return &Place{wrapper: aRouter, sole: true} }
 
 // OfRouter reports whether a router wrapped the handler, as it does when it starts.
 func (p *Place) OfRouter() bool { return p.wrapper == aRouter }
@@ -118,9 +121,6 @@ func (p *Places) Late() *Place { return &p.late }
 
 // Enter returns the place of a handler that the calling goroutine is wrapping.
 func (p *Places) Enter() *Place {
-	if p.Sole {
-		return &Place{wrapper: aRouter}
-	}
 	by := wrappedBy()
 	if by == aMessage {
 		return &p.late
@@ -151,7 +151,7 @@ func (p *Places) add(at *Place) {
 
 // note records the loop for which the calling goroutine works.
 func (p *Places) note(at *Place) {
-	if at.known && !p.Sole {
+	if at.known && !at.sole {
 		at.loops[p.stack.loop()] = true
 		at.noted.Store(int64(time.Since(at.wrapped)))
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/internal/flow"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 )
 
 // Lanes delivers the messages of many ordering keys at once, and those of one key in order. Each key has a lane, which
@@ -37,7 +38,7 @@ type Lanes[M any] struct {
 	Detach func(one M) M
 
 	mu      sync.Mutex // guards the rest, and all sources
-	brake   *flow.Brake
+	brake   *feedback.Brake
 	sources []*Source[M]
 	turn    int // the source that was served last
 	workers workers[M]
@@ -58,8 +59,8 @@ type job[M any] struct {
 	of    *Source[M]
 	lanes []*lane[M]
 	items []*item[M]
-	state flow.Lanes
-	probe flow.Probe // its kind, which matters while the brake is on
+	state feedback.Lanes
+	probe feedback.Probe // its kind, which matters while the brake is on
 
 	since time.Time // when the last delivery ended, or the first began
 	slow  bool
@@ -90,9 +91,9 @@ func (l *Lanes[M]) jobOf(s *Source[M]) *job[M] {
 	switch {
 	case s.stopping.Err() != nil:
 		return nil
-	case len(s.due) > 0 && l.mayStart(flow.Retry):
+	case len(s.due) > 0 && l.mayStart(feedback.Retry):
 		return s.takeRetry()
-	case len(s.ready) == 0 || !l.mayStart(flow.New):
+	case len(s.ready) == 0 || !l.mayStart(feedback.New):
 		return nil
 	case l.brake.On():
 		return s.takeProbe()
@@ -111,7 +112,7 @@ func (l *Lanes[M]) jobOf(s *Source[M]) *job[M] {
 }
 
 // mayStart asks the brake, and sets the alarm if that refuses.
-func (l *Lanes[M]) mayStart(probe flow.Probe) bool {
+func (l *Lanes[M]) mayStart(probe feedback.Probe) bool {
 	wait := l.brake.Ask(probe, l.NackDelay)
 	if wait > 0 && l.alarm == nil {
 		l.alarm = l.after(wait, func() { l.alarm = nil })
@@ -131,7 +132,7 @@ func (l *Lanes[M]) after(wait time.Duration, do func()) *time.Timer {
 
 // state is what consumers report. A waiting message is not delivered, so without its timestamp the consumer would
 // seem up to date, and the claims that a reread needs would be swept.
-func (l *Lanes[M]) state() (now flow.Lanes) {
+func (l *Lanes[M]) state() (now feedback.Lanes) {
 	for _, s := range l.sources {
 		now.Waiting += s.waiting
 		now.Filled = max(now.Filled, min(float64(l.Window-s.room())/float64(l.Window), 1))
@@ -210,23 +211,23 @@ var errAllFail = errors.New("every recent message was nacked")
 
 // tellBrake does for a handler without a consumer what that would have done. It reports whether there is one.
 func (j *job[M]) tellBrake(it *item[M], became Outcome) (guarded bool) {
-	l, told := j.of.lanes, flow.Untold
+	l, told := j.of.lanes, feedback.Untold
 	if it.note != nil {
 		told, it.note = it.note.Outcome(), nil
 	}
-	if told == flow.Neutral && became == Acked && l.brake.On() {
+	if told == feedback.Neutral && became == Acked && l.brake.On() {
 		l.brake.Wasted(j.probe)
 	}
-	if told != flow.Untold {
+	if told != feedback.Untold {
 		return true
 	}
 	var id [16]byte
 	binary.BigEndian.PutUint64(id[:], it.number)
 	if became == Acked {
-		if line := l.brake.Note(id, flow.Worked); line != "" {
+		if line := l.brake.Note(id, feedback.Worked); line != "" {
 			l.Log.Info(line, nil)
 		}
-	} else if line := l.brake.Note(id, flow.Failed); line != "" {
+	} else if line := l.brake.Note(id, feedback.Failed); line != "" {
 		l.Log.Error(line, errAllFail, nil)
 	}
 	return false

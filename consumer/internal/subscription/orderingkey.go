@@ -5,8 +5,8 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
-	"github.com/oncebox/oncebox/internal/deathwatch"
 	"github.com/oncebox/oncebox/internal/decoded"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 )
 
 // SetKeys gives entries their ordering keys. build returns the message of one, or nil, and whether a process may have died
@@ -14,9 +14,12 @@ import (
 func (s *Source[M]) SetKeys(all []Entry[M], orderingKey func(*message.Message) string, build func(M) (msg *message.Message, doubted bool)) {
 	var entries []*Entry[M]
 	var messages []*message.Message
+	var envelopes []feedback.Envelope
+	watch := feedback.SubscriptionOf(s.ctx).Watch
 	for i := range all {
-		if msg, doubted := build(all[i].One); doubted && msg != nil && deathwatch.Of(s.ctx) != nil {
+		if msg, doubted := build(all[i].One); doubted && msg != nil && watch != nil {
 			entries, messages = append(entries, &all[i]), append(messages, msg)
+			envelopes = append(envelopes, feedback.Envelope{ID: msg.UUID, Metadata: msg.Metadata, Payload: msg.Payload})
 		} else {
 			all[i].setKey(orderingKey, msg, s.lanes.Log)
 		}
@@ -24,7 +27,7 @@ func (s *Source[M]) SetKeys(all []Entry[M], orderingKey func(*message.Message) s
 	if len(messages) == 0 {
 		return
 	}
-	unread := deathwatch.Of(s.ctx)(s.stopping, messages, func(i int) { entries[i].setKey(orderingKey, messages[i], s.lanes.Log) })
+	unread := watch(s.stopping, envelopes, func(i int) { entries[i].setKey(orderingKey, messages[i], s.lanes.Log) })
 	for i, why := range unread { // a source that stops delivers none of them
 		entries[i].deadly = why
 	}

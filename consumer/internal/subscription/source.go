@@ -1,6 +1,7 @@
 package subscription
 
 import (
+	"cmp"
 	"container/heap"
 	"context"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/internal/decoded"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 )
 
 // Source is what has one order and one reader: a partition, a durable, a queue or a stream. It is open for as long as
@@ -48,7 +50,7 @@ type Entry[M any] struct {
 	Key string
 	// Stamp is the broker's timestamp, and Place the message's position there. Each is zero if unknown.
 	Stamp time.Time
-	Place flow.Place
+	Place feedback.Place
 
 	deadly  error            // see flow.Note
 	decoded *decoded.Message // what was decoded for its key, until its first delivery
@@ -87,7 +89,7 @@ func (l *Lanes[M]) Open(ctx, stopping, patience context.Context, hooks Hooks[M])
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.brake == nil {
-		l.brake = flow.BrakeOf(ctx)
+		l.brake = cmp.Or(feedback.SubscriptionOf(ctx).Brake, new(feedback.Brake))
 	}
 	l.sources = append(l.sources, s)
 	return s
@@ -198,7 +200,7 @@ func (s *Source[M]) takeProbe() *job[M] {
 func (s *Source[M]) takeRetry() *job[M] {
 	next := s.due[0]
 	s.due[0], s.due, s.waiting = nil, s.due[1:], s.waiting-1
-	return &job[M]{of: s, lanes: []*lane[M]{next}, items: []*item[M]{next.items[0]}, probe: flow.Retry}
+	return &job[M]{of: s, lanes: []*lane[M]{next}, items: []*item[M]{next.items[0]}, probe: feedback.Retry}
 }
 
 // finish removes an acked message, which is the first of its lane.

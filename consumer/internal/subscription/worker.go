@@ -58,7 +58,7 @@ func (l *Lanes[M]) claimsAhead() int {
 	return int(2 * time.Duration(l.Concurrency) * l.workers.claimTakes / l.workers.callTakes)
 }
 
-// Claim implements [flow.Worker].
+// Claim implements [feedback.Worker].
 func (j *job[M]) Claim() {
 	l := j.of.lanes
 	l.mu.Lock()
@@ -73,7 +73,7 @@ func (j *job[M]) Claim() {
 // unknown outcome, and it uses up its deadline and the time of a rebalance.
 const longestWait = 250 * time.Millisecond
 
-// Call implements [flow.Worker].
+// Call implements [feedback.Worker].
 func (j *job[M]) Call(ctx context.Context) bool {
 	waited := j.queue()
 	if waited == nil {
@@ -122,7 +122,7 @@ func (j *job[M]) leaveQueue() {
 	}
 }
 
-// Called implements [flow.Worker].
+// Called implements [feedback.Worker].
 func (j *job[M]) Called(succeeded bool) {
 	l := j.of.lanes
 	l.mu.Lock()

@@ -1,16 +1,12 @@
-// Package flow is what oncebox's own subscribers and its consumers tell each other, so that many ordering keys can be
-// under way at once: a [Note] for each delivery, and a [Brake] for each subscription.
-package flow
+// Package feedback is what oncebox's own subscribers and the engine tell each other: a [Note] for each delivery, and a
+// [Subscription] with its [Brake] for each subscription.
+package feedback
 
 import (
 	"context"
 	"crypto/sha256"
 	"sync/atomic"
 	"time"
-
-	"github.com/ThreeDotsLabs/watermill/message"
-
-	"github.com/oncebox/oncebox/internal/decoded"
 )
 
 // Note goes with one delivery. Its subscriber sets the fields before it delivers the message.
@@ -36,8 +32,6 @@ type Note struct {
 	Worker Worker
 	// KilledAt is the deadline of a function's call, as on AWS Lambda; zero elsewhere.
 	KilledAt time.Time
-	// Decoded keeps the value of a typed message until its handler takes it.
-	Decoded decoded.Slot
 
 	outcome atomic.Int32
 	hangsAt atomic.Pointer[time.Time]
@@ -71,17 +65,6 @@ type Lanes struct {
 	Waiting int
 	// Filled is the used share of the fullest window, from 0 to 1.
 	Filled float64
-}
-
-// Key is the context key of a value that embeds a message's [Note].
-type Key struct{}
-
-func (n *Note) note() *Note { return n }
-
-// NoteOf returns the note of a message. consumer.WithStamp or consumer.FeedbackFor must have been called for it.
-func NoteOf(msg *message.Message) *Note {
-	holder, _ := msg.Context().Value(Key{}).(interface{ note() *Note })
-	return holder.note()
 }
 
 // MayHaveKilled reports whether the message may have been running when a process died.
@@ -138,7 +121,7 @@ func (p Place) At(number uint64) Place {
 	return p
 }
 
-// Passed reports whether a reader that has come to p has read other.
-func (p Place) Passed(other Place) bool {
+// AtOrAfter reports whether p is in the same source as other, and not before it.
+func (p Place) AtOrAfter(other Place) bool {
 	return [4]byte(p[:4]) == [4]byte(other[:4]) && string(other[4:]) <= string(p[4:])
 }

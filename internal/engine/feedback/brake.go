@@ -1,7 +1,6 @@
-package flow
+package feedback
 
 import (
-	"context"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -91,19 +90,4 @@ func (b *Brake) Wasted(probe Probe) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.next[probe] = time.Time{}
-}
-
-type brakeKey struct{}
-
-// WithBrake returns the context in which to subscribe, so that the subscriber's lanes share a brake with the caller.
-func WithBrake(ctx context.Context, brake *Brake) context.Context {
-	return context.WithValue(ctx, brakeKey{}, brake)
-}
-
-// BrakeOf returns the brake in ctx, or a new one.
-func BrakeOf(ctx context.Context) *Brake {
-	if brake, has := ctx.Value(brakeKey{}).(*Brake); has {
-		return brake
-	}
-	return new(Brake)
 }

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -22,7 +22,7 @@ type Config struct {
 	// PollEvery is the longest time between looks at the store, and Lease the longest that a delivery takes.
 	PollEvery, Lease time.Duration
 	// Brake is that of the subscription, and Interval returns its pace.
-	Brake    *flow.Brake
+	Brake    *feedback.Brake
 	Interval func() time.Duration
 	// Deliver blocks until a message has an answer, or is waited for no longer.
 	Deliver func(due store.Due) Answer
@@ -38,7 +38,7 @@ type Answer struct {
 	// Abandoned means that its handler is still running, so its lease stays.
 	Abandoned bool
 	// Outcome is what its consumer has told.
-	Outcome flow.Outcome
+	Outcome feedback.Outcome
 }
 
 // Retrier is safe for concurrent use.
@@ -211,7 +211,7 @@ func (r *Retrier) take(ctx context.Context) ([]store.Due, error) {
 	if free == 0 { // the end of a delivery wakes it
 		return nil, nil
 	}
-	if left := brake.Ask(flow.Retry, r.config.Interval()); left > 0 {
+	if left := brake.Ask(feedback.Retry, r.config.Interval()); left > 0 {
 		r.lookIn(left)
 		return nil, nil
 	}
@@ -224,7 +224,7 @@ func (r *Retrier) take(ctx context.Context) ([]store.Due, error) {
 	defer context.AfterFunc(ctx, func() { deadline.Sleep(asking, time.Second); cancel() })()
 	taken, next, err := r.config.Store.TakeDeferred(asking, r.config.Of, free, r.config.Lease)
 	if len(taken) == 0 {
-		brake.Wasted(flow.Retry)
+		brake.Wasted(feedback.Retry)
 	}
 	if err == nil {
 		r.lookIn(max(next, shortestPause))
@@ -235,8 +235,8 @@ func (r *Retrier) take(ctx context.Context) ([]store.Due, error) {
 // retry delivers a message and records its answer.
 func (r *Retrier) retry(ctx context.Context, due store.Due) {
 	answer := r.config.Deliver(due)
-	if answer.Acked && answer.Outcome == flow.Neutral {
-		r.config.Brake.Wasted(flow.Retry)
+	if answer.Acked && answer.Outcome == feedback.Neutral {
+		r.config.Brake.Wasted(feedback.Retry)
 	}
 	if !answer.Abandoned {
 		r.record(ctx, due, answer)

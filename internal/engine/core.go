@@ -1,0 +1,150 @@
+package engine
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/repeats"
+	"github.com/oncebox/oncebox/store"
+)
+
+// Package consumer exports these under the same names, and gives their reasons.
+const (
+	DefaultBusyHold  = 5 * time.Second
+	DefaultNackDelay = time.Second
+	DefaultNewKeys   = 100
+	MaxNackHold      = 30 * time.Second
+	LongestBatch     = time.Second
+)
+
+// Config is the configuration of one consumer. The fields without a comment are described in consumer.Config.
+type Config struct {
+	Name, Front                            string
+	Types                                  map[string]string
+	Mode                                   dedup.Mode
+	Expired                                dedup.ExpiredPolicy
+	Retention, Horizon                     time.Duration
+	HandlerTimeout, ShutdownGrace          time.Duration
+	Wait, BusyHold, NackDelay              time.Duration
+	MaxAttempts, StoreRetries, Concurrency int
+	HandlerLeavesNoState                   bool
+	Tracer                                 trace.Tracer
+	Logger                                 *slog.Logger
+	OnEvent                                func(context.Context, Event)
+
+	// HasFingerprint and HasVersion mean that the entrance reads these from messages. Selects means that it declines some.
+	HasFingerprint, HasVersion, Selects bool
+	// TimedKeys means that keys are known to have a stable time, and OnlyCalls that the consumer gets no messages.
+	TimedKeys, OnlyCalls bool
+	// Topics returns the topics of all messages so far, one on each line.
+	Topics func() string
+	// HoldsUnread reports whether a message that can't be read holds its ordering key under HoldKey. Nil means no.
+	HoldsUnread func(ctx context.Context) bool
+}
+
+// LeasedConfig is the configuration of a leased consumer. The fields without a comment are described in consumer.LeasedConfig.
+type LeasedConfig struct {
+	Config
+	Recovery                              Recovery
+	Lease                                 time.Duration
+	Answers                               AnswerConfig
+	NewKeys                               int
+	NoHeartbeat, WithholdKeys, OwnerBound bool
+	// RetryFailure means that the duplicate of a failed intent runs as a new generation.
+	RetryFailure bool
+}
+
+// LeasedStore is what a leased consumer needs of a store.
+type LeasedStore interface {
+	store.Inbox
+	store.Records
+	store.ProviderCalls
+}
+
+// Core is what the three state machines share: the door, identity, backoff and reporting.
+type Core struct {
+	store    store.Inbox
+	roles    roles
+	config   Config
+	service  Service
+	identity store.Consumer
+	// ownerBound leaves the scope out of a claim's identity; see [LeasedConfig].OwnerBound.
+	ownerBound bool
+	// leased means that its claims are records.
+	leased bool
+
+	pause   *pause
+	outage  outage
+	horizon atomic.Pointer[reading]
+
+	doubtful  repeats.Counts[dedup.ClaimID] // see spareRuns
+	keyPanics repeats.Counts[string]        // by message ID
+
+	unwatched atomic.Int64 // no run is marked until then, in Unix nanoseconds
+	leftovers leftovers
+
+	voice     voice
+	reports   *reports
+	observers observers
+	started   sync.Once // see CheckSetup
+
+	registered atomic.Pointer[time.Time] // when the store first heard of it, once that was read
+
+	beginDeadline, handlerDeadline *deadline.Shared
+}
+
+func newCore(st store.Inbox, config Config) *Core {
+	return &Core{
+		store:    st,
+		roles:    rolesOf(st, config),
+		config:   config,
+		identity: store.Consumer{Name: config.Name, Retention: config.Retention, Shadow: config.Mode == dedup.Observe},
+		pause:    newPause(),
+		reports:  newReports(config),
+
+		beginDeadline:   deadline.New(config.HandlerTimeout+config.Wait, errBeginTimeout),
+		handlerDeadline: deadline.New(config.HandlerTimeout, errHandlerTimeout),
+	}
+}
+
+// Service is what a service says about a consumer that it has built. It is zero for a consumer that the program has wired.
+type Service struct {
+	// Runs means that the consumer is on one handler of the service's own router, and keeps its claims as long as its topic needs.
+	Runs bool
+	// Books means that a leased handler also writes in a transaction, so its reconciler must do that too.
+	Books bool
+}
+
+// JoinService makes the consumer a part of a service. Call it before the consumer is added to a router.
+func (c *Core) JoinService(service Service) { c.service = service }
+
+// InService reports whether a service runs the consumer.
+func (c *Core) InService() bool { return c.service.Runs }
+
+// Handle is embedded in the exported consumers. Through it, oncebox's own entrances reach the engine of a consumer that the
+// released constructors have made, and users see no method for that.
+type Handle struct {
+	core   *Core
+	leased *Leased
+}
+
+// HandleOf returns the handle of an engine. leased is nil unless core is its part.
+func HandleOf(core *Core, leased *Leased) Handle { return Handle{core, leased} }
+
+func (h Handle) engineHandle() Handle { return h }
+
+// Holder is a consumer.Consumer or a consumer.Leased.
+type Holder interface{ engineHandle() Handle }
+
+// CoreOf returns the engine of a consumer.
+func CoreOf(consumer Holder) *Core { return consumer.engineHandle().core }
+
+// LeasedOf returns the engine of a leased consumer, and nil for any other.
+func LeasedOf(consumer Holder) *Leased { return consumer.engineHandle().leased }

@@ -1,0 +1,41 @@
+package feedback
+
+import "context"
+
+// Subscription is what a consumer's side tells a subscriber when it subscribes. The zero value says nothing.
+type Subscription struct {
+	// Brake is shared by the subscriber's lanes and the consumer's deferral. It is nil without deferral.
+	Brake *Brake
+	// Watch lets lanes read ordering keys under the engine's watch for messages that kill the process. It may be nil.
+	Watch Watch
+	// InService means that a service subscribes, which has already asked the broker how long the topic keeps messages.
+	InService bool
+	// SameGroup means that the services of all other databases subscribe with this group too.
+	SameGroup bool
+}
+
+// Watch calls read with the index of each message, in any order. unread has an entry for each message: nil, or why it was
+// left out. That error is the reason for its dead letter, unless ctx has ended.
+type Watch func(ctx context.Context, all []Envelope, read func(i int)) (unread []error)
+
+// Envelope is a message as its subscriber has delivered it. Nobody may change its metadata or its payload.
+type Envelope struct {
+	// ID is the message's UUID. It may be empty.
+	ID       string
+	Metadata map[string]string
+	Payload  []byte
+}
+
+type subscriptionKey struct{}
+
+// WithSubscription returns the context in which to subscribe. It is a context value because Watermill's Subscribe takes only
+// a context and a topic, and the program's own subscribers may stand in between.
+func WithSubscription(ctx context.Context, s Subscription) context.Context {
+	return context.WithValue(ctx, subscriptionKey{}, s)
+}
+
+// SubscriptionOf returns what [WithSubscription] has put into ctx, or the zero value.
+func SubscriptionOf(ctx context.Context) Subscription {
+	s, _ := ctx.Value(subscriptionKey{}).(Subscription)
+	return s
+}
