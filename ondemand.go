@@ -67,7 +67,7 @@ func (f *function) Call(ctx context.Context, deliver func(context.Context) error
 	return f.call(ctx, metered.WithMessages, deliver)
 }
 
-func (f *function) call(ctx context.Context, kind metered.Call, deliver func(context.Context) error) error {
+func (f *function) call(ctx context.Context, kind metered.Work, deliver func(context.Context) error) error {
 	ctx = scope{of: f.core}.in(ctx)
 	r, err := f.start(ctx)
 	if err != nil {
@@ -87,7 +87,7 @@ func (f *function) call(ctx context.Context, kind metered.Call, deliver func(con
 	if r.relay == nil {
 		return work(ctx)
 	}
-	return r.relay.RunAround(kind.In(ctx), work)
+	return metered.RunAround(ctx, r.relay, kind, work)
 }
 
 // noteFirsts tells the contracts of types whose first message has come in this call.

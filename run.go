@@ -119,7 +119,7 @@ func (r *run) all(ctx context.Context, stopReading func()) error {
 		if r.relay == nil {
 			return inner(failed)
 		}
-		return r.relay.RunAround(metered.Lasting(failed), inner)
+		return metered.RunAround(failed, r.relay, metered.Lasting, inner)
 	})
 	return parts.Wait()
 }

@@ -32,14 +32,22 @@ const drainEvery = 50 * time.Millisecond
 // messages. Work is short if it returns within RelayConfig.PollMax, and within half the time to the deadline or,
 // without one, within 250 ms of its first message.
 func (r *Relay) RunAround(ctx context.Context, work func(context.Context) error) error {
+	return r.runAround(ctx, 0, work)
+}
+
+// forService is an alias, so that embedding it adds no exported field.
+type forService = metered.Handle
+
+// runAround is a [metered.Around].
+func (r *Relay) runAround(ctx context.Context, kind metered.Work, work func(context.Context) error) error {
 	if r.roles.operator == nil {
 		r.warnOfNoDrain(ctx)
-	} else if call := metered.CallOf(ctx); call != 0 {
-		return r.runAfter(ctx, call, work)
+	} else if kind.IsCall() {
+		return r.runAfter(ctx, kind, work)
 	}
 	relaying, stop := context.WithCancel(context.WithoutCancel(ctx)) // the relay outlives ctx
 	defer stop()
-	by, worked := new(curfew), make(chan struct{})
+	by, worked := &curfew{inCall: kind.IsCall()}, make(chan struct{})
 	var rung <-chan struct{}
 	var works int64
 	if r.roles.metered != nil {
@@ -53,7 +61,7 @@ func (r *Relay) RunAround(ctx context.Context, work func(context.Context) error)
 		defer by.set(ctx)
 		return work(working)
 	})
-	if r.isShort(ctx, worked, rung) {
+	if kind != metered.Lasting && r.isShort(ctx, worked, rung) {
 		// Work that has not used the store is a call that is there to publish.
 		err := r.visit(relaying, by, r.roles.metered.Works() == works)
 		return cmp.Or(all.Wait(), err)
@@ -73,7 +81,7 @@ const shortWork = 250 * time.Millisecond
 
 // isShort waits until the relay must start, and reports whether the work has returned by then.
 func (r *Relay) isShort(ctx context.Context, worked, rung <-chan struct{}) bool {
-	if r.roles.metered == nil || metered.IsLasting(ctx) {
+	if r.roles.metered == nil {
 		return false
 	}
 	longest := r.config.PollMax
@@ -129,6 +137,8 @@ func (r *Relay) warnOfRest(ctx context.Context) {
 
 // curfew is a deadline at which the process may be killed. A relay that has not left by then keeps its buckets from others.
 type curfew struct {
+	inCall bool // the relay runs in a call of a function
+
 	mu   sync.Mutex // guards the rest
 	at   time.Time  // zero if there is none
 	step time.Duration

@@ -20,11 +20,11 @@ const (
 
 // runAfter is RunAround for the call of a function. The relay holds no bucket while handlers run, which is when a call is
 // most likely to be killed.
-func (r *Relay) runAfter(ctx context.Context, call metered.Call, work func(context.Context) error) error {
+func (r *Relay) runAfter(ctx context.Context, call metered.Work, work func(context.Context) error) error {
 	rung, deafen := r.store.Appended()
 	defer deafen()
 	failed := work(ctx)
-	by := new(curfew)
+	by := &curfew{inCall: true}
 	by.set(ctx)
 	ctx = context.WithoutCancel(ctx) // the curfew ends the relay, and leaves it time to give its buckets back
 	switch {

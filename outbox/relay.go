@@ -125,6 +125,7 @@ func (c RelayConfig) validate() error {
 
 // Relay publishes an outbox's messages through a sink.
 type Relay struct {
+	forService
 	store  store.Outbox
 	roles  roles
 	sink   Sink
@@ -148,7 +149,9 @@ func NewRelay(st store.Outbox, sink Sink, config RelayConfig) (*Relay, error) {
 		return nil, fmt.Errorf("new relay: %w", err)
 	}
 	warnOfHiddenResumer(sink, config.Logger)
-	return &Relay{store: st, roles: rolesOf(st), sink: sink, config: config}, nil
+	r := &Relay{store: st, roles: rolesOf(st), sink: sink, config: config}
+	r.forService = metered.HandleOf(r.runAround)
+	return r, nil
 }
 
 // Backoff between sessions after a database failure. A recovery is noticed within two seconds.
@@ -170,7 +173,7 @@ func (r *Relay) run(ctx context.Context, by *curfew) error {
 	var id store.RelayID
 	_, _ = rand.Read(id[:]) // never fails
 	to := newBroker()
-	if metered.CallOf(ctx) == 0 {
+	if !by.inCall {
 		r.checkStore(ctx)
 	}
 	for {

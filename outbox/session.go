@@ -12,7 +12,6 @@ import (
 
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/failpoint"
-	"github.com/oncebox/oncebox/internal/metered"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -75,7 +74,7 @@ func (r *Relay) runSession(ctx context.Context, id store.RelayID, rung <-chan st
 		failed: make(chan error, 1), asked: make(chan struct{}, 1), due: make(chan struct{}, 1), woken: make(chan struct{}, 1),
 		buckets: make(map[int]*worker), idle: make(map[int]store.Cursor), opening: make(map[int]bool),
 	}
-	if s.opened = sync.NewCond(&s.turn); metered.CallOf(ctx) != 0 {
+	if s.opened = sync.NewCond(&s.turn); by.inCall {
 		s.call = by
 	}
 	// Workers outlive ctx by the shutdown grace.

@@ -58,30 +58,35 @@ type Survey struct {
 	Due bool
 }
 
-type lastingKey struct{}
+// Work is the kind of work that a service runs its relay around. The zero Work is that of the released Relay.RunAround, which
+// finds out by itself whether the work is short.
+type Work int
 
-// Lasting marks the context of work that runs until its process stops.
-func Lasting(ctx context.Context) context.Context { return context.WithValue(ctx, lastingKey{}, true) }
-
-// IsLasting reports whether ctx has that mark.
-func IsLasting(ctx context.Context) bool { return ctx.Value(lastingKey{}) != nil }
-
-// Call says that work is one call of a function, on any store. Its relay runs afterwards. The zero Call is other work.
-type Call int
-
-// The calls. A scheduled one has no messages, and does what a relay otherwise does by timers.
+// The kinds of work. In a call of a function, on any store, the relay runs afterwards.
 const (
-	WithMessages Call = iota + 1
+	// Lasting work runs until its process stops.
+	Lasting Work = iota + 1
+	// WithMessages is a call that delivers messages.
+	WithMessages
+	// Scheduled is a call without messages, which does what a relay otherwise does by timers.
 	Scheduled
 )
 
-type callKey struct{}
+// IsCall reports whether the work is one call of a function.
+func (w Work) IsCall() bool { return w == WithMessages || w == Scheduled }
 
-// In marks the context of the work.
-func (c Call) In(ctx context.Context) context.Context { return context.WithValue(ctx, callKey{}, c) }
+// Around is outbox.Relay.RunAround for work of a known kind.
+type Around func(ctx context.Context, kind Work, work func(context.Context) error) error
 
-// CallOf returns that mark.
-func CallOf(ctx context.Context) Call {
-	c, _ := ctx.Value(callKey{}).(Call)
-	return c
+// Handle is embedded in outbox.Relay. Through it, [RunAround] reaches the relay, and users see no method for that.
+type Handle struct{ around Around }
+
+// HandleOf returns the handle of a relay.
+func HandleOf(around Around) Handle { return Handle{around} }
+
+func (h Handle) relayHandle() Handle { return h }
+
+// RunAround runs an *outbox.Relay around work of a known kind.
+func RunAround(ctx context.Context, relay interface{ relayHandle() Handle }, kind Work, work func(context.Context) error) error {
+	return relay.relayHandle().around(ctx, kind, work)
 }

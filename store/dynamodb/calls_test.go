@@ -206,7 +206,7 @@ func TestRunAround_CallsAndRelaysPublishEachMessageOnceAndInOrder(t *testing.T) 
 		until(4 + 8*i)
 		relay, err := outbox.NewRelay(st, to, outbox.RelayConfig{PollMax: 50 * time.Millisecond, LeaseFor: patience, ShutdownGrace: patience, Logger: quiet})
 		require.NoError(t, err)
-		require.NoError(t, relay.RunAround(metered.Lasting(t.Context()), func(context.Context) error { until(9 + 8*i); return nil }))
+		require.NoError(t, metered.RunAround(t.Context(), relay, metered.Lasting, func(context.Context) error { until(9 + 8*i); return nil }))
 	}
 	all.Wait()
 	b.call(to)

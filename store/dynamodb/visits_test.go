@@ -36,33 +36,33 @@ func TestRunAround_HasTheSinkSearchBackToTheOldestWaitingMessage(t *testing.T) {
 	require.NoError(t, err)
 	short, cancel := context.WithTimeout(t.Context(), time.Hour)
 	defer cancel()
-	call := func(ctx context.Context, hours float64, why string) {
-		require.NoError(t, relay.RunAround(ctx, func(context.Context) error { b.send(note("a", "")); return nil }))
+	call := func(kind metered.Work, hours float64, why string) {
+		require.NoError(t, metered.RunAround(short, relay, kind, func(context.Context) error { b.send(note("a", "")); return nil }))
 		require.InDelta(t, hours, to.back[note("a", "").Bucket()].Hours(), 0.02, why)
 	}
-	call(short, 0, "a new bucket")
+	call(unknownWork, 0, "a new bucket")
 	b.Advance(3 * time.Minute)
-	requests, _ := b.cost(func() { call(short, 0, "a quiet bucket") })
+	requests, _ := b.cost(func() { call(unknownWork, 0, "a quiet bucket") })
 	require.LessOrEqual(t, requests, 12)
 
-	for _, ctx := range []context.Context{short, metered.Lasting(short)} {
+	for _, kind := range []metered.Work{unknownWork, metered.Lasting} {
 		b.Advance(5 * time.Hour)
 		b.send(note("a", ""))
 		b.relay()
 		b.Advance(2 * time.Hour)
-		call(ctx, 2, "a killed owner may have published it")
+		call(kind, 2, "a killed owner may have published it")
 	}
 
 	b.Advance(5 * time.Hour)
 	to.before = func(store.Outgoing) error { return errors.Join(outbox.ErrOutage, outbox.ErrTopicOutage) }
-	call(short, 0, "a quiet bucket that a whole relay has left")
+	call(unknownWork, 0, "a quiet bucket that a whole relay has left")
 	b.Advance(time.Hour)
-	call(short, 1, "a parked message may be published")
+	call(unknownWork, 1, "a parked message may be published")
 }
 
 func TestRunAround_WaitsForItsEventBehindOneFromAClockThatIsAhead(t *testing.T) {
 	t.Parallel()
-	for _, ctx := range []context.Context{t.Context(), metered.Lasting(t.Context())} {
+	for _, kind := range []metered.Work{unknownWork, metered.Lasting} {
 		b, to := open(t, dynamodb.Config{}), newBroker()
 		ahead := b.another()
 		ahead.Advance(time.Minute)
@@ -73,10 +73,13 @@ func TestRunAround_WaitsForItsEventBehindOneFromAClockThatIsAhead(t *testing.T) 
 		require.NoError(t, err)
 		b.send(note("a", "2"))
 		began := time.Now()
-		require.NoError(t, relay.RunAround(ctx, func(context.Context) error { return nil }))
+		require.NoError(t, metered.RunAround(t.Context(), relay, kind, func(context.Context) error { return nil }))
 		require.GreaterOrEqual(t, time.Since(began), grace)
 	}
 }
+
+// unknownWork is what Relay.RunAround has.
+const unknownWork metered.Work = 0
 
 func keysIn(bucket, count int) (keys []string) {
 	for i := 0; len(keys) < count; i++ {
