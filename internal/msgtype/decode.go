@@ -1,0 +1,138 @@
+//go:build ignore
+
+package msgtype
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/oncebox/oncebox/internal/payload"
+)
+
+// decode returns the value in a payload, and the tagged fields that it lacks and that have never come.
+func (k *kind) decode(sent []byte) (value reflect.Value, absent []*payload.Field, err error) {
+	if k.ownDecode != nil {
+		value, err = k.ownDecode(sent)
+		return value, nil, err
+	}
+	if k.unnamed {
+		if value, done, err := k.decodeUnnamed(sent); done {
+			return value, nil, err
+		}
+	}
+	content, _, err := k.unwrap(sent)
+	switch {
+	case err != nil:
+		return value, nil, fmt.Errorf("%w%s", err, ifLenient)
+	case k.generated:
+		value, err = k.decodeProtobuf(content)
+		return value, nil, err
+	}
+	return k.decodeJSON(content)
+}
+
+// unwrap takes a message out of its envelopes. described means that the type, or its decoder, is made for the envelope.
+func (k *kind) unwrap(sent []byte) (content []byte, described bool, err error) {
+	if k.ownDecode != nil || k.plan.DecodesItself() && k.opens(sent) {
+		return sent, true, nil
+	}
+	content, described, err = k.plan.Unwrap(sent)
+	if k.tolerate != nil && !described && (err != nil || len(content) != len(sent) && k.plan.KeyIsOutside(sent)) { // its claims have that key
+		k.tolerate(cmp.Or(err, errKeyOutside))
+		return sent, true, nil
+	}
+	return content, described, err
+}
+
+var errKeyOutside = errors.New("payload is an envelope, whose content is not read, since the envelope fills a tagged field")
+
+// fit is [payload.Plan.Fit] under the rules by which the type is read.
+func (k *kind) fit(document []byte) (fitted []byte, absent []*payload.Field, err error) {
+	if k.tolerate == nil {
+		if fitted, absent, err = k.plan.Fit(document); err != nil && json.Valid(payload.Trim(document)) {
+			err = fmt.Errorf("%w%s", err, ifLenient)
+		}
+		return fitted, absent, err
+	}
+	fitted, absent, doubt, err := k.plan.FitLeniently(document)
+	if doubt != nil {
+		k.tolerate(doubt)
+	}
+	return fitted, absent, err
+}
+
+// opens reports whether the type's own method looks into an envelope, by trying it without the content.
+func (k *kind) opens(sent []byte) bool {
+	hollow := payload.Hollow(sent)
+	if hollow == nil {
+		return false
+	}
+	whole, _, err := k.decodeJSON(sent)
+	without, _, refusal := k.decodeJSON(hollow)
+	return err == nil && (refusal != nil || !reflect.DeepEqual(whole.Interface(), without.Interface()))
+}
+
+// decodeJSON has errors of its own, because those of the decoder may quote the payload.
+func (k *kind) decodeJSON(document []byte) (value reflect.Value, absent []*payload.Field, err error) {
+	fitted, absent, err := k.fit(document)
+	if err != nil {
+		return value, nil, err
+	}
+	value = reflect.New(k.of)
+	if err = json.Unmarshal(fitted, value.Interface()); err == nil {
+		return value, absent, nil
+	}
+	if k.tolerate != nil {
+		if plain, is := k.decodePlainly(document); is {
+			k.tolerate(errors.New("a member is spelled like a field, but does not fit it"))
+			return plain, nil, nil
+		}
+	}
+	if misfit, is := errors.AsType[*json.UnmarshalTypeError](err); is {
+		written, _, _ := strings.Cut(misfit.Value, " ")
+		return value, nil, fmt.Errorf("payload does not fit %v: JSON field %q has a value of kind %s that is no %v", k.of, misfit.Field, written, misfit.Type)
+	}
+	return value, nil, fmt.Errorf("payload does not fit %v: a field that decodes itself has refused its value (%T)", k.of, err)
+}
+
+// decodePlainly returns what encoding/json alone makes of a document, if it accepts it.
+func (k *kind) decodePlainly(document []byte) (value reflect.Value, accepted bool) {
+	value = reflect.New(k.of)
+	return value, json.Unmarshal(payload.Trim(document), value.Interface()) == nil
+}
+
+// salvage returns a value with the members of a JSON payload that can be read.
+func (k *kind) salvage(sent []byte) reflect.Value {
+	value := reflect.New(k.of)
+	if content, _, err := k.unwrap(sent); err == nil && k.ownDecode == nil && !k.generated && !k.plan.DecodesItself() {
+		payload.Pieces(content, func(piece []byte) bool {
+			fitted, _, err := k.plan.Fit(piece)
+			return err == nil && json.Unmarshal(fitted, value.Interface()) == nil
+		})
+	}
+	return value
+}
+
+// decodeProtobuf also reads JSON. In the binary form "{" would begin a group, which proto3 does not have; see
+// https://protobuf.dev/programming-guides/encoding/#groups
+func (k *kind) decodeProtobuf(content []byte) (value reflect.Value, err error) {
+	unmarshal := proto.Unmarshal
+	if text := payload.Trim(content); bytes.HasPrefix(text, []byte("{")) && json.Valid(text) {
+		if content, _, err = k.fit(text); err != nil {
+			return value, err
+		}
+		unmarshal = protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal
+	}
+	if value = reflect.New(k.of); unmarshal(content, as[proto.Message](value)) != nil { // the error may quote the payload
+		return value, fmt.Errorf("payload of %d bytes is not a %v in protobuf; for a schema registry's prefix, Describe the type with a Decode", len(content), k.of)
+	}
+	return value, nil
+}

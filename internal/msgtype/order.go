@@ -1,0 +1,172 @@
+//go:build ignore
+
+package msgtype
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"reflect"
+	"regexp"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/decoded"
+	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/payload"
+	"github.com/oncebox/oncebox/store"
+)
+
+// sendable returns an ordering key in a form that the outbox takes.
+func sendable(key string) string {
+	if len(key) > store.MaxMessageTextBytes || !headers.IsPlain(key) {
+		return fmt.Sprintf("%x", sha256.Sum256([]byte(key)))
+	}
+	return key
+}
+
+// sentKey returns the ordering key that a message was sent with, or "". It is for messages whose type has none.
+func (d *dispatcher) sentKey(msg *message.Message) string {
+	sent := headers.OrderingKey(msg.Metadata)
+	if sent == "" && d.settings.Defer.OnDead == consumer.HoldKey && d.isFirst("no ordering key") {
+		d.settings.Logger.WarnContext(msg.Context(), "a message has no ordering key, so HoldKey holds only those with its idempotency key",
+			"consumer", d.settings.Name, "next", `tag the field that names its entity with once:"order"`)
+	}
+	return sendable(sent)
+}
+
+// orderingKey returns what a message's type says about its order, or else the key that it was sent with, or else the key of
+// its intent. For what [Publish] has sent, these agree.
+func (d *dispatcher) orderingKey(msg *message.Message) string {
+	m := d.read(msg) // its key has the error
+	switch r := m.route; {
+	case r == nil:
+		return d.otherOrderingKey(msg, m.names)
+	case r.order != nil:
+		return m.entity()
+	}
+	if sent := d.sentKey(msg); sent != "" || m.route.key == nil {
+		if m.decoded == nil { // only a service asks, and nothing changes its messages before the consumer
+			m.keep(&decoded.Message{Route: m.route, Sent: m.sent})
+		}
+		return sent
+	}
+	value, err := m.value(false)
+	return m.route.orderBy(m.route.key, msg, value, err)
+}
+
+// entity returns the ordering key of a message whose type has one. With HoldKey, a message that can't be decoded has that of its
+// readable members.
+func (m *typedMessage) entity() string {
+	k := m.route.kind
+	value, err := m.value(false)
+	if err != nil && m.settings.Defer.OnDead == consumer.HoldKey {
+		if key := k.orderOfPart(k.salvage(m.sent.Payload)); key != "" && key != k.orderOfPart(reflect.New(k.of)) {
+			return sendable(key)
+		}
+	}
+	return k.orderBy(k.order, m.msg, value, err)
+}
+
+// orderBy returns the ordering key that a function of its type gives a message. value and err are from decoding it.
+func (k *kind) orderBy(from func(reflect.Value) (string, error), msg *message.Message, value reflect.Value, err error) (key string) {
+	if err == nil {
+		key, err = k.inTenant(from)(value)
+	}
+	if err != nil { // it becomes a dead letter, or has only its sender's order
+		key = headers.OrderingKey(msg.Metadata)
+	}
+	return sendable(key)
+}
+
+func (d typedKey) HoldsUnread(ctx context.Context) bool {
+	if d.rules != contract.Strict {
+		d.tellLenience(ctx, "later messages pass one of their ordering key that can't be read, in spite of HoldKey")
+	}
+	return d.rules == contract.Strict
+}
+
+// orderOfPart returns the ordering key of a value that lacks fields, or "". The program's functions need not expect that.
+func (k *kind) orderOfPart(value reflect.Value) (key string) {
+	defer func() { _ = recover() }()
+	if key, err := k.inTenant(k.order)(value); err == nil {
+		return key
+	}
+	return ""
+}
+
+// otherOrderingKey returns the ordering key that another deployment gives a message, so that it keeps its place in a rollout.
+func (d *dispatcher) otherOrderingKey(msg *message.Message, names []payload.Name) string {
+	others, _ := d.look(msg.Context())
+	other := others.typeOf(names)
+	if other.readsOrder() {
+		value, _, err := other.order.decode(msg.Payload)
+		return other.order.orderBy(other.order.order, msg, value, err)
+	}
+	sent := headers.OrderingKey(msg.Metadata)
+	if other.runs && other.ordered && !d.fitsLanes(sent) && d.isFirst("unknown ordering key") {
+		d.settings.Logger.WarnContext(msg.Context(), "only another deployment can read the ordering key of a message, so later ones may pass it",
+			"consumer", d.settings.Name, "type", allShown(names), "next", "finish the rollout, or send the type with its ordering key")
+	}
+	if sent == "" && len(names) > 0 && d.fateOf(msg, names) != skipped { // those of its type at least stay in order
+		sent = unhandled(names).Type
+	}
+	return sendable(sent)
+}
+
+// fitsLanes reports whether a key that a message was sent with can be that of the consumer's own types.
+func (d *dispatcher) fitsLanes(sent string) bool {
+	return sent != "" && (d.routes[0].tenant == nil || withTenant.MatchString(sent))
+}
+
+// withTenant matches the ordering keys that [Publish] gives a type with a Tenant.
+var withTenant = regexp.MustCompile(`^\d+:.*,\d+:`)
+
+// sharesVersions refuses a type whose named versions can't be compared with those of the others, or are not shared at all
+// although its key is its entity.
+func (d *dispatcher) sharesVersions(r *route) error {
+	own, shared := r.termsUnder(&d.settings), false
+	for _, other := range d.routes {
+		theirs := other.termsUnder(&d.settings)
+		if !own.CountsAs(theirs) {
+			return fmt.Errorf("type %v: its version is %s, and that of %v under the same name is %s"+ifLenient, r.kind.of, own.Version.From, other.kind.of, theirs.Version.From)
+		}
+		shared = shared || other != r && theirs.Entity == own.Entity
+	}
+	if r.keyIsEntity && r.terms.Entity != "" && own.Entity != "" && d.settings.Key == nil && !shared {
+		return fmt.Errorf("type %v: %w", r.kind.of, errKeyIsEntity)
+	}
+	return nil
+}
+
+// agreesOnTenant refuses two types of one consumer of which only one has a Tenant.
+func (k *kind) agreesOnTenant(first *kind) error {
+	if (k.tenant == nil) == (first.tenant == nil) {
+		return nil
+	}
+	return fmt.Errorf("only one of the types %v and %v has a Tenant, so their messages would not stay in order: Describe both with it", first.of, k.of)
+}
+
+// inTenant keeps equal ordering keys of two tenants apart.
+func (k *kind) inTenant(order func(reflect.Value) (string, error)) func(reflect.Value) (string, error) {
+	return func(v reflect.Value) (string, error) {
+		key, err := order(v)
+		return k.ofTenant(v, key), err
+	}
+}
+
+func (k *kind) ofTenant(v reflect.Value, name string) string {
+	if k.tenant == nil || name == "" {
+		return name
+	}
+	return dedup.JoinParts(k.tenant(v), name)
+}
+
+// versioned is the version of an entity.
+type versioned struct {
+	entity  string
+	version int64
+}

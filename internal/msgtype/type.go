@@ -1,0 +1,350 @@
+//go:build ignore
+
+package msgtype
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/payload"
+	"github.com/oncebox/oncebox/internal/tags"
+)
+
+// Type describes a type of message, where its struct tags can't: for generated types, and for names that producers
+// have chosen. Each field that is set replaces what the tags say. Its functions are called concurrently, and must
+// depend on nothing but their argument.
+type Type[T any] struct {
+	// Name is the type's name in the metadata of messages. It is part of its keys, so it must be stable, and at most 128
+	// bytes. Defaults to the name of the Go type, as in "OrderPlaced", or the full name of a protobuf message.
+	Name string
+	// Aliases are further names of the type in messages that come in. The names that Watermill's package cqrs gives
+	// the Go type, such as "main.OrderPlaced", are always among them.
+	Aliases []string
+	// Key returns what identifies the intent, or "" if the message lacks it, which dead-letters the message. Combine
+	// several parts with [dedup.JoinParts].
+	Key func(T) string
+	// Tenant returns whose the intent is, in 1 to 128 bytes: the same key in two tenants is two intents. It becomes the scope of
+	// the key, by which a sharded store keeps the claim with the tenant's data. Adding or removing it changes the keys. Entities
+	// and ordering keys are the tenant's own too: to [Cancel] by one, pass dedup.JoinParts(tenant, key). So either all types of a
+	// consumer have it, or none.
+	Tenant func(T) string
+	// Same returns what must be equal in all messages with one key, such as []any{o.GetCents(), o.GetCurrency()}. It is
+	// compared as JSON. A message that reuses a key with other values is dead-lettered.
+	Same func(T) any
+	// NoFingerprint says that nothing is compared: any message with a known key is acked as a duplicate.
+	NoFingerprint bool
+	// Order returns the ordering key, or "" for none. Defaults to the key that a message was sent with, and else to Key.
+	Order func(T) string
+	// Version returns the entity that a message is about, and its version; see consumer.Config.Version. These entities are
+	// shared by the types of one consumer, so say of what an ID is, as in "invoice/17".
+	Version func(T) (entity string, version int64)
+	// Decode and Encode convert between a payload and a value. They default to protobuf for a proto.Message, which is
+	// also read from JSON, and else to encoding/json. Decode gets the payload as it was sent, in any envelope.
+	// Its error dead-letters the message; its text is stored and logged, so it should not quote the payload.
+	Decode func(payload []byte) (T, error)
+	Encode func(T) ([]byte, error)
+}
+
+// Describe tells the service about a type of message, for its handlers and for [Publish]. It applies to T and *T alike.
+// Call it before Run, once for each type.
+func Describe[T, Tx any](s *Service[Tx], description Type[T]) {
+	s.add(func() error {
+		k := newKind(reflect.TypeFor[T](), nil)
+		if _, twice := s.kinds.known.LoadOrStore(k.of, k); twice {
+			return fmt.Errorf("type %v: is described twice, or after it was published", k.of)
+		}
+		k.describe = description.apply
+		k.describe(k)
+		return nil
+	})
+}
+
+func (t Type[T]) apply(k *kind) {
+	k.aliases = t.Aliases
+	k.hasFunctions = t.Key != nil || t.Tenant != nil || t.Same != nil || t.Order != nil || t.Version != nil
+	k.name = cmp.Or(t.Name, k.name)
+	if t.Key != nil {
+		k.keyedBy, k.unclearKey, k.keyIsEntity = contract.FunctionKey, nil, false
+		k.key = func(v reflect.Value) (string, error) {
+			if id := t.Key(as[T](v)); id != "" {
+				return id, nil
+			}
+			return "", errors.New("is missing or empty")
+		}
+	}
+	if t.Tenant != nil {
+		k.keyedBy += contract.ByTenant
+		k.tenant = func(v reflect.Value) string { return t.Tenant(as[T](v)) }
+	}
+	if t.Same != nil {
+		k.terms.Same = functionSame
+		k.same, k.unclearSame = []compared{{"same", func(v reflect.Value) (any, error) { return tags.Comparable(t.Same(as[T](v))) }}}, nil
+	}
+	if t.NoFingerprint {
+		k.same, k.noFingerprint, k.unclearSame, k.terms.Same = nil, true, nil, contract.Source{}
+	}
+	if t.Same != nil && t.NoFingerprint {
+		k.wrong = errors.Join(k.wrong, errors.New("it has both Same and NoFingerprint"))
+	}
+	if t.Order != nil {
+		k.terms.Order = functionOrder
+		k.order = func(v reflect.Value) (string, error) { return t.Order(as[T](v)), nil }
+	}
+	if t.Version != nil {
+		k.terms.Version, k.terms.Entity, k.keyIsEntity = functionVersion, "", false
+		k.version = func(v reflect.Value) (said versioned, _ error) {
+			said.entity, said.version = t.Version(as[T](v))
+			return said, nil
+		}
+	}
+	if t.Decode != nil {
+		k.ownDecode = func(sent []byte) (reflect.Value, error) {
+			value, err := t.Decode(sent)
+			if err != nil {
+				return reflect.Value{}, err
+			}
+			return pointerTo(value)
+		}
+	}
+	if t.Encode != nil {
+		k.encode = func(v reflect.Value) ([]byte, error) { return t.Encode(as[T](v)) }
+	}
+}
+
+// kind is what a service knows about a type of message. Its functions pass values as pointers to the type.
+type kind struct {
+	of            reflect.Type // never a pointer
+	name          string
+	aliases       []string
+	key, order    func(reflect.Value) (string, error)    // nil if it has none
+	version       func(reflect.Value) (versioned, error) // likewise
+	tenant        func(reflect.Value) string             // likewise
+	same          []compared
+	noFingerprint bool
+	hasFunctions  bool // the program's own read its values
+	plan          *payload.Plan
+	generated     bool                                // it is a proto.Message
+	ownDecode     func([]byte) (reflect.Value, error) // nil unless the program has one
+	tolerate      func(doubt error)                   // nil unless it is read leniently
+	unnamed       bool                                // it is read leniently from messages that name no type
+	encode        func(reflect.Value) ([]byte, error)
+	describe      func(*kind) // nil unless the program has described it
+	keyedBy       string      // says how its key is made
+	keyIsEntity   bool        // all versions of an entity have one key
+	terms         contract.Type
+	leaves        payload.Leaves // of the shapes in terms
+	// wrong keeps the type from being published too, and the others only from being handled.
+	wrong, unclearKey, unclearSame error
+}
+
+// names returns all that a message may call the type.
+func (k *kind) names() []string {
+	names := append([]string{k.name}, k.aliases...)
+	if k.of.PkgPath() != "" {
+		names = append(names, k.of.Name(), k.of.String())
+	}
+	return names
+}
+
+// compared is a part of a fingerprint.
+type compared struct {
+	name string
+	of   func(reflect.Value) (any, error)
+}
+
+// kinds are the types that a service has met.
+type kinds struct{ known sync.Map } // reflect.Type → *kind
+
+func (all *kinds) of(t reflect.Type) *kind {
+	found, known := all.known.Load(base(t))
+	if !known {
+		found, _ = all.known.LoadOrStore(base(t), newKind(t, nil))
+	}
+	k, _ := found.(*kind)
+	return k
+}
+
+func base(t reflect.Type) reflect.Type {
+	if t.Kind() == reflect.Pointer {
+		return t.Elem()
+	}
+	return t
+}
+
+// as returns a decoded value as T, which is its type or a pointer to that.
+func as[T any](pointer reflect.Value) T {
+	if direct, is := pointer.Interface().(*T); is {
+		return *direct
+	}
+	value, _ := pointer.Interface().(T)
+	return value
+}
+
+// pointerTo returns value if it is a pointer, and else a pointer to a copy.
+func pointerTo(value any) (reflect.Value, error) {
+	v := reflect.ValueOf(value)
+	switch {
+	case !v.IsValid(), v.Kind() == reflect.Pointer && v.IsNil():
+		return v, errors.New("value is nil")
+	case v.Kind() == reflect.Pointer:
+		return v, nil
+	}
+	pointer := reflect.New(v.Type())
+	pointer.Elem().Set(v)
+	return pointer, nil
+}
+
+// respelled returns the type with other stored paths for some of its fields.
+func (k *kind) respelled(stored map[string]string) *kind {
+	other := newKind(k.of, stored)
+	if other.describe = k.describe; k.describe != nil {
+		k.describe(other)
+	}
+	return other
+}
+
+// newKind reads a type's tags. stored is as for [tags.Type.Respell].
+func newKind(t reflect.Type, stored map[string]string) *kind {
+	t = base(t)
+	tagged, wrong := tags.Read(t)
+	tagged.Respell(stored)
+	k := &kind{of: t, noFingerprint: tagged.NoFingerprint, wrong: wrong, unclearKey: tagged.UnclearKey, unclearSame: tagged.UnclearSame}
+	if t.PkgPath() != "" { // "string" is no type of message
+		k.name = t.Name()
+	}
+	k.plan, k.keyIsEntity = payload.PlanOf(t, tags.Paths(slices.Concat(tagged.Key, tagged.Same, tagged.Order, tagged.Version))), tagged.KeyIsEntity()
+	k.noteTerms(tagged)
+	if len(tagged.Key) > 0 {
+		k.key = func(v reflect.Value) (string, error) { return tags.Join(tagged.Key, v, false) }
+	}
+	if len(tagged.Order) > 0 {
+		k.order = func(v reflect.Value) (string, error) { return tags.Join(tagged.Order, v, true) }
+	}
+	for _, field := range tagged.Version {
+		k.version = func(v reflect.Value) (said versioned, err error) {
+			if said.entity, err = tags.Join(tagged.Order, v, false); err == nil {
+				said.entity = dedup.JoinParts(cmp.Or(tagged.Entity, k.name), said.entity) // customer 17 is not invoice 17
+				said.version, err = tags.VersionOf(field, v)
+			}
+			return said, err
+		}
+	}
+	for _, field := range tagged.Same {
+		k.same = append(k.same, compared{field.Stored, func(v reflect.Value) (part any, _ error) {
+			if v = field.In(v); v.IsValid() {
+				part = v.Addr().Interface() // MarshalJSON may have a pointer receiver
+			}
+			return part, nil
+		}})
+	}
+	k.encode = func(v reflect.Value) ([]byte, error) { return json.Marshal(v.Interface()) }
+	if generated, is := reflect.New(t).Interface().(proto.Message); is {
+		k.name = string(proto.MessageName(generated))
+		k.generated, k.encode = true, func(v reflect.Value) ([]byte, error) { return proto.Marshal(as[proto.Message](v)) }
+	}
+	return k
+}
+
+// fitForHandler reports all that keeps the type from being handled under these settings.
+func (k *kind) fitForHandler(settings *Settings) error {
+	wrong := []error{k.wrong}
+	if k.of.Kind() == reflect.Interface || k.of.Kind() == reflect.Pointer {
+		wrong = append(wrong, errors.New("it is neither a struct nor a pointer to one"))
+	}
+	if settings.Key == nil {
+		wrong = append(wrong, k.unclearKey)
+	}
+	if settings.Fingerprint == nil {
+		wrong = append(wrong, k.unclearSame)
+	}
+	if k.key == nil && settings.Key == nil {
+		wrong = append(wrong, errors.New(`it has no key: tag the field that identifies its intent with once:"key", or Describe the type with a Key`))
+	}
+	if len(k.same) == 0 && !k.noFingerprint && settings.Fingerprint == nil {
+		wrong = append(wrong, errors.New(`it has no fingerprint, so a different message with a known key would be dropped: tag the fields that must be `+
+			`equal under one key with once:"same", or accept that with once:"key,nofingerprint"; Describe has Same and NoFingerprint`))
+	}
+	if _, err := (dedup.Key{Scope: k.name, ID: "any"}).Canonical(); err != nil || !headers.IsPlain(strings.Join(k.names(), "")) {
+		wrong = append(wrong, fmt.Errorf("it has no name of 1 to %d bytes of text: Describe the type with a Name", dedup.MaxScopeBytes))
+	}
+	return within(fmt.Sprintf("type %v", k.of), wrong...)
+}
+
+// hasVersions refuses a type whose versions could never differ under one key.
+func (k *kind) hasVersions(settings *Settings) error {
+	if k.keyIsEntity && k.terms.Entity == "" && settings.Key == nil && settings.Version == nil {
+		return fmt.Errorf("type %v: %w", k.of, errKeyIsEntity)
+	}
+	return nil
+}
+
+// errKeyIsEntity is about a type whose versions no other type shares. One that opens an entity may have that as its key.
+var errKeyIsEntity = errors.New(`its key is its entity, so every version after the first would count as a duplicate: tag the version once:"key,version", ` +
+	`or the ID of the event once:"key"` + ifLenient)
+
+// fingerprint digests what must be equal under one key. For plain fields it equals consumer.JSONFingerprint with the
+// consumer's name as Action.
+//
+// Invariant: fingerprints are stored, so this never changes.
+func (k *kind) fingerprint(consumer string, value reflect.Value) (dedup.Fingerprint, error) {
+	if len(k.same) == 0 {
+		return dedup.Fingerprint{}, nil
+	}
+	schema := dedup.Schema{Action: consumer, Fields: make([]dedup.Field, len(k.same))}
+	values := make(map[string]dedup.Value, len(k.same))
+	for i, one := range k.same {
+		part, err := one.of(value)
+		if err == nil {
+			values[one.name], err = valueOf(part)
+		}
+		if err != nil {
+			return dedup.Fingerprint{}, fmt.Errorf("JSON field %q: %w", one.name, err)
+		}
+		schema.Fields[i].Name = one.name
+	}
+	return schema.Fingerprint(values)
+}
+
+// valueOf returns a part of a fingerprint as it is in JSON, except that a time has no zone.
+func valueOf(part any) (dedup.Value, error) {
+	var encoded []byte
+	var err error
+	switch part := part.(type) {
+	case *string:
+		if part != nil {
+			return dedup.String(*part), nil
+		}
+	case *int64:
+		if part != nil {
+			return dedup.Int(*part), nil
+		}
+	case *time.Time:
+		if part != nil {
+			return dedup.Time(*part), nil
+		}
+	case **time.Time:
+		return valueOf(*part)
+	case proto.Message:
+		encoded, err = protojson.Marshal(part)
+	}
+	if encoded == nil && err == nil {
+		encoded, err = json.Marshal(part)
+	}
+	if err != nil {
+		return dedup.Value{}, fmt.Errorf("%T can't be compared as JSON", part)
+	}
+	return dedup.ParseJSONUpTo(encoded, len(encoded))
+}

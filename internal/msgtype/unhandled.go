@@ -1,0 +1,121 @@
+//go:build ignore
+
+package msgtype
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/payload"
+)
+
+// A message that is acked without a handler is gone for its consumer. So that happens only if the program has said so, or
+// if the message is known to be for another consumer.
+
+// fate is what becomes of a message whose type has no handler here.
+type fate int
+
+const (
+	undecided fate = iota
+	kept           // until an operator decides
+	left           // to another deployment: it fails here, and is retried
+	skipped        // it is acked
+	unknown        // the store does not answer: it is retried, and uses no attempt
+)
+
+// allOthers stands in Ignore for every type without a handler.
+const allOthers = "*"
+
+func (d *dispatcher) fateOf(msg *message.Message, names []payload.Name) fate {
+	others, fresh := d.look(msg.Context())
+	ignored := d.ignores(names) || slices.Contains(d.settings.Ignore, allOthers) || anyOf(names, func(name string) bool { return others.types[name].moved })
+	switch {
+	case !fresh:
+		return unknown
+	case anyOf(names, func(name string) bool { return others.types[name].runs && (!ignored || others.types[name].mayBeNewer) }):
+		return left
+	case ignored:
+		return skipped
+	case d.settings.Mode == dedup.Observe: // it stores no message
+	case msg.Metadata[headers.Redrive] != "", anyOf(names, func(name string) bool { return others.types[name].expected }):
+		return kept
+	}
+	if anyOf(names, func(name string) bool {
+		return d.isForOthers(others.beside[name]) || d.isLenient() && d.inService[name]
+	}) {
+		return skipped
+	}
+	if d.settings.Mode == dedup.Observe || d.isLenient() || others.inherited && names[0].IsPlain() && d.resembles(names[0].Spellings[0]) == nil {
+		d.logUnhandled(msg.Context(), "messages of a type without a handler are acked", names)
+		return skipped
+	}
+	return kept
+}
+
+// holdsKey reports whether a message that is kept fails permanently in the lane of its ordering key, which HoldKey then holds.
+// That takes a type that the consumer has handled before: any other may not be for it at all.
+func (d *dispatcher) holdsKey(msg *message.Message, names []payload.Name) bool {
+	other := d.lastSeen().typeOf(names)
+	switch {
+	case d.settings.Defer.OnDead != consumer.HoldKey, !other.known:
+		return false
+	case d.settings.Defer.OrderingKey != nil:
+		return d.settings.Defer.OrderingKey(msg) != ""
+	}
+	return other.readsOrder() || d.fitsLanes(headers.OrderingKey(msg.Metadata))
+}
+
+// unhandled returns the error that keeps a message. The engine makes a dead letter of the first of its type, and defers the rest
+// behind that.
+func unhandled(names []payload.Name) *engine.UnhandledError {
+	parts := make([]string, len(names))
+	for i, name := range names {
+		parts[i] = name.Spellings[0]
+	}
+	return &engine.UnhandledError{
+		Reason: fmt.Sprintf("type %s has no handler: add one, Describe a type with this among its Aliases, or Configure it in Ignore; then redrive"+ifLenient, allShown(names)),
+		Type:   dedup.JoinParts(parts...),
+	}
+}
+
+// allShown shows the first name of each header or envelope.
+func allShown(names []payload.Name) string {
+	var all []string
+	for i, name := range names {
+		if i == 0 || name.Source != names[i-1].Source {
+			all = append(all, shown(name))
+		}
+	}
+	return strings.Join(slices.Compact(all), " or type ")
+}
+
+func (d *dispatcher) logUnhandled(ctx context.Context, text string, names []payload.Name) {
+	name := plainly(allShown(names))
+	if d.isFirst(name) {
+		d.settings.Logger.WarnContext(ctx, text, "consumer", d.settings.Name, "type", name, "handled", slices.Sorted(maps.Keys(d.byName)),
+			"next", "if they are not for this consumer, Configure the type in Ignore; if they are, add a handler, or Describe a type with this among its Aliases")
+	}
+}
+
+// mostLogged bounds the memory for names that producers have chosen.
+const mostLogged = 1000
+
+// isFirst reports whether something is to be logged, which it is once.
+func (d *dispatcher) isFirst(what string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	first := !d.logged[what] && len(d.logged) < mostLogged
+	if first {
+		d.logged[what] = true
+	}
+	return first
+}
