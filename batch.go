@@ -10,6 +10,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/msgtype"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -30,7 +31,7 @@ func HandleAll[T, Tx any](s *Service[Tx], name, topic string, handle func(ctx co
 		}
 		all := make([]T, len(values))
 		for i, value := range values {
-			all[i] = as[T](value)
+			all[i] = msgtype.As[T](value)
 		}
 		return handle(ctx, tx, all)
 	}})
@@ -68,30 +69,23 @@ func (s *Settings) fitBatches(st roles) error {
 	return nil
 }
 
-func (d typedKey) BatchHandler() func(context.Context, []*message.Message) error {
-	if d.routes[0].runAll == nil {
-		return nil
-	}
-	return d.handleAll
-}
-
 // handleAll calls a handler for each stretch of messages of one type.
-func (d *dispatcher) handleAll(ctx context.Context, messages []*message.Message) error {
+func (w *wired) handleAll(ctx context.Context, messages []*message.Message) error {
 	values, from := make([]reflect.Value, len(messages)), 0
-	routes := make([]*route, len(messages))
+	handlers := make([]int, len(messages))
 	for i, msg := range messages {
 		var err error
-		if routes[i], values[i], err = d.open(msg); err != nil {
+		if handlers[i], values[i], err = w.open(msg); err != nil {
 			return err
 		}
 	}
-	for i, r := range routes {
-		if i+1 < len(routes) && routes[i+1] == r {
+	for i, index := range handlers {
+		if i+1 < len(handlers) && handlers[i+1] == index {
 			continue
 		}
-		inside := d.scope
+		inside := w.scope
 		inside.batch = messages[from : i+1]
-		if err := r.runAll(inside.in(ctx), values[from:i+1]); err != nil {
+		if err := w.handlers[index].runAll(inside.in(ctx), values[from:i+1]); err != nil {
 			return err
 		}
 		from = i + 1
@@ -102,7 +96,7 @@ func (d *dispatcher) handleAll(ctx context.Context, messages []*message.Message)
 // batchHandler returns the router's handler for a consumer with [HandleAll]. Only a message that comes alone has its
 // failure reported, so only that passes inner, the part of the chain inside the consumer.
 func (w *wired) batchHandler(by *consumer.Consumer, inner []message.HandlerMiddleware) message.HandlerFunc {
-	alone := w.handle
+	var alone message.HandlerFunc = w.handle
 	for _, around := range slices.Backward(inner) {
 		alone = around(alone)
 	}

@@ -3,7 +3,6 @@ package oncebox
 import (
 	"context"
 	"errors"
-	"reflect"
 	"sync"
 
 	"github.com/ThreeDotsLabs/watermill/components/cqrs"
@@ -12,6 +11,8 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/msgtype"
+	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -59,9 +60,9 @@ type hooks struct {
 
 type hookedConsumer struct {
 	*consumer.Consumer
-	settings Settings // as the program has left them
-	first    *kind    // the type that it was made for
-	signed   sync.Map // has each called for which the contract is signed
+	settings Settings      // as the program has left them
+	first    *msgtype.Type // the type that it was made for
+	signed   sync.Map      // has each called for which the contract is signed
 }
 
 func (c *core) hook() *hooks {
@@ -69,20 +70,12 @@ func (c *core) hook() *hooks {
 		if c.hooks == nil {
 			c.hooks = &hooks{of: c, byName: make(map[string]*hookedConsumer)}
 			if !store.HasTransactions(c.db.store) {
-				return within("Events, EventGroups and Commands", noTransactions("add the handlers with HandleLeased"))
+				return mistake.Within("Events, EventGroups and Commands", noTransactions("add the handlers with HandleLeased"))
 			}
 		}
 		return nil
 	})
 	return c.hooks
-}
-
-// decodedKey is the context key of what a processor has decoded.
-type decodedKey struct{}
-
-type typedValue struct {
-	*kind
-	value reflect.Value
 }
 
 // called is what a processor calls a handler or a group, and the type of its message.
@@ -93,22 +86,22 @@ type called struct {
 
 func (h *hooks) handle(as called, msg *message.Message, value any, protect func(*consumer.Consumer) error) error {
 	name := as.consumer
-	pointer, err := pointerTo(value)
+	pointer, err := msgtype.PointerTo(value)
 	if err != nil {
-		return within(about(name), err)
+		return mistake.Within(mistake.Consumer(name), err)
 	}
-	k := h.of.kinds.of(pointer.Type())
+	k := h.of.types.Of(pointer.Type())
 	by, err := h.consumerOf(msg.Context(), as, k)
 	if err == nil {
-		err = k.fitForHandler(&by.settings)
+		err = k.FitForHandler(by.settings.forTypes())
 	}
 	if err == nil && as.group {
-		err = k.agreesOnTenant(by.first)
+		err = k.AgreesOnTenant(by.first)
 	}
-	if err == nil && k.version != nil && by.settings.Mode != dedup.Observe && !has[store.Versioned](h.of.db.store) {
-		err = within("Version", errNoVersions)
+	if err == nil && k.IsVersioned() && by.settings.Mode != dedup.Observe && !has[store.Versioned](h.of.db.store) {
+		err = mistake.Within("Version", errNoVersions)
 	}
-	if err = within(about(name), err); err == nil {
+	if err = mistake.Within(mistake.Consumer(name), err); err == nil {
 		err = by.sign(msg.Context(), h.of.running.Load(), as, k)
 	}
 	if err != nil {
@@ -116,24 +109,26 @@ func (h *hooks) handle(as called, msg *message.Message, value any, protect func(
 		return err
 	}
 	defer msg.SetContext(msg.Context())
-	ctx := context.WithValue(msg.Context(), decodedKey{}, typedValue{k, pointer})
+	ctx := k.WithValue(msg.Context(), pointer)
 	msg.SetContext(scope{of: h.of, message: msg, outbox: by.settings.Outbox}.in(ctx))
 	return protect(by.Consumer)
 }
 
 // sign signs the consumer's contract for a type, before the first message of that type.
-func (c *hookedConsumer) sign(ctx context.Context, in *run, as called, k *kind) error {
+func (c *hookedConsumer) sign(ctx context.Context, in *run, as called, k *msgtype.Type) error {
 	if _, done := c.signed.Load(as); done {
 		return nil
 	}
-	_, err := in.sign(ctx, deployment{settings: &c.settings, terms: cqrsTerms(k, as, &c.settings), unlessLenient: k.hasVersions(&c.settings)})
+	signing := c.settings.forContract(k.CQRSTerms(as.typ, as.group, c.settings.forTypes()))
+	signing.UnlessLenient = k.CheckVersions(c.settings.forTypes())
+	err := in.contracts.Sign(ctx, signing)
 	if err == nil {
 		c.signed.Store(as, true)
 	}
 	return err
 }
 
-func (h *hooks) consumerOf(ctx context.Context, as called, first *kind) (*hookedConsumer, error) {
+func (h *hooks) consumerOf(ctx context.Context, as called, first *msgtype.Type) (*hookedConsumer, error) {
 	name := as.consumer
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -154,12 +149,12 @@ func (h *hooks) consumerOf(ctx context.Context, as called, first *kind) (*hooked
 	if h.of.subscriberOf(name) != nil || len(settings.Middleware) > 0 {
 		return nil, errors.New("a handler of package cqrs takes no Middleware, and can't share its name with one that was added to the service")
 	}
-	if err := first.fitForHandler(settings); err != nil {
+	if err := first.FitForHandler(settings.forTypes()); err != nil {
 		return nil, err
 	}
 	made := &hookedConsumer{settings: *settings, first: first}
-	settings.Types = cqrsTerms(first, as, settings).Keys
-	keyByType(&settings.Config, has[store.Versioned](h.of.db.store))
+	settings.Types = first.CQRSTerms(as.typ, as.group, settings.forTypes()).Keys
+	msgtype.KeyByType(&settings.Config, has[store.Versioned](h.of.db.store))
 	if err := running.keepLonger(ctx, &settings.Config, message.SubscribeTopicFromCtx(ctx)); err != nil {
 		return nil, err
 	}
@@ -168,35 +163,4 @@ func (h *hooks) consumerOf(ctx context.Context, as called, first *kind) (*hooked
 	}
 	h.byName[name] = made
 	return made, nil
-}
-
-// keyByType takes the key, the version and the fingerprint from the decoded value, unless the program has set its own.
-func keyByType(config *consumer.Config, versions bool) {
-	name := config.Name
-	if config.Key == nil {
-		config.Key = consumer.KeyFunc(func(msg *message.Message) (dedup.Key, error) {
-			found, _ := msg.Context().Value(decodedKey{}).(typedValue)
-			id, err := found.key(found.value)
-			if found.tenant != nil {
-				return dedup.Key{Scope: found.tenant(found.value), ID: id}, err
-			}
-			return dedup.Key{Scope: dedup.Global, ID: id}, err
-		})
-	}
-	if config.Version == nil && versions {
-		config.Version = func(msg *message.Message) (entity string, version int64, err error) {
-			var said versioned
-			if found, _ := msg.Context().Value(decodedKey{}).(typedValue); found.version != nil {
-				said, err = found.version(found.value)
-				said.entity = found.ofTenant(found.value, said.entity)
-			}
-			return said.entity, said.version, err
-		}
-	}
-	if config.Fingerprint == nil {
-		config.Fingerprint = func(msg *message.Message) (dedup.Fingerprint, error) {
-			found, _ := msg.Context().Value(decodedKey{}).(typedValue)
-			return found.fingerprint(name, found.value)
-		}
-	}
 }

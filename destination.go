@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/destination"
+	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -44,7 +44,7 @@ func (r *run) shareOutbox(ctx context.Context, record bool) error {
 			return nil
 		}
 		if err != nil || !record {
-			return within("outbox", err)
+			return mistake.Within("outbox", err)
 		}
 		now, err := r.db.store.Now(ctx)
 		if err == nil {
@@ -57,7 +57,7 @@ func (r *run) shareOutbox(ctx context.Context, record bool) error {
 			r.config.Logger.WarnContext(ctx, "the outbox was last published to another address: this relay takes the messages of all services of the database",
 				"was", last.Broker.String(), "is", own.String(), "next", "nothing if it is the same broker, or all services move to it")
 		}
-		return within("outbox", err)
+		return mistake.Within("outbox", err)
 	}
 }
 
@@ -66,11 +66,7 @@ var errOtherRelay = errors.New("a running relay publishes it")
 // mayOnlyRead reports whether the service may be one that release a31056e4 has run beside another broker's, and that has
 // never published.
 func (r *run) mayOnlyRead(ctx context.Context) bool {
-	all, err := readContracts(ctx, r.db.store, true)
-	return err == nil && len(r.sagas) == 0 && slices.ContainsFunc(r.wired, func(one *wired) bool {
-		began, err := all.readingOf(ctx, r.db.store, one.name)
-		return err == nil && Reading(one.rules(began)) == Lenient
-	})
+	return len(r.sagas) == 0 && r.contracts.AnyLenient(ctx)
 }
 
 // mayReplace fails while a relay to the last broker is alive.

@@ -11,7 +11,9 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/msgtype"
 	"github.com/oncebox/oncebox/internal/namespace"
+	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/outbox"
 )
 
@@ -34,7 +36,7 @@ func Handle[T, Tx any](s *Service[Tx], name, topic string, handle func(ctx conte
 		if err != nil {
 			return err
 		}
-		return handle(ctx, tx, as[T](value))
+		return handle(ctx, tx, msgtype.As[T](value))
 	}})
 }
 
@@ -50,7 +52,7 @@ func HandleLeased[T, R, Tx any](s *Service[Tx], name, topic string, recovery con
 	call func(ctx context.Context, message T) (R, error), book func(ctx context.Context, tx Tx, message T, result R) error,
 ) {
 	s.subscribe(name, topic, &recovery, call == nil, handler{of: reflect.TypeFor[T](), books: book != nil, run: func(ctx context.Context, value reflect.Value) error {
-		result, err := call(ctx, as[T](value))
+		result, err := call(ctx, msgtype.As[T](value))
 		if err != nil || book == nil {
 			return err
 		}
@@ -60,7 +62,7 @@ func HandleLeased[T, R, Tx any](s *Service[Tx], name, topic string, recovery con
 			if err != nil {
 				return err
 			}
-			return book(inside.in(outbox.WithIncoming(ctx, inside.message)), tx, as[T](value), result)
+			return book(inside.in(outbox.WithIncoming(ctx, inside.message)), tx, msgtype.As[T](value), result)
 		})
 	}})
 }
@@ -109,13 +111,15 @@ func (c *core) subscribe(name, topic string, recovery *consumer.Recovery, missin
 			wrong = errors.New("its handlers are not all transactional, or all leased with one recovery path, and Reconcile serves only one handler: give each a consumer with a name of its own")
 		case len(to.handlers) > 0 && to.takesAll() != (h.runAll != nil):
 			wrong = errors.New("only some of its handlers take batches: add all with HandleAll, or none")
-		case slices.ContainsFunc(to.handlers, func(other handler) bool { return base(other.of) == base(h.of) || other.isRaw() || h.isRaw() }):
+		case slices.ContainsFunc(to.handlers, func(other handler) bool {
+			return msgtype.Base(other.of) == msgtype.Base(h.of) || other.isRaw() || h.isRaw()
+		}):
 			wrong = fmt.Errorf("two handlers take %v, and the second would see only duplicates: give each a consumer with a name of its own", h.of)
 		}
 		if wrong == nil || len(to.handlers) == 0 {
 			to.handlers = append(to.handlers, h)
 		}
-		return within(about(name), wrong)
+		return mistake.Within(mistake.Consumer(name), wrong)
 	})
 }
 
@@ -125,8 +129,6 @@ func (c *core) subscriberOf(name string) *subscriber {
 	}
 	return nil
 }
-
-func about(consumer string) string { return fmt.Sprintf("consumer %q", consumer) }
 
 // Settings are those of one consumer of a service; see [Service.Configure].
 type Settings struct {
@@ -193,7 +195,7 @@ func (s *Service[Tx]) Configure(change func(*Settings), names ...string) {
 			return errors.New("Configure: its function is nil")
 		}
 		if i := slices.IndexFunc(names, func(name string) bool { return slices.Contains(s.performs, name) }); i >= 0 {
-			return fmt.Errorf("%s: Configure must come before Performer", about(names[i]))
+			return fmt.Errorf("%s: Configure must come before Performer", mistake.Consumer(names[i]))
 		}
 		s.edits = append(s.edits, edit{names, change})
 		return nil

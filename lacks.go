@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -41,14 +42,14 @@ func (w *wired) unmet(st roles) error {
 	set := w.settings
 	switch transactional := w.recovery == nil; {
 	case transactional && !store.HasTransactions(st):
-		wrong = append(wrong, within("Handle", noTransactions("add the handler with HandleLeased")))
+		wrong = append(wrong, mistake.Within("Handle", noTransactions("add the handler with HandleLeased")))
 	case w.books() && !store.HasTransactions(st):
-		wrong = append(wrong, within("book", noTransactions("pass nil and write in call")))
+		wrong = append(wrong, mistake.Within("book", noTransactions("pass nil and write in call")))
 	case transactional && set.Batch > 1 && !has[store.Batches](st):
-		wrong = append(wrong, within("Batch", lack{"batches (store.Batches)", "leave it at 1, and raise Concurrency"}))
+		wrong = append(wrong, mistake.Within("Batch", lack{"batches (store.Batches)", "leave it at 1, and raise Concurrency"}))
 	}
 	if set.Version != nil && set.Mode != dedup.Observe && !has[store.Versioned](st) {
-		wrong = append(wrong, within("Version", errNoVersions))
+		wrong = append(wrong, mistake.Within("Version", errNoVersions))
 	}
 	d := set.Defer
 	switch asked := d.OnDead == consumer.HoldKey || d.After != 0 || d.Limit != 0 || d.Concurrency != 0 || d.PollEvery != 0; {
@@ -56,7 +57,7 @@ func (w *wired) unmet(st roles) error {
 	case has[store.Deferring](st):
 		wrong = append(wrong, errors.New("Defer: a function leaves failed messages with the broker, since nothing runs between its calls"))
 	default:
-		wrong = append(wrong, within("Defer", lack{"deferral (store.Deferring)", "failed messages stay with the broker, so set only its OrderingKey"}))
+		wrong = append(wrong, mistake.Within("Defer", lack{"deferral (store.Deferring)", "failed messages stay with the broker, so set only its OrderingKey"}))
 	}
 	return errors.Join(wrong...)
 }
@@ -76,7 +77,7 @@ func (noOutbox) Append(context.Context, ...store.Message) error { return errNoOu
 // takeBack is [outbox.Cancel] with an error that says what to do.
 func takeBack(ctx context.Context, from store.Appender, which outbox.Delayed) (int, error) {
 	if _, can := from.(store.Canceler); !can {
-		return 0, within("cancel delayed messages", lack{"way to take messages back (store.Canceler)", "let their handler check whether they still apply"})
+		return 0, mistake.Within("cancel delayed messages", lack{"way to take messages back (store.Canceler)", "let their handler check whether they still apply"})
 	}
 	return outbox.Cancel(ctx, from, which)
 }

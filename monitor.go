@@ -18,6 +18,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/webhook"
 	"github.com/oncebox/oncebox/health"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/metrics"
 	"github.com/oncebox/oncebox/outbox"
@@ -54,7 +55,7 @@ type monitor struct {
 // newMonitor returns a monitor even with an error.
 func newMonitor(db database, config Config) (*monitor, error) {
 	m := &monitor{mux: http.NewServeMux()}
-	return m, errors.Join(within("Registry", m.addMetrics(db, config)), m.addProbes(db, config), m.addConsole(db, config))
+	return m, errors.Join(mistake.Within("Registry", m.addMetrics(db, config)), m.addProbes(db, config), m.addConsole(db, config))
 }
 
 func (m *monitor) addMetrics(db database, config Config) error {
@@ -128,7 +129,7 @@ func (m *monitor) addConsole(db database, config Config) error {
 	}
 	st, release, err := db.apart()
 	if err != nil {
-		return within("Console", err)
+		return mistake.Within("Console", err)
 	}
 	m.closers = append(m.closers, release)
 	pages, err := console.NewFor(st, settings)

@@ -14,6 +14,8 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/httpguard"
 	"github.com/oncebox/oncebox/consumer/webhook"
+	"github.com/oncebox/oncebox/internal/msgtype"
+	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/jobs"
 	"github.com/oncebox/oncebox/saga"
 )
@@ -25,13 +27,13 @@ func AddSaga[T, Tx any](s *Service[Tx], definition saga.Definition[T]) (added *s
 		st, can := s.db.store.(saga.Store)
 		if !can {
 			s.wrongSaga = true
-			return within(fmt.Sprintf("saga %q", definition.Name), errNoSagas)
+			return mistake.Within(fmt.Sprintf("saga %q", definition.Name), errNoSagas)
 		}
 		if added, err = saga.New(st, definition); err == nil {
 			s.sagas = append(s.sagas, added)
 		}
 		s.wrongSaga = s.wrongSaga || err != nil
-		return within(fmt.Sprintf("saga %q", definition.Name), reasons(err))
+		return mistake.Within(fmt.Sprintf("saga %q", definition.Name), reasons(err))
 	})
 	return added
 }
@@ -47,7 +49,7 @@ func (s *Service[Tx]) Performer(name string, recovery consumer.Recovery) (made s
 			made = leased
 		}
 		s.performs = append(s.performs, name)
-		return within(about(name), wrong, reasons(err))
+		return mistake.Within(mistake.Consumer(name), wrong, reasons(err))
 	})
 	return made
 }
@@ -60,7 +62,7 @@ func (s *Service[Tx]) SagaAnswers(name, topic string) {
 		if err != nil {
 			return err
 		}
-		msg := as[*message.Message](answer)
+		msg := msgtype.As[*message.Message](answer)
 		msg.SetContext(ctx)
 		return runner.Answer(msg)
 	}})
@@ -90,7 +92,7 @@ func (s *Service[Tx]) Job(config jobs.Config) {
 		if err == nil {
 			s.workers = append(s.workers, job.Run)
 		}
-		return within(fmt.Sprintf("job %q", config.Name), reasons(err))
+		return mistake.Within(fmt.Sprintf("job %q", config.Name), reasons(err))
 	})
 }
 
@@ -104,13 +106,13 @@ func (s *Service[Tx]) Webhook(config webhook.Config) http.Handler {
 		s.others = append(s.others, config.Name)
 		st, can := s.db.store.(webhook.Store)
 		if !can {
-			return within(fmt.Sprintf("webhook %q", config.Name), lack{errNoOutbox.what, "an event commits with its claim, so use a store that has one"})
+			return mistake.Within(fmt.Sprintf("webhook %q", config.Name), lack{errNoOutbox.what, "an event commits with its claim, so use a store that has one"})
 		}
 		ingest, err := webhook.New(st, config)
 		if err == nil {
 			endpoint = ingest
 		}
-		return within(fmt.Sprintf("webhook %q", config.Name), reasons(err))
+		return mistake.Within(fmt.Sprintf("webhook %q", config.Name), reasons(err))
 	})
 	return endpoint
 }
@@ -153,7 +155,7 @@ func (s *Service[Tx]) addGuard(what string, open func(consumer.LeasedStore, http
 		if err == nil {
 			guarded = s.scoped(guard.Handler(next))
 		}
-		return within(fmt.Sprintf("%s %q", what, config.Name), err)
+		return mistake.Within(fmt.Sprintf("%s %q", what, config.Name), err)
 	})
 	return guarded
 }

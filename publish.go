@@ -2,7 +2,6 @@ package oncebox
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -69,7 +68,7 @@ func (s *Service[Tx]) CancelTx(ctx context.Context, tx Tx, which outbox.Delayed)
 // cancel warns if it finds nothing by a key that may lack its tenant.
 func (c *core) cancel(ctx context.Context, from store.Appender, which outbox.Delayed) (canceled int, err error) {
 	canceled, err = takeBack(ctx, from, which)
-	if err == nil && canceled == 0 && which.Key != "" && !withTenant.MatchString(which.Key) && c.kinds.anyTenant() {
+	if err == nil && canceled == 0 && which.Key != "" && c.types.MayLackTenant(which.Key) {
 		const text = "nothing is canceled by an ordering key without a tenant"
 		c.warned.Log(ctx, c.config.Logger, slog.LevelWarn, text, text, "topic", which.Topic,
 			"next", "if the message's type has a Tenant, its ordering key is dedup.JoinParts(tenant, key)")
@@ -77,17 +76,8 @@ func (c *core) cancel(ctx context.Context, from store.Appender, which outbox.Del
 	return canceled, err
 }
 
-func (all *kinds) anyTenant() bool {
-	for _, one := range all.known.Range {
-		if k, _ := one.(*kind); k.tenant != nil {
-			return true
-		}
-	}
-	return false
-}
-
 func (s scope) publish(ctx context.Context, to store.Appender, topic string, value any, edits []func(*outbox.Message)) error {
-	msg, err := s.of.kinds.encode(value)
+	msg, err := s.of.types.Encode(value)
 	var encoded outbox.Message
 	if err == nil {
 		encoded, err = s.outbox.Encode(ctx, topic, msg)
@@ -112,53 +102,9 @@ func (s scope) publish(ctx context.Context, to store.Appender, topic string, val
 // key. If one of those is missing, that is an error. A *message.Message, a []byte or a
 // json.RawMessage stays as it is.
 func (s *Service[Tx]) Encode(value any) (*message.Message, error) {
-	msg, err := s.kinds.encode(value)
+	msg, err := s.types.Encode(value)
 	if err != nil {
 		return nil, fmt.Errorf("encode %T: %w", value, err)
-	}
-	return msg, nil
-}
-
-func (all *kinds) encode(value any) (*message.Message, error) {
-	pointer, err := pointerTo(value)
-	if err != nil {
-		return nil, err
-	}
-	switch value := value.(type) {
-	case *message.Message:
-		return value, nil
-	case []byte:
-		return message.NewMessage("", value), nil
-	case json.RawMessage:
-		return message.NewMessage("", []byte(value)), nil
-	case outbox.Message, *outbox.Message:
-		return nil, errors.New("pass its payload as the value, and set the rest in an edit")
-	}
-	k := all.of(pointer.Type())
-	if k.wrong != nil {
-		return nil, k.wrong
-	}
-	payload, err := k.encode(pointer)
-	if err != nil {
-		return nil, err
-	}
-	msg := message.NewMessage("", payload)
-	if k.name != "" {
-		msg.Metadata.Set(nameMetadata, k.name)
-	}
-	order := k.order
-	if order == nil {
-		order = k.key
-	}
-	if order == nil {
-		return msg, nil
-	}
-	key, err := k.inTenant(order)(pointer)
-	if err != nil {
-		return nil, fmt.Errorf("ordering key: %w", err)
-	}
-	if key != "" {
-		msg.Metadata.Set(outbox.MetadataKey, sendable(key))
 	}
 	return msg, nil
 }

@@ -1,7 +1,6 @@
 package oncebox
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,12 +17,8 @@ import (
 
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/internal/destination"
-	"github.com/oncebox/oncebox/internal/engine"
-	"github.com/oncebox/oncebox/internal/engine/feedback"
-	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/deployment"
 	"github.com/oncebox/oncebox/internal/metered"
-	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/outbox"
 )
 
@@ -64,10 +59,10 @@ func (s *Service[Tx]) Run(ctx context.Context) error {
 	err = r.check(ctx, err)
 	if err == nil {
 		r.expectEvents()
-		err = r.signAll(ctx)
+		err = r.contracts.SignAll(ctx)
 	}
 	if err == nil {
-		defer r.signOff(ctx)
+		defer r.contracts.SignOff(ctx)
 		keepReading := context.AfterFunc(ctx, stopReading) // it may wait for the broker
 		err = r.subscribe(reading)
 		keepReading()
@@ -89,8 +84,8 @@ func (s *Service[Tx]) Run(ctx context.Context) error {
 type run struct {
 	*core
 	wired     []*wired
-	peers     peers
-	release   func() // closes the connections of peers
+	contracts deployment.Deployment
+	release   func() // closes the connections of contracts
 	source    broker.Broker
 	broker    broker.Connection // to source
 	awaited   sync.Map          // the servers of which the log says that they are not up
@@ -130,7 +125,7 @@ func (r *run) work(ctx context.Context, stopReading func()) error {
 	if r.router != nil {
 		parts.Go(func() error { return r.router.Run(ctx) })
 		<-r.router.Running() // it can't fail before, since its subscriptions exist
-		parts.Go(func() error { r.renewContracts(ctx); return nil })
+		parts.Go(func() error { r.contracts.Renew(ctx); return nil })
 	}
 	for _, one := range r.feeds {
 		parts.Go(func() error { return one.watch(ctx) })
@@ -217,118 +212,4 @@ func (r *run) close() {
 		case <-time.After(time.Second): // a handler that hangs keeps its connection
 		}
 	}
-}
-
-func (r *run) newRouter() (err error) {
-	if len(r.wired) == 0 {
-		return nil
-	}
-	if r.peers.store, r.release, err = r.db.apart(); err != nil {
-		return within("database", err)
-	}
-	r.peers.of = r.wired
-	_, r.peers.onQueues = r.broker.(destination.Queues)
-	logger := failures{to: r.config.Logger, tally: new(logs.Tally)}
-	if r.router, err = message.NewRouter(message.RouterConfig{CloseTimeout: r.longestGrace()}, logger); err != nil {
-		return err
-	}
-	var wrong []error
-	for _, one := range r.wired {
-		protector, err := one.protector(r.db.store)
-		var chain []message.HandlerMiddleware
-		if err == nil {
-			engine.CoreOf(protector).JoinService(engine.Service{Runs: true, Books: one.books()})
-			chain, err = consumer.Chain(protector, consumer.ChainConfig{})
-		}
-		if err == nil { // the chain begins with the consumer, and its end notices middleware that retries or hides an error
-			chain = slices.Insert(chain, 1, one.settings.Middleware...)
-		}
-		from := &feed{of: one}
-		if err == nil {
-			from.source, err = one.deferring(protector, subscription{r, one, protector}, logger)
-		}
-		handle := one.handle
-		if transactional, is := protector.(*consumer.Consumer); is && err == nil && one.takesAll() {
-			handle, chain = one.batchHandler(transactional, chain[1:]), nil
-		}
-		from.handler = r.router.AddHandler(one.name, one.topic, from, "", nil, handle)
-		from.handler.AddMiddleware(chain...)
-		r.feeds, wrong = append(r.feeds, from), append(wrong, within(about(one.name), err))
-	}
-	return errors.Join(wrong...)
-}
-
-// longestGrace leaves the slowest handler the time to commit.
-func (r *run) longestGrace() (longest time.Duration) {
-	for _, one := range r.wired {
-		longest = max(longest, cmp.Or(one.settings.ShutdownGrace, consumer.DefaultShutdownGrace))
-	}
-	return longest + 5*time.Second
-}
-
-// subscribe opens all subscriptions before the router reads from any.
-func (r *run) subscribe(ctx context.Context) error {
-	r.began = time.Now() // a migration may have taken long
-	wrong := make([]error, len(r.feeds))
-	for i, one := range r.feeds {
-		var err error
-		one.messages, err = one.source.Subscribe(ctx, one.of.topic)
-		wrong[i] = within(fmt.Sprintf("%s: topic %q", about(one.of.name), one.of.topic), err)
-	}
-	return errors.Join(wrong...)
-}
-
-// subscription is what a consumer reads at the broker, as a subscriber. The broker's connection closes it.
-type subscription struct {
-	in *run
-	of *wired
-	by protector
-}
-
-func (s subscription) Subscribe(ctx context.Context, topic string) (<-chan *message.Message, error) {
-	set, told := s.of.settings, feedback.SubscriptionOf(ctx)
-	told.Watch, told.InService, told.SameGroup = engine.CoreOf(s.by).WatchLanes, true, set.sameGroup
-	ctx = feedback.WithSubscription(ctx, told)
-	if s.of.dispatcher != nil {
-		ctx = context.WithValue(ctx, payload.Typed{}, true)
-	}
-	return s.in.awaitSubscription(ctx, broker.Subscription{
-		Group: set.Group, Topic: topic, Batch: set.Batch, Concurrency: set.Concurrency, OrderingKey: set.Defer.OrderingKey, Ordered: s.of.ordered(&s.in.kinds),
-		Lenient:        Reading(s.of.rules(s.of.began)) == Lenient,
-		HandlerTimeout: cmp.Or(set.HandlerTimeout, consumer.DefaultHandlerTimeout), MaxAttempts: cmp.Or(set.MaxAttempts, consumer.DefaultMaxAttempts),
-	})
-}
-
-func (subscription) Close() error { return nil }
-
-// ordered reports whether the program has asked for the order of the consumer's messages.
-func (w *wired) ordered(known *kinds) bool {
-	return w.settings.Defer.OnDead == consumer.HoldKey ||
-		slices.ContainsFunc(w.handlers, func(one handler) bool { return !one.isRaw() && known.of(one.of).order != nil })
-}
-
-// feed is an open subscription as the router's subscriber.
-type feed struct {
-	of       *wired
-	source   message.Subscriber
-	messages <-chan *message.Message
-	handler  *message.Handler
-}
-
-func (f *feed) Subscribe(context.Context, string) (<-chan *message.Message, error) {
-	return f.messages, nil
-}
-
-func (*feed) Close() error { return nil }
-
-// watch fails if the subscription ends before ctx does. The router would go on without it.
-func (f *feed) watch(ctx context.Context) error {
-	select {
-	case <-f.handler.Stopped():
-	case <-ctx.Done():
-	}
-	if ctx.Err() == nil {
-		return fmt.Errorf("%s: its subscription to %q has ended; the log says why", about(f.of.name), f.of.topic)
-	}
-	return nil
 }

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/oncebox/oncebox/internal/text/mistake"
 )
 
 // server is a call of Serve.
@@ -23,11 +25,11 @@ func (r *run) listen(ctx context.Context) (err error) {
 	var wrong []error
 	if r.config.Listen != "" {
 		r.operators, err = config.Listen(ctx, "tcp", r.config.Listen)
-		wrong = append(wrong, within("Listen", err))
+		wrong = append(wrong, mistake.Within("Listen", err))
 	}
 	for _, one := range r.servers {
 		listener, err := config.Listen(ctx, "tcp", one.address)
-		r.listeners, wrong = append(r.listeners, listener), append(wrong, within("Serve", err))
+		r.listeners, wrong = append(r.listeners, listener), append(wrong, mistake.Within("Serve", err))
 	}
 	return errors.Join(wrong...)
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -18,7 +17,9 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/health"
 	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/msgtype"
 	"github.com/oncebox/oncebox/internal/ondemand"
+	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
@@ -82,7 +83,7 @@ type core struct {
 	asFunction
 	config  Config
 	db      database
-	kinds   kinds
+	types   msgtype.Registry
 	monitor *monitor
 	warned  logs.Tally
 	running atomic.Pointer[run] // nil until it has started
@@ -117,7 +118,7 @@ func New[Tx any](db Database[Tx], config Config) *Service[Tx] {
 	}
 	if err != nil {
 		s.db, s.unusable = unusable(err), true
-		s.wrong = append(s.wrong, within("database", err))
+		s.wrong = append(s.wrong, mistake.Within("database", err))
 	}
 	s.monitor, err = newMonitor(s.db, config)
 	s.wrong = append(s.wrong, err)
@@ -147,24 +148,8 @@ func (c *core) add(change func() error) {
 	c.wrong = append(c.wrong, change())
 }
 
-// within joins errors, and says on the line of each what it is about.
-func within(about string, all ...error) error {
-	var lines []error
-	for _, err := range all {
-		if joined, is := err.(interface{ Unwrap() []error }); is && isList(err, joined.Unwrap()) {
-			lines = append(lines, within(about, joined.Unwrap()...))
-		} else if err != nil {
-			lines = append(lines, fmt.Errorf("%s: %w", about, err))
-		}
-	}
-	return errors.Join(lines...)
-}
-
 // reasons returns the error of a constructor without the words that name the constructor.
 func reasons(err error) error { return cmp.Or(errors.Unwrap(err), err) }
-
-// isList tells the result of errors.Join from a sentence that wraps several errors.
-func isList(err error, parts []error) bool { return err.Error() == errors.Join(parts...).Error() }
 
 // both returns a hook that calls first, and then second if there is one.
 func both[E any](first, second func(context.Context, E)) func(context.Context, E) {

@@ -10,52 +10,16 @@ import (
 
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/destination"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/reach"
-	"github.com/oncebox/oncebox/internal/spelling"
+	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
 
 // startTimeout bounds each question to the database or the broker at the start. Migrations have no limit.
 const startTimeout = 30 * time.Second
-
-// wire returns the consumers, and every mistake that shows without a connection.
-func (c *core) wire() (all []*wired, err error) {
-	wrong := append(slices.Clone(c.wrong), c.namesakes())
-	for _, sub := range c.consumers {
-		one, err := c.wireOne(sub)
-		if i := slices.IndexFunc(all, func(other *wired) bool { return other.settings.Group == one.settings.Group }); i >= 0 {
-			err = errors.Join(err, fmt.Errorf("%s: has the Group of %q, so each would get only some of the messages", about(sub.name), all[i].name))
-		}
-		all, wrong = append(all, one), append(wrong, err)
-	}
-	for _, one := range c.edits {
-		for _, name := range one.names {
-			if c.subscriberOf(name) == nil && !slices.Contains(c.performs, name) && c.hooks == nil {
-				wrong = append(wrong, fmt.Errorf("Configure: the service has no %s%s", about(name), c.suggest(name)))
-			}
-		}
-	}
-	if len(c.sagas) > 0 {
-		_, err := c.newRunner()
-		wrong = append(wrong, err)
-	} else if !c.wrongSaga && slices.ContainsFunc(c.consumers, func(one *subscriber) bool { return one.key != nil }) {
-		wrong = append(wrong, errors.New("SagaAnswers: the service has no saga"))
-	}
-	return all, errors.Join(wrong...)
-}
-
-// suggest names the consumer that a mistyped name may mean.
-func (c *core) suggest(name string) string {
-	advice, nearest := "", 3
-	for _, one := range c.consumers {
-		if distance := spelling.Distance(name, one.name); distance < nearest {
-			advice, nearest = fmt.Sprintf("; did you mean %q?", one.name), distance
-		}
-	}
-	return advice
-}
 
 // check finds all mistakes that it can before a message is read, and builds the parts that will run. It waits for
 // servers only if no mistake is known, which includes earlier.
@@ -68,19 +32,23 @@ func (r *run) check(ctx context.Context, earlier error) error {
 	var err error
 	r.wired, err = r.wire()
 	sound := note(err)
+	r.contracts.Store, r.contracts.Firsts, r.contracts.Logger = r.db.store, r.firsts, r.config.Logger
+	for _, one := range r.wired {
+		r.contracts.Consumers = append(r.contracts.Consumers, one.contract)
+	}
 	note(r.newSweeper())
 	ofDatabase, ofBroker := r.awaitServers(ctx, errors.Join(wrong...) == nil)
-	if !r.unusable && note(within("database", ofDatabase)) && note(within("database", r.db.prepare(ctx, r.config.Migrate, r.needsFlow()))) {
+	if !r.unusable && note(mistake.Within("database", ofDatabase)) && note(mistake.Within("database", r.db.prepare(ctx, r.config.Migrate, r.needsFlow()))) {
 		r.db.warnOfNoNamespace(ctx)
-		if note(r.keepsContracts(ctx)) && sound && r.onDemand && r.broker != nil {
+		if note(r.contracts.Check(ctx)) && sound && r.onDemand && r.broker != nil {
 			note(r.forwardRedriven(ctx))
 		}
 		note(r.findFormerDeferrals(ctx))
 	}
-	if note(within("Broker", ofBroker)) && r.broker != nil && ofDatabase == nil { // the database may be the broker too
+	if note(mistake.Within("Broker", ofBroker)) && r.broker != nil && ofDatabase == nil { // the database may be the broker too
 		for _, one := range r.wired {
 			if one.topic != "" {
-				sound = note(within(about(one.name), r.keepLonger(ctx, &one.settings.Config, one.topic))) && sound
+				sound = note(mistake.Within(mistake.Consumer(one.name), r.keepLonger(ctx, &one.settings.Config, one.topic))) && sound
 			}
 		}
 		if note(r.newRelay(ctx)) && !r.unusable {
@@ -108,15 +76,15 @@ func (r *run) findFormerDeferrals(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	all, err := reader.Deferrals(ctx)
-	wrong := []error{within("database", err)}
+	wrong := []error{mistake.Within("database", err)}
 	for _, one := range r.wired {
 		i := slices.IndexFunc(all, func(of store.Deferrals) bool { return of.Consumer == one.name })
 		switch one.hasDeferred = i >= 0; {
 		case !one.hasDeferred || one.defers() || all[i].Messages == 0:
 		case r.onDemand:
-			wrong = append(wrong, fmt.Errorf("%s: it has deferred messages, which a function would not retry: first run it as a service with NoDefer until they are gone", about(one.name)))
+			wrong = append(wrong, fmt.Errorf("%s: it has deferred messages, which a function would not retry: first run it as a service with NoDefer until they are gone", mistake.Consumer(one.name)))
 		default:
-			wrong = append(wrong, fmt.Errorf("%s: Mode: it has deferred messages, which Observe would not retry: first run it with NoDefer until they are gone", about(one.name)))
+			wrong = append(wrong, fmt.Errorf("%s: Mode: it has deferred messages, which Observe would not retry: first run it with NoDefer until they are gone", mistake.Consumer(one.name)))
 		}
 	}
 	return errors.Join(wrong...)
@@ -134,6 +102,7 @@ func (r *run) connect(ctx context.Context) error {
 	connection, err := r.source.Connect(ctx, broker.Service{Pool: r.db.pool, Logger: r.config.Logger})
 	if err == nil {
 		r.broker = connection
+		_, r.contracts.OnQueues = connection.(destination.Queues)
 	}
 	return err
 }
@@ -183,7 +152,7 @@ func (r *run) newRelay(ctx context.Context) error {
 	defer cancel()
 	sink, err := r.broker.Sink(ctx)
 	if err != nil {
-		return within("Broker", err)
+		return mistake.Within("Broker", err)
 	}
 	config := r.config.Relay
 	config.Logger, config.Tracer = cmp.Or(config.Logger, r.config.Logger), cmp.Or(config.Tracer, r.config.Tracer)

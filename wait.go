@@ -6,13 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/broker"
-	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/reach"
 )
@@ -69,11 +67,9 @@ func (r *run) hasAlwaysWaited(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, firstTimeout)
 	defer cancel()
-	all, err := readContracts(ctx, r.db.store, false)
+	waited := r.contracts.AnyGuessing(ctx)
 	r.began = time.Now() // if it goes on, it asks again after another wait
-	return err == nil && slices.ContainsFunc(r.wired, func(one *wired) bool {
-		return all.of(one.name).IsSigned() && all.of(one.name).Reading == contract.Guessing
-	})
+	return waited
 }
 
 func (r *run) gaveUp(err error) error {

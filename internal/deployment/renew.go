@@ -1,5 +1,3 @@
-//go:build ignore
-
 package deployment
 
 import (
@@ -15,8 +13,8 @@ import (
 
 // While a deployment runs, its contract learns that it is alive, and which types it has had.
 
-// renewContracts says that this deployment still runs, with or without messages, until ctx ends.
-func (r *run) renewContracts(ctx context.Context) {
+// Renew says that this deployment still runs, with or without messages, until ctx ends.
+func (r *Deployment) Renew(ctx context.Context) {
 	beat := time.NewTicker(contract.RenewEvery)
 	defer beat.Stop()
 	for {
@@ -24,34 +22,35 @@ func (r *run) renewContracts(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-beat.C:
-			r.renewOnce(ctx)
-		case <-r.firsts:
-			r.amend(ctx, startTimeout, r.noteTypes)
+			r.RenewOnce(ctx)
+		case <-r.Firsts:
+			r.NoteTypes(ctx)
 		}
 	}
 }
 
-func (r *run) renewOnce(ctx context.Context) {
-	if now := r.amend(ctx, startTimeout, r.renew); !now.IsZero() {
+// RenewOnce gives one sign of life, and learns those of others.
+func (r *Deployment) RenewOnce(ctx context.Context) {
+	if now := r.amend(ctx, askTimeout, r.renew); !now.IsZero() {
 		r.peers.advance(now)
 	}
-	r.peers.refresh(ctx)
+	r.Refresh(ctx)
 }
 
-// signOff says that this process has ended. If that fails, others notice its silence.
-func (r *run) signOff(ctx context.Context) {
+// SignOff says that this process has ended. If that fails, others notice its silence.
+func (r *Deployment) SignOff(ctx context.Context) {
 	r.amend(context.WithoutCancel(ctx), noticeWithin, func(ctx context.Context, all contracts, now time.Time) error {
-		return r.changeOwn(ctx, all, func(c *contract.Contract, w *wired) { c.Stop(w.terms, now) })
+		return r.changeOwn(ctx, all, func(c *contract.Contract, w *Consumer) { c.Stop(w.Terms, now) })
 	})
 }
 
 // amend applies a change to the contracts until it meets no other, and returns the store's time then. After a failure that is
 // zero: the consumers report an outage.
-func (r *run) amend(ctx context.Context, timeout time.Duration, change func(context.Context, contracts, time.Time) error) time.Time {
+func (r *Deployment) amend(ctx context.Context, timeout time.Duration, change func(context.Context, contracts, time.Time) error) time.Time {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	for len(r.wired) > 0 {
-		all, now, err := readAt(ctx, r.peers.store, false)
+	for len(r.Consumers) > 0 {
+		all, now, err := readAt(ctx, r.Apart, false)
 		if err == nil && all.unkept == nil {
 			err = change(ctx, all, now)
 		}
@@ -65,12 +64,12 @@ func (r *run) amend(ctx context.Context, timeout time.Duration, change func(cont
 }
 
 // changeOwn edits the contracts of the service's consumers, and notes the types that each has had.
-func (r *run) changeOwn(ctx context.Context, all contracts, edit func(*contract.Contract, *wired)) (err error) {
-	for _, one := range r.wired {
-		if err == nil && one.signs() {
-			err = all.change(ctx, r.peers.store, one.name, func(c *contract.Contract) {
-				if edit(c, one); one.dispatcher != nil && c.IsSigned() {
-					c.Note(one.dispatcher.had()...)
+func (r *Deployment) changeOwn(ctx context.Context, all contracts, edit func(*contract.Contract, *Consumer)) (err error) {
+	for _, one := range r.Consumers {
+		if err == nil && !one.Observes {
+			err = all.change(ctx, r.Apart, one.Name, func(c *contract.Contract) {
+				if edit(c, one); one.Dispatcher != nil && c.IsSigned() {
+					c.Note(one.Dispatcher.Had()...)
 				}
 			})
 		}
@@ -78,25 +77,28 @@ func (r *run) changeOwn(ctx context.Context, all contracts, edit func(*contract.
 	return err
 }
 
-func (r *run) noteTypes(ctx context.Context, all contracts, _ time.Time) error {
-	return r.changeOwn(ctx, all, func(*contract.Contract, *wired) {})
+// NoteTypes tells the contracts which types each consumer has had.
+func (r *Deployment) NoteTypes(ctx context.Context) {
+	r.amend(ctx, askTimeout, func(ctx context.Context, all contracts, _ time.Time) error {
+		return r.changeOwn(ctx, all, func(*contract.Contract, *Consumer) {})
+	})
 }
 
 // renew gives a sign of life, and asks the other consumers of its topics for one.
-func (r *run) renew(ctx context.Context, all contracts, now time.Time) error {
-	err := r.changeOwn(ctx, all, func(c *contract.Contract, w *wired) {
+func (r *Deployment) renew(ctx context.Context, all contracts, now time.Time) error {
+	err := r.changeOwn(ctx, all, func(c *contract.Contract, w *Consumer) {
 		if !c.IsSigned() { // as after a restore
 			c.Reading = w.began
 		}
-		for _, topic := range c.Renew(w.terms, now) {
-			w.settings.Logger.WarnContext(ctx, "the consumer's last deployment on another topic has ended: what is left there is not handled", "consumer", w.name, "topic", topic)
+		for _, topic := range c.Renew(w.Terms, now) {
+			w.Logger.WarnContext(ctx, "the consumer's last deployment on another topic has ended: what is left there is not handled", "consumer", w.Name, "topic", topic)
 		}
 	})
 	for _, name := range slices.Sorted(maps.Keys(all.byName)) {
-		if err == nil && r.subscriberOf(name) == nil {
-			err = all.change(ctx, r.peers.store, name, func(c *contract.Contract) {
-				for _, one := range r.wired {
-					c.Ask(one.terms, now)
+		if err == nil && r.named(name) == nil {
+			err = all.change(ctx, r.Apart, name, func(c *contract.Contract) {
+				for _, one := range r.Consumers {
+					c.Ask(one.Terms, now)
 				}
 			})
 		}

@@ -1,5 +1,3 @@
-//go:build ignore
-
 package msgtype
 
 import (
@@ -18,7 +16,7 @@ import (
 )
 
 // decode returns the value in a payload, and the tagged fields that it lacks and that have never come.
-func (k *kind) decode(sent []byte) (value reflect.Value, absent []*payload.Field, err error) {
+func (k *Type) decode(sent []byte) (value reflect.Value, absent []*payload.Field, err error) {
 	if k.ownDecode != nil {
 		value, err = k.ownDecode(sent)
 		return value, nil, err
@@ -40,7 +38,7 @@ func (k *kind) decode(sent []byte) (value reflect.Value, absent []*payload.Field
 }
 
 // unwrap takes a message out of its envelopes. described means that the type, or its decoder, is made for the envelope.
-func (k *kind) unwrap(sent []byte) (content []byte, described bool, err error) {
+func (k *Type) unwrap(sent []byte) (content []byte, described bool, err error) {
 	if k.ownDecode != nil || k.plan.DecodesItself() && k.opens(sent) {
 		return sent, true, nil
 	}
@@ -55,7 +53,7 @@ func (k *kind) unwrap(sent []byte) (content []byte, described bool, err error) {
 var errKeyOutside = errors.New("payload is an envelope, whose content is not read, since the envelope fills a tagged field")
 
 // fit is [payload.Plan.Fit] under the rules by which the type is read.
-func (k *kind) fit(document []byte) (fitted []byte, absent []*payload.Field, err error) {
+func (k *Type) fit(document []byte) (fitted []byte, absent []*payload.Field, err error) {
 	if k.tolerate == nil {
 		if fitted, absent, err = k.plan.Fit(document); err != nil && json.Valid(payload.Trim(document)) {
 			err = fmt.Errorf("%w%s", err, ifLenient)
@@ -70,7 +68,7 @@ func (k *kind) fit(document []byte) (fitted []byte, absent []*payload.Field, err
 }
 
 // opens reports whether the type's own method looks into an envelope, by trying it without the content.
-func (k *kind) opens(sent []byte) bool {
+func (k *Type) opens(sent []byte) bool {
 	hollow := payload.Hollow(sent)
 	if hollow == nil {
 		return false
@@ -81,7 +79,7 @@ func (k *kind) opens(sent []byte) bool {
 }
 
 // decodeJSON has errors of its own, because those of the decoder may quote the payload.
-func (k *kind) decodeJSON(document []byte) (value reflect.Value, absent []*payload.Field, err error) {
+func (k *Type) decodeJSON(document []byte) (value reflect.Value, absent []*payload.Field, err error) {
 	fitted, absent, err := k.fit(document)
 	if err != nil {
 		return value, nil, err
@@ -104,13 +102,13 @@ func (k *kind) decodeJSON(document []byte) (value reflect.Value, absent []*paylo
 }
 
 // decodePlainly returns what encoding/json alone makes of a document, if it accepts it.
-func (k *kind) decodePlainly(document []byte) (value reflect.Value, accepted bool) {
+func (k *Type) decodePlainly(document []byte) (value reflect.Value, accepted bool) {
 	value = reflect.New(k.of)
 	return value, json.Unmarshal(payload.Trim(document), value.Interface()) == nil
 }
 
 // salvage returns a value with the members of a JSON payload that can be read.
-func (k *kind) salvage(sent []byte) reflect.Value {
+func (k *Type) salvage(sent []byte) reflect.Value {
 	value := reflect.New(k.of)
 	if content, _, err := k.unwrap(sent); err == nil && k.ownDecode == nil && !k.generated && !k.plan.DecodesItself() {
 		payload.Pieces(content, func(piece []byte) bool {
@@ -123,7 +121,7 @@ func (k *kind) salvage(sent []byte) reflect.Value {
 
 // decodeProtobuf also reads JSON. In the binary form "{" would begin a group, which proto3 does not have; see
 // https://protobuf.dev/programming-guides/encoding/#groups
-func (k *kind) decodeProtobuf(content []byte) (value reflect.Value, err error) {
+func (k *Type) decodeProtobuf(content []byte) (value reflect.Value, err error) {
 	unmarshal := proto.Unmarshal
 	if text := payload.Trim(content); bytes.HasPrefix(text, []byte("{")) && json.Valid(text) {
 		if content, _, err = k.fit(text); err != nil {
@@ -131,7 +129,7 @@ func (k *kind) decodeProtobuf(content []byte) (value reflect.Value, err error) {
 		}
 		unmarshal = protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal
 	}
-	if value = reflect.New(k.of); unmarshal(content, as[proto.Message](value)) != nil { // the error may quote the payload
+	if value = reflect.New(k.of); unmarshal(content, As[proto.Message](value)) != nil { // the error may quote the payload
 		return value, fmt.Errorf("payload of %d bytes is not a %v in protobuf; for a schema registry's prefix, Describe the type with a Decode", len(content), k.of)
 	}
 	return value, nil

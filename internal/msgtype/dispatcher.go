@@ -1,5 +1,3 @@
-//go:build ignore
-
 package msgtype
 
 import (
@@ -8,236 +6,115 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"reflect"
 	"slices"
-	"sync"
 	"sync/atomic"
 
-	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/payload"
-	"github.com/oncebox/oncebox/store"
 )
 
-// dispatcher leads the messages of one consumer to the handlers of their types.
-type dispatcher struct {
-	settings Settings // as the program has left them
-	scope    scope
+// Settings are those of a consumer as its program has left them. oncebox.Settings describes the fields.
+type Settings struct {
+	consumer.Config
+	Defer   consumer.DeferConfig
+	TypeOf  func(*message.Message) string
+	Ignore  []string
+	Reading contract.Reading
+}
+
+// DispatcherConfig is the configuration of a [Dispatcher].
+type DispatcherConfig struct {
+	Settings Settings
+	// Handled has the type of each handler, and at least one.
+	Handled []*Type
+	// OnTopic has the types that the service's other consumers of this topic handle. InService has those of all its other consumers.
+	OnTopic, InService []*Type
+	// Terms are those of the consumer's contract, without what its types say.
+	Terms contract.Terms
+	// Refresh has [Dispatcher.Meet] called if the contracts may have changed. It reports whether the store has answered.
+	Refresh func(ctx context.Context) bool
+	// Firsts gets a value, without waiting, when the consumer has had the first message of a type.
+	Firsts chan<- struct{}
+	// HandleAll is the consumer's handler if that takes batches, and otherwise nil.
+	HandleAll func(context.Context, []*message.Message) error
+}
+
+// Dispatcher finds the type of each message of one consumer, reads its identity, and decodes it for the handler of that type.
+// Its methods for messages are safe for concurrent use. The others are for the start of the service, unless they say otherwise.
+type Dispatcher struct {
+	settings Settings
 	routes   []*route
-	raw      *route // in place of routes, for a handler of undecoded messages
 	nameless *route // the only one, as it takes a message without a type; nil unless it is lenient
 	byName   map[string]*route
 	beside   map[string]string // the types of the service's other consumers of its topic, by each of their names
 	others   atomic.Pointer[others]
+	refresh  func(ctx context.Context) bool
 
+	terms     contract.Terms
+	leaves    payload.Leaves // of the shapes in terms
 	rules     contract.Reading
 	inService map[string]bool // the names of the types that the service's other consumers handle, on any topic
+	handleAll func(context.Context, []*message.Message) error
 
 	tookNameless atomic.Bool     // a message without a type has gone to its only handler
 	firsts       chan<- struct{} // tells the service that the consumer has had the first message of a type
 
-	mu     sync.Mutex
-	logged map[string]bool // what is logged only once
+	said onlyOnce
 }
 
-// route is a handler with what is known of its type.
-type route struct {
-	handler
-	*kind
-	dispatcher *dispatcher
-	had        *atomic.Bool                 // a message of its type
-	guessed    atomic.Pointer[payload.Name] // the first full name that a guess has led here
-}
-
-// noteFirst sets a flag that the contract must learn of.
-func (d *dispatcher) noteFirst(flag *atomic.Bool) {
-	if !flag.Swap(true) {
-		select {
-		case d.firsts <- struct{}{}:
-		default:
+// NewDispatcher returns a dispatcher even with an error, which lists all that is wrong with its types. It follows the rules of
+// config.Settings, or else the strict ones, until [Dispatcher.Follow] is called.
+func NewDispatcher(config DispatcherConfig) (*Dispatcher, error) {
+	d := &Dispatcher{
+		settings: config.Settings, terms: config.Terms, leaves: payload.NewLeaves(), refresh: config.Refresh, firsts: config.Firsts, handleAll: config.HandleAll,
+		beside: make(map[string]string), inService: make(map[string]bool),
+	}
+	wrong := d.addRoutes(config.Handled)
+	for _, k := range config.OnTopic {
+		for _, name := range k.names() {
+			d.beside[name] = k.name
 		}
 	}
-}
-
-// remember takes over the types that the contract knows the consumer to have had.
-func (d *dispatcher) remember(had []string) {
-	d.tookNameless.Store(slices.Contains(had, contract.Nameless))
-	for _, r := range d.routes {
-		r.had.Store(slices.Contains(had, r.name))
-	}
-}
-
-// had returns the types of which the consumer has had a message.
-func (d *dispatcher) had() (types []string) {
-	for _, r := range d.routes {
-		if r.had.Load() {
-			types = append(types, r.name)
+	for _, k := range config.InService {
+		for _, name := range k.names() {
+			d.inService[name] = true
 		}
-	}
-	if d.tookNameless.Load() {
-		types = append(types, contract.Nameless)
-	}
-	return types
-}
-
-// Wiring returns the consumer of that name as the service has wired it, for tests: its configuration, and the handler
-// that it protects. leased says whether it is for consumer.NewLeased. Horizon is not set, since no broker is asked, and
-// the consumer counts as new. The error lists every mistake of the service that shows without a connection. See consumertest.Service.
-func (s *Service[Tx]) Wiring(name string) (config consumer.LeasedConfig, handler message.HandlerFunc, leased bool, err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	all, err := s.wire()
-	for _, one := range all { // no store is asked, so each is new
-		if one.rules(contract.Strict) != contract.Lenient {
-			err = errors.Join(err, within(about(one.name), one.unlessLenient))
-		}
-	}
-	if i := slices.IndexFunc(all, func(one *wired) bool { return one.name == name }); i >= 0 && err == nil {
-		handler = all[i].handle
-		for _, around := range slices.Backward(all[i].settings.Middleware) {
-			handler = around(handler)
-		}
-		return all[i].settings.LeasedConfig, handler, all[i].recovery != nil, nil
-	}
-	return config, nil, false, cmp.Or(err, fmt.Errorf("%s: the service has no handler of that name%s", about(name), s.suggest(name)))
-}
-
-// wired is a consumer that is ready to be built.
-type wired struct {
-	*subscriber
-	deployment
-	dispatcher *dispatcher                                     // nil for a handler of undecoded messages
-	handle     message.HandlerFunc                             // without its Middleware
-	handleAll  func(context.Context, []*message.Message) error // only if it takesAll
-	began      contract.Reading                                // the rules under which it began, once it has signed
-	// hasDeferred is known only if a consumer of the service does not defer.
-	hasDeferred bool
-	mayDefer    bool // its store can, and its process runs all the time
-}
-
-// wireOne combines a consumer's handlers with its settings.
-func (c *core) wireOne(sub *subscriber) (*wired, error) {
-	settings, wrong := c.settingsOf(sub.name, sub.recovery)
-	if settings.Key == nil {
-		settings.Key = sub.key
-	}
-	if sub.takesAll() {
-		wrong = errors.Join(wrong, settings.fitBatches(c.db.store))
-	}
-	d := &dispatcher{settings: *settings, scope: scope{of: c, outbox: settings.Outbox}, logged: make(map[string]bool), firsts: c.firsts}
-	w := &wired{subscriber: sub, deployment: deployment{settings: settings, leaves: payload.NewLeaves()}}
-	orderingKey := d.orderingKey
-	if first := sub.handlers[0]; first.isRaw() {
-		d.raw, orderingKey = &route{handler: first}, d.sentKey
-		if settings.Key == nil {
-			wrong = errors.Join(wrong, errors.New("its handler takes a *message.Message, which has no tags: Configure its Key"))
-			settings.Key = consumer.NoMessages()
-		}
-	} else {
-		wrong = errors.Join(wrong, d.route(&c.kinds, sub.handlers))
-		d.install(&settings.Config)
-		w.dispatcher = d
-		d.beside, d.inService = c.handledBeside(sub)
 	}
 	for _, r := range d.routes {
-		maps.Copy(w.leaves, r.leaves)
-		w.unlessLenient = errors.Join(w.unlessLenient, r.hasVersions(&d.settings), d.sharesVersions(r))
+		maps.Copy(d.leaves, r.leaves)
 	}
-	w.terms = c.termsOf(sub, &d.settings, d.routes)
-	d.others.Store(d.othersInService(w.terms))
-	d.follow(w.rules(contract.Strict)) // until its contract is read
-	settings.Types = w.terms.Keys
-	if settings.Defer.OrderingKey == nil {
-		settings.Defer.OrderingKey = orderingKey
-	}
-	w.handle = func(msg *message.Message) ([]*message.Message, error) { return nil, d.handle(msg) }
-	w.handleAll = d.handleAll
-	settings.OuterCodePassesThrough = true // the router is the service's own, and has nothing before the consumer
-	outlast(&settings.Config)
-	w.mayDefer = has[store.Deferring](c.db.store) && !c.onDemand
-	if err := w.unmet(c.db.store); err != nil {
-		return w, within(about(sub.name), wrong, err)
-	}
-	protector, err := w.protector(c.db.store)
-	if err == nil {
-		_, err = w.deferring(protector, new(feed), nil)
-	}
-	return w, within(about(sub.name), wrong, reasons(err))
+	d.completeTerms()
+	d.others.Store(d.othersInService())
+	d.Follow(cmp.Or(d.settings.Reading, contract.Strict))
+	return d, wrong
 }
 
-// handledBeside returns the types that the service's other consumers of a topic handle, by each of their names. anywhere has the
-// names on all topics.
-func (c *core) handledBeside(sub *subscriber) (types map[string]string, anywhere map[string]bool) {
-	types, anywhere = make(map[string]string), make(map[string]bool)
-	for _, other := range c.consumers {
-		if other == sub || other.handlers[0].isRaw() {
-			continue
-		}
-		for _, one := range other.handlers {
-			k := c.kinds.of(one.of)
-			for _, name := range k.names() {
-				if anywhere[name] = true; other.topic == sub.topic {
-					types[name] = k.name
-				}
-			}
-		}
+// StrictMistakes returns the mistakes of the types that the lenient rules let pass, or nil.
+func (d *Dispatcher) StrictMistakes() (wrong error) {
+	for _, r := range d.routes {
+		wrong = errors.Join(wrong, r.CheckVersions(&d.settings), d.sharesVersions(r))
 	}
-	return types, anywhere
+	return wrong
 }
 
-// protector is a consumer of either kind.
-type protector interface {
-	consumer.Protector
-	engine.Holder
-	Defer(sub message.Subscriber, config consumer.DeferConfig) (message.Subscriber, error)
-}
-
-// defers reports whether the consumer reads deferred messages.
-func (w *wired) defers() bool {
-	return w.mayDefer && (!w.settings.NoDefer || w.hasDeferred) && w.settings.Mode != dedup.Observe
-}
-
-// deferring returns the subscriber through which the consumer reads sub.
-func (w *wired) deferring(by protector, sub message.Subscriber, failures watermill.LoggerAdapter) (message.Subscriber, error) {
-	if !w.defers() {
-		return sub, nil
-	}
-	config := w.settings.Defer
-	config.Concurrency = cmp.Or(config.Concurrency, max(consumer.DefaultDeferConcurrency, w.settings.Concurrency/4))
-	config.Logger = cmp.Or(config.Logger, failures)
-	if w.settings.NoDefer { // no delay is longer
-		config.After = math.MaxInt64
-	}
-	return by.Defer(sub, config)
-}
-
-// protector builds the consumer.
-func (w *wired) protector(st roles) (protector, error) {
-	if w.recovery != nil {
-		return consumer.NewLeased(st, w.settings.LeasedConfig)
-	}
-	return consumer.New(st, w.settings.Config)
-}
-
-func (d *dispatcher) route(known *kinds, handlers []handler) error {
+func (d *Dispatcher) addRoutes(handled []*Type) error {
 	var wrong []error
 	d.byName = make(map[string]*route)
-	for _, one := range handlers {
-		r := &route{handler: one, kind: known.of(one.of), dispatcher: d, had: new(atomic.Bool)}
-		d.routes, wrong = append(d.routes, r), append(wrong, r.fitForHandler(&d.settings))
+	for i, k := range handled {
+		r := &route{handler: i, Type: k, dispatcher: d, had: new(atomic.Bool)}
+		d.routes, wrong = append(d.routes, r), append(wrong, r.FitForHandler(&d.settings))
 		if other := d.byName[r.name]; other != nil {
-			wrong = append(wrong, fmt.Errorf("types %v and %v are both named %q: Describe each with a Name of its own", other.kind.of, r.kind.of, r.name))
+			wrong = append(wrong, fmt.Errorf("types %v and %v are both named %q: Describe each with a Name of its own", other.Type.of, r.Type.of, r.name))
 		}
 		if slices.Contains(d.settings.Ignore, r.name) {
 			wrong = append(wrong, fmt.Errorf("Ignore: %q has a handler", r.name))
 		}
-		wrong = append(wrong, r.agreesOnTenant(d.routes[0].kind))
+		wrong = append(wrong, r.AgreesOnTenant(d.routes[0].Type))
 		d.byName[r.name] = r
 	}
 	claimed := make(map[string][]*route)
@@ -254,45 +131,68 @@ func (d *dispatcher) route(known *kinds, handlers []handler) error {
 	return errors.Join(wrong...)
 }
 
-func (d *dispatcher) handle(msg *message.Message) error {
-	r, value, err := d.open(msg)
-	if err != nil {
-		return err
+// route is a handler with what is known of its type.
+type route struct {
+	*Type
+	handler    int // its index in [DispatcherConfig].Handled
+	dispatcher *Dispatcher
+	had        *atomic.Bool                 // a message of its type
+	guessed    atomic.Pointer[payload.Name] // the first full name that a guess has led here
+}
+
+// noteFirst sets a flag that the contract must learn of.
+func (d *Dispatcher) noteFirst(flag *atomic.Bool) {
+	if !flag.Swap(true) {
+		select {
+		case d.firsts <- struct{}{}:
+		default:
+		}
 	}
-	inside := d.scope
-	if r.runAll != nil {
-		inside.batch = []*message.Message{msg}
-		return r.runAll(inside.in(msg.Context()), []reflect.Value{value})
+}
+
+// Remember takes over the types that the contract knows the consumer to have had.
+func (d *Dispatcher) Remember(had []string) {
+	d.tookNameless.Store(slices.Contains(had, contract.Nameless))
+	for _, r := range d.routes {
+		r.had.Store(slices.Contains(had, r.name))
 	}
-	inside.message = msg
-	return r.run(inside.in(msg.Context()), value)
+}
+
+// Had returns the types of which the consumer has had a message. It may be called at any time.
+func (d *Dispatcher) Had() (types []string) {
+	for _, r := range d.routes {
+		if r.had.Load() {
+			types = append(types, r.name)
+		}
+	}
+	if d.tookNameless.Load() {
+		types = append(types, contract.Nameless)
+	}
+	return types
 }
 
 var errContractsUnread = errors.New("its type has no handler here, and the store has not said whether another deployment has one")
 
-// open returns the route of a message, and the value for its handler.
-func (d *dispatcher) open(msg *message.Message) (_ *route, value reflect.Value, _ error) {
-	if d.raw != nil {
-		return d.raw, reflect.ValueOf(msg), nil
-	}
+// Open returns the index of a message's handler, and a pointer to the value for it. An error is that of the message's run.
+func (d *Dispatcher) Open(msg *message.Message) (handler int, value reflect.Value, _ error) {
 	m := d.read(msg)
 	r, names, err := m.route, m.names, m.err
 	if r == nil && err == nil {
 		fate := m.ownFate()
 		if fate == kept && d.holdsKey(msg, names) {
-			return nil, value, dedup.Permanent(dedup.NoEffect(unhandled(names)))
+			return 0, value, dedup.Permanent(dedup.NoEffect(unhandled(names)))
 		}
 		if fate == unknown || fate == skipped { // it is not the message's fault
-			return nil, value, dedup.NotNow(dedup.NoEffect(errContractsUnread))
+			return 0, value, dedup.NotNow(dedup.NoEffect(errContractsUnread))
 		}
-		return nil, value, dedup.NoEffect(fmt.Errorf("type %s has no handler here, but may have one in another deployment: finish the rollout, or Configure the type in Ignore", allShown(names)))
+		return 0, value, dedup.NoEffect(fmt.Errorf("type %s has no handler here, but may have one in another deployment: finish the rollout, or Configure the type in Ignore", allShown(names)))
 	}
 	var absent []*payload.Field
 	if err == nil {
 		value, absent, err = m.take()
 	}
 	if err != nil { // middleware has changed it
-		return nil, value, dedup.Permanent(dedup.NoEffect(err))
+		return 0, value, dedup.Permanent(dedup.NoEffect(err))
 	}
 	for _, field := range absent {
 		if field.Miss() {
@@ -300,5 +200,5 @@ func (d *dispatcher) open(msg *message.Message) (_ *route, value reflect.Value, 
 				"type", r.name, "field", field.Path, "next", "compare its JSON name with what is sent; if it may be left out, make it a pointer")
 		}
 	}
-	return r, value, nil
+	return r.handler, value, nil
 }

@@ -1,5 +1,3 @@
-//go:build ignore
-
 package msgtype
 
 import (
@@ -24,13 +22,13 @@ import (
 )
 
 // typedKey is the [decoded.Keyer] of a typed consumer.
-type typedKey struct{ *dispatcher }
+type typedKey struct{ *Dispatcher }
 
 var _ decoded.Keyer = typedKey{}
 
-// install makes the consumer ask the dispatcher. It calls only the function from Identifier. The others are for programs that
+// Install makes the consumer ask the dispatcher. It calls only the function from Identifier. The others are for programs that
 // look at the result of Wiring.
-func (d *dispatcher) install(config *consumer.Config) {
+func (d *Dispatcher) Install(config *consumer.Config) {
 	if config.Version == nil && slices.ContainsFunc(d.routes, func(r *route) bool { return r.version != nil }) {
 		config.Version = d.version
 	}
@@ -42,15 +40,17 @@ func (d *dispatcher) install(config *consumer.Config) {
 
 func (d typedKey) Key(msg *message.Message) (dedup.Key, error) { return d.read(msg).key() }
 
-func (d *dispatcher) wants(msg *message.Message) bool { return d.read(msg).wanted() }
+func (d *Dispatcher) wants(msg *message.Message) bool { return d.read(msg).wanted() }
 
-func (d *dispatcher) fingerprint(msg *message.Message) (dedup.Fingerprint, error) {
+func (d *Dispatcher) fingerprint(msg *message.Message) (dedup.Fingerprint, error) {
 	return d.read(msg).fingerprint()
 }
 
-func (d *dispatcher) version(msg *message.Message) (entity string, version int64, err error) {
+func (d *Dispatcher) version(msg *message.Message) (entity string, version int64, err error) {
 	return d.read(msg).version()
 }
+
+func (d typedKey) BatchHandler() func(context.Context, []*message.Message) error { return d.handleAll }
 
 func (d typedKey) Own() decoded.OwnKey { return d.settings.Key }
 
@@ -94,7 +94,7 @@ func isSameMethod[F any](given, own F) bool {
 
 // typedMessage is a message whose type has been looked up. It is the [engine.Typed] of its delivery.
 type typedMessage struct {
-	*dispatcher
+	*Dispatcher
 	msg *message.Message
 	// sent is the message as it was read. A handler gets a copy, so nothing changes it.
 	sent feedback.Envelope
@@ -110,8 +110,8 @@ type typedMessage struct {
 }
 
 // read looks up the type of a message, unless its delivery has done that already.
-func (d *dispatcher) read(msg *message.Message) *typedMessage {
-	m := &typedMessage{dispatcher: d, msg: msg, sent: feedback.Envelope{ID: msg.UUID, Metadata: msg.Metadata, Payload: msg.Payload}}
+func (d *Dispatcher) read(msg *message.Message) *typedMessage {
+	m := &typedMessage{Dispatcher: d, msg: msg, sent: feedback.Envelope{ID: msg.UUID, Metadata: msg.Metadata, Payload: msg.Payload}}
 	var known *route
 	var kept *decoded.Message
 	if slot := decoded.SlotOf(msg.Context()); slot != nil {
@@ -275,7 +275,7 @@ func (m *typedMessage) TypeNames() []string {
 }
 
 func (m *typedMessage) OtherFingerprints(ctx context.Context) (all []dedup.Fingerprint) {
-	d, r := m.dispatcher, m.route
+	d, r := m.Dispatcher, m.route
 	if r == nil {
 		return nil
 	}
@@ -302,7 +302,7 @@ func (m *typedMessage) OtherFingerprints(ctx context.Context) (all []dedup.Finge
 
 // couldMake reports whether this deployment gives another form's fingerprint to a message too, as it does if a new field is
 // left out when empty. A claim with that fingerprint may then be of a message that really differs.
-func (d *dispatcher) couldMake(r *route, form *kind, value reflect.Value, theirs dedup.Fingerprint) bool {
+func (d *Dispatcher) couldMake(r *route, form *Type, value reflect.Value, theirs dedup.Fingerprint) bool {
 	reduced, err := form.encode(value)
 	if err == nil {
 		value, _, err = r.decodeJSON(reduced)

@@ -1,5 +1,3 @@
-//go:build ignore
-
 package msgtype
 
 import (
@@ -16,7 +14,7 @@ import (
 	"github.com/oncebox/oncebox/internal/payload"
 )
 
-// nameMetadata is where [Publish] and Watermill's package cqrs put the name of a type.
+// nameMetadata is where oncebox.Publish and Watermill's package cqrs put the name of a type.
 const nameMetadata = "name"
 
 var errNoType = errors.New(`message names no type, and its topic has several: send the type as the metadata "name", or Configure a TypeOf`)
@@ -25,7 +23,7 @@ var errNoType = errors.New(`message names no type, and its topic has several: se
 var noName = []payload.Name{{Source: nameMetadata, Spellings: []string{""}}}
 
 // choose returns the route of a message. For a type that has no handler here, it returns the names that the message gives it.
-func (d *dispatcher) choose(msg *message.Message) (r *route, names []payload.Name, err error) {
+func (d *Dispatcher) choose(msg *message.Message) (r *route, names []payload.Name, err error) {
 	if d.settings.TypeOf != nil {
 		if name := d.settings.TypeOf(msg); name != "" {
 			names = []payload.Name{{Source: "TypeOf", Spellings: []string{name}}}
@@ -61,7 +59,7 @@ func (d *dispatcher) choose(msg *message.Message) (r *route, names []payload.Nam
 }
 
 // namesOf returns the types that a message names in its headers, and unless one of those has a handler, in its envelope.
-func (d *dispatcher) namesOf(msg *message.Message) []payload.Name {
+func (d *Dispatcher) namesOf(msg *message.Message) []payload.Name {
 	names := d.withoutWrongGuesses(payload.NamesIn(msg.Metadata))
 	if r, _ := d.routeByNames(names); r != nil {
 		return names
@@ -76,7 +74,7 @@ func (d *dispatcher) namesOf(msg *message.Message) []payload.Name {
 }
 
 // withoutWrongGuesses drops each guess that leads to a type for which the program has stated other full names.
-func (d *dispatcher) withoutWrongGuesses(names []payload.Name) []payload.Name {
+func (d *Dispatcher) withoutWrongGuesses(names []payload.Name) []payload.Name {
 	for i, name := range names {
 		if d.rules != contract.Guessing && slices.ContainsFunc(d.statedInstead(name), name.Rivals) {
 			names[i].Spellings = name.Spellings[:1]
@@ -86,7 +84,7 @@ func (d *dispatcher) withoutWrongGuesses(names []payload.Name) []payload.Name {
 }
 
 // statedInstead returns the full names of the type that a name's guess leads to, unless the name is one of them.
-func (d *dispatcher) statedInstead(name payload.Name) []string {
+func (d *Dispatcher) statedInstead(name payload.Name) []string {
 	if len(name.Spellings) < 2 {
 		return nil
 	}
@@ -98,7 +96,7 @@ func (d *dispatcher) statedInstead(name payload.Name) []string {
 }
 
 // watchGuess warns if guesses lead two full names to one handler.
-func (d *dispatcher) watchGuess(ctx context.Context, r *route, names []payload.Name) {
+func (d *Dispatcher) watchGuess(ctx context.Context, r *route, names []payload.Name) {
 	i := slices.IndexFunc(names, func(name payload.Name) bool {
 		return slices.ContainsFunc(name.Spellings, func(spelling string) bool { return d.byName[spelling] == r })
 	})
@@ -114,7 +112,7 @@ func (d *dispatcher) watchGuess(ctx context.Context, r *route, names []payload.N
 		payload.FullName(first.Spellings[0]) != payload.FullName(sent.Spellings[0]) {
 		other = shown(*first)
 	}
-	if other != "" && d.isFirst("guess "+sent.Spellings[0][:min(len(sent.Spellings[0]), longestType)]) {
+	if other != "" && d.said.isFirst("guess "+sent.Spellings[0][:min(len(sent.Spellings[0]), longestType)]) {
 		d.settings.Logger.WarnContext(ctx, "one handler gets messages with different full names, which may be different types", "consumer", d.settings.Name,
 			"type", r.name, "name", plainly(shown(sent)), "beside", plainly(other),
 			"next", "Describe the type with each full name that is its own among its Aliases, and Configure Reading: oncebox.Strict")
@@ -123,7 +121,7 @@ func (d *dispatcher) watchGuess(ctx context.Context, r *route, names []payload.N
 
 // routeByNames returns the route of the first name that has one. An unknown name before it may mean something else, as
 // "name" does in a CloudEvent. A known one contradicts it.
-func (d *dispatcher) routeByNames(names []payload.Name) (*route, error) {
+func (d *Dispatcher) routeByNames(names []payload.Name) (*route, error) {
 	var other *payload.Name
 	for i, name := range names {
 		for _, spelling := range name.Spellings {
@@ -149,7 +147,7 @@ func (d *dispatcher) routeByNames(names []payload.Name) (*route, error) {
 }
 
 // isForOthers reports whether a type that another consumer handles has no handler here. Otherwise only an alias is missing.
-func (d *dispatcher) isForOthers(typ string) bool { return typ != "" && d.byName[typ] == nil }
+func (d *Dispatcher) isForOthers(typ string) bool { return typ != "" && d.byName[typ] == nil }
 
 // anyOf reports whether something holds for any spelling of the names.
 func anyOf(names []payload.Name, holds func(spelling string) bool) bool {
@@ -157,7 +155,7 @@ func anyOf(names []payload.Name, holds func(spelling string) bool) bool {
 }
 
 // ignores reports whether Ignore has one of the names.
-func (d *dispatcher) ignores(names []payload.Name) bool {
+func (d *Dispatcher) ignores(names []payload.Name) bool {
 	return anyOf(names, func(spelling string) bool { return slices.Contains(d.settings.Ignore, spelling) })
 }
 

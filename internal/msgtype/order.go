@@ -1,5 +1,3 @@
-//go:build ignore
-
 package msgtype
 
 import (
@@ -8,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"regexp"
+	"slices"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
@@ -28,19 +27,25 @@ func sendable(key string) string {
 	return key
 }
 
-// sentKey returns the ordering key that a message was sent with, or "". It is for messages whose type has none.
-func (d *dispatcher) sentKey(msg *message.Message) string {
+// SentKey returns the function that gives a message the ordering key that it was sent with, or "". It is for a handler of
+// undecoded messages.
+func SentKey(settings Settings) func(*message.Message) string {
+	var said onlyOnce
+	return func(msg *message.Message) string { return sentKey(msg, &settings, &said) }
+}
+
+func sentKey(msg *message.Message, settings *Settings, said *onlyOnce) string {
 	sent := headers.OrderingKey(msg.Metadata)
-	if sent == "" && d.settings.Defer.OnDead == consumer.HoldKey && d.isFirst("no ordering key") {
-		d.settings.Logger.WarnContext(msg.Context(), "a message has no ordering key, so HoldKey holds only those with its idempotency key",
-			"consumer", d.settings.Name, "next", `tag the field that names its entity with once:"order"`)
+	if sent == "" && settings.Defer.OnDead == consumer.HoldKey && said.isFirst("no ordering key") {
+		settings.Logger.WarnContext(msg.Context(), "a message has no ordering key, so HoldKey holds only those with its idempotency key",
+			"consumer", settings.Name, "next", `tag the field that names its entity with once:"order"`)
 	}
 	return sendable(sent)
 }
 
-// orderingKey returns what a message's type says about its order, or else the key that it was sent with, or else the key of
-// its intent. For what [Publish] has sent, these agree.
-func (d *dispatcher) orderingKey(msg *message.Message) string {
+// OrderingKey returns what a message's type says about its order, or else the key that it was sent with, or else the key of
+// its intent. For what oncebox.Publish has sent, these agree.
+func (d *Dispatcher) OrderingKey(msg *message.Message) string {
 	m := d.read(msg) // its key has the error
 	switch r := m.route; {
 	case r == nil:
@@ -48,7 +53,7 @@ func (d *dispatcher) orderingKey(msg *message.Message) string {
 	case r.order != nil:
 		return m.entity()
 	}
-	if sent := d.sentKey(msg); sent != "" || m.route.key == nil {
+	if sent := sentKey(msg, &d.settings, &d.said); sent != "" || m.route.key == nil {
 		if m.decoded == nil { // only a service asks, and nothing changes its messages before the consumer
 			m.keep(&decoded.Message{Route: m.route, Sent: m.sent})
 		}
@@ -61,7 +66,7 @@ func (d *dispatcher) orderingKey(msg *message.Message) string {
 // entity returns the ordering key of a message whose type has one. With HoldKey, a message that can't be decoded has that of its
 // readable members.
 func (m *typedMessage) entity() string {
-	k := m.route.kind
+	k := m.route.Type
 	value, err := m.value(false)
 	if err != nil && m.settings.Defer.OnDead == consumer.HoldKey {
 		if key := k.orderOfPart(k.salvage(m.sent.Payload)); key != "" && key != k.orderOfPart(reflect.New(k.of)) {
@@ -72,7 +77,7 @@ func (m *typedMessage) entity() string {
 }
 
 // orderBy returns the ordering key that a function of its type gives a message. value and err are from decoding it.
-func (k *kind) orderBy(from func(reflect.Value) (string, error), msg *message.Message, value reflect.Value, err error) (key string) {
+func (k *Type) orderBy(from func(reflect.Value) (string, error), msg *message.Message, value reflect.Value, err error) (key string) {
 	if err == nil {
 		key, err = k.inTenant(from)(value)
 	}
@@ -90,7 +95,7 @@ func (d typedKey) HoldsUnread(ctx context.Context) bool {
 }
 
 // orderOfPart returns the ordering key of a value that lacks fields, or "". The program's functions need not expect that.
-func (k *kind) orderOfPart(value reflect.Value) (key string) {
+func (k *Type) orderOfPart(value reflect.Value) (key string) {
 	defer func() { _ = recover() }()
 	if key, err := k.inTenant(k.order)(value); err == nil {
 		return key
@@ -99,7 +104,7 @@ func (k *kind) orderOfPart(value reflect.Value) (key string) {
 }
 
 // otherOrderingKey returns the ordering key that another deployment gives a message, so that it keeps its place in a rollout.
-func (d *dispatcher) otherOrderingKey(msg *message.Message, names []payload.Name) string {
+func (d *Dispatcher) otherOrderingKey(msg *message.Message, names []payload.Name) string {
 	others, _ := d.look(msg.Context())
 	other := others.typeOf(names)
 	if other.readsOrder() {
@@ -107,7 +112,7 @@ func (d *dispatcher) otherOrderingKey(msg *message.Message, names []payload.Name
 		return other.order.orderBy(other.order.order, msg, value, err)
 	}
 	sent := headers.OrderingKey(msg.Metadata)
-	if other.runs && other.ordered && !d.fitsLanes(sent) && d.isFirst("unknown ordering key") {
+	if other.runs && other.ordered && !d.fitsLanes(sent) && d.said.isFirst("unknown ordering key") {
 		d.settings.Logger.WarnContext(msg.Context(), "only another deployment can read the ordering key of a message, so later ones may pass it",
 			"consumer", d.settings.Name, "type", allShown(names), "next", "finish the rollout, or send the type with its ordering key")
 	}
@@ -118,32 +123,32 @@ func (d *dispatcher) otherOrderingKey(msg *message.Message, names []payload.Name
 }
 
 // fitsLanes reports whether a key that a message was sent with can be that of the consumer's own types.
-func (d *dispatcher) fitsLanes(sent string) bool {
+func (d *Dispatcher) fitsLanes(sent string) bool {
 	return sent != "" && (d.routes[0].tenant == nil || withTenant.MatchString(sent))
 }
 
-// withTenant matches the ordering keys that [Publish] gives a type with a Tenant.
+// withTenant matches the ordering keys that oncebox.Publish gives a type with a Tenant.
 var withTenant = regexp.MustCompile(`^\d+:.*,\d+:`)
 
 // sharesVersions refuses a type whose named versions can't be compared with those of the others, or are not shared at all
 // although its key is its entity.
-func (d *dispatcher) sharesVersions(r *route) error {
+func (d *Dispatcher) sharesVersions(r *route) error {
 	own, shared := r.termsUnder(&d.settings), false
 	for _, other := range d.routes {
 		theirs := other.termsUnder(&d.settings)
 		if !own.CountsAs(theirs) {
-			return fmt.Errorf("type %v: its version is %s, and that of %v under the same name is %s"+ifLenient, r.kind.of, own.Version.From, other.kind.of, theirs.Version.From)
+			return fmt.Errorf("type %v: its version is %s, and that of %v under the same name is %s"+ifLenient, r.Type.of, own.Version.From, other.Type.of, theirs.Version.From)
 		}
 		shared = shared || other != r && theirs.Entity == own.Entity
 	}
 	if r.keyIsEntity && r.terms.Entity != "" && own.Entity != "" && d.settings.Key == nil && !shared {
-		return fmt.Errorf("type %v: %w", r.kind.of, errKeyIsEntity)
+		return fmt.Errorf("type %v: %w", r.Type.of, errKeyIsEntity)
 	}
 	return nil
 }
 
-// agreesOnTenant refuses two types of one consumer of which only one has a Tenant.
-func (k *kind) agreesOnTenant(first *kind) error {
+// AgreesOnTenant refuses two types of one consumer of which only one has a Tenant.
+func (k *Type) AgreesOnTenant(first *Type) error {
 	if (k.tenant == nil) == (first.tenant == nil) {
 		return nil
 	}
@@ -151,14 +156,14 @@ func (k *kind) agreesOnTenant(first *kind) error {
 }
 
 // inTenant keeps equal ordering keys of two tenants apart.
-func (k *kind) inTenant(order func(reflect.Value) (string, error)) func(reflect.Value) (string, error) {
+func (k *Type) inTenant(order func(reflect.Value) (string, error)) func(reflect.Value) (string, error) {
 	return func(v reflect.Value) (string, error) {
 		key, err := order(v)
 		return k.ofTenant(v, key), err
 	}
 }
 
-func (k *kind) ofTenant(v reflect.Value, name string) string {
+func (k *Type) ofTenant(v reflect.Value, name string) string {
 	if k.tenant == nil || name == "" {
 		return name
 	}
@@ -169,4 +174,9 @@ func (k *kind) ofTenant(v reflect.Value, name string) string {
 type versioned struct {
 	entity  string
 	version int64
+}
+
+// HasOrder reports whether one of the consumer's types has an ordering key of its own.
+func (d *Dispatcher) HasOrder() bool {
+	return slices.ContainsFunc(d.routes, func(r *route) bool { return r.order != nil })
 }

@@ -1,16 +1,12 @@
-//go:build ignore
-
 package msgtype
 
 import (
-	"path"
 	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/internal/tags"
@@ -18,77 +14,48 @@ import (
 
 // What a deployment says of itself in its consumer's contract.
 
-// termsOf returns the terms of a consumer with these routes. A handler of undecoded messages has none.
-func (c *core) termsOf(sub *subscriber, set *Settings, routes []*route) contract.Terms {
-	terms := contract.Terms{
-		Broker: nameOf(c.config.Broker), Topic: sub.topic, Group: set.Group, Leased: sub.recovery != nil, Keys: set.Types,
-		Ignore: slices.Compact(slices.Sorted(slices.Values(set.Ignore))), Types: make(map[string]contract.Type),
-	}
-	if len(routes) > 0 {
-		terms.Keys = make(map[string]string)
-	}
-	for _, r := range routes {
+// Terms returns what the deployment says of itself in its consumer's contract, and the Go types in their shapes.
+func (d *Dispatcher) Terms() (contract.Terms, payload.Leaves) { return d.terms, d.leaves }
+
+// completeTerms adds what the routes say.
+func (d *Dispatcher) completeTerms() {
+	d.terms.Keys, d.terms.Types = make(map[string]string), make(map[string]contract.Type)
+	for _, r := range d.routes {
 		for _, alias := range r.aliases {
-			terms.Keys[alias] = contract.AliasOnly
+			d.terms.Keys[alias] = contract.AliasOnly
 		}
-		terms.Keys[r.name], terms.Types[r.name] = keyOf(r.kind, set.Key != nil), r.termsUnder(set)
+		d.terms.Keys[r.name], d.terms.Types[r.name] = keyOf(r.Type, d.settings.Key != nil), r.termsUnder(&d.settings)
 	}
-	return terms
 }
 
-// nameOf returns the name of a broker's package, or "" if that does not say which server it is.
-func nameOf(of broker.Broker) string {
-	if of == nil {
-		return ""
+// KeepSpellings lets the consumer know a member that is spelled otherwise as it has before. The order of a key's parts and the
+// fingerprint depend on that, and so do the terms.
+func (d *Dispatcher) KeepSpellings(own *contract.Contract) {
+	for _, r := range d.routes {
+		if stored := own.Spellings(d.terms, r.name, r.plan); len(stored) > 0 {
+			r.Type = r.respelled(stored)
+		}
 	}
-	parent, name := path.Split(base(reflect.TypeOf(of)).PkgPath())
-	if path.Clean(parent) != reflect.TypeFor[broker.Service]().PkgPath() || name == "pubsub" {
-		return ""
-	}
-	return name
+	d.completeTerms()
 }
 
 // keyOf says how a type's key is made. With a Key in the settings, a Tenant still has entities of its own.
-func keyOf(k *kind, own bool) string {
+func keyOf(k *Type, own bool) string {
 	if own {
 		return contract.OwnKey + k.within()
 	}
 	return k.keyedBy
 }
 
-func (k *kind) within() string {
+func (k *Type) within() string {
 	if k.tenant == nil {
 		return ""
 	}
 	return contract.ByTenant
 }
 
-// cqrsTerms returns the terms of a consumer of package cqrs, as far as one of its types shows them. Its claims have the
-// marshaler's name of a type. It defers nothing, so neither a new fingerprint nor a new order strands a message.
-func cqrsTerms(k *kind, as called, set *Settings) contract.Terms {
-	own := set.Key != nil
-	keys := map[string]string{"": contract.CQRSKey, contract.OfCQRS: "that of its type" + k.within()}
-	if own {
-		keys = map[string]string{"": contract.OwnKey, contract.OfCQRS: keyOf(k, own)}
-	}
-	switch {
-	case !as.group && !own:
-		keys[as.typ] = k.keyedBy
-	case as.typ == k.of.String():
-		keys[contract.ByMarshaler] = "made with the name of its package"
-	case as.typ == k.of.Name():
-		keys[contract.ByMarshaler] = "made without the name of its package, by the marshaler's GenerateName"
-	}
-	whole := k.termsUnder(set)
-	typ := contract.Type{Names: []string{as.typ}, Version: whole.Version, Entity: whole.Entity}
-	if as.group {
-		typ.Key = keyOf(k, own)
-	}
-	return contract.Terms{Keys: keys, Types: map[string]contract.Type{as.typ: typ}}
-}
-
 // noteTerms records what a type's tags say.
-func (k *kind) noteTerms(tagged tags.Type) {
+func (k *Type) noteTerms(tagged tags.Type) {
 	k.keyedBy, k.leaves = listed(tagged.Key), payload.NewLeaves()
 	k.terms.Same = contract.Source{From: listed(tagged.Same), Shape: k.leaves.ShapeOf(k.of, "same", tagged.Same)}
 	k.terms.Order = contract.Source{From: listed(tagged.Order), Shape: k.leaves.ShapeOf(k.of, "order", tagged.Order)}
@@ -109,7 +76,7 @@ func listed(fields []tags.Field) string {
 	return strings.Join(paths, ",")
 }
 
-// The sources that are functions of a [Type].
+// The sources that are functions of a [Description].
 var (
 	functionSame    = contract.Source{From: "Type.Same"}
 	functionOrder   = contract.Source{From: "Type.Order"}
@@ -117,7 +84,7 @@ var (
 )
 
 // termsUnder returns the terms of a type in a consumer whose program has left it these settings.
-func (k *kind) termsUnder(set *Settings) contract.Type {
+func (k *Type) termsUnder(set *Settings) contract.Type {
 	terms, private := k.terms, k.ownDecode != nil || k.generated || k.plan.DecodesItself()
 	terms.Names = slices.Compact(slices.Sorted(slices.Values(k.names())))
 	terms.Same.Private, terms.Order.Private = private, private || k.tenant != nil

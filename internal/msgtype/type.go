@@ -1,5 +1,3 @@
-//go:build ignore
-
 package msgtype
 
 import (
@@ -21,65 +19,42 @@ import (
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/internal/tags"
+	"github.com/oncebox/oncebox/internal/text/mistake"
 )
 
-// Type describes a type of message, where its struct tags can't: for generated types, and for names that producers
-// have chosen. Each field that is set replaces what the tags say. Its functions are called concurrently, and must
-// depend on nothing but their argument.
-type Type[T any] struct {
-	// Name is the type's name in the metadata of messages. It is part of its keys, so it must be stable, and at most 128
-	// bytes. Defaults to the name of the Go type, as in "OrderPlaced", or the full name of a protobuf message.
-	Name string
-	// Aliases are further names of the type in messages that come in. The names that Watermill's package cqrs gives
-	// the Go type, such as "main.OrderPlaced", are always among them.
-	Aliases []string
-	// Key returns what identifies the intent, or "" if the message lacks it, which dead-letters the message. Combine
-	// several parts with [dedup.JoinParts].
-	Key func(T) string
-	// Tenant returns whose the intent is, in 1 to 128 bytes: the same key in two tenants is two intents. It becomes the scope of
-	// the key, by which a sharded store keeps the claim with the tenant's data. Adding or removing it changes the keys. Entities
-	// and ordering keys are the tenant's own too: to [Cancel] by one, pass dedup.JoinParts(tenant, key). So either all types of a
-	// consumer have it, or none.
-	Tenant func(T) string
-	// Same returns what must be equal in all messages with one key, such as []any{o.GetCents(), o.GetCurrency()}. It is
-	// compared as JSON. A message that reuses a key with other values is dead-lettered.
-	Same func(T) any
-	// NoFingerprint says that nothing is compared: any message with a known key is acked as a duplicate.
+// Description is what a program says about a type where its tags can't. It converts from oncebox.Type, which describes the fields.
+type Description[T any] struct {
+	Name          string
+	Aliases       []string
+	Key           func(T) string
+	Tenant        func(T) string
+	Same          func(T) any
 	NoFingerprint bool
-	// Order returns the ordering key, or "" for none. Defaults to the key that a message was sent with, and else to Key.
-	Order func(T) string
-	// Version returns the entity that a message is about, and its version; see consumer.Config.Version. These entities are
-	// shared by the types of one consumer, so say of what an ID is, as in "invoice/17".
-	Version func(T) (entity string, version int64)
-	// Decode and Encode convert between a payload and a value. They default to protobuf for a proto.Message, which is
-	// also read from JSON, and else to encoding/json. Decode gets the payload as it was sent, in any envelope.
-	// Its error dead-letters the message; its text is stored and logged, so it should not quote the payload.
-	Decode func(payload []byte) (T, error)
-	Encode func(T) ([]byte, error)
+	Order         func(T) string
+	Version       func(T) (entity string, version int64)
+	Decode        func(payload []byte) (T, error)
+	Encode        func(T) ([]byte, error)
 }
 
-// Describe tells the service about a type of message, for its handlers and for [Publish]. It applies to T and *T alike.
-// Call it before Run, once for each type.
-func Describe[T, Tx any](s *Service[Tx], description Type[T]) {
-	s.add(func() error {
-		k := newKind(reflect.TypeFor[T](), nil)
-		if _, twice := s.kinds.known.LoadOrStore(k.of, k); twice {
-			return fmt.Errorf("type %v: is described twice, or after it was published", k.of)
-		}
-		k.describe = description.apply
-		k.describe(k)
-		return nil
-	})
+// Describe adds a type with its description. It fails if the registry knows the type already.
+func Describe[T any](to *Registry, description Description[T]) error {
+	k := newType(reflect.TypeFor[T](), nil)
+	if _, twice := to.known.LoadOrStore(k.of, k); twice {
+		return fmt.Errorf("type %v: is described twice, or after it was published", k.of)
+	}
+	k.describe = description.apply
+	k.describe(k)
+	return nil
 }
 
-func (t Type[T]) apply(k *kind) {
+func (t Description[T]) apply(k *Type) {
 	k.aliases = t.Aliases
 	k.hasFunctions = t.Key != nil || t.Tenant != nil || t.Same != nil || t.Order != nil || t.Version != nil
 	k.name = cmp.Or(t.Name, k.name)
 	if t.Key != nil {
 		k.keyedBy, k.unclearKey, k.keyIsEntity = contract.FunctionKey, nil, false
 		k.key = func(v reflect.Value) (string, error) {
-			if id := t.Key(as[T](v)); id != "" {
+			if id := t.Key(As[T](v)); id != "" {
 				return id, nil
 			}
 			return "", errors.New("is missing or empty")
@@ -87,11 +62,11 @@ func (t Type[T]) apply(k *kind) {
 	}
 	if t.Tenant != nil {
 		k.keyedBy += contract.ByTenant
-		k.tenant = func(v reflect.Value) string { return t.Tenant(as[T](v)) }
+		k.tenant = func(v reflect.Value) string { return t.Tenant(As[T](v)) }
 	}
 	if t.Same != nil {
 		k.terms.Same = functionSame
-		k.same, k.unclearSame = []compared{{"same", func(v reflect.Value) (any, error) { return tags.Comparable(t.Same(as[T](v))) }}}, nil
+		k.same, k.unclearSame = []compared{{"same", func(v reflect.Value) (any, error) { return tags.Comparable(t.Same(As[T](v))) }}}, nil
 	}
 	if t.NoFingerprint {
 		k.same, k.noFingerprint, k.unclearSame, k.terms.Same = nil, true, nil, contract.Source{}
@@ -101,12 +76,12 @@ func (t Type[T]) apply(k *kind) {
 	}
 	if t.Order != nil {
 		k.terms.Order = functionOrder
-		k.order = func(v reflect.Value) (string, error) { return t.Order(as[T](v)), nil }
+		k.order = func(v reflect.Value) (string, error) { return t.Order(As[T](v)), nil }
 	}
 	if t.Version != nil {
 		k.terms.Version, k.terms.Entity, k.keyIsEntity = functionVersion, "", false
 		k.version = func(v reflect.Value) (said versioned, _ error) {
-			said.entity, said.version = t.Version(as[T](v))
+			said.entity, said.version = t.Version(As[T](v))
 			return said, nil
 		}
 	}
@@ -116,16 +91,16 @@ func (t Type[T]) apply(k *kind) {
 			if err != nil {
 				return reflect.Value{}, err
 			}
-			return pointerTo(value)
+			return PointerTo(value)
 		}
 	}
 	if t.Encode != nil {
-		k.encode = func(v reflect.Value) ([]byte, error) { return t.Encode(as[T](v)) }
+		k.encode = func(v reflect.Value) ([]byte, error) { return t.Encode(As[T](v)) }
 	}
 }
 
-// kind is what a service knows about a type of message. Its functions pass values as pointers to the type.
-type kind struct {
+// Type is what a service knows about a type of message. Its functions pass values as pointers to the type.
+type Type struct {
 	of            reflect.Type // never a pointer
 	name          string
 	aliases       []string
@@ -141,7 +116,7 @@ type kind struct {
 	tolerate      func(doubt error)                   // nil unless it is read leniently
 	unnamed       bool                                // it is read leniently from messages that name no type
 	encode        func(reflect.Value) ([]byte, error)
-	describe      func(*kind) // nil unless the program has described it
+	describe      func(*Type) // nil unless the program has described it
 	keyedBy       string      // says how its key is made
 	keyIsEntity   bool        // all versions of an entity have one key
 	terms         contract.Type
@@ -151,7 +126,7 @@ type kind struct {
 }
 
 // names returns all that a message may call the type.
-func (k *kind) names() []string {
+func (k *Type) names() []string {
 	names := append([]string{k.name}, k.aliases...)
 	if k.of.PkgPath() != "" {
 		names = append(names, k.of.Name(), k.of.String())
@@ -165,27 +140,29 @@ type compared struct {
 	of   func(reflect.Value) (any, error)
 }
 
-// kinds are the types that a service has met.
-type kinds struct{ known sync.Map } // reflect.Type → *kind
+// Registry has the types that a service has met. The zero value is ready, and safe for concurrent use.
+type Registry struct{ known sync.Map } // reflect.Type → *Type
 
-func (all *kinds) of(t reflect.Type) *kind {
-	found, known := all.known.Load(base(t))
+// Of returns what is known about t, or about the type that t points to.
+func (all *Registry) Of(t reflect.Type) *Type {
+	found, known := all.known.Load(Base(t))
 	if !known {
-		found, _ = all.known.LoadOrStore(base(t), newKind(t, nil))
+		found, _ = all.known.LoadOrStore(Base(t), newType(t, nil))
 	}
-	k, _ := found.(*kind)
+	k, _ := found.(*Type)
 	return k
 }
 
-func base(t reflect.Type) reflect.Type {
+// Base returns the type that t points to, or else t.
+func Base(t reflect.Type) reflect.Type {
 	if t.Kind() == reflect.Pointer {
 		return t.Elem()
 	}
 	return t
 }
 
-// as returns a decoded value as T, which is its type or a pointer to that.
-func as[T any](pointer reflect.Value) T {
+// As returns a decoded value as T, which is its type or a pointer to that.
+func As[T any](pointer reflect.Value) T {
 	if direct, is := pointer.Interface().(*T); is {
 		return *direct
 	}
@@ -193,8 +170,8 @@ func as[T any](pointer reflect.Value) T {
 	return value
 }
 
-// pointerTo returns value if it is a pointer, and else a pointer to a copy.
-func pointerTo(value any) (reflect.Value, error) {
+// PointerTo returns value if it is a pointer, and else a pointer to a copy.
+func PointerTo(value any) (reflect.Value, error) {
 	v := reflect.ValueOf(value)
 	switch {
 	case !v.IsValid(), v.Kind() == reflect.Pointer && v.IsNil():
@@ -208,20 +185,20 @@ func pointerTo(value any) (reflect.Value, error) {
 }
 
 // respelled returns the type with other stored paths for some of its fields.
-func (k *kind) respelled(stored map[string]string) *kind {
-	other := newKind(k.of, stored)
+func (k *Type) respelled(stored map[string]string) *Type {
+	other := newType(k.of, stored)
 	if other.describe = k.describe; k.describe != nil {
 		k.describe(other)
 	}
 	return other
 }
 
-// newKind reads a type's tags. stored is as for [tags.Type.Respell].
-func newKind(t reflect.Type, stored map[string]string) *kind {
-	t = base(t)
+// newType reads a type's tags. stored is as for [tags.Type.Respell].
+func newType(t reflect.Type, stored map[string]string) *Type {
+	t = Base(t)
 	tagged, wrong := tags.Read(t)
 	tagged.Respell(stored)
-	k := &kind{of: t, noFingerprint: tagged.NoFingerprint, wrong: wrong, unclearKey: tagged.UnclearKey, unclearSame: tagged.UnclearSame}
+	k := &Type{of: t, noFingerprint: tagged.NoFingerprint, wrong: wrong, unclearKey: tagged.UnclearKey, unclearSame: tagged.UnclearSame}
 	if t.PkgPath() != "" { // "string" is no type of message
 		k.name = t.Name()
 	}
@@ -253,13 +230,13 @@ func newKind(t reflect.Type, stored map[string]string) *kind {
 	k.encode = func(v reflect.Value) ([]byte, error) { return json.Marshal(v.Interface()) }
 	if generated, is := reflect.New(t).Interface().(proto.Message); is {
 		k.name = string(proto.MessageName(generated))
-		k.generated, k.encode = true, func(v reflect.Value) ([]byte, error) { return proto.Marshal(as[proto.Message](v)) }
+		k.generated, k.encode = true, func(v reflect.Value) ([]byte, error) { return proto.Marshal(As[proto.Message](v)) }
 	}
 	return k
 }
 
-// fitForHandler reports all that keeps the type from being handled under these settings.
-func (k *kind) fitForHandler(settings *Settings) error {
+// FitForHandler reports all that keeps the type from being handled under these settings.
+func (k *Type) FitForHandler(settings *Settings) error {
 	wrong := []error{k.wrong}
 	if k.of.Kind() == reflect.Interface || k.of.Kind() == reflect.Pointer {
 		wrong = append(wrong, errors.New("it is neither a struct nor a pointer to one"))
@@ -280,11 +257,11 @@ func (k *kind) fitForHandler(settings *Settings) error {
 	if _, err := (dedup.Key{Scope: k.name, ID: "any"}).Canonical(); err != nil || !headers.IsPlain(strings.Join(k.names(), "")) {
 		wrong = append(wrong, fmt.Errorf("it has no name of 1 to %d bytes of text: Describe the type with a Name", dedup.MaxScopeBytes))
 	}
-	return within(fmt.Sprintf("type %v", k.of), wrong...)
+	return mistake.Within(fmt.Sprintf("type %v", k.of), wrong...)
 }
 
-// hasVersions refuses a type whose versions could never differ under one key.
-func (k *kind) hasVersions(settings *Settings) error {
+// CheckVersions refuses a type whose versions could never differ under one key.
+func (k *Type) CheckVersions(settings *Settings) error {
 	if k.keyIsEntity && k.terms.Entity == "" && settings.Key == nil && settings.Version == nil {
 		return fmt.Errorf("type %v: %w", k.of, errKeyIsEntity)
 	}
@@ -299,7 +276,7 @@ var errKeyIsEntity = errors.New(`its key is its entity, so every version after t
 // consumer's name as Action.
 //
 // Invariant: fingerprints are stored, so this never changes.
-func (k *kind) fingerprint(consumer string, value reflect.Value) (dedup.Fingerprint, error) {
+func (k *Type) fingerprint(consumer string, value reflect.Value) (dedup.Fingerprint, error) {
 	if len(k.same) == 0 {
 		return dedup.Fingerprint{}, nil
 	}
@@ -348,3 +325,6 @@ func valueOf(part any) (dedup.Value, error) {
 	}
 	return dedup.ParseJSONUpTo(encoded, len(encoded))
 }
+
+// IsVersioned reports whether messages of the type have a version.
+func (k *Type) IsVersioned() bool { return k.version != nil }

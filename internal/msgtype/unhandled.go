@@ -1,5 +1,3 @@
-//go:build ignore
-
 package msgtype
 
 import (
@@ -8,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
@@ -35,7 +34,7 @@ const (
 // allOthers stands in Ignore for every type without a handler.
 const allOthers = "*"
 
-func (d *dispatcher) fateOf(msg *message.Message, names []payload.Name) fate {
+func (d *Dispatcher) fateOf(msg *message.Message, names []payload.Name) fate {
 	others, fresh := d.look(msg.Context())
 	ignored := d.ignores(names) || slices.Contains(d.settings.Ignore, allOthers) || anyOf(names, func(name string) bool { return others.types[name].moved })
 	switch {
@@ -63,7 +62,7 @@ func (d *dispatcher) fateOf(msg *message.Message, names []payload.Name) fate {
 
 // holdsKey reports whether a message that is kept fails permanently in the lane of its ordering key, which HoldKey then holds.
 // That takes a type that the consumer has handled before: any other may not be for it at all.
-func (d *dispatcher) holdsKey(msg *message.Message, names []payload.Name) bool {
+func (d *Dispatcher) holdsKey(msg *message.Message, names []payload.Name) bool {
 	other := d.lastSeen().typeOf(names)
 	switch {
 	case d.settings.Defer.OnDead != consumer.HoldKey, !other.known:
@@ -98,9 +97,9 @@ func allShown(names []payload.Name) string {
 	return strings.Join(slices.Compact(all), " or type ")
 }
 
-func (d *dispatcher) logUnhandled(ctx context.Context, text string, names []payload.Name) {
+func (d *Dispatcher) logUnhandled(ctx context.Context, text string, names []payload.Name) {
 	name := plainly(allShown(names))
-	if d.isFirst(name) {
+	if d.said.isFirst(name) {
 		d.settings.Logger.WarnContext(ctx, text, "consumer", d.settings.Name, "type", name, "handled", slices.Sorted(maps.Keys(d.byName)),
 			"next", "if they are not for this consumer, Configure the type in Ignore; if they are, add a handler, or Describe a type with this among its Aliases")
 	}
@@ -109,13 +108,22 @@ func (d *dispatcher) logUnhandled(ctx context.Context, text string, names []payl
 // mostLogged bounds the memory for names that producers have chosen.
 const mostLogged = 1000
 
-// isFirst reports whether something is to be logged, which it is once.
-func (d *dispatcher) isFirst(what string) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	first := !d.logged[what] && len(d.logged) < mostLogged
+// onlyOnce remembers what is logged only once. The zero value is ready.
+type onlyOnce struct {
+	mu     sync.Mutex
+	logged map[string]bool
+}
+
+// isFirst reports whether something is to be logged.
+func (o *onlyOnce) isFirst(what string) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.logged == nil {
+		o.logged = make(map[string]bool)
+	}
+	first := !o.logged[what] && len(o.logged) < mostLogged
 	if first {
-		d.logged[what] = true
+		o.logged[what] = true
 	}
 	return first
 }

@@ -1,0 +1,108 @@
+package deployment
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/text/mistake"
+	"github.com/oncebox/oncebox/internal/triage"
+	"github.com/oncebox/oncebox/store"
+)
+
+// contracts are those of all consumers, as they were read at one time.
+type contracts struct {
+	byName    map[string]*contract.Contract
+	revisions map[string]int64
+	// reports has the last of each consumer, and observers the last in observe mode, if reports were read.
+	reports, observers map[string]store.Reported
+	// unkept is why the store keeps no contracts, or nil. They are then made of the last day's reports.
+	unkept error
+}
+
+func (all contracts) of(name string) *contract.Contract {
+	if all.byName[name] == nil {
+		all.byName[name] = new(contract.Contract)
+	}
+	return all.byName[name]
+}
+
+var errNoContracts = errors.New("the store has no contracts (store.Contracts): a wrapper must pass that role on")
+
+// readContracts reads all contracts. withReports adds the deployments that have signed none.
+func readContracts(ctx context.Context, st Store, withReports bool) (all contracts, err error) {
+	all = contracts{
+		byName: make(map[string]*contract.Contract), revisions: make(map[string]int64), unkept: errNoContracts,
+		reports: make(map[string]store.Reported), observers: make(map[string]store.Reported),
+	}
+	var stored []store.Contract
+	if keeper, can := st.(store.Contracts); can {
+		if stored, all.unkept = keeper.Contracts(ctx); all.unkept != nil && !isUnprepared(all.unkept) {
+			return all, all.unkept
+		}
+	}
+	for _, one := range stored {
+		if err := json.Unmarshal(one.Terms, all.of(one.Consumer)); err != nil {
+			return all, fmt.Errorf("%s: its stored contract is damaged: %w", mistake.Consumer(one.Consumer), err)
+		}
+		all.revisions[one.Consumer] = one.Revision
+	}
+	if withReports || all.unkept != nil {
+		err = all.adoptReports(ctx, st)
+	}
+	return all, err
+}
+
+func isUnprepared(err error) bool {
+	return errors.Is(err, store.ErrNoTables) || errors.Is(err, store.ErrNoRights)
+}
+
+func unlessUnprepared(err error) error {
+	if isUnprepared(err) {
+		return nil
+	}
+	return err
+}
+
+func (all contracts) adoptReports(ctx context.Context, st Store) error {
+	reports, err := triage.ReportsOf(ctx, st, "", store.ReportsDistinct)
+	for _, one := range slices.Backward(reports) {
+		if one.Consumer.Shadow {
+			all.observers[one.Consumer.Name] = one
+			continue
+		}
+		all.of(one.Consumer.Name).Adopt(contract.Reported(one.Settings.Path, one.Settings.Topics, one.Settings.Types), one.At)
+		all.reports[one.Consumer.Name] = one
+	}
+	return err
+}
+
+// change applies an edit to the contract of a consumer, and stores the result if that differs and the store keeps any. Errors
+// include [store.ErrConflict].
+func (all contracts) change(ctx context.Context, st Store, name string, edit func(*contract.Contract)) error {
+	before := all.of(name).Encode(store.MaxContractBytes)
+	edit(all.of(name))
+	after := all.of(name).Encode(store.MaxContractBytes)
+	keeper, can := st.(store.Contracts)
+	if !can || all.unkept != nil || bytes.Equal(before, after) {
+		return nil
+	}
+	err := keeper.SaveContract(ctx, store.Contract{Consumer: name, Revision: all.revisions[name] + 1, Terms: after})
+	if err == nil {
+		all.revisions[name]++
+	}
+	return err
+}
+
+// readAt is readContracts with the store's time.
+func readAt(ctx context.Context, st Store, withReports bool) (all contracts, now time.Time, err error) {
+	if now, err = st.Now(ctx); err == nil {
+		all, err = readContracts(ctx, st, withReports)
+	}
+	return all, now.UTC(), err
+}

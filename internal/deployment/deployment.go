@@ -1,0 +1,69 @@
+// Package deployment holds a running service to the contracts of its consumers, which outlive it. Package contract has the rules.
+//
+// A service calls [Deployment.Check] before it builds its consumers, and [Deployment.SignAll] before their first message. While
+// it runs, [Deployment.Renew] gives signs of life, and its dispatchers learn what other deployments handle.
+package deployment
+
+import (
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/msgtype"
+	"github.com/oncebox/oncebox/internal/payload"
+	"github.com/oncebox/oncebox/store"
+)
+
+// askTimeout bounds each reading or change of the contracts.
+const askTimeout = 30 * time.Second
+
+// Store is what a deployment needs of every store. It also uses [store.Contracts] and [store.DeferralReader] if it has them.
+type Store interface {
+	store.Inbox
+	store.Watched
+}
+
+// Deployment is the consumers that one process runs. Set the fields before the methods that need them are called.
+type Deployment struct {
+	// Store is the service's. Apart is the same on connections of its own, for all that is asked after the start: a message that
+	// is looked at in advance holds one of the service's.
+	Store, Apart Store
+	// Consumers are those with a subscription of the service's.
+	Consumers []*Consumer
+	// OnQueues means that the broker gives each message to only one of its readers.
+	OnQueues bool
+	// Firsts has a value if a consumer has had the first message of a type.
+	Firsts <-chan struct{}
+	Logger *slog.Logger
+
+	peers peers
+}
+
+// Consumer is a consumer as this process runs it.
+type Consumer struct {
+	Name   string
+	Logger *slog.Logger
+	// Terms are what it signs, and Leaves the Go types in their shapes. Check may change the terms.
+	Terms  contract.Terms
+	Leaves payload.Leaves
+	// Dispatcher is nil unless it has typed handlers of the service's.
+	Dispatcher *msgtype.Dispatcher
+	// Reading and KeysMayChange are as in oncebox.Settings.
+	Reading       contract.Reading
+	KeysMayChange bool
+	// Observes means that its claims are separate, so that it signs no terms. Defers means that it reads deferred messages.
+	Observes, Defers bool
+	// UnlessLenient is a mistake that release a31056e4 has let pass, or nil.
+	UnlessLenient error
+
+	began contract.Reading // the rules under which it began, once it has signed
+}
+
+// named returns the consumer of that name, or nil.
+func (r *Deployment) named(name string) *Consumer {
+	if i := slices.IndexFunc(r.Consumers, func(one *Consumer) bool { return one.Name == name }); i >= 0 {
+		return r.Consumers[i]
+	}
+	return nil
+}

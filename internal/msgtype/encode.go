@@ -1,0 +1,69 @@
+package msgtype
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/outbox"
+)
+
+// Encode returns a value as a message without an ID; see oncebox.Service.Encode.
+func (all *Registry) Encode(value any) (*message.Message, error) {
+	pointer, err := PointerTo(value)
+	if err != nil {
+		return nil, err
+	}
+	switch value := value.(type) {
+	case *message.Message:
+		return value, nil
+	case []byte:
+		return message.NewMessage("", value), nil
+	case json.RawMessage:
+		return message.NewMessage("", []byte(value)), nil
+	case outbox.Message, *outbox.Message:
+		return nil, errors.New("pass its payload as the value, and set the rest in an edit")
+	}
+	k := all.Of(pointer.Type())
+	if k.wrong != nil {
+		return nil, k.wrong
+	}
+	payload, err := k.encode(pointer)
+	if err != nil {
+		return nil, err
+	}
+	msg := message.NewMessage("", payload)
+	if k.name != "" {
+		msg.Metadata.Set(nameMetadata, k.name)
+	}
+	order := k.order
+	if order == nil {
+		order = k.key
+	}
+	if order == nil {
+		return msg, nil
+	}
+	key, err := k.inTenant(order)(pointer)
+	if err != nil {
+		return nil, fmt.Errorf("ordering key: %w", err)
+	}
+	if key != "" {
+		msg.Metadata.Set(outbox.MetadataKey, sendable(key))
+	}
+	return msg, nil
+}
+
+// MayLackTenant reports whether an ordering key has no tenant, although some type has one.
+func (all *Registry) MayLackTenant(orderingKey string) bool {
+	if withTenant.MatchString(orderingKey) {
+		return false
+	}
+	for _, one := range all.known.Range {
+		if k, _ := one.(*Type); k.tenant != nil {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,159 @@
+package oncebox
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill"
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/broker"
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/payload"
+	"github.com/oncebox/oncebox/internal/text/mistake"
+	"github.com/oncebox/oncebox/internal/triage"
+)
+
+// A service reads through a router of its own, since only a router can put the names of handler and topic into a context.
+
+func (r *run) newRouter() (err error) {
+	if len(r.wired) == 0 {
+		return nil
+	}
+	if r.contracts.Apart, r.release, err = r.db.apart(); err != nil {
+		return mistake.Within("database", err)
+	}
+	logger := failures{to: r.config.Logger, tally: new(logs.Tally)}
+	if r.router, err = message.NewRouter(message.RouterConfig{CloseTimeout: r.longestGrace()}, logger); err != nil {
+		return err
+	}
+	var wrong []error
+	for _, one := range r.wired {
+		one.contract.Defers = one.defers()
+		one.settings.Types = one.contract.Terms.Keys // with the spellings of earlier deployments
+		protector, err := one.protector(r.db.store)
+		var chain []message.HandlerMiddleware
+		if err == nil {
+			engine.CoreOf(protector).JoinService(engine.Service{Runs: true, Books: one.books()})
+			chain, err = consumer.Chain(protector, consumer.ChainConfig{})
+		}
+		if err == nil { // the chain begins with the consumer, and its end notices middleware that retries or hides an error
+			chain = slices.Insert(chain, 1, one.settings.Middleware...)
+		}
+		from := &feed{of: one}
+		if err == nil {
+			from.source, err = one.deferring(protector, subscription{r, one, protector}, logger)
+		}
+		var handle message.HandlerFunc = one.handle
+		if transactional, is := protector.(*consumer.Consumer); is && err == nil && one.takesAll() {
+			handle, chain = one.batchHandler(transactional, chain[1:]), nil
+		}
+		from.handler = r.router.AddHandler(one.name, one.topic, from, "", nil, handle)
+		from.handler.AddMiddleware(chain...)
+		r.feeds, wrong = append(r.feeds, from), append(wrong, mistake.Within(mistake.Consumer(one.name), err))
+	}
+	return errors.Join(wrong...)
+}
+
+// longestGrace leaves the slowest handler the time to commit.
+func (r *run) longestGrace() (longest time.Duration) {
+	for _, one := range r.wired {
+		longest = max(longest, cmp.Or(one.settings.ShutdownGrace, consumer.DefaultShutdownGrace))
+	}
+	return longest + 5*time.Second
+}
+
+// subscribe opens all subscriptions before the router reads from any.
+func (r *run) subscribe(ctx context.Context) error {
+	r.began = time.Now() // a migration may have taken long
+	wrong := make([]error, len(r.feeds))
+	for i, one := range r.feeds {
+		var err error
+		one.messages, err = one.source.Subscribe(ctx, one.of.topic)
+		wrong[i] = mistake.Within(fmt.Sprintf("%s: topic %q", mistake.Consumer(one.of.name), one.of.topic), err)
+	}
+	return errors.Join(wrong...)
+}
+
+// subscription is what a consumer reads at the broker, as a subscriber. The broker's connection closes it.
+type subscription struct {
+	in *run
+	of *wired
+	by protector
+}
+
+func (s subscription) Subscribe(ctx context.Context, topic string) (<-chan *message.Message, error) {
+	set, told := s.of.settings, feedback.SubscriptionOf(ctx)
+	told.Watch, told.InService, told.SameGroup = engine.CoreOf(s.by).WatchLanes, true, set.sameGroup
+	ctx = feedback.WithSubscription(ctx, told)
+	if s.of.dispatcher != nil { // the released module of SQS reads this value
+		ctx = context.WithValue(ctx, payload.Typed{}, true)
+	}
+	return s.in.awaitSubscription(ctx, broker.Subscription{
+		Group: set.Group, Topic: topic, Batch: set.Batch, Concurrency: set.Concurrency, OrderingKey: set.Defer.OrderingKey, Ordered: s.of.ordered(),
+		Lenient:        s.of.contract.Rules() == contract.Lenient,
+		HandlerTimeout: cmp.Or(set.HandlerTimeout, consumer.DefaultHandlerTimeout), MaxAttempts: cmp.Or(set.MaxAttempts, consumer.DefaultMaxAttempts),
+	})
+}
+
+func (subscription) Close() error { return nil }
+
+// ordered reports whether the program has asked for the order of the consumer's messages.
+func (w *wired) ordered() bool {
+	return w.settings.Defer.OnDead == consumer.HoldKey || w.dispatcher != nil && w.dispatcher.HasOrder()
+}
+
+// feed is an open subscription as the router's subscriber.
+type feed struct {
+	of       *wired
+	source   message.Subscriber
+	messages <-chan *message.Message
+	handler  *message.Handler
+}
+
+func (f *feed) Subscribe(context.Context, string) (<-chan *message.Message, error) {
+	return f.messages, nil
+}
+
+func (*feed) Close() error { return nil }
+
+// watch fails if the subscription ends before ctx does. The router would go on without it.
+func (f *feed) watch(ctx context.Context) error {
+	select {
+	case <-f.handler.Stopped():
+	case <-ctx.Done():
+	}
+	if ctx.Err() == nil {
+		return fmt.Errorf("%s: its subscription to %q has ended; the log says why", mistake.Consumer(f.of.name), f.of.topic)
+	}
+	return nil
+}
+
+// failures is the logger of a service's router. The router's own lines have the ID of each nacked message and the whole
+// text of its error, which may quote the payload.
+type failures struct {
+	watermill.NopLogger
+	to    *slog.Logger
+	tally *logs.Tally
+}
+
+func (f failures) With(watermill.LogFields) watermill.LoggerAdapter { return f }
+
+// Error logs a failed run with the data in its error masked, at most once a minute for each consumer and cause.
+func (f failures) Error(_ string, err error, fields watermill.LogFields) {
+	name, ofMessage := fields["handler_name"].(string)
+	if !ofMessage || err == nil || errors.Is(err, consumer.ErrBusy) { // the service reports the rest itself
+		return
+	}
+	cause := triage.Pattern(err.Error())
+	f.tally.Log(context.Background(), f.to, slog.LevelWarn, name+" "+cause, "message has failed, and is redelivered", "consumer", name, "cause", cause)
+}

@@ -1,0 +1,267 @@
+package oncebox
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"path"
+	"reflect"
+	"slices"
+
+	"github.com/ThreeDotsLabs/watermill"
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/broker"
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/deployment"
+	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/msgtype"
+	"github.com/oncebox/oncebox/internal/spelling"
+	"github.com/oncebox/oncebox/internal/text/mistake"
+	"github.com/oncebox/oncebox/store"
+)
+
+// Wiring combines the handlers and the settings of each consumer. It needs no connection.
+
+// Wiring returns the consumer of that name as the service has wired it, for tests: its configuration, and the handler
+// that it protects. leased says whether it is for consumer.NewLeased. Horizon is not set, since no broker is asked, and
+// the consumer counts as new. The error lists every mistake of the service that shows without a connection. See consumertest.Service.
+func (s *Service[Tx]) Wiring(name string) (config consumer.LeasedConfig, handler message.HandlerFunc, leased bool, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all, err := s.wire()
+	for _, one := range all { // no store is asked, so each is new
+		if one.contract.Rules() != contract.Lenient {
+			err = errors.Join(err, mistake.Within(mistake.Consumer(one.name), one.contract.UnlessLenient))
+		}
+	}
+	if i := slices.IndexFunc(all, func(one *wired) bool { return one.name == name }); i >= 0 && err == nil {
+		handler = all[i].handle
+		for _, around := range slices.Backward(all[i].settings.Middleware) {
+			handler = around(handler)
+		}
+		return all[i].settings.LeasedConfig, handler, all[i].recovery != nil, nil
+	}
+	return config, nil, false, cmp.Or(err, fmt.Errorf("%s: the service has no handler of that name%s", mistake.Consumer(name), s.suggest(name)))
+}
+
+// wire returns the consumers, and every mistake that shows without a connection.
+func (c *core) wire() (all []*wired, err error) {
+	wrong := append(slices.Clone(c.wrong), c.namesakes())
+	for _, sub := range c.consumers {
+		one, err := c.wireOne(sub)
+		if i := slices.IndexFunc(all, func(other *wired) bool { return other.settings.Group == one.settings.Group }); i >= 0 {
+			err = errors.Join(err, fmt.Errorf("%s: has the Group of %q, so each would get only some of the messages", mistake.Consumer(sub.name), all[i].name))
+		}
+		all, wrong = append(all, one), append(wrong, err)
+	}
+	for _, one := range c.edits {
+		for _, name := range one.names {
+			if c.subscriberOf(name) == nil && !slices.Contains(c.performs, name) && c.hooks == nil {
+				wrong = append(wrong, fmt.Errorf("Configure: the service has no %s%s", mistake.Consumer(name), c.suggest(name)))
+			}
+		}
+	}
+	if len(c.sagas) > 0 {
+		_, err := c.newRunner()
+		wrong = append(wrong, err)
+	} else if !c.wrongSaga && slices.ContainsFunc(c.consumers, func(one *subscriber) bool { return one.key != nil }) {
+		wrong = append(wrong, errors.New("SagaAnswers: the service has no saga"))
+	}
+	return all, errors.Join(wrong...)
+}
+
+// suggest names the consumer that a mistyped name may mean.
+func (c *core) suggest(name string) string {
+	advice, nearest := "", 3
+	for _, one := range c.consumers {
+		if distance := spelling.Distance(name, one.name); distance < nearest {
+			advice, nearest = fmt.Sprintf("; did you mean %q?", one.name), distance
+		}
+	}
+	return advice
+}
+
+// wired is a consumer that is ready to be built.
+type wired struct {
+	*subscriber
+	settings *Settings
+	scope    scope
+	// dispatcher is nil for a handler of undecoded messages.
+	dispatcher *msgtype.Dispatcher
+	contract   *deployment.Consumer
+	// hasDeferred is known only if a consumer of the service does not defer.
+	hasDeferred bool
+	mayDefer    bool // its store can, and its process runs all the time
+}
+
+// wireOne combines a consumer's handlers with its settings.
+func (c *core) wireOne(sub *subscriber) (*wired, error) {
+	settings, wrong := c.settingsOf(sub.name, sub.recovery)
+	if settings.Key == nil {
+		settings.Key = sub.key
+	}
+	if sub.takesAll() {
+		wrong = errors.Join(wrong, settings.fitBatches(c.db.store))
+	}
+	w := &wired{subscriber: sub, settings: settings, scope: scope{of: c, outbox: settings.Outbox}, contract: settings.forContract(contract.Terms{
+		Broker: nameOf(c.config.Broker), Topic: sub.topic, Group: settings.Group, Leased: sub.recovery != nil, Keys: settings.Types,
+		Ignore: slices.Compact(slices.Sorted(slices.Values(settings.Ignore))), Types: make(map[string]contract.Type),
+	})}
+	if sub.handlers[0].isRaw() {
+		wrong = errors.Join(wrong, w.wireRaw())
+	} else {
+		wrong = errors.Join(wrong, c.wireTyped(w))
+	}
+	settings.OuterCodePassesThrough = true // the router is the service's own, and has nothing before the consumer
+	outlast(&settings.Config)
+	w.mayDefer = has[store.Deferring](c.db.store) && !c.onDemand
+	if err := w.unmet(c.db.store); err != nil {
+		return w, mistake.Within(mistake.Consumer(sub.name), wrong, err)
+	}
+	protector, err := w.protector(c.db.store)
+	if err == nil {
+		_, err = w.deferring(protector, new(feed), nil)
+	}
+	return w, mistake.Within(mistake.Consumer(sub.name), wrong, reasons(err))
+}
+
+// wireRaw completes a consumer whose handler takes undecoded messages.
+func (w *wired) wireRaw() error {
+	if w.settings.Defer.OrderingKey == nil {
+		w.settings.Defer.OrderingKey = msgtype.SentKey(*w.settings.forTypes())
+	}
+	if w.settings.Key == nil {
+		w.settings.Key = consumer.NoMessages()
+		return errors.New("its handler takes a *message.Message, which has no tags: Configure its Key")
+	}
+	return nil
+}
+
+// wireTyped gives a consumer its dispatcher.
+func (c *core) wireTyped(w *wired) (wrong error) {
+	config := msgtype.DispatcherConfig{
+		Settings: *w.settings.forTypes(), Handled: c.typesOf(w.subscriber), Terms: w.contract.Terms, Refresh: c.refreshContracts, Firsts: c.firsts,
+	}
+	for _, other := range c.consumers {
+		if other == w.subscriber {
+			continue
+		}
+		if config.InService = append(config.InService, c.typesOf(other)...); other.topic == w.topic {
+			config.OnTopic = append(config.OnTopic, c.typesOf(other)...)
+		}
+	}
+	if w.takesAll() {
+		config.HandleAll = w.handleAll
+	}
+	w.dispatcher, wrong = msgtype.NewDispatcher(config)
+	w.dispatcher.Install(&w.settings.Config)
+	if w.settings.Defer.OrderingKey == nil {
+		w.settings.Defer.OrderingKey = w.dispatcher.OrderingKey
+	}
+	w.contract.Dispatcher, w.contract.UnlessLenient = w.dispatcher, w.dispatcher.StrictMistakes()
+	w.contract.Terms, w.contract.Leaves = w.dispatcher.Terms()
+	w.settings.Types = w.contract.Terms.Keys
+	return wrong
+}
+
+// typesOf returns the type of each handler of a consumer, or none if it takes undecoded messages.
+func (c *core) typesOf(sub *subscriber) (types []*msgtype.Type) {
+	for _, one := range sub.handlers {
+		if !one.isRaw() {
+			types = append(types, c.types.Of(one.of))
+		}
+	}
+	return types
+}
+
+// refreshContracts reports whether the dispatchers know the current contracts. Before the start there are none to know.
+func (c *core) refreshContracts(ctx context.Context) bool {
+	running := c.running.Load()
+	return running == nil || running.contracts.Refresh(ctx)
+}
+
+// forTypes returns a copy of the settings by which messages are read.
+func (s *Settings) forTypes() *msgtype.Settings {
+	return &msgtype.Settings{Config: s.Config, Defer: s.Defer, TypeOf: s.TypeOf, Ignore: s.Ignore, Reading: contract.Reading(s.Reading)}
+}
+
+// forContract returns the consumer as it signs these terms.
+func (s *Settings) forContract(terms contract.Terms) *deployment.Consumer {
+	return &deployment.Consumer{
+		Name: s.Name, Logger: s.Logger, Terms: terms, Reading: contract.Reading(s.Reading), KeysMayChange: s.KeysMayChange, Observes: s.Mode == dedup.Observe,
+	}
+}
+
+// nameOf returns the name of a broker's package, or "" if that does not say which server it is.
+func nameOf(of broker.Broker) string {
+	if of == nil {
+		return ""
+	}
+	parent, name := path.Split(msgtype.Base(reflect.TypeOf(of)).PkgPath())
+	if path.Clean(parent) != reflect.TypeFor[broker.Service]().PkgPath() || name == "pubsub" {
+		return ""
+	}
+	return name
+}
+
+// protector is a consumer of either kind.
+type protector interface {
+	consumer.Protector
+	engine.Holder
+	Defer(sub message.Subscriber, config consumer.DeferConfig) (message.Subscriber, error)
+}
+
+// defers reports whether the consumer reads deferred messages.
+func (w *wired) defers() bool {
+	return w.mayDefer && (!w.settings.NoDefer || w.hasDeferred) && w.settings.Mode != dedup.Observe
+}
+
+// deferring returns the subscriber through which the consumer reads sub.
+func (w *wired) deferring(by protector, sub message.Subscriber, failures watermill.LoggerAdapter) (message.Subscriber, error) {
+	if !w.defers() {
+		return sub, nil
+	}
+	config := w.settings.Defer
+	config.Concurrency = cmp.Or(config.Concurrency, max(consumer.DefaultDeferConcurrency, w.settings.Concurrency/4))
+	config.Logger = cmp.Or(config.Logger, failures)
+	if w.settings.NoDefer { // no delay is longer
+		config.After = math.MaxInt64
+	}
+	return by.Defer(sub, config)
+}
+
+// protector builds the consumer.
+func (w *wired) protector(st roles) (protector, error) {
+	if w.recovery != nil {
+		return consumer.NewLeased(st, w.settings.LeasedConfig)
+	}
+	return consumer.New(st, w.settings.Config)
+}
+
+// handle is the consumer's handler, without its Middleware.
+func (w *wired) handle(msg *message.Message) ([]*message.Message, error) {
+	index, value, err := w.open(msg)
+	if err != nil {
+		return nil, err
+	}
+	inside, handler := w.scope, w.handlers[index]
+	if handler.runAll != nil {
+		inside.batch = []*message.Message{msg}
+		return nil, handler.runAll(inside.in(msg.Context()), []reflect.Value{value})
+	}
+	inside.message = msg
+	return nil, handler.run(inside.in(msg.Context()), value)
+}
+
+// open returns the index of a message's handler, and the value for it.
+func (w *wired) open(msg *message.Message) (index int, value reflect.Value, err error) {
+	if w.dispatcher == nil {
+		return 0, reflect.ValueOf(msg), nil
+	}
+	return w.dispatcher.Open(msg)
+}
