@@ -1,0 +1,144 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/failpoint"
+	"github.com/oncebox/oncebox/internal/mask"
+	"github.com/oncebox/oncebox/internal/parked"
+	"github.com/oncebox/oncebox/store"
+)
+
+// settleSuccess records the success and runs write in the same transaction.
+func (l *Leased) settleSuccess(ctx context.Context, e *leasedDelivery, o *owned, reason string, write func(ctx context.Context) error) error {
+	switch err := l.settle(ctx, o, l.ending(ctx, e, "", reason), write); {
+	case errors.Is(err, store.ErrStale):
+		e.superseded = true
+		return l.park(ctx, e, o)
+	case err != nil:
+		return l.settleFailure(ctx, e, o, &effectDone{err}, evidence{unsettled: true})
+	}
+	failpoint.Hit(failpoint.Settled)
+	e.recorded = true
+	event := e.event(EventClaimed)
+	if e.verdict == dedup.Replay {
+		event.Kind = EventReconciled
+	}
+	l.tell(ctx, e.delivery, event)
+	return nil
+}
+
+// effectDone wraps a settlement error. The handler has succeeded, so the error implies nothing about the effect.
+type effectDone struct{ err error }
+
+func (e *effectDone) Error() string {
+	if errors.Is(e.err, dedup.ErrLeaseLost) { // its new owner may have booked it
+		return "settle: " + e.err.Error()
+	}
+	return parked.Unbooked + e.err.Error()
+}
+
+func (e *effectDone) Unwrap() error { return e.err }
+
+// unresolvedError is an [ErrUnresolved] of which more is known.
+type unresolvedError string
+
+func (e unresolvedError) Error() string { return string(e) }
+func (unresolvedError) Unwrap() error   { return ErrUnresolved }
+
+// unresolved returns the error for a parked record with this reason.
+func unresolved(reason string) error {
+	if parked.IsUnbooked(reason) || parked.IsSuperseded(reason) || parked.IsRestored(reason) {
+		return unresolvedError(reason)
+	}
+	return ErrUnresolved
+}
+
+// stillUnbooked keeps a later failure from hiding that an earlier run has succeeded.
+func (e *leasedDelivery) stillUnbooked(err error) error {
+	if e.unbooked == "" || parked.IsUnbooked(err.Error()) {
+		return err
+	}
+	return fmt.Errorf("%sits retry has failed: %w", parked.Unbooked, err)
+}
+
+// settleFailure ends a run that has failed.
+func (l *Leased) settleFailure(ctx context.Context, e *leasedDelivery, o *owned, err error, seen evidence) error {
+	event := e.event(EventFailed)
+	event.Class = l.unlessSelfCancelled(ctx, e.delivery, l.classOf(err))
+	if errors.Is(err, provider.ErrWindowOver) {
+		e.fault = FaultWindowOver
+	}
+	if errors.Is(err, dedup.ErrLeaseLost) {
+		event.Kind, event.Class = EventLeaseLost, ""
+		return l.nack(ctx, e.delivery, event, err)
+	}
+	err = e.stillUnbooked(err)
+	if event.Class.Counted() || event.Class == dedup.ClassPermanent {
+		event.Attempts = o.lease.Attempts + 1
+	}
+	class := event.Class
+	if !e.isCall() {
+		class = class.After(event.Attempts, l.config.MaxAttempts)
+	}
+	harmless := dedup.HadNoEffect(err) && seen.fresh && !seen.unsettled
+	said := class == dedup.ClassPermanent && (harmless || !errors.Is(err, ErrAckedEarly)) || class == dedup.ClassExhausted && harmless
+	inVain := errors.Is(err, provider.ErrWindowOver) || errors.Is(err, provider.ErrFinalError) // no retry can succeed
+	inVain = inVain || cantSettle(err) && !harmless && !said
+	switch {
+	case inVain && l.config.Recovery.Path == dedup.SafeToRepeat:
+		return l.bury(ctx, e, o, event, dedup.ClassIndeterminate, err, nil)
+	case class.Final() && said && e.unbooked == "" && l.knowsAll(ctx, o, seen):
+		return l.bury(ctx, e, o, event, class, err, nil)
+	case class.Final():
+		return l.bury(ctx, e, o, event, dedup.ClassIndeterminate, err, nil)
+	case class == dedup.ClassInfrastructure:
+		event.Kind = EventUnavailable
+	}
+	released := l.release(ctx, o, store.Release{Repeatable: harmless, Counted: event.Class.Counted(), Reason: err.Error() + e.cleared})
+	return l.nack(ctx, e.delivery, event, errors.Join(err, released))
+}
+
+// bury records the intent as FAILED, dead-letters the message and runs write, in one transaction. Without a
+// message it returns err.
+func (l *Leased) bury(ctx context.Context, e *leasedDelivery, o *owned, event Event, class dedup.Class, err error, write func(ctx context.Context) error) error {
+	event.Class = class
+	ending := l.ending(ctx, e, class, err.Error())
+	if !e.isCall() {
+		letter := l.letterOfRun(e.delivery)
+		letter.Class, letter.Reason, letter.Attempts = class, err.Error(), event.Attempts
+		if errors.Is(err, ErrExpired) || e.superseded || e.restored != "" { // it has not run
+			letter.Holds = nil
+		}
+		ending.Letter = &letter
+	}
+	if settleErr := l.settle(ctx, o, ending, write); settleErr != nil {
+		event.Kind = EventUnavailable
+		_ = l.release(ctx, o, store.Release{Counted: true, Reason: err.Error()}) // else the lease runs out
+		return l.nack(ctx, e.delivery, event, errors.Join(err, settleErr))
+	}
+	failpoint.Hit(failpoint.Settled)
+	if e.isCall() {
+		e.failed = new(event)
+		l.tell(ctx, e.delivery, event)
+		e.recorded = class != dedup.ClassIndeterminate
+		if !e.recorded && !errors.Is(err, ErrUnresolved) {
+			err = fmt.Errorf("%w: %w", ErrUnresolved, err)
+		}
+		return err
+	}
+	event.Kind = EventDead
+	l.logDeadLetter(ctx, e.delivery, event)
+	if cause, ok := strings.CutPrefix(err.Error(), parked.Unbooked); ok {
+		facts := append([]any{"claim", e.claim.ID.String(), "cause", mask.Pattern(cause)}, l.roles.next("dead", "causes")...)
+		l.LogFault(ctx, slog.LevelError, "payment or other call went through, and is not booked", facts...)
+	}
+	l.tell(ctx, e.delivery, event)
+	return nil
+}
