@@ -3,6 +3,9 @@
 #
 # Fails if the library or the module of a store or of SQS has a change that keeps a program for one of the releases from compiling, unless
 # test/repo/testdata/accepted.txt lists it. A release is a commit. Run it in the root of the repository, as `make api` does.
+#
+# It also fails if a released module does not compile with this library. `go get` upgrades the library alone, and the modules import
+# some of its internal packages.
 set -eu
 apidiff=$(realpath "$1")
 shift
@@ -55,6 +58,26 @@ for release in "$@"; do
 		status=1
 	else
 		echo "api: compatible with $release; accepted changes: $(wc -l <"$work/accepted")"
+	fi
+done
+
+mkdir "$work/mixed"
+git ls-files -z -co --exclude-standard | tar -c --null --ignore-failed-read -T - | tar -x -C "$work/mixed"
+for release in "$@"; do
+	released=
+	for module in ${modules#. }; do
+		git cat-file -e "$release:$module/go.mod" 2>/dev/null || continue
+		rm -rf "${work:?}/mixed/$module"
+		git archive "$release" "$module" | tar -x -C "$work/mixed"
+		released="$released ./$module/..."
+	done
+	[ -n "$released" ] || continue
+	# `go mod tidy` needs the packages that their tests import, too.
+	if GOWORK= go -C "$work/mixed" build $released && GOWORK= go -C "$work/mixed" list -test -deps $released >/dev/null; then
+		echo "api: the modules of $release compile with this library"
+	else
+		echo "api: the modules of $release do not compile with this library: keep the internal names that they use" >&2
+		status=1
 	fi
 done
 exit $status

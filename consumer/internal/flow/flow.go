@@ -28,5 +28,5 @@ func NoteOf(msg *message.Message) *Note {
 	return holder.note()
 }
 
-// LastStartError is here for the released module of SQS, which names it so.
+// LastStartError is how the module of SQS names it. A release of that module must compile with every later library.
 type LastStartError = feedback.LastStartError
