@@ -17,7 +17,7 @@ import (
 
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/internal/deployment"
+	"github.com/oncebox/oncebox/internal/contract/deployment"
 	"github.com/oncebox/oncebox/internal/metered"
 	"github.com/oncebox/oncebox/outbox"
 )

@@ -17,11 +17,11 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/deployment"
+	"github.com/oncebox/oncebox/internal/contract/deployment"
 	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/msgtype"
-	"github.com/oncebox/oncebox/internal/spelling"
 	"github.com/oncebox/oncebox/internal/text/mistake"
+	"github.com/oncebox/oncebox/internal/text/spelling"
 	"github.com/oncebox/oncebox/store"
 )
 

@@ -14,9 +14,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/mask"
+	"github.com/oncebox/oncebox/internal/text/mask"
+	"github.com/oncebox/oncebox/internal/text/visible"
 	"github.com/oncebox/oncebox/internal/triage"
-	"github.com/oncebox/oncebox/internal/visible"
 	"github.com/oncebox/oncebox/store"
 )
 

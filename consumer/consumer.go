@@ -15,10 +15,10 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/internal/routercheck"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/decoded"
 	"github.com/oncebox/oncebox/internal/engine"
-	"github.com/oncebox/oncebox/internal/greeting"
+	"github.com/oncebox/oncebox/internal/engine/greeting"
 	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/msgtype/decoded"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )

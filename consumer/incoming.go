@@ -12,11 +12,11 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/bell"
-	"github.com/oncebox/oncebox/internal/decoded"
 	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/horizon"
+	"github.com/oncebox/oncebox/internal/msgtype/decoded"
 )
 
 // incoming is a Watermill message on its way into the engine. It describes the message, and is its [engine.Reader].

@@ -16,7 +16,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/decoded"
+	"github.com/oncebox/oncebox/internal/msgtype/decoded"
 )
 
 // ErrNoKey means that the key is absent from a message. [FirstOf] then tries its next Keyer; if there is

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/oncebox/oncebox/internal/jsontree"
+	"github.com/oncebox/oncebox/internal/text/jsontree"
 )
 
 // Limits of JSON input.

@@ -5,7 +5,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/oncebox/oncebox/internal/spelling"
+	"github.com/oncebox/oncebox/internal/text/spelling"
 	"github.com/oncebox/oncebox/store"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/greeting"
+	"github.com/oncebox/oncebox/internal/engine/greeting"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/store"
 )

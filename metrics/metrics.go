@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/oncebox/oncebox/internal/greeting"
+	"github.com/oncebox/oncebox/internal/engine/greeting"
 )
 
 // DefaultMaxNames is the default of [Config.MaxNames]. Most programs have fewer consumers.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
-	"github.com/oncebox/oncebox/internal/carry"
+	"github.com/oncebox/oncebox/internal/headers/carry"
 )
 
 // Metadata of consumer/nats, which the JetStream sink reads.

@@ -12,7 +12,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/carry"
+	"github.com/oncebox/oncebox/internal/headers/carry"
 	"github.com/oncebox/oncebox/store"
 )
 

@@ -3,7 +3,7 @@ package saga
 import (
 	"strings"
 
-	"github.com/oncebox/oncebox/internal/drawing"
+	"github.com/oncebox/oncebox/internal/design/drawing"
 	"github.com/oncebox/oncebox/store"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/oncebox/oncebox/internal/jsontree"
+	"github.com/oncebox/oncebox/internal/text/jsontree"
 )
 
 // merge applies the difference between before and after to stored. Both are encodings of the typed value.

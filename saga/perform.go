@@ -11,7 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/headers"
-	"github.com/oncebox/oncebox/internal/partly"
+	"github.com/oncebox/oncebox/internal/money/partly"
 	"github.com/oncebox/oncebox/internal/restore"
 	"github.com/oncebox/oncebox/store"
 )

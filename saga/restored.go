@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/carry"
+	"github.com/oncebox/oncebox/internal/contract/lenient"
 	"github.com/oncebox/oncebox/internal/headers"
-	"github.com/oncebox/oncebox/internal/lenient"
-	reasons "github.com/oncebox/oncebox/internal/parked"
+	"github.com/oncebox/oncebox/internal/headers/carry"
 	"github.com/oncebox/oncebox/internal/restore"
+	reasons "github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
 )
 

@@ -20,8 +20,8 @@ import (
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/broker/internal/topics"
 	"github.com/oncebox/oncebox/consumer/sqlqueue"
+	"github.com/oncebox/oncebox/internal/pgshared/streams"
 	"github.com/oncebox/oncebox/internal/reach"
-	"github.com/oncebox/oncebox/internal/streams"
 	"github.com/oncebox/oncebox/outbox"
 )
 

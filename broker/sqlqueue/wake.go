@@ -14,7 +14,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/namespace"
-	"github.com/oncebox/oncebox/internal/streams"
+	"github.com/oncebox/oncebox/internal/pgshared/streams"
 	"github.com/oncebox/oncebox/store"
 )
 

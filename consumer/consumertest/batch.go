@@ -9,7 +9,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/bell"
-	"github.com/oncebox/oncebox/internal/decoded"
+	"github.com/oncebox/oncebox/internal/msgtype/decoded"
 	"github.com/oncebox/oncebox/store"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 	"github.com/oncebox/oncebox/internal/bell"
-	"github.com/oncebox/oncebox/internal/lookout"
-	"github.com/oncebox/oncebox/internal/streams"
+	"github.com/oncebox/oncebox/internal/pgshared/lookout"
+	"github.com/oncebox/oncebox/internal/pgshared/streams"
 )
 
 // restLeases is after how many leases a resting reader makes a trip anyway, to tidy.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/oncebox/oncebox/internal/streams"
+	"github.com/oncebox/oncebox/internal/pgshared/streams"
 )
 
 // uncutBytes is the length below which a name is neither cut nor the result of a cut. Postgres keeps 63 bytes of a

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer/sqlqueue"
-	"github.com/oncebox/oncebox/internal/streams"
+	"github.com/oncebox/oncebox/internal/pgshared/streams"
 )
 
 // readFrom acks count messages, and returns their UUIDs.

@@ -8,7 +8,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/oncebox/oncebox/internal/streams"
+	"github.com/oncebox/oncebox/internal/pgshared/streams"
 )
 
 var errWasRetired = errors.New("an operator had retired this group, so a sweeper may have deleted rows that it has not read")

@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/oncebox/oncebox/consumer/internal/flow"
-	"github.com/oncebox/oncebox/internal/streams"
+	"github.com/oncebox/oncebox/internal/pgshared/streams"
 	"github.com/oncebox/oncebox/outbox"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/oncebox/oncebox/internal/streams"
+	"github.com/oncebox/oncebox/internal/pgshared/streams"
 )
 
 // readingTable records each reader's messages in flight. It is in the schema of the messages.

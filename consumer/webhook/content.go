@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/oncebox/oncebox/internal/jsontree"
+	"github.com/oncebox/oncebox/internal/text/jsontree"
 )
 
 // contentID returns a digest of the body, without the fields at the given dotted paths. For JSON it ignores

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/jsontree"
+	"github.com/oncebox/oncebox/internal/text/jsontree"
 )
 
 // HeaderMetaObject holds the object type of a [Meta] event: "whatsapp_business_account", "page", "instagram".

@@ -7,7 +7,7 @@ import (
 	"net/url"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/jsontree"
+	"github.com/oncebox/oncebox/internal/text/jsontree"
 )
 
 // Place locates a value in a request: in a header, a JSON field or the query.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/oncebox/oncebox/internal/operations"
+	"github.com/oncebox/oncebox/internal/money/operations"
 )
 
 // An id without a digit stays in the default operation, and so in the key. That can't change, since every release must

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/oncebox/oncebox/internal/currency"
+	"github.com/oncebox/oncebox/internal/money/currency"
 )
 
 // Amount is the money that a call is meant to move. The zero Amount means that none was stated.

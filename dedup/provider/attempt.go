@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/operations"
+	"github.com/oncebox/oncebox/internal/money/operations"
 	"github.com/oncebox/oncebox/internal/restore"
 )
 

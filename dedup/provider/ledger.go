@@ -9,7 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/oncebox/oncebox/internal/mask"
+	"github.com/oncebox/oncebox/internal/text/mask"
 )
 
 // ErrWindowOver means that an earlier call took effect, or may have, and that the provider may

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/operations"
+	"github.com/oncebox/oncebox/internal/money/operations"
 )
 
 // DefaultMaxRequestBytes is ample for a payment request. Uploads may need more.

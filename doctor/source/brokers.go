@@ -4,7 +4,7 @@ import (
 	"go/ast"
 
 	"github.com/oncebox/oncebox/doctor"
-	"github.com/oncebox/oncebox/internal/syntax"
+	"github.com/oncebox/oncebox/internal/design/syntax"
 )
 
 const (

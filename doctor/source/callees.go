@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/oncebox/oncebox/internal/syntax"
+	"github.com/oncebox/oncebox/internal/design/syntax"
 )
 
 // program follows handlers into the functions that they call, which may be in other packages.

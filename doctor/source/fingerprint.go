@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/oncebox/oncebox/internal/syntax"
+	"github.com/oncebox/oncebox/internal/design/syntax"
 )
 
 // ofMessage matches the names of fields that identify the message itself.

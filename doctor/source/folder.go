@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/oncebox/oncebox/internal/syntax"
+	"github.com/oncebox/oncebox/internal/design/syntax"
 )
 
 // The modules whose code is recognised.

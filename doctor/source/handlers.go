@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/oncebox/oncebox/doctor"
-	"github.com/oncebox/oncebox/internal/syntax"
+	"github.com/oncebox/oncebox/internal/design/syntax"
 )
 
 var poolRule = doctor.Rule{

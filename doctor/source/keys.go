@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/oncebox/oncebox/doctor"
-	"github.com/oncebox/oncebox/internal/syntax"
+	"github.com/oncebox/oncebox/internal/design/syntax"
 )
 
 func keyChecks() []check {

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/oncebox/oncebox/doctor"
-	"github.com/oncebox/oncebox/internal/syntax"
+	"github.com/oncebox/oncebox/internal/design/syntax"
 )
 
 // check is a rule and the function that detects it in a folder.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/console"
-	"github.com/oncebox/oncebox/internal/loopback"
+	"github.com/oncebox/oncebox/internal/reach/loopback"
 	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 )
 

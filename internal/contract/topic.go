@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/spelling"
+	"github.com/oncebox/oncebox/internal/text/spelling"
 )
 
 // Claims belong to one consumer. So a type that leaves one consumer of a topic for another comes to claims that know none of

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/typedkey"
+	"github.com/oncebox/oncebox/internal/stored/typedkey"
 	"github.com/oncebox/oncebox/store"
 )
 

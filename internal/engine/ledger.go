@@ -9,8 +9,8 @@ import (
 
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/failpoint"
-	"github.com/oncebox/oncebox/internal/operations"
-	"github.com/oncebox/oncebox/internal/partly"
+	"github.com/oncebox/oncebox/internal/money/operations"
+	"github.com/oncebox/oncebox/internal/money/partly"
 	"github.com/oncebox/oncebox/store"
 )
 

@@ -14,11 +14,11 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/decoded"
 	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/internal/msgtype/decoded"
 	"github.com/oncebox/oncebox/internal/payload"
-	"github.com/oncebox/oncebox/internal/typedkey"
+	"github.com/oncebox/oncebox/internal/stored/typedkey"
 )
 
 // typedKey is the [decoded.Keyer] of a typed consumer.

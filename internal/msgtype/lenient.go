@@ -12,7 +12,7 @@ import (
 	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/payload"
-	"github.com/oncebox/oncebox/internal/spelling"
+	"github.com/oncebox/oncebox/internal/text/spelling"
 )
 
 // A stricter rule is for new consumers, and for programs that ask for it. This file has the lenient rules, which are those of

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/msgtype/tags"
 	"github.com/oncebox/oncebox/internal/payload"
-	"github.com/oncebox/oncebox/internal/tags"
 )
 
 // What a deployment says of itself in its consumer's contract.

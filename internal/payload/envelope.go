@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/oncebox/oncebox/internal/headers"
-	"github.com/oncebox/oncebox/internal/jsontree"
+	"github.com/oncebox/oncebox/internal/text/jsontree"
 )
 
 // format is a kind of envelope. It is known by its members, since bridges between brokers drop the content type.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/oncebox/oncebox/internal/jsontree"
+	"github.com/oncebox/oncebox/internal/text/jsontree"
 )
 
 var byteOrderMark = []byte("\ufeff")

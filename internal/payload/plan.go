@@ -17,7 +17,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/oncebox/oncebox/internal/tags"
+	"github.com/oncebox/oncebox/internal/msgtype/tags"
 )
 
 // Plan says which members a Go type takes. It is safe for concurrent use.

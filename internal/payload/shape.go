@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/tags"
+	"github.com/oncebox/oncebox/internal/msgtype/tags"
 )
 
 // Shape describes some tagged fields of a type, so that a program without that type can read them as its owner does.

@@ -2,7 +2,7 @@ package triage
 
 import (
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/mask"
+	"github.com/oncebox/oncebox/internal/text/mask"
 	"github.com/oncebox/oncebox/store"
 )
 

@@ -101,8 +101,8 @@ var layers = []*layer{
 	{
 		name: "design", servers: "postgres mongodb mongodb-sharded redis dynamodb", // the document is compared with each store
 		programs: []programs.Program{programs.Chromium, programs.Promtool, programs.MongoDB, programs.Redis},
-		packages: "cmd/internal/design/... cmd/internal/document cmd/test/design internal/drawing internal/syntax",
-		subjects: "cmd/internal/design/... cmd/internal/document internal/drawing internal/syntax",
+		packages: "cmd/internal/design/... cmd/internal/document cmd/test/design internal/design/drawing internal/design/syntax",
+		subjects: "cmd/internal/design/... cmd/internal/document internal/design/drawing internal/design/syntax",
 	},
 	{ // what the manual shows
 		name: "manual", servers: "postgres", programs: []programs.Program{programs.Prometheus, programs.Promtool, programs.Chromium},

@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 // stands for all packages in it, unless a longer name is listed too.
 var floors = [][]string{
 	{"dedup", "migrations", "internal"},
-	{"store", "internal/lenient", "internal/metered"},
+	{"store", "internal/contract/lenient", "internal/metered"},
 	{"consumer", "outbox", "saga", "jobs", "shards"},
 	{"broker", "console", "doctor", "health", "metrics", "internal/triage", "internal/destination", "internal/ondemand"},
 	{".", "consumer/consumertest", "consumer/sqs"},
@@ -62,7 +62,7 @@ var importers = map[string][]string{
 	"github.com/ThreeDotsLabs/watermill": {".", "broker", "consumer", "outbox", "saga", "shards", "console", "internal/deathwatch", "internal/testing"},
 	"github.com/jackc/pgx/v5": {
 		".", "broker/.", "broker/sqlqueue", "store/postgres", "migrations", "consumer/consumertest", "consumer/sqlqueue", "shards", "doctor", "metrics", "cmd",
-		"internal/namespace", "internal/lookout", "internal/testing",
+		"internal/namespace", "internal/pgshared/lookout", "internal/testing",
 	},
 	"github.com/jackc/tern/v2":                                 {"migrations"},
 	"github.com/nats-io/nats.go":                               {"broker/nats", "consumer/nats", "outbox/sink/jetstream", "cmd"},
@@ -71,7 +71,7 @@ var importers = map[string][]string{
 	"github.com/prometheus/client_golang":                      {".", "metrics"},
 	"github.com/prometheus/client_golang/prometheus/promhttp":  nil, // its tests need a module of 39 MB
 	"github.com/prometheus/common":                             {"."},
-	"google.golang.org/protobuf":                               {".", "internal/decoded"},
+	"google.golang.org/protobuf":                               {".", "internal/msgtype/decoded"},
 	"github.com/netresearch/go-cron":                           {"jobs"},
 	"github.com/standard-webhooks/standard-webhooks/libraries": {"consumer/webhook"},
 	"github.com/tink-crypto/tink-go/v2":                        {"consumer/sealed"},
@@ -82,7 +82,7 @@ var importers = map[string][]string{
 	"go.mongodb.org/mongo-driver/v2":                           {"store/mongodb", "cmd/mongodb"},
 	"github.com/redis/go-redis/v9":                             {"store/redis", "cmd/redis"},
 	"github.com/aws":                                           {"store/dynamodb", "cmd/dynamodb", "consumer/sqs"},
-	"go.opentelemetry.io/otel":                                 {".", "consumer", "outbox", "jobs", "metrics", "internal/carry"},
+	"go.opentelemetry.io/otel":                                 {".", "consumer", "outbox", "jobs", "metrics", "internal/headers/carry"},
 	"go.yaml.in/yaml/v3":                                       {"cmd"},
 	"golang.org/x/sync":                                        {".", "consumer", "outbox", "saga"},
 	"golang.org/x/text":                                        {"dedup", "cmd"},

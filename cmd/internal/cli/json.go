@@ -11,8 +11,8 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"github.com/oncebox/oncebox/internal/jsontree"
-	"github.com/oncebox/oncebox/internal/visible"
+	"github.com/oncebox/oncebox/internal/text/jsontree"
+	"github.com/oncebox/oncebox/internal/text/visible"
 )
 
 // JSON encodes a value in one line that is safe for a terminal. A text that is not UTF-8 has its faulty bytes written

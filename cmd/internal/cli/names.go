@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/typedkey"
+	"github.com/oncebox/oncebox/internal/stored/typedkey"
 	"github.com/oncebox/oncebox/store"
 )
 

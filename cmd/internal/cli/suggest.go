@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/oncebox/oncebox/internal/spelling"
+	"github.com/oncebox/oncebox/internal/text/spelling"
 )
 
 // wrongCommand is the error for a word that is none of a command's subcommands. It echoes the word only if that

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/oncebox/oncebox/cmd/internal/document"
-	"github.com/oncebox/oncebox/internal/spelling"
+	"github.com/oncebox/oncebox/internal/text/spelling"
 )
 
 // gather groups the entries that are about the same action.

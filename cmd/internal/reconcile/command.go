@@ -17,8 +17,8 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/cmd/internal/statement"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/currency"
-	"github.com/oncebox/oncebox/internal/mask"
+	"github.com/oncebox/oncebox/internal/money/currency"
+	"github.com/oncebox/oncebox/internal/text/mask"
 	"github.com/oncebox/oncebox/store"
 )
 

@@ -2,7 +2,7 @@ package reconcile
 
 import (
 	"github.com/oncebox/oncebox/cmd/internal/statement"
-	"github.com/oncebox/oncebox/internal/operations"
+	"github.com/oncebox/oncebox/internal/money/operations"
 )
 
 // purpose is what a call does, with what that means for its evidence.

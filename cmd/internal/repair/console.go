@@ -12,7 +12,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/console"
-	"github.com/oncebox/oncebox/internal/loopback"
+	"github.com/oncebox/oncebox/internal/reach/loopback"
 	"github.com/oncebox/oncebox/store"
 )
 

@@ -5,7 +5,7 @@ import (
 	"hash/crc32"
 	"strings"
 
-	"github.com/oncebox/oncebox/internal/currency"
+	"github.com/oncebox/oncebox/internal/money/currency"
 )
 
 // Decimals is the number of decimals that all amounts are held with. It is the same for each currency, since a provider

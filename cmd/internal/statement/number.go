@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/oncebox/oncebox/internal/currency"
+	"github.com/oncebox/oncebox/internal/money/currency"
 )
 
 // number is an amount as a table writes it, without its sign.

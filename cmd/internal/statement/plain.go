@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/oncebox/oncebox/internal/currency"
+	"github.com/oncebox/oncebox/internal/money/currency"
 )
 
 const plainFormat = "a table"

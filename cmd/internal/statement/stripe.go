@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/oncebox/oncebox/internal/currency"
+	"github.com/oncebox/oncebox/internal/money/currency"
 )
 
 // A payment intent and its charges are one payment, identified by the intent's ID if the row has it.

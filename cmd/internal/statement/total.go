@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/oncebox/oncebox/internal/currency"
+	"github.com/oncebox/oncebox/internal/money/currency"
 )
 
 // Obstacle says why an amount can't be known, and what to do. It is empty if there is none.

@@ -5,9 +5,9 @@ package flow
 import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
-	"github.com/oncebox/oncebox/internal/decoded"
 	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/internal/msgtype/decoded"
 )
 
 // Note goes with one delivery. Its subscriber sets the fields of the [feedback.Note] in it before it delivers the message.

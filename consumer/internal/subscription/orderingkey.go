@@ -5,8 +5,8 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
-	"github.com/oncebox/oncebox/internal/decoded"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/internal/msgtype/decoded"
 )
 
 // SetKeys gives entries their ordering keys. build returns the message of one, or nil, and whether a process may have died

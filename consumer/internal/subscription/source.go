@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/consumer/internal/flow"
-	"github.com/oncebox/oncebox/internal/decoded"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/internal/msgtype/decoded"
 )
 
 // Source is what has one order and one reader: a partition, a durable, a queue or a stream. It is open for as long as

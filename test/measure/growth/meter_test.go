@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/oncebox/oncebox/internal/lookout"
+	"github.com/oncebox/oncebox/internal/pgshared/lookout"
 )
 
 // explainAll makes the server send the plan of each statement, with what it has read, as a notice.

@@ -52,7 +52,7 @@ type source struct {
 // templates returns each text in the source of the store and of the SQL broker that names one of their tables.
 func templates(t *testing.T) (found []template) {
 	s := source{values: make(map[string]ast.Expr)}
-	for _, dir := range []string{"../../../store/postgres", "../../../consumer/sqlqueue", "../../../internal/streams"} {
+	for _, dir := range []string{"../../../store/postgres", "../../../consumer/sqlqueue", "../../../internal/pgshared/streams"} {
 		require.NoError(t, filepath.WalkDir(dir, s.read))
 	}
 	for _, one := range s.all {

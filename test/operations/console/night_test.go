@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/internal/loopback"
+	"github.com/oncebox/oncebox/internal/reach/loopback"
 	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/design"
 	"github.com/oncebox/oncebox/cmd/internal/document"
-	"github.com/oncebox/oncebox/internal/drawing"
+	"github.com/oncebox/oncebox/internal/design/drawing"
 )
 
 // worthDrawing reports whether a picture says more of an action than a small table would.

@@ -16,7 +16,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/document"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/httpguard"
-	"github.com/oncebox/oncebox/internal/drawing"
+	"github.com/oncebox/oncebox/internal/design/drawing"
 	records "github.com/oncebox/oncebox/store/memory"
 )
 

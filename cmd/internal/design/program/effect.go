@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/oncebox/oncebox/cmd/internal/design"
-	"github.com/oncebox/oncebox/internal/syntax"
+	"github.com/oncebox/oncebox/internal/design/syntax"
 )
 
 // effect is what a handler does.

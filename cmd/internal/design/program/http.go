@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/oncebox/oncebox/cmd/internal/design"
-	"github.com/oncebox/oncebox/internal/syntax"
+	"github.com/oncebox/oncebox/internal/design/syntax"
 )
 
 // routes are methods of routers: net/http, chi, gorilla, gin, echo, fiber. The value is the HTTP method,

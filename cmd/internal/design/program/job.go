@@ -4,7 +4,7 @@ import (
 	"go/ast"
 
 	"github.com/oncebox/oncebox/cmd/internal/design"
-	"github.com/oncebox/oncebox/internal/syntax"
+	"github.com/oncebox/oncebox/internal/design/syntax"
 )
 
 // schedulers are functions and methods that are given what a clock starts, by their packages.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/design"
 	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/internal/syntax"
+	"github.com/oncebox/oncebox/internal/design/syntax"
 	"github.com/oncebox/oncebox/jobs"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/oncebox/oncebox/cmd/internal/design"
-	"github.com/oncebox/oncebox/internal/syntax"
+	"github.com/oncebox/oncebox/internal/design/syntax"
 )
 
 // services are companies whose calls cost something, by the modules of their clients and by their hosts.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/oncebox/oncebox/cmd/internal/design"
-	"github.com/oncebox/oncebox/internal/syntax"
+	"github.com/oncebox/oncebox/internal/design/syntax"
 )
 
 // purpose is what handlers do, as the comments of their functions say it.

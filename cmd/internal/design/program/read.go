@@ -13,7 +13,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/document"
 	"github.com/oncebox/oncebox/doctor"
 	"github.com/oncebox/oncebox/doctor/source"
-	"github.com/oncebox/oncebox/internal/syntax"
+	"github.com/oncebox/oncebox/internal/design/syntax"
 )
 
 // Read extracts design facts from the Go files in folders, which are given as for [source.Scan]. If a file cannot be

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/cmd/internal/design"
-	"github.com/oncebox/oncebox/internal/syntax"
+	"github.com/oncebox/oncebox/internal/design/syntax"
 )
 
 // served is what a service of the root package is given with a handler.

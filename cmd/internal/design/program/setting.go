@@ -9,7 +9,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/design"
 	"github.com/oncebox/oncebox/cmd/internal/document"
 	"github.com/oncebox/oncebox/dedup/provider"
-	"github.com/oncebox/oncebox/internal/syntax"
+	"github.com/oncebox/oncebox/internal/design/syntax"
 )
 
 // setting returns the value of a configuration field, which may be in an embedded configuration. set is false if the

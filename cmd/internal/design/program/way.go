@@ -5,7 +5,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/design"
 	"github.com/oncebox/oncebox/cmd/internal/document"
-	"github.com/oncebox/oncebox/internal/syntax"
+	"github.com/oncebox/oncebox/internal/design/syntax"
 )
 
 // way is an entry point of a handler.

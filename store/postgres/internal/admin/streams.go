@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/oncebox/oncebox/internal/streams"
+	"github.com/oncebox/oncebox/internal/pgshared/streams"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/lookout"
+	"github.com/oncebox/oncebox/internal/pgshared/lookout"
 )
 
 // Watch is [lookout.Watch]. news is nil if callers may not share a connection.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/lookout"
+	"github.com/oncebox/oncebox/internal/pgshared/lookout"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )

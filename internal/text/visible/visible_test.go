@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/visible"
+	"github.com/oncebox/oncebox/internal/text/visible"
 )
 
 func TestText_ShowsWhatWouldBeObeyedAndKeepsTheRest(t *testing.T) {

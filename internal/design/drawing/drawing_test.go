@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/drawing"
+	"github.com/oncebox/oncebox/internal/design/drawing"
 )
 
 // names hold what Mermaid, Markdown, HTML or YAML could take for a mark.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/drawing"
+	"github.com/oncebox/oncebox/internal/design/drawing"
 	"github.com/oncebox/oncebox/saga"
 )
 

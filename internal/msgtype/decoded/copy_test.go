@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"github.com/oncebox/oncebox/internal/decoded"
+	"github.com/oncebox/oncebox/internal/msgtype/decoded"
 )
 
 type order struct {
