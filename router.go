@@ -95,7 +95,7 @@ func (s subscription) Subscribe(ctx context.Context, topic string) (<-chan *mess
 	set, told := s.of.settings, feedback.SubscriptionOf(ctx)
 	told.Watch, told.InService, told.SameGroup = engine.CoreOf(s.by).WatchLanes, true, set.sameGroup
 	ctx = feedback.WithSubscription(ctx, told)
-	if s.of.dispatcher != nil { // the released module of SQS reads this value
+	if s.of.dispatcher != nil {
 		ctx = context.WithValue(ctx, payload.Typed{}, true)
 	}
 	return s.in.awaitSubscription(ctx, broker.Subscription{

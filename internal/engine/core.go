@@ -15,7 +15,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Package consumer exports these under the same names, and gives their reasons.
+// These are exported by package consumer under the same names, with their reasons.
 const (
 	DefaultBusyHold  = 5 * time.Second
 	DefaultNackDelay = time.Second

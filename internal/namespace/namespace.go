@@ -1,5 +1,5 @@
-// Package namespace lets a pool carry the name of its database from package shards to a store, so that neither
-// imports the other and a program need not pass the name on.
+// Package namespace lets a pool or an address carry the name of its database from package shards to a store. It needs registries
+// for that, because released programs pass nothing but the pool to postgres.New, or the address to oncebox.Postgres.
 package namespace
 
 import (

@@ -147,6 +147,7 @@ func (p *Plan) weigh(e *envelope, content []byte) (seen evidence) {
 }
 
 // Typed is the key of a context value: the consumer of a subscription has types, and opens their envelopes with [Plan.Unwrap].
+// The released module of SQS reads it.
 type Typed struct{}
 
 // Delivered is what SNS and EventBridge have wrapped around a message.

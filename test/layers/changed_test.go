@@ -49,8 +49,9 @@ func TestChanged_RunsWhatAChangeCanAffect(t *testing.T) {
 		"a test has no importers":         {files("consumer/leased_test.go"), "consumer=full jobs=not"},
 		"data has the tests that read it": {files("cmd/internal/design/answers/testdata/java.yaml"), "cmd/internal/design/answers=full cmd/test/design=some"},
 		"importers run short": {
-			files("consumer/engine.go"), "consumer=full jobs=short test/e2e=short test/faults/crash=short test/operations/hygiene=short dedup=not migrations=not",
+			files("consumer/middleware.go"), "consumer=full jobs=short test/e2e=short test/faults/crash=short test/operations/hygiene=short dedup=not migrations=not",
 		},
+		"the engine has the consumer's tests":    {files("internal/engine/admit.go"), "consumer=full jobs=short"},
 		"an embedded file is code":               {files("migrations/0001_inbox.sql"), "migrations=full store/postgres=full test/e2e=short"},
 		"a broker has its layer":                 {files("consumer/kafka/config.go"), "test/e2e=full test/random/order=full store/mongodb=not"},
 		"a store has its layer":                  {files("store/mongodb/pulse.go"), "store/mongodb=full test/faults/cluster=full test/faults/crash=some test/e2e=not"},

@@ -123,10 +123,14 @@ var borrowed = map[string]string{
 	"test/random/differential": "TestDifferential_NoOptionChangesTheBooksWithoutAPooler",
 }
 
+// ofTheService are the packages that only a running service shows.
+const ofTheService = ". broker/... internal/msgtype/... internal/contract/..."
+
 // writtenFor are the tests that stand elsewhere than the packages or files that they are about. A change to those runs
 // them in full.
 var writtenFor = map[string]map[string]string{
-	". broker/...":          {"test/service": "Test", "test/random/histories": "Test", "test/random/histories/upgrades": "Test", "cmd/internal/design/files": "TestMake_"},
+	ofTheService:            {"test/service": "Test", "test/random/histories": "Test", "test/random/histories/upgrades": "Test", "cmd/internal/design/files": "TestMake_"},
+	"internal/engine/...":   {"consumer": "Test", "consumer/httpguard": "Test"},
 	"consumer/consumertest": {"test/service": "TestBilling_ TestPayments_", "cmd/internal/design/files": "TestMake_"},
 	"consumer/httpguard":    {"test/http/endpoints": "Test"},
 	"dedup/provider":        {"test/faults/crash": "TestPay_[^O]", "test/random/calls": "Test", "test/random/histories/upgrades": "Test"},

@@ -31,10 +31,12 @@ func TestMain(m *testing.M) {
 // floors is the import rule, from the ground up: a package imports from its own floor and from those below. A folder
 // stands for all packages in it, unless a longer name is listed too.
 var floors = [][]string{
-	{"dedup", "migrations", "internal"},
+	{"dedup", "migrations", "internal", "internal/msgtype/tags", "internal/engine/feedback", "internal/engine/greeting"},
 	{"store", "internal/contract/lenient", "internal/metered"},
-	{"consumer", "outbox", "saga", "jobs", "shards"},
+	{"internal/engine"},
+	{"consumer", "outbox", "saga", "jobs", "shards", "internal/msgtype/decoded"},
 	{"broker", "console", "doctor", "health", "metrics", "internal/triage", "internal/destination", "internal/ondemand"},
+	{"internal/msgtype", "internal/contract/deployment"},
 	{".", "consumer/consumertest", "consumer/sqs"},
 	{"cmd", "internal/testing"},
 }
@@ -57,9 +59,11 @@ var importers = map[string][]string{
 	module + "/store/postgres/internal/sagas":   {"store/postgres/."},
 	module + "/store/postgres/internal/sweep":   {"store/postgres/."},
 	// Data flows from the consumer to the outbox; a saga knows its consumer by an interface.
-	module + "/consumer": {".", "broker", "consumer", "jobs", "console", "metrics", "cmd", "internal/testing"},
+	module + "/consumer": {".", "broker", "consumer", "jobs", "console", "metrics", "cmd", "internal/msgtype/.", "internal/testing"},
+	// The engine has one door, and these are its entrances.
+	module + "/internal/engine/.": {".", "consumer/.", "consumer/httpguard", "consumer/internal/flow", "internal/msgtype"},
 
-	"github.com/ThreeDotsLabs/watermill": {".", "broker", "consumer", "outbox", "saga", "shards", "console", "internal/deathwatch", "internal/testing"},
+	"github.com/ThreeDotsLabs/watermill": {".", "broker", "consumer", "outbox", "saga", "shards", "console", "internal/msgtype", "internal/testing"},
 	"github.com/jackc/pgx/v5": {
 		".", "broker/.", "broker/sqlqueue", "store/postgres", "migrations", "consumer/consumertest", "consumer/sqlqueue", "shards", "doctor", "metrics", "cmd",
 		"internal/namespace", "internal/pgshared/lookout", "internal/testing",
@@ -71,20 +75,20 @@ var importers = map[string][]string{
 	"github.com/prometheus/client_golang":                      {".", "metrics"},
 	"github.com/prometheus/client_golang/prometheus/promhttp":  nil, // its tests need a module of 39 MB
 	"github.com/prometheus/common":                             {"."},
-	"google.golang.org/protobuf":                               {".", "internal/msgtype/decoded"},
+	"google.golang.org/protobuf":                               {"internal/msgtype"},
 	"github.com/netresearch/go-cron":                           {"jobs"},
 	"github.com/standard-webhooks/standard-webhooks/libraries": {"consumer/webhook"},
 	"github.com/tink-crypto/tink-go/v2":                        {"consumer/sealed"},
 	"github.com/stretchr/testify":                              {"store/storetest", "internal/testing"},
-	"github.com/cenkalti/backoff/v5":                           {"consumer", "outbox", "saga", "shards"},
+	"github.com/cenkalti/backoff/v5":                           {"consumer", "outbox", "saga", "shards", "internal/engine/."},
 	"github.com/google/uuid":                                   {"dedup/provider", "consumer/sqlqueue"},
 	"github.com/spf13":                                         {"cmd"},
 	"go.mongodb.org/mongo-driver/v2":                           {"store/mongodb", "cmd/mongodb"},
 	"github.com/redis/go-redis/v9":                             {"store/redis", "cmd/redis"},
 	"github.com/aws":                                           {"store/dynamodb", "cmd/dynamodb", "consumer/sqs"},
-	"go.opentelemetry.io/otel":                                 {".", "consumer", "outbox", "jobs", "metrics", "internal/headers/carry"},
+	"go.opentelemetry.io/otel":                                 {".", "consumer", "outbox", "jobs", "metrics", "internal/engine/.", "internal/headers/carry"},
 	"go.yaml.in/yaml/v3":                                       {"cmd"},
-	"golang.org/x/sync":                                        {".", "consumer", "outbox", "saga"},
+	"golang.org/x/sync":                                        {".", "consumer", "outbox", "saga", "internal/engine/."},
 	"golang.org/x/text":                                        {"dedup", "cmd"},
 }
 
@@ -138,6 +142,27 @@ func TestLayout_PackagesImportOnlyWhatTheyMay(t *testing.T) {
 				t.Errorf("%s imports %s: add its module to importers, with the reason in the commit", file, imported)
 			}
 		}
+	})
+}
+
+func TestLayout_TheEngineKnowsNothingOfWatermill(t *testing.T) {
+	t.Parallel()
+	listed, err := exec.CommandContext(t.Context(), "go", "list", "-deps", "./internal/engine/...").Output()
+	require.NoError(t, err)
+	require.Contains(t, string(listed), module+"/store\n")
+	require.NotContains(t, string(listed), "watermill")
+}
+
+// A fact travels as a parameter or a field, so no package needs to set a variable of another before main runs.
+func TestLayout_TheLibraryHasNoInit(t *testing.T) {
+	t.Parallel()
+	eachFile(t, func(file, dir string) {
+		if !inLibrary(dir) || strings.HasSuffix(file, "_test.go") {
+			return
+		}
+		source, err := os.ReadFile(file)
+		require.NoError(t, err)
+		require.False(t, strings.Contains(string(source), "\nfunc init() {"), "%s has a function init", file)
 	})
 }
 

@@ -1,7 +1,8 @@
 // Package greeting lets a consumer tell the metrics its name before its first event, so that its counters exist at 0.
 //
 // All that a consumer has of the metrics is the function in its OnEvent, and a program's own function must get no event
-// but those that are documented. So the metrics declare theirs here, and only that is greeted.
+// but those that are documented. So the metrics declare theirs here, and only that is greeted. It takes a registry, because
+// the released configurations have no other field for the metrics.
 package greeting
 
 import (

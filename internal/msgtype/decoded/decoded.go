@@ -1,5 +1,6 @@
-// Package decoded carries the value of a typed message from the first reading of its key to its handler, so that a
-// delivery decodes its payload once. The slot for it travels in the message's context.
+// Package decoded carries the type and the value of a message from the first reading of its key to its handler, so that a
+// delivery looks the type up and decodes the payload once. The slot for them travels in the message's context, because lanes,
+// key functions and middleware pass on nothing but the message.
 package decoded
 
 import (
