@@ -29,6 +29,7 @@ type mortal struct {
 	on                 broker.Broker
 	batch, concurrency int
 	leased, noDefer    bool
+	onDead             consumer.DeadPolicy
 }
 
 const (
@@ -52,6 +53,7 @@ func (m mortal) addTo(s *oncebox.Service[pgx.Tx], topic string, dies bool) {
 	}
 	s.Configure(func(c *oncebox.Settings) {
 		c.MaxAttempts, c.Batch, c.Concurrency, c.NoDefer = 3, m.batch, m.concurrency, m.noDefer
+		c.Defer.OnDead = m.onDead
 	})
 }
 
@@ -108,6 +110,7 @@ func TestService_SurvivesAMessageThatKillsItWhileItIsDecoded(t *testing.T) {
 		"single":                        {on: stream},
 		"batch":                         {on: stream, batch: 10},
 		"leased":                        {on: stream, leased: true},
+		"holding keys":                  {on: stream, onDead: consumer.HoldKey},
 		"lanes":                         {on: stream, concurrency: 2, batch: 10},
 		"leased lanes without deferral": {on: stream, concurrency: 2, leased: true, noDefer: true},
 		"NATS":                          {on: nats.Broker{URL: server(t, "ONCEBOX_NATS_URL"), Create: true, Subscriber: natssub.Config{AckWait: 2 * time.Second}}},
