@@ -332,6 +332,18 @@ UPDATE oncebox.consumer SET since = since - interval '1 day'`)
 	require.Regexp(t, `mails +running`, out)
 }
 
+func TestConsumers_OneIsRetiredAlthoughTheClockIsBehindItsLastSignOfLife(t *testing.T) {
+	b := setup(t)
+	b.deploy(new(transcript), "billing")()
+	_, err := b.db.Pool.Exec(t.Context(), `UPDATE `+b.db.Schema+`.consumer_contract
+		SET terms = convert_to(regexp_replace(convert_from(terms, 'UTF8'), '"seen":"[^"]*"', $1), 'UTF8')`,
+		`"seen":"`+time.Now().Add(time.Hour).UTC().Format(time.RFC3339)+`"`)
+	require.NoError(t, err)
+	b.do(0, "consumers", "retire", "billing", "--why", "removed")
+	out, _ := b.do(0, "consumers")
+	require.Regexp(t, `billing +retired`, out)
+}
+
 func TestConsumers_OneWithoutAContractIsStillHeldToItsKeysIfItReturns(t *testing.T) {
 	b := setup(t)
 	b.report("billing", time.Time{}, store.Settings{Path: "transactional", Topics: "orders", Types: "orderMade\tanother field"})

@@ -254,7 +254,7 @@ func (r *retirement) change(ctx context.Context, st retiring, order store.Retire
 		if last := own.report; !last.At.IsZero() && !last.Consumer.Shadow { // if it returns, its keys are compared with these
 			own.contract.Adopt(termsOf(last.Settings), last.At)
 		}
-		own.contract.Retire(r.now)
+		own.contract.Retire(later(r.now, own.seen())) // on DynamoDB, two processes may read the clock a second apart
 		err := r.contracts.SaveContract(ctx, store.Contract{Consumer: own.name, Revision: own.revision + 1, Terms: own.contract.Encode(store.MaxContractBytes)})
 		if errors.Is(err, store.ErrConflict) {
 			return fmt.Errorf("nothing was changed: the contract of consumer %q has changed just now, so it may run again; see %s", own.name, r.command("consumers"))
