@@ -20,7 +20,7 @@ import (
 // A batch crosses the router as one empty message. So there are batches only where nothing between subscriber and consumer
 // needs to see each message, or where the program has promised that. The engine checks the rest.
 
-// LongestBatch, 1 s, is the time after which a batch starts no further handler. It limits how long other
+// LongestBatch is the time, 1 s, after which a batch starts no further handler. It limits how long other
 // transactions wait for the batch's locks. A running handler may still finish.
 const LongestBatch = engine.LongestBatch
 

@@ -34,9 +34,9 @@ const (
 	DefaultHandlerTimeout = 30 * time.Second
 	// DefaultShutdownGrace is below the 30 s that orchestrators give a process to stop.
 	DefaultShutdownGrace = 10 * time.Second
-	// DefaultBusyHold, 5 s, is long enough for most handlers to end.
+	// DefaultBusyHold is 5 s, which is long enough for most handlers to end.
 	DefaultBusyHold = engine.DefaultBusyHold
-	// DefaultNackDelay, 1 s, keeps a failing message from being delivered a thousand times a second,
+	// DefaultNackDelay is 1 s. It keeps a failing message from being delivered a thousand times a second,
 	// where the subscriber has no delay of its own.
 	DefaultNackDelay = engine.DefaultNackDelay
 	// DefaultStoreRetries is enough for a deadlock or a short failover.
@@ -139,7 +139,7 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// MaxNackHold, 30 s, is the longest that a consumer holds a message before a nack, whatever delay the handler
+// MaxNackHold is the longest, 30 s, that a consumer holds a message before a nack, whatever delay the handler
 // requests: the broker would redeliver it meanwhile. It also caps the backoff of failing messages.
 const MaxNackHold = engine.MaxNackHold
 

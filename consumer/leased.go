@@ -26,7 +26,7 @@ import (
 const (
 	// DefaultLease is how long a message waits after its process has died.
 	DefaultLease = 30 * time.Second
-	// DefaultNewKeys, 100, is more new keys per minute than people and ordinary clients need.
+	// DefaultNewKeys is 100, which is more new keys per minute than people and ordinary clients need.
 	DefaultNewKeys = engine.DefaultNewKeys
 )
 

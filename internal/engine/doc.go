@@ -17,8 +17,8 @@
 //  3. verdict.go has decide, which judges a claim that exists already: a duplicate, busy, or a reused key.
 //  4. failure.go has ackOrNack, which counts a failure or finds that it is not the message's fault.
 //
-// Each way out of handle in transactional.go that returns nil follows a COMMIT, a completed claim, a stored dead letter or
-// a stored deferred message.
+// Each way out of handle in transactional.go that returns nil follows a COMMIT, a completed claim, a deferred message that
+// is stored, or a dead letter that is stored or that an operator has dropped before.
 //
 // # The three state machines
 //

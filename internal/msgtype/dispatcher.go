@@ -109,7 +109,7 @@ func (d *Dispatcher) addRoutes(handled []*Type) error {
 		r := &route{handler: i, Type: k, dispatcher: d, had: new(atomic.Bool)}
 		d.routes, wrong = append(d.routes, r), append(wrong, r.FitForHandler(&d.settings))
 		if other := d.byName[r.name]; other != nil {
-			wrong = append(wrong, fmt.Errorf("types %v and %v are both named %q: Describe each with a Name of its own", other.Type.of, r.Type.of, r.name))
+			wrong = append(wrong, fmt.Errorf("types %v and %v are both named %q: Describe each with a Name of its own", other.of, r.of, r.name))
 		}
 		if slices.Contains(d.settings.Ignore, r.name) {
 			wrong = append(wrong, fmt.Errorf("Ignore: %q has a handler", r.name))

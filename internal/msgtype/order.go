@@ -137,12 +137,12 @@ func (d *Dispatcher) sharesVersions(r *route) error {
 	for _, other := range d.routes {
 		theirs := other.termsUnder(&d.settings)
 		if !own.CountsAs(theirs) {
-			return fmt.Errorf("type %v: its version is %s, and that of %v under the same name is %s"+ifLenient, r.Type.of, own.Version.From, other.Type.of, theirs.Version.From)
+			return fmt.Errorf("type %v: its version is %s, and that of %v under the same name is %s"+ifLenient, r.of, own.Version.From, other.of, theirs.Version.From)
 		}
 		shared = shared || other != r && theirs.Entity == own.Entity
 	}
 	if r.keyIsEntity && r.terms.Entity != "" && own.Entity != "" && d.settings.Key == nil && !shared {
-		return fmt.Errorf("type %v: %w", r.Type.of, errKeyIsEntity)
+		return fmt.Errorf("type %v: %w", r.of, errKeyIsEntity)
 	}
 	return nil
 }

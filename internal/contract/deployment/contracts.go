@@ -90,7 +90,7 @@ func (all contracts) change(ctx context.Context, st Store, name string, edit fun
 	after := all.of(name).Encode(store.MaxContractBytes)
 	keeper, can := st.(store.Contracts)
 	if !can || all.unkept != nil || bytes.Equal(before, after) {
-		return nil
+		return nil //nolint:nilerr // unkept is no failure of this change
 	}
 	err := keeper.SaveContract(ctx, store.Contract{Consumer: name, Revision: all.revisions[name] + 1, Terms: after})
 	if err == nil {
