@@ -33,15 +33,14 @@ func (c *Consumer) receiveBatch(ctx context.Context, from *arrival, handler mess
 	if c.config.Tracer != nil { // each message is in a trace of its own
 		ctx = trace.ContextWithSpan(ctx, nil)
 	}
-	members, publishes := make([]*incoming, len(from.batch)), message.PublishTopicFromCtx(ctx) != ""
+	members := make([]*incoming, len(from.batch))
 	batch := engine.Batch{Inputs: make([]engine.Input, len(members)), Ending: from.ending}
 	for i, said := range from.batch {
 		in := c.newMember(ctx, from, said)
-		members[i], batch.Inputs[i] = in, engine.Input{Message: &in.Message, Publishes: publishes}
-		batch.Inputs[i].Run = func(ctx context.Context, tx store.Tracking) (store.Answer, error) {
+		members[i], batch.Inputs[i] = in, inputOf(ctx, &in.Message, func(ctx context.Context, tx store.Tracking) (store.Answer, error) {
 			_, err := in.runInTransaction(said.withDecoded(ctx), tx, handler)
 			return store.Answer{}, err
-		}
+		})
 	}
 	culprit := -1
 	if all != nil {

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ThreeDotsLabs/watermill/message"
-
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/engine"
@@ -45,9 +43,9 @@ func (c *Consumer) Do(ctx context.Context, key dedup.Key, fn func(ctx context.Co
 
 // callOf describes a call to the engine.
 func callOf(ctx context.Context, request Request, run engine.Run) engine.Input {
-	return engine.Input{
-		Run: run, Key: request.Key, Fingerprint: request.Fingerprint, Sent: engine.SentOf(ctx), Publishes: message.PublishTopicFromCtx(ctx) != "",
-	}
+	in := inputOf(ctx, nil, run)
+	in.Key, in.Fingerprint, in.Sent = request.Key, request.Fingerprint, engine.SentOf(ctx)
+	return in
 }
 
 // answering returns the function of a leased call as the engine runs it.

@@ -33,6 +33,8 @@ type incoming struct {
 	told  dispatch
 	// ahead means that the message is only looked at, while the one before it commits.
 	ahead bool
+	// buried means that it has become a dead letter.
+	buried bool
 }
 
 // newIncoming describes msg as it is now. told is zero unless a processor of package cqrs has delivered it.
@@ -45,7 +47,7 @@ func (c *core) newIncoming(msg *message.Message, told dispatch) *incoming {
 	in.Message = engine.Message{
 		Envelope: feedback.Envelope{ID: msg.UUID, Metadata: msg.Metadata, Payload: msg.Payload}, Reader: in,
 		Topic: message.SubscribeTopicFromCtx(ctx), Handler: message.HandlerNameFromCtx(ctx),
-		Horizon: horizon.Of(ctx), AroundProcessor: c.aroundProcessor.Load(),
+		AroundProcessor: c.aroundProcessor.Load(),
 	}
 	in.Workers, _ = ctx.Value(workersKey{}).(*engine.Workers)
 	if in.arrival == nil {
@@ -53,7 +55,7 @@ func (c *core) newIncoming(msg *message.Message, told dispatch) *incoming {
 	}
 	if in.arrival != nil {
 		if in.Arrival = &in.arrival.Arrival; in.arrival.deferral != nil && in.arrival.deferral.of == c {
-			in.deferral = in.arrival.deferral
+			in.deferThrough(in.arrival.deferral)
 		}
 	}
 	if in.outer, in.Nested = ctx.Value(witnessKey{}).(*witness); in.Nested {
@@ -61,6 +63,22 @@ func (c *core) newIncoming(msg *message.Message, told dispatch) *incoming {
 		if told.hook == engine.NoHook && in.outer.of == msg { // the claims of such a consumer have the type too
 			in.told = in.outer.told
 		}
+	}
+	return in
+}
+
+// deferThrough notes the subscription through which the message may be deferred.
+func (in *incoming) deferThrough(d *deferral) {
+	if in.deferral = d; d.config.OrderingKey != nil && in.arrival.Lanes == nil {
+		in.OrderingKey = in.orderingKey
+	}
+}
+
+// inputOf returns an input with what a router and a subscriber have put into ctx. of is nil for a call, which may be made in a handler.
+func inputOf(ctx context.Context, of *engine.Message, run engine.Run) engine.Input {
+	in := engine.Input{Run: run, Message: of, Publishes: message.PublishTopicFromCtx(ctx) != "", Horizon: horizon.Of(ctx)}
+	if in.Horizon > 0 && feedback.SubscriptionOf(ctx).InService {
+		in.Horizon = 0
 	}
 	return in
 }
@@ -73,11 +91,11 @@ func (in *incoming) deliver(handle func(context.Context, engine.Input) (engine.R
 			in.reset()
 		}
 	}()
-	_, err := handle(ctx, engine.Input{Run: run, Message: &in.Message, Publishes: message.PublishTopicFromCtx(ctx) != ""})
+	_, err := handle(ctx, inputOf(ctx, &in.Message, run))
 	if err != nil {
 		in.of.watchForPoisonQueue(ctx, in.msg, err)
 	}
-	through = err == nil && !in.IsAcked(ctx)
+	through = err == nil && (!in.buried || !in.IsAcked(ctx))
 	return err
 }
 
@@ -107,9 +125,6 @@ func (in *incoming) Identify(ctx context.Context, id *engine.Identity) error {
 	if in.ahead { // the key may depend on the router's context values
 		defer in.msg.SetContext(in.msg.Context())
 		in.msg.SetContext(in.arrival.inside(ctx))
-	}
-	if in.deferral != nil && in.deferral.config.OrderingKey != nil && in.arrival.Lanes == nil {
-		id.OrderingKey = in.orderingKey
 	}
 	err := in.of.identify(in.msg, id)
 	id.Hook, id.Type = in.told.hook, cmp.Or(in.told.name, id.Type)
@@ -144,9 +159,7 @@ func (c Config) identify(msg *message.Message, id *engine.Identity) (err error) 
 	}
 	id.Type = msg.Metadata.Get(typeMetadata)
 	if version := c.version(); version != nil {
-		if id.Entity, id.Version, err = version(msg); err != nil {
-			return fmt.Errorf("version: %w", err)
-		}
+		id.SetVersion(version(msg))
 	}
 	return nil
 }
@@ -206,6 +219,7 @@ func (in *incoming) copiesAcked() bool {
 
 // Buried fails the run of a consumer around this one. If that consumer completed its claim, no redrive would get past it.
 func (in *incoming) Buried() {
+	in.buried = true
 	if in.outer != nil && in.outer.id == in.ID && in.outer.handler == in.Handler {
 		in.outer.buriedBy.Store(in.of)
 	}
@@ -220,10 +234,13 @@ func (in *incoming) Next() *engine.Message {
 	if in.arrival.next = nil; msg == nil {
 		return nil
 	}
-	next := &incoming{of: in.of, msg: msg, arrival: arrive(msg), deferral: in.deferral, ahead: true}
+	next := &incoming{of: in.of, msg: msg, arrival: arrive(msg), ahead: true}
 	next.Message = engine.Message{
 		Envelope: feedback.Envelope{ID: msg.UUID, Metadata: msg.Metadata, Payload: msg.Payload}, Reader: next,
 		Topic: in.Topic, Handler: in.Handler, Arrival: &next.arrival.Arrival,
+	}
+	if in.deferral != nil {
+		next.deferThrough(in.deferral)
 	}
 	return &next.Message
 }

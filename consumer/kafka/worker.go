@@ -25,7 +25,7 @@ type worker struct {
 	cancel   context.CancelFunc // ends the contexts of its messages
 	done     chan struct{}      // closed when it has ended
 	foreign  atomic.Bool        // the partition may be another member's
-	doubt    atomic.Int32       // see flow.Note
+	doubt    atomic.Int32       // see feedback.Note
 
 	// Only run uses the remaining fields.
 	line    []*kgo.Record // taken from the queue, and not acked

@@ -22,7 +22,7 @@ type stream struct {
 	saved                                place // where the group is, as this reader knows
 	moved                                place // where it is when the trip is committed
 
-	doubt     atomic.Int32 // see flow.Note
+	doubt     atomic.Int32 // see feedback.Note
 	inFlight  int32        // what doubt starts at
 	inherited bool         // the trip takes over from a reader that may have died
 }

@@ -9,36 +9,54 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// This file is the door. Every input passes admit before a state machine sees it, whichever entrance it has come through. So a
-// guard that is added there reaches messages, calls and requests. The messages of a batch pass admitMember instead, which sends
-// each unusual one back, to come alone through admit.
+// admit is the door. Every claim is derived here: that of a message, of a member of a batch, of a message that is claimed in
+// advance, and of each call and request. So a guard that is added at its top reaches all entrances. admit only says why an input
+// can't go on. A call returns that error, a member of a batch comes again alone, and deliver decides for a single message.
+func (c *Core) admit(ctx context.Context, d *delivery) error {
+	switch {
+	case d.isCall():
+		return c.identifyCall(d)
+	case d.accompanied && (d.suspect || d.origin.Deadly != nil || d.message.isRedriven()):
+		return errComesAlone
+	case d.accompanied:
+		return c.identify(ctx, d)
+	case c.isForeignRedrive(d):
+		return errForeignRedrive
+	}
+	return c.identifyWatched(ctx, d)
+}
 
-// admit derives the claim of an input, and calls handle unless the input has its outcome by then. A nil error acks a message.
-// handle gets the error of a message's key only in observe mode, which runs every message.
-func (c *Core) admit(ctx context.Context, d *delivery, in Input, handle func(ctx context.Context, invalid error) error) error {
+var (
+	errComesAlone     = errors.New("the message is redriven, or may have killed a process, and so is handled alone")
+	errForeignRedrive = errors.New("the message is redriven for another consumer")
+)
+
+// deliver takes a call or a single message through the door, and calls handle unless it has its outcome by then. A nil error acks
+// a message. handle gets the error of a message's key only in observe mode, which runs every message.
+func (c *Core) deliver(ctx context.Context, d *delivery, handle func(ctx context.Context, invalid error) error) error {
 	if d.isCall() {
-		if err := c.identifyCall(d, in); err != nil {
-			return err
+		if err := c.admit(ctx, d); err != nil {
+			d.invalid = true
+			return fmt.Errorf("consumer %s: %w", c.config.Name, err)
 		}
 		return handle(c.traceCall(ctx, d), nil)
 	}
 	d.letter = c.letterOf(d.message)
 	ctx = c.arrive(ctx, d)
-	if c.isForeignRedrive(d) {
-		return c.skipForeignRedrive(ctx, d)
-	}
-	invalid := c.identifyWatched(ctx, d)
+	refused := c.admit(ctx, d)
 	switch {
-	case errors.Is(invalid, errUnread):
-		return c.interrupted(ctx, d, invalid)
-	case errors.Is(invalid, ErrUnwanted):
+	case errors.Is(refused, errForeignRedrive):
+		return c.skipForeignRedrive(ctx, d)
+	case errors.Is(refused, errUnread):
+		return c.interrupted(ctx, d, refused)
+	case errors.Is(refused, ErrUnwanted):
 		d.unwanted = true
 		c.ignore(ctx, d, true)
 		return nil
-	case invalid != nil && !c.identity.Shadow:
-		return c.refuseUnread(ctx, d, invalid)
+	case refused != nil && !c.identity.Shadow:
+		return c.refuseUnread(ctx, d, refused)
 	}
-	return c.buryIfAckedEarly(ctx, d, handle(ctx, invalid))
+	return c.buryIfAckedEarly(ctx, d, handle(ctx, refused))
 }
 
 // admitBatch adds the wanted messages to b, up to the first that must come alone, and returns the unwanted ones among them.
@@ -48,8 +66,8 @@ func (c *Core) admitBatch(ctx context.Context, b *batch, inputs []Input) (unwant
 	first := make(map[dedup.ClaimID]*delivery, len(inputs))
 	for i, in := range inputs {
 		d := c.newDelivery(in)
-		d.index = i
-		switch err := c.admitMember(ctx, d, slices.Contains(suspects, i)); {
+		d.index, d.accompanied, d.suspect = i, true, slices.Contains(suspects, i)
+		switch err := withoutPanic(func() error { c.arrive(ctx, d); return c.admit(ctx, d) }); {
 		case errors.Is(err, ErrUnwanted):
 			unwanted = append(unwanted, unwantedDelivery{d, len(b.all)})
 			continue
@@ -66,34 +84,14 @@ func (c *Core) admitBatch(ctx context.Context, b *batch, inputs []Input) (unwant
 	return unwanted
 }
 
-// admitMember derives the claim of a message in a batch. After an error or a panic the message must be redelivered alone.
-func (c *Core) admitMember(ctx context.Context, d *delivery, suspect bool) (err error) {
+// withoutPanic turns a panic into an error, so that the program's function for one message does not affect the others beside it.
+func withoutPanic(read func() error) (err error) {
 	defer func() {
 		if fault := recover(); fault != nil {
 			err = Panicked(fault)
 		}
 	}()
-	c.arrive(ctx, d)
-	switch {
-	case d.message.isRedriven():
-		return errRedriven
-	case suspect, d.origin.Deadly != nil:
-		return errSuspect
-	}
-	return c.identify(ctx, d)
-}
-
-// identifyCall derives the claim of a call.
-func (c *Core) identifyCall(d *delivery, in Input) error {
-	if d.claim.Fingerprint = in.Fingerprint; d.keyless {
-		return nil
-	}
-	d.stamp = in.Sent
-	if err := c.setKey(d, in.Key); err != nil {
-		d.invalid = true
-		return fmt.Errorf("consumer %s: key: %w", c.config.Name, err)
-	}
-	return nil
+	return read()
 }
 
 // arrive takes over what the subscriber knows about a message, and returns a context with the delivery's span.

@@ -11,9 +11,9 @@ import (
 
 // Lookup returns the stored result for key without running anything. consumer.Leased.Lookup describes the errors.
 func (l *Leased) Lookup(ctx context.Context, key dedup.Key) (Result, error) {
-	e := l.newLeasedDelivery(Input{})
-	if err := l.setKey(e.delivery, key); err != nil {
-		return Result{}, fmt.Errorf("consumer %s: key: %w", l.config.Name, err)
+	e := l.newLeasedDelivery(Input{Key: key})
+	if err := l.admit(ctx, e.delivery); err != nil {
+		return Result{}, fmt.Errorf("consumer %s: %w", l.config.Name, err)
 	}
 	scope, _ := l.recordClaim(e).KeptKey()
 	held, err := l.store.Find(ctx, e.claim.ID, scope)
@@ -44,7 +44,7 @@ func (l *Leased) Lookup(ctx context.Context, key dedup.Key) (Result, error) {
 func (l *Leased) Perform(ctx context.Context, in Input) (store.Answer, dedup.Class, error) {
 	e := l.newLeasedDelivery(in)
 	e.relied = true
-	err := l.admit(ctx, e.delivery, in, func(ctx context.Context, _ error) error { return l.handle(ctx, e) })
+	err := l.deliver(ctx, e.delivery, func(ctx context.Context, _ error) error { return l.handle(ctx, e) })
 	switch {
 	case e.invalid:
 		return store.Answer{}, dedup.ClassInvalidKey, err

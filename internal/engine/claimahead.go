@@ -62,11 +62,12 @@ func (c *Transactional) commitAndClaimAhead(ctx context.Context, d *delivery, un
 		return unit.Commit(ctx)
 	}
 	message := d.message.Next()
-	if message == nil || message.isRedriven() {
+	if message == nil {
 		return unit.Commit(ctx)
 	}
 	next := &delivery{claim: c.blankClaim(), message: message, origin: message.Arrival, deferral: d.deferral}
-	if next.origin.MayHaveKilled() || c.lookAt(ctx, next) != nil { // reported when the message is delivered
+	next.accompanied, next.suspect = true, next.origin.MayHaveKilled()
+	if withoutPanic(func() error { return c.admit(ctx, next) }) != nil { // reported when the message is delivered
 		return unit.Commit(ctx)
 	}
 	opened, err := can.CommitAndBegin(ctx, next.claim)
@@ -74,17 +75,6 @@ func (c *Transactional) commitAndClaimAhead(ctx context.Context, d *delivery, un
 		next.origin.keep(&begun{by: c, claim: next.claim, unit: opened})
 	}
 	return err
-}
-
-// lookAt identifies the handler's next message. It runs in the current message's context, and recovers a panic so that the
-// current message is unaffected.
-func (c *Core) lookAt(ctx context.Context, d *delivery) (err error) {
-	defer func() {
-		if fault := recover(); fault != nil {
-			err = Panicked(fault)
-		}
-	}()
-	return c.identify(ctx, d)
 }
 
 // GiveBack rolls back the transaction that was opened in advance for a message, if there is one.

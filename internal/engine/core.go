@@ -116,7 +116,7 @@ func newCore(st store.Inbox, config Config) *Core {
 
 // Service is what a service says about a consumer that it has built. It is zero for a consumer that the program has wired.
 type Service struct {
-	// Runs means that the consumer is on one handler of the service's own router, and keeps its claims as long as its topic needs.
+	// Runs means that the consumer is on one handler of the service's own router.
 	Runs bool
 	// Books means that a leased handler also writes in a transaction, so its reconciler must do that too.
 	Books bool

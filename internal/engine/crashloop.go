@@ -239,9 +239,6 @@ const (
 // errUnread means that the context has ended while a suspect waited.
 var errUnread = fmt.Errorf("message was not read: %w", context.Canceled)
 
-// errSuspect stops a batch at a message that must be read alone.
-var errSuspect = errors.New("a process has died while this message was read")
-
 // WatchLanes is the [feedback.Watch] under which lanes read ordering keys.
 func (c *Core) WatchLanes(ctx context.Context, all []feedback.Envelope, read func(int)) (unread []error) {
 	return c.readWatched(ctx, forLane, all, read)

@@ -158,6 +158,9 @@ func (c *Core) wasUnread(d *delivery) bool {
 
 // askForTurn adds the questions about its turn to a message's claim.
 func (c *Core) askForTurn(d *delivery) error {
+	if err := d.id.versionErr; err != nil {
+		return fmt.Errorf("version: %w", err)
+	}
 	if d.id.Entity != "" && !c.identity.Shadow {
 		d.claim.Entity, d.claim.Version = digest("oncebox entity 1", c.config.Name, d.id.Entity), d.id.Version
 	}
@@ -167,7 +170,7 @@ func (c *Core) askForTurn(d *delivery) error {
 	case due == nil:
 		d.lane = c.laneOf(d)
 		d.claim.Lane = d.lane
-	case d.id.OrderingKey != nil && c.wasUnread(d):
+	case d.message.OrderingKey != nil && c.wasUnread(d):
 		if d.lane = c.laneOf(d); !d.isInLane() {
 			d.claim.Lane = d.lane
 		}
@@ -182,10 +185,15 @@ func (c *Core) askForTurn(d *delivery) error {
 
 // orderingKey returns that of a message from a subscription that defers, or "".
 func (d *delivery) orderingKey() string {
-	if d.id.OrderingKey != nil {
-		return d.id.OrderingKey()
+	switch {
+	case d.id.hasOrderingKey:
+	case d.message.OrderingKey != nil:
+		d.id.OrderingKey = d.message.OrderingKey()
+	default:
+		d.id.OrderingKey = d.origin.Key
 	}
-	return d.origin.Key
+	d.id.hasOrderingKey = true
+	return d.id.OrderingKey
 }
 
 // laneOf returns the lane of a new message. One without an ordering key shares it only with its duplicates.

@@ -19,6 +19,11 @@ type delivery struct {
 	publishes bool
 	// keyless means that it is a request which only wants a transaction.
 	keyless bool
+	// horizon is as in [Input].
+	horizon time.Duration
+	// accompanied means that the message is read beside others: in a batch, or while the one before it commits. suspect means that a
+	// process may have died while it was read.
+	accompanied, suspect bool
 	// index is its place among the inputs of its batch.
 	index int
 	// origin is the arrival of its message, or of the message that it is a copy of. from is nil for a copy. Both are nil if no
@@ -29,7 +34,7 @@ type delivery struct {
 
 	// The door sets the next fields.
 
-	// id is what the entrance has read from the message.
+	// id is what the entrance has read from the message, or what the caller has given.
 	id    Identity
 	claim store.Claim
 	// key is the key from which the claim was derived.
@@ -66,7 +71,8 @@ type delivery struct {
 }
 
 func (c *Core) newDelivery(in Input) *delivery {
-	d := &delivery{run: in.Run, message: in.Message, publishes: in.Publishes, claim: c.blankClaim(), journal: journal{began: time.Now()}}
+	d := &delivery{run: in.Run, message: in.Message, publishes: in.Publishes, horizon: in.Horizon, claim: c.blankClaim(), journal: journal{began: time.Now()}}
+	d.id.Key, d.id.Fingerprint, d.stamp = in.Key, in.Fingerprint, in.Sent
 	if message := in.Message; message != nil {
 		if d.origin, d.to = message.Arrival, message.Recipient; !message.Copied {
 			d.from = message.Arrival
@@ -100,12 +106,4 @@ func (d *delivery) lanes() *feedback.Lanes {
 		return nil
 	}
 	return d.origin.Lanes
-}
-
-// horizon returns how long the topic of the message keeps it, or zero.
-func (d *delivery) horizon() time.Duration {
-	if d.isCall() {
-		return 0
-	}
-	return d.message.Horizon
 }

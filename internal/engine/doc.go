@@ -1,24 +1,31 @@
-// Package engine makes each intent take effect once. It knows stores, and nothing of Watermill, brokers or HTTP.
+// Package engine makes each intent take effect once. It works on the interfaces of package store, and imports nothing of
+// Watermill, a broker's client or HTTP.
 //
 // An entrance describes a message or a call in an [Input], and gets its outcome. For a message, a nil error means ack.
 //
-//	middleware, service, Lambda ─┐                      ┌─ [Transactional] one message or a batch ─┐
-//	Do, Perform, jobs, sagas ────┼─► Input ─► admit ─► ─┼─ [Leased]        an effect outside       ├─► store
-//	HTTP guards ─────────────────┘                      └─ [Endpoint]      a request and its answer ┘
+//	middleware, service, Lambda ─┐                      ┌─ [Transactional] one message or a batch   ─┐
+//	Do, Perform, jobs, sagas ────┼─► Input ─► admit ─► ─┼─ [Leased]        an effect outside         ├─► store
+//	HTTP guards ─────────────────┘                      └─ [Endpoint]      a request and its answer ─┘
 //
 // # The main promise
 //
-// A handler's writes commit once for each intent, and a message is acked only after that, or as a dead letter. To check this,
-// read four files in order:
+// A handler's writes commit once for each intent, and no message is acked while its work is still to be done. Observe mode is
+// the exception: it runs every message. input.go and delivery.go have the types. Then read four files in order:
 //
-//  1. admit.go is the door. It has the [Identity] read once, and identity.go turns that into a claim.
+//  1. admit.go is the door. It asks the entrance for the message's [Identity], and identity.go turns that into a claim.
 //  2. transactional.go has attempt. It begins a transaction and takes the claim in it, runs the handler in the same
-//     transaction, and commits. So the claim exists if and only if the writes do.
+//     transaction, and commits. So the writes never commit without the claim, and a second run finds that claim.
 //  3. verdict.go has decide, which judges a claim that exists already: a duplicate, busy, or a reused key.
 //  4. failure.go has ackOrNack, which counts a failure or finds that it is not the message's fault.
 //
-// Each way out of handle in transactional.go that returns nil follows a COMMIT, a completed claim, a deferred message that
-// is stored, or a dead letter that is stored or that an operator has dropped before.
+// A message is acked where deliver in admit.go or handle in transactional.go returns nil. That is the case only if
+//
+//   - its transaction has committed, or its claim was completed before
+//   - it is stored as a dead letter or as a deferred message, or an operator has dropped or erased its dead letter
+//   - it is for another consumer, or a later version of its entity was applied
+//
+// The engine relies on two things outside it. A store commits a claim and the writes atomically; package store/storetest checks
+// that. And [Input].Run returns nil only if the handler has succeeded; consumer/guard.go checks that for Watermill's middleware.
 //
 // # The three state machines
 //
@@ -43,6 +50,7 @@
 //	observe.go    verdicts that are reported, and not enforced
 //	retry.go      pauses and delays
 //	roles.go      what a store can do
+//	core.go       the configuration, and how other packages reach the engine of a consumer
 //
 // event.go, trace.go, log.go and report.go tell operators what has happened. Package feedback is what subscribers and the
 // engine tell each other, and package retrier takes deferred messages from the store.

@@ -107,9 +107,9 @@ func (x *exchange) hasKey() bool { return !x.keyless }
 func (n *Endpoint) Handle(ctx context.Context, in Request) (Result, error) {
 	x := &exchange{leasedDelivery: n.newLeasedDelivery(in.Input), repeatable: in.Repeatable, beforeCommit: in.BeforeCommit}
 	if in.Key == (dedup.Key{}) {
-		x.keyless, x.claim.ID = true, x.holder
+		x.keyless, x.claim.ID, x.stamp = true, x.holder, time.Time{}
 	}
-	err := n.admit(ctx, x.delivery, in.Input, func(ctx context.Context, _ error) error {
+	err := n.deliver(ctx, x.delivery, func(ctx context.Context, _ error) error {
 		returned := false
 		defer func() {
 			if n.wakeDuplicates(x); !returned { // panicking

@@ -16,9 +16,9 @@ import (
 // Forestall takes the claim of key in the transaction of ctx, and reports whether its intent has had no effect.
 // consumer.Consumer.Forestall describes it.
 func (c *Transactional) Forestall(ctx context.Context, key dedup.Key) (bool, error) {
-	d := c.newDelivery(Input{})
-	if err := c.setKey(d, key); err != nil {
-		return false, fmt.Errorf("consumer %s: forestall: key: %w", c.config.Name, err)
+	d := c.newDelivery(Input{Key: key})
+	if err := c.admit(ctx, d); err != nil {
+		return false, fmt.Errorf("consumer %s: forestall: %w", c.config.Name, err)
 	}
 	if c.identity.Shadow {
 		return false, nil
@@ -46,10 +46,10 @@ func forestalled(held *store.HeldRecord) bool { return held.Reason == store.Fore
 // Forestall records the intent of key as failed unless it may have had an effect, and reports whether it has.
 // consumer.Leased.Forestall describes it.
 func (l *Leased) Forestall(ctx context.Context, key dedup.Key) (bool, error) {
-	e := l.newLeasedDelivery(Input{})
+	e := l.newLeasedDelivery(Input{Key: key})
 	e.relied, e.forestalls = true, true
-	if err := l.setKey(e.delivery, key); err != nil {
-		return false, fmt.Errorf("consumer %s: forestall: key: %w", l.config.Name, err)
+	if err := l.admit(ctx, e.delivery); err != nil {
+		return false, fmt.Errorf("consumer %s: forestall: %w", l.config.Name, err)
 	}
 	e.holder = e.claim.ID // lets the next Forestall finish the work of one that crashed
 	if l.identity.Shadow {

@@ -18,13 +18,17 @@ type Identity struct {
 	Type string
 	// Hook says how a processor of package cqrs has delivered the message.
 	Hook Hook
-	// Entity is what the message is about, and Version the version that it brings. An empty entity has no version.
+	// Entity is what the message is about, and Version the version that it brings. An empty entity has no version. Set both with
+	// [Identity.SetVersion].
 	Entity  string
 	Version int64
-	// OrderingKey is asked only if the message may be deferred. It is nil if the key in the subscriber's note counts.
-	OrderingKey func() string
+	// OrderingKey is set by the engine from [Message].OrderingKey when it first needs it, which is only with deferral.
+	OrderingKey string
 	// Typed is nil outside the typed consumers of a service.
 	Typed Typed
+
+	hasOrderingKey bool
+	versionErr     error
 }
 
 // SetKey takes the result of a key function, and sets the key in its canonical form.
@@ -36,6 +40,11 @@ func (id *Identity) SetKey(key dedup.Key, err error) error {
 		return fmt.Errorf("key: %w", err)
 	}
 	return nil
+}
+
+// SetVersion takes the result of a version function. The engine reports its error after it has derived the claim.
+func (id *Identity) SetVersion(entity string, version int64, err error) {
+	id.Entity, id.Version, id.versionErr = entity, version, err
 }
 
 func (id *Identity) keyHasType() bool { return id.Typed != nil && id.Typed.KeyHasType() }
@@ -66,6 +75,17 @@ const (
 	GroupHook
 	CommandHook
 )
+
+// identifyCall derives the claim of a call.
+func (c *Core) identifyCall(d *delivery) error {
+	if d.claim.Fingerprint = d.id.Fingerprint; d.keyless {
+		return nil
+	}
+	if err := c.setKey(d, d.id.Key); err != nil {
+		return fmt.Errorf("key: %w", err)
+	}
+	return nil
+}
 
 // identify reads a message's identity, and derives its claim.
 func (c *Core) identify(ctx context.Context, d *delivery) error {

@@ -24,6 +24,8 @@ type Input struct {
 	Sent time.Time
 	// Publishes means that a router publishes what the handler returns, or the handler around a call.
 	Publishes bool
+	// Horizon is how long the topic keeps its messages, if that is known and nobody has compared it with the retention yet.
+	Horizon time.Duration
 }
 
 // Run calls a handler. On the transactional path ctx carries the transaction, and the answer is not stored. tx tells whether
@@ -47,6 +49,8 @@ type Message struct {
 
 	// Topic and Handler are the names that a router has for the subscription and the handler. They are empty without a router.
 	Topic, Handler string
+	// OrderingKey reads the message's ordering key, if the message may be deferred. It is nil if the key in the Arrival counts.
+	OrderingKey func() string
 	// Recipient is set for a leased consumer.
 	Recipient Recipient
 	// AroundProcessor means that the handler has turned out to be a processor of package cqrs, which may ignore messages.
@@ -58,8 +62,6 @@ type Message struct {
 	Copied  bool
 	// Workers is nil unless the subscription's nacks delay no other message.
 	Workers *Workers
-	// Horizon is how long the topic keeps its messages, or zero if that is unknown.
-	Horizon time.Duration
 
 	// Nested means that the entrance was called by the handler of another consumer.
 	Nested bool

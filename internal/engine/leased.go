@@ -45,7 +45,7 @@ func (l *Leased) Handle(ctx context.Context, in Input) (Result, error) {
 	if advice := l.lacksTransactionFor(in); advice != "" {
 		return Result{}, l.RefuseOrBury(ctx, in.Message, dedup.ClassInfrastructure, l.refuseUncounted(ctx, advice))
 	}
-	err := l.admit(ctx, e.delivery, in, func(ctx context.Context, invalid error) error {
+	err := l.deliver(ctx, e.delivery, func(ctx context.Context, invalid error) error {
 		if invalid != nil {
 			return l.observe(ctx, e, &classedError{dedup.ClassInvalidKey, invalid})
 		}

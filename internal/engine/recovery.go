@@ -78,7 +78,7 @@ func (l *Leased) park(ctx context.Context, e *leasedDelivery, o *owned) error {
 	return l.bury(ctx, e, o, event, dedup.ClassIndeterminate, unresolved(reason), nil)
 }
 
-// skipStale ends a superseded effort that is known to have had no effect.
+// skipStale ends a superseded delivery that is known to have had no effect.
 func (l *Leased) skipStale(ctx context.Context, e *leasedDelivery, o *owned) error {
 	made, err := l.callsToEnd(ctx, o)
 	if err != nil || mayHaveEffect(made, o.lease.Generation) { // a finding leaves the calls that have succeeded

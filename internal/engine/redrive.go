@@ -18,9 +18,6 @@ import (
 // original: they have handled it, or have a letter of their own. Their claims may be swept by now, so they must not
 // take the copy for a new message.
 
-// errRedriven takes a redriven copy out of its batch.
-var errRedriven = errors.New("a redriven message is handled alone")
-
 // isRedriven reports whether a message must be delivered alone, where isForeignRedrive sees it.
 func (m *Message) isRedriven() bool { return m.Metadata[headers.Redrive] != "" }
 

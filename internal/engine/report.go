@@ -112,7 +112,7 @@ func (c *Core) report(ctx context.Context, d *delivery) {
 	if outage && r.stored.Load() || !r.next.CompareAndSwap(due, int64(now+reportEvery)) {
 		return
 	}
-	if keeps := d.horizon(); keeps >= c.config.Retention && !c.service.Runs && !r.outlived.Swap(true) {
+	if keeps := d.horizon; keeps >= c.config.Retention && !r.outlived.Swap(true) {
 		c.config.Logger.WarnContext(ctx, "the topic keeps messages for longer than their claims", "consumer", c.config.Name, "keeps", horizon.Text(keeps),
 			"retention", c.config.Retention.String(), "risk", "older messages can't be recognised if they are replayed; see Config.Expired",
 			"next", "raise Config.Retention, or lower the topic's")

@@ -31,7 +31,7 @@ func NewTransactional(st store.Inbox, config Config) *Transactional {
 // Handle takes a message or a call to its outcome. For a message, a nil error means ack, and any other means nack.
 func (c *Transactional) Handle(ctx context.Context, in Input) (Result, error) {
 	d := c.newDelivery(in)
-	err := c.admit(ctx, d, in, func(ctx context.Context, invalid error) error {
+	err := c.deliver(ctx, d, func(ctx context.Context, invalid error) error {
 		if invalid != nil {
 			c.overruleInvalidKey(ctx, d)
 		}

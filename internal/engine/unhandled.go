@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -68,24 +69,35 @@ func (c *Core) letterOfKept(d *delivery, lane [16]byte) store.DeadLetter {
 // A message that can't be read holds its ordering key in the same way: it waits in that lane, and becomes a dead letter when
 // it is the first there.
 
-// laneOfUnread returns the lane that such a message must hold. holds is false if there is none.
-func (c *Core) laneOfUnread(ctx context.Context, d *delivery, reason error) (lane [16]byte, holds bool) {
+// laneOfUnread returns the lane that such a message must hold. holds is false if there is none. It fails only if ctx ends.
+func (c *Core) laneOfUnread(ctx context.Context, d *delivery, reason error) (lane [16]byte, holds bool, err error) {
 	if _, kept := c.keptLane(d, reason); kept || c.config.HoldsUnread == nil || d.deferral == nil || !d.deferral.config.HoldKey {
-		return lane, false
+		return lane, false, nil
+	}
+	if d.doubted && d.message.OrderingKey != nil { // reading that key may kill the process too
+		switch unread := c.WatchLanes(ctx, []feedback.Envelope{d.message.Envelope}, func(int) { d.orderingKey() })[0]; {
+		case errors.Is(unread, errUnread):
+			return lane, false, unread
+		case unread != nil:
+			return lane, false, nil //nolint:nilerr // a message without a known ordering key holds none
+		}
 	}
 	if d.orderingKey() == "" || !c.config.HoldsUnread(ctx) {
-		return lane, false
+		return lane, false, nil
 	}
 	lane = c.laneOf(d)
-	return lane, d.due() == nil && d.origin.Raw != nil || d.due() != nil && d.due().Lane == lane
+	return lane, d.due() == nil && d.origin.Raw != nil || d.due() != nil && d.due().Lane == lane, nil
 }
 
 // refuseUnread ends the delivery of a message without a claim.
 func (c *Core) refuseUnread(ctx context.Context, d *delivery, reason error) error {
-	if lane, holds := c.laneOfUnread(ctx, d, reason); holds && d.due() == nil {
+	switch lane, holds, err := c.laneOfUnread(ctx, d, reason); {
+	case err != nil:
+		return c.interrupted(ctx, d, err)
+	case holds && d.due() == nil:
 		d.invalid, d.claim.ID = true, dedup.ClaimID{}
 		return c.keep(ctx, d, lane)
-	} else if holds {
+	case holds:
 		d.lane = lane
 		d.letter.Holds = new(c.deferred(d))
 	}

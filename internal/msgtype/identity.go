@@ -79,9 +79,7 @@ func (d typedKey) Identifier(given decoded.Functions) func(*message.Message, *en
 			}
 		}
 		if id.Type = m.recordedType(); given.Version != nil {
-			if id.Entity, id.Version, err = version(m); err != nil {
-				return fmt.Errorf("version: %w", err)
-			}
+			id.SetVersion(version(m))
 		}
 		return nil
 	}
@@ -115,7 +113,7 @@ func (d *Dispatcher) read(msg *message.Message) *typedMessage {
 	var known *route
 	var kept *decoded.Message
 	if slot := decoded.SlotOf(msg.Context()); slot != nil {
-		if kept = slot.Load(); kept != nil && bytes.Equal(kept.Sent.Payload, msg.Payload) {
+		if kept = slot.Load(); kept != nil && (!kept.Value.IsValid() || bytes.Equal(kept.Sent.Payload, msg.Payload)) {
 			known, _ = kept.Route.(*route)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/msgtype/decoded"
 	"github.com/oncebox/oncebox/internal/payload"
@@ -54,8 +55,8 @@ func (d *Dispatcher) OrderingKey(msg *message.Message) string {
 		return m.entity()
 	}
 	if sent := sentKey(msg, &d.settings, &d.said); sent != "" || m.route.key == nil {
-		if m.decoded == nil { // only a service asks, and nothing changes its messages before the consumer
-			m.keep(&decoded.Message{Route: m.route, Sent: m.sent})
+		if m.decoded == nil { // only a service asks, and nothing changes its messages before the consumer decodes them
+			m.keep(&decoded.Message{Route: m.route, Sent: feedback.Envelope{ID: m.sent.ID, Metadata: m.sent.Metadata}})
 		}
 		return sent
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
@@ -30,6 +31,8 @@ type mortal struct {
 	batch, concurrency int
 	leased, noDefer    bool
 	onDead             consumer.DeadPolicy
+	// oneKey gives all messages one ordering key, without decoding them.
+	oneKey bool
 }
 
 const (
@@ -53,7 +56,9 @@ func (m mortal) addTo(s *oncebox.Service[pgx.Tx], topic string, dies bool) {
 	}
 	s.Configure(func(c *oncebox.Settings) {
 		c.MaxAttempts, c.Batch, c.Concurrency, c.NoDefer = 3, m.batch, m.concurrency, m.noDefer
-		c.Defer.OnDead = m.onDead
+		if c.Defer.OnDead = m.onDead; m.oneKey {
+			c.Defer.OrderingKey = func(*message.Message) string { return "all" }
+		}
 	})
 }
 
@@ -86,11 +91,16 @@ func (m mortal) test(t *testing.T) {
 	sender.start()
 	send(sender, topic, Booked{"a1", "a"}, Booked{"a2", "a"}, Booked{"big", "b"}, Booked{"a3", "a"})
 	deaths := 0
-	for m.live(b, topic, func() bool { return len(b.book()) == 3 && len(sender.letters(topic)) > 0 }) {
+	isLastHeld := func() bool { return len(b.column(`SELECT 'x' FROM `+b.db.Schema+`.inbox_deferred`)) == 2 }
+	for m.live(b, topic, func() bool { return len(sender.letters(topic)) > 0 && (len(b.book()) == 3 || m.oneKey && isLastHeld()) }) {
 		deaths++
 		require.Less(t, deaths, 8, b.log.String())
 	}
-	require.Equal(t, []string{"a1", "a2", "a3"}, b.book())
+	want := []string{"a1", "a2", "a3"}
+	if m.oneKey {
+		want = want[:2]
+	}
+	require.Equal(t, want, b.book())
 	letters := sender.letters(topic)
 	require.Len(t, letters, 1)
 	require.Contains(t, letters[0].Reason, "the process has died 3 times while this message was decoded")
@@ -107,13 +117,14 @@ func TestService_SurvivesAMessageThatKillsItWhileItIsDecoded(t *testing.T) {
 	t.Parallel()
 	stream := sqlqueue.Broker{Create: true, Subscriber: subscriber.Config{Schema: "public", Lease: time.Second}}
 	for name, one := range map[string]mortal{
-		"single":                        {on: stream},
-		"batch":                         {on: stream, batch: 10},
-		"leased":                        {on: stream, leased: true},
-		"holding keys":                  {on: stream, onDead: consumer.HoldKey},
-		"lanes":                         {on: stream, concurrency: 2, batch: 10},
-		"leased lanes without deferral": {on: stream, concurrency: 2, leased: true, noDefer: true},
-		"NATS":                          {on: nats.Broker{URL: server(t, "ONCEBOX_NATS_URL"), Create: true, Subscriber: natssub.Config{AckWait: 2 * time.Second}}},
+		"single":                         {on: stream},
+		"batch":                          {on: stream, batch: 10},
+		"leased":                         {on: stream, leased: true},
+		"holding a key that can be read": {on: stream, onDead: consumer.HoldKey, oneKey: true},
+		"holding a key that is decoded":  {on: stream, onDead: consumer.HoldKey},
+		"lanes":                          {on: stream, concurrency: 2, batch: 10},
+		"leased lanes without deferral":  {on: stream, concurrency: 2, leased: true, noDefer: true},
+		"NATS":                           {on: nats.Broker{URL: server(t, "ONCEBOX_NATS_URL"), Create: true, Subscriber: natssub.Config{AckWait: 2 * time.Second}}},
 	} {
 		t.Run(name, one.test)
 	}

@@ -52,7 +52,7 @@ type Entry[M any] struct {
 	Stamp time.Time
 	Place feedback.Place
 
-	deadly  error            // see flow.Note
+	deadly  error            // see feedback.Note
 	decoded *decoded.Message // what was decoded for its key, until its first delivery
 }
 

@@ -21,7 +21,7 @@ type Message struct {
 	// Route is the handler that its type leads to.
 	Route any
 	// Sent is the message that was read. Other messages may inherit the context, and middleware may change the message, so
-	// compare it.
+	// compare it. It has a copy of the payload once that is decoded, and none before: the original may be part of a whole fetch.
 	Sent feedback.Envelope
 	// Value points to the value, or is invalid if the payload is not decoded yet. Absent is as from [payload.Plan.Fit].
 	Value  reflect.Value
