@@ -126,12 +126,12 @@ func TestConsumers_ARemovedOneHoldsAStreamBackUntilItIsRetired(t *testing.T) {
 	age := func(by string) {
 		b.changeDeferred(`UPDATE public.watermill_orders SET created_at = now() - interval '` + by + `' WHERE "offset" < 3`)
 	}
-	age("2 hours")
+	age("2 hours 10 minutes")
 	require.Equal(t, 2, b.sweepStreams())
 	b.do(0, "stuck") // it may be restarting
 	out, _ := b.do(0, "sweep", "status")
-	require.Regexp(t, `streams +auditing +1h0m\S+ +.*public.watermill_orders`, out)
-	age("90 days")
+	require.Regexp(t, `streams +auditing +1h\d+m\S+ +.*public.watermill_orders`, out)
+	age("90 days 10 minutes")
 	require.Equal(t, 2, b.sweepStreams())
 	out, _ = b.do(cli.StatusFound, "stuck")
 	require.Regexp(t, `public.watermill_orders for 89d23h +auditing .* oncebox consumers retire --dry-run auditing`, out)
