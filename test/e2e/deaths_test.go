@@ -20,12 +20,13 @@ const killerAttempts = 3
 func (b *laneBed) supervise(told laneWorker) (deaths func() int) {
 	var mu sync.Mutex
 	var died int
+	var last string // what the last worker has printed
 	var running sync.WaitGroup
 	ctx, stop := context.WithCancel(b.t.Context())
 	running.Go(func() {
 		for ctx.Err() == nil {
 			said, err := child.Output(b.command(ctx, told))
-			if ctx.Err() != nil || !assert.ErrorAs(b.t, err, new(*exec.ExitError)) || !assert.Contains(b.t, said, "panic: out of ink") {
+			if last = said; ctx.Err() != nil || !assert.ErrorAs(b.t, err, new(*exec.ExitError)) || !assert.Contains(b.t, said, "panic: out of ink") {
 				return
 			}
 			mu.Lock()
@@ -33,7 +34,12 @@ func (b *laneBed) supervise(told laneWorker) (deaths func() int) {
 			mu.Unlock()
 		}
 	})
-	b.t.Cleanup(func() { stop(); running.Wait() })
+	b.t.Cleanup(func() {
+		stop()
+		if running.Wait(); b.t.Failed() {
+			b.t.Logf("%d workers have died, and the last has printed:\n%s", died, last)
+		}
+	})
 	return func() int {
 		mu.Lock()
 		defer mu.Unlock()
