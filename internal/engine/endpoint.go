@@ -249,8 +249,8 @@ func (n *Endpoint) take(ctx context.Context, x *exchange) (unit store.RecordUnit
 // handleIn runs the handler with inside, and ends its unit.
 func (n *Endpoint) handleIn(ctx, inside context.Context, x *exchange, unit store.RecordUnit) error {
 	x.ran = true
-	writes := settlement{of: n.Core}
-	failure := n.work(context.WithValue(inside, settlementKey{}, &writes), x.leasedDelivery)
+	handlerCtx, writes := n.openSettlement(inside)
+	failure := n.work(handlerCtx, x.leasedDelivery)
 	late := errors.Is(context.Cause(inside), errHandlerTimeout)
 	var fault error
 	switch write := writes.close(); {

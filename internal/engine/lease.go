@@ -154,6 +154,12 @@ type settlement struct {
 // settlementKey is a context key because the released consumer.Settle has nothing but the handler's context.
 type settlementKey struct{}
 
+// openSettlement returns an empty settlement, and a context with which Settle adds to it.
+func (c *Core) openSettlement(ctx context.Context) (context.Context, *settlement) {
+	writes := &settlement{of: c}
+	return context.WithValue(ctx, settlementKey{}, writes), writes
+}
+
 // Settle registers write to run in the transaction that records the success of the leased handler that was given ctx.
 // consumer.Settle describes it.
 func Settle(ctx context.Context, write func(ctx context.Context) error) error {

@@ -223,8 +223,7 @@ func (l *Leased) run(ctx context.Context, e *leasedDelivery, o *owned, fresh boo
 	}
 	handlerCtx, cancel := l.handlerContext(keyed)
 	defer cancel(nil)
-	writes := settlement{of: l.Core}
-	handlerCtx = context.WithValue(handlerCtx, settlementKey{}, &writes)
+	handlerCtx, writes := l.openSettlement(handlerCtx)
 	handlerCtx = provider.WithIntent(handlerCtx, provider.Intent{
 		Consumer: l.config.Name, Key: e.key, Generation: o.lease.Generation, Fresh: fresh, Ledger: calls{l, l.store, o.lease},
 		Namespace: o.lease.Namespace,

@@ -62,8 +62,7 @@ func (l *Leased) observe(ctx context.Context, e *leasedDelivery, refused error) 
 	e.verdict = dedup.Proceed
 	handlerCtx, cancel := l.handlerContext(ctx)
 	defer cancel(nil)
-	writes := settlement{of: l.Core}
-	handlerCtx = context.WithValue(handlerCtx, settlementKey{}, &writes)
+	handlerCtx, writes := l.openSettlement(handlerCtx)
 	handlerCtx = provider.WithIntent(handlerCtx, provider.Intent{
 		Consumer: l.config.Name, Key: dedup.Key{Scope: dedup.Global, ID: rand.Text()}, Generation: 1, Ledger: forgetful{}, Observed: true,
 	})

@@ -168,8 +168,7 @@ func (l *Leased) askReconciler(ctx context.Context, e *leasedDelivery, o *owned)
 // find calls a reconciler and collects its writes. The intent has no ledger: references can be derived from
 // it, but calls with an effect are refused. withheld means that pending.Key holds digests.
 func (l *Leased) find(ctx context.Context, ask Reconciler, pending Pending, namespace string, withheld bool) (found Finding, write func(ctx context.Context) error, err error) {
-	writes := settlement{of: l.Core}
-	ctx = context.WithValue(ctx, settlementKey{}, &writes)
+	ctx, writes := l.openSettlement(ctx)
 	if withheld {
 		// Invariant: no reference is derived from digests. It would match no payment, and so allow a second one.
 		ctx = provider.WithReferences(ctx, pending.references())
