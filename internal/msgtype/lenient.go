@@ -88,7 +88,7 @@ func (d *Dispatcher) chooseLeniently(msg *message.Message, names []payload.Name)
 		return d.chooseNameless(msg)
 	}
 	name := names[0].Spellings[0]
-	if r := d.byName[name]; r != nil || d.ignores(names) || slices.Contains(d.settings.Ignore, allOthers) {
+	if r := d.byName[name]; r != nil || d.ignores(names) { // allOthers meant nothing in that release
 		return r, names, nil
 	}
 	if msg.Metadata[headers.Redrive] == "" && !d.inService[name] && !d.lastSeen().types[name].known {

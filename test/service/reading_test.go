@@ -118,6 +118,14 @@ func TestReading_LenientlyHasTheResultsOfItsRelease(t *testing.T) {
 	}
 }
 
+func TestReading_LenientlyKeepsALookalikeDespiteIgnoringAllOthers(t *testing.T) {
+	b := setup(t)
+	b.ranLeniently(store.Consumer{Name: "billing"}, placedByID)
+	s := b.deploy(billsOrders, ignoring("*"))
+	require.Equal(t, "dead", s.outcomeOf(`{"name": "com.example.OrderPlaced"}`, `{"order_id": "o1"}`))
+	require.Equal(t, "ignored", s.outcomeOf(`{"name": "ParcelScanned"}`, `{}`))
+}
+
 func TestReading_LenientlyStartsATypeWhoseKeyIsItsEntity(t *testing.T) {
 	type profile struct {
 		Account string `json:"account" once:"key,order,nofingerprint"`

@@ -61,15 +61,13 @@ func wants(consumer script.Step, m sent) bool {
 }
 
 // intended counts the items that the producers have asked for. The first sound message of an intent counts, unless it is stale.
-// needless has the messages that need not be kept if the books are right: those that agree with it, the stale ones, and the
-// foreign ones of a consumer that ignores all others.
+// needless has the messages that need not be kept if the books are right: those that agree with it, and the stale ones.
 func intended(consumers script.Story, all []sent) (items map[item]int, needless map[leftover]bool) {
 	items, needless = map[item]int{}, map[leftover]bool{}
 	for _, consumer := range consumers {
 		amounts, versions := map[string]string{}, map[string]int{}
 		for _, m := range all {
 			if !wants(consumer, m) || m.Has("broken") {
-				needless[leftover{m.database(), consumer.Name, m.uuid, ""}] = !wants(consumer, m) && consumer.Has("ignore-others")
 				continue
 			}
 			intent, entity := fmt.Sprint(m.database(), m.kind(), m.Name), fmt.Sprint(m.database(), m.account())
