@@ -2,6 +2,7 @@ package provider_test
 
 import (
 	"bufio"
+	"io"
 	"net"
 	"net/http"
 	"strings"
@@ -15,18 +16,47 @@ import (
 func TestTransport_RefusedConnectionIsCertainOnlyWithTheTransportOfNetHTTP(t *testing.T) {
 	t.Parallel()
 	base := &http.Transport{}
-	for want, base := range map[provider.Outcome]http.RoundTripper{
-		provider.Rejected: base,
-		provider.Unknown:  roundTripper(base.RoundTrip), // which may have tried before
+	for name, row := range map[string]struct {
+		base http.RoundTripper
+		want provider.Outcome
+	}{
+		"alone":   {base, provider.Rejected},
+		"wrapped": {roundTripper(base.RoundTrip), provider.Rejected},
+		"after a wrapper has read the body, and may have sent it": {roundTripper(func(req *http.Request) (*http.Response, error) {
+			body, err := req.GetBody()
+			require.NoError(t, err)
+			_, _ = io.Copy(io.Discard, body)
+			return base.RoundTrip(req)
+		}), provider.Unknown},
+		"out of sight": {roundTripper(func(req *http.Request) (*http.Response, error) {
+			return base.RoundTrip(req.WithContext(t.Context()))
+		}), provider.Unknown},
 	} {
-		b := setup(t, provider.StripeV1(), provider.TransportConfig{Base: base})
+		b := setup(t, provider.StripeV1(), provider.TransportConfig{Base: row.base})
 		b.fake.Close()
 		ctx := b.run(t)
 		_, _, err := b.pay(ctx, charge)
-		require.Error(t, err)
-		require.Equal(t, want, b.ledger.last())
-		require.Equal(t, want == provider.Unknown, provider.Unsettled(ctx))
+		require.Error(t, err, name)
+		require.Equal(t, row.want, b.ledger.last(), name)
+		require.Equal(t, row.want == provider.Unknown, provider.Unsettled(ctx), name)
 	}
+}
+
+func TestTransport_AWrapperCannotSendARequestThatCountsAsNeverMade(t *testing.T) {
+	t.Parallel()
+	var kept *http.Request
+	b := setup(t, provider.StripeV1(), provider.TransportConfig{Base: roundTripper(func(req *http.Request) (*http.Response, error) {
+		kept = req
+		return new(http.Transport).RoundTrip(req)
+	})})
+	b.fake.Close()
+	_, _, err := b.pay(b.run(t), charge)
+	require.Error(t, err)
+	require.Equal(t, provider.Rejected, b.ledger.last())
+	body, err := kept.GetBody()
+	require.NoError(t, err)
+	_, err = io.ReadAll(body)
+	require.ErrorContains(t, err, "is not sent afterwards")
 }
 
 // net/http repeats a request with an Idempotency-Key on a new connection when the old one broke.

@@ -21,7 +21,9 @@ const DefaultMaxRequestBytes = 1 << 20
 // TransportConfig is the configuration of a transport. The zero value works.
 type TransportConfig struct {
 	// Base sends the requests. Sign them here, so that the signature covers the key. Defaults to
-	// http.DefaultTransport.
+	// http.DefaultTransport. A refused connection is known to have had no effect, also behind a wrapper such as otelhttp. The
+	// exceptions are a wrapper that reads the body before it is sent, and a wrapped request without a body: their outcome is
+	// unknown. So put a wrapper that logs around this transport.
 	Base http.RoundTripper
 	// Secret makes keys unguessable; at least 16 bytes. Changing it does not affect stored keys. Optional.
 	Secret []byte

@@ -15,6 +15,7 @@ type wire struct {
 	plain       bool // the transport is that of net/http
 	sought, got atomic.Bool
 	written     atomic.Int32
+	body        atomic.Int32 // unread, read or withheld; it is watched only behind another transport
 }
 
 // watch returns the request with tracing attached.
@@ -26,14 +27,47 @@ func watch(req *http.Request, base http.RoundTripper) (*http.Request, *wire) {
 		GotConn:      func(httptrace.GotConnInfo) { seen.got.Store(true) },
 		WroteHeaders: func() { seen.written.Add(1) },
 	}
-	return req.WithContext(httptrace.WithClientTrace(req.Context(), trace)), seen
+	req = req.WithContext(httptrace.WithClientTrace(req.Context(), trace))
+	if again := req.GetBody; !seen.plain && again != nil && req.ContentLength > 0 {
+		seen.body.Store(unread)
+		req.Body = watchedBody{req.Body, seen}
+		req.GetBody = func() (io.ReadCloser, error) {
+			body, err := again()
+			return watchedBody{body, seen}, err
+		}
+	}
+	return req, seen
 }
 
-// left reports whether the request may have left this machine.
+// The states of a request's body. One that is not watched counts as read.
+const (
+	read int32 = iota
+	unread
+	withheld // the call is recorded as never made, so nothing may send it any more
+)
+
+// watchedBody notes that a transport has begun to read it.
+type watchedBody struct {
+	io.ReadCloser
+	of *wire
+}
+
+var errWithheld = errors.New("the request has failed, and is not sent afterwards")
+
+func (b watchedBody) Read(into []byte) (int, error) {
+	if b.of.body.CompareAndSwap(unread, read); b.of.body.Load() == withheld {
+		return 0, errWithheld
+	}
+	return b.ReadCloser.Read(into)
+}
+
+// left reports whether a request that has failed may have left this machine.
 //
-// Only net/http's own transport is trusted to report that it had no connection. The error is no evidence: it may come
-// from a resend after the first request arrived.
-func (w *wire) left() bool { return !w.plain || w.got.Load() || !w.sought.Load() }
+// Only net/http's own transport is trusted to report that it had no connection. Another may have sent the request in a way of
+// its own, unless it has not even read the body. The error is no evidence: it may come from a resend after the first request arrived.
+func (w *wire) left() bool {
+	return w.got.Load() || !w.sought.Load() || !w.plain && !w.body.CompareAndSwap(unread, withheld)
+}
 
 // outcome returns the call's outcome, given that of its last request. A rejection or failure covers earlier requests
 // only if the provider remembers them.
