@@ -17,6 +17,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -167,7 +168,7 @@ func (i *Ingest) withoutStored(ctx context.Context, entries []entry) (left []ent
 func (i *Ingest) storeInOrder(ctx context.Context, queue []entry) (tooLarge, failure error) {
 	for _, one := range queue {
 		err := i.outage.bridge(ctx, func() error {
-			verdict, err := i.claims.Do(ctx, one.key, func(ctx context.Context) error { return i.store.Append(ctx, one.message) })
+			verdict, err := i.claims.Do(ctx, one.key, func(ctx context.Context) error { return i.appendTraced(ctx, one.message) })
 			if err == nil && verdict == dedup.Replay && one.recurs {
 				i.warnOfReturn(ctx, one)
 			}
@@ -180,6 +181,14 @@ func (i *Ingest) storeInOrder(ctx context.Context, queue []entry) (tooLarge, fai
 		}
 	}
 	return tooLarge, nil
+}
+
+// appendTraced stores an event with the trace of its request, unless that would make it too large.
+func (i *Ingest) appendTraced(ctx context.Context, event store.Message) error {
+	if err := outbox.Append(ctx, i.store, event); !errors.Is(err, store.ErrMessage) {
+		return err
+	}
+	return i.store.Append(ctx, event)
 }
 
 // warnOfReturn reports a duplicate that may be a new event. Only its sender knows.
