@@ -78,6 +78,7 @@ func (w *wired) handleAll(ctx context.Context, messages []*message.Message) erro
 		if handlers[i], values[i], err = w.open(msg); err != nil {
 			return err
 		}
+		w.warnOfCommand(msg)
 	}
 	for i, index := range handlers {
 		if i+1 < len(handlers) && handlers[i+1] == index {

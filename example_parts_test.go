@@ -19,25 +19,78 @@ import (
 	"github.com/oncebox/oncebox/saga"
 )
 
+type (
+	Order struct {
+		ID, Payment string
+		Cents       int64
+	}
+	Reserve  struct{ OrderID string }
+	Reserved struct{ Shelf string }
+	Release  struct{ OrderID string }
+	Charge   struct {
+		OrderID string
+		Cents   int64
+	}
+	Charged  struct{ Payment string }
+	Refund   struct{ OrderID string }
+	Refunded struct{ Refund string }
+	Paid     struct {
+		OrderID string `once:"key,nofingerprint"`
+	}
+)
+
 func ExampleAddSaga() {
-	var ( // your functions
-		reserve, release        func(context.Context, *OrderPlaced) (outbox.Message, error)
-		charge, refund, confirm func(context.Context, *OrderPlaced) error
-	)
+	var confirm, reject func(context.Context, pgx.Tx, *Order) error // your functions
+	keyOf := func(order string) dedup.Key { return dedup.Key{Scope: dedup.Global, ID: order} }
 	s := oncebox.New(oncebox.Postgres(os.Getenv("ONCEBOX_POSTGRES_DSN")), oncebox.Config{Broker: sqlqueue.Broker{}})
-	payments := s.Performer("payments", consumer.SafeToRepeat(23*time.Hour))
-	checkout := oncebox.AddSaga(s, saga.Definition[OrderPlaced]{
+	checkout := oncebox.AddSaga(s, saga.Definition[Order]{
 		Name: "checkout",
-		Steps: []saga.Step[OrderPlaced]{
-			{Name: "reserve", Do: saga.Command(reserve, nil), Compensate: saga.Command(release, nil)},
-			{Name: "charge", Do: saga.Leased(payments, charge), Compensate: saga.Leased(payments, refund)},
-			{Name: "confirm", Do: saga.Local(confirm)},
-		},
+		Steps: []saga.Step[Order]{{
+			Name:       "reserve",
+			Do:         oncebox.Send(s, "depot", func(o *Order) Reserve { return Reserve{o.ID} }),
+			Compensate: oncebox.Send(s, "depot", func(o *Order) Release { return Release{o.ID} }),
+		}, {
+			Name: "charge",
+			Do: oncebox.Request(s, "till", func(o *Order) Charge { return Charge{o.ID, o.Cents} },
+				func(o *Order, c Charged) { o.Payment = c.Payment }),
+			Compensate: oncebox.Send(s, "till", func(o *Order) Refund { return Refund{o.ID} }),
+		}, {
+			Name: "paid", Timeout: 30 * time.Minute,
+			Do: oncebox.Await[Order](s, "clearing", "provider", func(e Paid) dedup.Key { return keyOf(e.OrderID) }, nil),
+		}, {
+			Name: "confirm", Do: oncebox.Step(s, confirm),
+		}},
+		RolledBack: oncebox.Step(s, reject),
 	})
 	s.SagaAnswers("answering", "answers")
 
 	oncebox.Handle(s, "selling", "orders", func(ctx context.Context, _ pgx.Tx, o OrderPlaced) error {
-		_, err := checkout.Start(ctx, dedup.Key{Scope: dedup.Global, ID: o.OrderID}, o)
+		_, err := checkout.Start(ctx, keyOf(o.OrderID), Order{ID: o.OrderID, Cents: o.Cents})
+		return err
+	})
+	log.Println(s.Run(context.Background()))
+}
+
+func ExampleHandleCommand() {
+	var depot, payments *oncebox.Service[pgx.Tx] // each on its own database
+	var (
+		reserve func(ctx context.Context, tx pgx.Tx, r Reserve) (Reserved, error)
+		release func(ctx context.Context, tx pgx.Tx, r Release, of Reserved) error
+	)
+	var (
+		charge func(ctx context.Context, c Charge) (Charged, error)
+		book   func(ctx context.Context, tx pgx.Tx, c Charge, result Charged) error
+		refund func(ctx context.Context, r Refund, of Charged) (Refunded, error)
+		unbook func(ctx context.Context, tx pgx.Tx, r Refund, result Refunded) error
+	)
+	oncebox.HandleCommand(depot, "stock", "depot", reserve, release)
+	oncebox.HandleCommandLeased(payments, "till", "till", consumer.SafeToRepeat(23*time.Hour), charge, book, refund, unbook)
+}
+
+func ExampleAddJob() {
+	s := oncebox.New(oncebox.Postgres(os.Getenv("ONCEBOX_POSTGRES_DSN")), oncebox.Config{Broker: sqlqueue.Broker{}})
+	oncebox.AddJob(s, jobs.Config{Name: "nightly", Cron: "30 2 * * *"}, func(ctx context.Context, tx pgx.Tx, at time.Time) error {
+		_, err := tx.Exec(ctx, `INSERT INTO report SELECT $1, count(*) FROM orders WHERE placed < $1`, at)
 		return err
 	})
 	log.Println(s.Run(context.Background()))

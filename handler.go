@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/msgtype"
 	"github.com/oncebox/oncebox/internal/namespace"
+	"github.com/oncebox/oncebox/internal/sagas/receiver"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/outbox"
 )
@@ -75,7 +76,20 @@ type handler struct {
 	runAll func(ctx context.Context, values []reflect.Value) error
 	// books means that it is leased, and writes in a transaction too.
 	books bool
+	takes intake
+	// command is set in place of run, if it takes commands.
+	command *receiver.Handler
 }
+
+// intake is what a handler takes. All handlers of a consumer take the same.
+type intake int
+
+const (
+	messages intake = iota
+	commands        // of a saga, and their compensations
+	answers         // to the commands of the service's sagas
+	events          // for which those wait
+)
 
 // isRaw reports whether it takes messages as they came.
 func (h handler) isRaw() bool { return h.of == reflect.TypeFor[*message.Message]() }
@@ -85,8 +99,9 @@ type subscriber struct {
 	name, topic string
 	recovery    *consumer.Recovery // nil unless it is leased
 	handlers    []handler
-	key         consumer.Keyer // the default, for a handler of the service's own
 }
+
+func (s *subscriber) takes() intake { return s.handlers[0].takes }
 
 func (s *subscriber) books() bool {
 	return slices.ContainsFunc(s.handlers, func(one handler) bool { return one.books })
@@ -109,6 +124,8 @@ func (c *core) subscribe(name, topic string, recovery *consumer.Recovery, missin
 			wrong = fmt.Errorf("reads both %q and %q: give each topic a consumer with a name of its own", to.topic, topic)
 		case len(to.handlers) > 0 && !reflect.DeepEqual(to.recovery, recovery):
 			wrong = errors.New("its handlers are not all transactional, or all leased with one recovery path, and Reconcile serves only one handler: give each a consumer with a name of its own")
+		case len(to.handlers) > 0 && to.takes() != h.takes:
+			wrong = errors.New("Handle, HandleCommand, SagaAnswers and Await can't share it: give each a consumer with a name of its own")
 		case len(to.handlers) > 0 && to.takesAll() != (h.runAll != nil):
 			wrong = errors.New("only some of its handlers take batches: add all with HandleAll, or none")
 		case slices.ContainsFunc(to.handlers, func(other handler) bool {
@@ -172,6 +189,9 @@ type Settings struct {
 	// deferred messages on a former topic, and to take a version from another field. Give such versions a new name, as in
 	// once:"version=account2". If only the name of a member has changed, its tag says so, as in once:"key,was=order_id".
 	KeysMayChange bool
+	// AnswerTopic is where the commands of a saga are answered if they name no topic, as those from release e0af4f26 and earlier.
+	// Defaults to none, and [HandleCommand] then makes dead letters of them.
+	AnswerTopic string
 	// Middleware runs around each handler, outermost first, inside its claim. If it retries or hides an error, the message
 	// fails with consumer.ErrRanTwice or consumer.ErrSwallowed.
 	Middleware []message.HandlerMiddleware

@@ -6,83 +6,18 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"reflect"
 	"slices"
-
-	"github.com/ThreeDotsLabs/watermill/message"
+	"time"
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/httpguard"
 	"github.com/oncebox/oncebox/consumer/webhook"
-	"github.com/oncebox/oncebox/internal/msgtype"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/jobs"
-	"github.com/oncebox/oncebox/saga"
 )
 
-// AddSaga adds a saga, whose instances the service runs. Start one from a handler with the result's Start. If the
-// definition is wrong, the result is nil, and Run says why.
-func AddSaga[T, Tx any](s *Service[Tx], definition saga.Definition[T]) (added *saga.Saga[T]) {
-	s.add(func() (err error) {
-		st, can := s.db.store.(saga.Store)
-		if !can {
-			s.wrongSaga = true
-			return mistake.Within(fmt.Sprintf("saga %q", definition.Name), errNoSagas)
-		}
-		if added, err = saga.New(st, definition); err == nil {
-			s.sagas = append(s.sagas, added)
-		}
-		s.wrongSaga = s.wrongSaga || err != nil
-		return mistake.Within(fmt.Sprintf("saga %q", definition.Name), reasons(err))
-	})
-	return added
-}
-
-// Performer returns a leased consumer for the steps of sagas; see saga.Leased. Only earlier calls of
-// [Service.Configure] apply to it. If its settings are wrong, the result is nil, and Run says why.
-func (s *Service[Tx]) Performer(name string, recovery consumer.Recovery) (made saga.Performer) {
-	s.add(func() error {
-		settings, wrong := s.settingsOf(name, &recovery)
-		settings.Key = consumer.NoMessages()
-		leased, err := consumer.NewLeased(s.db.store, settings.LeasedConfig)
-		if err == nil {
-			made = leased
-		}
-		s.performs = append(s.performs, name)
-		return mistake.Within(mistake.Consumer(name), wrong, reasons(err))
-	})
-	return made
-}
-
-// SagaAnswers adds a consumer of that name, which takes the answers to the commands of the service's sagas from a
-// topic; see saga.Command.
-func (s *Service[Tx]) SagaAnswers(name, topic string) {
-	s.subscribe(name, topic, nil, false, handler{of: reflect.TypeFor[*message.Message](), run: func(ctx context.Context, answer reflect.Value) error {
-		runner, err := s.runner()
-		if err != nil {
-			return err
-		}
-		msg := msgtype.As[*message.Message](answer)
-		msg.SetContext(ctx)
-		return runner.Answer(msg)
-	}})
-	s.add(func() error {
-		s.subscriberOf(name).key = consumer.MessageUUID()
-		return nil
-	})
-}
-
-func (c *core) newRunner() (*saga.Runner, error) {
-	st, can := c.db.store.(saga.Store)
-	if !can {
-		return nil, errNoSagas
-	}
-	config := c.config.Sagas
-	config.Logger, config.OnEvent = cmp.Or(config.Logger, c.config.Logger), both(c.monitor.saga, config.OnEvent)
-	return saga.NewRunner(st, config, c.sagas...)
-}
-
-// Job adds a function that runs on a schedule, once for each time, in one of the processes that have it.
+// Job adds a function that runs on a schedule, once for each time, in one of the processes that have it. For a function that
+// only writes, see [AddJob].
 func (s *Service[Tx]) Job(config jobs.Config) {
 	s.add(func() error {
 		config.Logger, config.Tracer = cmp.Or(config.Logger, s.config.Logger), cmp.Or(config.Tracer, s.config.Tracer)
@@ -94,6 +29,22 @@ func (s *Service[Tx]) Job(config jobs.Config) {
 		}
 		return mistake.Within(fmt.Sprintf("job %q", config.Name), reasons(err))
 	})
+}
+
+// AddJob adds a job that only writes. Each run is one transaction: the writes in tx, and what run passes to [Publish], commit once
+// for each scheduled time at. It needs no recovery path, and its outcome is never unknown. run must not end tx or call other services;
+// see [Service.Job]. Leave Do and Recovery of config unset. A run may take an hour, or as long as the store lets a transaction last.
+func AddJob[Tx any](s *Service[Tx], config jobs.Config, run func(ctx context.Context, tx Tx, at time.Time) error) {
+	if config.Do != nil || run == nil {
+		s.add(func() error {
+			return fmt.Errorf("job %q: AddJob takes the job's function as its last argument, and no Do", config.Name)
+		})
+		return
+	}
+	config.Transactional, config.Do = true, func(ctx context.Context, at time.Time) error {
+		return s.inTx(ctx, func(tx Tx) error { return run(ctx, tx, at) })
+	}
+	s.Job(config)
 }
 
 // Webhook returns an endpoint that verifies a sender's requests, and publishes each of its events once to config.Topic.

@@ -77,17 +77,7 @@ func (c *core) cancel(ctx context.Context, from store.Appender, which outbox.Del
 }
 
 func (s scope) publish(ctx context.Context, to store.Appender, topic string, value any, edits []func(*outbox.Message)) error {
-	msg, err := s.of.types.Encode(value)
-	var encoded outbox.Message
-	if err == nil {
-		encoded, err = s.outbox.Encode(ctx, topic, msg)
-	}
-	if err == nil {
-		for _, edit := range edits {
-			edit(&encoded)
-		}
-		err = s.of.refuse(encoded)
-	}
+	encoded, err := s.encode(ctx, topic, value, edits)
 	if err == nil {
 		err = to.Append(ctx, encoded)
 	}
@@ -95,6 +85,21 @@ func (s scope) publish(ctx context.Context, to store.Appender, topic string, val
 		return fmt.Errorf("publish %T: %w", value, err)
 	}
 	return nil
+}
+
+// encode returns a value as a message that the service's broker can send.
+func (s scope) encode(ctx context.Context, topic string, value any, edits []func(*outbox.Message)) (encoded outbox.Message, err error) {
+	msg, err := s.of.types.Encode(value)
+	if err == nil {
+		encoded, err = s.outbox.Encode(ctx, topic, msg)
+	}
+	if err != nil {
+		return encoded, err
+	}
+	for _, edit := range edits {
+		edit(&encoded)
+	}
+	return encoded, s.of.refuse(encoded)
 }
 
 // Encode returns a value as the message that [Publish] would send, without an ID, for tests and for other publishers.

@@ -43,11 +43,11 @@ func (r *run) newRouter() (err error) {
 		protector, err := one.protector(r.db.store)
 		var chain []message.HandlerMiddleware
 		if err == nil {
-			engine.CoreOf(protector).JoinService(engine.Service{Runs: true, Books: one.books()})
+			engine.CoreOf(protector).JoinService(engine.Service{Runs: true, Books: one.books(), Reconciled: one.reconciled()})
 			chain, err = consumer.Chain(protector, consumer.ChainConfig{})
 		}
 		if err == nil { // the chain begins with the consumer, and its end notices middleware that retries or hides an error
-			chain = slices.Insert(chain, 1, one.settings.Middleware...)
+			chain = slices.Insert(chain, 1, append(r.guardCommands(one), one.settings.Middleware...)...)
 		}
 		from := &feed{of: one}
 		if err == nil {

@@ -100,7 +100,8 @@ type core struct {
 	performs  []string // the names of performers
 	others    []string // those of jobs, webhooks and guards
 	sagas     []saga.Runnable
-	wrongSaga bool // one is missing from sagas
+	sagaFacts []sagaFacts // one for each of sagas
+	wrongSaga bool        // one is missing from sagas
 	runner    func() (*saga.Runner, error)
 	servers   []server
 	workers   []func(context.Context) error

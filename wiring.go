@@ -9,6 +9,7 @@ import (
 	"path"
 	"reflect"
 	"slices"
+	"sync/atomic"
 
 	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -20,6 +21,7 @@ import (
 	"github.com/oncebox/oncebox/internal/contract/deployment"
 	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/msgtype"
+	"github.com/oncebox/oncebox/internal/sagas/receiver"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/internal/text/spelling"
 	"github.com/oncebox/oncebox/store"
@@ -66,13 +68,7 @@ func (c *core) wire() (all []*wired, err error) {
 			}
 		}
 	}
-	if len(c.sagas) > 0 {
-		_, err := c.newRunner()
-		wrong = append(wrong, err)
-	} else if !c.wrongSaga && slices.ContainsFunc(c.consumers, func(one *subscriber) bool { return one.key != nil }) {
-		wrong = append(wrong, errors.New("SagaAnswers: the service has no saga"))
-	}
-	return all, errors.Join(wrong...)
+	return all, errors.Join(append(wrong, c.checkSagas())...)
 }
 
 // suggest names the consumer that a mistyped name may mean.
@@ -97,13 +93,17 @@ type wired struct {
 	// hasDeferred is known only if a consumer of the service does not defer.
 	hasDeferred bool
 	mayDefer    bool // its store can, and its process runs all the time
+	// receives means that its key is that of a saga's commands. receiver is then set with each protector.
+	receives        bool
+	receiver        *receiver.Receiver
+	warnedOfCommand atomic.Bool
 }
 
 // wireOne combines a consumer's handlers with its settings.
 func (c *core) wireOne(sub *subscriber) (*wired, error) {
 	settings, wrong := c.settingsOf(sub.name, sub.recovery)
-	if settings.Key == nil {
-		settings.Key = sub.key
+	if settings.Key == nil && sub.takes() == answers {
+		settings.Key = consumer.MessageUUID()
 	}
 	if sub.takesAll() {
 		wrong = errors.Join(wrong, settings.fitBatches(c.db.store))
@@ -112,10 +112,19 @@ func (c *core) wireOne(sub *subscriber) (*wired, error) {
 		Broker: nameOf(c.config.Broker), Topic: sub.topic, Group: settings.Group, Leased: sub.recovery != nil, Keys: settings.Types,
 		Ignore: slices.Compact(slices.Sorted(slices.Values(settings.Ignore))), Types: make(map[string]contract.Type),
 	})}
+	if sub.takes() == commands {
+		wrong = errors.Join(wrong, c.fitCommands(w))
+	}
+	w.receives = hasCommandKey(settings.Key) && settings.Mode != dedup.Observe && sub.takes() != answers
 	if sub.handlers[0].isRaw() {
 		wrong = errors.Join(wrong, w.wireRaw())
 	} else {
 		wrong = errors.Join(wrong, c.wireTyped(w))
+	}
+	if sub.takes() == commands {
+		settings.Defer.OrderingKey = compensationsApart(settings.Defer.OrderingKey)
+	} else if sub.takes() == events { // an early one must not hold up the event of an earlier step
+		wrong, settings.Defer.OrderingKey = errors.Join(wrong, c.fitEvents(w)), func(*message.Message) string { return "" }
 	}
 	settings.OuterCodePassesThrough = true // the router is the service's own, and has nothing before the consumer
 	outlast(&settings.Config)
@@ -147,6 +156,7 @@ func (c *core) wireTyped(w *wired) (wrong error) {
 	config := msgtype.DispatcherConfig{
 		Settings: *w.settings.forTypes(), Handled: c.typesOf(w.subscriber), Terms: w.contract.Terms, Refresh: c.refreshContracts, Firsts: c.firsts,
 	}
+	config.Settings.Commands = w.takes() == commands
 	for _, other := range c.consumers {
 		if other == w.subscriber {
 			continue
@@ -236,19 +246,28 @@ func (w *wired) deferring(by protector, sub message.Subscriber, failures watermi
 }
 
 // protector builds the consumer.
-func (w *wired) protector(st roles) (protector, error) {
+func (w *wired) protector(st roles) (made protector, err error) {
 	if w.recovery != nil {
-		return consumer.NewLeased(st, w.settings.LeasedConfig)
+		made, err = consumer.NewLeased(st, w.settings.LeasedConfig)
+	} else {
+		made, err = consumer.New(st, w.settings.Config)
 	}
-	return consumer.New(st, w.settings.Config)
+	if err == nil && w.receives {
+		w.receiver = w.newReceiver(st, made)
+	}
+	return made, err
 }
 
 // handle is the consumer's handler, without its Middleware.
 func (w *wired) handle(msg *message.Message) ([]*message.Message, error) {
+	if w.takes() == commands {
+		return nil, w.receiveCommand(msg)
+	}
 	index, value, err := w.open(msg)
 	if err != nil {
 		return nil, err
 	}
+	w.warnOfCommand(msg)
 	inside, handler := w.scope, w.handlers[index]
 	if handler.runAll != nil {
 		inside.batch = []*message.Message{msg}

@@ -47,7 +47,7 @@ func (c *Console) look(ctx context.Context) (look, error) {
 		}
 		l.Deferrals = slices.DeleteFunc(l.Deferrals, func(one store.Deferrals) bool { return one.Messages == 0 })
 		facts := triage.Facts{Whole: l.Overview, Outbox: l.Outbox, Deferrals: l.Deferrals, Reports: l.reports}
-		if err := cmp.Or(facts.CountBlocked(ctx, c.store), facts.FindStale(ctx, c.store), facts.FindStreams(ctx, c.store)); err != nil {
+		if err := facts.Complete(ctx, c.store); err != nil {
 			return l, err
 		}
 		needs := facts.Needs()

@@ -65,7 +65,7 @@ type page struct {
 
 func (c *Console) parse() (*template.Template, error) {
 	return template.New("").Funcs(template.FuncMap{
-		"age": triage.Age, "pattern": triage.Pattern, "masked": mask.Addresses, "words": triage.WordsFor, "cause": triage.PatternOf, "link": link, "order": c.order,
+		"age": triage.Age, "pattern": triage.Pattern, "masked": mask.Addresses, "words": triage.WordsFor, "cause": triage.PatternOf, "step": triage.StepOf, "instance": triage.InstanceOf, "link": link, "order": c.order,
 		"id": idOf, "short": short, "when": when, "number": number, "capped": capped, "plural": plural,
 		"split": strings.Split, "isFlag": regexp.MustCompile(`^--[a-z-]{1,20}$`).MatchString,
 		"sign": signOf, "path": func(sign string) string { return signs[sign] }, "place": place, "howToFind": howToFind,

@@ -166,7 +166,7 @@ func New(st store.Inbox, config Config) (*Consumer, error) {
 	}
 	c := &Consumer{core: newCore(st, config)}
 	c.engine = engine.NewTransactional(st, c.engineConfig())
-	c.attach(c.engine.Core, nil)
+	c.attach(c.engine.Core, c.engine)
 	c.typedHandlers = typedHandlers{c.wrap, c.core}
 	return c, nil
 }
@@ -207,8 +207,9 @@ func newCore(st store.Inbox, config Config) *core {
 }
 
 // attach gives the consumer its engine. leased is nil for a transactional one.
-func (c *core) attach(shared *engine.Core, leased *engine.Leased) {
-	c.engineOf, c.shared, c.leased = engine.HandleOf(shared, leased), shared, leased != nil
+func (c *core) attach(shared *engine.Core, machine engine.Undoer) {
+	c.engineOf, c.shared = engine.HandleOf(shared, machine), shared
+	_, c.leased = machine.(*engine.Leased)
 }
 
 // engineConfig returns the configuration without what concerns Watermill.

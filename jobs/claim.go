@@ -5,12 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"regexp"
 	"runtime/debug"
 	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/restore"
+	"github.com/oncebox/oncebox/internal/stored/jobrun"
+	"github.com/oncebox/oncebox/internal/text/mask"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -31,7 +36,7 @@ var (
 
 // claim starts the run for a scheduled time, unless another process has started it or another run blocks it.
 func (w *watch) claim(ctx context.Context, due plan) (state, error) {
-	id, err := dedup.NewClaimID(w.config.Name, keyOf(due.at))
+	id, err := dedup.NewClaimID(w.config.Name, jobrun.Key(due.at))
 	if err != nil {
 		return 0, err
 	}
@@ -108,7 +113,7 @@ func (w *watch) underWay(ctx context.Context, at time.Time, claim dedup.ClaimID)
 // a run that has just begun.
 func (w *watch) neighbours(ctx context.Context, at time.Time) (active int, err error) {
 	for _, one := range []time.Time{w.schedule.latest(at.Add(-time.Second)), w.schedule.next(at)} {
-		id, err := dedup.NewClaimID(w.config.Name, keyOf(one))
+		id, err := dedup.NewClaimID(w.config.Name, jobrun.Key(one))
 		if err != nil {
 			return 0, err
 		}
@@ -130,19 +135,28 @@ type run struct {
 	claim dedup.ClaimID
 	began chan struct{} // closed when the function begins
 	since time.Time
+	last  bool // this try is the last one
 }
+
+// causeOf returns the text of a run's error without the names of its consumer and its claim.
+func causeOf(err error) string { return ofClaim.ReplaceAllString(err.Error(), "") }
+
+var ofClaim = regexp.MustCompile(`^(consumer .+?: claim [0-9a-f-]{36}: )+`)
 
 // do claims the time, and runs the function if it is free.
 func (r *run) do(ctx context.Context) error {
-	reply, err := r.runs.Do(ctx, consumer.Request{Key: keyOf(r.at)}, func(ctx context.Context) (store.Answer, error) {
-		return store.Answer{}, r.handle(ctx)
+	reply, err := r.runs.Handle(restore.WithOrigin(ctx, r.at), engine.Input{ // a run from before a restore waits for an operator
+		Key: jobrun.Key(r.at), Sent: engine.SentOf(ctx), Unwritten: r.failure, Guarded: r.config.Transactional,
+		Run: func(ctx context.Context, _ store.Tracking) (store.Answer, error) {
+			return store.Answer{}, r.handle(ctx)
+		},
 	})
 	ended := reply.Recorded || errors.Is(err, consumer.ErrUnresolved)
 	switch {
 	case r.since.IsZero() && (!ended || reply.Verdict == dedup.FailedBefore):
 		return err // another process has the run
 	case err != nil && ended:
-		text, facts := "run of a job has failed", []any{"known", reply.Recorded}
+		text, facts := "run of a job has failed", []any{"known", reply.Recorded, "cause", mask.Pattern(causeOf(err))}
 		if r.missed {
 			text, facts = "times of a job were missed: no process could begin a run", []any{"missed", r.passed + 1}
 		}
@@ -153,7 +167,7 @@ func (r *run) do(ctx context.Context) error {
 				"class", r.store.Classify(err), "times", times)
 		}
 	case err != nil:
-		r.say(ctx, slog.LevelInfo, "run of a job has not come to its end, and is tried again")
+		r.say(ctx, slog.LevelInfo, "run of a job has not come to its end, and is tried again", "cause", mask.Pattern(causeOf(err)))
 	}
 	r.note(func(now time.Time) {
 		r.says.Running = slices.DeleteFunc(r.says.Running, func(one store.JobRun) bool { return one.For.Equal(r.at) })
@@ -184,9 +198,9 @@ func (r *run) handle(ctx context.Context) error {
 	switch {
 	case held == nil:
 	case r.replaced:
-		return givenUp(errLater, held)
+		return r.giveUp(ctx, errLater, held)
 	case held.Attempts >= r.config.MaxAttempts:
-		return givenUp(errTried, held)
+		return r.giveUp(ctx, errTried, held)
 	case delayIn(held.Reason) > 0 && held.Record.LockVersion != r.seen+1: // another process has tried it meanwhile
 		return dedup.NotNow(dedup.NoEffect(earlyError(held.Reason)))
 	}
@@ -203,12 +217,29 @@ func (r *run) handle(ctx context.Context) error {
 		r.say(ctx, slog.LevelInfo, "run of a job stands for earlier times that were missed", "missed", r.passed)
 	}
 	close(r.began)
-	err = r.call(ctx)
-	last := held != nil && held.Attempts+1 >= r.config.MaxAttempts
-	switch {
+	r.last = held != nil && held.Attempts+1 >= r.config.MaxAttempts
+	switch err = r.guarded(ctx, r.call); {
+	case ctx.Err() != nil && r.config.Transactional:
+		return dedup.NoEffect(err)
 	case err == nil, ctx.Err() != nil: // a shutdown, or the lease is lost
 		return err
-	case r.config.Recovery == dedup.Manual, last && r.store.Classify(err).Counted():
+	}
+	return r.failure(err)
+}
+
+// guarded calls work, in a transaction if the job is transactional. It then calls nothing if an earlier try has committed.
+func (r *run) guarded(ctx context.Context, work func(context.Context) error) error {
+	if r.writes == nil {
+		return work(ctx)
+	}
+	_, err := r.writes.Do(consumer.WithSent(ctx, time.Time{}), jobrun.WritesKey(r.at), work)
+	return err
+}
+
+// failure marks the error of the function or of its writes, by whether the run is to be tried again.
+func (r *run) failure(err error) error {
+	switch {
+	case r.config.Recovery == dedup.Manual, r.last && r.store.Classify(err).Counted():
 		return dedup.Permanent(err)
 	case errors.Is(err, errors.ErrUnsupported) && !store.HasTransactions(r.store): // Settle would refuse each rerun too
 		return dedup.Permanent(err)
@@ -227,12 +258,13 @@ func (r *run) isAlone(ctx context.Context) (bool, error) {
 	return ask(ctx, func(ctx context.Context) (bool, error) { return excluding.Exclude(ctx, r.config.Name, r.claim) })
 }
 
-// givenUp returns the permanent error of an abandoned run, with the reason for its last failure, if known.
-func givenUp(why error, held *store.HeldRecord) error {
+// giveUp returns the permanent error of an abandoned run, with the reason for its last failure, if known. It returns nil if the
+// last try has committed just before its process died.
+func (r *run) giveUp(ctx context.Context, why error, held *store.HeldRecord) error {
 	if held.Reason != "" {
 		why = fmt.Errorf("%w; the last: %s", why, held.Reason)
 	}
-	return dedup.Permanent(why)
+	return dedup.NoEffect(r.guarded(ctx, func(context.Context) error { return dedup.Permanent(why) }))
 }
 
 // call calls Config.Do. A panic becomes an error, whose stack trace is stored in the record.

@@ -47,8 +47,12 @@ type Config struct {
 	Every time.Duration
 	// Recovery decides what happens to a run whose process died or had to stop. [dedup.SafeToRepeat]
 	// restarts it, on another machine if there is one. [dedup.Manual] reports the interruption and leaves
-	// it to an operator. Required.
+	// it to an operator. Required, unless Transactional is set.
 	Recovery dedup.Recovery
+	// Transactional means that Do only writes, in the transaction that its context carries as in a consumer's handler. A run then
+	// commits once or not at all, and is retried like one with dedup.SafeToRepeat. It may take an hour, or as long as the store lets
+	// a transaction last. Do must not call other services or consumer.Settle.
+	Transactional bool
 	// CatchUp selects which missed runs to start late, after all processes were down, the database was
 	// unavailable, or an earlier run took too long. Defaults to Latest.
 	CatchUp CatchUp
@@ -89,6 +93,9 @@ const (
 )
 
 func (c Config) withDefaults() Config {
+	if c.Transactional {
+		c.Recovery = dedup.SafeToRepeat
+	}
 	c.CatchUp = cmp.Or(c.CatchUp, Latest)
 	c.Lease = cmp.Or(c.Lease, DefaultLease)
 	c.MaxAttempts = cmp.Or(c.MaxAttempts, DefaultMaxAttempts)
@@ -134,6 +141,19 @@ func (c Config) leased() consumer.LeasedConfig {
 		},
 		Recovery: recovery, Lease: c.Lease, NewKeys: -1, Answers: consumer.AnswerConfig{Policy: consumer.KeepNothing},
 	}
+}
+
+// longestTransaction is twice the age at which an open transaction needs an operator.
+const longestTransaction = time.Hour
+
+// transactional is the configuration of the consumer whose claims commit with the writes of a transactional job. The record of a run
+// only says who works on it, and how often it has failed.
+func (c Config) transactional(bounds store.Bounds) consumer.Config {
+	timeout := longestTransaction
+	if bounds.Handler > 0 {
+		timeout = min(timeout, bounds.Handler)
+	}
+	return consumer.Config{Name: c.Name, Key: consumer.NoMessages(), HandlerTimeout: timeout, ShutdownGrace: -1, Logger: c.Logger}
 }
 
 // ownEvents wraps OnEvent to drop the routine events about runs that another process has claimed.

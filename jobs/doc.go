@@ -33,5 +33,5 @@
 //     hourly run in both occurrences of a repeated hour.
 //
 // Writes passed to [consumer.Settle] commit once, together with the completion of the run. A retry may
-// repeat anything else that the function does.
+// repeat anything else that the function does. A job that only writes can be one transaction; see [Config].Transactional.
 package jobs

@@ -4,10 +4,11 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/stored/jobrun"
 )
 
 // KeyOf is the key of the run for a time.
-func KeyOf(at time.Time) dedup.Key { return keyOf(at) }
+func KeyOf(at time.Time) dedup.Key { return jobrun.Key(at) }
 
 // Next and Before are those of a job's schedule.
 func Next(j *Job, t time.Time) time.Time { return j.schedule.next(t) }

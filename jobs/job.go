@@ -7,9 +7,8 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
-	"github.com/oncebox/oncebox/internal/restore"
+	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/internal/wrapper"
 	"github.com/oncebox/oncebox/store"
@@ -27,8 +26,10 @@ type Job struct {
 	store    Store
 	config   Config
 	schedule schedule
-	runs     dated
-	pace     pace
+	runs     *engine.Leased
+	// writes has the claims of a transactional job, and is nil for any other.
+	writes *consumer.Consumer
+	pace   pace
 	// next returns the log attribute with the command that an operator runs next, if the store knows it.
 	next func(arguments ...string) []any
 	// wall is this machine's clock. It is used only in reports.
@@ -50,36 +51,34 @@ type unreported struct {
 	wrapper.Own
 }
 
-// dated tells the consumer the time of each run, so that one from before a restore waits for an operator.
-type dated struct{ *consumer.Leased }
-
-// Do is [consumer.Leased.Do] for a key of keyOf.
-func (d dated) Do(ctx context.Context, run consumer.Request, fn func(context.Context) (store.Answer, error)) (consumer.Reply, error) {
-	at, err := time.Parse(time.RFC3339, run.Key.Scope)
-	if err != nil {
-		return consumer.Reply{}, err
-	}
-	return d.Leased.Do(restore.WithOrigin(ctx, at), run, fn)
-}
-
 // New returns a job that stores its runs in st. The error lists every invalid field of config.
 func New(st Store, config Config) (*Job, error) {
 	if st == nil {
 		return nil, errors.New("new job: store: missing")
 	}
+	var wrong error
+	if config.Transactional && config.Recovery != "" {
+		wrong = errors.New("Recovery: a run that is one transaction needs none")
+	}
 	config = config.withDefaults()
 	times, err := newSchedule(config)
-	if err = errors.Join(err, config.validate()); err != nil {
+	if err = errors.Join(err, wrong, config.validate()); err != nil {
 		return nil, fmt.Errorf("new job: %w", err)
 	}
 	runs, err := consumer.NewLeased(unreported{st, wrapper.Around(st)}, config.leased())
 	if err != nil {
 		return nil, fmt.Errorf("new job: %w", err)
 	}
+	var writes *consumer.Consumer
+	if config.Transactional {
+		if writes, err = consumer.New(unreported{st, wrapper.Around(st)}, config.transactional(engine.BoundsOf(st))); err != nil {
+			return nil, fmt.Errorf("new job: Transactional: %w", err)
+		}
+	}
 	do := config.Do
 	config.Do = func(ctx context.Context, at time.Time) error { return unavailable.Mark(do(ctx, at)) }
 	return &Job{
-		store: st, config: config, schedule: times, runs: dated{runs}, next: adviceOf(st),
+		store: st, config: config, schedule: times, runs: engine.LeasedOf(runs), writes: writes, next: adviceOf(st),
 		pace: pace{clock: 10 * time.Second, report: time.Minute}, wall: time.Now,
 	}, nil
 }
@@ -111,11 +110,6 @@ func (j *Job) Run(ctx context.Context) error {
 	}
 	w.close(ctx)
 	return nil
-}
-
-// keyOf returns the key of a scheduled run. The time is its scope, so that it can be read back from the record.
-func keyOf(at time.Time) dedup.Key {
-	return dedup.Key{Scope: at.UTC().Format(time.RFC3339), ID: "run"}
 }
 
 // timeOf is the time that a run is for.

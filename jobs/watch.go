@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/stored/jobrun"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -189,7 +190,7 @@ func (w *watch) resume(ctx context.Context) (next time.Time, err error) {
 // refused reports whether a run awaits a retry because a server refused its last attempt. That may last for
 // days; the latest such run then replaces the earlier ones.
 func refused(one store.RecordState) bool {
-	return one.Record.Released && one.Attempts == 0 && !strings.Contains(one.Reason, errBeside.Error())
+	return one.Record.Released && one.Attempts == 0 && one.Reason != jobrun.Asked && !strings.Contains(one.Reason, errBeside.Error())
 }
 
 // begin starts the runs scheduled after w.through, until none is due or an earlier run blocks them.

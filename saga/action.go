@@ -4,23 +4,32 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/sagas/handle"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
 
-// Action is the work of a step, or its compensation. Create one with [Local], [Leased] or [Command]. Its changes to
-// the saga's data are stored only if it succeeds.
+// Action is the work of a step, or its compensation. Create one with [Local], [Leased] or [Command], or in a service with
+// oncebox.Step, Send, Request or Await. Its changes to the saga's data are stored only if it succeeds.
 type Action[T any] struct {
+	inService
 	kind    kind
 	run     func(ctx context.Context, data *T) error
 	by      Performer
 	send    func(ctx context.Context, data *T) (outbox.Message, error)
 	receive func(ctx context.Context, data *T, answer *message.Message) error
 }
+
+// inService is an alias, so that embedding it adds no exported field.
+type inService = handle.Action
+
+// event returns the events for which the action waits, or nil.
+func (a Action[T]) event() *handle.Event { return handle.Of(&a.inService).Event }
 
 // Local returns an action that runs in the database. As in a consumer's handler, the context carries a transaction:
 // the writes and outbox messages of run commit atomically with the instance's progress. An error rolls them back, and
@@ -67,7 +76,9 @@ func Leased[T any](by Performer, run func(ctx context.Context, data *T) error) A
 //
 // A compensating command can overtake the command that it undoes; see [Undo].
 func Command[T any](send func(ctx context.Context, data *T) (outbox.Message, error), receive func(ctx context.Context, data *T, answer *message.Message) error) Action[T] {
-	return Action[T]{kind: commanded, send: send, receive: receive}
+	made := Action[T]{kind: commanded, send: send, receive: receive}
+	handle.Of(&made).Commands = true
+	return made
 }
 
 // answerRoom is what an answer needs beside the data.
@@ -85,7 +96,7 @@ func (a Action[T]) checkRoom(maxBytes int) error {
 
 func (a Action[T]) validate() error {
 	switch {
-	case a.kind == commanded && a.send == nil, a.kind != commanded && a.kind != "" && a.run == nil:
+	case a.kind == commanded && a.send == nil && a.event() == nil, a.kind != commanded && a.kind != "" && a.run == nil:
 		return errors.New("its function is missing")
 	case a.kind == leased && a.by == nil:
 		return errors.New("Leased: missing Performer")
@@ -96,6 +107,14 @@ func (a Action[T]) validate() error {
 	return nil
 }
 
+// validateUndoing is validate for a compensation.
+func (a Action[T]) validateUndoing() error {
+	if a.event() != nil {
+		return errors.New("only a step's Do can wait for an event")
+	}
+	return a.validate()
+}
+
 // action is an Action on data in JSON.
 type action struct {
 	kind    kind
@@ -104,11 +123,17 @@ type action struct {
 	send    func(ctx context.Context, data []byte) (outbox.Message, []byte, error)
 	receive func(ctx context.Context, data []byte, answer *message.Message) ([]byte, error)
 	lay     func(data, answer []byte) ([]byte, error)
+	// event is nil unless it waits for one, which it then gives to take.
+	event *handle.Event
+	take  func(data []byte, event reflect.Value) ([]byte, error)
 }
 
 func (a Action[T]) untyped(maxBytes int) action {
 	return action{
-		kind: a.kind, by: a.by,
+		kind: a.kind, by: a.by, event: a.event(),
+		take: func(data []byte, event reflect.Value) ([]byte, error) {
+			return edit(data, maxBytes, func(typed *T) error { return a.event().Take(typed, event) })
+		},
 		run: func(ctx context.Context, data []byte) ([]byte, error) {
 			return edit(data, maxBytes, func(typed *T) error { return a.run(ctx, typed) })
 		},

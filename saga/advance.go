@@ -74,6 +74,9 @@ func (p plan) advance(state store.SagaState, what event) (store.SagaState, error
 		}
 		return state, errImpossible
 	}
+	if what != condemned { // its steps may not be those of the plan
+		state.Done = p.withGiven(state.Done)
+	}
 	switch what {
 	case retried, marked, turned:
 		return p.operate(state, what)
@@ -217,7 +220,7 @@ func (p plan) abandon(state store.SagaState) (next store.SagaState, can bool) {
 		return state, false
 	case rule.Kind == leased:
 		return p.doubt(state), true
-	case !state.Sent, rule.Harmless:
+	case !state.Sent, rule.Harmless, rule.Event:
 		return p.back(state.Done), true
 	case rule.Undo == "":
 		return state, false

@@ -76,7 +76,7 @@ func (p plan) after(state store.SagaState, out outcome) (store.SagaState, error)
 
 // answerTimeout is how long an answer is waited for.
 func (d *definition) answerTimeout(state store.SagaState) time.Duration {
-	timeout := d.step(state).timeout
+	timeout := d.timeout(state)
 	if _, back := d.plan.abandon(state); state.Undoing || !back {
 		return max(timeout, DefaultAnswerTimeout) // on expiry the instance needs an operator
 	}

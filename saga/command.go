@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"maps"
-	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -13,14 +12,18 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/headers/carry"
+	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/store"
 )
 
 // This file is for services that handle commands. They do not need the saga's definition.
 
-// Done returns the answer that a command has taken effect. payload is passed to the saga, and may be nil. Return the
-// answer from the command's handler, so that it is stored with the effect. It continues the command's trace, and has
-// its correlation ID.
+// ErrNoSagaHeaders is returned for a message that is neither a saga's command nor an answer to one.
+var ErrNoSagaHeaders = address.ErrMissing
+
+// Done returns the answer that a command has taken effect. payload is passed to the saga, and may be nil. On a router, return
+// the answer from the command's handler, so that it is stored with the effect. It continues the command's trace, and has
+// its correlation ID. In a service, oncebox.HandleCommand answers by itself.
 func Done(command *message.Message, payload []byte) *message.Message {
 	return answerTo(command, payload, succeeded)
 }
@@ -30,7 +33,7 @@ func Done(command *message.Message, payload []byte) *message.Message {
 // cut off. If a retry may succeed, return an error from the handler instead.
 func Refused(command *message.Message, reason string) *message.Message {
 	answer := answerTo(command, nil, refused)
-	answer.Metadata.Set(headerReason, asHeader(reason))
+	answer.Metadata.Set(address.Reason, asHeader(reason))
 	return answer
 }
 
@@ -48,12 +51,12 @@ func asHeader(text string) string {
 func answerTo(command *message.Message, payload []byte, what event) *message.Message {
 	answer := message.NewMessage(answerID(command), payload)
 	maps.Copy(answer.Metadata, carry.Reply(command.Context(), command.Metadata))
-	for _, name := range []string{headerInstance, headerBegan, headerStep, headerDone, headerUndone} {
+	for _, name := range address.Echoed() {
 		if value := command.Metadata.Get(name); value != "" {
 			answer.Metadata.Set(name, value)
 		}
 	}
-	answer.Metadata.Set(headerOutcome, string(what))
+	answer.Metadata.Set(address.Outcome, string(what))
 	return answer
 }
 
@@ -71,20 +74,11 @@ func answerID(command *message.Message) string {
 // CommandKey is the consumer.KeyFunc for consumers of commands. A command that is sent again has the same key, unless
 // an operator retries a step that failed permanently.
 func CommandKey(command *message.Message) (dedup.Key, error) {
-	to, err := addressFrom(command.Metadata)
+	to, err := address.From(command.Metadata)
 	if err != nil {
 		return dedup.Key{}, err
 	}
-	return to.key(), nil
-}
-
-// key names what a command is for.
-func (a address) key() dedup.Key {
-	parts := []string{a.instance.String(), a.began, a.step, strconv.Itoa(a.generation)}
-	if a.undo > 0 {
-		parts = append(parts, strconv.Itoa(a.undo))
-	}
-	return dedup.Key{Scope: dedup.Global, ID: dedup.JoinParts(parts...)}
+	return to.Key(), nil
 }
 
 // Forestaller prevents an action that has not yet taken effect from ever running. *consumer.Consumer and
@@ -95,7 +89,7 @@ type Forestaller interface {
 
 // Undo wraps the handler of a compensating command. A compensation can overtake its action; there is then nothing to
 // undo, but the action must never run. Undo therefore first forestalls the action on doing, the consumer that handles
-// it, which must use [CommandKey]. Both consumers must use the same store.
+// it, which must use [CommandKey]. Both consumers must use the same store. A service has oncebox.HandleCommand instead.
 //
 // handle is called only if the action's command was already handled, or is so old that its claim may have been swept.
 // The command may have been refused, with the answer still in flight, so handle must undo only what exists.
@@ -109,15 +103,14 @@ func Undo(doing Forestaller, handle message.HandlerFunc) message.HandlerFunc {
 			"next", "a wrapper must pass this method on: embed *consumer.Consumer or *consumer.Leased instead of an interface")
 	}
 	return func(command *message.Message) ([]*message.Message, error) {
-		to, err := addressFrom(command.Metadata)
+		to, err := address.From(command.Metadata)
 		if err != nil {
 			return nil, dedup.Permanent(err)
 		}
-		to.undo = 0 // the action itself
-		never, err := doing.Forestall(command.Context(), to.key())
+		never, err := doing.Forestall(command.Context(), to.Action().Key())
 		if is && never && err == nil {
 			var forgotten bool
-			forgotten, err = remembers.MayHaveForgotten(command.Context(), to.beganAt())
+			forgotten, err = remembers.MayHaveForgotten(command.Context(), to.BeganAt())
 			never = !forgotten
 		}
 		switch {
@@ -134,11 +127,4 @@ func Undo(doing Forestaller, handle message.HandlerFunc) message.HandlerFunc {
 type rememberer interface {
 	// MayHaveForgotten reports whether a claim that was taken at since, or later, may be gone.
 	MayHaveForgotten(ctx context.Context, since time.Time) (bool, error)
-}
-
-// beganAt is when the instance began: none of its commands is older.
-func (a address) beganAt() time.Time {
-	at, _, _ := strings.Cut(a.began, ".")
-	micros, _ := strconv.ParseInt(at, 36, 64) // an invalid value counts as very old
-	return time.UnixMicro(micros)
 }

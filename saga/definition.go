@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -35,6 +36,9 @@ type Definition[T any] struct {
 	Version int
 	// Steps are done in this order, and undone in reverse. Required.
 	Steps []Step[T]
+	// RolledBack runs last when an instance turns back, also if no step was done. It is the compensation of a step "rolled-back"
+	// that comes before the others, with the default Retry. Raise Version when you add it. Defaults to none.
+	RolledBack Action[T]
 	// Retention is how long an instance is kept after it ends, so that a repeated Start finds it. It must exceed the
 	// longest delay after which a start can be repeated. Defaults to 30 days.
 	//
@@ -56,7 +60,7 @@ type Definition[T any] struct {
 }
 
 // Step is a step of a saga. Set exactly one of Compensate, Pivot and NoCompensation. The last step needs none of them,
-// and steps after a pivot must have none.
+// nor does one that waits for an event, and steps after a pivot must have none.
 type Step[T any] struct {
 	// Name is the step's stable name, at most 64 bytes. Required.
 	Name string
@@ -74,6 +78,7 @@ type Step[T any] struct {
 	// Timeout limits each run of a local action, or the wait for a command's answer. A local run that times out counts
 	// as a failed attempt. When an answer is overdue, the saga turns back; if it can't, the timeout is at least 15 min
 	// and parks it. Defaults to 30 s, or 15 min for commands. A leased action uses its consumer's HandlerTimeout.
+	// A step that waits for an event must set it. Its compensation has the default.
 	Timeout time.Duration
 }
 
@@ -124,13 +129,18 @@ func (d Definition[T]) withDefaults() Definition[T] {
 
 func (s Step[T]) withDefaults() Step[T] {
 	s.Retry = s.Retry.withDefaults()
-	if s.Timeout == 0 {
-		s.Timeout = DefaultTimeout
-		if s.Do.kind == commanded {
-			s.Timeout = DefaultAnswerTimeout
-		}
+	if s.Timeout == 0 && s.Do.event() == nil {
+		s.Timeout = s.Do.kind.timeout()
 	}
 	return s
+}
+
+// timeout returns the default of [Step].Timeout.
+func (k kind) timeout() time.Duration {
+	if k == commanded {
+		return DefaultAnswerTimeout
+	}
+	return DefaultTimeout
 }
 
 // validate returns an error that names every invalid field.
@@ -154,7 +164,10 @@ func (d Definition[T]) validate() error {
 	if len(d.Steps) == 0 {
 		wrong = append(wrong, errors.New("Steps: missing"))
 	}
-	names, committed := make(map[string]bool), false
+	if err := errors.Join(d.RolledBack.validateUndoing(), d.RolledBack.checkRoom(d.MaxDataBytes)); err != nil {
+		wrong = append(wrong, fmt.Errorf("RolledBack: %w", err))
+	}
+	names, committed := map[string]bool{rolledBack: d.RolledBack.kind != ""}, false
 	for i, step := range d.Steps {
 		room := errors.Join(step.Do.checkRoom(d.MaxDataBytes), step.Compensate.checkRoom(d.MaxDataBytes))
 		if err := errors.Join(step.validate(), room, step.checkWayBack(committed, i == len(d.Steps)-1)); err != nil {
@@ -180,7 +193,7 @@ func (d Definition[T]) keeps(st Store) error {
 		wrong = append(wrong, fmt.Errorf("MaxDataBytes: %d is more than %d, the store's limit", d.MaxDataBytes, bounds.ValueBytes))
 	}
 	for i, step := range d.Steps {
-		if bounds.Handler > 0 && step.Timeout > bounds.Handler && (step.Do.kind == local || step.Compensate.kind == local) {
+		if bounds.Handler > 0 && step.Timeout > bounds.Handler && (step.Do.kind == local || step.Compensate.kind == local && step.Do.event() == nil) {
 			wrong = append(wrong, fmt.Errorf("Steps[%d] %q: Timeout: %v is longer than %v, the store's limit for a transaction", i, step.Name, step.Timeout, bounds.Handler))
 		}
 	}
@@ -194,18 +207,19 @@ func (s Step[T]) validate() error {
 			wrong = append(wrong, fmt.Errorf(format, args...))
 		}
 	}
-	refuse(!named(s.Name), "Name: want 1 to 64 bytes of letters, digits, '_', '-' and '.'")
+	refuse(!address.IsName(s.Name), "Name: want 1 to 64 bytes of letters, digits, '_', '-' and '.'")
 	refuse(s.Do.kind == "", "Do: missing")
 	if err := s.Do.validate(); err != nil {
 		refuse(true, "Do: %w", err)
 	}
-	if err := s.Compensate.validate(); err != nil {
+	if err := s.Compensate.validateUndoing(); err != nil {
 		refuse(true, "Compensate: %w", err)
 	}
-	refuse(s.Do.kind == commanded && s.Compensate.kind != "" && s.Compensate.kind != commanded,
+	refuse(s.Do.kind == commanded && s.Do.event() == nil && s.Compensate.kind != "" && s.Compensate.kind != commanded,
 		"Compensate: the service that has done a command must undo it: use Command")
 	refuse(s.Retry.MaxAttempts < 1, "Retry.MaxAttempts: %d is less than 1", s.Retry.MaxAttempts)
 	refuse(s.Retry.First < 0 || s.Retry.Longest < s.Retry.First, "Retry.First, Longest: %v and %v are not in order", s.Retry.First, s.Retry.Longest)
+	refuse(s.Timeout == 0, "Timeout: missing: how long may the step wait for its event?")
 	refuse(s.Timeout < 0, "Timeout: %v is negative", s.Timeout)
 	return errors.Join(wrong...)
 }
@@ -224,17 +238,8 @@ func (s Step[T]) checkWayBack(committed, last bool) error {
 		return errors.New("Compensate, Pivot, NoCompensation: more than one is set")
 	case committed && said > 0:
 		return errors.New("Compensate, Pivot, NoCompensation: comes after a pivot, from where there is only forward")
-	case said == 0 && !committed && !last:
+	case said == 0 && !committed && !last && s.Do.event() == nil:
 		return errors.New("Compensate: missing: if a later step fails, what undoes this one? Use Pivot when nothing can, or NoCompensation with the reason when nothing need")
 	}
 	return nil
-}
-
-func named(name string) bool {
-	for _, r := range name {
-		if (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && r != '_' && r != '-' && r != '.' {
-			return false
-		}
-	}
-	return name != "" && len(name) <= 64
 }

@@ -27,6 +27,8 @@ type place struct {
 	status store.SagaStatus
 	step   string // empty when it has ended or is parked
 	pivot  bool   // a failure after it is not compensated
+	waits  bool   // for an event
+	given  bool   // it is [Definition].RolledBack
 }
 
 // row is the part of the drawing in which a place is.
@@ -42,6 +44,9 @@ const (
 // undone is the success of a compensation, which [plan.advance] calls succeeded.
 const undone event = "undone"
 
+// timedOut is overdue for a step that waits for an event.
+const timedOut event = "timed_out"
+
 // Diagram returns the saga's state diagram. It omits retries that stay in the same state.
 func (d *definition) Diagram() Diagram {
 	drawn := Diagram{name: d.name}
@@ -49,6 +54,8 @@ func (d *definition) Diagram() Diagram {
 		switch {
 		case one.what == succeeded && one.from.Undoing:
 			one.what = undone
+		case one.what == overdue && d.plan.awaitsEvent(one.from):
+			one.what = timedOut
 		case one.what == turned && !one.from.Status.Parked():
 			one.what = failed // as after a failure, the step is abandoned
 		}
@@ -93,9 +100,9 @@ func (p plan) place(state store.SagaState) place {
 	case inDoubt(state):
 		at.row = looking
 	case state.Undoing:
-		at.row = undoing
+		at.row, at.given = undoing, p[i].Given
 	default:
-		at.pivot = p[i].Pivot && i < len(p)-1
+		at.pivot, at.waits = p[i].Pivot && i < len(p)-1, p[i].Event
 	}
 	return at
 }

@@ -64,9 +64,15 @@ func (p place) String() string {
 		return string(p.status)
 	case p.row == looking:
 		return "look into " + p.step
+	case p.given:
+		return "RolledBack"
 	case p.row == undoing:
 		return "undo " + p.step
-	case p.pivot:
+	}
+	if p.waits {
+		p.step = "await " + p.step
+	}
+	if p.pivot {
 		return p.step + " (pivot)"
 	}
 	return p.step

@@ -7,7 +7,7 @@ import (
 
 // words are the labels of events.
 var words = map[event]string{
-	succeeded: "done", undone: "undone", failed: "failed", refused: "refused", unclear: "outcome unknown", overdue: "no answer",
+	succeeded: "done", undone: "undone", failed: "failed", refused: "refused", unclear: "outcome unknown", overdue: "no answer", timedOut: "no event",
 	absent: "never happened", present: "had happened", condemned: "can’t be worked on",
 }
 
@@ -17,7 +17,7 @@ func say(what []event) string {
 		return "either way"
 	}
 	var said []string
-	for _, one := range append([]event{undone}, events...) {
+	for _, one := range slices.Concat([]event{undone}, events, []event{timedOut}) {
 		if slices.Contains(what, one) {
 			said = append(said, words[one])
 		}

@@ -6,10 +6,11 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/sagas/handle"
 	"github.com/oncebox/oncebox/saga"
 )
 
@@ -37,10 +38,12 @@ func TestDocs_AreTrueToTheCode(t *testing.T) {
 // shop has the steps of the page's saga.
 func (b *bed) shop() *saga.Saga[order] {
 	b.Helper()
-	command := saga.Command(commandNothing, nil)
-	return b.saga(saga.Definition[order]{Name: "checkout", Steps: []saga.Step[order]{
+	command, event := saga.Command(commandNothing, nil), saga.Command(commandNothing, nil)
+	handle.Of(&event).Event = new(handle.Event)
+	return b.saga(saga.Definition[order]{Name: "checkout", RolledBack: saga.Local(b.note("reject")), Steps: []saga.Step[order]{
 		{Name: "reserve", Do: command, Compensate: command},
-		b.leasedSteps(b.payments(consumer.Manual())).Steps[1],
+		{Name: "charge", Do: command, Compensate: command},
+		{Name: "paid", Do: event, Timeout: time.Hour},
 		{Name: "confirm", Do: saga.Local(b.note("confirm"))},
 	}})
 }

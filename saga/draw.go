@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/oncebox/oncebox/internal/sagas/handle"
 	"github.com/oncebox/oncebox/outbox"
 )
 
@@ -30,9 +31,16 @@ func ruled(name string, rules []byte) (*definition, error) {
 		if !one.Kind.known() || one.Undo != "" && !one.Undo.known() {
 			return nil, fmt.Errorf("rules: step %d: kinds %q and %q: want %s, %s or %s", i+1, one.Kind, one.Undo, local, leased, commanded)
 		}
+		if one.Given {
+			d.RolledBack = one.Undo.idle()
+			continue
+		}
 		step := Step[struct{}]{
 			Name: one.Name, Do: one.Kind.idle(), Compensate: one.Undo.idle(), Retry: Retry{MaxAttempts: one.Attempts},
 			Pivot: one.Pivot && i < len(stored)-1, // the last step is an implicit pivot
+		}
+		if one.Event {
+			handle.Of(&step.Do).Event, step.Timeout = new(handle.Event), DefaultAnswerTimeout
 		}
 		if one.Harmless {
 			step.NoCompensation = "stored"

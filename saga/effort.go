@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/store"
@@ -89,6 +91,11 @@ func (e *effort) goOn(ctx context.Context) {
 
 // step does or undoes one step, and reports whether to go on at once.
 func (e *effort) step(ctx context.Context) (on bool) {
+	if e.config.Tracer != nil {
+		var span trace.Span
+		ctx, span = e.traceStep(ctx)
+		defer span.End()
+	}
 	defer func() {
 		if fault := recover(); fault != nil { // its text may hold data
 			on = e.save(ctx, outcome{what: failed, err: fmt.Errorf("step panicked with a %T", fault)})
@@ -168,6 +175,9 @@ func (e *effort) commit(ctx context.Context, lock store.SagaLock, decide func(ct
 	}
 	failpoint.Hit(failpoint.SagaSaved)
 	e.logGoesOn(ctx, e.found)
+	if e.config.Tracer != nil {
+		traceOutcome(ctx, out, saved)
+	}
 	e.tell(ctx, e.found, out, saved)
 	e.found = saved
 	if timer.Set {

@@ -11,12 +11,13 @@ import (
 
 // voice tracks what a runner has logged, to avoid repeats.
 type voice struct {
-	store   logs.Outage // no instance can be taken
-	rules   logs.Outage // rules can't be stored
-	steps   sync.Map    // *logs.Outage of what a step needs, by stepOf
-	panic   logs.Tally  // in its hook
-	keyless logs.Tally  // instances that can't be decrypted
-	left    sync.Map    // versions without a runner, by saga name
+	store    logs.Outage // no instance can be taken
+	rules    logs.Outage // rules can't be stored
+	steps    sync.Map    // *logs.Outage of what a step needs, by stepOf
+	panic    logs.Tally  // in its hook
+	keyless  logs.Tally  // instances that can't be decrypted
+	unneeded logs.Tally  // events that their instance does not wait for
+	left     sync.Map    // versions without a runner, by saga name
 }
 
 // stepOf is a step in one direction.

@@ -26,7 +26,14 @@ type rule struct {
 	Pivot    bool   `json:"pivot,omitempty"`    // nothing is compensated once it is done
 	Harmless bool   `json:"harmless,omitempty"` // its effect need not be undone
 	Attempts int    `json:"attempts"`           // runs that may fail
+	// Event means that the step sends no command, and takes an event for its answer. Given means that it is done from the start.
+	// These are no kinds of their own, so that the command of an earlier release can still decide about instances.
+	Event bool `json:"event,omitempty"`
+	Given bool `json:"given,omitempty"`
 }
+
+// rolledBack is the name of the given step, whose compensation is [Definition].RolledBack.
+const rolledBack = "rolled-back"
 
 // plan is the rules of a definition's steps, in order.
 type plan []rule
@@ -55,7 +62,25 @@ func (p plan) allowed(state store.SagaState) int {
 }
 
 // begin returns the initial state.
-func (p plan) begin() store.SagaState { return p.forward(nil) }
+func (p plan) begin() store.SagaState { return p.forward(p.withGiven(nil)) }
+
+// withGiven returns the completed steps with the given one in front. An instance of an earlier version may lack it.
+func (p plan) withGiven(done []store.DoneStep) []store.DoneStep {
+	if len(p) == 0 || !p[0].Given || len(done) > 0 && done[0].Name == p[0].Name {
+		return done
+	}
+	return append([]store.DoneStep{{Name: p[0].Name, Generation: 1}}, done...)
+}
+
+// hasTurnedBack reports whether an instance will run no further step. One whose pivot is in doubt still may.
+func (p plan) hasTurnedBack(state store.SagaState) bool {
+	return state.Status == store.SagaRolledBack || state.Undoing && (!inDoubt(state) || !p[p.index(state.Step)].Pivot)
+}
+
+// awaitsEvent reports whether the instance's next action is to wait for an event.
+func (p plan) awaitsEvent(state store.SagaState) bool {
+	return !state.Undoing && p[p.index(state.Step)].Event
+}
 
 // forward returns the state at the first step that is not done.
 func (p plan) forward(done []store.DoneStep) store.SagaState {

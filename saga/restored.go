@@ -100,7 +100,7 @@ func (e *effort) holdStep(ctx context.Context) (out outcome) {
 	if !state.Undoing && !e.plan.committed(state) && slices.ContainsFunc(state.Done, undoneOutside) {
 		out = e.hold(ctx, askUndone, func(store.SagaEntry) bool { return true })
 	}
-	if out.err == nil && e.plan.kindOf(state) == commanded {
+	if out.err == nil && e.plan.kindOf(state) == commanded && !e.plan.awaitsEvent(state) {
 		out = e.hold(ctx, askReceiver, func(next store.SagaEntry) bool {
 			return next.Event == string(retried) && next.Step == state.Step && next.Undoing == state.Undoing
 		})
@@ -114,7 +114,7 @@ func (e *effort) holdTurn(ctx context.Context, out outcome) outcome {
 		return outcome{}
 	}
 	next, err := e.plan.advance(e.found.SagaState, out.what)
-	hasEffect := func(step rule) bool { return isOutside(step.Kind) && !step.Harmless }
+	hasEffect := func(step rule) bool { return isOutside(step.Kind) && !step.Harmless && !step.Event }
 	if err != nil || !next.Undoing && !next.Status.Ended() || !slices.ContainsFunc(e.plan[e.plan.index(e.found.Step)+1:], hasEffect) {
 		return outcome{}
 	}

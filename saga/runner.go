@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/sagas/handle"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -16,13 +17,18 @@ import (
 type Runner struct {
 	// Operator uses the runner's definitions, and needs no stored rules.
 	Operator
-	store  Store
-	roles  roles
-	known  versions
-	config RunnerConfig
-	voice  voice
-	pasts  map[string]*past // by saga
+	forService
+	store   Store
+	roles   roles
+	known   versions
+	config  RunnerConfig
+	voice   voice
+	pasts   map[string]*past // by saga
+	sources map[handle.Source]awaiting
 }
+
+// forService is an alias, so that embedding it adds no exported field.
+type forService = handle.Runner
 
 // Runnable is a *[Saga] with any data type.
 type Runnable interface{ runnable() *definition }
@@ -48,6 +54,10 @@ func NewRunner(st Store, config RunnerConfig, sagas ...Runnable) (*Runner, error
 		return nil, fmt.Errorf("new saga runner: %w", err)
 	}
 	r := &Runner{store: st, roles: can, known: known, config: config, pasts: make(map[string]*past)}
+	if r.sources, err = sourcesOf(known); err != nil {
+		return nil, fmt.Errorf("new saga runner: %w", err)
+	}
+	r.forService = handle.RunnerOf(r.deliver)
 	for _, one := range sagas {
 		r.pasts[one.runnable().name] = new(past)
 	}

@@ -8,7 +8,11 @@ import (
 	"log/slog"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/store"
 )
 
 // RunnerConfig is the configuration of a runner. The zero RunnerConfig works.
@@ -27,6 +31,11 @@ type RunnerConfig struct {
 	// MaxDeaths is how many processes may die at one step of an instance before it is parked. After two deaths, such
 	// instances run one at a time. At least 3; defaults to 5.
 	MaxDeaths int
+	// AnswerTopic is the topic from which [Runner.Answer] gets its messages, at most 255 bytes. Commands carry it, and
+	// oncebox.HandleCommand answers there. Defaults to none; in a service, to the topic of its first SagaAnswers.
+	AnswerTopic string
+	// Tracer makes a span for each run of a step or a compensation, in the trace of its instance. Defaults to none.
+	Tracer trace.Tracer
 	// OnEvent is called for each [Event]. It must be quick; a panic in it is recovered and logged. Defaults to none.
 	OnEvent func(context.Context, Event)
 	// Logger gets a warning for each parked instance, with the command that shows it. It also gets an entry when the
@@ -62,9 +71,12 @@ func (c RunnerConfig) validate(known versions) error {
 	refuse(c.PollMax < minPoll || c.PollMax > time.Minute, "PollMax: %v is not from %v to 1m", c.PollMax, minPoll)
 	refuse(c.LookAgain <= 0, "LookAgain: %v is not positive", c.LookAgain)
 	refuse(c.MaxDeaths < 3, "MaxDeaths: %d is less than 3: a neighbour may have ended two processes", c.MaxDeaths)
+	refuse(len(c.AnswerTopic) > store.MaxMessageTextBytes || !headers.IsPlain(c.AnswerTopic), "AnswerTopic: is no text of at most %d bytes", store.MaxMessageTextBytes)
 	for name, all := range known {
 		for _, one := range all {
 			for i, step := range one.steps {
+				refuse((one.plan[i].Given || one.plan[i].Event) && step.undo.kind == local && c.Lease <= step.undoTimeout,
+					"Lease: %v does not exceed the %v in which step %q of saga %s is undone", c.Lease, step.undoTimeout, one.plan[i].Name, name)
 				refuse(step.do.kind == local && c.Lease <= step.timeout,
 					"Lease: %v does not exceed the Timeout %v of step %q of saga %s", c.Lease, step.timeout, one.plan[i].Name, name)
 			}

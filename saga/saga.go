@@ -68,7 +68,7 @@ var ErrKeyReused = dedup.ErrKeyReused
 // in whichever process, and the messages that they append inherit both.
 //
 // The trace context and the correlation ID are stored in clear text, in the instance's log. A second Start does not
-// change them. The runner makes no spans of its own.
+// change them. For a span of each step, see [RunnerConfig].Tracer.
 //
 // An instance that is started in a transaction of more than 5 s may wait another 10 s for its first step.
 func (s *Saga[T]) Start(ctx context.Context, key dedup.Key, data T) (Instance[T], error) {

@@ -8,6 +8,7 @@ import (
 	"github.com/oncebox/oncebox/internal/conflict"
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
@@ -17,7 +18,7 @@ import (
 func (e *effort) transact(ctx context.Context) bool {
 	timeout, lock := sendTimeout, store.SagaLock{}
 	if e.plan.kindOf(e.found.SagaState) == local {
-		timeout = e.definition.step(e.found.SagaState).timeout
+		timeout = e.timeout(e.found.SagaState)
 		if e.lastingKeys {
 			lock.Messages = messagesOf(e.found)
 		}
@@ -68,18 +69,50 @@ func (e *effort) act(ctx context.Context, current store.Saga) (outcome, error) {
 		failpoint.Hit(failpoint.SagaWritten)
 		return outcome{what: succeeded, data: data}, err
 	}
+	if action.event != nil {
+		return outcome{what: sent}, nil
+	}
 	command, data, err := action.send(ctx, current.Data)
 	if err != nil {
 		return outcome{}, err
 	}
-	command.Headers = addressOf(current).onto(command.Headers)
-	if e.lastingKeys {
-		command.Headers[headers.SagaRetention] = e.retention.String()
-	}
-	if asked := current.Headers[headers.SagaLasting]; asked != "" {
-		command.Headers[headers.SagaLasting] = asked
-	}
+	command.Headers = e.addressed(command.Headers, current)
 	err = outbox.Append(ctx, e.store, command)
 	failpoint.Hit(failpoint.SagaWritten)
 	return outcome{what: sent, data: data}, err
+}
+
+// addressed returns the headers of a command with those of the instance's current action.
+func (e *effort) addressed(own map[string]string, current store.Saga) map[string]string {
+	all := addressOf(current).Onto(own)
+	all[address.Sent] = current.ChangedAt.UTC().Format(time.RFC3339)
+	if headers.IsPlain(e.name) {
+		all[address.Saga] = e.name
+	}
+	if topic := e.config.AnswerTopic; topic != "" {
+		all[address.AnswerTo] = topic
+	}
+	switch rule := e.plan[e.plan.index(current.Step)]; {
+	case !current.Undoing:
+	case rule.Kind != commanded, rule.Event:
+		all[address.Undoes] = address.NoCommand
+	case !inDoubt(current.SagaState):
+		all[address.Undoes] = address.KnownEffect
+	}
+	if e.lastingKeys {
+		all[headers.SagaRetention] = e.retention.String()
+	}
+	if asked := current.Headers[headers.SagaLasting]; asked != "" {
+		all[headers.SagaLasting] = asked
+	}
+	return all
+}
+
+// addressOf returns the address of an instance's current action.
+func addressOf(found store.Saga) address.Address {
+	to := address.Address{Instance: found.ID, Began: began(found), Step: found.Step, Generation: found.Generation}
+	if found.Undoing {
+		to.Generation, to.Undo = found.Done[len(found.Done)-1].Generation, found.Generation
+	}
+	return to
 }

@@ -21,16 +21,25 @@ type definition struct {
 type step struct {
 	do, undo action
 	retry    Retry
-	timeout  time.Duration
+	// timeout limits the action, and undoTimeout the compensation.
+	timeout, undoTimeout time.Duration
 }
 
 func (d Definition[T]) untyped() definition {
 	made := definition{name: d.Name, version: d.Version, retention: d.Retention, lasting: d.LastingKeys, maxBytes: d.MaxDataBytes}
+	if end := d.RolledBack; end.kind != "" {
+		retry := Retry{}.withDefaults()
+		made.steps = []step{{undo: end.untyped(d.MaxDataBytes), retry: retry, undoTimeout: end.kind.timeout()}}
+		made.plan = plan{{Name: rolledBack, Kind: local, Undo: end.kind, Given: true, Attempts: retry.MaxAttempts}}
+	}
 	for i, s := range d.Steps {
-		last := i == len(d.Steps)-1
-		made.steps = append(made.steps, step{s.Do.untyped(d.MaxDataBytes), s.Compensate.untyped(d.MaxDataBytes), s.Retry, s.Timeout})
+		last, waits, undoTimeout := i == len(d.Steps)-1, s.Do.event() != nil, s.Timeout
+		if waits {
+			undoTimeout = s.Compensate.kind.timeout()
+		}
+		made.steps = append(made.steps, step{s.Do.untyped(d.MaxDataBytes), s.Compensate.untyped(d.MaxDataBytes), s.Retry, s.Timeout, undoTimeout})
 		made.plan = append(made.plan, rule{
-			Name: s.Name, Kind: s.Do.kind, Undo: s.Compensate.kind, Harmless: s.NoCompensation != "", Attempts: s.Retry.MaxAttempts,
+			Name: s.Name, Kind: s.Do.kind, Undo: s.Compensate.kind, Harmless: s.NoCompensation != "", Attempts: s.Retry.MaxAttempts, Event: waits,
 			// Nothing comes after the last one that could fail.
 			Pivot: s.Pivot || last && s.Compensate.kind == "" && s.NoCompensation == "",
 		})
@@ -47,4 +56,12 @@ func (d *definition) action(state store.SagaState) *action {
 		return &d.step(state).undo
 	}
 	return &d.step(state).do
+}
+
+// timeout limits what the instance is to do next.
+func (d *definition) timeout(state store.SagaState) time.Duration {
+	if state.Undoing {
+		return d.step(state).undoTimeout
+	}
+	return d.step(state).timeout
 }

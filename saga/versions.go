@@ -72,7 +72,7 @@ func (d *definition) adopt(found store.SagaState) error {
 		return nil
 	}
 	names := make([]string, 0, len(found.Done)+1)
-	for _, done := range found.Done {
+	for _, done := range d.plan.withGiven(found.Done) {
 		names = append(names, done.Name)
 	}
 	if !found.Undoing {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	sagaletter "github.com/oncebox/oncebox/internal/sagas/letter"
 )
 
 // Forecasting is the role of a store that predicts what a redrive would do. It locks no rows and works with read-only
@@ -63,7 +64,8 @@ const (
 
 // The prospects of letters that are sent only with [RedriveOrder].AsNew, which may repeat an effect.
 const (
-	// AlreadyDone: another message of the intent has taken effect, or a compensation has forestalled it.
+	// AlreadyDone: another message of the intent has taken effect, or a compensation has forestalled it. Or it is an
+	// answer that changes nothing for its saga.
 	AlreadyDone Prospect = "done"
 	// PartlyDone: the intent has failed after a call to a provider that had an effect, or may have.
 	PartlyDone Prospect = "partly_done"
@@ -79,7 +81,7 @@ const (
 	OutcomeUnknown Prospect = "unknown"
 	// KeyTaken: its key belongs to another intent.
 	KeyTaken Prospect = "key_taken"
-	// Undone: a compensation relies on its failure.
+	// Undone: a compensation relies on its failure, or it is an answer or an event that its saga can no longer take.
 	Undone Prospect = "undone"
 	// Unsendable: it may run, but the outbox refuses its message, which has no topic, or whose payload or
 	// headers are too large.
@@ -108,12 +110,15 @@ var ErrChanged = errors.New("letter has changed since it was seen: look again")
 // returns [Forecast].Until.
 func (s Standing) Prospect(letter StoredLetter) (Prospect, time.Time) {
 	claimed := s.Claim != nil || s.Record != nil
+	says := func(err error) bool { return sagaletter.Says(letter.Reason, err) }
 	prospect, until := Runs, time.Time{}
 	switch {
 	case letter.Class == dedup.ClassKeyReused && claimed:
 		return KeyTaken, until
-	case s.Claim != nil && s.Claim.Undone:
+	case s.Claim != nil && s.Claim.Undone, says(sagaletter.ErrAfterUndoing), says(sagaletter.ErrRefusedAfterAll), says(sagaletter.ErrLateEvent):
 		return Undone, until
+	case says(sagaletter.ErrNeedless):
+		return AlreadyDone, until
 	case s.Record != nil:
 		if prospect, until = s.ofRecord(); !prospect.Sent() {
 			return prospect, until

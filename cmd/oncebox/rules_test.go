@@ -21,6 +21,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/console"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/metrics"
@@ -101,6 +102,11 @@ func (b *bed) causesInConsumers() []cause {
 	return []cause{
 		{triage.UnknownOutcomes, func() { b.settle(b.own("2", time.Hour), dedup.ClassIndeterminate) }, nil},
 		{triage.DeadLetters, func() { b.bury("1") }, nil},
+		{triage.LateEffects, func() {
+			reason := letter.Step{Saga: "checkout", Name: "charge", Instance: dedup.ClaimID{1}}.Into(letter.ErrAfterUndoing.Error())
+			answering := store.Consumer{Name: "answering", Retention: time.Hour}
+			require.NoError(b.t, b.Quarantine(b.t.Context(), store.DeadLetter{Consumer: answering, Class: dedup.ClassPermanent, Reason: reason}))
+		}, nil},
 		{triage.HeldKeys, func() { b.hold(heldLane, 1) }, nil},
 		{triage.StaleEntities, func() { b.goStale() }, nil},
 		{triage.Unretried, func() {

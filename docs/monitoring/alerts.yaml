@@ -306,6 +306,15 @@ groups:
           description: '`oncebox stuck` says since when, and `oncebox top` on which host. If the job was removed on purpose, run `oncebox jobs retire {{ $labels.of }}`.'
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#jobs
 
+      - alert: OnceboxEffectAfterUndoing
+        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"late_effects"}) > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: 'A step of a saga has taken effect after it was undone: see the letters of {{ $labels.of }}'
+          description: 'A payment or a reservation may stand for an order that was rolled back.'
+          runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#effects-after-undoing
+
       - alert: OnceboxNeedsOperator
         expr: max without (instance, pod) (oncebox_needs_operator{rule=~"dead_letters|deferred_behind|deferred_long|parked_messages|stale_entities|wrong_clock|stream_held|stream_unread"}) > 0
         for: 15m

@@ -120,6 +120,8 @@ type Service struct {
 	Runs bool
 	// Books means that a leased handler also writes in a transaction, so its reconciler must do that too.
 	Books bool
+	// Reconciled is nil unless the consumer answers its messages.
+	Reconciled Reconciled
 }
 
 // JoinService makes the consumer a part of a service. Call it before the consumer is added to a router.
@@ -131,12 +133,12 @@ func (c *Core) InService() bool { return c.service.Runs }
 // Handle is embedded in the exported consumers. Through it, oncebox's own entrances reach the engine of a consumer that the
 // released constructors have made, and users see no method for that.
 type Handle struct {
-	core   *Core
-	leased *Leased
+	core    *Core
+	machine Undoer
 }
 
-// HandleOf returns the handle of an engine. leased is nil unless core is its part.
-func HandleOf(core *Core, leased *Leased) Handle { return Handle{core, leased} }
+// HandleOf returns the handle of an engine, which is a *[Transactional] or a *[Leased] with core as its part.
+func HandleOf(core *Core, machine Undoer) Handle { return Handle{core, machine} }
 
 func (h Handle) engineHandle() Handle { return h }
 
@@ -147,4 +149,10 @@ type Holder interface{ engineHandle() Handle }
 func CoreOf(consumer Holder) *Core { return consumer.engineHandle().core }
 
 // LeasedOf returns the engine of a leased consumer, and nil for any other.
-func LeasedOf(consumer Holder) *Leased { return consumer.engineHandle().leased }
+func LeasedOf(consumer Holder) *Leased {
+	leased, _ := consumer.engineHandle().machine.(*Leased)
+	return leased
+}
+
+// UndoerOf returns the engine of a consumer, for a compensation.
+func UndoerOf(consumer Holder) Undoer { return consumer.engineHandle().machine }

@@ -323,16 +323,19 @@ func (c *Core) deferBehind(ctx context.Context, d *delivery, stamp time.Time) er
 // shutdown or an outage, which are not the message's own trouble.
 func (c *Core) deferFailed(ctx context.Context, d *delivery, event Event, err error) bool {
 	counted := event.Kind == EventFailed && event.Class.Counted() && event.Attempts > 0
-	asked := event.Kind == EventUnavailable && dedup.DelayOf(err) > 0 && !errors.Is(err, store.ErrUnavailable)
+	asked := event.Kind == EventUnavailable && dedup.DelayOf(err) > 0 && !errors.Is(err, store.ErrUnavailable) || isWaiting(err)
 	if d.deferral == nil || d.isInLane() || d.due() == nil && d.origin.Raw == nil || d.lane == ([16]byte{}) || !counted && !asked {
 		return false
 	}
 	delay := c.paceOf(event, err).delay(d.deferral.NackDelay())
-	if after := d.deferral.config.After; after > 0 && delay <= after {
+	if after := d.deferral.config.After; after > 0 && delay <= after && !isWaiting(err) {
 		return false
 	}
 	if c.putAside(ctx, d, c.deferred(d), delay) != nil {
 		return false
+	}
+	if isWaiting(err) {
+		return true
 	}
 	if log := d.deferral.config.LogFailure; log != nil {
 		log(d.message, fmt.Errorf("consumer %s: claim %s: %w", c.config.Name, d.claim.ID, err))

@@ -20,7 +20,7 @@
 //
 // A message is acked where deliver in admit.go or handle in transactional.go returns nil. That is the case only if
 //
-//   - its transaction has committed, or its claim was completed before
+//   - its transaction has committed, with its writes or with the refusal of a command, or its claim was completed before
 //   - it is stored as a dead letter or as a deferred message, or an operator has dropped or erased its dead letter
 //   - it is for another consumer, or a later version of its entity was applied
 //
@@ -47,6 +47,7 @@
 //	restore.go    claims that a restore may have lost
 //	redrive.go    copies of dead letters
 //	forestall.go  a compensation that overtakes its intent
+//	command.go    a saga's command that is refused, and what must wait for another message
 //	observe.go    verdicts that are reported, and not enforced
 //	retry.go      pauses and delays
 //	roles.go      what a store can do

@@ -193,7 +193,7 @@ func (c *Core) tellSubscriber(ctx context.Context, d *delivery, event *Event) {
 	switch {
 	case event.Kind == EventClaimed:
 		outcome = feedback.Worked
-	case event.Kind == EventFailed && event.Class != dedup.ClassCanceled, event.Deferred:
+	case event.Kind == EventFailed && event.Class != dedup.ClassCanceled, event.Deferred && event.Kind != EventBusy:
 		outcome = feedback.Failed
 	}
 	from.Tell(outcome)

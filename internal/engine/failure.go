@@ -71,7 +71,7 @@ func (c *Core) unlessSelfCancelled(ctx context.Context, d *delivery, class dedup
 // recordFailure counts the failure, and dead-letters the message after its last attempt.
 func (c *Transactional) recordFailure(ctx context.Context, d *delivery, event Event, err error) error {
 	letter := c.letterOfRun(d)
-	letter.Reason = err.Error()
+	letter.Reason = d.reason(err)
 	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()
 	settled, recordErr := c.store.Fail(recording, store.Failure{
@@ -126,7 +126,7 @@ func (c *Core) quarantine(ctx context.Context, d *delivery, class dedup.Class, r
 	} else if kept && d.origin.Raw != nil {
 		return c.keep(ctx, d, lane)
 	}
-	letter.Class, letter.Reason = class, reason.Error()
+	letter.Class, letter.Reason = class, d.reason(reason)
 	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()
 	if c.staysRemoved(recording, d, letter) {
@@ -148,6 +148,9 @@ func (c *Core) quarantine(ctx context.Context, d *delivery, class dedup.Class, r
 // nack reports the outcome, delays redelivery, and returns the error that nacks the message. It returns nil if it has
 // deferred the message instead.
 func (c *Core) nack(ctx context.Context, d *delivery, event Event, err error) error {
+	if isWaiting(err) {
+		event.Kind, event.Class = EventBusy, ""
+	}
 	event.Deferred = c.deferFailed(ctx, d, event, err)
 	d.failed = new(event)
 	if c.tell(ctx, d, event); event.Deferred {

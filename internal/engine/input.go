@@ -26,6 +26,12 @@ type Input struct {
 	Publishes bool
 	// Horizon is how long the topic keeps its messages, if that is known and nobody has compared it with the retention yet.
 	Horizon time.Duration
+
+	// Unwritten is for a leased call that answers for its own retries, as the run of a job does. If the writes of Settle are rolled back
+	// and no provider was called, the run has failed with the error that Unwritten returns. If it is nil, the outcome is unknown.
+	Unwritten func(err error) error
+	// Guarded means that Run has no effect but under a claim of its own. So its record never has an unknown outcome.
+	Guarded bool
 }
 
 // Run calls a handler. On the transactional path ctx carries the transaction, and the answer is not stored. tx tells whether

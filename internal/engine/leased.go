@@ -81,6 +81,9 @@ type request struct {
 	relied bool
 	// forestalls means that nothing is to be run, nor any recovery path followed.
 	forestalls bool
+	// unwritten and guarded are as in [Input].
+	unwritten func(err error) error
+	guarded   bool
 }
 
 // foundRecord is what a delivery has learned by trying to take its record.
@@ -98,7 +101,7 @@ type foundRecord struct {
 }
 
 func (l *Leased) newLeasedDelivery(in Input) *leasedDelivery {
-	e := &leasedDelivery{delivery: l.newDelivery(in)}
+	e := &leasedDelivery{delivery: l.newDelivery(in), request: request{unwritten: in.Unwritten, guarded: in.Guarded}}
 	_, _ = rand.Read(e.holder[:]) // never fails
 	return e
 }
@@ -193,6 +196,10 @@ func (l *Leased) own(ctx context.Context, e *leasedDelivery, o *owned) error {
 	var err error
 	if e.verdict == dedup.Recover {
 		l.tell(ctx, e.delivery, e.event(EventReclaimed))
+	}
+	if e.guarded {
+		err = l.run(ctx, e, o, true)
+	} else if e.verdict == dedup.Recover {
 		err = l.follow(ctx, e, o)
 	} else if e.superseded {
 		err = l.park(ctx, e, o)

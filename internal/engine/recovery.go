@@ -134,12 +134,24 @@ func (l *Leased) reconcile(ctx context.Context, e *leasedDelivery, o *owned, eve
 		return l.run(ctx, e, o, true)
 	}
 	e.answer, e.finding = found.answer, found
+	answers := l.service.Reconciled != nil && !e.isCall()
 	if found.verb == store.ResolveFailed {
-		return l.bury(ctx, e, o, event, dedup.ClassPermanent, fmt.Errorf("%w: %s", ErrFailedBefore, found.why), write)
+		failure := fmt.Errorf("%w: %s", ErrFailedBefore, found.why)
+		if answers {
+			return l.answerRefusal(ctx, e, o, event, &RefusalError{Err: failure, Retried: true, Answer: func(ctx context.Context) error {
+				return l.service.Reconciled(ctx, e.message.Envelope, nil, failure)
+			}}, write)
+		}
+		return l.bury(ctx, e, o, event, dedup.ClassPermanent, failure, write)
 	}
 	if write == nil && l.service.Books {
 		l.config.Logger.ErrorContext(ctx, "a reconciler has found an effect and booked nothing; the handler's book does not run for it",
 			"consumer", l.config.Name, "claim", e.claim.ID.String(), "next", "book this effect by hand, and let the reconciler call consumer.Settle")
+	}
+	if answers {
+		write = inTurn(write, func(ctx context.Context) error {
+			return l.service.Reconciled(ctx, e.message.Envelope, found.answer.Body, nil)
+		})
 	}
 	e.verdict = dedup.Replay
 	return l.settleSuccess(ctx, e, o, found.why, write)

@@ -21,6 +21,8 @@ func (l *Leased) settleSuccess(ctx context.Context, e *leasedDelivery, o *owned,
 	case errors.Is(err, store.ErrStale):
 		e.superseded = true
 		return l.park(ctx, e, o)
+	case err != nil && l.isUnwritten(ctx, e, o, err):
+		return l.settleFailure(ctx, e, o, e.unwritten(err), evidence{fresh: true})
 	case err != nil:
 		return l.settleFailure(ctx, e, o, &effectDone{err}, evidence{unsettled: true})
 	}
@@ -32,6 +34,16 @@ func (l *Leased) settleSuccess(ctx context.Context, e *leasedDelivery, o *owned,
 	}
 	l.tell(ctx, e.delivery, event)
 	return nil
+}
+
+// isUnwritten reports whether the failure of a settlement is that of its run; see [Input].Unwritten.
+func (l *Leased) isUnwritten(ctx context.Context, e *leasedDelivery, o *owned, err error) bool {
+	class := l.classOf(err)
+	if e.unwritten == nil || !class.Counted() && class != dedup.ClassPermanent || errors.Is(err, dedup.ErrLeaseLost) || endedItself(err) || cantSettle(err) {
+		return false
+	}
+	made, err := l.callsToEnd(ctx, o)
+	return err == nil && !mayHaveEffect(made, o.lease.Generation)
 }
 
 // effectDone wraps a settlement error. The handler has succeeded, so the error implies nothing about the effect.
@@ -95,6 +107,9 @@ func (l *Leased) settleFailure(ctx context.Context, e *leasedDelivery, o *owned,
 	case inVain && l.config.Recovery.Path == dedup.SafeToRepeat:
 		return l.bury(ctx, e, o, event, dedup.ClassIndeterminate, err, nil)
 	case class.Final() && said && e.unbooked == "" && l.knowsAll(ctx, o, seen):
+		if refusal := l.refusalIn(e.delivery, class, err); refusal != nil {
+			return l.answerRefusal(ctx, e, o, event, refusal, nil)
+		}
 		return l.bury(ctx, e, o, event, class, err, nil)
 	case class.Final():
 		return l.bury(ctx, e, o, event, dedup.ClassIndeterminate, err, nil)
@@ -112,7 +127,7 @@ func (l *Leased) bury(ctx context.Context, e *leasedDelivery, o *owned, event Ev
 	ending := l.ending(ctx, e, class, err.Error())
 	if !e.isCall() {
 		letter := l.letterOfRun(e.delivery)
-		letter.Class, letter.Reason, letter.Attempts = class, err.Error(), event.Attempts
+		letter.Class, letter.Reason, letter.Attempts = class, e.reason(err), event.Attempts
 		if errors.Is(err, ErrExpired) || e.superseded || e.restored != "" { // it has not run
 			letter.Holds = nil
 		}

@@ -84,6 +84,10 @@ func (c *Transactional) handle(ctx context.Context, d *delivery) (outcome error)
 			if class == dedup.ClassInfrastructure && conflicts.haveLasted(err) { // like a wait for a lock that times out
 				class, err = dedup.ClassTransient, fmt.Errorf("conflicts have lasted %v: %w", conflicts.within, err)
 			}
+			if refusal := c.refusalIn(d, class, err); refusal != nil {
+				d.run = refusal.run
+				continue
+			}
 			if worthRetrying(class, err) && (conflicts.again(ctx, err) || retries.again(ctx)) {
 				continue
 			}

@@ -25,6 +25,8 @@ type Settings struct {
 	TypeOf  func(*message.Message) string
 	Ignore  []string
 	Reading contract.Reading
+	// Commands means that the consumer takes those of a saga. They need no fingerprint, and one that can't be decoded is claimed too.
+	Commands bool
 }
 
 // DispatcherConfig is the configuration of a [Dispatcher].

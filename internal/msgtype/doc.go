@@ -4,7 +4,7 @@
 // of a message once for each delivery, and gives the engine its identity in one value.
 //
 //	type.go        a type's key, fingerprint, order and version
-//	decode.go      payload to value; encode.go is the way back
+//	decode.go      payload to value; encode.go is the way back, and result.go has both for the results of commands
 //	dispatcher.go  the routes from types to handlers
 //	names.go       which type a message has
 //	identity.go    a message's identity; order.go has its ordering key

@@ -221,6 +221,8 @@ func (m *typedMessage) fingerprint() (dedup.Fingerprint, error) {
 	}
 	value, err := m.value(m.route.plan.ComparesByMethod())
 	switch {
+	case err != nil && m.settings.Commands: // its run refuses it
+		return dedup.Fingerprint{}, nil
 	case err != nil:
 		return dedup.Fingerprint{}, err
 	case m.settings.Fingerprint != nil:

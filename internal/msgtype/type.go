@@ -250,7 +250,7 @@ func (k *Type) FitForHandler(settings *Settings) error {
 	if k.key == nil && settings.Key == nil {
 		wrong = append(wrong, errors.New(`it has no key: tag the field that identifies its intent with once:"key", or Describe the type with a Key`))
 	}
-	if len(k.same) == 0 && !k.noFingerprint && settings.Fingerprint == nil {
+	if len(k.same) == 0 && !k.noFingerprint && settings.Fingerprint == nil && !settings.Commands {
 		wrong = append(wrong, errors.New(`it has no fingerprint, so a different message with a known key would be dropped: tag the fields that must be `+
 			`equal under one key with once:"same", or accept that with once:"key,nofingerprint"; Describe has Same and NoFingerprint`))
 	}

@@ -19,6 +19,10 @@ type Facts struct {
 	Streams []store.StreamState
 	// Waits are the groups for which the clean-up of those waits.
 	Waits []store.StreamWait
+	// SagaLetters has the newest letters of each consumer whose letters belong to sagas.
+	SagaLetters map[string][]store.StoredLetter
+	// Interrupted has the jobs with runs that have no known end, none of which may have called a provider.
+	Interrupted map[string]bool
 	// Reports are sorted newest first, and include [store.ReportsCurrent].
 	Reports []store.Reported
 	// Blocked counts the outbox messages that have been parked for long, and BlockedAt is when the first was, if known.
@@ -27,7 +31,7 @@ type Facts struct {
 }
 
 // Store is what [Gather] needs. It also asks for [store.DeferralReader], [store.Staleness], [store.ReportFinder],
-// [store.Streaming], [store.Grouping] and [store.ParkedCounter].
+// [store.Streaming], [store.Grouping], [store.RecordLister], [Letters] and [store.ParkedCounter].
 type Store interface {
 	store.Watched
 	// State is as in [store.Operator].
@@ -48,13 +52,17 @@ func Gather(ctx context.Context, st Store, reports store.ReportSet) (f Facts, er
 	if f.Reports, err = ReportsOf(ctx, st, "", reports); err != nil {
 		return f, err
 	}
-	if err := f.FindStale(ctx, st); err != nil {
-		return f, err
+	return f, f.Complete(ctx, st)
+}
+
+// Complete reads the other facts, once Whole, Outbox and Reports are set.
+func (f *Facts) Complete(ctx context.Context, st any) error {
+	for _, find := range []func(context.Context, any) error{f.FindStale, f.FindStreams, f.FindSagaLetters, f.FindInterrupted, f.CountBlocked} {
+		if err := find(ctx, st); err != nil {
+			return err
+		}
 	}
-	if err := f.FindStreams(ctx, st); err != nil {
-		return f, err
-	}
-	return f, f.CountBlocked(ctx, st)
+	return nil
 }
 
 // CountBlocked sets Blocked and BlockedAt, once Whole and Outbox are set.

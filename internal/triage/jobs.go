@@ -1,6 +1,7 @@
 package triage
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"time"
@@ -22,6 +23,43 @@ func OfJobs(now time.Time, reports []store.Reported) (needs []Need) {
 	for _, name := range slices.Sorted(maps.Keys(jobs)) {
 		if said := jobs[name]; !Retired(now, said[0]) {
 			needs = append(needs, ofJob(now, name, said)...)
+		}
+	}
+	return needs
+}
+
+// FindInterrupted sets Interrupted, once Whole and Reports are set.
+func (f *Facts) FindInterrupted(ctx context.Context, st any) error {
+	records, has := st.(store.RecordLister)
+	f.Interrupted = make(map[string]bool)
+	for _, one := range f.Whole.Consumers {
+		isJob := func(report store.Reported) bool {
+			return report.Consumer.Name == one.Name && report.Settings.Job != nil
+		}
+		if !has || one.Stuck+one.Unresolved == 0 || !slices.ContainsFunc(f.Reports, isJob) {
+			continue
+		}
+		runs, err := records.ListRecords(ctx, store.RecordQuery{Consumer: one.Name, Which: store.ChooseUnresolved}, mostRuns)
+		if err != nil {
+			return err
+		}
+		f.Interrupted[one.Name] = len(runs) < mostRuns && !slices.ContainsFunc(runs, func(run store.RecordState) bool { return len(run.Calls) > 0 })
+	}
+	return nil
+}
+
+// mostRuns is the largest page of [store.RecordLister].
+const mostRuns = 1000
+
+// ofJobs is [OfJobs] with the interrupted runs, which count as failed until an operator has decided about them.
+func (f Facts) ofJobs() []Need {
+	needs := OfJobs(f.Whole.Now, f.Reports)
+	for _, one := range f.Whole.Consumers {
+		if f.Interrupted[one.Name] && !one.Shadow {
+			needs = slices.DeleteFunc(needs, func(other Need) bool { return other.Kind == JobFailed && other.Whose == one.Name })
+			needs = append(needs, Need{
+				Kind: JobFailed, Whose: one.Name, What: "a run was interrupted, and may be half done", Next: UnknownOutcomes.next(one.Name),
+			})
 		}
 	}
 	return needs

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
 )
@@ -35,13 +36,23 @@ var words = map[store.Prospect]Words{
 // WordsOf returns the description of a prospect.
 func WordsOf(prospect store.Prospect) Words { return words[prospect] }
 
-// WordsFor is [WordsOf] for a letter, whose reason may say more about an unresolved record.
+// WordsFor is [WordsOf] for a letter, whose reason may say more about an unresolved record or a saga.
 func WordsFor(one store.Forecast) Words {
 	switch {
 	case Unbooked(one):
 		return Words{"will stay: went through, not booked", "The payment or other call has succeeded, and its writes have failed. Fix the cause, then book it within the provider's window."}
 	case one.Prospect == store.OutcomeUnknown && parked.IsSuperseded(one.Letter.Reason):
 		return Words{"will stay: a later version was applied", "It may have taken effect, and can't run again. Check with the provider, then complete or fail the record."}
+	case IsLateEffect(one.Letter):
+		return Words{"will stay: took effect after its undoing", "The saga has turned back from this step, and its effect may still stand. Look at the receiver, undo by hand what is left, and then drop the letter."}
+	case letter.Says(one.Letter.Reason, letter.ErrRefusedAfterAll):
+		return Words{"will stay: refused, but marked as done", "The saga has gone on without this step's effect. Do the step by hand, or undo the others, and then drop the letter."}
+	case letter.Says(one.Letter.Reason, letter.ErrLateEvent):
+		return Words{"will stay: too late for its saga", "The instance has timed out, turned back or had another such event. See whether what the event reports must be undone, and then drop the letter."}
+	case letter.Says(one.Letter.Reason, letter.ErrNeedless):
+		return Words{"will stay: no longer awaited", "The saga has gone on without this answer, and has lost nothing by that. It can be dropped."}
+	case one.Prospect == store.Undone && StepOf(one.Letter) != "":
+		return Words{"will stay: its saga has undone the step", "The compensation has come, so the command must not run. It can be dropped."}
 	}
 	return WordsOf(one.Prospect)
 }

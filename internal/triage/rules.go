@@ -11,6 +11,7 @@ type Kind string
 // The names of the rules.
 const (
 	UnknownOutcomes Kind = "unknown_outcomes"
+	LateEffects     Kind = "late_effects"
 	ParkedSagas     Kind = "parked_sagas"
 	UntakenSagas    Kind = "no_saga_runner"
 	DeadMessages    Kind = "dead_messages"
@@ -53,7 +54,7 @@ type Rule struct {
 	Then string
 	// Alert is its alert in docs/monitoring/alerts.yaml, and Runbook the anchor of its entry in docs/operations.md.
 	Alert, Runbook string
-	// Urgent means that work piles up for as long as it holds.
+	// Urgent means that work piles up, or that the books are wrong, for as long as it holds.
 	Urgent bool
 	// passing means that it holds for a moment in an ordinary restart.
 	passing bool
@@ -76,6 +77,10 @@ var Rules = []Rule{{
 	Kind: UnknownOutcomes, Noun: "records with an unknown outcome", one: "record with an unknown outcome",
 	Next: "records list --consumer …", Alert: "OnceboxReconciliationsPending", Runbook: "unknown-outcomes",
 	Then: "A customer may have been charged. Providers remember a call only for a while.",
+}, {
+	Kind: LateEffects, Noun: "steps that took effect after their undoing", one: "step that took effect after its undoing", Urgent: true,
+	Next: "dead list --forecast undone --consumer …", Alert: "OnceboxEffectAfterUndoing", Runbook: "effects-after-undoing",
+	Then: "The saga has turned back, and a payment or a reservation may still stand. Undo it by hand.",
 }, {
 	Kind: ParkedSagas, Noun: "parked sagas", one: "parked saga",
 	Next: "saga list …", Alert: "OnceboxSagasParked", Runbook: "parked-sagas",
@@ -139,7 +144,7 @@ var Rules = []Rule{{
 }, {
 	Kind: JobFailed, says: "its last run has failed",
 	Next: "records list --status failed --consumer …", Alert: jobAlert, Runbook: "jobs",
-	Then: "Its record has the error.",
+	Then: "Its record has the error. Once the cause is fixed, oncebox jobs run runs it again.",
 }, {
 	Kind: NoRelay, says: "messages wait for %s, and no relay is alive", Urgent: true, passing: true,
 	Next: "outbox status", Alert: "OnceboxRelayMissing", Runbook: "relay-behind",

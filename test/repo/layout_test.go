@@ -36,7 +36,7 @@ var floors = [][]string{
 	{"internal/engine"},
 	{"consumer", "outbox", "saga", "jobs", "shards", "internal/msgtype/decoded"},
 	{"broker", "console", "doctor", "health", "metrics", "internal/triage", "internal/destination", "internal/ondemand"},
-	{"internal/msgtype", "internal/contract/deployment"},
+	{"internal/msgtype", "internal/contract/deployment", "internal/sagas/receiver"},
 	{".", "consumer/consumertest", "consumer/sqs"},
 	{"cmd", "internal/testing"},
 }
@@ -61,9 +61,9 @@ var importers = map[string][]string{
 	// Data flows from the consumer to the outbox; a saga knows its consumer by an interface.
 	module + "/consumer": {".", "broker", "consumer", "jobs", "console", "metrics", "cmd", "internal/msgtype/.", "internal/testing"},
 	// The engine has one door, and these are its entrances.
-	module + "/internal/engine/.": {".", "consumer/.", "consumer/httpguard", "consumer/internal/flow", "internal/msgtype"},
+	module + "/internal/engine/.": {".", "consumer/.", "consumer/httpguard", "consumer/internal/flow", "jobs", "internal/msgtype", "internal/sagas/receiver"},
 
-	"github.com/ThreeDotsLabs/watermill": {".", "broker", "consumer", "outbox", "saga", "shards", "console", "internal/msgtype", "internal/testing"},
+	"github.com/ThreeDotsLabs/watermill": {".", "broker", "consumer", "outbox", "saga", "shards", "console", "internal/msgtype", "internal/sagas/receiver", "internal/testing"},
 	"github.com/jackc/pgx/v5": {
 		".", "broker/.", "broker/sqlqueue", "store/postgres", "migrations", "consumer/consumertest", "consumer/sqlqueue", "shards", "doctor", "metrics", "cmd",
 		"internal/namespace", "internal/pgshared/lookout", "internal/testing",
@@ -86,7 +86,7 @@ var importers = map[string][]string{
 	"go.mongodb.org/mongo-driver/v2":                           {"store/mongodb", "cmd/mongodb"},
 	"github.com/redis/go-redis/v9":                             {"store/redis", "cmd/redis"},
 	"github.com/aws":                                           {"store/dynamodb", "cmd/dynamodb", "consumer/sqs"},
-	"go.opentelemetry.io/otel":                                 {".", "consumer", "outbox", "jobs", "metrics", "internal/engine/.", "internal/headers/carry"},
+	"go.opentelemetry.io/otel":                                 {".", "consumer", "outbox", "saga", "jobs", "metrics", "internal/engine/.", "internal/headers/carry"},
 	"go.yaml.in/yaml/v3":                                       {"cmd"},
 	"golang.org/x/sync":                                        {".", "consumer", "outbox", "saga", "internal/engine/."},
 	"golang.org/x/text":                                        {"dedup", "cmd"},

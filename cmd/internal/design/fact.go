@@ -396,6 +396,10 @@ type Step struct {
 	// Pivot marks the step after which the saga cannot be compensated, and Harmless a step that needs no compensation.
 	Pivot    bool `json:"pivot,omitempty"`
 	Harmless bool `json:"harmless,omitempty"`
+	// Event marks a step that waits for an event. Its Kind is "commanded".
+	Event bool `json:"event,omitempty"`
+	// Given marks the step that stands for a saga's RolledBack in its stored rules. No action has such a step.
+	Given bool `json:"given,omitempty"`
 	// Attempts is how many runs may fail.
 	Attempts int `json:"attempts"`
 	// By is the consumer that performs it, if it is leased.

@@ -75,6 +75,8 @@ type causeView struct {
 	FirstAt   cli.Instant `json:"first_at"`
 	LastAt    cli.Instant `json:"last_at"`
 	Forecasts []shareView `json:"forecasts"`
+	// Steps are those of sagas to which the letters belong.
+	Steps string `json:"steps,omitempty"`
 }
 
 // shareView is the letters of a cause that have one forecast.
@@ -135,7 +137,7 @@ func causesCommand() *cobra.Command {
 func viewOfCause(s *cli.Session, cause triage.Cause, holding bool) causeView {
 	view := causeView{
 		Cause: cause.ID, Consumer: cause.Consumer, Class: string(cause.Class), Topic: cause.Topic, Pattern: cause.Pattern,
-		Letters: len(cause.Forecasts), FirstAt: cli.Instant(cause.First), LastAt: cli.Instant(cause.Last),
+		Letters: len(cause.Forecasts), FirstAt: cli.Instant(cause.First), LastAt: cli.Instant(cause.Last), Steps: cause.Steps(),
 	}
 	for _, share := range triage.Shares(cause.Forecasts) {
 		verb, why := "list", ""
@@ -160,6 +162,9 @@ func (v causeView) lines() []any {
 	lines := []any{
 		fmt.Sprintf("%d × %s", v.Letters, cli.OrDash(v.Pattern)),
 		fmt.Sprintf("  %s, topic %s, %s, %v to %v", v.Consumer, cli.OrDash(v.Topic), v.Class, v.FirstAt, v.LastAt),
+	}
+	if v.Steps != "" {
+		lines = append(lines, "  "+v.Steps)
 	}
 	for _, share := range v.Forecasts {
 		lines = append(lines, fmt.Sprintf("  %d %s. %s", share.Letters, share.words.Short, share.words.Why), "    "+share.Next)

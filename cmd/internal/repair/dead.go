@@ -50,6 +50,9 @@ type letterView struct {
 	Direct bool  `json:"direct"`
 	Holds  bool  `json:"holds_key"`
 	Behind int64 `json:"behind"`
+	// Step and Instance are those of the saga to which it belongs.
+	Step     string `json:"step,omitempty"`
+	Instance string `json:"instance,omitempty"`
 }
 
 func viewOfLetter(one store.Forecast) letterView {
@@ -58,6 +61,7 @@ func viewOfLetter(one store.Forecast) letterView {
 		Cause: triage.CauseID(letter), Forecast: one.Prospect, Direct: one.Direct, Holds: one.Holds, Behind: one.Behind,
 		Letter: letterID(letter.ID), Consumer: letter.Consumer.Name, Class: string(letter.Class), Topic: letter.Topic,
 		MessageID: letter.MessageID, Attempts: letter.Attempts, Seen: letter.Seen, FirstAt: cli.Instant(letter.FirstAt), LastAt: cli.Instant(letter.LastAt),
+		Step: triage.StepOf(letter), Instance: triage.InstanceOf(letter),
 	}
 	if !letter.ClaimID.IsZero() {
 		view.Claim = letter.ClaimID.String()
@@ -80,12 +84,16 @@ func foretold(one store.Forecast) string {
 	return words.Short + ". " + words.Why
 }
 
-// tableOfLetters has the column BEHIND only if a letter holds its key.
+// tableOfLetters has the column BEHIND only if a letter holds its key, and SAGA only if one belongs to a saga.
 func tableOfLetters(views []letterView, reasons bool) cli.Table {
 	rows := cli.Table{{"LETTER", "CONSUMER", "CLASS", "TOPIC", "ATTEMPTS", "SEEN", "LAST", "FORECAST"}}
 	holding := slices.ContainsFunc(views, func(one letterView) bool { return one.Holds })
 	if holding {
 		rows[0] = append(rows[0], "BEHIND")
+	}
+	ofSagas := slices.ContainsFunc(views, func(one letterView) bool { return one.Step != "" })
+	if ofSagas {
+		rows[0] = append(rows[0], "SAGA")
 	}
 	if reasons {
 		rows[0] = append(rows[0], "REASON")
@@ -96,6 +104,9 @@ func tableOfLetters(views []letterView, reasons bool) cli.Table {
 			row = append(row, view.Behind)
 		} else if holding {
 			row = append(row, "-")
+		}
+		if ofSagas {
+			row = append(row, view.Step)
 		}
 		if reasons {
 			row = append(row, view.Reason)
@@ -196,6 +207,9 @@ func showLetterCommand() *cobra.Command {
 			{"claim", view.Claim}, {"topic", view.Topic}, {"message id", view.MessageID}, {"attempts", view.Attempts},
 			{"seen", view.Seen}, {"first", view.FirstAt}, {"last", view.LastAt}, {"metadata", view.Metadata}, {"payload", view.Size},
 		}
+		if view.Step != "" {
+			fields = append(fields, []any{"saga", view.Step}, []any{"instance", view.Instance})
+		}
 		if view.Holds {
 			fields = append(fields, []any{"holds its key", "with " + triage.Messages(view.Behind) + " behind, until it is redriven or dropped"})
 		}
@@ -224,6 +238,9 @@ func afterLetter(s *cli.Session, forecast store.Forecast) string {
 	redrive, drop := "oncebox dead "+runAgain(s)+" "+id, "oncebox dead drop "+id
 	if books(s, forecast) {
 		return "fix the cause, then: " + s.Here("oncebox dead book "+id+` --why "cause is fixed"`)
+	}
+	if triage.IsMissedBySaga(letter) {
+		return "put the books right by hand, then: " + s.Here(drop+` --why "put right by hand"`)
 	}
 	switch forecast.Prospect {
 	case store.AlreadyDone, store.Undone:

@@ -55,7 +55,7 @@ func (f found) lines(export string) []line {
 		{"records complete " + id(0) + version(0), ""}, {"records fail " + id(1) + version(1), ""}, {"records release " + id(2) + version(2), ""},
 		{"saga list checkout --reasons", ""}, {"saga show " + f.saga, ""}, {"saga show --saga checkout --scope " + f.sold.Scope, f.sold.ID},
 		{"saga retry --why mended " + f.saga, ""}, {"saga turn-back --why wrong " + f.saga, ""}, {"saga mark-done --why done " + f.saga, ""},
-		{"deferred retry --why mended --consumer shipping", ""}, {"jobs retire --why gone billing", ""},
+		{"deferred retry --why mended --consumer shipping", ""}, {"jobs retire --why gone billing", ""}, {"jobs run --why now billing", ""},
 		{"consumers --deployments", ""}, {"consumers retire --why gone billing", ""},
 		{"versions list", ""}, {"versions reset --why moved --all --consumer shipping", ""},
 		{"erase --dry-run", f.sold.ID + "\n" + f.billed.Scope}, {"erase --drop --why " + f.sold.ID, f.sold.ID + "\n" + f.billed.Scope},
@@ -152,7 +152,7 @@ var reading = regexp.MustCompile(`list|show|status|--dry-run|stuck|doctor|parked
 var named = []string{
 	"story", "trail --claim", "dead list --cause", "claims show", "claims forget --why x", "dead show", "dead redrive --why x", "dead drop --why x", "records show", "records complete --why x --expect-version 1",
 	"outbox retry --why x", "outbox edit-header --unset x --why x", "saga list", "saga show", "saga retry --why x",
-	"deferred retry --why x --consumer billing", "jobs retire --why x", "consumers retire --why x", "versions reset --why x --consumer billing",
+	"deferred retry --why x --consumer billing", "jobs retire --why x", "jobs run --why x", "consumers retire --why x", "versions reset --why x --consumer billing",
 }
 
 // mistype gives commands secrets where they don't belong.

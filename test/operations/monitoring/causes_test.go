@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/jobs"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
@@ -75,6 +76,7 @@ func (s *services) causes() map[string]func() {
 		"OnceboxMessagesDead":           s.sender.sendPoison,
 		"OnceboxSagasParked":            shop.strand,
 		"OnceboxSagaRunnerMissing":      shop.forsake,
+		"OnceboxEffectAfterUndoing":     shop.answerLate,
 		"OnceboxJobNotRunning":          shop.failAJob,
 		"OnceboxNeedsOperator":          func() {}, // dead letters stay
 		"OnceboxStoreDown":              func() { s.cable().GoAway() },
@@ -165,4 +167,11 @@ func (s *service) failAJob() {
 	})
 	require.NoError(s.t, err)
 	s.run(job.Run)
+}
+
+// answerLate stores the letter of an answer that has come after its step was undone.
+func (s *service) answerLate() {
+	reason := letter.Step{Saga: "checkout", Name: "charge", Instance: dedup.ClaimID{1}}.Into(letter.ErrAfterUndoing.Error())
+	answering := store.Consumer{Name: "answering", Retention: time.Hour}
+	require.NoError(s.t, s.store.Quarantine(s.t.Context(), store.DeadLetter{Consumer: answering, Class: dedup.ClassPermanent, Reason: reason}))
 }

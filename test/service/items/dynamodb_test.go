@@ -82,8 +82,9 @@ func TestService_OnDynamoDBRefusesWhatTheStoreLacks(t *testing.T) {
 		c.Version = func(*message.Message) (string, int64, error) { return "", 0, nil }
 	})
 	require.Nil(t, oncebox.AddSaga(s, saga.Definition[Order]{Name: "shipping"}))
+	oncebox.HandleCommand[any](s, "stock", "depot", func(context.Context, *dynamodb.Tx, Order) (int, error) { return 0, nil }, nil)
 	err := s.Run(t.Context())
-	for _, want := range []string{"Batch: the store has no", "Defer: the store has no", "Version: the store has no", `"shipping": the store has no sagas`, "Config.Migrate"} {
+	for _, want := range []string{"Batch: the store has no", "Defer: the store has no", "Version: the store has no", `"shipping": the store has no sagas`, "HandleCommand: the store has no sagas", "Config.Migrate"} {
 		require.ErrorContains(t, err, want)
 	}
 }

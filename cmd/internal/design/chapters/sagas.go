@@ -83,6 +83,9 @@ func where(step design.Step) document.Text {
 		}
 		return document.Textf("an external call with its own key, by `%s`", step.By)
 	case "commanded":
+		if step.Event {
+			return plain("a wait for an event, with a timeout")
+		}
 		return plain("a command to another service, which answers")
 	}
 	return plain(step.Kind)
@@ -98,7 +101,7 @@ func back(steps []design.Step, i int) document.Text {
 		return plain("no later step can fail")
 	case slices.ContainsFunc(steps[:i], func(s design.Step) bool { return s.Pivot }):
 		return plain("it is never compensated")
-	case step.Harmless:
+	case step.Harmless, step.Event && step.Undo == "":
 		return plain("it needs no compensation")
 	case step.Undo == "commanded":
 		return plain("another command compensates it")

@@ -236,6 +236,9 @@ func (b *builder) saga(p *part) {
 	p.Flow = make([]step, len(p.Steps))
 	for i, one := range p.Steps {
 		made := step{Name: one.Name, Do: taken.exported(one.Name), How: ways[one.Kind], Pivot: one.Pivot, Harmless: one.Harmless, Attempts: one.Attempts, Fails: i == min(1, len(p.Steps)-1)}
+		if one.Event {
+			made.How, made.Harmless = "oncebox.Await", !one.Pivot && one.Undo == "" && !slices.ContainsFunc(p.Steps[:i], func(before design.Step) bool { return before.Pivot })
+		}
 		if one.By != "" {
 			made.How += ", on the consumer " + plain(one.By)
 		}

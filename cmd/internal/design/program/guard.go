@@ -49,7 +49,13 @@ type guardID struct {
 // makes returns a call with what reads the guard that it makes; nil for all other calls.
 func (r *reader) makes(node ast.Node) (*ast.CallExpr, func(g *guard, config syntax.Value)) {
 	call, is := node.(*ast.CallExpr)
-	if !is || len(call.Args) == 0 || len(call.Args) > 2 {
+	if !is || len(call.Args) == 0 {
+		return nil, nil
+	}
+	if r.isAddJob(call) {
+		return call, r.scheduledWrites
+	}
+	if len(call.Args) > 2 {
 		return nil, nil
 	}
 	switch r.ofService(call, "Webhook", "Guard", "Endpoint", "Job", "AddSaga", "Performer") {
@@ -90,7 +96,7 @@ func configOf(call *ast.CallExpr, in *syntax.Frame) syntax.Value {
 	if name := syntax.Method(call); name == "Guard" || name == "Endpoint" {
 		return syntax.Value{Expr: call.Args[0], In: in}
 	}
-	return syntax.Value{Expr: call.Args[len(call.Args)-1], In: in}
+	return syntax.Value{Expr: call.Args[min(len(call.Args), 2)-1], In: in}
 }
 
 // nameOf is the name that a guard is given.

@@ -3,6 +3,7 @@ package program
 import (
 	"go/ast"
 	"slices"
+	"time"
 
 	"github.com/oncebox/oncebox/cmd/internal/design"
 	"github.com/oncebox/oncebox/consumer"
@@ -100,14 +101,30 @@ func (r *reader) scheduled(g *guard, config syntax.Value) {
 	}
 }
 
+func (r *reader) isAddJob(call *ast.CallExpr) bool {
+	return len(call.Args) == 3 && r.ofService(call, "AddJob") != ""
+}
+
+// scheduledWrites reads a job whose runs are one transaction each.
+func (r *reader) scheduledWrites(g *guard, config syntax.Value) {
+	r.scheduled(g, config)
+	g.Guard, g.Lease = fact(design.Transaction, r.at(g.made)), design.Fact[time.Duration]{}
+	g.Recovery = fact(design.Recovery{Path: design.RollBack}, r.at(g.made))
+}
+
 // times reads what such a job does.
 func (r *reader) times(call *ast.CallExpr) func(*syntax.Frame) way {
-	if from, name := r.Outside(call.Fun); len(call.Args) == 0 || (from != inJobs || name != "New") && r.ofService(call, "Job") == "" {
+	if from, name := r.Outside(call.Fun); len(call.Args) == 0 || (from != inJobs || name != "New") && r.ofService(call, "Job") == "" && !r.isAddJob(call) {
 		return nil
 	}
 	return func(in *syntax.Frame) way {
 		found := way{Action: design.Action{Kind: design.Job, Again: []design.Fact[design.Sender]{known(design.CronOverlap, "")}}}
 		found.guards = r.guardOf(syntax.Value{Expr: call, In: in})
+		if r.isAddJob(call) {
+			run := syntax.Value{Expr: call.Args[2], In: in}
+			r.givesTx(run)
+			found.does = []work{{run, call}}
+		}
 		for _, one := range r.Field(configOf(call, in), "Do") {
 			found.does = append(found.does, work{one, call})
 		}

@@ -42,7 +42,10 @@ func (r *reader) purpose(does []work) design.Fact[string] {
 	return all
 }
 
-const answersSagas = "receives other services' replies to saga commands"
+const (
+	answersSagas = "receives other services' replies to saga commands"
+	awaitsEvents = "gives events to the sagas that wait for them"
+)
 
 // inner are the functions behind the program's own middleware.
 func (r *reader) inner(functions []syntax.Function) (all []syntax.Function) {

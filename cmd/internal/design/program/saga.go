@@ -38,7 +38,9 @@ func (r *reader) step(g *guard, of syntax.Value) design.Step {
 		step.Name = r.nameOr(one, "…")
 	}
 	for _, one := range r.Field(of, "Do") {
-		step.Kind, step.By = r.performed(g, one)
+		if step.Kind, step.By = r.performed(g, one); step.Kind == awaited {
+			step.Kind, step.Event = "commanded", true
+		}
 	}
 	for _, one := range r.Field(of, "Compensate") {
 		step.Undo, _ = r.performed(g, one)
@@ -65,6 +67,9 @@ func (r *reader) performed(g *guard, action syntax.Value) (kind, by string) {
 			continue
 		}
 		from, name := r.Outside(call.Fun)
+		if kind := r.typedAction(g, call, one.In); kind != "" {
+			return kind, ""
+		}
 		if from != inSaga {
 			continue
 		}
@@ -86,6 +91,26 @@ func (r *reader) performed(g *guard, action syntax.Value) (kind, by string) {
 		}
 	}
 	return "", ""
+}
+
+// awaited is what performed returns for a step that waits for an event.
+const awaited = "awaited"
+
+// typedAction reads an action that a service makes, and returns its kind, or "" for any other call.
+func (r *reader) typedAction(g *guard, call *ast.CallExpr, in *syntax.Frame) string {
+	argument := func(at int) syntax.Value { return syntax.Value{Expr: call.Args[at], In: in} }
+	switch name := r.ofService(call, "Step", "Send", "Request", "Await"); {
+	case name == "Step" && len(call.Args) == 2:
+		r.givesTx(argument(1))
+		g.does = append(g.does, work{argument(1), call})
+		return "local"
+	case name == "Await":
+		return awaited
+	case name != "" && len(call.Args) > 2:
+		g.Publishes = append(g.Publishes, fact(design.Publication{Via: design.Outbox, Topic: r.text(argument(1))}, r.at(call)))
+		return "commanded"
+	}
+	return ""
 }
 
 // performer is the name of the consumer that performs a leased step, which gets what the step does.

@@ -3,12 +3,14 @@ package program
 import (
 	"go/ast"
 	"go/token"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/cmd/internal/design"
 	"github.com/oncebox/oncebox/internal/design/syntax"
+	"github.com/oncebox/oncebox/saga"
 )
 
 // served is what a service of the root package is given with a handler.
@@ -19,6 +21,8 @@ type served struct {
 	recovery syntax.Value
 	// takes is the type of its messages. It is zero for the answers to sagas.
 	takes messageType
+	// commands means that it takes a saga's command with its compensation.
+	commands bool
 }
 
 // ofService returns the name of the root package's function, or of the service's method, that call calls. It looks only
@@ -35,10 +39,15 @@ func (r *reader) ofService(call *ast.CallExpr, names ...string) string {
 	return ""
 }
 
+// adders has the number of arguments of each call that adds a handler.
+var adders = map[string]int{
+	"Handle": 4, "HandleAll": 4, "HandleLeased": 6, "HandleCommand": 5, "HandleCommandLeased": 8, "Await": 5, "SagaAnswers": 2, "Guard": 2, "Endpoint": 2,
+}
+
 // handled reads a handler that is added to a service.
 func (r *reader) handled(call *ast.CallExpr) func(*syntax.Frame) way {
-	name := r.ofService(call, "Handle", "HandleAll", "HandleLeased", "SagaAnswers", "Guard", "Endpoint")
-	if name == "" || len(call.Args) != map[string]int{"Handle": 4, "HandleAll": 4, "HandleLeased": 6, "SagaAnswers": 2, "Guard": 2, "Endpoint": 2}[name] {
+	name := r.ofService(call, slices.Collect(maps.Keys(adders))...)
+	if name == "" || len(call.Args) != adders[name] {
 		return nil
 	}
 	return func(in *syntax.Frame) way {
@@ -67,6 +76,18 @@ func (r *reader) handled(call *ast.CallExpr) func(*syntax.Frame) way {
 			found.served = &served{service: args[0], by: call, recovery: args[3], takes: r.takenBy(args[4], 1)}
 			found.does = []work{{args[4], call}, {args[5], call}}
 			r.givesTx(args[5])
+		case "HandleCommand":
+			found.served = &served{service: args[0], by: call, takes: r.takenBy(args[3], 2), commands: true}
+			found.does = []work{{args[3], call}, {args[4], call}}
+			r.givesTx(args[3])
+			r.givesTx(args[4])
+		case "HandleCommandLeased":
+			found.served = &served{service: args[0], by: call, recovery: args[3], takes: r.takenBy(args[4], 1), commands: true}
+			found.does = []work{{args[4], call}, {args[5], call}, {args[6], call}, {args[7], call}}
+			r.givesTx(args[5])
+			r.givesTx(args[7])
+		case "Await":
+			found.served = &served{service: args[0], by: call, takes: r.takenBy(args[3], 0)}
 		}
 		found.Name, found.Broker = r.text(args[1]), r.brokerOf(args[0])
 		if topic := r.text(args[2]); topic != "" {
@@ -142,12 +163,21 @@ func (r *reader) serve() {
 		} else {
 			r.transactional(g, settings)
 		}
+		if first.served.commands && g.Retention.Known() && g.Retention.Is < saga.DefaultRetention {
+			g.Retention = known(saga.DefaultRetention, "a command's result is kept for its compensation")
+		}
 		r.outlast(g, first.served.service)
 		if syntax.Method(g.made) == "SagaAnswers" {
 			g.Does = fact(answersSagas, g.Places...)
 			g.Key, g.Scope = fact(design.Key{How: "message id", By: design.Server}, g.Places...), fact(design.Everyone, g.Places...)
 		} else {
 			r.keyedByTypes(g, types)
+		}
+		if r.ofService(first.served.by, "Await") != "" {
+			g.Does = fact(awaitsEvents, g.Places...)
+		}
+		if first.served.commands {
+			g.Key, g.Scope, g.ByType = fact(design.Key{How: sagasStep, By: design.Server}, g.Places...), fact(design.Everyone, g.Places...), false
 		}
 		r.order = append(r.order, g)
 	}

@@ -153,3 +153,51 @@ writes: invoice order_id, in tx
 publishes: billed, Placed, outbox, order_id
 `, all(read(t, "testdata/door")))
 }
+
+func TestRead_TypedSagasTheirReceiversAndJobsThatOnlyWrite(t *testing.T) {
+	t.Parallel()
+	facts := read(t, "testdata/commands")
+	require.Equal(t, `
+checkout, saga, steps
+does: runs reserve, paid and confirm, or compensates them
+recovery: resume
+times: retention ~720h
+writes: sale id, in tx
+publishes: depot, outbox
+step: reserve, commanded, commanded, 10
+step: paid, commanded, 10
+step: confirm, local, 10
+
+nightly, job, transaction
+again: ~cron-overlap
+key: the time of its schedule, derived, everyone
+recovery: roll back
+times: retention ~168h
+writes: report night, in tx
+
+clearing, message, transaction
+does: gives events to the sagas that wait for them
+from: payments
+again: ~redelivery
+key: JSON order_id, server, everyone
+recovery: roll back
+times: timeout ~30s, retention ~168h
+
+stock, message, transaction
+from: depot
+again: ~redelivery
+key: the saga's step, server, everyone
+recovery: roll back
+times: timeout ~30s, retention ~720h
+writes: reservation id, in tx
+writes: restock id, in tx
+
+mailing, message, lease
+from: mails
+again: ~redelivery
+key: the saga's step, server, everyone
+recovery: decide
+times: timeout ~30s, lease ~30s, retention ~720h
+`, all(facts))
+	require.True(t, facts.Actions[0].Steps[1].Event)
+}

@@ -143,6 +143,7 @@ func sagas(ctx context.Context, pool *pgxpool.Pool, schema string) ([]design.Act
 		if err := json.Unmarshal([]byte(rules), &made.Steps); err != nil {
 			return made, fmt.Errorf("rules of %s: %w", name, err)
 		}
+		made.Steps = slices.DeleteFunc(made.Steps, func(step design.Step) bool { return step.Given })
 		return made, nil
 	})
 }

@@ -43,8 +43,8 @@ var needs = []struct{ on, service, relay, sweeper, reader, operator string }{
 	{"inbox_stale", "arw", "", "", "r", "rd"},
 	{"inbox_run", "arwd", "", "rd", "", ""},
 
-	{"idempotency_store", "arw", "", "rwd", "r", "rw"},
-	{"idempotency_scope", "arw", "", "rd", "r", "r"},
+	{"idempotency_store", "arw", "", "rwd", "r", "arw"},
+	{"idempotency_scope", "arw", "", "rd", "r", "arw"},
 	{"idempotency_audit", "ar", "", "", "r", "ar"},
 	{"provider_key", "arw", "", "rd", "r", "rw"},
 
@@ -90,8 +90,12 @@ var dispensable = []right{{"outbox_delayed", "DELETE"}, {"outbox_delayed", "UPDA
 // registering is what operators were not granted up to release a31056e4. They need it only to distrust a lost consumer.
 var registering = right{"consumer", "INSERT"}
 
-// retiring is what operators were not granted up to release e0af4f26. They need it only to retire a consumer.
-var retiring = []right{{"consumer_contract", "INSERT"}, {"consumer_contract", "UPDATE"}}
+// retiring and running are what operators were not granted up to release e0af4f26. They need them only to retire a consumer, and to
+// run a job.
+var (
+	retiring = []right{{"consumer_contract", "INSERT"}, {"consumer_contract", "UPDATE"}}
+	running  = []right{{"idempotency_store", "INSERT"}, {"idempotency_scope", "INSERT"}, {"idempotency_scope", "UPDATE"}}
+)
 
 // privileges are in the order in which grants name them.
 var privileges = []struct {
@@ -240,7 +244,7 @@ func (l lacking) of(uses ...store.Use) string {
 		count, first := l.on(one)
 		switch {
 		case count == 0, slices.Contains(dispensable, one) && !slices.Contains(uses, store.UseRelay),
-			(one == registering || slices.Contains(retiring, one) || l[before12] && one.on == "inbox_version") && !slices.Contains(uses, store.UseService):
+			(one == registering || slices.Contains(retiring, one) || slices.Contains(running, one) || l[before12] && one.on == "inbox_version") && !slices.Contains(uses, store.UseService):
 			continue
 		case one.on == last:
 			names[len(names)-1] = one.privilege + ", " + names[len(names)-1]

@@ -1,0 +1,180 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/internal/failpoint"
+	"github.com/oncebox/oncebox/internal/money/partly"
+	"github.com/oncebox/oncebox/internal/sagas/letter"
+	"github.com/oncebox/oncebox/store"
+)
+
+// Somebody waits for the outcome of a saga's command. So one that fails permanently ends with an answer, and not as a dead
+// letter. Its claim is completed then, with that answer as its only effect, and no policy or redrive runs it again.
+
+// RefusalError is a permanent failure for which the handler has an answer.
+type RefusalError struct {
+	// Err is the failure.
+	Err error
+	// Answer writes the answer, in the transaction that ends the intent. None of the handler's own writes is in it.
+	Answer func(ctx context.Context) error
+	// Retried means that the intent may be asked for again under another key, which would repeat any call that has succeeded.
+	Retried bool
+}
+
+func (e *RefusalError) Error() string { return e.Err.Error() }
+func (e *RefusalError) Unwrap() error { return e.Err }
+
+// refusalIn returns the refusal in the error of a message's run, or nil if the run must end as a dead letter.
+func (c *Core) refusalIn(d *delivery, class dedup.Class, err error) *RefusalError {
+	if class != dedup.ClassPermanent || !c.mayBury(d) || endedItself(err) || errors.Is(err, ErrAckedEarly) {
+		return nil
+	}
+	refusal, _ := errors.AsType[*RefusalError](err)
+	return refusal
+}
+
+func (e *RefusalError) run(ctx context.Context, _ store.Tracking) (store.Answer, error) {
+	return store.Answer{}, e.Answer(ctx)
+}
+
+// answerRefusal ends an intent that has failed permanently, and whose calls all have a known outcome. If one has moved money, the
+// saga must not take the command for refused, so it becomes a dead letter. write is a reconciler's, or nil.
+func (l *Leased) answerRefusal(ctx context.Context, e *leasedDelivery, o *owned, event Event, refusal *RefusalError, write func(context.Context) error) error {
+	made, err := l.callsToEnd(ctx, o)
+	if err == nil {
+		failure := withEffects(refusal.Err, made)
+		if done, is := errors.AsType[*partly.DoneError](failure); is && (done.Money || refusal.Retried) {
+			return l.bury(ctx, e, o, event, dedup.ClassPermanent, failure, write)
+		}
+		ending := l.ending(ctx, e, "", "refused: "+refusal.Error())
+		err = l.settle(ctx, o, ending, inTurn(write, refusal.Answer))
+	}
+	if err != nil {
+		released := l.release(ctx, o, store.Release{Counted: l.classOf(err).Counted(), Reason: refusal.Error()})
+		return l.unavailable(ctx, e, l.classOf(err), errors.Join(err, released))
+	}
+	failpoint.Hit(failpoint.Settled)
+	l.tell(ctx, e.delivery, e.event(EventClaimed))
+	return nil
+}
+
+// Reconciled answers a message for which a reconciler has found a result, or else a permanent failure, in the transaction of ctx.
+type Reconciled func(ctx context.Context, message feedback.Envelope, result []byte, failure error) error
+
+// inTurn returns a write that makes first, unless that is nil, and then second.
+func inTurn(first, second func(context.Context) error) func(context.Context) error {
+	if first == nil {
+		return second
+	}
+	return func(ctx context.Context) error {
+		if err := first(ctx); err != nil {
+			return err
+		}
+		return second(ctx)
+	}
+}
+
+// reason returns the text of a failure for the delivery's dead letter.
+func (d *delivery) reason(err error) string { return letter.Reason(err.Error(), d.message.Metadata) }
+
+// Waits returns the error of a handler that has done nothing, and whose message must come again after a pause. Nothing has
+// failed: the message is deferred, no attempt is counted, and the brake stays off.
+func Waits(why error, pause time.Duration) error {
+	return dedup.NotNow(dedup.NoEffect(dedup.RetryAfter(waitError{why.Error()}, pause)))
+}
+
+// waitError has only the text of its cause, whose marks must not count.
+type waitError struct{ why string }
+
+func (e waitError) Error() string { return "it waits: " + e.why }
+func (waitError) Unwrap() error   { return ErrBusy }
+
+func isWaiting(err error) bool {
+	_, is := errors.AsType[waitError](err)
+	return is
+}
+
+// Undoer is a *[Transactional] or a *[Leased].
+type Undoer interface {
+	Undo(ctx context.Context, key dedup.Key) (Undoing, error)
+}
+
+// Undoing is what a compensation finds of the intent that it undoes.
+type Undoing struct {
+	// Prevented means that the intent has not succeeded, and never will run.
+	Prevented bool
+	// Unknown means that its outcome is not known yet. Without either, it has succeeded, or its recovery path has abandoned it.
+	Unknown bool
+	// Partly names its calls if it may have moved money all the same, and is otherwise empty.
+	Partly string
+	// Answer is the stored answer of a leased intent that has succeeded.
+	Answer store.Answer
+}
+
+// busyPause is how long a compensation pauses while its intent runs.
+const busyPause = 500 * time.Millisecond
+
+// waitIfBusy turns the error of Forestall into one of [Waits], if the intent is running.
+func waitIfBusy(err error) error {
+	if errors.Is(err, ErrBusy) {
+		return Waits(errors.New("the command that it undoes is running"), busyPause)
+	}
+	return err
+}
+
+// Undo is [Transactional.Forestall] for the handler of a compensation, which should return its error.
+func (c *Transactional) Undo(ctx context.Context, key dedup.Key) (Undoing, error) {
+	never, err := c.Forestall(ctx, key)
+	return Undoing{Prevented: never}, waitIfBusy(err)
+}
+
+// ForestallAlone is [Transactional.Forestall] in a transaction of its own, for a compensation that has none.
+func (c *Transactional) ForestallAlone(ctx context.Context, key dedup.Key) error {
+	own := dedup.Key{Scope: key.Scope, ID: dedup.JoinParts(key.ID, "forestalled")}
+	_, err := c.Handle(ctx, Input{Key: own, Run: func(ctx context.Context, _ store.Tracking) (store.Answer, error) {
+		_, err := c.Forestall(ctx, key)
+		return store.Answer{}, err
+	}})
+	return waitIfBusy(err)
+}
+
+// Undo is [Leased.Forestall] for the handler of a compensation, which should return its error.
+func (l *Leased) Undo(ctx context.Context, key dedup.Key) (Undoing, error) {
+	never, err := l.Forestall(ctx, key)
+	if err != nil {
+		return Undoing{}, waitIfBusy(err)
+	}
+	if never {
+		return l.prevented(ctx, key)
+	}
+	switch found, err := l.Lookup(ctx, key); {
+	case err == nil, errors.Is(err, ErrExpired), errors.Is(err, ErrUnresolved) && l.config.Recovery.Path == dedup.Abandon:
+		return Undoing{Answer: found.Answer}, nil
+	case errors.Is(err, ErrUnresolved), errors.Is(err, ErrBusy), errors.Is(err, ErrFailedBefore): // the last has happened just now
+		return Undoing{Unknown: true}, nil
+	default:
+		return Undoing{}, err
+	}
+}
+
+// prevented looks at the calls of an intent that is forestalled.
+func (l *Leased) prevented(ctx context.Context, key dedup.Key) (Undoing, error) {
+	d := l.newDelivery(Input{Key: key})
+	if err := l.admit(ctx, d); err != nil {
+		return Undoing{}, err
+	}
+	made, err := l.store.Calls(ctx, d.claim.ID)
+	if err != nil {
+		return Undoing{}, err
+	}
+	found := Undoing{Prevented: true}
+	if done, is := errors.AsType[*partly.DoneError](withEffects(errors.New("the command has failed"), made)); is && (done.Money || done.Last) {
+		found.Partly = done.Error()
+	}
+	return found, nil
+}

@@ -1,0 +1,57 @@
+package msgtype
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+)
+
+// The result of a saga's command is encoded like a message of its type, but has neither a key nor an envelope.
+
+// NeedsPayload reports whether a result of type R can hold anything.
+func NeedsPayload[R any]() bool { return Base(reflect.TypeFor[R]()).Size() > 0 }
+
+// EncodeResult returns the payload of a result. That of a nil pointer is JSON's null.
+func EncodeResult[R any](all *Registry, result R) ([]byte, error) {
+	pointer := reflect.ValueOf(&result)
+	if reflect.TypeFor[R]().Kind() == reflect.Pointer {
+		if pointer = pointer.Elem(); pointer.IsNil() {
+			return []byte(null), nil
+		}
+	}
+	encoded, err := all.Of(reflect.TypeFor[R]()).encode(pointer)
+	switch {
+	case err != nil: // it may quote the value
+		return nil, fmt.Errorf("result: %v can't be encoded (%T)", reflect.TypeFor[R](), err)
+	case len(encoded) == 0: // as protobuf without fields, which must not pass for a missing result
+		return []byte(null), nil
+	}
+	return encoded, nil
+}
+
+const null = "null"
+
+// DecodeResult returns the result in a payload, which may be empty only if [NeedsPayload] is false.
+func DecodeResult[R any](all *Registry, payload []byte) (result R, err error) {
+	k := all.Of(reflect.TypeFor[R]())
+	var value reflect.Value
+	switch {
+	case len(payload) == 0 && NeedsPayload[R]():
+		err = errors.New("it is missing")
+	case len(payload) == 0, string(payload) == null:
+		return result, nil
+	case k.ownDecode != nil:
+		value, err = k.ownDecode(payload)
+	case k.generated:
+		value, err = k.decodeProtobuf(payload)
+	default:
+		value, _, err = k.decodeJSON(payload)
+	}
+	if err != nil {
+		return result, fmt.Errorf("result: %w", err)
+	}
+	return As[R](value), nil
+}
+
+// Names returns all that a message may call a type, its own name first.
+func (all *Registry) Names(t reflect.Type) []string { return all.Of(t).names() }

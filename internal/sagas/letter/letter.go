@@ -1,0 +1,96 @@
+// Package letter has what the reason of a dead letter says about a saga. Stores list letters without their metadata, so that is
+// where forecasts and operators find the step.
+//
+// Invariant: these texts are stored, so they never change.
+package letter
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/sagas/address"
+)
+
+// The errors for what comes after its instance has passed the step. No redrive can apply such a message.
+var (
+	// ErrNeedless is that of an answer which changes nothing.
+	ErrNeedless = errors.New("the instance has no use for it any more")
+	// ErrAfterUndoing is that of an answer which shows an effect that may have outlasted its compensation.
+	ErrAfterUndoing = errors.New("the step has taken effect, and the saga has undone it before it knew")
+	// ErrRefusedAfterAll is that of an answer which refuses a step that an operator has marked as done.
+	ErrRefusedAfterAll = errors.New("the step is refused, and the saga has gone on as if it were done")
+	// ErrLateEvent is that of an event for which its instance waits no longer.
+	ErrLateEvent = errors.New("the instance waits for this event no longer")
+)
+
+// Says reports whether the reason of a letter has one of the errors of this package.
+func Says(reason string, err error) bool { return strings.Contains(reason, err.Error()) }
+
+// Step is the step of an instance to which a letter belongs.
+type Step struct {
+	// Saga is empty if the command has come from an earlier release.
+	Saga, Name string
+	Instance   dedup.ClaimID
+	// Undoing means that the letter belongs to the step's compensation.
+	Undoing bool
+}
+
+// String names the step without its instance, as in: step charge of saga "checkout".
+func (s Step) String() string {
+	text := "step " + s.Name + " of a saga"
+	if s.Saga != "" {
+		text = "step " + s.Name + " of saga " + strconv.Quote(s.Saga)
+	}
+	if s.Undoing {
+		return "undoing of " + text
+	}
+	return text
+}
+
+// longestLine leaves room for the step in a reason that a store cuts.
+const longestLine = 1200
+
+// Into returns a reason with the step as its second line. Letters are grouped by the first.
+func (s Step) Into(reason string) string {
+	first, rest, more := strings.Cut(strings.TrimSpace(reason), "\n")
+	if len(first) > longestLine {
+		first = strings.ToValidUTF8(first[:longestLine], "")
+	}
+	reason = fmt.Sprintf("%s\n%v, instance %v", first, s, s.Instance)
+	if more {
+		reason += "\n" + rest
+	}
+	return reason
+}
+
+// Reason returns the reason for the letter of a message: with its step if it is a command or an answer, and else unchanged.
+func Reason(reason string, metadata map[string]string) string {
+	to, err := address.From(metadata)
+	if err != nil {
+		return reason
+	}
+	saga := metadata[address.Saga]
+	if len(saga) > dedup.MaxScopeBytes {
+		saga = ""
+	}
+	return Step{Saga: saga, Name: to.Step, Instance: to.Instance, Undoing: to.Undo > 0}.Into(reason)
+}
+
+var stepLine = regexp.MustCompile(`^[^\n]*\n(undoing of )?step ([\w.-]{1,64}) of (?:a saga|saga ("[^\n]*")), instance ([0-9a-f-]{36})(?:\n|$)`)
+
+// StepOf returns the step that the reason of a letter names, if it names one.
+func StepOf(reason string) (step Step, named bool) {
+	found := stepLine.FindStringSubmatch(reason)
+	if found == nil {
+		return step, false
+	}
+	step.Undoing, step.Name = found[1] != "", found[2]
+	step.Saga, _ = strconv.Unquote(found[3]) // without a name it is empty
+	var err error
+	step.Instance, err = dedup.ParseClaimID(found[4])
+	return step, err == nil
+}

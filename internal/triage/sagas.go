@@ -1,0 +1,118 @@
+package triage
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/sagas/letter"
+	"github.com/oncebox/oncebox/store"
+)
+
+// StepOf names the saga and the step to which a letter belongs, without the instance. It returns "" if there is none.
+func StepOf(one store.StoredLetter) string {
+	if step, named := letter.StepOf(one.Reason); named {
+		return step.String()
+	}
+	return ""
+}
+
+// InstanceOf returns the instance of the saga to which a letter belongs, or "".
+func InstanceOf(one store.StoredLetter) string {
+	if step, named := letter.StepOf(one.Reason); named {
+		return step.Instance.String()
+	}
+	return ""
+}
+
+// mostSteps keeps a list of steps to a line.
+const mostSteps = 3
+
+// stepsOf lists the steps to which letters belong.
+func stepsOf(letters []store.StoredLetter) string {
+	var steps []string
+	for _, one := range letters {
+		switch step := StepOf(one); {
+		case step == "" || slices.Contains(steps, step):
+		case len(steps) == mostSteps:
+			return strings.Join(steps, "; ") + "; and others"
+		default:
+			steps = append(steps, step)
+		}
+	}
+	return strings.Join(steps, "; ")
+}
+
+// Steps lists the steps of sagas to which the cause's letters belong. It returns "" if there are none.
+func (c Cause) Steps() string {
+	letters := make([]store.StoredLetter, len(c.Forecasts))
+	for i, one := range c.Forecasts {
+		letters[i] = one.Letter
+	}
+	return stepsOf(letters)
+}
+
+// IsLateEffect reports whether a letter is an answer that shows an effect after its undoing.
+func IsLateEffect(one store.StoredLetter) bool {
+	return letter.Says(one.Reason, letter.ErrAfterUndoing)
+}
+
+// IsMissedBySaga reports whether a letter tells of something that its saga should have known, and can no longer take.
+func IsMissedBySaga(one store.StoredLetter) bool {
+	return IsLateEffect(one) || letter.Says(one.Reason, letter.ErrRefusedAfterAll) || letter.Says(one.Reason, letter.ErrLateEvent)
+}
+
+// The newest letters of a consumer tell whether it has to do with sagas. Only then are more read, up to the largest page.
+const firstLetters, mostLetters = 10, 1000
+
+// FindSagaLetters sets SagaLetters, once Whole is set. It finds nothing in a store that can't list letters.
+func (f *Facts) FindSagaLetters(ctx context.Context, st any) error {
+	lister, has := st.(Letters)
+	if !has {
+		return nil
+	}
+	f.SagaLetters = make(map[string][]store.StoredLetter)
+	for _, one := range f.Whole.Consumers {
+		if one.Letters == 0 || one.Shadow {
+			continue
+		}
+		newest, err := lister.ListLetters(ctx, store.LetterQuery{Consumer: one.Name}, firstLetters)
+		if err != nil {
+			return err
+		}
+		if stepsOf(newest) == "" {
+			continue
+		}
+		if len(newest) == firstLetters {
+			permanent, err := lister.ListLetters(ctx, store.LetterQuery{Consumer: one.Name, Class: dedup.ClassPermanent}, mostLetters)
+			if err != nil {
+				return err
+			}
+			newest = append(slices.DeleteFunc(newest, IsLateEffect), permanent...)
+		}
+		f.SagaLetters[one.Name] = newest
+	}
+	return nil
+}
+
+// ofLetters returns the needs of a consumer's dead letters, with the steps to which they belong.
+func (f Facts) ofLetters(of store.ConsumerState) []Need {
+	needs := withSteps(DeadLetters.counted(of.Name, of.Letters, of.LetterAt), f.SagaLetters[of.Name])
+	var late []store.StoredLetter
+	var since time.Time
+	for _, one := range f.SagaLetters[of.Name] {
+		if IsLateEffect(one) && !of.Shadow {
+			late, since = append(late, one), earlier(since, one.FirstAt)
+		}
+	}
+	return append(needs, withSteps(LateEffects.counted(of.Name, int64(len(late)), since), late)...)
+}
+
+func withSteps(needs []Need, letters []store.StoredLetter) []Need {
+	if steps := stepsOf(letters); steps != "" && len(needs) > 0 {
+		needs[0].What += " (" + steps + ")"
+	}
+	return needs
+}

@@ -1,0 +1,256 @@
+package oncebox
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/msgtype"
+	"github.com/oncebox/oncebox/internal/sagas/handle"
+	"github.com/oncebox/oncebox/internal/text/mistake"
+	"github.com/oncebox/oncebox/outbox"
+	"github.com/oncebox/oncebox/saga"
+	"github.com/oncebox/oncebox/store"
+)
+
+// AddSaga adds a saga, whose instances the service runs. Start one from a handler with the result's Start. If the
+// definition is wrong, the result is nil, and Run says why.
+func AddSaga[T, Tx any](s *Service[Tx], definition saga.Definition[T]) (added *saga.Saga[T]) {
+	s.add(func() (err error) {
+		st, can := s.db.store.(saga.Store)
+		if !can {
+			s.wrongSaga = true
+			return mistake.Within(fmt.Sprintf("saga %q", definition.Name), errNoSagas)
+		}
+		if added, err = saga.New(st, definition); err == nil {
+			s.sagas, s.sagaFacts = append(s.sagas, added), append(s.sagaFacts, factsOf(definition))
+		}
+		s.wrongSaga = s.wrongSaga || err != nil
+		return mistake.Within(fmt.Sprintf("saga %q", definition.Name), reasons(err))
+	})
+	return added
+}
+
+// Performer returns a leased consumer for the steps of sagas; see saga.Leased. Only earlier calls of
+// [Service.Configure] apply to it. If its settings are wrong, the result is nil, and Run says why.
+func (s *Service[Tx]) Performer(name string, recovery consumer.Recovery) (made saga.Performer) {
+	s.add(func() error {
+		settings, wrong := s.settingsOf(name, &recovery)
+		settings.Key = consumer.NoMessages()
+		leased, err := consumer.NewLeased(s.db.store, settings.LeasedConfig)
+		if err == nil {
+			made = leased
+		}
+		s.performs = append(s.performs, name)
+		return mistake.Within(mistake.Consumer(name), wrong, reasons(err))
+	})
+	return made
+}
+
+// SagaAnswers adds a consumer of that name, which takes the answers to the commands of the service's sagas from a
+// topic. Commands name that topic, so one receiver can serve the sagas of many services.
+func (s *Service[Tx]) SagaAnswers(name, topic string) {
+	s.subscribe(name, topic, nil, false, handler{of: reflect.TypeFor[*message.Message](), takes: answers, run: func(ctx context.Context, answer reflect.Value) error {
+		runner, err := s.runner()
+		if err != nil {
+			return err
+		}
+		msg := msgtype.As[*message.Message](answer)
+		msg.SetContext(ctx)
+		return runner.Answer(msg)
+	}})
+}
+
+func (c *core) newRunner() (*saga.Runner, error) {
+	st, can := c.db.store.(saga.Store)
+	if !can {
+		return nil, errNoSagas
+	}
+	config := c.config.Sagas
+	config.Logger, config.OnEvent = cmp.Or(config.Logger, c.config.Logger), both(c.monitor.saga, config.OnEvent)
+	config.AnswerTopic, config.Tracer = c.answerTopic(), cmp.Or(config.Tracer, c.config.Tracer)
+	return saga.NewRunner(st, config, c.sagas...)
+}
+
+// Step returns an action that writes in tx, which commits with the instance's progress. It is [saga.Local], and may [Publish].
+func Step[T, Tx any](s *Service[Tx], run func(ctx context.Context, tx Tx, data *T) error) saga.Action[T] {
+	if run == nil {
+		return saga.Local[T](nil)
+	}
+	return saga.Local(func(ctx context.Context, data *T) error {
+		return s.inTx(ctx, func(tx Tx) error { return run(ctx, tx, data) })
+	})
+}
+
+// Send returns an action that sends a command to a topic, and waits for its answer; see [HandleCommand]. The command is encoded
+// as by [Publish]. The service does not start without [Service.SagaAnswers], or Config.Sagas.AnswerTopic if another process
+// takes the answers.
+func Send[T, C, Tx any](s *Service[Tx], topic string, command func(data *T) C) saga.Action[T] {
+	return commandOf(&s.core, topic, command, nil)
+}
+
+// Request is [Send] for a command with a result, from which take copies what the saga needs. An answer whose result is missing or
+// does not fit becomes a dead letter, and the step times out.
+func Request[T, C, R, Tx any](s *Service[Tx], topic string, command func(data *T) C, take func(data *T, result R)) saga.Action[T] {
+	if take == nil {
+		return Send(s, topic, command)
+	}
+	return commandOf(&s.core, topic, command, func(_ context.Context, data *T, answer *message.Message) error {
+		result, err := msgtype.DecodeResult[R](&s.types, answer.Payload)
+		if err == nil {
+			take(data, result)
+		}
+		return dedup.Permanent(err)
+	})
+}
+
+func commandOf[T, C any](c *core, topic string, command func(*T) C, receive func(context.Context, *T, *message.Message) error) saga.Action[T] {
+	c.add(func() error {
+		return mistake.Within(fmt.Sprintf("command %v", reflect.TypeFor[C]()), store.Message{Topic: topic}.Validate(store.DefaultMaxMessageBytes))
+	})
+	if command == nil {
+		return saga.Command[T](nil, nil)
+	}
+	made := saga.Command(func(ctx context.Context, data *T) (outbox.Message, error) {
+		return scope{of: c}.encode(ctx, topic, command(data), nil)
+	}, receive)
+	handle.Of(&made).Typed = true
+	return made
+}
+
+// Await returns an action that waits for an event, until the Timeout of its step. The saga then turns back. It adds a consumer of
+// that name, which takes events of type E from a topic as [Handle] does. Several steps may share it, if their types differ.
+//
+// key returns the key with which the event's instance was started, or the zero Key if the event is for none, which acks it. take
+// copies what the saga needs, and may be nil. If its error is marked by [dedup.Permanent], the saga turns back. Other errors are retried.
+//
+// An early event waits in the database, and takes effect within 30 s after its step is reached. One without an instance is retried
+// like a failure. That and a late one end as dead letters. The step needs no Compensate, and has none run if it times out.
+func Await[T, E, Tx any](s *Service[Tx], name, topic string, key func(event E) dedup.Key, take func(data *T, event E) error) saga.Action[T] {
+	of := reflect.TypeFor[E]()
+	event := &handle.Event{
+		Source: sourceOf(name, of),
+		Key:    func(event reflect.Value) dedup.Key { return key(msgtype.As[E](event)) },
+		Take: func(data any, event reflect.Value) error {
+			if typed, is := data.(*T); is && take != nil {
+				return take(typed, msgtype.As[E](event))
+			}
+			return nil
+		},
+	}
+	var known bool // from another version of the saga
+	s.add(func() error {
+		sub := s.subscriberOf(name)
+		known = sub != nil && sub.topic == topic && sub.takes() == events && slices.ContainsFunc(sub.handlers, func(one handler) bool { return msgtype.Base(one.of) == msgtype.Base(of) })
+		return nil
+	})
+	if !known || key == nil {
+		s.subscribe(name, topic, nil, key == nil, handler{of: of, takes: events, run: func(ctx context.Context, value reflect.Value) error {
+			return s.deliverEvent(ctx, event.Source, value)
+		}})
+	}
+	made := saga.Command[T](nil, nil)
+	*handle.Of(&made) = handle.Facts{Event: event}
+	return made
+}
+
+func sourceOf(consumer string, of reflect.Type) handle.Source {
+	return handle.Source{Consumer: consumer, Type: msgtype.Base(of)}
+}
+
+// deliverEvent gives an event to its instance, or has it come again.
+func (c *core) deliverEvent(ctx context.Context, from handle.Source, event reflect.Value) error {
+	runner, err := c.runner()
+	if err == nil {
+		err = handle.Events(runner)(ctx, from, event)
+	}
+	if early, is := errors.AsType[*handle.EarlyError](err); is {
+		return engine.Waits(early, early.After)
+	}
+	return err
+}
+
+// fitEvents returns what is wrong with a consumer of [Await].
+func (c *core) fitEvents(w *wired) error {
+	var wrong []error
+	for _, one := range w.handlers {
+		isAwaited := func(of sagaFacts) bool { return slices.Contains(of.sources, sourceOf(w.name, one.of)) }
+		if !c.wrongSaga && !slices.ContainsFunc(c.sagaFacts, isAwaited) {
+			wrong = append(wrong, fmt.Errorf("Await: no step of a saga waits for %v", one.of))
+		}
+	}
+	if w.settings.NoDefer || w.settings.Mode == dedup.Observe {
+		wrong = append(wrong, errors.New("Await: an early event waits in the database, so set neither NoDefer nor Observe"))
+	}
+	return errors.Join(wrong...)
+}
+
+// sagaFacts is what a service must know about a definition.
+type sagaFacts struct {
+	name string
+	// commands means that it sends some, and typed that one is from [Send] or [Request].
+	commands, typed bool
+	sources         []handle.Source
+}
+
+func factsOf[T any](definition saga.Definition[T]) sagaFacts {
+	all, actions := sagaFacts{name: definition.Name}, []saga.Action[T]{definition.RolledBack}
+	for _, step := range definition.Steps {
+		actions = append(actions, step.Do, step.Compensate)
+	}
+	for _, action := range actions {
+		facts := handle.Of(&action)
+		if all.commands, all.typed = all.commands || facts.Commands, all.typed || facts.Typed; facts.Event != nil {
+			all.sources = append(all.sources, facts.Event.Source)
+		}
+	}
+	return all
+}
+
+// answerTopic returns the topic that the service's commands name, or "".
+func (c *core) answerTopic() string {
+	topic := c.config.Sagas.AnswerTopic
+	for _, one := range c.consumers {
+		if topic == "" && one.takes() == answers {
+			topic = one.topic
+		}
+	}
+	return topic
+}
+
+const answerAdvice = "add SagaAnswers, or set Config.Sagas.AnswerTopic if another process takes the answers"
+
+// checkSagas returns the mistakes of the service's sagas together.
+func (c *core) checkSagas() error {
+	if len(c.sagas) == 0 {
+		if !c.wrongSaga && slices.ContainsFunc(c.consumers, func(one *subscriber) bool { return one.takes() == answers }) {
+			return errors.New("SagaAnswers: the service has no saga")
+		}
+		return nil
+	}
+	_, wrong := c.newRunner()
+	for _, one := range c.sagaFacts {
+		if one.typed && c.answerTopic() == "" {
+			wrong = errors.Join(wrong, fmt.Errorf("saga %q: it sends commands, and can get no answers: %s", one.name, answerAdvice))
+		}
+	}
+	return wrong
+}
+
+// warnOfNoAnswers is for sagas with saga.Command. A released program may take their answers elsewhere without saying so.
+func (c *core) warnOfNoAnswers(ctx context.Context) {
+	for _, one := range c.sagaFacts {
+		if one.commands && c.answerTopic() == "" {
+			c.config.Logger.WarnContext(ctx, "saga sends commands, and this service takes no answers", "saga", one.name,
+				"risk", "each instance times out, and is parked", "next", answerAdvice)
+		}
+	}
+}
