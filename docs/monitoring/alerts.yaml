@@ -312,7 +312,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: 'A step of a saga has taken effect after it was undone: see the letters of {{ $labels.of }}'
-          description: 'A payment or a reservation may stand for an order that was rolled back.'
+          description: 'A payment or a reservation may stand for an order that was rolled back. `oncebox dead list --forecast undone` lists the letters.'
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#effects-after-undoing
 
       - alert: OnceboxNeedsOperator
