@@ -229,12 +229,12 @@ func (w *wired) reconciled() engine.Reconciled {
 }
 
 // guardCommands returns the middleware for a consumer that takes commands with [Handle] or [HandleLeased], and none for any other.
-func (r *run) guardCommands(w *wired) []message.HandlerMiddleware {
+func (c *core) guardCommands(w *wired, among []*wired) []message.HandlerMiddleware {
 	if w.receiver == nil || w.takes() == commands || w.takesAll() {
 		return nil
 	}
 	all := func() (all []*receiver.Receiver) {
-		for _, one := range r.wired {
+		for _, one := range among {
 			if one.receiver != nil {
 				all = append(all, one.receiver)
 			}
@@ -242,7 +242,7 @@ func (r *run) guardCommands(w *wired) []message.HandlerMiddleware {
 		return all
 	}
 	refuses := func() bool { // its rules are known once it has signed
-		return w.contract.Rules() == contract.Strict && w.settings.Version == nil && has[store.Appender](r.db.store)
+		return w.contract.Rules() == contract.Strict && w.settings.Version == nil && has[store.Appender](c.db.store)
 	}
 	return []message.HandlerMiddleware{w.receiver.Guard(all, refuses)}
 }

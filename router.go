@@ -47,7 +47,7 @@ func (r *run) newRouter() (err error) {
 			chain, err = consumer.Chain(protector, consumer.ChainConfig{})
 		}
 		if err == nil { // the chain begins with the consumer, and its end notices middleware that retries or hides an error
-			chain = slices.Insert(chain, 1, append(r.guardCommands(one), one.settings.Middleware...)...)
+			chain = slices.Insert(chain, 1, append(r.guardCommands(one, r.wired), one.settings.Middleware...)...)
 		}
 		from := &feed{of: one}
 		if err == nil {

@@ -74,6 +74,10 @@ func (c *core) newRunner() (*saga.Runner, error) {
 	if !can {
 		return nil, errNoSagas
 	}
+	return c.runnerOn(st)
+}
+
+func (c *core) runnerOn(st saga.Store) (*saga.Runner, error) {
 	config := c.config.Sagas
 	config.Logger, config.OnEvent = cmp.Or(config.Logger, c.config.Logger), both(c.monitor.saga, config.OnEvent)
 	config.AnswerTopic, config.Tracer = c.answerTopic(), cmp.Or(config.Tracer, c.config.Tracer)
@@ -199,12 +203,16 @@ type sagaFacts struct {
 	// commands means that it sends some, and typed that one is from [Send] or [Request].
 	commands, typed bool
 	sources         []handle.Source
+	awaits          map[string]string // the consumer of each step that waits for an event
 }
 
 func factsOf[T any](definition saga.Definition[T]) sagaFacts {
-	all, actions := sagaFacts{name: definition.Name}, []saga.Action[T]{definition.RolledBack}
+	all, actions := sagaFacts{name: definition.Name, awaits: make(map[string]string)}, []saga.Action[T]{definition.RolledBack}
 	for _, step := range definition.Steps {
 		actions = append(actions, step.Do, step.Compensate)
+		if event := handle.Of(&step.Do).Event; event != nil {
+			all.awaits[step.Name] = event.Source.Consumer
+		}
 	}
 	for _, action := range actions {
 		facts := handle.Of(&action)

@@ -19,6 +19,7 @@ import (
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/msgtype"
 	"github.com/oncebox/oncebox/internal/ondemand"
+	"github.com/oncebox/oncebox/internal/rehearsal"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
@@ -81,6 +82,7 @@ type Service[Tx any] struct {
 // core is the part of a service that does not depend on the type of its transaction.
 type core struct {
 	asFunction
+	forTests
 	config  Config
 	db      database
 	types   msgtype.Registry
@@ -111,6 +113,7 @@ type core struct {
 func New[Tx any](db Database[Tx], config Config) *Service[Tx] {
 	s := &Service[Tx]{txFrom: db.txFrom, appender: db.appender}
 	s.asFunction = ondemand.HandleOf(s.becomeFunction)
+	s.forTests = rehearsal.HandleOf(s.takeApart)
 	config.Logger = logs.Or(config.Logger)
 	s.config, s.runner, s.firsts = config, sync.OnceValues(s.newRunner), make(chan struct{}, 1)
 	err := errors.New("missing; use Postgres, Pool, SQL or On")

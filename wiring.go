@@ -21,6 +21,7 @@ import (
 	"github.com/oncebox/oncebox/internal/contract/deployment"
 	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/msgtype"
+	"github.com/oncebox/oncebox/internal/rehearsal"
 	"github.com/oncebox/oncebox/internal/sagas/receiver"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/internal/text/spelling"
@@ -33,22 +34,50 @@ import (
 // that it protects. leased says whether it is for consumer.NewLeased. Horizon is not set, since no broker is asked, and
 // the consumer counts as new. The error lists every mistake of the service that shows without a connection. See consumertest.Service.
 func (s *Service[Tx]) Wiring(name string) (config consumer.LeasedConfig, handler message.HandlerFunc, leased bool, err error) {
+	parts, err := s.takeApart()
+	if i := slices.IndexFunc(parts.Consumers, func(one rehearsal.Consumer) bool { return one.Config.Name == name }); i >= 0 {
+		return parts.Consumers[i].Config, parts.Consumers[i].Handler, parts.Consumers[i].Leased, nil
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all, err := s.wire()
+	return config, nil, false, cmp.Or(err, fmt.Errorf("%s: the service has no handler of that name%s", mistake.Consumer(name), s.suggest(name)))
+}
+
+// forTests is an alias, so that embedding it adds no exported field.
+type forTests = rehearsal.Handle
+
+// takeApart is what [rehearsal.Of] does.
+func (c *core) takeApart() (parts rehearsal.Service, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	all, err := c.wire()
 	for _, one := range all { // no store is asked, so each is new
 		if one.contract.Rules() != contract.Lenient {
 			err = errors.Join(err, mistake.Within(mistake.Consumer(one.name), one.contract.UnlessLenient))
 		}
 	}
-	if i := slices.IndexFunc(all, func(one *wired) bool { return one.name == name }); i >= 0 && err == nil {
-		handler = all[i].handle
-		for _, around := range slices.Backward(all[i].settings.Middleware) {
+	if err != nil {
+		return parts, err
+	}
+	for _, one := range all {
+		var handler message.HandlerFunc = one.handle
+		for _, around := range slices.Backward(one.settings.Middleware) {
 			handler = around(handler)
 		}
-		return all[i].settings.LeasedConfig, handler, all[i].recovery != nil, nil
+		parts.Consumers = append(parts.Consumers, rehearsal.Consumer{
+			Topic: one.topic, Config: one.settings.LeasedConfig, Leased: one.recovery != nil, Handler: handler, Guards: c.guardCommands(one, all),
+			Join: func(by *consumer.Leased) {
+				if one.takes() == commands {
+					engine.CoreOf(by).JoinService(engine.Service{Books: one.books(), Reconciled: one.reconciled()})
+				}
+			},
+		})
 	}
-	return config, nil, false, cmp.Or(err, fmt.Errorf("%s: the service has no handler of that name%s", mistake.Consumer(name), s.suggest(name)))
+	for _, one := range c.sagaFacts {
+		parts.Sagas = append(parts.Sagas, rehearsal.Saga{Name: one.name, Awaits: one.awaits})
+	}
+	parts.Store, parts.NewRunner = c.db.store, c.runnerOn
+	return parts, nil
 }
 
 // wire returns the consumers, and every mistake that shows without a connection.

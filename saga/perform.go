@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/money/partly"
 	"github.com/oncebox/oncebox/internal/restore"
+	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -22,7 +23,7 @@ const wholeData = "application/vnd.oncebox.saga+json"
 // began distinguishes an instance from others with the same key: by its time from an earlier, expired one, and by
 // what follows the dot from one that began in the same microsecond in another namespace.
 func began(found store.Saga) string {
-	at := strconv.FormatInt(found.CreatedAt.UnixMicro(), 36)
+	at := address.Began(found.CreatedAt)
 	if found.Namespace == "" {
 		return at
 	}

@@ -2,6 +2,7 @@ package consumertest
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"reflect"
 	"regexp"
@@ -13,6 +14,8 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/sagas/address"
+	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 	"github.com/oncebox/oncebox/store/postgres"
 )
@@ -31,8 +34,11 @@ type Case struct {
 	Poison func() *message.Message
 	// Effects returns the handler's effects, such as the rows that it wrote; see [Database.Rows]. Handling
 	// a message once must always give the same result. Outbox messages and calls to a [Provider] are
-	// compared automatically, so Effects is optional if there are no other effects.
+	// compared automatically, so Effects is optional if there are no other effects. So are delayed messages and the
+	// sagas that a [Service] starts, if each case has a database of its own.
 	Effects func() any
+
+	shared bool // its store had delayed messages or running sagas before, which the handler may cancel or join
 }
 
 // effects are all that a handler has done.
@@ -42,6 +48,36 @@ type effects struct {
 	charges int      // calls with an effect
 	keys    int      // distinct keys across all calls
 	ids     []string // see chosenIDs; only firstDelivery compares them
+	refused []string // the reasons of a command's refusals
+	later   *later   // nil if that can't be told from what other cases have left
+}
+
+// later is the work that a handler has left in the store.
+type later struct{ delayed, started int }
+
+func (h *Harness) later() (found later) {
+	h.t.Helper()
+	if operator, has := h.store.(store.Operator); has {
+		state, err := operator.State(context.Background())
+		must(h.t, err)
+		found.delayed = int(state.Delayed)
+	}
+	if sagas, has := h.store.(store.Sagas); has {
+		for _, name := range h.sagas {
+			live, err := sagas.ListSagas(context.Background(), name, store.SagasLive, 0, page.Messages)
+			must(h.t, err)
+			found.started += len(live)
+		}
+	}
+	return found
+}
+
+// opened returns a case that is ready for its first delivery.
+func opened(t *testing.T, open func(t *testing.T) Case) Case {
+	t.Helper()
+	c := open(t)
+	c.shared = c.Harness != nil && c.Harness.later() != later{}
+	return c
 }
 
 func (c Case) effects() effects {
@@ -50,7 +86,14 @@ func (c Case) effects() effects {
 		found.own = c.Effects()
 	}
 	for _, one := range c.Harness.Sent() {
-		found.sent = append(found.sent, one.Topic)
+		if one.Headers[address.Outcome] == address.Refused {
+			found.refused = append(found.refused, one.Headers[address.Reason])
+		} else {
+			found.sent = append(found.sent, one.Topic)
+		}
+	}
+	if !c.shared {
+		found.later = new(c.Harness.later())
 	}
 	slices.Sort(found.sent)
 	keys := make(map[string]bool)
@@ -66,6 +109,9 @@ func (c Case) effects() effects {
 
 func (e effects) equal(other effects) bool {
 	e.ids, other.ids = nil, nil
+	if e.later == nil || other.later == nil {
+		e.later, other.later = nil, nil
+	}
 	return reflect.DeepEqual(e, other)
 }
 
@@ -90,6 +136,15 @@ func (e effects) String() string {
 	}
 	if len(e.sent) > 0 {
 		parts = append(parts, "sent to "+strings.Join(e.sent, ", "))
+	}
+	if len(e.refused) > 0 {
+		parts = append(parts, "refused: "+strings.Join(e.refused, ", "))
+	}
+	if e.later != nil && e.later.delayed > 0 {
+		parts = append(parts, fmt.Sprintf("delayed messages: %d", e.later.delayed))
+	}
+	if e.later != nil && e.later.started > 0 {
+		parts = append(parts, fmt.Sprintf("sagas started: %d", e.later.started))
 	}
 	if e.charges > 0 {
 		parts = append(parts, fmt.Sprintf("took effect at the provider: %d", e.charges))

@@ -18,7 +18,7 @@
 //
 // [Survives] runs all scenarios. [Harness.Deliver] makes one delivery, with a [Fault] of your choice. Use
 // [New] for handlers of consumer.New, and [NewLeased] with a [Provider] for those of consumer.NewLeased.
-// [EndpointSurvives] is for transactional HTTP endpoints.
+// [EndpointSurvives] is for transactional HTTP endpoints, and [SagaSurvives] for a saga with its receivers. [Sign] signs a webhook.
 // Take the store from [Postgres], from package store/mongodb or store/dynamodb, or from store/memory, which needs no server.
 //
 // # Limits

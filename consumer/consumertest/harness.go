@@ -44,18 +44,24 @@ type Harness struct {
 	provider *Provider          // nil for none
 	handler  message.HandlerFunc
 	start    func(config consumer.Config, life *process) (message.HandlerMiddleware, error)
-	since    string // where its part of the outbox begins
-	earlier  []store.Outgoing
+	outbox   *sentSince
 	past     []Delivery
 
 	ofService bool
+	sagas     []string // the names of the service's
 }
 
 // New returns a harness for handler and the consumer that config describes. Unlike in the service, the consumer has
 // no delays, and gets a unique name so that tests can share a database. Without a Logger it logs nothing.
 func New[H Handler](t testing.TB, st Store, config consumer.Config, handler H) *Harness {
 	t.Helper()
-	h := &Harness{t: t, store: st, config: forTests(config), handler: handlerOf(handler)}
+	config.Name = ownName(config.Name)
+	return newTransactional(t, st, config, handlerOf(handler))
+}
+
+func newTransactional(t testing.TB, st Store, config consumer.Config, handler message.HandlerFunc) *Harness {
+	t.Helper()
+	h := &Harness{t: t, store: st, config: forTests(config), handler: handler}
 	h.start = func(config consumer.Config, life *process) (message.HandlerMiddleware, error) {
 		view := inbox{st, wrapper.Around(st), life}
 		var seen store.Inbox = view
@@ -71,14 +77,18 @@ func New[H Handler](t testing.TB, st Store, config consumer.Config, handler H) *
 	return h.checked()
 }
 
+// ownName returns a name for a consumer that no other harness has.
+func ownName(name string) string {
+	if name == "" { // it is refused
+		return ""
+	}
+	var own [4]byte
+	_, _ = rand.Read(own[:]) // never fails
+	return strings.ToValidUTF8(name[:min(len(name), 100)], "") + "-" + hex.EncodeToString(own[:])
+}
+
 // forTests overrides the settings that don't affect the handler.
 func forTests(config consumer.Config) consumer.Config {
-	if config.Name != "" { // else it is refused
-		var own [4]byte
-		_, _ = rand.Read(own[:]) // never fails
-		short := strings.ToValidUTF8(config.Name[:min(len(config.Name), 100)], "")
-		config.Name = short + "-" + hex.EncodeToString(own[:])
-	}
 	config.NackDelay, config.BusyHold, config.Wait = -1, -1, 0
 	config.Concurrency = 0 // is about the service's pool
 	if config.Logger == nil {
@@ -110,9 +120,7 @@ func (h *Harness) checked() *Harness {
 	if _, err := h.start(h.config, newProcess()); err != nil {
 		h.t.Fatalf("consumertest: %v", err)
 	}
-	if err := h.begin(context.Background()); err != nil {
-		h.t.Fatalf("consumertest: %v", err)
-	}
+	h.outbox = watch(h.t, h.store)
 	return h
 }
 
@@ -259,9 +267,5 @@ func (h *Harness) Letters() []store.StoredLetter {
 // except those with a Delay.
 func (h *Harness) Sent() []store.Message {
 	h.t.Helper()
-	sent, err := h.sent(context.Background())
-	if err != nil {
-		h.t.Fatalf("consumertest: %v", err)
-	}
-	return sent
+	return h.outbox.messages()
 }

@@ -27,7 +27,13 @@ type LeasedStore interface {
 // unavailable. After a crash the lease expires immediately.
 func NewLeased[H Handler](t testing.TB, st LeasedStore, config consumer.LeasedConfig, to *Provider, handler H) *Harness {
 	t.Helper()
-	h := &Harness{t: t, store: st, config: forTests(config.Config), recovery: &config.Recovery, provider: to, handler: handlerOf(handler)}
+	config.Name = ownName(config.Name)
+	return newLeased(t, st, config, to, handlerOf(handler), func(*consumer.Leased) {})
+}
+
+func newLeased(t testing.TB, st LeasedStore, config consumer.LeasedConfig, to *Provider, handler message.HandlerFunc, join func(*consumer.Leased)) *Harness {
+	t.Helper()
+	h := &Harness{t: t, store: st, config: forTests(config.Config), recovery: &config.Recovery, provider: to, handler: handler}
 	h.start = func(changed consumer.Config, life *process) (message.HandlerMiddleware, error) {
 		config := config
 		config.Config = changed
@@ -40,6 +46,7 @@ func NewLeased[H Handler](t testing.TB, st LeasedStore, config consumer.LeasedCo
 		if err != nil {
 			return nil, err
 		}
+		join(l)
 		return l.Middleware, nil
 	}
 	return h.checked()

@@ -36,6 +36,9 @@ var faultyServices = map[string]fault{
 	"gives its events random IDs": {"first delivery", "The handler gives its messages other IDs on each run", serving(func(ctx context.Context, _ pgx.Tx, o typedOrder) error {
 		return oncebox.Publish(ctx, "invoices", o, func(m *outbox.Message) { m.ID = rand.Text() })
 	})},
+	"starts its saga outside the transaction": {
+		"crash before COMMIT", "sagas started: 1", leaving("saga", func(context.Context) context.Context { return context.Background() }),
+	},
 	"has a type without a key": {"first delivery", "it has no key", serving(func(context.Context, pgx.Tx, order) error { return nil })},
 	"handles another type":     {"first delivery", "has no handler", serving(func(context.Context, pgx.Tx, typedRefund) error { return nil })},
 	"ignores its type":         {"first delivery", "The consumer ignores the message", serving(func(context.Context, pgx.Tx, typedRefund) error { return nil }, "*")},

@@ -8,6 +8,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/sagas/address"
 )
 
 // Survives runs a subtest for each scenario in which handlers lose or repeat effects. A failure explains
@@ -29,7 +30,7 @@ func Survives(t *testing.T, open func(t *testing.T) Case) {
 // compareWith returns the effects of one delivery, and the situations for the handler.
 func compareWith(t *testing.T, open func(t *testing.T) Case) (once effects, situations []situation) {
 	t.Helper()
-	c := open(t)
+	c := opened(t, open)
 	c.check(t)
 	once = c.handledOnce(t)
 	once.ids = c.Harness.chosenIDs()
@@ -52,8 +53,12 @@ func (s situation) run(t *testing.T, open func(t *testing.T) Case, once effects)
 	t.Helper()
 	t.Run(s.name, func(t *testing.T) {
 		t.Helper()
-		c := open(t)
-		s.play(&trial{T: t, Case: c, situation: s, none: c.effects(), once: once})
+		c := opened(t, open)
+		none := c.effects()
+		if c.shared && none.equal(once) {
+			t.Fatal("The handler only starts sagas or delays messages, and the database has those of an earlier scenario: open a database for each case")
+		}
+		s.play(&trial{T: t, Case: c, situation: s, none: none, once: once})
 		if !t.Failed() {
 			t.Log(c.Harness.history())
 		}
@@ -85,6 +90,8 @@ func (c Case) handledOnce(t *testing.T) effects {
 		t.Fatalf("The first delivery fails: %v", d.reason())
 	case d.Event.Kind == consumer.EventIgnored:
 		t.Fatal("The consumer ignores the message: it has no handler for its type")
+	case len(once.refused) > 0 && c.Harness.Sent()[0].Headers[address.Guarded] != "": // other receivers may be tested for a refusal
+		t.Fatalf("The first delivery is refused: %s", once.refused[0])
 	case c.Harness.provider != nil && len(c.Harness.calls()) == 0:
 		t.Fatal("The handler has not called the Provider: give its Transport to the client that the handler calls with")
 	case once.equal(none):
@@ -183,7 +190,12 @@ func (s *trial) poisonMessage() {
 	last := s.untilAcked(poison, faults...)
 	now, letters := s.effects(), s.Harness.Letters()
 	now.keys = s.none.keys // a declined call has a key, but no effect
+	refused := len(now.refused) > 0
+	now.refused = nil
 	switch {
+	case refused && last.Acked && now.equal(s.none):
+	case refused && last.Acked:
+		s.fails(now, s.none, "A command was refused, and its effect has stayed. %s", s.Harness.outside())
 	case !last.Acked:
 		s.fails(now, s.none, "A message that always fails is never dead-lettered: its error is taken for an outage of something else, and is not counted. %v", last.reason())
 	case len(letters) == 0 && !now.equal(s.none):

@@ -35,7 +35,7 @@ var floors = [][]string{
 	{"store", "internal/contract/lenient", "internal/metered"},
 	{"internal/engine"},
 	{"consumer", "outbox", "saga", "jobs", "shards", "internal/msgtype/decoded"},
-	{"broker", "console", "doctor", "health", "metrics", "internal/triage", "internal/destination", "internal/ondemand"},
+	{"broker", "console", "doctor", "health", "metrics", "internal/triage", "internal/destination", "internal/ondemand", "internal/rehearsal"},
 	{"internal/msgtype", "internal/contract/deployment", "internal/sagas/receiver"},
 	{".", "consumer/consumertest", "consumer/sqs"},
 	{"cmd", "internal/testing"},
@@ -59,11 +59,11 @@ var importers = map[string][]string{
 	module + "/store/postgres/internal/sagas":   {"store/postgres/."},
 	module + "/store/postgres/internal/sweep":   {"store/postgres/."},
 	// Data flows from the consumer to the outbox; a saga knows its consumer by an interface.
-	module + "/consumer": {".", "broker", "consumer", "jobs", "console", "metrics", "cmd", "internal/msgtype/.", "internal/testing"},
+	module + "/consumer": {".", "broker", "consumer", "jobs", "console", "metrics", "cmd", "internal/msgtype/.", "internal/rehearsal", "internal/testing"},
 	// The engine has one door, and these are its entrances.
 	module + "/internal/engine/.": {".", "consumer/.", "consumer/httpguard", "consumer/internal/flow", "jobs", "internal/msgtype", "internal/sagas/receiver"},
 
-	"github.com/ThreeDotsLabs/watermill": {".", "broker", "consumer", "outbox", "saga", "shards", "console", "internal/msgtype", "internal/sagas/receiver", "internal/testing"},
+	"github.com/ThreeDotsLabs/watermill": {".", "broker", "consumer", "outbox", "saga", "shards", "console", "internal/msgtype", "internal/rehearsal", "internal/sagas/receiver", "internal/testing"},
 	"github.com/jackc/pgx/v5": {
 		".", "broker/.", "broker/sqlqueue", "store/postgres", "migrations", "consumer/consumertest", "consumer/sqlqueue", "shards", "doctor", "metrics", "cmd",
 		"internal/namespace", "internal/pgshared/lookout", "internal/testing",

@@ -52,6 +52,9 @@ const (
 	Guarded = "oncebox_saga_guarded"
 )
 
+// Refused is the [Outcome] of a command that has had no effect, and never will.
+const Refused = "refused"
+
 // Echoed returns the headers of a command that its answer has too.
 func Echoed() []string {
 	return []string{headers.SagaInstance, headers.SagaBegan, step, done, undone, Saga}
@@ -132,6 +135,9 @@ func (a Address) Action() Address {
 	a.Undo = 0
 	return a
 }
+
+// Began returns how an instance's Began starts.
+func Began(at time.Time) string { return strconv.FormatInt(at.UnixMicro(), 36) }
 
 // BeganAt is when the instance began: none of its commands is older.
 func (a Address) BeganAt() time.Time {

@@ -1,0 +1,52 @@
+// Package rehearsal lets package consumertest take a service apart, so that a test can run its consumers and sagas one move at a time.
+package rehearsal
+
+import (
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/saga"
+)
+
+// Service is what a service that does not run has wired.
+type Service struct {
+	// Store has the roles that the service's database has.
+	Store     any
+	Consumers []Consumer
+	Sagas     []Saga
+	// NewRunner returns a runner of all its sagas. st stands in for the service's store.
+	NewRunner func(st saga.Store) (*saga.Runner, error)
+}
+
+// Consumer is one of a service, with the handler that it protects.
+type Consumer struct {
+	Topic   string
+	Config  consumer.LeasedConfig
+	Leased  bool
+	Handler message.HandlerFunc
+	// Guards go around Handler, if that takes a saga's commands as plain messages.
+	Guards []message.HandlerMiddleware
+	// Join takes a *consumer.Leased that was made from Config, and has it answer the commands that its reconciler finds.
+	Join func(*consumer.Leased)
+}
+
+// Saga is one version of a saga.
+type Saga struct {
+	Name string
+	// Awaits has the name of the consumer for each step that waits for an event.
+	Awaits map[string]string
+}
+
+// Handle is embedded in oncebox.Service. Through it, [Of] reaches the service, and users see no method for that.
+type Handle struct{ parts func() (Service, error) }
+
+// HandleOf returns the handle of a service.
+func HandleOf(parts func() (Service, error)) Handle { return Handle{parts} }
+
+func (h Handle) rehearsalHandle() Handle { return h }
+
+// Holder is an *oncebox.Service.
+type Holder interface{ rehearsalHandle() Handle }
+
+// Of returns the parts of a service. The error lists every mistake that shows without a connection.
+func Of(service Holder) (Service, error) { return service.rehearsalHandle().parts() }
