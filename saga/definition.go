@@ -37,7 +37,8 @@ type Definition[T any] struct {
 	// Steps are done in this order, and undone in reverse. Required.
 	Steps []Step[T]
 	// RolledBack runs last when an instance turns back, also if no step was done. It is the compensation of a step "rolled-back"
-	// that comes before the others, with the default Retry. Raise Version when you add it. Defaults to none.
+	// that comes before the others, with the default Retry. A local run may take 30 s, and at most half the runner's Lease. Raise
+	// Version when you add it. Defaults to none.
 	RolledBack Action[T]
 	// Retention is how long an instance is kept after it ends, so that a repeated Start finds it. It must exceed the
 	// longest delay after which a start can be repeated. Defaults to 30 days.

@@ -75,8 +75,6 @@ func (c RunnerConfig) validate(known versions) error {
 	for name, all := range known {
 		for _, one := range all {
 			for i, step := range one.steps {
-				refuse((one.plan[i].Given || one.plan[i].Event) && step.undo.kind == local && c.Lease <= step.undoTimeout,
-					"Lease: %v does not exceed the %v in which step %q of saga %s is undone", c.Lease, step.undoTimeout, one.plan[i].Name, name)
 				refuse(step.do.kind == local && c.Lease <= step.timeout,
 					"Lease: %v does not exceed the Timeout %v of step %q of saga %s", c.Lease, step.timeout, one.plan[i].Name, name)
 			}

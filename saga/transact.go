@@ -19,6 +19,9 @@ func (e *effort) transact(ctx context.Context) bool {
 	timeout, lock := sendTimeout, store.SagaLock{}
 	if e.plan.kindOf(e.found.SagaState) == local {
 		timeout = e.timeout(e.found.SagaState)
+		if rule := e.plan[e.plan.index(e.found.Step)]; rule.Given || rule.Event { // no Timeout is theirs, so nothing has fitted it to the lease
+			timeout = min(timeout, e.config.Lease/2)
+		}
 		if e.lastingKeys {
 			lock.Messages = messagesOf(e.found)
 		}
