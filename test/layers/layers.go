@@ -54,7 +54,7 @@ var layers = []*layer{
 	core,
 	{
 		name: "postgres", servers: "postgres nats", programs: []programs.Program{programs.PgBouncer, programs.Git},
-		packages: `store/postgres shards test/random/differential test/random/rig test/random/histories/... test/random/calls
+		packages: `store/postgres shards test/random/differential test/random/rig test/random/histories/... test/random/calls test/random/sagas
 			test/service/handlers test/libraries/databases/... test/libraries/appending test/faults/failover test/measure/growth`,
 		subjects: "store/postgres/... migrations " + ofEveryStore,
 	},
@@ -136,6 +136,7 @@ var writtenFor = map[string]map[string]string{
 	"dedup/provider":        {"test/faults/crash": "TestPay_[^O]", "test/random/calls": "Test", "test/random/histories/upgrades": "Test"},
 	"outbox":                {"test/random/order": "Test", "test/e2e": "TestOutbox_ TestRelay_ TestJetStream_ TestSinks_ TestKafkaExactlyOnce_"},
 	"saga":                  {"test/faults/crash": "TestSaga_[^O]", "test/random/calls": "Test", "test/random/histories/upgrades": "Test"},
+	"internal/sagas/...":    {"test/random/sagas": "Test", "test/service": "TestCommand_ TestCompensation_"},
 	"console":               {"test/operations/console": "Test", "cmd/oncebox": "TestConsole_"},
 	"metrics":               {"test/operations/monitoring": "Test"},
 	"internal/triage":       {"test/operations/monitoring": "Test", "test/operations/session": "Test", "cmd/oncebox": "Test"},
@@ -168,6 +169,7 @@ var shortForms = map[string]string{
 	"test/faults/failover":           "TestRelay_",
 	"test/service/mongodb":           "TestConsumertest_",
 	"test/service/items":             "TestService_On",
+	"test/random/sagas":              "TestSagas_",
 	"test/random/races":              "TestCrowd_",
 	"test/operations/monitoring":     "TestAlerts_CommandsThat",
 	"test/operations/console":        "TestPages_OfAHeldKey",
