@@ -148,8 +148,10 @@ func TestPayments_KilledWorkersChargeNobodyTwice(t *testing.T) {
 
 func TestCheckout_KilledServicesChargeNobodyTwiceAndLeakNoStock(t *testing.T) {
 	t.Parallel()
-	out := output(t, []string{"ONCEBOX_POSTGRES_DSN", "ONCEBOX_NATS_URL"}, "go", "run", "./checkout", "--orders", "100")
-	require.Regexp(t, `\nRESULT sagas=100 completed=[1-9]\d* rolled_back=[1-9]\d* parked=\d+ charged_twice=0 stock_leaked=0\n$`, out)
+	for _, program := range []string{"./checkout", "./internal/routed"} {
+		out := output(t, []string{"ONCEBOX_POSTGRES_DSN", "ONCEBOX_NATS_URL"}, "go", "run", program, "--orders", "100")
+		require.Regexp(t, `\nRESULT sagas=100 completed=[1-9]\d* rolled_back=[1-9]\d* parked=\d+ charged_twice=0 stock_leaked=0\n$`, out)
+	}
 }
 
 // output runs an example that takes these variables, and returns what it prints.

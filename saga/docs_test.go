@@ -19,9 +19,9 @@ import (
 func TestDocs_AreTrueToTheCode(t *testing.T) {
 	t.Parallel()
 	page := read(t, "../docs/sagas.md")
-	programs := unindented(read(t, "example*_test.go") + read(t, "../example_parts_test.go") + read(t, "../examples/checkout/*.go"))
+	programs := unindented(read(t, "example*_test.go") + read(t, "../example_parts_test.go") + read(t, "../examples/internal/routed/*.go"))
 	for _, piece := range regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(page, -1) {
-		require.True(t, strings.Contains(programs, unindented(piece[1])), "neither in examples/checkout nor in an example:\n%s", piece[1])
+		require.True(t, strings.Contains(programs, unindented(piece[1])), "neither in examples/internal/routed nor in an example:\n%s", piece[1])
 	}
 	tests := read(t, "*_test.go") + read(t, "../test/faults/crash/*_test.go")
 	for _, named := range regexp.MustCompile(`\bTest\w+`).FindAllString(page, -1) {

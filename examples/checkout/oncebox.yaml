@@ -15,18 +15,21 @@ actions:
     compare:
       nothing: we assign the order numbers, so two orders never share one
 
-  payments:
+  till:
     money: the customer is charged twice
     compare:
       nothing: the saga uses a separate key for each step
     lease:
       2s: this demo kills its processes, and a short lease keeps the run short
 
-  reserve, release:
+  stock:
     data: the recorded stock is wrong until the next stocktaking
 
-  answers:
+  clearing, answers:
     nothing: no saga step is waiting for the duplicate
+
+  stripe:
+    nothing: the consumer clearing recognises the second event
 
 # Columns that must be unique, for every writer.
 once:

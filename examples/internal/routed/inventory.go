@@ -31,7 +31,7 @@ func runInventory(ctx context.Context, s *service) error {
 		if err != nil {
 			return err
 		}
-		s.router.AddHandler(topic, s.topic(topic), sub, s.topic(answers), outbox.NewPublisher(s.store), handler)
+		s.router.AddHandler(topic, s.Name(topic), sub, s.Name(answers), outbox.NewPublisher(s.store), handler)
 	}
 	return s.run(ctx)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/examples/internal/simulation"
 )
 
 // card is a client of the payment provider. In production, use the provider's SDK on the same http.Client.
@@ -42,7 +43,7 @@ func (c card) charge(ctx context.Context, o *order) (err error) {
 
 // refund refunds the payment.
 func (c card) refund(ctx context.Context, o *order) error {
-	_, err := c.post(ctx, "/v1/refunds", url.Values{"charge": {o.Payment}, "metadata[intent]": {refundOf(o.ID)}})
+	_, err := c.post(ctx, "/v1/refunds", url.Values{"charge": {o.Payment}, "metadata[intent]": {simulation.RefundOf(o.ID)}})
 	return err
 }
 

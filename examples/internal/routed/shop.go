@@ -8,6 +8,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/examples/internal/simulation"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store/postgres"
@@ -33,14 +34,14 @@ func newCheckout(s *service) (*saga.Saga[order], error) {
 	if err != nil {
 		return nil, err
 	}
-	inventory := inventoryClient{s.place}
+	inventory := inventoryClient{s.Place}
 	return saga.New(s.store, saga.Definition[order]{
 		Name: "checkout",
 		Steps: []saga.Step[order]{{
 			Name:       "reserve", // a command to the inventory service
 			Do:         saga.Command(inventory.reserve, nil),
 			Compensate: saga.Command(inventory.release, nil),
-			Timeout:    answerWithin,
+			Timeout:    simulation.AnswerWithin,
 		}, {
 			Name:       "charge", // a call to the payment provider
 			Do:         saga.Leased(payments, card.charge),
@@ -54,22 +55,22 @@ func newCheckout(s *service) (*saga.Saga[order], error) {
 }
 
 // inventoryClient builds the shop's commands. They commit with the saga's state, through the outbox.
-type inventoryClient struct{ place }
+type inventoryClient struct{ simulation.Place }
 
 func (i inventoryClient) reserve(_ context.Context, o *order) (outbox.Message, error) {
 	payload, err := json.Marshal(o)
-	return outbox.Message{Topic: i.topic(reserve), Payload: payload, Delay: o.Late}, err
+	return outbox.Message{Topic: i.Name(reserve), Payload: payload, Delay: o.Late}, err
 }
 
 func (i inventoryClient) release(_ context.Context, o *order) (outbox.Message, error) {
-	return outbox.Message{Topic: i.topic(release), Payload: []byte(o.ID)}, nil
+	return outbox.Message{Topic: i.Name(release), Payload: []byte(o.ID)}, nil
 }
 
 var errNoCourier = errors.New("no courier goes to that city")
 
 // confirm writes the confirmation in the saga's transaction.
 func confirm(ctx context.Context, o *order) error {
-	if o.City == atlantis {
+	if o.City == simulation.Atlantis {
 		return dedup.Permanent(errNoCourier) // so the saga compensates
 	}
 	tx, err := postgres.TxFrom(ctx)
@@ -98,6 +99,6 @@ func runShop(ctx context.Context, s *service) error {
 	if err != nil {
 		return err
 	}
-	s.router.AddConsumerHandler(answers, s.topic(answers), sub, runner.Answer).AddMiddleware(answering.Middleware)
+	s.router.AddConsumerHandler(answers, s.Name(answers), sub, runner.Answer).AddMiddleware(answering.Middleware)
 	return s.run(ctx, runner.Run)
 }

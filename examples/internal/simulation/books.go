@@ -1,4 +1,4 @@
-package main
+package simulation
 
 import (
 	"context"
@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/oncebox/oncebox/saga"
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -21,34 +21,38 @@ type books struct {
 }
 
 // doBooks checks every order.
-func (w *world) doBooks(ctx context.Context, checkout *saga.Saga[order]) (b books, err error) {
+func (w *world) doBooks(ctx context.Context) (b books, err error) {
 	charges := w.bank.Charges() // and refunds
-	confirmed, err := count(ctx, w.shop.pool, `SELECT order_id, count(*) FROM confirmed GROUP BY order_id`)
+	confirmed, err := count(ctx, w.pools["shop"], `SELECT order_id, count(*) FROM confirmed GROUP BY order_id`)
 	if err != nil {
 		return b, err
 	}
-	reserved, err := count(ctx, w.inventory.pool, `SELECT order_id, sum(pieces) FROM reservation GROUP BY order_id`)
+	reserved, err := count(ctx, w.pools["depot"], `SELECT order_id, sum(pieces) FROM reservation GROUP BY order_id`)
 	if err != nil {
 		return b, err
 	}
-	left, err := count(ctx, w.inventory.pool, `SELECT '', sum(pieces) FROM stock`)
+	left, err := count(ctx, w.pools["depot"], `SELECT '', sum(pieces) FROM stock`)
 	if err != nil {
 		return b, err
 	}
 	b.leaked = items*w.stock() - left[""]
 	for number := range w.orders {
 		o, _ := makeOrder(w.seed, number)
-		found, err := checkout.Find(ctx, keyOf(o))
+		id, err := dedup.NewSagaID("checkout", dedup.Key{Scope: dedup.Global, ID: o.ID})
 		if err != nil {
 			return b, err
 		}
-		b.enter(found, charges[o.ID], charges[refundOf(o.ID)], confirmed[o.ID], reserved[o.ID])
+		found, err := w.sagas.FindSaga(ctx, id)
+		if err != nil {
+			return b, err
+		}
+		b.enter(o, found, charges[o.ID], charges[RefundOf(o.ID)], confirmed[o.ID], reserved[o.ID])
 	}
 	return b, nil
 }
 
 // enter adds an order.
-func (b *books) enter(found saga.Instance[order], charges, refunds, confirmed, reserved int) {
+func (b *books) enter(o Order, found store.Saga, charges, refunds, confirmed, reserved int) {
 	b.sagas++
 	b.leaked -= reserved
 	if charges > 1 {
@@ -58,7 +62,7 @@ func (b *books) enter(found saga.Instance[order], charges, refunds, confirmed, r
 	switch found.Status {
 	case store.SagaCompleted:
 		b.completed++
-		right = charges == 1 && refunds == 0 && confirmed == 1 && reserved == found.Data.Pieces
+		right = charges == 1 && refunds == 0 && confirmed == 1 && reserved == o.Pieces
 	case store.SagaRolledBack:
 		b.rolledBack++
 		b.leaked += reserved
@@ -66,11 +70,11 @@ func (b *books) enter(found saga.Instance[order], charges, refunds, confirmed, r
 	default: // an operator will resolve it
 		b.parked++
 		right = found.Status.Parked() && refunds <= charges && confirmed == 0
-		fmt.Printf("%s is parked, %s at step %s: %s\n", found.Data.ID, found.Status, found.Step, found.Reason)
+		fmt.Printf("%s is parked, %s at step %s: %s\n", o.ID, found.Status, found.Step, found.Reason)
 	}
 	if !right {
 		b.wrong = append(b.wrong, fmt.Errorf("%s is %s, and was charged %d times, refunded %d times, confirmed %d times and has %d of %d pieces",
-			found.Data.ID, found.Status, charges, refunds, confirmed, reserved, found.Data.Pieces))
+			o.ID, found.Status, charges, refunds, confirmed, reserved, o.Pieces))
 	}
 }
 

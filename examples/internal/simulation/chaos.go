@@ -1,4 +1,4 @@
-package main
+package simulation
 
 import (
 	"context"
@@ -10,18 +10,19 @@ import (
 	"time"
 )
 
-// services are the processes, by what each runs. Any number of each may work side by side.
-var services = []string{"shop", "shop", "inventory", "inventory"}
-
 // calmAfter is when the kills stop, so that the run finishes on a slow machine, too.
 const calmAfter = 20 * time.Second
 
 // chaos starts the services, and kills one of them every now and then. It ends them all when ctx ends.
 func (w *world) chaos(ctx context.Context) (err error) {
+	services := []string{"shop", "shop", "depot", "depot"} // any number of each may work side by side
+	if w.takesWebhooks() {
+		services = append(services, "payments")
+	}
 	processes := make([]*exec.Cmd, len(services))
 	defer func() {
 		for _, one := range processes {
-			kill(one)
+			_ = kill(one)
 		}
 	}()
 	for i := range processes {
@@ -44,7 +45,9 @@ func (w *world) chaos(ctx context.Context) (err error) {
 			tick.Stop()
 		case <-tick.C:
 			victim := random.IntN(len(processes))
-			kill(processes[victim])
+			if err := kill(processes[victim]); err != nil {
+				return fmt.Errorf("%s has ended by itself: %w", services[victim], err)
+			}
 			w.kills.Add(1)
 			if processes[victim], err = w.start(services[victim]); err != nil {
 				return err
@@ -59,7 +62,7 @@ func (w *world) start(service string) (*exec.Cmd, error) {
 	if err != nil {
 		return nil, err
 	}
-	told, err := json.Marshal(w.place)
+	told, err := json.Marshal(w.Place)
 	if err != nil {
 		return nil, err
 	}
@@ -71,10 +74,14 @@ func (w *world) start(service string) (*exec.Cmd, error) {
 	return process, nil
 }
 
-// kill ends a process as a power cut would: nothing deferred runs in it.
-func kill(process *exec.Cmd) {
-	if process != nil {
-		_ = process.Process.Kill()
-		_ = process.Wait()
+// kill ends a process as a power cut would: nothing deferred runs in it. The error is that of one which had failed before.
+func kill(process *exec.Cmd) error {
+	if process == nil {
+		return nil
 	}
+	_ = process.Process.Kill()
+	if err := process.Wait(); process.ProcessState != nil && process.ProcessState.Exited() {
+		return err
+	}
+	return nil
 }

@@ -1,4 +1,4 @@
-package main
+package simulation
 
 import (
 	"context"
@@ -6,14 +6,19 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/testing/fakeprovider"
+	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres"
 )
 
 // patience is the timeout of the whole run.
@@ -21,46 +26,52 @@ const patience = 10 * time.Minute
 
 // world is the simulation around the services. It is never killed.
 type world struct {
+	Shop
+	Place
 	settings
-	place
-	bank            *fakeprovider.Server
-	shop, inventory *service // their databases
-	ordered, kills  atomic.Int64
+	bank           *fakeprovider.Server
+	pools          map[string]*pgxpool.Pool // by service
+	sagas          store.Sagas
+	fates          sync.Map // by order
+	ordered, kills atomic.Int64
 }
 
-// shopTables and inventoryTables are the business tables. They have no constraint that would hide a duplicate.
+// shopTables and depotTables are the business tables. They have no constraint that would hide a duplicate.
 const (
-	shopTables      = `CREATE TABLE confirmed (order_id text NOT NULL)`
-	inventoryTables = `
+	shopTables  = `CREATE TABLE confirmed (order_id text NOT NULL)`
+	depotTables = `
 CREATE TABLE stock (item text PRIMARY KEY, pieces int NOT NULL);
 CREATE TABLE reservation (order_id text NOT NULL, item text NOT NULL, pieces int NOT NULL);
 INSERT INTO stock SELECT 'item-' || n, %d FROM generate_series(0, %d) AS n`
 )
 
-func openWorld(ctx context.Context, s settings) (w *world, err error) {
-	w = &world{settings: s, place: place{Run: fmt.Sprint("checkout_", time.Now().UnixNano()), Broker: s.broker}}
-	if w.bank, err = fakeprovider.Start(provider.StripeV1(), fakeprovider.Config{}); err != nil {
+func openWorld(ctx context.Context, shop Shop, s settings) (w *world, err error) {
+	w = &world{Shop: shop, settings: s, Place: Place{Run: fmt.Sprint("checkout_", time.Now().UnixNano()), Broker: s.broker}, pools: make(map[string]*pgxpool.Pool)}
+	if w.bank, err = fakeprovider.Start(provider.StripeV1(), fakeprovider.Config{OnCharge: func(made fakeprovider.Charge) { go w.confirm(ctx, made) }}); err != nil {
 		return nil, err
 	}
 	w.Provider = w.bank.URL
-	if w.shop, err = openService(ctx, w.place, "shop"); err != nil {
+	if w.Webhooks, err = freeAddress(ctx); err != nil {
 		return nil, err
 	}
-	if w.inventory, err = openService(ctx, w.place, "inventory"); err != nil {
-		return nil, err
-	}
-	if err := w.shop.migrate(ctx, shopTables); err != nil {
-		return nil, err
-	}
-	if err := w.inventory.migrate(ctx, fmt.Sprintf(inventoryTables, w.stock(), items-1)); err != nil {
-		return nil, err
-	}
-	for _, name := range topics {
-		if err := w.shop.broker.Make(ctx, w.topic(name)); err != nil {
-			return nil, fmt.Errorf("make topic: %w", err)
+	tables := map[string]string{"shop": shopTables, "depot": fmt.Sprintf(depotTables, w.stock(), items-1)}
+	for name := range shop.Services {
+		if w.pools[name], err = w.Pool(ctx, name); err != nil {
+			return nil, err
+		}
+		err = w.pools[name].AcquireFunc(ctx, func(conn *pgxpool.Conn) error {
+			if err := migrations.Up(ctx, conn.Conn(), migrations.Options{Schema: w.Name(name)}); err != nil {
+				return err
+			}
+			_, err := conn.Exec(ctx, tables[name], pgx.QueryExecModeSimpleProtocol)
+			return err
+		})
+		if err != nil {
+			return nil, err
 		}
 	}
-	return w, nil
+	w.sagas, err = postgres.New(w.pools["shop"], postgres.Config{Schema: w.Name("shop")})
+	return w, err
 }
 
 // stock is how many pieces there are of each item: fewer than customers want.
@@ -69,12 +80,9 @@ func (w *world) stock() int { return 1 + w.orders/8 }
 func (w *world) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	for _, name := range topics {
-		_ = w.shop.broker.Remove(ctx, w.topic(name))
-	}
-	for _, one := range []*service{w.shop, w.inventory} {
-		_, _ = one.pool.Exec(ctx, `DROP SCHEMA `+one.schema+` CASCADE`)
-		one.close()
+	for name, pool := range w.pools {
+		_, _ = pool.Exec(ctx, `DROP SCHEMA `+w.Name(name)+` CASCADE`)
+		pool.Close()
 	}
 	w.bank.Close()
 }
@@ -84,19 +92,19 @@ func (w *world) close() {
 func (w *world) run(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, patience, errors.New("it takes too long"))
 	defer cancel()
-	checkout, err := newCheckout(w.shop)
+	start, err := w.Open(ctx, w.Place)
 	if err != nil {
 		return err
 	}
 	working, stop := context.WithCancel(ctx)
 	g, working := errgroup.WithContext(working)
 	g.Go(func() error { return w.chaos(working) })
-	g.Go(func() error { return w.sell(working, checkout) })
+	g.Go(func() error { return w.sell(working, start) })
 	g.Go(func() error { defer stop(); return w.watch(working) })
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	b, err := w.doBooks(ctx, checkout)
+	b, err := w.doBooks(ctx)
 	if err != nil {
 		return err
 	}
@@ -110,11 +118,11 @@ func (w *world) watch(ctx context.Context) error {
 	defer tick.Stop()
 	for {
 		ordered := int(w.ordered.Load())
-		parked, err := w.shop.store.ListSagas(ctx, "checkout", store.SagasParked, 0, limit)
+		parked, err := w.sagas.ListSagas(ctx, "checkout", store.SagasParked, 0, limit)
 		if err != nil {
 			return err
 		}
-		live, err := w.shop.store.ListSagas(ctx, "checkout", store.SagasLive, 0, limit)
+		live, err := w.sagas.ListSagas(ctx, "checkout", store.SagasLive, 0, limit)
 		if err != nil {
 			return err
 		}

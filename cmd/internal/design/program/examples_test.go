@@ -56,7 +56,7 @@ again: ~redelivery
 key: message id, server, everyone
 recovery: roll back
 times: timeout ~30s, retention ~168h
-`, all(read(t, "../../../../examples/checkout")))
+`, all(read(t, "../../../../examples/internal/routed")))
 }
 
 func TestRead_Payments(t *testing.T) {
