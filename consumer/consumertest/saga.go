@@ -42,7 +42,7 @@ func SagaSurvives[T any](t *testing.T, open func(t *testing.T) SagaCase[T]) {
 	once := first.Effects()
 	switch letters := first.letters(); {
 	case len(letters) > 0:
-		t.Fatalf("Without a fault, consumer %q makes a dead letter: %s", letters[0].Consumer, letters[0].Reason)
+		t.Fatalf("Without a fault, consumer %q makes a dead letter: %s", letters[0].Consumer.Name, letters[0].Reason)
 	case first.instance.Status != store.SagaCompleted:
 		t.Fatalf("Without a fault, the instance %s", first.story())
 	case reflect.DeepEqual(once, first.before):

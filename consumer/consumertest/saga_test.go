@@ -27,9 +27,13 @@ import (
 )
 
 type (
-	reserve struct{ Pieces int }
+	reserve struct {
+		Pieces int `once:"same"`
+	}
 	release struct{ Pieces int }
-	debit   struct{ Cents int }
+	debit   struct {
+		Cents int `once:"same"`
+	}
 	refund  struct{}
 	cleared typedOrder
 )
@@ -59,8 +63,11 @@ type mall struct {
 
 func newMall(t *testing.T, flaw string) *mall {
 	m := &mall{Database: consumertest.Postgres(t, createEntries), t: t, flaw: flaw}
-	m.bank = consumertest.NewProvider(t, provider.StripeV1(), http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	m.bank = consumertest.NewProvider(t, provider.StripeV1(), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		cents, _ := strconv.Atoi(r.FormValue("amount"))
+		if cents == 0 {
+			w.WriteHeader(http.StatusPaymentRequired)
+		}
 		m.balance.Add(int64(cents))
 	}))
 	return m
@@ -156,7 +163,11 @@ func (m *mall) till(recovery consumer.Recovery) *oncebox.Service[pgx.Tx] {
 		if err != nil {
 			return 0, provider.Mark(ctx, err)
 		}
-		return cents, answer.Body.Close()
+		defer answer.Body.Close()
+		if answer.StatusCode != http.StatusOK {
+			return 0, provider.Mark(ctx, errors.New(answer.Status))
+		}
+		return cents, nil
 	}
 	s := m.service()
 	oncebox.HandleCommandLeased(s, "till", "till", recovery, func(ctx context.Context, d debit) (int, error) { return pay(ctx, d.Cents) }, nil,
@@ -219,6 +230,14 @@ func TestSagaSurvives_SaysWhatIsWrong(t *testing.T) {
 	}
 }
 
+func withPayload(command func() *message.Message, payload string) func() *message.Message {
+	return func() *message.Message {
+		msg := command()
+		msg.Payload = []byte(payload)
+		return msg
+	}
+}
+
 func TestCommand_Survives(t *testing.T) {
 	t.Parallel()
 	t.Run("transactional", func(t *testing.T) {
@@ -227,9 +246,10 @@ func TestCommand_Survives(t *testing.T) {
 			_, err := m.Pool.Exec(t.Context(), `TRUNCATE entry`)
 			require.NoError(t, err)
 			s := m.depot()
+			command := consumertest.Command(t, s, reserve{2})
 			return consumertest.Case{
 				Harness: consumertest.Service(t, s, "stock", nil), Effects: m.books,
-				Message: consumertest.Command(t, s, reserve{2}), Poison: consumertest.Command(t, s, reserve{11}),
+				Message: command, Changed: withPayload(command, `{"Pieces": 3}`), Poison: consumertest.Command(t, s, reserve{11}),
 			}
 		})
 	})
@@ -237,7 +257,11 @@ func TestCommand_Survives(t *testing.T) {
 		consumertest.Survives(t, func(t *testing.T) consumertest.Case {
 			m := newMall(t, "")
 			s := m.till(consumer.SafeToRepeat(time.Hour))
-			return consumertest.Case{Harness: consumertest.Service(t, s, "till", m.bank), Message: consumertest.Command(t, s, debit{100}), Effects: m.books}
+			command := consumertest.Command(t, s, debit{100})
+			return consumertest.Case{
+				Harness: consumertest.Service(t, s, "till", m.bank), Effects: m.books,
+				Message: command, Changed: withPayload(command, `{"Cents": 999}`), Poison: consumertest.Command(t, s, debit{0}),
+			}
 		})
 	})
 }

@@ -315,7 +315,7 @@ func (s *stage) story() string {
 		told.WriteString("\n\treason: " + s.instance.Reason)
 	}
 	for _, one := range s.letters() {
-		fmt.Fprintf(&told, "\n\tdead letter of %q: %s", one.Consumer, one.Reason)
+		fmt.Fprintf(&told, "\n\tdead letter of %q: %s", one.Consumer.Name, one.Reason)
 	}
 	if len(s.mail) > 0 {
 		fmt.Fprintf(&told, "\n\tdeliveries to %q: %s", s.mail[0].to.config.Name, s.mail[0].to.history())
