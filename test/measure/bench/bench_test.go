@@ -7,13 +7,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The figures of this run mean nothing; that it runs does, and so do the round trips. A slow run also counts the few
-// statements that consumers and the store send by the clock.
+// The figures of this run mean nothing; that it runs does, and so do the round trips.
 func TestBench_RunsAndCountsTrips(t *testing.T) {
 	var out bytes.Buffer
 	require.NoError(t, run(t.Context(), []string{"-volatile", "-connections", "2", "-duration", "300ms", "-wal-messages", "200"}, &out))
 	for _, row := range []string{
-		`bare handler\s+3\.00`, `time-ordered keys\s+3\.00`, `random keys\s+3\.00`, `one message sent\s+3\.00`, `leased\s+4\.00`, `leased, no writes\s+2\.00`, `duplicate among new\s+2\.00`, `run of duplicates\s+1\.\d\d`, `2 connections`, `messages a second`,
+		`bare handler\s+3\.00`, `time-ordered keys\s+3\.00`, `random keys\s+3\.00`, `one message sent\s+3\.00`, `leased\s+4\.00`, `leased, no writes\s+2\.00`, `duplicate among new\s+2\.00`, `run of duplicates\s+1\.00`, `2 connections`, `messages a second`,
 	} {
 		require.Regexp(t, row, out.String())
 	}

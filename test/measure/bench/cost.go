@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
+	"slices"
 	"text/tabwriter"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -21,47 +21,39 @@ func measureCost(ctx context.Context, b *bed, v variant, count int) (cost, error
 	if err := b.store.WakeNow(ctx); err != nil {
 		return cost{}, err
 	}
-	const parts = 5
-	each := max(count/parts, 1)
-	if _, err := b.runAlone(ctx, v, each); err != nil {
+	if _, err := b.runAlone(ctx, v, max(count/5, 1)); err != nil {
 		return cost{}, err
 	}
-	// The part with the fewest trips counts: the others have met a new connection, or what the store sends by the clock.
-	one := cost{trips: math.Inf(1)}
-	for range parts {
-		total, err := b.runAlone(ctx, v, each)
-		if err != nil {
-			return cost{}, err
-		}
-		one.trips = min(one.trips, total.trips/float64(each))
-		one.walBytes += total.walBytes / float64(parts*each)
-	}
-	return one, nil
+	return b.runAlone(ctx, v, max(count, 1))
 }
 
-// runAlone adds up what count messages cost. What comes between them is left out.
-func (b *bed) runAlone(ctx context.Context, v variant, count int) (total cost, err error) {
+// runAlone returns the median of the trips of count messages, and the mean of their WAL. What comes between them is
+// left out. The median leaves out a new connection and what is sent by the clock, however slow the machine is.
+func (b *bed) runAlone(ctx context.Context, v variant, count int) (one cost, err error) {
 	handle := func(msg *message.Message) {
 		msg.SetContext(ctx)
 		if _, failure := v.handle(msg); failure != nil {
 			err = fmt.Errorf("%s: %w", v.name, failure)
 		}
 	}
-	for range count {
+	trips := make([]float64, count)
+	for i := range trips {
 		if v.between != nil {
 			handle(v.between())
 		}
 		before, positionErr := b.walPosition(ctx)
-		trips := b.trips.Count()
+		sent := b.trips.Count()
 		handle(v.next())
-		total.trips += float64(b.trips.Count() - trips)
+		trips[i] = float64(b.trips.Count() - sent)
 		after, afterErr := b.walPosition(ctx)
-		total.walBytes += after - before
+		one.walBytes += (after - before) / float64(count)
 		if err = errors.Join(err, positionErr, afterErr); err != nil {
-			return total, err
+			return one, err
 		}
 	}
-	return total, nil
+	slices.Sort(trips)
+	one.trips = trips[count/2]
+	return one, nil
 }
 
 func (b *bed) walPosition(ctx context.Context) (position float64, err error) {
