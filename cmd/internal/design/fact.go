@@ -102,6 +102,10 @@ type Action struct {
 	// if several may share the action.
 	Program string `json:",omitzero"`
 	Kind    Kind   `json:",omitzero"`
+	// NameAssumed means that only the running program knows its name, so that Name is that of a function.
+	NameAssumed bool `json:",omitzero"`
+	// Doubted are the settings that the program makes under a condition, or for a service or consumer that is not known.
+	Doubted []Fact[string] `json:",omitzero"`
 	// Guard is the mechanism that protects the action.
 	Guard Fact[Guard] `json:",omitzero"`
 	// Observes reports whether the guard only counts duplicates, without blocking them.
@@ -170,6 +174,8 @@ type Action struct {
 	Types []string `json:",omitzero"`
 	// Steps are those of a saga.
 	Steps []Step `json:",omitzero"`
+	// RolledBack is the kind of the action that a saga runs after its last compensation, as in [Step], or empty.
+	RolledBack string `json:",omitzero"`
 }
 
 // Commit is how the writes of a handler commit.

@@ -43,6 +43,9 @@ func joined(entries []Action, d *differences) Action {
 			one.Kind = other.Kind
 		}
 		one.Places = sourcesOf(one.Places, other.Places)
+		if len(one.Steps) == 0 {
+			one.RolledBack = other.RolledBack
+		}
 		one.Steps = d.steps(one, other)
 	}
 	one.Guard = settle(d, guarded, each(entries, func(a Action) Fact[Guard] { return a.Guard }))

@@ -89,13 +89,26 @@ func (f Facts) unverified() (all []document.Paragraph) {
 		{wired(ByName), wiring, "**That the consumer protects the handler in %s.** They have the same name, but no link between them was found."},
 		{wired(SomeConsumer), wiring, "**Which consumer protects %s.** `OnHandle` selects it at run time."},
 		{wired(NoHandler), wiring, "**What is protected by %s.** No handler was found."},
+		{func(one Action) bool { return one.NameAssumed }, guard, "**The name of %s.** Only the running program knows it, so a function’s name stands for it here."},
 		{Action.rejected, guard, "**That a rejected duplicate counts as a success in %s.** The `INSERT` has no `ON CONFLICT`, so it fails, and may be retried forever."},
 	} {
 		if some := f.which(doubt.holds); len(some) > 0 {
 			all = append(all, sentence(some, doubt.from, doubt.format, these(called(some)...)))
 		}
 	}
-	return slices.Concat(f.twoStores(), all, f.partly())
+	return slices.Concat(f.twoStores(), all, f.doubted(), f.partly())
+}
+
+// doubted names each setting that may or may not apply, with its consumers.
+func (f Facts) doubted() (all []document.Paragraph) {
+	for _, setting := range union(each(f.Actions, func(one Action) []Fact[string] { return one.Doubted })...) {
+		some := f.which(func(one Action) bool {
+			return slices.ContainsFunc(one.Doubted, func(own Fact[string]) bool { return own.Is == setting.Is })
+		})
+		all = append(all, document.Paragraph{From: setting.From, Text: document.Textf(
+			"**%s of %s.** Only the running program knows whether `Configure` sets it there.", these(setting.Is), these(called(some)...))})
+	}
+	return all
 }
 
 // rejected reports whether the action relies on a constraint that fails its insert.

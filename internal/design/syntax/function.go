@@ -136,7 +136,7 @@ func (p *Program) Enter(call *ast.CallExpr, in *Frame) (all []Function) {
 			up = in.root()
 			maps.Copy(bound, called.In.bound) // the receiver of a method that was given away
 		}
-		all = append(all, Function{called.Node, &Frame{bound: bound, up: up, depth: in.depth + 1}})
+		all = append(all, Function{called.Node, &Frame{bound: bound, up: up, depth: in.depth + 1, call: call, caller: in}})
 	}
 	return all
 }

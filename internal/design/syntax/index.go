@@ -84,6 +84,10 @@ func (x *index) note(p *Program, node ast.Node) {
 		for _, name := range node.Names {
 			x.kinds[p.info.Defs[name]] = node.Type
 		}
+	case *ast.TypeSpec:
+		if node.Assign.IsValid() {
+			x.kinds[p.info.Defs[node.Name]] = node.Type
+		}
 	case *ast.ValueSpec:
 		for i, name := range node.Names {
 			if node.Type != nil {

@@ -98,16 +98,19 @@ func (p *Program) Around(node ast.Node) ast.Node {
 func (p *Program) Type(of ast.Expr) types.Type { return p.info.Types[of].Type }
 
 // Kind returns the package and the name of the type of another module that a variable or field was
-// declared with, also behind a pointer.
+// declared with, also behind a pointer or an alias.
 func (p *Program) Kind(of ast.Expr) (from, name string) {
-	kind := p.kinds[p.object(of)]
-	if pointer, is := kind.(*ast.StarExpr); is {
-		kind = pointer.X
+	const mostAliases = 4
+	for range mostAliases {
+		of = p.kinds[p.object(of)]
+		if pointer, is := of.(*ast.StarExpr); is {
+			of = pointer.X
+		}
+		if from, name = p.Outside(of); from != "" || p.object(of) == nil {
+			break
+		}
 	}
-	if kind == nil {
-		return "", ""
-	}
-	return p.Outside(kind)
+	return from, name
 }
 
 // Identity returns a key that is equal for values created in the same place, or with the same name.

@@ -19,6 +19,9 @@ type Frame struct {
 	bound map[types.Object]Value
 	up    *Frame // of the function around, for one without a name
 	depth int
+	// call has entered the function, in the frame caller. Both are nil if that is not known.
+	call   *ast.CallExpr
+	caller *Frame
 }
 
 // deepest bounds how far calls are followed.

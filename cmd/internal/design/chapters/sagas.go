@@ -51,6 +51,10 @@ func sagaOf(plan design.Plan, a design.Action) []document.Block {
 	if alike {
 		steps.Items = append(steps.Items, document.Paragraph{From: placed(a), Text: document.Textf("Each is tried up to %s.", times(a.Steps[0].Attempts))})
 	}
+	if a.RolledBack != "" {
+		steps.Items = append(steps.Items, document.Paragraph{From: placed(a), Text: document.Textf(
+			"After the last compensation comes `RolledBack`, %s.", where(design.Step{Kind: a.RolledBack}))})
+	}
 	drawing, err := drawSaga(a)
 	if err != nil {
 		return append(blocks, steps)
@@ -65,6 +69,9 @@ func times(number int) string { return fmt.Sprintf("%d %s", number, verb(number,
 
 // drawSaga draws the states of a saga. It returns an error for invalid steps, whose faults the list of steps shows.
 func drawSaga(a design.Action) (document.Drawing, error) {
+	if a.RolledBack != "" {
+		a.Steps = slices.Concat([]design.Step{{Kind: "local", Undo: a.RolledBack, Given: true}}, a.Steps)
+	}
 	rules, err := json.Marshal(a.Steps)
 	if err != nil {
 		return nil, err

@@ -36,8 +36,10 @@ type guard struct {
 	runs      map[ast.Node]int // functions
 	// order is the ordering key of the messages that its handlers return.
 	order string
-	// settings stands in for the configuration of a service's consumer.
+	// settings stands in for the configuration of a service's consumer, which edits make. alsoBy add its further handlers.
 	settings ast.Expr
+	edits    []edit
+	alsoBy   []*ast.CallExpr
 }
 
 // guardID names a guard: one call may make several, in a loop or a function.
@@ -125,7 +127,7 @@ func (r *reader) findGuards() {
 			g := &guard{made: call, in: in, program: r.programs[in]}
 			g.Name, g.Places = one.name, append(g.Places, r.at(call))
 			if g.Name == "" {
-				g.Name = r.functionAround(call) // only the running program knows the name
+				g.Name, g.NameAssumed = r.functionAround(call), true
 				if in.Name != "main" {
 					g.Name = in.Name + "." + g.Name
 				}

@@ -74,7 +74,7 @@ type reader struct {
 	processors map[string][]*ast.CallExpr
 	added      map[ast.Node]*ast.CallExpr
 	// configures are the calls of a service's Configure, and described the types that are given to Describe.
-	configures []placedCall
+	configures []configuring
 	described  []describedType
 	// configured has the consumers of services by the stand-ins for their settings.
 	configured map[ast.Expr]*guard

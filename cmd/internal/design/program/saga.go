@@ -27,6 +27,9 @@ func (r *reader) saga(g *guard, config syntax.Value) {
 			names = append(names, step.Name)
 		}
 	}
+	if end, set := r.set(config, "RolledBack"); set {
+		g.RolledBack, _ = r.performed(g, end)
+	}
 	if last := len(names) - 1; last > 0 {
 		g.Does = fact("runs "+strings.Join(names[:last], ", ")+" and "+names[last]+", or compensates them", r.at(g.made))
 	}

@@ -2,7 +2,6 @@ package program
 
 import (
 	"go/ast"
-	"go/token"
 	"maps"
 	"slices"
 	"strings"
@@ -152,9 +151,12 @@ func (r *reader) serve() {
 	for _, at := range ids {
 		first := handlers[at][0]
 		g := &guard{made: first.served.by, program: at.program}
-		g.Name, g.Served = at.name, true
+		g.Name, g.Served, g.NameAssumed = at.name, true, first.Name == "" && first.group == ""
 		var types []messageType
 		for _, one := range handlers[at] {
+			if one.served.by != g.made {
+				g.alsoBy = append(g.alsoBy, one.served.by)
+			}
 			one.guards, g.Places = append(one.guards, g), append(g.Places, one.Places...)
 			types = append(types, one.served.takes)
 		}
@@ -251,93 +253,4 @@ func (r *reader) service(call *ast.CallExpr) {
 	if runs("NoMetrics") {
 		r.facts.Metrics = fact(true, r.at(call))
 	}
-}
-
-// settingsOf returns a stand-in for the configuration of a service's consumer: what calls of Configure make of it.
-func (r *reader) settingsOf(g *guard) syntax.Value {
-	if g.settings == nil {
-		g.settings = new(ast.BadExpr)
-		r.configured[g.settings] = g
-	}
-	return syntax.Value{Expr: g.settings}
-}
-
-// edited is [reader.setting] for a consumer of a service.
-func (r *reader) edited(g *guard, name string) (value syntax.Value, set, sure bool) {
-	sure = true
-	for _, edit := range r.configures {
-		if edit.program != g.program && edit.program != "" && g.program != "" {
-			continue
-		}
-		var names []string
-		for _, one := range edit.call.Args[1:] {
-			names = append(names, r.text(syntax.Value{Expr: one}))
-		}
-		applies := len(names) == 0 || slices.Contains(names, g.Name)
-		if !applies && !slices.Contains(names, "") {
-			continue
-		}
-		functions := r.Functions(syntax.Value{Expr: edit.call.Args[0]})
-		if len(functions) != 1 || functions[0].Body() == nil {
-			sure = false
-			continue
-		}
-		if to, touched := r.assigned(functions[0], name); touched {
-			value, set, sure = to, true, applies && to.Expr != nil
-		}
-	}
-	return value, set, sure
-}
-
-// assigned returns what a function assigns to a field of its first parameter. touched reports whether it may change the
-// field at all; value is zero if that is not by a plain assignment.
-func (r *reader) assigned(function syntax.Function, name string) (value syntax.Value, touched bool) {
-	settings := r.Parameter(function, 0)
-	syntax.Each(function.Body(), func(node ast.Node) {
-		at, is := node.(ast.Expr)
-		if _, named := node.(*ast.Ident); !is || !named || r.Identity(syntax.Value{Expr: at}) != settings {
-			return
-		}
-		field := ""
-		for field == "" || field == "Config" || field == "LeasedConfig" {
-			selector, is := r.Above(at).(*ast.SelectorExpr)
-			if !is { // all of the settings are replaced, or given away
-				value, touched = syntax.Value{}, true
-				return
-			}
-			at, field = selector, selector.Sel.Name
-		}
-		if field != name {
-			return
-		}
-		value, touched = syntax.Value{}, true
-		if set, is := r.Above(at).(*ast.AssignStmt); is && r.Above(set) == function.Body() && set.Tok == token.ASSIGN {
-			if place := slices.Index(set.Lhs, at); place >= 0 && place < len(set.Rhs) {
-				value = syntax.Value{Expr: set.Rhs[place], In: function.In}
-			}
-		}
-	})
-	return value, touched
-}
-
-// placedCall is a call with the folder of its program.
-type placedCall struct {
-	call    *ast.CallExpr
-	program string
-}
-
-// findDescriptions looks for the settings of services' consumers, and the descriptions of their types.
-func (r *reader) findDescriptions() {
-	r.each(func(in *syntax.Package, node ast.Node) {
-		call, is := node.(*ast.CallExpr)
-		if !is || len(call.Args) == 0 {
-			return
-		}
-		switch r.ofService(call, "Configure", "Describe") {
-		case "Configure":
-			r.configures = append(r.configures, placedCall{call, r.programs[in]})
-		case "Describe":
-			r.describe(syntax.Value{Expr: call.Args[len(call.Args)-1]})
-		}
-	})
 }

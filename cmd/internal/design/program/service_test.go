@@ -163,6 +163,7 @@ does: runs reserve, paid and confirm, or compensates them
 recovery: resume
 times: retention ~720h
 writes: sale id, in tx
+writes: rejection id, in tx
 publishes: depot, outbox
 step: reserve, commanded, commanded, 10
 step: paid, commanded, 10
@@ -200,4 +201,5 @@ recovery: decide
 times: timeout ~30s, lease ~30s, retention ~720h
 `, all(facts))
 	require.True(t, facts.Actions[0].Steps[1].Event)
+	require.Equal(t, "local", facts.Actions[0].RolledBack)
 }

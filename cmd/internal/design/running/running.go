@@ -143,7 +143,9 @@ func sagas(ctx context.Context, pool *pgxpool.Pool, schema string) ([]design.Act
 		if err := json.Unmarshal([]byte(rules), &made.Steps); err != nil {
 			return made, fmt.Errorf("rules of %s: %w", name, err)
 		}
-		made.Steps = slices.DeleteFunc(made.Steps, func(step design.Step) bool { return step.Given })
+		if len(made.Steps) > 0 && made.Steps[0].Given {
+			made.RolledBack, made.Steps = made.Steps[0].Undo, made.Steps[1:]
+		}
 		return made, nil
 	})
 }

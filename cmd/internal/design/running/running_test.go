@@ -38,7 +38,7 @@ func TestRead_ConsumersAndSagasAreAsTheyReport(t *testing.T) {
 		one.Clock, one.Process = time.Now(), [16]byte{byte(i + 1)}
 		require.NoError(t, st.ReportConsumer(t.Context(), one))
 	}
-	rules := []byte(`[{"name": "charge", "kind": "leased", "undo": "leased", "attempts": 10}, {"name": "confirm", "kind": "local", "attempts": 3}]`)
+	rules := []byte(`[{"name":"rolled-back","kind":"local","undo":"commanded","given":true},{"name": "charge", "kind": "leased", "undo": "leased", "attempts": 10}, {"name": "confirm", "kind": "local", "attempts": 3}]`)
 	require.NoError(t, st.SaveSagaRules(t.Context(), store.Consumer{Name: "checkout", Retention: day}, 1, []byte(`[]`)))
 	require.NoError(t, st.SaveSagaRules(t.Context(), store.Consumer{Name: "checkout", Retention: day}, 2, rules))
 
@@ -55,6 +55,7 @@ func TestRead_ConsumersAndSagasAreAsTheyReport(t *testing.T) {
 	require.Equal(t, design.Recovery{Path: design.Decide}, payments.Recovery.Is)
 	require.True(t, payments.Sealed.Is)
 	require.Equal(t, []design.Step{{Name: "charge", Kind: "leased", Undo: "leased", Attempts: 10}, {Name: "confirm", Kind: "local", Attempts: 3}}, checkout.Steps)
+	require.Equal(t, "commanded", checkout.RolledBack)
 }
 
 func TestRead_FindsWhatMayBeThereOnce(t *testing.T) {

@@ -35,7 +35,7 @@ func main() {
 		Do: oncebox.Await[Order](s, "clearing", "payments", func(e Paid) dedup.Key { return dedup.Key{Scope: dedup.Global, ID: e.ID} }, nil),
 	}, {
 		Name: "confirm", Do: oncebox.Step(s, confirm),
-	}}})
+	}}, RolledBack: oncebox.Step(s, reject)})
 	oncebox.HandleCommand(s, "stock", "depot", reserve, release)
 	oncebox.HandleCommandLeased[any, any](s, "mailing", "mails", consumer.Manual(), func(context.Context, Mail) (int, error) { return 0, nil }, nil, nil, nil)
 	oncebox.AddJob(s, jobs.Config{Name: "nightly", Cron: "@daily"}, report)
@@ -44,6 +44,11 @@ func main() {
 
 func confirm(ctx context.Context, tx pgx.Tx, o *Order) error {
 	_, err := tx.Exec(ctx, `INSERT INTO sale (id) VALUES ($1)`, o.ID)
+	return err
+}
+
+func reject(ctx context.Context, tx pgx.Tx, o *Order) error {
+	_, err := tx.Exec(ctx, `INSERT INTO rejection (id) VALUES ($1)`, o.ID)
 	return err
 }
 
