@@ -3,6 +3,7 @@ package doctor
 import (
 	"time"
 
+	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store"
 )
@@ -36,6 +37,8 @@ type Facts struct {
 	Server Server
 	// Address describes the doctor's connection string. Services usually have the same one.
 	Address Address
+
+	lateEffects []triage.Need
 
 	leftOut  []leftOut
 	noServer bool // they are from GatherStore

@@ -58,6 +58,16 @@ func troubleChecks() []check {
 			}
 		}},
 		{Rule{
+			Name: "effect-after-undoing", Severity: Risky,
+			Means:  "A step of a saga has taken effect after it was undone",
+			Hurts:  "A payment or a reservation may stand for an order that was rejected",
+			Remedy: "Undo it by hand; `oncebox dead list --forecast undone` names the instances. Receive the command with oncebox.HandleCommand",
+		}, func(f Facts, find finder) {
+			for _, one := range f.lateEffects {
+				find(one.Whose, "%s", one.What)
+			}
+		}},
+		{Rule{
 			Name: "sagas-parked", Severity: Risky,
 			Means:  "Sagas have waited for an operator for more than an hour",
 			Hurts:  "They are half done: stock may be reserved, or money taken",

@@ -39,15 +39,18 @@ func poolBelowHandlers(read *syntax.Program, find finder) {
 func (p program) handlers(f file, node ast.Node) []syntax.Function {
 	switch node := node.(type) {
 	case *ast.CallExpr:
-		if given := f.given(node); given != nil {
-			return slices.DeleteFunc(p.Functions(syntax.Value{Expr: given}), func(one syntax.Function) bool { return !transactional(one.Node) })
+		var all []syntax.Function
+		handlers, sure := f.given(node)
+		for _, given := range handlers {
+			all = append(all, p.Functions(syntax.Value{Expr: given})...)
 		}
+		return slices.DeleteFunc(all, func(one syntax.Function) bool { return !sure && !transactional(one.Node) })
 	case *ast.CompositeLit: // a handler of package cqrs that is a type
 		if made := (syntax.Value{Expr: node}); len(p.Method(made, "HandlerName")) > 0 {
 			return p.Method(made, "Handle")
 		}
 	default:
-		if _, body := f.handles(node); body != nil {
+		if len(f.handles(node)) > 0 {
 			return []syntax.Function{{Node: node, In: &syntax.Frame{}}}
 		}
 	}

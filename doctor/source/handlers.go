@@ -24,30 +24,38 @@ func (f file) takesMessage(function *ast.FuncType) bool {
 	return syntax.Some(function.Params, func(node ast.Node) bool { return f.Named(node, watermill+"/message") == "Message" })
 }
 
-// handles returns the signature and body of node if it is a handler: a function that takes a message or gets the
+// handles returns the handlers that node is, or is given as literals. A handler is a function that takes a message or gets the
 // claim's transaction. The body includes nested functions, but they do not make the outer function a handler, since
 // main may define its handlers inline.
-func (f file) handles(node ast.Node) (*ast.FuncType, *ast.BlockStmt) {
-	var kind *ast.FuncType
-	var body *ast.BlockStmt
+func (f file) handles(node ast.Node) (all []*ast.FuncLit) {
+	var found *ast.FuncLit
 	switch function := node.(type) {
 	case *ast.FuncDecl:
-		kind, body = function.Type, function.Body
+		found = &ast.FuncLit{Type: function.Type, Body: function.Body}
 	case *ast.FuncLit:
-		kind, body = function.Type, function.Body
+		found = function
 	case *ast.CallExpr:
-		if given, is := f.given(function).(*ast.FuncLit); is && transactional(given) {
-			return given.Type, given.Body
+		handlers, sure := f.given(function)
+		for _, one := range handlers {
+			if given, is := one.(*ast.FuncLit); is && (sure || transactional(given)) {
+				all = append(all, given)
+			}
 		}
 	}
-	if body == nil || !f.takesMessage(kind) && !f.asksForTx(body) {
-		return nil, nil
+	if found != nil && found.Body != nil && (f.takesMessage(found.Type) || f.asksForTx(found.Body)) {
+		all = append(all, found)
 	}
-	return kind, body
+	return all
 }
 
-// given returns the handler that is passed to a call such as oncebox.Handle, billing.Do or cqrs.NewEventHandler, or nil.
-func (f file) given(call *ast.CallExpr) ast.Expr {
+// inTransaction has the places of the arguments that get a transaction, for each function of a service that takes handlers.
+var inTransaction = map[string][]int{
+	"Handle": {3}, "HandleAll": {3}, "HandleLeased": {5}, "HandleCommand": {3, 4}, "HandleCommandLeased": {5, 7}, "Step": {1}, "AddJob": {2},
+}
+
+// given returns the handlers that are passed to a call such as oncebox.Handle, billing.Do or cqrs.NewEventHandler. sure means that
+// they have a transaction, whatever they return.
+func (f file) given(call *ast.CallExpr) (handlers []ast.Expr, sure bool) {
 	by := call.Fun
 	switch generic := by.(type) {
 	case *ast.IndexExpr:
@@ -55,14 +63,19 @@ func (f file) given(call *ast.CallExpr) ast.Expr {
 	case *ast.IndexListExpr:
 		by = generic.X
 	}
-	served := slices.Contains([]string{"Handle", "HandleAll", "HandleLeased"}, f.Named(by, oncebox)) // of the last, the function that books
-	served = served || f.Imported(oncebox) && syntax.Method(call) == "Endpoint" && len(call.Args) == 2
+	if places := inTransaction[f.Named(by, oncebox)]; places != nil && len(call.Args) == slices.Max(places)+1 {
+		for _, at := range places {
+			handlers = append(handlers, call.Args[at])
+		}
+		return handlers, true
+	}
+	served := f.Imported(oncebox) && syntax.Method(call) == "Endpoint" && len(call.Args) == 2
 	typed := served || strings.HasSuffix(f.Named(by, watermillCQRS), "Handler")
 	once := f.Imported(oncebox+"/consumer") && (syntax.Method(call) == "Do" || syntax.Method(call) == "RunOnce")
 	if !typed && !once || len(call.Args) == 0 {
-		return nil
+		return nil, false
 	}
-	return call.Args[len(call.Args)-1]
+	return call.Args[len(call.Args)-1:], false
 }
 
 // transactional reports whether a function returns only an error, or has the form of an endpoint. A leased handler also
@@ -98,28 +111,30 @@ func poolInHandler(in folder, find finder) {
 		}
 	})
 	in.each(func(f file, node ast.Node) {
-		kind, body := f.handles(node)
-		if body == nil {
+		for _, handler := range f.handles(node) {
+			f.findPools(handler, known, find)
+		}
+	})
+}
+
+func (f file) findPools(handler *ast.FuncLit, known map[string][]client, find finder) {
+	own := f.own(handler.Type, handler.Body, known)
+	syntax.Each(handler.Body, func(below ast.Node) {
+		call, is := below.(*ast.CallExpr)
+		if !is {
 			return
 		}
-		own := f.own(kind, body, known)
-		syntax.Each(body, func(below ast.Node) {
-			call, is := below.(*ast.CallExpr)
-			if !is {
+		names := chain(call)
+		for i, name := range names {
+			meant := known[name]
+			if local, declared := own[name]; declared && i == 0 {
+				meant = local
+			}
+			if slices.ContainsFunc(f.likely(meant), func(one client) bool { return one.reaches(names[i+1:]) }) {
+				find(below, "%s.%s", name, names[len(names)-1])
 				return
 			}
-			names := chain(call)
-			for i, name := range names {
-				meant := known[name]
-				if local, declared := own[name]; declared && i == 0 {
-					meant = local
-				}
-				if slices.ContainsFunc(f.likely(meant), func(one client) bool { return one.reaches(names[i+1:]) }) {
-					find(below, "%s.%s", name, names[len(names)-1])
-					return
-				}
-			}
-		})
+		}
 	})
 }
 

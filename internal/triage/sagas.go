@@ -97,6 +97,16 @@ func (f *Facts) FindSagaLetters(ctx context.Context, st any) error {
 	return nil
 }
 
+// LateEffectsOf returns what the rule [LateEffects] finds.
+func LateEffectsOf(ctx context.Context, st any, whole store.Overview) (needs []Need, err error) {
+	f := Facts{Whole: whole}
+	err = f.FindSagaLetters(ctx, st)
+	for _, one := range whole.Consumers {
+		needs = append(needs, f.ofLetters(one)...)
+	}
+	return slices.DeleteFunc(needs, func(one Need) bool { return one.Kind != LateEffects }), err
+}
+
 // ofLetters returns the needs of a consumer's dead letters, with the steps to which they belong.
 func (f Facts) ofLetters(of store.ConsumerState) []Need {
 	needs := withSteps(DeadLetters.counted(of.Name, of.Letters, of.LetterAt), f.SagaLetters[of.Name])

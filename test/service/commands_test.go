@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -19,6 +20,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/doctor"
 	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/internal/triage"
@@ -529,6 +531,9 @@ func TestAnswer_ThatShowsAnEffectAfterItsUndoingIsUrgentAndNeverRedriven(t *test
 	require.Equal(t, "will stay: took effect after its undoing", triage.WordsFor(letter).Short)
 	require.ErrorIs(t, m.redrive(letter, true), store.ErrClaimTaken)
 	require.Equal(t, `answering: 1 step that took effect after its undoing (step reserve of saga "checkout")`, m.needs()[triage.LateEffects])
+	facts, err := doctor.GatherStore(t.Context(), m.Store())
+	require.NoError(t, err)
+	require.True(t, slices.ContainsFunc(doctor.Diagnose(facts), func(one doctor.Finding) bool { return one.Rule == "effect-after-undoing" && one.Subject == "answering" }))
 	require.Regexp(t, `consumer=reserving risk="a command that comes after its compensation runs, and is never undone" next`, m.log.String())
 }
 
