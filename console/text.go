@@ -26,8 +26,10 @@ func (c *Console) order(arguments ...string) string { return c.command(arguments
 
 func idOf(id [16]byte) string { return dedup.ClaimID(id).String() }
 
-// short is the end of an id: the beginning may be a time.
-func short(id [16]byte) string { return hex.EncodeToString(id[12:]) }
+// short is the beginning of an id, which the eye looks for, and its end, since the beginning may be a time.
+func short(id [16]byte) string {
+	return hex.EncodeToString(id[:4]) + "…" + hex.EncodeToString(id[14:])
+}
 
 func digest(parts ...string) string {
 	sum := sha256.Sum256([]byte(dedup.JoinParts(parts...)))
