@@ -36,13 +36,18 @@ var faults = []*option{
 	// More than the hundred transactions after which a store may trust what it has seen.
 	{part: part{name: "long-run"}, percent: 1, wire: func(w *wiring) { w.warmUp = 220 }},
 	fault("many-new", 5, func(w *wiring) { w.strikes = append(w.strikes, claimMany) }),
-	fault("redrive", 8, func(w *wiring) { w.redrives, w.afterwards = true, append(w.afterwards, redrive) }),
-	fault("sweep", 2, func(w *wiring) { w.forgets, w.afterwards = true, append(w.afterwards, sweep, replay) }),
+	fault("redrive", 8, func(w *wiring) { w.redrives, w.afterwards = true, append(w.afterwards, redrive) }).with(needsLetters),
+	fault("sweep", 2, func(w *wiring) { w.forgets, w.afterwards = true, append(w.afterwards, sweep, replay) }).with(needsLetters),
 	fault("replay", 6, func(w *wiring) { w.afterwards = append(w.afterwards, replay) }),
 }
 
 func fault(name string, percent int, wire func(w *wiring)) *option {
 	return &option{part: part{name: name, has: disturbs, excludes: acksEarly}, percent: percent, wire: wire}
+}
+
+func (o *option) with(more trait) *option {
+	o.has |= more
+	return o
 }
 
 func cut(name string, percent int, how func(proxy *pgproxy.Proxy)) *option {

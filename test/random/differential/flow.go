@@ -31,7 +31,7 @@ var flowOptions = []*option{
 	}},
 	{part: part{name: "many-keys", excludes: meetsOthers}, percent: 50, wire: func(w *wiring) { w.manyKeys = true }},
 	// No message is stale, but each claim takes the way that would find out.
-	{part: part{name: "versions"}, percent: 10, wire: func(w *wiring) {
+	{part: part{name: "versions", has: needsLetters}, percent: 10, wire: func(w *wiring) {
 		w.consumer.Version = func(msg *message.Message) (string, int64, error) {
 			owner := msg.Metadata.Get("owner")
 			return owner + " " + msg.Metadata.Get("number"), w.versionOf(owner), nil

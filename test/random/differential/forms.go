@@ -23,6 +23,9 @@ type form struct {
 	refusal string
 	// typed means that its producer uses package cqrs, which puts a message's type into the metadata.
 	typed bool
+	// command makes a message a saga's command, and refusals returns the commands that were answered so. Both are nil for other forms.
+	command  func(w *wiring, msg *message.Message)
+	refusals func(ctx context.Context, t *trial) ([]delivery, error)
 	// kinds is what it means if two types of message have one key.
 	kinds kinds
 }

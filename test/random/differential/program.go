@@ -81,6 +81,8 @@ const (
 	neverRuns
 	// needsMessage: an endpoint can't do it. It ignores its client's deadline, and writes its record after the handler.
 	needsMessage
+	// needsLetters: it expects a dead letter where a saga's command is refused for good, or it has versions, which commands can't have.
+	needsLetters
 	// A program has at most one option with each of these.
 	isForm
 	isMode

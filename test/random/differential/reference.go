@@ -39,6 +39,9 @@ func (p plan) message(o order) *message.Message {
 	if p.typed {
 		msg.Metadata.Set("name", kind)
 	}
+	if p.command != nil {
+		p.command(p.wiring, msg)
+	}
 	return msg
 }
 

@@ -73,6 +73,12 @@ func (b *bed) judge(ctx context.Context, p program) (_ result, err error) {
 	for one, reason := range t.expired {
 		got.failed, got.reasons[one] = append(got.failed, one), reason
 	}
+	if t.refusals != nil && ended == nil {
+		answered, err := t.refusals(ctx, t)
+		if got.failed = append(got.failed, answered...); err != nil {
+			t.oddities = append(t.oddities, err.Error())
+		}
+	}
 	if ended != nil {
 		if got.untouched() && t.refusedBy(t.watch.lastError()) {
 			return result{verdict: refused}, nil

@@ -17,7 +17,7 @@ import (
 )
 
 // wholeForms are services of package oncebox, with typed handlers. To run the test on a release without that package,
-// empty this file and endpoint.go.
+// empty this file, endpoint.go and commands.go.
 var wholeForms = []*option{
 	whole("service", 14, form{routes: billing}, handler{consumer: "billing", book: "billing"}),
 	whole("service-ignores-a-type", 6, form{routes: []route{{"billing", "placed", "name", "placed"}}, typed: true}, handler{consumer: "billing", book: "placed", ignores: []string{"paid"}}),
@@ -30,6 +30,8 @@ var wholeForms = []*option{
 		handler{consumer: "billing", book: "billing", takesAll: true}, handler{consumer: "billing", book: "billing", takesAll: true, ofPaid: true}),
 	endpointForm("endpoint"),
 	whole("service-leased", 4, form{routes: billing}, handler{consumer: "billing", book: "billing", leased: true}),
+	whole("service-command", 6, commandForm, handler{consumer: "billing", book: "billing", commands: true}),
+	whole("service-command-leased", 3, commandForm, handler{consumer: "billing", book: "billing", commands: true, leased: true}),
 	whole("service-cqrs-group", 3, form{routes: billing, typed: true, kinds: kindsAreIntents}, handler{consumer: "billing", book: "billing", group: true}),
 }
 
@@ -43,6 +45,7 @@ type handler struct {
 	consumer, book string
 	ofPaid, leased bool
 	takesAll       bool
+	commands       bool
 	group          bool // it is a group of package cqrs, with both types
 	ignores        []string
 	reading        oncebox.Reading
@@ -58,6 +61,9 @@ func whole(name string, weight int, f form, all ...handler) *option {
 	excludes := isOutside | readsMessages
 	if all[0].group || all[0].takesAll {
 		excludes |= isInside
+	}
+	if all[0].commands {
+		excludes |= needsLetters
 	}
 	return formed(name, weight, 0, excludes, f)
 }
@@ -80,6 +86,9 @@ func build[Tx any](s *service, db oncebox.Database[Tx], all []handler) *oncebox.
 	whole.Configure(func(c *oncebox.Settings) {
 		c.Config, c.Batch, c.Middleware, c.Ignore = s.config(c.Name), s.batch, s.inside, all[0].ignores
 		c.Reading = all[0].reading
+		if all[0].commands {
+			c.AnswerTopic = answerTopic
+		}
 		c.Key, c.Fingerprint, c.Version = nil, nil, nil // the types have them
 		c.Defer, c.NoDefer, c.Concurrency = s.deferConfig(), s.defers == nil, min(s.lanes, int(s.connections))
 		if all[0].leased {
@@ -96,7 +105,9 @@ func build[Tx any](s *service, db oncebox.Database[Tx], all []handler) *oncebox.
 			addGroup(s, whole, one.book)
 			continue // its subscriber has counted itself
 		case one.leased:
-			addLeased(s, whole, one.consumer, one.book)
+			addLeased(s, whole, one)
+		case one.commands:
+			addCommand(s, whole, one)
 		default:
 			addTyped[typedPlaced](s, whole, one)
 		}
@@ -149,17 +160,21 @@ func addGroup[Tx any](s *service, whole *oncebox.Service[Tx], book string) {
 	})
 }
 
-func addLeased[Tx any](s *service, whole *oncebox.Service[Tx], name, book string) {
+func addLeased[Tx any](s *service, whole *oncebox.Service[Tx], h handler) {
 	now, later := s.split()
-	oncebox.HandleLeased(whole, name, topic, consumer.SafeToRepeat(time.Hour),
-		func(ctx context.Context, _ typedPlaced) (struct{}, error) {
-			return struct{}{}, s.turn(ctx, book, oncebox.MessageFrom(ctx)).handle(ctx, now)
-		},
-		func(ctx context.Context, _ Tx, _ typedPlaced, _ struct{}) error {
-			t := s.turn(ctx, book, oncebox.MessageFrom(ctx).CopyWithContext())
-			if err := t.handle(ctx, later); err != nil {
-				return err
-			}
-			return t.sendReturned(ctx)
-		})
+	call := func(ctx context.Context, _ typedPlaced) (struct{}, error) {
+		return struct{}{}, s.turn(ctx, h.book, oncebox.MessageFrom(ctx)).handle(ctx, now)
+	}
+	book := func(ctx context.Context, _ Tx, _ typedPlaced, _ struct{}) error {
+		t := s.turn(ctx, h.book, oncebox.MessageFrom(ctx).CopyWithContext())
+		if err := t.handle(ctx, later); err != nil {
+			return err
+		}
+		return t.sendReturned(ctx)
+	}
+	if h.commands {
+		oncebox.HandleCommandLeased[any, any](whole, h.consumer, topic, consumer.SafeToRepeat(time.Hour), call, book, nil, nil)
+	} else {
+		oncebox.HandleLeased(whole, h.consumer, topic, consumer.SafeToRepeat(time.Hour), call, book)
+	}
 }
