@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -55,9 +56,37 @@ func (w *world) judge(ctx context.Context, out io.Writer) (found tally, err erro
 		}
 		if found.completed+found.rolledBack == before.completed+before.rolledBack {
 			fmt.Fprintf(out, "%s is %s at %q (%s), with %v\n\t%+v\n", o.ID, instance.Status, instance.Step, instance.Reason, has, o)
+			if err := w.trace(ctx, out, instance.ID); err != nil {
+				return found, err
+			}
 		}
 	}
 	return found, nil
+}
+
+// readTraces returns the rows that name an instance, without their payloads.
+const readTraces = `
+SELECT what || ' ' || (found - 'payload')::text
+FROM (
+  SELECT 'log', to_jsonb(r) FROM oncebox.saga_log AS r
+  UNION ALL SELECT 'timer', to_jsonb(r) FROM oncebox.saga_timer AS r
+  UNION ALL SELECT 'letter', to_jsonb(r) FROM oncebox.dead_letter AS r
+  UNION ALL SELECT 'deferred', to_jsonb(r) FROM oncebox.inbox_deferred AS r
+  UNION ALL SELECT 'record', to_jsonb(r) FROM oncebox.idempotency_store AS r
+  UNION ALL SELECT 'outbox', to_jsonb(r) FROM oncebox.outbox AS r
+) AS rows (what, found)
+WHERE strpos(found::text, $1) > 0`
+
+// trace prints what each database has of an instance, since no seed repeats a run's timing.
+func (w *world) trace(ctx context.Context, out io.Writer, instance dedup.ClaimID) error {
+	for _, name := range serviceNames {
+		var line string
+		rows, _ := w.places[name].pool.Query(ctx, readTraces, instance.String()) // the rows have its error
+		if _, err := pgx.ForEachRow(rows, []any{&line}, func() error { fmt.Fprintf(out, "\t%s: %s\n", name, line); return nil }); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (e effects) areSold() bool {
