@@ -12,7 +12,7 @@ import (
 
 const who, why = "operator", "the forecast allows it"
 
-// operate lets each unknown outcome be repeated, and redrives what the forecast allows, until ctx ends. It leaves the sagas alone.
+// operate lets each unknown outcome be repeated, or releases it if it has made no call, and redrives what the forecast allows, until ctx ends. It leaves the sagas alone.
 func (w *world) operate(ctx context.Context) error {
 	for deadline.Sleep(ctx, 2*time.Second) {
 		for _, at := range w.places {
@@ -27,12 +27,16 @@ func (w *world) operate(ctx context.Context) error {
 func (p place) repeat(ctx context.Context) error {
 	unknown, err := p.store.Unresolved(ctx, "till", 0, 0, 1000)
 	for _, one := range unknown { // it fails for a record that has changed meanwhile; if it always did, the instance would stall
-		_ = p.store.Resolve(ctx, store.Resolution{
-			ClaimID: one.ClaimID, Seen: one.Record.LockVersion, Generation: one.Record.Generation, Verb: store.ResolveRepeated, Who: who, Why: why,
-		}, nil)
+		decision := store.Resolution{ClaimID: one.ClaimID, Seen: one.Record.LockVersion, Generation: one.Record.Generation, Verb: store.ResolveRepeated, Who: who, Why: why}
+		if errors.Is(p.store.Resolve(ctx, decision, nil), store.ErrNotRepeatable) && !slices.ContainsFunc(one.Calls, mayHaveEffect) { // it was killed before its call
+			decision.Verb = store.ResolveReopened
+			_ = p.store.Resolve(ctx, decision, nil)
+		}
 	}
 	return err
 }
+
+func mayHaveEffect(call store.MadeCall) bool { return !call.Fate().Harmless() }
 
 // redrivable returns the letters that a redrive would send.
 func (p place) redrivable(ctx context.Context) ([]store.Forecast, error) {
