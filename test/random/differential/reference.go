@@ -259,6 +259,11 @@ func (r *reference) attempt(msg *message.Message, book string, failedInTrial boo
 		if closed(msg.Acked()) || closed(msg.Nacked()) || t.mayFail && failedInTrial {
 			return errFailed
 		}
+		if r.command != nil { // its answer is a write too, which a handler can prevent
+			if err := t.exec(ctx, `INSERT INTO public.event SELECT '', '', '' WHERE false`); err != nil {
+				return err
+			}
+		}
 		return t.sendReturned(ctx)
 	})
 }
