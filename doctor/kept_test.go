@@ -1,12 +1,15 @@
 package doctor_test
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -105,4 +108,21 @@ func TestDoctor_FindsSagasThatWait(t *testing.T) {
 		SELECT gen_random_uuid(), now(), now() - interval '2 hours', now(), 1, 1, 1, id, true, 'COMPENSATION_FAILED', 'pay', '', '[]', '*', '1', '{}'
 		FROM ` + b.table("consumer"))
 	b.finds("sagas-parked", "checkout")
+}
+
+func TestDoctor_FindsAnEffectAfterItsUndoing(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	billing, step := b.billing(nil), letter.Step{Saga: "checkout", Name: "charge", Instance: dedup.ClaimID{1}}
+	found := func(id string, reason error) (all []string) {
+		b.handle(billing, func(context.Context, string) error { return dedup.Permanent(errors.New(step.Into(reason.Error()))) }, id)
+		for _, one := range b.ownFindings() {
+			if one.Rule == "effect-after-undoing" {
+				all = append(all, one.Subject+": "+one.Found)
+			}
+		}
+		return all
+	}
+	require.Empty(t, found("1", letter.ErrNeedless))
+	require.Equal(t, []string{`billing: 1 step that took effect after its undoing (step charge of saga "checkout")`}, found("2", letter.ErrAfterUndoing))
 }
