@@ -202,6 +202,7 @@ func TestHandle_WhatHasNoHandlerIsKeptBehindOneLetter(t *testing.T) {
 	s.await("billing dead", 4)
 	require.Len(t, s.letters("billing"), 2)
 	require.Equal(t, 1, strings.Count(b.log.String(), "type=OrderShipped"))
+	s.until("all are kept", func() bool { return len(b.column(`SELECT 'x' FROM `+b.db.Schema+`.inbox_deferred`)) == 40 })
 
 	s = s.then(bills[credit]("Credited"), bills[freeze]("Frozen"), ignoring("*"))
 	s.redriveWith("has no handler")
