@@ -4,10 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"time"
 
-	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
@@ -26,7 +24,7 @@ func awaitEvents(ctx context.Context, st onceStore) error {
 		if err != nil {
 			return err
 		}
-		if !slices.ContainsFunc(state.Buckets, func(one store.BucketState) bool { return one.Oldest > 0 }) {
+		if state.Oldest() == 0 && state.Parked == 0 {
 			return nil
 		}
 		if err := pretendToWork(ctx, 50*time.Millisecond); err != nil {
