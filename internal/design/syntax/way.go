@@ -88,9 +88,10 @@ func (p *Program) noteTurn(turns map[ast.Node]ast.Node, at ast.Node) {
 	var beside []ast.Stmt
 	switch parent := p.parents[at].(type) {
 	case *ast.IfStmt:
-		if at == parent.Body {
+		switch at {
+		case parent.Body:
 			turns[parent] = at
-		} else if at == parent.Else {
+		case parent.Else:
 			turns[parent] = nil
 		}
 	case *ast.CaseClause:
