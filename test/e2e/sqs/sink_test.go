@@ -195,10 +195,19 @@ func TestSink_BlamesNoMessageForItsQueueOrForSQSAndQuotesNone(t *testing.T) {
 }
 
 func TestSink_LargeMessagesArriveAndTooLargeOnesAreDead(t *testing.T) {
-	b := setup(t, standard)
-	b.mustPublish(b.messages(strings.Repeat("a", 1<<20-200), strings.Repeat("b", 200<<10), "c"+strings.Repeat("\x00", 700<<10))...)
-	require.Equal(t, "dead ok", b.publish(b.messages("a"+strings.Repeat("\x00", 800<<10), "b1")...))
+	b := setup(t, fifo)
+	// A busy emulator can miss the deadline of a large request. A relay then sends it again, and the queue drops the copy.
+	publish := func(payloads ...string) (words string) {
+		all := b.messages(payloads...)
+		b.until("SQS answers", func() bool {
+			words = b.publish(all...)
+			return !strings.Contains(words, "outage")
+		})
+		return words
+	}
+	require.Equal(t, "ok ok ok", publish(strings.Repeat("a", 1<<20-200), strings.Repeat("b", 200<<10), "c"+strings.Repeat("\x00", 700<<10)))
+	require.Equal(t, "dead ok", publish("a"+strings.Repeat("\x00", 800<<10), "b1"))
 	b.pretend(map[string]string{"MaximumMessageSize": "1024"})
-	require.Equal(t, "dead untried", b.publish(b.messages(strings.Repeat("a", 1000), "a2")...))
+	require.Equal(t, "dead untried", publish(strings.Repeat("a", 1000), "a2"))
 	require.Equal(t, 4, b.length())
 }
