@@ -14,6 +14,7 @@ import (
 	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/msgtype"
 	"github.com/oncebox/oncebox/internal/sagas/address"
+	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/internal/sagas/receiver"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/outbox"
@@ -168,6 +169,7 @@ func (c *core) fitCommands(w *wired) error {
 	refuse(set.Version != nil || slices.ContainsFunc(c.typesOf(w.subscriber), (*msgtype.Type).IsVersioned), "Version: a stale command would get no answer")
 	refuse(w.recovery != nil && reflect.DeepEqual(set.Recovery, consumer.Abandon()), "Recovery: a compensation needs the outcome of its command, so it can't be Abandon")
 	set.Key, set.Retention = consumer.KeyFunc(saga.CommandKey), max(set.Retention, saga.DefaultRetention)
+	set.AfterFailure = "" // its saga takes a failure for final
 	return errors.Join(wrong...)
 }
 
@@ -220,12 +222,18 @@ func (w *wired) receiveCommand(msg *message.Message) error {
 	return w.receiver.Receive(inside.in(msg.Context()), msg, w.handlers[index].command, value)
 }
 
-// reconciled returns the consumer's [engine.Service].Reconciled.
-func (w *wired) reconciled() engine.Reconciled {
+// forEngine returns what the consumer's engine must know of the service. runs is [engine.Service].Runs.
+func (w *wired) forEngine(runs bool) engine.Service {
+	service := engine.Service{Runs: runs, Books: w.books()}
 	if w.takes() != commands {
-		return nil
+		return service
 	}
-	return w.receiver.Reconciled(!slices.ContainsFunc(w.handlers, func(one handler) bool { return !one.command.Paired }))
+	paired := !slices.ContainsFunc(w.handlers, func(one handler) bool { return !one.command.Paired })
+	service.Reconciled, service.Receiver = w.receiver.Reconciled(paired), letter.Unpaired
+	if paired {
+		service.Receiver = letter.Paired
+	}
+	return service
 }
 
 // guardCommands returns the middleware for a consumer that takes commands with [Handle] or [HandleLeased], and none for any other.

@@ -43,7 +43,7 @@ func (r *run) newRouter() (err error) {
 		protector, err := one.protector(r.db.store)
 		var chain []message.HandlerMiddleware
 		if err == nil {
-			engine.CoreOf(protector).JoinService(engine.Service{Runs: true, Books: one.books(), Reconciled: one.reconciled()})
+			engine.CoreOf(protector).JoinService(one.forEngine(true))
 			chain, err = consumer.Chain(protector, consumer.ChainConfig{})
 		}
 		if err == nil { // the chain begins with the consumer, and its end notices middleware that retries or hides an error

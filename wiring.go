@@ -68,7 +68,7 @@ func (c *core) takeApart() (parts rehearsal.Service, err error) {
 			Topic: one.topic, Config: one.settings.LeasedConfig, Leased: one.recovery != nil, Handler: handler, Guards: c.guardCommands(one, all),
 			Join: func(by *consumer.Leased) {
 				if one.takes() == commands {
-					engine.CoreOf(by).JoinService(engine.Service{Books: one.books(), Reconciled: one.reconciled()})
+					engine.CoreOf(by).JoinService(one.forEngine(false))
 				}
 			},
 		})

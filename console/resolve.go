@@ -8,6 +8,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/sagas/ending"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -102,9 +103,9 @@ func (v *visit) resolve(ctx context.Context) error {
 	// A second click cancels the request, which must not leave the record resolved and its letters untouched.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), v.config.Timeout)
 	defer cancel()
-	err = v.store.Resolve(ctx, store.Resolution{
+	_, err = ending.Resolve(ctx, v.store, *record, store.Resolution{
 		ClaimID: id, Seen: version, Generation: record.Record.Generation, Verb: found.verb, Retention: record.Consumer.Retention, Who: v.who, Why: why,
-	}, nil)
+	})
 	if errors.Is(err, dedup.ErrLeaseLost) || errors.Is(err, store.ErrNotRepeatable) {
 		return errChanged
 	} else if err != nil {

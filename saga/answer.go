@@ -62,10 +62,16 @@ func (r *Runner) answer(ctx context.Context, msg *message.Message) error {
 			ctx = resume(ctx, current) // the service may not have passed the trace on
 			out.data, err = d.action(current.SagaState).receive(ctx, current.Data, msg)
 		}
+		if dedup.ClassOf(err) == dedup.ClassPermanent && msg.Metadata[address.Decided] != "" {
+			return outcome{what: condemned, err: errNoResult}, nil
+		}
 		failpoint.Hit(failpoint.SagaAnswered)
 		return out, err
 	})
 }
+
+// errNoResult parks an instance that needs the result of a command which an operator has completed.
+var errNoResult = errors.New("an operator has recorded that the command has taken effect, so the step lacks its result: mark it as done to go on without that")
 
 // errHarmless rolls back the change for an answer that is acked although its instance has passed the step.
 var errHarmless = errors.New("answer is late, and does no harm")

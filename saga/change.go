@@ -51,6 +51,8 @@ func (d *definition) changeBy(out outcome, current store.Saga) (store.SagaChange
 	}
 	if out.err != nil {
 		change.Reason = out.err.Error()
+	} else if out.what == overdue && next.Status.Parked() {
+		change.Reason = unanswered
 	}
 	switch {
 	case out.what == condemned:
@@ -64,6 +66,9 @@ func (d *definition) changeBy(out outcome, current store.Saga) (store.SagaChange
 	}
 	return change, nil
 }
+
+// unanswered is the reason of an instance that is parked for want of an answer.
+const unanswered = "no answer has come in time: look for the command among its receiver's dead letters and records"
 
 // after is [plan.advance], except that a retry also ends a pause, which the state does not show.
 func (p plan) after(state store.SagaState, out outcome) (store.SagaState, error) {

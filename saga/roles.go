@@ -1,6 +1,9 @@
 package saga
 
-import "github.com/oncebox/oncebox/store"
+import (
+	"github.com/oncebox/oncebox/internal/wrapper"
+	"github.com/oncebox/oncebox/store"
+)
 
 // roles is what a store can do beyond [Store]. It is found out once, in [NewRunner].
 type roles struct {
@@ -18,7 +21,8 @@ type roles struct {
 
 func rolesOf(st Store) roles {
 	r := roles{next: func(...string) []any { return nil }}
-	r.watched, _ = st.(store.Watched)
+	behind, _ := wrapper.Behind(st)
+	r.watched, _ = behind.(store.Watched)
 	r.distrusting, _ = st.(store.Distrusting)
 	if limited, is := st.(store.Limited); is {
 		r.maxUnits = limited.MaxUnits()

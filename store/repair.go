@@ -179,12 +179,18 @@ func (o RedriveOrder) Verb() string {
 // Forestalled is the failure reason of a record whose compensation arrived before it ran. Its intent must never run.
 const Forestalled = "forestalled: its undoing came first"
 
-var errUndone = fmt.Errorf("%w: it was undone since, and would not be undone a second time", ErrClaimTaken)
+// undoneError is an [ErrClaimTaken] without its words, since the intent may never have run.
+type undoneError struct{}
+
+func (undoneError) Error() string {
+	return "it was undone since, and would not be undone a second time"
+}
+func (undoneError) Unwrap() error { return ErrClaimTaken }
 
 // Forgettable returns nil if the intent may run again once its claim is gone, else [ErrClaimTaken].
 func (c FoundClaim) Forgettable() error {
 	if c.Undone {
-		return errUndone
+		return undoneError{}
 	}
 	return nil
 }
@@ -225,7 +231,7 @@ func (o RedriveOrder) Allows(letter StoredLetter, known Standing) error {
 	case prospect == KeyTaken && o.AsNew:
 		return ErrKeyTaken
 	case prospect == Undone:
-		return errUndone
+		return undoneError{}
 	default:
 		return fmt.Errorf("%w: %s", ErrClaimTaken, refusals[prospect])
 	}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/sagas/address"
+	"github.com/oncebox/oncebox/internal/sagas/ending"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/internal/stored/jobrun"
 	"github.com/oncebox/oncebox/internal/testing/await"
@@ -104,4 +106,26 @@ func TestDead_NamesTheStepOfALetterAndOffersNoRedriveOfALateEffect(t *testing.T)
 	require.Contains(t, page, `step charge of saga "checkout"`)
 	require.Contains(t, page, "took effect after its undoing")
 	require.NotContains(t, page, "dead redrive")
+}
+
+func TestRecords_FailAnswersTheSagaOfACommand(t *testing.T) {
+	b := setup(t)
+	to := address.Address{Instance: dedup.ClaimID{1}, Began: "x", Step: "charge", Generation: 1}
+	metadata := to.Onto(map[string]string{address.AnswerTo: "answers"})
+	id, err := dedup.NewClaimID(billing.Name, to.Key())
+	require.NoError(t, err)
+	lease, _, err := b.Take(t.Context(), store.RecordClaim{Claim: store.Claim{ID: id, Consumer: billing}, Key: to.Key(), Lease: time.Hour})
+	require.NoError(t, err)
+	kept := store.DeadLetter{
+		Consumer: billing, ClaimID: id, Class: dedup.ClassIndeterminate, Topic: "till", Metadata: metadata, Reason: letter.Reason("no answer", metadata, letter.Paired),
+	}
+	require.NoError(t, b.SettleRecord(t.Context(), lease, store.Ending{Class: dedup.ClassIndeterminate, Letter: &kept}, nil))
+	shown, _ := b.do(0, "dead", "show", idText(kept.ID()))
+	require.Regexp(t, `reason +no answer\n`, shown)
+
+	_, noted := b.do(0, "records", "fail", id.String(), "--expect-version", "1", "--why", "declined")
+	require.Contains(t, noted, "its saga gets the answer")
+	answered, err := ending.Book{Store: b.Store, Consumer: billing}.Has(t.Context(), to)
+	require.NoError(t, err)
+	require.True(t, answered)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/rehearsal"
 	"github.com/oncebox/oncebox/internal/sagas/address"
+	"github.com/oncebox/oncebox/internal/wrapper"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
@@ -258,7 +259,7 @@ func (s *stage) step(crash bool) {
 		}, nil
 	})
 	must(s.t, err)
-	runner, err := s.home.NewRunner(oneStep{s.store, s.instance, crash, stop})
+	runner, err := s.home.NewRunner(oneStep{s.store, wrapper.Around(s.store), s.instance, crash, stop})
 	must(s.t, err)
 	if must(s.t, runner.Run(ctx)); errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		s.t.Fatalf("The instance stands still. It %s", s.story())
@@ -268,6 +269,7 @@ func (s *stage) step(crash bool) {
 // oneStep is the store of a runner that stops when it has worked on an instance once.
 type oneStep struct {
 	saga.Store
+	wrapper.Own
 	of    store.Saga
 	crash bool
 	stop  func()

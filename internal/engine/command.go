@@ -79,8 +79,10 @@ func inTurn(first, second func(context.Context) error) func(context.Context) err
 	}
 }
 
-// reason returns the text of a failure for the delivery's dead letter.
-func (d *delivery) reason(err error) string { return letter.Reason(err.Error(), d.message.Metadata) }
+// reason returns the text of a failure for a delivery's dead letter.
+func (c *Core) reason(d *delivery, err error) string {
+	return letter.Reason(err.Error(), d.message.Metadata, c.service.Receiver)
+}
 
 // Waits returns the error of a handler that has done nothing, and whose message must come again after a pause. Nothing has
 // failed: the message is deferred, no attempt is counted, and the brake stays off.

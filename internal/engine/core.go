@@ -12,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/repeats"
+	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -120,8 +121,9 @@ type Service struct {
 	Runs bool
 	// Books means that a leased handler also writes in a transaction, so its reconciler must do that too.
 	Books bool
-	// Reconciled is nil unless the consumer answers its messages.
+	// Reconciled is nil unless the consumer answers its messages. Receiver then says so in its dead letters.
 	Reconciled Reconciled
+	Receiver   letter.Receiver
 }
 
 // JoinService makes the consumer a part of a service. Call it before the consumer is added to a router.

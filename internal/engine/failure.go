@@ -71,7 +71,7 @@ func (c *Core) unlessSelfCancelled(ctx context.Context, d *delivery, class dedup
 // recordFailure counts the failure, and dead-letters the message after its last attempt.
 func (c *Transactional) recordFailure(ctx context.Context, d *delivery, event Event, err error) error {
 	letter := c.letterOfRun(d)
-	letter.Reason = d.reason(err)
+	letter.Reason = c.reason(d, err)
 	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()
 	settled, recordErr := c.store.Fail(recording, store.Failure{
@@ -126,7 +126,7 @@ func (c *Core) quarantine(ctx context.Context, d *delivery, class dedup.Class, r
 	} else if kept && d.origin.Raw != nil {
 		return c.keep(ctx, d, lane)
 	}
-	letter.Class, letter.Reason = class, d.reason(reason)
+	letter.Class, letter.Reason = class, c.reason(d, reason)
 	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()
 	if c.staysRemoved(recording, d, letter) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -47,6 +48,50 @@ func forestalled(held *store.HeldRecord) bool { return held.Reason == store.Fore
 // consumer.Leased.Forestall describes it.
 func (l *Leased) Forestall(ctx context.Context, key dedup.Key) (bool, error) {
 	e := l.newLeasedDelivery(Input{Key: key})
+	never, err := l.forestall(ctx, e, l.sealNew)
+	open := !never && e.verdict != dedup.Replay && e.verdict != dedup.Expired && (err == nil || errors.Is(err, ErrBusy))
+	if open && address.IsActionKey(key) {
+		if _, err := l.forestall(ctx, l.newLeasedDelivery(Input{Key: noteOfUndoing(key)}), l.seal); err != nil {
+			return false, err
+		}
+	}
+	return never, err
+}
+
+// noteOfUndoing returns the key of a record which says that a command's compensation has come while its outcome was open. The
+// command's own record can't be written then, and it may be released and taken again before the compensation returns.
+func noteOfUndoing(command dedup.Key) dedup.Key {
+	return dedup.Key{Scope: command.Scope, ID: dedup.JoinParts(command.ID, "undoing has come")}
+}
+
+// isUndone reports whether a delivery is a command that has such a note, and no call that may have had an effect.
+func (l *Leased) isUndone(ctx context.Context, e *leasedDelivery, o *owned) (bool, error) {
+	if e.created || e.isCall() || !address.IsCommand(e.message.Metadata) || !address.IsActionKey(e.key) {
+		return false, nil
+	}
+	note := l.newDelivery(Input{Key: noteOfUndoing(e.key)})
+	if err := l.admit(ctx, note); err != nil {
+		return false, err
+	}
+	if held, err := l.store.Find(ctx, note.claim.ID, ""); held == nil || err != nil {
+		return false, err
+	}
+	made, err := l.store.Calls(ctx, e.claim.ID)
+	return err == nil && !mayHaveEffect(made, o.lease.Generation), err
+}
+
+// ackUndone ends such a delivery as its compensation would have.
+func (l *Leased) ackUndone(ctx context.Context, e *leasedDelivery, o *owned) error {
+	if _, err := l.seal(ctx, e, o); err != nil {
+		return l.unavailable(ctx, e, l.classOf(err), err)
+	}
+	e.verdict = dedup.FailedBefore
+	l.tell(ctx, e.delivery, e.event(EventDuplicate))
+	return nil
+}
+
+// forestall is Forestall for a delivery of the key. sealFree ends a record that it could take at once.
+func (l *Leased) forestall(ctx context.Context, e *leasedDelivery, sealFree func(context.Context, *leasedDelivery, *owned) (bool, error)) (bool, error) {
 	e.relied, e.forestalls = true, true
 	if err := l.admit(ctx, e.delivery); err != nil {
 		return false, fmt.Errorf("consumer %s: forestall: %w", l.config.Name, err)
@@ -66,7 +111,7 @@ func (l *Leased) Forestall(ctx context.Context, key dedup.Key) (bool, error) {
 	case err != nil:
 		return false, l.notForestalled(e.delivery, err)
 	case o != nil:
-		return l.sealNew(ctx, e, o)
+		return sealFree(ctx, e, o)
 	case e.verdict == dedup.Busy:
 		return false, l.notForestalled(e.delivery, dedup.NotNow(l.busyError(e, held)))
 	}

@@ -220,6 +220,11 @@ func (l *Leased) run(ctx context.Context, e *leasedDelivery, o *owned, fresh boo
 	ctx, e.verdict = e.withOrigin(ctx), dedup.Proceed
 	if fresh {
 		e.unbooked = ""
+		if undone, err := l.isUndone(ctx, e, o); err != nil {
+			return l.settleFailure(ctx, e, o, dedup.NoEffect(err), evidenceOf(ctx, fresh))
+		} else if undone {
+			return l.ackUndone(ctx, e, o)
+		}
 	}
 	if err := l.freshen(ctx, o); err != nil {
 		return l.settleFailure(ctx, e, o, dedup.NoEffect(err), evidenceOf(ctx, fresh))

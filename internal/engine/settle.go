@@ -127,7 +127,7 @@ func (l *Leased) bury(ctx context.Context, e *leasedDelivery, o *owned, event Ev
 	ending := l.ending(ctx, e, class, err.Error())
 	if !e.isCall() {
 		letter := l.letterOfRun(e.delivery)
-		letter.Class, letter.Reason, letter.Attempts = class, e.reason(err), event.Attempts
+		letter.Class, letter.Reason, letter.Attempts = class, l.reason(e.delivery, err), event.Attempts
 		if errors.Is(err, ErrExpired) || e.superseded || e.restored != "" { // it has not run
 			letter.Holds = nil
 		}

@@ -35,7 +35,7 @@ var floors = [][]string{
 	{"store", "internal/contract/lenient", "internal/metered"},
 	{"internal/engine"},
 	{"consumer", "outbox", "saga", "jobs", "shards", "internal/msgtype/decoded"},
-	{"broker", "console", "doctor", "health", "metrics", "internal/triage", "internal/destination", "internal/ondemand", "internal/rehearsal"},
+	{"broker", "console", "doctor", "health", "metrics", "internal/triage", "internal/destination", "internal/ondemand", "internal/rehearsal", "internal/sagas/ending"},
 	{"internal/msgtype", "internal/contract/deployment", "internal/sagas/receiver"},
 	{".", "consumer/consumertest", "consumer/sqs"},
 	{"cmd", "internal/testing"},
@@ -63,7 +63,7 @@ var importers = map[string][]string{
 	// The engine has one door, and these are its entrances.
 	module + "/internal/engine/.": {".", "consumer/.", "consumer/httpguard", "consumer/internal/flow", "jobs", "internal/msgtype", "internal/sagas/receiver"},
 
-	"github.com/ThreeDotsLabs/watermill": {".", "broker", "consumer", "outbox", "saga", "shards", "console", "internal/msgtype", "internal/rehearsal", "internal/sagas/receiver", "internal/testing"},
+	"github.com/ThreeDotsLabs/watermill": {".", "broker", "consumer", "outbox", "saga", "shards", "console", "internal/msgtype", "internal/rehearsal", "internal/sagas/ending", "internal/sagas/receiver", "internal/testing"},
 	"github.com/jackc/pgx/v5": {
 		".", "broker/.", "broker/sqlqueue", "store/postgres", "migrations", "consumer/consumertest", "consumer/sqlqueue", "shards", "doctor", "metrics", "cmd",
 		"internal/namespace", "internal/pgshared/lookout", "internal/testing",

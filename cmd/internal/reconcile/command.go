@@ -18,6 +18,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/statement"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/money/currency"
+	"github.com/oncebox/oncebox/internal/sagas/ending"
 	"github.com/oncebox/oncebox/internal/text/mask"
 	"github.com/oncebox/oncebox/store"
 )
@@ -251,7 +252,7 @@ func (r *reconciliation) compare(ctx context.Context, one store.RecordState) err
 	differences, proven := r.Compare(one)
 	resolved := false
 	if proven && !r.order.Dry {
-		err := r.store.Resolve(ctx, cli.ResolutionOf(one, store.ResolveCompleted, r.order), nil)
+		_, err := ending.Resolve(ctx, r.store, one, cli.ResolutionOf(one, store.ResolveCompleted, r.order))
 		if err != nil && !errors.Is(err, dedup.ErrLeaseLost) { // else it has changed meanwhile
 			return err
 		}

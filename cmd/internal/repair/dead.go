@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
+	sagaletter "github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -203,7 +204,7 @@ func showLetterCommand() *cobra.Command {
 		view.Reason = letter.Reason
 		fields := cli.Table{
 			{"FIELD", "VALUE"},
-			{"letter", view.Letter}, {"consumer", view.Consumer}, {"class", view.Class}, {"reason", view.Reason},
+			{"letter", view.Letter}, {"consumer", view.Consumer}, {"class", view.Class}, {"reason", sagaletter.WithoutStep(view.Reason)},
 			{"claim", view.Claim}, {"topic", view.Topic}, {"message id", view.MessageID}, {"attempts", view.Attempts},
 			{"seen", view.Seen}, {"first", view.FirstAt}, {"last", view.LastAt}, {"metadata", view.Metadata}, {"payload", view.Size},
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/sagas/ending"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/text/mask"
 	"github.com/oncebox/oncebox/store"
@@ -246,12 +247,15 @@ func resolveCommand(name string, verb store.Verb, short, long string) *cobra.Com
 			noteRelease(s, one)
 		}
 		if !o.Dry {
-			err = st.Resolve(ctx, cli.ResolutionOf(one, verb, o), nil)
+			answered, err := ending.Resolve(ctx, st, one, cli.ResolutionOf(one, verb, o))
 			if errors.Is(err, dedup.ErrLeaseLost) {
 				return fmt.Errorf("record %s has changed meanwhile; look at it again: %w", id, err)
 			}
 			if err != nil {
 				return err
+			}
+			if answered {
+				s.Note("this is a saga's command, and its saga gets the answer; the dead letter can be dropped")
 			}
 			if one, err = findRecord(ctx, st, id); err != nil {
 				return err

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -50,6 +51,8 @@ const (
 	Reason  = "oncebox_saga_reason"
 	// Guarded is set if the answer may come late without harm: there is no effect, or the step's compensation undoes it.
 	Guarded = "oncebox_saga_guarded"
+	// Decided is set if an operator has ended the command, which then has no result.
+	Decided = "oncebox_saga_decided"
 )
 
 // Refused is the [Outcome] of a command that has had no effect, and never will.
@@ -128,6 +131,13 @@ func (a Address) Key() dedup.Key {
 		parts = append(parts, strconv.Itoa(a.Undo))
 	}
 	return dedup.Key{Scope: dedup.Global, ID: dedup.JoinParts(parts...)}
+}
+
+var actionKey = regexp.MustCompile(`^36:[0-9a-f-]{36}(,\d+:[\w.-]+){3}$`)
+
+// IsActionKey reports whether a key is that of a command, and not of a compensation.
+func IsActionKey(key dedup.Key) bool {
+	return key.Scope == dedup.Global && actionKey.MatchString(key.ID)
 }
 
 // Action returns the address of the action that a compensation undoes.

@@ -37,7 +37,19 @@ type Step struct {
 	Instance   dedup.ClaimID
 	// Undoing means that the letter belongs to the step's compensation.
 	Undoing bool
+	// Receiver is what an operator's decision about the command needs to know of its consumer.
+	Receiver Receiver
 }
+
+// Receiver is a kind of consumer of commands.
+type Receiver string
+
+// The kinds. Only one that is Paired takes each command's compensation too.
+const (
+	AnswersItself Receiver = ""
+	Unpaired      Receiver = ", in HandleCommand"
+	Paired        Receiver = ", in HandleCommand with its compensation"
+)
 
 // String names the step without its instance, as in: step charge of saga "checkout".
 func (s Step) String() string {
@@ -60,7 +72,7 @@ func (s Step) Into(reason string) string {
 	if len(first) > longestLine {
 		first = strings.ToValidUTF8(first[:longestLine], "")
 	}
-	reason = fmt.Sprintf("%s\n%v, instance %v", first, s, s.Instance)
+	reason = fmt.Sprintf("%s\n%v, instance %v%s", first, s, s.Instance, s.Receiver)
 	if more {
 		reason += "\n" + rest
 	}
@@ -68,7 +80,7 @@ func (s Step) Into(reason string) string {
 }
 
 // Reason returns the reason for the letter of a message: with its step if it is a command or an answer, and else unchanged.
-func Reason(reason string, metadata map[string]string) string {
+func Reason(reason string, metadata map[string]string, by Receiver) string {
 	to, err := address.From(metadata)
 	if err != nil {
 		return reason
@@ -77,10 +89,10 @@ func Reason(reason string, metadata map[string]string) string {
 	if len(saga) > dedup.MaxScopeBytes {
 		saga = ""
 	}
-	return Step{Saga: saga, Name: to.Step, Instance: to.Instance, Undoing: to.Undo > 0}.Into(reason)
+	return Step{Saga: saga, Name: to.Step, Instance: to.Instance, Undoing: to.Undo > 0, Receiver: by}.Into(reason)
 }
 
-var stepLine = regexp.MustCompile(`^[^\n]*\n(undoing of )?step ([\w.-]{1,64}) of (?:a saga|saga ("[^\n]*")), instance ([0-9a-f-]{36})(?:\n|$)`)
+var stepLine = regexp.MustCompile(`^[^\n]*\n(undoing of )?step ([\w.-]{1,64}) of (?:a saga|saga ("[^\n]*")), instance ([0-9a-f-]{36})(, in HandleCommand[a-z ]*)?(?:\n|$)`)
 
 // StepOf returns the step that the reason of a letter names, if it names one.
 func StepOf(reason string) (step Step, named bool) {
@@ -88,9 +100,19 @@ func StepOf(reason string) (step Step, named bool) {
 	if found == nil {
 		return step, false
 	}
-	step.Undoing, step.Name = found[1] != "", found[2]
+	step.Undoing, step.Name, step.Receiver = found[1] != "", found[2], Receiver(found[5])
 	step.Saga, _ = strconv.Unquote(found[3]) // without a name it is empty
 	var err error
 	step.Instance, err = dedup.ParseClaimID(found[4])
 	return step, err == nil
+}
+
+// WithoutStep returns the reason of a letter without the line that names its step.
+func WithoutStep(reason string) string {
+	head := stepLine.FindString(reason)
+	if head == "" {
+		return reason
+	}
+	first, _, _ := strings.Cut(head, "\n")
+	return strings.TrimSpace(first + "\n" + reason[len(head):])
 }

@@ -2,7 +2,6 @@
 // its compensation.
 //
 //	receiver.go  the handlers of oncebox.HandleCommand and HandleCommandLeased
-//	result.go    what a command leaves for its compensation
 //	guard.go     handlers that answer by themselves
 package receiver
 
@@ -24,6 +23,7 @@ import (
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/sagas/address"
+	"github.com/oncebox/oncebox/internal/sagas/ending"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
 )
@@ -126,6 +126,11 @@ func (r *Receiver) Receive(ctx context.Context, msg *message.Message, h *Handler
 	if msg.Metadata[address.Sent] == "" && !h.Undoes { // an earlier release does not say what a compensation undoes
 		c.undoes = false
 	}
+	if c.isLeased() && msg.Metadata[headers.Redrive] != "" { // it may be sent again as new; in a transaction, storing its result shows that
+		if has, err := c.endings().Has(ctx, c.to); has || err != nil {
+			return dedup.NoEffect(err)
+		}
+	}
 	switch {
 	case c.undoes && !h.Undoes:
 		return c.refusal(dedup.NoEffect(errors.New("it is sent as the compensation of a command, and is received as a command")))
@@ -151,19 +156,14 @@ func (r *Receiver) RefuseUnread(msg *message.Message, unread error) error {
 	return c.refusal(unread)
 }
 
-// do runs a command, unless an operator has sent it again as new.
+// do runs a command.
 func (c *command) do(ctx context.Context, h *Handler, value reflect.Value) error {
-	if c.isLeased() && c.msg.Metadata[headers.Redrive] != "" { // in a transaction, storing its result shows that
-		if has, err := c.hasEnded(ctx); has || err != nil {
-			return dedup.NoEffect(err)
-		}
-	}
 	result, book, err := h.Run(ctx, value, nil)
 	if err != nil {
 		return c.refuseIfPermanent(err)
 	}
 	return c.write(ctx, book, func(ctx context.Context) error {
-		earlier, err := c.keep(ctx, endingOf(h.Names()[0], result))
+		earlier, err := c.keep(ctx, ending.With(h.Names()[0], result))
 		switch {
 		case err != nil:
 			return err
@@ -205,24 +205,24 @@ func (r *Receiver) whileUnknown() error {
 }
 
 // forestallOwn keeps the command of a compensation from running, and returns its ending and what its claim says.
-func (c *command) forestallOwn(ctx context.Context) (end ending, found engine.Undoing, err error) {
+func (c *command) forestallOwn(ctx context.Context) (end ending.Ending, found engine.Undoing, err error) {
 	if found, err = engine.UndoerOf(c.Engine).Undo(ctx, c.to.Action().Key()); err == nil && found.Unknown {
 		err = c.whileUnknown()
 	}
 	if err != nil {
 		return end, found, err
 	}
-	if end = (ending{State: done}); found.Prevented {
+	if end = (ending.Ending{State: ending.Done}); found.Prevented {
 		forgotten, err := engine.CoreOf(c.Engine).MayHaveForgotten(ctx, c.to.BeganAt())
 		switch known := c.msg.Metadata[address.Undoes] == address.KnownEffect; {
 		case err != nil:
 			return end, found, err
 		case forgotten && !known:
-			end.State = tooOld
+			end.State = ending.TooOld
 		case known && !forgotten:
-			end.State = elsewhere
+			end.State = ending.Elsewhere
 		case !known:
-			end.State = withoutEffect
+			end.State = ending.WithoutEffect
 		}
 	}
 	earlier, err := c.keep(ctx, end)
@@ -239,18 +239,18 @@ func (c *command) find(ctx context.Context, h *Handler) (needed bool, result []b
 	if err != nil {
 		return false, nil, err
 	}
-	if result = end.result(); len(result) == 0 {
+	if result = end.Result(); len(result) == 0 {
 		result = found.Answer.Body
 	}
 	var doubt string
 	switch {
 	case found.Partly != "":
 		doubt = found.Partly
-	case end.State == withoutEffect:
+	case end.State == ending.WithoutEffect:
 		return false, nil, nil
-	case end.State == tooOld:
+	case end.State == ending.TooOld:
 		doubt = "its command is too old to tell whether it has taken effect"
-	case end.State != done:
+	case end.State != ending.Done:
 		doubt = "its saga takes the command for done, and this consumer has not run it"
 	case end.Type != "" && !slices.Contains(h.Names(), end.Type):
 		doubt = fmt.Sprintf("its step has sent the command %q, and it undoes %q", end.Type, h.Names()[0])
@@ -273,12 +273,22 @@ func (r *Receiver) Reconciled(paired bool) engine.Reconciled {
 			return c.answerRefused(ctx, failure)
 		}
 		if ctx = c.Within(ctx, c.msg); !c.undoes {
-			if _, err := c.keep(ctx, endingOf("", result)); err != nil {
+			if _, err := c.keep(ctx, ending.With("", result)); err != nil {
 				return err
 			}
 		}
 		return c.answer(ctx, saga.Done(c.in(ctx), result), paired)
 	}
+}
+
+func (r *Receiver) endings() ending.Book { return ending.Book{Store: r.Results, Consumer: r.Consumer} }
+
+// keep is [ending.Book.Keep] for the command, or for the one that it undoes.
+func (c *command) keep(ctx context.Context, end ending.Ending) (earlier *ending.Ending, err error) {
+	if c.undoes {
+		return c.endings().Keep(ctx, c.to.Action(), end)
+	}
+	return c.endings().Keep(ctx, c.to, end)
 }
 
 func (r *Receiver) isLeased() bool { return engine.LeasedOf(r.Engine) != nil }
@@ -333,7 +343,7 @@ func (c *command) answerRefused(ctx context.Context, why error) error {
 	switch ctx = c.Within(ctx, c.msg); {
 	case c.Results == nil:
 	case !c.undoes:
-		if earlier, err := c.keep(ctx, ending{State: withoutEffect}); earlier != nil || err != nil { // then it has been answered
+		if earlier, err := c.keep(ctx, ending.Ending{State: ending.WithoutEffect}); earlier != nil || err != nil { // then it has been answered
 			return err
 		}
 	case !c.isLeased():

@@ -48,7 +48,7 @@ var needs = []struct{ on, service, relay, sweeper, reader, operator string }{
 	{"idempotency_audit", "ar", "", "", "r", "ar"},
 	{"provider_key", "arw", "", "rd", "r", "rw"},
 
-	{"saga", "arw", "", "rd", "r", "rw"},
+	{"saga", "arw", "", "rd", "r", "arw"},
 	{"saga_timer", "arwd", "", "", "r", "arwd"},
 	{"saga_log", "ar", "", "rd", "r", "ar"},
 	{"saga_definition", "arw", "", "", "r", "r"},
@@ -91,10 +91,10 @@ var dispensable = []right{{"outbox_delayed", "DELETE"}, {"outbox_delayed", "UPDA
 var registering = right{"consumer", "INSERT"}
 
 // retiring and running are what operators were not granted up to release e0af4f26. They need them only to retire a consumer, and to
-// run a job.
+// run a job or end a command.
 var (
 	retiring = []right{{"consumer_contract", "INSERT"}, {"consumer_contract", "UPDATE"}}
-	running  = []right{{"idempotency_store", "INSERT"}, {"idempotency_scope", "INSERT"}, {"idempotency_scope", "UPDATE"}}
+	running  = []right{{"idempotency_store", "INSERT"}, {"idempotency_scope", "INSERT"}, {"idempotency_scope", "UPDATE"}, {"saga", "INSERT"}}
 )
 
 // privileges are in the order in which grants name them.

@@ -1,0 +1,99 @@
+package ending
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/sagas/address"
+	"github.com/oncebox/oncebox/internal/sagas/letter"
+	"github.com/oncebox/oncebox/outbox"
+	"github.com/oncebox/oncebox/saga"
+	"github.com/oncebox/oncebox/store"
+)
+
+// answering is a store on which commands can be received.
+type answering interface {
+	store.Repairs
+	store.Sagas
+	store.Appender
+}
+
+// Resolve stores an operator's decision about a record. If that ends a command whose saga waits, it answers the saga in the same
+// transaction, since no delivery will. It finds the command in its dead letter. The errors are those of st.
+func Resolve(ctx context.Context, st store.Resolver, record store.RecordState, decision store.Resolution) (answered bool, err error) {
+	var write func(context.Context) error
+	if full, can := st.(answering); can && ends(record, decision.Verb) {
+		command, paired, err := commandOf(ctx, full, record.ClaimID)
+		if err != nil {
+			return false, fmt.Errorf("read the command, to answer its saga: %w", err)
+		}
+		if command != nil {
+			write = func(ctx context.Context) error { return answer(ctx, full, record.Consumer, command, paired, decision) }
+		}
+	}
+	err = st.Resolve(ctx, decision, write)
+	return err == nil && write != nil, err
+}
+
+// ends reports whether a decision leaves a command done, or without any effect. One that is partly done must not pass for refused.
+func ends(record store.RecordState, verb store.Verb) bool {
+	return verb == store.ResolveCompleted || verb == store.ResolveFailed && !slices.ContainsFunc(record.Calls, func(made store.MadeCall) bool {
+		return made.Fate().Settled() && !made.Fate().Harmless()
+	})
+}
+
+// lettersPerClaim is ample: copies of a command with one message ID share a letter.
+const lettersPerClaim = 100
+
+// commandOf returns the command of a claim if its consumer leaves the answer to oncebox, and otherwise nil.
+func commandOf(ctx context.Context, st store.Repairs, claim dedup.ClaimID) (command *message.Message, paired bool, err error) {
+	letters, err := st.ListLetters(ctx, store.LetterQuery{ClaimID: claim}, lettersPerClaim)
+	if err != nil {
+		return nil, false, err
+	}
+	for _, one := range letters {
+		step, _ := letter.StepOf(one.Reason)
+		if step.Receiver == letter.AnswersItself {
+			continue
+		}
+		switch whole, err := st.FindLetter(ctx, one.ID); {
+		case errors.Is(err, store.ErrNoLetter):
+		case err != nil || whole.Unreadable != nil:
+			return nil, false, errors.Join(err, whole.Unreadable)
+		case whole.Metadata[address.AnswerTo] != "":
+			return &message.Message{UUID: whole.MessageID, Metadata: whole.Metadata}, step.Receiver == letter.Paired, nil
+		}
+	}
+	return nil, false, nil
+}
+
+// answer writes the ending and the answer. A compensation gets an ending too: its saga retries it under another key, so its letter
+// must not run it again.
+func answer(ctx context.Context, st answering, by store.Consumer, command *message.Message, paired bool, decision store.Resolution) error {
+	to, err := address.From(command.Metadata)
+	if err != nil {
+		return err
+	}
+	command.SetContext(ctx)
+	end, said := Ending{State: Done}, saga.Done(command, nil)
+	if decision.Verb == store.ResolveFailed {
+		end, said = Ending{State: WithoutEffect}, saga.Refused(command, "an operator has recorded its failure: "+decision.Why)
+	}
+	said.Metadata.Set(address.Decided, "true")
+	if paired || to.Undo > 0 || end.State == WithoutEffect {
+		said.Metadata.Set(address.Guarded, "true")
+	}
+	encoded, err := outbox.Config{}.Encode(ctx, command.Metadata[address.AnswerTo], said)
+	if err != nil {
+		return err
+	}
+	if _, err := (Book{st, by}).Keep(ctx, to, end); err != nil {
+		return err
+	}
+	return st.Append(ctx, encoded)
+}
