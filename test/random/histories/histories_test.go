@@ -66,6 +66,13 @@ func TestJudge_NoticesEachBrokenPromise(t *testing.T) {
 	}
 }
 
+func TestJudge_LetsARedrivenLetterJoinTheEndOfAHeldKey(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	const story = "start A; send m1 broken; read A; stop A; start B hold; send m2; read B; resend m2 member-twice; send m3; read B; redrive one; finish"
+	require.NoError(t, run(t.Context(), settings{replay: story, histories: 1, workers: 1}, &out), out.String())
+}
+
 func TestStory_IsReplayedAsItIsPrinted(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(200) {

@@ -85,6 +85,7 @@ type judge struct {
 	fates               map[*sent]fate
 	done                map[*intent][]*deployment
 	wasAside, wasUnread map[*sent]bool
+	lostPlace           map[*sent]bool   // it has failed without holding its key, so a redrive puts it at the end
 	mayBeDone           map[*intent]bool // its outcome has been unknown
 }
 
@@ -92,6 +93,7 @@ func newJudge(logged func() string) *judge {
 	return &judge{
 		removed: map[*intent]bool{}, forestalled: map[*intent]*deployment{}, logged: logged, fates: map[*sent]fate{},
 		done: map[*intent][]*deployment{}, wasAside: map[*sent]bool{}, wasUnread: map[*sent]bool{}, mayBeDone: map[*intent]bool{},
+		lostPlace: map[*sent]bool{},
 	}
 }
 
@@ -174,6 +176,7 @@ func (j *judge) look(now state) error {
 	for _, m := range j.messages {
 		w := now.waiting[m.uuid]
 		j.wasAside[m], j.wasUnread[m] = j.wasAside[m] || w.aside(), j.wasUnread[m] || w.unread()
+		j.lostPlace[m] = j.lostPlace[m] || w.aside() && !w.unread()
 		j.mayBeDone[m.intent] = j.mayBeDone[m.intent] || w.Letter && w.Class == dedup.ClassIndeterminate
 	}
 	for _, m := range j.messages[:j.acked] {
@@ -250,7 +253,7 @@ func (j *judge) passing(m, earlier *sent, is waiting) string {
 	switch {
 	case follows && was.Letter && was.aside() && own.Letter && own.aside() && !j.wasUnread[earlier] && !j.wasUnread[m]:
 		return "letters of one key were redriven out of order"
-	case follows && was.unread() && was.Lane != "" && was.Lane == own.Lane:
+	case follows && was.unread() && was.Lane != "" && was.Lane == own.Lane && !j.lostPlace[earlier]:
 		return "kept messages of one type have run out of order"
 	case j.wasAside[earlier]:
 		return ""
