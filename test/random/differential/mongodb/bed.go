@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"net"
@@ -114,28 +115,35 @@ func (b *bed) storeFor(on *side, p program) (*mongodb.Store, error) {
 	return mongodb.New(client.Database(on.plain.Name()), config)
 }
 
+// awaitEnd prints what was left if it gives up.
 func (b *bed) awaitEnd(ctx context.Context, on *side, name string) (ended bool) {
-	for again := time.Tick(20 * time.Millisecond); !ended && ctx.Err() == nil; <-again {
-		ended = b.hasEnded(ctx, on, name)
+	left := ctx.Err()
+	for again := time.Tick(20 * time.Millisecond); ctx.Err() == nil; <-again {
+		if found := b.whatIsLeft(ctx, on, name); found == nil {
+			return true
+		} else if ctx.Err() == nil {
+			left = found
+		}
 	}
-	return ended
+	fmt.Fprintf(os.Stderr, "%s has stalled: %v\n", name, left)
+	return false
 }
 
-// hasEnded looks along the way of a message, so that none slips through between two looks.
-func (b *bed) hasEnded(ctx context.Context, on *side, name string) bool {
+// whatIsLeft looks along the way of a message, so that none slips through between two looks.
+func (b *bed) whatIsLeft(ctx context.Context, on *side, name string) error {
 	if done, total, err := b.broker.Progress(ctx, name); err != nil || done < total {
-		return false
+		return errors.Join(fmt.Errorf("%d of %d messages are acked", done, total), err)
 	}
 	return on.plain.Client().UseSession(ctx, func(ctx context.Context) error {
 		_ = mongo.SessionFromContext(ctx).AdvanceOperationTime(&bson.Timestamp{T: 1}) // it then waits for commits on several shards
 		open := bson.M{"$or": bson.A{bson.M{"topic": name}, bson.M{"name": "saga_" + name, "status": store.SagaRunning}}}
 		for _, collection := range []string{"oncebox_deferred", "oncebox_sagas", "oncebox_outbox"} {
 			if left, err := on.plain.Collection(collection).CountDocuments(ctx, open); err != nil || left > 0 {
-				return errors.New("not yet")
+				return errors.Join(fmt.Errorf("%d are left in %s", left, collection), err)
 			}
 		}
 		return nil
-	}) == nil
+	})
 }
 
 // sink keeps the payloads of each topic by account.
